@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { configureFencing, configurePcs } from '../lab/configure.ts';
 import { addInstances, withBlockStorage } from '../lab/instances.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab/lab.ts';
+import { readJobs, workingSeconds } from '../lab/queue.ts';
 import { movedAt } from '../lab/running.ts';
 import { failoverMoments } from '../lab/timeline.ts';
 
@@ -22,6 +23,8 @@ type Way = 'ganeti-ha' | 'by hand';
 interface Recovery {
   readonly firstRuns: number;
   readonly allRun: number;
+  /** The part of `allRun` in which Ganeti worked on the offline job or on a failover job. */
+  readonly working: number;
 }
 
 /** Kills a node in each round, for each number of instances and each way. `only` selects one number of instances. */
@@ -45,9 +48,10 @@ export async function benchInstances(only?: string, rounds: number = ROUNDS): Pr
 function tableOf(count: number, taken: ReadonlyMap<Way, readonly Recovery[]>): readonly string[] {
   const row = (...cells: readonly string[]): string =>
     [cells[0]?.padEnd(30), ...cells.slice(1).map((cell) => cell.padStart(20))].join('');
-  const line = (title: string, pick: (one: Recovery) => number): string => {
+  const line = (title: string, pick: (one: Recovery) => number, digits = 1): string => {
     const [ours = [], theirs = []] = [taken.get('ganeti-ha')?.map(pick), taken.get('by hand')?.map(pick)];
-    const list = (values: readonly number[]): string => values.map((value) => value.toFixed(1)).join(' ');
+    const list = (values: readonly number[]): string =>
+      values.map((value) => value.toFixed(digits)).join(' ');
     return row(title, list(ours), list(theirs), (median(ours) / median(theirs)).toFixed(2));
   };
   return [
@@ -55,6 +59,8 @@ function tableOf(count: number, taken: ReadonlyMap<Way, readonly Recovery[]>): r
     row(`${count} instances, seconds`, 'ganeti-ha', 'by hand*', 'ratio of medians'),
     line('fencing -> the first runs', ({ firstRuns }) => firstRuns),
     line('fencing -> all run', ({ allRun }) => allRun),
+    line("Ganeti's own jobs in that", ({ working }) => working),
+    line("the whole / Ganeti's jobs", ({ allRun, working }) => allRun / working, 2),
     '* gnt-node modify --offline=yes, then harep again and again, without a pause',
   ];
 }
@@ -128,5 +134,13 @@ async function follow(lab: Lab, names: readonly string[], killed: number, fenced
     },
     PATIENCE_MS,
   );
-  return { firstRuns: Math.min(...running) - fenced, allRun: Math.max(...running) - fenced };
+  const last = Math.max(...running);
+  const ops = (await readJobs(lab, 'h1', 'OP_NODE_SET_PARAMS', 'OP_INSTANCE_FAILOVER')).flatMap(
+    (job) => job.ops,
+  );
+  return {
+    firstRuns: Math.min(...running) - fenced,
+    allRun: last - fenced,
+    working: workingSeconds(ops, fenced, last),
+  };
 }

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from './cluster.ts';
 import { fullName } from './network.ts';
+import { readJobs, toSeconds } from './queue.ts';
 import { NotYet } from './wait.ts';
 
 export interface LabEvent {
@@ -113,27 +114,12 @@ export async function waitForOffline(
   );
 }
 
-/**
- * Returns the successful jobs that changed the flags of this node. It reads the queue's files, which every master
- * candidate has. `gnt-job` would use half a second of CPU time, and delay the jobs that are measured here.
- */
+/** Returns the successful jobs that changed the flags of this node. */
 async function nodeJobs(lab: Lab, at: string, node: string): Promise<readonly { readonly ended: number }[]> {
-  const read =
-    'for job in $(grep -lsF OP_NODE_SET_PARAMS /var/lib/ganeti/queue/job-*); do cat "$job"; echo; done';
-  const { stdout } = await lab.exec(at, read);
-  const jobs = stdout.split('\n').filter((line) => line !== '');
-  return jobs.flatMap((line) => {
-    const { ops, end_timestamp: end } = JSON.parse(line) as QueuedJob;
+  return (await readJobs(lab, at, 'OP_NODE_SET_PARAMS')).flatMap(({ ops, end_timestamp: end }) => {
     const isDone = ops.every(({ status }) => status === 'success') && end !== null;
     return isDone && ops.some(({ input }) => input.node_name === fullName(node))
-      ? [{ ended: end[0] + end[1] / 1e6 }]
+      ? [{ ended: toSeconds(end) }]
       : [];
   });
-}
-
-/** A job in the files of Ganeti's queue. */
-interface QueuedJob {
-  readonly ops: readonly { readonly status: string; readonly input: { readonly node_name?: string } }[];
-  /** Seconds and microseconds. */
-  readonly end_timestamp: readonly [number, number] | null;
 }
