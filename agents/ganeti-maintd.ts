@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { appendFileSync, mkdirSync, openSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
 import project from '../package.json' with { type: 'json' };
 import type { LogLevel } from '../src/env/env.ts';
 import { MAINTENANCE_DAEMON, MAINTENANCE_LOG } from '../src/env/paths.ts';
@@ -8,6 +9,9 @@ import { realEnv, testRoot } from '../src/env/real.ts';
 import type { ClusterView } from '../src/maintenance/cluster-view.ts';
 import { describeMaintenanceDaemon, type MaintenanceOptions } from '../src/maintenance/options.ts';
 import type { MaintenanceView } from '../src/maintenance/view.ts';
+
+/** The daemon mostly waits. So it does without V8's compilers and without a growing young heap, which cost memory. */
+const SMALL_V8 = '--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1';
 
 /** Runs the maintenance daemon. Without `-f` it runs in the background, and this process ends when it works. */
 export async function main(args: readonly string[]): Promise<void> {
@@ -20,6 +24,7 @@ export async function main(args: readonly string[]): Promise<void> {
     process.exitCode = await startInBackground(args);
     return;
   }
+  setFlagsFromString(SMALL_V8);
   const log = (level: LogLevel, message: string): void => {
     if (level === 'debug' && debug !== true) return;
     const line = `${new Date().toISOString()} ${level}: ${message}\n`;

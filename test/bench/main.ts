@@ -4,6 +4,7 @@ import { configurePcs } from '../lab/configure.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
 import { BUDGET, missed, type Row } from './budget.ts';
 import { type Case, casesOf } from './cases.ts';
+import { measureIdleDaemon } from './daemon.ts';
 import { benchFailover } from './failover.ts';
 import { measure, prepare } from './measure.ts';
 import { benchRepair } from './repair.ts';
@@ -54,6 +55,7 @@ async function measureAndJudge(lab: Lab): Promise<number> {
   console.log(
     `\n${problems.length === 0 ? 'within' : 'NOT within'} the budget for a monitor that finds nothing new: ${words}`,
   );
+  console.log(await measureIdleDaemon(lab, master));
   return problems.length === 0 ? 0 : 1;
 }
 
