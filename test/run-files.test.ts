@@ -13,7 +13,9 @@ export const fails = () => test('fails', () => { throw new Error('as told'); });
 
 const RUNNER = `
 import { runFiles } from '${join(import.meta.dirname, 'run-files.ts')}';
-const { failedFiles } = await runFiles(process.argv.slice(2), { name: 'drills', concurrency: 1 });
+const options = { name: 'drills', concurrency: 1, only: process.env.ONLY };
+const { passed, failed, failedFiles } = await runFiles(process.argv.slice(2), options);
+console.log(passed, 'passed', failed.join());
 console.log(JSON.stringify([...failedFiles]));
 `;
 
@@ -32,4 +34,10 @@ test('the files to repeat are those that were run, not the helper that called te
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
   const { stdout } = await promisify(execFile)(process.execPath, [runner, fails, ends, passes], { env });
   assert.deepEqual(JSON.parse(stdout.trim().split('\n').at(-1) ?? ''), [fails, ends]);
+  await t.test('a file in which no test has the wanted name fails', async () => {
+    const none = await promisify(execFile)(process.execPath, [runner, passes], {
+      env: { ...env, ONLY: 'renamed' },
+    });
+    assert.match(none.stdout, /^0 passed drills: no test has run in /m);
+  });
 });

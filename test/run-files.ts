@@ -43,7 +43,9 @@ export async function runFiles(
   });
   stream.on('test:pass', ({ name: test, skip, details }) => {
     if (details.type === 'suite') return;
-    if (skip === undefined) counts.passed++;
+    // If no test of a file has run, Node reports the file itself as passed.
+    if (files.includes(test)) counts.failed.push(`${name}: no test has run in ${test}`);
+    else if (skip === undefined) counts.passed++;
     else counts.skipped.push(`${name}: ${test}${typeof skip === 'string' ? ` (${skip})` : ''}`);
   });
   const failedIn = (file: string): unknown => counts.failedFiles.add(file.replace(`${PROJECT}/`, ''));
