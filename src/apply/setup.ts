@@ -1,4 +1,5 @@
 import { COROSYNC_KEY, type MembershipStep, type SetupFacts } from '../core/setup.ts';
+import { planRemoteUndo } from '../core/setup-remote.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
@@ -53,13 +54,30 @@ async function waitUntil(env: Env, timeoutMs: number, isDone: () => Promise<bool
   return false;
 }
 
-/** Returns false if not all nodes became members in time. */
-export async function waitForMembers(env: Env, { nodes, offline }: SetupFacts): Promise<boolean> {
+/** Returns false if not all nodes became members in time. `remote`: Pacemaker's names of nodes that do not count. */
+export async function waitForMembers(
+  env: Env,
+  { nodes, offline }: SetupFacts,
+  remote: readonly string[],
+): Promise<boolean> {
   return await waitUntil(env, MEMBERS_TIMEOUT_MS, async () => {
     const answer = await queryClusterState(env, POLL_MS * 5);
     if (answer.kind !== 'ok' || !answer.state.quorum) return false;
-    return answer.state.nodes.filter(({ online }) => online).length >= nodes.length - offline.length;
+    const members = answer.state.nodes.filter(({ name, online }) => online && !remote.includes(name));
+    return members.length >= nodes.length - offline.length - remote.length;
   });
+}
+
+/** Returns the remote nodes that were not connected in time. Waits longer than their `reconnect_interval`. */
+export async function waitForConnections(env: Env, remote: readonly string[]): Promise<readonly string[]> {
+  let missing = remote;
+  await waitUntil(env, ROLES_TIMEOUT_MS, async () => {
+    const answer = await queryClusterState(env, POLL_MS * 5);
+    const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
+    missing = remote.filter((name) => !nodes.some((one) => one.name === name && one.online));
+    return missing.length === 0;
+  });
+  return missing;
 }
 
 /** Returns false if the roles did not start in time: ganeti-node on all nodes, and ganeti-master on one. */
@@ -97,6 +115,7 @@ const ELEMENTS: readonly string[] = [
   '<rsc_colocation id="colocation-ganeti-master-ganeti-node-clone-INFINITY"/>',
   '<rsc_location id="location-ganeti-master"/>',
   '<rsc_location id="location-ganeti-master-1"/>',
+  '<rsc_location id="location-ganeti-master-members"/>',
   '<primitive id="ganeti-master"/>',
   '<clone id="ganeti-node-clone"/>',
 ];
@@ -114,8 +133,11 @@ export async function removeRoles(env: Env): Promise<Problem> {
 }
 
 /** Ends the Pacemaker cluster on all nodes, and deletes its files. */
-export async function dissolveCluster(env: Env, { hasSystemd }: SetupFacts): Promise<Problem> {
-  const stop = hasSystemd
+export async function dissolveCluster(env: Env, facts: SetupFacts): Promise<Problem> {
+  // The remote nodes leave first. Otherwise they would be fenced when their members stop.
+  const problem = await formCluster(env, planRemoteUndo(facts), () => {});
+  if (problem !== undefined) return problem;
+  const stop = facts.hasSystemd
     ? 'systemctl disable --now pacemaker corosync'
     : 'service pacemaker stop; service corosync stop';
   const files = `${COROSYNC_CONF} ${COROSYNC_KEY} /var/lib/pacemaker/cib/cib*`;

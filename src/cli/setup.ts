@@ -1,15 +1,23 @@
-import { Command } from 'commander';
+import { Command, InvalidArgumentError } from 'commander';
 import {
   configurePacemaker,
   dissolveCluster,
   formCluster,
   removeRoles,
   tryFenceDevice,
+  waitForConnections,
   waitForMembers,
   waitForRoles,
 } from '../apply/setup.ts';
 import { resolveName } from '../core/names.ts';
-import { isOwnCluster, type MembershipStep, planMembership, type SetupFacts } from '../core/setup.ts';
+import {
+  isOwnCluster,
+  type Membership,
+  type MembershipStep,
+  planMembership,
+  type SetupFacts,
+} from '../core/setup.ts';
+import { DEFAULT_MEMBERS, isRemoteNow, planRemoteUndo } from '../core/setup-remote.ts';
 import type { Env } from '../env/env.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { observeForSetup, queryConfiguration, reportHost } from '../observe/setup.ts';
@@ -18,7 +26,9 @@ import {
   fencingConfiguration,
   findDifferences,
   findOtherAgents,
+  MEMBERS_ONLY_CONFIGURATION,
   ROLE_CONFIGURATION,
+  remoteConfiguration,
 } from '../pacemaker/role-configuration.ts';
 import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from '../pacemaker/tools.ts';
 import { type CommandIo, dataDirOption, noClusterText, type Subcommand, USAGE_ERROR } from './shared.ts';
@@ -35,6 +45,7 @@ interface SetupOptions {
   readonly user?: string;
   readonly passwordFile?: string;
   readonly fenceOption: readonly string[];
+  readonly members: number;
   readonly dataDir: string;
 }
 
@@ -113,28 +124,58 @@ async function tryDevices(
   return isFine;
 }
 
+/** A part of Pacemaker's configuration. */
+interface Part {
+  readonly xml: string;
+  /** It is added only when all remote nodes are connected. */
+  readonly needsConnections: boolean;
+}
+
+interface SetupPlan {
+  readonly steps: readonly MembershipStep[];
+  readonly parts: readonly Part[];
+  /** Pacemaker's names of the remote nodes. */
+  readonly remote: readonly string[];
+}
+
 /**
- * Returns the parts that have to be added to Pacemaker's configuration, as XML. `present`: undefined if the cluster does
- * not exist yet.
+ * Adds the parts that Pacemaker's configuration lacks. `devices`: undefined if the fencing stays as it is. `present`:
+ * undefined if the cluster does not exist yet.
  */
-async function findParts(
-  fencing: string | undefined,
+async function completePlan(
+  membership: Extract<Membership, { kind: 'planned' }>,
+  devices: readonly FenceDevice[] | undefined,
   present: XmlElement | undefined,
   { print }: CommandIo,
-): Promise<readonly string[]> {
+): Promise<SetupPlan> {
   const others = present === undefined ? [] : findOtherAgents(present);
   if (others.length > 0)
     print(`Pacemaker already runs the agents of ganeti-ha: ${others.join(', ')}. They stay as they are.\n`);
-  const parts: string[] = [];
-  for (const xml of [fencing, others.length > 0 ? undefined : ROLE_CONFIGURATION]) {
-    const wanted = xml === undefined ? undefined : await parseXml(xml);
-    if (xml !== undefined && wanted !== undefined && findDifferences(wanted, present).length > 0)
-      parts.push(xml);
+  const connections = membership.remote.map(({ name, report, addresses: [address = name] }) => ({
+    name: report?.hostname ?? name,
+    address,
+  }));
+  const remote = connections.map(({ name }) => name);
+  // Pacemaker fences a new remote node that it cannot reach. So its device comes later: a firewall must not kill it.
+  const late = devices?.filter(({ node }) => remote.includes(node)) ?? [];
+  const first = [
+    devices !== undefined && fencingConfiguration(devices.filter((device) => !late.includes(device))),
+    remote.length > 0 && remoteConfiguration(connections),
+  ];
+  const second = [
+    late.length > 0 && fencingConfiguration(late),
+    ...(others.length > 0 ? [] : [ROLE_CONFIGURATION, remote.length > 0 && MEMBERS_ONLY_CONFIGURATION]),
+  ];
+  const parts: Part[] = [];
+  for (const xml of [...first, ...second].filter((one) => one !== false)) {
+    const wanted = await parseXml(xml);
+    if (wanted !== undefined && findDifferences(wanted, present).length > 0)
+      parts.push({ xml, needsConnections: remote.length > 0 && second.includes(xml) });
   }
-  return parts;
+  return { steps: membership.steps, parts, remote };
 }
 
-function describePlan(steps: readonly MembershipStep[], parts: readonly string[]): string {
+function describePlan({ steps, parts }: SetupPlan): string {
   const lines = steps.flatMap((step) =>
     'file' in step
       ? [
@@ -147,7 +188,7 @@ function describePlan(steps: readonly MembershipStep[], parts: readonly string[]
       : [[step.program, ...step.args.map(quote)].join(' ')],
   );
   const changes = parts.map(
-    (xml) => `cibadmin --modify --allow-create --xml-pipe <<END\n${withoutSecrets(xml)}END`,
+    ({ xml }) => `cibadmin --modify --allow-create --xml-pipe <<END\n${withoutSecrets(xml)}END`,
   );
   return `${[...lines, ...changes].join('\n')}\n`;
 }
@@ -168,7 +209,7 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
     warn(`${noClusterText(read)} Nothing was changed.\n`);
     return 1;
   }
-  const facts = await observeForSetup(env, options.dataDir, read.ssconf);
+  const facts = await observeForSetup(env, options.dataDir, read.ssconf, options.members);
   if (options.undo === true) return await undo(env, facts, options, io);
   const membership = planMembership(facts);
   if (membership.kind === 'refused') {
@@ -200,19 +241,19 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
     warn('Nothing was changed. Correct the options of the fence devices.\n');
     return 1;
   }
-  const fencing = devices.length > 0 || !options.fencing ? fencingConfiguration(devices) : undefined;
-  const parts = await findParts(fencing, present, io);
-  if (steps.length + parts.length === 0) {
+  const fencing = devices.length > 0 || !options.fencing ? devices : undefined;
+  const plan = await completePlan(membership, fencing, present, io);
+  if (steps.length + plan.parts.length === 0) {
     print('Everything is set up. Nothing was changed. See: gnt-ha status\n');
     return 0;
   }
-  print(describePlan(steps, parts));
+  print(describePlan(plan));
   if (options.dryRun === true) return 0;
   if (options.yes !== true && !(await io.confirm('Do all this?'))) {
     warn('Nothing was changed. To do it without a question: gnt-ha setup --yes\n');
     return 1;
   }
-  return await carryOut(env, facts, { steps, parts }, io);
+  return await carryOut(env, facts, plan, io);
 }
 
 const WITHOUT_FENCING = `Pacemaker has no fence devices. Without them no dead node is marked offline, and nothing starts elsewhere.
@@ -222,7 +263,7 @@ Or agree to work without: --no-fencing`;
 async function carryOut(
   env: Env,
   facts: SetupFacts,
-  { steps, parts }: { readonly steps: readonly MembershipStep[]; readonly parts: readonly string[] },
+  { steps, parts, remote }: SetupPlan,
   { print, warn }: CommandIo,
 ): Promise<number> {
   const stopped = (problem: string): number => {
@@ -232,8 +273,12 @@ async function carryOut(
   const problem = await formCluster(env, steps, print);
   if (problem !== undefined) return stopped(problem);
   print('wait until all nodes are members\n');
-  if (!(await waitForMembers(env, facts))) return stopped('Not all nodes became members. Check: crm_mon -1');
-  for (const xml of parts) {
+  if (!(await waitForMembers(env, facts, remote)))
+    return stopped('Not all nodes became members. Check: crm_mon -1');
+  for (const { xml, needsConnections } of parts) {
+    const missing = needsConnections ? await waitForConnections(env, remote) : [];
+    if (missing.length > 0)
+      return stopped(`No member could connect to TCP port 3121 of ${missing.join(', ')}`);
     const problem = await configurePacemaker(env, xml);
     if (problem !== undefined) return stopped(`cibadmin: ${problem}`);
   }
@@ -249,10 +294,18 @@ async function undo(
   options: SetupOptions,
   { print, warn, confirm }: CommandIo,
 ): Promise<number> {
-  const isOwn = facts.nodes.every(({ name, report }) => facts.offline.includes(name) || isOwnCluster(report));
+  const isOwn = facts.nodes.every(
+    (node) =>
+      facts.offline.includes(node.name) ||
+      isOwnCluster(node.report) ||
+      isRemoteNow(facts, node) ||
+      node.wasMasterCapable,
+  );
   print('The resources ganeti-master and ganeti-node are removed from Pacemaker.\n');
   if (isOwn)
     print('Then Pacemaker and Corosync are stopped on all nodes, and their configuration is deleted.\n');
+  if (isOwn && planRemoteUndo(facts).length > 0)
+    print('Pacemaker Remote is stopped, too. Nodes that were master capable before become so again.\n');
   print("Ganeti's daemons and instances go on.\n");
   if (options.dryRun === true) return 0;
   if (options.yes !== true && !(await confirm('Do all this?'))) {
@@ -289,6 +342,12 @@ export const setupCommand: Subcommand = {
         [],
       )
       .option('--no-fencing', 'work without fencing. Then no dead node is marked offline')
+      .option(
+        '--members <number>',
+        'how many nodes become full members; the others become remote nodes',
+        parseMembers,
+        DEFAULT_MEMBERS,
+      )
       .option('--undo', 'remove what this command has made')
       .option('--report', 'only print what setup must know about this host')
       .addOption(dataDirOption()),
@@ -299,6 +358,13 @@ export const setupCommand: Subcommand = {
     return 0;
   },
 };
+
+/** Fewer than three members have no quorum after a failure. Pacemaker supports up to 32. */
+function parseMembers(text: string): number {
+  const members = Number(text);
+  if (Number.isInteger(members) && members >= 3 && members <= 32) return members;
+  throw new InvalidArgumentError('It must be a number from 3 to 32.');
+}
 
 function collect(value: string, before: readonly string[]): readonly string[] {
   return [...before, value];

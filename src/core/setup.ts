@@ -1,4 +1,13 @@
-import { isSameNode, resolveName } from './names.ts';
+import {
+  chooseRemoteNodes,
+  findRemoteObstacle,
+  isCalled,
+  isRemoteNow,
+  onNodes,
+  planRemoteNodes,
+  planRemoteRemovals,
+  runOn,
+} from './setup-remote.ts';
 
 /** The first line of a corosync.conf that `gnt-ha setup` wrote. Only such a file is changed later. */
 const HEADER = '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
@@ -13,8 +22,16 @@ export interface HostReport {
   readonly corosyncConf: string;
   /** How many resources Pacemaker has. */
   readonly resources: number;
-  /** Pacemaker runs. */
+  /** Pacemaker runs. On a remote node: a member is connected to it. */
   readonly isRunning: boolean;
+  /** Pacemaker is installed. */
+  readonly canBeMember: boolean;
+  /** Pacemaker Remote is installed. */
+  readonly canBeRemote: boolean;
+  /** Shows whether two nodes have the same key for Pacemaker Remote. Empty if there is none. */
+  readonly remoteKeyHash: string;
+  /** The remote nodes in Pacemaker's configuration. `isOwn`: `gnt-ha setup` added the node. */
+  readonly connections: readonly { readonly name: string; readonly isOwn: boolean }[];
 }
 
 export interface SetupNode {
@@ -22,6 +39,10 @@ export interface SetupNode {
   readonly name: string;
   /** One address for each network: Ganeti's primary address, and the secondary one if it differs. */
   readonly addresses: readonly string[];
+  readonly isCandidate: boolean;
+  readonly isMasterCapable: boolean;
+  /** `gnt-ha setup` has taken this flag from the node. */
+  readonly wasMasterCapable: boolean;
   /** Undefined: the node is offline in Ganeti, or `gnt-ha` could not be run there. */
   readonly report: HostReport | undefined;
 }
@@ -34,14 +55,20 @@ export interface SetupFacts {
   /** Ganeti's names. Nothing can be done on these nodes now. */
   readonly offline: readonly string[];
   readonly hasSystemd: boolean;
+  /** Nodes beyond this number become remote nodes. */
+  readonly maxMembers: number;
 }
 
-/** What has to be done so that all nodes are members of one Pacemaker cluster. */
+/** What has to be done so that all nodes are in one Pacemaker cluster. */
 export type Membership =
   /** An administrator has to do something first. */
   | { readonly kind: 'refused'; readonly text: string }
-  /** Without steps: nothing has to be done. */
-  | { readonly kind: 'planned'; readonly steps: readonly MembershipStep[] };
+  /** Without steps: nothing has to be done. `remote`: the nodes that need a connection from a member. */
+  | {
+      readonly kind: 'planned';
+      readonly steps: readonly MembershipStep[];
+      readonly remote: readonly SetupNode[];
+    };
 
 /** Runs on the master. `gnt-cluster` reaches the other nodes. Each step may be repeated. */
 export type MembershipStep =
@@ -57,11 +84,24 @@ export function planMembership(facts: SetupFacts): Membership {
   const refused = findObstacle(facts, online);
   if (refused !== undefined) return { kind: 'refused', text: refused };
   if (online.some(({ report }) => report !== undefined && !isReplaceable(report)))
-    return { kind: 'planned', steps: [] };
-  return { kind: 'planned', steps: stepsFor(facts, online, corosyncConf(facts)) };
+    return { kind: 'planned', steps: [], remote: [] };
+  const own = online.find(({ name }) => name === facts.self)?.report;
+  const remote = chooseRemoteNodes(facts, isOwnCluster(own) ? memberNames(own?.corosyncConf ?? '') : []);
+  const members = online.filter((node) => !remote.includes(node));
+  const missing = findRemoteObstacle(members, remote);
+  if (missing !== undefined) return { kind: 'refused', text: missing };
+  const conf = corosyncConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
+  // A new member needs the key before it starts, because it may get a connection at once.
+  const steps = [
+    ...planRemoteNodes(facts, remote),
+    ...stepsFor(facts, members, conf),
+    ...planRemoteRemovals(facts),
+  ];
+  return { kind: 'planned', steps, remote };
 }
 
-function findObstacle({ self }: SetupFacts, online: readonly SetupNode[]): string | undefined {
+function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string | undefined {
+  const { self } = facts;
   const own = online.find(({ name }) => name === self)?.report;
   const silent = online.filter(({ report }) => report === undefined).map(({ name }) => name);
   if (own === undefined || silent.length > 0)
@@ -75,7 +115,9 @@ function findObstacle({ self }: SetupFacts, online: readonly SetupNode[]): strin
   const foreign = online.find(({ report }) => report !== undefined && !isReplaceable(report));
   if (foreign?.report === undefined) return undefined;
   const members = memberNames(foreign.report.corosyncConf);
-  const missing = online.filter((node) => !members.some((name) => isCalled(name, node)));
+  const missing = online.filter(
+    (node) => !members.some((name) => isCalled(name, node)) && !isRemoteNow(facts, node),
+  );
   const names = missing.map(({ name }) => name).join(', ');
   return missing.length === 0
     ? undefined
@@ -90,11 +132,6 @@ function isReplaceable(report: HostReport): boolean {
 /** Whether `gnt-ha setup` made the cluster of this node. */
 export function isOwnCluster(report: HostReport | undefined): boolean {
   return report?.corosyncConf.startsWith(HEADER) === true;
-}
-
-/** Pacemaker may have the short name of the node, or the full one. */
-function isCalled(name: string, { name: ganetiName, report }: SetupNode): boolean {
-  return isSameNode(name, report?.hostname ?? '') || resolveName(name, [ganetiName]) !== undefined;
 }
 
 function memberNames(text: string): readonly string[] {
@@ -156,35 +193,32 @@ function stepsFor(
   online: readonly SetupNode[],
   conf: string,
 ): readonly MembershipStep[] {
-  const on = (some: readonly SetupNode[]): readonly string[] => some.flatMap(({ name }) => ['-n', name]);
   const start = hasSystemd
     ? 'systemctl enable --now corosync pacemaker'
     : 'service corosync start && service pacemaker start';
   const stop = hasSystemd
     ? 'systemctl stop pacemaker corosync'
     : 'service pacemaker stop; service corosync stop';
-  const remote = (text: string, some: readonly SetupNode[], command: string): readonly MembershipStep[] =>
-    some.length === 0 ? [] : [{ text, program: 'gnt-cluster', args: ['command', ...on(some), command] }];
   const stale = online.filter(({ report }) => report?.corosyncConf !== conf);
   const alone = stale.filter(({ report }) => !isOwnCluster(report));
   const others = stale.filter(({ name }) => name !== self);
   const isNew = alone.some(({ name }) => name === self);
   const copies = [COROSYNC_KEY, CONF].map((path) => ({
-    ...{ text: `copy ${path}`, program: 'gnt-cluster', args: ['copyfile', ...on(others), path] },
+    ...{ text: `copy ${path}`, program: 'gnt-cluster', args: ['copyfile', ...onNodes(others), path] },
   }));
   const own = online.find(({ name }) => name === self)?.report?.corosyncConf ?? '';
   const removed = isNew ? [] : memberNames(own).filter((name) => !memberNames(conf).includes(name));
   const isChanged = !isNew && stale.length > others.length;
   return [
     ...(isNew ? [{ text: 'make the key of the cluster', program: 'corosync-keygen', args: [] }] : []),
-    ...remote('end the clusters of one node', alone, `${stop}; rm -f /var/lib/pacemaker/cib/cib*`),
+    ...runOn('end the clusters of one node', alone, `${stop}; rm -f /var/lib/pacemaker/cib/cib*`),
     ...(stale.length > others.length ? [{ text: `write ${CONF}`, file: CONF, content: conf }] : []),
     ...(others.length === 0 ? [] : copies),
     ...(isChanged ? [{ text: 'use the new list of nodes', program: 'corosync-cfgtool', args: ['-R'] }] : []),
     ...removed.map((name) => ({
       ...{ text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] },
     })),
-    ...remote(
+    ...runOn(
       'start the cluster',
       online.filter((node) => alone.includes(node) || node.report?.isRunning !== true),
       start,

@@ -1,10 +1,13 @@
+import { createHash } from 'node:crypto';
 import * as v from 'valibot';
 import type { HostReport, SetupFacts, SetupNode } from '../core/setup.ts';
+import { REMOTE_KEY, WAS_CAPABLE_TAG } from '../core/setup-remote.ts';
 import type { Env } from '../env/env.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { readClusterName, type Ssconf } from '../ganeti/ssconf.ts';
-import { CIB_FILE } from '../pacemaker/cib.ts';
+import { CIB_FILE, configuredConnections } from '../pacemaker/cib.ts';
 import { COROSYNC_CONF, corosyncMembers } from '../pacemaker/membership.ts';
+import { OWN_CONNECTION } from '../pacemaker/role-configuration.ts';
 import { childOf, parseXml, type XmlElement } from '../pacemaker/tools.ts';
 
 const REPORT = v.object({
@@ -14,6 +17,10 @@ const REPORT = v.object({
   corosyncConf: v.string(),
   resources: v.number(),
   isRunning: v.boolean(),
+  canBeMember: v.boolean(),
+  canBeRemote: v.boolean(),
+  remoteKeyHash: v.string(),
+  connections: v.array(v.object({ name: v.string(), isOwn: v.boolean() })),
 });
 
 /** What this host reports about itself to `gnt-ha setup` on the master. */
@@ -21,11 +28,19 @@ export async function reportHost(env: Env, version: string): Promise<HostReport>
   const conf = env.files.read(COROSYNC_CONF);
   const cib = env.files.read(CIB_FILE);
   const configuration = cib.kind === 'text' ? childOf(await parseXml(cib.text), 'configuration') : undefined;
+  const key = env.files.readBase64(REMOTE_KEY);
   return {
     ...{ version, hostname: env.host.nodename },
     corosyncConf: conf.kind === 'text' ? conf.text : '',
     resources: childOf(configuration, 'resources')?.children.length ?? 0,
     isRunning: (await corosyncMembers(env, QUERY_TIMEOUT_MS)).kind === 'ok',
+    canBeMember: env.files.stat('/usr/sbin/pacemakerd').kind === 'file',
+    canBeRemote: env.files.stat('/usr/sbin/pacemaker-remoted').kind === 'file',
+    remoteKeyHash: key.kind === 'text' ? createHash('sha256').update(key.text).digest('hex') : '',
+    connections: configuredConnections(configuration).map(({ id, settings }) => ({
+      name: id,
+      isOwn: settings.attributes.description === OWN_CONNECTION,
+    })),
   };
 }
 
@@ -33,18 +48,28 @@ export async function reportHost(env: Env, version: string): Promise<HostReport>
 const NODE_TIMEOUT_MS = 15_000;
 
 /** Asks all nodes that are not offline, with root's ssh, as Ganeti itself does. */
-export async function observeForSetup(env: Env, dataDir: string, ssconf: Ssconf): Promise<SetupFacts> {
+export async function observeForSetup(
+  env: Env,
+  dataDir: string,
+  ssconf: Ssconf,
+  maxMembers: number,
+): Promise<SetupFacts> {
   const args = ['command', '-M', '/usr/sbin/gnt-ha setup --report'];
   const timeoutMs = ssconf.nodeList.length * NODE_TIMEOUT_MS;
   const outcome = await env.run({ program: 'gnt-cluster', args, timeoutMs });
   const lines = outcome.kind === 'exited' ? outcome.stdout.split('\n') : [];
+  const flags = await listNodeFlags(env);
   const nodes = ssconf.nodeList.map((name): SetupNode => {
     const prefix = `${name}: {`;
     const line = lines.find((one) => one.startsWith(prefix)) ?? '';
     const parsed = v.safeParse(REPORT, parseJson(line.slice(prefix.length - 1)));
     const addresses = [ssconf.primaryIps, ssconf.secondaryIps].flatMap((ips) => ips.get(name) ?? []);
+    const [, capable, tags = ''] = flags.find(([node]) => node === name) ?? [];
     return {
       name,
+      isCandidate: ssconf.masterCandidates.includes(name),
+      isMasterCapable: capable !== 'N',
+      wasMasterCapable: tags.split(',').includes(WAS_CAPABLE_TAG),
       addresses: [...new Set(addresses)],
       report: parsed.success ? parsed.output : undefined,
     };
@@ -55,7 +80,15 @@ export async function observeForSetup(env: Env, dataDir: string, ssconf: Ssconf)
     nodes,
     offline: ssconf.offlineNodes,
     hasSystemd: env.files.stat('/run/systemd/system').kind === 'directory',
+    maxMembers,
   };
+}
+
+/** Returns name, master capability and tags of each node. ssconf does not have them. */
+async function listNodeFlags(env: Env): Promise<readonly (readonly string[])[]> {
+  const args = ['list', '--no-headers', '--separator=|', '-o', 'name,master_capable,tags'];
+  const outcome = await env.run({ program: 'gnt-node', args, timeoutMs: NODE_TIMEOUT_MS });
+  return outcome.kind === 'exited' ? outcome.stdout.split('\n').map((line) => line.split('|')) : [];
 }
 
 const QUERY_TIMEOUT_MS = 10_000;

@@ -177,6 +177,13 @@ export function configuredAgents(configuration: XmlElement | undefined): readonl
   );
 }
 
+/** Finds the connections to Pacemaker Remote nodes. Each has the name of its node. */
+export function configuredConnections(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
+  return configuredResources(configuration).filter(
+    ({ type, settings }) => type === 'remote' && settings.attributes.provider === 'pacemaker',
+  );
+}
+
 /** Finds all resources, also inside clones and groups, and if only a template names the agent. */
 export function configuredResources(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
   const resources = childOf(configuration, 'resources');
@@ -296,6 +303,8 @@ export interface RoleConfiguration {
   readonly stonithAction: 'off' | 'reboot';
   readonly concurrentFencing: boolean;
   readonly promotable: boolean;
+  /** Pacemaker's names. */
+  readonly remoteNodes: readonly string[];
   /** Of the master role. Undefined if it is not set: then failures never move the role to another node for good. */
   readonly migrationThreshold: number | undefined;
   readonly nodeParameters: Readonly<Record<string, string>>;
@@ -342,6 +351,7 @@ export async function roleConfiguration(env: Env): Promise<RoleConfiguration | u
     stonithAction: properties['stonith-action'] === 'off' ? 'off' : 'reboot',
     concurrentFencing: isTrue(properties['concurrent-fencing']),
     promotable: master?.type === 'ganeti-master-promotable',
+    remoteNodes: configuredConnections(configuration).map(({ id }) => id),
     migrationThreshold: parsePositiveInteger(metaOf(master, defaults)['migration-threshold']),
     nodeParameters,
     masterParameters,

@@ -62,6 +62,50 @@ export const ROLE_CONFIGURATION = `<configuration>
 </configuration>
 `;
 
+/** Keeps the master role from remote nodes. It is not even probed there, so that a dead one does not delay its start. */
+export const MEMBERS_ONLY_CONFIGURATION = `<configuration>
+  <constraints>
+    <rsc_location id="location-ganeti-master-members" rsc="ganeti-master" resource-discovery="never">
+      <rule id="location-ganeti-master-members-rule" score="-INFINITY">
+        <expression id="location-ganeti-master-members-rule-expr" attribute="#kind" operation="ne" value="cluster"/>
+      </rule>
+    </rsc_location>
+  </constraints>
+</configuration>
+`;
+
+/** The description of a connection that `gnt-ha setup` made. Only such a connection is removed later. */
+export const OWN_CONNECTION = 'Made by gnt-ha setup';
+
+/**
+ * The connections to these remote nodes. While Pacemaker tries to connect to a dead node, the master role cannot start.
+ * So an attempt is short and rare, and with `on-fail=stop` the other members do not repeat it.
+ */
+export function remoteConfiguration(
+  nodes: readonly { readonly name: string; readonly address: string }[],
+): string {
+  const connections = nodes.map(
+    ({
+      name,
+      address,
+    }) => `    <primitive id="${name}" class="ocf" provider="pacemaker" type="remote" description="${OWN_CONNECTION}">
+      <instance_attributes id="${name}-instance_attributes">
+        <nvpair id="${name}-instance_attributes-server" name="server" value="${escapeXml(address)}"/>
+        <nvpair id="${name}-instance_attributes-reconnect_interval" name="reconnect_interval" value="120s"/>
+      </instance_attributes>
+      <meta_attributes id="${name}-meta_attributes">
+        <nvpair id="${name}-meta_attributes-resource-stickiness" name="resource-stickiness" value="1"/>
+      </meta_attributes>
+      <operations>
+        <op id="${name}-monitor-interval-10s" name="monitor" interval="10s" timeout="20s"/>
+        <op id="${name}-start-interval-0s" name="start" interval="0s" timeout="15s" on-fail="stop"/>
+      </operations>
+    </primitive>
+`,
+  );
+  return `<configuration>\n  <resources>\n${connections.join('')}  </resources>\n</configuration>\n`;
+}
+
 /** Returns the ids of our agents that are configured under another name. A second one of them would do harm. */
 export function findOtherAgents({ name, attributes, children }: XmlElement): readonly string[] {
   const { id = '', provider } = attributes;

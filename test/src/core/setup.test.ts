@@ -12,6 +12,8 @@ import { parseXml, type XmlElement } from '../../../src/pacemaker/tools.ts';
 /** What Debian starts when the package corosync is installed. */
 const DEBIAN_DEFAULT = 'totem {\n}\nnodelist {\n  node {\n    name: node1\n    nodeid: 1\n  }\n}\n';
 
+const PACKAGES = { canBeMember: true, canBeRemote: false, remoteKeyHash: 'a', connections: [] };
+
 function facts(
   reports: Readonly<Record<string, Partial<HostReport> | undefined>>,
   offline: readonly string[] = [],
@@ -19,9 +21,18 @@ function facts(
   const nodes = Object.entries(reports).map(([hostname, report], index) => ({
     name: `${hostname}.lab.test`,
     addresses: [`192.0.2.${index + 1}`, `198.51.100.${index + 1}`],
-    report: report && { version: '1', hostname, corosyncConf: '', resources: 0, isRunning: true, ...report },
+    ...{ isCandidate: index < 2, isMasterCapable: true, wasMasterCapable: false },
+    report: report && {
+      ...PACKAGES,
+      version: '1',
+      hostname,
+      corosyncConf: '',
+      resources: 0,
+      isRunning: true,
+      ...report,
+    },
   }));
-  return { clusterName: 'gnt', self: 'h1.lab.test', nodes, offline, hasSystemd: true };
+  return { clusterName: 'gnt', self: 'h1.lab.test', nodes, offline, hasSystemd: true, maxMembers: 16 };
 }
 
 /** Returns the new corosync.conf and the commands. */
@@ -152,5 +163,62 @@ describe('the configuration of Pacemaker', () => {
     assert.ok(values.includes(JSON.stringify(password)), values);
     assert.match(text, /name="stonith-enabled" value="true"/);
     assert.match(fencingConfiguration([]), /name="stonith-enabled" value="false"/);
+  });
+});
+
+describe('a cluster with more nodes than members', () => {
+  const REMOTE = { canBeMember: false, canBeRemote: true };
+  const small = (reports: Parameters<typeof facts>[0]): SetupFacts => ({ ...facts(reports), maxMembers: 3 });
+  const fresh = small({ h1: {}, h2: {}, h3: { ...REMOTE, remoteKeyHash: 'b' }, h4: {} });
+  const member = {
+    corosyncConf: planned(facts({ h1: {}, h2: {}, h3: {} })).conf,
+    connections: [{ name: 'h4', isOwn: true }],
+  };
+  const members = { h1: member, h2: member, h3: member };
+  const incapable = (given: SetupFacts): SetupFacts => ({
+    ...given,
+    nodes: given.nodes.map((node) => ({ ...node, isMasterCapable: node.isCandidate })),
+  });
+  const refusal = (given: SetupFacts): string => {
+    const plan = planMembership(given);
+    return plan.kind === 'refused' ? plan.text : '';
+  };
+
+  it('has 16 members, with all candidates among them', () => {
+    const all = facts(
+      Object.fromEntries(Array.from({ length: 137 }, (_, index) => [`h${index + 1}`, { canBeRemote: true }])),
+    );
+    const { conf } = planned({ ...all, nodes: all.nodes.toReversed() });
+    assert.equal(conf.match(/nodeid/g)?.length, 16);
+    assert.match(conf, /name: h2\n.*name: h1\n/s);
+  });
+
+  it('makes a remote node of the node that has the package for it', () => {
+    const { conf, commands } = planned(fresh);
+    assert.deepEqual(conf.match(/h\d/g), ['h1', 'h2', 'h4']);
+    assert.ok(commands.includes('gnt-node modify --master-capable=no h3.lab.test'));
+    assert.ok(commands.includes('gnt-cluster copyfile -n h3.lab.test /etc/pacemaker/authkey'));
+  });
+
+  it('names the package that is missing', () => {
+    assert.match(
+      refusal(small({ h1: {}, h2: {}, h3: {}, h4: {} })),
+      /command -n h4.lab.test 'apt-get install -y pacemaker-remote'/,
+    );
+  });
+
+  it('never makes a remote node of a master candidate', () => {
+    const nodes = fresh.nodes.map((node) => ({ ...node, isCandidate: true }));
+    assert.match(refusal({ ...fresh, nodes }), /candidate cannot be a remote node: h4/);
+  });
+
+  it('keeps a remote node although there is room for more members', () => {
+    assert.deepEqual(planned(incapable(facts({ ...members, h4: REMOTE }))), COMPLETE);
+  });
+
+  it('forgets a remote node that is not in Ganeti, but only its own', () => {
+    assert.equal(planned(facts(members)).commands.at(-1), 'crm_node --force --remove h4');
+    const h1 = { ...member, connections: [{ name: 'h4', isOwn: false }] };
+    assert.deepEqual(planned(facts({ ...members, h1 })), COMPLETE);
   });
 });
