@@ -10,7 +10,7 @@ import { forgetUnchanged } from '../observe/changes.ts';
 import { askLuxid, refuseIfRoleMoved } from '../observe/luxid.ts';
 import { determineRole, type Role } from '../observe/master-role.ts';
 import { readKnownOfflineSerial } from '../observe/peers.ts';
-import { ganetiPresence } from '../observe/self.ts';
+import { ganetiPresence, isOnRemoteNode } from '../observe/self.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import {
   type ActionResult,
@@ -214,6 +214,11 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   if (ganetiPresence(env, parameters.dataDir) === 'not-installed') {
     return notInstalled('the master role was not taken');
   }
+  if (isOnRemoteNode(env))
+    return failure(
+      'GNH101',
+      'This is a Pacemaker Remote node; the master role was not taken. Run: gnt-ha check',
+    );
   const deadline = deadlineIn(env.clock, call.timeoutMs, 5_000);
   return await withStartMarker(env, () => startWithin(context, deadline));
 }

@@ -18,10 +18,11 @@ import { forgetUnchanged, readChangeMarks, rememberUnchanged } from '../observe/
 import { observeForAgent } from '../observe/cluster.ts';
 import { confirmMasterRole } from '../observe/master-role.ts';
 import { readKnownOfflineSerial } from '../observe/peers.ts';
-import { findOwnName, publishCandidateAttribute } from '../observe/self.ts';
+import { findOwnName, isOnRemoteNode, publishCandidateAttribute } from '../observe/self.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { hasRemoteNodes } from '../pacemaker/crm-mon.ts';
 import { isRoleStarting } from '../state/run-state.ts';
 import { runMasterPass } from './master-pass.ts';
 import {
@@ -162,6 +163,8 @@ async function passWithin(
   const context = { ...within, env };
   const me = await findOwnName(env, call, ssconf.nodeList);
   if (me.kind === 'unknown') return [{ code: 'GNH007', text: me.text }];
+  if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.name))
+    return options.trigger === 'notify' ? [] : await runRemotePass(context, ssconf, me.name);
   const takeSnapshot = (): Promise<ClusterSnapshot> =>
     observeForAgent(context, ssconf, options.notifiedFenced);
   const status = await masterStatus(context, ssconf, me.name);
@@ -194,9 +197,20 @@ async function passWithin(
   ];
   // These problems can end without a change that this node notices. The next monitor must check again, or it would
   // report them for too long.
-  if (outcome.recheck || offline.length > 0 || silent.length > 0) forgetUnchanged(env);
+  if (outcome.recheck || offline.length > 0 || silent.length > 0 || hasRemoteNodes(outcome.view?.answer))
+    forgetUnchanged(env);
   else rememberUnchanged(env, changeMarks, reasons);
   return reasons;
+}
+
+/**
+ * A remote node never decides, so it does not observe the cluster. Otherwise a hundred nodes would fetch Pacemaker's
+ * whole state from the members for each monitor. A master candidate needs the full pass: it may run master daemons.
+ */
+async function runRemotePass(context: ActionContext, ssconf: Ssconf, me: string): Promise<readonly Reason[]> {
+  const { env, call } = context;
+  await publishCandidateAttribute(env, false, call.onNode ?? env.host.nodename, undefined);
+  return await checkOwnOffline(context, ssconf, me);
 }
 
 /**

@@ -273,8 +273,8 @@ function nodeStatus(node: string, inspection: Inspection): NodeStatus {
   };
 }
 
-function flagsOf({ online, pending, unclean, standby, maintenance, shutdown }: PacemakerNode): string {
-  const flags = { pending, unclean, standby, maintenance, shutdown };
+function flagsOf({ type, online, pending, unclean, standby, maintenance, shutdown }: PacemakerNode): string {
+  const flags = { remote: type === 'remote', pending, unclean, standby, maintenance, shutdown };
   const set = Object.entries(flags).flatMap(([name, on]) => (on ? [name] : []));
   return [online ? 'online' : 'offline', ...set].join(' ');
 }

@@ -60,7 +60,7 @@ export const CHANGES_STATE: Readonly<Record<StateRule, string>> = {
   'not-mapped': 'a Pacemaker node of that name. NAME-REMEDY',
   'ambiguous-name': 'only one entry in Pacemaker that fits. NAME-REMEDY',
   'not-in-pacemaker': 'the node in the list of `crm_node --list`',
-  'not-a-cluster-node': 'nothing: only full cluster nodes have a state, remote nodes do not',
+  'not-a-cluster-node': 'nothing: only members and remote nodes have a state',
   online: "its leaving Corosync's membership",
   pending: 'the end of its joining, or its leaving',
   'corosync-member': "its leaving Corosync's membership",
@@ -80,6 +80,7 @@ export const CHANGES_STATE: Readonly<Record<StateRule, string>> = {
     'a new fencing (`pcs stonith fence PCMK-NODE --off`), or its return. Without a fencing older than a minute, also: no more answers from it',
   'fencing-under-way': 'the end of its fencing',
   'gone-without-quorum': 'quorum in this partition, or its return',
+  'remote-disconnected': 'its return, or a fencing (`pcs stonith fence PCMK-NODE --off`)',
   'clean-stop': 'its return, or a fencing',
   'simulated-unproven': 'the end of the simulation: remove fencing-unproven in /etc/ganeti-ha/simulate.d',
 };

@@ -132,6 +132,7 @@ function describePacemakerState(name: string, seen: CrmMonNode | undefined): str
     ...(seen.type === 'member' ? [] : [`a ${seen.type} node`]),
     ...(seen.pending ? ['joining'] : []),
     seen.unclean ? 'unclean' : 'not unclean',
+    ...(seen.fencedSinceConnected === true ? ['fenced since its last connection'] : []),
     seen.expectedUp ? 'expected up' : 'not expected up',
     ...(seen.standby ? ['standby'] : []),
     ...(seen.maintenance ? ['maintenance'] : []),
@@ -141,6 +142,7 @@ function describePacemakerState(name: string, seen: CrmMonNode | undefined): str
 }
 
 function describeMembership(name: string, { corosyncMember, seen }: NodeFacts): string | undefined {
+  if (seen?.type === 'remote') return undefined;
   if (corosyncMember === undefined) {
     return seen === undefined || seen.online ? undefined : 'its membership could not be read';
   }

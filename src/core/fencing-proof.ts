@@ -69,6 +69,7 @@ export interface Snapshot {
 
 interface SeenNode {
   readonly name: string;
+  readonly type?: string;
   readonly online: boolean;
   readonly pending: boolean;
 }
@@ -253,7 +254,9 @@ function updateNode(
   const presence = presenceOf(name, snapshot);
   const gap = findObservationGap(previous, memory, snapshot.ring, nowMs);
   const back = presence === 'member' ? findPossibleRejoin(previous, snapshot.ring) : undefined;
-  const doubt = gap ?? back;
+  // The ring says nothing about a remote node. `limitRemoteEvidence` finds out whether such a node has rejoined.
+  const isRemote = snapshot.nodes.some((node) => node.name === name && node.type === 'remote');
+  const doubt = isRemote && memory !== undefined ? undefined : (gap ?? back);
   const kept = (memory?.events ?? []).map((event) => withDoubt(event, doubt));
   const known = new Set([...(memory?.baseline ?? []), ...kept.map(({ id }) => id)]);
   const arrived = snapshot.fenceEvents

@@ -36,6 +36,7 @@ export type StateRule =
   | 'gone-but-answers'
   | 'fencing-under-way'
   | 'gone-without-quorum'
+  | 'remote-disconnected'
   | 'clean-stop'
   | 'simulated-unproven';
 
@@ -57,6 +58,7 @@ export interface CrmMonNode {
   readonly maintenance: boolean;
   readonly shutdown: boolean;
   readonly expectedUp: boolean;
+  readonly fencedSinceConnected?: boolean;
 }
 
 type Mapping =
@@ -108,7 +110,7 @@ export function determineNodeState(facts: NodeFacts, cluster: ClusterFacts): Obs
   if (seen === undefined) {
     return unknownState(node, 'not-in-pacemaker', `Pacemaker does not list ${mapping.pacemaker}`);
   }
-  if (seen.type !== 'member') {
+  if (seen.type !== 'member' && seen.type !== 'remote') {
     return unknownState(node, 'not-a-cluster-node', `${seen.name} is a ${seen.type} node for Pacemaker`);
   }
   const living = signsOfLife(seen, facts.corosyncMember);
@@ -178,6 +180,21 @@ function determineUnfenced(
       'fence-history-not-known',
       `${seen.name} is offline, and the fencer did not answer`,
     );
+  }
+  return determineLeft(node, seen, cluster);
+}
+
+/** Pacemaker never expects a remote node up. So where it would not fence, a lost connection looks like a clean shutdown. */
+function determineLeft(
+  node: string,
+  seen: CrmMonNode,
+  cluster: Extract<ClusterFacts, { kind: 'ok' }>,
+): ObservedNodeState {
+  const wouldFence =
+    cluster.stonithEnabled && cluster.quorum && !cluster.maintenanceMode && !seen.maintenance;
+  if (seen.type === 'remote' && !wouldFence) {
+    const text = `no member is connected to the remote node ${seen.name}, and Pacemaker does not fence it now`;
+    return unknownState(node, 'remote-disconnected', text);
   }
   const reason: StateReason = {
     rule: 'clean-stop',
@@ -293,15 +310,30 @@ export function collectNodeFacts(node: string, input: NodeStateInput): NodeFacts
     text: `${node} was not mapped to a Pacemaker node`,
   };
   const name = mapping.kind === 'mapped' ? mapping.pacemaker : '';
+  const seen = state?.nodes.find((candidate) => candidate.name === name);
   return {
     node,
     mapping,
-    seen: state?.nodes.find((candidate) => candidate.name === name),
+    seen,
     corosyncMember: input.corosyncMembers?.includes(name),
-    fencing: findFencingEvidence(input.observations, name),
+    fencing: limitRemoteEvidence(findFencingEvidence(input.observations, name), seen),
     openFencing: state === undefined ? undefined : findUnfinishedFencing(name, state.fenceEvents),
     notifiedFenced: input.notifiedFenced.includes(name),
     simulatedUnproven: input.simulatedUnproven,
+  };
+}
+
+/**
+ * A remote node can rejoin and leave between two observations without a trace in Corosync. So Pacemaker must confirm
+ * that the fencing came after the last connection. Scenario: an-old-fencing-of-a-remote-node-is-no-proof-after-it-rejoined.
+ */
+function limitRemoteEvidence(fencing: FencingEvidence, seen: CrmMonNode | undefined): FencingEvidence {
+  if (fencing.kind !== 'proof' || seen?.type !== 'remote' || seen.fencedSinceConnected === true)
+    return fencing;
+  return {
+    ...fencing,
+    kind: 'not-observed',
+    text: `${fencing.text}, but a member may have connected to it since`,
   };
 }
 

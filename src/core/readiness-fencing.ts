@@ -34,7 +34,7 @@ interface FencingFacts {
   readonly state: ClusterState;
   readonly setup: PacemakerSetup;
   readonly report: FencingReport;
-  /** Full cluster nodes, by Pacemaker's names. */
+  /** Members and remote nodes, by Pacemaker's names. */
   readonly nodes: readonly string[];
   readonly bans: readonly { readonly resource: string; readonly node: string; readonly kind: string }[];
 }
@@ -46,7 +46,9 @@ function withFencing(facts: ReadinessFacts, judge: (facts: FencingFacts) => Find
   if (!answer.state.stonithEnabled) return ok('not asked, because fencing is off');
   if (setup === undefined) return CONFIGURATION_UNREADABLE;
   if (fencing.kind === 'unknown') return unknown(fencing.message, 'See: crm_mon -1');
-  const nodes = answer.state.nodes.filter(({ type }) => type === 'member').map(({ name }) => name);
+  const nodes = answer.state.nodes
+    .filter(({ type }) => type === 'member' || type === 'remote')
+    .map(({ name }) => name);
   return judge({ state: answer.state, setup, report: fencing.report, nodes, bans: placement.bans });
 }
 
@@ -81,14 +83,15 @@ function isHidden({ report }: FencingFacts, { id, hosts }: DeviceSetup): boolean
   return hosts === undefined && ![...report.usableHere.values()].some((ids) => ids.includes(id));
 }
 
-/** A node that has failed cannot fence itself. */
+/** A node that has failed cannot fence itself. A remote node fences nobody. */
 function findOtherUsers(facts: FencingFacts): Finding {
-  const { nodes, bans } = facts;
+  const { nodes, bans, state } = facts;
+  const members = state.nodes.filter(({ type }) => type === 'member').map(({ name }) => name);
   const mayUse = (device: string, node: string): boolean =>
     !bans.some((ban) => ban.kind === 'banned' && ban.resource === device && ban.node === node);
   const alone = nodes.filter((target) => {
     const devices = devicesFor(facts, target);
-    const others = nodes.filter((node) => node !== target);
+    const others = members.filter((node) => node !== target);
     return devices.length > 0 && !devices.some((device) => others.some((node) => mayUse(device, node)));
   });
   return alone.length === 0

@@ -1,4 +1,6 @@
+import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import type { AgentSetup } from '../pacemaker/setup.ts';
+import { pacemakerNameOf } from './names.ts';
 import { pauseReason } from './overrides.ts';
 import type { Finding, Question, ReadinessFacts } from './readiness.ts';
 import {
@@ -134,7 +136,7 @@ function judgeQuorum(facts: ReadinessFacts): Finding {
   const { answer } = facts.snapshot.cluster;
   if (answer.kind === 'unavailable') return pacemakerSilent(facts);
   const down = answer.state.nodes
-    .filter(({ online, pending }) => !online && !pending)
+    .filter(({ type, online, pending }) => type === 'member' && !online && !pending)
     .map(({ name }) => name);
   const remedy =
     down.length === 0 ? 'See the line two-nodes, or add a node' : `Bring back ${down.join(', ')}`;
@@ -170,7 +172,7 @@ function judgeNames(facts: ReadinessFacts): Finding {
   const wrong = [...names.byGaneti.values()].flatMap((match) => (match.kind === 'mapped' ? [] : [match]));
   const [first] = wrong;
   return first === undefined
-    ? ok('each Ganeti node is one node in Pacemaker')
+    ? (findDisconnected(facts) ?? ok('each Ganeti node is one node in Pacemaker'))
     : failed(wrong.map(({ text }) => text).join('; '), first.remedy);
 }
 
@@ -194,11 +196,40 @@ function judgeSuccessors(facts: ReadinessFacts): Finding {
   const successors = successorsOf(ssconf, cluster, facts.placement);
   if (successors === undefined) return failed('there is no resource for the master role', SETUP);
   return successors.able.length > 0
-    ? ok(`the master role could move to ${successors.able.join(', ')}`)
+    ? (findRemoteCandidates(facts) ?? ok(`the master role could move to ${successors.able.join(', ')}`))
     : failed(
         `no other node could take the master role: ${obstaclesText(successors)}`,
         successors.remedy ?? SETUP,
       );
+}
+
+/** Returns those of these Ganeti nodes that are remote nodes, as Pacemaker sees them. */
+function remoteNodesAmong({ snapshot }: ReadinessFacts, nodes: readonly string[]): readonly PacemakerNode[] {
+  const { answer, names } = snapshot.cluster;
+  const wanted = nodes.map((node) => pacemakerNameOf(names, node));
+  const known = answer.kind === 'ok' ? answer.state.nodes : [];
+  return known.filter(({ name, type }) => type === 'remote' && wanted.includes(name));
+}
+
+/** A missing member shows in the quorum. A missing remote node would show nowhere. */
+function findDisconnected(facts: ReadinessFacts): Finding | undefined {
+  const { nodeList, offlineNodes } = facts.snapshot.ssconf;
+  const inService = nodeList.filter((node) => !offlineNodes.includes(node));
+  const down = remoteNodesAmong(facts, inService).flatMap(({ name, online }) => (online ? [] : [name]));
+  if (down.length === 0) return undefined;
+  return failed(
+    `no member is connected to ${down.join(', ')}, so a failure there is not noticed`,
+    `Start pacemaker_remote there. Then run: crm_resource --cleanup --resource ${down[0]}`,
+  );
+}
+
+function findRemoteCandidates(facts: ReadinessFacts): Finding | undefined {
+  const names = remoteNodesAmong(facts, facts.snapshot.ssconf.masterCandidates).map(({ name }) => name);
+  if (names.length === 0) return undefined;
+  return warning(
+    `remote nodes are master candidates, but never take the role: ${names.join(', ')}`,
+    'Run for each: gnt-node modify --master-capable=no --auto-promote NODE',
+  );
 }
 
 function judgePause({ snapshot: { cluster, overrides, nowMs } }: ReadinessFacts): Finding {

@@ -130,7 +130,7 @@ export function planRemoteRemovals(facts: SetupFacts): readonly MembershipStep[]
   ]);
 }
 
-/** Takes back `planRemoteNodes`. Offline nodes are left out: Ganeti might make them candidates, and so set them online. */
+/** Undoes `planRemoteNodes`. Offline nodes are left out: Ganeti might make them candidates, and so set them online. */
 export function planRemoteUndo(facts: SetupFacts): readonly MembershipStep[] {
   const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
   const remote = online.filter((node) => isRemoteNow(facts, node));

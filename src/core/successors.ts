@@ -32,7 +32,13 @@ export function successorsOf(
   const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
   if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
   const { maintenanceMode, nodes } = answer.state;
-  const others = ssconf.nodeList.filter((node) => node !== ssconf.masterNode);
+  // A remote node never takes the role, and no remedy changes that.
+  const remote = new Set<string | undefined>(
+    nodes.flatMap(({ name, type }) => (type === 'remote' ? [name] : [])),
+  );
+  const others = ssconf.nodeList.filter(
+    (node) => node !== ssconf.masterNode && !remote.has(pacemakerNameOf(names, node)),
+  );
   const unable = others.flatMap((node): readonly Obstacle[] => {
     const name = pacemakerNameOf(names, node);
     const seen = nodes.find((one) => one.name === name);

@@ -2,7 +2,7 @@ import { askConfigurations, askNodeRole } from '../ganeti/confd.ts';
 import { isDown, probeNoded } from '../ganeti/probes.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { findOwnName } from './self.ts';
+import { findOwnName, isOnRemoteNode } from './self.ts';
 
 /** The facts behind the promotion score. */
 export interface Candidacy {
@@ -33,7 +33,7 @@ const NO_CANDIDATE: Candidacy = {
  */
 export async function assessCandidacy(context: ActionContext): Promise<Candidacy> {
   const { env, call, parameters, simulations } = context;
-  if (simulations.active('not-candidate') !== undefined) return NO_CANDIDATE;
+  if (simulations.active('not-candidate') !== undefined || isOnRemoteNode(env)) return NO_CANDIDATE;
   const read = readSsconf(env.files, parameters.dataDir);
   if (read.kind !== 'ok') return NO_CANDIDATE;
   const { ssconf } = read;

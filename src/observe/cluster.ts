@@ -8,7 +8,7 @@ import type { Env } from '../env/env.ts';
 import { CLOCK_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK } from '../env/paths.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { readSimulations, type Simulations } from '../ocf/simulation.ts';
-import { type ClusterAnswer, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { type ClusterAnswer, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { corosyncMembers, ringSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, readStateFile } from '../state/state-file.ts';
@@ -201,6 +201,11 @@ export function observeForCommand(env: Env, ganetiNodes: readonly string[]): Pro
 }
 
 /** Whether the snapshot is at most `maxAgeMs` old, and no node has joined or left since. */
-export function isStillValid(env: Env, { observedMs, ring }: ClusterSnapshot, maxAgeMs: number): boolean {
+export function isStillValid(
+  env: Env,
+  { observedMs, ring, answer }: ClusterSnapshot,
+  maxAgeMs: number,
+): boolean {
+  if (hasRemoteNodes(answer)) return false;
   return env.clock.monotonic() - observedMs < maxAgeMs && ring !== undefined && ring === ringSequence(env);
 }

@@ -27,7 +27,10 @@ export async function observeReadiness(
   dirs: Dirs,
 ): Promise<ReadinessFacts> {
   const { answer } = snapshot.cluster;
-  const nodes = answer.kind === 'ok' ? answer.state.nodes.filter(({ type }) => type === 'member') : [];
+  const nodes =
+    answer.kind === 'ok'
+      ? answer.state.nodes.filter(({ type }) => type === 'member' || type === 'remote')
+      : [];
   const names = nodes.map(({ name }) => name);
   const [placement, setup, fencing, master] = await Promise.all([
     queryPlacement(env, TIMEOUT_MS),

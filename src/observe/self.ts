@@ -91,6 +91,14 @@ export async function identifyNode(
   return me.name === master ? 'ours' : 'another';
 }
 
+/**
+ * Whether Pacemaker Remote has called this agent. Such a node must never be master: it has no quorum of its own, and
+ * nobody stops its resources when it is cut off.
+ */
+export function isOnRemoteNode({ vars }: Pick<Env, 'vars'>): boolean {
+  return /^pacemaker[-_]remoted$/.test(vars.PCMK_service ?? '');
+}
+
 /** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
 const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
 
@@ -106,7 +114,7 @@ export async function publishCandidateAttribute(
   pacemakerName: string,
   answer: ClusterAnswer | undefined,
 ): Promise<void> {
-  const wanted = candidate ? 'true' : 'false';
+  const wanted = candidate && !isOnRemoteNode(env) ? 'true' : 'false';
   const own =
     answer?.kind === 'ok'
       ? answer.state.nodes.find(({ name }) => isSameNode(name, pacemakerName))

@@ -22,7 +22,7 @@ export interface PacemakerNode {
   /** Pacemaker's name. It can differ from the Ganeti name: compare the two only with core/names.ts. */
   readonly name: string;
   readonly id: string;
-  /** `member`, `remote`, `ping`, or a new type of a later Pacemaker. */
+  /** `member`, `remote`, `guest`, `ping`, or a new type of a later Pacemaker. */
   readonly type: string;
   /** With fencing enabled this means "member of Corosync's membership according to the CIB", not "usable". */
   readonly online: boolean;
@@ -35,6 +35,8 @@ export interface PacemakerNode {
   readonly shutdown: boolean;
   /** False after a clean shutdown, but also after fencing. */
   readonly expectedUp: boolean;
+  /** Only for a remote node: it was fenced, and no member has connected to it since. */
+  readonly fencedSinceConnected?: boolean;
   /**
    * crm_mon prints attributes only for online nodes (pe_output.c, node_attribute_list; 2.1.5 and 3.0.2).
    * `ganeti-name` is known for all nodes, from the configuration on disk.
@@ -143,19 +145,51 @@ const ARGS = [
 ] as const;
 
 /**
- * Asks Pacemaker on this node for the state of the cluster, with one process. Returns `unavailable` after a timeout,
+ * Asks Pacemaker on this node for the state of the cluster. Returns `unavailable` after a timeout,
  * an error such as exit code 102 (not connected), or output that cannot be read.
  */
 export async function queryClusterState(env: Env, timeoutMs: number): Promise<ClusterAnswer> {
   // UTC, because the id of a fencing event contains the printed time.
   const outcome = await env.run({ program: 'crm_mon', args: ARGS, timeoutMs, env: { TZ: 'UTC' } });
   if (outcome.kind === 'exited' && outcome.code === 0) {
-    return await parseClusterState(outcome.stdout, await permanentGanetiNames(env));
+    const answer = await parseClusterState(outcome.stdout, await permanentGanetiNames(env));
+    if (answer.kind !== 'ok' || !hasRemoteNodes(answer)) return answer;
+    return await addRemoteStatus(env, answer.state, timeoutMs);
   }
   return {
     kind: 'unavailable',
     message: `crm_mon did not report the state of the cluster: ${describeOutcome(outcome)}`,
   };
+}
+
+/** Remote nodes come and go without a change of Corosync's ring. An unchanged ring then proves nothing. */
+export function hasRemoteNodes(answer: ClusterAnswer | undefined): boolean {
+  return answer?.kind === 'ok' && answer.state.nodes.some(({ type }) => type === 'remote');
+}
+
+const STATUS_ARGS = ['--query', '--xpath', '/cib/status/node_state', '--no-children'] as const;
+
+/**
+ * Adds what only the status section knows about remote nodes. A fencing sets `node_fenced` to its time, and each new
+ * connection sets it to 0 (controld_remote_ra.c, remote_node_up). `in_ccm` is needed because crm_mon shows a dead node
+ * as online while a member tries to connect.
+ */
+async function addRemoteStatus(env: Env, state: ClusterState, timeoutMs: number): Promise<ClusterAnswer> {
+  const outcome = await env.run({ program: 'cibadmin', args: STATUS_ARGS, timeoutMs });
+  const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
+  if (root === undefined) {
+    const message = `cibadmin did not report the state of the remote nodes: ${describeOutcome(outcome)}`;
+    return { kind: 'unavailable', message };
+  }
+  const entries = new Map([root, ...root.children].map(({ attributes }) => [attributes.uname, attributes]));
+  const nodes = state.nodes.map((node) => {
+    if (node.type !== 'remote') return node;
+    const { in_ccm: connected, node_fenced: fenced } = entries.get(node.name) ?? {};
+    // Since Pacemaker 2.1.7 `in_ccm` is a time.
+    const online = node.online && (connected === 'true' || Number(connected) > 0);
+    return { ...node, online, pending: node.pending && online, fencedSinceConnected: Number(fenced) > 0 };
+  });
+  return { kind: 'ok', state: { ...state, nodes } };
 }
 
 /**
@@ -225,7 +259,8 @@ function readNode(
   return {
     name,
     id: id ?? '',
-    type: type ?? '',
+    // crm_mon also calls virtual machines and containers remote. No fence device switches them off.
+    type: node.attributes.id_as_resource === undefined ? (type ?? '') : 'guest',
     online: readFlag(node, 'online'),
     pending: readFlag(node, 'pending'),
     unclean: readFlag(node, 'unclean'),

@@ -198,6 +198,8 @@ export function countTolerableFailures(env: Pick<Env, 'files'>, answer: ClusterA
   if (answer.kind === 'unavailable' || corosync.kind === 'unknown') return null;
   const { nodes, twoNode, others } = corosync.conf;
   if (nodes === 0 || others.some((name) => !name.startsWith('totem.'))) return null;
-  const up = answer.state.nodes.filter(({ online, pending }) => online || pending).length;
+  const up = answer.state.nodes.filter(
+    ({ type, online, pending }) => type === 'member' && (online || pending),
+  ).length;
   return Math.max(0, up - (twoNode ? 1 : Math.floor(nodes / 2) + 1));
 }

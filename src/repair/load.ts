@@ -205,6 +205,7 @@ const UNPROVEN_RULES: ReadonlySet<StateRule> = new Set([
   'maintenance',
   'gone-without-quorum',
   'fenced-but-unclean',
+  'remote-disconnected',
   'membership-not-known',
 ]);
 

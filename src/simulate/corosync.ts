@@ -58,6 +58,8 @@ export interface Corosync {
 interface CorosyncOptions extends VoteOptions {
   /** The token timeout. The consensus timeout is 1.2 times as long. */
   readonly tokenMs: number;
+  /** The hosts that run corosync. Default: all. */
+  readonly hosts?: readonly SimHost[];
 }
 
 interface MembershipListener {
@@ -96,7 +98,8 @@ export function simulatedCorosync(
   options: CorosyncOptions,
   listener: MembershipListener,
 ): Corosync {
-  const daemons = world.hosts.map(newDaemon);
+  const listed = options.hosts ?? world.hosts;
+  const daemons = listed.map(newDaemon);
   const byHost = new Map(daemons.map((daemon) => [daemon.host, daemon]));
   /** Hosts that were stopped cleanly. The other hosts do not wait for them. */
   const cleanlyStopped = new Set<SimHost>();
@@ -104,9 +107,9 @@ export function simulatedCorosync(
   const conf = buildCorosyncConf(
     options,
     options.tokenMs,
-    world.hosts.map(({ name }) => name),
+    listed.map(({ name }) => name),
   );
-  for (const { disk } of world.hosts) disk.write(COROSYNC_CONF, conf);
+  for (const { disk } of listed) disk.write(COROSYNC_CONF, conf);
 
   const runningOf = (hosts: readonly SimHost[]): readonly Daemon[] =>
     hosts.flatMap((host) => byHost.get(host) ?? []).filter(isUp);
@@ -238,7 +241,7 @@ export function simulatedCorosync(
       runs: new Map(),
       due: undefined,
       allSeen: false,
-      expectedVotes: world.hosts.length,
+      expectedVotes: listed.length,
       lastSequence: 0,
     };
   }

@@ -13,12 +13,14 @@ import {
   type ResourceId,
   runningMembers,
 } from './pacemaker-model.ts';
+import { nodeStatesXml } from './pacemaker-remote.ts';
 import { countDevices } from './pacemaker-scheduler.ts';
 import { SCENARIO_START_MS } from './process.ts';
 import type { SimHost } from './world.ts';
 
 /** Writes the configuration to a member's disk, as Pacemaker does after each change. */
 export function writeCib({ configuration, members }: Cluster, member: Member): void {
+  if (member.isRemote) return;
   const nodes = members.map(({ name, id }) => {
     const pairs = [...(configuration.permanent.get(name) ?? [])];
     return `<node id="${id}" uname="${name}"><instance_attributes id="nodes-${id}">${nvpairs(`nodes-${id}`, pairs)}</instance_attributes></node>`;
@@ -200,7 +202,7 @@ function nodeLine(status: NodeStatus, configuration: Configuration, { dc, device
   const agents = RESOURCES.filter((resource) => getRecord(history, resource).active).length;
   const active = flags.counts ? agents + countDevices(devices, member.name) : 0;
   const featureSet = crmd ? ' feature_set="3.16.1"' : inCcm ? ' feature_set="&lt;3.15.1"' : '';
-  return `    <node name="${member.name}" id="${member.id}" online="${flags.online}" standby="${flags.standby}" standby_onfail="false" maintenance="${flags.maintenance}" pending="${flags.pending}" unclean="${flags.unclean}" health="green"${featureSet} shutdown="${flags.shutdown}" expected_up="${flags.expectedUp}" is_dc="${member === dc}" resources_running="${active}" type="member"/>`;
+  return `    <node name="${member.name}" id="${member.id}" online="${flags.online || status.connecting === true}" standby="${flags.standby}" standby_onfail="false" maintenance="${flags.maintenance}" pending="${flags.pending}" unclean="${flags.unclean}" health="green"${featureSet} shutdown="${flags.shutdown}" expected_up="${flags.expectedUp}" is_dc="${member === dc}" resources_running="${active}" type="${member.isRemote ? 'remote' : 'member'}"/>`;
 }
 
 /** crm_mon lists attributes of online nodes only, and never `standby` (pe_output.c, node_attribute_list). */
@@ -300,7 +302,7 @@ export function addCrmPrograms(
     switch (args[0]) {
       case '--list':
       case '-l':
-        return exited(0, members.map((one) => crmNodeLine(partition, one)).join(''));
+        return exited(0, members.map((one) => (one.isRemote ? '' : crmNodeLine(partition, one))).join(''));
       case '--quorum':
       case '-q':
         return exited(partition.quorate ? 0 : EXIT_NO_QUORUM, partition.quorate ? '1\n' : '0\n');
@@ -342,9 +344,9 @@ export function addCrmPrograms(
     return exited(0, '');
   });
 
-  program('cibadmin', SMALL_PROGRAM_MS, (member, _, { args }) =>
+  program('cibadmin', SMALL_PROGRAM_MS, (member, partition, { args }) =>
     args.includes('--query')
-      ? exited(0, crmConfigXml(configuration, member))
+      ? exited(0, args.includes('--xpath') ? nodeStatesXml(partition) : crmConfigXml(configuration, member))
       : exited(EXIT_USAGE, '', 'usage'),
   );
 

@@ -3,6 +3,7 @@ import {
   type Cluster,
   downStatus,
   type FencingEvent,
+  fullMembers,
   type Member,
   markChanged,
   type Partition,
@@ -113,7 +114,7 @@ export function shareHistory(members: readonly Member[]): void {
 function markFenced(partition: Partition, target: Member): void {
   const status = partition.nodes.get(target.name);
   if (status === undefined) return;
-  update(status, { seen: true, ...downStatus() });
+  update(status, { seen: true, fenced: true, ...downStatus() });
   partition.attempts.delete(target.name);
   markChanged(partition);
 }
@@ -153,7 +154,7 @@ function switchPower(cluster: Cluster, target: Member, action: string): void {
 /** Chooses the member that does the fencing. The member that asked does it only if nobody else can. */
 function delegateOf(cluster: Cluster, { origin, target }: FencingOrder): Member {
   const { partition } = origin;
-  const others = partition === undefined ? [] : runningMembers(partition, cluster.members);
+  const others = partition === undefined ? [] : fullMembers(partition, cluster.members);
   return (
     others.find((one) => one !== target && one !== origin) ??
     (origin === target ? (others[0] ?? origin) : origin)

@@ -1,5 +1,6 @@
 import { nodesBeingMarked } from '../core/jobs.ts';
 import type { OfflineEvent } from '../core/limits.ts';
+import { resolveName } from '../core/names.ts';
 import { offlineEvents } from '../core/offline.ts';
 import { settingsFromTags } from '../core/settings.ts';
 import type { GanetiFacts } from '../core/snapshot.ts';
@@ -230,6 +231,7 @@ function clusterOf(
 ): Omit<ScenarioCluster, NodeFields | MembershipFields | 'not_vm_capable'> {
   return {
     hosts: ssconf.nodeList,
+    remote: (roles?.remoteNodes ?? []).flatMap((name) => resolveName(name, ssconf.nodeList) ?? []),
     domain: '',
     master: ssconf.masterNode,
     tags: [...ssconf.clusterTags],

@@ -6,6 +6,7 @@ import {
   type Cluster,
   copyHistory,
   downStatus,
+  fullMembers,
   type Member,
   markChanged,
   type NodeStatus,
@@ -101,7 +102,9 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
 
   /** Hosts on the other side of a split continue to use the old partition. */
   function hasOtherSide(old: Partition, inRing: readonly Member[]): boolean {
-    return members.some((one) => one.partition === old && !inRing.includes(one) && one.host.on);
+    return members.some(
+      (one) => one.partition === old && !one.isRemote && !inRing.includes(one) && one.host.on,
+    );
   }
 
   function end(old: Partition): void {
@@ -121,20 +124,20 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
   function electDc(partition: Partition): void {
     partition.dc = undefined;
     markChanged(partition);
-    const voters = runningMembers(partition, members);
+    const voters = fullMembers(partition, members);
     if (voters.length === 0) return;
     const established = [...partition.nodes.values()].some(({ join: joinState }) => joinState === 'member');
     const begun = Math.min(...voters.map(({ startedMs }) => startedMs)) + cluster.dcDeadtimeMs;
     const waitMs = established ? ELECTION_MS : Math.max(ELECTION_MS, begun - world.clock.now());
     world.clock.after(waitMs, () => {
       if (partition.over || partition.dc !== undefined) return;
-      const [winner] = runningMembers(partition, members).toSorted(
+      const [winner] = fullMembers(partition, members).toSorted(
         (a, b) => a.startedMs - b.startedMs || a.id - b.id,
       );
       if (winner === undefined) return;
       partition.dc = winner;
       world.log(winner.host, 'pacemaker: DC');
-      for (const one of runningMembers(partition, members)) {
+      for (const one of fullMembers(partition, members)) {
         const status = partition.nodes.get(one.name);
         const stays = status?.join === 'member' && status.crmd && status.history === one.history;
         if (!stays) join(partition, one);
@@ -181,7 +184,7 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
 
   function pacemakerStarted(member: Member): void {
     const { partition } = member;
-    if (partition === undefined) return;
+    if (partition === undefined || member.isRemote) return;
     synchronize(runningMembers(partition, members));
     markChanged(partition);
     if (partition.dc === undefined) electDc(partition);
@@ -198,7 +201,7 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
       if (isClean) update(status, { expected: 'down', history: newHistory() });
     }
     markChanged(partition);
-    if (runningMembers(partition, members).length === 0) resetStatus(partition);
+    if (fullMembers(partition, members).length === 0) resetStatus(partition);
     else if (partition.dc === member) electDc(partition);
     // A clean shutdown was part of the current plan, which simply continues.
     if (!isClean || !partition.planning) changed(partition);
@@ -238,7 +241,7 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
 }
 
 function unseenStatus(member: Member): NodeStatus {
-  return { member, seen: false, ...downStatus() };
+  return { member, seen: false, fenced: false, ...downStatus() };
 }
 
 /** If several partitions merge, the one with a DC, quorum and most hosts continues. The others join it. */

@@ -44,6 +44,12 @@ export interface NodeStatus {
   expected: 'down' | 'member';
   shutdown: boolean;
   history: History;
+  /** The rest is for remote nodes. The last connection: to which start of the daemon, and when it last answered. */
+  connection?: { readonly run: number; readonly heardMs: number };
+  /** A member tries to connect. crm_mon shows the node as online meanwhile. */
+  connecting?: boolean;
+  /** Fenced since the last connection. */
+  fenced?: boolean;
 }
 
 /** Pacemaker on one host. */
@@ -51,6 +57,8 @@ export interface Member {
   readonly host: SimHost;
   readonly name: string;
   readonly id: number;
+  /** It runs Pacemaker Remote, and no corosync. */
+  readonly isRemote: boolean;
   pacemaker: 'stopped' | 'starting' | 'running';
   /** Counts the starts. A callback compares it, so that it does not act on a later start. */
   run: number;
@@ -251,6 +259,11 @@ export function runningMembers(partition: Partition, members: readonly Member[])
   return members.filter((one) => one.partition === partition && one.pacemaker === 'running' && one.host.on);
 }
 
+/** The same without remote nodes. Only these can be DC or fence a node. */
+export function fullMembers(partition: Partition, members: readonly Member[]): readonly Member[] {
+  return runningMembers(partition, members).filter(({ isRemote }) => !isRemote);
+}
+
 /** A dead DC is still listed until corosync reports its loss, but it decides nothing. */
 export function hasLivingDc({ dc }: Partition): boolean {
   return dc?.host.on === true && dc.pacemaker === 'running';
@@ -262,6 +275,8 @@ export function isAttributeOn(configuration: Configuration, node: string, attrib
 }
 
 export interface PacemakerOptions {
+  /** Names of the Pacemaker Remote nodes. */
+  readonly remote?: readonly string[];
   readonly stonithEnabled?: boolean;
   readonly stonithAction?: 'off' | 'reboot';
   readonly concurrentFencing?: boolean;
@@ -387,7 +402,7 @@ export interface NotifyLists {
 
 /** Environment variables of one agent call, as Pacemaker 2.1.5 sets them. */
 export function callVariables(
-  { name, id }: Member,
+  { name, id, isRemote }: Member,
   resource: ResourceId,
   configuration: Configuration,
   call: { readonly action: string; readonly intervalMs: number; readonly timeoutMs: number },
@@ -420,7 +435,7 @@ export function callVariables(
     OCF_RESOURCE_PROVIDER: 'ganeti',
     OCF_RESKEY_crm_feature_set: '3.16.1',
     HA_LOGFACILITY: 'daemon',
-    PCMK_service: 'pacemaker-execd',
+    PCMK_service: isRemote ? 'pacemaker-remoted' : 'pacemaker-execd',
     ...Object.fromEntries(parameters.map(([key, value]) => [`OCF_RESKEY_${key}`, value])),
     ...prefixed('', meta),
   };
@@ -496,7 +511,7 @@ export function flagsOf(status: NodeStatus, configuration: Configuration): NodeF
     standby: stoppedCleanly || isAttributeOn(configuration, status.member.name, 'standby'),
     maintenance: isAttributeOn(configuration, status.member.name, 'maintenance'),
     shutdown: status.shutdown,
-    expectedUp: expected === 'member',
+    expectedUp: expected === 'member' && !status.member.isRemote,
     usable: member && !unclean,
     counts: member || unclean,
   };

@@ -335,8 +335,13 @@ function planDevices(
   configuration: Configuration,
   quorum: boolean,
 ): ReadonlyMap<string, string> {
-  const may = ({ flags }: PlanNode): boolean =>
-    quorum && flags.usable && !flags.standby && !flags.shutdown && !flags.maintenance;
+  const may = ({ flags, status }: PlanNode): boolean =>
+    quorum &&
+    !status.member.isRemote &&
+    flags.usable &&
+    !flags.standby &&
+    !flags.shutdown &&
+    !flags.maintenance;
   const devices = configuration.fenceDevices ? nodes.map(({ name }) => name) : [];
   return placeDevices(
     devices,

@@ -17,6 +17,7 @@ import {
   runningMembers,
   type SimPacemaker,
 } from './pacemaker-model.ts';
+import { watchRemoteNodes } from './pacemaker-remote.ts';
 import type { SimHost, World } from './world.ts';
 
 /** Simulates what administrators do with `pcs`, `crm` and `stonith_admin`, and shows the cluster's state. */
@@ -174,9 +175,9 @@ function makeSimPacemaker(
 
 /** Adds corosync, Pacemaker and its tools to every host of the world. Call it before any host is powered on. */
 export function addPacemaker(world: World, options: PacemakerOptions = {}): SimPacemaker {
-  const hosts = world.hosts;
-  const members = hosts.map(newMember);
-  const configuration = makeConfiguration(options, hosts);
+  const hosts = world.hosts.filter(({ name }) => options.remote?.includes(name) !== true);
+  const members = world.hosts.map((host, index) => newMember(host, index, !hosts.includes(host)));
+  const configuration = makeConfiguration(options, world.hosts);
   const cluster: Cluster = {
     world,
     members,
@@ -197,6 +198,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
   const corosync = simulatedCorosync(
     world,
     {
+      hosts,
       twoNode,
       waitForAll: options.waitForAll ?? (twoNode || options.lastManStanding === true),
       lastManStanding: options.lastManStanding ?? false,
@@ -220,6 +222,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
   const pacemaker = makeSimPacemaker(cluster, daemons, changed);
   addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute);
   for (const member of members) writeCib(cluster, member);
+  watchRemoteNodes(cluster, changed);
 
   return pacemaker;
 
@@ -230,11 +233,12 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
   }
 }
 
-function newMember(host: SimHost, index: number): Member {
+function newMember(host: SimHost, index: number, isRemote: boolean): Member {
   return {
     host,
     name: host.name,
     id: index + 1,
+    isRemote,
     pacemaker: 'stopped',
     run: 0,
     startedMs: 0,

@@ -88,7 +88,9 @@ const INSTANCE = v.strictObject({
 /** The fields of `cluster.json`. Only `hosts` is required, so a file shows only what matters for its scenario. */
 export const CLUSTER_JSON = v.strictObject({
   /** Names, or a number: 3 means h1, h2 and h3. */
-  hosts: v.union([v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(99)), v.array(hostName)]),
+  hosts: v.union([v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(180)), v.array(hostName)]),
+  /** These hosts are Pacemaker Remote nodes. */
+  remote: v.optional(v.array(hostName), []),
   /** Domain of the Ganeti node names. If empty, they are the same as the Pacemaker names. */
   domain: v.optional(v.string(), 'lab.test'),
   /** The Ganeti master. Default: the first host. */
@@ -176,13 +178,14 @@ export function parseCluster(text: string, file: string): ScenarioCluster {
     candidates:
       given.candidates ??
       hosts
-        .filter((host) => ![...given.offline, ...given.not_master_capable].includes(host))
+        .filter((host) => ![...given.offline, ...given.not_master_capable, ...given.remote].includes(host))
         .slice(0, given.candidate_pool_size),
-    two_node: given.two_node ?? hosts.length === 2,
+    two_node: given.two_node ?? hosts.length - given.remote.length === 2,
   };
   const named = {
     master: [cluster.master],
     candidates: cluster.candidates,
+    remote: given.remote,
     drained: given.drained,
     offline: given.offline,
     not_master_capable: given.not_master_capable,

@@ -135,6 +135,7 @@ export async function startCluster(
     })),
   );
   const pacemaker: SimPacemaker = addPacemaker(world, {
+    remote: cluster.remote,
     stonithEnabled: cluster.stonith_enabled,
     stonithAction: cluster.stonith_action,
     concurrentFencing: cluster.concurrent_fencing,

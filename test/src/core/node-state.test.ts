@@ -283,8 +283,8 @@ describe('the node state if facts are missing or contradict each other', () => {
     ],
     ['not listed by Pacemaker', { seen: undefined, fencing: PROOF }, {}, 'unknown', 'not-in-pacemaker'],
     [
-      'a remote node',
-      { seen: { ...SEEN, type: 'remote' }, fencing: PROOF },
+      'a guest node',
+      { seen: { ...SEEN, type: 'guest' }, fencing: PROOF },
       {},
       'unknown',
       'not-a-cluster-node',

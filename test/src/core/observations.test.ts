@@ -298,3 +298,21 @@ describe('the saved observations', () => {
     });
   }
 });
+
+describe('many changes of the ring between two observations', () => {
+  const fenceEvents = [{ id: 'e', target: 'r', action: 'off', status: 'success', completedMs: 50_000 }];
+  for (const [type, kind] of [
+    ['member', 'not-observed'],
+    ['remote', 'proof'],
+  ] as const)
+    it(`make the fencing of a ${type} node "${kind}"`, () => {
+      const seen = (online: boolean) => ({
+        nodes: [{ name: 'r', type, online, pending: false }],
+        fenceHistoryKnown: true,
+        corosyncMembers: [],
+      });
+      const before = addObservation(undefined, { ...seen(true), fenceEvents: [], ring: 4 }, 0);
+      const after = addObservation(before, { ...seen(false), fenceEvents, ring: 40 }, 60_000);
+      assert.equal(findFencingEvidence(after, 'r').kind, kind);
+    });
+});

@@ -120,11 +120,39 @@ const fencing = (changes: Partial<typeof REPORT>): Partial<ReadinessFacts> => ({
   fencing: { kind: 'known', report: { ...REPORT, ...changes } },
 });
 
+/** `c` is a remote node. */
+function withRemote(online: boolean, masterCandidates = ['a', 'b']): Partial<ReadinessFacts> {
+  const nodes = [pacemakerNode('a'), pacemakerNode('b'), { ...pacemakerNode('c'), type: 'remote', online }];
+  const snapshot = withState({ nodes });
+  return { snapshot: { ...snapshot, ssconf: { ...snapshot.ssconf, masterCandidates } } };
+}
+
 const SILENT = { kind: 'unknown', message: 'no answer in time' } as const;
 
 /** One change of the healthy cluster, and the only questions that then have another answer than OK. */
 const CASES: readonly [string, Partial<ReadinessFacts>, Readonly<Record<string, ReadinessStatus>>][] = [
   ['nothing', {}, {}],
+  ['a remote node', withRemote(true), {}],
+  ['a remote node without a connection', withRemote(false), { names: 'failed' }],
+  ['a remote node that is a candidate', withRemote(true, NODES), { successor: 'warning' }],
+  ['a remote node as the only other candidate', withRemote(true, ['a', 'c']), { successor: 'failed' }],
+  [
+    'a remote node without a device',
+    {
+      ...withRemote(true),
+      ...setup({ devices: DEVICES.slice(0, 2) }),
+      ...fencing({ usableHere: new Map() }),
+    },
+    { 'fencing-device': 'failed' },
+  ],
+  [
+    'a device that only a remote node could use',
+    {
+      ...withRemote(true),
+      placement: { ...PLACEMENT, bans: [{ resource: 'fence-b', node: 'a', kind: 'banned', why: '' }] },
+    },
+    { 'fencing-elsewhere': 'failed' },
+  ],
   ['fencing off', { snapshot: withState({ stonithEnabled: false }) }, { 'fencing-enabled': 'failed' }],
   [
     'no answer of the fencer',
