@@ -4,13 +4,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import * as v from 'valibot';
-import { CHECK_EXIT_CODES } from '../../../src/cli/check.ts';
-import { CHECK_SHAPE } from '../../../src/cli/shapes.ts';
 import { READINESS_QUESTIONS, type ReadinessStatus } from '../../../src/core/readiness.ts';
 import { configurePcs } from '../configure.ts';
 import { addInstances, withBlockStorage } from '../instances.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
+import { check, waitUntilReady } from './ready.ts';
 
 type Change = string | ((lab: Lab) => Promise<unknown>);
 
@@ -232,13 +230,6 @@ const FAULTS: readonly Fault[] = [
   },
 ];
 
-async function check(lab: Lab): Promise<v.InferOutput<typeof CHECK_SHAPE>> {
-  const { code, stdout } = await lab.exec('h1', 'gnt-ha check -o json', { check: false, timeoutMs: 60_000 });
-  const readiness = v.parse(CHECK_SHAPE, JSON.parse(stdout));
-  assert.equal(code, CHECK_EXIT_CODES[readiness.status]);
-  return readiness;
-}
-
 /** Waits until the question has this answer. Pacemaker and Ganeti need a moment for each change. */
 async function waitForAnswer(lab: Lab, id: string, wanted: ReadinessStatus): Promise<void> {
   await lab.waitFor(
@@ -246,19 +237,6 @@ async function waitForAnswer(lab: Lab, id: string, wanted: ReadinessStatus): Pro
     async () => {
       const found = (await check(lab)).results.find((result) => result.id === id);
       return found?.status === wanted || new NotYet(JSON.stringify(found));
-    },
-    90_000,
-    500,
-  );
-}
-
-async function waitUntilReady(lab: Lab): Promise<void> {
-  await lab.waitFor(
-    'gnt-ha check finds no problem',
-    async () => {
-      const { results } = await check(lab);
-      const bad = results.filter(({ status }) => status !== 'ok');
-      return bad.length === 0 || new NotYet(JSON.stringify(bad));
     },
     90_000,
     500,

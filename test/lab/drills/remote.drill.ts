@@ -1,0 +1,162 @@
+// Three members and three Pacemaker Remote nodes, from `gnt-ha setup` to `--undo`.
+import assert from 'node:assert/strict';
+import { copyFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import * as v from 'valibot';
+import { STATUS_SHAPE } from '../../../src/cli/shapes.ts';
+import { addInstances, masterOf } from '../instances.ts';
+import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
+import { downloadedPackage } from '../layer/build.ts';
+import { fullName } from '../network.ts';
+import { waitForOffline } from '../timeline.ts';
+import { ownFolder } from './drill-lab.ts';
+import { MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './ready.ts';
+
+const REMOTE = ['h4', 'h5', 'h6'];
+
+/** As if only the packages were installed. They give each real host a key of its own. */
+const FORGET = `svc stop pacemaker; svc stop corosync
+rm -rf /etc/corosync/corosync.conf /etc/corosync/authkey /var/lib/pacemaker/cib/* /var/lib/corosync/*
+head -c 4096 /dev/urandom >/etc/pacemaker/authkey`;
+
+/** A lab host boots as a member. */
+const AFTER_BOOT = 'svc stop corosync; rm /etc/corosync/corosync.conf; service pacemaker_remote start';
+
+const SETUP = 'gnt-ha setup --fence lab --members 3';
+
+async function run(lab: Lab, host: string, script: string): Promise<string> {
+  return (await lab.exec(host, script, { timeoutMs: 300_000 })).stdout;
+}
+
+async function status(lab: Lab): Promise<v.InferOutput<typeof STATUS_SHAPE>> {
+  const { stdout } = await lab.exec('h1', 'gnt-ha status -o json', { check: false });
+  return v.parse(STATUS_SHAPE, JSON.parse(stdout));
+}
+
+async function stateOf(lab: Lab, host: string): Promise<string | undefined> {
+  return (await status(lab)).nodes.find(({ node }) => node === fullName(host))?.state;
+}
+
+async function waitForState(lab: Lab, host: string, wanted: string): Promise<void> {
+  const isThere = async (): Promise<true | NotYet> => {
+    const state = await stateOf(lab, host);
+    return state === wanted || new NotYet(String(state));
+  };
+  await lab.waitFor(`${host} ${wanted}`, isThere, 180_000, 1_000);
+}
+
+async function prepare(lab: Lab): Promise<void> {
+  const deb = await downloadedPackage('pacemaker-remote');
+  await Promise.all(lab.hosts.map((host) => run(lab, host, FORGET)));
+  await run(lab, 'h1', 'gnt-cluster modify --candidate-pool-size 3');
+  for (const host of REMOTE) {
+    await run(lab, 'h1', `gnt-node modify -C no ${host}`);
+    copyFileSync(deb, join(lab.paths.shared, host, 'remote.deb'));
+  }
+  await Promise.all(REMOTE.map((host) => run(lab, host, 'apt-get -qy install /lab/remote.deb')));
+  await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h6', tags: [MAY_FAIL_OVER] }]);
+}
+
+async function setUp(lab: Lab): Promise<void> {
+  assert.match(await run(lab, 'h1', `${SETUP} --dry-run`), /<primitive id="h6" .* type="remote"/);
+  assert.equal(await run(lab, 'h6', 'pidof pacemaker-remoted || true'), '', 'a dry run starts nothing');
+  assert.match(await run(lab, 'h1', `${SETUP} --yes`), /^Done/m);
+  assert.match(await run(lab, 'h1', 'gnt-ha setup --fence lab --yes'), /Nothing was changed/);
+  await waitUntilReady(lab);
+  const { health, mayFail, nodes, successors } = await status(lab);
+  assert.deepEqual([health, mayFail, successors?.able], ['healthy', 1, ['h2', 'h3'].map(fullName)]);
+  const remote = nodes.filter(({ pacemaker }) => pacemaker === 'online remote').map(({ node }) => node);
+  assert.deepEqual(remote, REMOTE.map(fullName));
+  const files = await run(lab, 'h4', 'ls /run/ganeti-ha /var/lib/ganeti-ha');
+  assert.doesNotMatch(files, /observations/, 'the agent knows that it runs on a remote node');
+}
+
+async function killRemoteNode(lab: Lab): Promise<void> {
+  const killed = Date.now() / 1000;
+  await lab.kill('h6');
+  await waitForOffline(lab, 'h6', killed, 120_000);
+  await waitUntilMoved(lab, 'web1', 'h6', killed);
+  assert.equal(await stateOf(lab, 'h6'), 'fenced');
+}
+
+async function bringBack(lab: Lab): Promise<void> {
+  await lab.boot('h6');
+  await lab.waitFor(
+    'the boot of h6',
+    async () => (await run(lab, 'h6', 'pidof ganeti-mond || true')) !== '',
+    60_000,
+  );
+  await run(lab, 'h6', AFTER_BOOT);
+  await run(lab, 'h1', 'crm_resource --cleanup --resource h6');
+  await waitForState(lab, 'h6', 'member');
+  await run(lab, 'h1', 'crm_resource --wait && gnt-ha readmit h6');
+}
+
+/** Neither the old fencing nor the lost connection proves anything. */
+async function cutWithoutFencing(lab: Lab): Promise<void> {
+  await lab.bmc({ fail: true });
+  await lab.cut('h6');
+  await waitForState(lab, 'h6', 'lost');
+  const hasReported = async (): Promise<boolean> =>
+    /blocked.*h6|h6.*blocked/.test(await run(lab, 'h1', 'gnt-ha history | tail -n 2'));
+  await lab.waitFor('a pass of the master', hasReported, 60_000, 1_000);
+  assert.equal(await run(lab, 'h1', 'gnt-node list --no-headers -o offline h6'), 'N\n');
+  const mended = Date.now() / 1000;
+  await lab.bmc({ fail: false });
+  await run(lab, 'h1', 'stonith_admin --fence h6');
+  await waitForOffline(lab, 'h6', mended, 90_000);
+}
+
+/** The worst moment: a member is trying to connect to the dead h6. */
+async function killMaster(lab: Lab): Promise<void> {
+  await run(lab, 'h1', 'crm_resource --wait && crm_resource --cleanup --resource h6');
+  const isTrying = async (): Promise<boolean> =>
+    /<resource id="h6" [^>]*"Starting"/.test(await lab.crmMon('h1'));
+  await lab.waitFor('an attempt to connect to h6', isTrying, 30_000);
+  assert.equal(await stateOf(lab, 'h6'), 'fenced');
+  const killed = Date.now() / 1000;
+  await lab.kill('h1');
+  await waitForOffline(lab, 'h1', killed, 120_000);
+  assert.match(await masterOf(lab), /^h[23]$/);
+  assert.deepEqual(await lab.hostsOn(), ['h2', 'h3', 'h4', 'h5'], 'no living node was fenced');
+}
+
+async function removeAndUndo(lab: Lab): Promise<void> {
+  const master = await masterOf(lab);
+  await run(lab, master, `gnt-node remove h6 && ${SETUP} --yes`);
+  assert.doesNotMatch(await lab.crmMon(master), /<node name="h6"/);
+  assert.match(await run(lab, master, 'gnt-ha setup --undo --yes'), /^Done/m);
+  for (const host of ['h2', 'h3', 'h4', 'h5'])
+    assert.equal(await run(lab, host, 'pidof corosync pacemakerd pacemaker-remoted || true'), '');
+  assert.match(
+    await run(lab, master, 'gnt-node list --no-headers -o master_capable,tags h4 h5'),
+    /^Y\s+Y\s+$/,
+  );
+}
+
+test('remote nodes are set up, fenced and judged like members, and never become master', async (t) => {
+  const dir = ownFolder();
+  await closeLab(labAt(dir));
+  const lab = await openLab({ hosts: 6, dir, tied: true });
+  try {
+    for (const step of [
+      prepare,
+      setUp,
+      killRemoteNode,
+      bringBack,
+      cutWithoutFencing,
+      killMaster,
+      removeAndUndo,
+    ]) {
+      const began = Date.now();
+      await step(lab);
+      t.diagnostic(`${step.name}: ${Math.round((Date.now() - began) / 1000)} s`);
+    }
+  } catch (error) {
+    t.diagnostic(`logs: ${await lab.collect('remote')}`);
+    throw error;
+  } finally {
+    await closeLab(lab);
+  }
+});
