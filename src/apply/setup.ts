@@ -1,5 +1,5 @@
 import { COROSYNC_KEY, type MembershipStep, type SetupFacts } from '../core/setup.ts';
-import { planRemoteUndo } from '../core/setup-remote.ts';
+import { isRemoteNow, planRemoteUndo } from '../core/setup-remote.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
@@ -66,6 +66,28 @@ export async function waitForMembers(
     const members = answer.state.nodes.filter(({ name, online }) => online && !remote.includes(name));
     return members.length >= nodes.length - offline.length - remote.length;
   });
+}
+
+export const REMOTE_PORT = 3121;
+
+/**
+ * Returns a new remote node whose daemon cannot be reached. Pacemaker would want to fence it. After its start the daemon
+ * computes parameters for TLS, and listens only then.
+ */
+export async function findClosedPort(
+  env: Env,
+  facts: SetupFacts,
+  remote: readonly string[],
+): Promise<string | undefined> {
+  const fresh = facts.nodes.filter(
+    (node) => remote.includes(node.report?.hostname ?? '') && !isRemoteNow(facts, node),
+  );
+  for (const { name, addresses } of fresh) {
+    const isOpen = async (): Promise<boolean> =>
+      (await env.net.probeTcp(addresses[0] ?? name, REMOTE_PORT, POLL_MS)).kind === 'ok';
+    if (!(await waitUntil(env, MEMBERS_TIMEOUT_MS, isOpen))) return name;
+  }
+  return undefined;
 }
 
 /** Returns the remote nodes that were not connected in time. Waits longer than their `reconnect_interval`. */

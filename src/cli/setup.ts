@@ -2,7 +2,9 @@ import { Command, InvalidArgumentError } from 'commander';
 import {
   configurePacemaker,
   dissolveCluster,
+  findClosedPort,
   formCluster,
+  REMOTE_PORT,
   removeRoles,
   tryFenceDevice,
   waitForConnections,
@@ -275,10 +277,12 @@ async function carryOut(
   print('wait until all nodes are members\n');
   if (!(await waitForMembers(env, facts, remote)))
     return stopped('Not all nodes became members. Check: crm_mon -1');
+  const closed = await findClosedPort(env, facts, remote);
+  if (closed !== undefined) return stopped(`TCP port ${REMOTE_PORT} of ${closed} cannot be reached`);
   for (const { xml, needsConnections } of parts) {
     const missing = needsConnections ? await waitForConnections(env, remote) : [];
     if (missing.length > 0)
-      return stopped(`No member could connect to TCP port 3121 of ${missing.join(', ')}`);
+      return stopped(`No member could connect to ${missing.join(', ')}. Check: crm_mon -1`);
     const problem = await configurePacemaker(env, xml);
     if (problem !== undefined) return stopped(`cibadmin: ${problem}`);
   }

@@ -75,20 +75,22 @@ export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[])
     ({ report }) => report !== undefined && (key === '' || report.remoteKeyHash !== key),
   );
   const fresh = remote.filter((node) => !isRemoteNow(facts, node));
-  const down = remote.filter((node) => fresh.includes(node) || node.report?.isRunning !== true);
+  const down = remote.filter((node) => !fresh.includes(node) && node.report?.isRunning !== true);
   const stop = facts.hasSystemd
     ? 'systemctl disable --now pacemaker; systemctl disable --now corosync'
     : 'service pacemaker stop; service corosync stop';
-  // A daemon that runs already may still use the old key.
-  const start = facts.hasSystemd
-    ? 'systemctl enable pacemaker_remote && systemctl restart pacemaker_remote'
-    : 'service pacemaker_remote restart';
+  const daemon = (action: string): string =>
+    facts.hasSystemd
+      ? `systemctl enable pacemaker_remote && systemctl ${action} pacemaker_remote`
+      : `service pacemaker_remote ${action}`;
   const files = '/etc/corosync/corosync.conf /var/lib/pacemaker/cib/cib*';
   return [
     ...remote.filter(({ isMasterCapable }) => isMasterCapable).flatMap(forbidCandidacy),
     ...shareKey(keyless, facts.self),
     ...runOn('end Corosync on the remote nodes', fresh, `${stop}; rm -f ${files}`),
-    ...runOn('start Pacemaker Remote', down, start),
+    // Only new nodes get a restart, for the new key. A connected node might be fenced for it.
+    ...runOn('start Pacemaker Remote', fresh, daemon('restart')),
+    ...runOn('start Pacemaker Remote again', down, daemon('start')),
   ];
 }
 
@@ -112,19 +114,25 @@ function shareKey(keyless: readonly SetupNode[], self: string): readonly Members
   ];
 }
 
-/** Forgets our remote nodes that were removed from Ganeti. The connection ends cleanly first, so nobody is fenced. */
+/** Ends connections cleanly. Pacemaker 2.1.5 fences a connected node even if its daemon is stopped in the normal way. */
+function disconnect(names: readonly string[]): readonly MembershipStep[] {
+  if (names.length === 0) return [];
+  const program = 'crm_resource';
+  const stopped = ['--meta', '-p', 'target-role', '-v', 'Stopped'];
+  return [
+    ...names.map((name) => ({ text: `disconnect ${name}`, program, args: ['-r', name, ...stopped] })),
+    { text: 'wait until the connections have ended', program, args: ['--wait'] },
+  ];
+}
+
+/** Forgets our remote nodes that were removed from Ganeti. */
 export function planRemoteRemovals(facts: SetupFacts): readonly MembershipStep[] {
   const removed = (reportOfMaster(facts)?.connections ?? []).filter(
     ({ name, isOwn }) => isOwn && !facts.nodes.some((node) => isCalled(name, node)),
   );
   const program = 'crm_resource';
   return removed.flatMap(({ name }) => [
-    {
-      text: `disconnect ${name}`,
-      program,
-      args: ['-r', name, '--meta', '-p', 'target-role', '-v', 'Stopped'],
-    },
-    { text: `wait until ${name} is disconnected`, program, args: ['--wait'] },
+    ...disconnect([name]),
     { text: `delete the connection to ${name}`, program, args: ['--delete', '-r', name, '-t', 'primitive'] },
     { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] },
   ]);
@@ -142,7 +150,9 @@ export function planRemoteUndo(facts: SetupFacts): readonly MembershipStep[] {
     { text: `make ${name} master capable`, program, args: ['modify', '--master-capable=yes', name] },
     { text: `remove the tag of ${name}`, program, args: ['remove-tags', name, WAS_CAPABLE_TAG] },
   ];
+  const own = reportOfMaster(facts);
   return [
+    ...disconnect(own?.isRunning === true ? own.connections.map(({ name }) => name) : []),
     ...runOn('stop Pacemaker Remote', remote, stop),
     ...online.filter(({ wasMasterCapable }) => wasMasterCapable).flatMap(restore),
   ];

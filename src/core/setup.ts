@@ -22,7 +22,7 @@ export interface HostReport {
   readonly corosyncConf: string;
   /** How many resources Pacemaker has. */
   readonly resources: number;
-  /** Pacemaker runs. On a remote node: a member is connected to it. */
+  /** Pacemaker or Pacemaker Remote runs. */
   readonly isRunning: boolean;
   /** Pacemaker is installed. */
   readonly canBeMember: boolean;

@@ -33,7 +33,8 @@ export async function reportHost(env: Env, version: string): Promise<HostReport>
     ...{ version, hostname: env.host.nodename },
     corosyncConf: conf.kind === 'text' ? conf.text : '',
     resources: childOf(configuration, 'resources')?.children.length ?? 0,
-    isRunning: (await corosyncMembers(env, QUERY_TIMEOUT_MS)).kind === 'ok',
+    isRunning:
+      (await isRemoteDaemonRunning(env)) || (await corosyncMembers(env, QUERY_TIMEOUT_MS)).kind === 'ok',
     canBeMember: env.files.stat('/usr/sbin/pacemakerd').kind === 'file',
     canBeRemote: env.files.stat('/usr/sbin/pacemaker-remoted').kind === 'file',
     remoteKeyHash: key.kind === 'text' ? createHash('sha256').update(key.text).digest('hex') : '',
@@ -42,6 +43,16 @@ export async function reportHost(env: Env, version: string): Promise<HostReport>
       isOwn: settings.attributes.description === OWN_CONNECTION,
     })),
   };
+}
+
+/** `crm_node --list` gives no list on a remote node. */
+async function isRemoteDaemonRunning(env: Env): Promise<boolean> {
+  const outcome = await env.run({
+    program: 'pidof',
+    args: ['pacemaker-remoted'],
+    timeoutMs: QUERY_TIMEOUT_MS,
+  });
+  return outcome.kind === 'exited' && outcome.code === 0;
 }
 
 /** `gnt-cluster command` asks one node after the other by ssh. */

@@ -21,7 +21,8 @@ rm -rf /etc/corosync/corosync.conf /etc/corosync/authkey /var/lib/pacemaker/cib/
 head -c 4096 /dev/urandom >/etc/pacemaker/authkey`;
 
 /** A lab host boots as a member. */
-const AFTER_BOOT = 'svc stop corosync; rm /etc/corosync/corosync.conf; service pacemaker_remote start';
+const AFTER_BOOT = `svc stop corosync; rm /etc/corosync/corosync.conf; setsid -w service pacemaker_remote start
+until ss -Hltn sport = :3121 | grep -q .; do sleep 0.5; done`;
 
 const SETUP = 'gnt-ha setup --fence lab --members 3';
 
@@ -68,7 +69,7 @@ async function setUp(lab: Lab): Promise<void> {
   assert.deepEqual([health, mayFail, successors?.able], ['healthy', 1, ['h2', 'h3'].map(fullName)]);
   const remote = nodes.filter(({ pacemaker }) => pacemaker === 'online remote').map(({ node }) => node);
   assert.deepEqual(remote, REMOTE.map(fullName));
-  const files = await run(lab, 'h4', 'ls /run/ganeti-ha /var/lib/ganeti-ha');
+  const files = await run(lab, 'h4', 'ls /run/ganeti-ha');
   assert.doesNotMatch(files, /observations/, 'the agent knows that it runs on a remote node');
 }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type HostReport, planMembership, type SetupFacts } from '../../../src/core/setup.ts';
+import { planRemoteUndo } from '../../../src/core/setup-remote.ts';
 import {
   fencingConfiguration,
   findDifferences,
@@ -214,6 +215,15 @@ describe('a cluster with more nodes than members', () => {
 
   it('keeps a remote node although there is room for more members', () => {
     assert.deepEqual(planned(incapable(facts({ ...members, h4: REMOTE }))), COMPLETE);
+  });
+
+  it('never restarts the daemon of a known remote node, and disconnects before it stops the daemon', () => {
+    const given = incapable(facts({ ...members, h4: { ...REMOTE, isRunning: false } }));
+    assert.match(planned(given).commands.join(), /^[^,]* systemctl start pacemaker_remote$/);
+    assert.deepEqual(
+      planRemoteUndo(given).map(({ text }) => text),
+      ['disconnect h4', 'wait until the connections have ended', 'stop Pacemaker Remote'],
+    );
   });
 
   it('forgets a remote node that is not in Ganeti, but only its own', () => {
