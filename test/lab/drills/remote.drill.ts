@@ -9,7 +9,7 @@ import { addInstances, masterOf } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
 import { fullName } from '../network.ts';
-import { waitForOffline } from '../timeline.ts';
+import { failoverMoments } from '../timeline.ts';
 import { ownFolder } from './drill-lab.ts';
 import { MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './ready.ts';
 
@@ -45,6 +45,13 @@ async function waitForState(lab: Lab, host: string, wanted: string): Promise<voi
     return state === wanted || new NotYet(String(state));
   };
   await lab.waitFor(`${host} ${wanted}`, isThere, 180_000, 1_000);
+}
+
+/** The node must have been fenced first. */
+async function waitForOffline(lab: Lab, host: string, since: number, timeoutMs: number): Promise<void> {
+  const markedAt = (): number | undefined => failoverMoments(lab, host, since).marked;
+  const marked = await lab.waitFor(`${host} marked offline`, markedAt, timeoutMs);
+  assert.ok((failoverMoments(lab, host, since).fenced ?? marked) < marked);
 }
 
 async function prepare(lab: Lab): Promise<void> {
@@ -120,6 +127,7 @@ async function killMaster(lab: Lab): Promise<void> {
   await lab.kill('h1');
   await waitForOffline(lab, 'h1', killed, 120_000);
   assert.match(await masterOf(lab), /^h[23]$/);
+  await run(lab, 'h2', 'crm_resource --wait');
   assert.deepEqual(await lab.hostsOn(), ['h2', 'h3', 'h4', 'h5'], 'no living node was fenced');
 }
 
