@@ -48,6 +48,12 @@ const FAULTS: readonly Fault[] = [
     mend: 'pcs property set stonith-enabled=true',
   },
   {
+    id: 'fencing-enabled',
+    status: 'warning',
+    make: 'gnt-cluster add-tags ocf:node-offline:evidence:lost; pcs property set stonith-enabled=false',
+    mend: 'pcs property set stonith-enabled=true; gnt-cluster remove-tags ocf:node-offline:evidence:lost',
+  },
+  {
     id: 'fencing-device',
     status: 'failed',
     make: 'pcs stonith disable fence-h3',
@@ -106,6 +112,12 @@ const FAULTS: readonly Fault[] = [
     mend: 'pcs resource update ganeti-master op start timeout=300s',
   },
   {
+    id: 'timeouts',
+    status: 'failed',
+    make: 'pcs resource op remove ganeti-master monitor',
+    mend: 'pcs resource update ganeti-master op monitor interval=20s timeout=30s',
+  },
+  {
     id: 'constraints',
     status: 'warning',
     make: 'pcs constraint order remove ganeti-master',
@@ -115,6 +127,12 @@ const FAULTS: readonly Fault[] = [
     id: 'two-nodes',
     status: 'failed',
     make: "sed -i.good 's/^quorum {/&\\n  two_node: 1/' /etc/corosync/corosync.conf",
+    mend: 'mv /etc/corosync/corosync.conf.good /etc/corosync/corosync.conf',
+  },
+  {
+    id: 'two-nodes',
+    status: 'warning',
+    make: `sed -i.good -z 's/node {[^}]*}//3; s/quorum {/&\\n  two_node: 1\\n  wait_for_all: 0/' /etc/corosync/corosync.conf`,
     mend: 'mv /etc/corosync/corosync.conf.good /etc/corosync/corosync.conf',
   },
   {
@@ -182,6 +200,15 @@ const FAULTS: readonly Fault[] = [
   },
   {
     id: 'clocks',
+    status: 'warning',
+    make: on(
+      'h3',
+      `sed -i.good 's/SplitTime(time.time())/SplitTime(time.time() + 30)/' ${BACKEND}; ${restartNoded}`,
+    ),
+    mend: on('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
+  },
+  {
+    id: 'clocks',
     status: 'unknown',
     make: on('h3', `${DAEMON_UTIL} stop ganeti-noded`),
     mend: on('h3', `${DAEMON_UTIL} start ganeti-noded`),
@@ -196,6 +223,12 @@ const FAULTS: readonly Fault[] = [
       `cp -p ${PROGRAM} /root/new; echo >> /root/new; mv ${PROGRAM} /root/old; mv /root/new ${PROGRAM}`,
     ),
     mend: on('h3', `mv /root/old ${PROGRAM}`),
+  },
+  {
+    id: 'versions',
+    status: 'failed',
+    make: on('h3', `sed -i.good 's/constants.RELEASE_VERSION/"2.16.2"/' ${BACKEND}; ${restartNoded}`),
+    mend: on('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
   },
   {
     id: 'drbd-split-brain',
