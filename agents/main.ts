@@ -7,6 +7,7 @@ const PROGRAMS: Readonly<Record<string, () => Promise<{ main(args: readonly stri
   'ganeti-node': () => import('./ganeti-node.ts'),
   'ganeti-maintd': () => import('./ganeti-maintd.ts'),
   fence_ganeti: () => import('./fence_ganeti.ts'),
+  'ganeti-hook': () => import('./ganeti-hook.ts'),
   'ganeti-node-hook': () => import('./ganeti-node-hook.ts'),
   'gnt-ha': () => import('./gnt-ha.ts'),
 };

@@ -1,4 +1,4 @@
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
@@ -18,6 +18,27 @@ const FOLDERS = [
   ['monitoring', 'usr/share/ganeti-ha/monitoring'],
 ] as const;
 
+const HOOK_SCRIPT = '/usr/share/ganeti-ha/ganeti-hook';
+
+const HOOKS = [
+  'cluster-rename-post',
+  'node-add-post',
+  'node-modify-post',
+  'node-modify-pre',
+  'node-remove-post',
+  'node-remove-pre',
+];
+
+/** Links are removed with the package. A configuration file would stay, and Ganeti would go on running it. */
+function stageHooks(stage: string): void {
+  cpSync(join(import.meta.dirname, '../ganeti-hook'), join(stage, HOOK_SCRIPT));
+  for (const hook of HOOKS) {
+    const folder = join(stage, `etc/ganeti/hooks/${hook}.d`);
+    mkdirSync(folder);
+    symlinkSync(HOOK_SCRIPT, join(folder, 'ganeti-ha'));
+  }
+}
+
 /** Fills the staging folder with all files that the package installs, and with the empty folders that it needs. */
 export function stageContents(
   stage: string,
@@ -30,6 +51,7 @@ export function stageContents(
     mkdirSync(join(stage, folder), { recursive: true });
   for (const [from, to] of FOLDERS)
     cpSync(join(import.meta.dirname, '..', from), join(stage, to), { recursive: true });
+  stageHooks(stage);
   const doc = 'usr/share/doc/ganeti-ha';
   const [newest] = releases;
   if (newest === undefined) throw new Error('CHANGELOG.md has no release; nothing was packaged.');

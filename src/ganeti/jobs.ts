@@ -283,6 +283,12 @@ export async function queryJobsByReason(
   return found;
 }
 
+/** Returns the texts in the reasons of these jobs. `ids` must not be empty. Throws LuxiError. */
+export async function queryJobReasons(call: LuxiCall, ids: readonly number[]): Promise<readonly string[]> {
+  const rows = await query(call, 'job', ['id', 'ops'], ['|', ...ids.map((id) => ['==', 'id', id])]);
+  return rows.flatMap((row) => rowValues(row, REASON_ROW).ops.flatMap(reasonTexts));
+}
+
 function reasonTexts({ reason }: { readonly reason?: unknown }): readonly string[] {
   const trail: readonly unknown[] = Array.isArray(reason) ? reason : [];
   return trail.flatMap((element) =>

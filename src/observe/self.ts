@@ -92,7 +92,7 @@ export async function identifyNode(
 }
 
 /** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
-const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
+export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
 
 const TIMEOUT_MS = 5_000;
 

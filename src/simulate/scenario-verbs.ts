@@ -275,7 +275,7 @@ const ganetiVerbs: Verbs = {
     act: ({ world, ganeti }, [name, how]) =>
       ganeti.masterFailover(hostOf(world, name).name, { noVoting: how === 'no-voting' }),
   },
-  'set-offline': forEachHost('HOST…', 'gnt-node modify -O yes', ({ ganeti }, { name }) =>
+  'set-offline': forEachHost('HOST…', 'gnt-node modify -O yes --reason=ha-force', ({ ganeti }, { name }) =>
     ganeti.setOffline(name, true),
   ),
   'set-online': forEachHost('HOST…', 'gnt-node modify -O no', ({ ganeti }, { name }) =>

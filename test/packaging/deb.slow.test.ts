@@ -34,8 +34,14 @@ describe('the Debian package', () => {
     );
     const paths = listing.map((line) => line.split(/\s+/).slice(5).join(' '));
     const files = paths.filter((path) => !path.endsWith('/') && !path.startsWith(DIAGNOSE));
+    const link = (hook: string) =>
+      `./etc/ganeti/hooks/${hook}.d/ganeti-ha -> /usr/share/ganeti-ha/ganeti-hook`;
     assert.deepEqual(files.sort(), [
+      link('cluster-rename-post'),
       ...HOOKS.map((hook) => `.${hook}`),
+      ...['node-add-post', 'node-modify-post', 'node-modify-pre', 'node-remove-post', 'node-remove-pre'].map(
+        link,
+      ),
       './usr/lib/ganeti-ha/ganeti-ha',
       './usr/lib/ocf/resource.d/ganeti/ganeti-master -> ../../../ganeti-ha/ganeti-ha',
       './usr/lib/ocf/resource.d/ganeti/ganeti-master-promotable -> ../../../ganeti-ha/ganeti-ha',
@@ -50,6 +56,7 @@ describe('the Debian package', () => {
       './usr/share/doc/ganeti-ha/copyright',
       './usr/share/doc/ganeti-ha/third-party.txt.gz',
       './usr/share/fish/vendor_completions.d/gnt-ha.fish',
+      './usr/share/ganeti-ha/ganeti-hook',
       './usr/share/ganeti-ha/monitoring/ganeti-ha-dashboard.json',
       './usr/share/ganeti-ha/monitoring/ganeti-ha.rules.yml',
       './usr/share/lintian/overrides/ganeti-ha',
@@ -72,7 +79,7 @@ describe('the Debian package', () => {
   it('has the hooks of noded and all diagnose scripts as executable files', () => {
     const scripts = readdirSync(join(PROJECT, 'packaging/diagnose')).map((name) => `${DIAGNOSE}${name}`);
     const listing = execFileSync('dpkg-deb', ['--contents', deb], { encoding: 'utf8' }).split('\n');
-    for (const path of [...HOOKS.map((hook) => `.${hook}`), ...scripts])
+    for (const path of [...HOOKS.map((hook) => `.${hook}`), './usr/share/ganeti-ha/ganeti-hook', ...scripts])
       assert.ok(
         listing.some((line) => line.startsWith('-rwxr-xr-x') && line.endsWith(` ${path}`)),
         path,

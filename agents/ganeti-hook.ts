@@ -1,0 +1,13 @@
+import { runHook } from '../src/agent/hook.ts';
+import { realEnv } from '../src/env/real.ts';
+
+/** The script packaging/ganeti-hook fails only for this code. Node.js itself never ends with it. */
+const EXIT_MESSAGE = 65;
+
+/** Runs one of Ganeti's hooks. Ganeti shows the output of a hook only if the hook fails. */
+export async function main(): Promise<void> {
+  const message = await runHook(realEnv(process.env, () => {}));
+  if (message === undefined) return;
+  process.stdout.write(message);
+  process.exitCode = EXIT_MESSAGE;
+}

@@ -1,0 +1,68 @@
+import { FORCE_REASON, findAdvice, findRefusal, readNodeChange } from '../core/hooks.ts';
+import { pacemakerNameOf } from '../core/names.ts';
+import { nodesWithState } from '../core/snapshot.ts';
+import type { Env } from '../env/env.ts';
+import { isAgentSource, queryJobReasons, queryUnfinishedJobs } from '../ganeti/jobs.ts';
+import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { queryCandidatePoolSize, queryNodes } from '../ganeti/queries.ts';
+import { observeForCommand } from '../observe/cluster.ts';
+import { CANDIDATE_ATTRIBUTE } from '../observe/self.ts';
+import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
+import { setAttributeOf } from '../pacemaker/attributes.ts';
+
+/** For the whole hook. The job holds its locks meanwhile. */
+const TIMEOUT_MS = 4_000;
+
+/**
+ * Runs on the master, before or after a job changes a node. Returns a refusal before the change, or an advice after
+ * it. Returns nothing if luxid or Pacemaker does not answer.
+ */
+export async function runHook(unbounded: Env): Promise<string | undefined> {
+  const env = boundedEnv(unbounded, deadlineIn(unbounded.clock, TIMEOUT_MS, 0));
+  const { GANETI_HOOKS_PHASE: phase, GANETI_OBJECT_TYPE: type, GANETI_OP_TARGET: node } = env.vars;
+  if (type !== 'NODE' || node === undefined) return undefined;
+  const socket = luxiSocket('/var/run/ganeti');
+  const done = await withLuxi(
+    env,
+    { socket, connectTimeoutMs: TIMEOUT_MS, requestTimeoutMs: TIMEOUT_MS },
+    (call) => (phase === 'pre' ? checkChange(env, call, node) : tellPacemaker(env, call, node)),
+  );
+  return done.kind === 'ok' ? done.value : undefined;
+}
+
+async function checkChange(env: Env, call: LuxiCall, node: string): Promise<string | undefined> {
+  const change = readNodeChange(env.vars);
+  if (change === undefined) return undefined;
+  const nodes = await queryNodes(call);
+  const names = nodes.map(({ name }) => name);
+  if (await isExempt(call, node, names)) return undefined;
+  const poolSize = await queryCandidatePoolSize(call);
+  const members = nodesWithState(await observeForCommand(env, names), 'member');
+  return findRefusal(node, change, { nodes, members, poolSize });
+}
+
+/** Whether the job is forced, or from ganeti-ha. A hook is not told its job, so every job for the node may be it. */
+async function isExempt(call: LuxiCall, node: string, names: readonly string[]): Promise<boolean> {
+  const jobs = (await queryUnfinishedJobs(call, names)).filter(({ about }) => about.includes(node));
+  if (jobs.length === 0) return true;
+  if (jobs.some(({ source }) => isAgentSource(source) || source?.startsWith('gnt-ha'))) return true;
+  const ids = jobs.map(({ id }) => id);
+  return (await queryJobReasons(call, ids)).includes(FORCE_REASON);
+}
+
+/** The master speaks for the node, because Ganeti runs no hook on a node that is offline. */
+async function tellPacemaker(env: Env, call: LuxiCall, node: string): Promise<string | undefined> {
+  const hook = env.vars.GANETI_HOOKS_PATH ?? '';
+  const nodes = await queryNodes(call);
+  const { answer, names } = await observeForCommand(env, [
+    ...new Set([...nodes.map(({ name }) => name), node]),
+  ]);
+  if (answer.kind === 'unavailable') return undefined;
+  const name = pacemakerNameOf(names, node);
+  const seen = answer.state.nodes.find((one) => one.name === name);
+  const wanted = String(nodes.some((one) => one.name === node && one.masterCandidate));
+  // If this fails, the next monitor on the node sets it.
+  if (seen?.online === true && seen.attributes[CANDIDATE_ATTRIBUTE] !== wanted)
+    await setAttributeOf(env, seen.name, CANDIDATE_ATTRIBUTE, wanted, TIMEOUT_MS);
+  return findAdvice(hook, node, name);
+}

@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { runAgent } from './agent-run.ts';
+import { inWorld } from './in-world.ts';
+import type { World } from './world.ts';
+
+const H3 = 'h3.lab.test';
+
+/** Returns the exit code of the hook before a job with this reason sets the member h3 offline. */
+async function beforeOffline(world: World, source: string, text: string): Promise<number | undefined> {
+  const op = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3', offline: true, reason: [[source, text, 0]] };
+  (await world.luxid()).jobs.push({ id: 1, status: 'running', ops: [op], results: [] });
+  const hook = { GANETI_HOOKS_PHASE: 'pre', GANETI_OBJECT_TYPE: 'NODE', GANETI_OFFLINE: 'True' };
+  return (await runAgent('ganeti-hook', [], { ...hook, GANETI_OP_TARGET: H3, GANETI_HA_ROOT: world.root }))
+    .code;
+}
+
+for (const [what, source, text, code] of [
+  ['refuses the job of an administrator', 'gnt:user', 'new disk', 65],
+  ['allows a forced job', 'gnt:user', 'ha-force', 0],
+  ['allows the job of an agent', 'ocf:ganeti:ganeti-node', '', 0],
+  ['allows the job of an evacuation', 'gnt-ha:incident', '', 0],
+] as const)
+  inWorld(`the hook ${what}`, {}, async (world) => {
+    world.pacemaker({});
+    assert.equal(await beforeOffline(world, source, text), code);
+  });
+
+inWorld('the hook refuses nothing if Pacemaker does not answer', {}, async (world) => {
+  world.behave('crm_mon', 'exits-1');
+  assert.equal(await beforeOffline(world, 'gnt:user', ''), 0);
+});
