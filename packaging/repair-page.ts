@@ -50,6 +50,7 @@ const HOLDS: Readonly<Record<BlockReason, string>> = {
   'node-running': 'nothing: it may run',
   'last-copy': 'nothing: undrain the secondary',
   'admin-offline': 'nothing',
+  rehearsal: 'nothing',
   'unknown-template': 'nothing',
   'no-target': 'wait',
 };

@@ -8,6 +8,7 @@ import { maintenanceCommand } from './maintenance.ts';
 import { metricsCommand } from './metrics.ts';
 import { pauseCommand, resumeCommand } from './pause.ts';
 import { readmitCommand } from './readmit.ts';
+import { rehearseCommand } from './rehearse.ts';
 import { releaseCommand } from './release.ts';
 import { repairCommand } from './repair.ts';
 import { setupCommand } from './setup.ts';
@@ -32,6 +33,7 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
   snapshotCommand,
   historyCommand,
   maintenanceCommand,
+  rehearseCommand,
   metricsCommand,
   pauseCommand,
   resumeCommand,

@@ -43,6 +43,8 @@ export interface Session extends MaintenanceCall {
   readonly options: Options;
   /** The arguments as typed. */
   readonly words: readonly string[];
+  /** The command itself goes on when the node is empty, so the administrator must not switch it off. */
+  readonly goesOn?: boolean;
 }
 
 /** How a maintenance ended here. `elsewhere`: this host is not the master, or not any more. */
@@ -92,7 +94,7 @@ function prepareOne(session: Session): Work | undefined {
 
 async function prepareAll(session: Session): Promise<Work> {
   const { maintainAll } = await import('./rolling.ts');
-  return () => maintainAll(session);
+  return () => maintainAll({ ...session, goesOn: true });
 }
 
 /** A server can need this long to boot, and the master role to move while jobs run. */
@@ -207,7 +209,7 @@ async function takeStep(
 const SYNC_MS = 15_000;
 
 function reportEnd(
-  { io, options }: Session,
+  { io, goesOn }: Session,
   node: string,
   wanted: 'on' | 'off',
   left: readonly string[],
@@ -218,7 +220,7 @@ function reportEnd(
     else io.warn(`${node} is in service again, but not with ${names}. To try again, run the same command.\n`);
   } else if (left.length === 0) {
     const next = `You may switch it off: run "poweroff" or "reboot" there. Afterwards: gnt-ha maintenance ${node} off`;
-    io.print(`${node} is empty.${options.rolling === true ? '' : ` ${next}`}\n`);
+    io.print(`${node} is empty.${goesOn === true ? '' : ` ${next}`}\n`);
   } else {
     io.warn(
       `${node} is not empty. These instances stop if you switch it off: ${names}. To move or stop them: gnt-ha maintenance --failover ${node} on\n`,

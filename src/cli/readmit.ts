@@ -40,7 +40,7 @@ const JOB_TIMEOUT_MS = 180_000;
  * Checks the node and sets it online if there is no objection. Returns whether the node is online, or would be after
  * a dry run.
  */
-async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
+export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
   const found = await inspect(env, options);
   if (found.kind === 'no-cluster') {
     io.warn(`${found.text} Nothing was done.\n`);

@@ -7,6 +7,9 @@ const PREFIX = 'ocf:maintenance:';
 /** A node has this tag from the first step until its instances are back. */
 export const maintenanceTag = `${PREFIX}on`;
 
+/** `gnt-ha rehearse` fences this node. It comes back with its disks, so they need no repair. */
+export const rehearsalTag = `${PREFIX}rehearsal`;
+
 export function isInMaintenance(tags: readonly string[] = []): boolean {
   return tags.includes(maintenanceTag);
 }
@@ -24,6 +27,7 @@ export function findNodeTags(tags: readonly string[]): readonly string[] {
   return tags.filter(
     (tag) =>
       tag === maintenanceTag ||
+      tag === rehearsalTag ||
       tag.startsWith(rollingTag('rolling', '')) ||
       tag.startsWith(rollingTag('boot', '')),
   );
@@ -126,6 +130,20 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   const { moves, left } = planMoves(facts);
   if (moves.length > 0) return { kind: 'move', moves };
   return standby ? { kind: 'done', left } : { kind: 'standby', text: 'it goes to standby' };
+}
+
+/** Returns why a rehearsal must not cut the power of the node now. */
+export function findFencingObstacle({
+  node,
+  instances,
+  isNeeded,
+  busy,
+}: Pick<MaintenanceFacts, 'node' | 'instances' | 'isNeeded' | 'busy'>): string | undefined {
+  const running = instances.find(({ isUp, primary }) => isUp && primary === node.name);
+  if (running !== undefined) return `${running.name} runs on ${node.name}`;
+  // A drained node gets neither instances nor the master role.
+  if (!node.drained) return `${node.name} is no longer drained`;
+  return isNeeded ? `without ${node.name} the cluster has no quorum` : (node.problem ?? busy);
 }
 
 function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFacts): {

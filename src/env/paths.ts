@@ -91,6 +91,9 @@ export const MAINTENANCE_DAEMON = `${OWN_RUN_DIR}/maintd.pid`;
 /** Beside the logs of Ganeti's own daemons. Debian's logrotate moves all of them. */
 export const MAINTENANCE_LOG = '/var/log/ganeti/maintenance-daemon.log';
 
+/** How long the steps of each `gnt-ha rehearse` took. */
+export const REHEARSAL_LOG = `${OWN_STATE_DIR}/rehearsals.log`;
+
 /** What the last repair pass of the maintenance daemon left. */
 export const REPAIR_STATE = `${OWN_RUN_DIR}/repair.json`;
 

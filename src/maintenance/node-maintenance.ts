@@ -9,6 +9,7 @@ import {
   type Move,
   maintenanceTag,
   type RollingNode,
+  rehearsalTag,
   rollingTag,
 } from '../core/maintenance.ts';
 import { isFullMember } from '../core/members.ts';
@@ -227,6 +228,16 @@ async function endingOps(
   const tags = (await queryNodes(call)).find(({ name }) => name === node)?.tags ?? [];
   const done = run === undefined ? [] : [setTags(on, [rollingTag('done', run)], why)];
   return [...done, removeTags(on, findNodeTags(tags), why)];
+}
+
+/** Tells the repairs that the node is fenced only for a rehearsal. Returns what failed. Throws LuxiError. */
+export function markRehearsal(
+  call: LuxiCall,
+  maintenance: MaintenanceCall,
+  node: string,
+): Promise<string | undefined> {
+  const why = reasonOf(maintenance, node);
+  return runJob(call, maintenance.env, [setTags({ kind: 'node', name: node }, [rehearsalTag], why)]);
 }
 
 /** Remembers that the command of a rolling maintenance begins on the node. Throws LuxiError. */

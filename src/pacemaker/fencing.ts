@@ -65,3 +65,14 @@ function devicesIn(element: XmlElement): readonly (readonly [string, DeviceState
     return [[id, target === 'Stopped' ? 'disabled' : failed === 'true' ? 'failed' : running] as const];
   });
 }
+
+/** Longer than the 120 s that stonith_admin gives a device. */
+const POWER_TIMEOUT_MS = 300_000;
+
+/** Lets Pacemaker switch a node with its fence device. Returns what failed. `node`: its name in Pacemaker. */
+export async function switchPower(env: Env, node: string, power: 'on' | 'off'): Promise<string | undefined> {
+  const args = [power === 'on' ? '--unfence' : '--fence', node];
+  const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs: POWER_TIMEOUT_MS });
+  if (outcome.kind === 'exited' && outcome.code === 0) return undefined;
+  return `stonith_admin ${args.join(' ')}: ${describeOutcome(outcome)}`;
+}

@@ -1,5 +1,5 @@
 import { findEvacuation } from '../core/incidents.ts';
-import { isInMaintenance } from '../core/maintenance.ts';
+import { isInMaintenance, rehearsalTag } from '../core/maintenance.ts';
 import type { BlockReason, Diagnosis, RepairFacts, RepairInstance, RepairNode, Template } from './facts.ts';
 import type { RepairNodeState } from './load.ts';
 import {
@@ -74,6 +74,8 @@ export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagno
   }
   const outcome = findOutcome(instance, primary, secondary);
   if (outcome.kind === 'healthy') return { kind: 'healthy', because: 'all its nodes are online' };
+  const rehearsed = findRehearsal(instance, nodes);
+  if (rehearsed !== undefined) return rehearsed;
   const words = [describeNode('primary', primary)];
   // Other disk templates do not use a secondary.
   if (mirrored || instance.template === 'unknown') words.push(describeNode('secondary', secondary));
@@ -101,6 +103,22 @@ export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagno
   const isMovedWhileDown = step === 'move' && instance.adminState === 'down';
   const needed = isMovedWhileDown ? 'migrate' : isMigrationUnsafe && type === 'migrate' ? 'failover' : type;
   return { kind: 'broken', step, type: needed, because: `${found}: ${sentence}` };
+}
+
+/**
+ * A rehearsal must not replace mirrors, or reinstall a stopped instance. It leaves no running instance on its node. So
+ * such an instance has a real failure.
+ */
+function findRehearsal(
+  { adminState }: RepairInstance,
+  { primary, secondary }: InstanceNodes,
+): Diagnosis | undefined {
+  const node = [secondary, adminState === 'up' ? undefined : primary].find(
+    (one) => one?.tags?.includes(rehearsalTag) === true && findHostStatus(one) !== 'stays',
+  );
+  if (node === undefined) return undefined;
+  const because = `${node.name} was fenced for a rehearsal. If it does not come back: gnt-node remove-tags ${node.name} ${rehearsalTag}`;
+  return { kind: 'blocked', rule: 'rehearsal', because };
 }
 
 function findOutcome(

@@ -129,6 +129,8 @@ export type BlockReason =
   | 'node-running'
   | 'last-copy'
   | 'admin-offline'
+  /** `gnt-ha rehearse` has fenced one of its nodes. */
+  | 'rehearsal'
   | 'unknown-template'
   | 'no-target';
 

@@ -58,6 +58,7 @@ const HOLD_TEXTS: Readonly<Record<BlockReason, string>> = {
   'node-running': 'a node to be fenced or set online',
   'last-copy': 'the node with its last copy',
   'admin-offline': 'another admin state',
+  rehearsal: 'the end of the rehearsal',
   'unknown-template': 'an administrator',
   'no-target': 'another online node',
 };

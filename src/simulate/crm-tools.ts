@@ -395,6 +395,6 @@ function optionsOf(args: readonly string[]): ReadonlyMap<string, string> {
   return found;
 }
 
-function exited(code: number, stdout: string, stderr = ''): Outcome {
+export function exited(code: number, stdout: string, stderr = ''): Outcome {
   return { kind: 'exited', code, stdout, stderr, durationMs: 0 };
 }

@@ -1,4 +1,5 @@
 import { isSameNode } from '../core/names.ts';
+import { exited } from './crm-tools.ts';
 import {
   type Cluster,
   downStatus,
@@ -76,6 +77,19 @@ export async function fence(
   );
   reportResult(cluster, event, outcome.ok, observers, watcher);
   return outcome.ok;
+}
+
+/** Adds `stonith_admin --fence NODE` and `--unfence NODE` to the programs of the hosts. */
+export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void {
+  cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node] }) => {
+    const origin = cluster.members.find((one) => one.host === host);
+    const target = cluster.members.find(({ name }) => name === node);
+    const action = { '--fence': 'off', '--unfence': 'on' }[option];
+    if (origin === undefined || target === undefined || action === undefined)
+      return exited(64, '', 'not simulated');
+    const client = `stonith_admin.${host.nextPid()}`;
+    return exited((await fence(cluster, { origin, target, action, client }, watcher)) ? 0 : 1, '');
+  });
 }
 
 /** `stonith_admin --confirm TYPED`: an administrator confirms that the node is down. The history keeps TYPED. */

@@ -1,6 +1,6 @@
 import { defaultTokenMs, simulatedCorosync } from './corosync.ts';
 import { addCrmPrograms, crmMonText, writeCib } from './crm-tools.ts';
-import { confirmFenced, fence } from './fencer.ts';
+import { addStonithAdmin, confirmFenced, fence } from './fencer.ts';
 import { makeController, realAgents, resetFailures, updateMonitors } from './pacemaker-controller.ts';
 import { type Daemons, makeDaemons, makeMembership } from './pacemaker-membership.ts';
 import {
@@ -219,6 +219,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
   });
   const pacemaker = makeSimPacemaker(cluster, daemons, changed);
   addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute);
+  addStonithAdmin(cluster, { changed, fencedButAlive: daemons.kill });
   for (const member of members) writeCib(cluster, member);
 
   return pacemaker;

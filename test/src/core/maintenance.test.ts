@@ -4,6 +4,7 @@ import {
   chooseNext,
   decideOff,
   decideOn,
+  findFencingObstacle,
   type MaintainedInstance,
   type MaintenanceFacts,
   type MaintenanceStep,
@@ -147,4 +148,13 @@ describe('a rolling maintenance', () => {
   it('does not begin while another node is in maintenance', () => {
     assert.match(String(chooseNext([master, { ...other, tags: [maintenanceTag] }], 'run')), /^h2 is in/);
   });
+});
+
+it('a rehearsal fences only a drained and empty node that the cluster does not need', () => {
+  const empty = { ...FACTS, node: { ...NODE, drained: true }, instances: [instance({ isUp: false })] };
+  const changes = [{}, { instances: [instance({})] }, { node: NODE }, { isNeeded: true }, { busy: 'a job' }];
+  assert.deepEqual(
+    changes.map((change) => findFencingObstacle({ ...empty, ...change })),
+    [undefined, 'web runs on h1', 'h1 is no longer drained', 'without h1 the cluster has no quorum', 'a job'],
+  );
 });

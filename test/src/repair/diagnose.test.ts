@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { rehearsalTag } from '../../../src/core/maintenance.ts';
 import { diagnose } from '../../../src/repair/diagnose.ts';
 import type { RepairInstance } from '../../../src/repair/facts.ts';
 import type { RepairNodeState } from '../../../src/repair/load.ts';
@@ -22,6 +23,25 @@ function found(
 }
 
 describe('the diagnosis of an instance', () => {
+  it('is "blocked" on a node in a rehearsal, unless the instance ran there', () => {
+    const primary = {
+      name: 'h1',
+      group: 'uuid',
+      state: 'offline',
+      because: '',
+      tags: [rehearsalTag],
+    } as const;
+    const kinds = (['down', 'up'] as const).map(
+      (adminState) =>
+        diagnose(instance('web1', { template: 'sharedfile', adminState }), {
+          primary,
+          secondary: undefined,
+          elsewhere: true,
+        }).kind,
+    );
+    assert.deepEqual(kinds, ['blocked', 'broken']);
+  });
+
   it('names each node that is not online, with the reason', () => {
     const { because } = found({ template: 'drbd' }, 'drained', 'offline');
     assert.match(

@@ -1,0 +1,211 @@
+import { Command } from 'commander';
+import { findFencingObstacle } from '../core/maintenance.ts';
+import { pacemakerNameOf, resolveName } from '../core/names.ts';
+import { MAINTENANCE_LOCK, REHEARSAL_LOG } from '../env/paths.ts';
+import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
+import { queryNodes } from '../ganeti/queries.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import {
+  findMaster,
+  findNodeProblem,
+  markRehearsal,
+  observeNode,
+  withMaster,
+} from '../maintenance/node-maintenance.ts';
+import { observeForCommand } from '../observe/cluster.ts';
+import { switchPower } from '../pacemaker/fencing.ts';
+import { withLock } from '../state/lock.ts';
+import { maintain, repeat, type Session } from './maintenance.ts';
+import { readmit } from './readmit.ts';
+import {
+  dataDirOption,
+  formatTable,
+  formatTime,
+  operatorName,
+  runDirOption,
+  type Subcommand,
+} from './shared.ts';
+import { gatherStatus } from './status.ts';
+
+export const rehearseCommand: Subcommand = {
+  describe: () =>
+    new Command('rehearse')
+      .description(
+        'a fire drill: move the instances away from a node, fence it, wait until it is offline, and bring it back. Shows how long each step took. Run this on the Ganeti master',
+      )
+      .argument('<node>', "Ganeti's name of the node, or the short one")
+      .option('-y, --yes', 'do not ask')
+      .option('--failover', 'instances that cannot migrate may stop for a while')
+      .addOption(dataDirOption())
+      .addOption(runDirOption()),
+  run: async (env, command, io) => {
+    const options = command.opts<Session['options'] & { yes?: boolean }>();
+    const { dataDir, runDir } = options;
+    const session = { env, dataDir, runDir, operator: operatorName(env), io, options, words: command.args };
+    const refuse = (why: string): number => {
+      io.warn(`Nothing was done. ${why}\n`);
+      return 1;
+    };
+    const rehearsal = await prepare({ ...session, goesOn: true });
+    if (typeof rehearsal === 'string') return refuse(rehearsal);
+    if (options.yes !== true && !(await io.confirm(`Empty ${rehearsal.node}, and cut its power?`)))
+      return refuse('To go on without a question, add --yes.');
+    const code = await withLock(env, MAINTENANCE_LOCK, 0, () => rehearse(rehearsal), true);
+    return code ?? refuse('A maintenance or another rehearsal runs on this host.');
+  },
+};
+
+interface Rehearsal extends Session {
+  readonly ssconf: Ssconf;
+  readonly node: string;
+  readonly pacemakerName: string;
+}
+
+/** Returns a text if the rehearsal must not begin. */
+async function prepare(session: Session): Promise<Rehearsal | string> {
+  const [typed = ''] = session.words;
+  const place = await findMaster(session);
+  if (place.kind === 'unclear') return `The master is not known: ${place.text}.`;
+  const { ssconf } = place;
+  if (place.kind === 'elsewhere') return `Run this on the Ganeti master, ${ssconf.masterNode}.`;
+  const node = resolveName(typed, ssconf.nodeList);
+  if (node === undefined) return `The node name "${typed}" is unknown or ambiguous. See: gnt-node list`;
+  if (node === ssconf.masterNode)
+    return `This host cannot watch its own fencing. Run: gnt-ha maintenance ${node} on. Then rehearse on the new master.`;
+  const { health, problems } = await gatherStatus(session.env, session);
+  if (health !== 'healthy') return `${problems[0] ?? `The cluster is ${health}.`} See: gnt-ha status`;
+  const { answer, names } = await observeForCommand(session.env, ssconf.nodeList);
+  const pacemakerName = pacemakerNameOf(names, node);
+  if (answer.kind !== 'ok' || !answer.state.stonithEnabled || pacemakerName === undefined)
+    return `Pacemaker cannot fence ${node}. See: gnt-ha check`;
+  return { ...session, ssconf, node, pacemakerName };
+}
+
+/** Each step returns whether it succeeded. If not, it has printed why. */
+const STEPS: Readonly<Record<string, (rehearsal: Rehearsal) => Promise<boolean>>> = {
+  'move the instances away': empty,
+  fence,
+  'mark offline': waitUntilOffline,
+  boot,
+  'set online': setOnline,
+  'move the instances home': async (one) => (await maintain(one, one.node, 'off', undefined)) === 'done',
+};
+
+async function rehearse(rehearsal: Rehearsal): Promise<number> {
+  const { env, io, node, operator } = rehearsal;
+  const title = `Rehearsal of ${node} by ${operator}, ${formatTime(env.clock.now())}`;
+  const rows: string[][] = [];
+  let isGood = true;
+  for (const [name, step] of Object.entries(STEPS)) {
+    io.print(`== ${name}\n`);
+    const beganMs = env.clock.monotonic();
+    isGood = await step(rehearsal);
+    const seconds = ((env.clock.monotonic() - beganMs) / 1_000).toFixed(1);
+    rows.push([name, `${seconds.padStart(6)} s`, isGood ? '' : 'FAILED']);
+    if (!isGood) break;
+  }
+  const report = `\n${[title, ...formatTable(rows)].join('\n')}\n`;
+  io.print(report);
+  const saved = env.files.append(REHEARSAL_LOG, report);
+  if (saved.kind === 'failed') io.warn(`These times were not saved: ${saved.message}\n`);
+  if (isGood) return 0;
+  io.warn(
+    `The rehearsal has stopped. If ${node} is off, switch it on, and run: gnt-ha readmit ${node}. At the end run: gnt-ha maintenance ${node} off\n`,
+  );
+  return 1;
+}
+
+function succeedUnless({ io }: Rehearsal, problem: string | undefined): boolean {
+  if (problem !== undefined) io.warn(`Not done: ${problem}\n`);
+  return problem === undefined;
+}
+
+/** For what normally takes seconds. */
+const STEP_TIMEOUT_MS = 180_000;
+
+const BOOT_TIMEOUT_MS = 25 * 60_000;
+
+/** Waits until `findMissing` returns nothing. */
+async function waitFor(
+  rehearsal: Rehearsal,
+  findMissing: () => Promise<string | undefined>,
+  timeoutMs = STEP_TIMEOUT_MS,
+): Promise<boolean> {
+  const { clock } = rehearsal.env;
+  const until = clock.monotonic() + timeoutMs;
+  const isDone = await repeat(rehearsal, async () => {
+    const wait = await findMissing();
+    return wait !== undefined && clock.monotonic() < until
+      ? { wait }
+      : { end: succeedUnless(rehearsal, wait) };
+  });
+  return isDone === true;
+}
+
+async function empty(rehearsal: Rehearsal): Promise<boolean> {
+  const { node } = rehearsal;
+  if ((await maintain(rehearsal, node, 'on', undefined)) !== 'done') return false;
+  return succeedUnless(
+    rehearsal,
+    await withMaster(rehearsal, (call) => markRehearsal(call, rehearsal, node)),
+  );
+}
+
+/** The migrations may have taken hours. So the cluster is checked again. */
+async function fence(rehearsal: Rehearsal): Promise<boolean> {
+  const { env, ssconf, node, pacemakerName } = rehearsal;
+  const isSafe = await waitFor(rehearsal, async () => {
+    const { pauses, nodes } = await gatherStatus(env, rehearsal);
+    if (pauses?.length !== 0) return 'a pause has to end';
+    if (nodes.some(({ state }) => state !== 'member')) return 'all nodes have to be up';
+    return await withMaster(rehearsal, async (call) =>
+      findFencingObstacle(await observeNode(call, rehearsal, ssconf, node)),
+    );
+  });
+  return isSafe && succeedUnless(rehearsal, await switchPower(env, pacemakerName, 'off'));
+}
+
+/** The agents do this by themselves. A job that switches the node off must end before the node boots. */
+function waitUntilOffline(rehearsal: Rehearsal): Promise<boolean> {
+  const { node, ssconf } = rehearsal;
+  return waitFor(rehearsal, async () => {
+    if ((await isOffline(rehearsal)) !== true)
+      return `${node} has to be marked offline. See: gnt-ha why ${node}`;
+    return await withMaster(rehearsal, async (call) => {
+      const job = (await queryUnfinishedJobs(call, ssconf.nodeList)).find(({ powers }) =>
+        powers.includes(node),
+      );
+      return job && `job ${job.id} has to end`;
+    });
+  });
+}
+
+/** Returns a text if luxid does not answer. */
+function isOffline(rehearsal: Rehearsal): Promise<boolean | string> {
+  return withMaster(rehearsal, async (call) =>
+    (await queryNodes(call)).some(({ name, offline }) => name === rehearsal.node && offline),
+  );
+}
+
+/** Not every fence device can switch a node on. Then the administrator does it. */
+async function boot(rehearsal: Rehearsal): Promise<boolean> {
+  const { env, io, ssconf, node, pacemakerName } = rehearsal;
+  const failed = await switchPower(env, pacemakerName, 'on');
+  if (failed !== undefined) io.warn(`${failed}. Switch ${node} on yourself.\n`);
+  const findMissing = async (): Promise<string | undefined> =>
+    (await findNodeProblem(rehearsal, ssconf, node)) && `Pacemaker and noded have to start on ${node}`;
+  return await waitFor(rehearsal, findMissing, BOOT_TIMEOUT_MS);
+}
+
+/** Some daemons of the node start later than noded. With on_return=readmit the agents may be first. */
+async function setOnline(rehearsal: Rehearsal): Promise<boolean> {
+  const { env, io } = rehearsal;
+  const isReady = await waitFor(rehearsal, async () => {
+    const objections: string[] = [];
+    const quiet = { ...io, print: () => {}, warn: (text: string) => objections.push(text.trim()) };
+    const mayReturn = await readmit(env, { ...rehearsal, dryRun: true }, quiet);
+    return mayReturn || (await isOffline(rehearsal)) === false ? undefined : objections[0];
+  });
+  if (!isReady) return false;
+  return (await isOffline(rehearsal)) === false || (await readmit(env, { ...rehearsal, dryRun: false }, io));
+}

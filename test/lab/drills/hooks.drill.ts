@@ -1,0 +1,88 @@
+// Ganeti's hooks, and gnt-ha rehearse, whose jobs pass through them. The tests build on each other.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { configurePcs } from '../configure.ts';
+import { addInstances, instances, withBlockStorage } from '../instances.ts';
+import { closeLab, type Lab, openLab } from '../lab.ts';
+import { runsOn } from '../running.ts';
+import { readTimeline } from '../timeline.ts';
+import { waitUntilWhole } from './drill-lab.ts';
+
+const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-hooks-'));
+let lab: Lab;
+
+before(async () => {
+  lab = await openLab({ hosts: 3, dir, tied: true });
+  await configurePcs(lab);
+  await run('gnt-cluster add-tags ganeti:watcher:autorepair:failover');
+  await withBlockStorage(lab);
+  await addInstances(lab, [{ name: 'web', template: 'drbd', host: 'h2', secondary: 'h1' }]);
+  await waitUntilWhole(lab);
+});
+
+after(async () => {
+  await closeLab(lab);
+  rmSync(dir, { recursive: true, force: true });
+});
+
+/** Runs a command on the master, and returns all its output. */
+async function run(command: string, expected = 0): Promise<string> {
+  const { code, stdout, stderr } = await lab.exec('h1', command, { check: false, timeoutMs: 300_000 });
+  assert.equal(code, expected, `${command}: ${stdout}${stderr}`);
+  return stdout + stderr;
+}
+
+async function assertCandidate(host: string, wanted: boolean): Promise<void> {
+  const answer = await run(`attrd_updater --query --name ganeti-master-candidate --node ${host}`);
+  assert.match(answer, new RegExp(`value="${wanted}"`));
+}
+
+test('a rehearsal fences a node and brings it back, and no hook starts the binary for it', async (t) => {
+  await run("sed -i '/^timeout /i touch /root/hook-asked' /usr/share/ganeti-ha/ganeti-hook");
+  const since = Date.now() / 1000;
+  t.diagnostic(await run('timeout 200 gnt-ha rehearse --yes h2'));
+  const power = readTimeline(lab).filter((one) => one.t > since && ['power-off', 'boot'].includes(one.event));
+  assert.deepEqual(
+    power.map(({ host, event }) => `${host} ${event}`),
+    ['h2 power-off', 'h2 boot'],
+  );
+  const web = (await instances(lab)).get('web');
+  assert.deepEqual([runsOn(lab, 'web'), web?.secondary, web?.tags], [['h2'], 'h1', []]);
+  assert.match(await run('cat /var/lib/ganeti-ha/rehearsals.log'), /^mark offline +\d+\.\d s$/m);
+  await run('test ! -e /root/hook-asked');
+  await waitUntilWhole(lab);
+});
+
+test('a member is set offline only by force, and Pacemaker knows it at once', async () => {
+  assert.match(await run('gnt-node modify -O yes h2', 1), /h2\.lab\.test is up/);
+  await run('test -e /root/hook-asked');
+  await run('gnt-node modify -O yes --reason=ha-force h2');
+  await assertCandidate('h2', false);
+});
+
+test('the only other candidate is not drained, switched off or removed', async () => {
+  for (const words of ['modify -D yes', 'power -f off', 'remove'])
+    assert.match(await run(`gnt-node ${words} h3`, 1), /only h3\.lab\.test could take the master role/);
+});
+
+test('nothing is refused while Pacemaker hangs', async () => {
+  await run("printf '#!/bin/sh\\nexec sleep 60\\n' >/root/hangs; chmod +x /root/hangs");
+  await run('mount --bind /root/hangs /usr/sbin/crm_mon');
+  await run('timeout 25 gnt-node modify -D yes h3').finally(() => run('umount --lazy /usr/sbin/crm_mon'));
+  await run('gnt-node modify -D no h3');
+  await assertCandidate('h3', true);
+});
+
+test('Pacemaker knows at once that a node was removed', async () => {
+  assert.match(await run('gnt-node remove --reason=ha-force h3'), /pcs cluster node remove h3/);
+  await assertCandidate('h3', false);
+});
+
+test('Pacemaker knows at once that a node was added', async () => {
+  await lab.exec('h3', 'cat >>/root/.ssh/authorized_keys', { input: await run('cat /root/.ssh/id_rsa.pub') });
+  assert.doesNotMatch(await run('gnt-node add --no-ssh-key-check h3.lab.test'), /ganeti-ha/);
+  await assertCandidate('h3', true);
+});
