@@ -59,7 +59,7 @@ export function packInto(deb: string): void {
   }
 }
 
-function newestRelease(): Release {
+export function newestRelease(): Release {
   const [newest] = readReleases();
   if (newest === undefined) throw new Error('CHANGELOG.md has no release; nothing was packaged.');
   return newest;

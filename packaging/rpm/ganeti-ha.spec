@@ -1,0 +1,70 @@
+# package.ts fills in the words between at signs.
+
+# The binary must stay as it is: strip would damage the program inside it.
+%global __os_install_post %{nil}
+%global debug_package %{nil}
+%global _build_id_links none
+%global _binary_payload w1.xzdio
+
+Name: ganeti-ha
+Version: @VERSION@
+Release: 1
+Summary: High availability for Ganeti clusters on Pacemaker
+License: BSD-2-Clause
+Group: System Environment/Daemons
+Packager: @MAINTAINER@
+Requires: (corosync or pacemaker-remote)
+Requires: (pacemaker or pacemaker-remote)
+Requires: pacemaker-cli
+Requires: resource-agents
+Recommends: fence-agents-all, ganeti, nftables
+Suggests: pcs
+
+%description
+Resource agents that keep the Ganeti master role on a healthy node, and mark a
+dead node offline after Pacemaker has fenced it. Its instances then start on
+other nodes.
+
+%install
+mkdir -p %{buildroot}
+cp -a %{_topdir}/stage/. %{buildroot}
+cd %{buildroot}
+chmod -R u=rwX,go=rX .
+rm -r usr/share/lintian
+mv usr/share/zsh/vendor-completions usr/share/zsh/site-functions
+
+%post
+set -- configure
+@postinst@
+
+%postun
+# The argument counts the versions that stay. After an upgrade nothing must be cleaned up.
+[ "$1" = 0 ] || exit 0
+set -- remove
+@postrm@
+
+%files
+%dir /etc/ganeti/hooks/*.d
+%config(noreplace) /etc/ganeti/hooks/ma*.d/*
+/etc/ganeti/hooks/cluster-*.d/*
+/etc/ganeti/hooks/node-*.d/*
+/etc/ganeti-ha
+/usr/lib/ganeti-ha
+/usr/lib/ocf/resource.d/ganeti
+/usr/lib/systemd/system/*
+/usr/lib/tmpfiles.d/*
+/usr/sbin/*
+/usr/share/bash-completion/completions/*
+/usr/share/fish/vendor_completions.d/*
+/usr/share/zsh/site-functions/*
+/usr/share/ganeti-ha
+%dir /usr/share/doc/ganeti-ha
+%doc /usr/share/doc/ganeti-ha/changelog.gz
+%license /usr/share/doc/ganeti-ha/copyright
+%license /usr/share/doc/ganeti-ha/third-party.txt.gz
+%doc /usr/share/man/man?/*
+/var/lib/ganeti-ha
+
+%changelog
+* @DATE@ @MAINTAINER@ - @VERSION@-1
+- See /usr/share/doc/ganeti-ha/changelog.gz

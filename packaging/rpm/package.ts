@@ -1,0 +1,48 @@
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { BUNDLED_PACKAGES, buildRoot, ROOT } from '../binary/build.ts';
+import { stageContents } from '../deb/contents.ts';
+import { newestRelease } from '../deb/package.ts';
+import { MAINTAINER, readReleases } from '../deb/release.ts';
+
+const BUILD = join(import.meta.dirname, '../../build');
+
+/** Puts the spec and the files of the Debian package into an empty folder. Returns the command to run there. */
+export async function prepareRpm(folder: string): Promise<readonly string[]> {
+  await buildRoot();
+  const packages = readFileSync(BUNDLED_PACKAGES, 'utf8').split('\n').filter(Boolean);
+  stageContents(join(folder, 'stage'), ROOT, readReleases(), packages);
+  const { version, epoch } = newestRelease();
+  const [weekday, day, month, year] = new Date(epoch * 1000).toUTCString().split(/,? /);
+  const spec = readFileSync(join(import.meta.dirname, 'ganeti-ha.spec'), 'utf8')
+    .replaceAll('@VERSION@', version)
+    .replaceAll('@MAINTAINER@', MAINTAINER)
+    .replace('@DATE@', `${weekday} ${month} ${day} ${year}`)
+    .replaceAll(/@(postinst|postrm)@/g, (_, name: string) => readScript(name));
+  writeFileSync(join(folder, 'ganeti-ha.spec'), spec);
+  return ['sh', '-c', 'rpmbuild -bb --quiet --target x86_64 --define "_topdir $PWD" ganeti-ha.spec'];
+}
+
+/** Both packages run the same scripts. */
+function readScript(name: string): string {
+  const text = readFileSync(join(import.meta.dirname, '../deb', name), 'utf8');
+  return text.replace(/^#!.*\n/, '').replaceAll('%', '%%');
+}
+
+if (import.meta.main) {
+  mkdirSync(BUILD, { recursive: true });
+  const folder = mkdtempSync(join(BUILD, 'rpm-'));
+  try {
+    const [program = '', ...args] = await prepareRpm(folder);
+    execFileSync(program, args, { cwd: folder, stdio: 'inherit' });
+    const name = `ganeti-ha-${newestRelease().version}-1.x86_64.rpm`;
+    renameSync(join(folder, 'RPMS/x86_64', name), join(BUILD, name));
+    console.log(`build/${name} is ready`);
+  } catch (error) {
+    console.error(`No package was made: ${error instanceof Error ? error.message : String(error)}`);
+    process.exitCode = 1;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
