@@ -32,6 +32,8 @@ cd %{buildroot}
 chmod -R u=rwX,go=rX .
 rm -r usr/share/lintian
 mv usr/share/zsh/vendor-completions usr/share/zsh/site-functions
+# Debian wants these links absolute, and rpmlint relative.
+find etc/ganeti/hooks -type l -exec ln -sf ../../../../usr/share/ganeti-ha/ganeti-hook {} \;
 
 %post
 set -- configure

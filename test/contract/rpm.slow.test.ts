@@ -41,7 +41,7 @@ describe('the rpm', { skip: needsRoot }, () => {
       test -e /run/ganeti-ha/no-voting.sh
       rpm --erase ganeti-ha
       test ! -e /run/ganeti-ha/no-voting.sh
-      find /etc /usr -xdev -name '*ganeti-ha*'`;
+      find /etc /usr -xdev -name '*ganeti-ha*' ! -name 'ganeti-haskell*'`;
     assert.match(await run(['sh', '-exc', script]), /^ganeti-ha [\d.]+\n$/);
   });
 });
