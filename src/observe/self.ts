@@ -100,7 +100,7 @@ export function isOnRemoteNode({ vars }: Pick<Env, 'vars'>): boolean {
 }
 
 /** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
-const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
+export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
 
 const TIMEOUT_MS = 5_000;
 
