@@ -1,6 +1,6 @@
-import { findDecisionsWithoutJob } from '../apply/jobs.ts';
+import { findDecisionsWithoutJob, type PassContext } from '../apply/jobs.ts';
+import { type Decided, runLuxidSteps } from '../apply/luxid-steps.ts';
 import { reconcileMembers } from '../apply/members.ts';
-import { type Decided, type PassContext, runLuxidSteps } from '../apply/offline.ts';
 import { isMasterIpMissing, stopOldMasters } from '../apply/old-masters.ts';
 import { findWaitingRetries, pendingJobs } from '../core/jobs.ts';
 import { isLimitReached, logMassFailure } from '../core/limits.ts';
@@ -74,24 +74,33 @@ export async function runMasterPass(
 }
 
 async function lockedMasterPass(worker: PassContext, request: MasterPassRequest): Promise<MasterPassReport> {
-  const { env, ssconf, parameters } = worker;
+  const { env } = worker;
   rotateEventLog(env);
   const eventLog = openEventLog(env, request.trigger);
   const beganMs = env.clock.now();
   const observed = await takeSnapshot(worker, request, eventLog);
   const { cluster, settings } = observed;
-  const reportWarnings = (): void => {
-    // Last, so that warnings do not hide urgent problems.
-    for (const warning of settings.warnings) eventLog.report('GNH311', warning);
-  };
-  if (cluster.answer.kind === 'unavailable') {
+  let recheck = true;
+  if (cluster.answer.kind === 'ok') recheck = await decideAndApply(worker, observed, beganMs, eventLog);
+  else
     eventLog.report(
       'GNH301',
       `Pacemaker did not report the state of the cluster (${cluster.answer.message}); nothing was decided. Check: crm_mon -1`,
     );
-    reportWarnings();
-    return { ...NOTHING_DONE, reasons: eventLog.reasons(), view: cluster };
-  }
+  // Last, so that warnings do not hide urgent problems.
+  for (const warning of settings.warnings) eventLog.report('GNH311', warning);
+  return { reasons: eventLog.reasons(), recheck, view: cluster };
+}
+
+/** Returns whether the next monitor must run a pass even if nothing has changed. */
+async function decideAndApply(
+  worker: PassContext,
+  observed: Snapshot,
+  beganMs: number,
+  eventLog: EventLog,
+): Promise<boolean> {
+  const { env, ssconf, parameters } = worker;
+  const { cluster, trigger } = observed;
   const peers = await askPeerConfigurations(
     env,
     parameters.dataDir,
@@ -103,7 +112,7 @@ async function lockedMasterPass(worker: PassContext, request: MasterPassRequest)
   const mayActAsMaster = hasQuorum(cluster) && !blocked;
   const isIpMissing = isMasterIpMissing(env, ssconf);
   // Right after a failover or a boot, Ganeti may still be activating the master IP. That is no problem yet.
-  const masterIpMissing = isIpMissing && request.trigger !== 'master-start' && request.trigger !== 'start';
+  const masterIpMissing = isIpMissing && trigger !== 'master-start' && trigger !== 'start';
   // First the other nodes must drop the master IP. Only then can it be activated here.
   const reachable = nodesWithState(cluster, 'member', 'left');
   if (mayActAsMaster && masterIpMissing) await stopOldMasters(worker, reachable, true, eventLog);
@@ -122,16 +131,10 @@ async function lockedMasterPass(worker: PassContext, request: MasterPassRequest)
   const membersPending = isOutdated || (await reconcileMembers(worker, decided, blocked, eventLog));
   // This step comes last, because a node that has just died delays it by some seconds.
   const stopsPending = mayActAsMaster && (await stopOldMasters(worker, reachable, false, eventLog));
-  reportWarnings();
   // Pacemaker accepts a node some seconds after Corosync does. The check for changes does not notice this, so the
   // next monitor must check again.
   const isJoining = cluster.states.some((one) => one.state === 'member' && !isFullMember(one));
-  return {
-    reasons: eventLog.reasons(),
-    recheck:
-      isIpMissing || isJoining || stopsPending || membersPending || hasOfflineWork || blocked || isBlocked,
-    view: cluster,
-  };
+  return isIpMissing || isJoining || stopsPending || membersPending || hasOfflineWork || blocked || isBlocked;
 }
 
 /** Observes what costs little. luxid and failed nodes are asked later, and only if a decision needs their answers. */

@@ -34,7 +34,7 @@ import { runPassAsMaster, takeMasterRole } from './take-over.ts';
 
 const QUORUM_TIMEOUT_MS = 1_500;
 
-/** Either the final result of the monitor, or `held`: this node certainly has the master role. */
+/** Either the final result of the monitor, or `confirmed`: this node certainly has the master role. */
 type Examination =
   | { readonly kind: 'answer'; readonly result: ActionResult }
   | { readonly kind: 'confirmed' };
@@ -44,7 +44,6 @@ export async function examineMasterRole(context: ActionContext, state: RunState)
   // A probe also asks noded. luxid here may have won its vote just before the role moved to another node. ConfD does
   // not show that if the clocks differ by more than 5 minutes.
   const role = await determineRole(context, context.call.probe);
-  const { env } = context;
   if (state === 'started' && (role.kind === 'not-installed' || role.kind === 'no-cluster')) {
     return answer(failMissingCluster(context.parameters.dataDir));
   }
@@ -65,25 +64,7 @@ export async function examineMasterRole(context: ActionContext, state: RunState)
     case 'elsewhere':
       return answer(await monitorNonMaster(context, role.me, role.ssconf, state));
     case 'stale':
-      // luxid works here, so the role runs here, even if it also runs on another node. Never return 7 (not running).
-      if (role.luxidWorks) {
-        return answer(
-          failure(
-            'GNH109',
-            `${masterReportText(role)} as master, but luxid works here, too; a restart of this resource stops it. Run on each candidate: gnt-cluster getmaster`,
-          ),
-        );
-      }
-      env.log(
-        'warning',
-        `GNH109 ${role.me}: ssconf here names this node as master, but ${masterReportText(role)}`,
-      );
-      return answer(
-        notRunning(
-          'GNH109',
-          `ssconf here names this node, but ${masterReportText(role)} as master; this node is not master. If the problem stays, run on ${role.master}: gnt-cluster redist-conf`,
-        ),
-      );
+      return answer(monitorStaleMaster(context, role));
     case 'doubtful':
       if (state === 'stepped-down') return answer(NOT_RUNNING);
       return answer(
@@ -92,19 +73,39 @@ export async function examineMasterRole(context: ActionContext, state: RunState)
           `No node confirms that this node is master (${role.message}); the role does not count as running. Run on the other candidates: daemon-util start ganeti-confd`,
         ),
       );
-    case 'confirmed': {
+    case 'confirmed':
       if (state === 'stepped-down' && !(await isIsolated(context))) return answer(NOT_RUNNING);
-      // After a probe that finds the role running, Pacemaker does not call start. Record the role here, so that the
-      // next monitors are fast.
-      const marked = markMasterStarted(env);
-      if (marked.kind === 'failed') env.log('warning', `GNH008 run state not written: ${marked.message}`);
-      // An old master may still have the master IP. Then the next pass has to bring it here.
-      saveMasterIpState(env, role.ssconf);
+      recordRunningRole(context, role.ssconf);
       return { kind: 'confirmed' };
-    }
     default:
       return role satisfies never;
   }
+}
+
+function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 'stale' }>): ActionResult {
+  // luxid works here, so the role runs here, even if it also runs on another node. Never return 7 (not running).
+  if (role.luxidWorks) {
+    return failure(
+      'GNH109',
+      `${masterReportText(role)} as master, but luxid works here, too; a restart of this resource stops it. Run on each candidate: gnt-cluster getmaster`,
+    );
+  }
+  env.log(
+    'warning',
+    `GNH109 ${role.me}: ssconf here names this node as master, but ${masterReportText(role)}`,
+  );
+  return notRunning(
+    'GNH109',
+    `ssconf here names this node, but ${masterReportText(role)} as master; this node is not master. If the problem stays, run on ${role.master}: gnt-cluster redist-conf`,
+  );
+}
+
+/** After a probe that finds the role running, Pacemaker does not call start. This record makes the next monitors fast. */
+function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
+  const marked = markMasterStarted(env);
+  if (marked.kind === 'failed') env.log('warning', `GNH008 run state not written: ${marked.message}`);
+  // An old master may still have the master IP. Then the next pass has to bring it here.
+  saveMasterIpState(env, ssconf);
 }
 
 /**

@@ -6,7 +6,8 @@ import { saveFailoverDone, saveFailoverRunning } from '../apply/old-masters.ts';
 import type { NoVoting } from '../core/no-voting.ts';
 import { type ClusterSnapshot, findNodeState, hasQuorum } from '../core/snapshot.ts';
 import { readDaemonState } from '../ganeti/daemons.ts';
-import { masterFailover, startMasterDaemons, stopLeftoverMasterDaemons } from '../ganeti/master-daemons.ts';
+import { stopLeftoverMasterDaemons } from '../ganeti/master-daemons.ts';
+import { masterFailover, startMasterDaemons } from '../ganeti/master-start.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { isStillValid, observeForAgent } from '../observe/cluster.ts';
 import { askLuxid, refuseIfRoleMoved } from '../observe/luxid.ts';
@@ -222,16 +223,10 @@ export async function takeMasterRole(
   request: FailoverRequest,
   deadline: Deadline,
 ): Promise<ActionResult | undefined> {
-  const { env, parameters, simulations } = context;
+  const { env, parameters } = context;
   const { me, ssconf, oldMaster } = request;
-  const notCandidate = simulations.active('not-candidate');
-  if (notCandidate !== undefined) return failure('GNH101', notCandidate);
-  if (!ssconf.masterCandidates.includes(me)) {
-    return failure(
-      'GNH101',
-      `${me} is not a master candidate; the role was not taken. Run on the master: gnt-node modify -C yes NODE`,
-    );
-  }
+  const notCandidate = refuseNonCandidate(context, request);
+  if (notCandidate !== undefined) return notCandidate;
   const preconditions = await awaitPreconditions(context, ssconf, me, oldMaster, deadline);
   if (preconditions.kind === 'refused') return preconditions.result;
   const { view, noVotingDecision } = preconditions;
@@ -243,16 +238,53 @@ export async function takeMasterRole(
   const noVoting = noVotingDecision.kind === 'needed';
   // Before the failover: under systemd its `start-master` does not pass on the arguments for the daemons.
   if (noVoting) await persistNoVotingOrWarn(context, noVotingDecision);
-  env.log(
-    'info',
-    `taking the master role from ${oldMaster} (${findNodeState(view, oldMaster)})${noVoting ? " without Ganeti's vote" : ''}`,
-  );
+  const how = noVoting ? " without Ganeti's vote" : '';
+  env.log('info', `taking the master role from ${oldMaster} (${findNodeState(view, oldMaster)})${how}`);
   const timeoutMs = Math.max(deadline.left() - RESERVE_MS, deadline.left() / 2);
   const run = await withEarlyPass(context, request, view, deadline, () =>
     masterFailover(env, { noVoting, timeoutMs }),
   );
   const outcome = run.kind === 'exited' ? `exit ${run.code}` : run.kind;
-  const output = 'output' in run ? run.output.trim() : run.message;
+  const notMoved = checkFailover(
+    context,
+    request,
+    outcome,
+    'output' in run ? run.output.trim() : run.message,
+  );
+  if (notMoved !== undefined) return notMoved;
+  const incomplete = await completeMasterRole(context, request, noVoting, deadline);
+  if (incomplete !== undefined) return incomplete;
+  saveFailoverDone(env, oldMaster);
+  // `stale_config=allow` may have permitted this failover although the node was offline in Ganeti. From now on the
+  // configuration here is the valid one.
+  forgetOffline(env);
+  const text = noVoting ? `${outcome},${how}` : outcome;
+  eventLog.add({ event: 'master-taken', from: oldMaster, to: me, text });
+  return undefined;
+}
+
+function refuseNonCandidate(
+  { simulations }: ActionContext,
+  { me, ssconf }: FailoverRequest,
+): ActionResult | undefined {
+  const notCandidate = simulations.active('not-candidate');
+  if (notCandidate !== undefined) return failure('GNH101', notCandidate);
+  if (!ssconf.masterCandidates.includes(me)) {
+    return failure(
+      'GNH101',
+      `${me} is not a master candidate; the role was not taken. Run on the master: gnt-node modify -C yes NODE`,
+    );
+  }
+  return undefined;
+}
+
+/** Logs the output of Ganeti's failover. Returns an error if the role has not moved here. */
+function checkFailover(
+  { env, parameters }: ActionContext,
+  { me, oldMaster }: FailoverRequest,
+  outcome: string,
+  output: string,
+): ActionResult | undefined {
   if (output !== '') env.log('info', `gnt-cluster master-failover, ${outcome}: ${output}`);
   const now = readMasterNode(env.files, parameters.dataDir);
   if (now.kind !== 'ok' || now.name !== me) {
@@ -262,18 +294,6 @@ export async function takeMasterRole(
       `${lastMessage(output)} (gnt-cluster master-failover, ${outcome}); ${oldMaster} is still master. Correct this, then run: pcs resource cleanup ganeti-master`,
     );
   }
-  const incomplete = await completeMasterRole(context, request, noVoting, deadline);
-  if (incomplete !== undefined) return incomplete;
-  saveFailoverDone(env, oldMaster);
-  // `stale_config=allow` may have permitted this failover although the node was offline in Ganeti. From now on the
-  // configuration here is the valid one.
-  forgetOffline(env);
-  eventLog.add({
-    event: 'master-taken',
-    from: oldMaster,
-    to: me,
-    text: `${outcome}${noVoting ? ", without Ganeti's vote" : ''}`,
-  });
   return undefined;
 }
 

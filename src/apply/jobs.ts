@@ -1,6 +1,4 @@
-import { findBlockers, type OverdueJob, overdueJobs, type PendingJob, pendingJobs } from '../core/jobs.ts';
-import { timeOfDay } from '../core/overrides.ts';
-import { type ClusterSnapshot, type GanetiFacts, nodesWithState } from '../core/snapshot.ts';
+import { type PendingJob, pendingJobs } from '../core/jobs.ts';
 import type { Env } from '../env/env.ts';
 import {
   cancelJob,
@@ -9,72 +7,20 @@ import {
   oobResults,
   queryJobOutcomes,
   queryOfflineJobs,
-  queryUnfinishedJobs,
   type UnfinishedJob,
 } from '../ganeti/jobs.ts';
-import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
-import {
-  findBlockingFilter,
-  type GanetiLock,
-  type GanetiNode,
-  type JobFilter,
-  queryJobSlots,
-  queryLocks,
-} from '../ganeti/queries.ts';
+import { type LuxiCall, LuxiError, type LuxiSession } from '../ganeti/luxi.ts';
+import { findBlockingFilter, type JobFilter } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { findAnsweringNodes } from '../observe/peers.ts';
+import type { Parameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
+import type { Simulations } from '../ocf/simulation.ts';
 import { type EventLog, LOG_DECISION_AGAIN_MS, type LogEntry } from '../state/event-log.ts';
-import { closeDeadConnections } from './firewall.ts';
-
-/** Returns why luxid does not start an offline job: no free job slot, or a job filter. Throws LuxiError. */
-async function explainQueued(
-  call: LuxiCall,
-  { job, node }: OverdueJob,
-  jobs: readonly UnfinishedJob[],
-  locks: readonly GanetiLock[],
-  nodes: readonly GanetiNode[],
-): Promise<Reason | undefined> {
-  const slots = await queryJobSlots(call);
-  const begun = jobs.filter(({ status }) => status !== 'queued');
-  if (begun.length >= slots) {
-    const uuid = nodes.find(({ name }) => name === node)?.uuid;
-    return explainFullSlots({ job, node }, slots, begun, findJobsOnNode(uuid, locks));
-  }
-  const source = jobs.find(({ id }) => id === job)?.source;
-  const filter = await findBlockingFilter(call, { id: job, opcode: 'OP_NODE_SET_PARAMS', source });
-  return filter && { code: 'GNH349', text: describeFilter(job, node, filter) };
-}
 
 /** The message for the administrator: which filter stops the job, and how to delete the filter. */
 export function describeFilter(job: number, node: string, { uuid, action, why }: JobFilter): string {
   const reason = why === '' ? '' : ` ("${why}")`;
   return `A job filter${reason} with ${action} keeps job ${job} from marking ${node} offline. To delete it: gnt-filter delete ${uuid}`;
-}
-
-/** Ids of the jobs that own a lock of this node or wait for one. */
-function findJobsOnNode(uuid: string | undefined, locks: readonly GanetiLock[]): ReadonlySet<number> {
-  const own = locks.filter(({ name }) => uuid !== undefined && name.endsWith(`/${uuid}`));
-  return new Set(own.flatMap(({ owners, waiting }) => [...owners, ...waiting]));
-}
-
-function explainFullSlots(
-  { job, node }: Pick<OverdueJob, 'job' | 'node'>,
-  slots: number,
-  begun: readonly UnfinishedJob[],
-  atNode: ReadonlySet<number>,
-): Reason {
-  const all = begun.map(({ id, summary, status }) => `${id} (${summary.join(', ')}, ${status})`);
-  const stuck = begun.flatMap(({ id }) => (atNode.has(id) ? [id] : []));
-  const those = stuck.length === 0 ? '' : `; of these ${stuck.join(', ')} wait for ${node}`;
-  // Ganeti cancels a waiting job at once, but a running job has to finish. So the message suggests a waiting one.
-  const waiting = begun.filter(({ status, source }) => status === 'waiting' && !isAgentSource(source));
-  const free = waiting.findLast(({ id }) => atNode.has(id)) ?? waiting.at(-1);
-  const remedy = free === undefined ? 'See: gnt-job list --running' : `Run: gnt-job cancel ${free.id}`;
-  return {
-    code: 'GNH348',
-    text: `All ${slots} job slots are taken, so job ${job} does not mark ${node} offline; they are taken by job ${all.join(', job ')}${those}. ${remedy}`,
-  };
 }
 
 /**
@@ -105,7 +51,10 @@ export async function followJobs(
     const rejected = filter === undefined ? {} : { filter };
     eventLog.add({ event: 'job-ended', node: job.node, job: job.job, what: job.what, ...ended, ...rejected });
     if (filter !== undefined) eventLog.report('GNH349', describeFilter(job.job, job.node, filter));
-    else if (ended.outcome === 'failed') reportFailure(job, ended.text, eventLog);
+    else if (ended.outcome === 'failed') {
+      const { code, text } = describeFailure(job, ended.text);
+      eventLog.report(code, text);
+    }
   }
 }
 
@@ -199,48 +148,42 @@ async function cancelOutdatedJob(call: LuxiCall, job: PendingJob, eventLog: Even
   );
 }
 
-function reportFailure(job: PendingJob, text: string, eventLog: EventLog): void {
-  switch (job.what) {
+function describeFailure({ job, node, what }: PendingJob, text: string): Reason {
+  switch (what) {
     case 'offline':
-      eventLog.report(
-        'GNH307',
-        `Job ${job.job} to mark ${job.node} offline failed (${text}); it is tried again. See: gnt-job info ${job.job}`,
-      );
-      break;
+      return {
+        code: 'GNH307',
+        text: `Job ${job} to mark ${node} offline failed (${text}); it is tried again. See: gnt-job info ${job}`,
+      };
     case 'poweroff':
     case 'powercycle':
-      eventLog.report(
-        'GNH308',
-        `Job ${job.job} (${job.what} of ${job.node}) failed (${text}); marking it offline does not depend on this job. See: gnt-job info ${job.job}`,
-      );
-      break;
+      return {
+        code: 'GNH308',
+        text: `Job ${job} (${what} of ${node}) failed (${text}); marking it offline does not depend on this job. See: gnt-job info ${job}`,
+      };
     case 'redist':
-      eventLog.report(
-        'GNH314',
-        `Job ${job.job} to refresh ssconf on ${job.node} failed (${text}). Run: gnt-cluster redist-conf`,
-      );
-      break;
+      return {
+        code: 'GNH314',
+        text: `Job ${job} to refresh ssconf on ${node} failed (${text}). Run: gnt-cluster redist-conf`,
+      };
     case 'master-ip':
-      eventLog.report(
-        'GNH114',
-        `Job ${job.job} to activate the master IP failed (${text}); it is tried again. See: gnt-job info ${job.job}`,
-      );
-      break;
+      return {
+        code: 'GNH114',
+        text: `Job ${job} to activate the master IP failed (${text}); it is tried again. See: gnt-job info ${job}`,
+      };
     case 'drain':
     case 'undrain':
-      eventLog.report(
-        'GNH331',
-        `Job ${job.job} to ${job.what} ${job.node} failed (${text}); it is tried again in five minutes. See: gnt-job info ${job.job}`,
-      );
-      break;
+      return {
+        code: 'GNH331',
+        text: `Job ${job} to ${what} ${node} failed (${text}); it is tried again in five minutes. See: gnt-job info ${job}`,
+      };
     case 'readmit':
-      eventLog.report(
-        'GNH334',
-        `Job ${job.job} to set ${job.node} online failed (${text}); it is not tried again. See: gnt-job info ${job.job}`,
-      );
-      break;
+      return {
+        code: 'GNH334',
+        text: `Job ${job} to set ${node} online failed (${text}); it is not tried again. See: gnt-job info ${job}`,
+      };
     default:
-      job.what satisfies never;
+      return what satisfies never;
   }
 }
 
@@ -300,149 +243,6 @@ export async function findUnacknowledgedJobs(
   }
 }
 
-interface BlockedJobsRequest {
-  readonly env: Env;
-  readonly dataDir: string;
-  readonly ssconf: Ssconf;
-  readonly cluster: ClusterSnapshot;
-  /** The unfinished jobs when this pass began. */
-  readonly ganeti: GanetiFacts;
-  /**
-   * Asked before connections are closed and before each cancellation. False if the snapshot is too old, or if a pause
-   * is active or may be active. Blocked jobs are reported even then. Otherwise a slow luxid, which makes every
-   * snapshot too old, would hide them.
-   */
-  mayAct(): boolean;
-}
-
-/**
- * Handles offline jobs that do not start. Cancels the jobs that block them where this does no harm, and reports the
- * rest. Never submits an offline job twice: the waiting one runs as soon as its lock is free. Throws LuxiError.
- */
-export async function freeBlockedJobs(
-  call: LuxiCall,
-  request: BlockedJobsRequest,
-  eventLog: EventLog,
-): Promise<void> {
-  const { env, ganeti } = request;
-  const members = nodesWithState(request.cluster, 'member');
-  const overdueOf = (some: readonly UnfinishedJob[]): readonly OverdueJob[] =>
-    overdueJobs(some, eventLog.entries(), members, env.clock.now());
-  let unreported = overdueOf(ganeti.jobs);
-  if (unreported.length === 0) return;
-  const dead = request.mayAct() ? await findStillDead(unreported, request) : [];
-  await closeDeadConnections(env, dead, request.ssconf, eventLog);
-  const freed = new Set<number>();
-  try {
-    // luxid may have needed ten seconds for a submission since this pass began. Some jobs have ended since then.
-    const jobs = await queryUnfinishedJobs(call, request.ssconf.nodeList);
-    const overdue = overdueOf(jobs);
-    unreported = overdue;
-    const locks = await queryLocks(call);
-    for (const one of overdue) {
-      const ids = findBlockers(one.job, locks);
-      const blockers = jobs.filter(({ id }) => ids.has(id));
-      if (dead.includes(one.node)) await cancelWaitingJobs(call, one, blockers, { request, freed }, eventLog);
-      const queued =
-        one.status === 'queued' ? await explainQueued(call, one, jobs, locks, ganeti.nodes) : undefined;
-      if (queued === undefined) reportBlockers(one, blockers, freed, eventLog);
-      else eventLog.report(queued.code, queued.text);
-      unreported = unreported.filter((other) => other !== one);
-    }
-  } catch (error) {
-    if (!(error instanceof LuxiError)) throw error;
-    for (const one of unreported) reportUnknownBlocker(one, error, eventLog);
-    // luxid rejected only this question, because it does not know the lock owners without wconfd. So go on.
-    if (error.failure.kind !== 'rejected') throw error;
-  }
-}
-
-/**
- * Returns the fenced nodes that still do not answer. One that answers has started since its fencing: leave it alone.
- */
-async function findStillDead(
-  overdue: readonly OverdueJob[],
-  { env, dataDir, ssconf, cluster }: BlockedJobsRequest,
-): Promise<readonly string[]> {
-  const isFenced = nodesWithState(cluster, 'fenced');
-  const fenced = [...new Set(overdue.map(({ node }) => node))].filter((node) => isFenced.has(node));
-  const up = await findAnsweringNodes(env, dataDir, fenced, ssconf);
-  return fenced.filter((node) => !up.includes(node));
-}
-
-/**
- * Cancels blocking jobs that have not started. They would fail on the dead node anyway. Our own jobs are kept.
- * Running jobs are never killed, because that may leave their work half done.
- */
-async function cancelWaitingJobs(
-  call: LuxiCall,
-  { job, node }: OverdueJob,
-  blockers: readonly UnfinishedJob[],
-  { request, freed }: { readonly request: BlockedJobsRequest; readonly freed: Set<number> },
-  eventLog: EventLog,
-): Promise<void> {
-  for (const { id, status, source, summary } of blockers) {
-    if (status !== 'waiting' && status !== 'queued') continue;
-    if (isAgentSource(source) || freed.has(id) || !request.mayAct()) continue;
-    await submitOrReport(`job ${id} cancelled`, eventLog, async () => {
-      const { done, message: words } = await cancelJob(call, id);
-      const text = `${summary.join(', ')}: ${words}`;
-      const did = done ? 'cancelled' : 'nothing';
-      const isLogged = eventLog
-        .entries()
-        .some(
-          (entry) =>
-            entry.event === 'job-blocked' &&
-            entry.job === job &&
-            entry.blockingJob === id &&
-            entry.did === did,
-        );
-      if (!isLogged) eventLog.add({ event: 'job-blocked', node, job, blockingJob: id, did, text });
-      if (done) freed.add(id);
-    });
-  }
-}
-
-/** Reports which jobs block this one. The text has the start time, not a duration, so that it is logged only once. */
-function reportBlockers(
-  one: OverdueJob,
-  blockers: readonly UnfinishedJob[],
-  freed: ReadonlySet<number>,
-  eventLog: EventLog,
-): void {
-  const { job, node } = one;
-  const left = blockers.filter(({ id }) => !freed.has(id));
-  const [first] = left;
-  if (first !== undefined) {
-    const blockingJobs = left.map(({ id, status, summary }) => `${id} (${summary.join(', ')}, ${status})`);
-    eventLog.report(
-      'GNH346',
-      `Job ${job} to mark ${node} offline has waited since ${timeOfDay(one.since)} for the locks of job ${blockingJobs.join(', job ')}. See: gnt-job info ${first.id}`,
-    );
-  } else if (blockers.length === 0) {
-    const why = one.status === 'queued' ? 'it is still in the job queue' : 'no known job owns its lock';
-    eventLog.report('GNH307', describeBlockedJob(one, why));
-  }
-}
-
-function reportUnknownBlocker(one: OverdueJob, { failure, message }: LuxiError, eventLog: EventLog): void {
-  const what =
-    failure.kind === 'rejected'
-      ? 'wconfd does not report which job owns its lock'
-      : 'the job that blocks it could not be found or cancelled';
-  eventLog.report('GNH307', describeBlockedJob(one, `${what} (${message})`));
-}
-
-/** `why` is not used for a running job: it already has its locks. */
-function describeBlockedJob(one: OverdueJob, why: string): string {
-  const { job, node, status } = one;
-  const what =
-    status === 'running'
-      ? `is still running, since ${timeOfDay(one.since)}`
-      : `has not started since ${timeOfDay(one.since)}; ${why}`;
-  return `Job ${job} to mark ${node} offline ${what}. See: gnt-job info ${job}`;
-}
-
 /**
  * Submits one job. If luxid rejects it, this is reported, and the caller can go on with the next job. Throws any
  * other LuxiError, because the connection cannot be used after it.
@@ -461,4 +261,22 @@ export async function submitOrReport(
       `${error.message}; not done: ${what}. It is tried again. See: gnt-cluster queue info`,
     );
   }
+}
+
+export interface JobSource {
+  /** For Ganeti's reason trail, e.g. `ocf:ganeti:ganeti-node`. */
+  readonly source: string;
+  readonly nowMs: number;
+}
+
+/** What every step of a pass needs. */
+export interface PassContext {
+  readonly env: Env;
+  /** The agent's name in Ganeti's reason trail. */
+  readonly source: string;
+  readonly parameters: Parameters;
+  readonly simulations: Simulations;
+  readonly ssconf: Ssconf;
+  /** The connection to luxid for the whole pass. */
+  readonly luxid: LuxiSession;
 }

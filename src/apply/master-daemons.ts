@@ -5,10 +5,10 @@ import { type DaemonResult, processAgeMs, readDaemonState, stopDaemon } from '..
 import {
   deactivateMasterIp,
   MASTER_DAEMONS,
-  startMissingMasterDaemons,
   stopLeftoverMasterDaemons,
   stopMasterDaemons,
 } from '../ganeti/master-daemons.ts';
+import { startMissingMasterDaemons } from '../ganeti/master-start.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { findMissingParts, type MissingParts } from '../observe/daemons.ts';
 import { askAllForMaster, pollCandidates } from '../observe/peers.ts';

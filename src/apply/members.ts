@@ -16,8 +16,9 @@ import {
 import { type GanetiNode, queryCandidatePoolSize } from '../ganeti/queries.ts';
 import { checkNode } from '../observe/luxid.ts';
 import type { EventLog } from '../state/event-log.ts';
+import type { JobSource, PassContext } from './jobs.ts';
 import { submitOrReport } from './jobs.ts';
-import type { Decided, JobSource, PassContext } from './offline.ts';
+import type { Decided } from './luxid-steps.ts';
 
 /**
  * Carries out the plan for living nodes: drains nodes that leave, undrains nodes that are back, and sets rejoined

@@ -13,7 +13,7 @@ import { type MasterNetwork, queryConfigValues, queryMasterNetwork } from '../ga
 import { readMasterNode, type Ssconf } from '../ganeti/ssconf.ts';
 import { askAllForMaster, masterByNoded } from '../observe/peers.ts';
 import type { EventLog } from '../state/event-log.ts';
-import type { JobSource, PassContext } from './offline.ts';
+import type { JobSource, PassContext } from './jobs.ts';
 
 /** The master IP is requested at most this often. The job fails as long as the old master still has the address. */
 const MASTER_IP_RETRY_MS = 15_000;

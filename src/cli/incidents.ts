@@ -2,7 +2,8 @@ import { Command } from 'commander';
 import { formatFinalTag, type Incident, readIncidentTags } from '../core/incidents.ts';
 import type { Env } from '../env/env.ts';
 import { submitJob } from '../ganeti/jobs.ts';
-import { luxiSocket, queryTable, withLuxi } from '../ganeti/luxi.ts';
+import { luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { queryTable } from '../ganeti/luxi-table.ts';
 import { removeTags, setTags } from '../ganeti/opcodes.ts';
 import { readRepairState } from '../state/repair-state.ts';
 import {

@@ -71,7 +71,7 @@ export async function runCommandLine(
   live?: (stream: 'stdout' | 'stderr', text: string) => void,
   { version, terminal, ...person }: Caller = NOBODY,
 ): Promise<CliAnswer> {
-  const out = { code: 0, stdout: '', stderr: '' };
+  const out = { stdout: '', stderr: '' };
   const write = (stream: 'stdout' | 'stderr', text: string): void => {
     if (live === undefined) out[stream] += text;
     else live(stream, text);
@@ -85,13 +85,25 @@ export async function runCommandLine(
     ...env,
     log: (level: LogLevel, text: string) => env.log(level, replaceControlCharacters(text)),
   };
+  const code = await runSubcommand(safeEnv, args, version, io);
+  return { code, ...out };
+}
+
+/** Parses the arguments, runs the subcommand that they name, and returns the exit code. */
+async function runSubcommand(
+  env: Env,
+  args: readonly string[],
+  version: string,
+  io: CommandIo,
+): Promise<number> {
   const program = new Command('gnt-ha')
     .description('high availability for Ganeti: the command line for administrators')
     .version(`ganeti-ha ${version}`)
     .exitOverride()
     // Options after a subcommand belong to the subcommand, even if its parent has an option of the same name.
     .enablePositionalOptions()
-    .configureOutput({ writeOut: print, writeErr: warn });
+    .configureOutput({ writeOut: io.print, writeErr: io.warn });
+  let code = 0;
   let usageCode = USAGE_ERROR;
   const add = (to: Command, subcommand: Subcommand): void => {
     const command = subcommand.describe().copyInheritedSettings(to);
@@ -102,7 +114,7 @@ export async function runCommandLine(
     command.enablePositionalOptions();
     for (const child of subcommand.subcommands ?? []) add(command, child);
     command.action(async () => {
-      out.code = await subcommand.run(safeEnv, command, io);
+      code = await subcommand.run(env, command, io);
     });
     to.addCommand(command);
   };
@@ -111,9 +123,9 @@ export async function runCommandLine(
     await program.parseAsync([...args], { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
-    out.code = error.exitCode === 0 ? 0 : usageCode;
+    code = error.exitCode === 0 ? 0 : usageCode;
   }
-  return out;
+  return code;
 }
 
 /** Names, tags and reasons were written by other users. Control characters in them must not reach the terminal. */

@@ -22,7 +22,7 @@ import { setProperty } from '../pacemaker/cib.ts';
 import { type PredictedStep, predictSteps } from '../simulate/forecast.ts';
 import { copyLiveCluster } from '../simulate/live-cluster.ts';
 import { SCENARIO_START_MS } from '../simulate/process.ts';
-import { runScenario } from '../simulate/scenario.ts';
+import { runScenario, type Scenario } from '../simulate/scenario.ts';
 import type { ScenarioCommand, SimCluster } from '../simulate/scenario-cluster.ts';
 import { internalErrorIn, type SimHost, type World } from '../simulate/world.ts';
 import { type LogEntry, readEntriesForPass } from '../state/event-log.ts';
@@ -51,12 +51,12 @@ async function readLiveState(env: Env, ganetiNodes: readonly string[]): Promise<
     return { happened: [], down: [], pacemakerNames: new Map(), assumed };
   }
   const { state } = answer;
-  const seen = ganetiNodes.map((ganeti) => {
-    const inPacemaker = pacemakerNameOf(names, ganeti);
-    return { ganeti, node: state.nodes.find(({ name }) => name === inPacemaker) };
+  const seen = ganetiNodes.flatMap((ganeti) => {
+    const node = state.nodes.find(({ name }) => name === pacemakerNameOf(names, ganeti));
+    return node === undefined ? [] : [{ ganeti, node }];
   });
   const namesWhere = (is: (node: (typeof state.nodes)[number]) => boolean): readonly string[] =>
-    seen.flatMap(({ ganeti, node }) => (node !== undefined && is(node) ? [ganeti] : []));
+    seen.flatMap(({ ganeti, node }) => (is(node) ? [ganeti] : []));
   const gone = namesWhere(({ online, pending }) => !online && !pending);
   const nodeStateOf = (node: string): ObservedNodeState | undefined =>
     states.find((state) => state.node === node);
@@ -67,7 +67,7 @@ async function readLiveState(env: Env, ganetiNodes: readonly string[]): Promise<
   ]);
   const doubtful = gone.filter((node) => !crashed.has(node) && nodeStateOf(node)?.state === 'unknown');
   const joining = namesWhere(({ pending }) => pending);
-  const unseen = seen.flatMap(({ ganeti, node }) => (node === undefined ? [ganeti] : []));
+  const unseen = ganetiNodes.filter((node) => !seen.some(({ ganeti }) => ganeti === node));
   const happened = [
     ['shutdown', ...gone.filter((node) => !crashed.has(node))],
     ['power-off', ...gone.filter((node) => crashed.has(node))],
@@ -77,21 +77,18 @@ async function readLiveState(env: Env, ganetiNodes: readonly string[]): Promise<
   return {
     happened: state.maintenanceMode ? [...happened, ['maintenance-mode', 'on']] : happened,
     down: gone,
-    pacemakerNames: new Map(
-      seen.flatMap(({ ganeti, node }) => (node === undefined ? [] : [[ganeti, node.name]])),
-    ),
+    pacemakerNames: new Map(seen.map(({ ganeti, node }) => [ganeti, node.name])),
     assumed: [
       ...unseen.map((node) => `${node} is online, although Pacemaker does not list it`),
       ...joining.map((node) => `${node} is online, although it has not finished joining`),
-      ...doubtful.map((node) => {
-        const why =
-          nodeStateOf(node)
-            ?.reasons.map(({ text }) => text)
-            .join('; ') ?? '';
-        return `${node} was shut down cleanly, although this is not known: ${why}`;
-      }),
+      ...doubtful.map((node) => assumeCleanShutdown(node, nodeStateOf(node))),
     ],
   };
+}
+
+function assumeCleanShutdown(node: string, state: ObservedNodeState | undefined): string {
+  const why = state?.reasons.map(({ text }) => text).join('; ') ?? '';
+  return `${node} was shut down cleanly, although this is not known: ${why}`;
 }
 
 /**
@@ -311,11 +308,23 @@ export async function predict(
   ];
   const offlinings = live.offlinings ?? findOwnOfflinings(entries, cluster.offline);
   const facts = { nowMs: env.clock.now(), isAtMs, me, entries, overrides, offlinings, failing };
+  const unknown = listUnknownFacts(overrides, me === cluster.master, cluster.master);
+  const assumed = [...live.assumed, ...state.assumed, ...unknown];
+  return await runPrediction({ cluster, commands }, { ...facts, down: state.down }, { ...state, assumed });
+}
+
+/** Runs the scenario, and reports its steps with the times and names of the live cluster. */
+async function runPrediction(
+  { cluster, commands }: Pick<Scenario, 'cluster' | 'commands'>,
+  facts: PredictionFacts,
+  { pacemakerNames, assumed }: LiveState,
+): Promise<PredictionResult> {
+  const { overrides, failing, isAtMs } = facts;
   let shiftMs = 0;
   const { simCluster, beganMs, text } = await runScenario(
     { cluster, commands, gntHa: runGntHaInScenario },
     (simulated) => {
-      shiftMs = copyFactsToScenario(simulated, { ...facts, down: state.down });
+      shiftMs = copyFactsToScenario(simulated, facts);
     },
   );
   const internalError = internalErrorIn(text);
@@ -326,27 +335,17 @@ export async function predict(
     };
   const inRealTime = makeTimeConverter(shiftMs, overrides.kind === 'known' ? overrides.pauses : []);
   const ended = Object.values(simCluster.ganeti.newestConfig().nodes);
-  return {
-    kind: 'foreseen',
-    prediction: {
-      failing,
-      assumed: [
-        ...live.assumed,
-        ...state.assumed,
-        ...listUnknownFacts(overrides, me === cluster.master, cluster.master),
-      ],
-      steps: predictSteps(
-        simCluster.world.lines,
-        beganMs + isAtMs,
-        (host) => state.pacemakerNames.get(host) ?? host,
-      ).map((step) => ({ ...step, what: inRealTime(step.what) })),
-      end: {
-        master: simCluster.ganeti.masterByConfig(),
-        offline: ended.filter(({ offline }) => offline).map(({ name }) => name),
-        drained: ended.filter(({ drained }) => drained).map(({ name }) => name),
-      },
-    },
+  const steps = predictSteps(
+    simCluster.world.lines,
+    beganMs + isAtMs,
+    (host) => pacemakerNames.get(host) ?? host,
+  ).map((step) => ({ ...step, what: inRealTime(step.what) }));
+  const end = {
+    master: simCluster.ganeti.masterByConfig(),
+    offline: ended.filter(({ offline }) => offline).map(({ name }) => name),
+    drained: ended.filter(({ drained }) => drained).map(({ name }) => name),
   };
+  return { kind: 'foreseen', prediction: { failing, assumed, steps, end } };
 }
 
 type ResolvedNodes = { readonly kind: 'named'; readonly failing: readonly string[] };

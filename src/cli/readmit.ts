@@ -143,6 +143,26 @@ async function submitAndWait(
     return false;
   }
   io.print(`Job ${job} sets it online...\n`);
+  if (!(await awaitSuccess(env, call, { job, node }, io))) return false;
+  const address = ssconf.primaryIps.get(node.name) ?? '';
+  const names = await askNodedForMasterName(env, dataDir, address);
+  if (names !== ssconf.masterNode) {
+    io.warn(
+      `${node.name} is online, but still names ${names ?? 'no node'} as master. Run: gnt-cluster redist-conf\n`,
+    );
+    return false;
+  }
+  io.print(`${node.name} is online again. To clear old errors in Pacemaker: pcs resource cleanup\n`);
+  return true;
+}
+
+/** Waits for the job that sets the node online. Prints why, if it does not succeed in time. */
+async function awaitSuccess(
+  env: Env,
+  call: LuxiCall,
+  { job, node }: { readonly job: number; readonly node: GanetiNode },
+  io: CommandIo,
+): Promise<boolean> {
   const until = env.clock.monotonic() + JOB_TIMEOUT_MS;
   let outcome = (await queryJobOutcomes(call, [job])).get(job);
   while (outcome?.kind === 'unfinished' && env.clock.monotonic() < until) {
@@ -152,7 +172,7 @@ async function submitAndWait(
   forgetUnchanged(env);
   switch (outcome?.kind) {
     case 'success':
-      break;
+      return true;
     case 'unfinished':
       io.warn(
         `The job has not ended after ${JOB_TIMEOUT_MS / 1000} s, and still runs. See: gnt-job info ${job}\n`,
@@ -166,16 +186,6 @@ async function submitAndWait(
       return false;
     }
   }
-  const address = ssconf.primaryIps.get(node.name) ?? '';
-  const names = await askNodedForMasterName(env, dataDir, address);
-  if (names !== ssconf.masterNode) {
-    io.warn(
-      `${node.name} is online, but still names ${names ?? 'no node'} as master. Run: gnt-cluster redist-conf\n`,
-    );
-    return false;
-  }
-  io.print(`${node.name} is online again. To clear old errors in Pacemaker: pcs resource cleanup\n`);
-  return true;
 }
 
 export const readmitCommand: Subcommand = {

@@ -5,7 +5,7 @@ import { OFFLINE_LIMIT_WINDOW_MS, slotsOf, takenSlots } from '../core/limits.ts'
 import { pacemakerNameOf } from '../core/names.ts';
 import { activePauses, type Pause, pauseText } from '../core/overrides.ts';
 import type { NodeDecision } from '../core/plan.ts';
-import type { Snapshot } from '../core/snapshot.ts';
+import type { GanetiFacts, Snapshot } from '../core/snapshot.ts';
 import {
   areMastersSame,
   obstaclesText,
@@ -244,14 +244,17 @@ export async function gatherStatus(env: Env, dirs: { dataDir?: string; runDir?: 
     nodes: inspection.plan.states.map(({ node }) => nodeStatus(node, inspection)),
     limit: limitStatus(inspection),
     pauses,
-    jobs:
-      ganeti?.jobs
-        .filter(({ source }) => isAgentSource(source))
-        .map(({ id, status, summary }) => ({ id, status, summary: summary.join(', ') })) ?? null,
+    jobs: ganeti === undefined ? null : ownJobs(ganeti),
     repairs: repairs === undefined || repairs.off === true ? null : repairsStatus(repairs),
     gaps,
     last,
   };
+}
+
+function ownJobs({ jobs }: GanetiFacts): Status['jobs'] {
+  return jobs
+    .filter(({ source }) => isAgentSource(source))
+    .map(({ id, status, summary }) => ({ id, status, summary: summary.join(', ') }));
 }
 
 function nodeStatus(node: string, inspection: Inspection): NodeStatus {
@@ -301,29 +304,9 @@ const ENTRY_WIDTH = 118;
 
 /** One screen of text: the cluster, one line for each node, the problems, and the latest event log entries. */
 function statusText(status: Status): string {
-  const {
-    health,
-    problems,
-    quorum,
-    mayFail,
-    master,
-    successors,
-    nodes,
-    limit,
-    pauses,
-    jobs,
-    repairs,
-    gaps,
-    last,
-  } = status;
+  const { problems, nodes, repairs, gaps, last } = status;
   return [
-    `cluster  ${health}, quorum: ${quorumText(quorum, mayFail)}`,
-    `master   ${masterText(master)}`,
-    `failover the master role could move to: ${successors === null ? 'unknown' : successorsText(successors)}`,
-    `limit    ${limit === null ? 'unknown' : limitText(limit)}`,
-    `pause    ${pauses === null ? 'unknown' : pauseText(pauses) || 'none'}`,
-    `jobs     ${jobsText(jobs)}`,
-    `repairs  ${repairs === null ? 'unknown' : repairsText(repairs)}`,
+    ...clusterLines(status),
     '',
     ...formatTable([
       ['node', 'Pacemaker', 'Ganeti', 'state', 'pending'],
@@ -344,6 +327,19 @@ function statusText(status: Status): string {
     ...formatSection("last in this host's event log", last.length === 0 ? ['nothing'] : last.map(shortEntry)),
     '',
   ].join('\n');
+}
+
+function clusterLines(status: Status): readonly string[] {
+  const { health, quorum, mayFail, master, successors, limit, pauses, jobs, repairs } = status;
+  return [
+    `cluster  ${health}, quorum: ${quorumText(quorum, mayFail)}`,
+    `master   ${masterText(master)}`,
+    `failover the master role could move to: ${successors === null ? 'unknown' : successorsText(successors)}`,
+    `limit    ${limit === null ? 'unknown' : limitText(limit)}`,
+    `pause    ${pauses === null ? 'unknown' : pauseText(pauses) || 'none'}`,
+    `jobs     ${jobsText(jobs)}`,
+    `repairs  ${repairs === null ? 'unknown' : repairsText(repairs)}`,
+  ];
 }
 
 /** Cuts the entry to one line. `gnt-ha history` shows the full text. */

@@ -1,3 +1,4 @@
+import type { ChildProcess } from 'node:child_process';
 import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs';
 import type { Command, Env, Outcome, UdpQuestion } from './env.ts';
 
@@ -133,9 +134,6 @@ export async function runCommand(root: string, command: Command): Promise<Outcom
   if (file === undefined) return { kind: 'not-found', program: command.program };
   const { execa } = await import('execa');
   const started = performance.now();
-  let killed: readonly number[] | undefined;
-  let grace: NodeJS.Timeout | undefined;
-  const unkillable = Promise.withResolvers<undefined>();
   const child = execa(file, [...command.args], {
     cwd: '/',
     env: childEnvironment(root, command.env),
@@ -149,27 +147,7 @@ export async function runCommand(root: string, command: Command): Promise<Outcom
   const { onOutput } = command;
   if (onOutput !== undefined)
     for (const pipe of [child.stdout, child.stderr]) pipe?.setEncoding('utf8').on('data', onOutput);
-  const timer = setTimeout(() => {
-    killed = child.pid === undefined ? [] : killTree(child.pid);
-    closePipes();
-    grace = setTimeout(unkillable.resolve, KILL_GRACE_MS, undefined);
-  }, command.timeoutMs);
-  const closePipes = (): void => {
-    child.stdout?.destroy();
-    child.stderr?.destroy();
-  };
-  child.nodeChildProcess.once('exit', () => {
-    clearTimeout(timer);
-    clearTimeout(grace);
-    // Two short timers, not one long timer. If this process itself was paused, it can still read the pipes once
-    // before they are closed.
-    grace = setTimeout(() => {
-      grace = setTimeout(closePipes, OUTPUT_GRACE_MS / 2);
-    }, OUTPUT_GRACE_MS / 2);
-  });
-  const result = await Promise.race([child, unkillable.promise]);
-  clearTimeout(timer);
-  clearTimeout(grace);
+  const { result, killed } = await awaitEnd(child, child.nodeChildProcess, command.timeoutMs);
   const output = {
     stdout: textOf(result?.stdout),
     stderr: textOf(result?.stderr),
@@ -184,6 +162,42 @@ export async function runCommand(root: string, command: Command): Promise<Outcom
   if (result.exitCode !== undefined) return { kind: 'exited', code: result.exitCode, ...output };
   if (result.signal !== undefined) return { kind: 'killed', signal: result.signal, ...output };
   return { kind: 'not-started', program: command.program, message: result.message ?? 'unknown failure' };
+}
+
+/**
+ * Waits for a program, and kills it and its children after `timeoutMs`. `result` is undefined if it cannot be killed.
+ * `killed` is undefined if it ended in time.
+ */
+async function awaitEnd<Result>(
+  ended: Promise<Result>,
+  child: ChildProcess,
+  timeoutMs: number,
+): Promise<{ readonly result: Result | undefined; readonly killed: readonly number[] | undefined }> {
+  let killed: readonly number[] | undefined;
+  let grace: NodeJS.Timeout | undefined;
+  const unkillable = Promise.withResolvers<undefined>();
+  const timer = setTimeout(() => {
+    killed = child.pid === undefined ? [] : killTree(child.pid);
+    closePipes();
+    grace = setTimeout(unkillable.resolve, KILL_GRACE_MS, undefined);
+  }, timeoutMs);
+  const closePipes = (): void => {
+    child.stdout?.destroy();
+    child.stderr?.destroy();
+  };
+  child.once('exit', () => {
+    clearTimeout(timer);
+    clearTimeout(grace);
+    // Two short timers, not one long timer. If this process itself was paused, it can still read the pipes once
+    // before they are closed.
+    grace = setTimeout(() => {
+      grace = setTimeout(closePipes, OUTPUT_GRACE_MS / 2);
+    }, OUTPUT_GRACE_MS / 2);
+  });
+  const result = await Promise.race([ended, unkillable.promise]);
+  clearTimeout(timer);
+  clearTimeout(grace);
+  return { result, killed };
 }
 
 function childEnvironment(

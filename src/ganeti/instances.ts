@@ -1,6 +1,7 @@
 import * as v from 'valibot';
 import { exceptionIn, opcodeSource, resultOfFailure, timestampMs, UNFINISHED_STATUSES } from './jobs.ts';
-import { type LuxiCall, LuxiError, parseAnswer, queryTable, type TableRow } from './luxi.ts';
+import { type LuxiCall, LuxiError, parseAnswer } from './luxi.ts';
+import { queryTable, type TableRow } from './luxi-table.ts';
 
 /** The properties of a job that matter for instances. */
 export interface InstanceJob {

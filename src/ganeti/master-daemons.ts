@@ -1,20 +1,17 @@
-import type { Env, Outcome } from '../env/env.ts';
+import type { Env } from '../env/env.ts';
 import {
   type DaemonResult,
   isDaemon,
   isGanetiProcess,
   isManagedBySystemd,
   isRootProcess,
-  isSuspended,
   type MasterDaemon,
   processAgeMs,
   readDaemonState,
   runDaemonUtil,
-  startDaemon,
   stopDaemon,
 } from './daemons.ts';
 import { parseJson } from './json.ts';
-import type { ProbeResult } from './probes.ts';
 
 const POLL_MS = 100;
 
@@ -56,7 +53,7 @@ export async function deactivateMasterIp(env: Env, dataDir: string, budgetMs = 5
  * Activates the master IP with a job of Ganeti. Ganeti's script first checks that no other host has the address, and
  * the hooks run. This needs a working luxid. When luxid starts, it activates the address itself.
  */
-async function activateMasterIp(env: Env, dataDir: string, budgetMs = 15_000): Promise<DaemonResult> {
+export async function activateMasterIp(env: Env, dataDir: string, budgetMs = 15_000): Promise<DaemonResult> {
   const ip = readOneLine(env, `${dataDir}/ssconf_master_ip`);
   if (ip === undefined) {
     return { kind: 'failed', message: `the master IP is unknown: ${dataDir}/ssconf_master_ip is unreadable` };
@@ -73,7 +70,7 @@ async function activateMasterIp(env: Env, dataDir: string, budgetMs = 15_000): P
 }
 
 /** Waits until this host has the master IP. That takes some seconds after the start of luxid. */
-async function awaitMasterIp(env: Env, dataDir: string, timeoutMs: number): Promise<DaemonResult> {
+export async function awaitMasterIp(env: Env, dataDir: string, timeoutMs: number): Promise<DaemonResult> {
   const end = env.clock.monotonic() + timeoutMs;
   const ip = readOneLine(env, `${dataDir}/ssconf_master_ip`);
   while (ip !== undefined && env.clock.monotonic() < end) {
@@ -117,45 +114,6 @@ function readOneLine(env: Env, path: string): string | undefined {
   return text === '' || /\s/.test(text) ? undefined : text;
 }
 
-interface BrokenDaemons {
-  /** There is no process. */
-  readonly missing: readonly MasterDaemon[];
-  /**
-   * The process does not answer, or answers only with errors. It must be stopped before the daemon can start again.
-   */
-  readonly hung: readonly MasterDaemon[];
-}
-
-/** Longer than the timeout in a monitor, because a daemon that counts as hung here is killed. */
-const HUNG_PROBE_TIMEOUT_MS = 4000;
-
-async function findBrokenMasterDaemons(env: Env, runDir: string): Promise<BrokenDaemons> {
-  const { probeLuxid, probeRapi, probeWconfd } = await import('./probes.ts');
-  const states = await Promise.all([
-    probeMasterDaemon(env, runDir, 'ganeti-wconfd', probeWconfd),
-    probeMasterDaemon(env, runDir, 'ganeti-rapi', probeRapi),
-    probeMasterDaemon(env, runDir, 'ganeti-luxid', probeLuxid),
-  ]);
-  const daemonsIn = (wanted: 'missing' | 'hung'): readonly MasterDaemon[] =>
-    states.flatMap(({ daemon, state }) => (state === wanted ? [daemon] : []));
-  return { missing: daemonsIn('missing'), hung: daemonsIn('hung') };
-}
-
-async function probeMasterDaemon(
-  env: Env,
-  runDir: string,
-  daemon: MasterDaemon,
-  probe: (env: Env, runDir: string, timeoutMs: number) => Promise<ProbeResult>,
-): Promise<{ readonly daemon: MasterDaemon; readonly state: 'missing' | 'hung' | 'there' }> {
-  const found = readDaemonState(env, runDir, daemon);
-  if (found.kind !== 'running') return { daemon, state: 'missing' };
-  if (isSuspended(env, found.pid)) return { daemon, state: 'hung' };
-  const result = await probe(env, runDir, HUNG_PROBE_TIMEOUT_MS);
-  // A daemon without a socket is still starting, or waits for Ganeti's vote. This can take a minute, so it must not
-  // be killed.
-  return { daemon, state: result.kind === 'hung' || result.kind === 'refusing' ? 'hung' : 'there' };
-}
-
 /** Both arguments are needed. With only one of them the daemon ends with exit code 1. */
 export const NO_VOTING_ARGS = ['--no-voting', '--yes-do-it'] as const;
 
@@ -164,12 +122,6 @@ export interface GanetiDirs {
   readonly dataDir: string;
   /** For example `/var/run/ganeti`. */
   readonly runDir: string;
-}
-
-interface StartOptions {
-  /** Starts the daemons without Ganeti's vote. Use this only if there is other proof that no other master can run. */
-  readonly noVoting: boolean;
-  readonly budgetMs: number;
 }
 
 /**
@@ -185,22 +137,14 @@ export const MASTER_DAEMONS = STOP_ORDER;
  * src/Ganeti/Daemon.hs, genericMain: before the fork). If a node is down, the vote takes 5 s or more. If the role
  * moves in this time, the daemon still starts with the old answers.
  */
-const VOTING_DAEMONS = ['ganeti-wconfd', 'ganeti-luxid'] as const;
+export const VOTING_DAEMONS = ['ganeti-wconfd', 'ganeti-luxid'] as const;
 
 type VotingDaemon = (typeof VOTING_DAEMONS)[number];
-
-/** The same order as in `daemon-util start-master`. */
-const START_ORDER: readonly MasterDaemon[] = ['ganeti-wconfd', 'ganeti-rapi', 'ganeti-luxid'];
-
-/** Upstream's unit of rapi starts only if luxid is active (`Requisite`). */
-const SYSTEMD_START_ORDER: readonly MasterDaemon[] = ['ganeti-wconfd', 'ganeti-luxid', 'ganeti-rapi'];
 
 /**
  * After the start of luxid, noded's script first checks whether another host has the address. This takes 2 to 3 s.
  */
-const MASTER_IP_TIMEOUT_MS = 8000;
-
-const HUNG_STOP_TIMEOUT_MS = 6000;
+export const MASTER_IP_TIMEOUT_MS = 8000;
 
 /**
  * Stops the master daemons on this host and removes the master IP. If one step fails, the other steps still run.
@@ -235,170 +179,16 @@ export async function stopLeftoverMasterDaemons(
   return combineResults(results);
 }
 
-/**
- * Starts all master daemons, and waits for the master IP that luxid activates. Daemons that still run are stopped
- * first. If one of them runs, Debian's `start-master` fails at this daemon and never starts luxid.
- */
-export async function startMasterDaemons(
-  env: Env,
-  dirs: GanetiDirs,
-  { noVoting, budgetMs }: StartOptions,
-): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
-  const stopped = await stopLeftoverMasterDaemons(env, dirs.runDir, budgetMs / 2);
-  if (stopped.kind === 'failed') return stopped;
-  const started = await startDaemons(env, dirs, startOrder(env), {
-    noVoting,
-    budgetMs: remainingMs(env, end),
-  });
-  if (started.kind === 'failed') return started;
-  // Upstream's ganeti-master.target must be active too. Otherwise a later stop of the target does not stop the
-  // daemons.
-  const target: DaemonResult = isManagedBySystemd(env)
-    ? await runDaemonUtil(env, ['start-master'], remainingMs(env, end))
-    : { kind: 'done', how: '' };
-  const address = await awaitMasterIp(
-    env,
-    dirs.dataDir,
-    Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, end)),
-  );
-  return target.kind === 'failed' ? target : combineResults([started, address]);
-}
-
-/**
- * Completes the master role on this host: stops hung daemons, starts missing ones, and activates the master IP. `how`
- * describes what was done. It is empty if nothing was missing.
- */
-export async function startMissingMasterDaemons(
-  env: Env,
-  dirs: GanetiDirs,
-  { noVoting, budgetMs }: StartOptions,
-): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
-  const { missing, hung } = await findBrokenMasterDaemons(env, dirs.runDir);
-  const ended: DaemonResult[] = [];
-  for (const daemon of hung) {
-    ended.push(
-      await stopDaemon(env, dirs.runDir, daemon, Math.min(HUNG_STOP_TIMEOUT_MS, remainingMs(env, end))),
-    );
-  }
-  const wanted = startOrder(env).filter((daemon) => missing.includes(daemon) || hung.includes(daemon));
-  const started = await startDaemons(env, dirs, wanted, { noVoting, budgetMs: remainingMs(env, end) });
-  if (started.kind === 'failed') return combineResults([...ended, started]);
-  if (wanted.includes('ganeti-luxid')) {
-    await awaitMasterIp(env, dirs.dataDir, Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, end) / 2));
-  }
-  return combineResults([
-    ...ended,
-    started,
-    await activateMasterIp(env, dirs.dataDir, remainingMs(env, end)),
-  ]);
-}
-
-function startOrder(env: Env): readonly MasterDaemon[] {
-  return isManagedBySystemd(env) ? SYSTEMD_START_ORDER : START_ORDER;
-}
-
-async function startDaemons(
-  env: Env,
-  dirs: GanetiDirs,
-  daemons: readonly MasterDaemon[],
-  { noVoting, budgetMs }: StartOptions,
-): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
-  const results: DaemonResult[] = [];
-  for (const daemon of daemons) {
-    const args = noVoting && VOTING_DAEMONS.some((voting) => voting === daemon) ? NO_VOTING_ARGS : [];
-    const result = await startDaemon(env, dirs.runDir, daemon, args, remainingMs(env, end));
-    // If the start fails, daemon-util does not delete its file of one-time arguments (daemon-util.in, start: `set -e`
-    // before the `rm`). If systemd restarts the daemon later, it would then start without Ganeti's vote and without
-    // permission.
-    if (args.length > 0) env.files.remove(`${dirs.dataDir}/${daemon}.onetime.conf`);
-    // Ganeti works without rapi. luxid may be the next daemon in the list, and it must start.
-    if (result.kind === 'failed' && daemon === 'ganeti-rapi') {
-      env.log('warning', `rapi could not be started: ${result.message}`);
-      continue;
-    }
-    results.push(result);
-    if (result.kind === 'failed') break;
-  }
-  return combineResults(results);
-}
-
 /** Returns the remaining time in milliseconds. It is at least 1 s, so that the last step is always tried. */
-function remainingMs(env: Env, end: number): number {
+export function remainingMs(env: Env, end: number): number {
   return Math.max(1000, end - env.clock.monotonic());
 }
 
-function combineResults(results: readonly DaemonResult[]): DaemonResult {
+export function combineResults(results: readonly DaemonResult[]): DaemonResult {
   const failures = results.flatMap((result) => (result.kind === 'failed' ? [result.message] : []));
   if (failures.length > 0) return { kind: 'failed', message: failures.join('; ') };
   const how = results.flatMap((result) => (result.kind === 'done' && result.how !== '' ? [result.how] : []));
   return { kind: 'done', how: how.join(', ') };
-}
-
-/**
- * How the command ended. This does not show whether the role moved. The command can return 1 after a successful
- * failover, and 0 is no proof of success (lib/bootstrap.py:1007-1135). So read the new master from Ganeti's files.
- */
-export type FailoverRun =
-  | { readonly kind: 'exited'; readonly code: number; readonly output: string; readonly durationMs: number }
-  | { readonly kind: 'killed'; readonly signal: string; readonly output: string; readonly durationMs: number }
-  | { readonly kind: 'timed-out'; readonly output: string; readonly durationMs: number }
-  | { readonly kind: 'not-started'; readonly message: string };
-
-interface FailoverOptions {
-  /**
-   * Takes the role without Ganeti's vote. Use this only with quorum and with proof that the old master is down.
-   * Otherwise two masters can run.
-   */
-  readonly noVoting: boolean;
-  /**
-   * The command has no timeout of its own, and each RPC can take 300 s. After this time the command and its child
-   * processes are killed.
-   */
-  readonly timeoutMs: number;
-}
-
-/**
- * Runs `gnt-cluster master-failover` on this node. `--no-voting` needs `--yes-do-it`, because the command would ask
- * for confirmation on /dev/tty. Without a terminal it would exit with 1 and no message. `output` is one line in
- * quotes, with at most 1000 characters.
- */
-export async function masterFailover(env: Pick<Env, 'run'>, options: FailoverOptions): Promise<FailoverRun> {
-  const args = ['master-failover', ...(options.noVoting ? ['--no-voting', '--yes-do-it'] : [])];
-  const outcome = await env.run({ program: 'gnt-cluster', args, timeoutMs: options.timeoutMs });
-  switch (outcome.kind) {
-    case 'exited':
-      return {
-        kind: 'exited',
-        code: outcome.code,
-        output: quoteOutput(outcome),
-        durationMs: outcome.durationMs,
-      };
-    case 'killed':
-      return {
-        kind: 'killed',
-        signal: outcome.signal,
-        output: quoteOutput(outcome),
-        durationMs: outcome.durationMs,
-      };
-    case 'timed-out':
-      return { kind: 'timed-out', output: quoteOutput(outcome), durationMs: outcome.durationMs };
-    case 'not-found':
-      return { kind: 'not-started', message: 'gnt-cluster is not installed' };
-    case 'not-started':
-      return { kind: 'not-started', message: outcome.message };
-  }
-}
-
-type FinishedOutcome = Extract<Outcome, { stdout: string }>;
-
-/** Puts both outputs on one line. If the text is too long, only its end is kept, because the reason is there. */
-function quoteOutput({ stdout, stderr }: FinishedOutcome): string {
-  const lines = `${stdout}\n${stderr}`.split('\n').map((line) => line.replace(/[\0-\x1f\x7f]/g, ' ').trim());
-  const text = lines.filter((line) => line !== '').join(' | ');
-  return JSON.stringify(text.length > 1000 ? `…${text.slice(-1000)}` : text);
 }
 
 const SYSTEMD_STOP_TIMEOUT_MS = 4_000;

@@ -1,6 +1,7 @@
 import * as v from 'valibot';
 import { type OwnershipTags, readOwnershipTags } from './config.ts';
-import { type LuxiCall, parseAnswer, query, rowValues } from './luxi.ts';
+import { type LuxiCall, parseAnswer } from './luxi.ts';
+import { query, rowValues } from './luxi-table.ts';
 
 const JOB_SLOTS = v.object({ max_running_jobs: v.number() });
 

@@ -30,15 +30,8 @@ export function watchNodes(env: Env, dataDir: string): NodeWatch {
   const reports = new Map<string, readonly NodeReport[]>();
   const commands = new Map<string, CommandState>();
   const problems = new Map<string, readonly string[]>();
-  // noded runs a hook to its end, even if nobody waits. So a node gets no second call before the first has ended.
-  const asked = new Set<string>();
+  const ask = oneQuestionAtATime(env);
   let changes = 0;
-  const ask = (key: string, question: () => Promise<void>): void => {
-    if (asked.has(key)) return;
-    asked.add(key);
-    const done = question().catch((error: unknown) => env.log('error', `GNH011 ${String(error)}`));
-    void done.finally(() => asked.delete(key));
-  };
   const save = <Value>(into: Map<string, Value>, key: string, value: Value): void => {
     if (JSON.stringify(into.get(key)) === JSON.stringify(value)) return;
     into.set(key, value);
@@ -62,34 +55,61 @@ export function watchNodes(env: Env, dataDir: string): NodeWatch {
           if (typeof read === 'string')
             return save(problems, node, [`${read}. New faults are not known. Check noded on that node`]);
           save(problems, node, read.problems);
-          const before = reports.get(node) ?? [];
-          const tagged = readIncidentTags(tags).map(({ uuid }) => uuid);
-          const now = read.reports.map((report) => {
-            const isKnown = before.some(({ uuid }) => uuid === report.uuid);
-            return { ...report, isConfirmed: isKnown && !tagged.includes(report.uuid) };
-          });
-          // A script that failed says nothing about a fault that it reported before.
-          const old = read.problems.length === 0 ? [] : before;
-          const missing = old.filter(({ uuid }) => now.every((one) => one.uuid !== uuid));
-          save(reports, node, [...now, ...missing]);
+          save(reports, node, mergeReports(reports.get(node) ?? [], read, tags));
         });
     },
-    command: ({ primaryIps }, node, { incident, report }) => {
-      const key = commandKey(incident);
+    command: ({ primaryIps }, node, step) => {
+      const key = commandKey(step.incident);
       ask(key, async () => {
-        const address = primaryIps.get(node);
-        if (address === undefined) return;
-        const vars = {
-          GANETI_MAINTD_EVENT: key,
-          ...(report?.command === undefined ? {} : { GANETI_MAINTD_COMMAND: report.command }),
-          ...(report === undefined ? {} : { GANETI_MAINTD_INPUT: JSON.stringify(report.original) }),
-        };
-        const answer = await runHookOn(env, dataDir, address, 'maintd-repair', vars, COMMAND_TIMEOUT_MS);
-        const state = answer.kind === 'ok' ? readCommandState(answer.output) : undefined;
+        const state = await askCommand(env, dataDir, primaryIps.get(node), step);
         if (state !== undefined) save(commands, key, state);
       });
     },
   };
+}
+
+/** noded runs a hook to its end, even if nobody waits. So a node gets no second call before the first has ended. */
+function oneQuestionAtATime(env: Env): (key: string, question: () => Promise<void>) => void {
+  const asked = new Set<string>();
+  return (key, question) => {
+    if (asked.has(key)) return;
+    asked.add(key);
+    const done = question().catch((error: unknown) => env.log('error', `GNH011 ${String(error)}`));
+    void done.finally(() => asked.delete(key));
+  };
+}
+
+/** Returns the faults of a node after one more answer. A fault is confirmed when it is reported again. */
+function mergeReports(
+  before: readonly NodeReport[],
+  read: Exclude<ReturnType<typeof readReports>, string>,
+  tags: RepairNode['tags'],
+): readonly NodeReport[] {
+  const tagged = readIncidentTags(tags).map(({ uuid }) => uuid);
+  const now = read.reports.map((report) => {
+    const isKnown = before.some(({ uuid }) => uuid === report.uuid);
+    return { ...report, isConfirmed: isKnown && !tagged.includes(report.uuid) };
+  });
+  // A script that failed says nothing about a fault that it reported before.
+  const old = read.problems.length === 0 ? [] : before;
+  const missing = old.filter(({ uuid }) => now.every((one) => one.uuid !== uuid));
+  return [...now, ...missing];
+}
+
+async function askCommand(
+  env: Env,
+  dataDir: string,
+  address: string | undefined,
+  { incident, report }: Extract<IncidentStep, { kind: 'command' }>,
+): Promise<CommandState | undefined> {
+  if (address === undefined) return undefined;
+  const vars = {
+    GANETI_MAINTD_EVENT: commandKey(incident),
+    ...(report?.command === undefined ? {} : { GANETI_MAINTD_COMMAND: report.command }),
+    ...(report === undefined ? {} : { GANETI_MAINTD_INPUT: JSON.stringify(report.original) }),
+  };
+  const answer = await runHookOn(env, dataDir, address, 'maintd-repair', vars, COMMAND_TIMEOUT_MS);
+  return answer.kind === 'ok' ? readCommandState(answer.output) : undefined;
 }
 
 const DIAGNOSIS = v.object({

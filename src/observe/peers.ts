@@ -275,6 +275,15 @@ export async function refuseOlderConfiguration(
       `${me} was marked offline in Ganeti (serial ${known}, here ${mySerial ?? 'unreadable'}), and the master that did this is down; the role was not taken here, because changes would be lost. Bring ${ssconf.masterNode} back.`,
     );
   }
+  return refuseUnknownSerials(context, mySerial, votes);
+}
+
+/** Refuses a failover if the serial here or on a member is not known, unless `stale_config=allow` is set. */
+function refuseUnknownSerials(
+  { env, parameters }: ActionContext,
+  mySerial: number | undefined,
+  votes: readonly PeerAnswer[],
+): ActionResult | undefined {
   const silent = votes.filter(({ says }) => says.kind === 'silent').map(({ voter }) => voter);
   if (mySerial !== undefined && silent.length === 0) return undefined;
   const what =

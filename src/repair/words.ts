@@ -139,6 +139,16 @@ export function logEntryText(entry: LogEntry): string {
       return entry.state === 'on'
         ? `more nodes failed than the offline limit allows, blocked: ${entry.blocked.join(', ')}`
         : 'the mass failure is over: the offline limit has enough free slots';
+    case 'problem':
+      return `${entry.code} ${entry.text}`;
+    default:
+      return maintenanceEventText(entry) ?? otherEventText(entry);
+  }
+}
+
+/** Describes an entry about repairs, balancing or faults. Undefined for other entries. */
+function maintenanceEventText(entry: LogEntry): string | undefined {
+  switch (entry.event) {
     case 'repair-started':
       return `${instancesText(entry)}: to be repaired (${entry.type}): ${entry.text}`;
     case 'repair-submitted':
@@ -153,10 +163,8 @@ export function logEntryText(entry: LogEntry): string {
       return `jobs ${entry.jobs.join(', ')}: instances move to nodes with less load`;
     case 'incident':
       return `${entry.node}: fault ${entry.outcome}, job ${entry.job}: ${entry.text}`;
-    case 'problem':
-      return `${entry.code} ${entry.text}`;
     default:
-      return otherEventText(entry);
+      return undefined;
   }
 }
 

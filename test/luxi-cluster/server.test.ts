@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { realNet } from '../../src/env/net.ts';
-import { type LuxiCall, query, withLuxi } from '../../src/ganeti/luxi.ts';
+import { type LuxiCall, withLuxi } from '../../src/ganeti/luxi.ts';
+import { query } from '../../src/ganeti/luxi-table.ts';
 import type { ClusterDescription } from './description.ts';
 import { type LuxiCluster, luxiCluster } from './server.ts';
 

@@ -1,4 +1,4 @@
-import type * as realWork from '../../../src/apply/offline.ts';
+import type * as realWork from '../../../src/apply/luxid-steps.ts';
 import type * as real from '../../../src/core/offline.ts';
 import type { Broken } from '../../broken/replace.ts';
 

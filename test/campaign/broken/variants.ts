@@ -29,7 +29,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'ignores-quorum',
-    replaces: [DECIDE, 'src/apply/offline.ts'],
+    replaces: [DECIDE, 'src/apply/luxid-steps.ts'],
     invariant: 1,
     message: 'without quorum|has not been fenced',
     sentence: 'a partition without quorum marks the other nodes offline',
@@ -41,7 +41,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'ignores-quorum',
-    replaces: [DECIDE, 'src/apply/offline.ts'],
+    replaces: [DECIDE, 'src/apply/luxid-steps.ts'],
     invariant: 1,
     message: 'without quorum',
     sentence: 'a new master without quorum marks nodes offline that were fenced before',

@@ -5,7 +5,8 @@ import { DEFAULTS_FILE, startWithoutVote } from '../../../src/apply/no-voting.ts
 import type { WriteResult } from '../../../src/env/env.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import type { DaemonResult } from '../../../src/ganeti/daemons.ts';
-import { startMasterDaemons, stopLeftoverMasterDaemons } from '../../../src/ganeti/master-daemons.ts';
+import { stopLeftoverMasterDaemons } from '../../../src/ganeti/master-daemons.ts';
+import { startMasterDaemons } from '../../../src/ganeti/master-start.ts';
 import { restoreVoting } from '../../../src/state/run-state.ts';
 import { REFUSED, UNDERSTOOD } from './files-of-defaults.ts';
 import {

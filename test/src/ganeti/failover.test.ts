@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { runCommand } from '../../../src/env/process.ts';
-import { type FailoverRun, masterFailover } from '../../../src/ganeti/master-daemons.ts';
+import { type FailoverRun, masterFailover } from '../../../src/ganeti/master-start.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'failover-'));
 after(() => rmSync(folder, { recursive: true }));

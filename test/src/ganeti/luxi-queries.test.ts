@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readOwnershipTags } from '../../../src/ganeti/config.ts';
-import { LuxiError, query } from '../../../src/ganeti/luxi.ts';
+import { LuxiError } from '../../../src/ganeti/luxi.ts';
+import { query } from '../../../src/ganeti/luxi-table.ts';
 import { queryCandidatePoolSize, queryConfigValues, queryNodes } from '../../../src/ganeti/queries.ts';
 import { replayed } from './replay.ts';
 import { luxidAnswering } from './scripted-luxid.ts';

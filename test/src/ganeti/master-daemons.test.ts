@@ -4,11 +4,8 @@ import { createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import { readDaemonState } from '../../../src/ganeti/daemons.ts';
-import {
-  startMasterDaemons,
-  startMissingMasterDaemons,
-  stopMasterDaemons,
-} from '../../../src/ganeti/master-daemons.ts';
+import { stopMasterDaemons } from '../../../src/ganeti/master-daemons.ts';
+import { startMasterDaemons, startMissingMasterDaemons } from '../../../src/ganeti/master-start.ts';
 import { DATA, DIRS, type Machine, makeMachine, RUN } from './machine.ts';
 
 const MASTER_IP = '192.0.2.100';
