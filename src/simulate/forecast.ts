@@ -10,6 +10,59 @@ interface StepText {
 
 /** Returns undefined for entries that are no step of their own, or that other lines show already. */
 export function describeEntry(entry: LogEvent): StepText | undefined {
+  if (isAboutInstances(entry)) return undefined;
+  switch (entry.event) {
+    case 'queue-drained':
+      return { what: `the job queue is drained: ${entry.text}`, command: 'gnt-cluster queue drain' };
+    case 'queue-undrained':
+      return { what: `the job queue is undrained: ${entry.text}`, command: 'gnt-cluster queue undrain' };
+    case 'traffic-blocked':
+      return {
+        what: `traffic to ${entry.nodes.join(', ')} is blocked, so that Ganeti does not wait for answers`,
+      };
+    case 'connections-closed':
+      return { what: `connections to ${entry.nodes.join(', ')}: ${entry.result}` };
+    case 'job-blocked': {
+      const what = `the job to mark ${entry.node} offline waits for job ${entry.blockingJob} (${entry.text})`;
+      return entry.did === 'nothing' ? { what } : { what, command: `gnt-job cancel ${entry.blockingJob}` };
+    }
+    case 'blocked':
+      return { what: `${entry.node} is blocked: ${entry.text}` };
+    case 'job-ended':
+      return entry.outcome === 'success'
+        ? undefined
+        : { what: `${entry.node}: its ${entry.what} job ${END_TEXTS[entry.outcome]}: ${entry.text}` };
+    case 'master-stepped-down':
+      return { what: `the master role is given up: ${entry.text}` };
+    case 'mass-failure':
+      return entry.state === 'on'
+        ? { what: `more nodes failed than the offline limit allows, blocked: ${entry.blocked.join(', ')}` }
+        : { what: 'the offline limit has enough free slots again' };
+    // The next entry shows its job, or what blocks it.
+    case 'decided':
+    // The log line of the failover shows this already.
+    case 'master-taken':
+    // Reported problems only repeat what other lines show.
+    case 'problem':
+      return undefined;
+    default:
+      return describeSubmittedJob(entry);
+  }
+}
+
+/** The copy of a live cluster has no instances, so these entries are no steps. */
+function isAboutInstances(
+  entry: LogEvent,
+): entry is Extract<LogEvent, { event: `repair-${string}` | 'incident' | 'balanced' }> {
+  return entry.event.startsWith('repair-') || entry.event === 'incident' || entry.event === 'balanced';
+}
+
+type SubmittedJob = Exclude<
+  Extract<LogEvent, { event: `${string}-submitted` }>,
+  { event: 'repair-submitted' }
+>;
+
+function describeSubmittedJob(entry: SubmittedJob): StepText | undefined {
   switch (entry.event) {
     case 'offline-submitted': {
       const promote = entry.autoPromote ? '--auto-promote ' : '';
@@ -45,47 +98,6 @@ export function describeEntry(entry: LogEvent): StepText | undefined {
         what: `the master IP is activated: ${entry.text}`,
         command: 'gnt-cluster activate-master-ip',
       };
-    case 'queue-drained':
-      return { what: `the job queue is drained: ${entry.text}`, command: 'gnt-cluster queue drain' };
-    case 'queue-undrained':
-      return { what: `the job queue is undrained: ${entry.text}`, command: 'gnt-cluster queue undrain' };
-    case 'traffic-blocked':
-      return {
-        what: `traffic to ${entry.nodes.join(', ')} is blocked, so that Ganeti does not wait for answers`,
-      };
-    case 'connections-closed':
-      return { what: `connections to ${entry.nodes.join(', ')}: ${entry.result}` };
-    case 'job-blocked': {
-      const what = `the job to mark ${entry.node} offline waits for job ${entry.blockingJob} (${entry.text})`;
-      return entry.did === 'nothing' ? { what } : { what, command: `gnt-job cancel ${entry.blockingJob}` };
-    }
-    case 'blocked':
-      return { what: `${entry.node} is blocked: ${entry.text}` };
-    case 'job-ended':
-      return entry.outcome === 'success'
-        ? undefined
-        : { what: `${entry.node}: its ${entry.what} job ${END_TEXTS[entry.outcome]}: ${entry.text}` };
-    case 'master-stepped-down':
-      return { what: `the master role is given up: ${entry.text}` };
-    case 'mass-failure':
-      return entry.state === 'on'
-        ? { what: `more nodes failed than the offline limit allows, blocked: ${entry.blocked.join(', ')}` }
-        : { what: 'the offline limit has enough free slots again' };
-    // The next entry shows its job, or what blocks it.
-    case 'decided':
-    // The log line of the failover shows this already.
-    case 'master-taken':
-    // Reported problems only repeat what other lines show.
-    case 'problem':
-    // The copy of a live cluster has no instances.
-    case 'repair-started':
-    case 'repair-submitted':
-    case 'repair-ended':
-    case 'repair-cancelled':
-    case 'repair-blocked':
-    case 'incident':
-    case 'balanced':
-      return undefined;
     default:
       entry satisfies never;
       return undefined;

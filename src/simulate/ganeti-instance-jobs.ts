@@ -1,3 +1,4 @@
+import { type InstanceEntry, withInstance } from './ganeti-config.ts';
 import {
   allocate,
   allocatorOf,
@@ -23,7 +24,7 @@ import {
   synchroniseCopy,
 } from './ganeti-instances.ts';
 import type { Operation } from './ganeti-opcodes.ts';
-import { type DiskCopy, type InstanceEntry, OpcodeError, withInstance } from './ganeti-state.ts';
+import { type DiskCopy, OpcodeError } from './ganeti-state.ts';
 
 /** For a small instance and a fast network. */
 const MIGRATE_MS = 5_000;
@@ -226,9 +227,8 @@ async function replaceDisks(operation: Operation): Promise<null> {
   const { op, ganeti, config, now } = operation;
   const entry = instanceOf(operation);
   const { name, primary_node: primary, secondary_node: old } = entry;
-  if (entry.disk_template !== 'drbd' || old === undefined) {
+  if (entry.disk_template !== 'drbd' || old === undefined)
     throw prerequisiteError('Can only run replace disks for DRBD8-based instances', 'wrong_input');
-  }
   if (op.mode !== 'replace_new_secondary') {
     throw prerequisiteError(
       `the simulated Ganeti does not support the mode ${String(op.mode)}`,
@@ -236,17 +236,7 @@ async function replaceDisks(operation: Operation): Promise<null> {
     );
   }
   const fresh = await newSecondary(operation, entry, old);
-  if (fresh === primary)
-    throw prerequisiteError('The specified node is the primary node of the instance', 'wrong_input');
-  if (fresh === old) {
-    throw prerequisiteError(
-      'The specified node is already the secondary node of the instance',
-      'wrong_input',
-    );
-  }
-  checkNotDrained(operation, fresh);
-  checkVmCapable(operation, fresh);
-  checkOnline(operation, fresh);
+  checkNewSecondary(operation, entry, fresh);
   checkOnline(operation, primary);
   const early = op.early_release === true || nodeEntryOf(operation, old).offline;
   const mine = await callOrFail(
@@ -274,6 +264,20 @@ async function replaceDisks(operation: Operation): Promise<null> {
   await synchronise(operation, name, primary, fresh);
   if (!early) await releaseOld();
   return null;
+}
+
+function checkNewSecondary(operation: Operation, entry: InstanceEntry, fresh: string): void {
+  if (fresh === entry.primary_node)
+    throw prerequisiteError('The specified node is the primary node of the instance', 'wrong_input');
+  if (fresh === entry.secondary_node) {
+    throw prerequisiteError(
+      'The specified node is already the secondary node of the instance',
+      'wrong_input',
+    );
+  }
+  checkNotDrained(operation, fresh);
+  checkVmCapable(operation, fresh);
+  checkOnline(operation, fresh);
 }
 
 async function newSecondary(operation: Operation, entry: InstanceEntry, old: string): Promise<string> {

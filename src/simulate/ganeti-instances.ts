@@ -1,18 +1,14 @@
-import { callNode, LIMIT_MS, type NodedAnswer } from './ganeti-network.ts';
-import type { Operation } from './ganeti-opcodes.ts';
 import {
   type Configuration,
-  type DiskCopy,
   findNode,
-  type Ganeti,
-  type GanetiHost,
   type GroupEntry,
   type InstanceEntry,
-  mustExist,
   type NodeEntry,
-  OpcodeError,
   withInstance,
-} from './ganeti-state.ts';
+} from './ganeti-config.ts';
+import { callNode, LIMIT_MS, type NodedAnswer } from './ganeti-network.ts';
+import type { Operation } from './ganeti-opcodes.ts';
+import { type DiskCopy, type Ganeti, type GanetiHost, mustExist, OpcodeError } from './ganeti-state.ts';
 
 const LOCAL_TEMPLATES: readonly string[] = ['plain', 'file', 'drbd'];
 
@@ -395,59 +391,7 @@ export async function startOnPrimary(operation: Operation, entry: InstanceEntry)
   );
 }
 
-type Fields = Readonly<Record<string, unknown>>;
-
-/** DRBD's metadata on each disk, in MiB (Constants.hs: drbdMetaSize). */
-const DRBD_META = 128;
-
 /** Returns the only node group of the simulated cluster. */
 export function groupOf({ nodegroups }: Configuration): GroupEntry {
   return mustExist(Object.values(nodegroups)[0], 'node group');
-}
-
-/** Returns the static fields of Query/Group.hs. */
-export function groupRows(config: Configuration): readonly Fields[] {
-  const nodes = Object.values(config.nodes).map(({ name }) => name);
-  const instances = Object.keys(config.instances);
-  return Object.values(config.nodegroups).map(({ uuid, name, tags }) => ({
-    ...{ uuid, name, tags, alloc_policy: 'preferred' },
-    ...{ node_cnt: nodes.length, node_list: nodes, pinst_cnt: instances.length, pinst_list: instances },
-  }));
-}
-
-/** Returns the static fields of Query/Instance.hs. */
-export function instanceRows(config: Configuration): readonly Fields[] {
-  const group = groupOf(config);
-  return Object.values(config.instances).map((entry) => {
-    const snodes = entry.secondary_node === undefined ? [] : [entry.secondary_node];
-    return {
-      ...{ name: entry.name, uuid: entry.uuid, tags: entry.tags },
-      ...{ pnode: entry.primary_node, 'pnode.group': group.name, 'pnode.group.uuid': group.uuid, snodes },
-      disk_template: entry.disk_template,
-      admin_state: entry.admin_state,
-      disks_active: entry.admin_state === 'up',
-      'disk.sizes': entry.disk_template === 'diskless' ? [] : [entry.disk],
-      disk_usage: diskUsage(entry),
-      'be/maxmem': entry.memory,
-      'be/minmem': entry.memory,
-      'be/memory': entry.memory,
-      'be/vcpus': 1,
-      os: 'noop+default',
-      hypervisor: 'fake',
-      forthcoming: false,
-    };
-  });
-}
-
-/** Returns the disk space that the instance uses on each of its nodes, in MiB. */
-function diskUsage({ disk_template: template, disk }: InstanceEntry): number {
-  switch (template) {
-    case 'drbd':
-      return disk + DRBD_META;
-    case 'plain':
-    case 'file':
-      return disk;
-    default:
-      return 0;
-  }
 }

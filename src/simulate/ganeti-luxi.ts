@@ -1,29 +1,18 @@
 import type { NetResult, Stream } from '../env/env.ts';
 import type { Daemon } from '../ganeti/daemons.ts';
 import type { Opcode } from '../ganeti/opcodes.ts';
-import { freeDisk, freeMemory, groupOf, groupRows, instanceRows } from './ganeti-instances.ts';
+import { type Configuration, masterOf } from './ganeti-config.ts';
 import { CONNECT_MS, isBlocked, readConfig } from './ganeti-network.ts';
+import { liveDelayMs, liveNode, lockRows, plainRows, queryRows } from './ganeti-queries.ts';
+import { addJob, cancelJob, isQueueDrained, setQueueDrained } from './ganeti-queue.ts';
 import {
-  addJob,
-  cancelJob,
-  INSTANCE_LOCK,
-  isQueueDrained,
-  setQueueDrained,
-  summaryOf,
-} from './ganeti-queue.ts';
-import {
-  type Configuration,
   DATA_DIR,
   type DaemonProcess,
-  findNode,
   type Ganeti,
   type GanetiHost,
   isWorking,
-  masterOf,
-  type NodeEntry,
   OpcodeError,
   RUN_DIR,
-  type SimJob,
 } from './ganeti-state.ts';
 
 /**
@@ -47,216 +36,6 @@ function locksDelayMs(ganetiHost: GanetiHost, frame: string): number {
   return asks && ganetiHost.daemons.has('ganeti-wconfd') && !isWorking(ganetiHost, 'ganeti-wconfd')
     ? WCONFD_TIMEOUT_MS
     : 0;
-}
-
-/** Fields for which luxid must ask the nodes. */
-const LIVE_FIELDS = ['mtotal', 'mfree', 'dtotal', 'dfree'] as const;
-
-type LiveField = (typeof LIVE_FIELDS)[number];
-
-/** Returns the value that a node reports. `offline`: the node is marked offline. `no-data`: it does not answer. */
-type LiveNode = (node: string, field: LiveField) => 'offline' | 'no-data' | number;
-
-/** Ganeti's time limit for an answer on an open connection. */
-const NODED_TIMEOUT_MS = 60_000;
-
-function liveNode(ganeti: Ganeti, from: GanetiHost, config: Configuration): LiveNode {
-  return (name, field) => {
-    if (findNode(config, name)?.offline === true) return 'offline';
-    const ganetiHost = ganeti.findHost(name);
-    if (ganetiHost === undefined || !isNodedReachable(ganeti, from, ganetiHost)) return 'no-data';
-    switch (field) {
-      case 'mtotal':
-        return ganeti.nodeMemory;
-      case 'mfree':
-        return freeMemory(ganeti, config, ganetiHost);
-      case 'dtotal':
-        return ganeti.nodeDisk;
-      case 'dfree':
-        return freeDisk(ganeti, ganetiHost);
-    }
-  };
-}
-
-/**
- * Returns how long luxid waits for nodes before it can answer this request, in milliseconds. It asks only nodes that
- * match the filter. Simplified: only node names in the filter are considered.
- */
-function liveDelayMs(ganeti: Ganeti, from: GanetiHost, config: Configuration, frame: string): number {
-  if (!LIVE_FIELDS.some((field) => frame.includes(`"${field}"`))) return 0;
-  const asked = Object.values(config.nodes).filter(
-    ({ name, offline }) => !offline && (frame.includes(`"${name}"`) || !frame.includes('"=="')),
-  );
-  const waits = asked.map(({ name }) => {
-    const ganetiHost = ganeti.findHost(name);
-    if (ganetiHost === undefined || !ganeti.world.connected(from.host, ganetiHost.host)) return CONNECT_MS;
-    return ganetiHost.daemons.has('ganeti-noded') && !isWorking(ganetiHost, 'ganeti-noded')
-      ? NODED_TIMEOUT_MS
-      : 0;
-  });
-  return Math.max(0, ...waits);
-}
-
-function isNodedReachable({ world }: Ganeti, from: GanetiHost, to: GanetiHost): boolean {
-  return world.connected(from.host, to.host) && isWorking(to, 'ganeti-noded');
-}
-
-type Fields = Readonly<Record<string, unknown>>;
-
-/** A lock that a job holds or waits for. Job ids are strings here (run, 3.0.2). */
-type LockRow = {
-  readonly name: string;
-  readonly mode: 'exclusive' | null;
-  readonly owner: readonly string[] | null;
-  readonly pending: readonly (readonly ['exclusive', readonly string[]])[];
-};
-
-/** Node locks are named by uuid, instance locks by instance name. */
-function lockRows(
-  config: Configuration,
-  { locks, pendingLocks }: Pick<GanetiHost, 'locks' | 'pendingLocks'>,
-): readonly LockRow[] {
-  const nodes = Object.values(config.nodes).map(({ uuid, name }) => ({ key: name, name: `node/${uuid}` }));
-  const instances = Object.keys(config.instances).map((name) => `${INSTANCE_LOCK}${name}`);
-  const all = [...nodes, ...instances.map((name) => ({ key: name, name }))];
-  return all.flatMap(({ key, name }) => {
-    const holder = locks.get(key);
-    const waiting = [...pendingLocks].filter(([, names]) => names.includes(key)).map(([id]) => String(id));
-    if (holder === undefined && waiting.length === 0) return [];
-    return [
-      {
-        name,
-        mode: holder === undefined ? null : 'exclusive',
-        owner: holder === undefined ? null : [String(holder)],
-        pending: waiting.map((id) => ['exclusive', [id]] as const),
-      },
-    ];
-  });
-}
-
-/** Query returns each value as `[status, value]`. These are the status codes. */
-const RS_NORMAL = 0;
-
-const RS_UNKNOWN = 1;
-
-const RS_NODATA = 2;
-
-const RS_UNAVAIL = 3;
-
-const RS_OFFLINE = 4;
-
-/** Data for a query that is not in the configuration. */
-interface QuerySources {
-  readonly locks?: readonly LockRow[];
-  readonly live?: LiveNode;
-}
-
-/** Returns the rows of a Query answer. Each row is `[[status, value], …]`. */
-function queryRows(
-  what: unknown,
-  fields: readonly string[],
-  filter: unknown,
-  config: Configuration,
-  jobs: Iterable<SimJob>,
-  { locks = [], live }: QuerySources = {},
-): readonly unknown[] {
-  const all: readonly Fields[] = what === 'lock' ? locks : tableOf(what, config, jobs);
-  const table = all.filter((row) => matches(row, filter));
-  return table.map((row) =>
-    fields.map((field) => {
-      const living = LIVE_FIELDS.find((one) => one === field);
-      if (living !== undefined && what === 'node' && live !== undefined) {
-        const liveValue = live(String(row.name), living);
-        return typeof liveValue === 'number'
-          ? [RS_NORMAL, liveValue]
-          : [liveValue === 'offline' ? RS_OFFLINE : RS_NODATA, null];
-      }
-      if (!(field in row)) return [RS_UNKNOWN, null];
-      return row[field] === undefined ? [RS_UNAVAIL, null] : [RS_NORMAL, row[field]];
-    }),
-  );
-}
-
-/** Returns rows for the older requests such as QueryNodes and QueryJobs: only the values, without status. */
-export function plainRows(rows: readonly unknown[]): readonly unknown[] {
-  return rows.map((row) =>
-    Array.isArray(row) ? row.map((cell: unknown) => (Array.isArray(cell) ? cell[1] : null)) : row,
-  );
-}
-
-function tableOf(what: unknown, config: Configuration, jobs: Iterable<SimJob>): readonly Fields[] {
-  switch (what) {
-    case 'node':
-      return Object.values(config.nodes).map((node) => nodeRow(config, node));
-    case 'job':
-      return [...jobs].map(jobRow);
-    case 'instance':
-      return instanceRows(config);
-    case 'group':
-      return groupRows(config);
-    default:
-      return [];
-  }
-}
-
-function nodeRow(config: Configuration, node: NodeEntry): Fields {
-  const { uuid, name, offline, drained, serial_no: serial, mtime, tags, powered } = node;
-  const isMaster = masterOf(config)?.uuid === uuid;
-  const role = isMaster ? 'M' : offline ? 'O' : drained ? 'D' : node.master_candidate ? 'C' : 'R';
-  return {
-    ...{ uuid, name, offline, drained, mtime, tags, role },
-    serial_no: serial,
-    pip: node.primary_ip,
-    sip: node.primary_ip,
-    master: isMaster,
-    master_candidate: node.master_candidate,
-    master_capable: node.master_capable,
-    vm_capable: node.vm_capable,
-    powered: node.oob_program === '' ? undefined : powered,
-    group: groupOf(config).name,
-    'group.uuid': groupOf(config).uuid,
-  };
-}
-
-function jobRow({ id, ops, status, opstatus, opresult, receivedMs, endedMs }: SimJob): Fields {
-  return {
-    ...{ id, ops, status, opstatus, opresult, archived: false, priority: -10 },
-    summary: ops.map(summaryOf),
-    received_ts: timestamp(receivedMs),
-    end_ts: endedMs === undefined ? null : timestamp(endedMs),
-  };
-}
-
-/** Returns seconds and microseconds. */
-function timestamp(ms: number): readonly [number, number] {
-  return [Math.floor(ms / 1000), (ms % 1000) * 1000];
-}
-
-/** Returns whether a row matches a Query filter (Language.hs:205). Supports only the operators used here. */
-function matches(row: Fields, filter: unknown): boolean {
-  if (filter === null || filter === undefined) return true;
-  const [operator, ...terms]: readonly unknown[] = Array.isArray(filter) ? filter : [];
-  switch (operator) {
-    case '&':
-      return terms.every((term) => matches(row, term));
-    case '|':
-      return terms.some((term) => matches(row, term));
-    case '!':
-      return !matches(row, terms[0]);
-    case '?':
-      return row[String(terms[0])] === true;
-    case '=':
-    case '==':
-      return row[String(terms[0])] === terms[1];
-    case '!=':
-      return row[String(terms[0])] !== terms[1];
-    case '=[]': {
-      const list = row[String(terms[0])];
-      return Array.isArray(list) && list.includes(terms[1]);
-    }
-    default:
-      throw new Error(`the simulated luxid does not support the filter ${JSON.stringify(filter)}`);
-  }
 }
 
 /** The maximum length of Ganeti's job queue (Constants.hs:3561). */
@@ -299,14 +78,9 @@ function executeRequest(
       };
     }
     case 'QueryNodes':
+      return queryPlain('node', names(first), names(second), config, ganetiHost);
     case 'QueryInstances':
-      return queryPlain(
-        method === 'QueryNodes' ? 'node' : 'instance',
-        names(first),
-        names(second),
-        config,
-        ganetiHost,
-      );
+      return queryPlain('instance', names(first), names(second), config, ganetiHost);
     case 'QueryJobs': {
       const ids = names(first).map(Number);
       const jobs =
@@ -319,6 +93,19 @@ function executeRequest(
       return names(first).map((field) => configValue(ganetiHost, config, field));
     case 'QueryTags':
       return tagsOf(config, first, second);
+    default:
+      return changeQueue(ganeti, ganetiHost, method, args);
+  }
+}
+
+/** Executes the requests that change the job queue. */
+function changeQueue(
+  ganeti: Ganeti,
+  ganetiHost: GanetiHost,
+  method: unknown,
+  [first, second]: readonly unknown[],
+): unknown {
+  switch (method) {
     case 'SubmitJob':
       if (isQueueDrained(ganetiHost)) throw new OpcodeError('GenericError', 'Queue drained');
       return acceptJob(ganeti, ganetiHost, first);
@@ -468,7 +255,7 @@ export function openSocket(
   const daemon = SOCKETS[real];
   if (daemon === undefined) return undefined;
   const process = ganetiHost.daemons.get(daemon);
-  if (process !== undefined) return { kind: 'ok', value: openStream(ganeti, ganetiHost, process) };
+  if (process !== undefined) return { kind: 'ok', value: new DaemonStream(ganeti, ganetiHost, process) };
   const code = ganetiHost.staleSockets.has(daemon) ? 'ECONNREFUSED' : 'ENOENT';
   return { kind: 'failed', code, message: `connect ${code} ${path}` };
 }
@@ -477,83 +264,101 @@ export function openSocket(
  * The kernel accepts connections even for a stuck or suspended daemon. When the daemon works again, it handles the
  * waiting requests. It does so even if the client no longer waits for the answer.
  */
-function openStream(ganeti: Ganeti, ganetiHost: GanetiHost, process: DaemonProcess): Stream {
-  const { clock } = ganeti.world;
-  const chunks: string[] = [];
-  const waiting = new Set<() => void>();
-  let rest = '';
-  const notifyReaders = (): void => {
-    for (const tell of [...waiting]) tell();
-  };
-  const take = (frame: string): void => {
-    if (isSubmission(process.daemon, frame)) ganeti.faults.onSubmission?.(ganetiHost.host, JSON.parse(frame));
-    handle(frame);
-  };
-  const handle = (frame: string): void => {
+class DaemonStream implements Stream {
+  readonly #ganeti: Ganeti;
+  readonly #ganetiHost: GanetiHost;
+  readonly #process: DaemonProcess;
+  readonly #chunks: string[] = [];
+  readonly #waiting = new Set<() => void>();
+  #rest = '';
+
+  constructor(ganeti: Ganeti, ganetiHost: GanetiHost, process: DaemonProcess) {
+    this.#ganeti = ganeti;
+    this.#ganetiHost = ganetiHost;
+    this.#process = process;
+  }
+
+  #notifyReaders(): void {
+    for (const tell of [...this.#waiting]) tell();
+  }
+
+  #take(frame: string): void {
+    if (isSubmission(this.#process.daemon, frame))
+      this.#ganeti.faults.onSubmission?.(this.#ganetiHost.host, JSON.parse(frame));
+    this.#handle(frame);
+  }
+
+  #handle(frame: string): void {
+    const process = this.#process;
+    const ganeti = this.#ganeti;
+    const ganetiHost = this.#ganetiHost;
+    const { clock } = this.#ganeti.world;
     if (!process.alive) {
-      notifyReaders();
+      this.#notifyReaders();
       return;
     }
     if (process.state === 'refusing') {
-      chunks.push(
+      this.#chunks.push(
         `${JSON.stringify({ success: false, result: ['GenericError', ['refused']] })}${END_OF_MESSAGE}`,
       );
-      notifyReaders();
+      this.#notifyReaders();
       return;
     }
     if (process.state !== 'working') {
       const again = (): void => {
         process.listeners.delete(again);
-        handle(frame);
+        this.#handle(frame);
       };
       process.listeners.add(again);
       return;
     }
     clock.after(answerDelayMs(ganeti, ganetiHost, process.daemon, frame), () => {
       if (!process.alive || process.state !== 'working') {
-        handle(frame);
+        this.#handle(frame);
         return;
       }
       const answer = `${JSON.stringify(answerTo(ganeti, ganetiHost, process.daemon, frame))}${END_OF_MESSAGE}`;
       clock.after(replicationDelayMs(ganeti, ganetiHost, process.daemon, frame), () => {
-        if (process.alive) chunks.push(answer);
-        notifyReaders();
+        if (process.alive) this.#chunks.push(answer);
+        this.#notifyReaders();
       });
     });
-  };
-  return {
-    write: (text) => {
-      const frames = (rest + text).split(END_OF_MESSAGE);
-      rest = frames.pop() ?? '';
-      frames.forEach(take);
-    },
-    read: (timeoutMs) => {
-      const next = chunks.shift();
-      if (next !== undefined) return Promise.resolve({ kind: 'ok', value: next });
-      if (!process.alive) return Promise.resolve(connectionClosed());
-      return new Promise((resolve) => {
-        const forget = (): void => {
-          waiting.delete(tell);
-          // The callback is also registered with the daemon, so that the wait ends when the daemon ends.
-          process.listeners.delete(tell);
-        };
-        const limit = clock.after(timeoutMs, () => {
-          forget();
-          resolve({ kind: 'failed', code: 'ETIMEDOUT', message: `no answer within ${timeoutMs} ms` });
-        });
-        const tell = (): void => {
-          const chunk = chunks.shift();
-          if (chunk === undefined && process.alive) return;
-          limit.cancel();
-          forget();
-          resolve(chunk === undefined ? connectionClosed() : { kind: 'ok', value: chunk });
-        };
-        waiting.add(tell);
-        process.listeners.add(tell);
+  }
+
+  write(text: string): void {
+    const frames = (this.#rest + text).split(END_OF_MESSAGE);
+    this.#rest = frames.pop() ?? '';
+    for (const frame of frames) this.#take(frame);
+  }
+
+  read(timeoutMs: number): Promise<NetResult<string>> {
+    const process = this.#process;
+    const next = this.#chunks.shift();
+    if (next !== undefined) return Promise.resolve({ kind: 'ok', value: next });
+    if (!process.alive) return Promise.resolve(connectionClosed());
+    return new Promise((resolve) => {
+      const forget = (): void => {
+        this.#waiting.delete(tell);
+        // The callback is also registered with the daemon, so that the wait ends when the daemon ends.
+        process.listeners.delete(tell);
+      };
+      const limit = this.#ganeti.world.clock.after(timeoutMs, () => {
+        forget();
+        resolve({ kind: 'failed', code: 'ETIMEDOUT', message: `no answer within ${timeoutMs} ms` });
       });
-    },
-    close: () => {},
-  };
+      const tell = (): void => {
+        const chunk = this.#chunks.shift();
+        if (chunk === undefined && process.alive) return;
+        limit.cancel();
+        forget();
+        resolve(chunk === undefined ? connectionClosed() : { kind: 'ok', value: chunk });
+      };
+      this.#waiting.add(tell);
+      process.listeners.add(tell);
+    });
+  }
+
+  close(): void {}
 }
 
 function answerDelayMs(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon, frame: string): number {

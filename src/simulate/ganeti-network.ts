@@ -2,16 +2,18 @@ import {
   type Configuration,
   certificateOf,
   configText,
+  getSsconf,
+  masterOf,
+  type NodeEntry,
+  parseConfig,
+} from './ganeti-config.ts';
+import {
   createTask,
   DATA_DIR,
   type Ganeti,
   type GanetiHost,
-  getSsconf,
   isWorking,
-  masterOf,
-  type NodeEntry,
   type OpenCall,
-  parseConfig,
   runInBackground,
   type Task,
 } from './ganeti-state.ts';

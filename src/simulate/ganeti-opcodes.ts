@@ -1,4 +1,16 @@
 import type { Opcode } from '../ganeti/opcodes.ts';
+import {
+  type Configuration,
+  candidateStats,
+  findNode,
+  masterOf,
+  type NodeEntry,
+  type NodeFlags,
+  withCluster,
+  withGroup,
+  withInstance,
+  withNode,
+} from './ganeti-config.ts';
 import { instanceOpcode } from './ganeti-instance-jobs.ts';
 import { instanceOf } from './ganeti-instances.ts';
 import {
@@ -10,22 +22,12 @@ import {
   waitForAnswer,
 } from './ganeti-network.ts';
 import {
-  type Configuration,
-  candidateStats,
   DATA_DIR,
-  findNode,
   type Ganeti,
   type GanetiHost,
-  masterOf,
-  type NodeEntry,
-  type NodeFlags,
   OpcodeError,
   type Task,
   wallClockSeconds,
-  withCluster,
-  withGroup,
-  withInstance,
-  withNode,
 } from './ganeti-state.ts';
 import { SCENARIO_START_MS } from './process.ts';
 

@@ -1,14 +1,13 @@
 import type { Daemon } from '../ganeti/daemons.ts';
 import { describeException } from '../ganeti/luxi.ts';
 import type { Opcode } from '../ganeti/opcodes.ts';
+import { type Configuration, findNode } from './ganeti-config.ts';
 import { hasLocalDisks } from './ganeti-instances.ts';
 import { readConfig } from './ganeti-network.ts';
 import { runOpcode } from './ganeti-opcodes.ts';
 import {
-  type Configuration,
   createTask,
   DATA_DIR,
-  findNode,
   type Ganeti,
   type GanetiHost,
   type JobStatus,

@@ -1,21 +1,17 @@
 import type { Env, Outcome } from '../env/env.ts';
 import { runMaintenanceDaemon } from '../maintenance/daemon.ts';
-import {
-  addComputedProcFiles,
-  answerConfdPacket,
-  answerTcp,
-  createInitialConfiguration,
-  endAllDaemons,
-  type GanetiOptions,
-  startAtBoot,
-} from './ganeti-daemons.ts';
-import { administrator, ganetiPrograms, type SimGaneti } from './ganeti-failover.ts';
+import { administrator, type SimGaneti } from './ganeti-administrator.ts';
+import type { Configuration } from './ganeti-config.ts';
+import { startAtBoot } from './ganeti-daemons.ts';
+import { createInitialConfiguration, type GanetiOptions } from './ganeti-initial.ts';
 import { createCopies, endInstances, markOutdatedCopies, startInitialInstances } from './ganeti-instances.ts';
 import { openSocket } from './ganeti-luxi.ts';
 import { writeConfigFiles } from './ganeti-network.ts';
+import { answerConfdPacket, answerTcp } from './ganeti-ports.ts';
+import { addComputedProcFiles, endAllDaemons } from './ganeti-processes.ts';
+import { ganetiPrograms } from './ganeti-programs.ts';
 import { handleDaemonEnd } from './ganeti-queue.ts';
 import {
-  type Configuration,
   DATA_DIR,
   type Ganeti,
   type GanetiFaults,
@@ -72,6 +68,12 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
     udp: (to, port, payload) => answerConfdPacket(ganeti, ganeti.hostState(to), port, payload),
     tcp: (to, port, from) => answerTcp(ganeti, ganeti.hostState(to), port, ganeti.hostState(from)),
   });
+  followPowerAndNetwork(ganeti, config);
+  return administrator(ganeti);
+}
+
+function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
+  const { world } = ganeti;
   world.hooks.push({
     booted: (host) => {
       const ganetiHost = ganeti.hostState(host);
@@ -94,7 +96,6 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
     },
     networkChanged: () => markOutdatedCopies(ganeti),
   });
-  return administrator(ganeti);
 }
 
 /** The daemon has no time limit, and virtual time never gets that far. */

@@ -15,14 +15,7 @@ export function simulatedNet(world: World, life: ProcessLife): Net {
   return {
     connectUnix: (path, timeoutMs) => {
       life.step();
-      for (const service of world.services) {
-        const answer = service.unix?.(from, path);
-        if (answer === undefined) continue;
-        const opened: NetResult<Stream> =
-          answer.kind === 'ok' ? { kind: 'ok', value: wrapStream(answer.value, life) } : answer;
-        return life.wait(resolveLater(world, Math.min(ROUND_TRIP_MS, timeoutMs), opened));
-      }
-      return life.wait(resolveLater(world, 0, failed('ENOENT', `connect ENOENT ${path}`)));
+      return life.wait(connectUnix(world, life, path, timeoutMs));
     },
     probeTcp: async (address, port, timeoutMs) => {
       const answer = await ask(address, port, timeoutMs);
@@ -50,6 +43,22 @@ export function simulatedNet(world: World, life: ProcessLife): Net {
       return life.wait(askUdp(world, from, question));
     },
   };
+}
+
+function connectUnix(
+  world: World,
+  life: ProcessLife,
+  path: string,
+  timeoutMs: number,
+): Promise<NetResult<Stream>> {
+  for (const service of world.services) {
+    const answer = service.unix?.(life.host, path);
+    if (answer === undefined) continue;
+    const opened: NetResult<Stream> =
+      answer.kind === 'ok' ? { kind: 'ok', value: wrapStream(answer.value, life) } : answer;
+    return resolveLater(world, Math.min(ROUND_TRIP_MS, timeoutMs), opened);
+  }
+  return resolveLater(world, 0, failed('ENOENT', `connect ENOENT ${path}`));
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { Env, Files, Outcome } from '../env/env.ts';
+import type { Disk } from './disk.ts';
 import { simulatedNet } from './network.ts';
-import type { Disk, ProcessSpec, SimHost, SimProcess, World } from './world.ts';
+import type { ProcessSpec, SimHost, SimProcess, World } from './world.ts';
 
 /** Ends a simulated process at a chosen step. After that, none of its calls has any effect. */
 class ProcessDiedError extends Error {
@@ -35,12 +36,7 @@ type End = 'finished' | 'killed' | 'timed-out';
 export function startProcess(world: World, host: SimHost, spec: ProcessSpec): TrackedProcess {
   const pid = host.nextPid();
   let end: End | undefined;
-  let waiting = 0;
-  let steps = 0;
-  let resolveEnded: (how: End) => void = () => {};
-  const ended = new Promise<End>((resolve) => {
-    resolveEnded = resolve;
-  });
+  const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<End>();
   const finish = (how: End): void => {
     if (end !== undefined) return;
     end = how;
@@ -49,30 +45,9 @@ export function startProcess(world: World, host: SimHost, spec: ProcessSpec): Tr
     resolveEnded(how);
   };
   const limit = world.clock.after(spec.timeoutMs, () => finish('timed-out'));
-  const life: ProcessLife = {
-    host,
-    pid,
-    alive: () => end === undefined,
-    step: () => {
-      if (end !== undefined) throw new ProcessDiedError();
-      if (++steps !== spec.dieAtStep) return;
-      finish('killed');
-      throw new ProcessDiedError();
-    },
-    wait: (promise) =>
-      new Promise((resolve, reject) => {
-        waiting++;
-        const done = (): boolean => {
-          waiting--;
-          return end === undefined;
-        };
-        promise.then(
-          (value) => done() && resolve(value),
-          (error: unknown) => done() && reject(error),
-        );
-      }),
-  };
-  host.pids.set(pid, { signal: () => finish('killed') });
+  const kill = (): void => finish('killed');
+  const life = trackCalls({ host, pid, alive: () => end === undefined }, kill, spec.dieAtStep);
+  host.pids.set(pid, { signal: kill });
   const env: Env = simulatedEnv(world, life, spec);
   spec.run(env).then(
     () => finish('finished'),
@@ -80,7 +55,7 @@ export function startProcess(world: World, host: SimHost, spec: ProcessSpec): Tr
       if (error instanceof ProcessDiedError) return;
       // This is a programming error. The process must not count as one that ended normally.
       world.log(host, `CRASH ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
-      finish('killed');
+      kill();
     },
   );
   const handle: SimProcess = {
@@ -88,10 +63,44 @@ export function startProcess(world: World, host: SimHost, spec: ProcessSpec): Tr
     get alive() {
       return end === undefined;
     },
-    kill: () => finish('killed'),
+    kill,
     ended,
   };
-  return { handle, busy: () => end === undefined && waiting === 0 };
+  return { handle, busy: life.busy };
+}
+
+/** Counts the calls that leave a process, and those for which it waits. Kills it at call number `dieAtStep`. */
+function trackCalls(
+  { host, pid, alive }: Pick<ProcessLife, 'host' | 'pid' | 'alive'>,
+  kill: () => void,
+  dieAtStep: number | undefined,
+): ProcessLife & Pick<TrackedProcess, 'busy'> {
+  let waiting = 0;
+  let steps = 0;
+  return {
+    host,
+    pid,
+    alive,
+    busy: () => alive() && waiting === 0,
+    step: () => {
+      if (!alive()) throw new ProcessDiedError();
+      if (++steps !== dieAtStep) return;
+      kill();
+      throw new ProcessDiedError();
+    },
+    wait: (promise) =>
+      new Promise((resolve, reject) => {
+        waiting++;
+        const done = (): boolean => {
+          waiting--;
+          return alive();
+        };
+        promise.then(
+          (value) => done() && resolve(value),
+          (error: unknown) => done() && reject(error),
+        );
+      }),
+  };
 }
 
 /**
@@ -140,24 +149,7 @@ function simulatedEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
       if (level !== 'debug') lines.push(`${level}: ${message}`);
     },
     sendLog,
-    host: {
-      uid: 0,
-      pid: life.pid,
-      nodename: host.name,
-      addresses: () => ['127.0.0.1', host.address, ...host.addresses],
-      uuid: () => {
-        const digits = simulatedHmac('', `${host.name} ${host.nextPid()}`);
-        return `${digits.slice(0, 8)}-0000-4000-8000-${digits.slice(0, 8)}0000`;
-      },
-      hmacSha1: simulatedHmac,
-      processStart: (pid) => (host.pids.has(pid) ? '0' : undefined),
-      signal: (pid, signal) => {
-        life.step();
-        const owner = host.pids.get(pid);
-        owner?.signal(signal);
-        return owner !== undefined;
-      },
-    },
+    host: simulatedHost(life),
     run: (command) => {
       life.step();
       return life.wait(withinLimit(world, command.timeoutMs, runProgram()));
@@ -167,6 +159,28 @@ function simulatedEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
         await world.clock.sleep(MIN_PROGRAM_MS);
         return await program(host, command);
       }
+    },
+  };
+}
+
+function simulatedHost(life: ProcessLife): Env['host'] {
+  const { host } = life;
+  return {
+    uid: 0,
+    pid: life.pid,
+    nodename: host.name,
+    addresses: () => ['127.0.0.1', host.address, ...host.addresses],
+    uuid: () => {
+      const digits = simulatedHmac('', `${host.name} ${host.nextPid()}`);
+      return `${digits.slice(0, 8)}-0000-4000-8000-${digits.slice(0, 8)}0000`;
+    },
+    hmacSha1: simulatedHmac,
+    processStart: (pid) => (host.pids.has(pid) ? '0' : undefined),
+    signal: (pid, signal) => {
+      life.step();
+      const owner = host.pids.get(pid);
+      owner?.signal(signal);
+      return owner !== undefined;
     },
   };
 }

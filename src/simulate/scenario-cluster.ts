@@ -1,8 +1,8 @@
 import * as v from 'valibot';
-import type { SimGaneti } from './ganeti-failover.ts';
-import { ADMIN_STATES, DISK_TEMPLATES } from './ganeti-state.ts';
+import type { SimGaneti } from './ganeti-administrator.ts';
+import { ADMIN_STATES, DISK_TEMPLATES } from './ganeti-config.ts';
 import type { SimPacemaker } from './pacemaker-model.ts';
-import type { ScenarioFaults } from './scenario-verbs.ts';
+import type { ScenarioFaults } from './scenario-faults.ts';
 import type { SimHost, World } from './world.ts';
 
 /** One line of the file `commands`: what happens, and when. */

@@ -2,7 +2,7 @@ import type { Env, Files } from '../env/env.ts';
 import { EVENT_LOG_FILE } from '../env/paths.ts';
 import { parseEntry } from '../state/event-log.ts';
 import { addGaneti } from './ganeti.ts';
-import type { SimGaneti } from './ganeti-failover.ts';
+import type { SimGaneti } from './ganeti-administrator.ts';
 import { addPacemaker } from './pacemaker.ts';
 import type { SimPacemaker } from './pacemaker-model.ts';
 import {
@@ -14,7 +14,8 @@ import {
   type SimCluster,
   VerbError,
 } from './scenario-cluster.ts';
-import { connectFaults, instanceLines, VERBS } from './scenario-verbs.ts';
+import { connectFaults } from './scenario-faults.ts';
+import { instanceLines, VERBS } from './scenario-verbs.ts';
 import { type LogLine, makeWorld, type World } from './world.ts';
 
 /** Copies the event logs to the scenario log. They say what was decided and done, or why nothing was done. */

@@ -1,5 +1,6 @@
-import type { Command, Env, Files, NetResult, Outcome, StatResult, Stream, WriteResult } from '../env/env.ts';
+import type { Command, Env, NetResult, Outcome, Stream } from '../env/env.ts';
 import type { LogEvent } from '../state/event-log.ts';
+import { type Disk, makeDisk } from './disk.ts';
 import { SCENARIO_START_MS, startProcess, type TrackedProcess } from './process.ts';
 
 /**
@@ -81,19 +82,6 @@ export interface SimHost {
 
 interface PidOwner {
   signal(signal: 'SIGTERM' | 'SIGKILL'): void;
-}
-
-/** The files of a host. `/run` and `/var/run` are lost when it reboots. */
-export interface Disk extends Files {
-  /** Why writing fails. Undefined if it works. */
-  fault: 'full' | 'read-only' | undefined;
-  /** Called with each text that is appended to a file. */
-  appended: ((path: string, text: string) => void) | undefined;
-  /** Files whose content is computed at each read, such as /proc/uptime. */
-  readonly computed: Map<string, () => string>;
-  /** Writes a file in spite of faults and permissions. For the simulated services. */
-  put(path: string, text: string, options?: { readonly base64?: boolean; readonly mode?: number }): void;
-  clearRun(): void;
 }
 
 export type Program = (host: SimHost, command: Command) => Promise<Outcome> | Outcome;
@@ -239,137 +227,6 @@ function pop(heap: ScheduledCall[]): void {
   heap[at] = last;
 }
 
-interface DiskEntry {
-  readonly text: string;
-  readonly base64: boolean;
-  readonly mtimeMs: number;
-  readonly mode: number;
-}
-
-const DONE: WriteResult = { kind: 'done' };
-
-const FAULTS = {
-  full: { kind: 'failed', message: 'ENOSPC: no space left on device, write' },
-  'read-only': { kind: 'failed', message: 'EROFS: read-only file system, open' },
-} as const;
-
-/**
- * Creates an empty disk. `wallClock` gives the times of its files. `/var/run` is the same as `/run`, as on Debian.
- */
-function makeDisk(wallClock: () => number): Disk {
-  const files = new Map<string, DiskEntry>();
-  /** The names in each folder, and how many files each name stands for. So `stat` and `list` need no search. */
-  const folders = new Map<string, Map<string, number>>();
-  const set = (path: string, entry: DiskEntry): void => {
-    if (!files.has(path)) countNames(folders, path, 1);
-    files.set(path, entry);
-  };
-  const unset = (path: string): void => {
-    if (files.delete(path)) countNames(folders, path, -1);
-  };
-  const put = (path: string, text: string, base64 = false, mode = 0o644): void =>
-    set(realPath(path), { text, base64, mtimeMs: wallClock(), mode });
-  const faultOf = (path: string, removing = false): WriteResult | undefined => {
-    const { fault } = disk;
-    // /run and /proc are not on the disk, so its faults do not matter there. A full disk still allows removing.
-    if (fault === undefined || /^\/(run|proc)\//.test(realPath(path)) || (removing && fault === 'full'))
-      return undefined;
-    return FAULTS[fault];
-  };
-  const stat = (given: string): StatResult => {
-    const path = realPath(given);
-    const entry = files.get(path);
-    if (entry !== undefined) {
-      const { text, base64, mtimeMs, mode } = entry;
-      const size = base64 ? Math.floor((text.length * 3) / 4) : text.length;
-      return { kind: 'file', size, mtimeMs, uid: 0, gid: 0, mode };
-    }
-    const names = folders.get(path.replace(/\/+$/, ''));
-    if (names === undefined || names.size === 0) return { kind: 'missing' };
-    return { kind: 'directory', size: 0, mtimeMs: 0, uid: 0, gid: 0, mode: 0o755 };
-  };
-  const computed = new Map<string, () => string>();
-  const disk: Disk = {
-    fault: undefined,
-    appended: undefined,
-    computed,
-    read: (path) => {
-      const entry = files.get(realPath(path));
-      if (entry === undefined) {
-        const text = computed.get(path)?.();
-        return text === undefined ? { kind: 'missing' } : { kind: 'text', text, mtimeMs: wallClock() };
-      }
-      const text = entry.base64 ? Buffer.from(entry.text, 'base64').toString('utf8') : entry.text;
-      return { kind: 'text', text, mtimeMs: entry.mtimeMs };
-    },
-    readBase64: (path) => {
-      const entry = files.get(realPath(path));
-      if (entry === undefined) return { kind: 'missing' };
-      const text = entry.base64 ? entry.text : Buffer.from(entry.text).toString('base64');
-      return { kind: 'text', text, mtimeMs: entry.mtimeMs };
-    },
-    stat,
-    lstat: stat,
-    list: (path) => [...(folders.get(realPath(path).replace(/\/+$/, ''))?.keys() ?? [])].sort(),
-    write: (path, text, mode = 0o644) => {
-      const failed = faultOf(path);
-      if (failed === undefined) put(path, text, false, mode);
-      return failed ?? DONE;
-    },
-    create: (path, text) => {
-      if (files.has(realPath(path))) return { kind: 'exists' };
-      const failed = faultOf(path);
-      if (failed === undefined) put(path, text);
-      return failed ?? DONE;
-    },
-    append: (path, text) => {
-      const failed = faultOf(path);
-      const old = files.get(realPath(path));
-      if (failed !== undefined) return failed;
-      put(path, (old?.text ?? '') + text, false, old?.mode);
-      disk.appended?.(path, text);
-      return DONE;
-    },
-    remove: (path) => {
-      const failed = files.has(realPath(path)) ? faultOf(path, true) : undefined;
-      if (failed === undefined) unset(realPath(path));
-      return failed ?? DONE;
-    },
-    rename: (from, to) => {
-      const entry = files.get(realPath(from));
-      if (entry === undefined)
-        return { kind: 'failed', message: 'ENOENT: no such file or directory, rename' };
-      const failed = faultOf(from, true) ?? faultOf(to, true);
-      if (failed !== undefined) return failed;
-      unset(realPath(from));
-      set(realPath(to), entry);
-      return DONE;
-    },
-    put: (path, text, { base64, mode } = {}) => put(path, text, base64, mode),
-    clearRun: () => {
-      for (const path of [...files.keys()]) if (path.startsWith('/run/')) unset(path);
-    },
-  };
-  return disk;
-}
-
-function realPath(path: string): string {
-  return path.startsWith('/var/run/') ? path.slice('/var'.length) : path;
-}
-
-function countNames(folders: Map<string, Map<string, number>>, path: string, by: 1 | -1): void {
-  for (let end = path.lastIndexOf('/'); end >= 0; end = path.lastIndexOf('/', end - 1)) {
-    const folder = path.slice(0, end);
-    const [name = ''] = path.slice(end + 1).split('/', 1);
-    const names = folders.get(folder) ?? new Map<string, number>();
-    folders.set(folder, names);
-    const count = (names.get(name) ?? 0) + by;
-    if (count > 0) names.set(name, count);
-    else names.delete(name);
-    if (end === 0) return;
-  }
-}
-
 interface HostSpec {
   readonly name: string;
   readonly ganetiName: string;
@@ -385,15 +242,11 @@ const MAX_TURNS = 100_000;
 export function makeWorld(specs: readonly HostSpec[]): World {
   const clock = virtualClock();
   const lines: LogLine[] = [];
-  let segments = 0;
   const tracked = new Set<TrackedProcess>();
   const programs = new Map<string, Program>();
   const services: Service[] = [];
   const hooks: Hooks[] = [];
   const hosts = specs.map((spec) => makeHost(spec, () => SCENARIO_START_MS + clock.now()));
-  const networkChanged = (): void => {
-    for (const hook of hooks) hook.networkChanged?.();
-  };
   const byName = new Map(
     hosts.flatMap((host) => [host.name, host.ganetiName, host.address].map((name) => [name, host] as const)),
   );
@@ -401,6 +254,39 @@ export function makeWorld(specs: readonly HostSpec[]): World {
     ...{ clock, hosts, programs, services, hooks, lines },
     host: (name) => byName.get(name) ?? hosts.find(({ on, addresses }) => on && addresses.has(name)),
     connected: (from, to) => from.on && to.on && (from === to || from.segment === to.segment),
+    ...switches(hooks, tracked),
+    start: (host, spec) => {
+      const one = startProcess(world, host, spec);
+      tracked.add(one);
+      void one.handle.ended.then(() => tracked.delete(one));
+      return one.handle;
+    },
+    log: (host, text, entry) => {
+      lines.push({ ms: clock.now(), host: host?.name, text, ...(entry === undefined ? {} : { entry }) });
+    },
+    runUntil: async (ms) => {
+      for (;;) {
+        await waitUntilIdle(tracked);
+        const next = clock.next();
+        if (next === undefined || next > ms) break;
+        clock.advanceTo(next);
+      }
+      clock.advanceTo(ms);
+    },
+  };
+  return world;
+}
+
+/** The network cables and power switches of the hosts. */
+function switches(
+  hooks: readonly Hooks[],
+  tracked: ReadonlySet<TrackedProcess>,
+): Pick<World, 'cut' | 'heal' | 'powerOff' | 'powerOn'> {
+  let segments = 0;
+  const networkChanged = (): void => {
+    for (const hook of hooks) hook.networkChanged?.();
+  };
+  return {
     cut: (some) => {
       segments++;
       for (const host of some) host.segment = segments;
@@ -427,26 +313,7 @@ export function makeWorld(specs: readonly HostSpec[]): World {
       for (const hook of hooks) hook.booted?.(host);
       networkChanged();
     },
-    start: (host, spec) => {
-      const one = startProcess(world, host, spec);
-      tracked.add(one);
-      void one.handle.ended.then(() => tracked.delete(one));
-      return one.handle;
-    },
-    log: (host, text, entry) => {
-      lines.push({ ms: clock.now(), host: host?.name, text, ...(entry === undefined ? {} : { entry }) });
-    },
-    runUntil: async (ms) => {
-      for (;;) {
-        await waitUntilIdle(tracked);
-        const next = clock.next();
-        if (next === undefined || next > ms) break;
-        clock.advanceTo(next);
-      }
-      clock.advanceTo(ms);
-    },
   };
-  return world;
 }
 
 /**

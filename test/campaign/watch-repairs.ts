@@ -1,6 +1,6 @@
 // Invariant 10: each repair is done once, and no instance that may be repaired is forgotten.
 
-import type { SimGaneti } from '../../src/simulate/ganeti-failover.ts';
+import type { SimGaneti } from '../../src/simulate/ganeti-administrator.ts';
 import { isUnfinished } from '../../src/simulate/ganeti-queue.ts';
 import type { SimJob } from '../../src/simulate/ganeti-state.ts';
 import type { SimHost } from '../../src/simulate/world.ts';

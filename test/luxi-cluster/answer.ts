@@ -1,4 +1,4 @@
-import { plainRows } from '../../src/simulate/ganeti-luxi.ts';
+import { plainRows } from '../../src/simulate/ganeti-queries.ts';
 import { OpcodeError } from '../../src/simulate/ganeti-state.ts';
 import type { Cluster } from './cluster.ts';
 import { clusterInfo } from './cluster-info.ts';

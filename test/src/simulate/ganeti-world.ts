@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import type { Env } from '../../../src/env/env.ts';
 import { addGaneti } from '../../../src/simulate/ganeti.ts';
-import type { GanetiOptions } from '../../../src/simulate/ganeti-daemons.ts';
-import type { SimGaneti } from '../../../src/simulate/ganeti-failover.ts';
+import type { SimGaneti } from '../../../src/simulate/ganeti-administrator.ts';
+import type { GanetiOptions } from '../../../src/simulate/ganeti-initial.ts';
 import type { SimHost, World } from '../../../src/simulate/world.ts';
 import { makeWorld } from '../../../src/simulate/world.ts';
 
