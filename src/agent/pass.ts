@@ -7,7 +7,7 @@ import {
   stopMasterWithoutQuorum,
 } from '../apply/master-daemons.ts';
 import { endNoVoting, keepNoVoting } from '../apply/no-voting.ts';
-import { masterReportText } from '../core/master.ts';
+import { masterReportText, type RoleCheck } from '../core/master.ts';
 import { resolveName } from '../core/names.ts';
 import { type ClusterSnapshot, findNodeState } from '../core/snapshot.ts';
 import { MASTER_IP_MISSING, MASTER_STARTED, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
@@ -77,27 +77,20 @@ async function masterStatus(context: ActionContext, ssconf: Ssconf, me: string):
     // role asks the other nodes too.
     env.files.remove(MASTER_STARTED);
   }
-  const says = `ssconf here names this node as master, but ${masterReportText(claim)}`;
-  if (claim.luxidWorks) {
-    const which = claim.hasOlderConfiguration ? me : 'the outdated master';
-    return {
-      kind: 'stale',
-      twoMasters: true,
-      reason: {
-        code: 'GNH109',
-        text: `${says}, and luxid works here, too; it is stopped if most nodes name ${claim.master}. If both stay, run on ${which}: /usr/lib/ganeti/daemon-util stop-master`,
-      },
-    };
-  }
-  await stopLeftoverRapi(context);
+  if (!claim.luxidWorks) await stopLeftoverRapi(context);
   return {
     kind: 'stale',
-    twoMasters: false,
-    reason: {
-      code: 'GNH109',
-      text: `${says}; this node does not act as master. Wait a minute; if the problem stays, run on ${claim.master}: gnt-cluster redist-conf`,
-    },
+    twoMasters: claim.luxidWorks,
+    reason: { code: 'GNH109', text: describeContradiction(claim, me) },
   };
+}
+
+function describeContradiction(claim: Extract<RoleCheck, { kind: 'contradicted' }>, me: string): string {
+  const what = `ssconf here names this node as master, but ${masterReportText(claim)}`;
+  const which = claim.hasOlderConfiguration ? me : 'the outdated master';
+  return claim.luxidWorks
+    ? `${what}, and luxid works here, too; it is stopped if most nodes name ${claim.master}. If both stay, run on ${which}: /usr/lib/ganeti/daemon-util stop-master`
+    : `${what}; this node does not act as master. Wait a minute; if the problem stays, run on ${claim.master}: gnt-cluster redist-conf`;
 }
 
 interface PassOptions {
@@ -165,26 +158,39 @@ async function passWithin(
   if (me.kind === 'unknown') return [{ code: 'GNH007', text: me.text }];
   if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.name))
     return options.trigger === 'notify' ? [] : await runRemotePass(context, ssconf, me.name);
+  const { reasons, recheck } = await runFullPass(context, ssconf, me.name, options);
+  if (recheck) forgetUnchanged(env);
+  else rememberUnchanged(env, changeMarks, reasons);
+  return reasons;
+}
+
+/** Runs the pass that fits the role of this node, and checks the node itself. */
+async function runFullPass(
+  context: ActionContext,
+  ssconf: Ssconf,
+  me: string,
+  options: PassOptions,
+): Promise<{ readonly reasons: readonly Reason[]; readonly recheck: boolean }> {
+  const { env, call } = context;
   const takeSnapshot = (): Promise<ClusterSnapshot> =>
     observeForAgent(context, ssconf, options.notifiedFenced);
-  const status = await masterStatus(context, ssconf, me.name);
+  const status = await masterStatus(context, ssconf, me);
   const outcome =
     status.kind === 'master'
       ? await runMasterPass(context, {
           ...{ ssconf, source: 'ocf:ganeti:ganeti-node' },
           ...{ trigger: options.trigger, lockWaitMs: options.passWaitMs, observe: takeSnapshot },
         })
-      : await runNonMasterPass(context, ssconf, me.name, status, takeSnapshot);
-  const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me.name);
-  const candidate =
-    ssconf.masterCandidates.includes(me.name) && status.kind !== 'stale' && offline.length === 0;
+      : await runNonMasterPass(context, ssconf, me, status, takeSnapshot);
+  const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me);
+  const candidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
   await publishCandidateAttribute(
     env,
     candidate && context.simulations.active('not-candidate') === undefined,
     call.onNode ?? env.host.nodename,
     outcome.view?.answer,
   );
-  const silent = candidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me.name)) : [];
+  const silent = candidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
   const reasons = [
     ...describeStaleMaster(status, offline),
     ...(await updateNoVoting(context, ssconf, status, outcome.view)),
@@ -197,10 +203,9 @@ async function passWithin(
   ];
   // These problems can end without a change that this node notices. The next monitor must check again, or it would
   // report them for too long.
-  if (outcome.recheck || offline.length > 0 || silent.length > 0 || hasRemoteNodes(outcome.view?.answer))
-    forgetUnchanged(env);
-  else rememberUnchanged(env, changeMarks, reasons);
-  return reasons;
+  const recheck =
+    outcome.recheck || offline.length > 0 || silent.length > 0 || hasRemoteNodes(outcome.view?.answer);
+  return { reasons, recheck };
 }
 
 /**

@@ -227,6 +227,31 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
     );
     return 1;
   }
+  const devices = await findWorkingDevices(env, options, { facts, present }, io);
+  if (typeof devices === 'number') return devices;
+  const fencing = devices.length > 0 || !options.fencing ? devices : undefined;
+  const plan = await completePlan(membership, fencing, present, io);
+  if (steps.length + plan.parts.length === 0) {
+    print('Everything is set up. Nothing was changed. See: gnt-ha status\n');
+    return 0;
+  }
+  print(describePlan(plan));
+  if (options.dryRun === true) return 0;
+  if (options.yes !== true && !(await io.confirm('Do all this?'))) {
+    warn('Nothing was changed. To do it without a question: gnt-ha setup --yes\n');
+    return 1;
+  }
+  return await carryOut(env, facts, plan, io);
+}
+
+/** Reads the fence devices from the options, and tries each. If that fails, prints why and returns the exit code. */
+async function findWorkingDevices(
+  env: Env,
+  options: SetupOptions,
+  { facts, present }: { readonly facts: SetupFacts; readonly present: XmlElement | undefined },
+  io: CommandIo,
+): Promise<readonly FenceDevice[] | number> {
+  const { warn } = io;
   const devices = readFenceDevices(env, options, facts);
   if (typeof devices === 'string') {
     warn(`${devices}. Nothing was changed. See: gnt-ha setup --help\n`);
@@ -243,19 +268,7 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
     warn('Nothing was changed. Correct the options of the fence devices.\n');
     return 1;
   }
-  const fencing = devices.length > 0 || !options.fencing ? devices : undefined;
-  const plan = await completePlan(membership, fencing, present, io);
-  if (steps.length + plan.parts.length === 0) {
-    print('Everything is set up. Nothing was changed. See: gnt-ha status\n');
-    return 0;
-  }
-  print(describePlan(plan));
-  if (options.dryRun === true) return 0;
-  if (options.yes !== true && !(await io.confirm('Do all this?'))) {
-    warn('Nothing was changed. To do it without a question: gnt-ha setup --yes\n');
-    return 1;
-  }
-  return await carryOut(env, facts, plan, io);
+  return devices;
 }
 
 const WITHOUT_FENCING = `Pacemaker has no fence devices. Without them no dead node is marked offline, and nothing starts elsewhere.

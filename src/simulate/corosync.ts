@@ -93,32 +93,45 @@ interface Daemon {
 }
 
 /** Simulates corosync on all hosts: their memberships and their quorum. */
-export function simulatedCorosync(
-  world: World,
-  options: CorosyncOptions,
-  listener: MembershipListener,
-): Corosync {
-  const listed = options.hosts ?? world.hosts;
-  const daemons = listed.map(newDaemon);
-  const byHost = new Map(daemons.map((daemon) => [daemon.host, daemon]));
+export class SimCorosync implements Corosync {
+  readonly #world: World;
+  readonly #options: CorosyncOptions;
+  readonly #listener: MembershipListener;
+  readonly #daemons: readonly Daemon[];
+  readonly #byHost: ReadonlyMap<SimHost, Daemon>;
   /** Hosts that were stopped cleanly. The other hosts do not wait for them. */
-  const cleanlyStopped = new Set<SimHost>();
-  let timer: Timer | undefined;
-  const conf = buildCorosyncConf(
-    options,
-    options.tokenMs,
-    listed.map(({ name }) => name),
-  );
-  for (const { disk } of listed) disk.write(COROSYNC_CONF, conf);
+  readonly #cleanlyStopped = new Set<SimHost>();
+  #timer: Timer | undefined;
 
-  const runningOf = (hosts: readonly SimHost[]): readonly Daemon[] =>
-    hosts.flatMap((host) => byHost.get(host) ?? []).filter(isUp);
+  constructor(world: World, options: CorosyncOptions, listener: MembershipListener) {
+    this.#world = world;
+    this.#options = options;
+    this.#listener = listener;
+    const listed = options.hosts ?? world.hosts;
+    this.#daemons = listed.map((host) => newDaemon(host, listed.length));
+    this.#byHost = new Map(this.#daemons.map((daemon) => [daemon.host, daemon]));
+    const conf = buildCorosyncConf(
+      options,
+      options.tokenMs,
+      listed.map(({ name }) => name),
+    );
+    for (const { disk } of listed) disk.write(COROSYNC_CONF, conf);
 
-  function components(): readonly (readonly Daemon[])[] {
-    const open = new Set(daemons.filter(isUp));
+    world.hooks.push({
+      poweredOff: (host) => this.#stopDaemon(host),
+      networkChanged: () => this.#updateDueTimes(),
+    });
+  }
+
+  #runningOf(hosts: readonly SimHost[]): readonly Daemon[] {
+    return hosts.flatMap((host) => this.#byHost.get(host) ?? []).filter(isUp);
+  }
+
+  #components(): readonly (readonly Daemon[])[] {
+    const open = new Set(this.#daemons.filter(isUp));
     const found: Daemon[][] = [];
     for (const first of open) {
-      const component = [...open].filter((other) => world.connected(first.host, other.host));
+      const component = [...open].filter((other) => this.#world.connected(first.host, other.host));
       for (const one of component) open.delete(one);
       found.push(component);
     }
@@ -129,53 +142,55 @@ export function simulatedCorosync(
    * When these hosts form a new membership. If a host is silent, they wait for the token timeout and then the
    * consensus timeout. A host that joins meanwhile ends the first wait.
    */
-  function dueOf(component: readonly Daemon[]): number | undefined {
+  #dueOf(component: readonly Daemon[]): number | undefined {
     if (isSettled(component)) return undefined;
-    const now = world.clock.now();
+    const now = this.#world.clock.now();
     const silent = component.some(({ membership }) =>
       membership?.hosts.some(
-        (host) => !cleanlyStopped.has(host) && !component.some((one) => one.host === host),
+        (host) => !this.#cleanlyStopped.has(host) && !component.some((one) => one.host === host),
       ),
     );
     if (!silent) return now + AGREEMENT_MS;
     const known = component.flatMap(({ due }) => due ?? []);
-    if (known.length === 0) return now + Math.round(2.2 * options.tokenMs);
+    if (known.length === 0) return now + Math.round(2.2 * this.#options.tokenMs);
     const news = component.some(({ due }) => due === undefined);
-    return Math.min(...known, ...(news ? [now + Math.round(1.2 * options.tokenMs)] : []));
+    return Math.min(...known, ...(news ? [now + Math.round(1.2 * this.#options.tokenMs)] : []));
   }
 
-  function updateDueTimes(): void {
-    for (const component of components()) {
-      const due = dueOf(component);
+  #updateDueTimes(): void {
+    for (const component of this.#components()) {
+      const due = this.#dueOf(component);
       for (const one of component) one.due = due;
     }
-    setTimer();
+    this.#setTimer();
   }
 
-  function setTimer(): void {
-    timer?.cancel();
-    const dues = daemons.filter(isUp).flatMap(({ due }) => due ?? []);
+  #setTimer(): void {
+    this.#timer?.cancel();
+    const dues = this.#daemons.filter(isUp).flatMap(({ due }) => due ?? []);
     if (dues.length === 0) return;
-    timer = world.clock.after(Math.min(...dues) - world.clock.now(), formDueMemberships);
+    this.#timer = this.#world.clock.after(Math.min(...dues) - this.#world.clock.now(), () =>
+      this.#formDueMemberships(),
+    );
   }
 
-  function formDueMemberships(): void {
-    const now = world.clock.now();
-    for (const component of components()) {
-      if (component.some(({ due }) => due !== undefined && due <= now)) form(component);
+  #formDueMemberships(): void {
+    const now = this.#world.clock.now();
+    for (const component of this.#components()) {
+      if (component.some(({ due }) => due !== undefined && due <= now)) this.#form(component);
     }
-    setTimer();
+    this.#setTimer();
   }
 
-  function form(component: readonly Daemon[]): void {
+  #form(component: readonly Daemon[]): void {
     const restarted = component
       .filter(({ host, run }) => component.some(({ runs }) => runs.has(host) && runs.get(host) !== run))
       .map(({ host }) => host);
     const sequence = Math.max(...component.map(({ lastSequence }) => lastSequence)) + 4;
     const runs = new Map(component.map(({ host, run }) => [host, run]));
-    const allSeen = component.length === daemons.length || component.some((one) => one.allSeen);
+    const allSeen = component.length === this.#daemons.length || component.some((one) => one.allSeen);
     const expectedVotes = Math.max(component.length, ...component.map((one) => one.expectedVotes));
-    const quorate = hasQuorum(options, component.length, expectedVotes, allSeen);
+    const quorate = hasQuorum(this.#options, component.length, expectedVotes, allSeen);
     const membership: CorosyncMembership = { sequence, hosts: component.map(({ host }) => host), quorate };
     for (const one of component) {
       update(one, {
@@ -186,65 +201,64 @@ export function simulatedCorosync(
         expectedVotes,
         lastSequence: sequence,
       });
-      storeSequence(one, world.hosts.indexOf(one.host) + 1);
+      storeSequence(one, this.#world.hosts.indexOf(one.host) + 1);
     }
-    listener.formed(membership, restarted);
-    if (options.lastManStanding)
-      world.clock.after(LAST_MAN_STANDING_MS, () => lowerExpectedVotes(membership));
+    this.#listener.formed(membership, restarted);
+    if (this.#options.lastManStanding)
+      this.#world.clock.after(LAST_MAN_STANDING_MS, () => this.#lowerExpectedVotes(membership));
   }
 
-  function lowerExpectedVotes(membership: CorosyncMembership): void {
-    const still = runningOf(membership.hosts).filter((one) => one.membership === membership);
+  #lowerExpectedVotes(membership: CorosyncMembership): void {
+    const still = this.#runningOf(membership.hosts).filter((one) => one.membership === membership);
     if (!membership.quorate || still.length !== membership.hosts.length || still.length < 2) return;
     for (const one of still) one.expectedVotes = still.length;
   }
 
-  world.hooks.push({ poweredOff: stopDaemon, networkChanged: updateDueTimes });
-
-  function stopDaemon(host: SimHost): void {
-    const daemon = byHost.get(host);
+  #stopDaemon(host: SimHost): void {
+    const daemon = this.#byHost.get(host);
     if (daemon === undefined) return;
     // `lastSequence` stays, because corosync keeps it on disk: each new ring id must be higher than all earlier ones.
     update(daemon, { running: false, membership: undefined, runs: new Map(), due: undefined });
   }
 
-  return {
-    start: (host) => {
-      const daemon = byHost.get(host);
-      if (daemon === undefined || daemon.running || !host.on) return;
-      const expectedVotes = daemons.length;
-      update(daemon, { running: true, run: daemon.run + 1, allSeen: false, expectedVotes });
-      cleanlyStopped.delete(host);
-      updateDueTimes();
-    },
-    stop: (host) => {
-      stopDaemon(host);
-      cleanlyStopped.add(host);
-      updateDueTimes();
-    },
-    kill: (host) => {
-      stopDaemon(host);
-      updateDueTimes();
-    },
-    membershipOfHost: (host) => {
-      const daemon = byHost.get(host);
-      return daemon !== undefined && isUp(daemon) ? daemon.membership : undefined;
-    },
-  };
-
-  function newDaemon(host: SimHost): Daemon {
-    return {
-      host,
-      running: false,
-      run: 0,
-      membership: undefined,
-      runs: new Map(),
-      due: undefined,
-      allSeen: false,
-      expectedVotes: listed.length,
-      lastSequence: 0,
-    };
+  start(host: SimHost): void {
+    const daemon = this.#byHost.get(host);
+    if (daemon === undefined || daemon.running || !host.on) return;
+    const expectedVotes = this.#daemons.length;
+    update(daemon, { running: true, run: daemon.run + 1, allSeen: false, expectedVotes });
+    this.#cleanlyStopped.delete(host);
+    this.#updateDueTimes();
   }
+
+  stop(host: SimHost): void {
+    this.#stopDaemon(host);
+    this.#cleanlyStopped.add(host);
+    this.#updateDueTimes();
+  }
+
+  kill(host: SimHost): void {
+    this.#stopDaemon(host);
+    this.#updateDueTimes();
+  }
+
+  membershipOfHost(host: SimHost): CorosyncMembership | undefined {
+    const daemon = this.#byHost.get(host);
+    return daemon !== undefined && isUp(daemon) ? daemon.membership : undefined;
+  }
+}
+
+function newDaemon(host: SimHost, expectedVotes: number): Daemon {
+  return {
+    host,
+    running: false,
+    run: 0,
+    membership: undefined,
+    runs: new Map(),
+    due: undefined,
+    allSeen: false,
+    expectedVotes,
+    lastSequence: 0,
+  };
 }
 
 function isUp({ running, host }: Daemon): boolean {

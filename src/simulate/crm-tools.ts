@@ -1,4 +1,4 @@
-import type { Command, Outcome } from '../env/env.ts';
+import type { Outcome } from '../env/env.ts';
 import { CIB_FILE } from '../pacemaker/cib.ts';
 import {
   type Cluster,
@@ -263,17 +263,17 @@ export function addCrmPrograms(
   changed: (partition: Partition) => void,
   setPermanent: (node: string, name: string, value: string | undefined) => void,
 ): void {
-  const { world, members, configuration, faults } = cluster;
+  const { world, members, faults } = cluster;
   const memberOf = (host: SimHost): Member | undefined =>
     members.find((one) => one.host === host && one.pacemaker === 'running');
 
   const program = (
     name: string,
     takesMs: number,
-    answer: (member: Member, partition: Partition, command: Command) => Outcome,
+    answer: (call: ProgramCall) => Outcome,
     disconnected = '',
   ): void => {
-    world.programs.set(name, async (host, command) => {
+    world.programs.set(name, async (host, { args }) => {
       const fault = faults.program?.(host, name);
       if (fault === 'hang') return await new Promise<never>(() => {});
       await world.clock.sleep(takesMs);
@@ -281,92 +281,115 @@ export function addCrmPrograms(
       const member = memberOf(host);
       if (member?.partition === undefined)
         return exited(EXIT_DISCONNECTED, disconnected, `error: ${name}: Not connected`);
-      return answer(member, member.partition, command);
+      return answer({ cluster, changed, setPermanent, member, partition: member.partition, args });
     });
   };
 
-  program(
-    'crm_mon',
-    CRM_MON_MS,
-    (member, partition, { args }) =>
-      exited(
+  program('crm_mon', CRM_MON_MS, runCrmMon, DISCONNECTED);
+  program('crm_node', SMALL_PROGRAM_MS, runCrmNode);
+  program('attrd_updater', SMALL_PROGRAM_MS, runAttrdUpdater);
+  program('crm_attribute', SMALL_PROGRAM_MS, runCrmAttribute);
+  program('cibadmin', SMALL_PROGRAM_MS, runCibadmin);
+  program('crm_resource', SMALL_PROGRAM_MS, runCrmResource);
+}
+
+/** One run of a program on a member. */
+interface ProgramCall {
+  readonly cluster: Cluster;
+  readonly member: Member;
+  readonly partition: Partition;
+  readonly args: readonly string[];
+  changed(partition: Partition): void;
+  setPermanent(node: string, name: string, value: string | undefined): void;
+}
+
+function runCrmMon({ cluster, member, partition, args }: ProgramCall): Outcome {
+  return args.some((word) => word.startsWith('--include=resources'))
+    ? exited(0, crmMonResourcesXml(partition, cluster.configuration))
+    : exited(0, crmMonText(cluster, partition, member));
+}
+
+function runCrmNode({ cluster, member, partition, args }: ProgramCall): Outcome {
+  switch (args[0]) {
+    case '--list':
+    case '-l':
+      return exited(
         0,
-        args.some((word) => word.startsWith('--include=resources'))
-          ? crmMonResourcesXml(partition, configuration)
-          : crmMonText(cluster, partition, member),
-      ),
-    DISCONNECTED,
-  );
-
-  program('crm_node', SMALL_PROGRAM_MS, (member, partition, { args }) => {
-    switch (args[0]) {
-      case '--list':
-      case '-l':
-        return exited(0, members.map((one) => (one.isRemote ? '' : crmNodeLine(partition, one))).join(''));
-      case '--quorum':
-      case '-q':
-        return exited(partition.quorate ? 0 : EXIT_NO_QUORUM, partition.quorate ? '1\n' : '0\n');
-      case '--name':
-      case '-n':
-        return exited(0, `${member.name}\n`);
-      default:
-        return exited(EXIT_USAGE, '', `crm_node: unknown option ${args[0] ?? ''}`);
-    }
-  });
-
-  program('attrd_updater', SMALL_PROGRAM_MS, (member, partition, { args }) => {
-    const options = optionsOf(args);
-    const name = options.get('--name') ?? options.get('-n');
-    const node = options.get('--node') ?? options.get('-N') ?? member.name;
-    const value = options.get('--update') ?? options.get('-U');
-    const deleting = args.includes('--delete') || args.includes('-D');
-    if (name === undefined || (value === undefined && !deleting)) return exited(EXIT_USAGE, '', 'usage');
-    setAttribute(partition, node, name, deleting ? undefined : value);
-    return exited(0, '');
-  });
-
-  program('crm_attribute', SMALL_PROGRAM_MS, (member, partition, { args }) => {
-    const options = optionsOf(args);
-    const promotion = options.get('--promotion');
-    const name = promotion === undefined ? options.get('--name') : `master-${promotion}`;
-    const value = options.get('--update');
-    const deleting = args.includes('--delete');
-    if (name === undefined || (value === undefined && !deleting)) return exited(EXIT_USAGE, '', 'usage');
-    if (options.get('--type') === 'crm_config') {
-      const set = options.get('--set-name') ?? 'cib-bootstrap-options';
-      const now = member.partition ?? partition;
-      const sharing = runningMembers(now, members);
-      setProperty(sharing, set, name, value);
-      for (const one of sharing) writeCib(cluster, one);
-      changed(now);
-    } else if (name === 'standby') setPermanent(options.get('--node') ?? member.name, name, value);
-    else setAttribute(partition, options.get('--node') ?? member.name, name, value);
-    return exited(0, '');
-  });
-
-  program('cibadmin', SMALL_PROGRAM_MS, (member, partition, { args }) =>
-    args.includes('--query')
-      ? exited(0, args.includes('--xpath') ? nodeStatesXml(partition) : crmConfigXml(configuration, member))
-      : exited(EXIT_USAGE, '', 'usage'),
-  );
-
-  program('crm_resource', SMALL_PROGRAM_MS, (_member, _partition, { args }) => {
-    const resource = RESOURCES.find((one) => one === optionsOf(args).get('--resource'));
-    if (!args.includes('--digests') || resource === undefined) return exited(EXIT_USAGE, '', 'usage');
-    const given = Object.entries(configuration.parameters[resource]);
-    const parameters = given.map(([name, value]) => ` ${name}="${escapeXml(value)}"`).join('');
-    const digest = `<digest type="all"><parameters${parameters}/></digest>`;
-    return exited(0, `<pacemaker-result><digests>${digest}</digests></pacemaker-result>`);
-  });
-
-  /** attrd keeps no attributes of a node outside this partition. */
-  function setAttribute(partition: Partition, node: string, name: string, value: string | undefined): void {
-    const target = members.find((one) => one.name === node);
-    if (target?.partition !== partition || target.attributes.get(name) === value) return;
-    if (value === undefined) target.attributes.delete(name);
-    else target.attributes.set(name, value);
-    changed(partition);
+        cluster.members.map((one) => (one.isRemote ? '' : crmNodeLine(partition, one))).join(''),
+      );
+    case '--quorum':
+    case '-q':
+      return exited(partition.quorate ? 0 : EXIT_NO_QUORUM, partition.quorate ? '1\n' : '0\n');
+    case '--name':
+    case '-n':
+      return exited(0, `${member.name}\n`);
+    default:
+      return exited(EXIT_USAGE, '', `crm_node: unknown option ${args[0] ?? ''}`);
   }
+}
+
+function runAttrdUpdater(call: ProgramCall): Outcome {
+  const { member, args } = call;
+  const options = optionsOf(args);
+  const name = options.get('--name') ?? options.get('-n');
+  const node = options.get('--node') ?? options.get('-N') ?? member.name;
+  const value = options.get('--update') ?? options.get('-U');
+  const deleting = args.includes('--delete') || args.includes('-D');
+  if (name === undefined || (value === undefined && !deleting)) return exited(EXIT_USAGE, '', 'usage');
+  setAttribute(call, node, name, deleting ? undefined : value);
+  return exited(0, '');
+}
+
+function runCrmAttribute(call: ProgramCall): Outcome {
+  const { cluster, member, partition, args, changed, setPermanent } = call;
+  const options = optionsOf(args);
+  const promotion = options.get('--promotion');
+  const name = promotion === undefined ? options.get('--name') : `master-${promotion}`;
+  const value = options.get('--update');
+  const deleting = args.includes('--delete');
+  if (name === undefined || (value === undefined && !deleting)) return exited(EXIT_USAGE, '', 'usage');
+  if (options.get('--type') === 'crm_config') {
+    const set = options.get('--set-name') ?? 'cib-bootstrap-options';
+    const now = member.partition ?? partition;
+    const sharing = runningMembers(now, cluster.members);
+    setProperty(sharing, set, name, value);
+    for (const one of sharing) writeCib(cluster, one);
+    changed(now);
+  } else if (name === 'standby') setPermanent(options.get('--node') ?? member.name, name, value);
+  else setAttribute(call, options.get('--node') ?? member.name, name, value);
+  return exited(0, '');
+}
+
+function runCibadmin({ cluster, member, partition, args }: ProgramCall): Outcome {
+  return args.includes('--query')
+    ? exited(
+        0,
+        args.includes('--xpath') ? nodeStatesXml(partition) : crmConfigXml(cluster.configuration, member),
+      )
+    : exited(EXIT_USAGE, '', 'usage');
+}
+
+function runCrmResource({ cluster, args }: ProgramCall): Outcome {
+  const resource = RESOURCES.find((one) => one === optionsOf(args).get('--resource'));
+  if (!args.includes('--digests') || resource === undefined) return exited(EXIT_USAGE, '', 'usage');
+  const given = Object.entries(cluster.configuration.parameters[resource]);
+  const parameters = given.map(([name, value]) => ` ${name}="${escapeXml(value)}"`).join('');
+  const digest = `<digest type="all"><parameters${parameters}/></digest>`;
+  return exited(0, `<pacemaker-result><digests>${digest}</digests></pacemaker-result>`);
+}
+
+/** attrd keeps no attributes of a node outside this partition. */
+function setAttribute(
+  { cluster, partition, changed }: ProgramCall,
+  node: string,
+  name: string,
+  value: string | undefined,
+): void {
+  const target = cluster.members.find((one) => one.name === node);
+  if (target?.partition !== partition || target.attributes.get(name) === value) return;
+  if (value === undefined) target.attributes.delete(name);
+  else target.attributes.set(name, value);
+  changed(partition);
 }
 
 /** Returns the output of crm_mon on this member. It is computed only once for each state of the cluster. */

@@ -1,7 +1,7 @@
 import type { Corosync, CorosyncMembership } from './corosync.ts';
 import { shareProperties, writeCib } from './crm-tools.ts';
 import { shareHistory } from './fencer.ts';
-import { stopMonitors } from './pacemaker-controller.ts';
+import { stopMonitors } from './pacemaker-executor.ts';
 import {
   type Cluster,
   copyHistory,
@@ -26,19 +26,18 @@ const JOIN_MS = 1_000;
 /** After quorum is gained the controller waits. Nodes that boot at the same time can join and are not fenced. */
 const QUORUM_GAINED_MS = 5_000;
 
-interface Membership {
-  ringFormed(ring: CorosyncMembership, restarted: readonly Member[]): void;
-  /** Pacemaker has started on a host that is in a corosync membership. */
-  pacemakerStarted(member: Member): void;
-  /** Pacemaker has ended on a host. `isClean`: it was shut down cleanly. */
-  pacemakerEnded(member: Member, isClean: boolean): void;
-}
-
 /** Maintains the members and the DC of each partition. `changed`: called when a new transition has to be computed. */
-export function makeMembership(cluster: Cluster, changed: (partition: Partition) => void): Membership {
-  const { world, members } = cluster;
+export class Membership {
+  readonly #cluster: Cluster;
+  readonly #changed: (partition: Partition) => void;
 
-  function ringFormed(ring: CorosyncMembership, restarted: readonly Member[]): void {
+  constructor(cluster: Cluster, changed: (partition: Partition) => void) {
+    this.#cluster = cluster;
+    this.#changed = changed;
+  }
+
+  ringFormed(ring: CorosyncMembership, restarted: readonly Member[]): void {
+    const { members, world } = this.#cluster;
     const inRing = members.filter(({ host }) => ring.hosts.includes(host));
     const before = [...new Set(inRing.flatMap(({ partition }) => partition ?? []))];
     const base = selectPartition(before, inRing);
@@ -47,8 +46,10 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
     const hostsBefore = seen?.hosts ?? [];
     const gained = ring.quorate && base?.quorate === false;
     const partition =
-      base === undefined || seen === undefined ? newPartition() : continuePartition(base, seen, inRing);
-    for (const old of before) if (old !== partition && !hasOtherSide(old, inRing)) end(old);
+      base === undefined || seen === undefined
+        ? this.#newPartition()
+        : this.#continuePartition(base, seen, inRing);
+    for (const old of before) if (old !== partition && !this.#hasOtherSide(old, inRing)) end(old);
     update(partition, { sequence: ring.sequence, hosts: ring.hosts, quorate: ring.quorate });
     world.log(
       undefined,
@@ -64,29 +65,23 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
       if (status?.inCcm === true) markLost(partition, status);
     }
     const fresh = inRing.filter((one) => !known.has(one) || restarted.includes(one));
-    synchronize(runningMembers(partition, members));
-    if (!hasDc(partition, inRing)) electDc(partition);
-    else for (const one of fresh) if (one.pacemaker === 'running') join(partition, one);
+    this.#synchronize(runningMembers(partition, members));
+    if (!hasDc(partition, inRing)) this.#electDc(partition);
+    else for (const one of fresh) if (one.pacemaker === 'running') this.#join(partition, one);
     markChanged(partition);
     // If a join ends earlier, it triggers a transition itself.
-    if (gained && lost.length === 0) world.clock.after(QUORUM_GAINED_MS, () => changed(partition));
-    else changed(partition);
-  }
-
-  /** Returns what these hosts knew in their old partition. After a split, the other side may have changed it. */
-  function previousSnapshot(base: Partition, inRing: readonly Member[]): PartitionSnapshot {
-    const stayed = inRing.some((one) => one.partition === base && base.hosts.includes(one.host));
-    return stayed || base.split === undefined ? base : base.split;
+    if (gained && lost.length === 0) world.clock.after(QUORUM_GAINED_MS, () => this.#changed(partition));
+    else this.#changed(partition);
   }
 
   /** Continues the old partition if its DC is in the membership. Otherwise creates a copy of it. */
-  function continuePartition(base: Partition, seen: PartitionSnapshot, inRing: readonly Member[]): Partition {
+  #continuePartition(base: Partition, seen: PartitionSnapshot, inRing: readonly Member[]): Partition {
     if (hasDc(base, inRing)) {
       const nodes = new Map([...base.nodes].map(([name, status]) => [name, { ...status }]));
       base.split = { hosts: base.hosts, nodes };
       return base;
     }
-    const successor = newPartition();
+    const successor = this.#newPartition();
     successor.hosts = seen.hosts;
     successor.devices = base.devices;
     for (const [name, status] of seen.nodes) {
@@ -101,33 +96,20 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
   }
 
   /** Hosts on the other side of a split continue to use the old partition. */
-  function hasOtherSide(old: Partition, inRing: readonly Member[]): boolean {
-    return members.some(
+  #hasOtherSide(old: Partition, inRing: readonly Member[]): boolean {
+    return this.#cluster.members.some(
       (one) => one.partition === old && !one.isRemote && !inRing.includes(one) && one.host.on,
     );
   }
 
-  function end(old: Partition): void {
-    old.over = true;
-    old.timer?.cancel();
-    old.recheck?.cancel();
-  }
-
-  function markLost(partition: Partition, status: NodeStatus): void {
-    const { member } = status;
-    // Keep a copy of the last known state. This side cannot see what the lost node does from now on.
-    if (status.history === member.history) status.history = copyHistory(status.history);
-    update(status, { inCcm: false, crmd: false, join: 'down', shutdown: false });
-    if (partition.dc === member) partition.dc = undefined;
-  }
-
-  function electDc(partition: Partition): void {
+  #electDc(partition: Partition): void {
+    const { members, world } = this.#cluster;
     partition.dc = undefined;
     markChanged(partition);
     const voters = fullMembers(partition, members);
     if (voters.length === 0) return;
     const established = [...partition.nodes.values()].some(({ join: joinState }) => joinState === 'member');
-    const begun = Math.min(...voters.map(({ startedMs }) => startedMs)) + cluster.dcDeadtimeMs;
+    const begun = Math.min(...voters.map(({ startedMs }) => startedMs)) + this.#cluster.dcDeadtimeMs;
     const waitMs = established ? ELECTION_MS : Math.max(ELECTION_MS, begun - world.clock.now());
     world.clock.after(waitMs, () => {
       if (partition.over || partition.dc !== undefined) return;
@@ -140,14 +122,15 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
       for (const one of fullMembers(partition, members)) {
         const status = partition.nodes.get(one.name);
         const stays = status?.join === 'member' && status.crmd && status.history === one.history;
-        if (!stays) join(partition, one);
+        if (!stays) this.#join(partition, one);
       }
       markChanged(partition);
-      changed(partition);
+      this.#changed(partition);
     });
   }
 
-  function join(partition: Partition, member: Member): void {
+  #join(partition: Partition, member: Member): void {
+    const { world } = this.#cluster;
     const status = partition.nodes.get(member.name);
     if (status === undefined) return;
     const { run } = member;
@@ -168,30 +151,32 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
         history: member.history,
       });
       partition.attempts.delete(member.name);
-      synchronize(runningMembers(partition, members));
+      this.#synchronize(runningMembers(partition, this.#cluster.members));
       world.log(dc.host, `pacemaker: ${member.name} member`);
       markChanged(partition);
-      changed(partition);
+      this.#changed(partition);
     });
   }
 
   /** When members meet, they get the same fencing history and the same configuration. */
-  function synchronize(all: readonly Member[]): void {
+  #synchronize(all: readonly Member[]): void {
     shareHistory(all);
     shareProperties(all);
-    for (const one of all) writeCib(cluster, one);
+    for (const one of all) writeCib(this.#cluster, one);
   }
 
-  function pacemakerStarted(member: Member): void {
+  /** Pacemaker has started on a host that is in a corosync membership. */
+  pacemakerStarted(member: Member): void {
     const { partition } = member;
     if (partition === undefined || member.isRemote) return;
-    synchronize(runningMembers(partition, members));
+    this.#synchronize(runningMembers(partition, this.#cluster.members));
     markChanged(partition);
-    if (partition.dc === undefined) electDc(partition);
-    else join(partition, member);
+    if (partition.dc === undefined) this.#electDc(partition);
+    else this.#join(partition, member);
   }
 
-  function pacemakerEnded(member: Member, isClean: boolean): void {
+  /** Pacemaker has ended on a host. `isClean`: it was shut down cleanly. */
+  pacemakerEnded(member: Member, isClean: boolean): void {
     const { partition } = member;
     if (partition === undefined) return;
     const status = partition.nodes.get(member.name);
@@ -201,14 +186,14 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
       if (isClean) update(status, { expected: 'down', history: newHistory() });
     }
     markChanged(partition);
-    if (fullMembers(partition, members).length === 0) resetStatus(partition);
-    else if (partition.dc === member) electDc(partition);
+    if (fullMembers(partition, this.#cluster.members).length === 0) this.#resetStatus(partition);
+    else if (partition.dc === member) this.#electDc(partition);
     // A clean shutdown was part of the current plan, which simply continues.
-    if (!isClean || !partition.planning) changed(partition);
+    if (!isClean || !partition.planning) this.#changed(partition);
   }
 
   /** When the last Pacemaker ends, the status section is lost. */
-  function resetStatus(partition: Partition): void {
+  #resetStatus(partition: Partition): void {
     partition.dc = undefined;
     partition.devices = new Map();
     for (const status of partition.nodes.values()) {
@@ -216,13 +201,13 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
     }
   }
 
-  function newPartition(): Partition {
+  #newPartition(): Partition {
     return {
       sequence: 0,
       hosts: [],
       quorate: false,
       dc: undefined,
-      nodes: new Map(members.map((member) => [member.name, unseenStatus(member)])),
+      nodes: new Map(this.#cluster.members.map((member) => [member.name, unseenStatus(member)])),
       over: false,
       version: 0,
       planning: false,
@@ -236,8 +221,26 @@ export function makeMembership(cluster: Cluster, changed: (partition: Partition)
       crmMon: undefined,
     };
   }
+}
 
-  return { ringFormed, pacemakerStarted, pacemakerEnded };
+/** Returns what these hosts knew in their old partition. After a split, the other side may have changed it. */
+function previousSnapshot(base: Partition, inRing: readonly Member[]): PartitionSnapshot {
+  const stayed = inRing.some((one) => one.partition === base && base.hosts.includes(one.host));
+  return stayed || base.split === undefined ? base : base.split;
+}
+
+function end(old: Partition): void {
+  old.over = true;
+  old.timer?.cancel();
+  old.recheck?.cancel();
+}
+
+function markLost(partition: Partition, status: NodeStatus): void {
+  const { member } = status;
+  // Keep a copy of the last known state. This side cannot see what the lost node does from now on.
+  if (status.history === member.history) status.history = copyHistory(status.history);
+  update(status, { inCcm: false, crmd: false, join: 'down', shutdown: false });
+  if (partition.dc === member) partition.dc = undefined;
 }
 
 function unseenStatus(member: Member): NodeStatus {
@@ -270,32 +273,30 @@ const PACEMAKER_STARTS_MS = 1_500;
 const STOPPING_MS = 50;
 
 /** Starts and stops corosync and Pacemaker on a host. */
-export interface Daemons {
-  start(member: Member): void;
-  /** Clean shutdown: stops the resources, then Pacemaker, then calls `then`. */
-  stop(member: Member, then: () => void): void;
-  leaveCorosync(member: Member): void;
-  /** Kills all daemons of Pacemaker. What they have started continues to run. */
-  kill(member: Member): void;
-  /** Kills corosync, and Pacemaker ends with it. The host continues to run. */
-  killWithCorosync(member: Member): void;
-  /** The host has lost its power. */
-  dies(member: Member): void;
-  /** The DC has seen that all resources are stopped on a node that shuts down. */
-  mayLeave(member: Member): void;
-}
 
-export function makeDaemons(
-  cluster: Cluster,
-  corosync: Corosync,
-  membership: Membership,
-  changed: (partition: Partition) => void,
-): Daemons {
-  const { world } = cluster;
+/** Starts and ends corosync and Pacemaker on the hosts. */
+export class Daemons {
+  readonly #cluster: Cluster;
+  readonly #corosync: Corosync;
+  readonly #membership: Membership;
+  readonly #changed: (partition: Partition) => void;
   /** What to call after a clean shutdown, by member. */
-  const afterStop = new Map<Member, () => void>();
+  readonly #afterStop = new Map<Member, () => void>();
 
-  function startDaemons(member: Member): void {
+  constructor(
+    cluster: Cluster,
+    corosync: Corosync,
+    membership: Membership,
+    changed: (partition: Partition) => void,
+  ) {
+    this.#cluster = cluster;
+    this.#corosync = corosync;
+    this.#membership = membership;
+    this.#changed = changed;
+  }
+
+  start(member: Member): void {
+    const { world } = this.#cluster;
     const { boot, on } = member.host;
     if (!on) return;
     const later = (ms: number, call: () => void): void => {
@@ -303,7 +304,7 @@ export function makeDaemons(
         if (member.host.on && member.host.boot === boot) call();
       });
     };
-    later(COROSYNC_STARTS_MS, () => corosync.start(member.host));
+    later(COROSYNC_STARTS_MS, () => this.#corosync.start(member.host));
     if (member.pacemaker !== 'stopped') return;
     member.pacemaker = 'starting';
     later(COROSYNC_STARTS_MS + PACEMAKER_STARTS_MS, () => {
@@ -311,79 +312,80 @@ export function makeDaemons(
       update(member, { pacemaker: 'running', history: newHistory(), fencings: [] });
       member.run++;
       member.startedMs = world.clock.now();
-      writeCib(cluster, member);
-      membership.pacemakerStarted(member);
+      writeCib(this.#cluster, member);
+      this.#membership.pacemakerStarted(member);
     });
   }
 
   /** Everything that Pacemaker keeps only in memory is lost. */
-  function endPacemaker(member: Member): void {
+  #endPacemaker(member: Member): void {
     stopMonitors(member);
     member.run++;
     member.pacemaker = 'stopped';
     member.calls.clear();
     member.attributes.clear();
     member.fencings = [];
-    afterStop.delete(member);
+    this.#afterStop.delete(member);
   }
 
-  function dies(member: Member): void {
+  /** The host has lost its power. */
+  dies(member: Member): void {
     const { partition } = member;
-    endPacemaker(member);
+    this.#endPacemaker(member);
     member.history = newHistory();
     // The other members still list this host, until corosync reports its loss.
     member.partition = undefined;
     if (partition !== undefined && !partition.hosts.some((host) => host.on)) partition.over = true;
   }
 
-  function finishShutdown(member: Member): void {
+  /** The DC has seen that all resources are stopped on a node that shuts down. */
+  mayLeave(member: Member): void {
+    const { world } = this.#cluster;
     const { run } = member;
     world.clock.after(STOPPING_MS, () => {
       if (member.run !== run || member.pacemaker !== 'running') return;
-      const then = afterStop.get(member);
-      endMembership(member, true);
+      const then = this.#afterStop.get(member);
+      this.#endMembership(member, true);
       world.log(member.host, 'pacemaker: stopped cleanly');
       then?.();
     });
   }
 
-  function endMembership(member: Member, isClean: boolean): void {
-    endPacemaker(member);
-    membership.pacemakerEnded(member, isClean);
+  #endMembership(member: Member, isClean: boolean): void {
+    this.#endPacemaker(member);
+    this.#membership.pacemakerEnded(member, isClean);
   }
 
-  function shutDown(member: Member, then: () => void): void {
+  /** Clean shutdown: stops the resources, then Pacemaker, then calls `then`. */
+  stop(member: Member, then: () => void): void {
     if (member.pacemaker !== 'running') {
-      endPacemaker(member);
+      this.#endPacemaker(member);
       then();
       return;
     }
-    afterStop.set(member, then);
+    this.#afterStop.set(member, then);
     const status = member.partition?.nodes.get(member.name);
     if (status?.join === 'member' && member.partition !== undefined) {
       status.shutdown = true;
-      changed(member.partition);
-    } else finishShutdown(member);
+      this.#changed(member.partition);
+    } else this.mayLeave(member);
   }
 
-  function leaveCorosync(member: Member): void {
-    corosync.stop(member.host);
+  leaveCorosync(member: Member): void {
+    this.#corosync.stop(member.host);
     member.partition = undefined;
   }
 
-  function kill(member: Member): void {
+  /** Kills all daemons of Pacemaker. What they have started continues to run. */
+  kill(member: Member): void {
     if (member.pacemaker === 'stopped') return;
-    endMembership(member, false);
-    world.log(member.host, 'pacemaker: killed');
+    this.#endMembership(member, false);
+    this.#cluster.world.log(member.host, 'pacemaker: killed');
   }
 
-  function killWithCorosync(member: Member): void {
-    dies(member);
-    corosync.kill(member.host);
+  /** Kills corosync, and Pacemaker ends with it. The host continues to run. */
+  killWithCorosync(member: Member): void {
+    this.dies(member);
+    this.#corosync.kill(member.host);
   }
-
-  return {
-    ...{ start: startDaemons, stop: shutDown, leaveCorosync },
-    ...{ kill, killWithCorosync, dies, mayLeave: finishShutdown },
-  };
 }

@@ -1,7 +1,5 @@
 import type { Agent } from '../ocf/run-agent.ts';
-import type { CallResult } from './pacemaker-controller.ts';
 import type { SimHost, SimProcess, Timer, World } from './world.ts';
-import { update } from './world.ts';
 
 export type ResourceId = 'ganeti-node' | 'ganeti-master';
 
@@ -178,7 +176,7 @@ export interface EndedCall extends CallFacts {
 }
 
 /** Faults that tests inject, and callbacks that inform tests. May be changed while the scenario runs. */
-interface Faults {
+export interface Faults {
   began?: (call: CallFacts) => void;
   ended?: (call: EndedCall) => void;
   notify?: (facts: NotifyFacts) => 'deliver' | 'lose' | 'twice';
@@ -312,52 +310,6 @@ export interface PacemakerOptions {
   readonly logNotifications?: boolean;
 }
 
-/** Controls the simulated Pacemaker and shows its state. Node names are Pacemaker's. */
-export interface SimPacemaker {
-  setStandby(node: string, on: boolean): void;
-  setNodeMaintenance(node: string, on: boolean): void;
-  setMaintenanceMode(on: boolean): void;
-  setStonithEnabled(on: boolean): void;
-  setNoQuorumPolicy(policy: Configuration['noQuorumPolicy']): void;
-  /** Adds the resources, if `configured` was false. */
-  configure(): void;
-  /** Shuts Pacemaker down cleanly, and then corosync, unless `corosync` is false. */
-  stop(node: string, options?: { readonly corosync?: boolean }): void;
-  start(node: string): void;
-  /** Kills all daemons of Pacemaker. Corosync continues to run. */
-  kill(node: string): void;
-  /** Kills corosync, and Pacemaker ends with it. The host continues to run. */
-  killWithCorosync(node: string): void;
-  /** Shuts down Pacemaker, then corosync, then the host. */
-  shutdownHost(node: string): void;
-  disable(resource: ResourceId): void;
-  enable(resource: ResourceId): void;
-  move(resource: ResourceId, node: string): void;
-  ban(resource: ResourceId, node: string): void;
-  /** Removes the constraints that `move` and `ban` have added. */
-  clear(resource: ResourceId): void;
-  /** Forgets failures on all nodes and probes failed resources again. Default: all resources. */
-  cleanup(resource?: ResourceId): void;
-  /** Like `cleanup`, but probes all resources again, also healthy ones. */
-  refresh(resource?: ResourceId): void;
-  updateParameters(resource: ResourceId, parameters: Readonly<Record<string, string>>): void;
-  setAttribute(node: string, name: string, value: string | undefined): void;
-  setPermanentAttribute(node: string, name: string, value: string | undefined): void;
-  /** Runs `stonith_admin --fence` or `--reboot` on the member `by`. */
-  fence(node: string, by: string, action?: 'off' | 'reboot' | 'on'): void;
-  /** Runs `stonith_admin --confirm TYPED` on the member `by`. */
-  confirm(node: string, by: string, typed?: string): void;
-  readonly faults: Faults;
-  /** Where the master role and the clone run, according to the nodes that run them. */
-  masterOn(): readonly string[];
-  cloneOn(): readonly string[];
-  /** Whether `node` is in the same partition as `seenBy`. */
-  isMember(node: string, seenBy: string): boolean;
-  hasQuorum(node: string): boolean;
-  dcOf(node: string): string | undefined;
-  crmMon(node: string): string | undefined;
-}
-
 /** The configuration at the start of the scenario. */
 export function makeConfiguration(options: PacemakerOptions, hosts: readonly SimHost[]): Configuration {
   const names = options.ganetiNameAttributes === true;
@@ -398,81 +350,6 @@ export interface NotifyLists {
   readonly inactive: readonly string[];
   readonly available: readonly string[];
   readonly all: readonly string[];
-}
-
-/** Environment variables of one agent call, as Pacemaker 2.1.5 sets them. */
-export function callVariables(
-  { name, id, isRemote }: Member,
-  resource: ResourceId,
-  configuration: Configuration,
-  call: { readonly action: string; readonly intervalMs: number; readonly timeoutMs: number },
-): Record<string, string> {
-  const meta: Record<string, string> = {
-    name: call.action,
-    timeout: String(call.timeoutMs),
-    on_node: name,
-    on_node_uuid: String(id),
-    ...(call.intervalMs > 0 || call.action === 'monitor' ? { interval: String(call.intervalMs) } : {}),
-  };
-  const promotable = resource === 'ganeti-master' && configuration.masterForm === 'promotable';
-  if (resource === 'ganeti-node' || promotable) {
-    update(meta, {
-      clone: String(id - 1),
-      clone_max: String(configuration.permanent.size),
-      clone_node_max: '1',
-      notify: String(configuration.cloneNotify && !promotable),
-      globally_unique: 'false',
-      ...(promotable ? { promotable: 'true', promoted_max: '1', promoted_node_max: '1' } : {}),
-    });
-  }
-  const parameters = Object.entries(configuration.parameters[resource]);
-  return {
-    OCF_ROOT: '/usr/lib/ocf',
-    OCF_RA_VERSION_MAJOR: '1',
-    OCF_RA_VERSION_MINOR: '1',
-    OCF_RESOURCE_INSTANCE: resource,
-    OCF_RESOURCE_TYPE: agentName(resource, configuration.masterForm),
-    OCF_RESOURCE_PROVIDER: 'ganeti',
-    OCF_RESKEY_crm_feature_set: '3.16.1',
-    HA_LOGFACILITY: 'daemon',
-    PCMK_service: isRemote ? 'pacemaker-remoted' : 'pacemaker-execd',
-    ...Object.fromEntries(parameters.map(([key, value]) => [`OCF_RESKEY_${key}`, value])),
-    ...prefixed('', meta),
-  };
-}
-
-/** Pacemaker passes an empty list as one blank. The n-th node name belongs to the n-th resource. */
-export function notifyVariables(
-  lists: NotifyLists,
-  instanceOf: (node: string) => string,
-): Record<string, string> {
-  const { type, operation, key } = lists;
-  const variables: Record<string, string> = {
-    type,
-    operation,
-    key_type: type === 'pre' ? 'pre' : 'confirmed-post',
-    key_operation: key,
-    inactive_resource: joinNames(lists.inactive.map(instanceOf)),
-    available_uname: joinNames(lists.available),
-    all_uname: joinNames(lists.all),
-  };
-  const pairs = { start: lists.start, stop: lists.stop, active: lists.active, promote: [], demote: [] };
-  const roles = { promoted: [], master: [], unpromoted: lists.active, slave: lists.active };
-  for (const [list, nodes] of Object.entries({ ...pairs, ...roles })) {
-    variables[`${list}_resource`] = joinNames(nodes.map(instanceOf));
-    variables[`${list}_uname`] = joinNames(nodes);
-  }
-  return prefixed('notify_', variables);
-}
-
-function prefixed(what: string, values: Readonly<Record<string, string>>): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries(values).map(([key, value]) => [`OCF_RESKEY_CRM_meta_${what}${key}`, value]),
-  );
-}
-
-function joinNames(words: readonly string[]): string {
-  return words.length === 0 ? ' ' : words.join(' ');
 }
 
 export function agentName(resource: ResourceId, form: Configuration['masterForm']): string {
@@ -520,97 +397,9 @@ export function flagsOf(status: NodeStatus, configuration: Configuration): NodeF
 /** Pacemaker's INFINITY. A failed start sets the failure count to this value. */
 export const INFINITY = 1_000_000;
 
-const NOT_RUNNING = 7;
-
-const FAILED_PROMOTED = 9;
-
-/** Exit codes for success and for a degraded state. The second list is for promoted resources. */
-const SUCCESS_CODES: readonly number[] = [0, 190];
-
-const PROMOTED_CODES: readonly number[] = [8, 191];
-
-/** Hard errors. Pacemaker does not run the resource on this node any more. */
-const HARD_ERRORS: readonly number[] = [2, 4, 5];
-
-const FATAL_ERROR = 6;
-
-function isSuccess({ code }: CallResult): boolean {
-  return SUCCESS_CODES.includes(code);
-}
-
-/** Whether a recurring monitor found the state that Pacemaker expects. */
-export function isAsExpected({ code }: CallResult, { promoted }: ResourceRecord): boolean {
-  return (promoted ? PROMOTED_CODES : SUCCESS_CODES).includes(code);
-}
-
-export type ResourceAction = 'start' | 'stop' | 'promote' | 'demote';
-
-/** Records the result of an action in the node's history, as Pacemaker's controller does. */
-export function recordResult(
-  cluster: Cluster,
-  member: Member,
-  resource: ResourceId,
-  action: 'probe' | 'monitor' | ResourceAction,
-  result: CallResult,
-): void {
-  const recorded = getRecord(member.history, resource);
-  const log = (text: string): void => cluster.world.log(member.host, `pacemaker: ${resource} ${text}`);
-  const failed = (): void => {
-    log(`${action} failed: ${result.code}${result.reason === '' ? '' : ` ${result.reason}`}`);
-    recordErrorCode(recorded, result.code);
-  };
-  const now = cluster.world.clock.now();
-  const countFailure = (): void => {
-    recorded.failed = true;
-    recorded.failCount = Math.min(INFINITY, recorded.failCount + 1);
-    recorded.lastFailureMs = now;
-    failed();
-  };
-  switch (action) {
-    case 'probe':
-      recorded.probed = true;
-      if (result.code === NOT_RUNNING) return;
-      recorded.active = result.code !== 5;
-      recorded.promoted = PROMOTED_CODES.includes(result.code) || result.code === FAILED_PROMOTED;
-      recorded.failed = recorded.active && !isAsExpected(result, recorded);
-      if (recorded.failed || !recorded.active) failed();
-      else log(recorded.promoted ? 'found promoted' : 'found running');
-      return;
-    case 'start':
-      recorded.active = true;
-      if (isSuccess(result)) {
-        recorded.failed = false;
-        log('started');
-        return;
-      }
-      update(recorded, { failed: true, failCount: INFINITY, lastFailureMs: now });
-      failed();
-      return;
-    case 'stop':
-      if (isSuccess(result)) {
-        update(recorded, { active: false, promoted: false, failed: false, stopFailed: false });
-        log('stopped');
-        return;
-      }
-      recorded.stopFailed = true;
-      failed();
-      return;
-    case 'promote':
-    case 'demote':
-      // A failed promotion may be half complete. So the resource counts as promoted, and is demoted first.
-      recorded.promoted = action === 'promote' || !isSuccess(result);
-      if (isSuccess(result)) log(action === 'promote' ? 'promoted' : 'demoted');
-      else countFailure();
-      return;
-    case 'monitor':
-      if (!isAsExpected(result, recorded)) countFailure();
-      return;
-    default:
-      action satisfies never;
-  }
-}
-
-function recordErrorCode(recorded: ResourceRecord, code: number): void {
-  if (HARD_ERRORS.includes(code)) recorded.banned = true;
-  if (code === FATAL_ERROR) recorded.fatal = true;
+/** Result of an agent call. */
+export interface CallResult {
+  readonly code: number;
+  /** Exit reason of the agent, or how its process was ended. */
+  readonly reason: string;
 }

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import type { SimGaneti } from './ganeti-administrator.ts';
 import { ADMIN_STATES, DISK_TEMPLATES } from './ganeti-config.ts';
-import type { SimPacemaker } from './pacemaker-model.ts';
+import type { SimPacemaker } from './pacemaker-administrator.ts';
 import type { ScenarioFaults } from './scenario-faults.ts';
 import type { SimHost, World } from './world.ts';
 
@@ -182,31 +182,37 @@ export function parseCluster(text: string, file: string): ScenarioCluster {
         .slice(0, given.candidate_pool_size),
     two_node: given.two_node ?? hosts.length - given.remote.length === 2,
   };
+  const problem = findContradiction(cluster);
+  if (problem !== undefined) throw new ScenarioError(file, undefined, problem);
+  return cluster;
+}
+
+/** Returns the first field that does not fit the hosts or another field, and why. */
+function findContradiction(cluster: ScenarioCluster): string | undefined {
+  const { hosts } = cluster;
   const named = {
     master: [cluster.master],
     candidates: cluster.candidates,
-    remote: given.remote,
-    drained: given.drained,
-    offline: given.offline,
-    not_master_capable: given.not_master_capable,
-    not_vm_capable: given.not_vm_capable,
+    remote: cluster.remote,
+    drained: cluster.drained,
+    offline: cluster.offline,
+    not_master_capable: cluster.not_master_capable,
+    not_vm_capable: cluster.not_vm_capable,
   };
   for (const [field, names] of Object.entries(named)) {
     const unknownHost = names.find((name) => !hosts.includes(name));
-    if (unknownHost !== undefined)
-      throw new ScenarioError(file, undefined, `${field}: ${unknownHost} is not one of the hosts`);
+    if (unknownHost !== undefined) return `${field}: ${unknownHost} is not one of the hosts`;
   }
-  const wrong = given.instances
+  const wrong = cluster.instances
     .map((one) => findInstanceProblem(one, hosts))
     .find((why) => why !== undefined);
-  if (wrong !== undefined) throw new ScenarioError(file, undefined, `instances: ${wrong}`);
-  const unable = cluster.candidates.find((host) => given.not_master_capable.includes(host));
-  if (unable !== undefined)
-    throw new ScenarioError(file, undefined, `candidates: ${unable} is not master capable`);
+  if (wrong !== undefined) return `instances: ${wrong}`;
+  const unable = cluster.candidates.find((host) => cluster.not_master_capable.includes(host));
+  if (unable !== undefined) return `candidates: ${unable} is not master capable`;
   if (!cluster.candidates.includes(cluster.master)) {
-    throw new ScenarioError(file, undefined, `master: ${cluster.master} is not one of the candidates`);
+    return `master: ${cluster.master} is not one of the candidates`;
   }
-  return cluster;
+  return undefined;
 }
 
 function findInstanceProblem(

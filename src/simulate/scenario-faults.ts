@@ -1,7 +1,7 @@
 // Faults that a scenario injects into Pacemaker, Ganeti and the agents.
 
 import type { SimGaneti } from './ganeti-administrator.ts';
-import type { SimPacemaker } from './pacemaker-model.ts';
+import type { SimPacemaker } from './pacemaker-administrator.ts';
 import { durationOf, forEachHost, hostOf, VerbError, type Verbs } from './scenario-cluster.ts';
 
 interface Crash {

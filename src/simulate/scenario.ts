@@ -2,9 +2,9 @@ import type { Env, Files } from '../env/env.ts';
 import { EVENT_LOG_FILE } from '../env/paths.ts';
 import { parseEntry } from '../state/event-log.ts';
 import { addGaneti } from './ganeti.ts';
-import type { SimGaneti } from './ganeti-administrator.ts';
+import type { GanetiOptions } from './ganeti-initial.ts';
 import { addPacemaker } from './pacemaker.ts';
-import type { SimPacemaker } from './pacemaker-model.ts';
+import type { PacemakerOptions } from './pacemaker-model.ts';
 import {
   parseCluster,
   parseCommands,
@@ -135,36 +135,8 @@ export async function startCluster(
       address: `192.0.2.${11 + index}`,
     })),
   );
-  const pacemaker: SimPacemaker = addPacemaker(world, {
-    remote: cluster.remote,
-    stonithEnabled: cluster.stonith_enabled,
-    stonithAction: cluster.stonith_action,
-    concurrentFencing: cluster.concurrent_fencing,
-    twoNode: cluster.two_node,
-    ...(cluster.token_seconds === undefined ? {} : { tokenMs: cluster.token_seconds * 1_000 }),
-    cloneNotify: cluster.notify,
-    masterForm: cluster.master_form,
-    monitorMs: cluster.monitor_seconds * 1_000,
-    migrationThreshold: cluster.migration_threshold,
-    fenceMs: cluster.fencing_seconds * 1_000,
-    parameters: { node: cluster.node_parameters, master: cluster.master_parameters },
-  });
-  const ganeti: SimGaneti = addGaneti(world, {
-    master: ganetiName(cluster.master),
-    candidates: cluster.candidates.map(ganetiName),
-    drained: cluster.drained.map(ganetiName),
-    offline: cluster.offline.map(ganetiName),
-    notMasterCapable: cluster.not_master_capable.map(ganetiName),
-    notVmCapable: cluster.not_vm_capable.map(ganetiName),
-    candidatePoolSize: cluster.candidate_pool_size,
-    clusterTags: cluster.tags,
-    groupTags: cluster.group_tags,
-    instances: cluster.instances.map((one) => ({ ...one, name: ganetiName(one.name) })),
-    nodeMemory: cluster.node_memory,
-    nodeDisk: cluster.node_disk,
-    iallocator: cluster.iallocator,
-    oob: cluster.oob,
-  });
+  const pacemaker = addPacemaker(world, pacemakerOptions(cluster));
+  const ganeti = addGaneti(world, ganetiOptions(cluster, ganetiName));
   const simCluster: SimCluster = {
     world,
     pacemaker,
@@ -182,6 +154,42 @@ export async function startCluster(
     );
   }
   return simCluster;
+}
+
+function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
+  return {
+    remote: cluster.remote,
+    stonithEnabled: cluster.stonith_enabled,
+    stonithAction: cluster.stonith_action,
+    concurrentFencing: cluster.concurrent_fencing,
+    twoNode: cluster.two_node,
+    ...(cluster.token_seconds === undefined ? {} : { tokenMs: cluster.token_seconds * 1_000 }),
+    cloneNotify: cluster.notify,
+    masterForm: cluster.master_form,
+    monitorMs: cluster.monitor_seconds * 1_000,
+    migrationThreshold: cluster.migration_threshold,
+    fenceMs: cluster.fencing_seconds * 1_000,
+    parameters: { node: cluster.node_parameters, master: cluster.master_parameters },
+  };
+}
+
+function ganetiOptions(cluster: ScenarioCluster, ganetiName: (name: string) => string): GanetiOptions {
+  return {
+    master: ganetiName(cluster.master),
+    candidates: cluster.candidates.map(ganetiName),
+    drained: cluster.drained.map(ganetiName),
+    offline: cluster.offline.map(ganetiName),
+    notMasterCapable: cluster.not_master_capable.map(ganetiName),
+    notVmCapable: cluster.not_vm_capable.map(ganetiName),
+    candidatePoolSize: cluster.candidate_pool_size,
+    clusterTags: cluster.tags,
+    groupTags: cluster.group_tags,
+    instances: cluster.instances.map((one) => ({ ...one, name: ganetiName(one.name) })),
+    nodeMemory: cluster.node_memory,
+    nodeDisk: cluster.node_disk,
+    iallocator: cluster.iallocator,
+    oob: cluster.oob,
+  };
 }
 
 /**

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type CorosyncMembership, hasQuorum, simulatedCorosync } from '../../../src/simulate/corosync.ts';
+import { type CorosyncMembership, hasQuorum, SimCorosync } from '../../../src/simulate/corosync.ts';
 import type { SimHost, World } from '../../../src/simulate/world.ts';
 import { makeWorld } from '../../../src/simulate/world.ts';
 
 interface Rig {
   readonly world: World;
   readonly hosts: readonly SimHost[];
-  readonly corosync: ReturnType<typeof simulatedCorosync>;
+  readonly corosync: SimCorosync;
   /** The memberships as `MS SEQUENCE: NAMES`. A `!` at the end means that there is no quorum. */
   readonly rings: string[];
 }
@@ -30,7 +30,7 @@ async function rig(
     );
   };
   const { twoNode = false, lastManStanding = false } = options;
-  const corosync = simulatedCorosync(
+  const corosync = new SimCorosync(
     world,
     { twoNode, waitForAll: twoNode || lastManStanding, lastManStanding, tokenMs: 3_650 },
     { formed: tell },

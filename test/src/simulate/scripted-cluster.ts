@@ -3,7 +3,8 @@ import type { Env } from '../../../src/env/env.ts';
 import { ExitCode, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
 import type { Agent } from '../../../src/ocf/run-agent.ts';
 import { addPacemaker } from '../../../src/simulate/pacemaker.ts';
-import type { PacemakerOptions, SimPacemaker } from '../../../src/simulate/pacemaker-model.ts';
+import type { SimPacemaker } from '../../../src/simulate/pacemaker-administrator.ts';
+import type { PacemakerOptions } from '../../../src/simulate/pacemaker-model.ts';
 import type { SimHost, World } from '../../../src/simulate/world.ts';
 import { makeWorld } from '../../../src/simulate/world.ts';
 
