@@ -22,11 +22,11 @@ export async function main(args: readonly string[]): Promise<void> {
   print(`${result.text}\n`);
 }
 
-function print(words: string): void {
-  process.stdout.write(words);
+function print(text: string): void {
+  process.stdout.write(text);
 }
 
-function fail(words: string): void {
+function fail(text: string): void {
   process.exitCode = 1;
-  process.stderr.write(`ERROR: ${words}\n`);
+  process.stderr.write(`ERROR: ${text}\n`);
 }

@@ -36,12 +36,12 @@ export async function main(args: readonly string[]): Promise<void> {
   const { serveHttp } = await import('../src/env/http-server.ts');
   const { answerRequest, isForMetrics } = await import('../src/maintenance/http.ts');
   const env = realEnv(process.env, log);
-  let look: (() => Promise<ClusterView | undefined>) | undefined;
+  let sharedView: (() => Promise<ClusterView | undefined>) | undefined;
   // Loaded at the first request, because many daemons are never asked for metrics.
   const observe = async (): Promise<ClusterView | undefined> => {
     const { shareClusterView } = await import('../src/maintenance/cluster-view.ts');
-    look ??= shareClusterView(env);
-    return look();
+    sharedView ??= shareClusterView(env);
+    return sharedView();
   };
   let view: MaintenanceView | undefined;
   const publish = (next: MaintenanceView): void => {

@@ -81,8 +81,8 @@ function action({ name, timeoutSeconds, intervalSeconds, role, depth }: ActionDe
  */
 function reasonsOf(agent: string): [string, string][] {
   const foreign = agent === 'ganeti-node' ? 'GNH1' : 'GNH2';
-  const handOver = agent === 'ganeti-master-promotable' ? undefined : 'GNH35';
+  const switchover = agent === 'ganeti-master-promotable' ? undefined : 'GNH35';
   return Object.entries(REASONS).filter(
-    ([code]) => !code.startsWith(foreign) && (handOver === undefined || !code.startsWith(handOver)),
+    ([code]) => !code.startsWith(foreign) && (switchover === undefined || !code.startsWith(switchover)),
   );
 }

@@ -1,7 +1,7 @@
 import type { Option } from 'commander';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { type Subcommand, USAGE_ERROR } from '../../src/cli/shared.ts';
-import { REPAIR_USAGE_ERROR } from '../../src/cli/words.ts';
+import { REPAIR_USAGE_ERROR } from '../../src/cli/texts.ts';
 import { EVENT_LOG_FILE } from '../../src/env/paths.ts';
 import type { Edition } from './agent-page.ts';
 import { entry, heading, page, paragraph, subheading, title } from './roff.ts';

@@ -212,10 +212,12 @@ function reportNewerConfigurations(
   eventLog: EventLog,
 ): void {
   if (newer.length === 0) return;
-  const who = newer.map(({ node, names, serial }) => `${node} names ${names} as master (serial ${serial})`);
+  const nodesText = newer.map(
+    ({ node, names, serial }) => `${node} names ${names} as master (serial ${serial})`,
+  );
   const [first] = newer;
   eventLog.report(
     'GNH109',
-    `${who.join(', ')}; ${me} has an older configuration (serial ${mySerial ?? 'unknown'}) and submits no jobs. If the role has moved, run on ${first?.names ?? 'the master'}: gnt-cluster redist-conf`,
+    `${nodesText.join(', ')}; ${me} has an older configuration (serial ${mySerial ?? 'unknown'}) and submits no jobs. If the role has moved, run on ${first?.names ?? 'the master'}: gnt-cluster redist-conf`,
   );
 }

@@ -42,9 +42,9 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   stopMaintenanceDaemon(env);
   const before = readRunState(env);
   const master = readMasterNode(env.files, parameters.dataDir);
-  const released = markSteppedDown(env, parameters.stopMode === 'release');
-  if (released.kind === 'failed')
-    env.log('warning', `GNH116 stepped down, but this could not be recorded: ${released.message}`);
+  const steppedDown = markSteppedDown(env, parameters.stopMode === 'release');
+  if (steppedDown.kind === 'failed')
+    env.log('warning', `GNH116 stepped down, but this could not be recorded: ${steppedDown.message}`);
   forgetUnchanged(env);
   const activeDaemons = MASTER_DAEMONS.filter(
     (daemon) => readDaemonState(env, parameters.runDir, daemon).kind === 'running',

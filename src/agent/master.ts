@@ -24,13 +24,13 @@ import {
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { markMasterStarted, type RunState, withStartMarker } from '../state/run-state.ts';
+import { runPassAsMaster, takeMasterRole } from './failover.ts';
 import {
   awaitManualFailover,
   clearMovedAttribute,
   recordManualFailover,
   setMovedAttribute,
 } from './manual-failover.ts';
-import { runPassAsMaster, takeMasterRole } from './take-over.ts';
 
 const QUORUM_TIMEOUT_MS = 1_500;
 
@@ -59,7 +59,7 @@ export async function examineMasterRole(context: ActionContext, state: RunState)
           `${role.message}; it is not known whether this node is master. Run on the master: gnt-cluster redist-conf`,
         ),
       );
-    case 'nameless':
+    case 'name-unknown':
       return answer(failure('GNH007', role.message));
     case 'elsewhere':
       return answer(await monitorNonMaster(context, role.me, role.ssconf, state));
@@ -279,7 +279,7 @@ async function takeRole(
         'GNH006',
         `${role.message}; the master role was not taken. Run on the master: gnt-cluster redist-conf`,
       );
-    case 'nameless':
+    case 'name-unknown':
       return failure('GNH007', role.message);
     case 'confirmed':
       return (

@@ -3,7 +3,7 @@ import {
   stopLeftoverMaster,
   stopLeftoverRapi,
   stopMasterIfAllNameAnother,
-  stopMasterIfMostNameAnother,
+  stopMasterIfMajorityNamesAnother,
   stopMasterWithoutQuorum,
 } from '../apply/master-daemons.ts';
 import { endNoVoting, keepNoVoting } from '../apply/no-voting.ts';
@@ -38,11 +38,11 @@ type MasterStatus =
   | { readonly kind: 'master' }
   | { readonly kind: 'other' }
   /** Our agent is starting the master role at this moment, or has stepped down for the next master. */
-  | { readonly kind: 'handover' }
+  | { readonly kind: 'switchover' }
   | {
       readonly kind: 'stale';
       /** Split brain: luxid works here and on another node. */
-      readonly twoMasters: boolean;
+      readonly isSplitBrain: boolean;
       readonly reason: Reason;
     };
 
@@ -54,43 +54,43 @@ type MasterStatus =
 async function masterStatus(context: ActionContext, ssconf: Ssconf, me: string): Promise<MasterStatus> {
   if (ssconf.masterNode !== me) return { kind: 'other' };
   const { env, parameters } = context;
-  if (isRoleStarting(env)) return { kind: 'handover' };
+  if (isRoleStarting(env)) return { kind: 'switchover' };
   // This node stepped down. Until the new master sends its configuration, ours may be outdated. So this node must not
   // act as master.
-  if (env.files.stat(MASTER_STEPPED_DOWN).kind === 'file') return { kind: 'handover' };
+  if (env.files.stat(MASTER_STEPPED_DOWN).kind === 'file') return { kind: 'switchover' };
   // Without noded this node gets no updates, so it must ask all nodes that can answer.
-  const claim = await confirmMasterRole(
+  const roleCheck = await confirmMasterRole(
     context,
     ssconf,
     me,
     !isDaemonActive(env, parameters.runDir, 'ganeti-noded'),
   );
-  if (claim.kind === 'doubtful' && readKnownOfflineSerial(env, parameters.dataDir) !== undefined) {
+  if (roleCheck.kind === 'doubtful' && readKnownOfflineSerial(env, parameters.dataDir) !== undefined) {
     const text = `ssconf here names this node as master, but it is offline in a newer configuration. No node with that configuration answers; this node does not act as master. Bring the newest master back.`;
-    return { kind: 'stale', twoMasters: false, reason: { code: 'GNH109', text } };
+    return { kind: 'stale', isSplitBrain: false, reason: { code: 'GNH109', text } };
   }
-  if (claim.kind !== 'contradicted') return { kind: 'master' };
+  if (roleCheck.kind !== 'contradicted') return { kind: 'master' };
   if (env.files.stat(MASTER_STARTED).kind === 'file') {
     // Only the other master itself contradicts this node. It may be an old one with changes that no other node has.
-    if (claim.isSingleObjector) return { kind: 'master' };
+    if (roleCheck.isSingleObjector) return { kind: 'master' };
     // The role has moved while this node was isolated or frozen. Without this file, the next monitor of the master
     // role asks the other nodes too.
     env.files.remove(MASTER_STARTED);
   }
-  if (!claim.luxidWorks) await stopLeftoverRapi(context);
+  if (!roleCheck.luxidWorks) await stopLeftoverRapi(context);
   return {
     kind: 'stale',
-    twoMasters: claim.luxidWorks,
-    reason: { code: 'GNH109', text: describeContradiction(claim, me) },
+    isSplitBrain: roleCheck.luxidWorks,
+    reason: { code: 'GNH109', text: describeContradiction(roleCheck, me) },
   };
 }
 
-function describeContradiction(claim: Extract<RoleCheck, { kind: 'contradicted' }>, me: string): string {
-  const what = `ssconf here names this node as master, but ${masterReportText(claim)}`;
-  const which = claim.hasOlderConfiguration ? me : 'the outdated master';
-  return claim.luxidWorks
-    ? `${what}, and luxid works here, too; it is stopped if most nodes name ${claim.master}. If both stay, run on ${which}: /usr/lib/ganeti/daemon-util stop-master`
-    : `${what}; this node does not act as master. Wait a minute; if the problem stays, run on ${claim.master}: gnt-cluster redist-conf`;
+function describeContradiction(roleCheck: Extract<RoleCheck, { kind: 'contradicted' }>, me: string): string {
+  const what = `ssconf here names this node as master, but ${masterReportText(roleCheck)}`;
+  const which = roleCheck.hasOlderConfiguration ? me : 'the outdated master';
+  return roleCheck.luxidWorks
+    ? `${what}, and luxid works here, too; it is stopped if most nodes name ${roleCheck.master}. If both stay, run on ${which}: /usr/lib/ganeti/daemon-util stop-master`
+    : `${what}; this node does not act as master. Wait a minute; if the problem stays, run on ${roleCheck.master}: gnt-cluster redist-conf`;
 }
 
 interface PassOptions {
@@ -223,7 +223,7 @@ async function runRemotePass(context: ActionContext, ssconf: Ssconf, me: string)
  * does not reach it. So only the offline flag is reported. A split brain is always reported.
  */
 function describeStaleMaster(status: MasterStatus, offline: readonly Reason[]): readonly Reason[] {
-  return status.kind === 'stale' && (status.twoMasters || offline.length === 0) ? [status.reason] : [];
+  return status.kind === 'stale' && (status.isSplitBrain || offline.length === 0) ? [status.reason] : [];
 }
 
 /**
@@ -236,7 +236,7 @@ async function updateNoVoting(
   view: ClusterSnapshot | undefined,
 ): Promise<readonly Reason[]> {
   if (status.kind === 'master') return await keepNoVoting(context, ssconf, ssconf.masterNode, view);
-  if (status.kind !== 'handover') endNoVoting(context.env, 'this node is not master');
+  if (status.kind !== 'switchover') endNoVoting(context.env, 'this node is not master');
   return [];
 }
 
@@ -264,11 +264,11 @@ async function runNonMasterPass(
       await stopLeftoverRapi(context);
     hasLeftovers = (await dropLeftoverMasterIp(context, ssconf)) || hasLeftoverMaster;
   }
-  if (status.kind === 'handover') hasLeftovers = await stopMasterIfAllNameAnother(context, ssconf, me);
-  if (status.kind === 'stale' && status.twoMasters)
-    hasLeftovers = await stopMasterIfMostNameAnother(context, ssconf, me);
+  if (status.kind === 'switchover') hasLeftovers = await stopMasterIfAllNameAnother(context, ssconf, me);
+  if (status.kind === 'stale' && status.isSplitBrain)
+    hasLeftovers = await stopMasterIfMajorityNamesAnother(context, ssconf, me);
   const view = await takeSnapshot();
-  if (status.kind === 'handover' && view.answer.kind === 'ok' && !view.answer.state.quorum)
+  if (status.kind === 'switchover' && view.answer.kind === 'ok' && !view.answer.state.quorum)
     await stopAfterStepDown(context);
   const masterReasons = [...checkMasterFencing(ssconf, view), ...(await checkNextMaster(env, ssconf, view))];
   const masterLost = findNodeState(view, ssconf.masterNode) === 'lost';

@@ -19,18 +19,18 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const recurring = !call.probe;
   const state = readRunState(env);
   const master = readMasterNode(env.files, parameters.dataDir);
-  const whose = master.kind === 'ok' ? await identifyNode(context, master.name) : 'unknown';
+  const owner = master.kind === 'ok' ? await identifyNode(context, master.name) : 'unknown';
   const simulated = simulations.active('monitor-fails') !== undefined;
-  if (recurring && !simulated && isPromotableStarted(env) && whose !== 'unknown' && state !== 'started') {
-    const isUnpromoted = whose === 'another' || state === 'stepped-down';
-    if (isUnpromoted) return await answerUnpromoted(context, whose === 'another');
+  if (recurring && !simulated && isPromotableStarted(env) && owner !== 'unknown' && state !== 'started') {
+    const isUnpromoted = owner === 'another' || state === 'stepped-down';
+    if (isUnpromoted) return await answerUnpromoted(context, owner === 'another');
   }
-  if (recurring && !simulated && state === 'started' && whose === 'another') {
+  if (recurring && !simulated && state === 'started' && owner === 'another') {
     const { followManualFailover } = await import('./manual-failover.ts');
     return await followManualFailover(context);
   }
   // Decide this before the check below: it also records a role as started that it only found running.
-  const promoted = recurring && state === 'started' && whose === 'ours';
+  const promoted = recurring && state === 'started' && owner === 'ours';
   return await toPromotableResult(context, await monitorMaster(context), promoted);
 }
 
@@ -84,7 +84,7 @@ async function undrainThenAnswer(context: ActionContext, found: ActionResult): P
   const undrained = await endOwnDrain(context);
   const { reason } = found;
   if (found.code === ExitCode.degraded && reason !== undefined) {
-    const isOver = undrained?.kind === 'lifted' && reason.code === 'GNH115';
+    const isOver = undrained?.kind === 'undrained' && reason.code === 'GNH115';
     return isOver ? { code: ExitCode.runningPromoted } : { code: ExitCode.degradedPromoted, reason };
   }
   if (undrained?.kind !== 'failed') return { ...found, code: ExitCode.runningPromoted };

@@ -27,7 +27,7 @@ import {
   endSwitchover,
   forgetSwitchover,
   hasBegunSwitchover,
-  noteSwitchover,
+  recordSwitchover,
 } from './switchover.ts';
 
 /**
@@ -54,12 +54,12 @@ export async function start(context: ActionContext): Promise<ActionResult> {
       `${role.message}; the resource was not started. Run on the master: gnt-cluster redist-conf`,
     );
   }
-  if (role.kind === 'nameless') return failure('GNH007', role.message);
+  if (role.kind === 'name-unknown') return failure('GNH007', role.message);
   if (role.kind === 'elsewhere') deleteDrainRecord(env);
   // Do not record a stale old master as stepped down: ganeti-node must keep reporting it as stale.
   else if (role.kind !== 'stale') {
-    const released = markSteppedDown(env);
-    if (released.kind === 'failed') return failRunState(released.message);
+    const steppedDown = markSteppedDown(env);
+    if (steppedDown.kind === 'failed') return failRunState(steppedDown.message);
     // An interrupted switchover may have left the queue drained, for example after a power failure of all hosts.
     const undrained = await undrainQueue(context);
     if (undrained.kind === 'failed')
@@ -120,17 +120,17 @@ const UNDRAIN_TIMEOUT_MS = 2_000;
 /** Takes the master role like the start of `ganeti-master`. Then undrains the queue that a switchover drained. */
 export async function promote(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
-  const isMaster = (await whoseRole(context)) === 'ours';
+  const isMaster = (await findRoleOwner(context)) === 'ours';
   // This node is still master. Undrain the queue first, because the pass at the end of start submits jobs.
   if (isMaster) await undrainQueue(context, UNDRAIN_TIMEOUT_MS);
   const adminDrains = isMaster ? [] : await findAdminDrains(context);
-  if (!isMaster) noteSwitchover(env);
+  if (!isMaster) recordSwitchover(env);
   if (!isMaster && adminDrains.length === 0) recordUnfinishedFailover(context);
   const { start: startOfMaster } = await import('./master.ts');
   const result = await startOfMaster(context);
-  const whose = await whoseRole(context);
-  if (whose === 'another') deleteDrainRecord(env);
-  if (whose === 'ours') {
+  const owner = await findRoleOwner(context);
+  if (owner === 'another') deleteDrainRecord(env);
+  if (owner === 'ours') {
     const undrained = await undrainQueue(context, UNDRAIN_TIMEOUT_MS);
     if (undrained.kind === 'failed')
       env.log('warning', `GNH357 the queue is still drained: ${undrained.message}`);
@@ -160,7 +160,7 @@ function recordUnfinishedFailover({ env, parameters }: ActionContext): void {
     env.log('warning', `GNH357 the start of the failover could not be recorded: ${marked.message}`);
 }
 
-async function whoseRole(context: ActionContext): Promise<NodeIdentity> {
+async function findRoleOwner(context: ActionContext): Promise<NodeIdentity> {
   const master = readMasterNode(context.env.files, context.parameters.dataDir);
   return master.kind === 'ok' ? await identifyNode(context, master.name) : 'unknown';
 }

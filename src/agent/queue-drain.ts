@@ -96,7 +96,7 @@ type DrainResult =
 export type UndrainResult =
   /** Our agent has not drained the queue. */
   | { readonly kind: 'nothing' }
-  | { readonly kind: 'lifted' }
+  | { readonly kind: 'undrained' }
   | { readonly kind: 'failed'; readonly message: string };
 
 /** Drains the job queue for a switchover, and records that our agent did it. `leaving`: see DrainRecord. */
@@ -150,7 +150,7 @@ export async function undrainQueue(
     appendEvents(env, call.action, [{ event: 'queue-undrained', text }]);
   }
   deleteDrainRecord(env);
-  return { kind: 'lifted' };
+  return { kind: 'undrained' };
 }
 
 /**

@@ -52,7 +52,7 @@ export function forgetSwitchover({ files }: Env): void {
 }
 
 /** Records when this node began to take the role from another node. Further attempts do not change the time. */
-export function noteSwitchover(env: Env): void {
+export function recordSwitchover(env: Env): void {
   if (hasBegunSwitchover(env)) return;
   const written = env.files.write(SWITCHOVER_BEGUN, `${env.clock.now()}\n`);
   if (written.kind === 'failed')

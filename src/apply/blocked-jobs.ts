@@ -105,8 +105,8 @@ async function cancelWaitingJobs(
     if (status !== 'waiting' && status !== 'queued') continue;
     if (isAgentSource(source) || freed.has(id) || !request.mayAct()) continue;
     await submitOrReport(`job ${id} cancelled`, eventLog, async () => {
-      const { done, message: words } = await cancelJob(call, id);
-      const text = `${summary.join(', ')}: ${words}`;
+      const { done, message } = await cancelJob(call, id);
+      const text = `${summary.join(', ')}: ${message}`;
       const did = done ? 'cancelled' : 'nothing';
       const isLogged = eventLog
         .entries()
@@ -195,8 +195,8 @@ function explainFullSlots(
   atNode: ReadonlySet<number>,
 ): Reason {
   const all = begun.map(({ id, summary, status }) => `${id} (${summary.join(', ')}, ${status})`);
-  const stuck = begun.flatMap(({ id }) => (atNode.has(id) ? [id] : []));
-  const those = stuck.length === 0 ? '' : `; of these ${stuck.join(', ')} wait for ${node}`;
+  const blocked = begun.flatMap(({ id }) => (atNode.has(id) ? [id] : []));
+  const those = blocked.length === 0 ? '' : `; of these ${blocked.join(', ')} wait for ${node}`;
   // Ganeti cancels a waiting job at once, but a running job has to finish. So the message suggests a waiting one.
   const waiting = begun.filter(({ status, source }) => status === 'waiting' && !isAgentSource(source));
   const free = waiting.findLast(({ id }) => atNode.has(id)) ?? waiting.at(-1);

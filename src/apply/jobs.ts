@@ -121,7 +121,7 @@ function readJobEnd(job: PendingJob, outcome: Exclude<JobOutcome, { kind: 'unfin
  * Cancels a job because its node is a member again. Reports whether luxid could still cancel it. Throws LuxiError.
  */
 async function cancelOutdatedJob(call: LuxiCall, job: PendingJob, eventLog: EventLog): Promise<void> {
-  const { done, message: words } = await cancelJob(call, job.job);
+  const { done, message } = await cancelJob(call, job.job);
   if (done) {
     const { node, what } = job;
     eventLog.add({
@@ -144,7 +144,7 @@ async function cancelOutdatedJob(call: LuxiCall, job: PendingJob, eventLog: Even
       : `It may still lose power. See: gnt-job info ${job.job}`;
   eventLog.report(
     'GNH310',
-    `${job.node} is a member again, but its ${job.what} job ${job.job} could not be cancelled (${words}). ${then}`,
+    `${job.node} is a member again, but its ${job.what} job ${job.job} could not be cancelled (${message}). ${then}`,
   );
 }
 

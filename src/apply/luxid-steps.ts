@@ -33,7 +33,7 @@ import {
   submitOrReport,
 } from './jobs.ts';
 import {
-  describeLateness,
+  describeExpiredSnapshot,
   describeLuxidFailure,
   type OfflineRequest,
   submitOffline,
@@ -164,10 +164,10 @@ async function submitJobs(
   if (!hasQuorum(cluster)) return;
   const from = { source: worker.source, nowMs: env.clock.now() };
   const askedMs = env.clock.monotonic();
-  const isLate = (): boolean => env.clock.monotonic() - askedMs >= SUBMIT_WINDOW_MS;
+  const isExpired = (): boolean => env.clock.monotonic() - askedMs >= SUBMIT_WINDOW_MS;
   const requests = toMark(plan).map((one) => ({ ...one, evidence: evidenceOf(one.node, snapshot) }));
   const free = async (): Promise<void> => {
-    const mayAct = (): boolean => !isLate() && pauseReason(overrides, env.clock.now()) === undefined;
+    const mayAct = (): boolean => !isExpired() && pauseReason(overrides, env.clock.now()) === undefined;
     await freeBlockedJobs(
       call,
       { env, dataDir: parameters.dataDir, ssconf, cluster, ganeti, mayAct },
@@ -183,12 +183,12 @@ async function submitJobs(
   // Not earlier: a stale master must still be able to reach the nodes that know the new master.
   const delaying = cluster.states.filter(({ node }) => isDelayingJobs(node, requests, plan, ganeti));
   await blockFenced(env, parameters.dataDir, delaying, ssconf, eventLog, nodesOf(requests));
-  const offlined = await submitOffline(call, requests, ganeti, from, eventLog, isLate);
-  const powered = await submitPowerJobs(call, offlined, settings, from, eventLog, isLate);
-  const marked = await submitOwnershipTags(call, snapshot, offlined, from, eventLog, isLate);
-  if (isLate()) {
+  const offlined = await submitOffline(call, requests, ganeti, from, eventLog, isExpired);
+  const powered = await submitPowerJobs(call, offlined, settings, from, eventLog, isExpired);
+  const marked = await submitOwnershipTags(call, snapshot, offlined, from, eventLog, isExpired);
+  if (isExpired()) {
     const done = { offlined: nodesOf(offlined), powered, marked };
-    const text = describeLateness(nodesOf(requests), done, settings);
+    const text = describeExpiredSnapshot(nodesOf(requests), done, settings);
     if (text !== undefined) eventLog.report('GNH302', text);
   } else {
     await refreshStale(call, work.stale, from, eventLog);

@@ -28,8 +28,8 @@ const QUORUM_TIMEOUT_MS = 1_500;
  * failover to this node. No failover can stop these daemons, so a second master could start elsewhere.
  */
 export async function stopMasterWithoutQuorum({ env, call, parameters }: ActionContext): Promise<void> {
-  const released = env.files.read(MASTER_STEPPED_DOWN);
-  if (released.kind === 'text' && released.text.includes(DAEMONS_STAY_UP)) return;
+  const steppedDown = env.files.read(MASTER_STEPPED_DOWN);
+  if (steppedDown.kind === 'text' && steppedDown.text.includes(DAEMONS_STAY_UP)) return;
   const { runDir } = parameters;
   const living = MASTER_DAEMONS.filter((daemon) => readDaemonState(env, runDir, daemon).kind === 'running');
   if (living.length === 0) return;
@@ -37,7 +37,7 @@ export async function stopMasterWithoutQuorum({ env, call, parameters }: ActionC
   const quorum = await queryQuorum(env, QUORUM_TIMEOUT_MS);
   if (quorum.kind !== 'unavailable' && quorum.quorum) return;
   // If the role was not released, its own stop decides. A slow crm_node must not stop a healthy master.
-  if (quorum.kind === 'unavailable' && released.kind !== 'text') return;
+  if (quorum.kind === 'unavailable' && steppedDown.kind !== 'text') return;
   const why =
     quorum.kind === 'unavailable' ? `quorum unknown (${quorum.message})` : 'this partition has no quorum';
   env.log('warning', `stopping the master daemons and the master IP: ${why}`);
@@ -91,9 +91,9 @@ export async function stopMasterIfAllNameAnother(
   ssconf: Ssconf,
   me: string,
 ): Promise<boolean> {
-  const released = context.env.files.read(MASTER_STEPPED_DOWN);
-  if (released.kind !== 'text' || released.text.includes(DAEMONS_STAY_UP)) return false;
-  return await stopMasterIfMostNameAnother(context, ssconf, me);
+  const steppedDown = context.env.files.read(MASTER_STEPPED_DOWN);
+  if (steppedDown.kind !== 'text' || steppedDown.text.includes(DAEMONS_STAY_UP)) return false;
+  return await stopMasterIfMajorityNamesAnother(context, ssconf, me);
 }
 
 /**
@@ -101,7 +101,7 @@ export async function stopMasterIfAllNameAnother(
  * ssconf still names itself. Without a majority nothing is stopped, and an administrator has to decide. Returns
  * whether a luxid was found.
  */
-export async function stopMasterIfMostNameAnother(
+export async function stopMasterIfMajorityNamesAnother(
   context: ActionContext,
   ssconf: Ssconf,
   me: string,
@@ -134,13 +134,13 @@ async function unanimousMaster(
   ssconf: Ssconf,
   me: string,
 ): Promise<string | undefined> {
-  const { votes } = await pollCandidates(env, parameters.dataDir, ssconf, me);
-  const answers = votes.flatMap(({ voter, says }) =>
-    says.kind === 'answered' ? [{ voter, master: says.master }] : [],
+  const { peerAnswers } = await pollCandidates(env, parameters.dataDir, ssconf, me);
+  const answers = peerAnswers.flatMap(({ peer, report }) =>
+    report.kind === 'answered' ? [{ peer, master: report.master }] : [],
   );
   const master = answers[0]?.master;
   const agree = answers.every((one) => one.master === master);
-  return agree && answers.some(({ voter }) => voter === master) ? master : undefined;
+  return agree && answers.some(({ peer }) => peer === master) ? master : undefined;
 }
 
 async function stopAndLog(

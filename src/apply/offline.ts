@@ -26,7 +26,7 @@ interface SubmittedOffline {
 
 /**
  * Submits the offline jobs and does not wait for them. Skips nodes that are already offline, or that any unfinished
- * job marks offline. If the snapshot gets too old (`isLate`), the next pass does the rest. Throws LuxiError; jobs
+ * job marks offline. If the snapshot gets too old (`isExpired`), the next pass does the rest. Throws LuxiError; jobs
  * submitted before that are in the event log.
  */
 export async function submitOffline(
@@ -35,7 +35,7 @@ export async function submitOffline(
   ganeti: GanetiFacts,
   from: JobSource,
   eventLog: EventLog,
-  isLate: () => boolean,
+  isExpired: () => boolean,
 ): Promise<readonly SubmittedOffline[]> {
   const submitted: SubmittedOffline[] = [];
   const inOrder = selectRequests(requests, ganeti);
@@ -44,7 +44,7 @@ export async function submitOffline(
   const poolSize = await queryCandidatePoolSize(call);
   for (const [index, { node, text: because, evidence }] of inOrder.entries()) {
     // The first job is always submitted. Otherwise a luxid that is always slow would never get any.
-    if (index > 0 && isLate()) break;
+    if (index > 0 && isExpired()) break;
     // Logged before the submission. If luxid's answer is lost, the next pass knows that it has to look for the job.
     eventLog.addOnce({
       ...{ event: 'decided', node, decision: 'offline', text: because },
@@ -95,14 +95,14 @@ export async function submitPowerJobs(
   settings: Settings,
   from: JobSource,
   eventLog: EventLog,
-  isLate: () => boolean,
+  isExpired: () => boolean,
 ): Promise<readonly string[]> {
   const done: string[] = [];
   if (!settings.usePoweroff && !settings.usePowercycle) return done;
   const power = settings.usePoweroff ? 'poweroff' : 'powercycle';
-  // No power job with an old snapshot (`isLate`): the node may be starting again.
+  // No power job with an old snapshot (`isExpired`): the node may be starting again.
   for (const { node, job: offlineJob } of offlined) {
-    if (isLate()) break;
+    if (isExpired()) break;
     const why = { source: from.source, text: `tag ocf:node-offline:use-${power}`, nowMs: from.nowMs };
     // Ganeti refuses to power off a node that is not offline yet. So this job waits for the offline job.
     const opcode = settings.usePoweroff
@@ -127,7 +127,7 @@ export async function submitOwnershipTags(
   offlined: readonly SubmittedOffline[],
   from: JobSource,
   eventLog: EventLog,
-  isLate: () => boolean,
+  isExpired: () => boolean,
 ): Promise<readonly string[]> {
   const done: string[] = [];
   if (settings.onReturn !== 'readmit') return done;
@@ -136,7 +136,7 @@ export async function submitOwnershipTags(
     const known = ganeti?.nodes.find(({ name }) => name === node);
     if (known === undefined) continue;
     // luxid is slow, maybe because it waits for a dead node. Pacemaker may fence that node only after this call.
-    if (isLate()) break;
+    if (isExpired()) break;
     const why = { source: from.source, text: `marked offline by job ${job}`, nowMs: from.nowMs };
     const tag = setTags({ kind: 'node', name: node }, [roleTag('offlined', known.serial)], why);
     await submitOrReport(`ownership tag of ${node}`, eventLog, async () => {
@@ -185,7 +185,7 @@ interface SubmittedNodes {
  * The text of GNH302 if luxid was so slow that the snapshot is too old for more jobs. Undefined if nothing was left
  * undone. Refused jobs are reported separately.
  */
-export function describeLateness(
+export function describeExpiredSnapshot(
   wanted: readonly string[],
   { offlined, powered, marked }: SubmittedNodes,
   { usePoweroff, usePowercycle, onReturn }: Pick<Settings, 'usePoweroff' | 'usePowercycle' | 'onReturn'>,

@@ -110,7 +110,7 @@ export function readStopRounds({ files, clock }: Env): StopRounds | undefined {
   const at = Number(taken);
   const atMs = Number.isFinite(at) && at <= clock.now() ? at : 0;
   const before = Number.isSafeInteger(Number(made)) ? Number(made) : 0;
-  const note = (count: number, unreached: readonly string[]): boolean => {
+  const save = (count: number, unreached: readonly string[]): boolean => {
     const more = count < STOP_ROUNDS_MS.length;
     files.write(MASTER_TAKEN, `${[atMs, count, from, ...(more ? [] : unreached)].join(' ')}\n`);
     return more;
@@ -122,14 +122,14 @@ export function readStopRounds({ files, clock }: Env): StopRounds | undefined {
     urgent: next !== undefined && file.kind === 'text',
     takenFrom: from === UNKNOWN_MASTER ? undefined : from,
     unconfirmed: next === undefined ? unconfirmed : [],
-    saveRound: (unreached) => note(before + 1, unreached),
-    saveUnconfirmed: (unreached) => void note(STOP_ROUNDS_MS.length, unreached),
+    saveRound: (unreached) => save(before + 1, unreached),
+    saveUnconfirmed: (unreached) => void save(STOP_ROUNDS_MS.length, unreached),
   };
 }
 
 /**
  * Ends the jobs that ran on the old master when it died. Otherwise they would block repairs for five minutes. Returns
- * the other jobs. If the old master may still run, its jobs may, too, and are left alone. Throws LuxiError.
+ * the other jobs. If the old master may still run, its jobs may, too, and are not ended. Throws LuxiError.
  */
 export async function failJobsOfDeadMaster(
   call: LuxiCall,
@@ -169,18 +169,18 @@ async function stopRejoinedMasters(
     unconfirmed.map(async (node) => {
       const address = ssconf.primaryIps.get(node);
       if (address === undefined) return [];
-      const [named, says] = await Promise.all([
+      const [named, report] = await Promise.all([
         askNodedForMasterName(env, dataDir, address, NODED_TIMEOUT_MS),
         configurationOf(worker, address),
       ]);
       // noded does not answer. If ConfD does, the node is up, and its master daemons may still run.
       if (named === undefined) {
-        const suspect = says.kind !== 'silent' && (takenFrom === undefined || takenFrom === node);
+        const suspect = report.kind !== 'silent' && (takenFrom === undefined || takenFrom === node);
         if (suspect && (await isOwnNodedAnswering(worker))) reportSilentNoded(node, eventLog);
         return [node];
       }
       // A node that names another master is stopped only if its configuration is surely older than the one here.
-      if (named !== ssconf.masterNode && !(await isOlder(worker, says, node === takenFrom, named))) {
+      if (named !== ssconf.masterNode && !(await isOlder(worker, report, node === takenFrom, named))) {
         eventLog.report(
           'GNH109',
           `${node} names ${named} as master, and its configuration may be newer than the one here; its master daemons were not stopped. Run on each candidate: gnt-cluster getmaster`,
@@ -229,7 +229,7 @@ async function configurationOf(
   address: string,
 ): Promise<CandidateReport> {
   const [answer] = await askConfigurations(env, dataDir, [address]);
-  return answer?.says ?? { kind: 'silent', reason: 'not asked' };
+  return answer?.report ?? { kind: 'silent', reason: 'not asked' };
 }
 
 /** Here silence means that a node's master daemons are stopped. So slow nodes get more time than elsewhere. */
@@ -290,9 +290,9 @@ export async function stopOldMasters(
   // Also nodes in standby or maintenance, or without Pacemaker: no agent there stops the daemons.
   const others = ssconf.masterCandidates.filter((node) => node !== masterNode && reachable.has(node));
   const stopped = (await Promise.all(others.map((node) => stopOneOldMaster(worker, node, network)))).flat();
-  const who = stopped.join(', ');
-  if (masterIpMissing && who !== '')
-    env.log('info', `asked again to stop their master daemons and to remove the master IP: ${who}`);
+  const nodesText = stopped.join(', ');
+  if (masterIpMissing && nodesText !== '')
+    env.log('info', `asked again to stop their master daemons and to remove the master IP: ${nodesText}`);
   if (!due) return more;
   const candidates = onlineCandidates(worker, ssconf.masterCandidates);
   return rounds.saveRound(candidates.filter((node) => !stopped.includes(node)));

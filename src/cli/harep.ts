@@ -5,7 +5,7 @@ import type { InstancePlan, RepairPlan } from '../repair/facts.ts';
 import { observeRepairs, type Refusal } from '../repair/pass.ts';
 import { planText, repairView } from './repair.ts';
 import type { CommandIo, Subcommand } from './shared.ts';
-import { endedText, notSubmittedText, REPAIR_USAGE_ERROR, submittedText } from './words.ts';
+import { endedText, notSubmittedText, REPAIR_USAGE_ERROR, submittedText } from './texts.ts';
 
 /** In the order of harep's table. */
 const TABLE_ROWS = ['Failure', 'Healthy', 'Needs repair', 'Pending repair'] as const;

@@ -3,7 +3,7 @@ import { resolveName } from '../core/names.ts';
 import { EVENT_LOG_FILE } from '../env/paths.ts';
 import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
 import { outputOption, parseDuration, parseTimestamp, type Subcommand } from './shared.ts';
-import { entryText, isAbout } from './words.ts';
+import { entryText, isAbout } from './texts.ts';
 
 const DEFAULT_LINES = 50;
 

@@ -90,10 +90,10 @@ export function toDecisionJson({ node: _node, ...decision }: NodeDecision): Deci
 /** Returns all facts about the node, with those that affect only the decision. */
 export function evidenceAbout(node: string, snapshot: Snapshot): readonly Evidence[] {
   const { cluster, ganeti, ssconf, network, nowMs } = snapshot;
-  const said = ganeti === undefined ? [describeBySsconf(node, ssconf)] : describeByLuxid(node, ganeti);
+  const texts = ganeti === undefined ? [describeBySsconf(node, ssconf)] : describeByLuxid(node, ganeti);
   return [
     ...(cluster.evidence.get(node) ?? []),
-    ...said.map((what): Evidence => ({ source: 'ganeti', what, atMs: nowMs })),
+    ...texts.map((what): Evidence => ({ source: 'ganeti', what, atMs: nowMs })),
     ...network.flatMap(({ node: asked, what, atMs }): Evidence[] =>
       asked === node ? [{ source: 'network', what, atMs }] : [],
     ),

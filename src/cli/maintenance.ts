@@ -110,16 +110,16 @@ export async function repeat<T>(
   { env, io }: Session,
   next: () => Promise<Progress<T>>,
 ): Promise<T | undefined> {
-  let told = '';
+  let printed = '';
   let since = env.clock.monotonic();
   for (;;) {
     const progress = await next();
     if ('end' in progress) return progress.end;
     const { wait } = progress;
-    if (wait !== '' && wait !== told) io.print(`waiting: ${wait}\n`);
+    if (wait !== '' && wait !== printed) io.print(`waiting: ${wait}\n`);
     // A step may take hours. Only a wait can last too long.
-    if (wait === '' || wait !== told) since = env.clock.monotonic();
-    told = wait;
+    if (wait === '' || wait !== printed) since = env.clock.monotonic();
+    printed = wait;
     if (env.clock.monotonic() - since > MAX_WAIT_MS) {
       io.warn(`Given up after ${MAX_WAIT_MS / 60_000} minutes: ${wait}. The same command goes on.\n`);
       return undefined;

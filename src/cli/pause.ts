@@ -50,10 +50,10 @@ async function readMasterClock(env: Env, dataDir: string): Promise<MasterClock> 
   const address = primaryIps.get(master);
   if (address === undefined) return { kind: 'unknown', text: `ssconf has no address for ${master}` };
   const { askClock } = await import('../ganeti/noded.ts');
-  const said = await askClock(env, dataDir, address);
-  return said.kind === 'ok'
-    ? { kind: 'known', master, skewMs: said.clockMs }
-    : { kind: 'unknown', text: `noded on ${master}: ${said.message}` };
+  const answer = await askClock(env, dataDir, address);
+  return answer.kind === 'ok'
+    ? { kind: 'known', master, skewMs: answer.clockMs }
+    : { kind: 'unknown', text: `noded on ${master}: ${answer.message}` };
 }
 
 /** Current time on the master, or on this host if the master's clock is unknown. */

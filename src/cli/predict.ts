@@ -19,8 +19,8 @@ import { EVENT_LOG_FILE } from '../env/paths.ts';
 import { observeForCommand } from '../observe/cluster.ts';
 import { findOwnName } from '../observe/self.ts';
 import { setProperty } from '../pacemaker/cib.ts';
-import { type PredictedStep, predictSteps } from '../simulate/forecast.ts';
 import { copyLiveCluster } from '../simulate/live-cluster.ts';
+import { type PredictedStep, predictSteps } from '../simulate/prediction.ts';
 import { SCENARIO_START_MS } from '../simulate/process.ts';
 import { runScenario, type Scenario } from '../simulate/scenario.ts';
 import type { ScenarioCommand, SimCluster } from '../simulate/scenario-cluster.ts';
@@ -143,7 +143,7 @@ function shiftOverrides(overrides: Overrides, nowMs: number, shiftMs: number): S
   if (overrides.kind === 'unknown') return { pauses: [], releases: [], upstream: false };
   const sinceMs = nowMs + shiftMs;
   const active = activePauses(overrides.pauses, nowMs);
-  const released = nodesWithLiftedLimit(overrides, nowMs);
+  const exempt = nodesWithLiftedLimit(overrides, nowMs);
   return {
     pauses: active
       .filter(({ id }) => id !== UPSTREAM_PAUSE_FILE)
@@ -154,7 +154,7 @@ function shiftOverrides(overrides: Overrides, nowMs: number, shiftMs: number): S
           untilMs === undefined ? why : formatOverride({ untilMs: untilMs + shiftMs, sinceMs, who, why }),
       })),
     releases: overrides.releases
-      .filter(({ node }) => released.has(node))
+      .filter(({ node }) => exempt.has(node))
       .map(({ node, who, untilMs }) => ({
         name: liftedLimitProperty(node),
         value: formatOverride({ untilMs: untilMs + shiftMs, sinceMs, who, why: '' }),
@@ -233,11 +233,14 @@ export function makeTimeConverter(shiftMs: number, pauses: readonly Pause[]): (t
     if (pause.untilMs === undefined) return [];
     // Pacemaker's configuration stores the end of a pause in whole seconds.
     const untilMs = Math.floor((pause.untilMs + shiftMs) / 1000) * 1000;
-    return [{ inStory: pauseText([{ ...pause, untilMs }]), real: pauseText([pause]) }];
+    return [{ inScenario: pauseText([{ ...pause, untilMs }]), real: pauseText([pause]) }];
   });
   return (text) => {
-    const told = ends.reduce((before, { inStory, real }) => before.replaceAll(inStory, () => real), text);
-    return told
+    const converted = ends.reduce(
+      (before, { inScenario, real }) => before.replaceAll(inScenario, () => real),
+      text,
+    );
+    return converted
       .replace(TIMESTAMP, (timestamp) => {
         const real = new Date(Date.parse(timestamp) - shiftMs).toISOString();
         return timestamp.includes('.') ? real : `${real.slice(0, 19)}Z`;
@@ -267,7 +270,7 @@ export interface Prediction {
 }
 
 type PredictionResult =
-  | { readonly kind: 'foreseen'; readonly prediction: Prediction }
+  | { readonly kind: 'predicted'; readonly prediction: Prediction }
   | { readonly kind: 'refused'; readonly message: string };
 
 const FAILS_AFTER_MS = 10_000;
@@ -345,7 +348,7 @@ async function runPrediction(
     offline: ended.filter(({ offline }) => offline).map(({ name }) => name),
     drained: ended.filter(({ drained }) => drained).map(({ name }) => name),
   };
-  return { kind: 'foreseen', prediction: { failing, assumed, steps, end } };
+  return { kind: 'predicted', prediction: { failing, assumed, steps, end } };
 }
 
 type ResolvedNodes = { readonly kind: 'named'; readonly failing: readonly string[] };

@@ -14,7 +14,7 @@ import type {
 import { observeRepairs, type Refusal, type RepairRequest } from '../repair/pass.ts';
 import type { RoundReport, RoundWatcher } from '../repair/round.ts';
 import { type RepairOutcome, readRepairTagState } from '../repair/tags.ts';
-import { describeWait, HEALTH_STATES, OUTCOME_TEXTS, STATE_TEXTS } from '../repair/words.ts';
+import { describeWait, HEALTH_STATES, OUTCOME_TEXTS, STATE_TEXTS } from '../repair/texts.ts';
 import {
   type CommandIo,
   dataDirOption,
@@ -37,7 +37,7 @@ import {
   REPAIR_USAGE_ERROR,
   sourceText,
   submittedText,
-} from './words.ts';
+} from './texts.ts';
 
 /** Output of `gnt-ha repair status`. This is also its JSON format. */
 export interface RepairView {
@@ -189,8 +189,8 @@ function stopText({ stopped }: RepairView): readonly string[] {
 }
 
 function countsText(counts: RepairView['counts']): string {
-  const told = HEALTH_STATES.filter((state) => counts[state] > 0);
-  return `instances: ${told.map((state) => `${counts[state]} ${STATE_TEXTS[state]}`).join(', ') || 'none'}`;
+  const shown = HEALTH_STATES.filter((state) => counts[state] > 0);
+  return `instances: ${shown.map((state) => `${counts[state]} ${STATE_TEXTS[state]}`).join(', ') || 'none'}`;
 }
 
 function endedSuspensions({ expired }: RepairView): readonly string[] {
@@ -253,10 +253,10 @@ function actionLines({ instance, policy, waitsFor, because, next }: InstanceView
   ];
 }
 
-/** What a round did, and the state after it. `told`: its actions were already printed line by line. */
-function roundText({ submitted, ended }: RoundReport, view: RepairView, told: boolean): string {
+/** What a round did, and the state after it. `shown`: its actions were already printed line by line. */
+function roundText({ submitted, ended }: RoundReport, view: RepairView, shown: boolean): string {
   const done = [...submitted.flatMap((one) => submittedText(one) ?? []), ...ended.map(endedText)];
-  const lines = done.length === 0 ? ['Nothing to do.'] : told ? [] : done;
+  const lines = done.length === 0 ? ['Nothing to do.'] : shown ? [] : done;
   return `${[...lines, ''].map((line) => `${line}\n`).join('')}${repairStatusText(view)}`;
 }
 
@@ -303,7 +303,7 @@ export const repairCommand: Subcommand = {
     if (options.dryRun === true) return await dryRun(request, options, io);
     return options.watch === true
       ? await watchRound(request, options, io)
-      : await told(request, await runRound(request), options, io);
+      : await printRound(request, await runRound(request), options, io);
   },
 };
 
@@ -331,16 +331,16 @@ async function runRound(request: RepairRequest, follow?: RoundWatcher): Promise<
 async function watchRound(request: RepairRequest, options: Options, io: CommandIo): Promise<number> {
   const json = options.output === 'json';
   const follow: RoundWatcher = {
-    tell: (event) => {
+    onProgress: (event) => {
       const line = json ? eventJson(event) : eventText(event);
       if (line !== undefined) io.print(json ? line : `${line}\n`);
     },
     stopped: io.interrupted(),
   };
-  return await told(request, await runRound(request, follow), options, io);
+  return await printRound(request, await runRound(request, follow), options, io);
 }
 
-async function told(
+async function printRound(
   request: RepairRequest,
   round: RoundReport | Refusal,
   { output, watch = false }: Options,
@@ -350,8 +350,8 @@ async function told(
   const { submitted, failures, ended, left } = round;
   const view = left ? await queryView(request, round) : repairView(round.plan, round.facts);
   if (output === 'json') {
-    const whole = { dryRun: false, submitted, failures, ended, left, ...view };
-    io.print(`${JSON.stringify(whole, null, watch ? 0 : 2)}\n`);
+    const complete = { dryRun: false, submitted, failures, ended, left, ...view };
+    io.print(`${JSON.stringify(complete, null, watch ? 0 : 2)}\n`);
   } else io.print(roundText(round, view, watch));
   for (const one of watch ? [] : failures) io.warn(`${notSubmittedText(one)}\n`);
   if (left) io.warn(ongoingJobsText(view));

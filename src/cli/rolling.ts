@@ -116,22 +116,22 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
 }
 
 /** A node that shuts down answers for some seconds more. */
-const STEADY_MS = 30_000;
+const HEALTHY_MS = 30_000;
 
 /** Waits until the node has worked for half a minute. Returns its boot, or undefined if this takes too long. */
 async function waitUntilBack(session: Session, ssconf: Ssconf, node: string): Promise<string | undefined> {
   const { clock } = session.env;
-  let steady: { readonly boot: string; readonly since: number } | undefined;
+  let healthy: { readonly boot: string; readonly since: number } | undefined;
   return await repeat(session, async () => {
     const problem = await findNodeProblem(session, ssconf, node);
     const boot = problem === undefined ? await readBoot(session, ssconf, node) : undefined;
     if (boot === undefined) {
-      steady = undefined;
+      healthy = undefined;
       return { wait: `${node} has to be back` };
     }
-    if (steady?.boot !== boot) steady = { boot, since: clock.monotonic() };
-    return clock.monotonic() - steady.since < STEADY_MS
-      ? { wait: `${node} has to work for ${STEADY_MS / 1_000} s` }
+    if (healthy?.boot !== boot) healthy = { boot, since: clock.monotonic() };
+    return clock.monotonic() - healthy.since < HEALTHY_MS
+      ? { wait: `${node} has to work for ${HEALTHY_MS / 1_000} s` }
       : { end: boot };
   });
 }

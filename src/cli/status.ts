@@ -24,8 +24,8 @@ import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
 import { type RepairCounts, type RepairState, readRepairState } from '../state/repair-state.ts';
 import { type DecisionJson, evidenceAbout, type Inspection, inspect, toDecisionJson } from './inspection.ts';
 import { formatSection, formatTable, outputOption, resourceDirs, type Subcommand } from './shared.ts';
+import { entryText } from './texts.ts';
 import { decisionText } from './why.ts';
-import { entryText } from './words.ts';
 
 /** `acting`: a job is unfinished, or these agents are about to act. */
 type Health = 'healthy' | 'degraded' | 'acting' | 'unknown';
@@ -137,8 +137,8 @@ function repairsStatus({ atMs, open, counts, incidents }: RepairState): RepairsS
 }
 
 function repairsText({ open, counts }: RepairsStatus): string {
-  const told = Object.entries(counts).flatMap(([name, count]) => (count > 0 ? [`${count} ${name}`] : []));
-  return `${told.join(', ') || 'nothing to repair'}${open ? ', under way' : ''}`;
+  const parts = Object.entries(counts).flatMap(([name, count]) => (count > 0 ? [`${count} ${name}`] : []));
+  return `${parts.join(', ') || 'nothing to repair'}${open ? ', under way' : ''}`;
 }
 
 /** Output of `gnt-ha status`. This is also its JSON format. Null means unknown. */
@@ -363,11 +363,11 @@ function masterText({ ganeti, pacemaker, agree }: Status['master']): string {
 }
 
 function limitText({ slots, taken, windowMs, massFailure }: LimitStatus): string {
-  const who = taken.length === 0 ? '' : ` (${taken.join(', ')})`;
+  const nodesText = taken.length === 0 ? '' : ` (${taken.join(', ')})`;
   const massFailureText = { none: '', on: '; more nodes failed than that', over: '; after a mass failure' }[
     massFailure
   ];
-  return `${taken.length} of ${slots} slots used${who} in ${windowMs / 60_000} minutes${massFailureText}`;
+  return `${taken.length} of ${slots} slots used${nodesText} in ${windowMs / 60_000} minutes${massFailureText}`;
 }
 
 function jobsText(jobs: Status['jobs']): string {

@@ -10,7 +10,7 @@ import type { LogEntry } from '../state/event-log.ts';
 import { type DecisionJson, evidenceAbout, type Inspection, inspect, toDecisionJson } from './inspection.ts';
 import { formatTime, outputOption, resourceDirs, type Subcommand } from './shared.ts';
 import { readSnapshotFile } from './snapshot.ts';
-import { entryText, isAbout } from './words.ts';
+import { entryText, isAbout } from './texts.ts';
 
 /** What would change the decision about a rejoined node that is offline in Ganeti. */
 export const CHANGES_READMIT: Readonly<Record<ReadmitRule, string>> = {

@@ -51,7 +51,7 @@ export function observationsOf(
 }
 
 /** The facts of one observation of the cluster. */
-export interface Snapshot {
+export interface FencingSnapshot {
   readonly nodes: readonly SeenNode[];
   readonly fenceEvents: readonly SeenEvent[];
   /** If false, an empty `fenceEvents` does not mean that no node was fenced. */
@@ -204,7 +204,7 @@ const MAX_BASELINE_EVENTS = 600;
  */
 export function addObservation(
   previous: Observations | undefined,
-  snapshot: Snapshot,
+  snapshot: FencingSnapshot,
   nowMs: number,
 ): Observations {
   const seenNames = snapshot.nodes.map(({ name }) => name).filter((name) => name !== '');
@@ -219,7 +219,7 @@ export function addObservation(
 /** `unclear` if Pacemaker does not list the node, or Corosync did not answer. */
 type Presence = 'member' | 'absent' | 'unclear';
 
-function presenceOf(name: string, snapshot: Snapshot): Presence {
+function presenceOf(name: string, snapshot: FencingSnapshot): Presence {
   const seen = snapshot.nodes.find((node) => node.name === name);
   const inCorosync = snapshot.corosyncMembers?.includes(name);
   if (seen?.online === true || seen?.pending === true || inCorosync === true) return 'member';
@@ -233,7 +233,7 @@ function presenceOf(name: string, snapshot: Snapshot): Presence {
  */
 function updateWithoutHistory(
   previous: Observations | undefined,
-  snapshot: Snapshot,
+  snapshot: FencingSnapshot,
   nowMs: number,
 ): Observations {
   if (previous === undefined) return { version: 1, atMs: nowMs, nodes: {} };
@@ -247,7 +247,7 @@ function updateWithoutHistory(
 function updateNode(
   name: string,
   previous: Observations | undefined,
-  snapshot: Snapshot,
+  snapshot: FencingSnapshot,
   nowMs: number,
 ): NodeObservations {
   const memory = observationsOf(previous, name);

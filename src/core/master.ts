@@ -4,19 +4,19 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 /** What another master candidate answered. */
 export interface PeerAnswer {
   /** Node name of the candidate. */
-  readonly voter: string;
-  readonly says: CandidateReport;
+  readonly peer: string;
+  readonly report: CandidateReport;
 }
 
 /** What this node knows about the master, and the answers to compare it with. */
 export interface PeerAgreementInput {
   readonly me: string;
   /** Content of this node's ssconf_master_node. */
-  readonly claimedMaster: string;
+  readonly ssconfMaster: string;
   /** Serial of this node's own configuration; undefined if it is missing or unreadable. */
   readonly mySerial: number | undefined;
   /** An answer of this node itself is ignored. */
-  readonly votes: readonly PeerAnswer[];
+  readonly peerAnswers: readonly PeerAnswer[];
 }
 
 export type PeerAgreement =
@@ -43,7 +43,7 @@ export type PeerAgreement =
     };
 
 interface MasterReport {
-  readonly voter: string;
+  readonly peer: string;
   readonly master: string;
   readonly serial: number;
 }
@@ -55,22 +55,22 @@ interface MasterReport {
  * older configurations.
  */
 export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
-  const others = input.votes.filter(({ voter }) => voter !== input.me);
-  const answers = others.flatMap(({ voter, says }) =>
-    says.kind === 'answered' ? [{ voter, master: says.master, serial: says.serial }] : [],
+  const others = input.peerAnswers.filter(({ peer }) => peer !== input.me);
+  const answers = others.flatMap(({ peer, report }) =>
+    report.kind === 'answered' ? [{ peer, master: report.master, serial: report.serial }] : [],
   );
-  const agreeing = answers.filter(({ master }) => master === input.claimedMaster);
-  const objecting = answers.filter(({ master }) => master !== input.claimedMaster);
+  const agreeing = answers.filter(({ master }) => master === input.ssconfMaster);
+  const objecting = answers.filter(({ master }) => master !== input.ssconfMaster);
   const confirming = candidatesOf(agreeing);
   const contradicting = candidatesOf(objecting);
   // This node counts too, unless it cannot read its configuration. Otherwise an old master that rejoins a cluster of
-  // two candidates would outvote the real one.
-  const believing = agreeing.length + (input.mySerial === undefined ? 0 : 1);
-  const newestBelief = Math.max(input.mySerial ?? -1, ...agreeing.map(({ serial }) => serial));
+  // two candidates would win against the real one.
+  const supporting = agreeing.length + (input.mySerial === undefined ? 0 : 1);
+  const newestSupporting = Math.max(input.mySerial ?? -1, ...agreeing.map(({ serial }) => serial));
 
   const newest = newestOf(objecting);
-  const newer = objecting.filter(({ serial }) => serial > newestBelief);
-  if (newest !== undefined && newer.length > 0 && believing > 0) {
+  const newer = objecting.filter(({ serial }) => serial > newestSupporting);
+  if (newest !== undefined && newer.length > 0 && supporting > 0) {
     const { master, serial } = newest;
     return {
       kind: 'contradicted',
@@ -84,13 +84,13 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   // True if all contradicting configurations are older than this node's. Their nodes may not know yet about a
   // failover to this node.
   const lagging = newest !== undefined && input.mySerial !== undefined && newest.serial < input.mySerial;
-  if (newest !== undefined && objecting.length > believing && !lagging) {
+  if (newest !== undefined && objecting.length > supporting && !lagging) {
     const { master, serial } = newest;
     return { kind: 'contradicted', why: 'majority', confirming, contradicting, master, serial };
   }
-  if (agreeing.length > 0 && believing > objecting.length)
+  if (agreeing.length > 0 && supporting > objecting.length)
     return { kind: 'confirmed', confirming, contradicting };
-  const silent = others.filter(({ says }) => says.kind !== 'answered').map(({ voter }) => voter);
+  const silent = others.filter(({ report }) => report.kind !== 'answered').map(({ peer }) => peer);
   return { kind: 'undecided', confirming, contradicting, silent };
 }
 
@@ -101,11 +101,11 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
 export function findNewerConfigurations(
   mySerial: number,
   me: string,
-  votes: readonly PeerAnswer[],
+  peerAnswers: readonly PeerAnswer[],
 ): readonly MasterReport[] {
-  return votes.flatMap(({ voter, says }) =>
-    voter !== me && says.kind === 'answered' && says.serial > mySerial
-      ? [{ voter, master: says.master, serial: says.serial }]
+  return peerAnswers.flatMap(({ peer, report }) =>
+    peer !== me && report.kind === 'answered' && report.serial > mySerial
+      ? [{ peer, master: report.master, serial: report.serial }]
       : [],
   );
 }
@@ -117,13 +117,13 @@ export function findNewerConfigurations(
 export function findNewestConfiguration(
   mySerial: number | undefined,
   me: string,
-  votes: readonly PeerAnswer[],
-): { readonly voter: string; readonly what: string } | undefined {
-  const newest = newestOf(findNewerConfigurations(mySerial ?? Number.NEGATIVE_INFINITY, me, votes));
+  peerAnswers: readonly PeerAnswer[],
+): { readonly peer: string; readonly what: string } | undefined {
+  const newest = newestOf(findNewerConfigurations(mySerial ?? Number.NEGATIVE_INFINITY, me, peerAnswers));
   if (newest === undefined) return undefined;
-  const { voter, serial } = newest;
-  const what = `${voter} has a newer configuration (serial ${serial}, here ${mySerial ?? 'unreadable'})`;
-  return { voter, what };
+  const { peer, serial } = newest;
+  const what = `${peer} has a newer configuration (serial ${serial}, here ${mySerial ?? 'unreadable'})`;
+  return { peer, what };
 }
 
 /**
@@ -140,7 +140,7 @@ function newestOf(answers: readonly MasterReport[]): MasterReport | undefined {
 }
 
 function candidatesOf(answers: readonly MasterReport[]): readonly string[] {
-  return answers.map(({ voter }) => voter);
+  return answers.map(({ peer }) => peer);
 }
 
 /** For example: "h1, h2 name h3". */
@@ -158,7 +158,7 @@ export function masterReportText({
  * What is known about the master, on a node that ssconf names as master. ssconf is not enough: if a failover happened
  * while this node was down, its ssconf still names itself (Ganeti issue 1018). Missing fields were not asked yet.
  */
-export interface MasterFacts {
+export interface RoleFacts {
   readonly me: string;
   readonly ssconf: Pick<Ssconf, 'masterNode' | 'masterCandidates' | 'nodeList' | 'offlineNodes'>;
   /** luxid alone is not enough to confirm the role: noded of all nodes is asked too. */
@@ -203,21 +203,26 @@ type MasterDecision = RoleCheck | { readonly kind: 'ask'; readonly question: Mas
  * Decides whether this node is really the master. The other candidates decide, or else a working luxid, because it has
  * won Ganeti's vote. Pure: if an answer is missing, it returns the question.
  */
-export function checkMasterRole(facts: MasterFacts): MasterDecision {
+export function checkMasterRole(facts: RoleFacts): MasterDecision {
   const { me, ssconf, mySerial, candidates, luxid } = facts;
-  const votes = checkPeerAgreement({ me, claimedMaster: ssconf.masterNode, mySerial, votes: candidates });
+  const agreement = checkPeerAgreement({
+    me,
+    ssconfMaster: ssconf.masterNode,
+    mySerial,
+    peerAnswers: candidates,
+  });
   const recent =
-    votes.kind === 'contradicted' || facts.hasLuxidProcess ? undefined : checkRecentCandidates(facts);
+    agreement.kind === 'contradicted' || facts.hasLuxidProcess ? undefined : checkRecentCandidates(facts);
   if (recent !== undefined) return recent;
-  if (votes.kind === 'confirmed')
-    return { kind: 'confirmed', by: `the votes of ${votes.confirming.join(', ')}` };
+  if (agreement.kind === 'confirmed')
+    return { kind: 'confirmed', by: `the votes of ${agreement.confirming.join(', ')}` };
   if (ssconf.masterCandidates.length <= 1) return { kind: 'confirmed', by: 'being the only candidate' };
   if (luxid === undefined) return { kind: 'ask', question: 'luxid' };
   const luxidWorks = luxid.masterNode === me;
-  if (votes.kind === 'contradicted') return checkContradiction(votes, luxidWorks, facts);
-  if (luxidWorks) return facts.thorough ? checkLuxid(votes, facts) : CONFIRMED_BY_LUXID;
+  if (agreement.kind === 'contradicted') return checkContradiction(agreement, luxidWorks, facts);
+  if (luxidWorks) return facts.thorough ? checkLuxid(agreement, facts) : CONFIRMED_BY_LUXID;
   const silent =
-    votes.silent.length === 0 ? 'the votes are equal' : `no answer from ${votes.silent.join(', ')}`;
+    agreement.silent.length === 0 ? 'the votes are equal' : `no answer from ${agreement.silent.join(', ')}`;
   const here =
     luxid.masterNode === undefined ? 'no luxid answers here' : `luxid here names ${luxid.masterNode}`;
   return { kind: 'doubtful', message: `${silent}, and ${here}` };
@@ -233,7 +238,7 @@ export function findPossibleCandidates({
   nodeList,
   masterCandidates,
   offlineNodes,
-}: MasterFacts['ssconf']): readonly string[] {
+}: RoleFacts['ssconf']): readonly string[] {
   return nodeList.filter((node) => !masterCandidates.includes(node) && !offlineNodes.includes(node));
 }
 
@@ -242,14 +247,14 @@ export function findPossibleCandidates({
  * each other, and only these nodes know that the role has moved. A node is ignored if its noded names this node:
  * former candidates keep an old copy of the configuration.
  */
-function checkRecentCandidates(facts: MasterFacts): MasterDecision | undefined {
+function checkRecentCandidates(facts: RoleFacts): MasterDecision | undefined {
   const { me, ssconf, mySerial, recentCandidates, noded } = facts;
   if (mySerial === undefined || findPossibleCandidates(ssconf).length === 0) return undefined;
   if (recentCandidates === undefined) return { kind: 'ask', question: 'recent-candidates' };
   const newer = findNewerConfigurations(mySerial, me, recentCandidates).filter(({ master }) => master !== me);
   if (newer.length === 0) return undefined;
   if (noded === undefined) return { kind: 'ask', question: 'noded' };
-  const against = newer.filter(({ voter }) => noded.get(voter) !== me);
+  const against = newer.filter(({ peer }) => noded.get(peer) !== me);
   const newest = newestOf(against);
   if (newest === undefined) return undefined;
   return {
@@ -264,17 +269,17 @@ function checkRecentCandidates(facts: MasterFacts): MasterDecision | undefined {
  * confirms this node, unless most nodes name it.
  */
 function checkContradiction(
-  votes: Extract<PeerAgreement, { kind: 'contradicted' }>,
+  agreement: Extract<PeerAgreement, { kind: 'contradicted' }>,
   luxidWorks: boolean,
-  { ssconf, noded }: MasterFacts,
+  { ssconf, noded }: RoleFacts,
 ): MasterDecision {
-  const { contradicting, master } = votes;
+  const { contradicting, master } = agreement;
   const isSelfProclaimed = contradicting.length === 1 && contradicting[0] === master;
   if (isSelfProclaimed && noded === undefined) return { kind: 'ask', question: 'noded' };
   const isSingleObjector =
     isSelfProclaimed && noded !== undefined && majorityMaster(noded, ssconf.nodeList.length) !== master;
-  if (luxidWorks && isSingleObjector && votes.confirming.length > 0) return CONFIRMED_BY_LUXID;
-  const hasOlderConfiguration = votes.why === 'newer-configuration';
+  if (luxidWorks && isSingleObjector && agreement.confirming.length > 0) return CONFIRMED_BY_LUXID;
+  const hasOlderConfiguration = agreement.why === 'newer-configuration';
   return {
     ...{ kind: 'contradicted', by: contradicting, master },
     ...{ luxidWorks, isSingleObjector, hasOlderConfiguration },
@@ -286,20 +291,20 @@ function checkContradiction(
  * since. ConfD does not show this if the clocks differ by more than 300 s (CONFD_MAX_CLOCK_SKEW), but noded does.
  */
 function checkLuxid(
-  votes: Extract<PeerAgreement, { kind: 'undecided' }>,
-  { me, ssconf, noded }: MasterFacts,
+  agreement: Extract<PeerAgreement, { kind: 'undecided' }>,
+  { me, ssconf, noded }: RoleFacts,
 ): MasterDecision {
   if (noded === undefined) return { kind: 'ask', question: 'noded' };
-  const most = majorityMaster(noded, ssconf.nodeList.length);
-  if (most === me) return CONFIRMED_BY_LUXID;
+  const majority = majorityMaster(noded, ssconf.nodeList.length);
+  if (majority === me) return CONFIRMED_BY_LUXID;
   const against =
-    outvotedBy(votes, noded, ssconf.masterNode) ??
-    (most === undefined ? undefined : { by: ['the vote of most nodes'], master: most });
+    findOtherMajority(agreement, noded, ssconf.masterNode) ??
+    (majority === undefined ? undefined : { by: ['the vote of most nodes'], master: majority });
   // The other master must name itself. If it has answered over ConfD, it is not believed either: a newer configuration
   // would have decided the vote.
   if (
     against === undefined ||
-    votes.contradicting.includes(against.master) ||
+    agreement.contradicting.includes(against.master) ||
     noded.get(against.master) !== against.master
   )
     return CONFIRMED_BY_LUXID;
@@ -313,7 +318,7 @@ function checkLuxid(
  * Returns the other master if more candidates name it than this node, which votes for itself. Only the number of votes
  * counts, because noded reports no serial.
  */
-function outvotedBy(
+function findOtherMajority(
   { silent, confirming, contradicting }: Extract<PeerAgreement, { kind: 'undecided' }>,
   noded: ReadonlyMap<string, string | undefined>,
   masterNode: string,

@@ -85,8 +85,8 @@ export interface NodesWithoutVote {
 
 /** The answers of one node. */
 export interface VoterReport {
-  readonly voter: string;
-  readonly says: PeerAnswer['says'];
+  readonly peer: string;
+  readonly report: PeerAnswer['report'];
   /** The master that its noded names. */
   readonly noded: MasterAnswer;
 }
@@ -112,22 +112,22 @@ export function findObjection(
   const inService = absent.filter((node) => !offlineNodes.includes(node));
   const newest = findNewestConfiguration(mySerial, me, peerReports);
   if (newest !== undefined) {
-    const { voter, what } = newest;
+    const { peer, what } = newest;
     // An offline node must not take the role. It may be an old master, with changes that reached no other node.
-    const remedy = inService.includes(voter) ? `Let ${voter} take the role.` : BRING_NEWEST;
+    const remedy = inService.includes(peer) ? `Let ${peer} take the role.` : BRING_NEWEST;
     return { code: 'GNH103', what, remedy };
   }
   for (const peerReport of peerReports) {
-    const isOfflineMember = offlineMembers.includes(peerReport.voter);
+    const isOfflineMember = offlineMembers.includes(peerReport.peer);
     const what = isOfflineMember
       ? checkOfflineMember(peerReport, me, living)
       : checkAbsentNode(peerReport, inService);
-    const remedy = inService.includes(peerReport.voter)
-      ? `Start Pacemaker on ${peerReport.voter}.`
+    const remedy = inService.includes(peerReport.peer)
+      ? `Start Pacemaker on ${peerReport.peer}.`
       : BRING_NEWEST;
     if (what !== undefined) return { code: 'GNH105', what, remedy };
   }
-  const offlineReports = peerReports.filter(({ voter }) => !inService.includes(voter));
+  const offlineReports = peerReports.filter(({ peer }) => !inService.includes(peer));
   const what = findPossibleWinner(offlineReports, nodeList.length, me);
   return what === undefined ? undefined : { code: 'GNH105', what, remedy: BRING_NEWEST };
 }
@@ -137,16 +137,16 @@ export function findObjection(
  * noded names this node or a dead node.
  */
 function checkOfflineMember(
-  { voter, says, noded }: VoterReport,
+  { peer, report, noded }: VoterReport,
   me: string,
   living: ReadonlySet<string>,
 ): string | undefined {
-  if (says.kind === 'answered') return undefined;
-  if (noded.kind !== 'names') return `${voter} does not report which node is master`;
+  if (report.kind === 'answered') return undefined;
+  if (noded.kind !== 'names') return `${peer} does not report which node is master`;
   const { master } = noded;
-  const works = master === voter || living.has(master);
+  const works = master === peer || living.has(master);
   return master !== me && works
-    ? `${voter} names ${master} as master, but does not report its serial`
+    ? `${peer} names ${master} as master, but does not report its serial`
     : undefined;
 }
 
@@ -156,22 +156,22 @@ function checkOfflineMember(
  * while isolated. The refusal of an offline node proves nothing: it knows only its old files.
  */
 function checkAbsentNode(peerReport: VoterReport, inService: readonly string[]): string | undefined {
-  const { voter, says, noded } = peerReport;
-  const isInService = inService.includes(voter);
-  const hasAnswered = says.kind === 'answered';
+  const { peer, report, noded } = peerReport;
+  const isInService = inService.includes(peer);
+  const hasAnswered = report.kind === 'answered';
   if (hasAnswered && !isInService) return undefined;
   const master = masterNamedIn(peerReport);
-  if (master === voter) return `${voter} is not a member, and names itself as master`;
+  if (master === peer) return `${peer} is not a member, and names itself as master`;
   if (master !== undefined && inService.includes(master))
-    return `${voter} is not a member, and names ${master} as master`;
+    return `${peer} is not a member, and names ${master} as master`;
   return noded.kind === 'refuses' && isInService && !hasAnswered
-    ? `${voter} is not a member but answers, and does not accept this node as a candidate`
+    ? `${peer} is not a member but answers, and does not accept this node as a candidate`
     : undefined;
 }
 
-function masterNamedIn({ says, noded }: VoterReport): string | undefined {
+function masterNamedIn({ report, noded }: VoterReport): string | undefined {
   if (noded.kind === 'names') return noded.master;
-  return says.kind === 'answered' ? says.master : undefined;
+  return report.kind === 'answered' ? report.master : undefined;
 }
 
 /**
@@ -186,8 +186,8 @@ function findPossibleWinner(
   for (const other of new Set(peerReports.map(masterNamedIn))) {
     if (other === undefined || other === me) continue;
     const voters = peerReports
-      .filter((peerReport) => masterNamedIn(peerReport) === other && peerReport.voter !== other)
-      .map(({ voter }) => voter);
+      .filter((peerReport) => masterNamedIn(peerReport) === other && peerReport.peer !== other)
+      .map(({ peer }) => peer);
     if (canWinVote(all, voters.length + 1))
       return `${other} would win Ganeti's vote when it boots: ${masterReportText({ by: voters, master: other })} as master`;
   }

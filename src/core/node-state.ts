@@ -372,10 +372,10 @@ interface NodeAnswer {
  */
 export function applyNetworkAnswers(
   states: readonly ObservedNodeState[],
-  words: readonly NodeAnswer[],
+  nodeAnswers: readonly NodeAnswer[],
 ): readonly ObservedNodeState[] {
   return states.map((state) => {
-    const answers = words.find(({ node }) => node === state.node)?.answers;
+    const answers = nodeAnswers.find(({ node }) => node === state.node)?.answers;
     const isWrong =
       (state.state === 'fenced' && answers === true) ||
       (state.state === 'lost' && (answers === true || answers === 'stranger'));

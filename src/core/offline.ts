@@ -49,15 +49,15 @@ type Wanted = Extract<OfflineDecision, { kind: 'offline' }>;
  */
 function applyLimits(decisions: readonly OfflineDecision[], input: OfflineInput): readonly OfflineDecision[] {
   const wanted = decisions.filter((one) => one.kind === 'offline');
-  const allotted = new Map(selectWithinLimits(wanted, input).map((one) => [one.node, one]));
-  return decisions.map((one) => allotted.get(one.node) ?? one);
+  const selected = new Map(selectWithinLimits(wanted, input).map((one) => [one.node, one]));
+  return decisions.map((one) => selected.get(one.node) ?? one);
 }
 
 function selectWithinLimits(wanted: readonly Wanted[], input: OfflineInput): readonly OfflineDecision[] {
   const forbidden = blockedByPause(input);
   if (forbidden !== undefined) return wanted.map((one) => blockOffline(one, forbidden.rule, forbidden.text));
-  const released = nodesWithLiftedLimit(input.overrides, input.nowMs);
-  const rank = ({ node }: Wanted): number => (released.has(node) ? 0 : input.retries.includes(node) ? 1 : 2);
+  const exempt = nodesWithLiftedLimit(input.overrides, input.nowMs);
+  const rank = ({ node }: Wanted): number => (exempt.has(node) ? 0 : input.retries.includes(node) ? 1 : 2);
   const taken = takenSlots(input);
   const slots = slotsOf(input);
   const unfinished = [...input.beingMarked];

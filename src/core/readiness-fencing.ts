@@ -27,7 +27,7 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
   'fencing-device': (facts) => withFencing(facts, findDevices),
   'fencing-elsewhere': (facts) => withFencing(facts, findOtherUsers),
   'fencing-answer': (facts) => withFencing(facts, findSilentDevices),
-  'fencing-last': (facts) => withFencing(facts, judgeLastFencing),
+  'fencing-last': (facts) => withFencing(facts, assessLastFencing),
 };
 
 interface FencingFacts {
@@ -39,7 +39,7 @@ interface FencingFacts {
   readonly bans: readonly { readonly resource: string; readonly node: string; readonly kind: string }[];
 }
 
-function withFencing(facts: ReadinessFacts, judge: (facts: FencingFacts) => Finding): Finding {
+function withFencing(facts: ReadinessFacts, assess: (facts: FencingFacts) => Finding): Finding {
   const { fencing, setup, placement, snapshot } = facts;
   const { answer } = snapshot.cluster;
   if (answer.kind === 'unavailable' || placement === undefined) return pacemakerSilent(facts);
@@ -49,7 +49,7 @@ function withFencing(facts: ReadinessFacts, judge: (facts: FencingFacts) => Find
   const nodes = answer.state.nodes
     .filter(({ type }) => type === 'member' || type === 'remote')
     .map(({ name }) => name);
-  return judge({ state: answer.state, setup, report: fencing.report, nodes, bans: placement.bans });
+  return assess({ state: answer.state, setup, report: fencing.report, nodes, bans: placement.bans });
 }
 
 /**
@@ -130,7 +130,7 @@ export function findLastFencing(
 }
 
 /** Pacemaker forgets its fencing history when the whole cluster stops. So a node without an entry is no problem. */
-function judgeLastFencing({ state, nodes }: FencingFacts): Finding {
+function assessLastFencing({ state, nodes }: FencingFacts): Finding {
   if (!state.fenceHistoryKnown)
     return unknown('the fencing history is not known', 'See: stonith_admin -H "*"');
   const last = nodes.flatMap((node) => findLastFencing(state, node) ?? []);

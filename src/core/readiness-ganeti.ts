@@ -4,21 +4,21 @@ import { failed, ok, unknown, warning } from './readiness-finding.ts';
 
 /** Would Ganeti accept the jobs after a failure, and have room for the instances? */
 export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
-  'job-queue': (facts) => onMaster(facts, judgeQueue),
-  'maintenance-daemon': (facts) => onMaster(facts, judgeDaemon),
-  room: (facts) => onMaster(facts, judgeRoom),
-  clocks: (facts) => onMaster(facts, judgeClocks),
-  certificates: judgeCertificates,
-  versions: (facts) => onMaster(facts, judgeVersions),
-  'drbd-split-brain': (facts) => onMaster(facts, judgeDrbd),
-  tags: judgeTags,
+  'job-queue': (facts) => onMaster(facts, assessQueue),
+  'maintenance-daemon': (facts) => onMaster(facts, assessDaemon),
+  room: (facts) => onMaster(facts, assessRoom),
+  clocks: (facts) => onMaster(facts, assessClocks),
+  certificates: assessCertificates,
+  versions: (facts) => onMaster(facts, assessVersions),
+  'drbd-split-brain': (facts) => onMaster(facts, assessDrbd),
+  tags: assessTags,
 };
 
 function onMaster(
   facts: ReadinessFacts,
-  judge: (master: MasterFacts, facts: ReadinessFacts) => Finding,
+  assess: (master: MasterFacts, facts: ReadinessFacts) => Finding,
 ): Finding | undefined {
-  return facts.master === undefined ? undefined : judge(facts.master, facts);
+  return facts.master === undefined ? undefined : assess(facts.master, facts);
 }
 
 const ASK_LUXID = 'See: gnt-cluster master-ping';
@@ -26,7 +26,7 @@ const ASK_LUXID = 'See: gnt-cluster master-ping';
 /** One slot for the job that marks the node offline, one for a job that already waits for that node. */
 const MIN_FREE_SLOTS = 2;
 
-function judgeQueue({ maxRunningJobs }: MasterFacts, { snapshot: { ganeti } }: ReadinessFacts): Finding {
+function assessQueue({ maxRunningJobs }: MasterFacts, { snapshot: { ganeti } }: ReadinessFacts): Finding {
   if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, ASK_LUXID);
   if (ganeti === undefined) return unknown('luxid does not list its jobs', ASK_LUXID);
   if (ganeti.queueDrained)
@@ -41,7 +41,7 @@ function judgeQueue({ maxRunningJobs }: MasterFacts, { snapshot: { ganeti } }: R
     : ok(`${free} of ${maxRunningJobs.value} job slots are free`);
 }
 
-function judgeDaemon({ maintenanceDaemon }: MasterFacts): Finding {
+function assessDaemon({ maintenanceDaemon }: MasterFacts): Finding {
   switch (maintenanceDaemon) {
     case 'runs':
       return ok('ganeti-maintd runs');
@@ -57,7 +57,7 @@ function judgeDaemon({ maintenanceDaemon }: MasterFacts): Finding {
   }
 }
 
-function judgeRoom({ withoutRoom }: MasterFacts): Finding {
+function assessRoom({ withoutRoom }: MasterFacts): Finding {
   if (withoutRoom.kind === 'unknown')
     return unknown(withoutRoom.message, 'Try it: hcheck -L --no-simulation');
   return withoutRoom.value === 0
@@ -74,7 +74,7 @@ const MAX_SKEW_MS = 150_000;
 /** No time server leaves so much, so it does not work. */
 const SUSPICIOUS_SKEW_MS = 10_000;
 
-function judgeClocks({ nodes }: MasterFacts): Finding {
+function assessClocks({ nodes }: MasterFacts): Finding {
   const { known, silent } = splitAnswers(nodes);
   const skewed = known.filter(([, { clockMs }]) => Math.abs(clockMs) > SUSPICIOUS_SKEW_MS);
   const [first] = skewed;
@@ -107,7 +107,7 @@ const DAY_MS = 86_400_000;
 const WARN_DAYS = 30;
 const FAIL_DAYS = 7;
 
-function judgeCertificates({ certificates, master, snapshot: { nowMs } }: ReadinessFacts): Finding {
+function assessCertificates({ certificates, master, snapshot: { nowMs } }: ReadinessFacts): Finding {
   const { known, silent } = splitAnswers(master?.nodes ?? new Map<string, Answer<NodeReport>>());
   const shared = certificates.flatMap(({ file, endsMs }) => {
     if (endsMs === undefined) return [];
@@ -128,9 +128,9 @@ function judgeCertificates({ certificates, master, snapshot: { nowMs } }: Readin
   );
   const bad = [...shared, ...own];
   if (bad.length > 0) {
-    const judge = bad.some(({ isUrgent }) => isUrgent) ? failed : warning;
+    const assess = bad.some(({ isUrgent }) => isUrgent) ? failed : warning;
     const options = new Set(bad.flatMap(({ renew }) => renew));
-    return judge(
+    return assess(
       bad.map(({ text }) => text).join('; '),
       `Run: gnt-cluster renew-crypto ${[...options].join(' ')}`,
     );
@@ -151,7 +151,7 @@ function renewalOf(file: string): readonly string[] {
 
 const OLDEST_GANETI = 3;
 
-function judgeVersions({ nodes, programs }: MasterFacts, { fencing }: ReadinessFacts): Finding {
+function assessVersions({ nodes, programs }: MasterFacts, { fencing }: ReadinessFacts): Finding {
   const { known, silent } = splitAnswers(nodes);
   const releases = groupNodes(known.map(([node, { release }]) => [node, release]));
   const old = known.find(([, { release }]) => Number.parseInt(release, 10) < OLDEST_GANETI);
@@ -195,7 +195,7 @@ function describeGroups(groups: ReadonlyMap<string, readonly string[]>): string 
  * Ganeti connects DRBD disks with `--after-sb-1pri consensus`. When an old primary comes back, this can throw away the
  * newer data (Ganeti issue 846).
  */
-function judgeDrbd({ drbdOptions }: MasterFacts): Finding {
+function assessDrbd({ drbdOptions }: MasterFacts): Finding {
   if (drbdOptions.kind === 'unknown') return unknown(drbdOptions.message, ASK_LUXID);
   const groups = [...drbdOptions.value];
   if (groups.length === 0) return ok('DRBD is not used');
@@ -213,7 +213,7 @@ function judgeDrbd({ drbdOptions }: MasterFacts): Finding {
   );
 }
 
-function judgeTags({ snapshot: { settings }, master }: ReadinessFacts): Finding {
+function assessTags({ snapshot: { settings }, master }: ReadinessFacts): Finding {
   const warnings = [...new Set([...settings.warnings, ...(master?.tagWarnings ?? [])])];
   return warnings.length === 0 ? ok('all tags have an effect') : warning(warnings.join('; '), '');
 }

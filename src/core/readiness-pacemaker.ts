@@ -16,19 +16,19 @@ import { areMastersSame, obstaclesText, successorsOf } from './successors.ts';
 /** Is Pacemaker configured as documented, and would it have quorum and a next master? */
 export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   agents: (facts) => withSetup(facts, findWrongAgents),
-  notify: (facts) => withSetup(facts, judgeNotify),
+  notify: (facts) => withSetup(facts, assessNotify),
   timeouts: (facts) => withSetup(facts, findShortTimeouts),
-  constraints: judgeConstraints,
-  quorum: judgeQuorum,
-  'two-nodes': judgeTwoNodes,
-  names: judgeNames,
-  master: judgeMaster,
-  successor: judgeSuccessors,
-  pause: judgePause,
+  constraints: assessConstraints,
+  quorum: assessQuorum,
+  'two-nodes': assessTwoNodes,
+  names: assessNames,
+  master: assessMaster,
+  successor: assessSuccessors,
+  pause: assessPause,
 };
 
-function withSetup({ setup }: ReadinessFacts, judge: (agents: readonly AgentSetup[]) => Finding): Finding {
-  return setup === undefined ? CONFIGURATION_UNREADABLE : judge(setup.agents);
+function withSetup({ setup }: ReadinessFacts, assess: (agents: readonly AgentSetup[]) => Finding): Finding {
+  return setup === undefined ? CONFIGURATION_UNREADABLE : assess(setup.agents);
 }
 
 const SETUP = 'Run: gnt-ha setup';
@@ -55,7 +55,7 @@ function findWrongAgents(agents: readonly AgentSetup[]): Finding {
   return ok('ganeti-node and the master role are configured');
 }
 
-function judgeNotify(agents: readonly AgentSetup[]): Finding {
+function assessNotify(agents: readonly AgentSetup[]): Finding {
   const nodes = agents.filter(({ type }) => type === 'ganeti-node');
   const [first] = nodes;
   return first === undefined || nodes.some(({ notify }) => notify)
@@ -97,7 +97,7 @@ function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
 }
 
 /** The promotable form needs no constraints: its scores do the same. */
-function judgeConstraints({ setup }: ReadinessFacts): Finding {
+function assessConstraints({ setup }: ReadinessFacts): Finding {
   if (setup === undefined) return CONFIGURATION_UNREADABLE;
   const { colocation, order, candidates, manualFailover } = setup.constraints;
   const master = setup.agents.find(({ type }) => type === 'ganeti-master');
@@ -132,7 +132,7 @@ function judgeConstraints({ setup }: ReadinessFacts): Finding {
   return ok('order, colocation and rules are as documented');
 }
 
-function judgeQuorum(facts: ReadinessFacts): Finding {
+function assessQuorum(facts: ReadinessFacts): Finding {
   const { answer } = facts.snapshot.cluster;
   if (answer.kind === 'unavailable') return pacemakerSilent(facts);
   const down = answer.state.nodes
@@ -151,7 +151,7 @@ function judgeQuorum(facts: ReadinessFacts): Finding {
 
 const COROSYNC_CONF = '/etc/corosync/corosync.conf';
 
-function judgeTwoNodes({ corosync }: ReadinessFacts): Finding {
+function assessTwoNodes({ corosync }: ReadinessFacts): Finding {
   if (corosync.kind === 'unknown') return unknown(corosync.message, 'Run gnt-ha as root on a cluster node');
   const { nodes, twoNode, others } = corosync.conf;
   const edit = (setting: string): string =>
@@ -166,7 +166,7 @@ function judgeTwoNodes({ corosync }: ReadinessFacts): Finding {
     : ok('one node keeps its quorum without the other one');
 }
 
-function judgeNames(facts: ReadinessFacts): Finding {
+function assessNames(facts: ReadinessFacts): Finding {
   const { answer, names } = facts.snapshot.cluster;
   if (answer.kind === 'unavailable') return pacemakerSilent(facts);
   const wrong = [...names.byGaneti.values()].flatMap((match) => (match.kind === 'mapped' ? [] : [match]));
@@ -176,7 +176,7 @@ function judgeNames(facts: ReadinessFacts): Finding {
     : failed(wrong.map(({ text }) => text).join('; '), first.remedy);
 }
 
-function judgeMaster(facts: ReadinessFacts): Finding {
+function assessMaster(facts: ReadinessFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
   const { roleHolders } = facts;
   if (roleHolders === undefined) return pacemakerSilent(facts);
@@ -190,7 +190,7 @@ function judgeMaster(facts: ReadinessFacts): Finding {
       );
 }
 
-function judgeSuccessors(facts: ReadinessFacts): Finding {
+function assessSuccessors(facts: ReadinessFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
   if (cluster.answer.kind === 'unavailable' || facts.placement === undefined) return pacemakerSilent(facts);
   const successors = successorsOf(ssconf, cluster, facts.placement);
@@ -232,7 +232,7 @@ function findRemoteCandidates(facts: ReadinessFacts): Finding | undefined {
   );
 }
 
-function judgePause({ snapshot: { cluster, overrides, nowMs } }: ReadinessFacts): Finding {
+function assessPause({ snapshot: { cluster, overrides, nowMs } }: ReadinessFacts): Finding {
   if (cluster.answer.kind === 'ok' && cluster.answer.state.maintenanceMode)
     return failed(
       'the cluster is in maintenance mode, so no node is fenced',

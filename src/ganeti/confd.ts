@@ -131,7 +131,7 @@ export type CandidateReport =
 
 interface CandidateAnswer {
   readonly address: string;
-  readonly says: CandidateReport;
+  readonly report: CandidateReport;
 }
 
 type NodeRole = 'master' | 'candidate' | 'offline' | 'drained' | 'regular';
@@ -184,7 +184,7 @@ export async function askConfigurations(
   const asked = await askConfd(env, dataDir, questions, timeoutMs);
   return addresses.map((address, index) => ({
     address,
-    says:
+    report:
       asked.kind === 'no-key'
         ? { kind: 'silent', reason: asked.message }
         : readCandidateReport(asked.replies[2 * index], asked.replies[2 * index + 1], timeoutMs),

@@ -65,8 +65,8 @@ export async function activateMasterIp(env: Env, dataDir: string, budgetMs = 15_
     timeoutMs: budgetMs,
   });
   if (env.host.addresses().includes(ip)) return { kind: 'done', how: `activated the master IP ${ip}` };
-  const said = outcome.kind === 'exited' ? outcome.stderr.trim().split('\n').join('; ') : outcome.kind;
-  return { kind: 'failed', message: `gnt-cluster activate-master-ip did not bring up ${ip}: ${said}` };
+  const answer = outcome.kind === 'exited' ? outcome.stderr.trim().split('\n').join('; ') : outcome.kind;
+  return { kind: 'failed', message: `gnt-cluster activate-master-ip did not bring up ${ip}: ${answer}` };
 }
 
 /** Waits until this host has the master IP. That takes some seconds after the start of luxid. */

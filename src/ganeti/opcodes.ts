@@ -117,7 +117,7 @@ interface NodeFlagChanges {
 }
 
 /**
- * Drains or undrains a node, or sets it online again. Back in service, the node can become a master candidate, even
+ * Drains or undrains a node, or sets it online again. After that, the node can become a master candidate, even
  * if it is not master capable (Ganeti issue 1682). To drain a candidate, set `auto_promote` by the same rule as for
  * `offlineNode`. Ganeti does not set a node online if its noded does not answer (lib/cmdlib/node.py:712).
  */

@@ -404,18 +404,18 @@ export async function probeConfdFreshness(
   const { dataDir, ownAddress, masterAddress } = peers;
   const addresses = [ownAddress, ...(masterAddress === undefined ? [] : [masterAddress])];
   const [own, master] = await askConfigurations(env, dataDir, addresses, timeoutMs);
-  if (own?.says.kind === 'no-config') {
+  if (own?.report.kind === 'no-config') {
     return { kind: 'stale', message: 'it serves no configuration, although this node has one' };
   }
-  if (own?.says.kind !== 'answered') return OK;
-  const newest = describeNewer(own.says, master?.says, peers.master);
+  if (own?.report.kind !== 'answered') return OK;
+  const newest = describeNewer(own.report, master?.report, peers.master);
   if (newest === undefined) {
     if (env.files.stat(CONFD_OUTDATED).kind !== 'missing') env.files.remove(CONFD_OUTDATED);
     return OK;
   }
-  const since = outdatedSince(env, own.says.serial);
+  const since = outdatedSince(env, own.report.serial);
   if (env.clock.now() - since < MAX_LAG_MS) return OK;
-  const { serial, master: named } = own.says;
+  const { serial, master: named } = own.report;
   return { kind: 'stale', message: `serial ${serial}, master ${named}; ${newest}` };
 }
 

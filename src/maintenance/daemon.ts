@@ -142,11 +142,12 @@ async function workWhileMaster(
     env.log('debug', `pass of ${Math.round(tookMs)} ms: ${JSON.stringify(state)}`);
     const restEndMs = clock.monotonic() + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
     const endMs = restEndMs + nextPassIn(state, pass?.plan);
-    const isQuiet = (): boolean => clock.monotonic() < endMs && readMarks(env, parameters, watch) === marks;
+    const isUnchanged = (): boolean =>
+      clock.monotonic() < endMs && readMarks(env, parameters, watch) === marks;
     do {
       diagnoseNodes(env, parameters, memory);
       await clock.sleep(POLL_MS[state.open ? 'busy' : 'idle']);
-    } while (isWanted(env, owner) && (clock.monotonic() < restEndMs || isQuiet()));
+    } while (isWanted(env, owner) && (clock.monotonic() < restEndMs || isUnchanged()));
     const newCib = cibIdentity(env);
     if (newCib !== cib) parameters = await configuredParameters(env);
     cib = newCib;

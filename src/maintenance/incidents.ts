@@ -127,12 +127,12 @@ function describeTag(tag: IncidentTag, node: string, text: string): Omit<Inciden
         text: `done. When ${node} is healthy: ${remove}`,
       };
     case 'failed': {
-      const told = `failed. Why: gnt-ha history ${node}. When ${node} is healthy: ${remove}`;
-      return { uuid, node, action: undefined, status, tag: tag.tag, text: told };
+      const reported = `failed. Why: gnt-ha history ${node}. When ${node} is healthy: ${remove}`;
+      return { uuid, node, action: undefined, status, tag: tag.tag, text: reported };
     }
     case 'canceled': {
-      const told = `ignored as long as ${node} reports it. To react to it again: ${remove}`;
-      return { uuid, node, action: undefined, status, tag: tag.tag, text: told };
+      const reported = `ignored as long as ${node} reports it. To react to it again: ${remove}`;
+      return { uuid, node, action: undefined, status, tag: tag.tag, text: reported };
     }
     default:
       return tag satisfies never;
@@ -256,15 +256,16 @@ function continueEvacuation(
     return state === 'drained' ? { ...step, flag: 'offline' } : step;
   }
   const lines = plan.instances.filter(({ instance }) => left.has(instance));
-  const stuck = lines.filter(isStuck);
+  const blocked = lines.filter(isBlocked);
   const names = [...left].slice(0, MAX_NAMED).join(', ') + (left.size > MAX_NAMED ? ' …' : '');
-  if (stuck.length < left.size) return `instances that still have to leave ${name}: ${left.size} (${names})`;
-  const why = stuck.slice(0, MAX_NAMED).map(({ instance, because }) => `${instance} (${because})`);
+  if (blocked.length < left.size)
+    return `instances that still have to leave ${name}: ${left.size} (${names})`;
+  const why = blocked.slice(0, MAX_NAMED).map(({ instance, because }) => `${instance} (${because})`);
   return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${why.join('; ')}`);
 }
 
 /** Nothing moves this instance until an administrator does something. */
-function isStuck({ state, diagnosis, policy }: InstancePlan): boolean {
+function isBlocked({ state, diagnosis, policy }: InstancePlan): boolean {
   if (policy.kind === 'suspended') return policy.untilMs === undefined;
   if (diagnosis.kind === 'blocked') return diagnosis.rule !== 'node-unknown';
   return state === 'failed' || state === 'unclear' || state === 'needs-repair-disallowed';

@@ -330,19 +330,19 @@ export async function moveInstances(
   maintenance: MaintenanceCall,
   { node, mayStop }: { readonly node: string; readonly mayStop: boolean },
   moves: readonly Move[],
-  tell: (line: string) => void,
+  onProgress: (line: string) => void,
 ): Promise<ReadonlyMap<string, string | undefined>> {
   const why = reasonOf(maintenance, node);
   const jobs = new Map<number, string>();
   for (const move of moves) {
     const job = await submitJob(call, buildMove(move, mayStop, why));
     jobs.set(job, move.instance);
-    tell(`${move.instance} ${move.text} (job ${job})`);
+    onProgress(`${move.instance} ${move.text} (job ${job})`);
   }
   const errors = new Map<string, string | undefined>();
   await followJobs(call, maintenance.env, jobs, (name, error) => {
     errors.set(name, error);
-    tell(
+    onProgress(
       `${name}: ${error === undefined ? 'done' : isUnsynced(error) ? 'its mirror is not in sync yet' : error}`,
     );
   });

@@ -6,8 +6,8 @@ import type { HealthState, InstancePlan, RepairNode } from '../repair/facts.ts';
 import type { RepairNodeState } from '../repair/load.ts';
 import { nextPassIn } from '../repair/summary.ts';
 import { REPAIR_OFF } from '../repair/tags.ts';
-import { describeWait, HEALTH_STATES, logEntryText, STATE_TEXTS } from '../repair/words.ts';
-import type { LastingReason } from '../state/repair-state.ts';
+import { describeWait, HEALTH_STATES, logEntryText, STATE_TEXTS } from '../repair/texts.ts';
+import type { UnresolvedProblem } from '../state/repair-state.ts';
 import type { MaintenanceView } from './view.ts';
 
 /** The page `/ui`: what an administrator needs to know at night, on a phone. */
@@ -183,7 +183,7 @@ function messageHtml(text: string): Html {
 }
 
 function problemSection({ repairs }: MaintenanceView, nowMs: number): Html {
-  const toItem = ({ code, text, sinceMs }: LastingReason): Item => {
+  const toItem = ({ code, text, sinceMs }: UnresolvedProblem): Item => {
     const name = REASONS[code].charAt(0).toUpperCase() + REASONS[code].slice(1);
     return { name, state: code, tone: 'bad', text, details: `for ${formatAge(nowMs - sinceMs)}` };
   };

@@ -53,12 +53,12 @@ export async function assessCandidacy(context: ActionContext): Promise<Candidacy
     role.kind === 'known'
       ? role.role === 'master' || role.role === 'candidate'
       : ssconf.masterCandidates.includes(me) && !ssconf.offlineNodes.includes(me);
-  const serials = theirs.flatMap(({ says }) => (says.kind === 'answered' ? [says.serial] : []));
-  const says = mine[0]?.says;
+  const serials = theirs.flatMap(({ report }) => (report.kind === 'answered' ? [report.serial] : []));
+  const report = mine[0]?.report;
   return {
     candidate,
     wasMaster: ssconf.masterNode === me,
-    mySerial: says?.kind === 'answered' ? says.serial : undefined,
+    mySerial: report?.kind === 'answered' ? report.serial : undefined,
     newestOther: serials.length === 0 ? undefined : Math.max(...serials),
     healthy: !isDown(noded),
   };

@@ -37,8 +37,8 @@ export async function observeCluster(env: Env, request: ObserveRequest): Promise
   const answer = await queryClusterState(env, request.timeoutMs);
   if (answer.kind === 'unavailable') {
     const names = mapNames([], request.ganetiNodes);
-    const judged = deriveNodeStates(answer, names, undefined, undefined, request, env.clock.now());
-    return { observedMs, ring, answer, names, ...judged };
+    const derived = deriveNodeStates(answer, names, undefined, undefined, request, env.clock.now());
+    return { observedMs, ring, answer, names, ...derived };
   }
   const names = mapNames(answer.state.nodes, request.ganetiNodes);
   const allOnline = answer.state.nodes.every(({ online, pending }) => online && !pending);
@@ -63,8 +63,8 @@ export async function observeCluster(env: Env, request: ObserveRequest): Promise
     );
   const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
   const asked = { ...request, notifiedFenced };
-  const judged = deriveNodeStates(answer, names, corosync, observations, asked, env.clock.now());
-  return { observedMs, ring, answer, names, ...judged };
+  const derived = deriveNodeStates(answer, names, corosync, observations, asked, env.clock.now());
+  return { observedMs, ring, answer, names, ...derived };
 }
 
 /**

@@ -1,9 +1,9 @@
 import {
   checkMasterRole,
   findPossibleCandidates,
-  type MasterFacts,
   type MasterQuestion,
   type RoleCheck,
+  type RoleFacts,
 } from '../core/master.ts';
 import type { Env } from '../env/env.ts';
 import { askConfigurations } from '../ganeti/confd.ts';
@@ -41,9 +41,9 @@ export async function confirmMasterRole(
   const { env, parameters, simulations } = context;
   const unreachable = simulations.active('votes-unreachable');
   if (unreachable !== undefined) return { kind: 'doubtful', message: unreachable };
-  const { votes, mySerial } = await pollCandidates(env, parameters.dataDir, ssconf, me);
+  const { peerAnswers, mySerial } = await pollCandidates(env, parameters.dataDir, ssconf, me);
   const hasLuxidProcess = readDaemonState(env, parameters.runDir, 'ganeti-luxid').kind === 'running';
-  let facts: MasterFacts = { me, ssconf, thorough, mySerial, hasLuxidProcess, candidates: votes };
+  let facts: RoleFacts = { me, ssconf, thorough, mySerial, hasLuxidProcess, candidates: peerAnswers };
   for (;;) {
     const role = checkMasterRole(facts);
     if (role.kind !== 'ask') return role;
@@ -56,12 +56,12 @@ async function answerQuestion(
   { env, parameters: { dataDir, runDir } }: RoleContext,
   ssconf: Ssconf,
   me: string,
-): Promise<Partial<MasterFacts>> {
+): Promise<Partial<RoleFacts>> {
   switch (question) {
     case 'recent-candidates': {
       const asked = { ...ssconf, masterCandidates: findPossibleCandidates(ssconf) };
-      const { votes } = await pollCandidates(env, dataDir, asked, me, RECENT_CANDIDATES_TIMEOUT_MS);
-      return { recentCandidates: votes };
+      const { peerAnswers } = await pollCandidates(env, dataDir, asked, me, RECENT_CANDIDATES_TIMEOUT_MS);
+      return { recentCandidates: peerAnswers };
     }
     case 'luxid': {
       const luxid = await askLuxid(env, runDir, LUXID_TIMEOUT_MS);
@@ -79,9 +79,9 @@ export type Role =
   | { readonly kind: 'not-installed' }
   /** Ganeti is installed, but this node belongs to no cluster. */
   | { readonly kind: 'no-cluster' }
-  /** `unreadable`: ssconf cannot be read. `nameless`: the Ganeti name of this node is unknown. */
+  /** `unreadable`: ssconf cannot be read. `name-unknown`: the Ganeti name of this node is unknown. */
   | { readonly kind: 'unreadable'; readonly message: string }
-  | { readonly kind: 'nameless'; readonly message: string }
+  | { readonly kind: 'name-unknown'; readonly message: string }
   | { readonly kind: 'elsewhere'; readonly me: string; readonly ssconf: Ssconf }
   /** ssconf names this node, and the other nodes or luxid confirm it. */
   | { readonly kind: 'confirmed'; readonly me: string; readonly ssconf: Ssconf; readonly by: string }
@@ -112,19 +112,26 @@ export async function determineRole(context: ActionContext, thorough = false): P
   }
   const { ssconf } = read;
   const own = await findOwnName(env, context.call, ssconf.nodeList);
-  if (own.kind === 'unknown') return { kind: 'nameless', message: own.text };
+  if (own.kind === 'unknown') return { kind: 'name-unknown', message: own.text };
   const me = own.name;
   if (ssconf.masterNode !== me) return { kind: 'elsewhere', me, ssconf };
-  const claim = await confirmMasterRole(context, ssconf, me, thorough);
-  switch (claim.kind) {
+  const roleCheck = await confirmMasterRole(context, ssconf, me, thorough);
+  switch (roleCheck.kind) {
     case 'confirmed':
-      return { kind: 'confirmed', me, ssconf, by: claim.by };
+      return { kind: 'confirmed', me, ssconf, by: roleCheck.by };
     case 'contradicted':
-      return { kind: 'stale', me, ssconf, master: claim.master, by: claim.by, luxidWorks: claim.luxidWorks };
+      return {
+        kind: 'stale',
+        me,
+        ssconf,
+        master: roleCheck.master,
+        by: roleCheck.by,
+        luxidWorks: roleCheck.luxidWorks,
+      };
     case 'doubtful':
-      return { kind: 'doubtful', me, ssconf, message: claim.message };
+      return { kind: 'doubtful', me, ssconf, message: roleCheck.message };
     default:
-      return claim satisfies never;
+      return roleCheck satisfies never;
   }
 }
 
@@ -167,7 +174,7 @@ export interface PeerConfigurations {
    * A candidate with a newer configuration that only names itself, while another candidate confirms this master.
    * Repairs must wait, because it may be in the middle of a failover.
    */
-  readonly claimant: CandidateConfiguration | undefined;
+  readonly selfProclaimed: CandidateConfiguration | undefined;
   /** Serial of this master. Undefined if it was not needed or cannot be read. */
   readonly mySerial: number | undefined;
 }
@@ -184,19 +191,19 @@ export async function askPeerConfigurations(
   ssconf: Ssconf,
   members: ReadonlySet<string>,
 ): Promise<PeerConfigurations> {
-  const heard = await askCandidates(env, dataDir, ssconf, members);
-  const others = heard.filter(({ names }) => names !== ssconf.masterNode);
-  if (others.length === 0) return { stale: [], newer: [], claimant: undefined, mySerial: undefined };
+  const answered = await askCandidates(env, dataDir, ssconf, members);
+  const others = answered.filter(({ names }) => names !== ssconf.masterNode);
+  if (others.length === 0) return { stale: [], newer: [], selfProclaimed: undefined, mySerial: undefined };
   // config.data may have 10 MB. So it is read only if a candidate contradicts.
   const own = readOwnConfiguration(env, dataDir);
   const mySerial = own.kind === 'known' ? own.serial : undefined;
   const newer = others.filter(({ serial }) => mySerial === undefined || serial > mySerial);
   const [only, ...more] = newer;
-  const confirmed = heard.length > others.length;
+  const confirmed = answered.length > others.length;
   const isSingleObjector = mySerial !== undefined && more.length === 0 && confirmed;
-  const claimant = isSingleObjector && only?.names === only?.node ? only : undefined;
+  const selfProclaimed = isSingleObjector && only?.names === only?.node ? only : undefined;
   const stale = others.filter((other) => !newer.includes(other));
-  return { stale, newer: claimant === undefined ? newer : [], claimant, mySerial };
+  return { stale, newer: selfProclaimed === undefined ? newer : [], selfProclaimed, mySerial };
 }
 
 async function askCandidates(
@@ -221,7 +228,7 @@ async function askCandidates(
     asked.map(({ address }) => address),
   );
   return asked.flatMap(({ node, address }) => {
-    const says = answers.find((answer) => answer.address === address)?.says;
-    return says?.kind === 'answered' ? [{ node, names: says.master, serial: says.serial }] : [];
+    const report = answers.find((answer) => answer.address === address)?.report;
+    return report?.kind === 'answered' ? [{ node, names: report.master, serial: report.serial }] : [];
   });
 }

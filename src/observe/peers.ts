@@ -143,7 +143,7 @@ export async function askAllForMaster(
 
 /** The answers of the other candidates, and the serial of this node. */
 interface Poll {
-  readonly votes: readonly PeerAnswer[];
+  readonly peerAnswers: readonly PeerAnswer[];
   readonly mySerial: number | undefined;
 }
 
@@ -166,16 +166,16 @@ export async function pollCandidates(
     others.map(({ address }) => address),
     timeoutMs,
   );
-  const votes = others.map(({ node, address }): PeerAnswer => {
-    const says = answers.find((answer) => answer.address === address)?.says;
-    return { voter: node, says: says ?? { kind: 'silent', reason: 'not asked' } };
+  const peerAnswers = others.map(({ node, address }): PeerAnswer => {
+    const report = answers.find((answer) => answer.address === address)?.report;
+    return { peer: node, report: report ?? { kind: 'silent', reason: 'not asked' } };
   });
-  return { votes, mySerial: own.kind === 'known' ? own.serial : undefined };
+  return { peerAnswers, mySerial: own.kind === 'known' ? own.serial : undefined };
 }
 
 const VOTER_TIMEOUT_MS = 1_000;
 
-const NOT_ASKED: PeerAnswer['says'] = { kind: 'silent', reason: 'not asked' };
+const NOT_ASKED: PeerAnswer['report'] = { kind: 'silent', reason: 'not asked' };
 
 /**
  * Returns why luxid and wconfd must not start without Ganeti's vote, or undefined. All nodes are asked at once. Takes
@@ -190,16 +190,16 @@ export async function objectionToNoVoting(
 ): Promise<NoVotingObjection | undefined> {
   const masterCandidates = [...withoutVote.offlineMembers, ...withoutVote.absent];
   if (masterCandidates.length === 0) return undefined;
-  const [{ votes, mySerial }, ...words] = await Promise.all([
+  const [{ peerAnswers, mySerial }, ...nodedReports] = await Promise.all([
     pollCandidates(env, dataDir, { ...ssconf, masterCandidates }, me, VOTER_TIMEOUT_MS),
-    ...masterCandidates.map(async (voter) => {
-      return { voter, noded: await askMasterOf(env, dataDir, ssconf, voter, VOTER_TIMEOUT_MS) };
+    ...masterCandidates.map(async (peer) => {
+      return { peer, noded: await askMasterOf(env, dataDir, ssconf, peer, VOTER_TIMEOUT_MS) };
     }),
   ]);
-  const says = new Map(votes.map((vote) => [vote.voter, vote.says]));
-  const completeReports = words.map((peerReport) => ({
+  const report = new Map(peerAnswers.map((one) => [one.peer, one.report]));
+  const completeReports = nodedReports.map((peerReport) => ({
     ...peerReport,
-    says: says.get(peerReport.voter) ?? NOT_ASKED,
+    report: report.get(peerReport.peer) ?? NOT_ASKED,
   }));
   return findObjection(completeReports, withoutVote, ssconf, me, mySerial);
 }
@@ -253,19 +253,19 @@ export async function refuseOlderConfiguration(
     pollCandidates(env, parameters.dataDir, { ...ssconf, masterCandidates }, me, timeoutMs);
   const away = ssconf.masterCandidates.filter((node) => !living.has(node) && !dead.has(node));
   const recentCandidates = findPossibleCandidates(ssconf).filter((node) => living.has(node));
-  const [{ votes, mySerial }, others] = await Promise.all([
+  const [{ peerAnswers, mySerial }, others] = await Promise.all([
     poll(
       ssconf.masterCandidates.filter((node) => living.has(node)),
       LIVING_TIMEOUT_MS,
     ),
     poll([...away, ...recentCandidates], AWAY_TIMEOUT_MS),
   ]);
-  const all = [...votes, ...others.votes];
+  const all = [...peerAnswers, ...others.peerAnswers];
   const newest = findNewestConfiguration(mySerial, me, all);
   if (newest !== undefined) {
     return failure(
       'GNH103',
-      `${newest.what}; the role was not taken here, because changes would be lost. Let ${newest.voter} take it.`,
+      `${newest.what}; the role was not taken here, because changes would be lost. Let ${newest.peer} take it.`,
     );
   }
   const known = readKnownOfflineSerial(env, parameters.dataDir);
@@ -275,16 +275,16 @@ export async function refuseOlderConfiguration(
       `${me} was marked offline in Ganeti (serial ${known}, here ${mySerial ?? 'unreadable'}), and the master that did this is down; the role was not taken here, because changes would be lost. Bring ${ssconf.masterNode} back.`,
     );
   }
-  return refuseUnknownSerials(context, mySerial, votes);
+  return refuseUnknownSerials(context, mySerial, peerAnswers);
 }
 
 /** Refuses a failover if the serial here or on a member is not known, unless `stale_config=allow` is set. */
 function refuseUnknownSerials(
   { env, parameters }: ActionContext,
   mySerial: number | undefined,
-  votes: readonly PeerAnswer[],
+  peerAnswers: readonly PeerAnswer[],
 ): ActionResult | undefined {
-  const silent = votes.filter(({ says }) => says.kind === 'silent').map(({ voter }) => voter);
+  const silent = peerAnswers.filter(({ report }) => report.kind === 'silent').map(({ peer }) => peer);
   if (mySerial !== undefined && silent.length === 0) return undefined;
   const what =
     mySerial === undefined

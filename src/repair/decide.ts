@@ -356,11 +356,11 @@ function decideNewRepair(its: InstanceCase, newId: () => string): InstanceDecisi
   if (stopped !== undefined) return waitUntilAllowed('needs-repair-allowed', because, stopped);
   const id = newId();
   // Policy may allow the first step but not the last. Then the repair ends early, but the data is safer than before.
-  const most = permits(allowed, type) ? type : allowed;
-  const pending = formatPending({ type: most, id, since: Math.floor(nowMs / 1_000), jobs: [] });
+  const highest = permits(allowed, type) ? type : allowed;
+  const pending = formatPending({ type: highest, id, since: Math.floor(nowMs / 1_000), jobs: [] });
   // A reinstallation stops the instance first. So a tag records now that the instance was up.
   const mark = step === 'reinstall' && instance.adminState === 'up' ? [formatStartTag(id)] : [];
-  const rest = most === type ? '' : `; its policy does not allow the step after that (${type})`;
+  const rest = highest === type ? '' : `; its policy does not allow the step after that (${type})`;
   const change = { set: [pending, ...mark], remove: records.finished };
   return changeTags('needs-repair-allowed', change, because + rest);
 }

@@ -21,8 +21,8 @@ export function groupOnlineNodes(nodes: RepairFacts['nodes']): OnlineNodes {
 }
 
 /** Whether the node's group has another online node. */
-export function hasOtherOnlineNode(places: OnlineNodes, { name, group }: RepairNode): boolean {
-  return places.get(group)?.some((other) => other !== name) ?? false;
+export function hasOtherOnlineNode(onlineNodes: OnlineNodes, { name, group }: RepairNode): boolean {
+  return onlineNodes.get(group)?.some((other) => other !== name) ?? false;
 }
 
 /** Where the data of an instance is. This decides how the instance can be repaired. */
@@ -55,7 +55,7 @@ interface InstanceNodes {
   readonly elsewhere: boolean;
 }
 
-const STATE_WORDS: Readonly<Record<RepairNodeState, string>> = {
+const STATE_TEXTS: Readonly<Record<RepairNodeState, string>> = {
   online: 'online',
   drained: 'drained',
   offline: 'offline',
@@ -76,10 +76,10 @@ export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagno
   if (outcome.kind === 'healthy') return { kind: 'healthy', because: 'all its nodes are online' };
   const rehearsed = findRehearsal(instance, nodes);
   if (rehearsed !== undefined) return rehearsed;
-  const words = [describeNode('primary', primary)];
+  const parts = [describeNode('primary', primary)];
   // Other disk templates do not use a secondary.
-  if (mirrored || instance.template === 'unknown') words.push(describeNode('secondary', secondary));
-  const found = words.filter((word) => word !== '').join(', ');
+  if (mirrored || instance.template === 'unknown') parts.push(describeNode('secondary', secondary));
+  const found = parts.filter((part) => part !== '').join(', ');
   if (outcome.kind === 'blocked') {
     const because = `${found}: ${outcome.sentence}${describeRemedy(outcome.rule, primary, secondary)}`;
     return { kind: 'blocked', rule: outcome.rule, because };
@@ -146,7 +146,7 @@ function findHostStatus({ state, tags }: RepairNode): HostStatus {
 
 function describeNode(role: 'primary' | 'secondary', node: RepairNode | undefined): string {
   if (node === undefined || node.state === 'online') return '';
-  return `its ${role} node ${node.name} is ${STATE_WORDS[node.state]} (${node.because})`;
+  return `its ${role} node ${node.name} is ${STATE_TEXTS[node.state]} (${node.because})`;
 }
 
 function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnosis {

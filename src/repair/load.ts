@@ -93,7 +93,7 @@ export async function checkPreconditions(
   { env, dataDir, evidence, unattended }: RepairRequest,
 ): Promise<Preconditions> {
   const pacemaker = isInPacemaker(env);
-  const [view, orders] = await Promise.all([
+  const [view, overrides] = await Promise.all([
     pacemaker ? observeForCommand(env, ssconf.nodeList) : undefined,
     pacemaker
       ? readOverrides(env, dataDir)
@@ -102,10 +102,10 @@ export async function checkPreconditions(
   const isMaintained = unattended === true && view !== undefined && isInMaintenanceMode(view);
   const states = new Map(view?.states.map((state) => [state.node, state]));
   const living = ssconf.nodeList.filter((node) => view === undefined || states.get(node)?.state === 'member');
-  const { newer, claimant } = await askPeerConfigurations(env, dataDir, ssconf, new Set(living));
+  const { newer, selfProclaimed } = await askPeerConfigurations(env, dataDir, ssconf, new Set(living));
   // A self-proclaimed master also stops the repairs, because it may be in the middle of a failover. Instances that
   // move now would not be where its configuration has them.
-  const [other = claimant] = newer;
+  const [other = selfProclaimed] = newer;
   const frozen =
     other === undefined
       ? findFreezeReason(view)
@@ -117,7 +117,8 @@ export async function checkPreconditions(
       view.answer.state.stonithEnabled &&
       requiredEvidence(evidence, ssconf.clusterTags) === 'fenced',
     stopped:
-      frozen ?? (isMaintained ? 'the cluster is in maintenance mode' : pauseReason(orders, env.clock.now())),
+      frozen ??
+      (isMaintained ? 'the cluster is in maintenance mode' : pauseReason(overrides, env.clock.now())),
     frozen: frozen !== undefined,
   };
 }
@@ -169,12 +170,12 @@ interface LivenessEvidence {
   /** Same as in `Preconditions`. */
   readonly fencing: boolean;
   /** The node's own answer on the network. Undefined if it was not asked. */
-  readonly word: NetworkAnswer | undefined;
+  readonly answer: NetworkAnswer | undefined;
 }
 
 /** Combines Ganeti's flags, the node state by Pacemaker, and the node's answer on the network. */
-export function toRepairNode(node: ConfiguredNode, words: LivenessEvidence): RepairNode {
-  const { life, because } = findLiveness(node, words);
+export function toRepairNode(node: ConfiguredNode, evidence: LivenessEvidence): RepairNode {
+  const { life, because } = findLiveness(node, evidence);
   const { name, group, tags } = node;
   return { name, group, state: deriveNodeState(node, life), because, tags };
 }
@@ -226,24 +227,26 @@ function isMemberMissing(state: ObservedNodeState | undefined): boolean {
 
 function findLiveness(
   { offline }: ConfiguredNode,
-  { state, fencing, word }: LivenessEvidence,
+  { state, fencing, answer }: LivenessEvidence,
 ): { readonly life: Liveness; readonly because: string } {
-  const said = state?.reasons[0]?.text ?? 'Pacemaker reports nothing about it';
-  const judged = state?.state;
-  if (judged === 'member') return { life: 'running', because: said };
-  if (judged === 'fenced')
-    return word?.answers === true ? { life: 'running', because: word.what } : { life: 'down', because: said };
-  if (!offline) return { life: isMemberMissing(state) ? 'silent' : 'not-asked', because: said };
-  if (word === undefined) return { life: 'not-asked', because: 'it was not asked over the network' };
-  if (word.answers === undefined) return { life: 'not-asked', because: word.what };
+  const stateText = state?.reasons[0]?.text ?? 'Pacemaker reports nothing about it';
+  const nodeState = state?.state;
+  if (nodeState === 'member') return { life: 'running', because: stateText };
+  if (nodeState === 'fenced')
+    return answer?.answers === true
+      ? { life: 'running', because: answer.what }
+      : { life: 'down', because: stateText };
+  if (!offline) return { life: isMemberMissing(state) ? 'silent' : 'not-asked', because: stateText };
+  if (answer === undefined) return { life: 'not-asked', because: 'it was not asked over the network' };
+  if (answer.answers === undefined) return { life: 'not-asked', because: answer.what };
   // An answer without the cluster's certificate counts too. Without proof that the node is down, it may be the node
   // itself, which hangs.
-  if (word.answers !== false) return { life: 'running', because: word.what };
+  if (answer.answers !== false) return { life: 'running', because: answer.what };
   // The administrator who marked this node offline may be wrong. An isolated node still runs its instances and can
   // rejoin at any time.
   if (fencing && state !== undefined && isUnproven(state))
-    return { life: 'not-asked', because: `${said}; ${CONFIRM}` };
-  return { life: 'silent', because: word.what };
+    return { life: 'not-asked', because: `${stateText}; ${CONFIRM}` };
+  return { life: 'silent', because: answer.what };
 }
 
 export interface Loaded {
@@ -398,11 +401,13 @@ async function loadNodes(
   );
   // A node without a known address cannot be asked. That must not count as no answer.
   const names = asked.flatMap(({ name }) => (ssconf.primaryIps.has(name) ? [name] : []));
-  const words = new Map((await askNetwork(env, dataDir, names, ssconf)).map((word) => [word.node, word]));
+  const answers = new Map(
+    (await askNetwork(env, dataDir, names, ssconf)).map((answer) => [answer.node, answer]),
+  );
   return new Map(
     nodes.map((node) => {
       const { name, offlineBy } = node;
-      const evidence = { state: states.get(name), fencing, word: words.get(name) };
+      const evidence = { state: states.get(name), fencing, answer: answers.get(name) };
       return [name, { ...toRepairNode(node, evidence), offlineBy }];
     }),
   );

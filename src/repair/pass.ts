@@ -12,7 +12,7 @@ import { checkPreconditions, type Loaded, loadFacts, loadFreeResources } from '.
 import { needsFreeResources, planAhead } from './plan.ts';
 import { cancelObsoleteJobs, findTagFailures, type PassAttempt, submitPlan } from './submit.ts';
 import { readTag } from './tags.ts';
-import { isRepairRequested, selectReason } from './words.ts';
+import { isRepairRequested, selectReason } from './texts.ts';
 
 /** The options of a repair pass. */
 export interface RepairRequest {
@@ -190,15 +190,15 @@ export function logPass(
     const attempt = made.get(line.instance);
     return attempt === undefined ? [] : [{ ...line, uncertainty: describeDoubt(attempt) }];
   });
-  const held = blockedEvents(plan);
+  const blocked = blockedEvents(plan);
   const since = env.clock.now() - LOG_AGAIN_MS;
-  const past = held.length === 0 ? [] : readEntriesSince(env, since);
+  const past = blocked.length === 0 ? [] : readEntriesSince(env, since);
   const events = [
     ...canceled,
     ...startedEvents(changed),
     ...attempts.flatMap((attempt) => submittedEvent(attempt, plan)),
     ...changed.flatMap(endedEvent),
-    ...held.filter((event) => !past.some((entry) => isSame(entry, event))),
+    ...blocked.filter((event) => !past.some((entry) => isSame(entry, event))),
   ];
   const failed = appendEvents(env, trigger, events);
   if (failed !== undefined) env.log('warning', `GNH313 The event log could not be written: ${failed}`);
@@ -242,7 +242,7 @@ function endedEvent({ instance, ended, because, uncertainty }: Changed): readonl
 type BlockedEvent = Extract<LogEvent, { event: 'repair-blocked' }>;
 
 function blockedEvents({ instances }: RepairPlan): readonly BlockedEvent[] {
-  const held = instances.flatMap((line) => {
+  const blocked = instances.flatMap((line) => {
     const { instance, state, diagnosis, action } = line;
     const rule =
       state === 'unclear'
@@ -257,7 +257,7 @@ function blockedEvents({ instances }: RepairPlan): readonly BlockedEvent[] {
       ? []
       : [{ instance, what: rule, text: selectReason(line) }];
   });
-  return groupByText(held, (rule, named, text) => ({ event: 'repair-blocked', rule, ...named, text }));
+  return groupByText(blocked, (rule, named, text) => ({ event: 'repair-blocked', rule, ...named, text }));
 }
 
 /** Makes one event for all instances of which the same is to be said. */

@@ -104,27 +104,27 @@ interface FreeNode {
 class ResourcePool {
   readonly #nodes: readonly FreeNode[];
 
-  constructor(places: OnlineNodes, room: FreeResources | undefined) {
-    this.#nodes = [...places].flatMap(([group, names]) =>
+  constructor(onlineNodes: OnlineNodes, room: FreeResources | undefined) {
+    this.#nodes = [...onlineNodes].flatMap(([group, names]) =>
       names.map((name) => {
-        const told = room?.get(name);
-        return { name, group, left: told && { ...told } };
+        const reported = room?.get(name);
+        return { name, group, left: reported && { ...reported } };
       }),
     );
   }
 
   /** Reserves everything or nothing. `known`: use only nodes that reported their free resources. */
-  reserve(group: string, demands: readonly RequiredResources[], known: boolean): Reservation {
+  reserve(group: string, requirements: readonly RequiredResources[], known: boolean): Reservation {
     const chosen: FreeNode[] = [];
-    for (const demand of demands) {
-      const node = this.#find(group, demand, chosen, known);
-      if (node === undefined) return { kind: 'no-room', because: this.#lack(group, demand, known) };
+    for (const required of requirements) {
+      const node = this.#find(group, required, chosen, known);
+      if (node === undefined) return { kind: 'no-room', because: this.#lack(group, required, known) };
       chosen.push(node);
     }
     for (const [index, { left }] of chosen.entries()) {
       if (left === undefined) continue;
-      left.memory -= demands[index]?.memory ?? 0;
-      left.disk -= demands[index]?.disk ?? 0;
+      left.memory -= requirements[index]?.memory ?? 0;
+      left.disk -= requirements[index]?.disk ?? 0;
     }
     const nodes = chosen.map(({ name, left }) => (left === undefined ? undefined : name));
     return { kind: 'fits', nodes };
@@ -132,17 +132,17 @@ class ResourcePool {
 
   #find(
     group: string,
-    demand: RequiredResources,
+    required: RequiredResources,
     taken: readonly FreeNode[],
     known: boolean,
   ): FreeNode | undefined {
-    const free = this.#candidates(group, demand).filter((node) => !taken.includes(node));
+    const free = this.#candidates(group, required).filter((node) => !taken.includes(node));
     // The resource that is usually scarce: disk space if the step creates disks, otherwise memory.
-    const scarce = demand.disk > 0 ? 'disk' : 'memory';
+    const scarce = required.disk > 0 ? 'disk' : 'memory';
     let best: FreeNode | undefined;
     for (const node of free) {
       const { left } = node;
-      if (left === undefined || left.memory < demand.memory || left.disk < demand.disk) continue;
+      if (left === undefined || left.memory < required.memory || left.disk < required.disk) continue;
       if (best?.left === undefined || left[scarce] > best.left[scarce]) best = node;
     }
     return best ?? (known ? undefined : free.find(({ left }) => left === undefined));
@@ -154,12 +154,12 @@ class ResourcePool {
     );
   }
 
-  #lack(group: string, demand: RequiredResources, known: boolean): string {
-    const nodes = this.#candidates(group, demand);
+  #lack(group: string, required: RequiredResources, known: boolean): string {
+    const nodes = this.#candidates(group, required);
     if (nodes.length === 0) return 'its group has too few other online nodes';
     const needs = [
-      ...(demand.memory > 0 ? [`${demand.memory} MiB of memory`] : []),
-      ...(demand.disk > 0 ? [`${demand.disk} MiB of disk`] : []),
+      ...(required.memory > 0 ? [`${required.memory} MiB of memory`] : []),
+      ...(required.disk > 0 ? [`${required.disk} MiB of disk`] : []),
     ].join(' and ');
     if (known && nodes.every(({ left }) => left === undefined))
       return 'no possible node reports its free resources';
@@ -176,9 +176,9 @@ interface DecidedCase {
 function scheduleRepairs(
   cases: readonly DecidedCase[],
   facts: RepairFacts,
-  places: OnlineNodes,
+  onlineNodes: OnlineNodes,
 ): readonly InstanceDecision[] {
-  const room = new ResourcePool(places, facts.room);
+  const room = new ResourcePool(onlineNodes, facts.room);
   const underWay = countRunning(cases, facts);
   return cases.map(({ its, decided }) => {
     const { instance, diagnosis } = its;
@@ -278,9 +278,9 @@ function countRunning(
 
 /** Makes one plan for the whole cluster. Pure: the same facts and the same IDs give the same plan. */
 export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
-  const places = groupOnlineNodes(facts.nodes);
-  const cases = buildCases(facts, places).map((its) => ({ its, decided: decideInstance(its, newId) }));
-  const scheduled = scheduleRepairs(cases, facts, places);
+  const onlineNodes = groupOnlineNodes(facts.nodes);
+  const cases = buildCases(facts, onlineNodes).map((its) => ({ its, decided: decideInstance(its, newId) }));
+  const scheduled = scheduleRepairs(cases, facts, onlineNodes);
   const instances = cases.map(({ its, decided }, index): InstancePlan => {
     const { instance, policy, diagnosis } = its;
     return { instance: instance.name, policy, diagnosis, ...(scheduled[index] ?? decided) };
@@ -307,14 +307,14 @@ export function needsFreeResources({ instances }: RepairPlan): boolean {
 }
 
 /** Most important first. Healthy instances without repair tags are left out. */
-function buildCases(facts: RepairFacts, places: OnlineNodes): readonly InstanceCase[] {
+function buildCases(facts: RepairFacts, onlineNodes: OnlineNodes): readonly InstanceCase[] {
   const policyOf = createPolicyLookup(facts);
   const importanceOf = createImportanceLookup(facts);
   const { nowMs, stopped, reinstallDelayMs } = facts;
   const shared = { jobs: indexJobs(facts.jobs), nowMs, stopped, reinstallDelayMs };
   const cases: { readonly its: InstanceCase; readonly importance: Importance }[] = [];
   for (const instance of facts.instances) {
-    const diagnosis = diagnoseInstance(instance, facts, places);
+    const diagnosis = diagnoseInstance(instance, facts, onlineNodes);
     const records = readRepairTagState(instance.tags);
     if (diagnosis.kind === 'healthy' && !records.any) continue;
     const importance = importanceOf(instance, records.active?.since);
@@ -324,10 +324,14 @@ function buildCases(facts: RepairFacts, places: OnlineNodes): readonly InstanceC
   return cases.map(({ its }) => its);
 }
 
-function diagnoseInstance(instance: RepairInstance, { nodes }: RepairFacts, places: OnlineNodes): Diagnosis {
+function diagnoseInstance(
+  instance: RepairInstance,
+  { nodes }: RepairFacts,
+  onlineNodes: OnlineNodes,
+): Diagnosis {
   const primary = nodes.get(instance.primary);
   const secondary = instance.secondary === undefined ? undefined : nodes.get(instance.secondary);
-  const elsewhere = primary !== undefined && hasOtherOnlineNode(places, primary);
+  const elsewhere = primary !== undefined && hasOtherOnlineNode(onlineNodes, primary);
   return diagnose(instance, { primary, secondary, elsewhere });
 }
 

@@ -13,7 +13,7 @@ import {
 
 /** Receives the events of a round, for `gnt-ha repair --watch`. */
 export interface RoundWatcher {
-  tell(event: RepairEvent): void;
+  onProgress(event: RepairEvent): void;
   /** Resolves when the user stops watching. The jobs go on. */
   readonly stopped: Promise<void>;
 }
@@ -54,11 +54,11 @@ class RoundProgress {
       if (job.repair === undefined || job.tagsOnly || this.#known.get(job.id) === job.status) continue;
       this.#known.set(job.id, job.status);
       changed = true;
-      this.#follow?.tell({ kind: 'job', atMs, job });
+      this.#follow?.onProgress({ kind: 'job', atMs, job });
     }
     for (const what of submitted) {
       this.submitted.push(what);
-      this.#follow?.tell({ kind: 'submitted', atMs, what });
+      this.#follow?.onProgress({ kind: 'submitted', atMs, what });
     }
     for (const what of failures) this.#fail(what);
     const tagged = new Set(submitted.flatMap(({ what, on }) => (what === 'tags' ? [on.name] : [])));
@@ -66,7 +66,7 @@ class RoundProgress {
       if (ended === undefined || !tagged.has(instance)) continue;
       const end = { instance, outcome: ended, because };
       this.ended.push(end);
-      this.#follow?.tell({ kind: 'ended', atMs, ...end });
+      this.#follow?.onProgress({ kind: 'ended', atMs, ...end });
     }
     return changed;
   }
@@ -83,7 +83,7 @@ class RoundProgress {
 
   #fail(what: NotSubmitted): void {
     this.failures.push(what);
-    this.#follow?.tell({ kind: 'not-submitted', atMs: this.#now(), what });
+    this.#follow?.onProgress({ kind: 'not-submitted', atMs: this.#now(), what });
   }
 }
 
@@ -91,7 +91,7 @@ interface WaitOptions {
   /** `any`: return as soon as one job has ended. */
   readonly until: 'all' | 'any';
   readonly pollMs: number;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   /** Ends the wait early. */
   readonly stopped?: Promise<void>;
 }
@@ -105,11 +105,11 @@ const LUXI_TIMEOUT_MS = 5_000;
 async function pollJobs(
   { env, socket }: Pick<RepairRequest, 'env' | 'socket'>,
   ids: readonly number[],
-  { until, pollMs, patienceMs, stopped }: WaitOptions,
+  { until, pollMs, timeoutMs, stopped }: WaitOptions,
 ): Promise<ReadonlyMap<number, JobOutcome>> {
   if (ids.length === 0) return new Map();
   const options = { socket, connectTimeoutMs: LUXI_TIMEOUT_MS, requestTimeoutMs: LUXI_TIMEOUT_MS };
-  const end = env.clock.monotonic() + patienceMs;
+  const end = env.clock.monotonic() + timeoutMs;
   let stop = false;
   stopped?.then(() => {
     stop = true;
@@ -135,10 +135,10 @@ export interface RoundReport extends RepairPassReport {
 }
 
 /** A job that only writes tags takes less than a second. */
-const TAG_JOBS_WAIT = { until: 'all', pollMs: 250, patienceMs: 30_000 } as const;
+const TAG_JOBS_WAIT = { until: 'all', pollMs: 250, timeoutMs: 30_000 } as const;
 
 /** With `--watch`. Another repair may wait for any of these jobs, so the first one that ends is enough. */
-const WATCH_WAIT = { until: 'any', pollMs: 1_000, patienceMs: 60_000 } as const;
+const WATCH_WAIT = { until: 'any', pollMs: 1_000, timeoutMs: 60_000 } as const;
 
 /** A round without any change ends after this time. The agent or the next round does the remaining retries. */
 const MAX_IDLE_MS = 600_000;

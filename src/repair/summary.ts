@@ -3,7 +3,7 @@ import type { Reason } from '../ocf/result.ts';
 import type { RepairCounts, RepairState } from '../state/repair-state.ts';
 import type { BlockReason, InstancePlan, RepairPlan } from './facts.ts';
 import type { NotSubmitted, Refusal, RepairPassReport } from './pass.ts';
-import { isRepairRequested, selectReason } from './words.ts';
+import { isRepairRequested, selectReason } from './texts.ts';
 
 function countProblems({ instances }: RepairPlan): RepairCounts {
   const count = (state: string): number => instances.filter((one) => one.state === state).length;

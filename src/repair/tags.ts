@@ -210,9 +210,9 @@ function mergeTwo(one: PendingRepair, other: PendingRepair): PendingRepair {
   const since = Math.min(one.since, other.since);
   const jobs = [...new Set([...one.jobs, ...other.jobs])].sort((first, second) => first - second);
   // If one of the tags is complete, it stays as it is.
-  const whole = [one, other].find((copy) => copy.since === since && copy.jobs.length === jobs.length);
+  const complete = [one, other].find((copy) => copy.since === since && copy.jobs.length === jobs.length);
   const { type, id } = one;
-  return whole ?? { type, id, since, jobs, tag: formatPending({ type, id, since, jobs }) };
+  return complete ?? { type, id, since, jobs, tag: formatPending({ type, id, since, jobs }) };
 }
 
 /** Finds tags with the same ID but different types. It is not known which type was meant. */
@@ -233,11 +233,11 @@ function planTagCleanup(
   startTags: readonly { readonly id: string; readonly tag: string }[],
 ): TagChange | undefined {
   const kept = new Set(mergeCopies(open).map(({ tag }) => tag));
-  const standing = new Set(copies.map(({ tag }) => tag));
+  const existing = new Set(copies.map(({ tag }) => tag));
   const ids = new Set(open.map(({ id }) => id));
-  const set = [...kept].filter((tag) => !standing.has(tag));
+  const set = [...kept].filter((tag) => !existing.has(tag));
   const remove = [
-    ...[...standing].filter((tag) => !kept.has(tag)),
+    ...[...existing].filter((tag) => !kept.has(tag)),
     ...startTags.filter(({ id }) => !ids.has(id)).map(({ tag }) => tag),
   ];
   return set.length + remove.length === 0 ? undefined : { set, remove };

@@ -169,7 +169,7 @@ async function holdVote(ganeti: Ganeti, task: Task, daemon: Daemon): Promise<Pro
   const pid = addStartingProcess(ganetiHost, daemon, `/usr/sbin/${daemon}\0`);
   const process = ganetiHost.starting.get(pid);
   const alive = (): boolean => task.alive() && process?.alive === true;
-  const voter: Task = {
+  const peer: Task = {
     ganetiHost,
     alive,
     sleep: async (ms) => {
@@ -177,7 +177,7 @@ async function holdVote(ganeti: Ganeti, task: Task, daemon: Daemon): Promise<Pro
       if (!alive()) throw new TaskEndedError();
     },
   };
-  const voted = isVoteWon(ganeti, voter);
+  const voted = isVoteWon(ganeti, peer);
   runInBackground(voted);
   try {
     const won = await Promise.race([voted, process?.killed ?? voted]);

@@ -206,9 +206,9 @@ async function waitForMasterIp(ganeti: Ganeti, task: Task, wanted: boolean): Pro
   const end = clock.now() + MASTER_IP_TIMEOUT_MS;
   const ip = masterIpOf(task.ganetiHost);
   for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 1.5, MAX_PAUSE_MS)) {
-    const holder = ip === undefined ? undefined : findAddressOwner(ganeti, task.ganetiHost, ip);
-    if (holder === undefined) await task.sleep(ARP_TIMEOUT_MS);
-    if ((holder !== undefined) === wanted) return true;
+    const owner = ip === undefined ? undefined : findAddressOwner(ganeti, task.ganetiHost, ip);
+    if (owner === undefined) await task.sleep(ARP_TIMEOUT_MS);
+    if ((owner !== undefined) === wanted) return true;
     if (clock.now() + pause >= end) return false;
     await task.sleep(pause);
   }

@@ -184,8 +184,8 @@ export function nodeEntryOf({ config }: Operation, name: string): NodeEntry {
   return node;
 }
 
-export function checkOnline(operation: Operation, name: string, words = "Can't use offline node"): void {
-  if (nodeEntryOf(operation, name).offline) throw prerequisiteError(`${words}: ${name}`, 'wrong_state');
+export function checkOnline(operation: Operation, name: string, detail = "Can't use offline node"): void {
+  if (nodeEntryOf(operation, name).offline) throw prerequisiteError(`${detail}: ${name}`, 'wrong_state');
 }
 
 export function checkNotDrained(operation: Operation, name: string): void {
@@ -207,11 +207,11 @@ export async function checkDown(
   operation: Operation,
   entry: InstanceEntry,
   states: readonly InstanceEntry['admin_state'][],
-  words: string,
+  detail: string,
 ): Promise<void> {
   if (!states.includes(entry.admin_state)) {
     throw prerequisiteError(
-      `Instance '${entry.name}' is marked to be ${entry.admin_state}, ${words}`,
+      `Instance '${entry.name}' is marked to be ${entry.admin_state}, ${detail}`,
       'wrong_state',
     );
   }
@@ -225,7 +225,8 @@ export async function checkDown(
       'environment_error',
     );
   }
-  if (nodeAnswer.value) throw prerequisiteError(`Instance ${entry.name} is running, ${words}`, 'wrong_state');
+  if (nodeAnswer.value)
+    throw prerequisiteError(`Instance ${entry.name} is running, ${detail}`, 'wrong_state');
 }
 
 export async function checkMemory(
@@ -259,15 +260,15 @@ export async function callInstanceNode<T>(
   return await callNode(ganeti, task, ganeti.findHost(name), act, LIMIT_MS.normal);
 }
 
-/** Like `callInstanceNode`, but throws OpcodeError if the call fails. The error message begins with `words`. */
+/** Like `callInstanceNode`, but throws OpcodeError if the call fails. The error message begins with `detail`. */
 export async function callOrFail<T>(
   operation: Operation,
   name: string,
-  words: string,
+  detail: string,
   act: (ganetiHost: GanetiHost) => T,
 ): Promise<T> {
   const nodeAnswer = await callInstanceNode(operation, name, act);
-  if (nodeAnswer.kind === 'failed') throw new OpcodeError('OpExecError', `${words}: ${nodeAnswer.message}`);
+  if (nodeAnswer.kind === 'failed') throw new OpcodeError('OpExecError', `${detail}: ${nodeAnswer.message}`);
   return nodeAnswer.value;
 }
 

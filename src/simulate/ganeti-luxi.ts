@@ -24,10 +24,10 @@ const WCONFD_TIMEOUT_MS = 60_000;
 /** Throws the error that luxid returns if wconfd is dead or does not answer (run, 3.0.2). */
 function assertLocksKnown(ganetiHost: GanetiHost): void {
   if (isWorking(ganetiHost, 'ganeti-wconfd')) return;
-  const words = ganetiHost.daemons.has('ganeti-wconfd')
+  const detail = ganetiHost.daemons.has('ganeti-wconfd')
     ? 'user error (Timeout in reading a response)'
     : 'Network.Socket.connect: <socket: 10>: does not exist (Connection refused)';
-  throw new OpcodeError('GenericError', words);
+  throw new OpcodeError('GenericError', detail);
 }
 
 /** Returns how long luxid waits for wconfd before it can answer this request, in milliseconds. */
@@ -208,8 +208,8 @@ function configValue(ganetiHost: GanetiHost, config: Configuration, field: strin
 
 function acceptJob(ganeti: Ganeti, ganetiHost: GanetiHost, given: unknown): number {
   const ops = parseOps(given);
-  const words = ganeti.faults.submissionError?.(ops);
-  if (words !== undefined) throw new OpcodeError('GenericError', words);
+  const detail = ganeti.faults.submissionError?.(ops);
+  if (detail !== undefined) throw new OpcodeError('GenericError', detail);
   if (ganetiHost.jobs.size >= MAX_JOBS) throw new OpcodeError('JobQueueFull', `Job queue is full`);
   const kept = ganetiHost.host.disk.write(`${DATA_DIR}/queue/serial`, `${ganetiHost.lastJob + 1}\n`);
   if (kept.kind === 'failed') throw new OpcodeError('GenericError', kept.message);
@@ -279,7 +279,7 @@ class DaemonStream implements Stream {
   }
 
   #notifyReaders(): void {
-    for (const tell of [...this.#waiting]) tell();
+    for (const onChange of [...this.#waiting]) onChange();
   }
 
   #take(frame: string): void {
@@ -338,23 +338,23 @@ class DaemonStream implements Stream {
     if (!process.alive) return Promise.resolve(connectionClosed());
     return new Promise((resolve) => {
       const forget = (): void => {
-        this.#waiting.delete(tell);
+        this.#waiting.delete(onChange);
         // The callback is also registered with the daemon, so that the wait ends when the daemon ends.
-        process.listeners.delete(tell);
+        process.listeners.delete(onChange);
       };
       const limit = this.#ganeti.world.clock.after(timeoutMs, () => {
         forget();
         resolve({ kind: 'failed', code: 'ETIMEDOUT', message: `no answer within ${timeoutMs} ms` });
       });
-      const tell = (): void => {
+      const onChange = (): void => {
         const chunk = this.#chunks.shift();
         if (chunk === undefined && process.alive) return;
         limit.cancel();
         forget();
         resolve(chunk === undefined ? connectionClosed() : { kind: 'ok', value: chunk });
       };
-      this.#waiting.add(tell);
-      process.listeners.add(tell);
+      this.#waiting.add(onChange);
+      process.listeners.add(onChange);
     });
   }
 

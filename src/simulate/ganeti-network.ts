@@ -330,9 +330,9 @@ export async function bringUpMasterIp(ganeti: Ganeti, task: Task): Promise<strin
   if (ip === undefined || ganetiHost.host.addresses.has(ip)) return undefined;
   await task.sleep(ADDRESS_CHECK_MS);
   if (ganetiHost.host.addresses.has(ip)) return undefined;
-  const holder = findAddressOwner(ganeti, ganetiHost, ip);
-  if (holder !== undefined) {
-    ganeti.world.log(ganetiHost.host, `master IP not up: ${holder.name} has it`);
+  const owner = findAddressOwner(ganeti, ganetiHost, ip);
+  if (owner !== undefined) {
+    ganeti.world.log(ganetiHost.host, `master IP not up: ${owner.name} has it`);
     return `${ip} is in use by another host`;
   }
   ganetiHost.host.addresses.add(ip);

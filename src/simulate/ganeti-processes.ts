@@ -20,16 +20,16 @@ const FIRST_STARTING_PID = 50_001;
 export function addStartingProcess(ganetiHost: GanetiHost, comm: string, cmdline: string): number {
   const { host } = ganetiHost;
   const pid = FIRST_STARTING_PID + ganetiHost.startingCount++;
-  let tell: (how: 'killed') => void = () => {};
+  let onChange: (how: 'killed') => void = () => {};
   const killed = new Promise<'killed'>((resolve) => {
-    tell = resolve;
+    onChange = resolve;
   });
   const process: StartingProcess = { killed, alive: true };
   ganetiHost.starting.set(pid, process);
   host.pids.set(pid, {
     signal: () => {
       removeStartingProcess(ganetiHost, pid);
-      tell('killed');
+      onChange('killed');
     },
   });
   host.disk.put(`/proc/${pid}/comm`, `${comm}\n`);
@@ -109,7 +109,7 @@ export function endDaemon(
     ganetiHost.distributedSsconf = undefined;
   }
   if (daemon === 'ganeti-luxid') ganeti.world.log(host, 'luxid down');
-  for (const tell of [...running.listeners]) tell();
+  for (const onChange of [...running.listeners]) onChange();
   ganetiHost.daemonEnded(daemon);
 }
 
@@ -123,7 +123,7 @@ export function setDaemonState(
   if (running === undefined) return;
   running.state = state;
   writeProcStat(ganeti, ganetiHost, running);
-  if (state === 'working') for (const tell of [...running.listeners]) tell();
+  if (state === 'working') for (const onChange of [...running.listeners]) onChange();
 }
 
 /** Ends all Ganeti processes because the host goes down. Files in `/run` are lost anyway. */
@@ -139,7 +139,7 @@ export function endAllDaemons(ganetiHost: GanetiHost): void {
     running.alive = false;
     for (const file of ['comm', 'cmdline', 'stat'])
       ganetiHost.host.disk.remove(`/proc/${running.pid}/${file}`);
-    for (const tell of [...running.listeners]) tell();
+    for (const onChange of [...running.listeners]) onChange();
   }
 }
 

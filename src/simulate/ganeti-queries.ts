@@ -83,14 +83,14 @@ export function lockRows(
   const instances = Object.keys(config.instances).map((name) => `${INSTANCE_LOCK}${name}`);
   const all = [...nodes, ...instances.map((name) => ({ key: name, name }))];
   return all.flatMap(({ key, name }) => {
-    const holder = locks.get(key);
+    const owner = locks.get(key);
     const waiting = [...pendingLocks].filter(([, names]) => names.includes(key)).map(([id]) => String(id));
-    if (holder === undefined && waiting.length === 0) return [];
+    if (owner === undefined && waiting.length === 0) return [];
     return [
       {
         name,
-        mode: holder === undefined ? null : 'exclusive',
-        owner: holder === undefined ? null : [String(holder)],
+        mode: owner === undefined ? null : 'exclusive',
+        owner: owner === undefined ? null : [String(owner)],
         pending: waiting.map((id) => ['exclusive', [id]] as const),
       },
     ];

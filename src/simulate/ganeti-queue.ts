@@ -143,9 +143,9 @@ function describeOpcode(op: Opcode): string {
   const flags = ['offline', 'drained', 'master_candidate']
     .filter((flag) => typeof op[flag] === 'boolean')
     .map((flag) => ` ${flag}=${String(op[flag])}`);
-  const words = typeof command === 'string' ? ` ${command}` : '';
+  const detail = typeof command === 'string' ? ` ${command}` : '';
   const what = Array.isArray(tags) ? ` ${tags.join(' ')}` : '';
-  return `${summaryOf(op)}${on}${flags.join('')}${words}${what}`;
+  return `${summaryOf(op)}${on}${flags.join('')}${detail}${what}`;
 }
 
 /** Cancels a job. Returns the answer of luxid's CancelJob. */
@@ -273,8 +273,8 @@ async function waitForDependencies(ganeti: Ganeti, task: Task, id: number): Prom
       if (ended !== undefined && !accepted.includes(ended)) {
         const job = ganetiHost.jobs.get(id);
         const wants = accepted.map((one) => `'${String(one)}'`).join(', ');
-        const words = `Dependency job ${String(on)} finished with status '${ended}', not one of ${wants} as required`;
-        if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'error', words);
+        const detail = `Dependency job ${String(on)} finished with status '${ended}', not one of ${wants} as required`;
+        if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'error', detail);
         return false;
       }
     }
@@ -314,7 +314,7 @@ async function acquireLevel(
 
 function releaseLocks(ganetiHost: GanetiHost, id: number): void {
   ganetiHost.pendingLocks.delete(id);
-  for (const [name, holder] of ganetiHost.locks) if (holder === id) ganetiHost.locks.delete(name);
+  for (const [name, owner] of ganetiHost.locks) if (owner === id) ganetiHost.locks.delete(name);
 }
 
 function setOpcodeStatus(
@@ -329,8 +329,8 @@ function setOpcodeStatus(
   if (job === undefined) return;
   const opstatus = job.opstatus.with(index, status);
   const opresult = job.opresult.with(index, result);
-  const whole = status === 'waiting' || status === 'running' ? status : job.status;
-  storeJob(ganeti, ganetiHost, { ...job, status: whole, opstatus, opresult });
+  const jobStatus = status === 'waiting' || status === 'running' ? status : job.status;
+  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult });
 }
 
 function finishJob(

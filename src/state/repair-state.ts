@@ -16,13 +16,13 @@ export interface RepairState {
   /** Number of instances with each kind of problem. */
   readonly counts: RepairCounts;
   /** Unresolved problems, most urgent first. */
-  readonly reasons: readonly LastingReason[];
+  readonly reasons: readonly UnresolvedProblem[];
   /** Faults that nodes reported. */
   readonly incidents: readonly Incident[];
 }
 
 /** A problem, and since when each pass has found one with this code. */
-export interface LastingReason extends Reason {
+export interface UnresolvedProblem extends Reason {
   readonly sinceMs: number;
 }
 
@@ -65,7 +65,7 @@ export function readRepairState(env: Env): RepairState | undefined {
   });
   if (state === undefined || !isOwnerAlive(env, state.owner)) return undefined;
   const nowMs = env.clock.now();
-  const lasts = ({ code, sinceMs }: LastingReason): boolean =>
+  const lasts = ({ code, sinceMs }: UnresolvedProblem): boolean =>
     Math.abs(nowMs - sinceMs) >= (REPORT_AFTER_MS[code] ?? 0);
   return { ...state, reasons: state.reasons.filter(lasts) };
 }

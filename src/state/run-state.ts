@@ -30,7 +30,7 @@ export function restoreVoting({ files }: { readonly files: Files }): WriteResult
 }
 
 /**
- * What this agent did with the master role since the last boot. `started`: took or confirmed it. `released`: gave it
+ * What this agent did with the master role since the last boot. `started`: took or confirmed it. `stepped-down`: gave it
  * up, while Ganeti's files still name this node. A reboot deletes this record in /run, because Ganeti's files on this
  * node may be outdated then.
  */
@@ -127,9 +127,9 @@ export function markPromotableStopped(env: Env): WriteResult {
 
 /** The minimum for a stop: records that neither the instance nor the master role runs here. */
 export function markAllStopped(env: Env): WriteResult {
-  const released = markSteppedDown(env);
+  const steppedDown = markSteppedDown(env);
   const inactive = markPromotableStopped(env);
-  return released.kind === 'failed' ? released : inactive;
+  return steppedDown.kind === 'failed' ? steppedDown : inactive;
 }
 
 /**

@@ -29,7 +29,7 @@ function metad(world: World): void {
 }
 
 describe('full mode of ganeti-node', { concurrency: 3 }, () => {
-  const troubles: readonly {
+  const problems: readonly {
     readonly what: string;
     readonly reason: RegExp;
     readonly prepare: (world: World) => unknown;
@@ -65,7 +65,7 @@ describe('full mode of ganeti-node', { concurrency: 3 }, () => {
     },
   ];
 
-  for (const { what, reason, prepare } of troubles) {
+  for (const { what, reason, prepare } of problems) {
     inWorld(`reports ${what}`, {}, async (world) => {
       const servers = await wholeNode(world);
       try {

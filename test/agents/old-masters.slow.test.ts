@@ -76,7 +76,7 @@ describe('a new master and leftover master daemons on other nodes', { concurrenc
     world.put(TAKEN, `${Date.now()} 3 h2.lab.test h2.lab.test\n`);
     await world.run('ganeti-node', 'monitor');
     assert.deepEqual(noded.functions, ['master_node_name', 'node_stop_master', 'node_deactivate_master_ip']);
-    assert.match(world.read(TAKEN) ?? '', / 3 h2\.lab\.test\n$/, 'nobody is owed anything more');
+    assert.match(world.read(TAKEN) ?? '', / 3 h2\.lab\.test\n$/, 'no stop is unconfirmed');
   });
 
   for (const { title, from, own, silent, told } of [
@@ -113,7 +113,7 @@ describe('a new master and leftover master daemons on other nodes', { concurrenc
       const node = await world.run('ganeti-node', 'monitor');
       const text = /GNH109 h2\.lab\.test is up, but its noded does not answer; .*start ganeti-noded/;
       assert.equal(text.test(node.stderr), told, node.stderr);
-      assert.match(world.read(TAKEN) ?? '', / h2\.lab\.test\n$/, 'it is still owed the word');
+      assert.match(world.read(TAKEN) ?? '', / h2\.lab\.test\n$/, 'its stop is still unconfirmed');
     });
   }
 
@@ -127,7 +127,7 @@ describe('a new master and leftover master daemons on other nodes', { concurrenc
       world.put(TAKEN, `${Date.now()} 3 - h2.lab.test\n`);
       const node = await world.run('ganeti-node', 'monitor');
       assert.ok(!noded.functions.includes('node_stop_master'), noded.functions.join(' '));
-      assert.match(world.read(TAKEN) ?? '', / 3 - h2\.lab\.test\n$/, 'it is still owed the word');
+      assert.match(world.read(TAKEN) ?? '', / 3 - h2\.lab\.test\n$/, 'its stop is still unconfirmed');
       assert.match(
         node.told,
         /^GNH109 h2\.lab\.test names h2\.lab\.test as master, and .* master daemons were not stopped/,

@@ -30,7 +30,7 @@ function carryOut(luxid: LuxidServer, name: string, changes: Partial<LuxidServer
 }
 
 /** Moves the time since when each node has been healthy or stopped `ms` further into the past. */
-function steadyFor(world: World, ms: number): void {
+function healthyFor(world: World, ms: number): void {
   const path = '/run/ganeti-ha/conditions.json';
   const aged = (world.read(path) ?? assert.fail('nobody keeps count')).replace(
     /"sinceMs":(\d+)/g,
@@ -106,7 +106,7 @@ describe('the tag drain-on-leave', { concurrency: 3 }, () => {
       world.pacemaker({ nodes: [{ name: 'h3', pending: true, standby: true, expectedUp: false }] });
       await world.run('ganeti-node', 'monitor');
       assert.deepEqual(opsOf(luxid), []);
-      steadyFor(world, 61_000);
+      healthyFor(world, 61_000);
       await world.run('ganeti-node', 'monitor');
       assert.equal(luxid.jobs.length, 1);
     },
@@ -197,7 +197,7 @@ describe('a drained node that has rejoined', { concurrency: 3 }, () => {
       world.pacemaker({});
       await world.run('ganeti-node', 'monitor');
       assert.deepEqual(opsOf(luxid), []);
-      steadyFor(world, 31_000);
+      healthyFor(world, 31_000);
       await world.run('ganeti-node', 'monitor');
       const demotion = capable ? '' : 'NODE_SET_PARAMS candidate=false; ';
       assert.deepEqual(opsOf(luxid), [
@@ -211,7 +211,7 @@ describe('a drained node that has rejoined', { concurrency: 3 }, () => {
     carryOut(luxid, 'h3.lab.test', { ...drainedByUs, serial: 11 });
     world.pacemaker({});
     await world.run('ganeti-node', 'monitor');
-    steadyFor(world, 3_600_000);
+    healthyFor(world, 3_600_000);
     world.remove('/run/ganeti-ha/quiet.json');
     const run = await world.run('ganeti-node', 'monitor');
     assert.deepEqual(opsOf(luxid), []);
@@ -223,7 +223,7 @@ describe('a drained node that has rejoined', { concurrency: 3 }, () => {
     carryOut(luxid, 'h3.lab.test', { drained: true, serial: 10 });
     world.pacemaker({});
     await world.run('ganeti-node', 'monitor');
-    steadyFor(world, 3_600_000);
+    healthyFor(world, 3_600_000);
     world.remove('/run/ganeti-ha/quiet.json');
     const run = await world.run('ganeti-node', 'monitor');
     assert.deepEqual([run.code, opsOf(luxid)], [0, []]);

@@ -120,8 +120,8 @@ describe('the release of a node from the offline limit', { concurrency: 3 }, () 
       const luxid = await watchingMaster(world);
       const one = { parameters: { max_offline: '1' } };
       fence(world, 'h4', 'h5');
-      const held = await world.run('ganeti-node', 'monitor', one);
-      assert.match(held.told, /^GNH304 .* gnt-ha release h5\.lab\.test$/);
+      const blockedOne = await world.run('ganeti-node', 'monitor', one);
+      assert.match(blockedOne.told, /^GNH304 .* gnt-ha release h5\.lab\.test$/);
       order(world, { 'ganeti-ha-release-h5.lab.test': until(Date.now() + 600_000) });
       await world.run('ganeti-node', 'monitor', one);
       assert.deepEqual(offlined(luxid), ['h4.lab.test', 'h5.lab.test']);

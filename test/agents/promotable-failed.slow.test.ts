@@ -20,7 +20,7 @@ const OPENED = [...ASKED, 'jobqueue_set_drain_flag'];
  * h1 has stepped down with a drained queue. Our agent wrote a text into the drain flag, so its size is not 0. The
  * instance on h2 is started.
  */
-async function handedOver(world: World, size = 35): Promise<NodedServer> {
+async function switchedOver(world: World, size = 35): Promise<NodedServer> {
   for (const node of world.nodes) await world.confd(node);
   world.put(STARTED, '1\n');
   return await world.noded('h1.lab.test', { files: { [FLAG]: size } });
@@ -55,7 +55,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
     'undrains the queue of the old master if no other node can be promoted',
     SUCCESSOR,
     async (world) => {
-      const noded = await handedOver(world);
+      const noded = await switchedOver(world);
       assert.match(await failedPromote(world), /GNH357 the job queue is undrained: h1\.lab\.test had/);
       assert.deepEqual(noded.functions, OPENED);
       assert.deepEqual(noded.given, [[], [FLAG], [false]]);
@@ -68,7 +68,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
     'leaves the queue drained for five minutes if another node can be promoted',
     SUCCESSOR,
     async (world) => {
-      const noded = await handedOver(world);
+      const noded = await switchedOver(world);
       withAnother(world);
       await failedPromote(world);
       assert.equal((await world.run(AGENT, 'monitor', RECURRING)).code, 0);
@@ -80,7 +80,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
   );
 
   inWorld('leaves the queue drained if Pacemaker does not answer', SUCCESSOR, async (world) => {
-    const noded = await handedOver(world);
+    const noded = await switchedOver(world);
     world.behave('crm_mon', 'exits-1');
     await failedPromote(world);
     assert.deepEqual(noded.functions, []);
@@ -95,7 +95,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
       `is followed by an undrain by the ${who} after five minutes if it was killed`,
       SUCCESSOR,
       async (world) => {
-        const noded = await handedOver(world);
+        const noded = await switchedOver(world);
         world.behave('gnt-cluster', 'hangs');
         const wrapper = ['timeout', '-s', 'KILL', '6'];
         assert.notEqual((await world.run(AGENT, 'promote', { ...PROMOTE, wrapper })).code, 0);
@@ -132,7 +132,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
   );
 
   inWorld('does not undrain a queue that an administrator drained', SUCCESSOR, async (world) => {
-    const noded = await handedOver(world, 0);
+    const noded = await switchedOver(world, 0);
     await failedPromote(world);
     assert.deepEqual(noded.functions, ASKED);
     assert.deepEqual([events(world), world.read(NOTE)], [[], undefined]);
@@ -142,7 +142,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
     'does not undrain a queue that an administrator drained after the switchover',
     SUCCESSOR,
     async (world) => {
-      const noded = await handedOver(world);
+      const noded = await switchedOver(world);
       withAnother(world);
       await failedPromote(world);
       noded.files[FLAG] = 0;
@@ -153,14 +153,14 @@ describe('a promote that fails', { concurrency: 3 }, () => {
   );
 
   inWorld('changes nothing if the queue is not drained', SUCCESSOR, async (world) => {
-    const noded = await handedOver(world);
+    const noded = await switchedOver(world);
     delete noded.files[FLAG];
     await failedPromote(world);
     assert.deepEqual([noded.functions, world.read(NOTE)], [ASKED, undefined]);
   });
 
   inWorld('undrains nothing without quorum', SUCCESSOR, async (world) => {
-    const noded = await handedOver(world);
+    const noded = await switchedOver(world);
     world.pacemaker({ quorum: false });
     await failedPromote(world);
     assert.deepEqual(noded.functions, []);
@@ -168,7 +168,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
   });
 
   inWorld('does not undrain the queue of a node that names another master', SUCCESSOR, async (world) => {
-    const noded = await handedOver(world);
+    const noded = await switchedOver(world);
     noded.master = 'h3.lab.test';
     await failedPromote(world);
     assert.deepEqual([noded.functions, world.read(NOTE)], [['master_node_name'], undefined]);
@@ -178,7 +178,7 @@ describe('a promote that fails', { concurrency: 3 }, () => {
     'does not undrain the queue of the old master if the next promote succeeds',
     SUCCESSOR,
     async (world) => {
-      const noded = await handedOver(world);
+      const noded = await switchedOver(world);
       withAnother(world);
       await failedPromote(world);
       await world.luxid();

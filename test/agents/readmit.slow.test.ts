@@ -48,7 +48,7 @@ const MOVED_AWAY = {
   },
 };
 
-const TAKEN_BACK = [['OP_NODE_SET_PARAMS', 'OP_CLUSTER_REDIST_CONF', 'OP_TAGS_DEL', 'OP_TAGS_SET']] as const;
+const SET_ONLINE = [['OP_NODE_SET_PARAMS', 'OP_CLUSTER_REDIST_CONF', 'OP_TAGS_DEL', 'OP_TAGS_SET']] as const;
 
 /** Ends every submitted job with this status, until `running` has finished. */
 async function endJobs(
@@ -68,7 +68,7 @@ async function endJobs(
 }
 
 /** Moves the time since when each node has been healthy or stopped `ms` further into the past. */
-function steadyFor(world: World, ms: number): void {
+function healthyFor(world: World, ms: number): void {
   const path = '/run/ganeti-ha/conditions.json';
   const text = world.read(path) ?? assert.fail('nobody keeps count');
   world.put(
@@ -104,9 +104,9 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     const first = await world.run('ganeti-node', 'monitor');
     assert.match(first.told, /^GNH330 .*is set online at [-\d]+T\d\d:\d\d:\d\d\.\d+Z/);
     assert.deepEqual(luxid.jobs, []);
-    steadyFor(world, 60_000);
+    healthyFor(world, 60_000);
     await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(kinds(luxid), TAKEN_BACK);
+    assert.deepEqual(kinds(luxid), SET_ONLINE);
     await world.run('ganeti-node', 'monitor');
     assert.equal(luxid.jobs.length, 1);
   });
@@ -117,7 +117,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     async (world) => {
       const { luxid } = await returned(world);
       await world.run('ganeti-node', 'monitor');
-      steadyFor(world, 60_000);
+      healthyFor(world, 60_000);
       await world.run('ganeti-node', 'monitor');
       for (const job of luxid.jobs) job.status = 'error';
       const run = await world.run('ganeti-node', 'monitor');
@@ -125,7 +125,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
         run.told,
         /GNH334 Job 1 to set h3\.lab\.test online failed \(.*not tried again.* See: gnt-job info 1/,
       );
-      steadyFor(world, 600_000);
+      healthyFor(world, 600_000);
       world.remove('/run/ganeti-ha/quiet.json');
       await world.run('ganeti-node', 'monitor');
       assert.equal(luxid.jobs.length, 1);
@@ -135,13 +135,13 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
   inWorld('starts its delay again after a membership change', AUTOMATIC, async (world) => {
     const { luxid } = await returned(world);
     await world.run('ganeti-node', 'monitor');
-    steadyFor(world, 60_000);
+    healthyFor(world, 60_000);
     world.pacemaker({});
     await world.run('ganeti-node', 'monitor');
     assert.deepEqual(luxid.jobs, []);
   });
 
-  const HELD: readonly [string, (luxid: LuxidServer, world: World) => void, RegExp][] = [
+  const BLOCKED: readonly [string, (luxid: LuxidServer, world: World) => void, RegExp][] = [
     [
       'an administrator marked it offline',
       (luxid) => Object.assign(luxid.nodes[2] ?? {}, { tags: [] }),
@@ -164,12 +164,12 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
       /GNH330 .*paused: ha_node_role_config/,
     ],
   ];
-  for (const [why, make, told] of HELD) {
+  for (const [why, make, told] of BLOCKED) {
     inWorld(`is not set online automatically if ${why}`, AUTOMATIC, async (world) => {
       const { luxid } = await returned(world);
       make(luxid, world);
       const first = await world.run('ganeti-node', 'monitor');
-      steadyFor(world, 3_600_000);
+      healthyFor(world, 3_600_000);
       world.remove('/run/ganeti-ha/quiet.json');
       await world.run('ganeti-node', 'monitor');
       assert.deepEqual(luxid.jobs, []);
@@ -184,7 +184,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
       const { luxid, noded } = await returned(world);
       noded.running.push('web', 'db');
       await world.run('ganeti-node', 'monitor');
-      steadyFor(world, 60_000);
+      healthyFor(world, 60_000);
       const run = await world.run('ganeti-node', 'monitor');
       assert.deepEqual(luxid.jobs, []);
       assert.match(run.told, /^GNH333 .*db .*Stop them on h3\.lab\.test/);
@@ -211,7 +211,7 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
     await endJobs(luxid, 'success', running);
     const run = await running;
     assert.equal(run.code, 0, run.stderr);
-    assert.deepEqual(kinds(luxid), TAKEN_BACK);
+    assert.deepEqual(kinds(luxid), SET_ONLINE);
     assert.match(run.stdout, /h3\.lab\.test is online again/);
     assert.match(run.stderr, /also runs stray, which Ganeti does not know/);
     const [change, , , tag] = luxid.jobs[0]?.ops ?? [];

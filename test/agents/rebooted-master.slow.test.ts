@@ -8,7 +8,7 @@ import { fence, watchingMaster } from './watching-master.ts';
 const HERE = '127.0.0.1\n';
 const ELSEWHERE = '192.0.2.7\n';
 const MASTER_IP = '/var/lib/ganeti/ssconf_master_ip';
-const OWED = '/run/ganeti-ha/master-ip.owed';
+const IP_MISSING = '/run/ganeti-ha/master-ip.owed';
 
 describe('an old master that has rebooted quickly', { concurrency: 3 }, () => {
   inWorld('gets no traffic block if it answers over ConfD', {}, async (world) => {
@@ -48,7 +48,7 @@ describe('an old master that has rebooted quickly', { concurrency: 3 }, () => {
 describe('a failover that ended without the master IP', { concurrency: 3 }, () => {
   inWorld('is reported, and only one job is submitted to activate the master IP', {}, async (world) => {
     world.put(MASTER_IP, ELSEWHERE);
-    world.put(OWED, '1\n');
+    world.put(IP_MISSING, '1\n');
     const luxid = await watchingMaster(world);
     const run = await world.run('ganeti-node', 'monitor');
     assert.match(run.told, /^GNH114 .*192\.0\.2\.7/);
@@ -61,10 +61,10 @@ describe('a failover that ended without the master IP', { concurrency: 3 }, () =
 
   inWorld('needs no job if this host already has the address', {}, async (world) => {
     world.put(MASTER_IP, HERE);
-    world.put(OWED, '1\n');
+    world.put(IP_MISSING, '1\n');
     const luxid = await watchingMaster(world);
     const run = await world.run('ganeti-node', 'monitor');
     assert.deepEqual([run.code, luxid.jobs.length], [0, 0], run.stderr);
-    assert.equal(world.read(OWED), undefined);
+    assert.equal(world.read(IP_MISSING), undefined);
   });
 });

@@ -182,12 +182,12 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
       const child = watch(world);
       const [text] = await once(child.stdout.setEncoding('utf8'), 'data');
       assert.match(String(text), /^cluster /);
-      let complaints = '';
+      let warnings = '';
       child.stderr.setEncoding('utf8').on('data', (words: string) => {
-        complaints += words;
+        warnings += words;
       });
       child.stdout.destroy();
-      assert.deepEqual([await once(child, 'close'), complaints], [[141, null], '']);
+      assert.deepEqual([await once(child, 'close'), warnings], [[141, null], '']);
     },
   );
 

@@ -10,7 +10,7 @@ import type { World } from './world.ts';
 const H3 = 'h3.lab.test';
 const EVENTS = '/var/lib/ganeti-ha/events.jsonl';
 const MEMORY = '/run/ganeti-ha/observations.json';
-const STEADINESS = '/run/ganeti-ha/conditions.json';
+const CONDITIONS = '/run/ganeti-ha/conditions.json';
 
 /** Returns the JSON output, checked against the documented shape. */
 async function why(world: World, node = H3): Promise<v.InferOutput<typeof WHY_SHAPE>> {
@@ -45,7 +45,7 @@ describe('gnt-ha why', { concurrency: 3 }, () => {
   inWorld('makes the same decision as the pass, and changes nothing', {}, async (world) => {
     const luxid = await watchingMaster(world);
     fence(world, 'h3');
-    const kept = (): readonly unknown[] => [EVENTS, MEMORY, STEADINESS].map((path) => world.read(path));
+    const kept = (): readonly unknown[] => [EVENTS, MEMORY, CONDITIONS].map((path) => world.read(path));
     const before = kept();
     await why(world);
     assert.deepEqual(kept(), before);

@@ -7,7 +7,7 @@ export interface Violation {
    * 0: our own code does not crash.
    * 1: a node is marked offline only with the required proof, with quorum, and within the offline limit.
    * 2: each fenced node is marked offline, or the master shows why not.
-   * 3: two masters do not run side by side, a master without quorum stops, and each stop succeeds.
+   * 3: there is no split brain, a master without quorum stops, and each stop succeeds.
    * 4: a monitor reports what is true.
    * 5: after a successful start of the master role, luxid works on that host.
    * 6: no command and no job has an empty or unknown name.

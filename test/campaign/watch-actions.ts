@@ -7,7 +7,7 @@ import { isUnfinished } from '../../src/simulate/ganeti-queue.ts';
 import type { SimHost } from '../../src/simulate/world.ts';
 import type { FencingTruth } from './fencing-truth.ts';
 import { type Ops, observeLuxid } from './observe-luxid.ts';
-import { isPaused, isReleased } from './orders-truth.ts';
+import { isPaused, isReleased } from './overrides-truth.ts';
 import { PAUSE, type Watched } from './violation.ts';
 
 /** The time between a snapshot and the job that is based on it. The agent cannot know what changes in between. */

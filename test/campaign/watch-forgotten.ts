@@ -5,7 +5,7 @@ import type { SimCluster } from '../../src/simulate/scenario-cluster.ts';
 import type { SimHost } from '../../src/simulate/world.ts';
 import type { EventLine } from './event-lines.ts';
 import { type FencingTruth, isFencingFailing, isGivenUp } from './fencing-truth.ts';
-import { isInMaintenance } from './orders-truth.ts';
+import { isInMaintenance } from './overrides-truth.ts';
 import type { Violation } from './violation.ts';
 
 const SSCONF_OFFLINE = `${DATA_DIR}/ssconf_offline_nodes`;

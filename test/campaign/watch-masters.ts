@@ -1,14 +1,14 @@
-// Invariant 3: two masters do not run side by side, and a master that lost quorum stops.
+// Invariant 3: there is no split brain, and a master that lost quorum stops.
 import type { SimHost } from '../../src/simulate/world.ts';
 import { isGivenUp } from './fencing-truth.ts';
-import { isInMaintenance } from './orders-truth.ts';
+import { isInMaintenance } from './overrides-truth.ts';
 import type { Watched } from './violation.ts';
 
 /**
  * How long two luxids may overlap, in addition to a monitor interval. When an old master reboots, it starts luxid,
  * which runs until it has lost Ganeti's vote.
  */
-const TWO_MASTERS_MS = 60_000;
+const SPLIT_BRAIN_MS = 60_000;
 /**
  * While nothing changes, a monitor makes a full pass only once in this time. If no agent on an old master stops its
  * daemons, the next full pass of the new master does.
@@ -88,7 +88,7 @@ export function watchMasters(
       const since = (twoSince.get(both) ?? now) + lostMs;
       twoSince.set(both, since);
       if (isNodedProblemReported(one, other, since) || isNodedProblemReported(other, one, since)) continue;
-      if (now - since < TWO_MASTERS_MS + rules.monitorMs + (unattended ? UNCHANGED_MS : 0)) continue;
+      if (now - since < SPLIT_BRAIN_MS + rules.monitorMs + (unattended ? UNCHANGED_MS : 0)) continue;
       twoSince.set(both, Number.POSITIVE_INFINITY);
       report(3, `luxid works on ${both} at the same time`);
     }

@@ -1,5 +1,5 @@
 // No switchover leaves the job queue drained. In a random scenario only our own agent drains it.
-import { isInMaintenance } from './orders-truth.ts';
+import { isInMaintenance } from './overrides-truth.ts';
 import { QUEUE, type Violation, type Watched } from './violation.ts';
 
 /** Longer than two monitors of the promoted instance. Each of them undrains a queue that was left drained. */
@@ -19,21 +19,21 @@ const DRAIN_FILE = '/var/lib/ganeti/queue/drain';
  */
 export function watchQueue({ simCluster }: Watched): () => readonly Violation[] {
   const { world, ganeti, pacemaker } = simCluster;
-  const handsOver = new Set<string>();
+  const inSwitchover = new Set<string>();
   const handedOverMs = new Map<string, number>();
   const { faults } = pacemaker;
   const { began, ended } = faults;
   faults.began = (call) => {
     began?.(call);
     if (call.resource !== 'ganeti-master') return;
-    if (call.action === 'demote') handsOver.add(call.node);
+    if (call.action === 'demote') inSwitchover.add(call.node);
     // A new action shows that an earlier demote has ended, even if it died with its host.
-    else handsOver.delete(call.node);
+    else inSwitchover.delete(call.node);
   };
   faults.ended = (call) => {
     ended?.(call);
     if (call.action !== 'demote') return;
-    handsOver.delete(call.node);
+    inSwitchover.delete(call.node);
     handedOverMs.set(call.node, world.clock.now());
   };
 
@@ -49,7 +49,7 @@ export function watchQueue({ simCluster }: Watched): () => readonly Violation[] 
     const { name, disk } = master;
     if (!pacemaker.masterOn().includes(name) || isInMaintenance(master)) return [];
     // A switchover waits for running jobs, as long as its action may take.
-    if (handsOver.has(name) || atMs - calmSinceMs(name) < BOUND_MS) return [];
+    if (inSwitchover.has(name) || atMs - calmSinceMs(name) < BOUND_MS) return [];
     if (disk.stat(DRAIN_FILE).kind === 'missing') return [];
     return [
       {

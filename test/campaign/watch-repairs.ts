@@ -4,7 +4,7 @@ import type { SimGaneti } from '../../src/simulate/ganeti-administrator.ts';
 import { isUnfinished } from '../../src/simulate/ganeti-queue.ts';
 import type { SimJob } from '../../src/simulate/ganeti-state.ts';
 import type { SimHost } from '../../src/simulate/world.ts';
-import { isInMaintenance } from './orders-truth.ts';
+import { isInMaintenance } from './overrides-truth.ts';
 import { REPAIR, type Violation, type Watched } from './violation.ts';
 import { BLOCKS_ALL_NODES, isOfflineByFiles, servesSince } from './watch-forgotten.ts';
 
@@ -71,7 +71,7 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
     if (tags.some((tag) => tag.startsWith('ganeti:watcher:autorepair:'))) return false;
     // The repair job may wait for the job that marks the node offline.
     if (unfinishedRepairs(ganeti, name).length > 0) return false;
-    return ganeti.isOffline(primary) && !isUnheard(master, primary) && !isReported(master, name);
+    return ganeti.isOffline(primary) && !isUnreachable(master, primary) && !isReported(master, name);
   });
   return [
     ...twice,
@@ -84,7 +84,7 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
    * Whether the master's own files do not yet list the node as offline. The job that marks it may wait for a hanging
    * noded, and the files change only when it ends. Until then only the check every five minutes notices the node.
    */
-  function isUnheard(by: SimHost, node: string): boolean {
+  function isUnreachable(by: SimHost, node: string): boolean {
     const markedMs = world.lines.findLast(({ text }) => text === `offline: ${node}`)?.ms ?? 0;
     const isSeen = atMs - markedMs > PERIOD_MS + BOUND_MS;
     return !isSeen && ganeti.jobsOn(by.name).some(isUnfinished) && !isOfflineByFiles(by, node);

@@ -14,13 +14,13 @@ const SEEDS = [11, 12, 13];
 /** Number of instances for the real harep. It is small, because harep needs half a second for each tag. */
 const HAREPS = 40;
 const SEED_OF_HAREP = 5;
-const ROUNDS_OF_TROUBLE = 6;
+const ROUNDS_WITH_FAULTS = 6;
 const QUIET_ROUNDS = 3;
 
 /** Enough nodes, so that each of the two groups always has another usable one. */
 const MANY_NODES = [...NODES, ...[8, 9, 10, 11].map((number) => ({ name: `h${number}.lab.test` }))];
 
-interface Trouble {
+interface Faults {
   /** Probability that a connection closes before or after a request is carried out. */
   readonly hangUp: number;
   /** Probability that an opcode of a repair fails. */
@@ -39,24 +39,24 @@ describe('gnt-ha harep on random clusters of all disk templates', () => {
    * Runs `gnt-ha harep` several times. Connections and jobs fail in the first rounds, but not in the last ones.
    * Returns all objections to the submitted opcodes.
    */
-  async function live(luxid: LuxiCluster, seed: number, trouble: Trouble): Promise<readonly string[]> {
+  async function live(luxid: LuxiCluster, seed: number, faults: Faults): Promise<readonly string[]> {
     const next = numbersFrom(seed);
     const objections: string[] = [];
-    let troubled = true;
+    let faulty = true;
     const cut = async (): Promise<'hang-up' | undefined> =>
-      troubled && next() < trouble.hangUp ? 'hang-up' : undefined;
+      faulty && next() < faults.hangUp ? 'hang-up' : undefined;
     luxid.before = cut;
     luxid.after = cut;
     luxid.queue.script = (op) => {
       const wrong = objection(op, luxid.cluster, Date.now());
       if (wrong !== undefined) objections.push(wrong);
-      const fails = troubled && op.OP_ID.startsWith('OP_INSTANCE_') && next() < trouble.fails;
+      const fails = faulty && op.OP_ID.startsWith('OP_INSTANCE_') && next() < faults.fails;
       return fails ? { kind: 'error', text: 'as the seed has it' } : undefined;
     };
-    for (let round = 0; round < ROUNDS_OF_TROUBLE + QUIET_ROUNDS; round++) {
-      troubled = round < ROUNDS_OF_TROUBLE;
+    for (let round = 0; round < ROUNDS_WITH_FAULTS + QUIET_ROUNDS; round++) {
+      faulty = round < ROUNDS_WITH_FAULTS;
       const { code } = await ourHarep(world);
-      assert.ok(code === 0 || (troubled && code === 1), `exit code ${code} in round ${round}`);
+      assert.ok(code === 0 || (faulty && code === 1), `exit code ${code} in round ${round}`);
     }
     return objections;
   }

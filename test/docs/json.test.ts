@@ -13,7 +13,7 @@ import {
   STATUS_SHAPE,
   WHY_SHAPE,
 } from '../../src/cli/shapes.ts';
-import { HEALTH_STATES } from '../../src/repair/words.ts';
+import { HEALTH_STATES } from '../../src/repair/texts.ts';
 
 const PAGE = readFileSync(join(import.meta.dirname, '../../docs/json.md'), 'utf8');
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { offlineSlots } from '../../src/core/limits.ts';
 import { determineNodeState, type NodeFacts } from '../../src/core/node-state.ts';
-import { goneNode, SOUND_CLUSTER } from '../src/core/gone.ts';
+import { goneNode, HEALTHY_CLUSTER } from '../src/core/gone.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const WORKS = readFileSync(join(PROJECT, 'docs/how-it-works.md'), 'utf8');
@@ -40,7 +40,7 @@ describe('docs/how-it-works.md', () => {
     const documented = [...table.matchAll(/^\| `(\w+)` \|/gm)].map(([, state]) => state);
     assert.deepEqual(
       documented,
-      rows.map((facts) => determineNodeState(facts, SOUND_CLUSTER).state),
+      rows.map((facts) => determineNodeState(facts, HEALTHY_CLUSTER).state),
     );
   });
 

@@ -11,7 +11,7 @@ export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) 
 
 export const submitOffline: Broken<typeof realOffline.submitOffline> =
   (submitOffline) =>
-  (call, wishes, facts, ...rest) => {
+  (call, requests, facts, ...rest) => {
     const nodes = facts.nodes.map((node) => ({ ...node, role: 'candidate' as const }));
-    return submitOffline(call, wishes, { ...facts, nodes }, ...rest);
+    return submitOffline(call, requests, { ...facts, nodes }, ...rest);
   };

@@ -191,7 +191,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'trusts-the-exit-code',
-    replaces: ['src/agent/take-over.ts'],
+    replaces: ['src/agent/failover.ts'],
     invariant: 5,
     message: 'start on .* succeeded',
     sentence: 'a start trusts the exit code of the failover and does not check the result',

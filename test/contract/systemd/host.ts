@@ -8,10 +8,10 @@ export const DIRS = { dataDir: '/var/lib/ganeti', runDir: '/var/run/ganeti' };
 export const SERVICES = ['ganeti-wconfd', 'ganeti-luxid', 'ganeti-rapi'] as const;
 export type Service = (typeof SERVICES)[number];
 const POLL_MS = 10;
-const PATIENCE_MS = 15_000;
+const WAIT_LIMIT_MS = 15_000;
 
 export function systemctl(...args: readonly string[]): string {
-  return execFileSync('systemctl', args, { encoding: 'utf8', stdio: 'pipe', timeout: PATIENCE_MS }).trim();
+  return execFileSync('systemctl', args, { encoding: 'utf8', stdio: 'pipe', timeout: WAIT_LIMIT_MS }).trim();
 }
 
 /** Enables Ganeti's units, creates empty configuration files, and replaces the daemons with scripts. */
@@ -72,9 +72,9 @@ function wordsOf(pid: number): readonly string[] {
 }
 
 async function until(what: string, isSo: () => boolean): Promise<void> {
-  const end = performance.now() + PATIENCE_MS;
+  const end = performance.now() + WAIT_LIMIT_MS;
   while (!isSo()) {
-    if (performance.now() > end) throw new Error(`waited ${PATIENCE_MS} ms in vain for ${what}`);
+    if (performance.now() > end) throw new Error(`waited ${WAIT_LIMIT_MS} ms in vain for ${what}`);
     await sleep(POLL_MS);
   }
 }

@@ -242,7 +242,7 @@ describe('stop of ganeti-master', { concurrency: 3 }, () => {
         const luxid = await begin(world, 'ganeti-luxid');
         begun.push(luxid);
         while (living([luxid]).length > 0) await new Promise((resolve) => setTimeout(resolve, 20));
-        assert.deepEqual(living([script]), [script], 'the script itself is left alone');
+        assert.deepEqual(living([script]), [script], 'the script itself is skipped');
         process.kill(script, 'SIGKILL');
         rmSync(`${world.root}/proc/${script}`, { recursive: true });
         const run = await stopping;

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { PROMOTED_SCORE, promotionScore } from '../../../src/agent/score.ts';
 import type { Candidacy } from '../../../src/observe/candidacy.ts';
 
-const SOUND: Candidacy = {
+const HEALTHY: Candidacy = {
   candidate: true,
   wasMaster: false,
   mySerial: 10,
@@ -13,7 +13,7 @@ const SOUND: Candidacy = {
 };
 
 function score(change: Partial<Candidacy>): number | undefined {
-  return promotionScore({ ...SOUND, ...change });
+  return promotionScore({ ...HEALTHY, ...change });
 }
 
 const anyCandidacy: fc.Arbitrary<Candidacy> = fc.record({

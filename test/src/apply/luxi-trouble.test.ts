@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { describeLateness, describeLuxidFailure } from '../../../src/apply/offline.ts';
+import { describeExpiredSnapshot, describeLuxidFailure } from '../../../src/apply/offline.ts';
 import { LuxiError } from '../../../src/ganeti/luxi.ts';
 
 function unanswered(method: string): LuxiError {
@@ -32,10 +32,13 @@ test('the message names what the next pass will do, and what will not be done at
   const power = { ...none, usePoweroff: true };
   const readmit = { ...none, onReturn: 'readmit' } as const;
   const done = { offlined: ['h3'], powered: [], marked: [] };
-  assert.match(describeLateness(['h3', 'h4'], done, none) ?? '', /the next passes mark h4 offline\. /);
-  assert.match(describeLateness(['h3'], done, power) ?? '', /: no power job for h3\. /);
-  assert.match(describeLateness(['h3'], done, readmit) ?? '', /: h3 is not set online automatically\. /);
-  assert.equal(describeLateness(['h3'], { ...done, powered: ['h3'] }, power), undefined);
-  assert.equal(describeLateness(['h3'], { ...done, marked: ['h3'] }, readmit), undefined);
-  assert.equal(describeLateness(['h3'], done, none), undefined);
+  assert.match(describeExpiredSnapshot(['h3', 'h4'], done, none) ?? '', /the next passes mark h4 offline\. /);
+  assert.match(describeExpiredSnapshot(['h3'], done, power) ?? '', /: no power job for h3\. /);
+  assert.match(
+    describeExpiredSnapshot(['h3'], done, readmit) ?? '',
+    /: h3 is not set online automatically\. /,
+  );
+  assert.equal(describeExpiredSnapshot(['h3'], { ...done, powered: ['h3'] }, power), undefined);
+  assert.equal(describeExpiredSnapshot(['h3'], { ...done, marked: ['h3'] }, readmit), undefined);
+  assert.equal(describeExpiredSnapshot(['h3'], done, none), undefined);
 });

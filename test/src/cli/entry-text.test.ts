@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { entryText } from '../../../src/cli/words.ts';
+import { entryText } from '../../../src/cli/texts.ts';
 import type { LogEntry } from '../../../src/state/event-log.ts';
 
 const AT = { at: Date.parse('2026-11-21T11:12:57.888Z'), trigger: 'monitor' };
@@ -74,11 +74,11 @@ test('each event of the event log has its own format, unless it has only a text'
     [...source.matchAll(/event: ((?:'[a-z-]+'(?: \| )?)+)/g)].flatMap(([, names = '']) => names.split(' | ')),
   );
   assert.ok(events.size > 15);
-  const file = readFileSync(join(import.meta.dirname, '../../../src/repair/words.ts'), 'utf8');
+  const file = readFileSync(join(import.meta.dirname, '../../../src/repair/texts.ts'), 'utf8');
   const words = file.slice(file.indexOf('export function logEntryText'));
-  const untold = [...events].filter((name) => !words.includes(`case ${name}:`));
+  const unreported = [...events].filter((name) => !words.includes(`case ${name}:`));
   // These events have only a text, so they need no format of their own.
-  assert.deepEqual(untold.sort(), ["'master-stepped-down'", "'queue-drained'", "'queue-undrained'"]);
+  assert.deepEqual(unreported.sort(), ["'master-stepped-down'", "'queue-drained'", "'queue-undrained'"]);
 });
 
 test('an invalid timestamp is printed as an unknown time', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as v from 'valibot';
 import { REPAIR_EVENT_SHAPE } from '../../../src/cli/shapes.ts';
-import { eventJson, eventText } from '../../../src/cli/words.ts';
+import { eventJson, eventText } from '../../../src/cli/texts.ts';
 import type { RepairEvent } from '../../../src/repair/round.ts';
 import { job, NOW_MS } from './repair-facts.ts';
 

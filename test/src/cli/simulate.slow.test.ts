@@ -8,7 +8,7 @@ import { runAgent } from '../../agents/agent-run.ts';
 import { inWorld } from '../../agents/in-world.ts';
 import type { World } from '../../agents/world.ts';
 
-const FORESEEN = v.object({
+const PREDICTION = v.object({
   steps: v.array(v.object({ host: v.optional(v.string()), command: v.optional(v.string()) })),
   end: v.object({ master: v.string(), offline: v.array(v.string()) }),
 });
@@ -74,7 +74,7 @@ describe('gnt-ha simulate', { concurrency: 2 }, () => {
     async (world) => {
       const run = await inThisWorld(world, '--fail', 'h1', '--fail', 'h5', '-o', 'json');
       assert.equal(run.code, 0, run.stderr);
-      const { steps, end } = v.parse(FORESEEN, JSON.parse(run.stdout));
+      const { steps, end } = v.parse(PREDICTION, JSON.parse(run.stdout));
       // Pacemaker may choose any candidate that is online. The chosen node must be the one that runs the failover.
       assert.ok(['h2.lab.test', 'h3.lab.test', 'h4.lab.test'].includes(end.master), end.master);
       const takers = steps.filter(({ command }) => command === 'gnt-cluster master-failover');

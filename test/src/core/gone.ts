@@ -16,7 +16,7 @@ export function goneNode(name: string): CrmMonNode {
 }
 
 /** A cluster with quorum, fencing and a known fencing history, so that nothing here makes a node state unknown. */
-export const SOUND_CLUSTER = {
+export const HEALTHY_CLUSTER = {
   kind: 'ok',
   quorum: true,
   stonithEnabled: true,

@@ -25,10 +25,10 @@ describe('the departure of a node', () => {
     ['lost', seen('lost', 'gone-unfenced'), 'none', false],
     ['unknown', seen('unknown', 'no-cluster-state'), 'none', false],
   ];
-  for (const [what, state, kind, sound] of cases) {
+  for (const [what, state, kind, healthy] of cases) {
     it(`${what}: ${kind === 'none' ? 'no departure' : kind}`, () => {
       assert.equal(findDeparture(state, false).kind, kind);
-      assert.equal(isHealthy(state), sound);
+      assert.equal(isHealthy(state), healthy);
     });
   }
 

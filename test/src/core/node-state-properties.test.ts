@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { addObservation, type Observations, type Snapshot } from '../../../src/core/fencing-proof.ts';
+import { addObservation, type FencingSnapshot, type Observations } from '../../../src/core/fencing-proof.ts';
 import type { ObservedNodeState } from '../../../src/core/node-state.ts';
 import { determineNodeStates, type PacemakerSnapshot } from '../../../src/core/node-state.ts';
 import {
@@ -43,11 +43,11 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
 const story = fc.array(fc.record({ step: anyStep, look: fc.boolean() }), { maxLength: 25 });
 
 function lookAt(world: World, memory: Observations | undefined, judge: Judge): Observations {
-  const seen: Snapshot = { ...snapshot(world), corosyncMembers: judge.corosyncMembers(world) };
+  const seen: FencingSnapshot = { ...snapshot(world), corosyncMembers: judge.corosyncMembers(world) };
   return judge.observe(memory, seen, world.nowMs);
 }
 
-function verdictsOn(
+function statesOf(
   world: World,
   memory: Observations | undefined,
   judge: Judge,
@@ -82,7 +82,7 @@ function neverFalselyFenced(judge: Judge): fc.RunDetails<[{ step: Step; look: bo
         take(world, step);
         if (!look) continue;
         memory = lookAt(world, memory, judge);
-        for (const state of verdictsOn(world, memory, judge)) {
+        for (const state of statesOf(world, memory, judge)) {
           const truth = world.nodes.find(({ name }) => name === state.node)?.truth;
           if (state.state === 'fenced') assert.equal(truth, 'fenced', state.node);
           if (truth === 'member') assert.equal(state.state, 'member', state.node);
@@ -102,7 +102,7 @@ function alwaysRecognised(judge: Judge): fc.RunDetails<[Step[]]> {
       for (const step of steps) {
         take(world, step);
         memory = lookAt(world, memory, judge);
-        for (const state of verdictsOn(world, memory, judge)) {
+        for (const state of statesOf(world, memory, judge)) {
           const truth = world.nodes.find(({ name }) => name === state.node)?.truth;
           if (truth === 'fenced') assert.equal(state.state, 'fenced', state.node);
           if (truth === 'left') assert.equal(state.state, 'left', state.node);

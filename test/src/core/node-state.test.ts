@@ -12,7 +12,7 @@ import {
 import type { ClusterState } from '../../../src/pacemaker/crm-mon.ts';
 import { parseNodeList } from '../../../src/pacemaker/membership.ts';
 import { capture, recordedState } from '../pacemaker/fixtures.ts';
-import { goneNode, SOUND_CLUSTER } from './gone.ts';
+import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
 
 const GANETI = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'];
 const RING_BEFORE = 9;
@@ -212,7 +212,7 @@ const FACTS: NodeFacts = {
   notifiedFenced: false,
   simulatedUnproven: false,
 };
-const CLUSTER: ClusterFacts = SOUND_CLUSTER;
+const CLUSTER: ClusterFacts = HEALTHY_CLUSTER;
 const PROOF: NodeFacts['fencing'] = { kind: 'proof', events: [], text: 'x was fenced' };
 
 describe('the node state if facts are missing or contradict each other', () => {

@@ -3,10 +3,10 @@ import { describe, it } from 'node:test';
 import {
   addObservation,
   type FencingEvidence,
+  type FencingSnapshot,
   findFencingEvidence,
   type Observations,
   parseObservations,
-  type Snapshot,
 } from '../../../src/core/fencing-proof.ts';
 
 const T0 = Date.parse('2026-05-01T10:00:00Z');
@@ -32,7 +32,7 @@ function snapshotOf({
   events = [],
   historyKnown = true,
   notified,
-}: Look): Snapshot {
+}: Look): FencingSnapshot {
   const inCorosync = corosync ?? x !== 'offline';
   return {
     nodes: [

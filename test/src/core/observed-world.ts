@@ -1,4 +1,4 @@
-import type { Snapshot } from '../../../src/core/fencing-proof.ts';
+import type { FencingSnapshot } from '../../../src/core/fencing-proof.ts';
 import type { CrmMonNode } from '../../../src/core/node-state.ts';
 
 /**
@@ -118,7 +118,7 @@ export function hasQuorum(world: World): boolean {
   return members(world).length * 2 > world.nodes.length;
 }
 
-export function snapshot(world: World): Snapshot {
+export function snapshot(world: World): FencingSnapshot {
   return {
     nodes: picture(world),
     fenceEvents: world.history,

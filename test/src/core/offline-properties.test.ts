@@ -123,8 +123,8 @@ function safe(candidate: Decide): fc.RunDetails<[OfflineInput]> {
         assert.deepEqual(activePauses(drawn.overrides.pauses, NOW), [], 'pause');
       }
       const anew = unasked.filter((node) => !drawn.retries.includes(node));
-      const cools = cooldownEnd(drawn.massFailure, drawn.cooldownMs, NOW) !== undefined;
-      assert.ok(!cools || anew.length === 0, 'cooldown');
+      const isCooldown = cooldownEnd(drawn.massFailure, drawn.cooldownMs, NOW) !== undefined;
+      assert.ok(!isCooldown || anew.length === 0, 'cooldown');
       const going = new Set([...drawn.beingMarked, ...offlined]);
       const leaving = drawn.candidates.filter((node) => going.has(node));
       const left = drawn.candidates.length - leaving.length;
@@ -161,7 +161,7 @@ function complete(candidate: Decide): fc.RunDetails<[OfflineInput]> {
         if (decision.kind === 'blocked' && decision.rule === 'limit') {
           const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
           const before = new Set(drawn.recentOfflinings.map((each) => each.node)).size;
-          assert.ok(before + placed >= capacity, 'held although there was room');
+          assert.ok(before + placed >= capacity, 'blocked although a slot was free');
         }
       }
     }),

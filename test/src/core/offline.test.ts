@@ -4,13 +4,13 @@ import type { ObservedNodeState } from '../../../src/core/node-state.ts';
 import { decideOffline, type OfflineDecision, type OfflineInput } from '../../../src/core/offline.ts';
 import { QUIET_INPUT } from './unchanged-input.ts';
 
-function says(node: string, state: ObservedNodeState['state']): ObservedNodeState {
+function report(node: string, state: ObservedNodeState['state']): ObservedNodeState {
   return { node, state, reasons: [{ rule: 'online', text: `${node} is ${state}` }] };
 }
 
 const BASE: OfflineInput = {
   ...QUIET_INPUT,
-  states: [says('a', 'member'), says('b', 'member'), says('c', 'fenced')],
+  states: [report('a', 'member'), report('b', 'member'), report('c', 'fenced')],
   nowMs: 1_000_000,
   knownNodes: ['a', 'b', 'c'],
 };
@@ -46,7 +46,7 @@ describe('a fenced node', () => {
     ['with an unfinished job', { pendingJobs: ['c'] }, 'nothing job-pending'],
     ['that Ganeti does not know', { knownNodes: ['a', 'b'] }, 'blocked name'],
     ['with an offline limit of 0', { limit: { kind: 'count', count: 0 } }, 'blocked limit'],
-    ['with two different states', { states: [says('c', 'fenced'), says('c', 'member')] }, 'blocked name'],
+    ['with two different states', { states: [report('c', 'fenced'), report('c', 'member')] }, 'blocked name'],
   ];
   for (const [what, changes, expected] of cases) {
     it(`${what}: ${expected}`, () => {
@@ -55,7 +55,7 @@ describe('a fenced node', () => {
   }
 
   it('with an empty name: blocked name', () => {
-    assert.equal(on('', { states: [says('', 'fenced')], knownNodes: ['', 'a'] }), 'blocked name');
+    assert.equal(on('', { states: [report('', 'fenced')], knownNodes: ['', 'a'] }), 'blocked name');
   });
 });
 
@@ -83,7 +83,7 @@ describe('a node that is not proven fenced', () => {
   ];
   for (const [state, changes, expected] of cases) {
     it(`${state} with ${JSON.stringify(changes)}: ${expected}`, () => {
-      assert.equal(on('c', { states: [says('c', state)], ...changes }), expected);
+      assert.equal(on('c', { states: [report('c', state)], ...changes }), expected);
     });
   }
 });
@@ -91,7 +91,7 @@ describe('a node that is not proven fenced', () => {
 describe('the offline limit', () => {
   const five = ['a', 'b', 'c', 'd', 'e'];
   const dead = (...names: readonly string[]): ObservedNodeState[] =>
-    names.map((name) => says(name, 'fenced'));
+    names.map((name) => report(name, 'fenced'));
 
   it('allows two of five nodes and blocks the third, regardless of their order', () => {
     for (const states of [dead('e', 'c', 'd'), dead('c', 'd', 'e')]) {
@@ -130,7 +130,7 @@ describe('the offline limit', () => {
   });
 
   it('is explained with its size and the nodes that use the slots', () => {
-    const held = decideOffline({
+    const blockedOne = decideOffline({
       ...BASE,
       knownNodes: five,
       limit: { kind: 'count', count: 1 },
@@ -138,6 +138,6 @@ describe('the offline limit', () => {
       offlineInGaneti: ['c'],
       recentOfflinings: [{ node: 'c', atMs: BASE.nowMs - 1 }],
     });
-    assert.match(held[0]?.text ?? '', /no more than 1 .* within 10 minutes \(c\)$/);
+    assert.match(blockedOne[0]?.text ?? '', /no more than 1 .* within 10 minutes \(c\)$/);
   });
 });

@@ -68,7 +68,7 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
     assert.match(planned(facts({ h1: {}, h2: {} })).conf, /two_node: 1/);
   });
 
-  it('is left alone when it is complete', () => {
+  it('is skipped when it is complete', () => {
     const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {}, h3: {} }));
     const report = { corosyncConf, resources: 5 };
     assert.deepEqual(planned(facts({ h1: report, h2: report, h3: report })), COMPLETE);

@@ -13,17 +13,17 @@ import type { CandidateReport } from '../../../src/ganeti/confd.ts';
 
 const ME = 'h1';
 
-function vote(voter: string, master: string, serial: number): PeerAnswer {
-  return { voter, says: { kind: 'answered', master, serial } };
+function vote(peer: string, master: string, serial: number): PeerAnswer {
+  return { peer, report: { kind: 'answered', master, serial } };
 }
 
-function silence(voter: string): PeerAnswer {
-  return { voter, says: { kind: 'silent', reason: 'no answer' } };
+function silence(peer: string): PeerAnswer {
+  return { peer, report: { kind: 'silent', reason: 'no answer' } };
 }
 
 /** Returns the result for h1. By default its ssconf names h1 as master, and its configuration has serial 10. */
-function state(votes: readonly PeerAnswer[], other: Partial<PeerAgreementInput> = {}): PeerAgreement {
-  return checkPeerAgreement({ me: ME, claimedMaster: ME, mySerial: 10, votes, ...other });
+function state(peerAnswers: readonly PeerAnswer[], other: Partial<PeerAgreementInput> = {}): PeerAgreement {
+  return checkPeerAgreement({ me: ME, ssconfMaster: ME, mySerial: 10, peerAnswers, ...other });
 }
 
 describe('the answers of the other candidates', () => {
@@ -88,8 +88,8 @@ describe('the answers of the other candidates', () => {
   });
 
   it('also confirm or contradict another node that ssconf names as master', () => {
-    assert.equal(state([vote('h2', 'h2', 10)], { claimedMaster: 'h2' }).kind, 'confirmed');
-    assert.equal(state([vote('h2', 'h3', 11)], { claimedMaster: 'h2' }).kind, 'contradicted');
+    assert.equal(state([vote('h2', 'h2', 10)], { ssconfMaster: 'h2' }).kind, 'confirmed');
+    assert.equal(state([vote('h2', 'h3', 11)], { ssconfMaster: 'h2' }).kind, 'contradicted');
   });
 });
 
@@ -105,19 +105,21 @@ const SAYS: fc.Arbitrary<CandidateReport> = fc.oneof(
 );
 const VOTES = fc
   .array(SAYS, { maxLength: 7 })
-  .map((all) => all.map((says, index): PeerAnswer => ({ voter: `h${index + 2}`, says })));
+  .map((all) => all.map((report, index): PeerAnswer => ({ peer: `h${index + 2}`, report })));
 
 function answers(
-  votes: readonly PeerAnswer[],
+  peerAnswers: readonly PeerAnswer[],
 ): readonly { readonly master: string; readonly serial: number }[] {
-  return votes.flatMap(({ says }) => (says.kind === 'answered' ? [says] : []));
+  return peerAnswers.flatMap(({ report }) => (report.kind === 'answered' ? [report] : []));
 }
 
 describe('for all answers, the check', () => {
   it('never confirms a master that no other candidate names', () => {
     fc.assert(
-      fc.property(VOTES, SERIAL, (votes, mySerial) => {
-        const strangers = votes.filter(({ says }) => says.kind !== 'answered' || says.master !== ME);
+      fc.property(VOTES, SERIAL, (peerAnswers, mySerial) => {
+        const strangers = peerAnswers.filter(
+          ({ report }) => report.kind !== 'answered' || report.master !== ME,
+        );
         assert.notEqual(state(strangers, { mySerial }).kind, 'confirmed');
       }),
     );
@@ -125,9 +127,9 @@ describe('for all answers, the check', () => {
 
   it('never confirms a master if the newest configuration names another one', () => {
     fc.assert(
-      fc.property(VOTES, SERIAL, (votes, mySerial) => {
-        if (state(votes, { mySerial }).kind !== 'confirmed') return;
-        const heard = answers(votes);
+      fc.property(VOTES, SERIAL, (peerAnswers, mySerial) => {
+        if (state(peerAnswers, { mySerial }).kind !== 'confirmed') return;
+        const heard = answers(peerAnswers);
         const newest = Math.max(
           mySerial,
           ...heard.filter(({ master }) => master === ME).map((one) => one.serial),
@@ -139,8 +141,10 @@ describe('for all answers, the check', () => {
 
   it('never contradicts a master if no candidate names another one', () => {
     fc.assert(
-      fc.property(VOTES, fc.option(SERIAL, { nil: undefined }), (votes, mySerial) => {
-        const friends = votes.filter(({ says }) => says.kind !== 'answered' || says.master === ME);
+      fc.property(VOTES, fc.option(SERIAL, { nil: undefined }), (peerAnswers, mySerial) => {
+        const friends = peerAnswers.filter(
+          ({ report }) => report.kind !== 'answered' || report.master === ME,
+        );
         assert.notEqual(state(friends, { mySerial }).kind, 'contradicted');
       }),
     );
@@ -148,29 +152,29 @@ describe('for all answers, the check', () => {
 
   it('gives the same result in any order, and if another candidate does not answer', () => {
     fc.assert(
-      fc.property(VOTES, SERIAL, (votes, mySerial) => {
-        const kind = state(votes, { mySerial }).kind;
-        assert.equal(state([...votes].reverse(), { mySerial }).kind, kind);
-        assert.equal(state([...votes, silence('h99')], { mySerial }).kind, kind);
+      fc.property(VOTES, SERIAL, (peerAnswers, mySerial) => {
+        const kind = state(peerAnswers, { mySerial }).kind;
+        assert.equal(state([...peerAnswers].reverse(), { mySerial }).kind, kind);
+        assert.equal(state([...peerAnswers, silence('h99')], { mySerial }).kind, kind);
       }),
     );
   });
 
   it('never confirms two nodes that both name themselves as master', () => {
     fc.assert(
-      fc.property(VOTES, SERIAL, SERIAL, (votes, first, second) => {
-        const others = votes.filter(({ voter }) => voter !== 'h2');
+      fc.property(VOTES, SERIAL, SERIAL, (peerAnswers, first, second) => {
+        const others = peerAnswers.filter(({ peer }) => peer !== 'h2');
         const atFirst = checkPeerAgreement({
           me: 'h1',
-          claimedMaster: 'h1',
+          ssconfMaster: 'h1',
           mySerial: first,
-          votes: [...others, vote('h2', 'h2', second)],
+          peerAnswers: [...others, vote('h2', 'h2', second)],
         });
         const atSecond = checkPeerAgreement({
           me: 'h2',
-          claimedMaster: 'h2',
+          ssconfMaster: 'h2',
           mySerial: second,
-          votes: [...others, vote('h1', 'h1', first)],
+          peerAnswers: [...others, vote('h1', 'h1', first)],
         });
         assert.ok(atFirst.kind !== 'confirmed' || atSecond.kind !== 'confirmed');
       }),
@@ -180,8 +184,8 @@ describe('for all answers, the check', () => {
 
 describe('newer configurations', () => {
   it('are those of other candidates with a higher serial', () => {
-    const votes = [vote('h2', ME, 11), vote('h3', ME, 10), vote(ME, ME, 99), silence('h4')];
-    assert.deepEqual(findNewerConfigurations(10, ME, votes), [{ voter: 'h2', master: ME, serial: 11 }]);
+    const peerAnswers = [vote('h2', ME, 11), vote('h3', ME, 10), vote(ME, ME, 99), silence('h4')];
+    assert.deepEqual(findNewerConfigurations(10, ME, peerAnswers), [{ peer: 'h2', master: ME, serial: 11 }]);
   });
 });
 

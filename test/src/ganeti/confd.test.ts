@@ -118,8 +118,8 @@ describe('a ConfD query', () => {
     const answers = await askConfigurations(machine.env, DATA, [second, first], 5000);
     assert.ok(performance.now() - started < 2000);
     assert.deepEqual(answers, [
-      { address: second, says: { kind: 'answered', master: 'h2', serial: 22 } },
-      { address: first, says: { kind: 'answered', master: 'h1', serial: 21 } },
+      { address: second, report: { kind: 'answered', master: 'h2', serial: 22 } },
+      { address: first, report: { kind: 'answered', master: 'h1', serial: 21 } },
     ]);
   });
 
@@ -132,7 +132,7 @@ describe('a ConfD query', () => {
       return [];
     });
     const [told] = await askConfigurations(machine.env, DATA, [own], 5000);
-    assert.deepEqual(told?.says, { kind: 'answered', master: 'h1', serial: 21 });
+    assert.deepEqual(told?.report, { kind: 'answered', master: 'h1', serial: 21 });
   });
 
   it('contains the current time', async () => {
@@ -148,7 +148,7 @@ describe('a ConfD query', () => {
   it('reports a ConfD without a configuration, but a ping to it succeeds', async () => {
     const own = await server(() => [{ status: 1, answer: 'Cannot load configuration' }]);
     assert.deepEqual(await askConfigurations(machine.env, DATA, [own]), [
-      { address: own, says: { kind: 'no-config' } },
+      { address: own, report: { kind: 'no-config' } },
     ]);
     assert.deepEqual(await pingConfd(machine.env, DATA, own), { kind: 'answered' });
   });
@@ -164,22 +164,22 @@ describe('a ConfD query', () => {
     it(`ignores ${what} and reports no answer`, async () => {
       const own = await server(script);
       const [answer] = await askConfigurations(machine.env, DATA, [own], SHORT_MS);
-      assert.equal(answer?.says.kind, 'silent');
+      assert.equal(answer?.report.kind, 'silent');
     });
 
     it(`accepts the valid reply that follows ${what}`, async () => {
       const own = await server((request) => [...script(request), ...candidate('h1', 5)(request)]);
       const [answer] = await askConfigurations(machine.env, DATA, [own]);
-      assert.deepEqual(answer?.says, { kind: 'answered', master: 'h1', serial: 5 });
+      assert.deepEqual(answer?.report, { kind: 'answered', master: 'h1', serial: 5 });
     });
   }
 
   it('counts a node that answers twice only once', async () => {
     const eager = await server((request) => [...candidate('h1', 5)(request), ...candidate('h1', 5)(request)]);
-    const mute = await server(() => []);
-    const answers = await askConfigurations(machine.env, DATA, [eager, mute], SHORT_MS);
+    const unresponsive = await server(() => []);
+    const answers = await askConfigurations(machine.env, DATA, [eager, unresponsive], SHORT_MS);
     assert.deepEqual(
-      answers.map(({ says }) => says.kind),
+      answers.map(({ report }) => report.kind),
       ['answered', 'silent'],
     );
   });
@@ -187,19 +187,19 @@ describe('a ConfD query', () => {
   it('uses the first of two different answers to one question', async () => {
     const own = await server((request) => [...candidate('h1', 5)(request), ...candidate('h9', 99)(request)]);
     const [answer] = await askConfigurations(machine.env, DATA, [own]);
-    assert.deepEqual(answer?.says, { kind: 'answered', master: 'h1', serial: 5 });
+    assert.deepEqual(answer?.report, { kind: 'answered', master: 'h1', serial: 5 });
   });
 
   it('reports no answer when ConfD answers only one of the questions', async () => {
     const own = await server((request) => (request.type === 3 ? [{ answer: 'h1' }] : []));
     const [answer] = await askConfigurations(machine.env, DATA, [own], SHORT_MS);
-    assert.equal(answer?.says.kind, 'silent');
+    assert.equal(answer?.report.kind, 'silent');
   });
 
   it('reports no answer when the answer has the wrong type', async () => {
     const own = await server(() => [{ answer: { name: 'h1' } }]);
     const [answer] = await askConfigurations(machine.env, DATA, [own], SHORT_MS);
-    assert.equal(answer?.says.kind, 'silent');
+    assert.equal(answer?.report.kind, 'silent');
   });
 
   it('reports no answer when ConfD answers too late, and waits for all nodes in parallel', async () => {
@@ -210,7 +210,7 @@ describe('a ConfD query', () => {
     const answers = await askConfigurations(machine.env, DATA, [late, quick, later, address(60)], SHORT_MS);
     assert.ok(performance.now() - started < 2 * SHORT_MS);
     assert.deepEqual(
-      answers.map(({ says }) => says.kind),
+      answers.map(({ report }) => report.kind),
       ['silent', 'answered', 'silent', 'silent'],
     );
   });
@@ -236,7 +236,7 @@ describe('a ConfD query', () => {
     const ping = await pingConfd(bare.env, DATA, address(7));
     assert.ok(ping.kind === 'no-key' && ping.reason.includes('/var/lib/ganeti/hmac.key'));
     const [answer] = await askConfigurations(bare.env, DATA, [address(7)]);
-    assert.ok(answer?.says.kind === 'silent' && answer.says.reason.includes('hmac.key'));
+    assert.ok(answer?.report.kind === 'silent' && answer.report.reason.includes('hmac.key'));
     bare.close();
   });
 

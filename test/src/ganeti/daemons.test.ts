@@ -60,12 +60,13 @@ describe('a Ganeti daemon', () => {
     const pid = await new Promise<number>((resolve) => {
       shell.stdout.once('data', (text: Buffer) => resolve(Number(text.toString())));
     });
-    const says = (id: number | undefined, line: RegExp): boolean =>
+    const report = (id: number | undefined, line: RegExp): boolean =>
       line.test(machine.read(`/proc/${id}/status`) ?? '');
-    const bothAre = (): boolean => says(shell.pid, /^Name:\tsleep$/m) && says(pid, /^Name:\tganeti-luxid$/m);
+    const bothAre = (): boolean =>
+      report(shell.pid, /^Name:\tsleep$/m) && report(pid, /^Name:\tganeti-luxid$/m);
     for (let tries = 0; tries < 500 && !bothAre(); tries += 1) await machine.env.clock.sleep(20);
     await machine.kill(pid);
-    assert.ok(says(pid, /^Name:\tganeti-luxid\n(?:.*\n)*?State:\tZ/m));
+    assert.ok(report(pid, /^Name:\tganeti-luxid\n(?:.*\n)*?State:\tZ/m));
     assert.equal(isDaemon(machine.env, pid, LUXID), false);
     shell.kill('SIGKILL');
   });

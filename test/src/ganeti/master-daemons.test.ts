@@ -95,11 +95,11 @@ describe('the master daemons', () => {
   });
 
   it('are started after leftover daemons were stopped', async () => {
-    const stray = await machine.daemon('ganeti-rapi');
+    const leftover = await machine.daemon('ganeti-rapi');
     assert.equal((await startMasterDaemons(env, DIRS, VOTING)).kind, 'done');
     assert.deepEqual(running(), ['ganeti-wconfd', 'ganeti-rapi', 'ganeti-luxid']);
     const rapi = readDaemonState(env, RUN, 'ganeti-rapi');
-    assert.ok(rapi.kind === 'running' && rapi.pid !== stray);
+    assert.ok(rapi.kind === 'running' && rapi.pid !== leftover);
     assert.deepEqual(machine.calls(), [
       'daemon-util stop ganeti-rapi',
       'daemon-util start ganeti-wconfd',

@@ -82,9 +82,9 @@ describe('the rapi probe', () => {
       message: 'ganeti-rapi answers with HTTP status 500',
     });
     const silent = createServer((socket) => void socket.on('error', () => {}).unref());
-    const mute = await listen(silent, address(3));
+    const unresponsive = await listen(silent, address(3));
     assert.equal(
-      (await probeRapi(await rapi('-b', address(3), '-p', String(mute)), RUN, SHORT_MS)).kind,
+      (await probeRapi(await rapi('-b', address(3), '-p', String(unresponsive)), RUN, SHORT_MS)).kind,
       'hung',
     );
     assert.equal((await probeRapi(await rapi('-b', address(4), '-p', '1'), RUN)).kind, 'dead');

@@ -45,12 +45,13 @@ describe('daemons that are still starting', () => {
     put(`/proc/${pid}/status`, `Uid:\t${uid}\t${uid}\nGroups:\t${groups} \nNSpid:\t${ids}\n`);
   }
 
-  /** Runs endStartingDaemons. The processes in `deaf` ignore SIGTERM. */
-  function end(budgetMs = 5_000, deaf: readonly number[] = []): ReturnType<typeof endStartingDaemons> {
+  /** Runs endStartingDaemons. The processes in `ignoring` ignore SIGTERM. */
+  function end(budgetMs = 5_000, ignoring: readonly number[] = []): ReturnType<typeof endStartingDaemons> {
     const env = realEnv({ GANETI_HA_ROOT: root }, () => {});
     const signal = (pid: number, how: 'SIGTERM' | 'SIGKILL'): boolean => {
       signals.push([pid, how]);
-      if (how === 'SIGKILL' || !deaf.includes(pid)) rmSync(join(root, `/proc/${pid}`), { recursive: true });
+      if (how === 'SIGKILL' || !ignoring.includes(pid))
+        rmSync(join(root, `/proc/${pid}`), { recursive: true });
       return true;
     };
     const files: Files = {

@@ -132,7 +132,7 @@ describe('a node', () => {
       undefined,
     ],
     [
-      'whose repair is acknowledged only when its tag is gone is left alone',
+      'whose repair is acknowledged only when its tag is gone is skipped',
       { tags: [READY], reports: [report('evacuate')] },
       undefined,
     ],
@@ -205,7 +205,7 @@ describe('a node', () => {
     ],
     ['that is offline is not asked any more', { state: 'offline', reports: [report('evacuate')] }, undefined],
     [
-      'that still reports a cancelled fault is left alone',
+      'that still reports a cancelled fault is skipped',
       { tags: [CANCELED], reports: [report('evacuate')] },
       undefined,
     ],

@@ -45,28 +45,28 @@ function remedyOf(text: string): string {
 }
 
 /** Returns what a pass reports about a blocked node. The remedy depends on the rule that blocks. */
-function held(hold: OfflineBlocker): readonly Template[] {
+function blockedOne(blocker: OfflineBlocker): readonly Template[] {
   const told: Template[] = [];
   const eventLog: EventLog = {
-    entries: () => [{ at: 0, trigger: 'monitor', event: 'blocked', node: NAME, rule: hold, text: '' }],
+    entries: () => [{ at: 0, trigger: 'monitor', event: 'blocked', node: NAME, rule: blocker, text: '' }],
     add: () => undefined,
     addOnce: () => undefined,
-    report: (code, text) => told.push({ code, text, file: `agent/report.ts (${hold})` }),
+    report: (code, text) => told.push({ code, text, file: `agent/report.ts (${blocker})` }),
     reasons: () => [],
   };
   const text = `${NAME} is lost, and so on and on, with ${NAME} and all that is known of it, at length`;
   const names = mapNames([{ name: NAME, attributes: {} }], [NAME]);
   reportBlockedNodes(
-    [{ about: 'offline', kind: 'blocked', node: NAME, rule: hold, text }],
+    [{ about: 'offline', kind: 'blocked', node: NAME, rule: blocker, text }],
     { names, evidence: new Map() },
     eventLog,
     3_600_000,
   );
-  assert.equal(told.length, 1, hold);
+  assert.equal(told.length, 1, blocker);
   return told;
 }
 
-const HOLDS = [
+const BLOCKERS = [
   'name',
   'unknown',
   'answers',
@@ -82,7 +82,7 @@ const HOLDS = [
 ] as const;
 
 describe('with node names of 20 characters the exit reason keeps the complete remedy', () => {
-  const all = [...templates(), ...HOLDS.flatMap(held)];
+  const all = [...templates(), ...BLOCKERS.flatMap(blockedOne)];
 
   test('more than half of the reason codes have a text in the source code', () => {
     assert.ok(new Set(all.map(({ code }) => code)).size > Object.keys(REASONS).length / 2);

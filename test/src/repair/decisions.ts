@@ -3,7 +3,7 @@
 import type { InstancePlan } from '../../../src/repair/facts.ts';
 import type { TableRow } from './compact.ts';
 import { type Case, everyCase, type Placed } from './every-case.ts';
-import { actionWords, reasonWords } from './plan-words.ts';
+import { actionWords, reasonWords } from './plan-texts.ts';
 
 export const PLACED_COLUMNS = ['template', 'primary', 'secondary', 'admin state'] as const;
 export const TAGGED_COLUMNS = ['suspended', 'tag', 'its jobs', 'policy'] as const;

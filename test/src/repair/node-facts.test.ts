@@ -22,7 +22,7 @@ function judged(state: NodeStateName, rule: StateRule): ObservedNodeState {
   return { node: 'h2.lab.test', state, reasons: [{ rule, text: `Pacemaker's word: ${rule}` }] };
 }
 
-function word(answers: boolean | undefined): NetworkAnswer {
+function answer(answers: boolean | undefined): NetworkAnswer {
   return { node: 'h2.lab.test', answers, what: 'the network said something', atMs: 0 };
 }
 
@@ -32,7 +32,7 @@ function stateOf(
   answer?: NetworkAnswer,
   fencing = false,
 ): RepairNodeState {
-  return toRepairNode(node, { state, fencing, word: answer }).state;
+  return toRepairNode(node, { state, fencing, answer }).state;
 }
 
 describe('a node without the offline flag', () => {
@@ -72,7 +72,7 @@ describe('a node without the offline flag', () => {
     ['unknown', 'maintenance'],
   ] as const)
     it(`is unknown if it has left without a clean shutdown, or may have: ${state}, ${rule}`, () => {
-      const node = toRepairNode(ONLINE, { state: judged(state, rule), fencing: true, word: undefined });
+      const node = toRepairNode(ONLINE, { state: judged(state, rule), fencing: true, answer: undefined });
       assert.deepEqual([node.state, node.because], ['unknown', `Pacemaker's word: ${rule}`]);
       assert.equal(stateOf(DRAINED, judged(state, rule)), 'unknown');
     });
@@ -81,14 +81,14 @@ describe('a node without the offline flag', () => {
 describe('a node with the offline flag', () => {
   it('counts as offline after its fencing, and as running if it answers', () => {
     const fenced = judged('fenced', 'fencing-proven');
-    for (const silent of [undefined, word(false), word(undefined)])
+    for (const silent of [undefined, answer(false), answer(undefined)])
       assert.equal(stateOf(OFFLINE, fenced, silent), 'offline');
     assert.equal(isNodeQueryNeeded(OFFLINE, fenced), true);
-    assert.equal(stateOf(OFFLINE, fenced, word(true)), 'offline-running');
+    assert.equal(stateOf(OFFLINE, fenced, answer(true)), 'offline-running');
   });
 
   it('counts as running if it is a member, although it does not answer', () => {
-    assert.equal(stateOf(OFFLINE, judged('member', 'online'), word(false)), 'offline-running');
+    assert.equal(stateOf(OFFLINE, judged('member', 'online'), answer(false)), 'offline-running');
     assert.equal(isNodeQueryNeeded(OFFLINE, judged('member', 'online')), false);
   });
 
@@ -101,9 +101,9 @@ describe('a node with the offline flag', () => {
   ])
     it(`depends on its answer over the network: ${state?.reasons[0]?.rule ?? 'no Pacemaker'}`, () => {
       assert.equal(isNodeQueryNeeded(OFFLINE, state), true);
-      assert.equal(stateOf(OFFLINE, state, word(false)), 'offline');
-      assert.equal(stateOf(OFFLINE, state, word(true)), 'offline-running');
-      assert.equal(stateOf(OFFLINE, state, word(undefined)), 'unknown');
+      assert.equal(stateOf(OFFLINE, state, answer(false)), 'offline');
+      assert.equal(stateOf(OFFLINE, state, answer(true)), 'offline-running');
+      assert.equal(stateOf(OFFLINE, state, answer(undefined)), 'unknown');
       assert.equal(stateOf(OFFLINE, state), 'unknown');
     });
 
@@ -117,15 +117,15 @@ describe('a node with the offline flag', () => {
       judged('unknown', 'fenced-but-unclean'),
       judged('unknown', 'membership-not-known'),
     ]) {
-      const { state, because } = toRepairNode(OFFLINE, { state: lost, fencing: true, word: word(false) });
+      const { state, because } = toRepairNode(OFFLINE, { state: lost, fencing: true, answer: answer(false) });
       assert.equal(state, 'unknown');
       assert.match(because, /^Pacemaker's word: .*pcs stonith confirm NODE$/);
-      assert.equal(stateOf(OFFLINE, lost, word(true), true), 'offline-running');
+      assert.equal(stateOf(OFFLINE, lost, answer(true), true), 'offline-running');
     }
   });
 
   it('counts as offline if it does not answer after a clean shutdown or an unobserved fencing', () => {
     for (const gone of [judged('left', 'clean-stop'), judged('unknown', 'fencing-not-observed')])
-      assert.equal(stateOf(OFFLINE, gone, word(false), true), 'offline');
+      assert.equal(stateOf(OFFLINE, gone, answer(false), true), 'offline');
   });
 });

@@ -6,7 +6,7 @@ import { type JobRequest, submitAll } from '../../../src/repair/submit.ts';
 
 const WHY = { source: 'gnt-ha:repair:id', text: 'it is so', nowMs: 1 };
 
-function wish(name: string): JobRequest {
+function jobRequest(name: string): JobRequest {
   return {
     of: { what: 'tags', on: { object: 'instance', name } },
     ops: () => [failover(name, { kind: 'secondary' }, WHY)],
@@ -31,7 +31,7 @@ describe('the jobs of a pass', () => {
         [true, 12],
       ];
     };
-    assert.deepEqual(shown(await submitAll(call, ['a', 'b', 'c'].map(wish))), [
+    assert.deepEqual(shown(await submitAll(call, ['a', 'b', 'c'].map(jobRequest))), [
       ['a', 11],
       ['b', true, 'no such instance'],
       ['c', 12],
@@ -42,7 +42,7 @@ describe('the jobs of a pass', () => {
   it('are submitted without a job that has an invalid instance name', async () => {
     const call: LuxiCall = async (_, [jobs]) =>
       (jobs as readonly unknown[]).map((__, index) => [true, index + 1]);
-    const [first, second] = shown(await submitAll(call, [wish('two names'), wish('b')]));
+    const [first, second] = shown(await submitAll(call, [jobRequest('two names'), jobRequest('b')]));
     assert.deepEqual(first, ['b', 1]);
     assert.match(String(second), /^two names,true,.*Nothing was sent to Ganeti/);
   });
@@ -53,7 +53,7 @@ describe('the jobs of a pass', () => {
       if (jobs?.length !== 1 || JSON.stringify(args).includes('"b"')) throw refused(method);
       return [[true, 7]];
     };
-    assert.deepEqual(shown(await submitAll(call, ['a', 'b', 'c'].map(wish))), [
+    assert.deepEqual(shown(await submitAll(call, ['a', 'b', 'c'].map(jobRequest))), [
       ['a', 7],
       ['b', true, 'ganeti-luxid refused SubmitManyJobs: GenericError: no'],
       ['c', 7],
@@ -64,7 +64,7 @@ describe('the jobs of a pass', () => {
     const call: LuxiCall = async (method) => {
       throw new LuxiError({ kind: 'closed', method, received: 0, message: 'gone' });
     };
-    const attempts = await submitAll(call, ['a', 'b'].map(wish));
+    const attempts = await submitAll(call, ['a', 'b'].map(jobRequest));
     assert.deepEqual(
       attempts.map((one) => 'known' in one && one.known),
       [false, false],

@@ -24,7 +24,7 @@ async function rig(
     })),
   );
   const rings: string[] = [];
-  const tell = ({ sequence, hosts, quorate }: CorosyncMembership): void => {
+  const onProgress = ({ sequence, hosts, quorate }: CorosyncMembership): void => {
     rings.push(
       `${world.clock.now()} ${sequence}: ${hosts.map(({ name }) => name).join(' ')}${quorate ? '' : ' !'}`,
     );
@@ -33,7 +33,7 @@ async function rig(
   const corosync = new SimCorosync(
     world,
     { twoNode, waitForAll: twoNode || lastManStanding, lastManStanding, tokenMs: 3_650 },
-    { formed: tell },
+    { formed: onProgress },
   );
   for (const host of world.hosts) {
     world.powerOn(host);

@@ -84,8 +84,8 @@ describe('the simulated Ganeti after the start of all hosts', () => {
     const poll = (): Promise<unknown> => on('h1', (env) => askConfigurations(env, DATA, addresses));
     const answered = { kind: 'answered', master: 'h1.lab.test', serial: 13 };
     assert.deepEqual(await poll(), [
-      { address: '192.0.2.12', says: answered },
-      { address: '192.0.2.13', says: { kind: 'no-config' } },
+      { address: '192.0.2.12', report: answered },
+      { address: '192.0.2.13', report: { kind: 'no-config' } },
     ]);
     const role = await on('h3', (env) => askNodeRole(env, DATA, addresses, 'h3.lab.test'));
     assert.deepEqual(role, { kind: 'known', role: 'regular', serial: 13 });
@@ -101,9 +101,9 @@ describe('the simulated Ganeti after the start of all hosts', () => {
     assert.deepEqual(read.ssconf.masterCandidates, ['h1.lab.test', 'h2.lab.test']);
     assert.deepEqual(read.ssconf.offlineNodes, ['h3.lab.test']);
     assert.deepEqual(read.ssconf.clusterTags, ['ocf:x']);
-    const { votes } = await on('h1', (env) => pollCandidates(env, DATA, read.ssconf, 'h1.lab.test'));
+    const { peerAnswers } = await on('h1', (env) => pollCandidates(env, DATA, read.ssconf, 'h1.lab.test'));
     assert.deepEqual(
-      votes.map(({ says }) => says.kind === 'answered' && says.master),
+      peerAnswers.map(({ report }) => report.kind === 'answered' && report.master),
       ['h1.lab.test'],
     );
   });

@@ -323,7 +323,7 @@ describe('the simulated cluster', () => {
   });
 
   it('writes the same log each time', async () => {
-    const tell = async (): Promise<unknown> => {
+    const onProgress = async (): Promise<unknown> => {
       const cluster = await scriptedCluster(5, { logNotifications: true });
       cluster.world.powerOff(cluster.host('h1'));
       cluster.world.cut([cluster.host('h5')]);
@@ -333,6 +333,6 @@ describe('the simulated cluster', () => {
       await cluster.run(60_000);
       return cluster.world.lines;
     };
-    assert.deepEqual(await tell(), await tell());
+    assert.deepEqual(await onProgress(), await onProgress());
   });
 });

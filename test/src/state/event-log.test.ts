@@ -22,7 +22,7 @@ const OFFLINE: LogEvent = {
   because: 'fenced',
   autoPromote: false,
 };
-const HELD = { event: 'blocked', node: 'h4', rule: 'limit', text: 'too many' } as const;
+const BLOCKED = { event: 'blocked', node: 'h4', rule: 'limit', text: 'too many' } as const;
 
 function jobs(entries: readonly LogEntry[]): readonly number[] {
   return pendingJobs(entries).map(({ job }) => job);
@@ -31,13 +31,13 @@ function jobs(entries: readonly LogEntry[]): readonly number[] {
 onMachine('entries are read oldest first, with time and trigger', (machine) => {
   const before = Date.now();
   assert.equal(appendEvents(machine.env, 'notify', [OFFLINE]), undefined);
-  assert.equal(appendEvents(machine.env, 'monitor', [HELD]), undefined);
+  assert.equal(appendEvents(machine.env, 'monitor', [BLOCKED]), undefined);
   const entries = readEntriesSince(machine.env, before);
   assert.deepEqual(
     entries.map(({ at: _, ...rest }) => rest),
     [
       { trigger: 'notify', ...OFFLINE },
-      { trigger: 'monitor', ...HELD },
+      { trigger: 'monitor', ...BLOCKED },
     ],
   );
   assert.ok(entries.every(({ at }) => at >= before && at <= Date.now()));
@@ -118,14 +118,14 @@ onMachine(
 onMachine('a blocked node is logged once, until something else happens to it', (machine) => {
   const noted = (): number =>
     readEntriesSince(machine.env, 0).filter(({ event }) => event === 'blocked').length;
-  openEventLog(machine.env, 'monitor').addOnce(HELD);
-  openEventLog(machine.env, 'monitor').addOnce({ ...HELD, text: 'still too many' });
+  openEventLog(machine.env, 'monitor').addOnce(BLOCKED);
+  openEventLog(machine.env, 'monitor').addOnce({ ...BLOCKED, text: 'still too many' });
   assert.equal(noted(), 1);
-  openEventLog(machine.env, 'monitor').addOnce({ ...HELD, rule: 'no-quorum' });
+  openEventLog(machine.env, 'monitor').addOnce({ ...BLOCKED, rule: 'no-quorum' });
   assert.equal(noted(), 2);
   const eventLog = openEventLog(machine.env, 'monitor');
   eventLog.add({ ...OFFLINE, node: 'h4' });
-  eventLog.addOnce(HELD);
+  eventLog.addOnce(BLOCKED);
   assert.equal(noted(), 3);
 });
 
@@ -167,7 +167,7 @@ test('a job is pending until its end is logged', () => {
 });
 
 test('every submitted offline job is listed with its time', () => {
-  const entries = [at(1, OFFLINE), at(5, { ...OFFLINE, node: 'h4' }), at(6, HELD)];
+  const entries = [at(1, OFFLINE), at(5, { ...OFFLINE, node: 'h4' }), at(6, BLOCKED)];
   assert.deepEqual(submittedOfflineJobs(entries), [
     { node: 'h3', atMs: 1 },
     { node: 'h4', atMs: 5 },

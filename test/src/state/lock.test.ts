@@ -74,7 +74,7 @@ onMachine('three processes never have the lock at the same time', async (machine
 onMachine('the lock of a killed process is taken over at once', async (machine) => {
   await killedHolder(machine);
   assert.notEqual(machine.read(PASS_LOCK), undefined);
-  assert.equal(await withPassLock(machine.env, 0, async () => 'swept'), 'swept');
+  assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), 'ran');
   assert.equal(machine.read(PASS_LOCK), undefined);
 });
 

@@ -53,7 +53,7 @@ const WAIT_TEXTS: Readonly<Record<WaitReason, string>> = {
   stopped: 'repairs to be allowed again',
 };
 
-const HOLD_TEXTS: Readonly<Record<BlockReason, string>> = {
+const BLOCKER_TEXTS: Readonly<Record<BlockReason, string>> = {
   'node-unknown': 'the state of a node',
   'node-running': 'a node to be fenced or set online',
   'last-copy': 'the node with its last copy',
@@ -84,7 +84,7 @@ export function describeWait({ state, diagnosis, action }: InstancePlan): string
         : 'the next pass: its tags';
     case 'none':
       if (STATE_WAITS[state] !== undefined) return STATE_WAITS[state];
-      if (diagnosis.kind === 'blocked') return HOLD_TEXTS[diagnosis.rule];
+      if (diagnosis.kind === 'blocked') return BLOCKER_TEXTS[diagnosis.rule];
       return state === 'needs-repair-disallowed' ? 'permission' : 'nothing';
     default:
       return action satisfies never;
@@ -96,9 +96,9 @@ export function describeWait({ state, diagnosis, action }: InstancePlan): string
  * shown.
  */
 export function selectReason({ diagnosis, because, state, ended }: InstancePlan): string {
-  const held =
+  const isBlocked =
     diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear' && ended === undefined;
-  return held ? diagnosis.because : because;
+  return isBlocked ? diagnosis.because : because;
 }
 
 /** Whether a repair is pending or allowed by a tag. Other instances are not reported as problems. */
@@ -186,8 +186,8 @@ function withText(word: string, text: string): string {
 
 /** Also formats events that another version wrote into the same file. */
 function otherEventText({ at: _at, trigger: _trigger, event, ...facts }: LogEntry): string {
-  const told = Object.entries(facts).map(([key, value]) =>
+  const parts = Object.entries(facts).map(([key, value]) =>
     key === 'text' ? String(value) : `${key}=${JSON.stringify(value)}`,
   );
-  return [event, ...told].join(' ');
+  return [event, ...parts].join(' ');
 }

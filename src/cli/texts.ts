@@ -1,7 +1,7 @@
 import type { Policy, PolicySource } from '../repair/facts.ts';
 import type { NotSubmitted, Refusal, Submitted } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';
-import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../repair/words.ts';
+import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../repair/texts.ts';
 import type { LogEntry } from '../state/event-log.ts';
 import type { RepairView } from './repair.ts';
 import { type CommandIo, formatTime } from './shared.ts';

@@ -6,21 +6,21 @@ import type { LuxidServer } from '../../agents/luxid-server.ts';
 import { fence, gone, watchingMaster } from '../../agents/watching-master.ts';
 import type { World } from '../../agents/world.ts';
 
-const FORESEEN = v.object({
+const PREDICTION = v.object({
   assumed: v.array(v.string()),
   steps: v.array(v.object({ afterMs: v.number(), host: v.optional(v.string()), what: v.string() })),
   end: v.object({ master: v.string(), offline: v.array(v.string()), drained: v.array(v.string()) }),
 });
 
-type Foreseen = v.InferOutput<typeof FORESEEN>;
+type Prediction = v.InferOutput<typeof PREDICTION>;
 
-async function failing(world: World, ...nodes: readonly string[]): Promise<Foreseen> {
+async function failing(world: World, ...nodes: readonly string[]): Promise<Prediction> {
   const run = await world.gntHa('simulate', '--fail', ...nodes, '-o', 'json');
   assert.equal(run.code, 0, run.stderr);
-  return v.parse(FORESEEN, JSON.parse(run.stdout));
+  return v.parse(PREDICTION, JSON.parse(run.stdout));
 }
 
-function told({ steps }: Foreseen, pattern: RegExp): readonly string[] {
+function told({ steps }: Prediction, pattern: RegExp): readonly string[] {
   return steps.flatMap(({ what }) => (pattern.test(what) ? [what] : []));
 }
 
@@ -56,7 +56,7 @@ function offline(world: World, luxid: LuxidServer, ...names: readonly string[]):
  * h4 was fenced and marked offline. Then h5 was fenced, but the offline limit blocks it. The real monitor made both
  * decisions.
  */
-async function oneMarkedOneHeld(world: World): Promise<LuxidServer> {
+async function oneMarkedOneBlocked(world: World): Promise<LuxidServer> {
   const luxid = await watchingMaster(world);
   fence(world, 'h4');
   await world.run('ganeti-node', 'monitor');
@@ -102,12 +102,12 @@ function corosync(world: World, nodes: number, totem = '', quorum = ''): void {
   );
 }
 
-function noticedAfterMs({ steps }: Foreseen): number | undefined {
+function noticedAfterMs({ steps }: Prediction): number | undefined {
   return steps.find(({ what }) => /^membership is now: /.test(what))?.afterMs;
 }
 
 /** With seven nodes the cluster keeps quorum when three are down. */
-const BRAKE = { size: 7, tags: ['ocf:node-offline:max:1'] };
+const LIMIT_OF_ONE = { size: 7, tags: ['ocf:node-offline:max:1'] };
 const UNDER_A_MINUTE_MS = 55_000;
 
 describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => {
@@ -118,12 +118,12 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
       const luxid = await world.luxid();
       nodeOf(luxid, 'h4').drained = true;
       nodeOf(luxid, 'h5').candidate = false;
-      const foreseen = await failing(world, 'h2');
-      assert.deepEqual(foreseen.end.drained, ['h4.lab.test']);
-      assert.deepEqual(told(foreseen, /becomes a master candidate/), [
+      const predicted = await failing(world, 'h2');
+      assert.deepEqual(predicted.end.drained, ['h4.lab.test']);
+      assert.deepEqual(told(predicted, /becomes a master candidate/), [
         'h5.lab.test becomes a master candidate',
       ]);
-      assert.doesNotMatch(foreseen.assumed.join('\n'), /drained/);
+      assert.doesNotMatch(predicted.assumed.join('\n'), /drained/);
       const text = await world.gntHa('simulate', '--fail', 'h2');
       assert.match(text.stdout, /offline: h2\.lab\.test; drained: h4\.lab\.test\.\n$/);
       assert.deepEqual(luxid.jobs, []);
@@ -140,8 +140,8 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
     nodeOf(luxid, 'h4').candidate = false;
     nodeOf(luxid, 'h5').candidate = false;
     nodeOf(luxid, 'h5').capable = false;
-    const foreseen = await failing(world, 'h2');
-    assert.deepEqual(told(foreseen, /becomes a master candidate/), [
+    const predicted = await failing(world, 'h2');
+    assert.deepEqual(told(predicted, /becomes a master candidate/), [
       'h4.lab.test becomes a master candidate',
     ]);
   });
@@ -153,7 +153,7 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
     assert.deepEqual(end.offline, []);
   });
 
-  inWorld('a waiting job that marks a node offline', BRAKE, async (world) => {
+  inWorld('a waiting job that marks a node offline', LIMIT_OF_ONE, async (world) => {
     const luxid = await watchingMaster(world);
     fence(world, 'h4');
     await world.run('ganeti-node', 'monitor');
@@ -171,18 +171,22 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
     assert.deepEqual(end.offline, ['h3.lab.test', 'h5.lab.test']);
   });
 
-  inWorld('a node that the offline limit blocks, and an active release for it', BRAKE, async (world) => {
-    await oneMarkedOneHeld(world);
-    assert.deepEqual((await failing(world, 'h3')).end.offline, ['h4.lab.test']);
-    order(world, 'release-h5.lab.test', 500_000);
-    const foreseen = await failing(world, 'h3');
-    assert.deepEqual(foreseen.end.offline, ['h4.lab.test', 'h5.lab.test']);
-    assert.equal(told(foreseen, /^h5\.lab\.test is marked offline: /).length, 1);
-    assert.notEqual(told(foreseen, /^h3\.lab\.test is blocked: /).length, 0);
-  });
+  inWorld(
+    'a node that the offline limit blocks, and an active release for it',
+    LIMIT_OF_ONE,
+    async (world) => {
+      await oneMarkedOneBlocked(world);
+      assert.deepEqual((await failing(world, 'h3')).end.offline, ['h4.lab.test']);
+      order(world, 'release-h5.lab.test', 500_000);
+      const predicted = await failing(world, 'h3');
+      assert.deepEqual(predicted.end.offline, ['h4.lab.test', 'h5.lab.test']);
+      assert.equal(told(predicted, /^h5\.lab\.test is marked offline: /).length, 1);
+      assert.notEqual(told(predicted, /^h3\.lab\.test is blocked: /).length, 0);
+    },
+  );
 
-  inWorld('an active release, also if the master fails', BRAKE, async (world) => {
-    await oneMarkedOneHeld(world);
+  inWorld('an active release, also if the master fails', LIMIT_OF_ONE, async (world) => {
+    await oneMarkedOneBlocked(world);
     order(world, 'release-h5.lab.test', 500_000);
     const { end, steps } = await failing(world, 'h1');
     assert.deepEqual(end.offline, ['h4.lab.test', 'h5.lab.test']);
@@ -190,21 +194,21 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
     assert.equal(marked?.host, end.master);
   });
 
-  inWorld('that a release has expired', BRAKE, async (world) => {
-    await oneMarkedOneHeld(world);
+  inWorld('that a release has expired', LIMIT_OF_ONE, async (world) => {
+    await oneMarkedOneBlocked(world);
     order(world, 'release-h5.lab.test', -1_000);
     assert.deepEqual((await failing(world, 'h3')).end.offline, ['h4.lab.test']);
   });
 
   inWorld(
     'when a node was marked offline, for the offline limit on the next master',
-    BRAKE,
+    LIMIT_OF_ONE,
     async (world) => {
       const luxid = await world.luxid();
       offline(world, luxid, 'h4');
-      const held = await failing(world, 'h1');
-      assert.deepEqual(held.end.offline, ['h4.lab.test']);
-      assert.notEqual(told(held, /^h1\.lab\.test is blocked: /).length, 0);
+      const blockedOne = await failing(world, 'h1');
+      assert.deepEqual(blockedOne.end.offline, ['h4.lab.test']);
+      assert.notEqual(told(blockedOne, /^h1\.lab\.test is blocked: /).length, 0);
       nodeOf(luxid, 'h4').mtime = Date.now() / 1000 - 3_600;
       assert.deepEqual((await failing(world, 'h1')).end.offline, ['h1.lab.test', 'h4.lab.test']);
     },
@@ -217,9 +221,12 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
       .replace('T', ' ');
     const paused = await failing(world, 'h3');
     assert.deepEqual(paused.end.offline, []);
-    const [held = ''] = told(paused, /^h3\.lab\.test is blocked: /);
-    assert.ok(held.includes(`but paused: 1a2b3c by root@h2 until ${ends} UTC: switch & café`), held);
-    const [, since = ''] = /known since (\S+)\)/.exec(held) ?? [];
+    const [blockedOne = ''] = told(paused, /^h3\.lab\.test is blocked: /);
+    assert.ok(
+      blockedOne.includes(`but paused: 1a2b3c by root@h2 until ${ends} UTC: switch & café`),
+      blockedOne,
+    );
+    const [, since = ''] = /known since (\S+)\)/.exec(blockedOne) ?? [];
     assert.ok(Math.abs(Date.parse(since) - Date.now()) < 60_000, `${since} is a time of the story`);
     order(world, 'pause-1a2b3c', 60_000);
     const { end, steps } = await failing(world, 'h3');

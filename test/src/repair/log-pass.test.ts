@@ -78,7 +78,7 @@ onMachine('a submitted step is logged with its job id', (machine) => {
 });
 
 onMachine('a cancelled reinstallation is logged with the reason', (machine) => {
-  const withdrawn = {
+  const cancelled = {
     event: 'repair-cancelled',
     instance: 'web1',
     job: 9,
@@ -90,9 +90,9 @@ onMachine('a cancelled reinstallation is logged with the reason', (machine) => {
     'monitor',
     planPass(clusterOf([]), () => 'id'),
     [],
-    [withdrawn],
+    [cancelled],
   );
-  assert.deepEqual(noted(machine), [withdrawn]);
+  assert.deepEqual(noted(machine), [cancelled]);
 });
 
 const ALIVE = { ...STATES, 'h1.lab.test': 'offline-running' } as const;

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { runGntHaInScenario } from '../../../src/cli/in-scenario.ts';
 import { realFiles } from '../../../src/env/real.ts';
-import { describeEntry, type PredictedStep, predictSteps } from '../../../src/simulate/forecast.ts';
+import { describeEntry, type PredictedStep, predictSteps } from '../../../src/simulate/prediction.ts';
 import { readScenarioFolder, runScenario } from '../../../src/simulate/scenario.ts';
 import type { LogLine } from '../../../src/simulate/world.ts';
 
@@ -38,10 +38,10 @@ describe('a prediction', { concurrency: 2 }, () => {
       const lines = await linesOf(scenario);
       const commands = predictSteps(lines, 0).flatMap((step) => step.command ?? []);
       assert.ok(commands.includes(command), commands.join('\n'));
-      const untold = lines.filter(
+      const unreported = lines.filter(
         ({ entry }) => entry?.event.endsWith('-submitted') && describeEntry(entry)?.command === undefined,
       );
-      assert.deepEqual(untold, [], 'jobs of ours without a command');
+      assert.deepEqual(unreported, [], 'jobs of ours without a command');
     });
   }
 

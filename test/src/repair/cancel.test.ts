@@ -32,7 +32,7 @@ function cluster(
 }
 
 /** Returns the jobs that were canceled, and the log. */
-async function withdrawn(
+async function cancelled(
   given: RepairFacts,
   answer: () => unknown = () => [true, 'Job 7 canceled'],
 ): Promise<{ readonly jobs: readonly unknown[]; readonly log: string }> {
@@ -50,7 +50,7 @@ async function withdrawn(
 describe('a reinstallation that waits in the job queue', () => {
   for (const state of ['offline-running', 'online', 'drained', 'not-vm-capable'] as const)
     it(`is cancelled without force if the node with the data is ${state} again`, async () => {
-      const { jobs, log } = await withdrawn(cluster(state, WAITING));
+      const { jobs, log } = await cancelled(cluster(state, WAITING));
       assert.deepEqual(jobs, [[7, false]]);
       assert.match(log, /^warning: GNH402 web1\.lab\.test: job 7 \(reinstall\) was cancelled: /);
     });
@@ -61,32 +61,32 @@ describe('a reinstallation that waits in the job queue', () => {
     const nodes = new Map(given.nodes).set('h2.lab.test', {
       ...{ name: 'h2.lab.test', group: 'uuid-default', state: 'offline', because: 'it is dead' },
     });
-    assert.deepEqual((await withdrawn({ ...given, nodes })).jobs, [[7, false]]);
+    assert.deepEqual((await cancelled({ ...given, nodes })).jobs, [[7, false]]);
   });
 
   for (const state of ['offline', 'unknown'] as const)
     it(`is not cancelled if the node with the data is ${state}`, async () => {
-      assert.deepEqual(await withdrawn(cluster(state, WAITING)), { jobs: [], log: '' });
+      assert.deepEqual(await cancelled(cluster(state, WAITING)), { jobs: [], log: '' });
     });
 
   it('is not cancelled if it has started or if the job reinstalls nothing', async () => {
     const tags = { ...WAITING, reinstalls: false, untouched: false };
     for (const other of [{ ...WAITING, untouched: false }, tags])
-      assert.deepEqual((await withdrawn(cluster('online', other))).jobs, []);
+      assert.deepEqual((await cancelled(cluster('online', other))).jobs, []);
   });
 
   it('is not cancelled if ganeti-ha did not submit it', async () => {
     const theirs = { ...WAITING, repair: undefined };
-    assert.deepEqual((await withdrawn(cluster('online', theirs))).jobs, []);
+    assert.deepEqual((await cancelled(cluster('online', theirs))).jobs, []);
   });
 
   it('is reported if it starts before luxid can cancel it', async () => {
-    const { log } = await withdrawn(cluster('online', WAITING), () => [false, 'Job 7 is running']);
+    const { log } = await cancelled(cluster('online', WAITING), () => [false, 'Job 7 is running']);
     assert.match(log, /could not be cancelled \(Job 7 is running\)/);
   });
 
   it('is reported if luxid rejects the cancellation', async () => {
-    const { log } = await withdrawn(cluster('online', WAITING), () => {
+    const { log } = await cancelled(cluster('online', WAITING), () => {
       const args = ['Job 7 not found'];
       throw new LuxiError({ kind: 'rejected', method: 'CancelJob', className: 'JobLost', args });
     });
@@ -99,12 +99,12 @@ describe('a failover that waits in the job queue', () => {
 
   for (const state of ['offline-running', 'online'] as const)
     it(`is cancelled if the node of the instance is ${state} again`, async () => {
-      assert.deepEqual((await withdrawn(cluster(state, FAILOVER, shared))).jobs, [[7, false]]);
+      assert.deepEqual((await cancelled(cluster(state, FAILOVER, shared))).jobs, [[7, false]]);
     });
 
   for (const state of ['offline', 'unknown', 'drained'] as const)
     it(`is not cancelled if the node of the instance is ${state}`, async () => {
-      assert.deepEqual((await withdrawn(cluster(state, FAILOVER, shared))).jobs, []);
+      assert.deepEqual((await cancelled(cluster(state, FAILOVER, shared))).jobs, []);
     });
 });
 

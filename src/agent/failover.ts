@@ -211,7 +211,7 @@ const RESERVE_MS = 20_000;
 /** With less time left, the master daemons are not restarted: luxid may only be waiting for the master IP. */
 const MIN_RESTART_MS = 15_000;
 
-const TAKEOVER_LUXID_TIMEOUT_MS = 2_000;
+const FINAL_LUXID_TIMEOUT_MS = 2_000;
 
 /**
  * Takes the master role from another node: checks all preconditions, then runs Ganeti's own failover. The resulting
@@ -308,7 +308,7 @@ async function completeMasterRole(
   deadline: Deadline,
 ): Promise<ActionResult | undefined> {
   const { env, parameters } = context;
-  const luxid = await askLuxid(env, parameters.runDir, TAKEOVER_LUXID_TIMEOUT_MS);
+  const luxid = await askLuxid(env, parameters.runDir, FINAL_LUXID_TIMEOUT_MS);
   if (luxid.kind === 'answers') return refuseIfRoleMoved(context, luxid, me);
   if (deadline.left() >= MIN_RESTART_MS) {
     env.log(
@@ -321,7 +321,7 @@ async function completeMasterRole(
   }
   const missing = await waitUntilComplete(context, ssconf, deadline);
   return missing.essentialParts.length === 0
-    ? refuseIfRoleMoved(context, await askLuxid(env, parameters.runDir, TAKEOVER_LUXID_TIMEOUT_MS), me)
+    ? refuseIfRoleMoved(context, await askLuxid(env, parameters.runDir, FINAL_LUXID_TIMEOUT_MS), me)
     : incompleteStart(missing);
 }
 
