@@ -4,7 +4,7 @@ import { checkCommand } from './check.ts';
 import { harepCommand } from './harep.ts';
 import { historyCommand } from './history.ts';
 import { incidentsCommand } from './incidents.ts';
-import { maintenanceCommand } from './maintenance.ts';
+import { maintenanceCommand } from './maintenance-command.ts';
 import { metricsCommand } from './metrics.ts';
 import { pauseCommand, resumeCommand } from './pause.ts';
 import { readmitCommand } from './readmit.ts';

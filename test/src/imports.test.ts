@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 
 const PROJECT = join(import.meta.dirname, '..', '..');
@@ -47,6 +47,33 @@ describe('imports in src', () => {
       assert.doesNotMatch(text, /from '\.\.\/\.\.\//, 'src imports nothing from outside src');
     });
   }
+});
+
+/** The modules of the project that are loaded together with this one. */
+function loadedWith(file: string): readonly string[] {
+  const found = readFileSync(join(PROJECT, file), 'utf8').matchAll(/^import (?!type )[^;']*'(\.[^']*)';/gm);
+  return [...found].map(([, path = '']) => join(dirname(file), path));
+}
+
+it('no imports in src form a circle', () => {
+  const checked = new Set<string>();
+  const check = (file: string, path: readonly string[]): void => {
+    assert.ok(!path.includes(file), [...path, file].join(' -> '));
+    if (checked.has(file)) return;
+    checked.add(file);
+    for (const next of loadedWith(file)) check(next, [...path, file]);
+  };
+  for (const file of globSync('src/*/*.ts', { cwd: PROJECT })) check(file, []);
+});
+
+it('no file of the program has more than 450 lines', () => {
+  const lines = (file: string): number =>
+    readFileSync(join(PROJECT, file), 'utf8').trimEnd().split('\n').length;
+  const files = globSync(['src/*/*.ts', 'agents/*.ts'], { cwd: PROJECT });
+  assert.deepEqual(
+    files.filter((file) => lines(file) > 450),
+    [],
+  );
 });
 
 describe('decisions', () => {

@@ -1,0 +1,87 @@
+// The command line of `gnt-ha maintenance`, and how it continues on the next master.
+
+import { Command, Option } from 'commander';
+import { MAINTENANCE_LOCK } from '../env/paths.ts';
+import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
+import { findMaster } from '../maintenance/node-maintenance.ts';
+import { withLock } from '../state/lock.ts';
+import { type Ending, MAX_COMMAND_MS, maintain, type Options, type Session } from './maintenance.ts';
+import { maintainAll } from './rolling.ts';
+import { dataDirOption, operatorName, runDirOption, type Subcommand, USAGE_ERROR } from './shared.ts';
+
+export const maintenanceCommand: Subcommand = {
+  describe: () =>
+    new Command('maintenance')
+      .description(
+        'empty a node without stopping its instances, so that it can be switched off (`NODE on`), and use it again (`NODE off`). With --rolling: do this for all nodes, one after the other, and run a command on each',
+      )
+      .argument('<words...>', 'the node, and `on` or `off`; with --rolling the command, after `--`')
+      .option('-n, --dry-run', 'show what would be done, and change nothing')
+      .option('--failover', 'instances that cannot migrate may stop for a while')
+      .addOption(
+        new Option(
+          '--rolling',
+          'run the command on all nodes, one after the other, the master last',
+        ).conflicts('dryRun'),
+      )
+      .addOption(dataDirOption())
+      .addOption(runDirOption()),
+  run: async (env, command, io) => {
+    const options = command.opts<Options>();
+    const { dataDir, runDir } = options;
+    const words = command.args;
+    const session = { env, dataDir, runDir, operator: operatorName(env), io, options, words };
+    const work = options.rolling === true ? () => maintainAll(session) : prepareOne(session);
+    if (work === undefined) {
+      io.warn('Nothing was done. Run: gnt-ha maintenance NODE on, or: gnt-ha maintenance NODE off\n');
+      return USAGE_ERROR;
+    }
+    const ending = await withLock(env, MAINTENANCE_LOCK, 0, work, true);
+    if (ending === undefined) io.warn('Nothing was done: another gnt-ha maintenance runs on this host.\n');
+    if (ending === 'elsewhere') return await goOnElsewhere(session);
+    return ending === 'done' ? 0 : 1;
+  },
+};
+
+type Work = () => Promise<Ending>;
+
+function prepareOne(session: Session): Work | undefined {
+  const [node = '', wanted, ...more] = session.words;
+  if ((wanted !== 'on' && wanted !== 'off') || more.length > 0) return undefined;
+  return () => maintain(session, node, wanted, undefined);
+}
+
+/** The master's own log of a rolling maintenance that has no terminal. */
+const LOG = '/var/log/ganeti/gnt-ha-maintenance.log';
+
+/**
+ * Goes on with the same command on the Ganeti master. A rolling maintenance runs there in the background, because this
+ * host may be rebooted by it.
+ */
+async function goOnElsewhere(session: Session): Promise<number> {
+  const { env, io, dataDir, runDir, options, words } = session;
+  const place = await findMaster(session);
+  if (place.kind !== 'elsewhere') return 1;
+  const { ssconf } = place;
+  const node = ssconf.masterNode;
+  const flags = [
+    ...(options.dryRun === true ? ['--dry-run'] : []),
+    ...(options.failover === true ? ['--failover'] : []),
+    ...(options.rolling === true ? ['--rolling'] : []),
+    ...[`--data-dir=${dataDir}`, `--run-dir=${runDir}`],
+  ];
+  const command = ['gnt-ha', 'maintenance', ...flags, '--', ...words];
+  const isDetached = options.rolling === true;
+  const detached = ['setsid', '-f', 'sh', '-c', `exec "$@" >>${LOG} 2>&1 </dev/null`, 'sh', ...command];
+  io.print(`${node} is the Ganeti master, and goes on.\n`);
+  const outcome = await runOnNode(env, dataDir, ssconf, {
+    ...{ node, words: isDetached ? detached : command, timeoutMs: MAX_COMMAND_MS },
+    onOutput: (text) => io.print(text),
+  });
+  if (outcome.kind === 'exited' && outcome.code !== SSH_FAILED) {
+    if (isDetached) io.print(`To follow it, run there: tail -f ${LOG}\n`);
+    return outcome.code;
+  }
+  io.warn(`There is no connection by ssh to ${node}, or it broke. Run the same command there.\n`);
+  return 1;
+}
