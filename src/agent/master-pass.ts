@@ -124,8 +124,8 @@ async function decideAndApply(
       ? await runLuxidSteps(worker, first, work, eventLog)
       : first;
   const isBlocked = await recordDecisions(worker, decided, { hasOfflineWork, blocked, beganMs }, eventLog);
-  // The next pass handles nodes that left or rejoined if luxid was slow, because the snapshot has expired, or if a
-  // node was marked offline, because Ganeti may have given its place as master candidate to one of them.
+  // In two cases the next pass handles nodes that left or rejoined. After a slow luxid, the snapshot has expired.
+  // After an offline job, Ganeti may have made one of them a master candidate.
   const isExpired = env.clock.monotonic() - cluster.observedMs >= MAX_SNAPSHOT_AGE_MS;
   const isOutdated = isExpired || decided.plan.offline.some(({ kind }) => kind === 'offline');
   const membersPending = isOutdated || (await reconcileMembers(worker, decided, blocked, eventLog));

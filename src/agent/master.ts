@@ -100,7 +100,9 @@ function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 
   );
 }
 
-/** After a probe that finds the role running, Pacemaker does not call start. This record makes the next monitors fast. */
+/**
+ * After a probe that finds the role running, Pacemaker does not call start. This record makes the next monitors fast.
+ */
 function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
   const marked = markMasterStarted(env);
   if (marked.kind === 'failed') env.log('warning', `GNH008 run state not written: ${marked.message}`);

@@ -68,7 +68,7 @@ function resolveNodes(typed: readonly string[], { nodeList }: Ssconf): readonly 
   return [...new Set(typed.flatMap((name) => resolveName(name, nodeList) ?? []))];
 }
 
-/** The offline limit depends on the event log of the master, so another host does not know which nodes are blocked. */
+/** The offline limit depends on the event log of the master. So another host does not know which nodes are blocked. */
 function findBlockedNodes({ snapshot, plan }: Inspection): readonly string[] | string {
   if (!snapshot.onMaster) {
     const { masterNode } = snapshot.ssconf;

@@ -138,7 +138,9 @@ async function waitUntilBack(session: Session, ssconf: Ssconf, node: string): Pr
 
 const SSH_TIMEOUT_MS = 20_000;
 
-/** Returns a text that changes with every boot. Containers share the kernel's ID, so the start of process 1 counts, too. */
+/**
+ * Returns a text that changes with every boot. Containers share the kernel's ID, so the start of process 1 counts, too.
+ */
 async function readBoot(session: Session, ssconf: Ssconf, node: string): Promise<string | undefined> {
   const { env, dataDir } = session;
   const words = ['cat', '/proc/sys/kernel/random/boot_id', '/proc/1/stat'];

@@ -184,7 +184,9 @@ function determineUnfenced(
   return determineLeft(node, seen, cluster);
 }
 
-/** Pacemaker never expects a remote node up. So where it would not fence, a lost connection looks like a clean shutdown. */
+/**
+ * Pacemaker never expects a remote node up. So where it would not fence, a lost connection looks like a clean shutdown.
+ */
 function determineLeft(
   node: string,
   seen: CrmMonNode,
@@ -325,7 +327,8 @@ export function collectNodeFacts(node: string, input: NodeStateInput): NodeFacts
 
 /**
  * A remote node can rejoin and leave between two observations without a trace in Corosync. So Pacemaker must confirm
- * that the fencing came after the last connection. Scenario: an-old-fencing-of-a-remote-node-is-no-proof-after-it-rejoined.
+ * that the fencing came after the last connection. Scenario:
+ * an-old-fencing-of-a-remote-node-is-no-proof-after-it-rejoined.
  */
 function limitRemoteEvidence(fencing: FencingEvidence, seen: CrmMonNode | undefined): FencingEvidence {
   if (fencing.kind !== 'proof' || seen?.type !== 'remote' || seen.fencedSinceConnected === true)

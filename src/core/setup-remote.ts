@@ -40,7 +40,9 @@ export function chooseRemoteNodes(facts: SetupFacts, memberNames: readonly strin
   return online.filter((node) => rest.includes(node) || isRemoteNow(facts, node));
 }
 
-/** Returns what an administrator has to do first. Debian's packages pacemaker and pacemaker-remote exclude each other. */
+/**
+ * Returns what an administrator has to do first. Debian's packages pacemaker and pacemaker-remote exclude each other.
+ */
 export function findRemoteObstacle(
   members: readonly SetupNode[],
   remote: readonly SetupNode[],

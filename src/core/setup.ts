@@ -185,8 +185,8 @@ export const COROSYNC_KEY = '/etc/corosync/authkey';
 const CONF = '/etc/corosync/corosync.conf';
 
 /**
- * The new corosync.conf is written after the old cluster of one node has ended. So an interrupted setup does all of this
- * again.
+ * The new corosync.conf is written after the old cluster of one node has ended. So an interrupted setup does all of
+ * this again.
  */
 function stepsFor(
   { self, hasSystemd }: SetupFacts,

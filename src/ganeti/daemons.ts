@@ -17,7 +17,7 @@ type DaemonState =
   | { readonly kind: 'unknown'; readonly message: string };
 
 /**
- * Positions of fields 3 (state) and 22 (start time, in ticks) in /proc/PID/stat, counted from the first field after
+ * Positions of fields 3 (state) and 22 (start time, in ticks) in /proc/PID/stat. Counted from the first field after
  * the name. There are 100 ticks in a second (USER_HZ).
  */
 const STATE_FIELD = 0;

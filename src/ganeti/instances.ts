@@ -95,9 +95,9 @@ export function queryFailedInstanceJobs(call: LuxiCall): Promise<readonly Instan
 }
 
 /**
- * Returns the jobs that move instances or their disks, if they have not ended, or ended after `sinceMs` (milliseconds
- * since the epoch). Failed and canceled jobs are included. Jobs that ended more than six hours ago are missing, because
- * ganeti-watcher archives them. Throws LuxiError.
+ * Returns the jobs that move instances or their disks. Only those that have not ended, or ended after `sinceMs`
+ * (milliseconds since the epoch). Failed and canceled jobs are included. Jobs that ended more than six hours ago are
+ * missing, because ganeti-watcher archives them. Throws LuxiError.
  */
 export async function queryMoves(call: LuxiCall, sinceMs: number): Promise<readonly InstanceJob[]> {
   const statuses = [...UNFINISHED_STATUSES, 'success', 'error', 'canceled'];

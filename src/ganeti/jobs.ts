@@ -187,9 +187,9 @@ const JOB_FILE = v.object({
 
 /**
  * Lets luxid notice that the process of this job is dead, and returns whether it is. A new luxid shows the jobs of a
- * failed master as running for up to 307 s (luxidJobqueuePollInterval), and nothing else may use their instances. It
- * checks a job sooner only when asked to kill it (JQueue.hs, cancelJob). That would hit a job that runs. So the file
- * that each job process keeps locked must be missing here. Throws LuxiError.
+ * failed master as running for up to 307 s (luxidJobqueuePollInterval). Meanwhile nothing else may use their instances.
+ * luxid checks a job sooner only when asked to kill it (JQueue.hs, cancelJob). That would hit a job that runs. So the
+ * file that each job process keeps locked must be missing here. Throws LuxiError.
  */
 export async function failDeadJob(
   call: LuxiCall,

@@ -267,7 +267,7 @@ const HOOK_RESULTS = v.array(v.tuple([v.string(), v.number(), v.string()]));
 
 /**
  * Runs the hooks of this name on the node, below `/etc/ganeti/hooks/NAME-post.d`, and returns what ganeti-ha's own
- * hook printed. noded has no time limit for a hook, and runs it to its end even if nobody waits for the answer. `vars`
+ * hook printed. noded has no time limit for a hook. A hook runs to its end even if nobody waits for the answer. `vars`
  * are the only input of a hook. Undefined if the node does not have our hook.
  */
 export async function runHookOn(

@@ -50,7 +50,7 @@ export interface DaemonOptions {
 /**
  * Repairs instances and reacts to faults of nodes, as long as this node is the Ganeti master. Waits for no job: each
  * pass submits what is possible, and the next change starts the next pass. Everything that must last is in Ganeti's
- * tags and in the reasons of the jobs, so the daemon may be killed at any time. Returns the exit code.
+ * tags and in the reasons of the jobs. So the daemon may be killed at any time. Returns the exit code.
  */
 export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}): Promise<number> {
   const fail = (text: string): number => {

@@ -177,7 +177,7 @@ function severityOf(action: IncidentAction): number {
 
 /**
  * Returns why the node must not be emptied now. A fault of the cooling or of a script may concern all nodes at once.
- * So one node after the other is emptied, and only as many as may be marked offline without a tag of the administrator:
+ * So one node after the other is emptied. Their number stays within the default offline limit:
  * fewer than half of all nodes, but at least one.
  */
 function findEvacuationBlock(

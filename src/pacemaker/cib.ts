@@ -7,8 +7,9 @@ import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from 
 export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
 
 /**
- * Whether Pacemaker manages Ganeti: one of our agents is configured. True also if Pacemaker does not run now or the file
- * cannot be read. Debian starts a Pacemaker cluster of one node as soon as the package is installed. It knows nothing.
+ * Whether Pacemaker manages Ganeti: one of our agents is configured. True also if Pacemaker does not run now or the
+ * file cannot be read. Debian starts a Pacemaker cluster of one node as soon as the package is installed. It knows
+ * nothing.
  */
 export function isInPacemaker(env: Pick<Env, 'files'>): boolean {
   const read = env.files.read(CIB_FILE);

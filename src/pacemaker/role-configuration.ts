@@ -62,7 +62,9 @@ export const ROLE_CONFIGURATION = `<configuration>
 </configuration>
 `;
 
-/** Keeps the master role from remote nodes. It is not even probed there, so that a dead one does not delay its start. */
+/**
+ * Keeps the master role from remote nodes. It is not even probed there, so that a dead one does not delay its start.
+ */
 export const MEMBERS_ONLY_CONFIGURATION = `<configuration>
   <constraints>
     <rsc_location id="location-ganeti-master-members" rsc="ganeti-master" resource-discovery="never">

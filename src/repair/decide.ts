@@ -224,7 +224,9 @@ const MAX_SAME_STEPS = 4;
 /** luxid shows a changed configuration after some tenths of a second. A large configuration takes longer. */
 const CONFIG_VISIBLE_AFTER_MS = 5_000;
 
-/** Decides whether a repair continues, waits or has failed. `jobs`: all jobs of this repair, oldest first. All ended. */
+/**
+ * Decides whether a repair continues, waits or has failed. `jobs`: all jobs of this repair, oldest first. All ended.
+ */
 export function decideRetry(
   jobs: readonly RepairJob[],
   type: RepairType,

@@ -38,8 +38,8 @@ export interface RepairRequest {
   /** Jobs that mark nodes offline. Key: node name. Repairs can be submitted before these jobs end. */
   readonly offlining?: ReadonlyMap<string, number>;
   /**
-   * No person started this pass. Then it repairs nothing in maintenance mode, and a reinstallation waits for a node that
-   * may come back with the data.
+   * No person started this pass. Then it repairs nothing in maintenance mode. Also, a reinstallation waits for a node
+   * that may come back with the data.
    */
   readonly unattended?: true;
 }

@@ -174,7 +174,9 @@ export function cancelJob(
 /** luxid looks only this often for jobs that have lost their process (luxidJobqueuePollInterval). */
 const DEAD_JOBS_POLL_MS = 307_000;
 
-/** Handles the queue on disk when luxid starts. Queued jobs start. Jobs without a process are marked as failed later. */
+/**
+ * Handles the queue on disk when luxid starts. Queued jobs start. Jobs without a process are marked as failed later.
+ */
 export function resumeQueue(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   const luxid = ganetiHost.daemons.get('ganeti-luxid');
   for (const job of ganetiHost.jobs.values())

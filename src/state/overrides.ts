@@ -76,7 +76,7 @@ export async function writeLiftedLimit(env: Env, node: string, who: string): Pro
 
 /**
  * Removes pauses and lifted limits that have expired. A lifted limit is also removed once its node is offline or
- * alive again, because it is for one failure only. Errors are only logged: what stays has no effect or expires by
+ * a member again. It is for one failure only. Errors are only logged: what stays has no effect or expires by
  * itself.
  */
 export async function removeExpiredOverrides(

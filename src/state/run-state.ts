@@ -30,9 +30,9 @@ export function restoreVoting({ files }: { readonly files: Files }): WriteResult
 }
 
 /**
- * What this agent did with the master role since the last boot. `started`: took or confirmed it. `stepped-down`: gave it
- * up, while Ganeti's files still name this node. A reboot deletes this record in /run, because Ganeti's files on this
- * node may be outdated then.
+ * What this agent did with the master role since the last boot. `started`: took or confirmed it. `stepped-down`: gave
+ * it up, while Ganeti's files still name this node. A reboot deletes this record in /run, because Ganeti's files on
+ * this node may be outdated then.
  */
 export type RunState = 'started' | 'stepped-down' | 'none';
 

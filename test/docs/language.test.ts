@@ -9,14 +9,22 @@ const DOCUMENTS = ['README.md', 'CONTRIBUTING.md', ...globSync('docs/**/*.md', {
 const MAX_WORDS = 20;
 
 /**
- * Home-made words, and what Ganeti, Pacemaker or plain English call the same thing. They are allowed in code, because
- * programs may print them.
+ * Home-made words, and what Ganeti, Pacemaker or plain English call the same thing. They are allowed in backquotes,
+ * because programs may print them.
  */
 const OLD_WORDS: Readonly<Record<string, string>> = {
   'brakes?': 'offline limit',
+  'claimants?': 'self-proclaimed master',
   'corpses?': 'dead node',
+  'fore(?:cast|see|told)\\w*': 'predict',
   'hand-?overs?': 'switchover',
+  'judge[sd]?': 'decide or assess',
   'ledgers?': 'event log',
+  'left alone': 'skipped',
+  'mute|unheard': 'offline member or excluded voter',
+  'outvot\\w+': 'replaced as master',
+  owed: 'unconfirmed',
+  patience: 'timeout',
   'shun\\w*': 'block traffic',
   'storms?': 'mass failure',
   stray: 'leftover',
@@ -49,10 +57,13 @@ function wordsIn(sentence: string): number {
   return sentence.split(' ').filter((word) => /[\p{L}\d]/u.test(word)).length;
 }
 
+const PATTERNS = Object.entries(OLD_WORDS).map(([old, word]) => ({
+  old: new RegExp(`\\b(?:${old})\\b`, 'i'),
+  word,
+}));
+
 function better(text: string): readonly string[] {
-  return Object.entries(OLD_WORDS).flatMap(([old, word]) =>
-    new RegExp(`\\b(?:${old})\\b`, 'i').test(text) ? [`better "${word}": ${text}`] : [],
-  );
+  return PATTERNS.flatMap(({ old, word }) => (old.test(text) ? [`better "${word}": ${text}`] : []));
 }
 
 for (const document of DOCUMENTS) {
@@ -74,14 +85,39 @@ for (const document of DOCUMENTS) {
 
 /** Returns all comments, without the code in backquotes. */
 function commentsOf(source: string): readonly string[] {
-  const found = source.match(/\/\*\*[\s\S]*?\*\/|^\s*\/\/.*$/gm) ?? [];
-  return found.map((comment) => comment.replaceAll(/\s*\n\s*\*?\s*/g, ' ').replaceAll(/`[^`]*`/g, 'CODE'));
+  const found = source.match(/\/\*\*[\s\S]*?\*\/|(?:^ *\/\/.*\n)+/gm) ?? [];
+  return found.map((comment) =>
+    comment.replaceAll(/^ *(?:\/\*\*|\*|\/\/) ?/gm, '').replaceAll(/`[^`]*`/g, 'CODE'),
+  );
 }
 
-describe('the comments in src', () => {
-  for (const file of globSync('src/*/*.ts', { cwd: PROJECT }))
-    it(`${file} uses the field's words`, () => {
-      const comments = commentsOf(readFileSync(join(PROJECT, file), 'utf8'));
-      assert.deepEqual(comments.flatMap(better), []);
+/** Returns the names that a module declares, as separate words. */
+function namesOf(source: string): readonly string[] {
+  const found = source.matchAll(/\b(?:function|const|let|interface|type|class|readonly) (\w+)/g);
+  return [...found].map(([, name = '']) => name.replaceAll(/_|(?<=[a-z])(?=[A-Z])/g, ' '));
+}
+
+describe('the code', () => {
+  for (const file of globSync(['src/*/*.ts', 'agents/*.ts'], { cwd: PROJECT }))
+    it(`${file} uses the field's words, and short sentences in comments`, () => {
+      const source = readFileSync(join(PROJECT, file), 'utf8');
+      const comments = commentsOf(source);
+      const texts = [file, ...comments, ...namesOf(source)];
+      assert.deepEqual(
+        texts.flatMap((text) => better(text.replaceAll(/\s+/g, ' '))),
+        [],
+      );
+      assert.deepEqual(
+        comments.flatMap(sentencesOf).filter((sentence) => wordsIn(sentence) > MAX_WORDS),
+        [],
+      );
     });
+});
+
+it("the titles of the scenarios use the field's words", () => {
+  const titles = globSync('*', { cwd: join(PROJECT, 'test/scenarios') });
+  assert.deepEqual(
+    titles.flatMap((title) => better(title.replaceAll('-', ' '))),
+    [],
+  );
 });
