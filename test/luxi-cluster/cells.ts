@@ -1,9 +1,6 @@
 /** One cell in the answer to `Query` (Constants.hs:3836). */
 export type Cell = readonly [status: 0 | 1 | 2 | 3 | 4, value: unknown];
 
-/** Returns the value of one field of an object. */
-export type FieldOf<T> = (object: T) => Cell;
-
 export const UNKNOWN_FIELD: Cell = [1, null];
 /** The node does not answer. */
 export const NO_DATA: Cell = [2, null];

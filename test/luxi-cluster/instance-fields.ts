@@ -62,10 +62,6 @@ export function instanceCell(field: string, instance: ClusterInstance, cluster: 
   return LIVE.includes(field) ? live(field, instance, primary) : undefined;
 }
 
-export function isLiveInstanceField(field: string): boolean {
-  return field === 'status' || LIVE.includes(field);
-}
-
 function live(field: string, { running, memory }: ClusterInstance, primary: ClusterNode): Cell {
   if (primary.offline) return OFFLINE;
   if (primary.silent) return NO_DATA;

@@ -71,10 +71,6 @@ export function nodeCell(field: string, node: ClusterNode, cluster: Cluster): Ce
   return node.silent ? NO_DATA : normal(fromNode(node, cluster));
 }
 
-export function isLiveNodeField(field: string): boolean {
-  return field in LIVE;
-}
-
 function role({ name, offline, drained }: ClusterNode, { master }: Cluster): string {
   return name === master ? 'M' : offline ? 'O' : drained ? 'D' : 'C';
 }
