@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { SUITE_BUDGET } from './bench/scenarios.ts';
@@ -16,4 +16,19 @@ it(`there are at least ${SUITE_BUDGET.scenarios} scenarios, not counting twice w
     distinct >= SUITE_BUDGET.scenarios,
     `${distinct} of ${folders.length} play something of their own`,
   );
+});
+
+/** So many comments name a scenario. Lower it only if a safety mechanism is removed on purpose. */
+const SAFETY_MECHANISMS = 30;
+
+it('the scenarios that the comments of safety mechanisms name exist', () => {
+  const named = globSync(join(import.meta.dirname, '../src/*/*.ts')).flatMap((file) =>
+    [...readFileSync(file, 'utf8').matchAll(/Scenario: `(.*?)`/g)].map(([, name = '']) => name),
+  );
+  const existing = readdirSync(FOLDER);
+  assert.deepEqual(
+    named.filter((name) => !existing.includes(name)),
+    [],
+  );
+  assert.ok(named.length >= SAFETY_MECHANISMS, `only ${named.length} comments name a scenario`);
 });

@@ -119,6 +119,7 @@ async function checkPreconditions(
  * Refuses to take the role from a lost master that is not fenced yet. Pacemaker fences first, but it may have ordered
  * this start just before that master was lost. In a network partition both nodes would then be master. With fencing
  * disabled the role moves by Ganeti's vote alone.
+ * Scenario: `a-master-isolated-during-a-switchover-is-not-replaced-without-fencing`.
  */
 function refuseUnfenced({ answer, states }: ClusterSnapshot, oldMaster: string): ActionResult | undefined {
   const state = states.find(({ node }) => node === oldMaster);

@@ -29,6 +29,7 @@ const MAX_MANUAL_FAILOVER_MS = 45_000;
  * Waits for the end of a manual failover that this node noticed recently, unless the new master has failed. Taking
  * the role back too early causes a split brain. The other node would start its master daemons after our failover has
  * stopped them.
+ * Scenario: `a-manual-failover-against-a-pacemaker-rule-is-reversed-after-its-end`.
  */
 export async function awaitManualFailover(
   context: ActionContext,
@@ -56,6 +57,7 @@ const TIMEOUT_MS = 5_000;
  * Makes Pacemaker follow a manual failover: sets a node attribute on the new master. Without it, Pacemaker restarts
  * the resource here and takes the role back. Call it only on a node that was master since its last boot. On a
  * rejoined node ssconf may be outdated and name the wrong master.
+ * Scenario: `pacemaker-follows-a-manual-failover`.
  */
 export async function setMovedAttribute(context: ActionContext, ssconf: Ssconf): Promise<void> {
   const { env } = context;

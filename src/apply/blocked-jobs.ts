@@ -38,6 +38,7 @@ interface BlockedJobsRequest {
 /**
  * Handles offline jobs that do not start. Cancels the jobs that block them where this does no harm, and reports the
  * rest. Never submits an offline job twice: the waiting one runs as soon as its lock is free. Throws LuxiError.
+ * Scenario: `a-waiting-job-that-blocks-an-offline-job-is-cancelled`.
  */
 export async function freeBlockedJobs(
   call: LuxiCall,

@@ -219,6 +219,7 @@ export function findDecisionsWithoutJob(entries: readonly LogEntry[], nowMs: num
  * Finds jobs that luxid accepted although its answer was lost, and adds them to the event log. Without that entry
  * nobody would follow the job or know who marked the node offline. No power job or ownership tag follows: the node
  * may be starting again, or its entry may have changed. Throws LuxiError.
+ * Scenario: `an-offline-job-whose-answer-is-lost-is-found-and-followed`.
  */
 export async function findUnacknowledgedJobs(
   call: LuxiCall,

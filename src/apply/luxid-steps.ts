@@ -59,6 +59,7 @@ export interface Decided {
 /**
  * After the dead nodes were asked for a sign of life, jobs are submitted only for this long. The first offline job is
  * the exception. luxid may need 10 s for one job. Meanwhile quorum may be lost, or a node may start again.
+ * Scenario: `a-slow-luxid-gets-one-offline-job-per-pass-so-returned-nodes-stay-online`.
  */
 const SUBMIT_WINDOW_MS = 3_000;
 
@@ -266,7 +267,10 @@ function logForeignJobs(requests: readonly OfflineRequest[], ganeti: GanetiFacts
     if (beingMarked.includes(node)) eventLog.addOnce({ event: 'decided', node, decision: 'offline', text });
 }
 
-/** Makes Ganeti send its configuration again to nodes with a stale one, at most once a minute. Throws LuxiError. */
+/**
+ * Makes Ganeti send its configuration again to nodes with a stale one, at most once a minute. Throws LuxiError.
+ * Scenario: `an-old-master-with-stale-files-is-updated-and-can-take-the-role-again`.
+ */
 async function refreshStale(
   call: LuxiCall,
   stale: readonly CandidateConfiguration[],

@@ -26,6 +26,7 @@ const QUORUM_TIMEOUT_MS = 1_500;
  * Stops the master daemons on a node without quorum if Pacemaker will not stop the master role here. This happens if
  * the role was released, and the node was isolated before a successor started. It also happens right after a manual
  * failover to this node. No failover can stop these daemons, so a second master could start elsewhere.
+ * Scenario: `a-master-that-stepped-down-is-stopped-when-quorum-is-lost`.
  */
 export async function stopMasterWithoutQuorum({ env, call, parameters }: ActionContext): Promise<void> {
   const steppedDown = env.files.read(MASTER_STEPPED_DOWN);
@@ -49,6 +50,7 @@ export async function stopMasterWithoutQuorum({ env, call, parameters }: ActionC
 /**
  * Removes the master IP from a node that is not master. Returns whether the node had it. When luxid starts, noded
  * runs a script that activates the address. That script goes on even if luxid is stopped meanwhile.
+ * Scenario: `a-luxid-that-starts-on-the-old-master-during-a-switchover-is-stopped`.
  */
 export async function dropLeftoverMasterIp(
   { env, parameters }: ActionContext,
@@ -68,6 +70,7 @@ const MIN_LUXID_AGE_MS = 20_000;
  * Stops the master daemons if ssconf here and all other candidates that answer name another master. Such a luxid won
  * its vote just before the role moved, and the failover came too early to stop it. In doubt nothing is stopped.
  * Returns whether a luxid was found, so that the next monitor checks again.
+ * Scenario: `a-luxid-that-starts-on-the-old-master-during-a-switchover-is-stopped`.
  */
 export async function stopLeftoverMaster(
   context: ActionContext,
@@ -100,6 +103,7 @@ export async function stopMasterIfAllNameAnother(
  * Stops the master daemons if most nodes name another master. Needed if this node missed the failover, so that its
  * ssconf still names itself. Without a majority nothing is stopped, and an administrator has to decide. Returns
  * whether a luxid was found.
+ * Scenario: `an-old-master-without-noded-stops-itself-when-most-nodes-name-another`.
  */
 export async function stopMasterIfMajorityNamesAnother(
   context: ActionContext,

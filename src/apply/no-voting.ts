@@ -247,7 +247,10 @@ export async function askNoVoting(
   return await askExcludedVoters(caller, decideNoVoting(view, ssconf, me), ssconf, me);
 }
 
-/** Changes the decision to `refused` if one of the excluded voters objects. */
+/**
+ * Changes the decision to `refused` if one of the excluded voters objects.
+ * Scenario: `a-candidate-that-missed-a-readmit-does-not-start-without-ganetis-vote`.
+ */
 async function askExcludedVoters(
   { env, parameters: { dataDir } }: NoVotingContext,
   proposal: NoVotingProposal,
@@ -298,6 +301,7 @@ export async function keepNoVoting(
 /**
  * Makes every later start of luxid and wconfd skip the vote. Also used before the role is taken; if that fails, the
  * caller has to end no-voting.
+ * Scenario: `on-the-survivor-of-two-nodes-luxid-and-wconfd-can-be-restarted-by-hand`.
  */
 async function persistNoVoting(env: Env, because: string): Promise<readonly Reason[]> {
   const before = isNoVoting(env);

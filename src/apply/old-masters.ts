@@ -155,6 +155,7 @@ const NODED_TIMEOUT_MS = 1_000;
  * Stops master daemons on candidates that no round has reached, as soon as they answer. An old master that was
  * isolated during the failover still works alone and has the master IP. If it has left Pacemaker or is in standby, no
  * agent stops it. Returns the nodes that still have to be stopped.
+ * Scenario: `an-isolated-old-master-is-stopped-as-soon-as-it-is-reachable-again`.
  */
 async function stopRejoinedMasters(
   worker: PassContext,
@@ -258,6 +259,7 @@ async function isOlder(
  * Stops master daemons that still run on other master candidates. `gnt-cluster master-failover` does this only once
  * and only for the previous master, so it misses a luxid that starts later. Candidates that do not answer are
  * retried. Returns whether the next monitor has to check again.
+ * Scenario: `a-successor-that-reboots-as-master-stops-the-old-master`.
  */
 export async function stopOldMasters(
   worker: PassContext,

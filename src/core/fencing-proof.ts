@@ -162,6 +162,7 @@ function findObservationGap(
 /**
  * If the membership has changed since the last observation, a current member may have been fenced and have rejoined
  * already. If this node leaves later, the old fencing must not count as proof.
+ * Scenario: `a-node-that-returns-during-its-fencing-is-not-marked-offline`.
  */
 function findPossibleRejoin(
   previous: Observations | undefined,
@@ -329,6 +330,7 @@ function isSuccessfulFencing(event: SeenEvent, name: string): boolean {
  * These nodes (Pacemaker names) answered at `askedMs` although they had been fenced. Events known at that time no
  * longer prove anything, even if the node stops answering later. Otherwise a broken cable would start its instances a
  * second time. Returns the same object if nothing changed.
+ * Scenario: `a-node-that-answered-after-two-fencings-stays-blocked`.
  */
 export function markAnswered(memory: Observations, names: readonly string[], askedMs: number): Observations {
   let isMarked = false;

@@ -61,6 +61,7 @@ export const NO_MASS_FAILURE: MassFailure = { kind: 'none' };
  * Returns when slots may be used again: a time, `unknown` during a mass failure, or undefined if nothing blocks them.
  * If the clock was set back, `atMs` may lie in the future. Its distance to now is used, otherwise the cooldown would
  * last until that time.
+ * Scenario: `after-a-mass-failure-the-next-node-waits-for-the-cooldown`.
  */
 export function cooldownEnd(
   massFailure: MassFailure,

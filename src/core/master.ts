@@ -246,6 +246,7 @@ export function findPossibleCandidates({
  * Checks nodes that may have become candidates while this node was down. Two old candidates that boot together confirm
  * each other, and only these nodes know that the role has moved. A node is ignored if its noded names this node:
  * former candidates keep an old copy of the configuration.
+ * Scenario: `two-old-candidates-that-rejoin-together-do-not-make-each-other-master`.
  */
 function checkRecentCandidates(facts: RoleFacts): MasterDecision | undefined {
   const { me, ssconf, mySerial, recentCandidates, noded } = facts;
@@ -267,6 +268,7 @@ function checkRecentCandidates(facts: RoleFacts): MasterDecision | undefined {
  * Other candidates name another master. If that master is the only one, it may be an old master that was isolated: its
  * changes raised its serial, but reached no other node. It is not believed if luxid works here and another candidate
  * confirms this node, unless most nodes name it.
+ * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
 function checkContradiction(
   agreement: Extract<PeerAgreement, { kind: 'contradicted' }>,
@@ -289,6 +291,7 @@ function checkContradiction(
 /**
  * luxid works here, and the votes are undecided. It won Ganeti's vote when it started, but the role may have moved
  * since. ConfD does not show this if the clocks differ by more than 300 s (CONFD_MAX_CLOCK_SKEW), but noded does.
+ * Scenario: `an-old-master-does-not-stop-a-new-master-whose-confd-is-down`.
  */
 function checkLuxid(
   agreement: Extract<PeerAgreement, { kind: 'undecided' }>,

@@ -25,6 +25,7 @@ import { hasQuorum, type Snapshot } from './snapshot.ts';
  * Whether a master candidate may be marked offline while offline jobs of other candidates run (`unfinished`). More
  * than half of the candidates must stay, because Ganeti needs their copies of the configuration to promote others. If
  * no other candidate is affected, it is always allowed, because the node is dead anyway.
+ * Scenario: `two-of-three-candidates-that-fail-are-marked-offline-one-after-the-other`.
  */
 function hasEnoughCandidatesWithout(
   node: string,
@@ -366,6 +367,7 @@ export function offlineEvents({
  * Ganeti's own time comes from the clock of that master, and a wrong clock could hide them from the limit. Only a new
  * master needs this; later its own event log has them. An old offline node may be fenced again, and must not use a
  * slot then.
+ * Scenario: `a-wrong-clock-on-the-old-master-does-not-reset-the-offline-limit`.
  */
 function offlinedByPreviousMaster(snapshot: Snapshot): readonly OfflineEvent[] {
   const { cluster, entries, trigger, nowMs } = snapshot;

@@ -210,6 +210,7 @@ interface StartingDaemons {
 /**
  * Stops luxid and wconfd if they are still starting, so that they do not come up later. Daemons that already run are
  * not stopped. `how` is empty if none was starting.
+ * Scenario: `an-old-master-in-standby-that-boots-during-a-failover-starts-no-luxid`.
  */
 export async function endStartingDaemons(env: Env, runDir: string, budgetMs: number): Promise<DaemonResult> {
   const end = env.clock.monotonic() + budgetMs;

@@ -436,6 +436,7 @@ function describeNewer(
 /**
  * Returns when ConfD was first seen with this old serial. Each monitor is a new process, so the time is stored in a
  * file and uses the wall clock.
+ * Scenario: `in-full-mode-a-stale-confd-is-reported-and-not-restarted`.
  */
 function outdatedSince(env: Env, serial: number): number {
   const now = env.clock.now();

@@ -133,6 +133,7 @@ const REWRITE_AFTER_MS = 60_000;
  * Returns by how many milliseconds this host's clock was set forward within the window of the offline limit. Older
  * entries in the event log and in Ganeti look too old by this amount. 0 if unknown. A clock that was set back is
  * harmless: entries look newer, so slots become free later.
+ * Scenario: `a-master-clock-set-forward-does-not-lift-the-offline-limit`.
  */
 export function clockSetForward(env: Env): { readonly ms: number; remember(): void } {
   const upMs = uptimeMs(env);

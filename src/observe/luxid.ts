@@ -72,6 +72,7 @@ export async function askLuxid(env: Env, runDir: string, timeoutMs: number): Pro
 /**
  * Returns a failure if luxid here names another master than this node: the role was moved while `start` was running.
  * The daemons then vote again when they next start. If luxid does not answer, this is no failure.
+ * Scenario: `after-two-manual-failovers-at-the-same-time-there-is-one-master`.
  */
 export function refuseIfRoleMoved(
   { env }: ActionContext,

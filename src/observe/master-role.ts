@@ -184,6 +184,7 @@ export interface PeerConfigurations {
  * configuration changes, so the master must refresh it. But if its configuration is newer, the role has moved, and a
  * refresh would undo changes on all nodes. A candidate that only names itself may be in a failover, or was isolated:
  * it is not refreshed.
+ * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
 export async function askPeerConfigurations(
   env: Env,

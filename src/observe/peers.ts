@@ -208,6 +208,7 @@ export async function objectionToNoVoting(
  * Returns the serial of the newer configuration in which this node is offline, or undefined. Ganeti sends no updates
  * to offline nodes, so the own configuration does not show this. The serial is stored, because after the death of the
  * master no other node may be able to report it.
+ * Scenario: `an-offline-node-does-not-take-the-role-when-the-master-fails`.
  */
 export function readKnownOfflineSerial(env: Env, dataDir: string): number | undefined {
   const file = env.files.read(KNOWN_OFFLINE);
@@ -237,6 +238,7 @@ const AWAY_TIMEOUT_MS = 400;
  * Refuses a failover if another node has, or may have, a newer configuration. `gnt-cluster master-failover` does not
  * compare serials, so changes would be lost (Ganeti issue 1242). `stale_config=allow` accepts candidates that do not
  * answer, but never a newer serial. Fenced nodes are not asked, because that would delay the failover.
+ * Scenario: `a-candidate-with-older-configuration-does-not-take-the-role`.
  */
 export async function refuseOlderConfiguration(
   context: ActionContext,
