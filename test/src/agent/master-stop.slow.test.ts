@@ -215,7 +215,7 @@ describe('stop of ganeti-master', { concurrency: 3 }, () => {
         assert.deepEqual([run.code, run.reason], [0, ''], run.stderr);
         assert.deepEqual(living([voting, bystander]), ended ? [bystander] : [voting, bystander]);
         const eventLog = world.read('/var/lib/ganeti-ha/events.jsonl') ?? '';
-        const told = eventLog.includes(`ended ${daemon}, which was still starting`);
+        const told = eventLog.includes(`stopped ${daemon}, which was still starting`);
         assert.equal(told, ended && quorum);
       } finally {
         end([voting, bystander]);
