@@ -51,6 +51,12 @@ interface SetupOptions {
   readonly dataDir: string;
 }
 
+/** Reads ADDRESS or ADDRESS:PORT. An IPv6 address has several colons, and no port. */
+function bmcOptions(address: string): Readonly<Record<string, string>> {
+  const [, ip, ipport] = /^([^:]+):(\d+)$/.exec(address) ?? [];
+  return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
+}
+
 /** Returns the fence devices, one for each node, or an error message. */
 function readFenceDevices(
   { files }: Pick<Env, 'files'>,
@@ -90,7 +96,7 @@ function readFenceDevices(
     // If two nodes lose contact, both fence each other at the same moment. The master gets a head start.
     const isFirst = nodes.length === 2 && name === self;
     const options = {
-      ...(address === undefined ? {} : { ip: address }),
+      ...(address === undefined ? {} : bmcOptions(address)),
       ...(isFirst ? { pcmk_delay_base: '5s' } : {}),
       ...shared,
     };
@@ -349,7 +355,7 @@ export const setupCommand: Subcommand = {
       .option('-n, --dry-run', 'show every file and command, and change nothing')
       .option('-y, --yes', 'do not ask')
       .option('--fence <agent>', 'fence agent for all nodes, such as ipmilan')
-      .option('--bmc <list>', 'address of the fence device of each node: NODE=ADDRESS,...')
+      .option('--bmc <list>', 'address of the fence device of each node: NODE=ADDRESS[:PORT],...')
       .option('--user <name>', 'user name for the fence devices')
       .option('--password-file <file>', 'file with the password for the fence devices')
       .option(

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
-import { configurePcs } from '../lab/configure.ts';
+import { configureFencing, configurePcs } from '../lab/configure.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab/lab.ts';
 import { failoverMoments, waitForOffline } from '../lab/timeline.ts';
 import { benchInstances } from './instances.ts';
@@ -97,10 +97,10 @@ async function configureUpstream(lab: Lab): Promise<void> {
       await lab.exec(host, ['chmod', '755', `${AGENTS}/${agent}`]);
     }
   }
+  await configureFencing(lab);
   const script = [
     'set -e',
-    ...lab.hosts.map((host) => `pcs stonith create fence-${host} fence_lab pcmk_host_list=${host}`),
-    'pcs property set stonith-enabled=true stonith-action=off concurrent-fencing=true',
+    'pcs property set concurrent-fencing=true',
     'pcs resource create node ocf:upstream:node-role',
     'pcs resource clone node meta notify=true',
     'pcs resource create master ocf:upstream:master-role op start timeout=300s meta resource-stickiness=1000',

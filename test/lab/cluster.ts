@@ -87,13 +87,13 @@ export class Lab {
     return (await askHolder(this.paths, { op: 'heal', host })).changed;
   }
 
-  /** Stops every process of a host except its init, like a hung host. `thaw` continues them. */
+  /** Stops every process of a host, like a hung host. `thaw` continues them. */
   async freeze(host: string): Promise<void> {
-    await this.exec(host, 'kill -STOP -1', { check: false, timeoutMs: 5_000 });
+    await askHolder(this.paths, { op: 'freeze', host });
   }
 
   async thaw(host: string): Promise<void> {
-    await this.exec(host, 'kill -CONT -1', { check: false, timeoutMs: 5_000 });
+    await askHolder(this.paths, { op: 'thaw', host });
   }
 
   async bmc(settings: Partial<BmcState>): Promise<void> {

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { findHolder } from './holder/client.ts';
 import { closeLab, type Lab, labAt, openLab } from './lab.ts';
+import { bmcAddress, bmcPort } from './network.ts';
 import { readTimeline } from './timeline.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-lab-'));
@@ -98,9 +99,9 @@ test('"cut" keeps the carrier, "cut --carrier" does not, and "heal" undoes both'
   await lab.waitFor('the network after heal', canPing, 5_000);
 });
 
-test('the fence device switches the power off, unless it is set to fail', async () => {
-  const fence = (action: string) =>
-    lab.exec('h1', ['fence_lab'], { input: `action=${action}\nport=h2\n`, check: false });
+test('fence_ipmilan switches the power off, unless it is set to fail', async () => {
+  const device = `-a ${bmcAddress} -u ${bmcPort('h2')} -l u -p p -P -C 3 --power-wait=0 --power-timeout=2`;
+  const fence = (action: string) => lab.exec('h1', `fence_ipmilan ${device} -o ${action}`, { check: false });
   await lab.bmc({ fail: true });
   assert.equal((await fence('off')).code, 1);
   assert.equal((await fence('status')).code, 0);

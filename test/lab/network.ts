@@ -6,6 +6,17 @@ export const clusterAddress = '192.0.2.100';
 /** /etc/hosts has this many hosts, so that a lab may grow. */
 export const mostHosts = 9;
 
+/** All BMCs have this address. Each has its own port. */
+export const bmcAddress = '192.0.2.1';
+/** For host/lab-bmc. */
+export const bmcControlPort = 9620;
+/** The same as in the documentation. */
+export const bmcLogin = { user: 'u', password: 'p' } as const;
+
+export function bmcPort(host: string): number {
+  return bmcControlPort + hostNumber(host);
+}
+
 /** h1, h2, ... */
 export function hostNames(count: number): readonly string[] {
   return Array.from({ length: count }, (_, index) => `h${index + 1}`);

@@ -20,16 +20,12 @@ interface Fault {
   readonly mend: Change;
 }
 
-const FENCE_AGENT = '/usr/sbin/fence_lab';
 const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
 const BACKEND = '/usr/share/ganeti/default/ganeti/backend.py';
 const RAPI = '/var/lib/ganeti/rapi.pem';
 const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
 
 const on = (host: string, script: string) => (lab: Lab) => lab.exec(host, script, { timeoutMs: 60_000 });
-
-const everywhere = (script: string) => (lab: Lab) =>
-  Promise.all(lab.hosts.map((host) => lab.exec(host, script)));
 
 const restartNoded = `${DAEMON_UTIL} stop ganeti-noded; ${DAEMON_UTIL} start ganeti-noded`;
 
@@ -72,14 +68,8 @@ const FAULTS: readonly Fault[] = [
   {
     id: 'fencing-answer',
     status: 'failed',
-    make: async (lab) => {
-      await everywhere(`sed -i.good 's/^  monitor) .*/  monitor) exit 1 ;;/' ${FENCE_AGENT}`)(lab);
-      await on('h1', 'pcs stonith disable fence-h3; crm_resource --wait; pcs stonith enable fence-h3')(lab);
-    },
-    mend: async (lab) => {
-      await everywhere(`mv ${FENCE_AGENT}.good ${FENCE_AGENT}`)(lab);
-      await on('h1', 'crm_resource --cleanup')(lab);
-    },
+    make: 'pcs stonith update fence-h3 password=wrong',
+    mend: 'pcs stonith update fence-h3 password=p; crm_resource --cleanup',
   },
   {
     id: 'fencing-last',

@@ -46,7 +46,8 @@ async function rebootedByFencing({ lab, t, mark, check }: Scene, victim: string)
   const victims = offline ? [victim] : [];
   const offlined = loggedSince(lab, mark).some(({ event }) => event === 'offline-submitted') ? [victim] : [];
   await onlyTheMasterHasTheIp(lab, master);
-  assert.deepEqual(fencings(lab, mark), [`reboot ${victim}`], 'fenced once, and nobody else');
+  // For a reboot, fence_ipmilan switches the power off and then on.
+  assert.deepEqual(fencings(lab, mark), [`off ${victim}`], 'fenced once, and nobody else');
   await check({ fenced: [victim], offlined, offlineNow: victims });
   if (offline) await readmit(lab, victim);
   return { fenced: [victim], offlined, decided: waysOf(victim, old === victim ? master : undefined) };

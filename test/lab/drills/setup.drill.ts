@@ -1,7 +1,7 @@
 // A cluster of Ganeti alone becomes highly available with one command.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { waitForResources } from '../configure.ts';
+import { runSetup, waitForResources } from '../configure.ts';
 import { addInstances } from '../instances.ts';
 import { closeLab, labAt, openLab } from '../lab.ts';
 import { waitForOffline } from '../timeline.ts';
@@ -12,14 +12,11 @@ import { MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './ready.ts';
 const FORGET = `svc stop pacemaker; svc stop corosync
 rm -rf /etc/corosync/corosync.conf /etc/corosync/authkey /var/lib/pacemaker/cib/* /var/lib/corosync/*`;
 
-const SETUP = ['gnt-ha', 'setup', '--yes', '--fence', 'lab'];
-
 test('gnt-ha setup makes a Ganeti cluster highly available, and undoes it', async () => {
   const dir = ownFolder();
   await closeLab(labAt(dir));
   const lab = await openLab({ hosts: 3, dir, tied: true });
-  const setup = async (...more: readonly string[]): Promise<string> =>
-    (await lab.exec('h1', [...SETUP, ...more], { timeoutMs: 400_000 })).stdout;
+  const setup = (...more: readonly string[]) => runSetup(lab, ...more);
   try {
     await Promise.all(lab.hosts.map((host) => lab.exec(host, FORGET)));
     await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3', tags: [MAY_FAIL_OVER] }]);

@@ -1,10 +1,21 @@
-// The BMCs of all hosts. Every host sees their unix socket as /lab-bmc/sock.
-// Request: one line, "status|off|on|reboot HOST FROM". Answer: one line, "on|off|ok" or "error ...".
+// The BMCs of all hosts. Each is an `ipmi_sim` of OpenIPMI, so the hosts fence each other with `fence_ipmilan`.
+// ipmi_sim and Ganeti's out-of-band program switch the power with host/lab-bmc. It sends one line to this server:
+//   status|off|on|reboot HOST                      the answer is "on", "off", "ok" or "error ..."
+//   chassis HOST get power, chassis HOST set power 0|1     as ipmi_lan(5) describes `chassis_control`
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { bmcAddress, bmcControlPort, bmcLogin, bmcPort, hostNumber, shortName } from '../network.ts';
+import { labSourceDir } from '../paths.ts';
 import type { BmcState } from './messages.ts';
 import type { Power } from './power.ts';
+
+/** ipmitool repeats a command after a second. So a slow action goes on after the answer, as in a real BMC. */
+const CHASSIS_ANSWER_MS = 600;
 
 export class Bmc {
   state: BmcState = { fail: false, delaySeconds: 0 };
@@ -14,40 +25,73 @@ export class Bmc {
     this.#power = power;
   }
 
-  async listen(socketPath: string): Promise<void> {
-    const server = createServer((socket) => this.#serve(socket));
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject);
-      server.listen(socketPath, resolve);
-    });
+  /** Starts all BMCs. They end with this process. `folder` takes their files. */
+  async start(folder: string): Promise<void> {
+    await once(createServer((socket) => this.#serve(socket)).listen(bmcControlPort, bmcAddress), 'listening');
+    mkdirSync(folder, { recursive: true });
+    copyFileSync(join(labSourceDir, 'host', 'lab-bmc'), join(folder, 'lab-bmc'));
+    writeFileSync(join(folder, 'bmc.emu'), EMULATION);
+    for (const host of this.#power.config().hosts) {
+      writeFileSync(join(folder, `${host}.conf`), lanConfiguration(host));
+      const simulator = ['ipmi_sim', '-n', '-p', '-c', `${host}.conf`, '-f', 'bmc.emu', '-s', '.'];
+      const args = ['--pdeathsig', 'KILL', ...this.#power.bmcPrefix, ...simulator];
+      spawn('setpriv', args, { cwd: folder, stdio: ['ignore', 'inherit', 'inherit'] });
+    }
   }
 
   #serve(socket: Socket): void {
     // A host that switches itself off is gone before the answer.
     socket.on('error', () => undefined);
-    createInterface({ input: socket }).once('line', (line) => {
-      const [action = '', name = '', from = ''] = line.trim().split(/\s+/);
-      const host = name.split('.')[0] ?? '';
-      this.#act(action, host, from).then(
+    const lines = createInterface({ input: socket }).on('error', () => undefined);
+    lines.once('line', (line) => {
+      const [action = '', name = '', ...more] = line.trim().split(/\s+/);
+      const host = shortName(name);
+      (action === 'chassis' ? this.#chassis(more.join(' '), host) : this.#act(action, host)).then(
         (answer) => socket.end(`${answer}\n`),
         (error: unknown) => socket.end(`error ${String(error)}\n`),
       );
     });
   }
 
-  async #act(action: string, host: string, from: string): Promise<string> {
+  async #chassis(command: string, host: string): Promise<string> {
+    if (command === 'get power') return `power:${this.#power.hasPower(host) ? 1 : 0}`;
+    const action = { 'set power 0': 'off', 'set power 1': 'on', 'set reset 1': 'reboot' }[command] ?? command;
+    return await Promise.race([this.#act(action, host), sleep(CHASSIS_ANSWER_MS, 'ok')]);
+  }
+
+  async #act(action: string, host: string): Promise<string> {
     if (!this.#power.config().hosts.includes(host)) return `error unknown host ${host}`;
-    if (action === 'status') return this.#power.isOn(host) ? 'on' : 'off';
+    if (action === 'status') return this.#power.hasPower(host) ? 'on' : 'off';
     if (action !== 'off' && action !== 'on' && action !== 'reboot') return `error unknown action ${action}`;
-    this.#power.note(host, 'bmc-asked', `${action} by ${from}`);
+    this.#power.note(host, 'bmc-asked', action);
     if (this.state.delaySeconds > 0) await sleep(this.state.delaySeconds * 1000);
     if (this.state.fail) {
       this.#power.note(host, 'bmc-refused', action);
       return 'error this BMC was told to fail';
     }
-    if (action !== 'on') await this.#power.kill(host);
+    if (action !== 'on') await this.#power.switchOff(host);
     if (action !== 'off') await this.#power.boot(host);
     this.#power.note(host, 'bmc-done', action);
     return 'ok';
   }
+}
+
+/** One management controller without sensors: ipmi_sim_cmd(5). */
+const EMULATION = `mc_setbmc 0x20
+mc_add 0x20 0 no-device-sdrs 0x23 9 8 0x9f 0x1291 0xf02
+mc_enable 0x20
+`;
+
+function lanConfiguration(host: string): string {
+  return `name "${host}"
+set_working_mc 0x20
+  startlan 1
+    addr ${bmcAddress} ${bmcPort(host)}
+    priv_limit admin
+    allowed_auths_admin md5
+    guid ${String(hostNumber(host)).repeat(32)}
+  endlan
+  chassis_control "./lab-bmc chassis ${host}"
+  user 2 true "${bmcLogin.user}" "${bmcLogin.password}" admin 10 md5
+`;
 }

@@ -2,17 +2,16 @@
 // When the holder ends, the kernel also ends all processes, mounts and network devices.
 import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { labPaths } from '../paths.ts';
 import { Bmc } from './bmc.ts';
 import type { HolderAnswer, HolderRequest } from './messages.ts';
-import { makeSwitch, Power } from './power.ts';
+import { Namespaces } from './namespaces.ts';
 
 const dir = process.argv[2];
 if (dir === undefined) throw new Error('usage: holder/main.ts LAB_DIR');
 const paths = labPaths(dir);
-const power = new Power(paths);
+const power = new Namespaces(paths);
 const bmc = new Bmc(power);
 
 async function perform(request: HolderRequest): Promise<boolean> {
@@ -24,9 +23,14 @@ async function perform(request: HolderRequest): Promise<boolean> {
     case 'kill':
       return await power.kill(request.host);
     case 'cut':
-      return await power.cut(request.host, request.carrier);
+      return await power.changeLink(request.host, request.carrier ? 'no-carrier' : 'cut');
     case 'heal':
-      return await power.heal(request.host);
+      return await power.changeLink(request.host, 'up');
+    case 'freeze':
+    case 'thaw':
+      if (!power.isOn(request.host)) throw new Error(`${request.host} is off`);
+      await power.setFrozen(request.host, request.op === 'freeze');
+      return true;
     case 'bmc': {
       const { fail = bmc.state.fail, delaySeconds = bmc.state.delaySeconds } = request;
       const changed = fail !== bmc.state.fail || delaySeconds !== bmc.state.delaySeconds;
@@ -58,7 +62,6 @@ function serve(socket: Socket): void {
 // The path of a unix socket may have 107 bytes. Relative names always fit.
 process.chdir(paths.run);
 rmSync('control.sock', { force: true });
-rmSync(join('bmc', 'sock'), { force: true });
-await makeSwitch();
-await bmc.listen(join('bmc', 'sock'));
+await power.prepare();
+await bmc.start(paths.bmc);
 createServer(serve).listen('control.sock');

@@ -9,7 +9,7 @@ export interface BmcState {
 
 export type HolderRequest =
   | { readonly op: 'status' }
-  | { readonly op: 'boot' | 'kill' | 'heal'; readonly host: string }
+  | { readonly op: 'boot' | 'kill' | 'heal' | 'freeze' | 'thaw'; readonly host: string }
   | { readonly op: 'cut'; readonly host: string; readonly carrier: boolean }
   | ({ readonly op: 'bmc' } & Partial<BmcState>);
 

@@ -1,0 +1,148 @@
+// Hosts that are namespaces. This runs in the lab's namespaces.
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, mkdirSync, openSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { plainEnvironment, runCommand } from '../command.ts';
+import { bmcAddress, hostAddress, hostNumber } from '../network.ts';
+import { baseRoot, labSourceDir, mountPoint, overlayPath, projectDir } from '../paths.ts';
+import type { Link } from './messages.ts';
+import { Power } from './power.ts';
+import { childrenOf } from './processes.ts';
+
+interface Running {
+  readonly unshare: ChildProcess;
+  readonly init: number;
+  readonly ended: Promise<void>;
+  /** Resolves when commands can run in the host. Never resolves if the host ends before that. */
+  readonly ready: Promise<void>;
+}
+
+/** A root with the lab's packages, because the machine may not have them. start.sh mounts it. */
+const TOOLS = join(mountPoint, 'tools');
+
+/** Each host has a port in two switches: one for the cluster, and one for the BMCs. */
+const SWITCHES = [
+  { bridge: 'br0', port: 'p', device: 'eth0' },
+  { bridge: 'br1', port: 'b', device: 'bmc0' },
+] as const;
+
+const PORT_SETTINGS = { up: ['master', 'br0', 'up'], cut: ['nomaster'], 'no-carrier': ['down'] } as const;
+
+export class Namespaces extends Power {
+  readonly bmcPrefix = ['chroot', TOOLS, 'env', '-C', '/mnt'];
+  readonly #running = new Map<string, Running>();
+
+  /** Creates the switches: bridges without uplink in the holder's network namespace. */
+  async prepare(): Promise<void> {
+    const settings = ['type', 'bridge', 'stp_state', '0', 'forward_delay', '0', 'mcast_snooping', '0'];
+    await ip(['link', 'set', 'lo', 'up']);
+    // Without an address of its own, a bridge would change it whenever a host goes.
+    for (const [index, { bridge }] of SWITCHES.entries())
+      await ip(['link', 'add', bridge, 'up', 'address', macAddress(index, 0), ...settings]);
+    await ip(['address', 'add', `${bmcAddress}/24`, 'dev', 'br1']);
+    await runCommand(['mount', '--bind', this.paths.bmc, join(TOOLS, 'mnt')]);
+  }
+
+  isOn(host: string): boolean {
+    return this.#running.has(host);
+  }
+
+  async setFrozen(host: string, frozen: boolean): Promise<void> {
+    const signal = `kill -${frozen ? 'STOP' : 'CONT'} -1`;
+    await runCommand(['nsenter', '-t', String(this.pid(host)), '-p', '--', 'bash', '-c', signal]);
+  }
+
+  protected override pid(host: string): number {
+    return this.#running.get(host)?.init ?? 0;
+  }
+
+  protected async start(host: string): Promise<void> {
+    const { layers, services } = this.config();
+    for (const part of ['upper', 'work']) mkdirSync(join(this.paths.disks, host, part), { recursive: true });
+    mkdirSync(join(this.paths.shared, host), { recursive: true });
+    const running = await this.#spawnHost(host, {
+      ...plainEnvironment,
+      LAB_HOST: host,
+      LAB_BASE: baseRoot(),
+      LAB_MOUNT: mountPoint,
+      LAB_LAYERS: (layers[host] ?? []).map(overlayPath).join(':'),
+      LAB_DISK: overlayPath(join(this.paths.disks, host)),
+      LAB_PROVISION: join(this.paths.run, 'provision', host),
+      LAB_SHARED: join(this.paths.shared, host),
+      LAB_HIDE: `${projectDir}\n${this.paths.dir}`,
+      LAB_ADDRESS: hostAddress(host),
+      LAB_BMC: bmcAddress,
+      LAB_SERVICES: services ? 'yes' : 'no',
+    });
+    this.#running.set(host, running);
+    await plugIn(host, running.init);
+    await Promise.race([running.ready, running.ended]);
+    if (!this.isOn(host))
+      throw new Error(`${host} ended while booting: see ${host}.console in ${this.paths.run}`);
+  }
+
+  /** SIGKILL for the init of the host's pid namespace ends every process in it. */
+  protected async stop(host: string): Promise<void> {
+    const running = this.#running.get(host);
+    if (running === undefined) return;
+    process.kill(running.init, 'SIGKILL');
+    await running.ended;
+  }
+
+  /** Without its bridge, a port loses packets silently. */
+  protected async setLink(host: string, link: Link): Promise<void> {
+    await ip(['link', 'set', `p-${host}`, ...PORT_SETTINGS[link]]);
+  }
+
+  async #spawnHost(host: string, env: Record<string, string>): Promise<Running> {
+    const console = openSync(join(this.paths.run, `${host}.console`), 'a');
+    const boot = join(labSourceDir, 'host', 'boot.sh');
+    const namespaces = ['--mount', '--uts', '--ipc', '--net', '--pid', '--fork', '--kill-child'];
+    const unshare = spawn('unshare', [...namespaces, '--', 'bash', boot], {
+      cwd: '/',
+      env,
+      stdio: ['ignore', console, console, 'pipe'],
+    });
+    closeSync(console);
+    // host/init.sh writes to this pipe when the host's root and network are ready. It is closed when the host ends.
+    const ready = once(unshare.stdio[3] as Readable, 'data').then(() => undefined);
+    ready.catch(() => undefined);
+    const ended = new Promise<void>((resolve, reject) => {
+      unshare.once('error', reject);
+      unshare.once('exit', () => {
+        // This also runs if the host has switched itself off. The veth pair disappears some time after the host's
+        // network namespace. The next boot needs its name, so it is deleted here.
+        Promise.all(SWITCHES.map(({ port }) => ip(['link', 'del', `${port}-${host}`], false)))
+          .finally(() => this.#running.delete(host))
+          .then(() => resolve(), reject);
+      });
+    });
+    ended.catch(() => undefined);
+    const deadline = Date.now() + 10_000;
+    while (unshare.exitCode === null && Date.now() < deadline) {
+      const init = unshare.pid === undefined ? undefined : childrenOf(unshare.pid)[0];
+      if (init !== undefined) return { unshare, init, ended, ready };
+      await sleep(5);
+    }
+    unshare.kill('SIGKILL');
+    throw new Error(`${host} got no init: see ${host}.console in ${this.paths.run}`);
+  }
+}
+
+async function plugIn(host: string, init: number): Promise<void> {
+  for (const [index, { bridge, port, device }] of SWITCHES.entries()) {
+    const peer = ['peer', 'name', device, 'address', macAddress(index, hostNumber(host)), 'netns', `${init}`];
+    await ip(['link', 'add', `${port}-${host}`, 'master', bridge, 'up', 'type', 'veth', ...peer]);
+  }
+}
+
+function macAddress(network: number, host: number): string {
+  return `02:00:00:00:0${network}:0${host}`;
+}
+
+async function ip(args: readonly string[], check = true): Promise<void> {
+  await runCommand(['chroot', TOOLS, 'ip', ...args], { check, timeoutMs: 10_000 });
+}
