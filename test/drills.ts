@@ -2,13 +2,12 @@
 import { basename } from 'node:path';
 import { parseArgs } from 'node:util';
 import { makePackage } from '../packaging/deb/package.ts';
-import { ownRoot } from './lab/layer/own-root.ts';
+import { isVagrant } from './lab/backend.ts';
+import { ownRoot, RELEASES } from './lab/layer/own-root.ts';
 import { conclude, filesOf, noCounts, runFiles } from './run-files.ts';
 
-const RELEASES: Readonly<Record<string, string>> = { '12': 'bookworm', '13': 'trixie' };
-
 /** Labs that run at the same time. Drills mostly wait, but more labs would overload two CPU cores during fencing. */
-const LABS = 2;
+const LABS = isVagrant ? 1 : 2;
 
 const USAGE = `usage: npm run drills -- [--debian 12|13] [NAME...]
 
@@ -28,12 +27,15 @@ async function main(argv: readonly string[]): Promise<number> {
     console.error(USAGE);
     return values.help === true ? 0 : 2;
   }
-  if (process.getuid?.() !== 0) {
+  if (!isVagrant && process.getuid?.() !== 0) {
     console.error('drills: they make namespaces and mounts, which needs root; nothing was run');
     return 1;
   }
   await makePackage();
-  if (values.debian !== undefined) process.env.LAB_BASE = await ownRoot(release);
+  if (values.debian !== undefined) {
+    if (isVagrant) process.env.LAB_DEBIAN = values.debian;
+    else process.env.LAB_BASE = await ownRoot(release);
+  }
   const started = performance.now();
   const files = drillFiles(positionals);
   // The longest drills come last by name. They start first, so that none of them runs alone at the end.

@@ -1,8 +1,10 @@
 // A running lab: power, network and commands of its hosts, and the state of its clusters.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isVagrant, slowness } from './backend.ts';
 import { CommandFailed, type CommandResult, plainEnvironment, runCommand } from './command.ts';
 import { askHolder, hostInit } from './holder/client.ts';
+import { sshCommand } from './holder/machines.ts';
 import type { BmcState, HolderStatus, LabConfig } from './holder/messages.ts';
 import { shortName } from './network.ts';
 import type { LabPaths } from './paths.ts';
@@ -68,7 +70,9 @@ export class Lab {
 
   /** Switches the power on. The disk is kept. Does not wait for the host's services. */
   async boot(host: string): Promise<boolean> {
-    return (await askHolder(this.paths, { op: 'boot', host })).changed;
+    const { changed } = await askHolder(this.paths, { op: 'boot', host });
+    if (isVagrant) await this.waitFor(`ssh to ${host}`, () => this.exec(host, ['true']), 60_000);
+    return changed;
   }
 
   /** Stops Pacemaker, corosync and Ganeti, then cuts the power. */
@@ -100,8 +104,10 @@ export class Lab {
     await askHolder(this.paths, { op: 'bmc', ...settings });
   }
 
-  /** Returns the command line that runs `argv` in all namespaces of a host. Throws if the host is off. */
-  async enterCommand(host: string, argv: readonly string[]): Promise<readonly string[]> {
+  /** Returns the command line that runs `argv` in a host. Throws if the host is off. */
+  async enterCommand(host: string, argv: readonly string[], terminal = false): Promise<readonly string[]> {
+    if (isVagrant && (await this.isOn(host)))
+      return sshCommand(this.paths, host, argv, terminal ? '-t' : '-T');
     const init = await hostInit(this.paths, host);
     if (init === undefined) throw new Error(`${host} is off: nothing was run there`);
     return ['nsenter', '-t', String(init), '-m', '-u', '-i', '-n', '-p', '--', ...argv];
@@ -116,14 +122,15 @@ export class Lab {
     command: string | readonly string[],
     options: ExecOptions = {},
   ): Promise<CommandResult> {
-    const { timeoutMs = 30_000, check = true, input, env = {} } = options;
+    const { check = true, input, env = {} } = options;
+    const timeoutMs = (options.timeoutMs ?? 30_000) * slowness;
+    const variables = Object.entries({ ...plainEnvironment, ...env }).map((pair) => pair.join('='));
     const argv = typeof command === 'string' ? ['bash', '-c', command] : command;
     const limit = ['timeout', '-k', '1', (timeoutMs / 1000).toFixed(3)];
-    const full = await this.enterCommand(host, [...limit, ...argv]);
+    const full = await this.enterCommand(host, ['env', ...variables, ...limit, ...argv]);
     const result = await runCommand(full, {
       timeoutMs: timeoutMs + 5_000,
       check: false,
-      env: { ...plainEnvironment, ...env },
       ...(input === undefined ? {} : { input }),
     });
     // timeout(1) exits with 124 after SIGTERM, and with 137 after SIGKILL.
@@ -138,10 +145,10 @@ export class Lab {
     what: string,
     question: () => Promise<T | NotYet | false | undefined> | T | NotYet | false | undefined,
     timeoutMs: number,
-    intervalMs?: number,
+    intervalMs = 200,
   ): Promise<T> {
     try {
-      return await waitFor(what, question, timeoutMs, intervalMs);
+      return await waitFor(what, question, timeoutMs * slowness, intervalMs * slowness);
     } catch (error) {
       if (error instanceof WaitTimeout) {
         const { collectEvidence } = await import('./evidence.ts');

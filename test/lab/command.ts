@@ -44,6 +44,11 @@ export const plainEnvironment: Readonly<Record<string, string>> = {
   TERM: 'dumb',
 };
 
+/** For Vagrant and its providers, which have their settings in the user's home directory. */
+export function userEnvironment(): Record<string, string> {
+  return Object.fromEntries(Object.entries(process.env).map(([name, value = '']) => [name, value]));
+}
+
 // A daemon started by the command may keep its pipes open. We stop reading this long after the command has ended.
 const lingerMs = 300;
 

@@ -1,7 +1,8 @@
 import { join } from 'node:path';
+import { isVagrant } from './backend.ts';
 import { configurePcs } from './configure.ts';
 import { addInstances, type NewInstance, withBlockStorage } from './instances.ts';
-import { closeLab, type Lab, openLab } from './lab.ts';
+import { closeLab, type Lab, labAt, openLab, openMachines } from './lab.ts';
 import { movedAt } from './running.ts';
 import { type OfflineMoments, waitForOffline } from './timeline.ts';
 import { NotYet } from './wait.ts';
@@ -26,15 +27,18 @@ const INSTANCES: readonly NewInstance[] = [
 
 /**
  * Runs the demo on three real hosts: kills a node, then the master. The lab is removed at the end, also after a
- * failure.
+ * failure. Only virtual machines that were up before stay.
  */
 export async function realStory(say: Say): Promise<void> {
   const dir = process.env.LAB_DIR ?? join(PROJECT, '.lab', 'demo');
   say('bringing up three hosts: corosync, Pacemaker, Ganeti, and our package');
-  const lab = await openLab({ hosts: 3, dir, tied: true, say });
+  const wasUp = isVagrant && labAt().hosts.length > 0;
+  const lab = isVagrant ? await openMachines(3, 'setup') : await openLab({ hosts: 3, dir, tied: true, say });
   try {
-    say('configuring the resources with the documented pcs commands');
-    await configurePcs(lab);
+    if (!isVagrant) {
+      say('configuring the resources with the documented pcs commands');
+      await configurePcs(lab);
+    }
     say('creating four instances that may be started elsewhere: two on h3, two on h1');
     await withBlockStorage(lab);
     await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
@@ -48,8 +52,8 @@ export async function realStory(say: Say): Promise<void> {
     await show(lab, master.masterHost ?? 'h2', say);
     for (const line of timelineTable(plain, master)) console.log(line);
   } finally {
-    await closeLab(lab);
-    say('all gone');
+    if (!wasUp) await closeLab(lab);
+    say(wasUp ? 'the machines stay. To remove them: vagrant destroy -f' : 'all gone');
   }
 }
 
@@ -60,13 +64,16 @@ export interface Killing extends OfflineMoments {
 }
 
 async function killAndFollow(lab: Lab, victim: string, say: Say): Promise<Killing> {
+  const own = INSTANCES.filter(({ host }) => host === victim);
+  await waitForPing(lab, own, true, say);
   const killed = Date.now() / 1000;
   await lab.kill(victim);
-  say(`${victim} killed (SIGKILL to its init)`);
+  say(`${victim} killed (${isVagrant ? 'its machine is destroyed' : 'SIGKILL to its init'})`);
+  await waitForPing(lab, own, false, say);
   const moments = await waitForOffline(lab, victim, killed, 120_000);
   say(`${victim} fenced, and marked offline in Ganeti`);
   let running = 0;
-  for (const { name, template } of INSTANCES.filter(({ host }) => host === victim)) {
+  for (const { name, template } of own) {
     const { at, host } = await lab.waitFor(
       `${name} running elsewhere`,
       () => movedAt(lab, name, victim, killed),
@@ -75,7 +82,18 @@ async function killAndFollow(lab: Lab, victim: string, say: Say): Promise<Killin
     say(`${name} (${template}) runs on ${host}`);
     running = Math.max(running, at);
   }
+  await waitForPing(lab, own, true, say);
   return { ...moments, killed, running };
+}
+
+/** Only on virtual machines do instances have a network. h2 survives the whole demo. */
+async function waitForPing(lab: Lab, own: readonly NewInstance[], answers: boolean, say: Say): Promise<void> {
+  for (const { name } of isVagrant ? own : []) {
+    const what = `${name} ${answers ? 'answers' : 'does not answer'} ping`;
+    const ping = () => lab.exec('h2', ['ping', '-c', '1', '-W', '1', name], { check: false });
+    await lab.waitFor(what, async () => (await ping()).code === (answers ? 0 : 1), 30_000);
+    say(what);
+  }
 }
 
 async function show(lab: Lab, host: string, say: Say): Promise<void> {

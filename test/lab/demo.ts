@@ -1,4 +1,5 @@
 import { makePackage } from '../../packaging/deb/package.ts';
+import { isVagrant } from './backend.ts';
 import { realStory } from './demo-real.ts';
 
 /**
@@ -11,7 +12,7 @@ const say = (line: string): void =>
 
 say('building the binary and the package');
 await makePackage();
-if (process.getuid?.() === 0) {
+if (isVagrant || process.getuid?.() === 0) {
   await realStory(say);
 } else {
   say(

@@ -1,10 +1,14 @@
 // Waits for Pacemaker's cluster, and forms Ganeti's cluster on new hosts.
+import { isVagrant } from './backend.ts';
 import type { Lab } from './cluster.ts';
-import { clusterName, fullName } from './network.ts';
+import { clusterDevice, clusterName, fullName, replicationAddress } from './network.ts';
 import { NotYet } from './wait.ts';
 
-/** These templates need no device of the kernel. */
-const diskTemplates = 'file,sharedfile,diskless';
+/** A host in namespaces has no block devices. */
+const diskTemplates = `file,sharedfile,diskless${isVagrant ? ',plain,drbd' : ''}`;
+
+/** The size of an instance's disk. Real DRBD copies all of it. 1024 is the smallest size in Ganeti's default policy. */
+export const diskMiB = isVagrant ? 32 : 1024;
 
 /** Waits until the first host sees all hosts online and has quorum. */
 export async function waitForMembers(lab: Lab, timeoutMs = 90_000): Promise<void> {
@@ -30,9 +34,14 @@ export async function waitForMembers(lab: Lab, timeoutMs = 90_000): Promise<void
 export async function formGaneti(lab: Lab): Promise<void> {
   const [master = '', ...others] = lab.hosts;
   await waitForSshd(lab, master);
-  const settings = ['--enabled-hypervisors=fake', '--no-etc-hosts'];
+  const settings = ['--no-etc-hosts', ...secondaryIp(master), ...(await hypervisorOf(lab, master))];
+  settings.push(`--specs-disk-size=min=${diskMiB}`);
   settings.push(`--enabled-disk-templates=${diskTemplates}`, `--ipolicy-disk-templates=${diskTemplates}`);
-  settings.push('--master-netdev=eth0', '--master-netmask=32', '--nic-parameters=mode=bridged,link=gnt-br0');
+  settings.push(
+    `--master-netdev=${clusterDevice}`,
+    '--master-netmask=32',
+    '--nic-parameters=mode=bridged,link=gnt-br0',
+  );
   settings.push('--ssh-key-type=rsa', '--ssh-key-bits=2048');
   await lab.exec(master, ['gnt-cluster', 'init', ...settings, clusterName], { timeoutMs: 90_000 });
   // `gnt-cluster init` has replaced root's SSH key. The other hosts must accept the new key before `gnt-node add`.
@@ -40,11 +49,28 @@ export async function formGaneti(lab: Lab): Promise<void> {
   for (const host of others) {
     await waitForSshd(lab, host);
     await lab.exec(host, ['tee', '-a', '/root/.ssh/authorized_keys'], { input: key });
-    await lab.exec(master, ['gnt-node', 'add', '--no-ssh-key-check', fullName(host)], { timeoutMs: 90_000 });
+    const add = ['gnt-node', 'add', '--no-ssh-key-check', ...secondaryIp(host), fullName(host)];
+    await lab.exec(master, add, { timeoutMs: 90_000 });
     // `gnt-node add` leaves ConfD stopped. ganeti-watcher would start it, but a lab host does not run it. The exit
     // code is ignored: Debian's init script also fails for daemons that already run, and for kvmd without KVM.
     await lab.exec(host, ['svc', 'start', 'ganeti'], { check: false });
   }
+}
+
+function secondaryIp(host: string): readonly string[] {
+  return isVagrant ? [`--secondary-ip=${replicationAddress(host)}`] : [];
+}
+
+/** The provisioning of a virtual machine makes this guest only if KVM is nested. */
+export async function hasKvm(lab: Lab, host: string): Promise<boolean> {
+  return (await answers(lab, host, 'test -e /boot/guest-initrd')) === true;
+}
+
+async function hypervisorOf(lab: Lab, host: string): Promise<readonly string[]> {
+  if (!(await hasKvm(lab, host))) return ['--enabled-hypervisors=fake'];
+  // Without ACPI, Ganeti does not wait two minutes for a shutdown that the guest cannot do.
+  const guest = 'kernel_path=/boot/guest-kernel,initrd_path=/boot/guest-initrd,acpi=false';
+  return ['--enabled-hypervisors=kvm', `--hypervisor-parameters=kvm:${guest}`];
 }
 
 /** Waits until luxid answers on the first host, and noded, ConfD and mond run on every host. */

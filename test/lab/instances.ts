@@ -1,6 +1,8 @@
-// Creates, lists and removes instances in a lab. They use Ganeti's fake hypervisor.
+// Creates, lists and removes instances in a lab. They use the cluster's hypervisor, which is `fake` without KVM.
+import { isVagrant } from './backend.ts';
 import type { Lab } from './cluster.ts';
-import { fullName, shortName } from './network.ts';
+import { diskMiB, hasKvm } from './form.ts';
+import { fullName, guestAddresses, shortName } from './network.ts';
 
 /** plain and drbd need withBlockStorage first. */
 export type LabTemplate = 'diskless' | 'file' | 'sharedfile' | 'plain' | 'drbd';
@@ -31,9 +33,10 @@ export interface LabInstance {
 
 /**
  * Enables the disk templates plain and drbd. All hosts get replacements for LVM and DRBD, now and after each boot
- * (host/block-storage). A volume is a file that survives power cuts.
+ * (host/block-storage). A volume is a file that survives power cuts. Virtual machines have the real ones already.
  */
 export async function withBlockStorage(lab: Lab): Promise<void> {
+  if (isVagrant) return;
   const restart =
     'block-storage; for what in stop start; do /usr/lib/ganeti/daemon-util $what ganeti-noded; done';
   await Promise.all(lab.hosts.map((host) => lab.exec(host, restart)));
@@ -49,27 +52,27 @@ export async function withBlockStorage(lab: Lab): Promise<void> {
 export async function addInstances(lab: Lab, wanted: readonly NewInstance[]): Promise<void> {
   const master = await masterOf(lab);
   const file = '/root/instances.json';
-  await lab.exec(master, ['tee', file], { input: JSON.stringify(wanted.map(created)) });
+  const isKvm = await hasKvm(lab, master);
+  await lab.exec(master, ['tee', file], { input: JSON.stringify(wanted.map((one) => created(one, isKvm))) });
   await lab.exec(master, ['gnt-instance', 'batch-create', file], {
     timeoutMs: 60_000 + wanted.length * 15_000,
   });
 }
 
-function created(wanted: NewInstance): object {
+function created(wanted: NewInstance, isKvm: boolean): object {
   const { name, template, host, secondary, up = true, memory = 128, tags = [] } = wanted;
   return {
     mode: 'create',
     instance_name: fullName(name),
     disk_template: template,
-    // The smallest size that Ganeti's default policy allows.
-    disks: template === 'diskless' ? [] : [{ size: 1024 }],
+    disks: template === 'diskless' ? [] : [{ size: diskMiB }],
     ...(template === 'file' || template === 'sharedfile' ? { file_driver: 'loop' } : {}),
     nics: [{}],
     pnode: fullName(host),
     ...(secondary === undefined ? {} : { snode: fullName(secondary) }),
     os_type: 'noop+default',
     beparams: { maxmem: memory, minmem: memory, vcpus: 1 },
-    hypervisor: 'fake',
+    hvparams: isKvm ? { kernel_args: `address=${guestAddresses.get(name) ?? ''}` } : {},
     start: up,
     name_check: false,
     ip_check: false,

@@ -1,14 +1,16 @@
 // Starts and removes labs, for drills, the demo and the command line.
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isVagrant } from './backend.ts';
 import { Lab } from './cluster.ts';
+import { runCommand, userEnvironment } from './command.ts';
 import { formGaneti, waitForGaneti, waitForMembers } from './form.ts';
 import { findHolder, startHolder, stopHolder } from './holder/client.ts';
 import type { LabConfig } from './holder/messages.ts';
 import { agentsLayer, builtPackage, type Layer, packageLayer } from './layer/build.ts';
 import { withLock } from './lock.ts';
 import { hostNames, mostHosts } from './network.ts';
-import { type LabPaths, labPaths } from './paths.ts';
+import { type LabPaths, labPaths, vagrantDir } from './paths.ts';
 import { provisionHosts } from './provision.ts';
 import { snapshotLayers } from './snapshot.ts';
 
@@ -40,6 +42,7 @@ export function labAt(dir?: string): Lab {
 
 /** Starts a lab, or boots the hosts that are off in a running lab. Returns when both clusters are formed. */
 export async function openLab(options: UpOptions): Promise<Lab> {
+  if (isVagrant) return await openMachines(options.hosts, 'empty');
   if (process.getuid?.() !== 0) throw new Error('the lab makes namespaces and mounts: run it as root');
   if (!Number.isInteger(options.hosts) || options.hosts < 1 || options.hosts > mostHosts) {
     throw new Error(`a lab has 1 to ${mostHosts} hosts`);
@@ -48,8 +51,26 @@ export async function openLab(options: UpOptions): Promise<Lab> {
   return await withLock(join(paths.dir, 'lock'), () => bringUp(paths, options));
 }
 
+/** Runs `vagrant up`. `pacemaker`: a cluster without resources, or the one that `gnt-ha setup` makes. */
+export async function openMachines(hosts: number, pacemaker: 'empty' | 'setup'): Promise<Lab> {
+  await vagrant(['up'], { LAB_NODES: String(hosts), LAB_PACEMAKER: pacemaker });
+  return labAt();
+}
+
+async function vagrant(args: readonly string[], settings: Readonly<Record<string, string>>): Promise<void> {
+  const env = { ...userEnvironment(), ...settings };
+  await runCommand(['vagrant', ...args], { cwd: vagrantDir, env, timeoutMs: 3_600_000 });
+}
+
 /** Ends all processes, mounts and network devices of a lab. Deletes its disks unless `keep` is true. */
 export async function closeLab(lab: Lab, options: { readonly keep?: boolean } = {}): Promise<void> {
+  if (isVagrant && lab.hosts.length > 0)
+    await vagrant(options.keep ? ['halt'] : ['destroy', '-f'], { LAB_NODES: String(lab.hosts.length) });
+  await endHolder(lab, options);
+}
+
+/** Like closeLab, but leaves virtual machines to Vagrant. */
+export async function endHolder(lab: Lab, options: { readonly keep?: boolean } = {}): Promise<void> {
   await withLock(join(lab.paths.dir, 'lock'), async () => {
     await stopHolder(lab.paths);
     if (options.keep) return;

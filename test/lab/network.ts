@@ -1,10 +1,19 @@
 // Names and addresses of the lab's hosts. 192.0.2.0/24 is reserved for documentation (RFC 5737).
+import { isVagrant } from './backend.ts';
 
 export const domain = 'lab.test';
 export const clusterName = `gcluster.${domain}`;
 export const clusterAddress = '192.0.2.100';
 /** /etc/hosts has this many hosts, so that a lab may grow. */
 export const mostHosts = 9;
+
+/** The network device that has the master IP. */
+export const clusterDevice = isVagrant ? 'gnt-br0' : 'eth0';
+
+/** On virtual machines, instances with these names answer ping. */
+export const guestAddresses: ReadonlyMap<string, string> = new Map(
+  ['shop', 'wiki', 'mail', 'blog'].map((name, index) => [name, `192.0.2.${201 + index}`]),
+);
 
 /** All BMCs have this address. Each has its own port. */
 export const bmcAddress = '192.0.2.1';
@@ -30,6 +39,11 @@ export function hostNumber(host: string): number {
 
 export function hostAddress(host: string): string {
   return `192.0.2.${10 + hostNumber(host)}`;
+}
+
+/** Only virtual machines have this second network. */
+export function replicationAddress(host: string): string {
+  return `198.51.100.${10 + hostNumber(host)}`;
 }
 
 /** Returns the host's name in Ganeti. Pacemaker uses the short name. */

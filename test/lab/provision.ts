@@ -1,11 +1,13 @@
 // Writes the files for each host. Some are installed at every boot, some are used only at the first one.
 import { copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { runCommand } from './command.ts';
 import { enterOverlay } from './layer/enter.ts';
 import {
   clusterAddress,
   clusterName,
   fullName,
+  guestAddresses,
   hostAddress,
   hostNames,
   hostNumber,
@@ -14,21 +16,22 @@ import {
 import type { LabPaths } from './paths.ts';
 
 /**
- * Writes run/provision/hN for every host. host/boot.sh copies the files into the host. `lower`: layers with
- * ssh-keygen.
+ * Writes run/provision/hN for every host. host/provision.sh copies the files into the host. `lower`: layers with
+ * ssh-keygen. Without them this computer must have it.
  */
 export async function provisionHosts(
   paths: LabPaths,
   hosts: readonly string[],
-  lower: readonly string[],
+  lower?: readonly string[],
 ): Promise<void> {
   const seed = join(paths.run, 'seed');
   if (!existsSync(join(seed, 'adminkey.pub'))) {
     rmSync(seed, { recursive: true, force: true });
     mkdirSync(seed, { recursive: true });
-    const key = ['-t', 'rsa', '-b', '2048', '-N', '', '-C', 'lab', '-f', '/seed/adminkey'];
+    const keygen = ['ssh-keygen', '-q', '-t', 'rsa', '-b', '2048', '-N', '', '-C', 'lab', '-f', 'adminkey'];
     const binds = [{ source: seed, target: '/seed', readOnly: false }];
-    await enterOverlay(['ssh-keygen', '-q', ...key], { lower, binds });
+    if (lower === undefined) await runCommand(keygen, { cwd: seed });
+    else await enterOverlay(keygen, { lower, binds, cwd: '/seed' });
   }
   for (const host of hosts) {
     const root = join(paths.run, 'provision', host);
@@ -58,6 +61,7 @@ function filesOf(host: string, hosts: readonly string[]): Record<string, string>
 function hostsFile(): string {
   const lines = ['127.0.0.1 localhost', `${clusterAddress} ${clusterName} gcluster`];
   for (const host of hostNames(mostHosts)) lines.push(`${hostAddress(host)} ${fullName(host)} ${host}`);
+  for (const [name, address] of guestAddresses) lines.push(`${address} ${fullName(name)} ${name}`);
   return `${lines.join('\n')}\n`;
 }
 

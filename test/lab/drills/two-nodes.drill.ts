@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { clusterAddress } from '../network.ts';
+import { clusterAddress, clusterDevice } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
 import { bootAndWait, drillsOn, readmit, type Scene } from './drill-lab.ts';
 import { hasResults, loggedSince, markNow } from './invariants.ts';
@@ -105,7 +105,11 @@ const damages = [
   { what: 'luxid killed', command: `kill -KILL ${pidOf('luxid')}`, code: 'GNH111' },
   { what: 'luxid stopped', command: `kill -STOP ${pidOf('luxid')}`, code: 'GNH111' },
   { what: 'wconfd killed', command: `kill -KILL ${pidOf('wconfd')}`, code: 'GNH112' },
-  { what: 'master IP deleted', command: `ip addr del ${clusterAddress}/32 dev eth0`, code: 'GNH114' },
+  {
+    what: 'master IP deleted',
+    command: `ip addr del ${clusterAddress}/32 dev ${clusterDevice}`,
+    code: 'GNH114',
+  },
 ];
 
 /** Damages the master role. Waits until Pacemaker's monitor has noticed it and the role is complete again. */

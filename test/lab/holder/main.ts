@@ -1,17 +1,20 @@
 // The holder is pid 1 of the lab's pid, mount and network namespaces. The switch, the BMCs and all hosts run in them.
 // When the holder ends, the kernel also ends all processes, mounts and network devices.
+// For virtual machines it is an ordinary process that runs the BMCs.
 import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
+import { isVagrant } from '../backend.ts';
 import { labPaths } from '../paths.ts';
 import { Bmc } from './bmc.ts';
+import { Machines } from './machines.ts';
 import type { HolderAnswer, HolderRequest } from './messages.ts';
 import { Namespaces } from './namespaces.ts';
 
 const dir = process.argv[2];
 if (dir === undefined) throw new Error('usage: holder/main.ts LAB_DIR');
 const paths = labPaths(dir);
-const power = new Namespaces(paths);
+const power = isVagrant ? new Machines(paths) : new Namespaces(paths);
 const bmc = new Bmc(power);
 
 async function perform(request: HolderRequest): Promise<boolean> {

@@ -2,22 +2,24 @@
 """Appends each change of what this host can see of the cluster to /lab/timeline, one JSON object per line.
 
 t is seconds since the epoch, and all hosts share one clock, so the files of all hosts merge as they are.
-/lab survives a power cut. Ssconf and the logs are looked at every 50 ms; luxid is asked every 100 ms until
-it answers, once a second afterwards.
+/lab survives a power cut. Ssconf and the logs are looked at every 50 ms, or as the argument says in seconds.
+luxid is asked every 100 ms until it answers, once a second afterwards.
 """
 import json
 import os
 import re
 import socket
+import sys
 import time
 
 HOST = os.uname().nodename
+PAUSE = float(sys.argv[1]) if len(sys.argv) > 1 else 0.05
 SSCONF = "/var/lib/ganeti/ssconf_"
 WATCHED = ("master_node", "offline_nodes", "master_candidates")
 LUXID = "/run/ganeti/socket/ganeti-query"
 QUESTION = json.dumps({"method": "QueryConfigValues", "args": [["master_node"]]}).encode() + b"\3"
-# Ganeti's fake hypervisor has a file here for each running instance.
-RUNNING = "/run/ganeti/fake-hypervisor"
+# Ganeti's hypervisor has a file here for each running instance.
+RUNNING = "/run/ganeti/" + ("kvm-hypervisor/pid" if os.path.exists("/boot/guest-initrd") else "fake-hypervisor")
 PCMK_LOG = "/var/log/pacemaker/pacemaker.log"
 LOG_LINE = re.compile(r"(\w{3} \d\d \d\d:\d\d:\d\d)(\.\d+)? .*? (pacemaker-\w+) .*?: (.*)")
 # "Operation 'off' targeting h3 by h2 for pacemaker-controld.151@h1: OK (complete) | id=626a24b5"
@@ -132,4 +134,4 @@ while True:
         works = os.path.exists(LUXID) and luxid_answers()
         changed("luxid", "answers" if works else "silent")
         ask_at = time.monotonic() + (1.0 if works else 0.1)
-    time.sleep(0.05)
+    time.sleep(PAUSE)

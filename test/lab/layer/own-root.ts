@@ -6,6 +6,8 @@ import { built, proxies } from './built.ts';
 import { enterOverlay } from './enter.ts';
 import { debianMirror, machineFacts, releaseFor, whyNotClean } from './machine.ts';
 
+export const RELEASES: Readonly<Record<string, string>> = { '12': 'bookworm', '13': 'trixie' };
+
 /**
  * Sets LAB_BASE for this process and its children, unless it is set already. Empty means the machine's own system,
  * which is used if it is a clean Debian. Otherwise the lab makes its own Debian.

@@ -1,0 +1,25 @@
+#!/bin/bash
+# Runs at each boot of a virtual machine, before the clusters start.
+set -euo pipefail
+number=${HOSTNAME#h}
+
+# name_card INDEX NAME: each box has other names for the network cards. The Vagrantfile sets their MAC addresses.
+name_card() {
+  local file
+  file=$(grep -lx "02:00:00:00:0$1:0$number" /sys/class/net/*/address)
+  ip link set "$(basename "${file%/*}")" name "$2" up
+}
+udevadm settle
+name_card 0 cluster0
+name_card 1 replication0
+ip link add gnt-br0 up address "02:00:00:00:00:0$number" type bridge
+ip link set cluster0 master gnt-br0
+ip address add "192.0.2.1$number/24" dev gnt-br0
+ip address add "198.51.100.1$number/24" dev replication0
+modprobe drbd
+
+mkdir -p /lab
+rm -f /dev/log
+/etc/lab/syslog.py &
+/etc/lab/watch.py 0.5 &
+/etc/lab/fake-guests.sh &

@@ -1,0 +1,37 @@
+#!/bin/bash
+# provision.sh HOST setup|empty: adds what only a virtual machine needs to the lab's own provisioning.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+host=$1 pacemaker=$2
+[ ! -e /etc/lab/complete ] || exit 0
+chmod +x host/*.sh layer/*.sh
+
+if ! command -v gnt-cluster >/dev/null; then
+  mapfile -t packages < <(grep -hv '^#' layer/packages.txt machine/packages.txt)
+  layer/install.sh --update "${packages[@]}"
+fi
+dpkg --force-unsafe-io --install ganeti-ha.deb
+rm -f /usr/sbin/policy-rc.d
+
+# `gnt-ha setup` meets Debian's own cluster of one node, as it does for a user.
+if [ "$pacemaker" = setup ]; then rm -f "files/$host/etc/corosync/corosync.conf"; fi
+host/provision.sh / "$PWD/files/$host"
+hostname "$host"
+install -m 755 -t /etc/lab machine/{boot.sh,fake-guests.sh,tiny-guest.sh,mirror.py}
+install -m 644 machine/lab.service /etc/systemd/system/
+# Ganeti rewrites root's authorized_keys, so the lab's key has a file of its own.
+printf '%s\n' 'AuthorizedKeysFile .ssh/authorized_keys /etc/lab/seed/adminkey.pub' 'MaxSessions 100' \
+  >/etc/ssh/sshd_config.d/lab.conf
+# A BMC starts the machine without Vagrant, so the machine must mount the shared storage itself.
+grep -q shared-file-storage /etc/fstab || grep shared-file-storage /proc/mounts >>/etc/fstab
+# As in namespaces, ganeti-watcher does not run. It would mend what a drill has broken on purpose.
+rm -f /etc/cron.d/ganeti
+
+echo 'options drbd minor_count=128 usermode_helper=/bin/true' >/etc/modprobe.d/lab.conf
+vgs xenvg &>/dev/null || vgcreate xenvg /dev/[sv]db
+if [ -e /dev/kvm ] && [ "$(systemd-detect-virt)" != qemu ]; then /etc/lab/tiny-guest.sh; fi
+
+systemctl reload ssh
+systemctl enable --quiet lab corosync pacemaker
+systemctl start lab corosync pacemaker
+: >/etc/lab/complete
