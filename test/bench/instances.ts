@@ -36,9 +36,8 @@ export async function benchInstances(only?: string, rounds: number = ROUNDS): Pr
       for (const way of ['ganeti-ha', 'by hand'] as const) {
         const recovery = await recover(way, count);
         taken.set(way, [...(taken.get(way) ?? []), recovery]);
-        console.log(
-          `${count} instances, ${way}: ${recovery.firstRuns.toFixed(1)} ${recovery.allRun.toFixed(1)}`,
-        );
+        const [all, working] = [recovery.allRun.toFixed(1), recovery.working.toFixed(1)];
+        console.log(`${count} instances, ${way}: all run after ${all} s; Ganeti's jobs took ${working} s`);
       }
     }
     for (const line of tableOf(count, taken)) console.log(line);

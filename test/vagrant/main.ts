@@ -23,9 +23,8 @@ const BOX_PACKAGES = [
   ...['ifupdown', 'isc-dhcp-client', 'e2fsprogs', 'fdisk', 'grub-pc-bin', 'qemu-utils'],
 ];
 
-const VAGRANT_PACKAGES = ['vagrant', 'vagrant-libvirt', 'iproute2'];
-
-const LIBVIRT_PACKAGES = [
+const VAGRANT_PACKAGES = [
+  ...['vagrant', 'vagrant-libvirt', 'iproute2'],
   ...['libvirt-daemon-system', 'libvirt-clients', 'qemu-system-x86', 'qemu-utils'],
   ...['dnsmasq-base', 'iptables', 'openipmi', 'procps'],
 ];
@@ -45,11 +44,11 @@ async function makeBox(release: string, box: string, work: string): Promise<void
   console.log(box);
 }
 
-/** Runs a command in the project, in a root with these packages. A real Vagrant lab of this project stays untouched. */
-async function runWith(packages: readonly string[], argv: readonly string[], work: string): Promise<number> {
+/** Runs a command in the project, in a root with Vagrant and libvirt. A real Vagrant lab of this project stays untouched. */
+async function runWithLibvirt(argv: readonly string[], work: string): Promise<number> {
   // Always the same Vagrant and libvirt, whatever this computer has.
   process.env.LAB_BASE = await ownRoot('trixie');
-  const { lower } = await layerWith(packages);
+  const { lower } = await layerWith(VAGRANT_PACKAGES);
   const own = { state: 'test/vagrant/.vagrant', lab: '.lab/vagrant' };
   const binds = [{ source: projectDir, target: '/project', readOnly: false }];
   for (const [name, path] of Object.entries(own)) {
@@ -59,7 +58,10 @@ async function runWith(packages: readonly string[], argv: readonly string[], wor
   const settings = Object.entries(process.env).filter(([name]) => name.startsWith('LAB_'));
   const env = Object.fromEntries(settings.map(([name, value = '']) => [name, value]));
   const options = { lower, binds, env, keep: work, cwd: '/project', show: true, check: false };
-  const { code } = await enterOverlay(argv, { ...options, timeoutMs: 24 * HOUR_MS });
+  const { code } = await enterOverlay(['test/vagrant/emulated.sh', ...argv], {
+    ...options,
+    timeoutMs: 24 * HOUR_MS,
+  });
   const evidence = join(work, 'lab', 'evidence');
   if (existsSync(evidence)) cpSync(evidence, join(projectDir, own.lab, 'evidence'), { recursive: true });
   return code;
@@ -81,16 +83,11 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   // Also after Ctrl-C, because the disks of the machines take gigabytes.
   process.on('exit', () => rmSync(work, { recursive: true, force: true }));
   process.on('SIGINT', () => process.exit(130));
-  if (command === 'validate') return await runWith(VAGRANT_PACKAGES, ['test/vagrant/validate.sh'], work);
+  if (command === 'validate') return await runWithLibvirt(['test/vagrant/validate.sh'], work);
   const box = join(CACHE, `debian-${debian}.box`);
   if (command === 'box' || !existsSync(box)) await makeBox(release, box, work);
   if (command === 'box') return 0;
-  const wanted = argv.length === 0 ? ['test/vagrant/story.sh'] : argv;
-  return await runWith(
-    [...VAGRANT_PACKAGES, ...LIBVIRT_PACKAGES],
-    ['test/vagrant/emulated.sh', ...wanted],
-    work,
-  );
+  return await runWithLibvirt(argv.length === 0 ? ['test/vagrant/story.sh'] : argv, work);
 }
 
 process.exitCode = await main(process.argv.slice(2));

@@ -6,5 +6,5 @@ printf '#!/bin/sh\ncase "$*" in *--version*) echo 7.0.20r163906 ;; esac\n' >/usr
 chmod +x /usr/local/bin/VBoxManage
 for provider in libvirt virtualbox; do
   printf '%s: ' "$provider"
-  VAGRANT_CHECKPOINT_DISABLE=1 VAGRANT_DEFAULT_PROVIDER=$provider vagrant validate
+  VAGRANT_DEFAULT_PROVIDER=$provider vagrant validate
 done
