@@ -33,7 +33,8 @@ export async function realStory(say: Say): Promise<void> {
   const dir = process.env.LAB_DIR ?? join(PROJECT, '.lab', 'demo');
   say('bringing up three hosts: corosync, Pacemaker, Ganeti, and our package');
   const wasUp = isVagrant && labAt().hosts.length > 0;
-  const lab = isVagrant ? await openMachines(3, 'setup') : await openLab({ hosts: 3, dir, tied: true, say });
+  if (isVagrant && !wasUp) await openMachines(3, 'setup');
+  const lab = isVagrant ? labAt() : await openLab({ hosts: 3, dir, tied: true, say });
   try {
     if (!isVagrant) {
       say('configuring the resources with the documented pcs commands');

@@ -31,17 +31,23 @@ async function prepare(count: number, storage: string): Promise<void> {
     throw new Error(`${storage} belongs to another user. Remove it`);
   // qemu writes there with a user of its own.
   chmodSync(storage, 0o1777);
+  cpSync(await makePackage(), join(storage, 'ganeti-ha.deb'));
   const config: LabConfig = { hosts: hostNames(count), layers: {}, services: true };
   await provisionHosts(lab.paths, config.hosts);
-  const sources = {
-    'ganeti-ha.deb': await makePackage(),
-    files: join(lab.paths.run, 'provision'),
-    host: join(labSourceDir, 'host'),
-    layer: join(labSourceDir, 'layer'),
-    machine: join(vagrantDir, 'machine'),
-  };
-  for (const [name, source] of Object.entries(sources))
-    cpSync(source, join(UPLOAD, name), { recursive: true });
+  // One archive, because Vagrant needs a second for each file.
+  const parts = [
+    '-C',
+    lab.paths.run,
+    'provision',
+    '-C',
+    labSourceDir,
+    'host',
+    'layer',
+    '-C',
+    vagrantDir,
+    'machine',
+  ];
+  await runCommand(['tar', '-cf', join(UPLOAD, 'lab.tar'), ...parts]);
   writeFileSync(join(lab.paths.run, 'config.json'), JSON.stringify(config));
 }
 

@@ -21,4 +21,4 @@ install -o hacluster -g haclient -m 600 $seed/cib.xml /var/lib/pacemaker/cib/cib
 
 rm -rf /var/log/ganeti
 install -d -m 755 /var/log/ganeti
-install -d /srv/ganeti/file-storage /srv/ganeti/shared-file-storage
+mkdir -p /srv/ganeti/file-storage /srv/ganeti/shared-file-storage

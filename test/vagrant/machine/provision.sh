@@ -4,18 +4,17 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 host=$1 pacemaker=$2
 [ ! -e /etc/lab/complete ] || exit 0
-chmod +x host/*.sh layer/*.sh
 
 if ! command -v gnt-cluster >/dev/null; then
   mapfile -t packages < <(grep -hv '^#' layer/packages.txt machine/packages.txt)
   layer/install.sh --update "${packages[@]}"
 fi
-dpkg --force-unsafe-io --install ganeti-ha.deb
+command -v gnt-ha >/dev/null || dpkg --force-unsafe-io --install /srv/ganeti/shared-file-storage/ganeti-ha.deb
 rm -f /usr/sbin/policy-rc.d
 
 # `gnt-ha setup` meets Debian's own cluster of one node, as it does for a user.
-if [ "$pacemaker" = setup ]; then rm -f "files/$host/etc/corosync/corosync.conf"; fi
-host/provision.sh / "$PWD/files/$host"
+if [ "$pacemaker" = setup ]; then rm -f "provision/$host/etc/corosync/corosync.conf"; fi
+host/provision.sh / "$PWD/provision/$host"
 hostname "$host"
 install -m 755 -t /etc/lab machine/{boot.sh,fake-guests.sh,tiny-guest.sh,mirror.py}
 install -m 644 machine/lab.service /etc/systemd/system/
@@ -28,6 +27,7 @@ grep -q shared-file-storage /etc/fstab || grep shared-file-storage /proc/mounts 
 rm -f /etc/cron.d/ganeti
 
 echo 'options drbd minor_count=128 usermode_helper=/bin/true' >/etc/modprobe.d/lab.conf
+modprobe -r drbd # boot.sh loads it with these options
 vgs xenvg &>/dev/null || vgcreate xenvg /dev/[sv]db
 if [ -e /dev/kvm ] && [ "$(systemd-detect-virt)" != qemu ]; then /etc/lab/tiny-guest.sh; fi
 
