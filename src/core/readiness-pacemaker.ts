@@ -67,6 +67,12 @@ function assessNotify(agents: readonly AgentSetup[]): Finding {
 }
 
 function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
+  const unwatched = agents.find(({ monitored }) => !monitored);
+  if (unwatched !== undefined)
+    return failed(
+      `${unwatched.primitive} has no monitor`,
+      `Run: pcs resource update ${unwatched.primitive} op monitor interval=20s timeout=30s`,
+    );
   const short = agents.flatMap(({ primitive, short: some }) =>
     (some ?? []).map((one) => ({ primitive, ...one })),
   );
@@ -81,12 +87,6 @@ function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
       `Run: pcs resource update ${first.primitive} op ${first.operation} timeout=${first.neededSeconds}s`,
     );
   }
-  const unwatched = agents.find(({ monitored }) => !monitored);
-  if (unwatched !== undefined)
-    return failed(
-      `${unwatched.primitive} has no monitor`,
-      `Run: pcs resource update ${unwatched.primitive} op monitor interval=20s timeout=30s`,
-    );
   const silent = agents.find(({ short: some }) => some === undefined);
   return silent === undefined
     ? ok('all operations have enough time')
