@@ -13,9 +13,9 @@ describe('the metadata of the installed fence_ganeti', { skip: needsRoot }, () =
     assert.equal((await inLayer(['env', '-i', '/usr/sbin/fence_ganeti'], asked)).stdout, fenceMetadata());
   });
 
-  it('is accepted by the schema of pcs', async () => {
-    const schema = '/usr/share/pcs/data/ocf-1.0.rng';
-    await inLayer(['xmllint', '--noout', '--nonet', '--relaxng', schema, '-'], { input: fenceMetadata() });
+  it('is accepted by the schemas of the fence agents and of pcs', async () => {
+    for (const schema of ['/usr/share/cluster/relaxng/metadata.rng', '/usr/share/pcs/data/ocf-1.0.rng'])
+      await inLayer(['xmllint', '--noout', '--nonet', '--relaxng', schema, '-'], { input: fenceMetadata() });
   });
 
   it('is described by pcs, with every parameter that an administrator can set', async () => {

@@ -15,52 +15,49 @@ const KILLS = 50;
 const PREFIX = 'ganeti:watcher:autorepair:';
 
 /** Kills the daemon and starts it again, after a pause that is never the same. */
-const KILL = `for i in $(seq ${KILLS}); do
+const KILL = `i=0
+while [ $i -lt ${KILLS} ]; do
   sleep 0.$((i * 37 % 90 + 10))
-  kill -9 "$(cut -d ' ' -f 1 /run/ganeti-ha/maintd.pid)" && echo killed
+  kill -9 "$(cut -d ' ' -f 1 /run/ganeti-ha/maintd.pid)" && echo killed && i=$((i + 1))
   ganeti-maintd --no-voting --yes-do-it
 done`;
 
-drill(
-  'a maintenance daemon that is killed fifty times repairs each instance once',
-  async ({ lab, mark, t }) => {
-    const master = await masterOf(lab);
-    const [, victim = ''] = lab.hosts.filter((host) => host !== master);
-    const cast = Array.from({ length: 20 }, (_, index): NewInstance => {
-      return { name: `web${index + 1}`, template: 'sharedfile', host: victim };
-    });
-    await addInstances(lab, cast);
-    await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`]);
-    await lab.kill(victim);
-    await waitForOffline(lab, victim, mark.since, 90_000);
-    const { stdout } = await lab.exec(master, KILL, { timeoutMs: 300_000, check: false });
-    const killed = stdout.split('\n').filter((line) => line === 'killed').length;
-    t.diagnostic(`${killed} daemons killed`);
-    assert.ok(killed >= KILLS / 2, 'most of the kills met a daemon');
-    const all = await lab.waitFor(
-      'every repair to have its result',
-      async () => {
-        const now = await instances(lab, master);
-        const open = [...now.values()].filter(
-          ({ tags }) => !tags.some((tag) => tag.startsWith(`${PREFIX}result:`)),
-        );
-        return open.length === 0 ? now : new NotYet(open.map(({ name }) => name).join(' '));
-      },
-      300_000,
-      1_000,
-    );
-    const jobs = await lab.gntJobs(master);
-    for (const { name } of cast) {
-      const own = jobs.filter(({ summary }) => summary.includes(`INSTANCE_FAILOVER(${fullName(name)})`));
-      assert.deepEqual(
-        own.map(({ status }) => status),
-        ['success'],
-        `${name} failed over once`,
+drill('a maintenance daemon that is killed fifty times repairs each instance once', async ({ lab, mark }) => {
+  const master = await masterOf(lab);
+  const [, victim = ''] = lab.hosts.filter((host) => host !== master);
+  const cast = Array.from({ length: 20 }, (_, index): NewInstance => {
+    return { name: `web${index + 1}`, template: 'sharedfile', host: victim };
+  });
+  await addInstances(lab, cast);
+  await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`]);
+  await lab.kill(victim);
+  await waitForOffline(lab, victim, mark.since, 90_000);
+  const { stdout } = await lab.exec(master, KILL, { timeoutMs: 300_000, check: false });
+  const killed = stdout.split('\n').filter((line) => line === 'killed').length;
+  assert.equal(killed, KILLS);
+  const all = await lab.waitFor(
+    'every repair to have its result',
+    async () => {
+      const now = await instances(lab, master);
+      const open = [...now.values()].filter(
+        ({ tags }) => !tags.some((tag) => tag.startsWith(`${PREFIX}result:`)),
       );
-      assert.deepEqual(runsOn(lab, name), [all.get(name)?.host], `${name} runs where Ganeti has it`);
-    }
-    assert.deepEqual(ranTwice(lab, mark.since), [], 'instances that ran on two hosts at once');
-    await bringBack(lab, victim);
-    return { fenced: [victim], offlined: [victim] };
-  },
-);
+      return open.length === 0 ? now : new NotYet(open.map(({ name }) => name).join(' '));
+    },
+    300_000,
+    1_000,
+  );
+  const jobs = await lab.gntJobs(master);
+  for (const { name } of cast) {
+    const own = jobs.filter(({ summary }) => summary.includes(`INSTANCE_FAILOVER(${fullName(name)})`));
+    assert.deepEqual(
+      own.map(({ status }) => status),
+      ['success'],
+      `${name} failed over once`,
+    );
+    assert.deepEqual(runsOn(lab, name), [all.get(name)?.host], `${name} runs where Ganeti has it`);
+  }
+  assert.deepEqual(ranTwice(lab, mark.since), [], 'instances that ran on two hosts at once');
+  await bringBack(lab, victim);
+  return { fenced: [victim], offlined: [victim] };
+});

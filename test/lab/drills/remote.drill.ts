@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import * as v from 'valibot';
 import { STATUS_SHAPE } from '../../../src/cli/shapes.ts';
+import { setupCommand } from '../configure.ts';
 import { addInstances, masterOf } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
-import { fullName } from '../network.ts';
+import { fullName, hostNames } from '../network.ts';
 import { failoverMoments } from '../timeline.ts';
 import { ownFolder } from './drill-lab.ts';
 import { MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './ready.ts';
@@ -24,7 +25,7 @@ head -c 4096 /dev/urandom >/etc/pacemaker/authkey`;
 const AFTER_BOOT = `svc stop corosync; rm /etc/corosync/corosync.conf; setsid -w service pacemaker_remote start
 until ss -Hltn sport = :3121 | grep -q .; do sleep 0.5; done`;
 
-const SETUP = 'gnt-ha setup --fence lab --members 3';
+const SETUP = `${setupCommand(hostNames(6))} --members 3`;
 
 async function run(lab: Lab, host: string, script: string): Promise<string> {
   return (await lab.exec(host, script, { timeoutMs: 300_000 })).stdout;
@@ -70,7 +71,7 @@ async function setUp(lab: Lab): Promise<void> {
   assert.match(await run(lab, 'h1', `${SETUP} --dry-run`), /<primitive id="h6" .* type="remote"/);
   assert.equal(await run(lab, 'h6', 'pidof pacemaker-remoted || true'), '', 'a dry run starts nothing');
   assert.match(await run(lab, 'h1', `${SETUP} --yes`), /^Done/m);
-  assert.match(await run(lab, 'h1', 'gnt-ha setup --fence lab --yes'), /Nothing was changed/);
+  assert.match(await run(lab, 'h1', `${setupCommand(lab.hosts)} --yes`), /Nothing was changed/);
   await waitUntilReady(lab);
   const { health, mayFail, nodes, successors } = await status(lab);
   assert.deepEqual([health, mayFail, successors?.able], ['healthy', 1, ['h2', 'h3'].map(fullName)]);
@@ -133,8 +134,14 @@ async function killMaster(lab: Lab): Promise<void> {
 
 async function removeAndUndo(lab: Lab): Promise<void> {
   const master = await masterOf(lab);
-  await run(lab, master, `gnt-node remove h6 && ${SETUP} --yes`);
-  assert.doesNotMatch(await lab.crmMon(master), /<node name="h6"/);
+  await run(lab, master, 'gnt-node remove h6');
+  await assert.rejects(run(lab, master, 'gnt-ha setup --yes'), /the same options for fencing/);
+  assert.doesNotMatch(
+    await run(lab, master, `${SETUP} --yes`),
+    /--allow-create/,
+    'nothing is configured again',
+  );
+  assert.doesNotMatch(await lab.crmMon(master), /<node name="h6"|fence-h6/);
   assert.match(await run(lab, master, 'gnt-ha setup --undo --yes'), /^Done/m);
   for (const host of ['h2', 'h3', 'h4', 'h5'])
     assert.equal(await run(lab, host, 'pidof corosync pacemakerd pacemaker-remoted || true'), '');
