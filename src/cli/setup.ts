@@ -14,6 +14,7 @@ import {
 import { resolveName } from '../core/names.ts';
 import {
   isOwnCluster,
+  isOwnClusterRunning,
   type Membership,
   type MembershipStep,
   planMembership,
@@ -28,8 +29,8 @@ import {
   fencingConfiguration,
   findDifferences,
   findOtherAgents,
+  keepProperties,
   MEMBERS_ONLY_CONFIGURATION,
-  ROLE_CONFIGURATION,
   remoteConfiguration,
 } from '../pacemaker/role-configuration.ts';
 import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from '../pacemaker/tools.ts';
@@ -159,6 +160,8 @@ async function completePlan(
   const others = present === undefined ? [] : findOtherAgents(present);
   if (others.length > 0)
     print(`Pacemaker already runs the agents of ganeti-ha: ${others.join(', ')}. They stay as they are.\n`);
+  const roles = keepProperties(present);
+  for (const text of roles.conflicts) print(`${text}\n`);
   const connections = membership.remote.map(({ name, report, addresses: [address = name] }) => ({
     name: report?.hostname ?? name,
     address,
@@ -172,7 +175,7 @@ async function completePlan(
   ];
   const second = [
     late.length > 0 && fencingConfiguration(late),
-    ...(others.length > 0 ? [] : [ROLE_CONFIGURATION, remote.length > 0 && MEMBERS_ONLY_CONFIGURATION]),
+    ...(others.length > 0 ? [] : [roles.xml, remote.length > 0 && MEMBERS_ONLY_CONFIGURATION]),
   ];
   const parts: Part[] = [];
   for (const xml of [...first, ...second].filter((one) => one !== false)) {
@@ -225,15 +228,16 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
     return 1;
   }
   const { steps } = membership;
-  // A cluster that is still formed has no configuration that counts.
-  const present = steps.length === 0 ? await queryConfiguration(env) : undefined;
-  if (steps.length === 0 && present === undefined) {
+  // A cluster that is not formed yet has no configuration that counts.
+  const isFormed = steps.length === 0 || isOwnClusterRunning(facts);
+  const present = isFormed ? await queryConfiguration(env) : undefined;
+  if (isFormed && present === undefined) {
     warn(
       'Pacemaker does not answer, so its configuration is not known. Nothing was changed. See: crm_mon -1\n',
     );
     return 1;
   }
-  const devices = await findWorkingDevices(env, options, { facts, present }, io);
+  const devices = await findWorkingDevices(env, options, { facts, present, steps }, io);
   if (typeof devices === 'number') return devices;
   const fencing = devices.length > 0 || !options.fencing ? devices : undefined;
   const plan = await completePlan(membership, fencing, present, io);
@@ -254,7 +258,11 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
 async function findWorkingDevices(
   env: Env,
   options: SetupOptions,
-  { facts, present }: { readonly facts: SetupFacts; readonly present: XmlElement | undefined },
+  {
+    facts,
+    present,
+    steps,
+  }: Pick<SetupPlan, 'steps'> & { readonly facts: SetupFacts; readonly present: XmlElement | undefined },
   io: CommandIo,
 ): Promise<readonly FenceDevice[] | number> {
   const { warn } = io;
@@ -266,8 +274,8 @@ async function findWorkingDevices(
   const hasFencing = childrenOf(childOf(present, 'resources'), 'primitive').some(
     ({ attributes }) => attributes.class === 'stonith',
   );
-  if (devices.length === 0 && options.fencing && !hasFencing) {
-    warn(`${WITHOUT_FENCING}\nNothing was changed.\n`);
+  if (devices.length === 0 && options.fencing && (!hasFencing || steps.length > 0)) {
+    warn(`${hasFencing ? NODES_CHANGED : WITHOUT_FENCING}\nNothing was changed.\n`);
     return USAGE_ERROR;
   }
   if (!(await tryDevices(env, devices, io))) {
@@ -276,6 +284,9 @@ async function findWorkingDevices(
   }
   return devices;
 }
+
+const NODES_CHANGED =
+  'The nodes have changed, and each needs a fence device. Give the same options for fencing as the first time.';
 
 const WITHOUT_FENCING = `Pacemaker has no fence devices. Without them no dead node is marked offline, and nothing starts elsewhere.
 Give a fence agent: --fence ipmilan --bmc NODE=ADDRESS,... --user NAME --password-file FILE

@@ -50,8 +50,8 @@ function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFac
  */
 export function findAdvice(hook: string, node: string, name: string | undefined): string | undefined {
   if (hook === 'node-add' && name === undefined)
-    return `${node} was added, but Pacemaker does not watch it yet. Run gnt-ha setup again.`;
+    return `${node} was added, but Pacemaker does not watch it yet. Run your gnt-ha setup command again.`;
   if (hook === 'node-remove' && name !== undefined)
-    return `${node} was removed, but still counts for the quorum. Run: pcs cluster node remove ${name}`;
+    return `${node} was removed, but Pacemaker still has it. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node remove ${name}`;
   return undefined;
 }

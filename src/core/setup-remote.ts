@@ -15,7 +15,7 @@ export function isCalled(name: string, { name: ganetiName, report }: SetupNode):
   return isSameNode(name, report?.hostname ?? '') || resolveName(name, [ganetiName]) !== undefined;
 }
 
-function reportOfMaster({ nodes, self }: SetupFacts): SetupNode['report'] {
+export function reportOfMaster({ nodes, self }: SetupFacts): SetupNode['report'] {
   return nodes.find(({ name }) => name === self)?.report;
 }
 
@@ -52,11 +52,26 @@ export function findRemoteObstacle(
     `The package ${name} is missing on ${names(some)}. Run: gnt-cluster command ${onNodes(some).join(' ')} 'apt-get install -y ${name}'`;
   const candidates = remote.filter(({ isCandidate }) => isCandidate);
   if (candidates.length > 0)
-    return `A master candidate cannot be a remote node: ${names(candidates)}. Raise --members, or run: gnt-node modify -C no NODE`;
+    return `A master candidate cannot be a remote node: ${names(candidates)}. Raise --members. Or lower Ganeti's --candidate-pool-size, and run: gnt-node modify -C no NODE`;
   const noMembers = members.filter(({ report }) => report?.canBeMember !== true);
   if (noMembers.length > 0) return install(noMembers, 'pacemaker');
   const noRemotes = remote.filter(({ report }) => report?.canBeRemote !== true);
   return noRemotes.length > 0 ? install(noRemotes, 'pacemaker-remote') : undefined;
+}
+
+/** The first remote nodes bring the key. A member without it would fail to connect, and a healthy node be fenced. */
+export function findMemberWithoutKey(
+  facts: SetupFacts,
+  memberNames: readonly string[],
+  remote: readonly SetupNode[],
+): string | undefined {
+  if (remote.length === 0 || remote.some((node) => isRemoteNow(facts, node))) return undefined;
+  const offline = facts.nodes.filter(({ name }) => facts.offline.includes(name));
+  const member = offline.find((node) => memberNames.some((name) => isCalled(name, node)));
+  return (
+    member &&
+    `${member.name} is offline, so it cannot get the key for remote nodes. Bring it back, or remove it`
+  );
 }
 
 export function onNodes(some: readonly SetupNode[]): readonly string[] {
@@ -136,8 +151,17 @@ export function planRemoteRemovals(facts: SetupFacts): readonly MembershipStep[]
   return removed.flatMap(({ name }) => [
     ...disconnect([name]),
     { text: `delete the connection to ${name}`, program, args: ['--delete', '-r', name, '-t', 'primitive'] },
-    { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] },
+    ...forgetNode(name),
   ]);
+}
+
+/** The fence device goes, too. It would fail for ever, or switch off a machine that has another use now. */
+export function forgetNode(name: string): readonly MembershipStep[] {
+  const device = ['--delete', '--xml-text', `<primitive id="fence-${name}"/>`];
+  return [
+    { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] },
+    { text: `delete the fence device of ${name}`, program: 'cibadmin', args: device },
+  ];
 }
 
 /** Undoes `planRemoteNodes`. Offline nodes are left out: Ganeti might make them candidates, and so set them online. */

@@ -1,11 +1,14 @@
 import {
   chooseRemoteNodes,
+  findMemberWithoutKey,
   findRemoteObstacle,
+  forgetNode,
   isCalled,
   isRemoteNow,
   onNodes,
   planRemoteNodes,
   planRemoteRemovals,
+  reportOfMaster,
   runOn,
 } from './setup-remote.ts';
 
@@ -86,9 +89,10 @@ export function planMembership(facts: SetupFacts): Membership {
   if (online.some(({ report }) => report !== undefined && !isReplaceable(report)))
     return { kind: 'planned', steps: [], remote: [] };
   const own = online.find(({ name }) => name === facts.self)?.report;
-  const remote = chooseRemoteNodes(facts, isOwnCluster(own) ? memberNames(own?.corosyncConf ?? '') : []);
+  const known = isOwnCluster(own) ? memberNames(own?.corosyncConf ?? '') : [];
+  const remote = chooseRemoteNodes(facts, known);
   const members = online.filter((node) => !remote.includes(node));
-  const missing = findRemoteObstacle(members, remote);
+  const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, known, remote);
   if (missing !== undefined) return { kind: 'refused', text: missing };
   const conf = corosyncConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
   // A new member needs the key before it starts, because it may get a connection at once.
@@ -129,6 +133,11 @@ function isReplaceable(report: HostReport): boolean {
   return isOwnCluster(report) || (report.resources === 0 && memberNames(report.corosyncConf).length < 2);
 }
 
+export function isOwnClusterRunning(facts: SetupFacts): boolean {
+  const own = reportOfMaster(facts);
+  return isOwnCluster(own) && own?.isRunning === true;
+}
+
 /** Whether `gnt-ha setup` made the cluster of this node. */
 export function isOwnCluster(report: HostReport | undefined): boolean {
   return report?.corosyncConf.startsWith(HEADER) === true;
@@ -160,10 +169,12 @@ function corosyncConf({ clusterName, nodes, self, offline }: SetupFacts): string
     const links = addresses.map((address, link) => `    ring${link}_addr: ${address}\n`);
     return `  node {\n    name: ${report?.hostname ?? old?.name}\n    nodeid: ${id}\n${links.join('')}  }\n`;
   });
+  // Running members reject another name, so `gnt-cluster rename` must not change it.
+  const oldName = known.length > 0 ? /cluster_name: (\S+)/.exec(before)?.[1] : undefined;
   return `${HEADER}
 totem {
   version: 2
-  cluster_name: ${clusterName}
+  cluster_name: ${oldName ?? clusterName}
   transport: knet
   crypto_cipher: aes256
   crypto_hash: sha256
@@ -215,9 +226,7 @@ function stepsFor(
     ...(stale.length > others.length ? [{ text: `write ${CONF}`, file: CONF, content: conf }] : []),
     ...(others.length === 0 ? [] : copies),
     ...(isChanged ? [{ text: 'use the new list of nodes', program: 'corosync-cfgtool', args: ['-R'] }] : []),
-    ...removed.map((name) => ({
-      ...{ text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] },
-    })),
+    ...removed.flatMap(forgetNode),
     ...runOn(
       'start the cluster',
       online.filter((node) => alone.includes(node) || node.report?.isRunning !== true),

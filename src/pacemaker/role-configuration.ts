@@ -1,5 +1,5 @@
 import { escapeXml } from '../ocf/metadata.ts';
-import type { XmlElement } from './tools.ts';
+import { childOf, childrenOf, type XmlElement } from './tools.ts';
 
 /**
  * Pacemaker's configuration of our agents, as the documented `pcs` commands make it: the same ids, so that it makes no
@@ -61,6 +61,26 @@ export const ROLE_CONFIGURATION = `<configuration>
   </constraints>
 </configuration>
 `;
+
+/**
+ * Returns `ROLE_CONFIGURATION` without the cluster properties that are set already: other resources may need them.
+ * `conflicts` has a message for each that has another value than ours.
+ */
+export function keepProperties(present: XmlElement | undefined): { xml: string; conflicts: string[] } {
+  const sets = childrenOf(childOf(present, 'crm_config'), 'cluster_property_set');
+  const conflicts: string[] = [];
+  const property = /^ *<nvpair id="cib-bootstrap-options-.*" name="(.*)" value="(.*)"\/>\n/gm;
+  const xml = ROLE_CONFIGURATION.replace(property, (line: string, name: string, wanted: string) => {
+    const pair = sets.flatMap(({ children }) => children).find(({ attributes }) => attributes.name === name);
+    if (pair === undefined) return line;
+    if (pair.attributes.value !== wanted)
+      conflicts.push(
+        `Your property ${name}=${pair.attributes.value} stays. For ganeti-ha this is better: crm_attribute -n ${name} -v ${wanted}`,
+      );
+    return '';
+  });
+  return { xml, conflicts };
+}
 
 /**
  * Keeps the master role from remote nodes. It is not even probed there, so that a dead one does not delay its start.
