@@ -1,9 +1,11 @@
 import { Command } from 'commander';
-import { findFencingObstacle } from '../core/maintenance.ts';
+import { findFencingObstacle, isInMaintenance } from '../core/maintenance.ts';
 import { pacemakerNameOf, resolveName } from '../core/names.ts';
 import { MAINTENANCE_LOCK, REHEARSAL_LOG } from '../env/paths.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
-import { queryNodes } from '../ganeti/queries.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { askClockAndInstances } from '../ganeti/noded.ts';
+import { queryHypervisors, queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import {
   findMaster,
@@ -78,7 +80,8 @@ async function prepare(session: Session): Promise<Rehearsal | string> {
   const pacemakerName = pacemakerNameOf(names, node);
   if (answer.kind !== 'ok' || !answer.state.stonithEnabled || pacemakerName === undefined)
     return `Pacemaker cannot fence ${node}. See: gnt-ha check`;
-  return { ...session, ssconf, node, pacemakerName };
+  const other = await withMaster(session, (call) => findOtherMaintenance(call, node));
+  return other ?? { ...session, ssconf, node, pacemakerName };
 }
 
 /** Each step returns whether it succeeded. If not, it has printed why. */
@@ -158,11 +161,32 @@ async function fence(rehearsal: Rehearsal): Promise<boolean> {
     const { pauses, nodes } = await gatherStatus(env, rehearsal);
     if (pauses?.length !== 0) return 'a pause has to end';
     if (nodes.some(({ state }) => state !== 'member')) return 'all nodes have to be up';
-    return await withMaster(rehearsal, async (call) =>
-      findFencingObstacle(await observeNode(call, rehearsal, ssconf, node)),
+    return await withMaster(
+      rehearsal,
+      async (call) =>
+        findFencingObstacle(await observeNode(call, rehearsal, ssconf, node)) ??
+        (await findOtherMaintenance(call, node)) ??
+        (await findRunningInstance(call, rehearsal)),
     );
   });
   return isSafe && succeedUnless(rehearsal, await switchPower(env, pacemakerName, 'off'));
+}
+
+/** An administrator may switch that node off at any time. Without two nodes the cluster may lose quorum. */
+async function findOtherMaintenance(call: LuxiCall, node: string): Promise<string | undefined> {
+  const other = (await queryNodes(call)).find(({ name, tags }) => name !== node && isInMaintenance(tags));
+  return other && `${other.name} is in maintenance. End this first: gnt-ha maintenance ${other.name} off`;
+}
+
+/** An instance can run although Ganeti's configuration has it down, or on another node. */
+async function findRunningInstance(
+  call: LuxiCall,
+  { env, dataDir, ssconf, node }: Rehearsal,
+): Promise<string | undefined> {
+  const address = ssconf.primaryIps.get(node) ?? node;
+  const report = await askClockAndInstances(env, dataDir, address, await queryHypervisors(call));
+  if (report.kind === 'failed') return `noded on ${node} does not answer: ${report.message}`;
+  return report.running.length === 0 ? undefined : `${report.running.join(', ')} runs on ${node}`;
 }
 
 /** The agents do this by themselves. A job that switches the node off must end before the node boots. */

@@ -27,7 +27,6 @@ export function findNodeTags(tags: readonly string[]): readonly string[] {
   return tags.filter(
     (tag) =>
       tag === maintenanceTag ||
-      tag === rehearsalTag ||
       tag.startsWith(rollingTag('rolling', '')) ||
       tag.startsWith(rollingTag('boot', '')),
   );
@@ -86,6 +85,8 @@ export interface MaintenanceFacts {
   readonly busy: string | undefined;
   /** The cluster would lose quorum without the node. */
   readonly isNeeded: boolean;
+  /** Another master candidate is a member, and not in standby. */
+  readonly hasSuccessor: boolean;
   /** Instances with which this call is finished. The text says what failed. Undefined if nothing did. */
   readonly settled: ReadonlyMap<string, string | undefined>;
   /** `--failover`: an instance that cannot migrate may stop. */
@@ -108,7 +109,7 @@ export interface Move {
 
 export type MaintenanceStep =
   | { readonly kind: 'mark'; readonly drain: boolean; readonly text: string }
-  | { readonly kind: 'unmark' | 'undrain' | 'standby' | 'unstandby'; readonly text: string }
+  | { readonly kind: 'unmark' | 'end-rehearsal' | 'undrain' | 'standby' | 'unstandby'; readonly text: string }
   | { readonly kind: 'move'; readonly moves: readonly Move[] }
   | { readonly kind: 'wait' | 'refuse'; readonly text: string }
   /** `left`: why instances are not where they should be. */
@@ -121,6 +122,8 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   if (node.offline) return { kind: 'refuse', text: `${name} is offline in Ganeti, so it has no maintenance` };
   if (problem !== undefined) return { kind: 'refuse', text: problem };
   if (isNeeded) return { kind: 'refuse', text: `without ${name} the cluster has no quorum` };
+  if (isMaster && !facts.hasSuccessor)
+    return { kind: 'refuse', text: 'no other node could take the master role' };
   if (busy !== undefined) return { kind: 'wait', text: busy };
   // Ganeti drains no master. So the role moves first.
   if (!isInMaintenance(tags) || (!drained && !isMaster))
@@ -205,6 +208,8 @@ export function decideOff({ node, instances, busy, settled }: MaintenanceFacts):
     };
   if (problem !== undefined) return { kind: 'wait', text: problem };
   if (busy !== undefined) return { kind: 'wait', text: busy };
+  // First, because the tag stops the repairs after a real failure of the node.
+  if (tags.includes(rehearsalTag)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
   if (standby) return { kind: 'unstandby', text: 'its standby ends' };
   if (drained) return { kind: 'undrain', text: 'it is undrained' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
@@ -265,6 +270,8 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
       return after({ tags: [...node.tags, maintenanceTag], drained: step.drain });
     case 'unmark':
       return after({ tags: [] });
+    case 'end-rehearsal':
+      return after({ tags: node.tags.filter((tag) => tag !== rehearsalTag) });
     case 'undrain':
       return after({ drained: false });
     case 'standby':

@@ -323,9 +323,12 @@ export function shutdown(instance: string, why: JobReason): Opcode {
   });
 }
 
-/** Connects the disks of an instance on both of its nodes. DRBD then updates a copy that is behind. */
-export function activateDisks(instance: string, why: JobReason): Opcode {
-  return on('OP_INSTANCE_ACTIVATE_DISKS', instance, why, { ignore_size: false, wait_for_sync: false });
+/**
+ * Connects the disks of an instance on both of its nodes. DRBD then updates a copy that is behind. `waitForSync`: the
+ * job waits for that, and fails if a disk stays degraded.
+ */
+export function activateDisks(instance: string, why: JobReason, waitForSync = false): Opcode {
+  return on('OP_INSTANCE_ACTIVATE_DISKS', instance, why, { ignore_size: false, wait_for_sync: waitForSync });
 }
 
 export function startup(instance: string, why: JobReason): Opcode {

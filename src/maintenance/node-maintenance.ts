@@ -41,6 +41,7 @@ import { observeForCommand } from '../observe/cluster.ts';
 import { queryGanetiFacts } from '../observe/luxid.ts';
 import { findOwnName } from '../observe/self.ts';
 import { setStandby } from '../pacemaker/attributes.ts';
+import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { countTolerableFailures } from '../pacemaker/membership.ts';
 import { STORAGE } from '../repair/diagnose.ts';
 import { TEMPLATES } from '../repair/facts.ts';
@@ -99,17 +100,21 @@ export async function observeNode(
   const instances = configured.instances.map(toMaintainedInstance);
   const own = instances.filter(({ primary, secondary }) => primary === name || secondary === name);
   const problem = await findNodeProblem(maintenance, ssconf, name, cluster);
+  const seen = findInPacemaker(cluster, name);
+  const candidates = ssconf.masterCandidates.flatMap((one) => findInPacemaker(cluster, one) ?? []);
   const node: MaintainedNode = {
     ...{ name, tags: entry?.tags ?? [], isMaster: name === ssconf.masterNode },
     ...{ offline: entry?.offline === true, drained: entry?.drained === true },
-    ...{ standby: isInStandby(cluster, name), problem },
+    ...{ standby: seen?.standby === true, problem },
   };
   return {
     ...{ node, instances },
     others: await queryOthers(call, configured, cluster, name),
     busy: findBusy([name, ...own.map((one) => one.name)], jobs, queueDrained),
-    // The node counts among those that may fail.
-    isNeeded: problem === undefined && countTolerableFailures(env, cluster.answer) === 0,
+    hasSuccessor: candidates.some((one) => one !== seen && one.online && !one.standby),
+    // The node counts among those that may fail. A remote node has no vote.
+    isNeeded:
+      problem === undefined && seen?.type === 'member' && countTolerableFailures(env, cluster.answer) === 0,
   };
 }
 
@@ -123,9 +128,9 @@ function toMaintainedInstance(instance: ConfiguredInstance): MaintainedInstance 
   };
 }
 
-function isInStandby({ answer, names }: ClusterSnapshot, node: string): boolean {
+function findInPacemaker({ answer, names }: ClusterSnapshot, node: string): PacemakerNode | undefined {
   const name = pacemakerNameOf(names, node);
-  return answer.kind === 'ok' && answer.state.nodes.some((one) => one.name === name && one.standby);
+  return answer.kind === 'ok' ? answer.state.nodes.find((one) => one.name === name) : undefined;
 }
 
 /** Returns why the node does not work. Undefined: it is a member of the cluster, and its noded answers. */
@@ -204,6 +209,8 @@ export async function changeNode(
       const entry = (await queryNodes(call)).find(({ name }) => name === node);
       return entry === undefined ? `luxid does not know ${node}` : runJob(call, env, undrainOps(entry, why));
     }
+    case 'end-rehearsal':
+      return await runJob(call, env, [removeTags(on, [rehearsalTag], why)]);
     case 'unmark':
       return await runJob(call, env, await endingOps(call, node, run, why));
     case 'standby':
@@ -230,14 +237,24 @@ async function endingOps(
   return [...done, removeTags(on, findNodeTags(tags), why)];
 }
 
-/** Tells the repairs that the node is fenced only for a rehearsal. Returns what failed. Throws LuxiError. */
-export function markRehearsal(
+/**
+ * Tells the repairs that the node is fenced only for a rehearsal. Before that, Ganeti must find each mirror there in
+ * sync: the node may have the only good copy. Returns what failed. Throws LuxiError.
+ */
+export async function markRehearsal(
   call: LuxiCall,
   maintenance: MaintenanceCall,
   node: string,
 ): Promise<string | undefined> {
   const why = reasonOf(maintenance, node);
-  return runJob(call, maintenance.env, [setTags({ kind: 'node', name: node }, [rehearsalTag], why)]);
+  const { instances } = await queryConfiguredCluster(call);
+  const mirrored = instances.filter(
+    ({ adminState, secondaries }) => adminState === 'up' && secondaries.includes(node),
+  );
+  return await runJob(call, maintenance.env, [
+    ...mirrored.map(({ name }) => activateDisks(name, why, true)),
+    setTags({ kind: 'node', name: node }, [rehearsalTag], why),
+  ]);
 }
 
 /** Remembers that the command of a rolling maintenance begins on the node. Throws LuxiError. */

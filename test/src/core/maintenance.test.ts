@@ -10,6 +10,7 @@ import {
   type MaintenanceStep,
   maintenanceTag,
   predictStep,
+  rehearsalTag,
   rollingTag,
 } from '../../../src/core/maintenance.ts';
 
@@ -20,7 +21,7 @@ const NODE: MaintenanceFacts['node'] = {
 
 const FACTS: MaintenanceFacts = {
   ...{ node: NODE, others: new Map([['h2', 1000]]), instances: [], busy: undefined, isNeeded: false },
-  ...{ settled: new Map(), mayStop: false },
+  ...{ settled: new Map(), mayStop: false, hasSuccessor: true },
 };
 
 function instance(change: Partial<MaintainedInstance>): MaintainedInstance {
@@ -52,6 +53,11 @@ describe('the maintenance of a node', () => {
       'moves the master role first',
       { node: { ...NODE, isMaster: true } },
       ['mark', 'standby', 'mark', 'done'],
+    ],
+    [
+      'refuses a master without a successor',
+      { node: { ...NODE, isMaster: true }, hasSuccessor: false },
+      ['refuse'],
     ],
     [
       'leaves instances that are down',
@@ -148,6 +154,12 @@ describe('a rolling maintenance', () => {
   it('does not begin while another node is in maintenance', () => {
     assert.match(String(chooseNext([master, { ...other, tags: [maintenanceTag] }], 'run')), /^h2 is in/);
   });
+});
+
+it('a rehearsal ends even if an instance cannot come home', () => {
+  const node = { ...NODE, standby: true, tags: [maintenanceTag, rehearsalTag] };
+  const facts = { ...FACTS, node, settled: new Map([['web', 'no memory']]) };
+  assert.deepEqual(story(decideOff, facts), ['end-rehearsal', 'unstandby', 'done web (no memory)']);
 });
 
 it('a rehearsal fences only a drained and empty node that the cluster does not need', () => {
