@@ -1,4 +1,5 @@
 import { chooseNext, type RollingNode, rollingTag } from '../core/maintenance.ts';
+import { luxiSocket } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import {
@@ -20,6 +21,7 @@ export async function maintainAll(session: Session): Promise<Ending> {
   const { env, io, words } = session;
   // Ganeti's tags have no blanks, and at most 128 characters.
   const run = env.host.hmacSha1('', JSON.stringify(words)).slice(0, 12);
+  let order: readonly string[] | undefined;
   for (;;) {
     const place = await repeat(session, async () => {
       const found = await findMaster(session);
@@ -33,7 +35,8 @@ export async function maintainAll(session: Session): Promise<Ending> {
       return typeof answer === 'string' ? { wait: answer } : { end: answer };
     });
     if (nodes === undefined) return 'failed';
-    const next = chooseNext(nodes, run);
+    order ??= await askHroller(session);
+    const next = chooseNext(nodes, run, order);
     if (typeof next === 'string') {
       io.warn(`Nothing was done: ${next}\n`);
       return 'failed';
@@ -44,6 +47,13 @@ export async function maintainAll(session: Session): Promise<Ending> {
     const ending = await maintainNext(session, ssconf, next, run);
     if (ending !== 'done') return ending;
   }
+}
+
+/** hroller prints groups of nodes, one in each line. Empty without an answer: any order is safe for single nodes. */
+async function askHroller({ env, runDir }: Session): Promise<readonly string[]> {
+  const args = [`-L${luxiSocket(runDir)}`, '--no-headers'];
+  const outcome = await env.run({ program: 'hroller', args, timeoutMs: 30_000 });
+  return outcome.kind === 'exited' && outcome.code === 0 ? outcome.stdout.split(/[,\s]+/) : [];
 }
 
 async function finish(session: Session, nodes: readonly RollingNode[], run: string): Promise<Ending> {

@@ -245,16 +245,22 @@ export interface RollingNode {
 
 /**
  * Returns the next node of a rolling maintenance. The master is the last one, so its role moves only once. Undefined:
- * all nodes are done. A text says why no node can be chosen.
+ * all nodes are done. A text says why no node can be chosen. `order`: as hroller proposes it.
  */
-export function chooseNext(nodes: readonly RollingNode[], run: string): RollingNode | string | undefined {
+export function chooseNext(
+  nodes: readonly RollingNode[],
+  run: string,
+  order: readonly string[] = [],
+): RollingNode | string | undefined {
   const [begun, other] = nodes.filter(({ tags }) => isInMaintenance(tags));
   if (begun !== undefined && other !== undefined)
     return `${begun.name} and ${other.name} are both in maintenance. End one: gnt-ha maintenance ${other.name} off`;
   if (begun?.tags.includes(rollingTag('rolling', run)) === false)
     return `${begun.name} is in maintenance. End this first: gnt-ha maintenance ${begun.name} off`;
   if (begun !== undefined) return begun;
-  const open = nodes.filter(({ tags }) => !tags.includes(rollingTag('done', run)));
+  const open = nodes
+    .filter(({ tags }) => !tags.includes(rollingTag('done', run)))
+    .toSorted((one, next) => order.indexOf(one.name) - order.indexOf(next.name));
   return open.find(({ isMaster }) => !isMaster) ?? open[0];
 }
 

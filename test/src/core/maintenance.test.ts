@@ -170,3 +170,8 @@ it('a rehearsal fences only a drained and empty node that the cluster does not n
     [undefined, 'web runs on h1', 'h1 is no longer drained', 'without h1 the cluster has no quorum', 'a job'],
   );
 });
+
+it('a rolling maintenance takes the order of hroller, but the master last', () => {
+  const nodes = ['h1', 'h2', 'h3'].map((name) => ({ name, tags: [], isMaster: name === 'h1' }));
+  assert.equal(chooseNext(nodes, 'run', ['h1', 'h3', 'h2']), nodes[2]);
+});
