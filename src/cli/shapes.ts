@@ -31,6 +31,7 @@ export const WHY_SHAPE = v.strictObject({
   evidence: v.array(EVIDENCE),
   decision: DECISION_SHAPE,
   wouldChange: v.strictObject({ state: v.string(), decision: v.string() }),
+  maintenanceDaemon: v.optional(v.array(v.string())),
   gaps: v.array(v.string()),
   last: v.array(ENTRY),
 });

@@ -7,6 +7,7 @@ import type { OfflineBlocker, OfflineDecision } from '../core/offline.ts';
 import type { NodeDecision } from '../core/plan.ts';
 import type { ReadmitRule } from '../core/readmit.ts';
 import type { LogEntry } from '../state/event-log.ts';
+import { type RepairState, readRepairState } from '../state/repair-state.ts';
 import { type DecisionJson, evidenceAbout, type Inspection, inspect, toDecisionJson } from './inspection.ts';
 import { formatTime, outputOption, resourceDirs, type Subcommand } from './shared.ts';
 import { readSnapshotFile } from './snapshot.ts';
@@ -149,6 +150,8 @@ interface Why {
   readonly evidence: readonly Evidence[];
   readonly decision: DecisionJson;
   readonly wouldChange: { readonly state: string; readonly decision: string };
+  /** The node's incidents, and problems of repairs that name it. Missing if there are none, or no daemon. */
+  readonly maintenanceDaemon?: readonly string[];
   /** What this host cannot know. */
   readonly gaps: readonly string[];
   /** The latest entries about this node in this host's event log. */
@@ -159,15 +162,29 @@ type WhyResult = { readonly kind: 'ok' | 'unknown-node'; readonly text: string }
 
 const SHOWN_ENTRIES = 6;
 
-function explain(typed: string, inspection: Inspection, output: string): WhyResult {
+function explain(typed: string, inspection: Inspection, output: string, daemon?: RepairState): WhyResult {
   const node = resolveName(typed, inspection.snapshot.ssconf.nodeList);
   if (node === undefined)
     return {
       kind: 'unknown-node',
       text: `The node name "${typed}" is unknown or ambiguous. See: gnt-node list`,
     };
-  const why = makeExplanation(node, inspection);
+  const reports = daemon === undefined ? [] : findReports(daemon, node);
+  const why = {
+    ...makeExplanation(node, inspection),
+    ...(reports.length > 0 && { maintenanceDaemon: reports }),
+  };
   return { kind: 'ok', text: output === 'json' ? `${JSON.stringify(why, null, 2)}\n` : whyText(why) };
+}
+
+function findReports({ incidents, reasons }: RepairState, node: string): readonly string[] {
+  const namesNode = (text: string): boolean => text.split(/\.?(?:[^\w.-]|$)/).includes(node);
+  return [
+    ...incidents
+      .filter((one) => one.node === node)
+      .map(({ uuid, status, text }) => `incident ${uuid}, ${status}: ${text}`),
+    ...reasons.filter(({ text }) => namesNode(text)).map(({ code, text }) => `${code} ${text}`),
+  ];
 }
 
 function makeExplanation(node: string, { snapshot, plan, gaps }: Inspection): Why {
@@ -196,7 +213,17 @@ function makeExplanation(node: string, { snapshot, plan, gaps }: Inspection): Wh
 
 /** Formats the explanation, from the facts to the decision. */
 function whyText(why: Why): string {
-  const { node, state, reasons, evidence, decision, wouldChange, gaps, last } = why;
+  const {
+    node,
+    state,
+    reasons,
+    evidence,
+    decision,
+    wouldChange,
+    maintenanceDaemon: reports,
+    gaps,
+    last,
+  } = why;
   const [decisive, ...remarks] = reasons;
   const width = Math.max(0, ...evidence.map(({ source }) => source.length));
   const facts = evidence.map(
@@ -216,6 +243,9 @@ function whyText(why: Why): string {
     `decision: ${decisionText(decision)}`,
     `  ${decision.text}`,
     `  another decision needs: ${wouldChange.decision}`,
+    ...(reports === undefined
+      ? []
+      : ['', 'the maintenance daemon reports:', ...reports.map((one) => `  ${one}`)]),
     ...(gaps.length === 0 ? [] : ['', 'not known here:', ...gaps.map((gap) => `  ${gap}`)]),
     '',
     "last in this host's event log:",
@@ -263,7 +293,8 @@ export const whyCommand: Subcommand = {
       runDir?: string;
     }>();
     const [node = ''] = command.args;
-    const answer = (inspection: Inspection): WhyResult => explain(node, inspection, output);
+    const daemon = from === undefined ? readRepairState(env) : undefined;
+    const answer = (inspection: Inspection): WhyResult => explain(node, inspection, output, daemon);
     const found = from === undefined ? await inspect(env, dirs) : readSnapshotFile(env, from, answer);
     const result = 'inspection' in found ? answer(found.inspection) : found;
     if (result.kind === 'ok') print(result.text);
