@@ -183,7 +183,9 @@ function findReports({ incidents, reasons }: RepairState, node: string): readonl
     ...incidents
       .filter((one) => one.node === node)
       .map(({ uuid, status, text }) => `incident ${uuid}, ${status}: ${text}`),
-    ...reasons.filter(({ text }) => namesNode(text)).map(({ code, text }) => `${code} ${text}`),
+    ...reasons
+      .filter(({ text }) => namesNode(text) && !incidents.some((one) => one.text === text))
+      .map(({ code, text }) => `${code} ${text}`),
   ];
 }
 

@@ -6,6 +6,7 @@ import {
   fencingConfiguration,
   findDifferences,
   findOtherAgents,
+  keepProperties,
   ROLE_CONFIGURATION,
 } from '../../../src/pacemaker/role-configuration.ts';
 import { parseXml, type XmlElement } from '../../../src/pacemaker/tools.ts';
@@ -74,6 +75,11 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
     assert.deepEqual(planned(facts({ h1: report, h2: report, h3: report })), COMPLETE);
   });
 
+  it('keeps its name when the Ganeti cluster is renamed', () => {
+    const report = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf };
+    assert.deepEqual(planned({ ...facts({ h1: report, h2: report }), clusterName: 'new' }), COMPLETE);
+  });
+
   it('keeps a node that is offline in Ganeti, and adds no other one', () => {
     const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {} }));
     const report = { corosyncConf, resources: 5 };
@@ -85,7 +91,11 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
     const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {}, h3: {} }));
     const report = { corosyncConf, resources: 5 };
     const { commands } = planned(facts({ h1: report, h2: report }));
-    assert.deepEqual(commands.slice(-2), ['corosync-cfgtool -R', 'crm_node --force --remove h3']);
+    assert.deepEqual(commands.slice(-3), [
+      'corosync-cfgtool -R',
+      'crm_node --force --remove h3',
+      'cibadmin --delete --xml-text <primitive id="fence-h3"/>',
+    ]);
   });
 
   it('is started again where it does not run', () => {
@@ -148,6 +158,15 @@ describe('the configuration of Pacemaker', () => {
       'ganeti-node-clone-meta_attributes-notify',
       'order-ganeti-node-clone-ganeti-master-Optional',
     ]);
+  });
+
+  it("keeps the administrator's properties, and names those that differ", async () => {
+    assert.deepEqual(keepProperties(undefined), { xml: ROLE_CONFIGURATION, conflicts: [] });
+    const { xml, conflicts } = keepProperties(
+      await parse(ROLE_CONFIGURATION.replace('value="stop"', 'value="freeze"')),
+    );
+    assert.doesNotMatch(xml, /no-quorum-policy/);
+    assert.match(conflicts.join('\n'), /^Your property no-quorum-policy=freeze stays.* -v stop$/);
   });
 
   it('names our agents that have other ids', async () => {
@@ -213,6 +232,12 @@ describe('a cluster with more nodes than members', () => {
     assert.match(refusal({ ...fresh, nodes }), /candidate cannot be a remote node: h4/);
   });
 
+  it('gets no first remote node while a member cannot get the key', () => {
+    const report = { ...member, connections: [] };
+    const given = small({ h1: report, h2: report, h3: undefined, h4: REMOTE });
+    assert.match(refusal({ ...given, offline: ['h3.lab.test'] }), /^h3.lab.test is offline/);
+  });
+
   it('keeps a remote node although there is room for more members', () => {
     assert.deepEqual(planned(incapable(facts({ ...members, h4: REMOTE }))), COMPLETE);
   });
@@ -227,7 +252,10 @@ describe('a cluster with more nodes than members', () => {
   });
 
   it('forgets a remote node that is not in Ganeti, but only its own', () => {
-    assert.equal(planned(facts(members)).commands.at(-1), 'crm_node --force --remove h4');
+    assert.deepEqual(planned(facts(members)).commands.slice(-2), [
+      'crm_node --force --remove h4',
+      'cibadmin --delete --xml-text <primitive id="fence-h4"/>',
+    ]);
     const h1 = { ...member, connections: [{ name: 'h4', isOwn: false }] };
     assert.deepEqual(planned(facts({ ...members, h1 })), COMPLETE);
   });
