@@ -27,7 +27,7 @@ async function evaluatedBy(world: World, agent: AgentName, action: string): Prom
 
 const HEAVY = /^node_modules\/|^node:(net|tls|https?|http2|dgram|dns|child_process|crypto|worker_threads)$/;
 const NOT_NEEDED =
-  /^src\/(apply|cli|repair)\/|^src\/core\/(?!names|settings)|^src\/agent\/(pass|node|master|promotable|take-over)\.ts$|\/(luxi|luxid|peers|probes)\.ts$/;
+  /^src\/(apply|cli|repair)\/|^src\/core\/(?!names|settings)|^src\/agent\/(pass|node|master|promotable|failover)\.ts$|\/(luxi|luxid|peers|probes)\.ts$/;
 
 for (const agent of ['ganeti-node', 'ganeti-master'] as const) {
   inWorld(
