@@ -37,8 +37,9 @@ export interface LabInstance {
  */
 export async function withBlockStorage(lab: Lab): Promise<void> {
   if (isVagrant) return;
-  const restart =
-    'block-storage; for what in stop start; do /usr/lib/ganeti/daemon-util $what ganeti-noded; done';
+  // As after a boot, noded may not lock its memory: see host/boot.sh.
+  const daemonUtil = 'setpriv --inh-caps=-ipc_lock --bounding-set=-ipc_lock /usr/lib/ganeti/daemon-util';
+  const restart = `block-storage; ulimit -l 64; for what in stop start; do ${daemonUtil} $what ganeti-noded; done`;
   await Promise.all(lab.hosts.map((host) => lab.exec(host, restart)));
   const templates = 'file,sharedfile,diskless,plain,drbd';
   const enable = [`--enabled-disk-templates=${templates}`, `--ipolicy-disk-templates=${templates}`];
