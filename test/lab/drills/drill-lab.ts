@@ -155,13 +155,19 @@ async function troubleOf(lab: Lab): Promise<string | undefined> {
 }
 
 /**
+ * Waits until Pacemaker has nothing to do. If the first result of a monitor is "degraded", Pacemaker 3.0 keeps it as
+ * pending, and `crm_resource --wait` never ends. So an idle controller counts, too.
+ */
+export const SETTLE = `until crm_resource --wait --timeout=3s ||
+  crmadmin --status "$(crmadmin --quiet --dc_lookup)" | grep -q S_IDLE; do sleep 0.2; done`;
+
+/**
  * Cleans up failures, but not while Pacemaker is recovering. The cleanup removes the resource from the executor. A
  * start at that moment fails with "Internal communication failure (No such device)". Afterwards it waits until the
  * failed resources have started again.
  */
 async function forgetFailures(lab: Lab, host: string): Promise<void> {
-  const settle = () =>
-    lab.exec(host, ['crm_resource', '--wait', '--timeout=30'], { check: false, timeoutMs: 40_000 });
+  const settle = () => lab.exec(host, SETTLE, { check: false });
   await settle();
   await lab.exec(host, ['pcs', 'resource', 'cleanup']);
   await settle();

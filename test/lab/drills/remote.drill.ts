@@ -11,7 +11,7 @@ import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
 import { fullName, hostNames } from '../network.ts';
 import { failoverMoments } from '../timeline.ts';
-import { ownFolder } from './drill-lab.ts';
+import { ownFolder, SETTLE } from './drill-lab.ts';
 import { MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const REMOTE = ['h4', 'h5', 'h6'];
@@ -99,7 +99,7 @@ async function bringBack(lab: Lab): Promise<void> {
   await run(lab, 'h6', AFTER_BOOT);
   await run(lab, 'h1', 'crm_resource --cleanup --resource h6');
   await waitForState(lab, 'h6', 'member');
-  await run(lab, 'h1', 'crm_resource --wait && gnt-ha readmit h6');
+  await run(lab, 'h1', `${SETTLE}; gnt-ha readmit h6`);
 }
 
 /** Neither the old fencing nor the lost connection proves anything. */
@@ -119,7 +119,7 @@ async function cutWithoutFencing(lab: Lab): Promise<void> {
 
 /** The worst moment: a member is trying to connect to the dead h6. */
 async function killMaster(lab: Lab): Promise<void> {
-  await run(lab, 'h1', 'crm_resource --wait && crm_resource --cleanup --resource h6');
+  await run(lab, 'h1', `${SETTLE}; crm_resource --cleanup --resource h6`);
   const isTrying = async (): Promise<boolean> =>
     /<resource id="h6" [^>]*"Starting"/.test(await lab.crmMon('h1'));
   await lab.waitFor('an attempt to connect to h6', isTrying, 30_000);
