@@ -1,8 +1,15 @@
 // Generates docs/repair-decisions.md: how an instance is repaired, by disk template and node states.
-import { diagnose, STORAGE, type Storage } from '../src/repair/diagnose.ts';
-import type { BlockReason, StepKind } from '../src/repair/facts.ts';
-import { type RepairInstance, TEMPLATES, type Template } from '../src/repair/facts.ts';
-import type { RepairNodeState } from '../src/repair/load.ts';
+
+import { diagnose, STORAGE } from '../src/repair/diagnose.ts';
+import {
+  type BlockReason,
+  type RepairInstance,
+  type RepairNodeState,
+  type StepKind,
+  TEMPLATES,
+  type Template,
+} from '../src/repair/facts.ts';
+import type { Storage } from '../src/repair/table.ts';
 
 const HEAD = `# What is done for each kind of disk
 

@@ -1,9 +1,10 @@
 // Runs every scenario of test/scenarios on virtual time. Its log must be equal to the reviewed log.
 // `UPDATE_GOLDEN=1` replaces the reviewed logs. Read the differences before you commit them.
+
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { runGntHaInScenario } from '../src/cli/in-scenario.ts';
+import { runGntHaInScenario } from '../src/cli/main.ts';
 import { realFiles } from '../src/env/real.ts';
 import { readScenarioFolder, runScenario } from '../src/simulate/scenario.ts';
 import { settleLog } from './golden-log.ts';

@@ -7,9 +7,14 @@ import { askConfigurations, type CandidateReport } from '../ganeti/confd.ts';
 import { readOwnConfiguration } from '../ganeti/config.ts';
 import { failDeadJob, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { askNodedForMasterName, removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
+import {
+  askNodedForMasterName,
+  type MasterNetwork,
+  removeMasterIpOn,
+  stopMasterDaemonsOn,
+} from '../ganeti/noded.ts';
 import { activateMasterIpAddress } from '../ganeti/opcodes.ts';
-import { type MasterNetwork, queryConfigValues, queryMasterNetwork } from '../ganeti/queries.ts';
+import { queryConfigValues, queryMasterNetwork } from '../ganeti/queries.ts';
 import { readMasterNode, type Ssconf } from '../ganeti/ssconf.ts';
 import { askAllForMaster, masterByNoded } from '../observe/peers.ts';
 import type { EventLog } from '../state/event-log.ts';

@@ -1,4 +1,5 @@
-import { COROSYNC_KEY, type MembershipStep, type SetupFacts } from '../core/setup.ts';
+import { COROSYNC_KEY } from '../core/setup.ts';
+import type { MembershipStep, SetupFacts } from '../core/setup-facts.ts';
 import { isRemoteNow, planRemoteUndo } from '../core/setup-remote.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';

@@ -1,5 +1,6 @@
 import { Command } from 'commander';
-import { assessReadiness, type Readiness, type ReadinessStatus } from '../core/readiness.ts';
+import { assessReadiness, type Readiness } from '../core/readiness.ts';
+import type { ReadinessStatus } from '../core/readiness-finding.ts';
 import { observeReadiness } from '../observe/readiness.ts';
 import { inspect } from './inspection.ts';
 import { formatSection, formatTable, outputOption, resourceDirs, type Subcommand } from './shared.ts';

@@ -22,12 +22,11 @@ import { setProperty } from '../pacemaker/cib.ts';
 import { copyLiveCluster } from '../simulate/live-cluster.ts';
 import { type PredictedStep, predictSteps } from '../simulate/prediction.ts';
 import { SCENARIO_START_MS } from '../simulate/process.ts';
-import { runScenario, type Scenario } from '../simulate/scenario.ts';
+import { type GntHa, runScenario, type Scenario } from '../simulate/scenario.ts';
 import type { ScenarioCommand, SimCluster } from '../simulate/scenario-cluster.ts';
 import { internalErrorIn, type SimHost, type World } from '../simulate/world.ts';
 import { type LogEntry, readEntriesForPass } from '../state/event-log.ts';
 import { readOverrides, UPSTREAM_PAUSE_FILE } from '../state/overrides.ts';
-import { runGntHaInScenario } from './in-scenario.ts';
 
 /** State of the live cluster, as scenario commands that lead to it from a healthy cluster. */
 interface LiveState {
@@ -286,6 +285,7 @@ export async function predict(
   env: Env,
   dataDir: string,
   typed: readonly string[],
+  gntHa: GntHa,
 ): Promise<PredictionResult> {
   const live = await copyLiveCluster(env, dataDir);
   if (live.kind === 'unavailable') return { kind: 'refused', message: live.message };
@@ -313,23 +313,24 @@ export async function predict(
   const facts = { nowMs: env.clock.now(), isAtMs, me, entries, overrides, offlinings, failing };
   const unknown = listUnknownFacts(overrides, me === cluster.master, cluster.master);
   const assumed = [...live.assumed, ...state.assumed, ...unknown];
-  return await runPrediction({ cluster, commands }, { ...facts, down: state.down }, { ...state, assumed });
+  return await runPrediction(
+    { cluster, commands, gntHa },
+    { ...facts, down: state.down },
+    { ...state, assumed },
+  );
 }
 
 /** Runs the scenario, and reports its steps with the times and names of the live cluster. */
 async function runPrediction(
-  { cluster, commands }: Pick<Scenario, 'cluster' | 'commands'>,
+  scenario: Scenario,
   facts: PredictionFacts,
   { pacemakerNames, assumed }: LiveState,
 ): Promise<PredictionResult> {
   const { overrides, failing, isAtMs } = facts;
   let shiftMs = 0;
-  const { simCluster, beganMs, text } = await runScenario(
-    { cluster, commands, gntHa: runGntHaInScenario },
-    (simulated) => {
-      shiftMs = copyFactsToScenario(simulated, facts);
-    },
-  );
+  const { simCluster, beganMs, text } = await runScenario(scenario, (simulated) => {
+    shiftMs = copyFactsToScenario(simulated, facts);
+  });
   const internalError = internalErrorIn(text);
   if (internalError !== undefined)
     return {

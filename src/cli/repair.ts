@@ -9,9 +9,10 @@ import type {
   RepairFacts,
   RepairInstance,
   RepairPlan,
+  RepairRequest,
   RepairType,
 } from '../repair/facts.ts';
-import { observeRepairs, type Refusal, type RepairRequest } from '../repair/pass.ts';
+import { observeRepairs, type Refusal } from '../repair/pass.ts';
 import type { RoundReport, RoundWatcher } from '../repair/round.ts';
 import { type RepairOutcome, readRepairTagState } from '../repair/tags.ts';
 import { describeWait, HEALTH_STATES, OUTCOME_TEXTS, STATE_TEXTS } from '../repair/texts.ts';
@@ -30,7 +31,6 @@ import {
   endedText,
   eventJson,
   eventText,
-  hasNoFailures,
   notSubmittedText,
   policyText,
   printRefusal,
@@ -364,4 +364,9 @@ async function printRound(
 async function queryView(request: RepairRequest, { plan, facts }: RoundReport): Promise<RepairView> {
   const seen = await observeRepairs(request);
   return seen.kind === 'refused' ? repairView(plan, facts) : repairView(seen.plan, seen.facts);
+}
+
+/** A failure from an earlier round counts until an administrator removes its tag. */
+export function hasNoFailures({ counts }: RepairView): boolean {
+  return counts.failed === 0 && counts.unclear === 0;
 }

@@ -12,14 +12,8 @@ import {
   waitForRoles,
 } from '../apply/setup.ts';
 import { resolveName } from '../core/names.ts';
-import {
-  isOwnCluster,
-  isOwnClusterRunning,
-  type Membership,
-  type MembershipStep,
-  planMembership,
-  type SetupFacts,
-} from '../core/setup.ts';
+import { isOwnCluster, isOwnClusterRunning, planMembership } from '../core/setup.ts';
+import type { Membership, MembershipStep, SetupFacts } from '../core/setup-facts.ts';
 import { DEFAULT_MEMBERS, isRemoteNow, planRemoteUndo } from '../core/setup-remote.ts';
 import type { Env } from '../env/env.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { INCIDENT_ACTIONS } from '../core/incidents.ts';
-import { READINESS_STATUSES } from '../core/readiness.ts';
+import { READINESS_STATUSES } from '../core/readiness-finding.ts';
 import { HEALTH_STATES } from '../repair/texts.ts';
 
 /** The JSON output of `gnt-ha`, for other programs. Fields may be added, but never renamed or removed. */

@@ -1,5 +1,6 @@
 import { Command } from 'commander';
 import type { Env } from '../env/env.ts';
+import type { GntHa } from '../simulate/scenario.ts';
 import type { Prediction } from './predict.ts';
 import { type CommandIo, dataDirOption, outputOption, type Subcommand, USAGE_ERROR } from './shared.ts';
 
@@ -28,7 +29,8 @@ interface Options {
   readonly dataDir: string;
 }
 
-export const simulateCommand: Subcommand = {
+/** `gntHa` runs the commands of the administrator in the simulated cluster. */
+export const simulateCommand = (gntHa: GntHa): Subcommand => ({
   describe: () =>
     new Command('simulate')
       .description(
@@ -51,32 +53,40 @@ export const simulateCommand: Subcommand = {
     const { ScenarioError } = await import('../simulate/scenario-cluster.ts');
     try {
       return folder === undefined
-        ? await predictFailure(env, options, io)
-        : await runScenarioFolder(env, folder, io);
+        ? await predictFailure(env, options, io, gntHa)
+        : await runScenarioFolder(env, folder, io, gntHa);
     } catch (error) {
       if (!(error instanceof ScenarioError)) throw error;
       io.warn(`${error.message}\n`);
       return USAGE_ERROR;
     }
   },
-};
+});
 
 /** Runs a scenario folder. Returns 1 if the log differs from the stored log, otherwise 0. */
-async function runScenarioFolder(env: Env, folder: string, { print, warn }: CommandIo): Promise<number> {
-  const { readScenarioFolder } = await import('../simulate/scenario.ts');
-  const { runScenario } = await import('../simulate/scenario.ts');
+async function runScenarioFolder(
+  env: Env,
+  folder: string,
+  { print, warn }: CommandIo,
+  gntHa: GntHa,
+): Promise<number> {
+  const { readScenarioFolder, runScenario } = await import('../simulate/scenario.ts');
   const { story, prose, golden } = readScenarioFolder(env.files, folder);
-  const { runGntHaInScenario } = await import('./in-scenario.ts');
-  const { text } = await runScenario({ ...story, gntHa: runGntHaInScenario });
+  const { text } = await runScenario({ ...story, gntHa });
   print(`${prose.trim()}\n\n${text}`);
   if (golden === undefined || golden === text) return 0;
   warn(`The log differs from ${folder}/log.\n`);
   return 1;
 }
 
-async function predictFailure(env: Env, { fail, output, dataDir }: Options, io: CommandIo): Promise<number> {
+async function predictFailure(
+  env: Env,
+  { fail, output, dataDir }: Options,
+  io: CommandIo,
+  gntHa: GntHa,
+): Promise<number> {
   const { predict } = await import('./predict.ts');
-  const result = await predict(env, dataDir, fail);
+  const result = await predict(env, dataDir, fail, gntHa);
   if (result.kind === 'refused') {
     io.warn(`${result.message} Nothing was simulated.\n`);
     return USAGE_ERROR;

@@ -1,8 +1,9 @@
 import { Command } from 'commander';
 import type { Evidence } from '../core/evidence.ts';
 import type { Incident } from '../core/incidents.ts';
-import { OFFLINE_LIMIT_WINDOW_MS, slotsOf, takenSlots } from '../core/limits.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../core/limits.ts';
 import { pacemakerNameOf } from '../core/names.ts';
+import { slotsOf, takenSlots } from '../core/offline.ts';
 import { activePauses, type Pause, pauseText } from '../core/overrides.ts';
 import type { NodeDecision } from '../core/plan.ts';
 import type { GanetiFacts, Snapshot } from '../core/snapshot.ts';

@@ -1,9 +1,8 @@
-import type { Policy, PolicySource } from '../repair/facts.ts';
-import type { NotSubmitted, Refusal, Submitted } from '../repair/pass.ts';
+import type { NotSubmitted, Policy, PolicySource, Submitted } from '../repair/facts.ts';
+import type { Refusal } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';
 import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../repair/texts.ts';
 import type { LogEntry } from '../state/event-log.ts';
-import type { RepairView } from './repair.ts';
 import { type CommandIo, formatTime } from './shared.ts';
 
 /** Whether the event log entry concerns this node or this instance. */
@@ -59,11 +58,6 @@ export function entryText(entry: LogEntry): string {
 
 /** Not 64: cron jobs that were written for harep only know the exit codes 0, 1 and 2. */
 export const REPAIR_USAGE_ERROR = 2;
-
-/** A failure from an earlier round counts until an administrator removes its tag. */
-export function hasNoFailures({ counts }: RepairView): boolean {
-  return counts.failed === 0 && counts.unclear === 0;
-}
 
 /** Prints why nothing was done, and returns the exit code. */
 export function printRefusal({ code, text, usage }: Refusal, io: CommandIo): number {

@@ -1,10 +1,5 @@
 import type { EventLog, LogEntry } from '../state/event-log.ts';
-import type { OfflineDecision, OfflineInput } from './offline.ts';
-
-/** How many nodes may be marked offline within `OFFLINE_LIMIT_WINDOW_MS`: a number, or a fraction of all nodes. */
-export type OfflineLimit =
-  | { readonly kind: 'count'; readonly count: number }
-  | { readonly kind: 'fraction'; readonly numerator: number; readonly denominator: number };
+import type { OfflineLimit } from './settings.ts';
 
 /**
  * A sliding window. Failures further apart are separate events, because an administrator had time to look at the
@@ -73,13 +68,18 @@ export function cooldownEnd(
   return Math.abs(nowMs - massFailure.atMs) < cooldownMs ? massFailure.atMs + cooldownMs : undefined;
 }
 
+/** What counts here of the decision about a node. */
+type Decision =
+  | { readonly kind: 'blocked'; readonly node: string; readonly rule: string }
+  | { readonly kind: 'offline' | 'nothing' };
+
 /**
  * Returns the state after a pass with these decisions. A mass failure starts only if all slots were in use before the
  * pass (`full`). Until then the allowed nodes must still be marked, even if a job failed or luxid did not answer.
  */
 export function nextMassFailure(
   before: MassFailure,
-  decisions: readonly OfflineDecision[],
+  decisions: readonly Decision[],
   full: boolean,
   nowMs: number,
 ): MassFailure {
@@ -89,22 +89,6 @@ export function nextMassFailure(
   if (blocked(['pause', 'pause-unknown', 'no-quorum'])) return before;
   if (blocked(['limit'])) return before.kind === 'on' || full ? { kind: 'on' } : before;
   return before.kind === 'on' ? { kind: 'over', atMs: nowMs } : before;
-}
-
-/** Whether all slots are in use. False if the administrator allows no slots at all. */
-export function isLimitReached(input: OfflineInput): boolean {
-  const slots = slotsOf(input);
-  return slots > 0 && takenSlots(input).length >= slots;
-}
-
-export function slotsOf({ limit, knownNodes }: OfflineInput): number {
-  return offlineSlots(limit, new Set(knownNodes).size);
-}
-
-/** Returns the nodes that are offline, and those with an offline job that has not succeeded yet. */
-export function takenSlots(input: OfflineInput): readonly string[] {
-  const onTheWay = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
-  return usedSlots(input.recentOfflinings, onTheWay, input.nowMs);
 }
 
 /**
@@ -124,7 +108,7 @@ export function massFailureIn(entries: readonly LogEntry[]): MassFailure {
  * new mass failure must not stop them.
  */
 export function logMassFailure(
-  decisions: readonly OfflineDecision[],
+  decisions: readonly Decision[],
   full: boolean,
   nowMs: number,
   eventLog: EventLog,

@@ -13,12 +13,12 @@ import {
   massFailureIn,
   OFFLINE_LIMIT_WINDOW_MS,
   type OfflineEvent,
-  type OfflineLimit,
-  slotsOf,
-  takenSlots,
+  offlineSlots,
+  usedSlots,
 } from './limits.ts';
 import type { ObservedNodeState } from './node-state.ts';
 import { activePauses, nodesWithLiftedLimit, type Overrides, pauseText, timeOfDay } from './overrides.ts';
+import type { OfflineLimit } from './settings.ts';
 import { hasQuorum, type Snapshot } from './snapshot.ts';
 
 /**
@@ -380,4 +380,20 @@ function offlinedByPreviousMaster(snapshot: Snapshot): readonly OfflineEvent[] {
       source === 'own-memory' ? [{ node, atMs }] : [],
     ),
   );
+}
+
+/** Whether all slots are in use. False if the administrator allows no slots at all. */
+export function isLimitReached(input: OfflineInput): boolean {
+  const slots = slotsOf(input);
+  return slots > 0 && takenSlots(input).length >= slots;
+}
+
+export function slotsOf({ limit, knownNodes }: OfflineInput): number {
+  return offlineSlots(limit, new Set(knownNodes).size);
+}
+
+/** Returns the nodes that are offline, and those with an offline job that has not succeeded yet. */
+export function takenSlots(input: OfflineInput): readonly string[] {
+  const onTheWay = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
+  return usedSlots(input.recentOfflinings, onTheWay, input.nowMs);
 }

@@ -3,12 +3,14 @@ import type { FencingReport } from '../pacemaker/fencing.ts';
 import type { DeviceSetup, PacemakerSetup } from '../pacemaker/setup.ts';
 import { isSameNode } from './names.ts';
 import { formatMinute } from './overrides.ts';
-import type { Finding, Question, ReadinessFacts } from './readiness.ts';
 import {
   CONFIGURATION_UNREADABLE,
+  type Finding,
   failed,
   ok,
   pacemakerSilent,
+  type Question,
+  type ReadinessFacts,
   unknown,
   warning,
 } from './readiness-finding.ts';

@@ -1,6 +1,15 @@
 import type { NodeReport } from '../ganeti/noded.ts';
-import type { Answer, Finding, MasterFacts, Question, ReadinessFacts } from './readiness.ts';
-import { failed, ok, unknown, warning } from './readiness-finding.ts';
+import {
+  type Answer,
+  type Finding,
+  failed,
+  type MasterFacts,
+  ok,
+  type Question,
+  type ReadinessFacts,
+  unknown,
+  warning,
+} from './readiness-finding.ts';
 
 /** Would Ganeti accept the jobs after a failure, and have room for the instances? */
 export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {

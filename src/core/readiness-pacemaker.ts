@@ -2,12 +2,14 @@ import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import type { AgentSetup } from '../pacemaker/setup.ts';
 import { pacemakerNameOf } from './names.ts';
 import { pauseReason } from './overrides.ts';
-import type { Finding, Question, ReadinessFacts } from './readiness.ts';
 import {
   CONFIGURATION_UNREADABLE,
+  type Finding,
   failed,
   ok,
   pacemakerSilent,
+  type Question,
+  type ReadinessFacts,
   unknown,
   warning,
 } from './readiness-finding.ts';

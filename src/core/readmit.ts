@@ -5,7 +5,7 @@ import { conditionSinceMs, isFullMember, isHealthy } from './members.ts';
 import { pacemakerNameOf } from './names.ts';
 import type { ObservedNodeState } from './node-state.ts';
 import { pauseReason } from './overrides.ts';
-import { hasQuorum, isInMaintenanceMode, type Snapshot } from './snapshot.ts';
+import { hasQuorum, isInMaintenanceMode, type NodeCheck, type Snapshot } from './snapshot.ts';
 
 /** The rule that decides whether a node that has rejoined stays offline in Ganeti. */
 export type ReadmitRule =
@@ -118,25 +118,6 @@ function hasFailedReadmit({ entries }: Snapshot, node: string): boolean {
       entry.what === 'readmit' &&
       entry.outcome === 'failed',
   );
-}
-
-/** What a rejoined node and Ganeti answered before the node is set online. */
-export interface NodeCheck {
-  /** Ganeti's name. */
-  readonly node: string;
-  /** What noded on the node answered. */
-  readonly daemons:
-    | {
-        readonly kind: 'answered';
-        /** How far the node's clock differs from this host's clock, in milliseconds. */
-        readonly clockMs: number;
-        /** Instances that run on the node. */
-        readonly running: readonly string[];
-      }
-    | { readonly kind: 'failed'; readonly message: string };
-  readonly confd: boolean;
-  /** The primary node of each instance. Instances that Ganeti does not know are not included. */
-  readonly primaries: ReadonlyMap<string, string>;
 }
 
 /** Why the node cannot be set online now, and what to do about it. */

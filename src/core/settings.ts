@@ -1,5 +1,4 @@
 import type { Parameters } from '../ocf/call.ts';
-import type { OfflineLimit } from './limits.ts';
 
 /** As long as the window of the offline limit, so that an administrator can look at the mass failure first. */
 const DEFAULT_COOLDOWN_MS = 600_000;
@@ -211,6 +210,11 @@ export function describeUnusedTag(tag: string, why: string): string {
 function removalAdvice(tag: string): string {
   return `Remove it: gnt-cluster remove-tags ${tag}`;
 }
+
+/** How many nodes may be marked offline within `OFFLINE_LIMIT_WINDOW_MS`: a number, or a fraction of all nodes. */
+export type OfflineLimit =
+  | { readonly kind: 'count'; readonly count: number }
+  | { readonly kind: 'fraction'; readonly numerator: number; readonly denominator: number };
 
 /** The settings of a pass. Parameters override tags, and tags override defaults. */
 export interface Settings {

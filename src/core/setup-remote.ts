@@ -1,5 +1,5 @@
 import { isSameNode, resolveName } from './names.ts';
-import type { MembershipStep, SetupFacts, SetupNode } from './setup.ts';
+import type { MembershipStep, SetupFacts, SetupNode } from './setup-facts.ts';
 
 /** Corosync needs longer to notice a failure with each member. Further nodes become Pacemaker Remote nodes. */
 export const DEFAULT_MEMBERS = 16;

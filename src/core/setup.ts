@@ -1,3 +1,4 @@
+import type { HostReport, Membership, MembershipStep, SetupFacts, SetupNode } from './setup-facts.ts';
 import {
   chooseRemoteNodes,
   findMemberWithoutKey,
@@ -14,69 +15,6 @@ import {
 
 /** The first line of a corosync.conf that `gnt-ha setup` wrote. Only such a file is changed later. */
 const HEADER = '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
-
-/** What a node reports about itself. */
-export interface HostReport {
-  /** Version of ganeti-ha there. */
-  readonly version: string;
-  /** `uname -n`. Pacemaker knows the node by this name. */
-  readonly hostname: string;
-  /** The text of corosync.conf. Empty if there is none. */
-  readonly corosyncConf: string;
-  /** How many resources Pacemaker has. */
-  readonly resources: number;
-  /** Pacemaker or Pacemaker Remote runs. */
-  readonly isRunning: boolean;
-  /** Pacemaker is installed. */
-  readonly canBeMember: boolean;
-  /** Pacemaker Remote is installed. */
-  readonly canBeRemote: boolean;
-  /** Shows whether two nodes have the same key for Pacemaker Remote. Empty if there is none. */
-  readonly remoteKeyHash: string;
-  /** The remote nodes in Pacemaker's configuration. `isOwn`: `gnt-ha setup` added the node. */
-  readonly connections: readonly { readonly name: string; readonly isOwn: boolean }[];
-}
-
-export interface SetupNode {
-  /** Ganeti's name. */
-  readonly name: string;
-  /** One address for each network: Ganeti's primary address, and the secondary one if it differs. */
-  readonly addresses: readonly string[];
-  readonly isCandidate: boolean;
-  readonly isMasterCapable: boolean;
-  /** `gnt-ha setup` has taken this flag from the node. */
-  readonly wasMasterCapable: boolean;
-  /** Undefined: the node is offline in Ganeti, or `gnt-ha` could not be run there. */
-  readonly report: HostReport | undefined;
-}
-
-export interface SetupFacts {
-  readonly clusterName: string;
-  /** Ganeti's name of the master, where setup runs. */
-  readonly self: string;
-  readonly nodes: readonly SetupNode[];
-  /** Ganeti's names. Nothing can be done on these nodes now. */
-  readonly offline: readonly string[];
-  readonly hasSystemd: boolean;
-  /** Nodes beyond this number become remote nodes. */
-  readonly maxMembers: number;
-}
-
-/** What has to be done so that all nodes are in one Pacemaker cluster. */
-export type Membership =
-  /** An administrator has to do something first. */
-  | { readonly kind: 'refused'; readonly text: string }
-  /** Without steps: nothing has to be done. `remote`: the nodes that need a connection from a member. */
-  | {
-      readonly kind: 'planned';
-      readonly steps: readonly MembershipStep[];
-      readonly remote: readonly SetupNode[];
-    };
-
-/** Runs on the master. `gnt-cluster` reaches the other nodes. Each step may be repeated. */
-export type MembershipStep =
-  | { readonly text: string; readonly program: string; readonly args: readonly string[] }
-  | { readonly text: string; readonly file: string; readonly content: string };
 
 /**
  * Decides how to make one Pacemaker cluster of all nodes. A cluster that an administrator made is used as it is. Debian

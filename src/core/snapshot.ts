@@ -8,7 +8,6 @@ import type { ConditionRecord } from './members.ts';
 import type { NameMap } from './names.ts';
 import type { NodeStateName, ObservedNodeState } from './node-state.ts';
 import type { Overrides } from './overrides.ts';
-import type { NodeCheck } from './readmit.ts';
 import type { Settings } from './settings.ts';
 
 /** The cluster at one moment: Pacemaker's answer, and the resulting state of each Ganeti node. */
@@ -43,6 +42,25 @@ export interface NetworkAnswer {
   readonly what: string;
   /** Milliseconds since the epoch. */
   readonly atMs: number;
+}
+
+/** What a rejoined node and Ganeti answered before the node is set online. */
+export interface NodeCheck {
+  /** Ganeti's name. */
+  readonly node: string;
+  /** What noded on the node answered. */
+  readonly daemons:
+    | {
+        readonly kind: 'answered';
+        /** How far the node's clock differs from this host's clock, in milliseconds. */
+        readonly clockMs: number;
+        /** Instances that run on the node. */
+        readonly running: readonly string[];
+      }
+    | { readonly kind: 'failed'; readonly message: string };
+  readonly confd: boolean;
+  /** The primary node of each instance. Instances that Ganeti does not know are not included. */
+  readonly primaries: ReadonlyMap<string, string>;
 }
 
 /**

@@ -1,11 +1,26 @@
 import * as v from 'valibot';
 import type { Env, NetResult } from '../env/env.ts';
 import { asciiJson, parseJson } from './json.ts';
-import type { Hypervisors, MasterNetwork } from './queries.ts';
 
 export const NODED_PORT = 1811;
 
 type HttpAnswer = NetResult<{ readonly status: number; readonly body: string }>;
+
+/** What noded needs to know to list the instances of its node. */
+export interface Hypervisors {
+  readonly enabled: readonly string[];
+  /** The cluster's parameters for each hypervisor, in Ganeti's form. */
+  readonly parameters: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
+}
+
+/** The settings of the master IP, in the form that noded expects (lib/objects.py, MasterNetworkParameters). */
+export interface MasterNetwork {
+  readonly netdev: string;
+  readonly netmask: number;
+  /** Linux's number for AF_INET or AF_INET6. */
+  readonly ip_family: number;
+  readonly externalScript: boolean;
+}
 
 /**
  * Calls a function of noded on a node. It uses the client certificate of Ganeti's own daemons. Without a certificate,

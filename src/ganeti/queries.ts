@@ -2,6 +2,7 @@ import * as v from 'valibot';
 import { type OwnershipTags, readOwnershipTags } from './config.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
 import { query, rowValues } from './luxi-table.ts';
+import type { Hypervisors, MasterNetwork } from './noded.ts';
 
 const JOB_SLOTS = v.object({ max_running_jobs: v.number() });
 
@@ -269,13 +270,6 @@ export async function queryPrimaries(call: LuxiCall): Promise<ReadonlyMap<string
   );
 }
 
-/** What noded needs to know to list the instances of its node. */
-export interface Hypervisors {
-  readonly enabled: readonly string[];
-  /** The cluster's parameters for each hypervisor, in Ganeti's form. */
-  readonly parameters: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
-}
-
 const HYPERVISOR_INFO = v.object({
   enabled_hypervisors: v.array(v.string()),
   hvparams: v.record(v.string(), v.record(v.string(), v.unknown())),
@@ -285,15 +279,6 @@ const HYPERVISOR_INFO = v.object({
 export async function queryHypervisors(call: LuxiCall): Promise<Hypervisors> {
   const info = parseAnswer('QueryClusterInfo', HYPERVISOR_INFO, await call('QueryClusterInfo', []));
   return { enabled: info.enabled_hypervisors, parameters: info.hvparams };
-}
-
-/** The settings of the master IP, in the form that noded expects (lib/objects.py, MasterNetworkParameters). */
-export interface MasterNetwork {
-  readonly netdev: string;
-  readonly netmask: number;
-  /** Linux's number for AF_INET or AF_INET6. */
-  readonly ip_family: number;
-  readonly externalScript: boolean;
 }
 
 const MASTER_NETWORK_INFO = v.object({

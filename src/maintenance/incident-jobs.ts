@@ -14,7 +14,7 @@ import {
 } from '../ganeti/opcodes.ts';
 import { queryCandidatePoolSize, queryNodes } from '../ganeti/queries.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import type { RepairSnapshot } from '../repair/pass.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
 import type { FaultSummary } from '../repair/summary.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { decideIncidents, type IncidentStep, type NodeDecision } from './incidents.ts';

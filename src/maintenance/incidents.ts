@@ -12,7 +12,7 @@ import {
   readIncidentTags,
 } from '../core/incidents.ts';
 import type { InstancePlan, RepairNode } from '../repair/facts.ts';
-import type { RepairSnapshot } from '../repair/pass.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
 
 /** The answer of a node about the repair command of an incident. */
 export type CommandState =

@@ -1,7 +1,7 @@
 import type { IncidentStatus } from '../core/incidents.ts';
-import { cooldownEnd, slotsOf, takenSlots } from '../core/limits.ts';
+import { cooldownEnd } from '../core/limits.ts';
 import { pacemakerNameOf } from '../core/names.ts';
-import { codeOfBlocker } from '../core/offline.ts';
+import { codeOfBlocker, slotsOf, takenSlots } from '../core/offline.ts';
 import { activePauses, type Pause } from '../core/overrides.ts';
 import { findLastFencing } from '../core/readiness-fencing.ts';
 import { areMastersSame, successorsOf } from '../core/successors.ts';

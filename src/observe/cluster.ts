@@ -1,17 +1,24 @@
 import { collectEvidence } from '../core/evidence.ts';
 import { addObservation, markAnswered, type Observations, parseObservations } from '../core/fencing-proof.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../core/limits.ts';
+import {
+  type ConditionRecord,
+  findDeparture,
+  isHealthy,
+  type NodeCondition,
+  updateConditions,
+} from '../core/members.ts';
 import { mapNames, type NameMap, toListedSpelling } from '../core/names.ts';
-import { determineNodeStates } from '../core/node-state.ts';
+import { determineNodeStates, type ObservedNodeState } from '../core/node-state.ts';
 import type { ClusterSnapshot } from '../core/snapshot.ts';
 import type { Env } from '../env/env.ts';
-import { CLOCK_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK } from '../env/paths.ts';
+import { CLOCK_FILE, HEALTHY_SINCE_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK } from '../env/paths.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { readSimulations, type Simulations } from '../ocf/simulation.ts';
 import { type ClusterAnswer, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { corosyncMembers, ringSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
-import { hasFields, isNumber, readStateFile } from '../state/state-file.ts';
+import { hasFields, isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
 
 /** How long to wait for the lock. The work under it takes a few milliseconds. */
 const OBSERVATIONS_LOCK_TIMEOUT_MS = 1_000;
@@ -209,4 +216,38 @@ export function isStillValid(
 ): boolean {
   if (hasRemoteNodes(answer)) return false;
   return env.clock.monotonic() - observedMs < maxAgeMs && ring !== undefined && ring === ringSequence(env);
+}
+
+/** Updates and stores since when each node has been healthy or stopped. */
+export function recordHealthySince(env: Env, states: readonly ObservedNodeState[]): ConditionRecord {
+  const kept = computeHealthySince(env, states);
+  const written = env.files.write(HEALTHY_SINCE_FILE, JSON.stringify(kept));
+  if (written.kind === 'failed') {
+    env.log('warning', `how long nodes have been healthy could not be saved: ${written.message}`);
+  }
+  return kept;
+}
+
+/** Like `recordHealthySince`, but stores nothing. For commands of administrators. */
+export function computeHealthySince(env: Env, states: readonly ObservedNodeState[]): ConditionRecord {
+  const conditions = new Map<string, NodeCondition>();
+  for (const state of states) {
+    if (isHealthy(state)) conditions.set(state.node, 'healthy');
+    else if (findDeparture(state, false).kind === 'stopped') conditions.set(state.node, 'stopped');
+  }
+  return updateConditions(readConditions(env), conditions, ringSequence(env), env.clock.now());
+}
+
+/** The file may be damaged or written by an older version. Then the time starts again. */
+function readConditions(env: Env): ConditionRecord | undefined {
+  return readStateFile<ConditionRecord>(env, HEALTHY_SINCE_FILE, {
+    atMs: isNumber,
+    ring: isOptional(isNumber),
+    nodes: (nodes) => isObject(nodes) && Object.values({ ...(nodes as object) }).every(isConditionEntry),
+  });
+}
+
+function isConditionEntry(entry: unknown): boolean {
+  const isCondition = (value: unknown): boolean => value === 'healthy' || value === 'stopped';
+  return hasFields(entry, { sinceMs: isNumber, condition: isCondition });
 }

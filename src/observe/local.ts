@@ -8,8 +8,7 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { Parameters } from '../ocf/call.ts';
 import { readEntriesForPass } from '../state/event-log.ts';
 import { readOverrides, UPSTREAM_PAUSE_FILE } from '../state/overrides.ts';
-import { clockSetForward, observeForCommand } from './cluster.ts';
-import { computeHealthySince } from './conditions.ts';
+import { clockSetForward, computeHealthySince, observeForCommand } from './cluster.ts';
 import { queryGanetiFacts } from './luxid.ts';
 import { findOwnName } from './self.ts';
 

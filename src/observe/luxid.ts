@@ -1,5 +1,4 @@
-import type { NodeCheck } from '../core/readmit.ts';
-import type { GanetiFacts } from '../core/snapshot.ts';
+import type { GanetiFacts, NodeCheck } from '../core/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { pingConfd } from '../ganeti/confd.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';

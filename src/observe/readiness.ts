@@ -1,6 +1,6 @@
-import type { Answer, MasterFacts, ReadinessFacts } from '../core/readiness.ts';
+import { X509Certificate } from 'node:crypto';
+import type { Answer, MasterFacts, ReadinessFacts } from '../core/readiness-finding.ts';
 import type { Env } from '../env/env.ts';
-import { readCertificateEnds } from '../ganeti/certificates.ts';
 import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { askNodeReport, fileSizeOn, type NodeReport } from '../ganeti/noded.ts';
 import { queryDrbdOptions, queryJobSlots } from '../ganeti/queries.ts';
@@ -124,4 +124,29 @@ async function countNodesWithoutRoom(env: Env): Promise<Answer<number>> {
   if (outcome.kind === 'not-found') return toUnknown({ message: 'hcheck is not installed' });
   const error = 'stderr' in outcome ? /^Error: (.+)$/m.exec(outcome.stderr)?.[1] : undefined;
   return toUnknown({ message: `hcheck: ${error ?? describeOutcome(outcome)}` });
+}
+
+/** Certificates that all nodes share. Each node also has a `client.pem`, see `askNodeReport`. */
+const SHARED = ['server.pem', 'rapi.pem'] as const;
+
+/** Returns when each of the cluster's certificates ends, in milliseconds since the epoch. */
+export function readCertificateEnds(
+  env: Pick<Env, 'files'>,
+  dataDir: string,
+): readonly { readonly file: string; readonly endsMs: number | undefined }[] {
+  return SHARED.map((name) => {
+    const file = `${dataDir}/${name}`;
+    const read = env.files.read(file);
+    return { file, endsMs: read.kind === 'text' ? endOf(read.text) : undefined };
+  });
+}
+
+/** Undefined if the text has no certificate. */
+function endOf(pem: string): number | undefined {
+  try {
+    const ms = Date.parse(new X509Certificate(pem).validTo);
+    return Number.isNaN(ms) ? undefined : ms;
+  } catch {
+    return undefined;
+  }
 }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
-import type { HostReport, SetupFacts, SetupNode } from '../core/setup.ts';
+import type { HostReport, SetupFacts, SetupNode } from '../core/setup-facts.ts';
 import { REMOTE_KEY, WAS_CAPABLE_TAG } from '../core/setup-remote.ts';
 import type { Env } from '../env/env.ts';
 import { parseJson } from '../ganeti/json.ts';

@@ -1,12 +1,20 @@
 import { findEvacuation } from '../core/incidents.ts';
 import { isInMaintenance, rehearsalTag } from '../core/maintenance.ts';
-import type { BlockReason, Diagnosis, RepairFacts, RepairInstance, RepairNode, Template } from './facts.ts';
-import type { RepairNodeState } from './load.ts';
+import type {
+  BlockReason,
+  Diagnosis,
+  RepairFacts,
+  RepairInstance,
+  RepairNode,
+  RepairNodeState,
+  Template,
+} from './facts.ts';
 import {
   HOST_STATUS,
   type HostStatus,
   MIRRORED,
   ON_ONE_NODE,
+  type Storage,
   type TableOutcome,
   UNKNOWN_TEMPLATE,
 } from './table.ts';
@@ -24,15 +32,6 @@ export function groupOnlineNodes(nodes: RepairFacts['nodes']): OnlineNodes {
 export function hasOtherOnlineNode(onlineNodes: OnlineNodes, { name, group }: RepairNode): boolean {
   return onlineNodes.get(group)?.some((other) => other !== name) ?? false;
 }
-
-/** Where the data of an instance is. This decides how the instance can be repaired. */
-export type Storage =
-  /** On both of its nodes (DRBD). */
-  | 'mirrored'
-  /** On storage that all nodes can use, or there is no disk. */
-  | 'shared'
-  /** Only on its primary node. */
-  | 'local';
 
 export const STORAGE = {
   drbd: 'mirrored',

@@ -1,5 +1,5 @@
+import type { Env } from '../env/env.ts';
 import type { ConfiguredInstance, InstanceJob } from '../ganeti/instances.ts';
-import type { RepairNodeState } from './load.ts';
 
 /** The kinds of repair in order of risk (Ganeti's Types.hs:410). Each kind allows those before it as well. */
 export const REPAIR_TYPES = ['fix-storage', 'migrate', 'failover', 'reinstall'] as const;
@@ -49,6 +49,21 @@ export interface RepairGroup {
   readonly name: string;
   readonly tags: readonly string[];
 }
+
+/**
+ * State of a node for repairs. `offline`: offline in Ganeti, and no sign that it runs. `offline-running`: offline in
+ * Ganeti, but it runs. `unknown`: it may run or not.
+ */
+export const REPAIR_NODE_STATES = [
+  'online',
+  'drained',
+  'offline',
+  'not-vm-capable',
+  'offline-running',
+  'unknown',
+] as const;
+
+export type RepairNodeState = (typeof REPAIR_NODE_STATES)[number];
 
 export interface RepairNode {
   readonly name: string;
@@ -238,4 +253,48 @@ export interface RepairPlan {
   readonly expired: readonly { readonly on: PolicySource; readonly tag: string }[];
   /** One sentence for each tag that cannot be read or has no effect. */
   readonly warnings: readonly string[];
+}
+
+/** The options of a repair pass. */
+export interface RepairRequest {
+  readonly env: Env;
+  readonly dataDir: string;
+  /** Path of luxid's socket, see `luxiSocket`. */
+  readonly socket: string;
+  /** What started the pass, for the event log: `repair`, `monitor` … */
+  readonly trigger: string;
+  /**
+   * Selects the instances of the pass from the names of all instances. If it returns a string, that is an error
+   * message, and nothing is done.
+   */
+  readonly select?: (names: readonly string[]) => readonly string[] | string;
+  /** The operator's text for Ganeti's reason trail. */
+  readonly reason?: string;
+  /** How long each repair job waits before its first step, as with harep. */
+  readonly delaySeconds?: number;
+  /** What proves that a node is down. This agent parameter overrides the cluster tag. */
+  readonly evidence?: 'fenced' | 'lost' | undefined;
+  /** Jobs of the previous pass that change tags. Their changes may not be visible yet. */
+  readonly tagJobs?: readonly number[];
+  /** Jobs that mark nodes offline. Key: node name. Repairs can be submitted before these jobs end. */
+  readonly offlining?: ReadonlyMap<string, number>;
+  /**
+   * No person started this pass. Then it repairs nothing in maintenance mode. Also, a reinstallation waits for a node
+   * that may come back with the data.
+   */
+  readonly unattended?: true;
+}
+
+/** A submitted job. It only changes tags, or it does a repair step and changes the tags for it. */
+export interface Submitted {
+  readonly what: 'tags' | 'step';
+  readonly on: PolicySource;
+  readonly job: number;
+  readonly step?: StepKind;
+}
+
+export interface NotSubmitted extends Omit<Submitted, 'job'> {
+  readonly text: string;
+  /** False: luxid did not confirm the job, so it may exist. The next pass finds it by its reason. */
+  readonly known: boolean;
 }

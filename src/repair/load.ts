@@ -29,27 +29,13 @@ import {
   type RepairInstance,
   type RepairJob,
   type RepairNode,
+  type RepairNodeState,
   type RepairPlan,
+  type RepairRequest,
   type StepKind,
   TEMPLATES,
 } from './facts.ts';
-import type { RepairRequest } from './pass.ts';
 import { keepFreeSlots, limitsFromTags, readRepairTagState } from './tags.ts';
-
-/**
- * State of a node for repairs. `offline`: offline in Ganeti, and no sign that it runs. `offline-running`: offline in
- * Ganeti, but it runs. `unknown`: it may run or not.
- */
-export const REPAIR_NODE_STATES = [
-  'online',
-  'drained',
-  'offline',
-  'not-vm-capable',
-  'offline-running',
-  'unknown',
-] as const;
-
-export type RepairNodeState = (typeof REPAIR_NODE_STATES)[number];
 
 /**
  * `down`: fencing is confirmed. `running`: a member in Pacemaker, or it answers on the network. `silent`: it does not
@@ -81,6 +67,14 @@ interface Preconditions {
   readonly stopped: string | undefined;
   /** Not even tags may be written, because another part of the cluster may have the real master. */
   readonly frozen: boolean;
+}
+
+/** The state of all repairs, and what a pass would do now. */
+export interface RepairSnapshot extends Omit<Loaded, 'unreadable'> {
+  readonly kind: 'done';
+  readonly plan: RepairPlan;
+  /** False if luxid described an instance incompletely. It is missing in `facts`. */
+  readonly isComplete: boolean;
 }
 
 /**

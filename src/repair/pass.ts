@@ -7,42 +7,19 @@ import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
 import { appendEvents, type LogEntry, type LogEvent, readEntriesSince } from '../state/event-log.ts';
 import { withLock } from '../state/lock.ts';
-import type { InstancePlan, PolicySource, RepairPlan, StepKind, WaitReason } from './facts.ts';
-import { checkPreconditions, type Loaded, loadFacts, loadFreeResources } from './load.ts';
+import type {
+  InstancePlan,
+  NotSubmitted,
+  RepairPlan,
+  RepairRequest,
+  Submitted,
+  WaitReason,
+} from './facts.ts';
+import { checkPreconditions, loadFacts, loadFreeResources, type RepairSnapshot } from './load.ts';
 import { needsFreeResources, planAhead } from './plan.ts';
 import { cancelObsoleteJobs, findTagFailures, type PassAttempt, submitPlan } from './submit.ts';
 import { readTag } from './tags.ts';
 import { isRepairRequested, selectReason } from './texts.ts';
-
-/** The options of a repair pass. */
-export interface RepairRequest {
-  readonly env: Env;
-  readonly dataDir: string;
-  /** Path of luxid's socket, see `luxiSocket`. */
-  readonly socket: string;
-  /** What started the pass, for the event log: `repair`, `monitor` … */
-  readonly trigger: string;
-  /**
-   * Selects the instances of the pass from the names of all instances. If it returns a string, that is an error
-   * message, and nothing is done.
-   */
-  readonly select?: (names: readonly string[]) => readonly string[] | string;
-  /** The operator's text for Ganeti's reason trail. */
-  readonly reason?: string;
-  /** How long each repair job waits before its first step, as with harep. */
-  readonly delaySeconds?: number;
-  /** What proves that a node is down. This agent parameter overrides the cluster tag. */
-  readonly evidence?: 'fenced' | 'lost' | undefined;
-  /** Jobs of the previous pass that change tags. Their changes may not be visible yet. */
-  readonly tagJobs?: readonly number[];
-  /** Jobs that mark nodes offline. Key: node name. Repairs can be submitted before these jobs end. */
-  readonly offlining?: ReadonlyMap<string, number>;
-  /**
-   * No person started this pass. Then it repairs nothing in maintenance mode. Also, a reinstallation waits for a node
-   * that may come back with the data.
-   */
-  readonly unattended?: true;
-}
 
 /** Nothing was done, and why. */
 export interface Refusal {
@@ -69,14 +46,6 @@ function onlySelected(plan: RepairPlan, chosen: ReadonlySet<string>): RepairPlan
     healthy: chosen.size - instances.length,
     expired: plan.expired.filter(({ on: { object, name } }) => object === 'instance' && chosen.has(name)),
   };
-}
-
-/** The state of all repairs, and what a pass would do now. */
-export interface RepairSnapshot extends Omit<Loaded, 'unreadable'> {
-  readonly kind: 'done';
-  readonly plan: RepairPlan;
-  /** False if luxid described an instance incompletely. It is missing in `facts`. */
-  readonly isComplete: boolean;
 }
 
 const CONNECT_TIMEOUT_MS = 5_000;
@@ -278,20 +247,6 @@ function isSame(entry: LogEntry, { rule, instances, count }: BlockedEvent): bool
     entry.count === count &&
     entry.instances.join() === instances.join()
   );
-}
-
-/** A submitted job. It only changes tags, or it does a repair step and changes the tags for it. */
-export interface Submitted {
-  readonly what: 'tags' | 'step';
-  readonly on: PolicySource;
-  readonly job: number;
-  readonly step?: StepKind;
-}
-
-export interface NotSubmitted extends Omit<Submitted, 'job'> {
-  readonly text: string;
-  /** False: luxid did not confirm the job, so it may exist. The next pass finds it by its reason. */
-  readonly known: boolean;
 }
 
 export interface RepairPassReport extends RepairSnapshot {

@@ -1,15 +1,8 @@
 import { type JobOutcome, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
-import type { PolicySource, RepairJob } from './facts.ts';
+import type { NotSubmitted, PolicySource, RepairJob, RepairRequest, Submitted } from './facts.ts';
 import { CONFIG_RELOAD_MS } from './load.ts';
-import {
-  type NotSubmitted,
-  type Refusal,
-  type RepairPassReport,
-  type RepairRequest,
-  repairPass,
-  type Submitted,
-} from './pass.ts';
+import { type Refusal, type RepairPassReport, repairPass } from './pass.ts';
 
 /** Receives the events of a round, for `gnt-ha repair --watch`. */
 export interface RoundWatcher {

@@ -27,16 +27,17 @@ import { diagnose, STORAGE } from './diagnose.ts';
 import type {
   Action,
   Diagnosis,
+  NotSubmitted,
   PolicySource,
   RepairFacts,
   RepairInstance,
   RepairJob,
   RepairLimits,
   RepairPlan,
+  Submitted,
   TagChange,
 } from './facts.ts';
-import { formatJobSource, readRepairId } from './load.ts';
-import type { NotSubmitted, RepairSnapshot, Submitted } from './pass.ts';
+import { formatJobSource, type RepairSnapshot, readRepairId } from './load.ts';
 import { permits } from './policy.ts';
 import { readStartTag, readTag } from './tags.ts';
 

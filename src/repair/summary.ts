@@ -1,8 +1,8 @@
 import type { ReasonCode } from '../ocf/reasons.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { RepairCounts, RepairState } from '../state/repair-state.ts';
-import type { BlockReason, InstancePlan, RepairPlan } from './facts.ts';
-import type { NotSubmitted, Refusal, RepairPassReport } from './pass.ts';
+import type { BlockReason, InstancePlan, NotSubmitted, RepairPlan } from './facts.ts';
+import type { Refusal, RepairPassReport } from './pass.ts';
 import { isRepairRequested, selectReason } from './texts.ts';
 
 function countProblems({ instances }: RepairPlan): RepairCounts {

@@ -1,6 +1,13 @@
-import type { Storage } from './diagnose.ts';
-import type { BlockReason, RepairType, StepKind } from './facts.ts';
-import type { RepairNodeState } from './load.ts';
+import type { BlockReason, RepairNodeState, RepairType, StepKind } from './facts.ts';
+
+/** Where the data of an instance is. This decides how the instance can be repaired. */
+export type Storage =
+  /** On both of its nodes (DRBD). */
+  | 'mirrored'
+  /** On storage that all nodes can use, or there is no disk. */
+  | 'shared'
+  /** Only on its primary node. */
+  | 'local';
 
 /** What the state of a node means for the instances on it. */
 export type HostStatus =

@@ -23,8 +23,7 @@ import {
   stopOnHost,
   synchroniseCopy,
 } from './ganeti-instances.ts';
-import type { Operation } from './ganeti-opcodes.ts';
-import { type DiskCopy, OpcodeError } from './ganeti-state.ts';
+import { type DiskCopy, OpcodeError, type Operation } from './ganeti-state.ts';
 
 /** For a small instance and a fast network. */
 const MIGRATE_MS = 5_000;

@@ -7,8 +7,14 @@ import {
   withInstance,
 } from './ganeti-config.ts';
 import { callNode, LIMIT_MS, type NodedAnswer } from './ganeti-network.ts';
-import type { Operation } from './ganeti-opcodes.ts';
-import { type DiskCopy, type Ganeti, type GanetiHost, mustExist, OpcodeError } from './ganeti-state.ts';
+import {
+  type DiskCopy,
+  type Ganeti,
+  type GanetiHost,
+  mustExist,
+  OpcodeError,
+  type Operation,
+} from './ganeti-state.ts';
 
 const LOCAL_TEMPLATES: readonly string[] = ['plain', 'file', 'drbd'];
 

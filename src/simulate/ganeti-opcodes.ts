@@ -26,6 +26,7 @@ import {
   type Ganeti,
   type GanetiHost,
   OpcodeError,
+  type Operation,
   type Task,
   wallClockSeconds,
 } from './ganeti-state.ts';
@@ -208,19 +209,6 @@ const OPCODE_MS = 600;
 const POWERCYCLE_MS = 5_000;
 
 const OOB_MS = 800;
-
-/** An opcode that is being executed. */
-export interface Operation {
-  readonly ganeti: Ganeti;
-  readonly task: Task;
-  readonly op: Opcode;
-  /** Returns the master's clock in seconds since the epoch. */
-  now(): number;
-  /** Returns wconfd's current configuration. Throws OpcodeError if wconfd does not run. */
-  config(): Configuration;
-  /** Saves the configuration and waits until the other nodes have it or have timed out. Throws OpcodeError. */
-  save(config: Configuration): Promise<void>;
-}
 
 /** Executes one opcode and returns its result. The caller must hold the locks until then. Throws OpcodeError. */
 export async function runOpcode(ganeti: Ganeti, task: Task, op: Opcode, job: number): Promise<unknown> {

@@ -214,3 +214,16 @@ export class OpcodeError extends Error {
     this.encoded = [className, args];
   }
 }
+
+/** An opcode that is being executed. */
+export interface Operation {
+  readonly ganeti: Ganeti;
+  readonly task: Task;
+  readonly op: Opcode;
+  /** Returns the master's clock in seconds since the epoch. */
+  now(): number;
+  /** Returns wconfd's current configuration. Throws OpcodeError if wconfd does not run. */
+  config(): Configuration;
+  /** Saves the configuration and waits until the other nodes have it or have timed out. Throws OpcodeError. */
+  save(config: Configuration): Promise<void>;
+}

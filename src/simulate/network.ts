@@ -1,6 +1,5 @@
 import type { Net, NetResult, Stream, UdpQuestion } from '../env/env.ts';
-import type { ProcessLife } from './process.ts';
-import type { SimHost, TcpAnswer, World } from './world.ts';
+import type { ProcessLife, SimHost, TcpAnswer, World } from './world.ts';
 
 /** A round trip in a healthy local network. */
 const ROUND_TRIP_MS = 1;

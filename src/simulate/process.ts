@@ -1,7 +1,7 @@
 import type { Env, Files, Outcome } from '../env/env.ts';
 import type { Disk } from './disk.ts';
 import { simulatedNet } from './network.ts';
-import type { ProcessSpec, SimHost, SimProcess, World } from './world.ts';
+import type { ProcessLife, ProcessSpec, SimHost, SimProcess, World } from './world.ts';
 
 /** Ends a simulated process at a chosen step. After that, none of its calls has any effect. */
 class ProcessDiedError extends Error {
@@ -9,19 +9,6 @@ class ProcessDiedError extends Error {
     super('the simulated process has died here');
     this.name = 'ProcessDiedError';
   }
-}
-
-/** What the simulated `Env` needs to know about its process. */
-export interface ProcessLife {
-  readonly host: SimHost;
-  readonly pid: number;
-  alive(): boolean;
-  /**
-   * Counts one call that leaves the process. Throws ProcessDiedError if the process has ended, or dies at this step.
-   */
-  step(): void;
-  /** Waits for the promise. If the process ends meanwhile, it never gets the result. */
-  wait<T>(promise: Promise<T>): Promise<T>;
 }
 
 export interface TrackedProcess {

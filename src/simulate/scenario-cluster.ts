@@ -2,7 +2,6 @@ import * as v from 'valibot';
 import type { SimGaneti } from './ganeti-administrator.ts';
 import { ADMIN_STATES, DISK_TEMPLATES } from './ganeti-config.ts';
 import type { SimPacemaker } from './pacemaker-administrator.ts';
-import type { ScenarioFaults } from './scenario-faults.ts';
 import type { SimHost, World } from './world.ts';
 
 /** One line of the file `commands`: what happens, and when. */
@@ -227,6 +226,38 @@ function findInstanceProblem(
     return `${name}: drbd needs a secondary, and no other template can have one`;
   }
   return undefined;
+}
+
+interface Crash {
+  readonly step: number;
+  /** The action that crashes, for example `start`. Undefined: any action. */
+  readonly action: string | undefined;
+}
+
+/** The faults that a scenario has caused. Except for `crash`, each fault lasts until another command ends it. */
+export interface ScenarioFaults {
+  /** Hosts whose fence device reports a failure. */
+  readonly fencingFails: Set<string>;
+  /** Hosts whose fence device reports success but has not switched the power. */
+  readonly fencingLies: Set<string>;
+  /** How long a host's fence device needs, in milliseconds. For other hosts `fencing_seconds` applies. */
+  readonly fencingTakes: Map<string, number>;
+  notifies: 'delivered' | 'lost' | 'twice';
+  /** On these hosts, the next action of an agent crashes at the given step. */
+  readonly crash: Map<string, Crash>;
+  /** Hosts on which crm_mon and the other Pacemaker commands hang. */
+  readonly hangingPacemaker: Set<string>;
+  /** Hosts on which only cibadmin hangs. */
+  readonly hangingCibadmin: Set<string>;
+  /** What happens to jobs that start from now on. */
+  jobs: 'normal' | 'slow' | 'failing' | 'stuck';
+  /** What happens to instance jobs that start from now on. Jobs that only change tags succeed. */
+  instanceJobs: 'normal' | 'slow' | 'failing' | 'stuck' | 'waiting' | 'without-room';
+  /**
+   * How `gnt-cluster master-failover` ends. `exit-1-after`: with exit code 1, although the role has moved. `dies`:
+   * after the configuration has changed, before the daemons start.
+   */
+  failover: 'normal' | 'exit-1-after' | 'dies';
 }
 
 /** The simulated cluster in which a scenario runs. */

@@ -2,39 +2,14 @@
 
 import type { SimGaneti } from './ganeti-administrator.ts';
 import type { SimPacemaker } from './pacemaker-administrator.ts';
-import { durationOf, forEachHost, hostOf, VerbError, type Verbs } from './scenario-cluster.ts';
-
-interface Crash {
-  readonly step: number;
-  /** The action that crashes, for example `start`. Undefined: any action. */
-  readonly action: string | undefined;
-}
-
-/** The faults that a scenario has caused. Except for `crash`, each fault lasts until another command ends it. */
-export interface ScenarioFaults {
-  /** Hosts whose fence device reports a failure. */
-  readonly fencingFails: Set<string>;
-  /** Hosts whose fence device reports success but has not switched the power. */
-  readonly fencingLies: Set<string>;
-  /** How long a host's fence device needs, in milliseconds. For other hosts `fencing_seconds` applies. */
-  readonly fencingTakes: Map<string, number>;
-  notifies: 'delivered' | 'lost' | 'twice';
-  /** On these hosts, the next action of an agent crashes at the given step. */
-  readonly crash: Map<string, Crash>;
-  /** Hosts on which crm_mon and the other Pacemaker commands hang. */
-  readonly hangingPacemaker: Set<string>;
-  /** Hosts on which only cibadmin hangs. */
-  readonly hangingCibadmin: Set<string>;
-  /** What happens to jobs that start from now on. */
-  jobs: 'normal' | 'slow' | 'failing' | 'stuck';
-  /** What happens to instance jobs that start from now on. Jobs that only change tags succeed. */
-  instanceJobs: 'normal' | 'slow' | 'failing' | 'stuck' | 'waiting' | 'without-room';
-  /**
-   * How `gnt-cluster master-failover` ends. `exit-1-after`: with exit code 1, although the role has moved. `dies`:
-   * after the configuration has changed, before the daemons start.
-   */
-  failover: 'normal' | 'exit-1-after' | 'dies';
-}
+import {
+  durationOf,
+  forEachHost,
+  hostOf,
+  type ScenarioFaults,
+  VerbError,
+  type Verbs,
+} from './scenario-cluster.ts';
 
 const DELIVERY = { delivered: 'deliver', lost: 'lose', twice: 'twice' } as const;
 

@@ -3,6 +3,7 @@ import { EVENT_LOG_FILE } from '../env/paths.ts';
 import { parseEntry } from '../state/event-log.ts';
 import { addGaneti } from './ganeti.ts';
 import type { GanetiOptions } from './ganeti-initial.ts';
+import { makeWorld } from './make-world.ts';
 import { addPacemaker } from './pacemaker.ts';
 import type { PacemakerOptions } from './pacemaker-model.ts';
 import {
@@ -16,7 +17,7 @@ import {
 } from './scenario-cluster.ts';
 import { connectFaults } from './scenario-faults.ts';
 import { instanceLines, VERBS } from './scenario-verbs.ts';
-import { type LogLine, makeWorld, type World } from './world.ts';
+import type { LogLine, World } from './world.ts';
 
 /** Copies the event logs to the scenario log. They say what was decided and done, or why nothing was done. */
 function logEventLogs(world: World): void {
@@ -93,11 +94,13 @@ export interface Scenario {
   readonly cluster: ScenarioCluster;
   readonly commands: readonly ScenarioCommand[];
   /** Runs `gnt-ha` and returns its output. It is passed in because src/simulate must not import src/cli. */
-  readonly gntHa?: (
-    env: Env,
-    args: readonly string[],
-  ) => Promise<{ readonly code: number; readonly output: string }>;
+  readonly gntHa?: GntHa;
 }
+
+export type GntHa = (
+  env: Env,
+  args: readonly string[],
+) => Promise<{ readonly code: number; readonly output: string }>;
 
 interface ScenarioResult {
   readonly simCluster: SimCluster;

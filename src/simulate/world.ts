@@ -1,7 +1,6 @@
 import type { Command, Env, NetResult, Outcome, Stream } from '../env/env.ts';
 import type { LogEvent } from '../state/event-log.ts';
-import { type Disk, makeDisk } from './disk.ts';
-import { SCENARIO_START_MS, startProcess, type TrackedProcess } from './process.ts';
+import type { Disk } from './disk.ts';
 
 /**
  * The simulated world: hosts with virtual time. The real agents run in it, with an `Env` that reaches nothing
@@ -48,7 +47,7 @@ export interface LogLine {
   readonly entry?: LogEvent;
 }
 
-interface VirtualClock {
+export interface VirtualClock {
   /** Milliseconds since the scenario began. */
   now(): number;
   /** Calls back after this many milliseconds. Callbacks for the same time run in the order of request. */
@@ -87,7 +86,7 @@ interface PidOwner {
 export type Program = (host: SimHost, command: Command) => Promise<Outcome> | Outcome;
 
 /** A service in the network. A request goes to the first service that does not return undefined. */
-interface Service {
+export interface Service {
   /** Opens a unix socket on its own host. `failed`: the socket exists, but nobody listens on it. */
   unix?(host: SimHost, path: string): NetResult<Stream> | undefined;
   /** The answer to a datagram, and after how many milliseconds it comes. Undefined: no answer. */
@@ -111,7 +110,7 @@ export type TcpAnswer =
   | { readonly kind: 'refuses' }
   | { readonly kind: 'hangs' };
 
-interface Hooks {
+export interface Hooks {
   booted?(host: SimHost): void;
   poweredOff?(host: SimHost): void;
   /** Called when hosts were isolated, reconnected, or switched on or off. */
@@ -135,213 +134,17 @@ export interface SimProcess {
   readonly ended: Promise<'finished' | 'killed' | 'timed-out'>;
 }
 
-interface ScheduledCall {
-  readonly ms: number;
-  readonly order: number;
-  call: (() => void) | undefined;
-}
-
-interface DrivenClock extends VirtualClock {
-  /** The time of the next event. Undefined if there is none. */
-  next(): number | undefined;
-  /** Sets the clock to this time and runs all callbacks that are due, in order. */
-  advanceTo(ms: number): void;
-}
-
-/** Time passes only when `advanceTo` is called. A heap keeps the callbacks by time, then by order of request. */
-function virtualClock(): DrivenClock {
-  const heap: ScheduledCall[] = [];
-  let now = 0;
-  let order = 0;
-  const after = (ms: number, call: () => void): Timer => {
-    const entry: ScheduledCall = {
-      ms: now + Math.max(0, Number.isFinite(ms) ? ms : 0),
-      order: order++,
-      call,
-    };
-    push(heap, entry);
-    return {
-      cancel: () => {
-        entry.call = undefined;
-      },
-    };
-  };
-  const dropCancelled = (): void => {
-    while (heap[0] !== undefined && heap[0].call === undefined) pop(heap);
-  };
-  return {
-    now: () => now,
-    after,
-    sleep: (ms) => new Promise((resolve) => after(ms, resolve)),
-    next: () => {
-      dropCancelled();
-      return heap[0]?.ms;
-    },
-    advanceTo: (ms) => {
-      now = Math.max(now, ms);
-      const last = order;
-      for (;;) {
-        dropCancelled();
-        const [first] = heap;
-        // New callbacks have to wait for the next call. The code that was just woken must run first.
-        if (first === undefined || first.ms > now || first.order >= last) return;
-        pop(heap);
-        first.call?.();
-      }
-    },
-  };
-}
-
-function before(a: ScheduledCall, b: ScheduledCall): boolean {
-  return a.ms < b.ms || (a.ms === b.ms && a.order < b.order);
-}
-
-function push(heap: ScheduledCall[], entry: ScheduledCall): void {
-  let at = heap.length;
-  heap.push(entry);
-  while (at > 0) {
-    const parent = (at - 1) >> 1;
-    const above = heap[parent];
-    if (above === undefined || !before(entry, above)) break;
-    heap[at] = above;
-    at = parent;
-  }
-  heap[at] = entry;
-}
-
-function pop(heap: ScheduledCall[]): void {
-  const last = heap.pop();
-  if (last === undefined || heap.length === 0) return;
-  let at = 0;
-  for (;;) {
-    const left = heap[2 * at + 1];
-    const right = heap[2 * at + 2];
-    const [child, index] =
-      left !== undefined && right !== undefined && before(right, left)
-        ? [right, 2 * at + 2]
-        : [left, 2 * at + 1];
-    if (child === undefined || before(last, child)) break;
-    heap[at] = child;
-    at = index;
-  }
-  heap[at] = last;
-}
-
-interface HostSpec {
-  readonly name: string;
-  readonly ganetiName: string;
-  readonly address: string;
-}
-
-/** Loading the whole program from source takes some hundred turns. */
-const MAX_TURNS = 100_000;
-
-/**
- * Creates a world in which all hosts are off. Add Pacemaker and Ganeti to it, then start the scenario with `powerOn`.
- */
-export function makeWorld(specs: readonly HostSpec[]): World {
-  const clock = virtualClock();
-  const lines: LogLine[] = [];
-  const tracked = new Set<TrackedProcess>();
-  const programs = new Map<string, Program>();
-  const services: Service[] = [];
-  const hooks: Hooks[] = [];
-  const hosts = specs.map((spec) => makeHost(spec, () => SCENARIO_START_MS + clock.now()));
-  const byName = new Map(
-    hosts.flatMap((host) => [host.name, host.ganetiName, host.address].map((name) => [name, host] as const)),
-  );
-  const world: World = {
-    ...{ clock, hosts, programs, services, hooks, lines },
-    host: (name) => byName.get(name) ?? hosts.find(({ on, addresses }) => on && addresses.has(name)),
-    connected: (from, to) => from.on && to.on && (from === to || from.segment === to.segment),
-    ...switches(hooks, tracked),
-    start: (host, spec) => {
-      const one = startProcess(world, host, spec);
-      tracked.add(one);
-      void one.handle.ended.then(() => tracked.delete(one));
-      return one.handle;
-    },
-    log: (host, text, entry) => {
-      lines.push({ ms: clock.now(), host: host?.name, text, ...(entry === undefined ? {} : { entry }) });
-    },
-    runUntil: async (ms) => {
-      for (;;) {
-        await waitUntilIdle(tracked);
-        const next = clock.next();
-        if (next === undefined || next > ms) break;
-        clock.advanceTo(next);
-      }
-      clock.advanceTo(ms);
-    },
-  };
-  return world;
-}
-
-/** The network cables and power switches of the hosts. */
-function switches(
-  hooks: readonly Hooks[],
-  tracked: ReadonlySet<TrackedProcess>,
-): Pick<World, 'cut' | 'heal' | 'powerOff' | 'powerOn'> {
-  let segments = 0;
-  const networkChanged = (): void => {
-    for (const hook of hooks) hook.networkChanged?.();
-  };
-  return {
-    cut: (some) => {
-      segments++;
-      for (const host of some) host.segment = segments;
-      networkChanged();
-    },
-    heal: (some) => {
-      for (const host of some) host.segment = 0;
-      networkChanged();
-    },
-    powerOff: (host) => {
-      if (!host.on) return;
-      host.on = false;
-      for (const one of tracked) if (one.handle.host === host) one.handle.kill();
-      host.pids.clear();
-      host.addresses.clear();
-      host.disk.clearRun();
-      for (const hook of hooks) hook.poweredOff?.(host);
-      networkChanged();
-    },
-    powerOn: (host) => {
-      if (host.on) return;
-      host.on = true;
-      host.boot++;
-      for (const hook of hooks) hook.booted?.(host);
-      networkChanged();
-    },
-  };
-}
-
-/**
- * Waits until no process has code left to run at the current virtual time. One turn of the event loop runs all
- * waiting promises. A process that is still busy after that is loading a module, which takes more turns.
- */
-async function waitUntilIdle(tracked: ReadonlySet<TrackedProcess>): Promise<void> {
-  for (let turns = 0; turns < MAX_TURNS; turns++) {
-    await new Promise((resolve) => setImmediate(resolve));
-    if (![...tracked].some((one) => one.busy())) return;
-  }
-  throw new Error('a simulated process waits for something outside the simulated world');
-}
-
-function makeHost(spec: HostSpec, worldWallClock: () => number): SimHost {
-  let lastPid = 1000;
-  const host: SimHost = {
-    ...spec,
-    on: false,
-    boot: 0,
-    segment: 0,
-    skewMs: 0,
-    addresses: new Set(),
-    pids: new Map(),
-    nextPid: () => ++lastPid,
-    disk: makeDisk(() => worldWallClock() + host.skewMs),
-  };
-  return host;
+/** What the simulated `Env` needs to know about its process. */
+export interface ProcessLife {
+  readonly host: SimHost;
+  readonly pid: number;
+  alive(): boolean;
+  /**
+   * Counts one call that leaves the process. Throws ProcessDiedError if the process has ended, or dies at this step.
+   */
+  step(): void;
+  /** Waits for the promise. If the process ends meanwhile, it never gets the result. */
+  wait<T>(promise: Promise<T>): Promise<T>;
 }
 
 /** The agents log GNH011. CRASH marks a simulated process that ended with an uncaught error. */

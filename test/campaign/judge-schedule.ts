@@ -1,6 +1,6 @@
 // Runs one random schedule and checks the invariants.
 
-import { runGntHaInScenario } from '../../src/cli/in-scenario.ts';
+import { runGntHaInScenario } from '../../src/cli/main.ts';
 import { settingsFromTags } from '../../src/core/settings.ts';
 import { runScenario } from '../../src/simulate/scenario.ts';
 import { internalErrorIn } from '../../src/simulate/world.ts';

@@ -1,4 +1,4 @@
-import type { OfflineLimit } from '../../src/core/limits.ts';
+import type { OfflineLimit } from '../../src/core/settings.ts';
 import type { SimCluster } from '../../src/simulate/scenario-cluster.ts';
 
 export interface Violation {

@@ -49,9 +49,11 @@ describe('imports in src', () => {
   }
 });
 
-/** The modules of the project that are loaded together with this one. */
-function loadedWith(file: string): readonly string[] {
-  const found = readFileSync(join(PROJECT, file), 'utf8').matchAll(/^import (?!type )[^;']*'(\.[^']*)';/gm);
+/** The modules of the project that this one imports: also for types only, and with `import()`. */
+function importedBy(file: string): readonly string[] {
+  const found = readFileSync(join(PROJECT, file), 'utf8').matchAll(
+    /\b(?:from |import\(?\s*)'(\.[^']*\.ts)'/g,
+  );
   return [...found].map(([, path = '']) => join(dirname(file), path));
 }
 
@@ -61,7 +63,7 @@ it('no imports in src form a circle', () => {
     assert.ok(!path.includes(file), [...path, file].join(' -> '));
     if (checked.has(file)) return;
     checked.add(file);
-    for (const next of loadedWith(file)) check(next, [...path, file]);
+    for (const next of importedBy(file)) check(next, [...path, file]);
   };
   for (const file of globSync('src/*/*.ts', { cwd: PROJECT })) check(file, []);
 });

@@ -1,4 +1,5 @@
 // Compares each drill with the scenario of the same title. Real and simulated hosts must decide and do the same.
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { Scenario } from '../../../src/simulate/scenario.ts';
@@ -65,7 +66,7 @@ function all({ decided, acted }: Outcome): readonly Decision[] {
 
 export async function outcomeInScenario(title: string, master?: string): Promise<Outcome> {
   // Imported here, because only a finished drill needs the simulator.
-  const { runGntHaInScenario } = await import('../../../src/cli/in-scenario.ts');
+  const { runGntHaInScenario } = await import('../../../src/cli/main.ts');
   const { realFiles } = await import('../../../src/env/real.ts');
   const { EVENT_LOG_FILE: LEDGER_FILE } = await import('../../../src/env/paths.ts');
   const { SCENARIO_START_MS: STORY_BEGINS_MS } = await import('../../../src/simulate/process.ts');

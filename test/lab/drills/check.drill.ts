@@ -1,10 +1,12 @@
 // `gnt-ha check` in a real cluster: all is well as documented, and each fault is found, with a status of its own.
+
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { READINESS_QUESTIONS, type ReadinessStatus } from '../../../src/core/readiness.ts';
+import { READINESS_QUESTIONS } from '../../../src/core/readiness.ts';
+import type { ReadinessStatus } from '../../../src/core/readiness-finding.ts';
 import { configurePcs } from '../configure.ts';
 import { addInstances, withBlockStorage } from '../instances.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';

@@ -1,8 +1,8 @@
 // Checks every node that our agents mark offline, with records of other programs. Ganeti's queue has the job and its
 // time. The fence device has its actions, and Pacemaker's log has membership and quorum.
 
-import type { OfflineLimit } from '../../../src/core/limits.ts';
 import { OFFLINE_LIMIT_WINDOW_MS, offlineSlots } from '../../../src/core/limits.ts';
+import type { OfflineLimit } from '../../../src/core/settings.ts';
 import { fullName } from '../network.ts';
 import type { LabEvent } from '../timeline.ts';
 

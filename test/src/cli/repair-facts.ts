@@ -1,5 +1,10 @@
-import type { RepairFacts, RepairInstance, RepairJob, RepairPlan } from '../../../src/repair/facts.ts';
-import type { RepairNodeState } from '../../../src/repair/load.ts';
+import type {
+  RepairFacts,
+  RepairInstance,
+  RepairJob,
+  RepairNodeState,
+  RepairPlan,
+} from '../../../src/repair/facts.ts';
 import { planPass } from '../../../src/repair/plan.ts';
 
 export const NOW_MS = Date.parse('2026-11-21T12:00:00Z');

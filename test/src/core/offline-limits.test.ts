@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { cooldownEnd, isLimitReached, nextMassFailure } from '../../../src/core/limits.ts';
+import { cooldownEnd, nextMassFailure } from '../../../src/core/limits.ts';
 import type { ObservedNodeState } from '../../../src/core/node-state.ts';
-import { decideOffline, type OfflineInput } from '../../../src/core/offline.ts';
+import { decideOffline, isLimitReached, type OfflineInput } from '../../../src/core/offline.ts';
 import type { Overrides, Pause } from '../../../src/core/overrides.ts';
 import { QUIET_INPUT } from './unchanged-input.ts';
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { OfflineLimit } from '../../../src/core/limits.ts';
 import {
   cooldownEnd,
   type MassFailure,
@@ -16,6 +15,7 @@ import {
   nodesWithLiftedLimit,
   type Overrides,
 } from '../../../src/core/overrides.ts';
+import type { OfflineLimit } from '../../../src/core/settings.ts';
 
 type Decide = typeof decideOffline;
 

@@ -1,11 +1,14 @@
 // The decisions of a pass, as tables of what was observed and what follows.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { OFFLINE_LIMIT_WINDOW_MS, takenSlots } from '../../../src/core/limits.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/core/limits.ts';
+import { takenSlots } from '../../../src/core/offline.ts';
 import type { Pause } from '../../../src/core/overrides.ts';
 import { decide } from '../../../src/core/plan.ts';
-import { findReadmitObjections, MIN_READMIT_INTERVAL_MS, type NodeCheck } from '../../../src/core/readmit.ts';
+import { findReadmitObjections, MIN_READMIT_INTERVAL_MS } from '../../../src/core/readmit.ts';
+import type { NodeCheck } from '../../../src/core/snapshot.ts';
 import type { LogEntry } from '../../../src/state/event-log.ts';
 import { NOW, type SnapshotChanges, type StateText, snapshotOf } from './small-snapshot.ts';
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { mapNames } from '../../../src/core/names.ts';
-import {
-  type Answer,
-  assessReadiness,
-  type MasterFacts,
-  type ReadinessFacts,
-  type ReadinessStatus,
-} from '../../../src/core/readiness.ts';
+import { assessReadiness } from '../../../src/core/readiness.ts';
+import type {
+  Answer,
+  MasterFacts,
+  ReadinessFacts,
+  ReadinessStatus,
+} from '../../../src/core/readiness-finding.ts';
 import type { NodeReport } from '../../../src/ganeti/noded.ts';
 import type { AgentInstance } from '../../../src/pacemaker/cib.ts';
 import type { PacemakerNode } from '../../../src/pacemaker/crm-mon.ts';

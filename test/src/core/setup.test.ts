@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type HostReport, planMembership, type SetupFacts } from '../../../src/core/setup.ts';
+import { planMembership } from '../../../src/core/setup.ts';
+import type { HostReport, SetupFacts } from '../../../src/core/setup-facts.ts';
 import { planRemoteUndo } from '../../../src/core/setup-remote.ts';
 import {
   fencingConfiguration,

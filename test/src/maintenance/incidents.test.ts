@@ -13,8 +13,7 @@ import {
   type IncidentFacts,
   type NodeDecision,
 } from '../../../src/maintenance/incidents.ts';
-import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
-import type { RepairNodeState } from '../../../src/repair/load.ts';
+import type { RepairFacts, RepairInstance, RepairNodeState } from '../../../src/repair/facts.ts';
 import { planPass } from '../../../src/repair/plan.ts';
 import { clusterOf, instance, NOW } from '../repair/small-cluster.ts';
 

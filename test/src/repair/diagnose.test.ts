@@ -2,8 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { rehearsalTag } from '../../../src/core/maintenance.ts';
 import { diagnose } from '../../../src/repair/diagnose.ts';
-import type { RepairInstance } from '../../../src/repair/facts.ts';
-import type { RepairNodeState } from '../../../src/repair/load.ts';
+import type { RepairInstance, RepairNodeState } from '../../../src/repair/facts.ts';
 import { instance } from './small-cluster.ts';
 
 function found(

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import {
+  REPAIR_NODE_STATES,
   REPAIR_TYPES,
   type RepairFacts,
   type RepairGroup,
@@ -8,7 +9,6 @@ import {
   type RepairNode,
   TEMPLATES,
 } from '../../../src/repair/facts.ts';
-import { REPAIR_NODE_STATES } from '../../../src/repair/load.ts';
 import { anyTag, NOW, policyTag, resultTag } from './drawn-tags.ts';
 
 const GROUPS = ['east', 'west'] as const;

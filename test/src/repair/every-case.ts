@@ -1,15 +1,18 @@
 // Plans repairs for every combination of facts that a decision depends on. For each location, all combinations of
 // tags are in one large cluster.
-import type {
-  AdminState,
-  InstancePlan,
-  RepairFacts,
-  RepairInstance,
-  RepairType,
-  Template,
+
+import {
+  type AdminState,
+  type InstancePlan,
+  REPAIR_NODE_STATES,
+  REPAIR_TYPES,
+  type RepairFacts,
+  type RepairInstance,
+  type RepairNodeState,
+  type RepairType,
+  TEMPLATES,
+  type Template,
 } from '../../../src/repair/facts.ts';
-import { REPAIR_TYPES, TEMPLATES } from '../../../src/repair/facts.ts';
-import { REPAIR_NODE_STATES, type RepairNodeState } from '../../../src/repair/load.ts';
 import { planPass } from '../../../src/repair/plan.ts';
 import { JOBS, NOW_S, SUSPENSIONS, TAG_CASES, type TagCase } from './tag-cases.ts';
 

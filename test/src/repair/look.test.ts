@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { realEnv } from '../../../src/env/real.ts';
 import { luxiSocket } from '../../../src/ganeti/luxi.ts';
-import type { RepairSnapshot } from '../../../src/repair/pass.ts';
+import type { RepairSnapshot } from '../../../src/repair/load.ts';
 import { observeRepairs } from '../../../src/repair/pass.ts';
 import { makeWorld, type World } from '../../agents/world.ts';
 import { luxiCluster } from '../../luxi-cluster/server.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeStateName, ObservedNodeState, StateRule } from '../../../src/core/node-state.ts';
 import type { NetworkAnswer } from '../../../src/core/snapshot.ts';
-import type { RepairNodeState } from '../../../src/repair/load.ts';
+import type { RepairNodeState } from '../../../src/repair/facts.ts';
 import { isNodeQueryNeeded, toRepairNode } from '../../../src/repair/load.ts';
 
 const ONLINE = {

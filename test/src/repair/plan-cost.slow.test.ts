@@ -1,8 +1,8 @@
 // Measures the CPU time of a plan. Other programs on the machine hardly change it.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { RepairFacts, RepairInstance, RepairJob } from '../../../src/repair/facts.ts';
-import type { RepairNodeState } from '../../../src/repair/load.ts';
+import type { RepairFacts, RepairInstance, RepairJob, RepairNodeState } from '../../../src/repair/facts.ts';
 import { planPass } from '../../../src/repair/plan.ts';
 
 const NODES = 500;

@@ -1,9 +1,14 @@
 // Properties that every plan must have. If a plan does not have one, the property throws and shows the smallest
 // cluster.
+
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import type { RepairFacts, RepairInstance, RepairPlan } from '../../../src/repair/facts.ts';
-import { REPAIR_NODE_STATES } from '../../../src/repair/load.ts';
+import {
+  REPAIR_NODE_STATES,
+  type RepairFacts,
+  type RepairInstance,
+  type RepairPlan,
+} from '../../../src/repair/facts.ts';
 import { planAhead, planPass } from '../../../src/repair/plan.ts';
 import { drawnCluster } from './drawn-cluster.ts';
 import { anyTag } from './drawn-tags.ts';

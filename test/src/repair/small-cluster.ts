@@ -3,9 +3,9 @@ import type {
   RepairFacts,
   RepairInstance,
   RepairJob,
+  RepairNodeState,
   RepairPlan,
 } from '../../../src/repair/facts.ts';
-import type { RepairNodeState } from '../../../src/repair/load.ts';
 import { planPass } from '../../../src/repair/plan.ts';
 
 export const P = 'ganeti:watcher:autorepair:';

@@ -1,14 +1,15 @@
 // A simulated cluster that carries out repair plans. Tags are written at once. A repair takes one pass, and ends as
 // its `Fate` says.
+
 import type {
   Action,
   RepairFacts,
   RepairInstance,
   RepairJob,
+  RepairNodeState,
   RepairPlan,
   StepKind,
 } from '../../../src/repair/facts.ts';
-import type { RepairNodeState } from '../../../src/repair/load.ts';
 
 /** How the job of a repair ends. */
 export const FATES = [

@@ -1,9 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { exitReasonLine, MAX_EXIT_REASON_BYTES } from '../../../src/ocf/result.ts';
-import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
-import type { RepairNodeState } from '../../../src/repair/load.ts';
-import type { NotSubmitted, Refusal, RepairPassReport, Submitted } from '../../../src/repair/pass.ts';
+import type {
+  NotSubmitted,
+  RepairFacts,
+  RepairInstance,
+  RepairNodeState,
+  Submitted,
+} from '../../../src/repair/facts.ts';
+import type { Refusal, RepairPassReport } from '../../../src/repair/pass.ts';
 import { planPass } from '../../../src/repair/plan.ts';
 import {
   collectReasons,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type CorosyncMembership, hasQuorum, SimCorosync } from '../../../src/simulate/corosync.ts';
+import { makeWorld } from '../../../src/simulate/make-world.ts';
 import type { SimHost, World } from '../../../src/simulate/world.ts';
-import { makeWorld } from '../../../src/simulate/world.ts';
 
 interface Rig {
   readonly world: World;

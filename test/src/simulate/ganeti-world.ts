@@ -3,8 +3,8 @@ import type { Env } from '../../../src/env/env.ts';
 import { addGaneti } from '../../../src/simulate/ganeti.ts';
 import type { SimGaneti } from '../../../src/simulate/ganeti-administrator.ts';
 import type { GanetiOptions } from '../../../src/simulate/ganeti-initial.ts';
+import { makeWorld } from '../../../src/simulate/make-world.ts';
 import type { SimHost, World } from '../../../src/simulate/world.ts';
-import { makeWorld } from '../../../src/simulate/world.ts';
 
 export interface GanetiWorld {
   readonly world: World;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
+import { makeWorld } from '../../../src/simulate/make-world.ts';
 import type { SimHost, World } from '../../../src/simulate/world.ts';
-import { makeWorld } from '../../../src/simulate/world.ts';
 
 function twoHosts(): { world: World; h1: SimHost; h2: SimHost } {
   const world = makeWorld([

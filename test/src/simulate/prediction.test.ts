@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { runGntHaInScenario } from '../../../src/cli/in-scenario.ts';
+import { runGntHaInScenario } from '../../../src/cli/main.ts';
 import { realFiles } from '../../../src/env/real.ts';
 import { describeEntry, type PredictedStep, predictSteps } from '../../../src/simulate/prediction.ts';
 import { readScenarioFolder, runScenario } from '../../../src/simulate/scenario.ts';

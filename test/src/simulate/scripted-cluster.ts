@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import type { Env } from '../../../src/env/env.ts';
 import { ExitCode, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
 import type { Agent } from '../../../src/ocf/run-agent.ts';
+import { makeWorld } from '../../../src/simulate/make-world.ts';
 import { addPacemaker } from '../../../src/simulate/pacemaker.ts';
 import type { SimPacemaker } from '../../../src/simulate/pacemaker-administrator.ts';
 import type { PacemakerOptions } from '../../../src/simulate/pacemaker-model.ts';
 import type { SimHost, World } from '../../../src/simulate/world.ts';
-import { makeWorld } from '../../../src/simulate/world.ts';
 
 /** One call of an agent, with the environment variables that it received. */
 export interface SeenCall {

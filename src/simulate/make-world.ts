@@ -1,0 +1,212 @@
+import { makeDisk } from './disk.ts';
+import { SCENARIO_START_MS, startProcess, type TrackedProcess } from './process.ts';
+import type { Hooks, LogLine, Program, Service, SimHost, Timer, VirtualClock, World } from './world.ts';
+
+interface ScheduledCall {
+  readonly ms: number;
+  readonly order: number;
+  call: (() => void) | undefined;
+}
+
+interface DrivenClock extends VirtualClock {
+  /** The time of the next event. Undefined if there is none. */
+  next(): number | undefined;
+  /** Sets the clock to this time and runs all callbacks that are due, in order. */
+  advanceTo(ms: number): void;
+}
+
+/** Time passes only when `advanceTo` is called. A heap keeps the callbacks by time, then by order of request. */
+function virtualClock(): DrivenClock {
+  const heap: ScheduledCall[] = [];
+  let now = 0;
+  let order = 0;
+  const after = (ms: number, call: () => void): Timer => {
+    const entry: ScheduledCall = {
+      ms: now + Math.max(0, Number.isFinite(ms) ? ms : 0),
+      order: order++,
+      call,
+    };
+    push(heap, entry);
+    return {
+      cancel: () => {
+        entry.call = undefined;
+      },
+    };
+  };
+  const dropCancelled = (): void => {
+    while (heap[0] !== undefined && heap[0].call === undefined) pop(heap);
+  };
+  return {
+    now: () => now,
+    after,
+    sleep: (ms) => new Promise((resolve) => after(ms, resolve)),
+    next: () => {
+      dropCancelled();
+      return heap[0]?.ms;
+    },
+    advanceTo: (ms) => {
+      now = Math.max(now, ms);
+      const last = order;
+      for (;;) {
+        dropCancelled();
+        const [first] = heap;
+        // New callbacks have to wait for the next call. The code that was just woken must run first.
+        if (first === undefined || first.ms > now || first.order >= last) return;
+        pop(heap);
+        first.call?.();
+      }
+    },
+  };
+}
+
+function before(a: ScheduledCall, b: ScheduledCall): boolean {
+  return a.ms < b.ms || (a.ms === b.ms && a.order < b.order);
+}
+
+function push(heap: ScheduledCall[], entry: ScheduledCall): void {
+  let at = heap.length;
+  heap.push(entry);
+  while (at > 0) {
+    const parent = (at - 1) >> 1;
+    const above = heap[parent];
+    if (above === undefined || !before(entry, above)) break;
+    heap[at] = above;
+    at = parent;
+  }
+  heap[at] = entry;
+}
+
+function pop(heap: ScheduledCall[]): void {
+  const last = heap.pop();
+  if (last === undefined || heap.length === 0) return;
+  let at = 0;
+  for (;;) {
+    const left = heap[2 * at + 1];
+    const right = heap[2 * at + 2];
+    const [child, index] =
+      left !== undefined && right !== undefined && before(right, left)
+        ? [right, 2 * at + 2]
+        : [left, 2 * at + 1];
+    if (child === undefined || before(last, child)) break;
+    heap[at] = child;
+    at = index;
+  }
+  heap[at] = last;
+}
+
+interface HostSpec {
+  readonly name: string;
+  readonly ganetiName: string;
+  readonly address: string;
+}
+
+/** Loading the whole program from source takes some hundred turns. */
+const MAX_TURNS = 100_000;
+
+/**
+ * Creates a world in which all hosts are off. Add Pacemaker and Ganeti to it, then start the scenario with `powerOn`.
+ */
+export function makeWorld(specs: readonly HostSpec[]): World {
+  const clock = virtualClock();
+  const lines: LogLine[] = [];
+  const tracked = new Set<TrackedProcess>();
+  const programs = new Map<string, Program>();
+  const services: Service[] = [];
+  const hooks: Hooks[] = [];
+  const hosts = specs.map((spec) => makeHost(spec, () => SCENARIO_START_MS + clock.now()));
+  const byName = new Map(
+    hosts.flatMap((host) => [host.name, host.ganetiName, host.address].map((name) => [name, host] as const)),
+  );
+  const world: World = {
+    ...{ clock, hosts, programs, services, hooks, lines },
+    host: (name) => byName.get(name) ?? hosts.find(({ on, addresses }) => on && addresses.has(name)),
+    connected: (from, to) => from.on && to.on && (from === to || from.segment === to.segment),
+    ...switches(hooks, tracked),
+    start: (host, spec) => {
+      const one = startProcess(world, host, spec);
+      tracked.add(one);
+      void one.handle.ended.then(() => tracked.delete(one));
+      return one.handle;
+    },
+    log: (host, text, entry) => {
+      lines.push({ ms: clock.now(), host: host?.name, text, ...(entry === undefined ? {} : { entry }) });
+    },
+    runUntil: async (ms) => {
+      for (;;) {
+        await waitUntilIdle(tracked);
+        const next = clock.next();
+        if (next === undefined || next > ms) break;
+        clock.advanceTo(next);
+      }
+      clock.advanceTo(ms);
+    },
+  };
+  return world;
+}
+
+/**
+ * Waits until no process has code left to run at the current virtual time. One turn of the event loop runs all
+ * waiting promises. A process that is still busy after that is loading a module, which takes more turns.
+ */
+async function waitUntilIdle(tracked: ReadonlySet<TrackedProcess>): Promise<void> {
+  for (let turns = 0; turns < MAX_TURNS; turns++) {
+    await new Promise((resolve) => setImmediate(resolve));
+    if (![...tracked].some((one) => one.busy())) return;
+  }
+  throw new Error('a simulated process waits for something outside the simulated world');
+}
+
+/** The network cables and power switches of the hosts. */
+function switches(
+  hooks: readonly Hooks[],
+  tracked: ReadonlySet<TrackedProcess>,
+): Pick<World, 'cut' | 'heal' | 'powerOff' | 'powerOn'> {
+  let segments = 0;
+  const networkChanged = (): void => {
+    for (const hook of hooks) hook.networkChanged?.();
+  };
+  return {
+    cut: (some) => {
+      segments++;
+      for (const host of some) host.segment = segments;
+      networkChanged();
+    },
+    heal: (some) => {
+      for (const host of some) host.segment = 0;
+      networkChanged();
+    },
+    powerOff: (host) => {
+      if (!host.on) return;
+      host.on = false;
+      for (const one of tracked) if (one.handle.host === host) one.handle.kill();
+      host.pids.clear();
+      host.addresses.clear();
+      host.disk.clearRun();
+      for (const hook of hooks) hook.poweredOff?.(host);
+      networkChanged();
+    },
+    powerOn: (host) => {
+      if (host.on) return;
+      host.on = true;
+      host.boot++;
+      for (const hook of hooks) hook.booted?.(host);
+      networkChanged();
+    },
+  };
+}
+
+function makeHost(spec: HostSpec, worldWallClock: () => number): SimHost {
+  let lastPid = 1000;
+  const host: SimHost = {
+    ...spec,
+    on: false,
+    boot: 0,
+    segment: 0,
+    skewMs: 0,
+    addresses: new Set(),
+    pids: new Map(),
+    nextPid: () => ++lastPid,
+    disk: makeDisk(() => worldWallClock() + host.skewMs),
+  };
+  return host;
+}
