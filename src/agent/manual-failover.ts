@@ -1,10 +1,7 @@
 import { mapNames } from '../core/names.ts';
-import { findNodeState } from '../core/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { MANUAL_FAILOVER } from '../env/paths.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { observeForAgent } from '../observe/cluster.ts';
-import type { Deadline } from '../ocf/deadline.ts';
 import { type ActionResult, ExitCode } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { deleteAttributeOf, setAttributeOf, setPromotionScore } from '../pacemaker/attributes.ts';
@@ -25,27 +22,17 @@ export function recordManualFailover({ files }: Env): void {
  */
 const MAX_MANUAL_FAILOVER_MS = 45_000;
 
-/**
- * Waits for the end of a manual failover that this node noticed recently, unless the new master has failed. Taking
- * the role back too early causes a split brain. The other node would start its master daemons after our failover has
- * stopped them.
- * Scenario: `a-manual-failover-against-a-pacemaker-rule-is-reversed-after-its-end`.
- */
-export async function awaitManualFailover(
-  context: ActionContext,
-  ssconf: Ssconf,
-  deadline: Deadline,
-): Promise<void> {
-  const { env } = context;
-  const file = env.files.stat(MANUAL_FAILOVER);
-  const ageMs = file.kind === 'file' ? env.clock.now() - file.mtimeMs : MAX_MANUAL_FAILOVER_MS;
-  if (file.kind === 'file') env.files.remove(MANUAL_FAILOVER);
+/** Returns how long a manual failover that this node noticed may still run. 0 if there is none. */
+export function remainingManualFailoverMs({ files, clock }: Env): number {
+  const file = files.stat(MANUAL_FAILOVER);
+  if (file.kind !== 'file') return 0;
+  const ageMs = clock.now() - file.mtimeMs;
   // A negative age means that the clock was set back. The time of the file is then useless.
-  if (ageMs < 0 || ageMs >= MAX_MANUAL_FAILOVER_MS) return;
-  const state = findNodeState(await observeForAgent(context, ssconf), ssconf.masterNode);
-  if (state !== 'member' && state !== 'left') return;
-  env.log('info', `the master role has just moved to ${ssconf.masterNode}; waiting until that failover ends`);
-  await env.clock.sleep(Math.min(MAX_MANUAL_FAILOVER_MS - ageMs, deadline.left() / 3));
+  return ageMs < 0 ? 0 : Math.max(0, MAX_MANUAL_FAILOVER_MS - ageMs);
+}
+
+export function forgetManualFailover({ files }: Env): void {
+  if (files.stat(MANUAL_FAILOVER).kind === 'file') files.remove(MANUAL_FAILOVER);
 }
 
 /** Node attribute. A location rule on it makes Pacemaker follow a manual failover. */

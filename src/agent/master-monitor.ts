@@ -47,7 +47,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
 
 /** Without this daemon no instance is repaired. But it never moves the master role. */
 async function restartMaintenanceDaemon(context: ActionContext): Promise<ActionResult> {
-  const { startMaintenanceDaemon } = await import('../apply/maintenance-daemon.ts');
+  const { startMaintenanceDaemon } = await import('../apply/master-daemons.ts');
   const failed = await startMaintenanceDaemon(context);
   if (failed === undefined) return SUCCESS;
   const text = `ganeti-maintd does not start (${failed}); no instance is repaired. See ${MAINTENANCE_LOG}`;

@@ -10,10 +10,11 @@ import { isLimitReached, type OfflineDecision } from '../core/offline.ts';
 import { decide, needsLuxidForMembers } from '../core/plan.ts';
 import { resolveSettings } from '../core/settings.ts';
 import { type ClusterSnapshot, hasQuorum, nodesWithState, type Snapshot } from '../core/snapshot.ts';
+import { checkPeerAgreement, type PeerAgreement } from '../core/votes.ts';
 import { luxiSocket, openLuxi } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { clockSetForward, recordHealthySince, rememberAnswered } from '../observe/cluster.ts';
-import { askPeerConfigurations, type PeerConfigurations } from '../observe/master-role.ts';
+import { askOnlineCandidates } from '../observe/peers.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { type EventLog, openEventLog, rotateEventLog } from '../state/event-log.ts';
@@ -100,14 +101,15 @@ async function decideAndApply(
 ): Promise<boolean> {
   const { env, ssconf, parameters } = worker;
   const { cluster, trigger } = observed;
-  const peers = await askPeerConfigurations(
+  const answers = await askOnlineCandidates(
     env,
     parameters.dataDir,
     ssconf,
     nodesWithState(cluster, 'member'),
   );
-  const blocked = peers.newer.length > 0;
-  reportNewerConfigurations(peers, ssconf.masterNode, eventLog);
+  const peers = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...answers });
+  const blocked = peers.isReplaced;
+  if (blocked) reportNewerConfigurations(peers, answers.mySerial, ssconf.masterNode, eventLog);
   const mayActAsMaster = hasQuorum(cluster) && !blocked;
   const isIpMissing = isMasterIpMissing(env, ssconf);
   // Right after a failover or a boot, Ganeti may still be activating the master IP. That is no problem yet.
@@ -115,7 +117,7 @@ async function decideAndApply(
   // First the other nodes must drop the master IP. Only then can it be activated here.
   const reachable = nodesWithState(cluster, 'member', 'left');
   if (mayActAsMaster && masterIpMissing) await stopOldMasters(worker, reachable, true, eventLog);
-  const work = { stale: peers.stale, masterIpMissing, blocked };
+  const work = { stale: peers.outdated, masterIpMissing, blocked };
   const first = { snapshot: observed, plan: decide(observed) };
   const hasOfflineWork = hasWorkForLuxid(first, work.stale.length > 0 || masterIpMissing, blocked);
   const decided =
@@ -206,17 +208,17 @@ async function recordDecisions(
  * and submit no job. Both would undo changes that the real master has made since.
  */
 function reportNewerConfigurations(
-  { newer, mySerial }: PeerConfigurations,
+  { newer }: PeerAgreement,
+  mySerial: number | undefined,
   me: string,
   eventLog: EventLog,
 ): void {
-  if (newer.length === 0) return;
   const nodesText = newer.map(
-    ({ node, names, serial }) => `${node} names ${names} as master (serial ${serial})`,
+    ({ peer, master, serial }) => `${peer} names ${master} as master (serial ${serial})`,
   );
   const [first] = newer;
   eventLog.report(
     'GNH109',
-    `${nodesText.join(', ')}; ${me} has an older configuration (serial ${mySerial ?? 'unknown'}) and submits no jobs. If the role has moved, run on ${first?.names ?? 'the master'}: gnt-cluster redist-conf`,
+    `${nodesText.join(', ')}; ${me} has an older configuration (serial ${mySerial ?? 'unknown'}) and submits no jobs. If the role has moved, run on ${first?.master ?? 'the master'}: gnt-cluster redist-conf`,
   );
 }

@@ -1,15 +1,25 @@
-import { startMaintenanceDaemon } from '../apply/maintenance-daemon.ts';
-import { restoreMasterDaemons } from '../apply/master-daemons.ts';
-import { isNoVotingAllowed } from '../apply/no-voting.ts';
+import { blockFenced } from '../apply/firewall.ts';
+import { applyStop, startMaintenanceDaemon } from '../apply/master-daemons.ts';
+import { restoreMasterDaemons } from '../apply/master-start.ts';
+import { persistNoVotingOrWarn } from '../apply/no-voting.ts';
 import { saveMasterIpState } from '../apply/old-masters.ts';
-import { masterReportText } from '../core/master.ts';
+import { decideRole } from '../core/master.ts';
+import type { Role, Self } from '../core/role.ts';
+import {
+  decideRestart,
+  decideStart,
+  describeUnidentified,
+  type StartPlan,
+  type StartSteps,
+  type WaitLimits,
+} from '../core/role-start.ts';
+import { masterReportText } from '../core/votes.ts';
 import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
 import { probeMasterIp } from '../ganeti/probes.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { forgetUnchanged } from '../observe/changes.ts';
 import { askLuxid, refuseIfRoleMoved } from '../observe/luxid.ts';
-import { determineRole, type Role } from '../observe/master-role.ts';
-import { readKnownOfflineSerial } from '../observe/peers.ts';
+import { observeAndDecide } from '../observe/master-role.ts';
 import { ganetiPresence, isOnRemoteNode } from '../observe/self.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import {
@@ -23,12 +33,14 @@ import {
   SUCCESS,
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { openEventLog } from '../state/event-log.ts';
 import { markMasterStarted, type RunState, withStartMarker } from '../state/run-state.ts';
 import { runPassAsMaster, takeMasterRole } from './failover.ts';
 import {
-  awaitManualFailover,
   clearMovedAttribute,
+  forgetManualFailover,
   recordManualFailover,
+  remainingManualFailoverMs,
   setMovedAttribute,
 } from './manual-failover.ts';
 
@@ -43,7 +55,7 @@ type Examination =
 export async function examineMasterRole(context: ActionContext, state: RunState): Promise<Examination> {
   // A probe also asks noded. luxid here may have won its vote just before the role moved to another node. ConfD does
   // not show that if the clocks differ by more than 5 minutes.
-  const role = await determineRole(context, context.call.probe);
+  const role = await observeAndDecide(context, (snapshot) => decideRole(snapshot, context.call.probe));
   if (state === 'started' && (role.kind === 'not-installed' || role.kind === 'no-cluster')) {
     return answer(failMissingCluster(context.parameters.dataDir));
   }
@@ -163,48 +175,13 @@ async function monitorNonMaster(
   return NOT_RUNNING;
 }
 
-/**
- * Decides whether this node may stay master although no other node confirms it. That needs quorum, and proof that
- * every node without an answer is dead: then no other node can be master. Example: a two-node cluster after the death
- * of the other node. Returns the error, or undefined if this node stays master.
- */
-async function confirmDoubtfulRole(
-  context: ActionContext,
-  role: Extract<Role, { kind: 'doubtful' }>,
-  deadline: Deadline,
-): Promise<ActionResult | undefined> {
-  const { env, parameters } = context;
-  const known = readKnownOfflineSerial(env, parameters.dataDir);
-  if (known !== undefined && parameters.staleConfig !== 'allow') {
-    return failure(
-      'GNH103',
-      `${role.me} was marked offline in Ganeti (serial ${known}, newer than here), and no node with that configuration answers; the role was not taken, because changes would be lost. Bring the newest master back.`,
-    );
-  }
-  const noVotingDecision = await isNoVotingAllowed(context, role.ssconf, role.me);
-  switch (noVotingDecision.kind) {
-    case 'not-needed':
-      return failure(
-        'GNH110',
-        `No node confirms that this node is master (${role.message}); the role was not taken. Run on the other candidates: daemon-util start ganeti-confd`,
-      );
-    case 'refused':
-      return failureFor(noVotingDecision.reason);
-    case 'needed':
-      return await restoreMasterDaemons(context, role.ssconf, role.me, deadline);
-    default:
-      return noVotingDecision satisfies never;
-  }
-}
+/** Time between two rounds of a start that waits. */
+const POLL_MS = 1_000;
 
-/**
- * Time between two checks of an unconfirmed role. After a power failure of all hosts, ConfD starts later than
- * Pacemaker.
- */
-const CONFIRM_POLL_MS = 1_000;
+/** Longest wait for other nodes to confirm the role, or for the preconditions of a failover. */
+const WAIT_TIMEOUT_MS = 30_000;
 
-/** Longest wait for other nodes to confirm the role. */
-const CONFIRM_TIMEOUT_MS = 30_000;
+const LEFTOVER_BUDGET_MS = 15_000;
 
 /** With less time left, start does not restart a dead luxid: an unfinished restart would make start fail. */
 const MIN_RESTART_MS = 15_000;
@@ -228,11 +205,19 @@ export async function start(context: ActionContext): Promise<ActionResult> {
 
 async function startWithin(context: ActionContext, deadline: Deadline): Promise<ActionResult> {
   const { env } = context;
-  const role = await awaitConfirmedRole(context, deadline.cap(CONFIRM_TIMEOUT_MS));
-  const taken = await takeRole(context, role, deadline);
-  if (taken !== undefined) return taken;
-  if ('ssconf' in role) saveMasterIpState(env, role.ssconf);
-  const address = probeMasterIp(env, 'ssconf' in role ? role.ssconf.masterIp : '');
+  const plan = await awaitStartPlan(context, deadline);
+  const { master } = plan;
+  if (!('me' in master))
+    return failureFor(
+      describeUnidentified(master, context.parameters.dataDir, 'the master role was not taken'),
+    );
+  const failed =
+    (await applyStart(context, master, plan, deadline)) ??
+    // A failover has just asked luxid itself.
+    (master.kind === 'elsewhere' ? undefined : await checkNotMoved(context, master.me));
+  if (failed !== undefined) return failed;
+  saveMasterIpState(env, master.ssconf);
+  const address = probeMasterIp(env, master.ssconf.masterIp);
   if (address.kind !== 'ok') env.log('warning', `the role is started, but ${address.message}`);
   const marked = markMasterStarted(env, address.kind !== 'ok');
   if (marked.kind === 'failed') {
@@ -248,7 +233,7 @@ async function startWithin(context: ActionContext, deadline: Deadline): Promise<
   const view = await runPassAsMaster(within, deadline.cap(10_000));
   await startMaintenanceDaemon(within);
   await clearMovedAttribute(within, view?.answer);
-  return 'me' in role ? await recheckLuxid(context, role.me, deadline) : SUCCESS;
+  return await recheckLuxid(context, master.me, deadline);
 }
 
 /**
@@ -261,51 +246,73 @@ async function recheckLuxid(context: ActionContext, me: string, deadline: Deadli
     return SUCCESS;
   const read = readSsconf(env.files, parameters.dataDir);
   if (read.kind !== 'ok' || read.ssconf.masterNode !== me) return SUCCESS;
-  return (await restoreMasterDaemons(context, read.ssconf, me, deadline)) ?? SUCCESS;
+  const self = { me, ssconf: read.ssconf };
+  const steps = await observeAndDecide(context, (snapshot) => decideRestart(snapshot, self));
+  return (await applyStart(context, self, steps, deadline)) ?? SUCCESS;
 }
 
-async function takeRole(
+/** Observes and decides until the plan no longer waits. Each kind of wait is limited from its first round on. */
+async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promise<StartPlan> {
+  const { env } = context;
+  let begun: Partial<WaitLimits> = {};
+  for (;;) {
+    const nowMs = env.clock.monotonic();
+    const limits: WaitLimits = {
+      confirmation: nowMs + deadline.cap(WAIT_TIMEOUT_MS),
+      manualFailover: nowMs + Math.min(remainingManualFailoverMs(env), deadline.left() / 3),
+      preconditions: nowMs + Math.min(WAIT_TIMEOUT_MS, deadline.left() / 3) - POLL_MS,
+      ...begun,
+    };
+    const plan = await observeAndDecide(context, (snapshot) => decideStart(snapshot, limits));
+    const { master, wait } = plan;
+    if (master.kind === 'elsewhere') forgetManualFailover(env);
+    if (wait === undefined) return plan;
+    if (wait.text !== undefined) env.log('info', wait.text);
+    begun = { ...begun, [wait.for]: limits[wait.for] };
+    await env.clock.sleep(wait.for === 'manualFailover' ? limits.manualFailover - nowMs : POLL_MS);
+  }
+}
+
+/** Carries out the actions in their order. Returns the first failure, or undefined. */
+async function applyStart(
   context: ActionContext,
-  role: Role,
+  { me, ssconf }: Self,
+  { warning, refusal, actions }: StartSteps,
   deadline: Deadline,
 ): Promise<ActionResult | undefined> {
-  switch (role.kind) {
-    case 'not-installed':
-    case 'no-cluster':
-      return failure(
-        'GNH005',
-        `No Ganeti cluster below ${context.parameters.dataDir}; the master role was not taken. Add this node to a cluster, or set data_dir.`,
-      );
-    case 'unreadable':
-      return failure(
-        'GNH006',
-        `${role.message}; the master role was not taken. Run on the master: gnt-cluster redist-conf`,
-      );
-    case 'name-unknown':
-      return failure('GNH007', role.message);
-    case 'confirmed':
-      return (
-        (await restoreMasterDaemons(context, role.ssconf, role.me, deadline)) ??
-        (await checkNotMoved(context, role.me))
-      );
-    case 'doubtful':
-      return (await confirmDoubtfulRole(context, role, deadline)) ?? (await checkNotMoved(context, role.me));
-    case 'elsewhere': {
-      await awaitManualFailover(context, role.ssconf, deadline);
-      const now = await determineRole(context, true);
-      if (now.kind !== 'elsewhere') return await takeRole(context, now, deadline);
-      const { me, ssconf } = now;
-      return await takeMasterRole(context, { me, ssconf, oldMaster: ssconf.masterNode }, deadline);
+  const { env, parameters } = context;
+  if (warning !== undefined) env.log('warning', warning);
+  if (refusal !== undefined) return failureFor(refusal);
+  for (const action of actions) {
+    let failed: ActionResult | undefined;
+    switch (action.do) {
+      case 'block-traffic':
+        await blockFenced(
+          env,
+          parameters.dataDir,
+          action.cluster.states,
+          ssconf,
+          openEventLog(env, 'master-start'),
+        );
+        break;
+      case 'stop-master-daemons':
+        await applyStop(context, action, deadline.cap(LEFTOVER_BUDGET_MS));
+        break;
+      case 'skip-vote':
+        await persistNoVotingOrWarn(context, action.because);
+        break;
+      case 'take-master-role':
+        failed = await takeMasterRole(context, { ...action, me, ssconf }, deadline);
+        break;
+      case 'start-master-daemons':
+        failed = await restoreMasterDaemons(context, ssconf, action.noVoting, deadline);
+        break;
+      default:
+        action satisfies never;
     }
-    case 'stale':
-      // Ganeti's failover refuses to run while ssconf here names this node. The real master must update it first.
-      return failure(
-        'GNH109',
-        `ssconf here names this node, but ${masterReportText(role)} as master; the role was not taken. Run on ${role.master}: gnt-cluster redist-conf`,
-      );
-    default:
-      return role satisfies never;
+    if (failed !== undefined) return failed;
   }
+  return undefined;
 }
 
 const LUXID_TIMEOUT_MS = 2_000;
@@ -313,15 +320,4 @@ const LUXID_TIMEOUT_MS = 2_000;
 async function checkNotMoved(context: ActionContext, me: string): Promise<ActionResult | undefined> {
   const luxid = await askLuxid(context.env, context.parameters.runDir, LUXID_TIMEOUT_MS);
   return refuseIfRoleMoved(context, luxid, me);
-}
-
-async function awaitConfirmedRole(context: ActionContext, waitMs: number): Promise<Role> {
-  const { env, simulations } = context;
-  const end = env.clock.monotonic() + waitMs;
-  for (;;) {
-    const role = await determineRole(context, true);
-    const final = role.kind !== 'doubtful' || simulations.active('votes-unreachable') !== undefined;
-    if (final || env.clock.monotonic() >= end) return role;
-    await env.clock.sleep(CONFIRM_POLL_MS);
-  }
 }

@@ -73,7 +73,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   const simulated = simulations.active('stop-fails');
   if (simulated !== undefined) return failure('GNH009', simulated);
   if (VOTING_DAEMONS.some((daemon) => env.files.stat(`${parameters.runDir}/${daemon}.pid`).kind === 'file')) {
-    const { stopMasterWithoutQuorum } = await import('../apply/master-daemons.ts');
+    const { stopMasterWithoutQuorum } = await import('./master-stop.ts');
     await stopMasterWithoutQuorum(context);
   }
   if (!isNodeStarted(env)) return SUCCESS;

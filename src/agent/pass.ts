@@ -1,23 +1,15 @@
-import {
-  dropLeftoverMasterIp,
-  stopLeftoverMaster,
-  stopLeftoverRapi,
-  stopMasterIfAllNameAnother,
-  stopMasterIfMajorityNamesAnother,
-  stopMasterWithoutQuorum,
-} from '../apply/master-daemons.ts';
+import { applyStop } from '../apply/master-daemons.ts';
 import { endNoVoting, keepNoVoting } from '../apply/no-voting.ts';
-import { masterReportText, type RoleCheck } from '../core/master.ts';
 import { resolveName } from '../core/names.ts';
+import type { Self } from '../core/role.ts';
+import { decidePassRole, type PassRole, type PassRolePlan } from '../core/role-stop.ts';
 import { type ClusterSnapshot, findNodeState } from '../core/snapshot.ts';
 import { MASTER_IP_MISSING, MASTER_STARTED, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
 import { limitWaitFor } from '../env/process.ts';
-import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { forgetUnchanged, readChangeMarks, rememberUnchanged } from '../observe/changes.ts';
 import { observeForAgent } from '../observe/cluster.ts';
-import { confirmMasterRole } from '../observe/master-role.ts';
-import { readKnownOfflineSerial } from '../observe/peers.ts';
+import { observeAndDecide } from '../observe/master-role.ts';
 import { findOwnName, isOnRemoteNode, publishCandidateAttribute } from '../observe/self.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import type { Reason } from '../ocf/result.ts';
@@ -25,6 +17,7 @@ import type { ActionContext } from '../ocf/run-agent.ts';
 import { hasRemoteNodes } from '../pacemaker/crm-mon.ts';
 import { isRoleStarting } from '../state/run-state.ts';
 import { runMasterPass } from './master-pass.ts';
+import { stopMasterWithoutQuorum } from './master-stop.ts';
 import {
   checkFencingEnabled,
   checkMasterFencing,
@@ -33,65 +26,6 @@ import {
   checkOwnConfd,
   checkOwnOffline,
 } from './report.ts';
-
-type MasterStatus =
-  | { readonly kind: 'master' }
-  | { readonly kind: 'other' }
-  /** Our agent is starting the master role at this moment, or has stepped down for the next master. */
-  | { readonly kind: 'switchover' }
-  | {
-      readonly kind: 'stale';
-      /** Split brain: luxid works here and on another node. */
-      readonly isSplitBrain: boolean;
-      readonly reason: Reason;
-    };
-
-/**
- * Finds out whether this node is really the master. ssconf is not enough, even if our agent started the role since
- * the last boot. On a stale old master it stops rapi, which would keep the next failover from starting luxid here. If
- * luxid works here, it stops nothing: the answers of the candidates are not enough for that.
- */
-async function masterStatus(context: ActionContext, ssconf: Ssconf, me: string): Promise<MasterStatus> {
-  if (ssconf.masterNode !== me) return { kind: 'other' };
-  const { env, parameters } = context;
-  if (isRoleStarting(env)) return { kind: 'switchover' };
-  // This node stepped down. Until the new master sends its configuration, ours may be outdated. So this node must not
-  // act as master.
-  if (env.files.stat(MASTER_STEPPED_DOWN).kind === 'file') return { kind: 'switchover' };
-  // Without noded this node gets no updates, so it must ask all nodes that can answer.
-  const roleCheck = await confirmMasterRole(
-    context,
-    ssconf,
-    me,
-    !isDaemonActive(env, parameters.runDir, 'ganeti-noded'),
-  );
-  if (roleCheck.kind === 'doubtful' && readKnownOfflineSerial(env, parameters.dataDir) !== undefined) {
-    const text = `ssconf here names this node as master, but it is offline in a newer configuration. No node with that configuration answers; this node does not act as master. Bring the newest master back.`;
-    return { kind: 'stale', isSplitBrain: false, reason: { code: 'GNH109', text } };
-  }
-  if (roleCheck.kind !== 'contradicted') return { kind: 'master' };
-  if (env.files.stat(MASTER_STARTED).kind === 'file') {
-    // Only the other master itself contradicts this node. It may be an old one with changes that no other node has.
-    if (roleCheck.isSingleObjector) return { kind: 'master' };
-    // The role has moved while this node was isolated or frozen. Without this file, the next monitor of the master
-    // role asks the other nodes too.
-    env.files.remove(MASTER_STARTED);
-  }
-  if (!roleCheck.luxidWorks) await stopLeftoverRapi(context);
-  return {
-    kind: 'stale',
-    isSplitBrain: roleCheck.luxidWorks,
-    reason: { code: 'GNH109', text: describeContradiction(roleCheck, me) },
-  };
-}
-
-function describeContradiction(roleCheck: Extract<RoleCheck, { kind: 'contradicted' }>, me: string): string {
-  const what = `ssconf here names this node as master, but ${masterReportText(roleCheck)}`;
-  const which = roleCheck.hasOlderConfiguration ? me : 'the outdated master';
-  return roleCheck.luxidWorks
-    ? `${what}, and luxid works here, too; it is stopped if most nodes name ${roleCheck.master}. If both stay, run on ${which}: /usr/lib/ganeti/daemon-util stop-master`
-    : `${what}; this node does not act as master. Wait a minute; if the problem stays, run on ${roleCheck.master}: gnt-cluster redist-conf`;
-}
 
 interface PassOptions {
   readonly trigger: string;
@@ -174,14 +108,15 @@ async function runFullPass(
   const { env, call } = context;
   const takeSnapshot = (): Promise<ClusterSnapshot> =>
     observeForAgent(context, ssconf, options.notifiedFenced);
-  const status = await masterStatus(context, ssconf, me);
+  const role = await reconcileRole(context, { me, ssconf });
+  const status = role.master;
   const outcome =
     status.kind === 'master'
       ? await runMasterPass(context, {
           ...{ ssconf, source: 'ocf:ganeti:ganeti-node' },
           ...{ trigger: options.trigger, lockWaitMs: options.passWaitMs, observe: takeSnapshot },
         })
-      : await runNonMasterPass(context, ssconf, me, status, takeSnapshot);
+      : await runNonMasterPass(context, ssconf, role, await takeSnapshot());
   const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me);
   const candidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
   await publishCandidateAttribute(
@@ -222,8 +157,10 @@ async function runRemotePass(context: ActionContext, ssconf: Ssconf, me: string)
  * A fenced old master is offline in Ganeti when it rejoins. Its ssconf is stale for that reason, and `redist-conf`
  * does not reach it. So only the offline flag is reported. A split brain is always reported.
  */
-function describeStaleMaster(status: MasterStatus, offline: readonly Reason[]): readonly Reason[] {
-  return status.kind === 'stale' && (status.isSplitBrain || offline.length === 0) ? [status.reason] : [];
+function describeStaleMaster(status: PassRole, offline: readonly Reason[]): readonly Reason[] {
+  return status.kind === 'stale' && (status.contradiction?.luxidWorks || offline.length === 0)
+    ? [status.reason]
+    : [];
 }
 
 /**
@@ -232,7 +169,7 @@ function describeStaleMaster(status: MasterStatus, offline: readonly Reason[]): 
 async function updateNoVoting(
   context: ActionContext,
   ssconf: Ssconf,
-  status: MasterStatus,
+  status: PassRole,
   view: ClusterSnapshot | undefined,
 ): Promise<readonly Reason[]> {
   if (status.kind === 'master') return await keepNoVoting(context, ssconf, ssconf.masterNode, view);
@@ -240,47 +177,33 @@ async function updateNoVoting(
   return [];
 }
 
-/**
- * The pass of a node that does not act as master. It deletes outdated records of the master role and stops leftover
- * master daemons. It also reports problems of a lost master, because no master runs a pass then.
- */
+/** Finds the role of this node. If it is not master, deletes outdated records of that role and stops leftovers. */
+async function reconcileRole(context: ActionContext, self: Self): Promise<PassRolePlan> {
+  const { files } = context.env;
+  // Before any node is asked: meanwhile a failover to this node could write new records.
+  if (self.ssconf.masterNode !== self.me)
+    for (const file of [MASTER_STEPPED_DOWN, MASTER_IP_MISSING, MASTER_TAKEN]) files.remove(file);
+  const plan = await observeAndDecide(context, (snapshot) => decidePassRole(snapshot, self));
+  // The role has moved while this node was isolated or frozen. Without this file, the next monitor of the master
+  // role asks the other nodes too.
+  if (plan.master.kind === 'stale' && plan.master.contradiction !== undefined) files.remove(MASTER_STARTED);
+  for (const action of plan.actions) await applyStop(context, action);
+  return plan;
+}
+
+/** The pass of a node that does not act as master. It reports problems of a lost master, because no master can. */
 async function runNonMasterPass(
   context: ActionContext,
   ssconf: Ssconf,
-  me: string,
-  status: MasterStatus,
-  takeSnapshot: () => Promise<ClusterSnapshot>,
+  role: PassRolePlan,
+  view: ClusterSnapshot,
 ): Promise<{ reasons: readonly Reason[]; recheck: boolean; view: ClusterSnapshot }> {
   const { env } = context;
-  let hasLeftovers = false;
-  if (status.kind === 'other') {
-    for (const file of [MASTER_STEPPED_DOWN, MASTER_IP_MISSING, MASTER_TAKEN]) env.files.remove(file);
-    const hasLeftoverMaster = await stopLeftoverMaster(context, ssconf, me);
-    // If ssconf was updated before the first pass after boot, nothing else stops a leftover rapi for a minute.
-    if (
-      !hasLeftoverMaster &&
-      readDaemonState(env, context.parameters.runDir, 'ganeti-rapi').kind === 'running'
-    )
-      await stopLeftoverRapi(context);
-    hasLeftovers = (await dropLeftoverMasterIp(context, ssconf)) || hasLeftoverMaster;
-  }
-  if (status.kind === 'switchover') hasLeftovers = await stopMasterIfAllNameAnother(context, ssconf, me);
-  if (status.kind === 'stale' && status.isSplitBrain)
-    hasLeftovers = await stopMasterIfMajorityNamesAnother(context, ssconf, me);
-  const view = await takeSnapshot();
-  if (status.kind === 'switchover' && view.answer.kind === 'ok' && !view.answer.state.quorum)
-    await stopAfterStepDown(context);
-  const masterReasons = [...checkMasterFencing(ssconf, view), ...(await checkNextMaster(env, ssconf, view))];
+  // For Pacemaker the master role is already stopped, and it may stop the node role only minutes later.
+  const hasSteppedDown = role.master.kind === 'switchover' && !isRoleStarting(env);
+  if (hasSteppedDown && view.answer.kind === 'ok' && !view.answer.state.quorum)
+    await stopMasterWithoutQuorum(context);
+  const reasons = [...checkMasterFencing(ssconf, view), ...(await checkNextMaster(env, ssconf, view))];
   const masterLost = findNodeState(view, ssconf.masterNode) === 'lost';
-  const recheck = masterLost || masterReasons.length > 0 || hasLeftovers || status.kind !== 'other';
-  return { reasons: masterReasons, recheck, view };
-}
-
-/**
- * Stops the master daemons if quorum was lost after this node stepped down. For Pacemaker the role is already
- * stopped, and it may stop the node role only minutes later.
- */
-async function stopAfterStepDown(context: ActionContext): Promise<void> {
-  if (isRoleStarting(context.env)) return;
-  await stopMasterWithoutQuorum(context);
+  return { reasons, recheck: masterLost || reasons.length > 0 || role.recheck, view };
 }

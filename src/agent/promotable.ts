@@ -1,8 +1,10 @@
+import { decideRole } from '../core/master.ts';
+import { describeUnidentified } from '../core/role-start.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
-import { determineRole } from '../observe/master-role.ts';
+import { observeAndDecide } from '../observe/master-role.ts';
 import { ganetiPresence, identifyNode, type NodeIdentity } from '../observe/self.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
-import { type ActionResult, failure, notInstalled, SUCCESS } from '../ocf/result.ts';
+import { type ActionResult, failure, failureFor, notInstalled, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import {
   isPromotableStarted,
@@ -41,20 +43,9 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   if (ganetiPresence(env, parameters.dataDir) === 'not-installed') {
     return notInstalled('the resource was not started');
   }
-  const role = await determineRole(context, true);
-  if (role.kind === 'no-cluster') {
-    return failure(
-      'GNH005',
-      `No Ganeti cluster below ${parameters.dataDir}; the resource was not started. Add this node to a cluster, or set data_dir.`,
-    );
-  }
-  if (role.kind === 'unreadable') {
-    return failure(
-      'GNH006',
-      `${role.message}; the resource was not started. Run on the master: gnt-cluster redist-conf`,
-    );
-  }
-  if (role.kind === 'name-unknown') return failure('GNH007', role.message);
+  const role = await observeAndDecide(context, (snapshot) => decideRole(snapshot, true));
+  if (!('me' in role))
+    return failureFor(describeUnidentified(role, parameters.dataDir, 'the resource was not started'));
   if (role.kind === 'elsewhere') deleteDrainRecord(env);
   // Do not record a stale old master as stepped down: ganeti-node must keep reporting it as stale.
   else if (role.kind !== 'stale') {

@@ -6,10 +6,11 @@ import { activePauses, type Overrides, pauseText, timeOfDay } from '../core/over
 import { requiredEvidence } from '../core/settings.ts';
 import type { ClusterSnapshot } from '../core/snapshot.ts';
 import { obstaclesText, successorsOf } from '../core/successors.ts';
+import { without } from '../core/votes.ts';
 import type { Env } from '../env/env.ts';
-import { askNodeRole, pingConfd } from '../ganeti/confd.ts';
+import { pingConfd } from '../ganeti/confd.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { forgetOffline, readKnownOfflineSerial, rememberOffline } from '../observe/peers.ts';
+import { askPeers, forgetOffline, readKnownOfflineSerial, rememberOffline } from '../observe/peers.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
@@ -167,10 +168,8 @@ export async function checkOwnOffline(
   me: string,
 ): Promise<readonly Reason[]> {
   const { env, parameters } = context;
-  const others = ssconf.masterCandidates.flatMap((node) =>
-    node === me ? [] : (ssconf.primaryIps.get(node) ?? []),
-  );
-  const answer = await askNodeRole(env, parameters.dataDir, others, me);
+  const nodes = without(ssconf.masterCandidates, me);
+  const { role: answer } = await askPeers(env, parameters.dataDir, ssconf, [{ ask: 'role', nodes, of: me }]);
   if (answer.kind === 'known' && answer.role === 'offline') rememberOffline(env, answer.serial);
   else if (answer.kind === 'known') forgetOffline(env);
   const offline =

@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.ts';
 import { PROMOTION_SCORE } from '../env/paths.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
-import type { Candidacy } from '../observe/candidacy.ts';
+import type { Candidacy } from '../observe/peers.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { type AttributeResult, deletePromotionScore, setPromotionScore } from '../pacemaker/attributes.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
@@ -113,7 +113,7 @@ export function nodeOf({ call, env }: ActionContext): string {
 export async function updatePromotionScore(context: ActionContext): Promise<void> {
   const before = readPublishedScore(context.env);
   if (before?.recent === true && before.master === masterOf(context)) return;
-  const { assessCandidacy } = await import('../observe/candidacy.ts');
+  const { assessCandidacy } = await import('../observe/peers.ts');
   const candidacy = await assessCandidacy(context);
   // Compare with the serials of the previous check. The newest change may still be on its way to this node.
   const newestOther = before === undefined ? candidacy.newestOther : before.newestOther;

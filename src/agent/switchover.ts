@@ -3,9 +3,10 @@ import type { Env } from '../env/env.ts';
 import { SWITCHOVER_BEGUN } from '../env/paths.ts';
 import { queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
 import { luxiSocket, withLuxi } from '../ganeti/luxi.ts';
-import { askNodedForMasterName, fileSizeOn, undrainQueueOn } from '../ganeti/noded.ts';
+import { fileSizeOn, undrainQueueOn } from '../ganeti/noded.ts';
 import { probeWconfd } from '../ganeti/probes.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { askMasterOf } from '../observe/peers.ts';
 import { identifyNode } from '../observe/self.ts';
 import type { Deadline } from '../ocf/deadline.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
@@ -121,7 +122,12 @@ async function undrainRemotely(
 ): Promise<RemoteUndrainResult> {
   const address = primaryIps.get(masterNode);
   if (address === undefined) return { kind: 'failed', message: 'ssconf has no address of it' };
-  const named = await askNodedForMasterName(env, dataDir, address, NODED_TIMEOUT_MS);
+  const named = await askMasterOf(
+    env,
+    dataDir,
+    { primaryIps },
+    { node: masterNode, timeoutMs: NODED_TIMEOUT_MS },
+  );
   if (named === undefined) return { kind: 'failed', message: 'its noded does not report the master' };
   // The role has moved again, and that failover has undrained the queue.
   if (named !== masterNode) return { kind: 'not-ours' };

@@ -12,13 +12,13 @@ import {
   nodesWithState,
   type Snapshot,
 } from '../core/snapshot.ts';
+import type { MasterReport } from '../core/votes.ts';
 import { submitJob } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { redistributeConfig } from '../ganeti/opcodes.ts';
 import { type ConfigValues, queryConfigValues } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { queryGanetiFacts } from '../observe/luxid.ts';
-import { type CandidateConfiguration, REPEAT_MS } from '../observe/master-role.ts';
 import { askNetwork } from '../observe/peers.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { freeBlockedJobs } from './blocked-jobs.ts';
@@ -44,7 +44,7 @@ import { failJobsOfDeadMaster, requestMasterIp } from './old-masters.ts';
 
 /** What else luxid has to do in this pass. */
 interface OtherWork {
-  readonly stale: readonly CandidateConfiguration[];
+  readonly stale: readonly MasterReport[];
   readonly masterIpMissing: boolean;
   /** Another node has a newer configuration that names another master. Then this pass only follows earlier jobs. */
   readonly blocked: boolean;
@@ -267,18 +267,21 @@ function logForeignJobs(requests: readonly OfflineRequest[], ganeti: GanetiFacts
     if (beingMarked.includes(node)) eventLog.addOnce({ event: 'decided', node, decision: 'offline', text });
 }
 
+/** Minimum time between two jobs that send out the configuration for the same problem. */
+const REPEAT_MS = 60_000;
+
 /**
  * Makes Ganeti send its configuration again to nodes with a stale one, at most once a minute. Throws LuxiError.
  * Scenario: `an-old-master-with-stale-files-is-updated-and-can-take-the-role-again`.
  */
 async function refreshStale(
   call: LuxiCall,
-  stale: readonly CandidateConfiguration[],
+  stale: readonly MasterReport[],
   from: JobSource,
   eventLog: EventLog,
 ): Promise<void> {
   if (stale.length === 0) return;
-  const text = stale.map(({ node, names }) => `${node} still names ${names} as master`).join(', ');
+  const text = stale.map(({ peer, master }) => `${peer} still names ${master} as master`).join(', ');
   eventLog.report(
     'GNH314',
     `${text}; its configuration is being refreshed (redist-conf). Nothing to do unless the problem stays.`,
@@ -289,6 +292,6 @@ async function refreshStale(
   await submitOrReport('refresh of the configuration', eventLog, async () => {
     const why = { source: from.source, text, nowMs: from.nowMs };
     const job = await submitJob(call, [redistributeConfig(why)]);
-    eventLog.add({ event: 'redist-submitted', nodes: stale.map(({ node }) => node), job, text });
+    eventLog.add({ event: 'redist-submitted', nodes: stale.map(({ peer }) => peer), job, text });
   });
 }

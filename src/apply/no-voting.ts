@@ -1,18 +1,18 @@
-import { canWinVote } from '../core/master.ts';
 import {
+  checkExcludedVoters,
   countReachableVoters,
   decideNoVoting,
-  type NoVoting,
-  type NoVotingProposal,
+  voterQuestions,
 } from '../core/no-voting.ts';
 import type { ClusterSnapshot } from '../core/snapshot.ts';
+import { canWinVote, type Poll } from '../core/votes.ts';
 import type { Env, WriteResult } from '../env/env.ts';
 import { MASTER_STARTED, MASTER_STEPPED_DOWN, NO_VOTING, NO_VOTING_ENV } from '../env/paths.ts';
 import { isManagedBySystemd } from '../ganeti/daemons.ts';
 import { NO_VOTING_ARGS } from '../ganeti/master-daemons.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { observeForAgent } from '../observe/cluster.ts';
-import { objectionToNoVoting } from '../observe/peers.ts';
+import { pollPeers } from '../observe/peers.ts';
 import type { Parameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
@@ -235,38 +235,6 @@ interface NoVotingContext {
 }
 
 /**
- * Returns whether the daemons may start without the vote. Also asks offline members and nodes that are not in the
- * cluster, because one of them may be the master.
- */
-export async function askNoVoting(
-  caller: NoVotingContext,
-  view: ClusterSnapshot,
-  ssconf: Ssconf,
-  me: string,
-): Promise<NoVoting> {
-  return await askExcludedVoters(caller, decideNoVoting(view, ssconf, me), ssconf, me);
-}
-
-/**
- * Changes the decision to `refused` if one of the excluded voters objects.
- * Scenario: `a-candidate-that-missed-a-readmit-does-not-start-without-ganetis-vote`.
- */
-async function askExcludedVoters(
-  { env, parameters: { dataDir } }: NoVotingContext,
-  proposal: NoVotingProposal,
-  ssconf: Ssconf,
-  me: string,
-): Promise<NoVoting> {
-  if (proposal.kind !== 'needed') return proposal;
-  const objection = await objectionToNoVoting(env, dataDir, ssconf, me, proposal);
-  const { because } = proposal;
-  if (objection === undefined) return { kind: 'needed', because };
-  const { code, what, remedy } = objection;
-  const text = `${what}, so luxid and wconfd do not start without Ganeti's vote; ${because}. ${remedy}`;
-  return { kind: 'refused', reason: { code, text } };
-}
-
-/**
  * Called on the master after each pass. Keeps no-voting active while it is needed, because a restart by
  * ganeti-watcher or a package upgrade would lose the vote. Ends it when the vote can be won again, or must not be
  * skipped any more. Works only while our agent holds the role here, because only then does a stop end no-voting.
@@ -282,11 +250,10 @@ export async function keepNoVoting(
   const proposal = decideNoVoting(view, ssconf, me);
   const enough = canWinVote(ssconf.nodeList.length, countReachableVoters(view, ssconf, me));
   const wanted = proposal.kind === 'needed' && !enough && hasMasterRole(env);
+  const askVoters = (): Promise<Poll> => pollPeers(env, parameters.dataDir, ssconf, voterQuestions(proposal));
   // If no-voting is already active, the other nodes were asked when it began.
   const decision =
-    wanted && !isNoVoting(env)
-      ? await askExcludedVoters({ env, parameters }, proposal, ssconf, me)
-      : proposal;
+    wanted && !isNoVoting(env) ? checkExcludedVoters(proposal, await askVoters(), { me, ssconf }) : proposal;
   // Asking the other nodes took time, so the role may be gone by now.
   if (decision.kind !== 'needed' || !wanted || !hasMasterRole(env)) {
     endNoVoting(env, decision.kind === 'refused' ? decision.reason.text : 'the vote can be won again');
@@ -336,24 +303,8 @@ function hasMasterRole(env: Env): boolean {
   );
 }
 
-/**
- * Observes the cluster and returns whether the daemons may start without the vote. If so, later restarts may, too.
- */
-export async function isNoVotingAllowed(
-  context: ActionContext,
-  ssconf: Ssconf,
-  me: string,
-): Promise<NoVoting> {
-  const decision = await askNoVoting(context, await observeForAgent(context, ssconf), ssconf, me);
-  if (decision.kind === 'needed') await persistNoVotingOrWarn(context, decision);
-  return decision;
-}
-
 /** Makes later restarts skip the vote. A failure is only logged: the current start passes the arguments itself. */
-export async function persistNoVotingOrWarn(
-  { env }: ActionContext,
-  { because }: Extract<NoVoting, { kind: 'needed' }>,
-): Promise<void> {
+export async function persistNoVotingOrWarn({ env }: ActionContext, because: string): Promise<void> {
   for (const { code, text } of await persistNoVoting(env, because)) env.log('warning', `${code} ${text}`);
 }
 

@@ -1,22 +1,17 @@
 import { pendingJobs } from '../core/jobs.ts';
-import { majorityMaster } from '../core/master.ts';
 import { type ClusterSnapshot, findNodeState } from '../core/snapshot.ts';
+import { majorityMaster, masterByNoded, without } from '../core/votes.ts';
 import type { Env } from '../env/env.ts';
 import { MASTER_IP_MISSING, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
-import { askConfigurations, type CandidateReport } from '../ganeti/confd.ts';
+import type { CandidateReport } from '../ganeti/confd.ts';
 import { readOwnConfiguration } from '../ganeti/config.ts';
 import { failDeadJob, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import {
-  askNodedForMasterName,
-  type MasterNetwork,
-  removeMasterIpOn,
-  stopMasterDaemonsOn,
-} from '../ganeti/noded.ts';
+import { type MasterNetwork, removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
 import { activateMasterIpAddress } from '../ganeti/opcodes.ts';
 import { queryConfigValues, queryMasterNetwork } from '../ganeti/queries.ts';
 import { readMasterNode, type Ssconf } from '../ganeti/ssconf.ts';
-import { askAllForMaster, masterByNoded } from '../observe/peers.ts';
+import { askMasterOf, askPeers } from '../observe/peers.ts';
 import type { EventLog } from '../state/event-log.ts';
 import type { JobSource, PassContext } from './jobs.ts';
 
@@ -175,10 +170,7 @@ async function stopRejoinedMasters(
     unconfirmed.map(async (node) => {
       const address = ssconf.primaryIps.get(node);
       if (address === undefined) return [];
-      const [named, report] = await Promise.all([
-        askNodedForMasterName(env, dataDir, address, NODED_TIMEOUT_MS),
-        configurationOf(worker, address),
-      ]);
+      const { named, report } = await askOldMaster(worker, node);
       // noded does not answer. If ConfD does, the node is up, and its master daemons may still run.
       if (named === undefined) {
         const suspect = report.kind !== 'silent' && (takenFrom === undefined || takenFrom === node);
@@ -226,16 +218,24 @@ function reportSilentNoded(node: string, eventLog: EventLog): void {
 
 /** Whether noded on this host answers. If not, the problem is here: a wrong certificate, or no time left. */
 async function isOwnNodedAnswering({ env, ssconf, parameters: { dataDir } }: PassContext): Promise<boolean> {
-  const named = await masterByNoded(env, dataDir, ssconf, ssconf.masterNode, NODED_TIMEOUT_MS);
+  const named = await askMasterOf(env, dataDir, ssconf, {
+    node: ssconf.masterNode,
+    timeoutMs: NODED_TIMEOUT_MS,
+  });
   return named !== undefined;
 }
 
-async function configurationOf(
-  { env, parameters: { dataDir } }: PassContext,
-  address: string,
-): Promise<CandidateReport> {
-  const [answer] = await askConfigurations(env, dataDir, [address]);
-  return answer?.report ?? { kind: 'silent', reason: 'not asked' };
+/** Each node is asked by itself. Waiting for silent nodes would make its answer old before its daemons are stopped. */
+async function askOldMaster(
+  { env, ssconf, parameters }: PassContext,
+  node: string,
+): Promise<{ readonly named: string | undefined; readonly report: CandidateReport }> {
+  const peers = await askPeers(env, parameters.dataDir, ssconf, [
+    { ask: 'noded', nodes: [node], timeoutMs: NODED_TIMEOUT_MS },
+    { ask: 'confd', nodes: [node] },
+  ]);
+  const report = peers.peerAnswers[0]?.report ?? { kind: 'silent', reason: 'not asked' };
+  return { named: masterByNoded(peers, node), report };
 }
 
 /** Here silence means that a node's master daemons are stopped. So slow nodes get more time than elsewhere. */
@@ -253,8 +253,11 @@ async function isOlder(
 ): Promise<boolean> {
   if (report.kind !== 'answered') {
     if (!wasMaster) return false;
-    const all = await askAllForMaster(env, dataDir, ssconf, ssconf.masterNode, MAJORITY_TIMEOUT_MS);
-    return majorityMaster(all, ssconf.nodeList.length) !== named;
+    const nodes = without(ssconf.nodeList, ssconf.masterNode);
+    const all = await askPeers(env, dataDir, ssconf, [
+      { ask: 'noded', nodes, timeoutMs: MAJORITY_TIMEOUT_MS },
+    ]);
+    return majorityMaster(all, ssconf.nodeList) !== named;
   }
   const own = readOwnConfiguration(env, dataDir);
   return own.kind === 'known' && report.serial < own.serial;
@@ -326,7 +329,7 @@ async function stopOneOldMaster(
 ): Promise<readonly string[]> {
   const address = ssconf.primaryIps.get(node);
   if (address === undefined) return [];
-  const named = await askNodedForMasterName(env, dataDir, address, NODED_TIMEOUT_MS);
+  const named = await askMasterOf(env, dataDir, ssconf, { node, timeoutMs: NODED_TIMEOUT_MS });
   if (named !== ssconf.masterNode) return [];
   const failed = await stopMasterDaemonsOn(env, dataDir, address);
   if (failed !== undefined)

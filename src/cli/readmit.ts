@@ -7,11 +7,11 @@ import type { Env } from '../env/env.ts';
 import { findLeftoverVolumes } from '../ganeti/config.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
-import { askNodedForMasterName } from '../ganeti/noded.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { forgetUnchanged } from '../observe/changes.ts';
 import { checkNode } from '../observe/luxid.ts';
+import { askMasterOf } from '../observe/peers.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withPassLock } from '../state/lock.ts';
 import { inspect } from './inspection.ts';
@@ -144,8 +144,7 @@ async function submitAndWait(
   }
   io.print(`Job ${job} sets it online...\n`);
   if (!(await awaitSuccess(env, call, { job, node }, io))) return false;
-  const address = ssconf.primaryIps.get(node.name) ?? '';
-  const names = await askNodedForMasterName(env, dataDir, address);
+  const names = await askMasterOf(env, dataDir, ssconf, { node: node.name });
   if (names !== ssconf.masterNode) {
     io.warn(
       `${node.name} is online, but still names ${names ?? 'no node'} as master. Run: gnt-cluster redist-conf\n`,

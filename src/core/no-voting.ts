@@ -1,9 +1,17 @@
 import type { MasterAnswer } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { Reason } from '../ocf/result.ts';
-import { canWinVote, findNewestConfiguration, masterReportText, type PeerAnswer } from './master.ts';
 import { pacemakerNameOf } from './names.ts';
+import type { Self } from './role.ts';
 import { type ClusterSnapshot, hasQuorum } from './snapshot.ts';
+import {
+  canWinVote,
+  findNewestConfiguration,
+  masterReportText,
+  type PeerAnswer,
+  type PeerQuestion,
+  type Poll,
+} from './votes.ts';
 
 /** Whether luxid and wconfd need to start without Ganeti's vote (`--no-voting --yes-do-it`), and whether they may. */
 export type NoVoting =
@@ -92,7 +100,7 @@ export interface VoterReport {
 }
 
 /** Why luxid and wconfd must not start without Ganeti's vote. */
-export interface NoVotingObjection {
+interface NoVotingObjection {
   readonly code: 'GNH103' | 'GNH105';
   readonly what: string;
   /** A complete sentence. */
@@ -101,7 +109,42 @@ export interface NoVotingObjection {
 
 const BRING_NEWEST = 'Bring the newest master back.';
 
-/** Checks the answers for `objectionToNoVoting`. Undefined if nothing prevents a start without Ganeti's vote. */
+const VOTER_TIMEOUT_MS = 1_000;
+
+export function excludedVoters(proposal: NoVotingProposal): readonly string[] {
+  return proposal.kind === 'needed' ? [...proposal.offlineMembers, ...proposal.absent] : [];
+}
+
+/** Nodes without a vote are asked before the vote is skipped, because one of them may be the master. */
+export function voterQuestions(proposal: NoVotingProposal): readonly PeerQuestion[] {
+  const nodes = excludedVoters(proposal);
+  return (['confd', 'noded'] as const).map((ask) => ({ ask, nodes, timeoutMs: VOTER_TIMEOUT_MS }));
+}
+
+/**
+ * Changes the proposal to `refused` if one of the excluded voters objects.
+ * Scenario: `a-candidate-that-missed-a-readmit-does-not-start-without-ganetis-vote`.
+ */
+export function checkExcludedVoters(proposal: NoVotingProposal, poll: Poll, { me, ssconf }: Self): NoVoting {
+  if (proposal.kind !== 'needed') return proposal;
+  const reports = excludedVoters(proposal).map(
+    (peer): VoterReport => ({
+      peer,
+      report: poll.peerAnswers.find((one) => one.peer === peer)?.report ?? {
+        kind: 'silent',
+        reason: 'not asked',
+      },
+      noded: poll.noded.get(peer) ?? { kind: 'silent' },
+    }),
+  );
+  const objection = findObjection(reports, proposal, ssconf, me, poll.mySerial);
+  if (objection === undefined) return proposal;
+  const { code, what, remedy } = objection;
+  const text = `${what}, so luxid and wconfd do not start without Ganeti's vote; ${proposal.because}. ${remedy}`;
+  return { kind: 'refused', reason: { code, text } };
+}
+
+/** Undefined if nothing prevents a start without Ganeti's vote. */
 export function findObjection(
   peerReports: readonly VoterReport[],
   { offlineMembers, absent, living }: NodesWithoutVote,

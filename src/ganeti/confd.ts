@@ -136,7 +136,7 @@ interface CandidateAnswer {
 
 type NodeRole = 'master' | 'candidate' | 'offline' | 'drained' | 'regular';
 
-type RoleAnswer =
+export type RoleAnswer =
   | { readonly kind: 'known'; readonly role: NodeRole; readonly serial: number }
   | { readonly kind: 'unknown'; readonly reason: string };
 

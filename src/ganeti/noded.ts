@@ -177,20 +177,6 @@ export async function askNodedForMaster(
 }
 
 /**
- * Returns the master in the ssconf of the node at this address. Undefined if noded does not answer or rejects the
- * call.
- */
-export async function askNodedForMasterName(
-  env: Env,
-  dataDir: string,
-  address: string,
-  timeoutMs = TIMEOUT_MS,
-): Promise<string | undefined> {
-  const reported = await askNodedForMaster(env, dataDir, address, timeoutMs);
-  return reported.kind === 'names' ? reported.master : undefined;
-}
-
-/**
  * Stops the master daemons on a node, as a failover does on the old master. If none runs, this does no harm. Returns
  * an error message, or undefined after success.
  */

@@ -1,11 +1,12 @@
 import { findEvacuation, readIncidentTags } from '../core/incidents.ts';
 import { pendingJobs } from '../core/jobs.ts';
+import { majorityMaster } from '../core/votes.ts';
 import type { Env } from '../env/env.ts';
 import { EVENT_LOG_FILE, MAINTENANCE_DAEMON } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
-import { askNodedForMasterName } from '../ganeti/noded.ts';
 import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
+import { askPeers } from '../observe/peers.ts';
 import { identifyNode } from '../observe/self.ts';
 import { type Parameters, readParameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
@@ -89,11 +90,9 @@ async function isConfirmed(env: Env, dataDir: string): Promise<boolean> {
     if (round > 0) await env.clock.sleep(VOTES.pauseMs);
     const read = readSsconf(env.files, dataDir);
     if (read.kind !== 'ok') continue;
-    const { masterNode, nodeList, primaryIps } = read.ssconf;
-    const answers = await Promise.all(
-      [...primaryIps.values()].map((address) => askNodedForMasterName(env, dataDir, address)),
-    );
-    if (answers.filter((name) => name === masterNode).length > nodeList.length / 2) return true;
+    const { masterNode, nodeList } = read.ssconf;
+    const peers = await askPeers(env, dataDir, read.ssconf, [{ ask: 'noded', nodes: nodeList }]);
+    if (majorityMaster(peers, nodeList) === masterNode) return true;
   }
   return false;
 }

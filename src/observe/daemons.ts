@@ -1,3 +1,4 @@
+import type { MissingParts } from '../core/role.ts';
 import type { Env } from '../env/env.ts';
 import { WRITE_PROBE } from '../env/paths.ts';
 import { removeStalePidFile, restartDaemon } from '../ganeti/daemons.ts';
@@ -206,15 +207,6 @@ function listEssentialDaemons(env: Env, parameters: Parameters, address: string)
   };
   const hasConfiguration = env.files.stat(`${parameters.dataDir}/config.data`).kind !== 'missing';
   return hasConfiguration ? [noded, confd] : [noded];
-}
-
-/**
- * What is missing for the master role, one phrase for each part. Without an essential part this node is no working
- * master.
- */
-export interface MissingParts {
-  readonly essentialParts: readonly string[];
-  readonly optional: readonly string[];
 }
 
 export async function findMissingParts(

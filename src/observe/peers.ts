@@ -1,16 +1,102 @@
-import { findNewestConfiguration, findPossibleCandidates, type PeerAnswer } from '../core/master.ts';
-import { findObjection, type NodesWithoutVote, type NoVotingObjection } from '../core/no-voting.ts';
-import type { ObservedNodeState } from '../core/node-state.ts';
 import type { NetworkAnswer } from '../core/snapshot.ts';
+import {
+  type Configurations,
+  masterByNoded,
+  type PeerQuestion,
+  type Peers,
+  type Poll,
+  without,
+} from '../core/votes.ts';
 import type { Env } from '../env/env.ts';
 import { KNOWN_OFFLINE } from '../env/paths.ts';
-import { askConfigurations, pingConfd } from '../ganeti/confd.ts';
+import { askConfigurations, askNodeRole, pingConfd } from '../ganeti/confd.ts';
 import { readOwnConfiguration } from '../ganeti/config.ts';
-import { askNodedForMaster, callNoded, isFromNoded, type MasterAnswer, NODED_PORT } from '../ganeti/noded.ts';
-import type { Ssconf } from '../ganeti/ssconf.ts';
+import { askNodedForMaster, callNoded, isFromNoded, NODED_PORT } from '../ganeti/noded.ts';
+import { isDown, probeNoded } from '../ganeti/probes.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { NOT_BEGUN } from '../ocf/deadline.ts';
-import { type ActionResult, failure } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { findOwnName, isOnRemoteNode } from './self.ts';
+
+/**
+ * Asks nodes about the master and the configuration. All questions go out at once, so a round takes as long as its
+ * longest timeout. A node without a known address is not asked, and is missing in the answers.
+ */
+export async function askPeers(
+  env: Env,
+  dataDir: string,
+  { primaryIps }: Pick<Ssconf, 'primaryIps'>,
+  questions: readonly PeerQuestion[],
+): Promise<Peers> {
+  const answers = await Promise.all(
+    questions.map(async (question): Promise<Partial<Peers>> => {
+      const { timeoutMs } = question;
+      const nodes = question.nodes.filter((node) => primaryIps.has(node));
+      const addresses = nodes.flatMap((node) => primaryIps.get(node) ?? []);
+      if (nodes.length === 0) return {};
+      if (question.ask === 'role')
+        return { role: await askNodeRole(env, dataDir, addresses, question.of, timeoutMs) };
+      if (question.ask === 'confd') {
+        const reports = await askConfigurations(env, dataDir, addresses, timeoutMs);
+        return { peerAnswers: reports.map(({ report }, index) => ({ peer: nodes[index] ?? '', report })) };
+      }
+      const named = await Promise.all(addresses.map((to) => askNodedForMaster(env, dataDir, to, timeoutMs)));
+      return { noded: new Map(named.map((answer, index) => [nodes[index] ?? '', answer])) };
+    }),
+  );
+  return {
+    peerAnswers: answers.flatMap(({ peerAnswers = [] }) => peerAnswers),
+    noded: new Map(answers.flatMap(({ noded = [] }) => [...noded])),
+    role: answers.find(({ role }) => role !== undefined)?.role ?? { kind: 'unknown', reason: 'not asked' },
+  };
+}
+
+/** Adds the serial of this node to the answers, if ConfD is asked. */
+export async function pollPeers(
+  env: Env,
+  dataDir: string,
+  ssconf: Ssconf,
+  questions: readonly PeerQuestion[],
+): Promise<Poll> {
+  const mySerial = questions.some(({ ask }) => ask === 'confd') ? readOwnSerial(env, dataDir) : undefined;
+  return { ...(await askPeers(env, dataDir, ssconf, questions)), mySerial };
+}
+
+/** Returns the master that noded on one node names, just before or after something is done to that node. */
+export async function askMasterOf(
+  env: Env,
+  dataDir: string,
+  ssconf: Pick<Ssconf, 'primaryIps'>,
+  { node, ...limit }: { readonly node: string; readonly timeoutMs?: number },
+): Promise<string | undefined> {
+  return masterByNoded(
+    await askPeers(env, dataDir, ssconf, [{ ask: 'noded', nodes: [node], ...limit }]),
+    node,
+  );
+}
+
+/** Asks the candidates that are members, before the master submits jobs. */
+export async function askOnlineCandidates(
+  env: Env,
+  dataDir: string,
+  ssconf: Ssconf,
+  members: ReadonlySet<string>,
+): Promise<Configurations> {
+  const { masterNode, masterCandidates, offlineNodes } = ssconf;
+  const nodes = without(masterCandidates, masterNode, ...offlineNodes).filter((node) => members.has(node));
+  const { peerAnswers } = await askPeers(env, dataDir, ssconf, [{ ask: 'confd', nodes }]);
+  // config.data may have 10 MB. So it is read only if a candidate contradicts.
+  const isNeeded = peerAnswers.some(
+    ({ report }) => report.kind === 'answered' && report.master !== masterNode,
+  );
+  return { peerAnswers, mySerial: isNeeded ? readOwnSerial(env, dataDir) : undefined };
+}
+
+/** Undefined if the configuration is missing or unreadable. */
+function readOwnSerial(env: Env, dataDir: string): number | undefined {
+  const own = readOwnConfiguration(env, dataDir);
+  return own.kind === 'known' ? own.serial : undefined;
+}
 
 /** A running ConfD answers within a few milliseconds. Dead nodes must not delay the caller. */
 const PING_TIMEOUT_MS = 200;
@@ -92,119 +178,6 @@ async function probeNodedAt(
 }
 
 /**
- * Returns the master in the ssconf of `node`, as its noded reports it. Undefined if the address is unknown, noded
- * does not answer in time, or it rejects our certificate.
- */
-export async function masterByNoded(
-  env: Env,
-  dataDir: string,
-  { primaryIps }: Pick<Ssconf, 'primaryIps'>,
-  node: string,
-  timeoutMs?: number,
-): Promise<string | undefined> {
-  const peerReport = await askMasterOf(env, dataDir, { primaryIps }, node, timeoutMs);
-  return peerReport.kind === 'names' ? peerReport.master : undefined;
-}
-
-/** Like `masterByNoded`, but distinguishes a rejected certificate from no answer. */
-async function askMasterOf(
-  env: Env,
-  dataDir: string,
-  { primaryIps }: Pick<Ssconf, 'primaryIps'>,
-  node: string,
-  timeoutMs?: number,
-): Promise<MasterAnswer> {
-  const address = primaryIps.get(node);
-  return address === undefined
-    ? { kind: 'silent' }
-    : await askNodedForMaster(env, dataDir, address, timeoutMs);
-}
-
-/** noded starts a process for each call, which is slow on a busy node. */
-const MASTER_NAME_TIMEOUT_MS = 2_000;
-
-/**
- * Asks noded of all other nodes at once which master is in their ssconf. Undefined: the node did not answer in time.
- * This takes the full `timeoutMs` if one does not.
- */
-export async function askAllForMaster(
-  env: Env,
-  dataDir: string,
-  ssconf: Pick<Ssconf, 'nodeList' | 'primaryIps'>,
-  me: string,
-  timeoutMs = MASTER_NAME_TIMEOUT_MS,
-): Promise<ReadonlyMap<string, string | undefined>> {
-  const others = ssconf.nodeList.filter((node) => node !== me);
-  const named = await Promise.all(
-    others.map(async (node) => [node, await masterByNoded(env, dataDir, ssconf, node, timeoutMs)] as const),
-  );
-  return new Map(named);
-}
-
-/** The answers of the other candidates, and the serial of this node. */
-interface Poll {
-  readonly peerAnswers: readonly PeerAnswer[];
-  readonly mySerial: number | undefined;
-}
-
-/** Asks ConfD of all other candidates for master and serial at once. Takes `timeoutMs` if one does not answer. */
-export async function pollCandidates(
-  env: Env,
-  dataDir: string,
-  ssconf: Ssconf,
-  me: string,
-  timeoutMs = 1_000,
-): Promise<Poll> {
-  const others = ssconf.masterCandidates.flatMap((node) => {
-    const address = ssconf.primaryIps.get(node);
-    return node === me || address === undefined ? [] : [{ node, address }];
-  });
-  const own = readOwnConfiguration(env, dataDir);
-  const answers = await askConfigurations(
-    env,
-    dataDir,
-    others.map(({ address }) => address),
-    timeoutMs,
-  );
-  const peerAnswers = others.map(({ node, address }): PeerAnswer => {
-    const report = answers.find((answer) => answer.address === address)?.report;
-    return { peer: node, report: report ?? { kind: 'silent', reason: 'not asked' } };
-  });
-  return { peerAnswers, mySerial: own.kind === 'known' ? own.serial : undefined };
-}
-
-const VOTER_TIMEOUT_MS = 1_000;
-
-const NOT_ASKED: PeerAnswer['report'] = { kind: 'silent', reason: 'not asked' };
-
-/**
- * Returns why luxid and wconfd must not start without Ganeti's vote, or undefined. All nodes are asked at once. Takes
- * 1 s if one does not answer.
- */
-export async function objectionToNoVoting(
-  env: Env,
-  dataDir: string,
-  ssconf: Ssconf,
-  me: string,
-  withoutVote: NodesWithoutVote,
-): Promise<NoVotingObjection | undefined> {
-  const masterCandidates = [...withoutVote.offlineMembers, ...withoutVote.absent];
-  if (masterCandidates.length === 0) return undefined;
-  const [{ peerAnswers, mySerial }, ...nodedReports] = await Promise.all([
-    pollCandidates(env, dataDir, { ...ssconf, masterCandidates }, me, VOTER_TIMEOUT_MS),
-    ...masterCandidates.map(async (peer) => {
-      return { peer, noded: await askMasterOf(env, dataDir, ssconf, peer, VOTER_TIMEOUT_MS) };
-    }),
-  ]);
-  const report = new Map(peerAnswers.map((one) => [one.peer, one.report]));
-  const completeReports = nodedReports.map((peerReport) => ({
-    ...peerReport,
-    report: report.get(peerReport.peer) ?? NOT_ASKED,
-  }));
-  return findObjection(completeReports, withoutVote, ssconf, me, mySerial);
-}
-
-/**
  * Returns the serial of the newer configuration in which this node is offline, or undefined. Ganeti sends no updates
  * to offline nodes, so the own configuration does not show this. The serial is stored, because after the death of the
  * master no other node may be able to report it.
@@ -229,75 +202,65 @@ export function forgetOffline({ files }: Env): void {
   if (files.stat(KNOWN_OFFLINE).kind === 'file') files.remove(KNOWN_OFFLINE);
 }
 
-const LIVING_TIMEOUT_MS = 1_000;
-
-/** Enough to repeat a question once. Most of these nodes are down and do not answer. */
-const AWAY_TIMEOUT_MS = 400;
-
-/**
- * Refuses a failover if another node has, or may have, a newer configuration. `gnt-cluster master-failover` does not
- * compare serials, so changes would be lost (Ganeti issue 1242). `stale_config=allow` accepts candidates that do not
- * answer, but never a newer serial. Fenced nodes are not asked, because that would delay the failover.
- * Scenario: `a-candidate-with-older-configuration-does-not-take-the-role`.
- */
-export async function refuseOlderConfiguration(
-  context: ActionContext,
-  ssconf: Ssconf,
-  me: string,
-  states: readonly ObservedNodeState[],
-): Promise<ActionResult | undefined> {
-  const { env, parameters } = context;
-  const nodesThatAre = (kind: 'member' | 'fenced'): ReadonlySet<string> =>
-    new Set(states.filter(({ state }) => state === kind).map(({ node }) => node));
-  const living = nodesThatAre('member');
-  const dead = nodesThatAre('fenced');
-  const poll = (masterCandidates: readonly string[], timeoutMs: number): ReturnType<typeof pollCandidates> =>
-    pollCandidates(env, parameters.dataDir, { ...ssconf, masterCandidates }, me, timeoutMs);
-  const away = ssconf.masterCandidates.filter((node) => !living.has(node) && !dead.has(node));
-  const recentCandidates = findPossibleCandidates(ssconf).filter((node) => living.has(node));
-  const [{ peerAnswers, mySerial }, others] = await Promise.all([
-    poll(
-      ssconf.masterCandidates.filter((node) => living.has(node)),
-      LIVING_TIMEOUT_MS,
-    ),
-    poll([...away, ...recentCandidates], AWAY_TIMEOUT_MS),
-  ]);
-  const all = [...peerAnswers, ...others.peerAnswers];
-  const newest = findNewestConfiguration(mySerial, me, all);
-  if (newest !== undefined) {
-    return failure(
-      'GNH103',
-      `${newest.what}; the role was not taken here, because changes would be lost. Let ${newest.peer} take it.`,
-    );
-  }
-  const known = readKnownOfflineSerial(env, parameters.dataDir);
-  if (known !== undefined && parameters.staleConfig !== 'allow') {
-    return failure(
-      'GNH103',
-      `${me} was marked offline in Ganeti (serial ${known}, here ${mySerial ?? 'unreadable'}), and the master that did this is down; the role was not taken here, because changes would be lost. Bring ${ssconf.masterNode} back.`,
-    );
-  }
-  return refuseUnknownSerials(context, mySerial, peerAnswers);
+/** The facts behind the promotion score. */
+export interface Candidacy {
+  /** False for a regular, drained or offline node. */
+  readonly candidate: boolean;
+  /** ssconf still names this node as master, so no other node has taken the role since. */
+  readonly wasMaster: boolean;
+  /** Configuration serial of this node. Undefined if it is unknown. */
+  readonly mySerial: number | undefined;
+  /** Highest serial of the other candidates. Undefined if none of them answered. */
+  readonly newestOther: number | undefined;
+  /** noded works on this node. Ganeti's failover needs it. */
+  readonly healthy: boolean;
 }
 
-/** Refuses a failover if the serial here or on a member is not known, unless `stale_config=allow` is set. */
-function refuseUnknownSerials(
-  { env, parameters }: ActionContext,
-  mySerial: number | undefined,
-  peerAnswers: readonly PeerAnswer[],
-): ActionResult | undefined {
-  const silent = peerAnswers.filter(({ report }) => report.kind === 'silent').map(({ peer }) => peer);
-  if (mySerial !== undefined && silent.length === 0) return undefined;
-  const what =
-    mySerial === undefined
-      ? 'the serial of the configuration here cannot be read'
-      : `no configuration serial from ${silent.join(', ')}`;
-  if (parameters.staleConfig === 'allow') {
-    env.log('warning', `GNH104 ${what}; continuing, because stale_config=allow`);
-    return undefined;
-  }
-  return failure(
-    'GNH104',
-    `${what}, so a newer configuration may exist; the role was not taken. Run there: daemon-util start ganeti-confd`,
+const NO_CANDIDATE: Candidacy = {
+  candidate: false,
+  wasMaster: false,
+  mySerial: undefined,
+  newestOther: undefined,
+  healthy: false,
+};
+
+/**
+ * Returns how suitable this node is as the next master. ConfD reports all serials, also that of this node: this is
+ * faster than reading config.data, and it tests ConfD. A node without a readable ssconf or a known name cannot take
+ * the role, so it is no candidate.
+ */
+export async function assessCandidacy(context: ActionContext): Promise<Candidacy> {
+  const { env, call, parameters, simulations } = context;
+  if (simulations.active('not-candidate') !== undefined || isOnRemoteNode(env)) return NO_CANDIDATE;
+  const read = readSsconf(env.files, parameters.dataDir);
+  if (read.kind !== 'ok') return NO_CANDIDATE;
+  const { ssconf } = read;
+  const own = await findOwnName(env, call, ssconf.nodeList);
+  if (own.kind === 'unknown') return NO_CANDIDATE;
+  const me = own.name;
+  const address = ssconf.primaryIps.get(me);
+  const others = without(ssconf.masterCandidates, me);
+  const [{ role, peerAnswers }, noded] = await Promise.all([
+    askPeers(env, parameters.dataDir, ssconf, [
+      // An offline node gets no new ssconf, so its own copy may be wrong.
+      { ask: 'role', nodes: others, of: me },
+      { ask: 'confd', nodes: [me, ...others] },
+    ]),
+    address === undefined ? { kind: 'ok' as const } : probeNoded(env, parameters, address),
+  ]);
+  const candidate =
+    role.kind === 'known'
+      ? role.role === 'master' || role.role === 'candidate'
+      : ssconf.masterCandidates.includes(me) && !ssconf.offlineNodes.includes(me);
+  const serials = peerAnswers.flatMap(({ peer, report }) =>
+    peer !== me && report.kind === 'answered' ? [report.serial] : [],
   );
+  const report = peerAnswers.find(({ peer }) => peer === me)?.report;
+  return {
+    candidate,
+    wasMaster: ssconf.masterNode === me,
+    mySerial: report?.kind === 'answered' ? report.serial : undefined,
+    newestOther: serials.length === 0 ? undefined : Math.max(...serials),
+    healthy: !isDown(noded),
+  };
 }

@@ -94,7 +94,7 @@ export function parseNodeList(text: string): readonly string[] | undefined {
 /** CRM_EX_QUORUM. Pacemaker 2.1.5 exits with it when it prints "0". */
 const EXIT_WITHOUT_QUORUM = 106;
 
-type QuorumAnswer =
+export type QuorumAnswer =
   | { readonly kind: 'ok'; readonly quorum: boolean }
   | { readonly kind: 'unavailable'; readonly message: string };
 

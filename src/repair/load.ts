@@ -3,6 +3,7 @@ import type { ObservedNodeState, StateRule } from '../core/node-state.ts';
 import { pauseReason } from '../core/overrides.ts';
 import { requiredEvidence } from '../core/settings.ts';
 import { type ClusterSnapshot, isInMaintenanceMode, type NetworkAnswer } from '../core/snapshot.ts';
+import { checkPeerAgreement } from '../core/votes.ts';
 import type { Env } from '../env/env.ts';
 import {
   type ConfiguredCluster,
@@ -19,8 +20,7 @@ import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { observeForCommand } from '../observe/cluster.ts';
-import { askPeerConfigurations } from '../observe/master-role.ts';
-import { askNetwork } from '../observe/peers.ts';
+import { askNetwork, askOnlineCandidates } from '../observe/peers.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
 import { readOverrides, readUpstreamPause } from '../state/overrides.ts';
 import {
@@ -96,14 +96,18 @@ export async function checkPreconditions(
   const isMaintained = unattended === true && view !== undefined && isInMaintenanceMode(view);
   const states = new Map(view?.states.map((state) => [state.node, state]));
   const living = ssconf.nodeList.filter((node) => view === undefined || states.get(node)?.state === 'member');
-  const { newer, selfProclaimed } = await askPeerConfigurations(env, dataDir, ssconf, new Set(living));
+  const peers = await askOnlineCandidates(env, dataDir, ssconf, new Set(living));
   // A self-proclaimed master also stops the repairs, because it may be in the middle of a failover. Instances that
   // move now would not be where its configuration has them.
-  const [other = selfProclaimed] = newer;
+  const [other] = checkPeerAgreement({
+    me: ssconf.masterNode,
+    ssconfMaster: ssconf.masterNode,
+    ...peers,
+  }).newer;
   const frozen =
     other === undefined
       ? findFreezeReason(view)
-      : `${other.node} names ${other.names} as master, with a newer configuration than this node's`;
+      : `${other.peer} names ${other.master} as master, with a newer configuration than this node's`;
   return {
     states,
     fencing:

@@ -142,7 +142,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'leaves-old-masters-running',
-    replaces: ['src/apply/master-daemons.ts', 'src/apply/old-masters.ts'],
+    replaces: ['src/core/role-stop.ts', 'src/apply/old-masters.ts'],
     invariant: 3,
     message: 'at the same time',
     sentence: 'no node stops an old master that keeps running',

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { PROMOTED_SCORE, promotionScore } from '../../../src/agent/score.ts';
-import type { Candidacy } from '../../../src/observe/candidacy.ts';
+import type { Candidacy } from '../../../src/observe/peers.ts';
 
 const HEALTHY: Candidacy = {
   candidate: true,

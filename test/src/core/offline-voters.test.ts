@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { PeerAnswer } from '../../../src/core/master.ts';
 import { findObjection, type NodesWithoutVote, type VoterReport } from '../../../src/core/no-voting.ts';
+import type { PeerAnswer } from '../../../src/core/votes.ts';
 import type { MasterAnswer } from '../../../src/ganeti/noded.ts';
 
 const NODES = ['h1', 'h2', 'h3', 'h4'];

@@ -8,7 +8,7 @@ import {
   type PeerAgreement,
   type PeerAgreementInput,
   type PeerAnswer,
-} from '../../../src/core/master.ts';
+} from '../../../src/core/votes.ts';
 import type { CandidateReport } from '../../../src/ganeti/confd.ts';
 
 const ME = 'h1';
@@ -33,13 +33,11 @@ describe('the answers of the other candidates', () => {
 
   it('contradict an old master with an older configuration, even if only one of them answers', () => {
     const told = state([vote('h2', 'h2', 11), silence('h3')]);
-    assert.deepEqual(told, {
+    assert.partialDeepStrictEqual(told, {
       kind: 'contradicted',
       why: 'newer-configuration',
-      confirming: [],
-      contradicting: ['h2'],
+      by: ['h2'],
       master: 'h2',
-      serial: 11,
     });
   });
 
@@ -72,6 +70,10 @@ describe('the answers of the other candidates', () => {
       confirming: [],
       contradicting: [],
       silent: ['h2'],
+      isUnanimous: false,
+      outdated: [],
+      newer: [],
+      isReplaced: false,
     });
   });
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:net';
 import { after, before, describe, it } from 'node:test';
-import { waitUntilComplete } from '../../../src/apply/master-daemons.ts';
+import { waitUntilComplete } from '../../../src/apply/master-start.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { luxiSocket, withLuxi } from '../../../src/ganeti/luxi.ts';
 import { readCall, readParameters } from '../../../src/ocf/call.ts';

@@ -20,7 +20,7 @@ import {
   queryNodes,
 } from '../../../src/ganeti/queries.ts';
 import { readMasterNode, readSsconf } from '../../../src/ganeti/ssconf.ts';
-import { pollCandidates } from '../../../src/observe/peers.ts';
+import { askPeers } from '../../../src/observe/peers.ts';
 import { ganetiWorld } from './ganeti-world.ts';
 
 const DATA = '/var/lib/ganeti';
@@ -101,7 +101,9 @@ describe('the simulated Ganeti after the start of all hosts', () => {
     assert.deepEqual(read.ssconf.masterCandidates, ['h1.lab.test', 'h2.lab.test']);
     assert.deepEqual(read.ssconf.offlineNodes, ['h3.lab.test']);
     assert.deepEqual(read.ssconf.clusterTags, ['ocf:x']);
-    const { peerAnswers } = await on('h1', (env) => pollCandidates(env, DATA, read.ssconf, 'h1.lab.test'));
+    const { peerAnswers } = await on('h1', (env) =>
+      askPeers(env, DATA, read.ssconf, [{ ask: 'confd', nodes: ['h2.lab.test'] }]),
+    );
     assert.deepEqual(
       peerAnswers.map(({ report }) => report.kind === 'answered' && report.master),
       ['h1.lab.test'],
