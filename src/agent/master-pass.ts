@@ -7,10 +7,9 @@ import { logMassFailure } from '../core/limits.ts';
 import { isFullMember } from '../core/members.ts';
 import { pacemakerNameOf } from '../core/names.ts';
 import { isLimitReached, type OfflineDecision } from '../core/offline.ts';
-import { decide, needsLuxidForMembers } from '../core/plan.ts';
+import { decide, needsLuxidForMembers, needsMasterIp, toMark } from '../core/plan.ts';
 import { resolveSettings } from '../core/settings.ts';
 import { type ClusterSnapshot, hasQuorum, nodesWithState, type Snapshot } from '../core/snapshot.ts';
-import { checkPeerAgreement, type PeerAgreement } from '../core/votes.ts';
 import { luxiSocket, openLuxi } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { clockSetForward, recordHealthySince, rememberAnswered } from '../observe/cluster.ts';
@@ -99,42 +98,32 @@ async function decideAndApply(
   beganMs: number,
   eventLog: EventLog,
 ): Promise<boolean> {
-  const { env, ssconf, parameters } = worker;
-  const { cluster, trigger } = observed;
-  const answers = await askOnlineCandidates(
-    env,
-    parameters.dataDir,
-    ssconf,
-    nodesWithState(cluster, 'member'),
-  );
-  const peers = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...answers });
-  const blocked = peers.isReplaced;
-  if (blocked) reportNewerConfigurations(peers, answers.mySerial, ssconf.masterNode, eventLog);
+  const { env } = worker;
+  const { cluster } = observed;
+  const first = { snapshot: observed, plan: decide(observed) };
+  const blocked = first.plan.master.isReplaced;
+  if (blocked) reportNewerConfigurations(first, eventLog);
   const mayActAsMaster = hasQuorum(cluster) && !blocked;
-  const isIpMissing = isMasterIpMissing(env, ssconf);
-  // Right after a failover or a boot, Ganeti may still be activating the master IP. That is no problem yet.
-  const masterIpMissing = isIpMissing && trigger !== 'master-start' && trigger !== 'start';
   // First the other nodes must drop the master IP. Only then can it be activated here.
   const reachable = nodesWithState(cluster, 'member', 'left');
-  if (mayActAsMaster && masterIpMissing) await stopOldMasters(worker, reachable, true, eventLog);
-  const work = { stale: peers.outdated, masterIpMissing, blocked };
-  const first = { snapshot: observed, plan: decide(observed) };
-  const hasOfflineWork = hasWorkForLuxid(first, work.stale.length > 0 || masterIpMissing, blocked);
+  if (mayActAsMaster && needsMasterIp(observed)) await stopOldMasters(worker, reachable, true, eventLog);
+  const hasOfflineWork = hasWorkForLuxid(first);
   const decided =
     hasOfflineWork || (needsLuxidForMembers(observed) && !blocked)
-      ? await runLuxidSteps(worker, first, work, eventLog)
+      ? await runLuxidSteps(worker, first, eventLog)
       : first;
-  const isBlocked = await recordDecisions(worker, decided, { hasOfflineWork, blocked, beganMs }, eventLog);
+  const isBlocked = await recordDecisions(worker, decided, { hasOfflineWork, beganMs }, eventLog);
   // In two cases the next pass handles nodes that left or rejoined. After a slow luxid, the snapshot has expired.
   // After an offline job, Ganeti may have made one of them a master candidate.
   const isExpired = env.clock.monotonic() - cluster.observedMs >= MAX_SNAPSHOT_AGE_MS;
-  const isOutdated = isExpired || decided.plan.offline.some(({ kind }) => kind === 'offline');
-  const membersPending = isOutdated || (await reconcileMembers(worker, decided, blocked, eventLog));
+  const isOutdated = isExpired || toMark(decided.plan).length > 0;
+  const membersPending = isOutdated || (await reconcileMembers(worker, decided, eventLog));
   // This step comes last, because a node that has just died delays it by some seconds.
   const stopsPending = mayActAsMaster && (await stopOldMasters(worker, reachable, false, eventLog));
   // Pacemaker accepts a node some seconds after Corosync does. The check for changes does not notice this, so the
   // next monitor must check again.
   const isJoining = cluster.states.some((one) => one.state === 'member' && !isFullMember(one));
+  const isIpMissing = observed.isMasterIpMissing === true;
   return isIpMissing || isJoining || stopsPending || membersPending || hasOfflineWork || blocked || isBlocked;
 }
 
@@ -153,20 +142,27 @@ async function takeSnapshot(
     entries: [...eventLog.entries()],
     ...{ conditions: undefined, ganeti: undefined, network: [], checks: [] },
   };
-  return needsLuxidForMembers(snapshot)
-    ? { ...snapshot, conditions: recordHealthySince(env, cluster.states) }
-    : snapshot;
+  if (cluster.answer.kind !== 'ok') return snapshot;
+  return {
+    ...snapshot,
+    conditions: needsLuxidForMembers(snapshot) ? recordHealthySince(env, cluster.states) : undefined,
+    // The role was checked before the wait for the lock. It may have moved since.
+    peers: await askOnlineCandidates(env, parameters.dataDir, ssconf, nodesWithState(cluster, 'member')),
+    isMasterIpMissing: isMasterIpMissing(env, ssconf),
+  };
 }
 
-/** Whether jobs for failed nodes have to be submitted or followed. `more`: there is other work for luxid. */
-function hasWorkForLuxid({ snapshot, plan }: Decided, more: boolean, blocked: boolean): boolean {
+/** Whether jobs have to be submitted or followed, other than for living nodes. */
+function hasWorkForLuxid({ snapshot, plan }: Decided): boolean {
   const { entries, nowMs, trigger } = snapshot;
   // A new master cancels the offline jobs of its predecessor for nodes that have rejoined.
   const hasEarlierWork =
     pendingJobs(entries).length > 0 ||
     findDecisionsWithoutJob(entries, nowMs).length > 0 ||
     trigger === 'master-start';
-  return hasEarlierWork || (!blocked && (more || plan.offline.some(needsLuxid)));
+  const hasNewWork =
+    plan.master.outdated.length > 0 || needsMasterIp(snapshot) || plan.offline.some(needsLuxid);
+  return hasEarlierWork || (hasNewWork && !plan.master.isReplaced);
 }
 
 /** The cooldown after a mass failure also depends on the nodes that are already offline in Ganeti. */
@@ -181,7 +177,7 @@ function needsLuxid(decision: OfflineDecision): boolean {
 async function recordDecisions(
   { env, ssconf }: PassContext,
   { snapshot, plan }: Decided,
-  pass: { readonly hasOfflineWork: boolean; readonly blocked: boolean; readonly beganMs: number },
+  pass: { readonly hasOfflineWork: boolean; readonly beganMs: number },
   eventLog: EventLog,
 ): Promise<boolean> {
   const { cluster, overrides, ganeti } = snapshot;
@@ -199,7 +195,7 @@ async function recordDecisions(
   reportPauses(overrides, nowMs, eventLog);
   const failed = findWaitingRetries(eventLog.entries(), ssconf.nodeList, nowMs);
   reportFailedOfflines(failed, plan.offline, eventLog);
-  if (!pass.blocked) await removeExpiredOverrides(env, overrides, plan.offline);
+  if (!plan.master.isReplaced) await removeExpiredOverrides(env, overrides, plan.offline);
   return failed.length > 0 || overrides.kind === 'unknown' || plan.offline.some(isTemporaryBlock);
 }
 
@@ -207,18 +203,14 @@ async function recordDecisions(
  * Reports candidates with a newer configuration that names another master. This node must then send no configuration
  * and submit no job. Both would undo changes that the real master has made since.
  */
-function reportNewerConfigurations(
-  { newer }: PeerAgreement,
-  mySerial: number | undefined,
-  me: string,
-  eventLog: EventLog,
-): void {
+function reportNewerConfigurations({ snapshot: { ssconf, peers }, plan }: Decided, eventLog: EventLog): void {
+  const { newer } = plan.master;
   const nodesText = newer.map(
     ({ peer, master, serial }) => `${peer} names ${master} as master (serial ${serial})`,
   );
   const [first] = newer;
   eventLog.report(
     'GNH109',
-    `${nodesText.join(', ')}; ${me} has an older configuration (serial ${mySerial ?? 'unknown'}) and submits no jobs. If the role has moved, run on ${first?.master ?? 'the master'}: gnt-cluster redist-conf`,
+    `${nodesText.join(', ')}; ${ssconf.masterNode} has an older configuration (serial ${peers?.mySerial ?? 'unknown'}) and submits no jobs. If the role has moved, run on ${first?.master ?? 'the master'}: gnt-cluster redist-conf`,
   );
 }

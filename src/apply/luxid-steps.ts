@@ -1,10 +1,9 @@
 // The steps of a pass that need luxid, in their order.
 
-import type { Evidence } from '../core/evidence.ts';
 import { nodesBeingMarked, pendingJobs } from '../core/jobs.ts';
-import { type OfflineDecision, waitsForSlot } from '../core/offline.ts';
+import type { OfflineDecision } from '../core/offline.ts';
 import { pauseReason } from '../core/overrides.ts';
-import { decide, type Plan } from '../core/plan.ts';
+import { actionsOf, decide, needsMasterIp, type PassAction, type Plan, toMark } from '../core/plan.ts';
 import {
   type GanetiFacts,
   hasQuorum,
@@ -12,7 +11,6 @@ import {
   nodesWithState,
   type Snapshot,
 } from '../core/snapshot.ts';
-import type { MasterReport } from '../core/votes.ts';
 import { submitJob } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { redistributeConfig } from '../ganeti/opcodes.ts';
@@ -35,20 +33,11 @@ import {
 import {
   describeExpiredSnapshot,
   describeLuxidFailure,
-  type OfflineRequest,
   submitOffline,
   submitOwnershipTags,
   submitPowerJobs,
 } from './offline.ts';
 import { failJobsOfDeadMaster, requestMasterIp } from './old-masters.ts';
-
-/** What else luxid has to do in this pass. */
-interface OtherWork {
-  readonly stale: readonly MasterReport[];
-  readonly masterIpMissing: boolean;
-  /** Another node has a newer configuration that names another master. Then this pass only follows earlier jobs. */
-  readonly blocked: boolean;
-}
 
 /** A snapshot, and what a pass does with it. */
 export interface Decided {
@@ -67,10 +56,6 @@ function nodesOf(some: readonly { readonly node: string }[]): readonly string[] 
   return some.map(({ node }) => node);
 }
 
-function toMark({ offline }: Plan): readonly OfflineDecision[] {
-  return offline.filter(({ kind }) => kind === 'offline');
-}
-
 /**
  * Does everything in a pass that needs luxid, except for living nodes. Earlier jobs come first: whatever else fails, a
  * node that is back must not be marked offline. Returns the last plan, even if it could not be carried out.
@@ -78,7 +63,6 @@ function toMark({ offline }: Plan): readonly OfflineDecision[] {
 export async function runLuxidSteps(
   worker: PassContext,
   first: Decided,
-  work: OtherWork,
   eventLog: EventLog,
 ): Promise<Decided> {
   const { env, simulations } = worker;
@@ -95,12 +79,12 @@ export async function runLuxidSteps(
     return decided;
   };
   const done = await worker.luxid.use(async (call) => {
-    const ganeti = await followThenQuery(call, worker, first.snapshot, work, eventLog);
+    const ganeti = await followThenQuery(call, worker, first, eventLog);
     if (ganeti === undefined) return;
     logForeignJobs(toMark(decideAgain({}).plan), ganeti, eventLog);
     decideAgain({ ganeti });
     if (await askBeforeMarking(worker, () => decided, decideAgain))
-      await submitJobs(call, worker, decided, ganeti, work, eventLog);
+      await submitJobs(call, worker, decided, ganeti, eventLog);
   });
   if (done.kind === 'failed') {
     const pending = pendingJobs(eventLog.entries()).map(({ node }) => node);
@@ -115,8 +99,7 @@ export async function runLuxidSteps(
 async function followThenQuery(
   call: LuxiCall,
   worker: PassContext,
-  { cluster }: Snapshot,
-  { blocked }: OtherWork,
+  { snapshot: { cluster }, plan }: Decided,
   eventLog: EventLog,
 ): Promise<GanetiFacts | undefined> {
   const { env, ssconf } = worker;
@@ -124,7 +107,7 @@ async function followThenQuery(
   const config = await queryConfigValues(call);
   if (!agreesOnMaster(config, ssconf.masterNode, eventLog)) return undefined;
   await followJobs(call, members, eventLog);
-  if (blocked) return undefined;
+  if (plan.master.isReplaced) return undefined;
   const queried = await queryGanetiFacts(call, config, ssconf);
   const ganeti = { ...queried, jobs: await failJobsOfDeadMaster(call, worker, cluster, queried.jobs) };
   await cancelJobsOfOldMaster(call, ganeti.jobs, members, env.clock.now(), eventLog);
@@ -156,7 +139,6 @@ async function submitJobs(
   worker: PassContext,
   { snapshot, plan }: Decided,
   ganeti: GanetiFacts,
-  work: OtherWork,
   eventLog: EventLog,
 ): Promise<void> {
   const { env, parameters, ssconf } = worker;
@@ -166,7 +148,7 @@ async function submitJobs(
   const from = { source: worker.source, nowMs: env.clock.now() };
   const askedMs = env.clock.monotonic();
   const isExpired = (): boolean => env.clock.monotonic() - askedMs >= SUBMIT_WINDOW_MS;
-  const requests = toMark(plan).map((one) => ({ ...one, evidence: evidenceOf(one.node, snapshot) }));
+  const wanted = nodesOf(toMark(plan));
   const free = async (): Promise<void> => {
     const mayAct = (): boolean => !isExpired() && pauseReason(overrides, env.clock.now()) === undefined;
     await freeBlockedJobs(
@@ -176,52 +158,27 @@ async function submitJobs(
     );
   };
   if (ganeti.queueDrained) {
-    reportDrainedQueue(requests, work, eventLog);
+    reportDrainedQueue({ snapshot, plan }, eventLog);
     // Freeing blocked jobs submits nothing. Administrators often drain the queue just because jobs hang in it.
     await free();
     return;
   }
   // Not earlier: a stale master must still be able to reach the nodes that know the new master.
-  const delaying = cluster.states.filter(({ node }) => isDelayingJobs(node, requests, plan, ganeti));
-  await blockFenced(env, parameters.dataDir, delaying, ssconf, eventLog, nodesOf(requests));
-  const offlined = await submitOffline(call, requests, ganeti, from, eventLog, isExpired);
-  const powered = await submitPowerJobs(call, offlined, settings, from, eventLog, isExpired);
-  const marked = await submitOwnershipTags(call, snapshot, offlined, from, eventLog, isExpired);
+  for (const { states } of actionsOf(plan, 'block-traffic'))
+    await blockFenced(env, parameters.dataDir, states, ssconf, eventLog, wanted);
+  const offlined = await submitOffline(call, plan, ganeti, from, eventLog, isExpired);
+  const powered = await submitPowerJobs(call, plan, offlined, from, eventLog, isExpired);
+  const marked = await submitOwnershipTags(call, plan, offlined, from, eventLog, isExpired);
   if (isExpired()) {
     const done = { offlined: nodesOf(offlined), powered, marked };
-    const text = describeExpiredSnapshot(nodesOf(requests), done, settings);
+    const text = describeExpiredSnapshot(wanted, done, settings);
     if (text !== undefined) eventLog.report('GNH302', text);
   } else {
-    await refreshStale(call, work.stale, from, eventLog);
-    if (work.masterIpMissing)
+    for (const action of actionsOf(plan, 'push-config')) await refreshStale(call, action, from, eventLog);
+    if (actionsOf(plan, 'activate-master-ip').length > 0)
       await submitOrReport('the master IP', eventLog, () => requestMasterIp(call, ssconf, from, eventLog));
   }
   await free();
-}
-
-function evidenceOf(node: string, { cluster, network }: Snapshot): readonly Evidence[] {
-  const answers = network.filter((one) => one.node === node);
-  return [
-    ...(cluster.evidence.get(node) ?? []),
-    ...answers.map(({ what, atMs }): Evidence => ({ source: 'network', what, atMs })),
-  ];
-}
-
-/**
- * Whether this dead node delays jobs. luxid copies each job and each configuration change to all candidates, and
- * waits for dead ones. A node that only waits for a slot under the offline limit delays them, too.
- */
-function isDelayingJobs(
-  node: string,
-  requests: readonly OfflineRequest[],
-  { offline }: Plan,
-  ganeti: GanetiFacts,
-): boolean {
-  if (requests.length === 0 && nodesBeingMarked(ganeti).length === 0) return false;
-  return (
-    requests.some((request) => request.node === node) ||
-    offline.some((one) => one.node === node && one.kind === 'blocked' && waitsForSlot(one.rule))
-  );
 }
 
 /** Reports a machine outside the cluster that answers at a dead node's address. The node needs that address later. */
@@ -249,19 +206,15 @@ function agreesOnMaster({ masterNode }: ConfigValues, expected: string, eventLog
 }
 
 /** A drained queue rejects every job. It is only reported, because an administrator drained it on purpose. */
-function reportDrainedQueue(
-  requests: readonly OfflineRequest[],
-  { stale, masterIpMissing }: OtherWork,
-  eventLog: EventLog,
-): void {
-  const waiting = nodesOf(requests).join(', ');
+function reportDrainedQueue({ snapshot, plan }: Decided, eventLog: EventLog): void {
+  const waiting = nodesOf(toMark(plan)).join(', ');
   const what = waiting === '' ? 'nothing is submitted' : `not marked offline: ${waiting}`;
-  if (waiting !== '' || stale.length > 0 || masterIpMissing)
+  if (waiting !== '' || plan.master.outdated.length > 0 || needsMasterIp(snapshot))
     eventLog.report('GNH115', `The job queue is drained; ${what}. Run: gnt-cluster queue undrain`);
 }
 
 /** Logs since when this master waits for an offline job that an administrator submitted. */
-function logForeignJobs(requests: readonly OfflineRequest[], ganeti: GanetiFacts, eventLog: EventLog): void {
+function logForeignJobs(requests: readonly OfflineDecision[], ganeti: GanetiFacts, eventLog: EventLog): void {
   const beingMarked = nodesBeingMarked(ganeti);
   for (const { node, text } of requests)
     if (beingMarked.includes(node)) eventLog.addOnce({ event: 'decided', node, decision: 'offline', text });
@@ -276,12 +229,10 @@ const REPEAT_MS = 60_000;
  */
 async function refreshStale(
   call: LuxiCall,
-  stale: readonly MasterReport[],
+  { nodes, because: text }: Extract<PassAction, { do: 'push-config' }>,
   from: JobSource,
   eventLog: EventLog,
 ): Promise<void> {
-  if (stale.length === 0) return;
-  const text = stale.map(({ peer, master }) => `${peer} still names ${master} as master`).join(', ');
   eventLog.report(
     'GNH314',
     `${text}; its configuration is being refreshed (redist-conf). Nothing to do unless the problem stays.`,
@@ -292,6 +243,6 @@ async function refreshStale(
   await submitOrReport('refresh of the configuration', eventLog, async () => {
     const why = { source: from.source, text, nowMs: from.nowMs };
     const job = await submitJob(call, [redistributeConfig(why)]);
-    eventLog.add({ event: 'redist-submitted', nodes: stale.map(({ peer }) => peer), job, text });
+    eventLog.add({ event: 'redist-submitted', nodes, job, text });
   });
 }

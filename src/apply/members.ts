@@ -1,5 +1,5 @@
 import type { DrainDecision } from '../core/drain.ts';
-import { needsLuxidForMembers } from '../core/plan.ts';
+import { actionsOf, needsLuxidForMembers } from '../core/plan.ts';
 import { decideReadmit, type ReadmitDecision } from '../core/readmit.ts';
 import { hasQuorum, type Snapshot } from '../core/snapshot.ts';
 import { needsAutoPromote, readmittedTag, roleTag } from '../ganeti/config.ts';
@@ -16,30 +16,30 @@ import {
 import { type GanetiNode, queryCandidatePoolSize } from '../ganeti/queries.ts';
 import { checkNode } from '../observe/luxid.ts';
 import type { EventLog } from '../state/event-log.ts';
-import type { JobSource, PassContext } from './jobs.ts';
-import { submitOrReport } from './jobs.ts';
+import { type JobSource, type PassContext, submitOrReport } from './jobs.ts';
 import type { Decided } from './luxid-steps.ts';
 
 /**
  * Carries out the plan for living nodes: drains nodes that leave, undrains nodes that are back, and sets rejoined
  * nodes online or reports why they stay offline. Returns whether the next monitor has to check again even if nothing
- * changes. `blocked`: another master has a newer configuration, so no job is submitted from here.
+ * changes.
  */
 export async function reconcileMembers(
   worker: PassContext,
   { snapshot, plan }: Decided,
-  blocked: boolean,
   eventLog: EventLog,
 ): Promise<boolean> {
   if (!hasQuorum(snapshot.cluster)) return false;
   const needsLuxid = needsLuxidForMembers(snapshot);
-  if (needsLuxid && (blocked || worker.simulations.active('luxi-hangs') !== undefined)) return true;
+  if (needsLuxid && (plan.master.isReplaced || worker.simulations.active('luxi-hangs') !== undefined))
+    return true;
   const drains = plan.nodes.filter((one) => one.about === 'drain');
   const readmits = plan.nodes.filter((one) => one.about === 'readmit');
   for (const decision of drains) reportDrain(decision, eventLog);
-  await submitDrains(worker, snapshot, drains, eventLog);
+  await submitDrains(worker, { snapshot, plan }, eventLog);
   for (const decision of readmits)
-    if (decision.kind === 'readmit') await checkAndSetOnline(worker, snapshot, decision.node, eventLog);
+    if (actionsOf(plan, 'readmit').some(({ node }) => node === decision.node))
+      await checkAndSetOnline(worker, snapshot, decision.node, eventLog);
     else reportReadmit(decision, eventLog);
   const isUnderWay = [...drains, ...readmits].some(
     ({ kind, rule }) =>
@@ -74,16 +74,15 @@ function reportReadmit({ node, kind, rule, text }: ReadmitDecision, eventLog: Ev
  */
 async function submitDrains(
   { luxid, env, source }: PassContext,
-  { ganeti }: Snapshot,
-  decisions: readonly DrainDecision[],
+  { snapshot: { ganeti }, plan }: Decided,
   eventLog: EventLog,
 ): Promise<void> {
-  const wanted = decisions.filter(({ kind }) => kind === 'drain' || kind === 'undrain');
+  const wanted = actionsOf(plan, 'drain', 'undrain');
   if (wanted.length === 0 || ganeti === undefined) return;
   let pool = ganeti.nodes;
   const done = await luxid.use(async (call) => {
     const poolSize = await queryCandidatePoolSize(call);
-    for (const { kind, node: name, text } of wanted) {
+    for (const { do: kind, node: name, because: text } of wanted) {
       const node = pool.find((one) => one.name === name);
       if (node === undefined) continue;
       const why = { source, text, nowMs: env.clock.now() };
@@ -105,7 +104,7 @@ async function submitDrains(
     }
   });
   if (done.kind === 'failed') {
-    const what = wanted.map(({ kind, node }) => `it is unknown whether ${node} was ${kind}ed`).join(', ');
+    const what = wanted.map(({ do: kind, node }) => `it is unknown whether ${node} was ${kind}ed`).join(', ');
     reportNotDone(what, done.error.message, eventLog);
   }
 }

@@ -1,7 +1,6 @@
-import type { Evidence } from '../core/evidence.ts';
-import { nodesBeingMarked } from '../core/jobs.ts';
+import { actionsOf, type Plan } from '../core/plan.ts';
 import type { Settings } from '../core/settings.ts';
-import type { GanetiFacts, Snapshot } from '../core/snapshot.ts';
+import type { GanetiFacts } from '../core/snapshot.ts';
 import { needsAutoPromote, type PoolNode, roleTag } from '../ganeti/config.ts';
 import { submitJob } from '../ganeti/jobs.ts';
 import type { LuxiCall, LuxiError } from '../ganeti/luxi.ts';
@@ -10,14 +9,6 @@ import { queryCandidatePoolSize } from '../ganeti/queries.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { type JobSource, submitOrReport } from './jobs.ts';
 
-/** A node to mark offline, and the text for Ganeti's reason trail. */
-export interface OfflineRequest {
-  readonly node: string;
-  readonly text: string;
-  /** The evidence for this decision, for the event log. */
-  readonly evidence?: readonly Evidence[] | undefined;
-}
-
 /** A node whose offline job was submitted in this pass. */
 interface SubmittedOffline {
   readonly node: string;
@@ -25,43 +16,32 @@ interface SubmittedOffline {
 }
 
 /**
- * Submits the offline jobs and does not wait for them. Skips nodes that are already offline, or that any unfinished
- * job marks offline. If the snapshot gets too old (`isExpired`), the next pass does the rest. Throws LuxiError; jobs
- * submitted before that are in the event log.
+ * Submits the offline jobs and does not wait for them. If the snapshot gets too old (`isExpired`), the next pass does
+ * the rest. Throws LuxiError; jobs submitted before that are in the event log.
  */
 export async function submitOffline(
   call: LuxiCall,
-  requests: readonly OfflineRequest[],
+  plan: Plan,
   ganeti: GanetiFacts,
   from: JobSource,
   eventLog: EventLog,
   isExpired: () => boolean,
 ): Promise<readonly SubmittedOffline[]> {
   const submitted: SubmittedOffline[] = [];
-  const inOrder = selectRequests(requests, ganeti);
+  const inOrder = actionsOf(plan, 'mark-offline');
   if (inOrder.length === 0) return [];
   let pool: readonly PoolNode[] = ganeti.nodes;
   const poolSize = await queryCandidatePoolSize(call);
-  for (const [index, { node, text: because, evidence }] of inOrder.entries()) {
+  for (const [index, { node, because, evidence }] of inOrder.entries()) {
     // The first job is always submitted. Otherwise a luxid that is always slow would never get any.
     if (index > 0 && isExpired()) break;
     // Logged before the submission. If luxid's answer is lost, the next pass knows that it has to look for the job.
-    eventLog.addOnce({
-      ...{ event: 'decided', node, decision: 'offline', text: because },
-      ...(evidence === undefined ? {} : { evidence }),
-    });
+    eventLog.addOnce({ event: 'decided', node, decision: 'offline', text: because, evidence });
     await submitOrReport(`${node} marked offline`, eventLog, async () => {
       const autoPromote = needsAutoPromote(node, pool, poolSize);
       const why = { source: from.source, text: because, nowMs: from.nowMs };
       const job = await submitJob(call, [offlineNode(node, { autoPromote }, why)]);
-      eventLog.add({
-        event: 'offline-submitted',
-        node,
-        job,
-        because,
-        autoPromote,
-        ...(evidence === undefined ? {} : { evidence }),
-      });
+      eventLog.add({ event: 'offline-submitted', node, job, because, autoPromote, evidence });
       submitted.push({ node, job });
       pool = pool.map((entry) =>
         entry.name === node ? { ...entry, offline: true, masterCandidate: false } : entry,
@@ -71,43 +51,28 @@ export async function submitOffline(
   return submitted;
 }
 
-/** Returns the requests that still need a job, in the order in which to submit them. */
-function selectRequests(requests: readonly OfflineRequest[], ganeti: GanetiFacts): readonly OfflineRequest[] {
-  const { nodes } = ganeti;
-  const beingMarked = nodesBeingMarked(ganeti);
-  const possible = requests.filter(({ node }) => {
-    const known = nodes.find(({ name }) => name === node);
-    return known !== undefined && !known.offline && known.role !== 'master' && !beingMarked.includes(node);
-  });
-  // Master candidates last: Ganeti replaces each of them with an online node, which must not be a dead one.
-  const isCandidate = ({ node }: OfflineRequest): boolean =>
-    nodes.some(({ name, masterCandidate }) => name === node && masterCandidate);
-  return [...possible.filter((request) => !isCandidate(request)), ...possible.filter(isCandidate)];
-}
-
 /**
  * Submits power jobs if the cluster has the tag `use-poweroff` or `use-powercycle`. The offline job never depends on
- * them. If both tags are set, power off wins, so that a dead node stays off. Returns the nodes that got a job.
+ * them. Returns the nodes that got a job.
  */
 export async function submitPowerJobs(
   call: LuxiCall,
+  plan: Plan,
   offlined: readonly SubmittedOffline[],
-  settings: Settings,
   from: JobSource,
   eventLog: EventLog,
   isExpired: () => boolean,
 ): Promise<readonly string[]> {
   const done: string[] = [];
-  if (!settings.usePoweroff && !settings.usePowercycle) return done;
-  const power = settings.usePoweroff ? 'poweroff' : 'powercycle';
   // No power job with an old snapshot (`isExpired`): the node may be starting again.
-  for (const { node, job: offlineJob } of offlined) {
+  for (const { node, power } of actionsOf(plan, 'power')) {
+    const offlineJob = offlined.find((one) => one.node === node)?.job;
+    if (offlineJob === undefined) continue;
     if (isExpired()) break;
     const why = { source: from.source, text: `tag ocf:node-offline:use-${power}`, nowMs: from.nowMs };
     // Ganeti refuses to power off a node that is not offline yet. So this job waits for the offline job.
-    const opcode = settings.usePoweroff
-      ? onlyAfter(powerOffNode(node, why), offlineJob)
-      : powercycleNode(node, why);
+    const opcode =
+      power === 'poweroff' ? onlyAfter(powerOffNode(node, why), offlineJob) : powercycleNode(node, why);
     await submitOrReport(`${power} of ${node}`, eventLog, async () => {
       const job = await submitJob(call, [opcode]);
       eventLog.add({ event: 'power-submitted', node, job, power });
@@ -123,22 +88,20 @@ export async function submitPowerJobs(
  */
 export async function submitOwnershipTags(
   call: LuxiCall,
-  { settings, ganeti }: Snapshot,
+  plan: Plan,
   offlined: readonly SubmittedOffline[],
   from: JobSource,
   eventLog: EventLog,
   isExpired: () => boolean,
 ): Promise<readonly string[]> {
   const done: string[] = [];
-  if (settings.onReturn !== 'readmit') return done;
-  for (const { node, job } of offlined) {
-    // The tag contains the serial that the node had before the offline job.
-    const known = ganeti?.nodes.find(({ name }) => name === node);
-    if (known === undefined) continue;
+  for (const { node, serial } of actionsOf(plan, 'tag-offline')) {
+    const job = offlined.find((one) => one.node === node)?.job;
+    if (job === undefined) continue;
     // luxid is slow, maybe because it waits for a dead node. Pacemaker may fence that node only after this call.
     if (isExpired()) break;
     const why = { source: from.source, text: `marked offline by job ${job}`, nowMs: from.nowMs };
-    const tag = setTags({ kind: 'node', name: node }, [roleTag('offlined', known.serial)], why);
+    const tag = setTags({ kind: 'node', name: node }, [roleTag('offlined', serial)], why);
     await submitOrReport(`ownership tag of ${node}`, eventLog, async () => {
       await submitJob(call, [onlyAfter(tag, job)]);
       done.push(node);

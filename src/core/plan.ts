@@ -1,15 +1,44 @@
 import { type DrainDecision, decideDrain, isDrainManaged } from './drain.ts';
+import type { Evidence } from './evidence.ts';
+import { nodesBeingMarked } from './jobs.ts';
 import { isFullMember } from './members.ts';
 import { applyNetworkAnswers, type ObservedNodeState } from './node-state.ts';
-import { buildOfflineInput, decideOffline, type OfflineDecision, type OfflineInput } from './offline.ts';
+import {
+  buildOfflineInput,
+  decideOffline,
+  type OfflineDecision,
+  type OfflineInput,
+  waitsForSlot,
+} from './offline.ts';
 import { decideReadmit, type ReadmitDecision } from './readmit.ts';
-import { hasQuorum, type Snapshot } from './snapshot.ts';
+import { type GanetiFacts, hasQuorum, type Snapshot } from './snapshot.ts';
+import { candidatesOf, checkPeerAgreement, type PeerAgreement } from './votes.ts';
 
 /** What happens to a node: it is marked offline, set online again, drained or undrained, or nothing changes. */
 export type NodeDecision = OfflineDecision | ReadmitDecision | DrainDecision;
 
+/** Something that the master does. All but `block-traffic` are jobs of Ganeti. */
+export type PassAction =
+  | { readonly do: 'block-traffic'; readonly states: readonly ObservedNodeState[] }
+  | {
+      readonly do: 'mark-offline';
+      readonly node: string;
+      readonly because: string;
+      readonly evidence: readonly Evidence[];
+    }
+  | { readonly do: 'power'; readonly node: string; readonly power: 'poweroff' | 'powercycle' }
+  /** `serial`: of the node, before its offline job. */
+  | { readonly do: 'tag-offline'; readonly node: string; readonly serial: number }
+  | { readonly do: 'push-config'; readonly nodes: readonly string[]; readonly because: string }
+  | { readonly do: 'activate-master-ip' }
+  | { readonly do: 'drain' | 'undrain' | 'readmit'; readonly node: string; readonly because: string };
+
 /** What a pass does with this snapshot, and why. The agents carry it out, and the commands print it. */
 export interface Plan {
+  /** Whether the other candidates still agree with this master. */
+  readonly master: PeerAgreement;
+  /** In their order. Empty until luxid has answered, and all nodes to mark offline were asked. */
+  readonly actions: readonly PassAction[];
   /** The node states after the check over the network. */
   readonly states: readonly ObservedNodeState[];
   /** One for each node: whether it is marked offline. */
@@ -37,11 +66,14 @@ export function decide(snapshot: Snapshot): Plan {
     nodes.flatMap((one) =>
       one.kind === kind && !asked.some(({ node }) => node === one.node) ? [one.node] : [],
     );
-  return {
-    ...{ states, offline, nodes, input },
+  const { ssconf, peers = { peerAnswers: [], mySerial: undefined } } = snapshot;
+  const master = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
+  const decisions = {
+    ...{ master, states, offline, nodes, input },
     unasked: wanted('offline', snapshot.network),
     unchecked: wanted('readmit', snapshot.checks),
   };
+  return { ...decisions, actions: planActions(decisions, snapshot) };
 }
 
 function decideNode(
@@ -70,4 +102,95 @@ export function needsLuxidForMembers(snapshot: Snapshot): boolean {
     (state) => ssconf.offlineNodes.includes(state.node) && isFullMember(state),
   );
   return isDrainManaged(snapshot) || (hasRejoined && settings.onReturn === 'readmit');
+}
+
+type Decisions = Omit<Plan, 'actions'>;
+
+export function actionsOf<Kind extends PassAction['do']>(
+  { actions }: Plan,
+  ...kinds: readonly Kind[]
+): readonly (PassAction & { readonly do: Kind })[] {
+  return actions.filter((action): action is PassAction & { readonly do: Kind } =>
+    kinds.some((kind) => kind === action.do),
+  );
+}
+
+export function toMark({ offline }: Decisions): readonly OfflineDecision[] {
+  return offline.filter(({ kind }) => kind === 'offline');
+}
+
+/** Right after a failover or a boot, Ganeti may still be activating the master IP. That is no problem yet. */
+export function needsMasterIp({ isMasterIpMissing, trigger }: Snapshot): boolean {
+  return isMasterIpMissing === true && trigger !== 'master-start' && trigger !== 'start';
+}
+
+function planActions(plan: Decisions, snapshot: Snapshot): readonly PassAction[] {
+  const { ganeti, cluster } = snapshot;
+  const { isReplaced, outdated } = plan.master;
+  const wereAllAsked =
+    plan.unasked.length === 0 && snapshot.network.every(({ answers }) => answers !== undefined);
+  if (ganeti === undefined || !hasQuorum(cluster) || isReplaced || !wereAllAsked) return [];
+  // After an offline job, Ganeti may make a living node a master candidate. So the next pass handles these nodes.
+  const living = (toMark(plan).length > 0 ? [] : plan.nodes).flatMap(({ kind, node, text }) =>
+    kind === 'drain' || kind === 'undrain' || kind === 'readmit' ? [{ do: kind, node, because: text }] : [],
+  );
+  // No node is drained or undrained then. The check before a readmit reports the drained queue.
+  if (ganeti.queueDrained) return living;
+  const actions = [...planTrafficBlock(plan, snapshot, ganeti), ...planOfflineJobs(plan, snapshot, ganeti)];
+  const because = outdated.map(({ peer, master }) => `${peer} still names ${master} as master`).join(', ');
+  if (outdated.length > 0) actions.push({ do: 'push-config', nodes: candidatesOf(outdated), because });
+  if (needsMasterIp(snapshot)) actions.push({ do: 'activate-master-ip' });
+  return [...actions, ...living];
+}
+
+/**
+ * Fenced nodes delay the offline jobs. luxid copies each job and each configuration change to all candidates, and
+ * waits for dead ones. A node that only waits for a slot under the offline limit delays them, too.
+ */
+function planTrafficBlock(
+  plan: Decisions,
+  { cluster }: Snapshot,
+  ganeti: GanetiFacts,
+): readonly PassAction[] {
+  if (toMark(plan).length === 0 && nodesBeingMarked(ganeti).length === 0) return [];
+  const delaying = plan.offline.flatMap((one) =>
+    one.kind === 'offline' || (one.kind === 'blocked' && waitsForSlot(one.rule)) ? [one.node] : [],
+  );
+  const states = cluster.states.filter(({ node, state }) => state === 'fenced' && delaying.includes(node));
+  return states.length === 0 ? [] : [{ do: 'block-traffic', states }];
+}
+
+/** Skips nodes that are already offline, or that any unfinished job marks offline. */
+function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFacts): readonly PassAction[] {
+  const { usePoweroff, usePowercycle, onReturn } = snapshot.settings;
+  const beingMarked = nodesBeingMarked(ganeti);
+  const nodes = toMark(plan)
+    .flatMap(({ node, text }) =>
+      ganeti.nodes.flatMap((one) => (one.name === node ? [{ ...one, node, text }] : [])),
+    )
+    .filter(({ node, offline, role }) => !offline && role !== 'master' && !beingMarked.includes(node))
+    // Master candidates last: Ganeti replaces each of them with an online node, which must not be a dead one.
+    .toSorted((one, other) => Number(one.masterCandidate) - Number(other.masterCandidate));
+  const actions = nodes.map(
+    ({ node, text }): PassAction => ({
+      do: 'mark-offline',
+      node,
+      because: text,
+      evidence: evidenceOf(node, snapshot),
+    }),
+  );
+  // If both tags are set, power off wins, so that a dead node stays off.
+  const power = usePoweroff ? 'poweroff' : 'powercycle';
+  if (usePoweroff || usePowercycle) for (const { node } of nodes) actions.push({ do: 'power', node, power });
+  if (onReturn === 'readmit')
+    for (const { node, serial } of nodes) actions.push({ do: 'tag-offline', node, serial });
+  return actions;
+}
+
+function evidenceOf(node: string, { cluster, network }: Snapshot): readonly Evidence[] {
+  const answers = network.filter((one) => one.node === node);
+  return [
+    ...(cluster.evidence.get(node) ?? []),
+    ...answers.map(({ what, atMs }): Evidence => ({ source: 'network', what, atMs })),
+  ];
 }

@@ -178,7 +178,7 @@ function findLeftovers(snapshot: RoleSnapshot, self: Self, role: PassRole): read
 }
 
 /**
- * ssconf here names another master. A luxid may have won its vote just before the role moved, and the failover came
+ * ssconf here names another master. A luxid may have won its vote just before the role moved. The failover came
  * too early to stop it. In doubt it is not stopped. The script that activates the master IP goes on even without luxid.
  * Scenario: `a-luxid-that-starts-on-the-old-master-during-a-switchover-is-stopped`.
  */

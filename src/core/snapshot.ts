@@ -9,6 +9,7 @@ import type { NameMap } from './names.ts';
 import type { NodeStateName, ObservedNodeState } from './node-state.ts';
 import type { Overrides } from './overrides.ts';
 import type { Settings } from './settings.ts';
+import type { Configurations } from './votes.ts';
 
 /** The cluster at one moment: Pacemaker's answer, and the resulting state of each Ganeti node. */
 export interface ClusterSnapshot {
@@ -85,6 +86,10 @@ export interface Snapshot {
   /** Since when each node has been healthy or stopped. */
   readonly conditions: ConditionRecord | undefined;
   readonly ganeti: GanetiFacts | undefined;
+  /** What ConfD on the other candidates answered. Only a pass asks them. */
+  readonly peers?: Configurations;
+  /** The master IP has been missing here since the role was taken. Only a pass checks this. */
+  readonly isMasterIpMissing?: boolean;
   readonly network: readonly NetworkAnswer[];
   /** What rejoined nodes answered before they were to be set online. */
   readonly checks: readonly NodeCheck[];

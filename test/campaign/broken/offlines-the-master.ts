@@ -1,5 +1,5 @@
-import type * as realOffline from '../../../src/apply/offline.ts';
 import type * as real from '../../../src/core/offline.ts';
+import type * as realPlan from '../../../src/core/plan.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
@@ -9,9 +9,9 @@ export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) 
     states: input.states.map((one) => (one.node === input.master ? { ...one, state: 'fenced' } : one)),
   });
 
-export const submitOffline: Broken<typeof realOffline.submitOffline> =
-  (submitOffline) =>
-  (call, requests, facts, ...rest) => {
-    const nodes = facts.nodes.map((node) => ({ ...node, role: 'candidate' as const }));
-    return submitOffline(call, requests, { ...facts, nodes }, ...rest);
-  };
+export const decide: Broken<typeof realPlan.decide> = (decide) => (snapshot) => {
+  const { ganeti } = snapshot;
+  if (ganeti === undefined) return decide(snapshot);
+  const nodes = ganeti.nodes.map((node) => ({ ...node, role: 'candidate' as const }));
+  return decide({ ...snapshot, ganeti: { ...ganeti, nodes } });
+};

@@ -67,7 +67,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'offlines-the-master',
-    replaces: [DECIDE, 'src/apply/offline.ts'],
+    replaces: [DECIDE, 'src/core/plan.ts'],
     invariant: 1,
     message: "while it is Ganeti's master",
     sentence: 'the master marks itself offline',

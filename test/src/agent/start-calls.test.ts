@@ -1,12 +1,14 @@
 // How much a new master asks while it takes the role. Each question costs time in which no instance is started.
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
+import { CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import { runScenario } from '../../../src/simulate/scenario.ts';
 import { parseCluster, parseCommands } from '../../../src/simulate/scenario-cluster.ts';
 import type { World } from '../../../src/simulate/world.ts';
 
-/** The questions of one call of an agent, in order: a program, a socket of a daemon, or a node. */
+/** What one call of an agent asks, in order: a program, a socket of a daemon, or a node about the master. */
 function counting(env: Env, asked: string[]): Env {
   const { run, net } = env;
   return {
@@ -23,11 +25,14 @@ function counting(env: Env, asked: string[]): Env {
         return result;
       },
       askUdp: (question) => {
-        for (const { address } of question.to) asked.push(`confd ${address}`);
+        for (const { address, payload } of question.to) {
+          const { type } = JSON.parse(JSON.parse(payload.slice(4)).msg);
+          if (type === CONFD_REQUEST.clusterMaster) asked.push(`confd ${address}`);
+        }
         return net.askUdp(question);
       },
       httpsPost: (post) => {
-        asked.push(`noded ${post.host}`);
+        if (post.path === '/master_node_name') asked.push(`noded ${post.host}`);
         return net.httpsPost(post);
       },
     },
@@ -65,4 +70,18 @@ it('a new master asks Pacemaker at most twice and opens at most five connections
   const count = (what: string): number => asked.filter((one) => one === what).length;
   assert.ok(count('crm_mon') >= 1 && count('crm_mon') <= 2, asked.join('\n'));
   assert.ok(count('ganeti-query') >= 1 && count('ganeti-query') <= 5, asked.join('\n'));
+});
+
+it('a new master asks the living node once a round who is master, and never the fenced node', async () => {
+  const asked = await questionsOfStart('+10s power-off h1\n');
+  assert.deepEqual(
+    asked.filter((one) => /^(confd|noded|gnt-cluster)/.test(one)),
+    [
+      'confd 192.0.2.13', // the preconditions
+      'gnt-cluster',
+      'confd 192.0.2.13', // the pass during the failover
+      'confd 192.0.2.13', // the pass after it
+      'noded 192.0.2.13', // before leftover daemons there are stopped
+    ],
+  );
 });

@@ -302,6 +302,36 @@ describe('a node to mark offline', () => {
   ]);
 });
 
+describe('the actions of a pass', () => {
+  const answer = { node: 'b', what: 'asked', atMs: NOW, answers: false };
+  const dead = { state: 'fenced fencing-proven', network: [answer] } as const;
+  const marked = 'block-traffic mark-offline';
+  const otherMaster = (serial: number): SnapshotChanges => ({
+    peers: { mySerial: 10, peerAnswers: [{ peer: 'c', report: { kind: 'answered', master: 'c', serial } }] },
+  });
+  const cases: readonly [string, SnapshotChanges, string][] = [
+    ['in a healthy cluster', {}, ''],
+    ['for a fenced node', dead, marked],
+    ['before that node is asked', { ...dead, network: [] }, ''],
+    ['if there was no time to ask it', { ...dead, network: [{ ...answer, answers: undefined }] }, ''],
+    ['before luxid has answered', { ...dead, node: undefined }, ''],
+    ['with a drained queue', { ...dead, queueDrained: true }, ''],
+    ['with use-poweroff', { ...dead, set: { usePoweroff: true } }, `${marked} power`],
+    ['with on_return=readmit', { ...dead, set: { onReturn: 'readmit' } }, `${marked} tag-offline`],
+    ['if a newer configuration names another master', { ...dead, ...otherMaster(11) }, ''],
+    ['if an older one does', { ...dead, ...otherMaster(9) }, `${marked} push-config`],
+    ['without quorum', { ...dead, ...otherMaster(9), quorum: false }, ''],
+    ['without the master IP', { isMasterIpMissing: true }, 'activate-master-ip'],
+    ['while Ganeti may still activate it', { isMasterIpMissing: true, trigger: 'master-start' }, ''],
+    ['for a node that has left', { state: 'left clean-stop', set: { drainOnLeave: true } }, 'drain'],
+  ];
+  for (const [what, changes, expected] of cases)
+    it(`${what} are: ${expected || 'none'}`, () => {
+      const { actions } = decide(snapshotOf(changes));
+      assert.equal(actions.map((action) => action.do).join(' '), expected);
+    });
+});
+
 describe('the slots of nodes that the previous master marked offline', () => {
   const old = NOW - OFFLINE_LIMIT_WINDOW_MS;
   const seen = (atMs: number, source: 'own-memory' | 'fencing-history' = 'own-memory'): SnapshotChanges => ({

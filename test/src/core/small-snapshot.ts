@@ -96,6 +96,9 @@ export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
 /** Returns the changes that are fields of a snapshot. */
 function ownFields(changes: SnapshotChanges): Partial<Snapshot> {
   const { trigger, onMaster, overrides, entries, checks, network, ssconf, conditions } = changes;
+  const { peers, isMasterIpMissing } = changes;
   const given = { trigger, onMaster, overrides, entries, checks, network, ssconf, conditions };
-  return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+  return Object.fromEntries(
+    Object.entries({ ...given, peers, isMasterIpMissing }).filter(([, value]) => value !== undefined),
+  );
 }
