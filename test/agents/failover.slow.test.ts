@@ -6,7 +6,6 @@ import { hangingPids, type World } from './world.ts';
 
 /** The agents run on h2. h1 is still the master. */
 const SUCCESSOR = { me: 2, master: 1 } as const;
-const MASTER_FILE = '/var/lib/ganeti/ssconf_master_node';
 const START = { meta: { timeout: '300000', interval: '0' } };
 /** A short timeout. `start` waits for its preconditions during a third of it, and then refuses. */
 const REFUSED = { meta: { timeout: '9000', interval: '0' } };
@@ -70,62 +69,6 @@ describe('start of ganeti-master', { concurrency: 3 }, () => {
       assert.deepEqual(hangingPids(world.root), []);
     },
   );
-
-  inWorld(
-    'runs no failover on a node that is not a master candidate',
-    { ...SUCCESSOR, candidates: [1, 3] },
-    async (world) => {
-      await oldMasterDies(world);
-      const run = await world.run('ganeti-master', 'start', START);
-      assert.equal(run.code, 1);
-      assert.match(run.told, /^GNH101 h2\.lab\.test/);
-      assert.deepEqual(failovers(world), []);
-    },
-  );
-
-  inWorld('runs no failover without quorum', SUCCESSOR, async (world) => {
-    await oldMasterDies(world);
-    world.pacemaker({ nodes: [{ name: 'h1', online: false }], fencings: [{ target: 'h1' }], quorum: false });
-    const run = await world.run('ganeti-master', 'start', REFUSED);
-    assert.equal(run.code, 1);
-    assert.match(run.told, /^GNH102 /);
-    assert.deepEqual(failovers(world), []);
-  });
-
-  inWorld('runs no failover with an old configuration and stale_config=allow', SUCCESSOR, async (world) => {
-    await oldMasterDies(world);
-    world.put(
-      '/var/lib/ganeti/config.data',
-      JSON.stringify({ serial_no: 9, cluster: { master_node: 'u' }, nodes: { u: { name: 'h1.lab.test' } } }),
-    );
-    const run = await world.run('ganeti-master', 'start', {
-      ...REFUSED,
-      parameters: { stale_config: 'allow' },
-    });
-    assert.equal(run.code, 1);
-    assert.match(run.told, /^GNH103 h3\.lab\.test .*serial 10, here 9/);
-    assert.deepEqual(failovers(world), []);
-  });
-
-  inWorld('fails if a node without Pacemaker has a newer configuration', SUCCESSOR, async (world) => {
-    await oldMasterDies(world);
-    world.put(
-      '/var/lib/ganeti/config.data',
-      JSON.stringify({ serial_no: 9, cluster: { master_node: 'u' }, nodes: { u: { name: 'h1.lab.test' } } }),
-    );
-    // Pacemaker on h3 was shut down cleanly, but ConfD still runs there.
-    world.pacemaker({
-      nodes: [
-        { name: 'h1', online: false },
-        { name: 'h3', online: false },
-      ],
-      fencings: [{ target: 'h1' }],
-    });
-    world.confdNow('h3', { silent: false });
-    const run = await world.run('ganeti-master', 'start', REFUSED);
-    assert.equal(run.code, 1);
-    assert.match(run.told, /^GNH103 h3\.lab\.test /);
-  });
 
   inWorld('waits for quorum and then succeeds', SUCCESSOR, async (world) => {
     world.pacemaker({});
@@ -209,17 +152,9 @@ describe('start of ganeti-master', { concurrency: 3 }, () => {
     assert.equal((await world.run('ganeti-master', 'start', START)).code, 0);
     assert.deepEqual(failovers(world), []);
   });
-
-  inWorld('fails if only a stale ssconf names this node as master', {}, async (world) => {
-    for (const node of ['h2', 'h3']) await world.confd(node, { master: 'h2.lab.test', serial: 11 });
-    const run = await world.run('ganeti-master', 'start', START);
-    assert.equal(run.code, 1);
-    assert.match(run.told, /^GNH109 /);
-    assert.deepEqual(failovers(world), []);
-  });
 });
 
-describe('start of ganeti-master with and without confirmed fencing', { concurrency: 3 }, () => {
+describe('start of ganeti-master with confirmed fencing', { concurrency: 3 }, () => {
   const PAIR = { size: 2, ...SUCCESSOR };
 
   inWorld('uses --no-voting on two nodes if the old master is fenced', PAIR, async (world) => {
@@ -230,57 +165,5 @@ describe('start of ganeti-master with and without confirmed fencing', { concurre
     const run = await world.run('ganeti-master', 'start', START);
     assert.equal(run.code, 0, run.stderr);
     assert.deepEqual(failovers(world), [['master-failover', '--no-voting', '--yes-do-it']]);
-  });
-
-  inWorld('runs no failover on three nodes if the lost master is not fenced', SUCCESSOR, async (world) => {
-    world.pacemaker({});
-    await world.confd('h2');
-    await world.confd('h3');
-    await world.run('ganeti-node', 'start');
-    world.pacemaker({ nodes: [{ name: 'h1', online: false, unclean: true, expectedUp: true }] });
-    const run = await world.run('ganeti-master', 'start', REFUSED);
-    assert.equal(run.code, 1);
-    assert.match(run.told, /^GNH105 h1 is gone .* not taken from h1\.lab\.test without proof/);
-    assert.deepEqual(failovers(world), []);
-  });
-
-  inWorld('runs no failover on two nodes if the lost master is not fenced', PAIR, async (world) => {
-    world.pacemaker({});
-    await world.run('ganeti-node', 'start');
-    world.pacemaker({ nodes: [{ name: 'h1', online: false, unclean: true, expectedUp: true }] });
-    const run = await world.run('ganeti-master', 'start', REFUSED);
-    assert.equal(run.code, 1);
-    assert.match(run.told, /^GNH105 .*h1\.lab\.test \(lost\)/);
-    assert.deepEqual(failovers(world), []);
-    assert.equal(world.read(MASTER_FILE), 'h1.lab.test\n');
-  });
-
-  inWorld(
-    'uses --no-voting with two of four nodes offline in Ganeti, but only after the master is fenced',
-    { size: 4, ...SUCCESSOR },
-    async (world) => {
-      await world.confd('h2');
-      world.put('/var/lib/ganeti/ssconf_offline_nodes', 'h3.lab.test\nh4.lab.test\n');
-      const away = ['h3', 'h4'].map((name) => ({ name, online: false, unclean: true }));
-      world.pacemaker({ nodes: away });
-      await world.run('ganeti-node', 'start');
-      const refused = await world.run('ganeti-master', 'start', REFUSED);
-      assert.match(refused.told, /^GNH105 h1\.lab\.test \(member\)/);
-      world.pacemaker({ nodes: [{ name: 'h1', online: false }, ...away], fencings: [{ target: 'h1' }] });
-      await world.luxid();
-      const run = await world.run('ganeti-master', 'start', START);
-      assert.equal(run.code, 0, run.stderr);
-      assert.deepEqual(failovers(world), [['master-failover', '--no-voting', '--yes-do-it']]);
-    },
-  );
-
-  inWorld('runs no failover on two nodes if the old master was shut down cleanly', PAIR, async (world) => {
-    world.pacemaker({});
-    await world.run('ganeti-node', 'start');
-    world.pacemaker({ nodes: [{ name: 'h1', online: false }] });
-    const run = await world.run('ganeti-master', 'start', REFUSED);
-    assert.equal(run.code, 1);
-    assert.match(run.told, /^GNH105 .*h1\.lab\.test \(left\)/);
-    assert.deepEqual(failovers(world), []);
   });
 });

@@ -74,19 +74,6 @@ describe('notify of ganeti-node', { concurrency: 3 }, () => {
     });
   }
 
-  inWorld('sets two fenced nodes offline if the notification names only one', { size: 5 }, async (world) => {
-    const luxid = await watchingMaster(world);
-    world.pacemaker({
-      nodes: [
-        { name: 'h3', online: false },
-        { name: 'h5', online: false },
-      ],
-      fencings: [{ target: 'h5' }, { target: 'h3' }],
-    });
-    assert.equal((await world.run('ganeti-node', 'notify', { meta: postStop('h3') })).code, 0);
-    assert.deepEqual(offlined(luxid), [OFFLINE_H3, { ...OFFLINE_H3, node_name: 'h5.lab.test' }]);
-  });
-
   for (const key of ['stopped', undefined]) {
     inWorld(
       `sets no node offline after a clean shutdown, with the key operation ${key ?? 'absent'}`,

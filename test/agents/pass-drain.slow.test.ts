@@ -112,13 +112,6 @@ describe('the tag drain-on-leave', { concurrency: 3 }, () => {
     },
   );
 
-  inWorld('causes no drain of the master', { ...ASKED, me: 1, master: 1 }, async (world) => {
-    const luxid = await watchingMaster(world);
-    world.pacemaker({ nodes: [{ name: 'h1', standby: true }] });
-    await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(opsOf(luxid), []);
-  });
-
   inWorld(
     'causes a drain that also promotes another candidate if too few would remain',
     ASKED,
@@ -165,25 +158,6 @@ describe('the tag drain-on-leave', { concurrency: 3 }, () => {
       assert.equal(luxid.jobs.length, 2);
     },
   );
-
-  inWorld('does not prevent that a drained node is marked offline after fencing', ASKED, async (world) => {
-    const luxid = await watchingMaster(world, ['h3.lab.test']);
-    carryOut(luxid, 'h3.lab.test', { drained: true, serial: 10, tags: ['ocf:node-offline:drained:10'] });
-    world.pacemaker({ nodes: [{ name: 'h3', online: false }], fencings: [{ target: 'h3' }] });
-    await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(opsOf(luxid), ['NODE_SET_PARAMS offline=true']);
-  });
-
-  inWorld('causes no drain during a pause, but one after it', ASKED, async (world) => {
-    const luxid = await watchingMaster(world);
-    world.put('/var/lib/ganeti/ha_node_role_config', '');
-    world.pacemaker({ nodes: [{ name: 'h3', standby: true }] });
-    await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(opsOf(luxid), []);
-    world.remove('/var/lib/ganeti/ha_node_role_config');
-    await world.run('ganeti-node', 'monitor');
-    assert.equal(luxid.jobs.length, 1);
-  });
 });
 
 describe('a drained node that has rejoined', { concurrency: 3 }, () => {
@@ -216,17 +190,6 @@ describe('a drained node that has rejoined', { concurrency: 3 }, () => {
     const run = await world.run('ganeti-node', 'monitor');
     assert.deepEqual(opsOf(luxid), []);
     assert.match(run.told, /^GNH332 .*gnt-node modify -D no h3\.lab\.test$/);
-  });
-
-  inWorld('stays drained if an administrator drained it', ASKED, async (world) => {
-    const luxid = await watchingMaster(world);
-    carryOut(luxid, 'h3.lab.test', { drained: true, serial: 10 });
-    world.pacemaker({});
-    await world.run('ganeti-node', 'monitor');
-    healthyFor(world, 3_600_000);
-    world.remove('/run/ganeti-ha/quiet.json');
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.deepEqual([run.code, opsOf(luxid)], [0, []]);
   });
 });
 

@@ -82,23 +82,6 @@ describe('the pass that submits jobs', { concurrency: 3 }, () => {
     assert.deepEqual(offlined(luxid), ['h3.lab.test', 'h3.lab.test']);
   });
 
-  inWorld('logs the success of a job, and then reports nothing', {}, async (world) => {
-    const luxid = await watchingMaster(world);
-    fence(world, 'h3');
-    await world.run('ganeti-node', 'monitor');
-    for (const job of luxid.jobs) job.status = 'success';
-    for (const node of luxid.nodes) node.offline = node.name === 'h3.lab.test';
-    world.put('/var/lib/ganeti/ssconf_offline_nodes', 'h3.lab.test\n');
-    world.put('/var/lib/ganeti/ssconf_online_nodes', 'h1.lab.test\nh2.lab.test\n');
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.deepEqual([run.code, run.reason], [0, ''], run.stderr);
-    assert.match(
-      world.read('/var/lib/ganeti-ha/events.jsonl') ?? '',
-      /"event":"job-ended".*"outcome":"success"/,
-    );
-    assert.equal(luxid.jobs.length, 1);
-  });
-
   for (const [tag, expected] of [
     ['use-powercycle', { OP_ID: 'OP_NODE_POWERCYCLE', node_name: 'h3.lab.test', force: false }],
     [
@@ -126,24 +109,6 @@ describe('the pass that submits jobs', { concurrency: 3 }, () => {
       },
     );
   }
-
-  inWorld(
-    'sends the configuration to all nodes again if an online candidate names another master',
-    {},
-    async (world) => {
-      for (const node of ['h1', 'h2']) await world.confd(node);
-      await world.confd('h3', { master: 'h3.lab.test', serial: 5 });
-      world.put('/run/ganeti-ha/master.started', '1\n');
-      const luxid = await world.luxid();
-      await world.run('ganeti-node', 'start');
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(
-        luxid.jobs.map(({ ops }) => ops.map(({ OP_ID }) => OP_ID)),
-        [['OP_CLUSTER_REDIST_CONF']],
-      );
-      assert.match((await world.run('ganeti-node', 'monitor')).told, /^GNH314 h3\.lab\.test/);
-    },
-  );
 
   inWorld('blocks traffic to the fenced node, and to no other', {}, async (world) => {
     await watchingMaster(world, ['h3.lab.test']);

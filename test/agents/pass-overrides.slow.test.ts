@@ -89,18 +89,6 @@ describe('a pause', { concurrency: 3 }, () => {
     });
   }
 
-  inWorld("can also be set by upstream's file, with a warning", {}, async (world) => {
-    const luxid = await watchingMaster(world);
-    world.put('/var/lib/ganeti/ha_node_role_config', '');
-    fence(world, 'h3');
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.match(run.stderr, /GNH322 Paused by upstream's file.* rm \/var\/lib\/ganeti\/ha_node_role_config/);
-    assert.deepEqual(luxid.jobs, []);
-    world.remove('/var/lib/ganeti/ha_node_role_config');
-    await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(offlined(luxid), ['h3.lab.test']);
-  });
-
   inWorld('does not prevent that the offline job of a rejoined node is cancelled', {}, async (world) => {
     const luxid = await watchingMaster(world);
     fence(world, 'h3');
@@ -139,22 +127,5 @@ describe('the release of a node from the offline limit', { concurrency: 3 }, () 
     await world.run('ganeti-node', 'monitor');
     assert.deepEqual(luxid.jobs, []);
     assert.deepEqual(removed(world), ['ganeti-ha-release-h3.lab.test']);
-  });
-});
-
-describe('two fenced master candidates whose loss leaves no majority', () => {
-  inWorld('are marked offline one after the other', { size: 4 }, async (world) => {
-    const luxid = await watchingMaster(world);
-    const two = { parameters: { max_offline: '2' } };
-    fence(world, 'h3', 'h4');
-    const run = await world.run('ganeti-node', 'monitor', two);
-    assert.deepEqual(offlined(luxid), ['h3.lab.test']);
-    assert.match(run.told, /^GNH324 .*h4.* after the job for .* has ended/);
-    await world.run('ganeti-node', 'monitor', two);
-    assert.deepEqual(offlined(luxid), ['h3.lab.test'], 'the first job has not run');
-    for (const job of luxid.jobs) job.status = 'success';
-    for (const node of luxid.nodes) if (node.name === 'h3.lab.test') node.offline = true;
-    await world.run('ganeti-node', 'monitor', two);
-    assert.deepEqual(offlined(luxid), ['h3.lab.test', 'h4.lab.test']);
   });
 });

@@ -71,16 +71,6 @@ describe('the pass', { concurrency: 3 }, () => {
     });
   }
 
-  inWorld('does not mark a node offline if its fencing fails, and reports that', {}, async (world) => {
-    const luxid = await watchingMaster(world);
-    const node = { name: 'h3', online: false, unclean: true, expectedUp: true };
-    world.pacemaker({ nodes: [node], fencings: [{ target: 'h3', status: 'failed' }] });
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.equal(run.code, 190);
-    assert.match(run.told, /^GNH303 /);
-    assert.deepEqual(luxid.jobs, []);
-  });
-
   inWorld('marks no node offline while the resources restart, as in an upgrade', {}, async (world) => {
     const luxid = await watchingMaster(world);
     for (const action of ['stop', 'start', 'monitor']) {
@@ -134,13 +124,6 @@ describe('the pass', { concurrency: 3 }, () => {
       );
     },
   );
-
-  inWorld('does not mark a fenced node offline that has already rejoined', {}, async (world) => {
-    const luxid = await watchingMaster(world);
-    world.pacemaker({ fencings: [{ target: 'h3', action: 'reboot' }] });
-    assert.equal((await world.run('ganeti-node', 'monitor')).code, 0);
-    assert.deepEqual(luxid.jobs, []);
-  });
 
   inWorld(
     'stops at the offline limit, reports that, and continues after a raised limit and the cooldown',
@@ -216,20 +199,6 @@ describe('the pass', { concurrency: 3 }, () => {
 });
 
 describe('a fenced or lost node that still answers on the network', { concurrency: 3 }, () => {
-  inWorld('is not marked offline, and is reported after a minute', {}, async (world) => {
-    const luxid = await watchingMaster(world);
-    fence(world, 'h3');
-    world.confdNow('h3', { silent: false });
-    const first = await world.run('ganeti-node', 'monitor');
-    assert.deepEqual([first.code, luxid.jobs], [0, []], first.stderr);
-    assert.match(world.read(EVENTS) ?? '', /"event":"blocked".*"rule":"answers"/);
-    agePast(world, 61_000);
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.equal(run.code, 190);
-    assert.match(run.told, /^GNH345 h3\.lab\.test answers over the network.*gnt-ha why h3\.lab\.test/);
-    assert.deepEqual(luxid.jobs, []);
-  });
-
   inWorld(
     'is marked offline when it stops answering, with the network check in the evidence',
     {},

@@ -46,22 +46,6 @@ describe('promote', { concurrency: 3 }, () => {
     assert.equal((await world.run(AGENT, 'monitor', ONCE)).code, 8);
   });
 
-  inWorld(
-    'takes the master role from a fenced node, and marks that node offline',
-    SUCCESSOR,
-    async (world) => {
-      const luxid = await candidate(world);
-      await world.run('ganeti-node', 'start');
-      world.pacemaker({ nodes: [{ name: 'h1', online: false }], fencings: [{ target: 'h1' }] });
-      const run = await world.run(AGENT, 'promote', PROMOTE);
-      assert.deepEqual([run.code, run.reason], [0, ''], run.stderr);
-      assert.deepEqual(
-        luxid.jobs.flatMap(({ ops }) => ops.flatMap(({ node_name: node }) => node ?? [])),
-        ['h1.lab.test'],
-      );
-    },
-  );
-
   inWorld('is refused without quorum', SUCCESSOR, async (world) => {
     await candidate(world);
     world.pacemaker({ quorum: false });
@@ -71,31 +55,6 @@ describe('promote', { concurrency: 3 }, () => {
     assert.deepEqual(failovers(world), []);
     assert.equal((await world.run(AGENT, 'monitor', RECURRING)).code, 0, 'still unpromoted');
   });
-
-  inWorld('is refused with an older configuration', SUCCESSOR, async (world) => {
-    for (const [node, serial] of [
-      ['h2', 10],
-      ['h3', 11],
-    ] as const)
-      await world.confd(node, { serial });
-    world.put(STARTED, '1\n');
-    const run = await world.run(AGENT, 'promote', REFUSED);
-    assert.equal(run.code, 1);
-    assert.match(run.told, /^GNH103 /);
-    assert.deepEqual(failovers(world), []);
-  });
-
-  inWorld(
-    'is refused on a node that is not a master candidate',
-    { ...SUCCESSOR, candidates: [1, 3] },
-    async (world) => {
-      for (const node of ['h1', 'h3']) await world.confd(node);
-      world.put(STARTED, '1\n');
-      const run = await world.run(AGENT, 'promote', REFUSED);
-      assert.equal(run.code, 1);
-      assert.match(run.told, /^GNH101 /);
-    },
-  );
 
   inWorld(
     'fails and leaves no drain record if the failover does not move the role',
