@@ -18,12 +18,15 @@ const PROJECT = join(import.meta.dirname, '..', '..');
 const UPSTREAM = { offline: '27 to 33', masterUp: '28 to 36', masterOffline: 'never' } as const;
 
 /** Each host that dies has one mirrored instance and one on shared storage. */
-const INSTANCES: readonly NewInstance[] = [
+const ALL_INSTANCES: readonly NewInstance[] = [
   { name: 'shop', template: 'drbd', host: 'h3', secondary: 'h2' },
   { name: 'wiki', template: 'sharedfile', host: 'h3' },
   { name: 'mail', template: 'drbd', host: 'h1', secondary: 'h2' },
   { name: 'blog', template: 'sharedfile', host: 'h1' },
 ];
+
+/** An emulated machine needs minutes for each instance. So there each host has only one. */
+const INSTANCES = ALL_INSTANCES.filter(({ name }) => !isVagrant || name === 'shop' || name === 'blog');
 
 /**
  * Runs the demo on three real hosts: kills a node, then the master. The lab is removed at the end, also after a
@@ -39,10 +42,10 @@ export async function realStory(say: Say): Promise<void> {
     if (!isVagrant) {
       say('configuring the resources with the documented pcs commands');
       await configurePcs(lab);
+      await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
     }
-    say('creating four instances that may be started elsewhere: two on h3, two on h1');
+    say(`creating ${INSTANCES.length} instances on h3 and h1 that may be started elsewhere`);
     await withBlockStorage(lab);
-    await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
     await addInstances(lab, INSTANCES);
     await show(lab, 'h1', say);
     const plain = await killAndFollow(lab, 'h3', say);

@@ -30,7 +30,10 @@ export async function waitForMembers(lab: Lab, timeoutMs = 90_000): Promise<void
   );
 }
 
-/** Runs `gnt-cluster init` on the first host and `gnt-node add` for the others. All become master candidates. */
+/**
+ * Runs `gnt-cluster init` on the first host and `gnt-node add` for the others. All become master candidates. A second
+ * `vagrant up` goes on where the first one failed.
+ */
 export async function formGaneti(lab: Lab): Promise<void> {
   const [master = '', ...others] = lab.hosts;
   await waitForSshd(lab, master);
@@ -43,14 +46,16 @@ export async function formGaneti(lab: Lab): Promise<void> {
     '--nic-parameters=mode=bridged,link=gnt-br0',
   );
   settings.push('--ssh-key-type=rsa', '--ssh-key-bits=2048');
-  await lab.exec(master, ['gnt-cluster', 'init', ...settings, clusterName], { timeoutMs: 90_000 });
+  const known = await lab.exec(master, ['cat', '/var/lib/ganeti/ssconf_node_list'], { check: false });
+  if (known.code !== 0)
+    await lab.exec(master, ['gnt-cluster', 'init', ...settings, clusterName], { timeoutMs: 90_000 });
   // `gnt-cluster init` has replaced root's SSH key. The other hosts must accept the new key before `gnt-node add`.
   const { stdout: key } = await lab.exec(master, ['cat', '/root/.ssh/id_rsa.pub']);
   for (const host of others) {
     await waitForSshd(lab, host);
     await lab.exec(host, ['tee', '-a', '/root/.ssh/authorized_keys'], { input: key });
     const add = ['gnt-node', 'add', '--no-ssh-key-check', ...secondaryIp(host), fullName(host)];
-    await lab.exec(master, add, { timeoutMs: 90_000 });
+    if (!known.stdout.includes(fullName(host))) await lab.exec(master, add, { timeoutMs: 90_000 });
     // `gnt-node add` leaves ConfD stopped. ganeti-watcher would start it, but a lab host does not run it. The exit
     // code is ignored: Debian's init script also fails for daemons that already run, and for kvmd without KVM.
     await lab.exec(host, ['svc', 'start', 'ganeti'], { check: false });

@@ -54,10 +54,13 @@ export async function addInstances(lab: Lab, wanted: readonly NewInstance[]): Pr
   const master = await masterOf(lab);
   const file = '/root/instances.json';
   const isKvm = await hasKvm(lab, master);
-  await lab.exec(master, ['tee', file], { input: JSON.stringify(wanted.map((one) => created(one, isKvm))) });
-  await lab.exec(master, ['gnt-instance', 'batch-create', file], {
-    timeoutMs: 60_000 + wanted.length * 15_000,
-  });
+  // An emulated master cannot start several jobs within Ganeti's time limit.
+  for (const batch of isVagrant ? wanted.map((one) => [one]) : [wanted]) {
+    await lab.exec(master, ['tee', file], { input: JSON.stringify(batch.map((one) => created(one, isKvm))) });
+    await lab.exec(master, ['gnt-instance', 'batch-create', file], {
+      timeoutMs: 60_000 + batch.length * 15_000,
+    });
+  }
 }
 
 function created(wanted: NewInstance, isKvm: boolean): object {

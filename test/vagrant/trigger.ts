@@ -65,7 +65,13 @@ async function started(host: string, pacemaker: string): Promise<void> {
     console.log('running gnt-ha setup');
     await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
     await runSetup(lab);
-    const status = await lab.waitFor('a healthy cluster', () => lab.exec('h1', ['gnt-ha', 'status']), 60_000);
+    await lab.exec('h1', ['/etc/lab/slow-down.sh']);
+    const status = await lab.waitFor(
+      'a healthy cluster',
+      () => lab.exec('h1', ['gnt-ha', 'status']),
+      60_000,
+      3_000,
+    );
     console.log(status.stdout);
   } else await waitForMembers(lab);
   writeFileSync(mark('cluster'), '');

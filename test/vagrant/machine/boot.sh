@@ -21,5 +21,5 @@ modprobe drbd
 mkdir -p /lab
 rm -f /dev/log
 /etc/lab/syslog.py &
-/etc/lab/watch.py 0.5 &
+/etc/lab/watch.py 1 &
 /etc/lab/fake-guests.sh &

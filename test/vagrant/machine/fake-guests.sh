@@ -13,7 +13,7 @@ start_guest() {
   ip netns exec "$name" ping -qc 1 -W 1 192.0.2.1 >/dev/null
 }
 
-while sleep 1; do
+while sleep 3; do
   while read -r address name _; do
     if [ -f "/run/ganeti/fake-hypervisor/$name" ]; then
       [ -f "/run/netns/$name" ] || start_guest "$name" "$address"

@@ -16,7 +16,7 @@ rm -f /usr/sbin/policy-rc.d
 if [ "$pacemaker" = setup ]; then rm -f "provision/$host/etc/corosync/corosync.conf"; fi
 host/provision.sh / "$PWD/provision/$host"
 hostname "$host"
-install -m 755 -t /etc/lab machine/{boot.sh,fake-guests.sh,tiny-guest.sh,mirror.py}
+install -m 755 -t /etc/lab machine/{boot.sh,fake-guests.sh,slow-down.sh,tiny-guest.sh,mirror.py}
 install -m 644 machine/lab.service /etc/systemd/system/
 # Ganeti rewrites root's authorized_keys, so the lab's key has a file of its own.
 printf '%s\n' 'AuthorizedKeysFile .ssh/authorized_keys /etc/lab/seed/adminkey.pub' 'MaxSessions 100' \
@@ -25,6 +25,9 @@ printf '%s\n' 'AuthorizedKeysFile .ssh/authorized_keys /etc/lab/seed/adminkey.pu
 grep -q shared-file-storage /etc/fstab || grep shared-file-storage /proc/mounts >>/etc/fstab
 # As in namespaces, ganeti-watcher does not run. It would mend what a drill has broken on purpose.
 rm -f /etc/cron.d/ganeti
+
+# noded forks for each request. With locked memory an emulated machine needs seconds for that.
+sed -i 's/^NODED_ARGS=.*/NODED_ARGS="--no-mlock"/' /etc/default/ganeti
 
 echo 'options drbd minor_count=128 usermode_helper=/bin/true' >/etc/modprobe.d/lab.conf
 modprobe -r drbd # boot.sh loads it with these options
