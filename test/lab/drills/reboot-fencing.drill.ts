@@ -38,6 +38,9 @@ async function rebootedByFencing({ lab, t, mark, check }: Scene, victim: string)
   const old = await lab.ganetiMaster();
   await lab.kill(victim);
   await lab.waitFor('the reboot by fencing', () => fencings(lab, mark).length > 0, 60_000);
+  // Until Pacemaker learns of the fencing, crm_mon still shows the victim's resources as started.
+  const started = ['test', '-e', '/run/ganeti-ha/node.started'];
+  await lab.waitFor(`ganeti-node on ${victim} after its boot`, () => lab.exec(victim, started), 180_000);
   const master = await waitUntilSettled(lab);
   const offline = (await lab.gntNodeFlags(master)).get(victim)?.role === 'offline';
   t.diagnostic(`${victim} is ${offline ? 'offline' : 'online'} in Ganeti, ${master} is master`);
