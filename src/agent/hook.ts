@@ -1,26 +1,38 @@
 import { FORCE_REASON, findAdvice, findRefusal, readNodeChange } from '../core/hooks.ts';
 import { pacemakerNameOf } from '../core/names.ts';
+import { isOwnCluster, leaveCommand } from '../core/setup.ts';
 import { nodesWithState } from '../core/snapshot.ts';
 import type { Env } from '../env/env.ts';
+import { MASTER_STARTED, SETUP_LOG } from '../env/paths.ts';
 import { isAgentSource, queryJobReasons, queryUnfinishedJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { queryCandidatePoolSize, queryNodes } from '../ganeti/queries.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
 import { observeForCommand } from '../observe/cluster.ts';
-import { CANDIDATE_ATTRIBUTE } from '../observe/self.ts';
+import { CANDIDATE_ATTRIBUTE, findOwnName } from '../observe/self.ts';
+import { hasSystemd, queryConfiguration } from '../observe/setup.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { setAttributeOf } from '../pacemaker/attributes.ts';
+import { queryClusterState } from '../pacemaker/crm-mon.ts';
+import { COROSYNC_CONF, countTolerableFailures } from '../pacemaker/membership.ts';
+import { deviceFor, hasFenceDevices, readOwnDevices } from '../pacemaker/role-configuration.ts';
 
 /** For the whole hook. The job holds its locks meanwhile. */
 const TIMEOUT_MS = 4_000;
 
 /**
- * Runs on the master, before or after a job changes a node. Returns a refusal before the change, or an advice after
+ * Runs before or after a job changes a node. Returns a refusal before the change, or an advice after
  * it. Returns nothing if luxid or Pacemaker does not answer.
  */
 export async function runHook(unbounded: Env): Promise<string | undefined> {
   const env = boundedEnv(unbounded, deadlineIn(unbounded.clock, TIMEOUT_MS, 0));
   const { GANETI_HOOKS_PHASE: phase, GANETI_OBJECT_TYPE: type, GANETI_OP_TARGET: node } = env.vars;
   if (type !== 'NODE' || node === undefined) return undefined;
+  const isRemoved = phase === 'post' && env.vars.GANETI_HOOKS_PATH === 'node-remove';
+  if (isRemoved && env.files.stat(MASTER_STARTED).kind !== 'file') {
+    await leaveIfRemoved(env, node);
+    return undefined;
+  }
   const socket = luxiSocket('/var/run/ganeti');
   const done = await withLuxi(
     env,
@@ -64,5 +76,34 @@ async function tellPacemaker(env: Env, call: LuxiCall, node: string): Promise<st
   // If this fails, the next monitor on the node sets it.
   if (seen?.online === true && seen.attributes[CANDIDATE_ATTRIBUTE] !== wanted)
     await setAttributeOf(env, seen.name, CANDIDATE_ATTRIBUTE, wanted, TIMEOUT_MS);
-  return findAdvice(hook, node, name);
+  const advice = findAdvice(hook, node, name);
+  if (advice === undefined || !isInOwnCluster(env)) return advice;
+  const present = await queryConfiguration(env);
+  if (hasFenceDevices(present) && deviceFor(readOwnDevices(present), name ?? node) === undefined)
+    return advice;
+  const isStarted = await runInBackground(env, ['/usr/sbin/gnt-ha', 'setup', '--nodes-only', '--yes']);
+  return isStarted ? `Pacemaker follows in the background. For the result, see ${SETUP_LOG}` : advice;
+}
+
+/** No hook changes a cluster that an administrator has made. */
+function isInOwnCluster({ files }: Env): boolean {
+  const conf = files.read(COROSYNC_CONF);
+  return conf.kind === 'text' && isOwnCluster({ corosyncConf: conf.text });
+}
+
+/** A removed node must stop its own Pacemaker, because the master has no ssh to it any more. Quorum comes first. */
+async function leaveIfRemoved(env: Env, removed: string): Promise<void> {
+  const read = readSsconf(env.files, env.vars.GANETI_DATA_DIR ?? '');
+  if (read.kind !== 'ok' || !isInOwnCluster(env)) return;
+  const me = await findOwnName(env, { onNode: undefined }, [...new Set([...read.ssconf.nodeList, removed])]);
+  if (me.kind !== 'known' || me.name !== removed) return;
+  if ((countTolerableFailures(env, await queryClusterState(env, TIMEOUT_MS)) ?? 0) > 0)
+    await runInBackground(env, ['sh', '-c', leaveCommand(hasSystemd(env))]);
+}
+
+/** The job of the hook holds Ganeti's big lock. A failover must not wait for it. */
+async function runInBackground(env: Env, command: readonly string[]): Promise<boolean> {
+  const args = ['-c', `exec setsid -f "$@" >>${SETUP_LOG} 2>&1 </dev/null`, 'sh', ...command];
+  const outcome = await env.run({ program: 'sh', args, timeoutMs: TIMEOUT_MS });
+  return outcome.kind === 'exited' && outcome.code === 0;
 }

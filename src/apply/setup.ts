@@ -1,9 +1,8 @@
-import { COROSYNC_KEY, type MembershipStep, type SetupFacts } from '../core/setup.ts';
-import { isRemoteNow, planRemoteUndo } from '../core/setup-remote.ts';
+import { leaveCommand, type MembershipStep, type SetupFacts } from '../core/setup.ts';
+import { isRemoteNow, planRemoteUndo, REMOTE_PORT } from '../core/setup-remote.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
-import { COROSYNC_CONF } from '../pacemaker/membership.ts';
 import type { FenceDevice } from '../pacemaker/role-configuration.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 
@@ -27,6 +26,7 @@ export async function formCluster(
 }
 
 async function runStep(env: Env, step: MembershipStep): Promise<Problem> {
+  if ('leaving' in step) return await waitUntilLeft(env, step.leaving);
   if ('file' in step) {
     const written = env.files.write(step.file, step.content, 0o644);
     return written.kind === 'failed' ? written.message : undefined;
@@ -54,6 +54,18 @@ async function waitUntil(env: Env, timeoutMs: number, isDone: () => Promise<bool
   return false;
 }
 
+/** Not with `crm_resource --wait`: in Pacemaker 3.0 a degraded monitor can keep it from ending. */
+async function waitUntilLeft(env: Env, names: readonly string[]): Promise<Problem> {
+  const haveLeft = await waitUntil(env, MEMBERS_TIMEOUT_MS, async () => {
+    const answer = await queryClusterState(env, POLL_MS * 5);
+    return (
+      answer.kind === 'ok' &&
+      !answer.state.nodes.some(({ name, online, pending }) => names.includes(name) && (online || pending))
+    );
+  });
+  return haveLeft ? undefined : `Pacemaker still sees ${names.join(', ')}`;
+}
+
 /** Returns false if not all nodes became members in time. `remote`: Pacemaker's names of nodes that do not count. */
 export async function waitForMembers(
   env: Env,
@@ -67,8 +79,6 @@ export async function waitForMembers(
     return members.length >= nodes.length - offline.length - remote.length;
   });
 }
-
-export const REMOTE_PORT = 3121;
 
 /**
  * Returns a new remote node whose daemon cannot be reached. Pacemaker would want to fence it. After its start the daemon
@@ -159,13 +169,9 @@ export async function dissolveCluster(env: Env, facts: SetupFacts): Promise<Prob
   // The remote nodes leave first. Otherwise they would be fenced when their members stop.
   const problem = await formCluster(env, planRemoteUndo(facts), () => {});
   if (problem !== undefined) return problem;
-  const stop = facts.hasSystemd
-    ? 'systemctl disable --now pacemaker corosync'
-    : 'service pacemaker stop; service corosync stop';
-  const files = `${COROSYNC_CONF} ${COROSYNC_KEY} /var/lib/pacemaker/cib/cib*`;
   return await runStep(env, {
     text: '',
     program: 'gnt-cluster',
-    args: ['command', `${stop}; rm -f ${files}`],
+    args: ['command', leaveCommand(facts.hasSystemd)],
   });
 }

@@ -32,8 +32,8 @@ export interface Session extends MaintenanceCall {
   readonly options: Options;
   /** The arguments as typed. */
   readonly words: readonly string[];
-  /** The command itself goes on when the node is empty, so the administrator must not switch it off. */
-  readonly goesOn?: boolean;
+  /** A rehearsal goes on when the node is empty, so the administrator must not switch it off. */
+  readonly isRehearsal?: boolean;
 }
 
 /** How a maintenance ended here. `elsewhere`: this host is not the master, or not any more. */
@@ -94,7 +94,12 @@ export async function maintain(
     }
     const done = await withMaster(session, async (call): Promise<Progress<Ending>> => {
       const seen = await observeNode(call, session, ssconf, node);
-      const facts = { ...seen, settled, mayStop: options.failover === true };
+      const facts = {
+        ...seen,
+        settled,
+        mayStop: options.failover === true,
+        isRehearsal: session.isRehearsal === true,
+      };
       if (options.dryRun === true) return { end: showSteps(session, facts, wanted) };
       const step = wanted === 'on' ? decideOn(facts) : decideOff(facts);
       return await takeStep(call, session, { node, wanted, run, settled }, step);
@@ -151,7 +156,7 @@ async function takeStep(
 const SYNC_MS = 15_000;
 
 function reportEnd(
-  { io, goesOn }: Session,
+  { io, isRehearsal }: Session,
   node: string,
   wanted: 'on' | 'off',
   left: readonly string[],
@@ -162,7 +167,7 @@ function reportEnd(
     else io.warn(`${node} is in service again, but not with ${names}. To try again, run the same command.\n`);
   } else if (left.length === 0) {
     const next = `You may switch it off: run "poweroff" or "reboot" there. Afterwards: gnt-ha maintenance ${node} off`;
-    io.print(`${node} is empty.${goesOn === true ? '' : ` ${next}`}\n`);
+    io.print(`${node} is empty.${isRehearsal === true ? '' : ` ${next}`}\n`);
   } else {
     io.warn(
       `${node} is not empty. These instances stop if you switch it off: ${names}. To move or stop them: gnt-ha maintenance --failover ${node} on\n`,

@@ -48,7 +48,7 @@ export const rehearseCommand: Subcommand = {
       io.warn(`Nothing was done. ${why}\n`);
       return 1;
     };
-    const rehearsal = await prepare({ ...session, goesOn: true });
+    const rehearsal = await prepare({ ...session, isRehearsal: true });
     if (typeof rehearsal === 'string') return refuse(rehearsal);
     if (options.yes !== true && !(await io.confirm(`Empty ${rehearsal.node}, and cut its power?`)))
       return refuse('To go on without a question, add --yes.');

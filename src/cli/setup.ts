@@ -1,29 +1,30 @@
-import { Command, InvalidArgumentError } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import {
   configurePacemaker,
   dissolveCluster,
   findClosedPort,
   formCluster,
-  REMOTE_PORT,
   removeRoles,
-  tryFenceDevice,
   waitForConnections,
   waitForMembers,
   waitForRoles,
 } from '../apply/setup.ts';
-import { resolveName } from '../core/names.ts';
 import {
+  describeStep,
   isOwnCluster,
   isOwnClusterRunning,
   type Membership,
   type MembershipStep,
   planMembership,
+  planNodesOnly,
   type SetupFacts,
 } from '../core/setup.ts';
-import { DEFAULT_MEMBERS, isRemoteNow, planRemoteUndo } from '../core/setup-remote.ts';
+import { DEFAULT_MEMBERS, isRemoteNow, planRemoteUndo, REMOTE_PORT } from '../core/setup-remote.ts';
 import type { Env } from '../env/env.ts';
+import { SETUP_LOCK } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { observeForSetup, queryConfiguration, reportHost } from '../observe/setup.ts';
+import { configuredConnections } from '../pacemaker/cib.ts';
 import {
   type FenceDevice,
   fencingConfiguration,
@@ -33,104 +34,21 @@ import {
   MEMBERS_ONLY_CONFIGURATION,
   remoteConfiguration,
 } from '../pacemaker/role-configuration.ts';
-import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from '../pacemaker/tools.ts';
-import { type CommandIo, dataDirOption, noClusterText, type Subcommand, USAGE_ERROR } from './shared.ts';
+import { parseXml, type XmlElement } from '../pacemaker/tools.ts';
+import { REPAIR_TYPES } from '../repair/facts.ts';
+import { AUTOREPAIR_PREFIX, readTag } from '../repair/tags.ts';
+import { withLock } from '../state/lock.ts';
+import { type FencingOptions, findWorkingDevices } from './setup-fencing.ts';
+import { type CommandIo, dataDirOption, noClusterText, type Subcommand } from './shared.ts';
 
-interface SetupOptions {
+interface SetupOptions extends FencingOptions {
   readonly dryRun?: boolean;
   readonly yes?: boolean;
   readonly undo?: boolean;
   readonly report?: boolean;
-  /** False: the administrator agreed to work without fencing. */
-  readonly fencing: boolean;
-  readonly fence?: string;
-  readonly bmc?: string;
-  readonly user?: string;
-  readonly passwordFile?: string;
-  readonly fenceOption: readonly string[];
+  readonly autorepair?: string;
   readonly members: number;
   readonly dataDir: string;
-}
-
-/** Reads ADDRESS or ADDRESS:PORT. An IPv6 address has several colons, and no port. */
-function bmcOptions(address: string): Readonly<Record<string, string>> {
-  const [, ip, ipport] = /^([^:]+):(\d+)$/.exec(address) ?? [];
-  return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
-}
-
-/** Returns the fence devices, one for each node, or an error message. */
-function readFenceDevices(
-  { files }: Pick<Env, 'files'>,
-  { fence, bmc, user, passwordFile, fenceOption }: SetupOptions,
-  { nodes, self }: SetupFacts,
-): readonly FenceDevice[] | string {
-  if (fence === undefined) return [];
-  const agent = fence === 'ganeti-oob' ? 'fence_ganeti' : fence.replace(/^(?!fence_)/, 'fence_');
-  if (!/^fence_\w+$/.test(agent)) return `"${fence}" is no name of a fence agent`;
-  const pairs = fenceOption.map((pair) => /^(\w+)=(.*)$/.exec(pair));
-  if (pairs.includes(null)) return 'Each --fence-option needs the form NAME=VALUE';
-  const common = Object.fromEntries(pairs.flatMap((pair) => (pair === null ? [] : [[pair[1], pair[2]]])));
-  const password = passwordFile === undefined ? undefined : files.read(passwordFile);
-  if (password !== undefined && password.kind !== 'text') return `${passwordFile} cannot be read`;
-  const shared = {
-    ...(agent === 'fence_ipmilan' ? { lanplus: '1' } : {}),
-    ...(user === undefined ? {} : { username: user }),
-    ...(password === undefined ? {} : { password: password.text.trim() }),
-    ...common,
-  };
-  const addresses = new Map(
-    (bmc ?? '').split(',').flatMap((pair) => {
-      const [name = '', address = ''] = pair.split('=');
-      const node = resolveName(
-        name,
-        nodes.map((one) => one.name),
-      );
-      return node === undefined || address === '' ? [] : [[node, address]];
-    }),
-  );
-  // The name of a node that is offline is not known. If it was set up before, it keeps its device.
-  const online = nodes.flatMap(({ name, report }) => (report === undefined ? [] : [{ name, ...report }]));
-  const without = online.filter(({ name }) => bmc !== undefined && !addresses.has(name));
-  if (without.length > 0) return `--bmc has no address for ${without.map(({ name }) => name).join(', ')}`;
-  return online.map(({ name, hostname }) => {
-    const address = addresses.get(name);
-    // If two nodes lose contact, both fence each other at the same moment. The master gets a head start.
-    const isFirst = nodes.length === 2 && name === self;
-    const options = {
-      ...(address === undefined ? {} : bmcOptions(address)),
-      ...(isFirst ? { pcmk_delay_base: '5s' } : {}),
-      ...shared,
-    };
-    return { node: hostname, agent, options };
-  });
-}
-
-/** An answer that takes longer delays each failover. */
-const SLOW_DEVICE_MS = 5_000;
-
-/** Asks each device for the power status of its node. Returns whether all answer. */
-async function tryDevices(
-  env: Env,
-  devices: readonly FenceDevice[],
-  { print, warn }: CommandIo,
-): Promise<boolean> {
-  let isFine = true;
-  for (const device of devices) {
-    const outcome = await tryFenceDevice(env, device);
-    // 2: the node is off.
-    if (outcome.kind !== 'exited' || (outcome.code !== 0 && outcome.code !== 2)) {
-      warn(
-        `The fence device of ${device.node} does not answer: ${device.agent}: ${describeOutcome(outcome)}\n`,
-      );
-      isFine = false;
-      continue;
-    }
-    const seconds = (outcome.durationMs / 1_000).toFixed(1);
-    print(`The fence device of ${device.node} answers after ${seconds} s.\n`);
-    if (outcome.durationMs > SLOW_DEVICE_MS)
-      warn(`That is slow, and delays each failover. With fence_ipmilan try: --fence-option cipher=3\n`);
-  }
-  return isFine;
 }
 
 /** A part of Pacemaker's configuration. */
@@ -145,6 +63,8 @@ interface SetupPlan {
   readonly parts: readonly Part[];
   /** Pacemaker's names of the remote nodes. */
   readonly remote: readonly string[];
+  /** These come when the agents run. */
+  readonly last: readonly MembershipStep[];
 }
 
 /**
@@ -155,8 +75,8 @@ async function completePlan(
   membership: Extract<Membership, { kind: 'planned' }>,
   devices: readonly FenceDevice[] | undefined,
   present: XmlElement | undefined,
-  { print }: CommandIo,
-): Promise<SetupPlan> {
+  { print, nodesOnly }: CommandIo & SetupOptions,
+): Promise<Omit<SetupPlan, 'last'>> {
   const others = present === undefined ? [] : findOtherAgents(present);
   if (others.length > 0)
     print(`Pacemaker already runs the agents of ganeti-ha: ${others.join(', ')}. They stay as they are.\n`);
@@ -167,15 +87,20 @@ async function completePlan(
     address,
   }));
   const remote = connections.map(({ name }) => name);
+  const kept = nodesOnly === true ? configuredConnections(present).map(({ id }) => id) : [];
+  const changed = connections.filter(({ name }) => !kept.includes(name));
   // Pacemaker fences a new remote node that it cannot reach. So its device comes later: a firewall must not kill it.
   const late = devices?.filter(({ node }) => remote.includes(node)) ?? [];
+  const early = devices?.filter((device) => !late.includes(device));
   const first = [
-    devices !== undefined && fencingConfiguration(devices.filter((device) => !late.includes(device))),
-    remote.length > 0 && remoteConfiguration(connections),
+    early !== undefined && (early.length > 0 || late.length === 0) && fencingConfiguration(early),
+    changed.length > 0 && remoteConfiguration(changed),
   ];
   const second = [
     late.length > 0 && fencingConfiguration(late),
-    ...(others.length > 0 ? [] : [roles.xml, remote.length > 0 && MEMBERS_ONLY_CONFIGURATION]),
+    ...(others.length > 0
+      ? []
+      : [nodesOnly !== true && roles.xml, remote.length > 0 && MEMBERS_ONLY_CONFIGURATION]),
   ];
   const parts: Part[] = [];
   for (const xml of [...first, ...second].filter((one) => one !== false)) {
@@ -186,26 +111,29 @@ async function completePlan(
   return { steps: membership.steps, parts, remote };
 }
 
-function describePlan({ steps, parts }: SetupPlan): string {
-  const lines = steps.flatMap((step) =>
-    'file' in step
-      ? [
-          `${step.file}:`,
-          ...step.content
-            .trimEnd()
-            .split('\n')
-            .map((line) => `  ${line}`),
-        ]
-      : [[step.program, ...step.args.map(quote)].join(' ')],
-  );
+/** Adds Ganeti's tag that allows repairs. A tag that the cluster has stays, because of two tags the weaker one counts. */
+function planAutorepair(
+  policy: string | undefined,
+  { autorepair }: SetupOptions,
+  { print }: CommandIo,
+): readonly MembershipStep[] {
+  const tag = `${AUTOREPAIR_PREFIX}${autorepair}`;
+  if (policy === undefined && autorepair !== undefined)
+    return [{ text: 'allow repairs of instances', program: 'gnt-cluster', args: ['add-tags', tag] }];
+  if (policy === undefined)
+    print(
+      'Only instances with an autorepair tag start on other nodes. To allow it for all: --autorepair failover\n',
+    );
+  else if (autorepair !== undefined && policy !== tag)
+    print(`Your tag ${policy} stays. To use --autorepair, first run: gnt-cluster remove-tags ${policy}\n`);
+  return [];
+}
+
+function describePlan({ steps, parts, last }: SetupPlan): string {
   const changes = parts.map(
     ({ xml }) => `cibadmin --modify --allow-create --xml-pipe <<END\n${withoutSecrets(xml)}END`,
   );
-  return `${[...lines, ...changes].join('\n')}\n`;
-}
-
-function quote(argument: string): string {
-  return /^[\w./-]+$/.test(argument) ? argument : `'${argument}'`;
+  return `${[...steps.map(describeStep), ...changes, ...last.map(describeStep)].join('\n')}\n`;
 }
 
 function withoutSecrets(xml: string): string {
@@ -214,15 +142,16 @@ function withoutSecrets(xml: string): string {
 
 /** Returns the exit code. */
 async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<number> {
-  const { print, warn } = io;
+  const { warn } = io;
   const read = readSsconf(env.files, options.dataDir);
   if (read.kind !== 'ok') {
     warn(`${noClusterText(read)} Nothing was changed.\n`);
     return 1;
   }
   const facts = await observeForSetup(env, options.dataDir, read.ssconf, options.members);
-  if (options.undo === true) return await undo(env, facts, options, io);
-  const membership = planMembership(facts);
+  const policy = read.ssconf.clusterTags.find((tag) => readTag(tag)?.kind === 'policy');
+  if (options.undo === true) return await undo(env, { ...facts, policy }, options, io);
+  const membership = options.nodesOnly === true ? planNodesOnly(facts) : planMembership(facts);
   if (membership.kind === 'refused') {
     warn(`${membership.text}. Nothing was changed.\n`);
     return 1;
@@ -240,8 +169,20 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
   const devices = await findWorkingDevices(env, options, { facts, present, steps }, io);
   if (typeof devices === 'number') return devices;
   const fencing = devices.length > 0 || !options.fencing ? devices : undefined;
-  const plan = await completePlan(membership, fencing, present, io);
-  if (steps.length + plan.parts.length === 0) {
+  const plan = await completePlan(membership, fencing, present, { ...io, ...options });
+  return await offer(env, facts, { ...plan, last: planAutorepair(policy, options, io) }, options, io);
+}
+
+/** Shows the plan, and carries it out after a yes. */
+async function offer(
+  env: Env,
+  facts: SetupFacts,
+  plan: SetupPlan,
+  options: SetupOptions,
+  io: CommandIo,
+): Promise<number> {
+  const { print, warn } = io;
+  if (plan.steps.length + plan.parts.length + plan.last.length === 0) {
     print('Everything is set up. Nothing was changed. See: gnt-ha status\n');
     return 0;
   }
@@ -254,48 +195,10 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
   return await carryOut(env, facts, plan, io);
 }
 
-/** Reads the fence devices from the options, and tries each. If that fails, prints why and returns the exit code. */
-async function findWorkingDevices(
-  env: Env,
-  options: SetupOptions,
-  {
-    facts,
-    present,
-    steps,
-  }: Pick<SetupPlan, 'steps'> & { readonly facts: SetupFacts; readonly present: XmlElement | undefined },
-  io: CommandIo,
-): Promise<readonly FenceDevice[] | number> {
-  const { warn } = io;
-  const devices = readFenceDevices(env, options, facts);
-  if (typeof devices === 'string') {
-    warn(`${devices}. Nothing was changed. See: gnt-ha setup --help\n`);
-    return USAGE_ERROR;
-  }
-  const hasFencing = childrenOf(childOf(present, 'resources'), 'primitive').some(
-    ({ attributes }) => attributes.class === 'stonith',
-  );
-  if (devices.length === 0 && options.fencing && (!hasFencing || steps.length > 0)) {
-    warn(`${hasFencing ? NODES_CHANGED : WITHOUT_FENCING}\nNothing was changed.\n`);
-    return USAGE_ERROR;
-  }
-  if (!(await tryDevices(env, devices, io))) {
-    warn('Nothing was changed. Correct the options of the fence devices.\n');
-    return 1;
-  }
-  return devices;
-}
-
-const NODES_CHANGED =
-  'The nodes have changed, and each needs a fence device. Give the same options for fencing as the first time.';
-
-const WITHOUT_FENCING = `Pacemaker has no fence devices. Without them no dead node is marked offline, and nothing starts elsewhere.
-Give a fence agent: --fence ipmilan --bmc NODE=ADDRESS,... --user NAME --password-file FILE
-Or agree to work without: --no-fencing`;
-
 async function carryOut(
   env: Env,
   facts: SetupFacts,
-  { steps, parts, remote }: SetupPlan,
+  { steps, parts, remote, last }: SetupPlan,
   { print, warn }: CommandIo,
 ): Promise<number> {
   const stopped = (problem: string): number => {
@@ -318,13 +221,15 @@ async function carryOut(
   }
   print('wait until the agents run\n');
   if (!(await waitForRoles(env, facts))) return stopped('Not all agents started. Check: crm_mon -1');
+  const failed = await formCluster(env, last, print);
+  if (failed !== undefined) return stopped(failed);
   print('Done. See: gnt-ha status\n');
   return 0;
 }
 
 async function undo(
   env: Env,
-  facts: SetupFacts,
+  facts: SetupFacts & { readonly policy: string | undefined },
   options: SetupOptions,
   { print, warn, confirm }: CommandIo,
 ): Promise<number> {
@@ -341,6 +246,10 @@ async function undo(
   if (isOwn && planRemoteUndo(facts).length > 0)
     print('Pacemaker Remote is stopped, too. Nodes that were master capable before become so again.\n');
   print("Ganeti's daemons and instances go on.\n");
+  if (facts.policy !== undefined)
+    print(
+      `One tag stays, because harep uses it, too. To remove it: gnt-cluster remove-tags ${facts.policy}\n`,
+    );
   if (options.dryRun === true) return 0;
   if (options.yes !== true && !(await confirm('Do all this?'))) {
     warn('Nothing was changed.\n');
@@ -382,16 +291,36 @@ export const setupCommand: Subcommand = {
         parseMembers,
         DEFAULT_MEMBERS,
       )
+      .addOption(
+        new Option(
+          '--autorepair <type>',
+          'allow this repair for all instances; `failover` starts them on other nodes',
+        ).choices(REPAIR_TYPES),
+      )
+      .addOption(
+        new Option('--nodes-only', 'only add and remove nodes; the hooks of Ganeti run this').conflicts([
+          'fence',
+          'fencing',
+          'undo',
+        ]),
+      )
       .option('--undo', 'remove what this command has made')
       .option('--report', 'only print what setup must know about this host')
       .addOption(dataDirOption()),
   run: async (env, command, io) => {
     const options = command.opts<SetupOptions>();
-    if (options.report !== true) return await setup(env, options, io);
-    io.print(`${JSON.stringify(await reportHost(env, String(command.parent?.version() ?? '')))}\n`);
-    return 0;
+    if (options.report === true) {
+      io.print(`${JSON.stringify(await reportHost(env, String(command.parent?.version() ?? '')))}\n`);
+      return 0;
+    }
+    const code = await withLock(env, SETUP_LOCK, LOCK_WAIT_MS, () => setup(env, options, io));
+    if (code === undefined) io.warn('Nothing was changed: another gnt-ha setup runs on this host.\n');
+    return code ?? 1;
   },
 };
+
+/** Each `gnt-node add` starts a setup. It waits for those before it. */
+const LOCK_WAIT_MS = 600_000;
 
 /** Fewer than three members have no quorum after a failure. Pacemaker supports up to 32. */
 function parseMembers(text: string): number {

@@ -45,8 +45,8 @@ function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFac
 }
 
 /**
- * Returns what an administrator has to do after a hook. No hook changes the members of the cluster: that changes the
- * quorum, and a new member needs a fence device. `name`: of the node in Pacemaker, if it is there.
+ * Returns what is left to do if Pacemaker's nodes differ from Ganeti's after a hook.
+ * `name`: of the node in Pacemaker, if it is there.
  */
 export function findAdvice(hook: string, node: string, name: string | undefined): string | undefined {
   if (hook === 'node-add' && name === undefined)

@@ -60,6 +60,8 @@ export interface MaintainedNode {
   readonly offline: boolean;
   readonly drained: boolean;
   readonly standby: boolean;
+  /** Only for a remote node. `closing`: Pacemaker was told to end the connection, and has not done so yet. */
+  readonly connection?: 'open' | 'closing' | 'closed' | undefined;
   /** Why it does not work, for example because it still boots. Undefined if it is a member and noded answers. */
   readonly problem: string | undefined;
 }
@@ -91,6 +93,8 @@ export interface MaintenanceFacts {
   readonly settled: ReadonlyMap<string, string | undefined>;
   /** `--failover`: an instance that cannot migrate may stop. */
   readonly mayStop: boolean;
+  /** The node will be fenced, not shut down. So a remote node stays connected. */
+  readonly isRehearsal?: boolean;
 }
 
 /** One job for one instance. Its tags change first, so that an interrupted maintenance knows where it belongs. */
@@ -110,6 +114,7 @@ export interface Move {
 export type MaintenanceStep =
   | { readonly kind: 'mark'; readonly drain: boolean; readonly text: string }
   | { readonly kind: 'unmark' | 'end-rehearsal' | 'undrain' | 'standby' | 'unstandby'; readonly text: string }
+  | { readonly kind: 'disconnect' | 'connect'; readonly text: string }
   | { readonly kind: 'move'; readonly moves: readonly Move[] }
   | { readonly kind: 'wait' | 'refuse'; readonly text: string }
   /** `left`: why instances are not where they should be. */
@@ -132,7 +137,12 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   if (isMaster) return { kind: 'standby', text: 'it goes to standby, and the master role moves' };
   const { moves, left } = planMoves(facts);
   if (moves.length > 0) return { kind: 'move', moves };
-  return standby ? { kind: 'done', left } : { kind: 'standby', text: 'it goes to standby' };
+  if (!standby) return { kind: 'standby', text: 'it goes to standby' };
+  // Pacemaker 2.1.5 fences a connected remote node that shuts down. But a node with instances must stay watched.
+  if (node.connection === 'open' && left.length === 0 && facts.isRehearsal !== true)
+    return { kind: 'disconnect', text: 'Pacemaker disconnects from it' };
+  if (node.connection === 'closing') return { kind: 'wait', text: `the connection to ${name} has to end` };
+  return { kind: 'done', left };
 }
 
 /** Returns why a rehearsal must not cut the power of the node now. */
@@ -201,6 +211,9 @@ function describeObstacle({ storage, secondary }: MaintainedInstance): string {
 /** Decides the next step until the node is in service again, with the instances that left it for the maintenance. */
 export function decideOff({ node, instances, busy, settled }: MaintenanceFacts): MaintenanceStep {
   const { name, problem, drained, standby, tags } = node;
+  // Also if it is offline, because only a connected node is readmitted.
+  if ((node.connection ?? 'open') !== 'open' && problem === undefined)
+    return { kind: 'connect', text: 'Pacemaker connects to it' };
   if (node.offline)
     return {
       kind: 'refuse',
@@ -284,6 +297,9 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
       return after({ standby: true, isMaster: false });
     case 'unstandby':
       return after({ standby: false });
+    case 'disconnect':
+    case 'connect':
+      return after({ connection: step.kind === 'connect' ? 'open' : 'closed' });
     case 'move': {
       const moved = new Map(step.moves.map(({ instance, target }) => [instance, target]));
       const others = new Map(facts.others);

@@ -219,7 +219,7 @@ function findDisconnected(facts: ReadinessFacts): Finding | undefined {
   if (down.length === 0) return undefined;
   return failed(
     `no member is connected to ${down.join(', ')}, so a failure there is not noticed`,
-    `Start pacemaker_remote there. Then run: crm_resource --cleanup --resource ${down[0]}`,
+    `End its maintenance. Or start pacemaker_remote there, and run: crm_resource --cleanup --resource ${down[0]}`,
   );
 }
 

@@ -4,6 +4,9 @@ import type { MembershipStep, SetupFacts, SetupNode } from './setup.ts';
 /** Corosync needs longer to notice a failure with each member. Further nodes become Pacemaker Remote nodes. */
 export const DEFAULT_MEMBERS = 16;
 
+/** The TCP port of Pacemaker Remote. */
+export const REMOTE_PORT = 3121;
+
 /** Members and remote nodes prove themselves to each other with this key. */
 export const REMOTE_KEY = '/etc/pacemaker/authkey';
 
@@ -138,7 +141,7 @@ function disconnect(names: readonly string[]): readonly MembershipStep[] {
   const stopped = ['--meta', '-p', 'target-role', '-v', 'Stopped'];
   return [
     ...names.map((name) => ({ text: `disconnect ${name}`, program, args: ['-r', name, ...stopped] })),
-    { text: 'wait until the connections have ended', program, args: ['--wait'] },
+    { text: 'wait until the connections have ended', leaving: names },
   ];
 }
 

@@ -76,7 +76,37 @@ export type Membership =
 /** Runs on the master. `gnt-cluster` reaches the other nodes. Each step may be repeated. */
 export type MembershipStep =
   | { readonly text: string; readonly program: string; readonly args: readonly string[] }
-  | { readonly text: string; readonly file: string; readonly content: string };
+  | { readonly text: string; readonly file: string; readonly content: string }
+  /** Waits until these nodes have left Pacemaker's cluster. */
+  | { readonly text: string; readonly leaving: readonly string[] };
+
+/** Returns the step as an administrator would do it. */
+export function describeStep(step: MembershipStep): string {
+  if ('leaving' in step) return `# ${step.text}`;
+  if ('file' in step) return `${step.file}:\n${step.content.trimEnd().replace(/^/gm, '  ')}`;
+  return [step.program, ...step.args.map((word) => (/^[\w./:-]+$/.test(word) ? word : `'${word}'`))].join(
+    ' ',
+  );
+}
+
+/**
+ * Like `planMembership`, for a hook. Nobody reads that plan. So all nodes that stay must be up: a change of the members
+ * could cost the quorum, and an administrator may have stopped Pacemaker on purpose.
+ */
+export function planNodesOnly(facts: SetupFacts): Membership {
+  if (!isOwnClusterRunning(facts)) return { kind: 'refused', text: 'No cluster from gnt-ha setup runs here' };
+  const down = facts.nodes.find(
+    (node) =>
+      facts.offline.includes(node.name) ||
+      ((isOwnCluster(node.report) || isRemoteNow(facts, node)) && node.report?.isRunning !== true),
+  );
+  return down === undefined
+    ? planMembership(facts)
+    : {
+        kind: 'refused',
+        text: `${down.name} is offline or without Pacemaker. Run your whole gnt-ha setup command`,
+      };
+}
 
 /**
  * Decides how to make one Pacemaker cluster of all nodes. A cluster that an administrator made is used as it is. Debian
@@ -139,7 +169,7 @@ export function isOwnClusterRunning(facts: SetupFacts): boolean {
 }
 
 /** Whether `gnt-ha setup` made the cluster of this node. */
-export function isOwnCluster(report: HostReport | undefined): boolean {
+export function isOwnCluster(report: Pick<HostReport, 'corosyncConf'> | undefined): boolean {
   return report?.corosyncConf.startsWith(HEADER) === true;
 }
 
@@ -191,9 +221,17 @@ logging {
 `;
 }
 
-export const COROSYNC_KEY = '/etc/corosync/authkey';
+const COROSYNC_KEY = '/etc/corosync/authkey';
 
 const CONF = '/etc/corosync/corosync.conf';
+
+/** Returns the shell line that ends the cluster on one node, and deletes its files. */
+export function leaveCommand(hasSystemd: boolean): string {
+  const stop = hasSystemd
+    ? 'systemctl disable --now pacemaker corosync'
+    : 'service pacemaker stop; service corosync stop';
+  return `${stop}; rm -f ${CONF} ${COROSYNC_KEY} /var/lib/pacemaker/cib/cib*`;
+}
 
 /**
  * The new corosync.conf is written after the old cluster of one node has ended. So an interrupted setup does all of
@@ -221,6 +259,8 @@ function stepsFor(
   const removed = isNew ? [] : memberNames(own).filter((name) => !memberNames(conf).includes(name));
   const isChanged = !isNew && stale.length > others.length;
   return [
+    // A running member that is dropped from the list looks like a failed one, and is fenced.
+    ...removed.map((name) => ({ text: `wait until Corosync is stopped on ${name}`, leaving: [name] })),
     ...(isNew ? [{ text: 'make the key of the cluster', program: 'corosync-keygen', args: [] }] : []),
     ...runOn('end the clusters of one node', alone, `${stop}; rm -f /var/lib/pacemaker/cib/cib*`),
     ...(stale.length > others.length ? [{ text: `write ${CONF}`, file: CONF, content: conf }] : []),

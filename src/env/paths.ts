@@ -88,6 +88,12 @@ export const MAINTENANCE_LOCK = `${OWN_RUN_DIR}/maintenance.lock`;
 /** The process of the maintenance daemon, see `ownerLine`. */
 export const MAINTENANCE_DAEMON = `${OWN_RUN_DIR}/maintd.pid`;
 
+/** Held by `gnt-ha setup`. Two at a time would write different lists of nodes. */
+export const SETUP_LOCK = `${OWN_RUN_DIR}/setup.lock`;
+
+/** The output of what a hook starts after `gnt-node add` and `gnt-node remove`. */
+export const SETUP_LOG = '/var/log/ganeti/gnt-ha-setup.log';
+
 /** Beside the logs of Ganeti's own daemons. Debian's logrotate moves all of them. */
 export const MAINTENANCE_LOG = '/var/log/ganeti/maintenance-daemon.log';
 

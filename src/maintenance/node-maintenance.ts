@@ -14,6 +14,7 @@ import {
 } from '../core/maintenance.ts';
 import { isFullMember } from '../core/members.ts';
 import { pacemakerNameOf } from '../core/names.ts';
+import { REMOTE_PORT } from '../core/setup-remote.ts';
 import { type ClusterSnapshot, isInMaintenanceMode } from '../core/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import {
@@ -40,7 +41,7 @@ import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { observeForCommand } from '../observe/cluster.ts';
 import { queryGanetiFacts } from '../observe/luxid.ts';
 import { findOwnName } from '../observe/self.ts';
-import { setStandby } from '../pacemaker/attributes.ts';
+import { isConnectionDisabled, setConnection, setStandby } from '../pacemaker/attributes.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { countTolerableFailures } from '../pacemaker/membership.ts';
 import { STORAGE } from '../repair/diagnose.ts';
@@ -105,7 +106,7 @@ export async function observeNode(
   const node: MaintainedNode = {
     ...{ name, tags: entry?.tags ?? [], isMaster: name === ssconf.masterNode },
     ...{ offline: entry?.offline === true, drained: entry?.drained === true },
-    ...{ standby: seen?.standby === true, problem },
+    ...{ standby: seen?.standby === true, problem, connection: await readConnection(env, seen) },
   };
   return {
     ...{ node, instances },
@@ -133,7 +134,19 @@ function findInPacemaker({ answer, names }: ClusterSnapshot, node: string): Pace
   return answer.kind === 'ok' ? answer.state.nodes.find((one) => one.name === name) : undefined;
 }
 
-/** Returns why the node does not work. Undefined: it is a member of the cluster, and its noded answers. */
+async function readConnection(
+  env: Env,
+  seen: PacemakerNode | undefined,
+): Promise<MaintainedNode['connection']> {
+  if (seen?.type !== 'remote') return undefined;
+  if (!(await isConnectionDisabled(env, seen.name, PACEMAKER_TIMEOUT_MS))) return 'open';
+  return seen.online ? 'closing' : 'closed';
+}
+
+/**
+ * Returns why the node does not work. Undefined: its noded answers, and it is a member of the cluster. For a remote node
+ * that was disconnected on purpose, it is enough that Pacemaker could connect.
+ */
 export async function findNodeProblem(
   { env, dataDir }: MaintenanceCall,
   { nodeList, primaryIps }: Ssconf,
@@ -144,9 +157,16 @@ export async function findNodeProblem(
   const state = cluster.states.find(({ node }) => node === name);
   const reasons = state?.reasons.map(({ text }) => text).join('; ') ?? 'Pacemaker reports nothing about it';
   if (isInMaintenanceMode(cluster)) return 'the cluster is in maintenance mode, so Pacemaker moves nothing';
-  if (state === undefined || !isFullMember(state))
+  const address = primaryIps.get(name) ?? '';
+  const connection = await readConnection(env, findInPacemaker(cluster, name));
+  if (
+    connection === 'closed' &&
+    (await env.net.probeTcp(address, REMOTE_PORT, PACEMAKER_TIMEOUT_MS)).kind !== 'ok'
+  )
+    return `pacemaker_remote on ${name} does not answer`;
+  if ((connection ?? 'open') === 'open' && (state === undefined || !isFullMember(state)))
     return `${name} is not a member of the cluster: ${reasons}`;
-  const clock = await askClock(env, dataDir, primaryIps.get(name) ?? '');
+  const clock = await askClock(env, dataDir, address);
   return clock.kind === 'failed' ? `noded on ${name} does not answer: ${clock.message}` : undefined;
 }
 
@@ -185,7 +205,7 @@ function findBusy(
 
 export type ChangeStep = Exclude<MaintenanceStep, { readonly kind: 'wait' | 'refuse' | 'done' | 'move' }>;
 
-const STANDBY_TIMEOUT_MS = 10_000;
+const PACEMAKER_TIMEOUT_MS = 10_000;
 
 /** Does a step that concerns the node itself. Returns what failed. Throws LuxiError. */
 export async function changeNode(
@@ -213,11 +233,19 @@ export async function changeNode(
       return await runJob(call, env, [removeTags(on, [rehearsalTag], why)]);
     case 'unmark':
       return await runJob(call, env, await endingOps(call, node, run, why));
+    case 'connect':
+    case 'disconnect':
     case 'standby':
     case 'unstandby': {
       const read = await observeForCommand(env, [node]);
       const name = pacemakerNameOf(read.names, node) ?? '';
-      const done = await setStandby(env, name, step.kind === 'standby', STANDBY_TIMEOUT_MS);
+      const set = step.kind === 'connect' || step.kind === 'disconnect' ? setConnection : setStandby;
+      const done = await set(
+        env,
+        name,
+        step.kind === 'standby' || step.kind === 'connect',
+        PACEMAKER_TIMEOUT_MS,
+      );
       return done.kind === 'failed' ? done.message : undefined;
     }
     default:

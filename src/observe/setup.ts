@@ -90,9 +90,13 @@ export async function observeForSetup(
     self: ssconf.masterNode,
     nodes,
     offline: ssconf.offlineNodes,
-    hasSystemd: env.files.stat('/run/systemd/system').kind === 'directory',
+    hasSystemd: hasSystemd(env),
     maxMembers,
   };
+}
+
+export function hasSystemd({ files }: Env): boolean {
+  return files.stat('/run/systemd/system').kind === 'directory';
 }
 
 /** Returns name, master capability and tags of each node. ssconf does not have them. */

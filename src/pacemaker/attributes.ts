@@ -134,3 +134,34 @@ export async function setStandby(
     message: `the standby of ${node} was not changed: crm_attribute: ${describeOutcome(outcome)}`,
   };
 }
+
+/** Tells Pacemaker to connect to a remote node, or to end the connection. The connection has the name of its node. */
+export async function setConnection(
+  env: Env,
+  node: string,
+  isWanted: boolean,
+  timeoutMs: number,
+): Promise<AttributeResult> {
+  if (node.trim() === '') return { kind: 'failed', message: 'the name of the remote node is not known' };
+  const change = isWanted ? ['-d', 'target-role'] : ['-p', 'target-role', '-v', 'Stopped'];
+  const outcome = await env.run({
+    program: 'crm_resource',
+    args: ['-r', node, '--meta', ...change],
+    timeoutMs,
+  });
+  if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
+  return {
+    kind: 'failed',
+    message: `the connection to ${node} was not changed: crm_resource: ${describeOutcome(outcome)}`,
+  };
+}
+
+/** False also if Pacemaker does not answer. */
+export async function isConnectionDisabled(env: Env, node: string, timeoutMs: number): Promise<boolean> {
+  const outcome = await env.run({
+    program: 'crm_resource',
+    args: ['-r', node, '--meta', '-g', 'target-role'],
+    timeoutMs,
+  });
+  return outcome.kind === 'exited' && /^stopped$/im.test(outcome.stdout);
+}

@@ -1,4 +1,5 @@
 import { escapeXml } from '../ocf/metadata.ts';
+import { isTrue, pairsOf } from './cib.ts';
 import { childOf, childrenOf, type XmlElement } from './tools.ts';
 
 /**
@@ -143,6 +144,41 @@ export interface FenceDevice {
   /** For example `fence_ipmilan`. */
   readonly agent: string;
   readonly options: Readonly<Record<string, string>>;
+}
+
+export function hasFenceDevices(configuration: XmlElement | undefined): boolean {
+  return listDevices(configuration).length > 0;
+}
+
+function listDevices(configuration: XmlElement | undefined): readonly XmlElement[] {
+  return childrenOf(childOf(configuration, 'resources'), 'primitive').filter(
+    ({ attributes }) => attributes.class === 'stonith',
+  );
+}
+
+/** Reads what `fencingConfiguration` wrote. Empty while fencing is off, so that no hook switches it on again. */
+export function readOwnDevices(configuration: XmlElement | undefined): readonly FenceDevice[] {
+  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
+  if (!isTrue(properties['stonith-enabled'] ?? 'true')) return [];
+  return listDevices(configuration).flatMap((device) => {
+    const { id, type: agent = '' } = device.attributes;
+    const { pcmk_host_list: node = '', ...options } = pairsOf(device, 'instance_attributes');
+    return id === `fence-${node}` ? [{ node, agent, options }] : [];
+  });
+}
+
+/**
+ * Returns the device of a node. A new node gets a copy, but only if several devices exist and all are alike. A copy of
+ * the address of a BMC would switch off the wrong machine.
+ */
+export function deviceFor(known: readonly FenceDevice[], node: string): FenceDevice | undefined {
+  const copies = known.map(({ agent, options: { pcmk_delay_base: _, ...options } }) => ({
+    node,
+    agent,
+    options,
+  }));
+  const areAlike = copies.length > 1 && new Set(copies.map((copy) => JSON.stringify(copy))).size === 1;
+  return known.find((device) => device.node === node) ?? (areAlike ? copies[0] : undefined);
 }
 
 /** The configuration of these fence devices. Without any, fencing is switched off. */

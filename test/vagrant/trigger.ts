@@ -63,7 +63,6 @@ async function started(host: string, pacemaker: string): Promise<void> {
   await waitForGaneti(lab);
   if (pacemaker === 'setup') {
     console.log('running gnt-ha setup');
-    await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
     await runSetup(lab);
     const status = await lab.waitFor('a healthy cluster', () => lab.exec('h1', ['gnt-ha', 'status']), 60_000);
     console.log(status.stdout);

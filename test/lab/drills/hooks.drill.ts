@@ -40,6 +40,17 @@ async function assertCandidate(host: string, wanted: boolean): Promise<void> {
   assert.match(answer, new RegExp(`value="${wanted}"`));
 }
 
+test('a rehearsal does not fence a node on which an unknown instance runs', async () => {
+  const stray = '/run/ganeti/fake-hypervisor/stray';
+  await lab.exec('h3', `mkdir -p $(dirname ${stray}); printf '0\\n128\\n1\\n' >${stray}`);
+  await run(`gnt-ha rehearse --yes h3 >/root/rehearsal 2>&1 &
+    until grep -s 'waiting: stray runs on h3' /root/rehearsal; do kill -0 $! || exit 1; sleep 1; done; kill $!`);
+  assert.deepEqual(await lab.hostsOn(), lab.hosts);
+  await lab.exec('h3', ['rm', stray]);
+  await run('gnt-ha maintenance h3 off');
+  await waitUntilWhole(lab);
+});
+
 test('a rehearsal fences a node and brings it back, and no hook starts the binary for it', async (t) => {
   await run("sed -i '/^timeout /i touch /root/hook-asked' /usr/share/ganeti-ha/ganeti-hook");
   const since = Date.now() / 1000;

@@ -12,7 +12,7 @@ import { downloadedPackage } from '../layer/build.ts';
 import { fullName, hostNames } from '../network.ts';
 import { failoverMoments } from '../timeline.ts';
 import { ownFolder, SETTLE } from './drill-lab.ts';
-import { MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './ready.ts';
+import { check, waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const REMOTE = ['h4', 'h5', 'h6'];
 
@@ -64,7 +64,7 @@ async function prepare(lab: Lab): Promise<void> {
     copyFileSync(deb, join(lab.paths.shared, host, 'remote.deb'));
   }
   await Promise.all(REMOTE.map((host) => run(lab, host, 'apt-get -qy install /lab/remote.deb')));
-  await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h6', tags: [MAY_FAIL_OVER] }]);
+  await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h6' }]);
 }
 
 async function setUp(lab: Lab): Promise<void> {
@@ -79,6 +79,28 @@ async function setUp(lab: Lab): Promise<void> {
   assert.deepEqual(remote, REMOTE.map(fullName));
   const files = await run(lab, 'h4', 'ls /run/ganeti-ha');
   assert.doesNotMatch(files, /observations/, 'the agent knows that it runs on a remote node');
+}
+
+async function findingOf(lab: Lab, question: string): Promise<string> {
+  return JSON.stringify((await check(lab)).results.find(({ id }) => id === question));
+}
+
+async function makeCandidate(lab: Lab): Promise<void> {
+  await run(lab, 'h1', 'gnt-node modify --master-capable=yes h5 && gnt-node modify -C yes h5');
+  assert.match(await findingOf(lab, 'successor'), /"warning".*remote nodes are master candidates.*h5/);
+  await run(lab, 'h1', 'gnt-node modify --master-capable=no --auto-promote h5');
+}
+
+/** Pacemaker 2.1.5 fences a connected node when its daemon stops, as it does in each reboot. */
+async function maintain(lab: Lab): Promise<void> {
+  assert.match(await run(lab, 'h1', 'gnt-ha maintenance h4 on'), /You may switch it off/);
+  await run(lab, 'h4', 'service pacemaker_remote stop');
+  assert.match(await findingOf(lab, 'names'), /"failed".*no member is connected to h4/);
+  assert.match(await run(lab, 'h1', 'gnt-ha maintenance --dry-run h4 off'), /waiting: pacemaker_remote/);
+  await run(lab, 'h4', 'setsid -w service pacemaker_remote start');
+  assert.match(await run(lab, 'h1', 'gnt-ha maintenance h4 off'), /in service again/);
+  await waitUntilReady(lab);
+  assert.deepEqual(await lab.hostsOn(), lab.hosts);
 }
 
 async function killRemoteNode(lab: Lab): Promise<void> {
@@ -159,6 +181,8 @@ test('remote nodes are set up, fenced and judged like members, and never become 
     for (const step of [
       prepare,
       setUp,
+      makeCandidate,
+      maintain,
       killRemoteNode,
       bringBack,
       cutWithoutFencing,

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runSetup, waitForResources } from '../configure.ts';
 import { addInstances } from '../instances.ts';
-import { closeLab, labAt, openLab } from '../lab.ts';
-import { waitForOffline } from '../timeline.ts';
+import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
+import { readTimeline, waitForOffline } from '../timeline.ts';
 import { ownFolder } from './drill-lab.ts';
-import { MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './ready.ts';
+import { waitUntilMoved, waitUntilReady } from './ready.ts';
 
 /** As if only the packages were installed: Debian has not started any cluster. */
 const FORGET = `svc stop pacemaker; svc stop corosync
@@ -19,7 +19,7 @@ test('gnt-ha setup makes a Ganeti cluster highly available, and undoes it', asyn
   const setup = (...more: readonly string[]) => runSetup(lab, ...more);
   try {
     await Promise.all(lab.hosts.map((host) => lab.exec(host, FORGET)));
-    await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3', tags: [MAY_FAIL_OVER] }]);
+    await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3' }]);
     assert.match(await setup(), /^Done/m);
     assert.match(await setup(), /Nothing was changed/, 'the second call finds nothing to do');
     await waitForResources(lab);
@@ -34,6 +34,60 @@ test('gnt-ha setup makes a Ganeti cluster highly available, and undoes it', asyn
     assert.match(await setup('--undo'), /^Done/m);
     const { stdout } = await lab.exec('h1', 'pidof corosync pacemakerd; gnt-cluster getmaster');
     assert.equal(stdout, 'h1.lab.test\n', 'only Ganeti is left');
+  } finally {
+    await closeLab(lab);
+  }
+});
+
+const LOG = '/var/log/ganeti/gnt-ha-setup.log';
+
+/** Runs a command of Ganeti, and waits for the setup that its hook starts. Returns the nodes and fence devices then. */
+async function changeNodes(lab: Lab, command: string): Promise<string> {
+  const { stdout } = await lab.exec('h1', `rm -f ${LOG}; ${command} 2>&1`, { timeoutMs: 120_000 });
+  assert.match(stdout, /Pacemaker follows/);
+  const isDone = async (): Promise<true | NotYet> => {
+    const log = (await lab.exec('h1', ['cat', LOG])).stdout;
+    return /^Done/m.test(log) || new NotYet(log);
+  };
+  await lab.waitFor('the setup of the hook', isDone, 150_000, 1_000);
+  const configuration = (await lab.exec('h1', 'cibadmin --query --scope configuration')).stdout;
+  return (configuration.match(/(?<=uname=")h\d|(?<=id=")fence-h\d(?=")/g) ?? []).toSorted().join(' ');
+}
+
+test('Pacemaker follows gnt-node remove and gnt-node add by itself, and fences no healthy node', async (t) => {
+  const lab = await openLab({ hosts: 3, dir: ownFolder(), tied: true });
+  const run = async (host: string, line: string) =>
+    (await lab.exec(host, line, { timeoutMs: 400_000 })).stdout;
+  try {
+    await Promise.all(lab.hosts.map((host) => lab.exec(host, FORGET)));
+    await run('h1', 'gnt-cluster modify --node-parameters oob_program=/etc/ganeti/oob-lab');
+    await run('h1', 'gnt-ha setup --yes --fence ganeti-oob');
+    await run('h1', 'crm_resource -r ganeti-master --meta -p migration-threshold -v 7');
+
+    assert.equal(await changeNodes(lab, 'gnt-node remove h3'), 'fence-h1 fence-h2 h1 h2');
+    assert.equal(await run('h3', 'pidof corosync pacemakerd || true'), '');
+    assert.match(await run('h2', 'corosync-quorumtool'), /Flags: +2Node Quorate/);
+
+    await lab.exec('h3', 'cat >>/root/.ssh/authorized_keys', {
+      input: await run('h1', 'cat /root/.ssh/id_rsa.pub'),
+    });
+    const all = await changeNodes(lab, 'gnt-node add --no-ssh-key-check h3.lab.test');
+    assert.equal(all, 'fence-h1 fence-h2 fence-h3 h1 h2 h3');
+    assert.match(await run('h2', 'corosync-quorumtool'), /Quorum: +2\b/);
+    assert.equal(await run('h1', 'crm_resource -r ganeti-master --meta -g migration-threshold'), '7\n');
+    assert.deepEqual(
+      readTimeline(lab).filter(({ event }) => /^(power-off|fenc)/.test(event)),
+      [],
+    );
+
+    await waitUntilReady(lab);
+    const killed = Date.now() / 1000;
+    await lab.kill('h3');
+    await waitForOffline(lab, 'h3', killed, 90_000);
+    assert.equal(await changeNodes(lab, 'gnt-node remove h3'), 'fence-h1 fence-h2 h1 h2');
+  } catch (error) {
+    t.diagnostic(`logs: ${await lab.collect('nodes')}`);
+    throw error;
   } finally {
     await closeLab(lab);
   }

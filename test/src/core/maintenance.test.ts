@@ -19,6 +19,8 @@ const NODE: MaintenanceFacts['node'] = {
   problem: undefined,
 };
 
+const REMOTE = { ...NODE, connection: 'open' } as const;
+
 const FACTS: MaintenanceFacts = {
   ...{ node: NODE, others: new Map([['h2', 1000]]), instances: [], busy: undefined, isNeeded: false },
   ...{ settled: new Map(), mayStop: false, hasSuccessor: true },
@@ -48,6 +50,22 @@ describe('the maintenance of a node', () => {
       'drains it before its instances leave',
       { instances: [instance({})] },
       ['mark', 'web migrates to h2', 'standby', 'done'],
+    ],
+    ['disconnects a remote node at the end', { node: REMOTE }, ['mark', 'standby', 'disconnect', 'done']],
+    [
+      'waits until that connection has ended',
+      { node: { ...NODE, connection: 'closing' } },
+      ['mark', 'standby', 'wait'],
+    ],
+    [
+      'keeps the connection for a rehearsal',
+      { node: REMOTE, isRehearsal: true },
+      ['mark', 'standby', 'done'],
+    ],
+    [
+      'keeps the connection while an instance runs there',
+      { node: REMOTE, instances: [instance({ storage: 'local' })] },
+      ['mark', 'standby', 'done web (its disks are only there)'],
     ],
     [
       'moves the master role first',

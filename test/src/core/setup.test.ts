@@ -1,13 +1,21 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type HostReport, planMembership, type SetupFacts } from '../../../src/core/setup.ts';
+import {
+  describeStep,
+  type HostReport,
+  planMembership,
+  planNodesOnly,
+  type SetupFacts,
+} from '../../../src/core/setup.ts';
 import { planRemoteUndo } from '../../../src/core/setup-remote.ts';
 import {
+  deviceFor,
   fencingConfiguration,
   findDifferences,
   findOtherAgents,
   keepProperties,
   ROLE_CONFIGURATION,
+  readOwnDevices,
 } from '../../../src/pacemaker/role-configuration.ts';
 import { parseXml, type XmlElement } from '../../../src/pacemaker/tools.ts';
 
@@ -43,7 +51,7 @@ function planned(given: SetupFacts): { readonly conf: string; readonly commands:
   if (plan.kind !== 'planned') return assert.fail(plan.text);
   const conf = plan.steps.map((step) => ('file' in step ? step.content : '')).join('');
   const commands = plan.steps.map((step) =>
-    'file' in step ? `write ${step.file}` : [step.program, ...step.args].join(' '),
+    'file' in step ? `write ${step.file}` : describeStep(step).replaceAll("'", ''),
   );
   return { conf, commands };
 }
@@ -91,6 +99,7 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
     const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {}, h3: {} }));
     const report = { corosyncConf, resources: 5 };
     const { commands } = planned(facts({ h1: report, h2: report }));
+    assert.equal(commands[0], '# wait until Corosync is stopped on h3');
     assert.deepEqual(commands.slice(-3), [
       'corosync-cfgtool -R',
       'crm_node --force --remove h3',
@@ -259,4 +268,41 @@ describe('a cluster with more nodes than members', () => {
     const h1 = { ...member, connections: [{ name: 'h4', isOwn: false }] };
     assert.deepEqual(planned(facts({ ...members, h1 })), COMPLETE);
   });
+});
+
+describe('the setup that a hook starts', () => {
+  const up = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
+
+  for (const [what, given, kind] of [
+    ['adds a node', facts({ h1: up, h2: up, h3: { isRunning: false } }), 'planned'],
+    ['forms no cluster', facts({ h1: {}, h2: {} }), 'refused'],
+    [
+      'starts no Pacemaker that was stopped',
+      facts({ h1: up, h2: { ...up, isRunning: false }, h3: {} }),
+      'refused',
+    ],
+    [
+      'changes nothing while a node is offline',
+      facts({ h1: up, h2: undefined, h3: {} }, ['h2.lab.test']),
+      'refused',
+    ],
+  ] as const)
+    it(what, () => assert.equal(planNodesOnly(given).kind, kind));
+
+  const configured = (...all: readonly Record<string, string>[]): string =>
+    fencingConfiguration(all.map((options, index) => ({ node: `h${index}`, agent: 'fence_x', options })));
+
+  for (const [what, xml, options] of [
+    [
+      'copies fence devices that are alike',
+      configured({ a: '1', pcmk_delay_base: '5s' }, { a: '1' }),
+      { a: '1' },
+    ],
+    ['copies no address of a BMC', configured({ ip: '1' }, { ip: '2' }), undefined],
+    ['copies no single device', configured({ ip: '1' }), undefined],
+    ['copies nothing while fencing is off', configured({}, {}).replace('"true"', '"false"'), undefined],
+  ] as const)
+    it(what, async () =>
+      assert.deepEqual(deviceFor(readOwnDevices(await parseXml(xml)), 'new')?.options, options),
+    );
 });
