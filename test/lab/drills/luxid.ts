@@ -1,6 +1,7 @@
 // Queries and restarts luxid without Pacemaker, as an administrator would.
 import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
+import { SETTLE } from './drill-lab.ts';
 
 export async function luxidAnswers(lab: Lab, host: string): Promise<boolean | NotYet> {
   const { code, stderr } = await lab.exec(host, 'timeout 5 gnt-cluster info >/dev/null', { check: false });
@@ -13,6 +14,8 @@ export async function luxidAnswers(lab: Lab, host: string): Promise<boolean | No
  */
 export async function inMaintenance(lab: Lab, host: string, work: () => Promise<void>): Promise<void> {
   await lab.exec(host, ['pcs', 'property', 'set', 'maintenance-mode=true']);
+  // Pacemaker must have cancelled the monitors. A degraded one can take 90 s: see docs/compatibility.md.
+  await lab.exec(host, SETTLE, { timeoutMs: 150_000 });
   await work();
   await lab.exec(host, ['pcs', 'property', 'set', 'maintenance-mode=false']);
 }
