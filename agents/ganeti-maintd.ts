@@ -55,6 +55,7 @@ export async function main(args: readonly string[]): Promise<void> {
   process.exitCode = await runMaintenanceDaemon(env, { noVoting: !voting, publish });
 }
 
+/** From the start of this process, which itself takes seconds on a starved node. */
 const START_TIMEOUT_MS = 4_000;
 
 const POLL_MS = 50;
@@ -77,12 +78,12 @@ async function startInBackground(args: readonly string[]): Promise<number> {
   child.on('exit', (exitCode) => {
     code = exitCode ?? 1;
   });
-  const end = env.clock.monotonic() + START_TIMEOUT_MS;
   const isReady = (): boolean => {
     const owner = env.files.read(MAINTENANCE_DAEMON);
     return owner.kind === 'text' && owner.text.startsWith(`${child.pid} `);
   };
-  while (code === undefined && !isReady() && env.clock.monotonic() < end) await env.clock.sleep(POLL_MS);
+  while (code === undefined && !isReady() && performance.now() < START_TIMEOUT_MS)
+    await env.clock.sleep(POLL_MS);
   child.unref();
   if (code !== undefined && code !== 0)
     process.stderr.write(`it ended with code ${code}: see ${MAINTENANCE_LOG}\n`);

@@ -36,6 +36,13 @@ describe('the monitor of a master without a living maintenance daemon', { concur
     assert.equal(world.calls('ganeti-maintd').length, 1);
   });
 
+  inWorld('does not kill a ganeti-maintd that starts slowly', { maintained: false }, async (world) => {
+    await markMaster(world);
+    world.behave('ganeti-maintd', 'takes-6-s');
+    const run = await world.run('ganeti-master', 'monitor');
+    assert.equal(run.code, 0, run.stderr);
+  });
+
   inWorld('returns "degraded" as long as ganeti-maintd fails', { maintained: false }, async (world) => {
     await markMaster(world);
     world.behave('ganeti-maintd', 'exits-1');
