@@ -11,6 +11,11 @@ import { movedAt } from '../lab/running.ts';
 import { failoverMoments } from '../lab/timeline.ts';
 
 const COUNTS = [2, 8, 20] as const;
+/**
+ * Seconds from the power cut until all instances ran, when the monitors still did the repairs. Measured in December
+ * 2026 on another machine with two cores, so the ratio is rough.
+ */
+const BEFORE: Readonly<Record<number, number>> = { 2: 24, 8: 74, 20: 195 };
 const ROUNDS = 3;
 const VICTIM = 'h3';
 /** On a busy machine, a cluster with twenty mirrored instances needs some minutes. */
@@ -25,6 +30,8 @@ interface Recovery {
   readonly allRun: number;
   /** The part of `allRun` in which Ganeti worked on the offline job or on a failover job. */
   readonly working: number;
+  /** From the power cut until the fencing was confirmed. */
+  readonly fencing: number;
 }
 
 /** Kills a node in each round, for each number of instances and each way. `only` selects one number of instances. */
@@ -61,6 +68,16 @@ function tableOf(count: number, taken: ReadonlyMap<Way, readonly Recovery[]>): r
     line("Ganeti's own jobs in that", ({ working }) => working),
     line("the whole / Ganeti's jobs", ({ allRun, working }) => allRun / working, 2),
     '* gnt-node modify --offline=yes, then harep again and again, without a pause',
+    ...compareWithBefore(BEFORE[count], taken.get('ganeti-ha') ?? []),
+  ];
+}
+
+function compareWithBefore(before: number | undefined, ours: readonly Recovery[]): readonly string[] {
+  if (before === undefined) return [];
+  const now = median(ours.map(({ fencing, allRun }) => fencing + allRun));
+  const ratio = (now / before).toFixed(2);
+  return [
+    `power cut -> all run: ${now.toFixed(1)} s, ${ratio} of the ${before} s recorded before the daemon, on another machine`,
   ];
 }
 
@@ -139,6 +156,7 @@ async function follow(lab: Lab, names: readonly string[], killed: number, fenced
   );
   return {
     firstRuns: Math.min(...running) - fenced,
+    fencing: fenced - killed,
     allRun: last - fenced,
     working: workingSeconds(ops, fenced, last),
   };
