@@ -1,6 +1,6 @@
-import { FORCE_REASON, findAdvice, findRefusal, readNodeChange } from '../core/hooks.ts';
+import { FORCE_REASON, findAdvice, findRefusal, mayLeave, readNodeChange } from '../core/hooks.ts';
 import { pacemakerNameOf } from '../core/names.ts';
-import { isOwnCluster, leaveCommand } from '../core/setup.ts';
+import { isUnedited, leaveCommand } from '../core/setup.ts';
 import { nodesWithState } from '../core/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { MASTER_STARTED, SETUP_LOG } from '../env/paths.ts';
@@ -14,7 +14,7 @@ import { hasSystemd, queryConfiguration } from '../observe/setup.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { setAttributeOf } from '../pacemaker/attributes.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
-import { COROSYNC_CONF, countTolerableFailures } from '../pacemaker/membership.ts';
+import { COROSYNC_CONF } from '../pacemaker/membership.ts';
 import { deviceFor, hasFenceDevices, readOwnDevices } from '../pacemaker/role-configuration.ts';
 
 /** For the whole hook. The job holds its locks meanwhile. */
@@ -77,33 +77,37 @@ async function tellPacemaker(env: Env, call: LuxiCall, node: string): Promise<st
   if (seen?.online === true && seen.attributes[CANDIDATE_ATTRIBUTE] !== wanted)
     await setAttributeOf(env, seen.name, CANDIDATE_ATTRIBUTE, wanted, TIMEOUT_MS);
   const advice = findAdvice(hook, node, name);
-  if (advice === undefined || !isInOwnCluster(env)) return advice;
-  const present = await queryConfiguration(env);
-  if (hasFenceDevices(present) && deviceFor(readOwnDevices(present), name ?? node) === undefined)
-    return advice;
+  if (advice === undefined || !(await mayFollow(env, name ?? node))) return advice;
   const isStarted = await runInBackground(env, ['/usr/sbin/gnt-ha', 'setup', '--nodes-only', '--yes']);
   return isStarted ? `Pacemaker follows in the background. For the result, see ${SETUP_LOG}` : advice;
 }
 
-/** No hook changes a cluster that an administrator has made. */
-function isInOwnCluster({ files }: Env): boolean {
-  const conf = files.read(COROSYNC_CONF);
-  return conf.kind === 'text' && isOwnCluster({ corosyncConf: conf.text });
+/** No hook changes what an administrator has made, or guesses a fence device. `name`: of the node in Pacemaker. */
+async function mayFollow(env: Env, name: string): Promise<boolean> {
+  const conf = env.files.read(COROSYNC_CONF);
+  if (conf.kind !== 'text' || !isUnedited(conf.text)) return false;
+  const present = await queryConfiguration(env);
+  return (
+    present !== undefined &&
+    (!hasFenceDevices(present) || deviceFor(readOwnDevices(present), name) !== undefined)
+  );
 }
 
-/** A removed node must stop its own Pacemaker, because the master has no ssh to it any more. Quorum comes first. */
+/** A removed node must stop its own Pacemaker, because the master has no ssh to it any more. */
 async function leaveIfRemoved(env: Env, removed: string): Promise<void> {
   const read = readSsconf(env.files, env.vars.GANETI_DATA_DIR ?? '');
-  if (read.kind !== 'ok' || !isInOwnCluster(env)) return;
-  const me = await findOwnName(env, { onNode: undefined }, [...new Set([...read.ssconf.nodeList, removed])]);
-  if (me.kind !== 'known' || me.name !== removed) return;
-  if ((countTolerableFailures(env, await queryClusterState(env, TIMEOUT_MS)) ?? 0) > 0)
+  if (read.kind !== 'ok') return;
+  const nodes = [...new Set([...read.ssconf.nodeList, removed])];
+  const me = await findOwnName(env, { onNode: undefined }, nodes);
+  if (me.kind !== 'known' || me.name !== removed || !(await mayFollow(env, env.host.nodename))) return;
+  const answer = await queryClusterState(env, TIMEOUT_MS);
+  if (answer.kind === 'ok' && mayLeave(answer.state, nodes.length - read.ssconf.offlineNodes.length))
     await runInBackground(env, ['sh', '-c', leaveCommand(hasSystemd(env))]);
 }
 
 /** The job of the hook holds Ganeti's big lock. A failover must not wait for it. */
 async function runInBackground(env: Env, command: readonly string[]): Promise<boolean> {
-  const args = ['-c', `exec setsid -f "$@" >>${SETUP_LOG} 2>&1 </dev/null`, 'sh', ...command];
+  const args = ['-c', `exec >>${SETUP_LOG} 2>&1 </dev/null; date; setsid -f "$@"`, 'sh', ...command];
   const outcome = await env.run({ program: 'sh', args, timeoutMs: TIMEOUT_MS });
   return outcome.kind === 'exited' && outcome.code === 0;
 }

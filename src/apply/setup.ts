@@ -60,10 +60,14 @@ async function waitUntilLeft(env: Env, names: readonly string[]): Promise<Proble
     const answer = await queryClusterState(env, POLL_MS * 5);
     return (
       answer.kind === 'ok' &&
-      !answer.state.nodes.some(({ name, online, pending }) => names.includes(name) && (online || pending))
+      !answer.state.nodes.some(
+        ({ name, online, pending, unclean }) => names.includes(name) && (online || pending || unclean),
+      )
     );
   });
-  return haveLeft ? undefined : `Pacemaker still sees ${names.join(', ')}`;
+  return haveLeft
+    ? undefined
+    : `${names.join(', ')} has not left, and was not fenced. If it is off: stonith_admin --confirm ${names[0]}`;
 }
 
 /** Returns false if not all nodes became members in time. `remote`: Pacemaker's names of nodes that do not count. */
@@ -112,14 +116,16 @@ export async function waitForConnections(env: Env, remote: readonly string[]): P
   return missing;
 }
 
-/** Returns false if the roles did not start in time: ganeti-node on all nodes, and ganeti-master on one. */
+/** Returns false if the roles did not start in time: ganeti-node on all nodes in service, and ganeti-master on one. */
 export async function waitForRoles(env: Env, { nodes, offline }: SetupFacts): Promise<boolean> {
+  const answer = await queryClusterState(env, POLL_MS * 5);
+  const resting = answer.kind === 'ok' ? answer.state.nodes.filter(({ standby }) => standby).length : 0;
   return await waitUntil(env, ROLES_TIMEOUT_MS, async () => {
     const instances = (await queryPlacement(env, POLL_MS * 5))?.instances ?? [];
     const count = (type: string): number =>
       instances.filter((one) => one.type === type && one.role === 'Started').flatMap((one) => one.nodes)
         .length;
-    return count('ganeti-node') >= nodes.length - offline.length && count('ganeti-master') === 1;
+    return count('ganeti-node') >= nodes.length - offline.length - resting && count('ganeti-master') === 1;
   });
 }
 

@@ -268,6 +268,8 @@ async function undo(
   return 1;
 }
 
+const OTHER_CHANGES = ['fence', 'fencing', 'bmc', 'user', 'passwordFile', 'fenceOption', 'undo'];
+
 export const setupCommand: Subcommand = {
   describe: () =>
     new Command('setup')
@@ -298,11 +300,9 @@ export const setupCommand: Subcommand = {
         ).choices(REPAIR_TYPES),
       )
       .addOption(
-        new Option('--nodes-only', 'only add and remove nodes; the hooks of Ganeti run this').conflicts([
-          'fence',
-          'fencing',
-          'undo',
-        ]),
+        new Option('--nodes-only', 'only add and remove nodes; the hooks of Ganeti run this').conflicts(
+          OTHER_CHANGES,
+        ),
       )
       .option('--undo', 'remove what this command has made')
       .option('--report', 'only print what setup must know about this host')
@@ -313,7 +313,9 @@ export const setupCommand: Subcommand = {
       io.print(`${JSON.stringify(await reportHost(env, String(command.parent?.version() ?? '')))}\n`);
       return 0;
     }
-    const code = await withLock(env, SETUP_LOCK, LOCK_WAIT_MS, () => setup(env, options, io));
+    const code = await withLock(env, SETUP_LOCK, options.yes === true ? LOCK_WAIT_MS : 0, () =>
+      setup(env, options, io),
+    );
     if (code === undefined) io.warn('Nothing was changed: another gnt-ha setup runs on this host.\n');
     return code ?? 1;
   },

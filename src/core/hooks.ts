@@ -1,4 +1,5 @@
 import type { GanetiNode } from '../ganeti/queries.ts';
+import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 
 /** With this text as its `--reason`, a command of Ganeti is never refused. */
 export const FORCE_REASON = 'ha-force';
@@ -50,8 +51,29 @@ function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFac
  */
 export function findAdvice(hook: string, node: string, name: string | undefined): string | undefined {
   if (hook === 'node-add' && name === undefined)
-    return `${node} was added, but Pacemaker does not watch it yet. Run your gnt-ha setup command again.`;
+    return `${node} was added, but Pacemaker does not watch it yet. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node add NODE`;
   if (hook === 'node-remove' && name !== undefined)
     return `${node} was removed, but Pacemaker still has it. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node remove ${name}`;
   return undefined;
+}
+
+/**
+ * Whether a removed member may stop its Pacemaker. All nodes must be up, and no other one about to leave. So the
+ * quorum stays. `inService`: how many nodes are online in Ganeti, with this one.
+ */
+export function mayLeave(
+  {
+    nodes,
+    maintenanceMode,
+  }: {
+    readonly maintenanceMode: boolean;
+    readonly nodes: readonly Pick<PacemakerNode, 'online' | 'shutdown'>[];
+  },
+  inService: number,
+): boolean {
+  return (
+    !maintenanceMode &&
+    nodes.length === inService &&
+    nodes.every(({ online, shutdown }) => online && !shutdown)
+  );
 }

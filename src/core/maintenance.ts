@@ -212,7 +212,7 @@ function describeObstacle({ storage, secondary }: MaintainedInstance): string {
 export function decideOff({ node, instances, busy, settled }: MaintenanceFacts): MaintenanceStep {
   const { name, problem, drained, standby, tags } = node;
   // Also if it is offline, because only a connected node is readmitted.
-  if ((node.connection ?? 'open') !== 'open' && problem === undefined)
+  if ((node.connection ?? 'open') !== 'open' && isInMaintenance(tags) && problem === undefined)
     return { kind: 'connect', text: 'Pacemaker connects to it' };
   if (node.offline)
     return {

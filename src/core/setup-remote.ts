@@ -153,18 +153,20 @@ export function planRemoteRemovals(facts: SetupFacts): readonly MembershipStep[]
   const program = 'crm_resource';
   return removed.flatMap(({ name }) => [
     ...disconnect([name]),
+    deleteDevice(name),
     { text: `delete the connection to ${name}`, program, args: ['--delete', '-r', name, '-t', 'primitive'] },
-    ...forgetNode(name),
+    forgetNode(name),
   ]);
 }
 
 /** The fence device goes, too. It would fail for ever, or switch off a machine that has another use now. */
-export function forgetNode(name: string): readonly MembershipStep[] {
-  const device = ['--delete', '--xml-text', `<primitive id="fence-${name}"/>`];
-  return [
-    { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] },
-    { text: `delete the fence device of ${name}`, program: 'cibadmin', args: device },
-  ];
+export function deleteDevice(name: string): MembershipStep {
+  const args = ['--delete', '--xml-text', `<primitive id="fence-${name}"/>`];
+  return { text: `delete the fence device of ${name}`, program: 'cibadmin', args };
+}
+
+export function forgetNode(name: string): MembershipStep {
+  return { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] };
 }
 
 /** Undoes `planRemoteNodes`. Offline nodes are left out: Ganeti might make them candidates, and so set them online. */

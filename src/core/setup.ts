@@ -1,5 +1,7 @@
+import { isSameNode } from './names.ts';
 import {
   chooseRemoteNodes,
+  deleteDevice,
   findMemberWithoutKey,
   findRemoteObstacle,
   forgetNode,
@@ -33,6 +35,8 @@ export interface HostReport {
   readonly canBeRemote: boolean;
   /** Shows whether two nodes have the same key for Pacemaker Remote. Empty if there is none. */
   readonly remoteKeyHash: string;
+  /** The members in Pacemaker's configuration. */
+  readonly members: readonly string[];
   /** The remote nodes in Pacemaker's configuration. `isOwn`: `gnt-ha setup` added the node. */
   readonly connections: readonly { readonly name: string; readonly isOwn: boolean }[];
 }
@@ -82,30 +86,39 @@ export type MembershipStep =
 
 /** Returns the step as an administrator would do it. */
 export function describeStep(step: MembershipStep): string {
-  if ('leaving' in step) return `# ${step.text}`;
+  if ('leaving' in step) return `read -p '${step.text}, then press Enter'`;
   if ('file' in step) return `${step.file}:\n${step.content.trimEnd().replace(/^/gm, '  ')}`;
   return [step.program, ...step.args.map((word) => (/^[\w./:-]+$/.test(word) ? word : `'${word}'`))].join(
     ' ',
   );
 }
 
-/**
- * Like `planMembership`, for a hook. Nobody reads that plan. So all nodes that stay must be up: a change of the members
- * could cost the quorum, and an administrator may have stopped Pacemaker on purpose.
- */
+/** Like `planMembership`, for a hook. Nobody reads that plan, so it changes only one member of a healthy cluster. */
 export function planNodesOnly(facts: SetupFacts): Membership {
   if (!isOwnClusterRunning(facts)) return { kind: 'refused', text: 'No cluster from gnt-ha setup runs here' };
-  const down = facts.nodes.find(
-    (node) =>
-      facts.offline.includes(node.name) ||
-      ((isOwnCluster(node.report) || isRemoteNow(facts, node)) && node.report?.isRunning !== true),
-  );
-  return down === undefined
-    ? planMembership(facts)
-    : {
-        kind: 'refused',
-        text: `${down.name} is offline or without Pacemaker. Run your whole gnt-ha setup command`,
-      };
+  const own = reportOfMaster(facts);
+  const before = memberNames(own?.corosyncConf ?? '');
+  // A cluster with remote nodes has as many members as its administrator wants.
+  const maxMembers = own?.connections.length === 0 ? facts.maxMembers : before.length;
+  const plan = planMembership({ ...facts, maxMembers });
+  if (plan.kind === 'refused') return plan;
+  const members = facts.nodes.filter((node) => !plan.remote.includes(node));
+  const kept = members.filter((node) => before.some((name) => isCalled(name, node)));
+  const doubts = facts.nodes.flatMap((node) => findDoubt(facts, node) ?? []);
+  if (members.length + before.length - 2 * kept.length > 1) doubts.push('More than one member would change');
+  return doubts.length === 0
+    ? plan
+    : { kind: 'refused', text: `${doubts[0]}. Run your whole gnt-ha setup command, and read its plan` };
+}
+
+function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
+  const { name, report, addresses } = node;
+  if (report === undefined) return `${name} is offline`;
+  if (!report.isRunning && (isOwnCluster(report) || isRemoteNow(facts, node)))
+    return `Pacemaker is stopped on ${name}`;
+  const entry = readEntries(report.corosyncConf).find((one) => isCalled(one.name, node));
+  const isAsWritten = isUnedited(report.corosyncConf) && entry?.addresses.join() === addresses.join();
+  return isOwnCluster(report) && !isAsWritten ? `Somebody has edited ${CONF} on ${name}` : undefined;
 }
 
 /**
@@ -125,6 +138,10 @@ export function planMembership(facts: SetupFacts): Membership {
   const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, known, remote);
   if (missing !== undefined) return { kind: 'refused', text: missing };
   const conf = corosyncConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
+  const votes = memberNames(conf).length;
+  const running = members.filter(({ report }) => isOwnCluster(report) && report?.isRunning === true).length;
+  if (running > 0 && votes > Math.max(2, known.length) && running * 2 <= votes)
+    return { kind: 'refused', text: TOO_MANY_NEW };
   // A new member needs the key before it starts, because it may get a connection at once.
   const steps = [
     ...planRemoteNodes(facts, remote),
@@ -133,6 +150,10 @@ export function planMembership(facts: SetupFacts): Membership {
   ];
   return { kind: 'planned', steps, remote };
 }
+
+/** New members count for the quorum before they run. */
+const TOO_MANY_NEW =
+  'With so many new members at once the cluster would lose quorum. Leave some for the next run: gnt-node modify --offline=yes NODE';
 
 function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string | undefined {
   const { self } = facts;
@@ -169,7 +190,7 @@ export function isOwnClusterRunning(facts: SetupFacts): boolean {
 }
 
 /** Whether `gnt-ha setup` made the cluster of this node. */
-export function isOwnCluster(report: Pick<HostReport, 'corosyncConf'> | undefined): boolean {
+export function isOwnCluster(report: HostReport | undefined): boolean {
   return report?.corosyncConf.startsWith(HEADER) === true;
 }
 
@@ -184,27 +205,53 @@ function memberNames(text: string): readonly string[] {
  */
 function corosyncConf({ clusterName, nodes, self, offline }: SetupFacts): string {
   const before = nodes.find(({ name }) => name === self)?.report?.corosyncConf ?? '';
-  const known = before.startsWith(HEADER)
-    ? [...before.matchAll(/name: (\S+)\n\s*nodeid: (\d+)/g)].map(([, name = '', id]) => ({
-        name,
-        id: Number(id),
-      }))
-    : [];
+  const known = readEntries(before);
   let last = Math.max(0, ...known.map(({ id }) => id));
   const entries = nodes.flatMap((node) => {
     const { name, addresses, report } = node;
     const old = known.find((one) => isCalled(one.name, node));
     if (old === undefined && offline.includes(name)) return [];
     const { id } = old ?? { id: ++last };
-    const links = addresses.map((address, link) => `    ring${link}_addr: ${address}\n`);
-    return `  node {\n    name: ${report?.hostname ?? old?.name}\n    nodeid: ${id}\n${links.join('')}  }\n`;
+    return { name: report?.hostname ?? old?.name ?? name, id, addresses };
   });
   // Running members reject another name, so `gnt-cluster rename` must not change it.
-  const oldName = known.length > 0 ? /cluster_name: (\S+)/.exec(before)?.[1] : undefined;
+  return formatConf((known.length > 0 ? readClusterName(before) : undefined) ?? clusterName, entries);
+}
+
+interface Entry {
+  readonly name: string;
+  readonly id: number;
+  readonly addresses: readonly string[];
+}
+
+/** Reads the members from a file that `gnt-ha setup` wrote. */
+function readEntries(conf: string): readonly Entry[] {
+  if (!conf.startsWith(HEADER)) return [];
+  return [...conf.matchAll(/name: (\S+)\n\s*nodeid: (\d+)([^}]*)/g)].map(([, name = '', id, rest = '']) => ({
+    name,
+    id: Number(id),
+    addresses: rest.match(/(?<=_addr: )\S+/g) ?? [],
+  }));
+}
+
+function readClusterName(conf: string): string | undefined {
+  return /cluster_name: (\S+)/.exec(conf)?.[1];
+}
+
+/** Whether corosync.conf has only what `gnt-ha setup` writes. A new file would lose a longer token, for example. */
+export function isUnedited(conf: string): boolean {
+  return conf === formatConf(readClusterName(conf) ?? '', readEntries(conf));
+}
+
+function formatConf(clusterName: string, members: readonly Entry[]): string {
+  const entries = members.map(({ name, id, addresses }) => {
+    const links = addresses.map((address, link) => `    ring${link}_addr: ${address}\n`);
+    return `  node {\n    name: ${name}\n    nodeid: ${id}\n${links.join('')}  }\n`;
+  });
   return `${HEADER}
 totem {
   version: 2
-  cluster_name: ${oldName ?? clusterName}
+  cluster_name: ${clusterName}
   transport: knet
   crypto_cipher: aes256
   crypto_hash: sha256
@@ -230,7 +277,7 @@ export function leaveCommand(hasSystemd: boolean): string {
   const stop = hasSystemd
     ? 'systemctl disable --now pacemaker corosync'
     : 'service pacemaker stop; service corosync stop';
-  return `${stop}; rm -f ${CONF} ${COROSYNC_KEY} /var/lib/pacemaker/cib/cib*`;
+  return `${stop} && rm -f ${CONF} ${COROSYNC_KEY} /var/lib/pacemaker/cib/cib*`;
 }
 
 /**
@@ -255,22 +302,39 @@ function stepsFor(
   const copies = [COROSYNC_KEY, CONF].map((path) => ({
     ...{ text: `copy ${path}`, program: 'gnt-cluster', args: ['copyfile', ...onNodes(others), path] },
   }));
-  const own = online.find(({ name }) => name === self)?.report?.corosyncConf ?? '';
-  const removed = isNew ? [] : memberNames(own).filter((name) => !memberNames(conf).includes(name));
-  const isChanged = !isNew && stale.length > others.length;
+  const own = online.find(({ name }) => name === self)?.report;
+  const { removed, isChanged } = compareMembers(isNew ? undefined : own, conf);
   return [
     // A running member that is dropped from the list looks like a failed one, and is fenced.
-    ...removed.map((name) => ({ text: `wait until Corosync is stopped on ${name}`, leaving: [name] })),
+    ...removed.map((name) => ({
+      text: `wait until Pacemaker and Corosync are stopped on ${name}`,
+      leaving: [name],
+    })),
     ...(isNew ? [{ text: 'make the key of the cluster', program: 'corosync-keygen', args: [] }] : []),
     ...runOn('end the clusters of one node', alone, `${stop}; rm -f /var/lib/pacemaker/cib/cib*`),
     ...(stale.length > others.length ? [{ text: `write ${CONF}`, file: CONF, content: conf }] : []),
     ...(others.length === 0 ? [] : copies),
     ...(isChanged ? [{ text: 'use the new list of nodes', program: 'corosync-cfgtool', args: ['-R'] }] : []),
-    ...removed.flatMap(forgetNode),
+    ...removed.flatMap((name) => [deleteDevice(name), forgetNode(name)]),
     ...runOn(
       'start the cluster',
       online.filter((node) => alone.includes(node) || node.report?.isRunning !== true),
       start,
     ),
   ];
+}
+
+/** Compares with Pacemaker's nodes, too. After an interruption only they show what is left to do. */
+function compareMembers(
+  own: HostReport | undefined,
+  conf: string,
+): { readonly removed: readonly string[]; readonly isChanged: boolean } {
+  if (own === undefined) return { removed: [], isChanged: false };
+  const wanted = memberNames(conf);
+  const known = own.isRunning ? own.members : [];
+  const removed = [...new Set([...memberNames(own.corosyncConf), ...known])].filter(
+    (name) => !wanted.some((one) => isSameNode(one, name)),
+  );
+  const isBehind = known.length > 0 && known.length < wanted.length;
+  return { removed, isChanged: own.corosyncConf !== conf || removed.length > 0 || isBehind };
 }

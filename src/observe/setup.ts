@@ -8,7 +8,7 @@ import { readClusterName, type Ssconf } from '../ganeti/ssconf.ts';
 import { CIB_FILE, configuredConnections } from '../pacemaker/cib.ts';
 import { COROSYNC_CONF, corosyncMembers } from '../pacemaker/membership.ts';
 import { OWN_CONNECTION } from '../pacemaker/role-configuration.ts';
-import { childOf, parseXml, type XmlElement } from '../pacemaker/tools.ts';
+import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/tools.ts';
 
 const REPORT = v.object({
   version: v.string(),
@@ -20,6 +20,7 @@ const REPORT = v.object({
   canBeMember: v.boolean(),
   canBeRemote: v.boolean(),
   remoteKeyHash: v.string(),
+  members: v.array(v.string()),
   connections: v.array(v.object({ name: v.string(), isOwn: v.boolean() })),
 });
 
@@ -38,6 +39,9 @@ export async function reportHost(env: Env, version: string): Promise<HostReport>
     canBeMember: env.files.stat('/usr/sbin/pacemakerd').kind === 'file',
     canBeRemote: env.files.stat('/usr/sbin/pacemaker-remoted').kind === 'file',
     remoteKeyHash: key.kind === 'text' ? createHash('sha256').update(key.text).digest('hex') : '',
+    members: childrenOf(childOf(configuration, 'nodes'), 'node').flatMap(({ attributes: { type, uname } }) =>
+      type === 'remote' || !uname ? [] : [uname],
+    ),
     connections: configuredConnections(configuration).map(({ id, settings }) => ({
       name: id,
       isOwn: settings.attributes.description === OWN_CONNECTION,

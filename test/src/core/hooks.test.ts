@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { findAdvice, findRefusal, type NodeChange, readNodeChange } from '../../../src/core/hooks.ts';
+import {
+  findAdvice,
+  findRefusal,
+  mayLeave,
+  type NodeChange,
+  readNodeChange,
+} from '../../../src/core/hooks.ts';
 import type { GanetiNode } from '../../../src/ganeti/queries.ts';
 
 interface Cluster {
@@ -49,3 +55,15 @@ it('there is an advice only if Ganeti and Pacemaker have different nodes', () =>
   assert.equal(findAdvice('node-add', 'h4.test', 'h4'), undefined);
   assert.equal(findAdvice('node-remove', 'h4.test', undefined), undefined);
 });
+
+const UP = { online: true, shutdown: false };
+
+for (const [what, other, inService, maintenanceMode, expected] of [
+  ['leaves a healthy cluster', UP, 3, false, true],
+  ['stays while another node is down', { ...UP, online: false }, 3, false, false],
+  ['stays while another node shuts down', { ...UP, shutdown: true }, 3, false, false],
+  ['stays while Pacemaker has another removed node', UP, 2, false, false],
+  ['stays in maintenance mode', UP, 3, true, false],
+] as const)
+  it(`a removed member ${what}`, () =>
+    assert.equal(mayLeave({ nodes: [UP, UP, other], maintenanceMode }, inService), expected));

@@ -22,7 +22,7 @@ import { parseXml, type XmlElement } from '../../../src/pacemaker/tools.ts';
 /** What Debian starts when the package corosync is installed. */
 const DEBIAN_DEFAULT = 'totem {\n}\nnodelist {\n  node {\n    name: node1\n    nodeid: 1\n  }\n}\n';
 
-const PACKAGES = { canBeMember: true, canBeRemote: false, remoteKeyHash: 'a', connections: [] };
+const PACKAGES = { canBeMember: true, canBeRemote: false, remoteKeyHash: 'a', members: [], connections: [] };
 
 function facts(
   reports: Readonly<Record<string, Partial<HostReport> | undefined>>,
@@ -99,12 +99,26 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
     const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {}, h3: {} }));
     const report = { corosyncConf, resources: 5 };
     const { commands } = planned(facts({ h1: report, h2: report }));
-    assert.equal(commands[0], '# wait until Corosync is stopped on h3');
+    assert.match(commands[0] ?? '', /wait until Pacemaker and Corosync are stopped on h3/);
     assert.deepEqual(commands.slice(-3), [
       'corosync-cfgtool -R',
-      'crm_node --force --remove h3',
       'cibadmin --delete --xml-text <primitive id="fence-h3"/>',
+      'crm_node --force --remove h3',
     ]);
+  });
+
+  it('finishes a change that was interrupted after the new file was written', () => {
+    const report = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
+    const rest = (...members: string[]) =>
+      planned(facts({ h1: { ...report, members }, h2: report })).commands.join();
+    assert.match(rest('h1', 'h2', 'h3'), /corosync-cfgtool -R,.*fence-h3.*--remove h3$/);
+    assert.equal(rest('h1'), 'corosync-cfgtool -R');
+    assert.equal(rest('h1', 'h2'), '');
+  });
+
+  it('does not get so many new members that it loses quorum', () => {
+    const report = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
+    assert.throws(() => planned(facts({ h1: report, h2: report, h3: {}, h4: {} })), /would lose quorum/);
   });
 
   it('is started again where it does not run', () => {
@@ -261,9 +275,10 @@ describe('a cluster with more nodes than members', () => {
   });
 
   it('forgets a remote node that is not in Ganeti, but only its own', () => {
-    assert.deepEqual(planned(facts(members)).commands.slice(-2), [
-      'crm_node --force --remove h4',
+    assert.deepEqual(planned(facts(members)).commands.slice(-3), [
       'cibadmin --delete --xml-text <primitive id="fence-h4"/>',
+      'crm_resource --delete -r h4 -t primitive',
+      'crm_node --force --remove h4',
     ]);
     const h1 = { ...member, connections: [{ name: 'h4', isOwn: false }] };
     assert.deepEqual(planned(facts({ ...members, h1 })), COMPLETE);
@@ -273,8 +288,14 @@ describe('a cluster with more nodes than members', () => {
 describe('the setup that a hook starts', () => {
   const up = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
 
+  const edited = (old: string, text: string): SetupFacts =>
+    facts({ h1: up, h2: { ...up, corosyncConf: up.corosyncConf.replace(old, text) }, h3: {} });
+
   for (const [what, given, kind] of [
     ['adds a node', facts({ h1: up, h2: up, h3: { isRunning: false } }), 'planned'],
+    ['keeps a longer token', edited('totem {', 'totem {\n  token: 9000'), 'refused'],
+    ['keeps another address of a link', edited('198.51.100.2', '203.0.113.2'), 'refused'],
+    ['changes only one member', facts({ h1: up, h3: {} }), 'refused'],
     ['forms no cluster', facts({ h1: {}, h2: {} }), 'refused'],
     [
       'starts no Pacemaker that was stopped',
