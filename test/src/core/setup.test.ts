@@ -1,20 +1,28 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type HostReport, planMembership, type SetupFacts } from '../../../src/core/setup.ts';
+import {
+  describeStep,
+  type HostReport,
+  planMembership,
+  planNodesOnly,
+  type SetupFacts,
+} from '../../../src/core/setup.ts';
 import { planRemoteUndo } from '../../../src/core/setup-remote.ts';
 import {
+  deviceFor,
   fencingConfiguration,
   findDifferences,
   findOtherAgents,
   keepProperties,
   ROLE_CONFIGURATION,
+  readOwnDevices,
 } from '../../../src/pacemaker/role-configuration.ts';
 import { parseXml, type XmlElement } from '../../../src/pacemaker/tools.ts';
 
 /** What Debian starts when the package corosync is installed. */
 const DEBIAN_DEFAULT = 'totem {\n}\nnodelist {\n  node {\n    name: node1\n    nodeid: 1\n  }\n}\n';
 
-const PACKAGES = { canBeMember: true, canBeRemote: false, remoteKeyHash: 'a', connections: [] };
+const PACKAGES = { canBeMember: true, canBeRemote: false, remoteKeyHash: 'a', members: [], connections: [] };
 
 function facts(
   reports: Readonly<Record<string, Partial<HostReport> | undefined>>,
@@ -43,7 +51,7 @@ function planned(given: SetupFacts): { readonly conf: string; readonly commands:
   if (plan.kind !== 'planned') return assert.fail(plan.text);
   const conf = plan.steps.map((step) => ('file' in step ? step.content : '')).join('');
   const commands = plan.steps.map((step) =>
-    'file' in step ? `write ${step.file}` : [step.program, ...step.args].join(' '),
+    'file' in step ? `write ${step.file}` : describeStep(step).replaceAll("'", ''),
   );
   return { conf, commands };
 }
@@ -91,11 +99,26 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
     const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {}, h3: {} }));
     const report = { corosyncConf, resources: 5 };
     const { commands } = planned(facts({ h1: report, h2: report }));
+    assert.match(commands[0] ?? '', /wait until Pacemaker and Corosync are stopped on h3/);
     assert.deepEqual(commands.slice(-3), [
       'corosync-cfgtool -R',
-      'crm_node --force --remove h3',
       'cibadmin --delete --xml-text <primitive id="fence-h3"/>',
+      'crm_node --force --remove h3',
     ]);
+  });
+
+  it('finishes a change that was interrupted after the new file was written', () => {
+    const report = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
+    const rest = (...members: string[]) =>
+      planned(facts({ h1: { ...report, members }, h2: report })).commands.join();
+    assert.match(rest('h1', 'h2', 'h3'), /corosync-cfgtool -R,.*fence-h3.*--remove h3$/);
+    assert.equal(rest('h1'), 'corosync-cfgtool -R');
+    assert.equal(rest('h1', 'h2'), '');
+  });
+
+  it('does not get so many new members that it loses quorum', () => {
+    const report = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
+    assert.throws(() => planned(facts({ h1: report, h2: report, h3: {}, h4: {} })), /would lose quorum/);
   });
 
   it('is started again where it does not run', () => {
@@ -252,11 +275,55 @@ describe('a cluster with more nodes than members', () => {
   });
 
   it('forgets a remote node that is not in Ganeti, but only its own', () => {
-    assert.deepEqual(planned(facts(members)).commands.slice(-2), [
-      'crm_node --force --remove h4',
+    assert.deepEqual(planned(facts(members)).commands.slice(-3), [
       'cibadmin --delete --xml-text <primitive id="fence-h4"/>',
+      'crm_resource --delete -r h4 -t primitive',
+      'crm_node --force --remove h4',
     ]);
     const h1 = { ...member, connections: [{ name: 'h4', isOwn: false }] };
     assert.deepEqual(planned(facts({ ...members, h1 })), COMPLETE);
   });
+});
+
+describe('the setup that a hook starts', () => {
+  const up = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
+
+  const edited = (old: string, text: string): SetupFacts =>
+    facts({ h1: up, h2: { ...up, corosyncConf: up.corosyncConf.replace(old, text) }, h3: {} });
+
+  for (const [what, given, kind] of [
+    ['adds a node', facts({ h1: up, h2: up, h3: { isRunning: false } }), 'planned'],
+    ['keeps a longer token', edited('totem {', 'totem {\n  token: 9000'), 'refused'],
+    ['keeps another address of a link', edited('198.51.100.2', '203.0.113.2'), 'refused'],
+    ['changes only one member', facts({ h1: up, h3: {} }), 'refused'],
+    ['forms no cluster', facts({ h1: {}, h2: {} }), 'refused'],
+    [
+      'starts no Pacemaker that was stopped',
+      facts({ h1: up, h2: { ...up, isRunning: false }, h3: {} }),
+      'refused',
+    ],
+    [
+      'changes nothing while a node is offline',
+      facts({ h1: up, h2: undefined, h3: {} }, ['h2.lab.test']),
+      'refused',
+    ],
+  ] as const)
+    it(what, () => assert.equal(planNodesOnly(given).kind, kind));
+
+  const configured = (...all: readonly Record<string, string>[]): string =>
+    fencingConfiguration(all.map((options, index) => ({ node: `h${index}`, agent: 'fence_x', options })));
+
+  for (const [what, xml, options] of [
+    [
+      'copies fence devices that are alike',
+      configured({ a: '1', pcmk_delay_base: '5s' }, { a: '1' }),
+      { a: '1' },
+    ],
+    ['copies no address of a BMC', configured({ ip: '1' }, { ip: '2' }), undefined],
+    ['copies no single device', configured({ ip: '1' }), undefined],
+    ['copies nothing while fencing is off', configured({}, {}).replace('"true"', '"false"'), undefined],
+  ] as const)
+    it(what, async () =>
+      assert.deepEqual(deviceFor(readOwnDevices(await parseXml(xml)), 'new')?.options, options),
+    );
 });
