@@ -39,7 +39,7 @@ describe('the monitor of a master without a living maintenance daemon', { concur
   inWorld('does not kill a ganeti-maintd that starts slowly', { maintained: false }, async (world) => {
     await markMaster(world);
     world.behave('ganeti-maintd', 'takes-6-s');
-    const run = await world.run('ganeti-master', 'monitor');
+    const run = await world.run('ganeti-master', 'monitor', { meta: { timeout: '30000' } });
     assert.equal(run.code, 0, run.stderr);
   });
 
