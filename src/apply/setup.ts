@@ -1,10 +1,9 @@
-import { COROSYNC_KEY } from '../core/setup.ts';
+import { leaveCommand } from '../core/setup.ts';
 import type { MembershipStep, SetupFacts } from '../core/setup-facts.ts';
-import { isRemoteNow, planRemoteUndo } from '../core/setup-remote.ts';
+import { isRemoteNow, planRemoteUndo, REMOTE_PORT } from '../core/setup-remote.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
-import { COROSYNC_CONF } from '../pacemaker/membership.ts';
 import type { FenceDevice } from '../pacemaker/role-configuration.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 
@@ -28,6 +27,7 @@ export async function formCluster(
 }
 
 async function runStep(env: Env, step: MembershipStep): Promise<Problem> {
+  if ('leaving' in step) return await waitUntilLeft(env, step.leaving);
   if ('file' in step) {
     const written = env.files.write(step.file, step.content, 0o644);
     return written.kind === 'failed' ? written.message : undefined;
@@ -55,6 +55,22 @@ async function waitUntil(env: Env, timeoutMs: number, isDone: () => Promise<bool
   return false;
 }
 
+/** Not with `crm_resource --wait`: in Pacemaker 3.0 a degraded monitor can keep it from ending. */
+async function waitUntilLeft(env: Env, names: readonly string[]): Promise<Problem> {
+  const haveLeft = await waitUntil(env, MEMBERS_TIMEOUT_MS, async () => {
+    const answer = await queryClusterState(env, POLL_MS * 5);
+    return (
+      answer.kind === 'ok' &&
+      !answer.state.nodes.some(
+        ({ name, online, pending, unclean }) => names.includes(name) && (online || pending || unclean),
+      )
+    );
+  });
+  return haveLeft
+    ? undefined
+    : `${names.join(', ')} has not left, and was not fenced. If it is off: stonith_admin --confirm ${names[0]}`;
+}
+
 /** Returns false if not all nodes became members in time. `remote`: Pacemaker's names of nodes that do not count. */
 export async function waitForMembers(
   env: Env,
@@ -68,8 +84,6 @@ export async function waitForMembers(
     return members.length >= nodes.length - offline.length - remote.length;
   });
 }
-
-export const REMOTE_PORT = 3121;
 
 /**
  * Returns a new remote node whose daemon cannot be reached. Pacemaker would want to fence it. After its start the daemon
@@ -103,14 +117,16 @@ export async function waitForConnections(env: Env, remote: readonly string[]): P
   return missing;
 }
 
-/** Returns false if the roles did not start in time: ganeti-node on all nodes, and ganeti-master on one. */
+/** Returns false if the roles did not start in time: ganeti-node on all nodes in service, and ganeti-master on one. */
 export async function waitForRoles(env: Env, { nodes, offline }: SetupFacts): Promise<boolean> {
+  const answer = await queryClusterState(env, POLL_MS * 5);
+  const resting = answer.kind === 'ok' ? answer.state.nodes.filter(({ standby }) => standby).length : 0;
   return await waitUntil(env, ROLES_TIMEOUT_MS, async () => {
     const instances = (await queryPlacement(env, POLL_MS * 5))?.instances ?? [];
     const count = (type: string): number =>
       instances.filter((one) => one.type === type && one.role === 'Started').flatMap((one) => one.nodes)
         .length;
-    return count('ganeti-node') >= nodes.length - offline.length && count('ganeti-master') === 1;
+    return count('ganeti-node') >= nodes.length - offline.length - resting && count('ganeti-master') === 1;
   });
 }
 
@@ -160,13 +176,9 @@ export async function dissolveCluster(env: Env, facts: SetupFacts): Promise<Prob
   // The remote nodes leave first. Otherwise they would be fenced when their members stop.
   const problem = await formCluster(env, planRemoteUndo(facts), () => {});
   if (problem !== undefined) return problem;
-  const stop = facts.hasSystemd
-    ? 'systemctl disable --now pacemaker corosync'
-    : 'service pacemaker stop; service corosync stop';
-  const files = `${COROSYNC_CONF} ${COROSYNC_KEY} /var/lib/pacemaker/cib/cib*`;
   return await runStep(env, {
     text: '',
     program: 'gnt-cluster',
-    args: ['command', `${stop}; rm -f ${files}`],
+    args: ['command', leaveCommand(facts.hasSystemd)],
   });
 }

@@ -1,4 +1,5 @@
 import type { GanetiNode } from '../ganeti/queries.ts';
+import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 
 /** With this text as its `--reason`, a command of Ganeti is never refused. */
 export const FORCE_REASON = 'ha-force';
@@ -45,13 +46,34 @@ function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFac
 }
 
 /**
- * Returns what an administrator has to do after a hook. No hook changes the members of the cluster: that changes the
- * quorum, and a new member needs a fence device. `name`: of the node in Pacemaker, if it is there.
+ * Returns what is left to do if Pacemaker's nodes differ from Ganeti's after a hook.
+ * `name`: of the node in Pacemaker, if it is there.
  */
 export function findAdvice(hook: string, node: string, name: string | undefined): string | undefined {
   if (hook === 'node-add' && name === undefined)
-    return `${node} was added, but Pacemaker does not watch it yet. Run your gnt-ha setup command again.`;
+    return `${node} was added, but Pacemaker does not watch it yet. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node add NODE`;
   if (hook === 'node-remove' && name !== undefined)
     return `${node} was removed, but Pacemaker still has it. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node remove ${name}`;
   return undefined;
+}
+
+/**
+ * Whether a removed member may stop its Pacemaker. All nodes must be up, and no other one about to leave. So the
+ * quorum stays. `inService`: how many nodes are online in Ganeti, with this one.
+ */
+export function mayLeave(
+  {
+    nodes,
+    maintenanceMode,
+  }: {
+    readonly maintenanceMode: boolean;
+    readonly nodes: readonly Pick<PacemakerNode, 'online' | 'shutdown'>[];
+  },
+  inService: number,
+): boolean {
+  return (
+    !maintenanceMode &&
+    nodes.length === inService &&
+    nodes.every(({ online, shutdown }) => online && !shutdown)
+  );
 }

@@ -16,6 +16,8 @@ export interface HostReport {
   readonly canBeRemote: boolean;
   /** Shows whether two nodes have the same key for Pacemaker Remote. Empty if there is none. */
   readonly remoteKeyHash: string;
+  /** The members in Pacemaker's configuration. */
+  readonly members: readonly string[];
   /** The remote nodes in Pacemaker's configuration. `isOwn`: `gnt-ha setup` added the node. */
   readonly connections: readonly { readonly name: string; readonly isOwn: boolean }[];
 }
@@ -59,4 +61,6 @@ export type Membership =
 /** Runs on the master. `gnt-cluster` reaches the other nodes. Each step may be repeated. */
 export type MembershipStep =
   | { readonly text: string; readonly program: string; readonly args: readonly string[] }
-  | { readonly text: string; readonly file: string; readonly content: string };
+  | { readonly text: string; readonly file: string; readonly content: string }
+  /** Waits until these nodes have left Pacemaker's cluster. */
+  | { readonly text: string; readonly leaving: readonly string[] };

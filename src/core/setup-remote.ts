@@ -4,6 +4,9 @@ import type { MembershipStep, SetupFacts, SetupNode } from './setup-facts.ts';
 /** Corosync needs longer to notice a failure with each member. Further nodes become Pacemaker Remote nodes. */
 export const DEFAULT_MEMBERS = 16;
 
+/** The TCP port of Pacemaker Remote. */
+export const REMOTE_PORT = 3121;
+
 /** Members and remote nodes prove themselves to each other with this key. */
 export const REMOTE_KEY = '/etc/pacemaker/authkey';
 
@@ -138,7 +141,7 @@ function disconnect(names: readonly string[]): readonly MembershipStep[] {
   const stopped = ['--meta', '-p', 'target-role', '-v', 'Stopped'];
   return [
     ...names.map((name) => ({ text: `disconnect ${name}`, program, args: ['-r', name, ...stopped] })),
-    { text: 'wait until the connections have ended', program, args: ['--wait'] },
+    { text: 'wait until the connections have ended', leaving: names },
   ];
 }
 
@@ -150,18 +153,20 @@ export function planRemoteRemovals(facts: SetupFacts): readonly MembershipStep[]
   const program = 'crm_resource';
   return removed.flatMap(({ name }) => [
     ...disconnect([name]),
+    deleteDevice(name),
     { text: `delete the connection to ${name}`, program, args: ['--delete', '-r', name, '-t', 'primitive'] },
-    ...forgetNode(name),
+    forgetNode(name),
   ]);
 }
 
 /** The fence device goes, too. It would fail for ever, or switch off a machine that has another use now. */
-export function forgetNode(name: string): readonly MembershipStep[] {
-  const device = ['--delete', '--xml-text', `<primitive id="fence-${name}"/>`];
-  return [
-    { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] },
-    { text: `delete the fence device of ${name}`, program: 'cibadmin', args: device },
-  ];
+export function deleteDevice(name: string): MembershipStep {
+  const args = ['--delete', '--xml-text', `<primitive id="fence-${name}"/>`];
+  return { text: `delete the fence device of ${name}`, program: 'cibadmin', args };
+}
+
+export function forgetNode(name: string): MembershipStep {
+  return { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] };
 }
 
 /** Undoes `planRemoteNodes`. Offline nodes are left out: Ganeti might make them candidates, and so set them online. */
