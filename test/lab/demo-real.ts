@@ -119,6 +119,8 @@ async function bringBack(lab: Lab, host: string): Promise<void> {
     () => done(host, ['test', '-e', '/run/ganeti-ha/node.started']),
     60_000,
   );
+  // Ganeti's init script must not start daemons while `gnt-node add` restarts them.
+  if (isVagrant) await done(host, ['systemctl', 'is-system-running', '--wait']);
   await lab.exec('h1', ['gnt-node', 'add', '--readd', '--no-ssh-key-check', `${host}.lab.test`], {
     timeoutMs: 120_000,
   });
@@ -128,6 +130,18 @@ async function bringBack(lab: Lab, host: string): Promise<void> {
     () => done(host, ['/usr/lib/ganeti/daemon-util', 'start', 'ganeti-confd']),
     30_000,
   );
+  await lab.waitFor('the same configuration on all hosts', () => spreadConfiguration(lab), 60_000);
+}
+
+/** On a slow machine Ganeti's own copies time out. With an old configuration no node takes the master role. */
+async function spreadConfiguration(lab: Lab): Promise<boolean> {
+  const sum = '! grep -q . /var/lib/ganeti/ssconf_offline_nodes && md5sum /var/lib/ganeti/config.data';
+  const sums = await Promise.all(
+    lab.hosts.map(async (host) => (await lab.exec(host, sum, { check: false })).stdout),
+  );
+  if (sums.every((one) => one !== '' && one === sums[0])) return true;
+  await lab.exec('h1', ['gnt-cluster', 'redist-conf']);
+  return false;
 }
 
 /** The table at the end of the demo. The README shows it, too. */

@@ -28,6 +28,8 @@ rm -f /etc/cron.d/ganeti
 
 # noded forks for each request. With locked memory an emulated machine needs seconds for that.
 sed -i 's/^NODED_ARGS=.*/NODED_ARGS="--no-mlock"/' /etc/default/ganeti
+# Ganeti's curl reads all public CA certificates for each call. Under emulation that exceeds its 5 s to connect.
+if [ "$(systemd-detect-virt)" = qemu ]; then rm -rf /etc/ssl/certs/*; fi
 
 echo 'options drbd minor_count=128 usermode_helper=/bin/true' >/etc/modprobe.d/lab.conf
 modprobe -r drbd # boot.sh loads it with these options
