@@ -1,4 +1,7 @@
 import { makePackage } from '../packaging/deb/package.ts';
+import { packageLayer } from './lab/layer/build.ts';
+import { hostNames } from './lab/network.ts';
+import { snapshotLayers } from './lab/snapshot.ts';
 import { type Counts, conclude, filesOf, noCounts, type RunOptions, runFiles } from './run-files.ts';
 
 /**
@@ -47,6 +50,7 @@ async function main(wanted: readonly string[]): Promise<number> {
     await work();
     times.push(`${name} ${((performance.now() - started) / 1000).toFixed(0)} s`);
   };
+  if (wanted.length === 0 && process.getuid?.() === 0) void prepareLab();
   await timed('build and package', makePackage);
   for (const stage of STAGES) {
     if (wanted.length > 0 ? !wanted.includes(stage.name) : stage.long === true) continue;
@@ -57,6 +61,15 @@ async function main(wanted: readonly string[]): Promise<number> {
     await timed(stage.name, async () => add(counts, await runStage(stage)));
   }
   return conclude(counts, times);
+}
+
+/** With a cold cache this mostly waits, so it runs beside the first stages. Later stages wait for its locks. */
+async function prepareLab(): Promise<void> {
+  try {
+    await snapshotLayers(await packageLayer(), hostNames(3));
+  } catch (error) {
+    console.error(`The lab is not prepared yet. Its own stage tries again: ${String(error)}`);
+  }
 }
 
 async function runStage(stage: Stage): Promise<Counts> {
