@@ -150,7 +150,7 @@ export function timelineTable(plain: Killing, master: Killing): readonly string[
     from === undefined || to === undefined ? '-' : (to - from).toFixed(1);
   const row = (...cells: readonly string[]): string =>
     [cells[0]?.padEnd(44), ...cells.slice(1).map((cell) => cell.padStart(14))].join('');
-  return [
+  const ours = [
     '',
     row('seconds', 'plain node', 'master'),
     row(
@@ -176,6 +176,11 @@ export function timelineTable(plain: Killing, master: Killing): readonly string[
     ),
     row('master up -> the old one marked offline', '', since(master.masterUp, master.offline)),
     '',
+  ];
+  // Upstream's times are from the lab in namespaces.
+  if (isVagrant) return ours;
+  return [
+    ...ours,
     row('from fencing confirmed, this run and upstream*', 'ganeti-ha', 'upstream'),
     row('a dead plain node is offline', since(plain.fenced, plain.offline), UPSTREAM.offline),
     row('a dead master is replaced', since(master.fenced, master.masterUp), UPSTREAM.masterUp),
