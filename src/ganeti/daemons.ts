@@ -298,7 +298,7 @@ export async function restartDaemon(
  * `ganeti.target`.
  */
 export function isManagedBySystemd(env: Env): boolean {
-  if (env.files.stat('/run/systemd/system').kind !== 'directory') return false;
+  if (!hasSystemd(env)) return false;
   const folders = ['/etc/systemd/system', '/usr/lib/systemd/system', '/lib/systemd/system'];
   return folders.some((folder) => env.files.stat(`${folder}/ganeti.target`).kind === 'file');
 }
@@ -326,4 +326,9 @@ function describeOutcome(outcome: Outcome, timeoutMs: number): string {
     case 'not-started':
       return `could not run: ${outcome.message}`;
   }
+}
+
+/** Whether this host has booted with systemd, as sd_booted(3) tests it. */
+export function hasSystemd({ files }: Pick<Env, 'files'>): boolean {
+  return files.stat('/run/systemd/system').kind === 'directory';
 }

@@ -239,13 +239,10 @@ export async function changeNode(
     case 'unstandby': {
       const read = await observeForCommand(env, [node]);
       const name = pacemakerNameOf(read.names, node) ?? '';
-      const set = step.kind === 'connect' || step.kind === 'disconnect' ? setConnection : setStandby;
-      const done = await set(
-        env,
-        name,
-        step.kind === 'standby' || step.kind === 'connect',
-        PACEMAKER_TIMEOUT_MS,
-      );
+      const done =
+        step.kind === 'connect' || step.kind === 'disconnect'
+          ? await setConnection(env, name, step.kind === 'connect', PACEMAKER_TIMEOUT_MS)
+          : await setStandby(env, name, step.kind === 'standby', PACEMAKER_TIMEOUT_MS);
       return done.kind === 'failed' ? done.message : undefined;
     }
     default:

@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import type { HostReport, SetupFacts, SetupNode } from '../core/setup.ts';
 import { REMOTE_KEY, WAS_CAPABLE_TAG } from '../core/setup-remote.ts';
 import type { Env } from '../env/env.ts';
+import { hasSystemd } from '../ganeti/daemons.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { readClusterName, type Ssconf } from '../ganeti/ssconf.ts';
 import { CIB_FILE, configuredConnections } from '../pacemaker/cib.ts';
@@ -97,10 +98,6 @@ export async function observeForSetup(
     hasSystemd: hasSystemd(env),
     maxMembers,
   };
-}
-
-export function hasSystemd({ files }: Env): boolean {
-  return files.stat('/run/systemd/system').kind === 'directory';
 }
 
 /** Returns name, master capability and tags of each node. ssconf does not have them. */
