@@ -12,6 +12,15 @@ export type Broken<Real> = (real: Real) => Real;
 export function replaceFunctions(variant: string, modules: readonly string[]): void {
   const exported = readFileSync(new URL(variant), 'utf8').matchAll(/^export const (\w+)/gm);
   const names = [...exported].flatMap(([, name]) => name ?? []);
+  replaceDeclarations(names, modules, `import * as broken$ from '${variant}';`);
+}
+
+/** Does the same for these names. `declaration` is code that declares `broken$`, an object with their replacements. */
+export function replaceDeclarations(
+  names: readonly string[],
+  modules: readonly string[],
+  declaration: string,
+): void {
   registerHooks({
     load: (url, context, next) => {
       const loaded = next(url, context);
@@ -25,7 +34,7 @@ export function replaceFunctions(variant: string, modules: readonly string[]): v
       const replaced = own.map((name) => `${name} = broken$.${name}(${name});`);
       return {
         ...loaded,
-        source: [writable, `import * as broken$ from '${variant}';`, ...replaced].join('\n'),
+        source: [writable, declaration, ...replaced].join('\n'),
       };
     },
   });

@@ -1,25 +1,43 @@
+// The pages about gnt-ha must agree with its code. Each example of output must be in the log of a scenario.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { CHECK_EXIT_CODES } from '../../src/cli/check.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
+import {
+  CHECK_SHAPE,
+  DECISION_SHAPE,
+  INCIDENT_SHAPE,
+  INSTANCE_SHAPE,
+  REPAIR_EVENT_SHAPE,
+  REPAIR_SHAPE,
+  REPAIR_STATUS_SHAPE,
+  STATUS_SHAPE,
+  WHY_SHAPE,
+} from '../../src/cli/shapes.ts';
 import { EXIT_CODES } from '../../src/cli/status.ts';
+import { READINESS_QUESTIONS } from '../../src/core/readiness.ts';
+import { HEALTH_STATES } from '../../src/repair/texts.ts';
 import { membersOf } from '../src/union.ts';
+import { PROJECT, readText } from './project.ts';
 
-const DOCS = join(import.meta.dirname, '../../docs');
-const PAGE = readFileSync(join(DOCS, 'gnt-ha.md'), 'utf8');
-const WHY = readFileSync(join(DOCS, 'why.md'), 'utf8');
+const GNT_HA = readText('docs/gnt-ha.md');
+const WHY = readText('docs/why.md');
 
 describe('docs/gnt-ha.md', () => {
   it('names every command', () => {
     for (const verb of SUBCOMMANDS) {
       const name = verb.describe().name();
-      assert.match(PAGE, new RegExp(`^\\| .*\`gnt-ha ${name}[ \`]`, 'm'), name);
+      assert.match(GNT_HA, new RegExp(`^\\| .*\`gnt-ha ${name}[ \`]`, 'm'), name);
     }
   });
 
   it('lists the real exit codes', () => {
-    const rows = [...PAGE.matchAll(/^\| (\d) \| (\w+)/gm)].map(([, code, health]) => [health, Number(code)]);
+    const rows = [...GNT_HA.matchAll(/^\| (\d) \| (\w+)/gm)].map(([, code, health]) => [
+      health,
+      Number(code),
+    ]);
     assert.deepEqual(Object.fromEntries(rows), EXIT_CODES);
   });
 });
@@ -31,5 +49,162 @@ describe('docs/why.md', () => {
     const table = WHY.split('| source | what it says |')[1]?.split('\n\n')[0] ?? '';
     const documented = [...table.matchAll(/^\| `([a-z-]+)` \| \S/gm)].map(([, source]) => source);
     assert.deepEqual(documented, sources);
+  });
+});
+
+const CHECK = readText('docs/check.md');
+
+describe('docs/check.md', () => {
+  it('explains every question, in the order of the code', () => {
+    const documented = [...CHECK.matchAll(/^\| `([a-z-]+)` \| \S.*\? \| \S.*\. \|$/gm)].map(([, id]) => id);
+    assert.deepEqual(documented, Object.keys(READINESS_QUESTIONS));
+  });
+
+  it('lists the real exit codes', () => {
+    const rows = [...CHECK.matchAll(/^\| (\d) \| ([A-Z]+) \|/gm)];
+    const documented = rows.map(([, code, answer = '']) => [answer.toLowerCase(), Number(code)]);
+    assert.deepEqual(Object.fromEntries(documented), CHECK_EXIT_CODES);
+  });
+});
+
+const PAGE = readText('docs/json.md');
+
+/** Returns the rows of the table that follows this line. Key: first column. */
+function rows(line: string): ReadonlyMap<string, string> {
+  const table = PAGE.split(`\n${line}\n\n`)[1]?.split('\n\n')[0] ?? '';
+  const cells = table.matchAll(/^\| `(\w+)` \| (.*) \|$/gm);
+  return new Map([...cells].map(([, name = '', text = '']) => [name, text]));
+}
+
+const DECISION = 'A decision, and `pending` of a node in `status`:';
+const INCIDENTS = 'A list of the [faults that nodes reported](incidents.md):';
+const INSTANCES = 'Each of `instances`:';
+const ROUND = '`repair` prints the fields of `repair status` as they are at its end, and before them:';
+
+/** Returns all names in backquotes, in their order. */
+function names(text = ''): readonly string[] {
+  return [...text.matchAll(/`(\w+)`/g)].map(([, name = '']) => name);
+}
+
+describe('docs/json.md', () => {
+  for (const [line, shape] of [
+    ['`status`:', STATUS_SHAPE],
+    ['`check`:', CHECK_SHAPE],
+    ['`why`:', WHY_SHAPE],
+    [DECISION, DECISION_SHAPE],
+    ['`repair status`:', REPAIR_STATUS_SHAPE],
+    [INSTANCES, INSTANCE_SHAPE],
+    [INCIDENTS, INCIDENT_SHAPE],
+  ] as const) {
+    it(`documents every field of ${line} in the order of the code`, () => {
+      assert.deepEqual([...rows(line).keys()], Object.keys(shape.entries));
+    });
+  }
+
+  it('documents every field of a repair round in the order of the code', () => {
+    const documented = [...rows(ROUND).keys(), ...rows('`repair status`:').keys()];
+    assert.deepEqual(documented, Object.keys(REPAIR_SHAPE.entries));
+  });
+
+  it('documents every field of a node', () => {
+    assert.deepEqual(
+      names(rows('`status`:').get('nodes')),
+      Object.keys(STATUS_SHAPE.entries.nodes.item.entries),
+    );
+  });
+
+  it('documents every field of a result of check', () => {
+    const documented = names(rows('`check`:').get('results'));
+    assert.deepEqual(documented, Object.keys(CHECK_SHAPE.entries.results.item.entries));
+  });
+
+  it('documents every field of a decision, and every value of about and kind', () => {
+    assert.deepEqual(names(rows('`why`:').get('decision')), Object.keys(DECISION_SHAPE.entries));
+    for (const name of ['about', 'kind'] as const) {
+      const described = rows(DECISION).get(name) ?? '';
+      for (const option of DECISION_SHAPE.entries[name].options)
+        assert.ok(described.includes(`\`${option}\``), option);
+    }
+  });
+
+  it('documents every field of problem, policy and next', () => {
+    const documented = rows(INSTANCES);
+    for (const name of ['problem', 'policy', 'next'] as const) {
+      const text = documented.get(name) ?? '';
+      for (const field of Object.keys(INSTANCE_SHAPE.entries[name].entries))
+        assert.ok(text.includes(`\`${field}\``), `${field} of ${name}`);
+    }
+  });
+
+  it('documents every event of --watch, and every field of a job event', () => {
+    const text = PAGE.split('With `--watch`')[1] ?? '';
+    for (const { entries } of REPAIR_EVENT_SHAPE.options) {
+      assert.ok(text.includes(`\`${entries.event.literal}\``), entries.event.literal);
+      if (entries.event.literal !== 'job') continue;
+      for (const field of Object.keys(entries)) assert.ok(text.includes(`\`${field}\``), field);
+    }
+  });
+
+  it('names every state of an instance', () => {
+    const text = rows('`repair status`:').get('counts') ?? '';
+    for (const state of HEALTH_STATES) assert.ok(text.includes(`\`${state}\``), state);
+  });
+});
+
+const SCENARIO = 'test/scenarios/gnt-ha-shows-the-cluster-before-and-after-a-node-fails';
+const SHOWN = /^ *# (gnt-ha (?:status|why|history|repair status).*)\n([\s\S]*)/;
+
+interface Run {
+  readonly command: string;
+  readonly output: string;
+}
+
+/** Replaces timestamps. A page must not become outdated because something takes a little longer. */
+function withoutTimes(text: string): string {
+  return text.replaceAll(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME');
+}
+
+/** Returns what each `gnt-ha` command of the scenario printed. */
+function runs(): readonly Run[] {
+  const log = readFileSync(join(PROJECT, SCENARIO, 'log'), 'utf8');
+  return log.split(/^ +[\d.]+ {2}- +> /m).flatMap((part) => {
+    const [command = '', ...lines] = part.split('\n');
+    const printed = lines.flatMap((line) => / gnt-ha: (.*)$/.exec(line)?.[1] ?? []);
+    if (!/^exit \d+$/.test(printed.at(-1) ?? '')) return [];
+    return [
+      {
+        command: command.replace('gnt-ha master', 'gnt-ha'),
+        output: withoutTimes(printed.slice(0, -1).join('\n')),
+      },
+    ];
+  });
+}
+
+/** Returns the code blocks that begin with a `gnt-ha` command. */
+function shown(text: string): readonly Run[] {
+  return [...text.matchAll(/^```\n([\s\S]*?)^```$/gm)].flatMap(([, block = '']) => {
+    const [, command = '', output = ''] = SHOWN.exec(block) ?? [];
+    return command === '' ? [] : [{ command, output: withoutTimes(output.trimEnd()) }];
+  });
+}
+
+describe('the documentation shows real output of gnt-ha', () => {
+  const printed = runs();
+  for (const file of ['README.md', ...globSync('docs/*.md', { cwd: PROJECT })]) {
+    for (const { command, output } of shown(readText(file))) {
+      it(`for ${command} in ${file}`, () => {
+        const same = printed.filter((run) => run.command === command);
+        assert.ok(same.length > 0, `${SCENARIO} has no such command`);
+        // Three dots at the end mean that the page leaves out the rest.
+        const whole = same.some((run) => run.output === output);
+        const begin = /^([\s\S]*\n)\.\.\.$/.exec(output)?.[1];
+        const part = begin !== undefined && same.some((run) => run.output.startsWith(begin));
+        if (!whole && !part) assert.equal(output, same[0]?.output);
+      });
+    }
+  }
+
+  it('in at least one example in README.md and in docs/gnt-ha.md', () => {
+    for (const file of ['README.md', 'docs/gnt-ha.md']) assert.ok(shown(readText(file)).length > 0, file);
   });
 });

@@ -1,10 +1,10 @@
 // Administrators read these pages during incidents, and many of them in a foreign language.
 import assert from 'node:assert/strict';
-import { globSync, readFileSync } from 'node:fs';
+import { globSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { PROJECT, readText } from './project.ts';
 
-const PROJECT = join(import.meta.dirname, '../..');
 const DOCUMENTS = ['README.md', 'CONTRIBUTING.md', ...globSync('docs/**/*.md', { cwd: PROJECT })];
 const MAX_WORDS = 20;
 
@@ -68,7 +68,7 @@ function better(text: string): readonly string[] {
 
 for (const document of DOCUMENTS) {
   describe(document, () => {
-    const sentences = sentencesOf(readFileSync(join(PROJECT, document), 'utf8'));
+    const sentences = sentencesOf(readText(document));
 
     it(`has no sentence of more than ${MAX_WORDS} words`, () => {
       assert.deepEqual(
@@ -100,7 +100,7 @@ function namesOf(source: string): readonly string[] {
 describe('the code', () => {
   for (const file of globSync(['src/*/*.ts', 'agents/*.ts'], { cwd: PROJECT }))
     it(`${file} uses the field's words, and short sentences in comments`, () => {
-      const source = readFileSync(join(PROJECT, file), 'utf8');
+      const source = readText(file);
       const comments = commentsOf(source);
       const texts = [file, ...comments, ...namesOf(source)];
       assert.deepEqual(

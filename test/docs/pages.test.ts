@@ -1,70 +1,107 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, globSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { offlineSlots } from '../../src/core/limits.ts';
-import { determineNodeState, type NodeFacts } from '../../src/core/node-state.ts';
-import { goneNode, HEALTHY_CLUSTER } from '../src/core/gone.ts';
+import { timelineTable } from '../lab/demo-real.ts';
+import { commandsOf, documentedSnippet } from '../lab/snippet.ts';
+import { PROJECT, readText } from './project.ts';
 
-const PROJECT = join(import.meta.dirname, '../..');
-const WORKS = readFileSync(join(PROJECT, 'docs/how-it-works.md'), 'utf8');
+const DOCUMENTS = ['README.md', ...globSync('docs/**/*.md', { cwd: PROJECT })];
+/** Administrators read these pages during incidents, so they must be short. */
+const PAGE_LINES = 120;
+const README_LINES = 150;
 
-const GONE = goneNode('node1');
-const FACTS: NodeFacts = {
-  node: 'node1',
-  mapping: { kind: 'mapped', pacemaker: 'node1', how: 'exact' },
-  seen: GONE,
-  corosyncMember: false,
-  fencing: { kind: 'none' },
-  openFencing: undefined,
-  notifiedFenced: false,
-  simulatedUnproven: false,
-};
-const PROOF = { kind: 'proof', events: [], text: 'node1 was fenced' } as const;
+/** Returns the anchor that GitHub gives to a heading. */
+function anchorOf(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replaceAll(/[^\w\- ]/g, '')
+    .replaceAll(' ', '-');
+}
 
-describe('docs/how-it-works.md', () => {
-  /** One case for each row of the table, in the same order. */
-  const rows: readonly NodeFacts[] = [
-    { ...FACTS, mapping: { kind: 'none', text: '' } },
-    { ...FACTS, corosyncMember: true, fencing: PROOF },
-    { ...FACTS, corosyncMember: undefined, fencing: PROOF },
-    { ...FACTS, fencing: PROOF },
-    { ...FACTS, seen: { ...GONE, expectedUp: true, maintenance: true } },
-    { ...FACTS, seen: { ...GONE, expectedUp: true } },
-    FACTS,
-    { ...FACTS, fencing: { kind: 'not-observed', events: [], text: '' } },
-  ];
+function anchorsOf(file: string): readonly string[] {
+  return [...readFileSync(file, 'utf8').matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => anchorOf(heading));
+}
 
-  it('has a table of states that agrees with the code', () => {
-    const table = WORKS.split('## State of a node')[1]?.split('\n## ')[0] ?? '';
-    const documented = [...table.matchAll(/^\| `(\w+)` \|/gm)].map(([, state]) => state);
+for (const document of DOCUMENTS) {
+  describe(document, () => {
+    const text = readText(document);
+
+    it('links only to files and headings that exist', () => {
+      const targets = [...text.matchAll(/\]\(([^)\s]+)\)/g)].map(([, target = '']) => target);
+      const broken = targets.filter((target) => {
+        if (/^https?:/.test(target)) return false;
+        const [path = '', anchor] = target.split('#');
+        const file = path === '' ? join(PROJECT, document) : join(PROJECT, dirname(document), path);
+        return !existsSync(file) || (anchor !== undefined && !anchorsOf(file).includes(anchor));
+      });
+      assert.deepEqual(broken, []);
+    });
+
+    it('has one title, and no spaces at the end of a line', () => {
+      const prose = text.replaceAll(/^```[\s\S]*?^```$/gm, '');
+      assert.equal([...prose.matchAll(/^# /gm)].length, 1);
+      assert.ok(text.startsWith('# '));
+      assert.doesNotMatch(text, /[ \t]$/m);
+    });
+
+    const limit = document === 'README.md' ? README_LINES : PAGE_LINES;
+    it(`has ${limit} lines at most`, () => {
+      assert.ok(text.split('\n').length <= limit);
+    });
+  });
+}
+
+const README = readText('README.md');
+
+describe('the README', () => {
+  it('names only npm scripts that exist, and the right package file', () => {
+    const { scripts, version } = JSON.parse(readText('package.json'));
+    const named = [...README.matchAll(/npm (?:run )?([a-z]+)/g)].map(([, script = '']) => script);
     assert.deepEqual(
-      documented,
-      rows.map((facts) => determineNodeState(facts, HEALTHY_CLUSTER).state),
+      named.filter((script) => !Object.hasOwn(scripts, script)),
+      [],
     );
+    assert.ok(README.includes(`./build/ganeti-ha_${version}_amd64.deb`));
   });
 
-  it('names the same default offline limits as the code', () => {
-    const sentence = /\(2 and 3 nodes: (\d); 5 nodes: (\d); 7 nodes: (\d)\)/.exec(WORKS)?.slice(1);
-    assert.deepEqual(sentence?.map(Number), [
-      offlineSlots(undefined, 3),
-      offlineSlots(undefined, 5),
-      offlineSlots(undefined, 7),
-    ]);
-    assert.equal(offlineSlots(undefined, 2), offlineSlots(undefined, 3));
+  it('shows the same table lines as the demo prints', () => {
+    const killing = {
+      killed: 0,
+      detected: 1,
+      fenced: 2,
+      masterUp: 3,
+      masterHost: 'h2',
+      marked: 4,
+      markedHost: 'h2',
+      offline: 5,
+      running: 6,
+    };
+    const titles = (lines: readonly string[]): readonly string[] =>
+      lines.flatMap((line) => /^\w.*?(?= {2,})/.exec(line)?.[0] ?? []);
+    const printed = titles(timelineTable(killing, killing));
+    const shown = titles((/^seconds [\s\S]*?^```$/m.exec(README)?.[0] ?? '').split('\n'));
+    assert.deepEqual(shown, printed.slice(0, shown.length));
+    assert.ok(shown.length > 5);
+  });
+
+  it('has measured figures between its markers, and a LICENSE file beside it', () => {
+    const [, figures = ''] = /<!-- figures:begin -->\n([\s\S]*)<!-- figures:end -->/.exec(README) ?? [];
+    for (const command of ['npm run bench -- failover', 'npm run bench'])
+      assert.ok(figures.includes(`\`${command}\``), `${command} is named beside what it measures`);
+    assert.match(figures, /^\| .* \|$/m);
+    assert.doesNotMatch(figures, /\|[ \t]*\|/, 'no cell is empty');
+    assert.ok(existsSync(join(PROJECT, 'LICENSE')));
   });
 });
 
-describe('docs/failures.md', () => {
-  const text = readFileSync(join(PROJECT, 'docs/failures.md'), 'utf8');
-
-  it('has the lines Seen, Done and You for each failure', () => {
-    const sections = text.split(/^## /m).slice(1);
-    const scenarios = sections.filter((section) => !section.startsWith('What is not covered'));
-    assert.ok(scenarios.length >= 14);
-    for (const section of scenarios) {
-      const labels = [...section.matchAll(/^(Seen|Done|You): \S/gm)].map(([, label]) => label);
-      assert.deepEqual(labels, ['Seen', 'Done', 'You'], section.split('\n')[0]);
-    }
-  });
+describe('the documentation', () => {
+  for (const name of ['pcs', 'crmsh', 'pcs-promotable', 'crmsh-promotable'] as const) {
+    it(`has the ${name} snippet that the lab runs and the man pages show`, () => {
+      const snippet = documentedSnippet(name);
+      assert.notEqual(snippet, undefined);
+      const stored = readText(`test/lab/snippets/${name}.txt`);
+      assert.deepEqual(commandsOf(snippet ?? ''), commandsOf(stored));
+    });
+  }
 });

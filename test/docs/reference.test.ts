@@ -4,15 +4,20 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { BLOCK_TABLE } from '../../src/apply/firewall.ts';
+import { offlineSlots } from '../../src/core/limits.ts';
+import { determineNodeState, type NodeFacts } from '../../src/core/node-state.ts';
 import { settingsFromTags } from '../../src/core/settings.ts';
 import * as paths from '../../src/env/paths.ts';
 import { OOB_TABLE } from '../../src/fencing/oob-program.ts';
 import { ExitCode } from '../../src/ocf/result.ts';
 import { CONDITIONS } from '../../src/ocf/simulation.ts';
+import { CLUSTER_JSON, parseCluster } from '../../src/simulate/scenario-cluster.ts';
+import { VERBS } from '../../src/simulate/scenario-verbs.ts';
+import { goneNode, HEALTHY_CLUSTER } from '../src/core/gone.ts';
+import { PROJECT, readText } from './project.ts';
 
-const DOCS = join(import.meta.dirname, '../../docs');
-const REFERENCE = readFileSync(join(DOCS, 'reference.md'), 'utf8');
-const PRACTICE = readFileSync(join(DOCS, 'practice.md'), 'utf8');
+const REFERENCE = readText('docs/reference.md');
+const PRACTICE = readText('docs/practice.md');
 
 /** Returns the names in the first column of the table below a heading, without backquotes. */
 function firstColumn(page: string, heading: string): readonly string[] {
@@ -67,4 +72,127 @@ describe('docs/practice.md', () => {
   it('lists every condition that can be simulated', () => {
     assert.deepEqual([...firstColumn(PRACTICE, 'Simulate a fault')].sort(), [...CONDITIONS].sort());
   });
+});
+
+const WORKS = readText('docs/how-it-works.md');
+
+const GONE = goneNode('node1');
+const FACTS: NodeFacts = {
+  node: 'node1',
+  mapping: { kind: 'mapped', pacemaker: 'node1', how: 'exact' },
+  seen: GONE,
+  corosyncMember: false,
+  fencing: { kind: 'none' },
+  openFencing: undefined,
+  notifiedFenced: false,
+  simulatedUnproven: false,
+};
+const PROOF = { kind: 'proof', events: [], text: 'node1 was fenced' } as const;
+
+describe('docs/how-it-works.md', () => {
+  /** One case for each row of the table, in the same order. */
+  const rows: readonly NodeFacts[] = [
+    { ...FACTS, mapping: { kind: 'none', text: '' } },
+    { ...FACTS, corosyncMember: true, fencing: PROOF },
+    { ...FACTS, corosyncMember: undefined, fencing: PROOF },
+    { ...FACTS, fencing: PROOF },
+    { ...FACTS, seen: { ...GONE, expectedUp: true, maintenance: true } },
+    { ...FACTS, seen: { ...GONE, expectedUp: true } },
+    FACTS,
+    { ...FACTS, fencing: { kind: 'not-observed', events: [], text: '' } },
+  ];
+
+  it('has a table of states that agrees with the code', () => {
+    const table = WORKS.split('## State of a node')[1]?.split('\n## ')[0] ?? '';
+    const documented = [...table.matchAll(/^\| `(\w+)` \|/gm)].map(([, state]) => state);
+    assert.deepEqual(
+      documented,
+      rows.map((facts) => determineNodeState(facts, HEALTHY_CLUSTER).state),
+    );
+  });
+
+  it('names the same default offline limits as the code', () => {
+    const sentence = /\(2 and 3 nodes: (\d); 5 nodes: (\d); 7 nodes: (\d)\)/.exec(WORKS)?.slice(1);
+    assert.deepEqual(sentence?.map(Number), [
+      offlineSlots(undefined, 3),
+      offlineSlots(undefined, 5),
+      offlineSlots(undefined, 7),
+    ]);
+    assert.equal(offlineSlots(undefined, 2), offlineSlots(undefined, 3));
+  });
+});
+
+describe('docs/failures.md', () => {
+  const text = readText('docs/failures.md');
+
+  it('has the lines Seen, Done and You for each failure', () => {
+    const sections = text.split(/^## /m).slice(1);
+    const scenarios = sections.filter((section) => !section.startsWith('What is not covered'));
+    assert.ok(scenarios.length >= 14);
+    for (const section of scenarios) {
+      const labels = [...section.matchAll(/^(Seen|Done|You): \S/gm)].map(([, label]) => label);
+      assert.deepEqual(labels, ['Seen', 'Done', 'You'], section.split('\n')[0]);
+    }
+  });
+});
+
+const PAGE = readText('docs/simulator.md');
+const CLUSTER = readText('docs/simulator-cluster.md');
+const COMMANDS = readText('docs/simulator-commands.md');
+const SHOWN = join(PROJECT, 'test/scenarios/a-failed-monitor-of-the-node-agent-restarts-only-that-resource');
+
+/** Formats a text like a code block of the page. */
+function indented(text: string): string {
+  return text
+    .trim()
+    .split('\n')
+    .map((line) => (line === '' ? '' : `    ${line}`))
+    .join('\n');
+}
+
+describe('docs/simulator-commands.md', () => {
+  it('lists every command with its arguments and its effect, in the order of the code', () => {
+    const rows = COMMANDS.split('\n').filter((line) => line.startsWith('| `'));
+    const verbs = Object.entries(VERBS).map(([name, { usage, does }]) => {
+      const cells = [`\`${name} ${usage}\``, does].map((cell) => cell.replaceAll('|', '\\|'));
+      return `| ${cells.join(' | ')} |`;
+    });
+    assert.match(rows[0] ?? '', /^\| `end` \|/);
+    assert.deepEqual(rows.slice(1), verbs);
+  });
+});
+
+describe('docs/simulator-cluster.md', () => {
+  const rows = [...CLUSTER.matchAll(/^\| `(\w+)` \| (.*?) ?\| /gm)].map(([, field = '', fallback = '']) => ({
+    field,
+    fallback,
+  }));
+
+  it('has every field of cluster.json', () => {
+    assert.deepEqual(
+      rows.map(({ field }) => field),
+      Object.keys(CLUSTER_JSON.entries),
+    );
+  });
+
+  it('has the same defaults as the code', () => {
+    const cluster: Readonly<Record<string, unknown>> = { ...parseCluster('{"hosts":2}', 'cluster.json') };
+    const literal = rows.flatMap(({ field, fallback }) => {
+      const [, json] = /^`(.*?)`/.exec(fallback) ?? [];
+      return json === undefined ? [] : [[field, JSON.parse(json)]];
+    });
+    assert.ok(literal.length > 10);
+    assert.deepEqual(
+      literal,
+      literal.map(([field]) => [field, cluster[field]]),
+    );
+  });
+});
+
+describe('docs/simulator.md', () => {
+  for (const file of ['cluster.json', 'commands', 'story.md', 'log']) {
+    it(`shows the file ${file} of a real scenario`, () => {
+      assert.ok(PAGE.includes(indented(readFileSync(join(SHOWN, file), 'utf8'))));
+    });
+  }
 });

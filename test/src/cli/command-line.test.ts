@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { after, describe, it, test } from 'node:test';
+import { CommanderError } from 'commander';
+import { harepCommand } from '../../../src/cli/harep.ts';
 import { runCommandLine } from '../../../src/cli/main.ts';
+import { parseDuration, parseTimestamp } from '../../../src/cli/shared.ts';
 import { makeMachine } from '../ganeti/machine.ts';
 
 const machine = makeMachine();
@@ -49,4 +52,61 @@ test('error messages contain no control characters from the command line', async
   const answer = await runCommandLine(machine.env, ['status', '--output', '\x1b[31mjason\x07']);
   assert.match(answer.stderr, /'\?\[31mjason\?' is invalid/);
   assert.doesNotMatch(answer.stderr + answer.stdout, /[\x1b\x07]/);
+});
+
+test('a duration consists of days, hours and minutes, in this order', () => {
+  assert.deepEqual(
+    ['90m', '2h', '1h30m', '1d'].map(parseDuration),
+    [5_400_000, 7_200_000, 5_400_000, 86_400_000],
+  );
+});
+
+for (const text of ['', '0h', '2', '2 h', '30m1h', '-1h', '1.5h', '2h!', '99999m']) {
+  test(`"${text}" is not a valid duration`, () => assert.equal(parseDuration(text), undefined));
+}
+
+test('a timestamp has a time zone', () => {
+  const noon = Date.UTC(2030, 0, 31, 12);
+  for (const text of ['2030-01-31T12:00Z', '2030-01-31 13:00:00+01:00', '2030-01-31T07:00-0500'])
+    assert.equal(parseTimestamp(text), noon, text);
+});
+
+for (const text of ['2030-01-31T12:00', '12:00', 'tomorrow', '2030-13-31T12:00Z', '2030-01-31']) {
+  test(`"${text}" is not a valid timestamp`, () => assert.equal(parseTimestamp(text), undefined));
+}
+
+/** Command lines as in a cron line for harep, and the options in them. */
+const ACCEPTED: readonly (readonly [words: string, options: object])[] = [
+  ['', {}],
+  ['-L', { luxi: true }],
+  ['--luxi --dry-run', { luxi: true, dryRun: true }],
+  ['-L/run/x', { luxi: '/run/x' }],
+  ['--luxi=/run/x', { luxi: '/run/x' }],
+  ['--job-delay=2.5', { jobDelay: 2.5 }],
+  ['--job-delay 3', { jobDelay: 3 }],
+  ['--job-delay=0', { jobDelay: 0 }],
+  ['--job-delay=-1', { jobDelay: 0 }],
+  ['--reason=a=b', { reason: 'a=b' }],
+];
+
+function parse(words: string): object {
+  const command = harepCommand
+    .describe()
+    .exitOverride()
+    .configureOutput({ writeErr: () => {} });
+  command.action(() => {});
+  command.parse(words === '' ? [] : words.split(' '), { from: 'user' });
+  return command.opts();
+}
+
+describe('the command line of harep', () => {
+  for (const [words, options] of ACCEPTED)
+    it(`accepts "${words}"`, () => {
+      assert.deepEqual(parse(words), { jobDelay: 10, ...options });
+    });
+
+  for (const words of ['foo', '--bogus', '--job-delay=x', '--job-delay', '--job-delay=', '--reason'])
+    it(`rejects "${words}"`, () => {
+      assert.throws(() => parse(words), CommanderError);
+    });
 });

@@ -20,7 +20,12 @@ async function failing(world: World, ...nodes: readonly string[]): Promise<Predi
   return v.parse(PREDICTION, JSON.parse(run.stdout));
 }
 
-function told({ steps }: Prediction, pattern: RegExp): readonly string[] {
+/** Returns the assumptions of a prediction, one on each line. */
+async function assumptions(world: World, node = 'h3'): Promise<string> {
+  return (await failing(world, node)).assumed.join('\n');
+}
+
+function matching({ steps }: Prediction, pattern: RegExp): readonly string[] {
   return steps.flatMap(({ what }) => (pattern.test(what) ? [what] : []));
 }
 
@@ -31,7 +36,7 @@ function nodeOf(luxid: LuxidServer, name: string) {
 }
 
 /** Writes a pause or a lifted offline limit that ends in `forMs` milliseconds. Returns the time of its end. */
-function order(world: World, name: string, forMs: number, who = 'root@h2', why = ''): string {
+function override(world: World, name: string, forMs: number, who = 'root@h2', why = ''): string {
   const ends = new Date(Date.now() + forMs).toISOString();
   const value = `${ends} ${new Date().toISOString()} ${who} ${why}`.trim();
   const pair = `<nvpair id="ganeti-ha-${name}" name="ganeti-ha-${name}" value="${value}"/>`;
@@ -67,15 +72,11 @@ async function oneMarkedOneBlocked(world: World): Promise<LuxidServer> {
   return luxid;
 }
 
-/**
- * Writes a CIB with these parameters of ganeti-node and these cluster properties. `further` is the XML of more
- * resources.
- */
+/** Writes a CIB with these parameters of ganeti-node and these cluster properties. */
 function configured(
   world: World,
   parameters: Readonly<Record<string, string>>,
   properties: Readonly<Record<string, string>>,
-  further = '',
 ): void {
   const pairs = (values: Readonly<Record<string, string>>): string =>
     Object.entries(values)
@@ -89,7 +90,7 @@ function configured(
       <resources><clone id="c"><meta_attributes id="m">${pairs({ notify: 'true' })}</meta_attributes>
         <primitive id="n" class="ocf" provider="ganeti" type="ganeti-node">
           <instance_attributes id="i">${pairs(parameters)}</instance_attributes>
-        </primitive></clone>${further}</resources>
+        </primitive></clone></resources>
     </configuration></cib>`,
   );
 }
@@ -120,7 +121,7 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
       nodeOf(luxid, 'h5').candidate = false;
       const predicted = await failing(world, 'h2');
       assert.deepEqual(predicted.end.drained, ['h4.lab.test']);
-      assert.deepEqual(told(predicted, /becomes a master candidate/), [
+      assert.deepEqual(matching(predicted, /becomes a master candidate/), [
         'h5.lab.test becomes a master candidate',
       ]);
       assert.doesNotMatch(predicted.assumed.join('\n'), /drained/);
@@ -141,7 +142,7 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
     nodeOf(luxid, 'h5').candidate = false;
     nodeOf(luxid, 'h5').capable = false;
     const predicted = await failing(world, 'h2');
-    assert.deepEqual(told(predicted, /becomes a master candidate/), [
+    assert.deepEqual(matching(predicted, /becomes a master candidate/), [
       'h4.lab.test becomes a master candidate',
     ]);
   });
@@ -177,17 +178,17 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
     async (world) => {
       await oneMarkedOneBlocked(world);
       assert.deepEqual((await failing(world, 'h3')).end.offline, ['h4.lab.test']);
-      order(world, 'release-h5.lab.test', 500_000);
+      override(world, 'release-h5.lab.test', 500_000);
       const predicted = await failing(world, 'h3');
       assert.deepEqual(predicted.end.offline, ['h4.lab.test', 'h5.lab.test']);
-      assert.equal(told(predicted, /^h5\.lab\.test is marked offline: /).length, 1);
-      assert.notEqual(told(predicted, /^h3\.lab\.test is blocked: /).length, 0);
+      assert.equal(matching(predicted, /^h5\.lab\.test is marked offline: /).length, 1);
+      assert.notEqual(matching(predicted, /^h3\.lab\.test is blocked: /).length, 0);
     },
   );
 
   inWorld('an active release, also if the master fails', LIMIT_OF_ONE, async (world) => {
     await oneMarkedOneBlocked(world);
-    order(world, 'release-h5.lab.test', 500_000);
+    override(world, 'release-h5.lab.test', 500_000);
     const { end, steps } = await failing(world, 'h1');
     assert.deepEqual(end.offline, ['h4.lab.test', 'h5.lab.test']);
     const [marked] = steps.filter(({ what }) => /^h5\.lab\.test is marked offline: /.test(what));
@@ -196,7 +197,7 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
 
   inWorld('that a release has expired', LIMIT_OF_ONE, async (world) => {
     await oneMarkedOneBlocked(world);
-    order(world, 'release-h5.lab.test', -1_000);
+    override(world, 'release-h5.lab.test', -1_000);
     assert.deepEqual((await failing(world, 'h3')).end.offline, ['h4.lab.test']);
   });
 
@@ -208,7 +209,7 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
       offline(world, luxid, 'h4');
       const blockedOne = await failing(world, 'h1');
       assert.deepEqual(blockedOne.end.offline, ['h4.lab.test']);
-      assert.notEqual(told(blockedOne, /^h1\.lab\.test is blocked: /).length, 0);
+      assert.notEqual(matching(blockedOne, /^h1\.lab\.test is blocked: /).length, 0);
       nodeOf(luxid, 'h4').mtime = Date.now() / 1000 - 3_600;
       assert.deepEqual((await failing(world, 'h1')).end.offline, ['h1.lab.test', 'h4.lab.test']);
     },
@@ -216,19 +217,19 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
 
   inWorld('a pause, until it ends', { size: 5 }, async (world) => {
     await world.luxid();
-    const ends = order(world, 'pause-1a2b3c', 3_600_000, 'root@h2', 'switch &amp; caf%C3%A9')
+    const ends = override(world, 'pause-1a2b3c', 3_600_000, 'root@h2', 'switch &amp; caf%C3%A9')
       .slice(0, 16)
       .replace('T', ' ');
     const paused = await failing(world, 'h3');
     assert.deepEqual(paused.end.offline, []);
-    const [blockedOne = ''] = told(paused, /^h3\.lab\.test is blocked: /);
+    const [blockedOne = ''] = matching(paused, /^h3\.lab\.test is blocked: /);
     assert.ok(
       blockedOne.includes(`but paused: 1a2b3c by root@h2 until ${ends} UTC: switch & café`),
       blockedOne,
     );
     const [, since = ''] = /known since (\S+)\)/.exec(blockedOne) ?? [];
-    assert.ok(Math.abs(Date.parse(since) - Date.now()) < 60_000, `${since} is a time of the story`);
-    order(world, 'pause-1a2b3c', 60_000);
+    assert.ok(Math.abs(Date.parse(since) - Date.now()) < 60_000, `${since} is a simulated time`);
+    override(world, 'pause-1a2b3c', 60_000);
     const { end, steps } = await failing(world, 'h3');
     assert.deepEqual(end.offline, ['h3.lab.test']);
     const [marked] = steps.filter(({ what }) => /is marked offline: /.test(what));
@@ -256,7 +257,7 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
     fence(world, 'h5');
     const { steps } = await failing(world, 'h3');
     const memberships = steps.flatMap(({ what }) => (/^membership is now: /.test(what) ? [what] : []));
-    assert.match(memberships.at(-1) ?? '', /h3\.lab\.test/, 'who fails now does');
+    assert.match(memberships.at(-1) ?? '', /h3\.lab\.test/, 'the node that fails now rejoins');
     assert.doesNotMatch(memberships.join('\n'), /h5\.lab\.test/);
   });
 
@@ -293,12 +294,12 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
       assert.match(run.stdout, /Assumed: the out-of-band program works on each node\.\n/);
       nodeOf(luxid, 'h3').oob = false;
       assert.match(
-        (await failing(world, 'h2')).assumed.join('\n'),
+        await assumptions(world, 'h2'),
         /works on each node, also on h3\.lab\.test, for which Ganeti has none/,
       );
       for (const node of luxid.nodes) node.oob = false;
       const without = await failing(world, 'h3');
-      assert.equal(told(without, /^h3\.lab\.test: its poweroff job failed: /).length, 1);
+      assert.equal(matching(without, /^h3\.lab\.test: its poweroff job failed: /).length, 1);
       assert.doesNotMatch(without.assumed.join('\n'), /out-of-band/);
     },
   );
@@ -311,48 +312,42 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
 
 describe('gnt-ha simulate --fail prints its assumptions', { concurrency: 2 }, () => {
   inWorld('about drained nodes, if this host is not the master', { me: 2 }, async (world) => {
-    const { assumed } = await failing(world, 'h3');
+    const assumed = await assumptions(world);
     assert.match(
-      assumed.join('\n'),
+      assumed,
       /no node is drained .*: not known on this host \(only luxid on h1\.lab\.test knows it\)/,
     );
     assert.match(
-      assumed.join('\n'),
+      assumed,
       /no other host has marked or blocked a node recently.*only h1\.lab\.test knows this/,
     );
-    assert.match(assumed.join('\n'), /there are no instances: repairs are not simulated/);
+    assert.match(assumed, /there are no instances: repairs are not simulated/);
   });
 
   inWorld('about drained nodes, if luxid does not answer or names another master', {}, async (world) => {
     const luxid = await world.luxid();
     world.put('/answers/luxid-master', 'h2.lab.test\n');
     assert.match(
-      (await failing(world, 'h3')).assumed.join('\n'),
+      await assumptions(world),
       /not known on this host \(luxid here names h2\.lab\.test as master, but ssconf names h1\.lab\.test\)/,
     );
     luxid.hung = true;
-    assert.match(
-      (await failing(world, 'h3')).assumed.join('\n'),
-      /no node is drained .* not known on this host/,
-    );
+    assert.match(await assumptions(world), /no node is drained .* not known on this host/);
   });
 
   inWorld('about instances, and about earlier changes by ganeti-ha', {}, async (world) => {
     const luxid = await world.luxid();
     luxid.instances.push({ name: 'web1.lab.test', pnode: 'h3.lab.test' });
     nodeOf(luxid, 'h2').tags = ['ocf:node-offline:readmitted:1700000000'];
-    const { assumed } = await failing(world, 'h3');
-    assert.match(assumed.join('\n'), /there are no instances \(of 1\): repairs are not simulated/);
-    assert.match(assumed.join('\n'), /ganeti-ha has never changed h2\.lab\.test before/);
+    const assumed = await assumptions(world);
+    assert.match(assumed, /there are no instances \(of 1\): repairs are not simulated/);
+    assert.match(assumed, /ganeti-ha has never changed h2\.lab\.test before/);
   });
 
   inWorld('about pauses and releases, if Pacemaker does not answer', {}, async (world) => {
     world.behave('cibadmin', 'exits-1');
-    const { assumed } = await failing(world, 'h3');
-    assert.match(
-      assumed.join('\n'),
-      /no pause is active, and no node was released from the offline limit \(cibadmin: /,
-    );
+    const assumed = await assumptions(world);
+    assert.match(assumed, /no pause is active, and no node was released from the offline limit \(cibadmin: /);
   });
 
   inWorld('about a node that left in an unknown way', { size: 5 }, async (world) => {

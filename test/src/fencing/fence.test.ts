@@ -11,7 +11,7 @@ const PROGRAM = '/etc/ganeti/oob';
 
 const NODES = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'];
 
-/** Asks a BMC: the file /power/NODE is its memory. It works only with the group, so only without the nodes. */
+/** Asks a simulated BMC, which keeps its state in /power/NODE. It needs no connection to the nodes. */
 const ASKS_BMC = `
 echo "$GROUP $1 $2" >> "$GANETI_HA_ROOT/orders"
 bmc=$GANETI_HA_ROOT/power/$2
@@ -89,37 +89,31 @@ function settings(values: Readonly<Record<string, string>>): FenceSettings {
   return read;
 }
 
-onMachine(
-  'a node is off only when the program says so, and a dead master is no obstacle',
-  async (machine) => {
-    const env = cluster(machine);
-    const result = await fence(env, settings({ action: 'off', plug: 'H3' }));
-    assert.deepEqual(result, { code: 0, text: 'h3.lab.test is off.' });
-    assert.equal(machine.read('/power/h3.lab.test'), 'false\n');
-    assert.equal(machine.read('/power/h2.lab.test'), 'true\n');
-    assert.doesNotMatch(machine.read('/orders') ?? '', /^0 /m, 'no call may connect to the nodes');
-    assert.match(
-      machine.read('/rules') ?? '',
-      /skgid \d+ ip daddr { 192\.0\.2\.1, 192\.0\.2\.2, 192\.0\.2\.3 }/,
-    );
-  },
-);
+onMachine('the out-of-band program switches a node off without the master', async (machine) => {
+  const env = cluster(machine);
+  const result = await fence(env, settings({ action: 'off', plug: 'H3' }));
+  assert.deepEqual(result, { code: 0, text: 'h3.lab.test is off.' });
+  assert.equal(machine.read('/power/h3.lab.test'), 'false\n');
+  assert.equal(machine.read('/power/h2.lab.test'), 'true\n');
+  assert.doesNotMatch(machine.read('/orders') ?? '', /^0 /m, 'no call may connect to the nodes');
+  assert.match(
+    machine.read('/rules') ?? '',
+    /skgid \d+ ip daddr { 192\.0\.2\.1, 192\.0\.2\.2, 192\.0\.2\.3 }/,
+  );
+});
 
-onMachine('an order that had no effect is a failure, whatever its exit code says', async (machine) => {
+onMachine('a power-off without effect is a failure, also with exit code 0', async (machine) => {
   const env = cluster(machine, ASKS_BMC.replace('power-off)', 'power-off) exit 0;'));
   const result = await fence(env, settings({ action: 'off', plug: 'h3' }));
   assert.equal(result.code, 1);
   assert.match(result.text, /^h3\.lab\.test may still be on\. After 1 s: it is still on$/);
 });
 
-onMachine(
-  'a node that is off already counts as fenced, also if its BMC refuses the order',
-  async (machine) => {
-    const env = cluster(machine, ASKS_BMC.replace('power-off)', 'power-off) exit 1;'));
-    machine.put('/power/h3.lab.test', 'false\n');
-    assert.equal((await fence(env, settings({ action: 'off', plug: 'h3' }))).code, 0);
-  },
-);
+onMachine('a node that is already off counts as fenced, also if power-off fails', async (machine) => {
+  const env = cluster(machine, ASKS_BMC.replace('power-off)', 'power-off) exit 1;'));
+  machine.put('/power/h3.lab.test', 'false\n');
+  assert.equal((await fence(env, settings({ action: 'off', plug: 'h3' }))).code, 0);
+});
 
 onMachine('a reboot switches off, proves it, and switches on', async (machine) => {
   const result = await fence(cluster(machine), settings({ action: 'reboot', plug: 'h2.lab.test' }));
@@ -198,20 +192,17 @@ onMachine('a host without the configuration fences only with a program of its ow
   assert.equal((await fence(env, explicit)).code, 0);
 });
 
-onMachine(
-  'nothing is run that others can change, and nothing if connections cannot be rejected',
-  async (machine) => {
-    const env = cluster(machine);
-    const off = settings({ action: 'off', plug: 'h2' });
-    chmodSync(machine.root + PROGRAM, 0o775);
-    assert.match((await fence(env, off)).text, /only root may own and change/);
-    assert.match((await fence(env, settings({ action: 'monitor' }))).text, /only root may own and change/);
-    chmodSync(machine.root + PROGRAM, 0o755);
-    script(machine, '/usr/sbin/nft', 'echo "Operation not supported" >&2; exit 1');
-    assert.match((await fence(env, off)).text, /was not called: nft failed: Operation not supported/);
-    assert.equal(machine.read('/orders'), undefined);
-  },
-);
+onMachine('the program is not run if other users can change it or if nft fails', async (machine) => {
+  const env = cluster(machine);
+  const off = settings({ action: 'off', plug: 'h2' });
+  chmodSync(machine.root + PROGRAM, 0o775);
+  assert.match((await fence(env, off)).text, /only root may own and change/);
+  assert.match((await fence(env, settings({ action: 'monitor' }))).text, /only root may own and change/);
+  chmodSync(machine.root + PROGRAM, 0o755);
+  script(machine, '/usr/sbin/nft', 'echo "Operation not supported" >&2; exit 1');
+  assert.match((await fence(env, off)).text, /was not called: nft failed: Operation not supported/);
+  assert.equal(machine.read('/orders'), undefined);
+});
 
 onMachine('an unknown or missing node is an error', async (machine) => {
   const env = cluster(machine);

@@ -48,7 +48,7 @@ describe('the parameters of fence_ganeti', () => {
       assert.equal(settings.node, node);
     });
 
-  it('are refused if the action is missing or unknown, or a number is none', () => {
+  it('are refused if the action is missing or unknown, or a number is invalid', () => {
     for (const text of ['plug=h2', 'action=destroy', 'action=off\ndelay=-1', 'action=off\npower_timeout=1m'])
       assert.equal(typeof toSettings(readLines(text)), 'string', text);
     assert.equal(typeof readOptions(['--plugs', 'h2']), 'string');

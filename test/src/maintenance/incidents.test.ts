@@ -14,8 +14,7 @@ import {
   type NodeDecision,
 } from '../../../src/maintenance/incidents.ts';
 import type { RepairFacts, RepairInstance, RepairNodeState } from '../../../src/repair/facts.ts';
-import { planPass } from '../../../src/repair/plan.ts';
-import { clusterOf, instance, NOW } from '../repair/small-cluster.ts';
+import { clusterOf, instance, NOW, passOf, withNode } from '../repair/small-cluster.ts';
 
 const ID = '0f9c6a52-1111-8222-8333-444455556666';
 const OTHER_ID = ID.replace('0', '1');
@@ -24,13 +23,11 @@ const SINCE = NOW - 60;
 const open = (action: IncidentAction, uuid = ID): string => formatOpenTag({ uuid, action, since: SINCE });
 
 const report = (action: IncidentAction, given: Partial<NodeReport> = {}): NodeReport => ({
-  ...{
-    uuid: ID,
-    action,
-    command: action === 'live-repair' ? 'mend' : undefined,
-    original: { status: action },
-    isConfirmed: true,
-  },
+  uuid: ID,
+  action,
+  command: action === 'live-repair' ? 'mend' : undefined,
+  original: { status: action },
+  isConfirmed: true,
   ...given,
 });
 
@@ -51,10 +48,7 @@ interface Given {
 function decideFor(given: Given): NodeDecision | undefined {
   const { state = 'drained', tags = [], instances = [], rest, tagging = [], master = 'h3.lab.test' } = given;
   const cluster = clusterOf(instances, rest, { 'h2.lab.test': state, 'h3.lab.test': 'online' });
-  const nodes = [...cluster.nodes.values()].map((node) =>
-    node.name === 'h2.lab.test' ? { ...node, tags } : node,
-  );
-  const facts = { ...cluster, nodes: new Map(nodes.map((node) => [node.name, node])) };
+  const facts = withNode(cluster, 'h2.lab.test', { tags });
   const reports: IncidentFacts['reports'] = new Map(
     given.reports === undefined ? [] : [['h2.lab.test', given.reports]],
   );
@@ -62,16 +56,7 @@ function decideFor(given: Given): NodeDecision | undefined {
     given.command === undefined ? [] : [[commandKey({ uuid: ID, since: SINCE }), given.command]],
   );
   const problems = new Map([['h2.lab.test', given.problems ?? []]]);
-  const plan = planPass(facts, () => 'id');
-  const pass = {
-    kind: 'done',
-    facts,
-    plan,
-    tagging: new Set(tagging),
-    frozen: false,
-    living: [],
-    isComplete: true,
-  } as const;
+  const pass = { ...passOf(facts), tagging: new Set(tagging) };
   return decideIncidents(pass, { master, reports, commands, problems, starting: undefined })[0];
 }
 
@@ -131,12 +116,12 @@ describe('a node', () => {
       undefined,
     ],
     [
-      'whose repair is acknowledged only when its tag is gone is skipped',
+      'that still has the tag "repairready" is skipped',
       { tags: [READY], reports: [report('evacuate')] },
       undefined,
     ],
     [
-      'whose tags a job changes waits',
+      'waits while a job changes its tags',
       { reports: [report('evacuate')], tagging: ['node h2.lab.test'] },
       undefined,
     ],
@@ -158,7 +143,7 @@ describe('a node', () => {
       ['failed', [FAILED], []],
     ],
     [
-      'with the tag runs its command',
+      'with the tag for a live repair runs its command',
       { state: 'online', tags: [open('live-repair')], reports: [report('live-repair')] },
       'command',
     ],
@@ -193,7 +178,7 @@ describe('a node', () => {
       undefined,
     ],
     [
-      'that was cancelled before its first tag loses that tag',
+      'with a cancelled incident loses the tag that opened the incident',
       { tags: [open('evacuate'), CANCELED], reports: [report('evacuate')], instances: [WEB] },
       ['forgotten', [], [open('evacuate')]],
     ],

@@ -10,7 +10,8 @@ import type { Placement } from '../../../src/pacemaker/cib.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { goneNode } from '../core/gone.ts';
 import { NOW, type SnapshotChanges, snapshotOf } from '../core/small-snapshot.ts';
-import { healthyView, NOW_MS, viewOf } from './views.ts';
+import { NOW_MS } from '../repair/small-cluster.ts';
+import { healthyView, viewOf } from './views.ts';
 
 const SAMPLE = /^([a-z_]+)\{((?:[a-z_]+="(?:[^"\\\n]|\\[\\"n])*",?)+)\} (-?[\d.]+)$/;
 
@@ -165,7 +166,7 @@ describe('the metrics of the cluster', () => {
     });
   });
 
-  it('lack what only the master knows on other nodes', () => {
+  it('are missing on other nodes if only the master knows them', () => {
     const found = Object.keys(print(seen({ onMaster: false, state: 'lost unfenced' })));
     const masters = METRICS.filter(({ knownBy }) => knownBy !== 'node').map(({ name }) => name);
     assert.deepEqual(
@@ -175,7 +176,7 @@ describe('the metrics of the cluster', () => {
     assert.ok(found.includes('ganeti_ha_quorum'));
   });
 
-  it('lack what Pacemaker does not tell. Nothing of it is zero', () => {
+  it('are missing, not zero, if Pacemaker does not answer', () => {
     const view = seen();
     const answer = { kind: 'unavailable', message: 'crm_mon hangs' } as const;
     const snapshot = { ...view.snapshot, cluster: { ...view.snapshot.cluster, answer } };

@@ -2,9 +2,7 @@ import type { Incident } from '../../../src/core/incidents.ts';
 import type { MaintenanceView } from '../../../src/maintenance/view.ts';
 import { summarizePass } from '../../../src/repair/summary.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
-import { clusterOf, instance, job, NOW, P, planned } from '../repair/small-cluster.ts';
-
-export const NOW_MS = NOW * 1_000;
+import { clusterOf, instance, job, NOW, NOW_MS, P, passOf } from '../repair/small-cluster.ts';
 
 export const INCIDENT: Incident = {
   ...{ uuid: '6f1c2f6e-4d3a-4c0e-9a43-0d5d5a1b7e11', node: 'h2.lab.test', action: 'evacuate' },
@@ -25,17 +23,8 @@ export function viewOf({ incidents = [INCIDENT], ...given }: Given = {}): Mainte
     ],
     { jobs: [job(17, { status: 'unfinished', endedMs: undefined, instances: ['web2'] })] },
   );
-  const plan = planned(facts);
-  const pass = {
-    facts,
-    plan,
-    tagging: new Set<string>(),
-    frozen: false,
-    living: [],
-    isComplete: true,
-    submitted: [],
-    failures: [],
-  };
+  const pass = passOf(facts);
+  const { plan } = pass;
   const before = { ...NO_REPAIRS, atMs: NOW_MS - 5_000 };
   return {
     ...{ cluster: 'cluster.lab.test', master: 'h3.lab.test', masterIp: '192.0.2.1' },
@@ -50,7 +39,7 @@ export function viewOf({ incidents = [INCIDENT], ...given }: Given = {}): Mainte
       },
     ],
     ...given,
-    repairs: { ...(given.repairs ?? summarizePass(before, { kind: 'done', ...pass }, NOW_MS)), incidents },
+    repairs: { ...(given.repairs ?? summarizePass(before, pass, NOW_MS)), incidents },
   };
 }
 

@@ -1,33 +1,33 @@
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
 import { realEnv } from '../../../src/env/real.ts';
-import { type LuxiCall, LuxiError, luxiSocket } from '../../../src/ganeti/luxi.ts';
+import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import { reinstall } from '../../../src/ganeti/opcodes.ts';
 import type { RepairFacts, RepairInstance, RepairJob, RepairNodeState } from '../../../src/repair/facts.ts';
 import { formatJobSource } from '../../../src/repair/load.ts';
 import { repairPass } from '../../../src/repair/pass.ts';
 import { cancelObsoleteJobs } from '../../../src/repair/submit.ts';
-import { makeWorld } from '../../agents/world.ts';
-import { luxiCluster } from '../../luxi-cluster/server.ts';
-import { facts, ID, job } from '../cli/repair-facts.ts';
+import { onMaster, REQUEST } from './on-master.ts';
+import { clusterOf, instance, job, P, withNode } from './small-cluster.ts';
 
-const WAITING: RepairJob = {
-  ...job(7, 'unfinished'),
-  ...{ repair: ID, step: 'reinstall', reinstalls: true, untouched: true },
-};
+const WAITING = job(7, {
+  status: 'unfinished',
+  endedMs: undefined,
+  repair: 'a',
+  step: 'reinstall',
+  reinstalls: true,
+  untouched: true,
+});
 const FAILOVER: RepairJob = { ...WAITING, step: 'failover', reinstalls: false };
 
+/** `state` is the state of h1, by default the only node of the instance. */
 function cluster(
   state: RepairNodeState,
   waiting: RepairJob,
-  instance: Partial<RepairInstance> = {},
+  given: Partial<RepairInstance> = {},
 ): RepairFacts {
-  const its = { template: 'plain', secondary: undefined, ...instance } as const;
-  const given = facts([its], { jobs: [waiting] });
-  const nodes = [...given.nodes.values()].map((node) =>
-    node.name === 'h3.lab.test' ? { ...node, state } : node,
-  );
-  return { ...given, nodes: new Map(nodes.map((node) => [node.name, node])) };
+  const facts = clusterOf([instance('web1', { template: 'plain', ...given })], { jobs: [waiting] });
+  return withNode(facts, 'h1.lab.test', { state });
 }
 
 /** Returns the jobs that were canceled, and the log. */
@@ -51,16 +51,12 @@ describe('a reinstallation that waits in the job queue', () => {
     it(`is cancelled without force if the node with the data is ${state} again`, async () => {
       const { jobs, log } = await cancelled(cluster(state, WAITING));
       assert.deepEqual(jobs, [[7, false]]);
-      assert.match(log, /^warning: GNH402 web1\.lab\.test: job 7 \(reinstall\) was cancelled: /);
+      assert.match(log, /^warning: GNH402 web1: job 7 \(reinstall\) was cancelled: /);
     });
 
   it('is cancelled if one of two copies is available again on a drained node', async () => {
-    const drbd = { template: 'drbd', primary: 'h2.lab.test', secondary: 'h3.lab.test' } as const;
-    const given = cluster('drained', WAITING, drbd);
-    const nodes = new Map(given.nodes).set('h2.lab.test', {
-      ...{ name: 'h2.lab.test', group: 'uuid-default', state: 'offline', because: 'it is dead' },
-    });
-    assert.deepEqual((await cancelled({ ...given, nodes })).jobs, [[7, false]]);
+    const given = cluster('offline', WAITING, { template: 'drbd', secondary: 'h2.lab.test' });
+    assert.deepEqual((await cancelled(given)).jobs, [[7, false]]);
   });
 
   for (const state of ['offline', 'unknown'] as const)
@@ -108,35 +104,20 @@ describe('a failover that waits in the job queue', () => {
 });
 
 test('a pass cancels only its own waiting reinstallation if the node answers again', async () => {
-  const world = await makeWorld();
-  world.remove('/var/lib/pacemaker/cib/cib.xml');
-  for (const node of ['h2', 'h3']) await world.confd(node);
-  const socket = luxiSocket('/var/run/ganeti');
-  const luxid = await luxiCluster(`${world.root}${socket}`, {
-    defaultIallocator: 'hail',
-    nodes: [{ name: 'h1.lab.test' }, { name: 'h2.lab.test' }, { name: 'h3.lab.test', offline: true }],
-    instances: [
-      { name: 'file.lab.test', template: 'file', pnode: 'h3.lab.test', tags: [pendingTag('reinstall')] },
-    ],
-  });
-  try {
+  const tags = [`${P}pending:reinstall:a:1:`];
+  const instances = [{ name: 'file.lab.test', template: 'file', pnode: 'h3.lab.test', tags }] as const;
+  await onMaster({ instances }, async (world, luxid) => {
+    await world.confd('h3');
     luxid.queue.script = () => ({ kind: 'running' });
     const why = { source: 'gnt:client:gnt-instance', text: '', nowMs: 0 };
     const options = { iallocator: 'hail', up: true, start: true };
     const theirs = luxid.queue.submit(reinstall('file.lab.test', options, why));
     const ours = luxid.queue.submit(
-      reinstall('file.lab.test', options, { ...why, source: formatJobSource(ID) }),
+      reinstall('file.lab.test', options, { ...why, source: formatJobSource('a') }),
     );
     const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
-    await repairPass({ env, dataDir: '/var/lib/ganeti', socket, trigger: 'monitor' });
+    await repairPass({ ...REQUEST, env, trigger: 'monitor' });
     assert.equal(luxid.queue.find(ours)?.status, 'canceled');
     assert.equal(luxid.queue.find(theirs)?.status, 'running');
-  } finally {
-    await luxid.close();
-    await world.close();
-  }
+  });
 });
-
-function pendingTag(type: string): string {
-  return `ganeti:watcher:autorepair:pending:${type}:${ID}:1:`;
-}

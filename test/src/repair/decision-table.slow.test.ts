@@ -4,8 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { compact, type TableRow } from './compact.ts';
-import { decisions, PLACED_COLUMNS, TAGGED_COLUMNS } from './decisions.ts';
+import { compact, decisions, PLACED_COLUMNS, TAGGED_COLUMNS, type TableRow } from './decisions.ts';
 
 const GOLDEN = join(import.meta.dirname, 'decision-table.golden');
 

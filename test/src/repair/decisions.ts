@@ -1,9 +1,7 @@
 // The decision table as data. The location of an instance leads to a situation. A situation and the tags lead to an
 // action.
-import type { InstancePlan } from '../../../src/repair/facts.ts';
-import type { TableRow } from './compact.ts';
-import { type Case, everyCase, type Placed } from './every-case.ts';
-import { actionWords, reasonWords } from './plan-texts.ts';
+import { type InstancePlan, REPAIR_TYPES } from '../../../src/repair/facts.ts';
+import { type Case, everyCase, NOW_S, type Placed, type TagCase } from './every-case.ts';
 
 export const PLACED_COLUMNS = ['template', 'primary', 'secondary', 'admin state'] as const;
 export const TAGGED_COLUMNS = ['suspended', 'tag', 'its jobs', 'policy'] as const;
@@ -83,4 +81,84 @@ function taggedRow({ tagged, plan }: Case): TableRow {
   const cells = [suspend, tags.tag, tags.jobs, policy];
   if (plan === undefined) return { cells, outcome: 'healthy | none | only counted' };
   return { cells, outcome: `${plan.state} | ${actionWords(plan, tags)} | ${reasonWords(plan)}` };
+}
+
+const TYPES = REPAIR_TYPES.join('|');
+
+/** Names, times and job ids are left out, so that equal decisions have equal texts. */
+function actionWords({ action, ended }: InstancePlan, tags: TagCase): string {
+  switch (action.kind) {
+    case 'none':
+      return 'none';
+    case 'wait':
+      return `wait ${action.wait}`;
+    case 'repair':
+      if (action.step !== 'reinstall') return action.step;
+      return action.start ? 'reinstall, start' : 'reinstall, leave down';
+    case 'tag': {
+      const words = [
+        ...action.set.map((tag) => `+${tagWords(tag, tags)}`),
+        ...action.remove.map((tag) => `-${tagWords(tag, tags)}`),
+      ].join(' ');
+      return ended === undefined ? words : `${words} (${ended})`;
+    }
+    default:
+      return action satisfies never;
+  }
+}
+
+/** A result tag has the same type, id and jobs as its pending tag. So only the differences are printed. */
+function tagWords(tag: string, { tags }: TagCase): string {
+  const words = tag.replace('ganeti:watcher:autorepair:', '').replace(`:${NOW_S}:`, ':NOW:');
+  if (tags.includes(tag))
+    return words.startsWith('pending') ? 'its-pending' : words.startsWith('ocf') ? 'mark' : 'its-result';
+  const [, type, jobs] = tags[0]?.match(/:pending:([^:]+):OLD:\d+:(.*)$/) ?? [];
+  const ending = words.match(/^result:([^:]+):OLD:NOW:([^:]+):(.*)$/);
+  if (ending !== null && ending[1] === type && ending[3] === jobs) return `result-${ending[2]}`;
+  return words;
+}
+
+function reasonWords({ because, diagnosis }: InstancePlan): string {
+  return because
+    .replace(diagnosis.because, 'DIAGNOSIS')
+    .replaceAll(/\bi\d+\b/g, 'NAME')
+    .replaceAll(/\b[Jj]ob \d+(, \d+)*/g, 'job JOB')
+    .replaceAll('ganeti:watcher:autorepair:', '')
+    .replace(/ by suspend\S* on NAME, until .*$/, ' by TAG on NAME, until WHEN')
+    .replace(new RegExp(`\\bbut its policy is (${TYPES})$`), 'but its policy is POLICY')
+    .replace(new RegExp(`\\bonly allows (${TYPES})$`), 'only allows TYPE');
+}
+
+/** A row of a table: the cells that decide, and the outcome. */
+export interface TableRow {
+  readonly cells: readonly string[];
+  readonly outcome: string;
+}
+
+/**
+ * Returns the same table with fewer rows. Values of a column are joined if everything to their right is the same. A
+ * row then stands for all combinations of the values in its cells, so nothing is lost.
+ */
+export function compact(
+  rows: readonly TableRow[],
+): readonly { readonly cells: readonly (readonly string[])[]; readonly outcome: string }[] {
+  const [first] = rows;
+  if (first === undefined) return [];
+  if (first.cells.length === 0) return [{ cells: [], outcome: theOnly(rows) }];
+  const byValue = Map.groupBy(rows, ({ cells }) => cells[0] ?? '');
+  const blocks = [...byValue].map(([value, its]) => {
+    const below = compact(its.map(({ cells, outcome }) => ({ cells: cells.slice(1), outcome })));
+    return { value, below, same: JSON.stringify(below) };
+  });
+  return [...Map.groupBy(blocks, ({ same }) => same).values()].flatMap((joined) => {
+    const values = joined.map(({ value }) => value);
+    return (joined[0]?.below ?? []).map(({ cells, outcome }) => ({ cells: [values, ...cells], outcome }));
+  });
+}
+
+function theOnly(rows: readonly TableRow[]): string {
+  const outcomes = new Set(rows.map(({ outcome }) => outcome));
+  const [outcome = '', ...others] = outcomes;
+  if (others.length > 0) throw new Error(`the columns do not decide: ${[...outcomes].join(' / ')}`);
+  return outcome;
 }

@@ -6,15 +6,108 @@ import {
   type InstancePlan,
   REPAIR_NODE_STATES,
   REPAIR_TYPES,
-  type RepairFacts,
   type RepairInstance,
+  type RepairJob,
   type RepairNodeState,
   type RepairType,
   TEMPLATES,
   type Template,
 } from '../../../src/repair/facts.ts';
 import { planPass } from '../../../src/repair/plan.ts';
-import { JOBS, NOW_S, SUSPENSIONS, TAG_CASES, type TagCase } from './tag-cases.ts';
+import { clusterOf, job, P } from './small-cluster.ts';
+
+/** The time of every case, in seconds since the epoch. */
+export const NOW_S = 2_000_000_000;
+
+const BEGAN_S = NOW_S - 3_600;
+
+const SUSPENSIONS = {
+  no: undefined,
+  expired: `${P}suspend:${NOW_S - 60}`,
+  'for ever': `${P}suspend`,
+  'until later': `${P}suspend:${NOW_S + 3_600}`,
+} as const;
+
+/** `tag` and `jobs` are columns of the decision table. */
+export interface TagCase {
+  readonly tag: string;
+  readonly jobs: string;
+  readonly tags: readonly string[];
+}
+
+type Ended = Pick<RepairJob, 'status' | 'reinstalls' | 'untouched'> & {
+  readonly agoS?: number;
+  readonly noRoom?: true;
+};
+
+const JUST_NOW_S = 10;
+const LONG_AGO_S = 3_000;
+
+/** How the jobs of a repair ended, oldest first. The end times decide when the next job may start. */
+const JOB_HISTORIES: Readonly<Record<string, readonly Ended[]>> = {
+  none: [],
+  running: [{ status: 'unfinished' }],
+  succeeded: [{ status: 'success', agoS: JUST_NOW_S }],
+  'failed just now': [{ status: 'failed', agoS: JUST_NOW_S }],
+  'failed long ago': [{ status: 'failed', agoS: LONG_AGO_S }],
+  'failed long ago (no reinstallation)': [{ status: 'failed', agoS: LONG_AGO_S, reinstalls: false }],
+  'failed long ago (a reinstallation)': [{ status: 'failed', agoS: LONG_AGO_S, reinstalls: true }],
+  'failed twice (two minutes ago)': [
+    { status: 'failed', agoS: LONG_AGO_S },
+    { status: 'failed', agoS: 120 },
+  ],
+  'failed three times': [
+    { status: 'failed', agoS: LONG_AGO_S },
+    { status: 'failed', agoS: LONG_AGO_S },
+    { status: 'failed', agoS: LONG_AGO_S },
+  ],
+  'no room just now': [{ status: 'failed', agoS: JUST_NOW_S, noRoom: true }],
+  'no room long ago': [{ status: 'failed', agoS: LONG_AGO_S, noRoom: true }],
+  canceled: [{ status: 'canceled', agoS: JUST_NOW_S }],
+  'canceled (a reinstallation, not begun)': [
+    { status: 'canceled', agoS: JUST_NOW_S, reinstalls: true, untouched: true },
+  ],
+  gone: [{ status: 'gone' }],
+};
+
+const HISTORIES = Object.entries(JOB_HISTORIES).map(([words, ended], number) => ({
+  words,
+  // Each history has its own range of job ids.
+  jobs: ended.map(({ agoS, ...given }, index) => {
+    const endedMs = agoS === undefined ? undefined : (NOW_S - agoS) * 1_000;
+    return job(100 * (number + 1) + index, { ...given, instances: [], endedMs });
+  }),
+}));
+
+const JOBS: readonly RepairJob[] = HISTORIES.flatMap(({ jobs }) => jobs);
+
+const UNREADABLE = 'one that cannot be read';
+
+const TAG_CASES: readonly TagCase[] = [
+  { tag: 'none', jobs: '-', tags: [] },
+  { tag: UNREADABLE, jobs: '-', tags: [`${P}pending:failover:OLD:soon:`] },
+  ...REPAIR_TYPES.flatMap((type) => pendings(`pending ${type}`, type, [])),
+  ...pendings('pending reinstall (was up)', 'reinstall', ['ocf:repair:start:OLD']),
+  { tag: 'result failure', jobs: '-', tags: [result('failover', 'failure')] },
+  { tag: 'result success', jobs: '-', tags: [result('failover', 'success')] },
+  ...REPAIR_TYPES.map((type) => ({
+    tag: `result enoperm ${type}`,
+    jobs: '-',
+    tags: [result(type, 'enoperm')],
+  })),
+];
+
+function pendings(tag: string, type: string, more: readonly string[]): readonly TagCase[] {
+  return HISTORIES.map(({ words, jobs }) => ({
+    tag,
+    jobs: words,
+    tags: [`${P}pending:${type}:OLD:${BEGAN_S}:${jobs.map(({ id }) => id).join('+')}`, ...more],
+  }));
+}
+
+function result(type: string, outcome: string): string {
+  return `${P}result:${type}:OLD:${BEGAN_S}:${outcome}:7`;
+}
 
 export interface Placed {
   readonly template: Template | 'unknown';
@@ -71,27 +164,13 @@ function casesAt(placed: Placed): readonly Case[] {
 
 /** Free resources and limits are unlimited here. So each instance is planned as if it were the only one. */
 function planOf(instances: readonly RepairInstance[]): readonly InstancePlan[] {
-  const nodes = (['primary', 'secondary'] as const).flatMap((role) =>
-    REPAIR_NODE_STATES.map((state) => ({
-      name: nodeName(role, state),
-      group: 'uuid',
-      state,
-      because: 'WHY',
-    })),
+  const states = (['primary', 'secondary'] as const).flatMap((role) =>
+    REPAIR_NODE_STATES.map((state) => [nodeName(role, state), state] as const),
   );
-  const all = [...nodes, { name: 'h9.lab.test', group: 'uuid', state: 'online' as const, because: 'WHY' }];
-  const facts: RepairFacts = {
-    nowMs: NOW_S * 1_000,
-    clusterTags: [],
-    iallocator: 'hail',
-    groups: new Map([['uuid', { uuid: 'uuid', name: 'default', tags: [] }]]),
-    nodes: new Map(all.map((node) => [node.name, node])),
-    instances,
-    jobs: JOBS,
-    room: new Map(all.map(({ name }) => [name, { memory: 1e12, disk: 1e12 }])),
-    limits: { cluster: Number.POSITIVE_INFINITY, node: Number.POSITIVE_INFINITY },
-    stopped: undefined,
-  };
+  const all = { ...Object.fromEntries(states), 'h9.lab.test': 'online' } as const;
+  const room = new Map(Object.keys(all).map((name) => [name, { memory: 1e12, disk: 1e12 }]));
+  const limits = { cluster: Number.POSITIVE_INFINITY, node: Number.POSITIVE_INFINITY };
+  const facts = clusterOf(instances, { nowMs: NOW_S * 1_000, jobs: JOBS, room, limits }, all);
   return planPass(facts, () => 'ID').instances;
 }
 

@@ -2,20 +2,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { luxiSocket } from '../../../src/ganeti/luxi.ts';
 import { repairRound } from '../../../src/repair/round.ts';
-import { makeWorld, type World } from '../../agents/world.ts';
-import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
-import { DeadError, mortal } from './mortal.ts';
+import type { World } from '../../agents/world.ts';
+import type { LuxiCluster } from '../../luxi-cluster/server.ts';
+import { DeadError, mortal, onMaster, REQUEST } from './on-master.ts';
 
 const POLICY = 'ganeti:watcher:autorepair:reinstall';
-const RUN_DIR = '/var/run/ganeti';
 
 /** h3 is dead. One of its instances has a copy on h1, one uses shared storage, and one has lost its only copy. */
 const CLUSTER = {
   tags: [POLICY],
-  defaultIallocator: 'hail',
-  nodes: [{ name: 'h1.lab.test' }, { name: 'h2.lab.test' }, { name: 'h3.lab.test', offline: true }],
   instances: [
     { name: 'drbd.lab.test', template: 'drbd', pnode: 'h3.lab.test', snode: 'h1.lab.test' },
     { name: 'share.lab.test', template: 'sharedfile', pnode: 'h3.lab.test' },
@@ -30,8 +26,7 @@ const REPAIRS: Readonly<Record<string, readonly string[]>> = {
 };
 
 function round(env: ReturnType<typeof mortal>['env']): ReturnType<typeof repairRound> {
-  const socket = luxiSocket(RUN_DIR);
-  return repairRound({ env, dataDir: '/var/lib/ganeti', socket, trigger: 'repair' });
+  return repairRound({ ...REQUEST, env });
 }
 
 /** Runs a round that dies at this call. Returns false if the round made fewer calls. */
@@ -76,25 +71,11 @@ async function isRepairedOnce(world: World, luxid: LuxiCluster, moment: string):
   );
 }
 
-/** A master without Pacemaker, as where cron runs harep. So no process must be started to observe the cluster. */
-async function withCluster(body: (world: World, luxid: LuxiCluster) => Promise<void>): Promise<void> {
-  const world = await makeWorld();
-  world.remove('/var/lib/pacemaker/cib/cib.xml');
-  await world.confd('h2');
-  const luxid = await luxiCluster(`${world.root}${luxiSocket(RUN_DIR)}`, CLUSTER);
-  try {
-    await body(world, luxid);
-  } finally {
-    await luxid.close();
-    await world.close();
-  }
-}
-
 for (const when of ['before', 'after'] as const) {
   test(`the next round completes each repair once if a round dies ${when} any luxid call`, async () => {
     let number = 1;
     for (let died = true; died; number += 1) {
-      await withCluster(async (world, luxid) => {
+      await onMaster(CLUSTER, async (world, luxid) => {
         died = await dieAt(number, when, world, luxid);
         await isRepairedOnce(world, luxid, `${when} call ${number}`);
       });
@@ -106,7 +87,7 @@ for (const when of ['before', 'after'] as const) {
 test('each repair completes exactly once if a round dies and more rounds run during its jobs', async () => {
   let number = 1;
   for (let died = true; died; number += 1) {
-    await withCluster(async (world, luxid) => {
+    await onMaster(CLUSTER, async (world, luxid) => {
       luxid.queue.script = ({ OP_ID: id }) =>
         id === 'OP_INSTANCE_FAILOVER' || id === 'OP_INSTANCE_RECREATE_DISKS'
           ? { kind: 'running' }

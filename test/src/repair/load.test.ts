@@ -1,19 +1,19 @@
 // The facts that a pass reads from a cluster, with a simulated luxid that answers like a real one.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeStateName, ObservedNodeState } from '../../../src/core/node-state.ts';
-import { luxiSocket, withLuxi } from '../../../src/ganeti/luxi.ts';
+import { realEnv } from '../../../src/env/real.ts';
+import { withLuxi } from '../../../src/ganeti/luxi.ts';
 import { readSsconf } from '../../../src/ganeti/ssconf.ts';
-import { type Loaded, loadFacts } from '../../../src/repair/load.ts';
-import { makeWorld, type World } from '../../agents/world.ts';
-import type { ClusterDescription } from '../../luxi-cluster/description.ts';
-import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
-import { mortal } from './mortal.ts';
+import { type Loaded, loadFacts, type RepairSnapshot } from '../../../src/repair/load.ts';
+import { observeRepairs } from '../../../src/repair/pass.ts';
+import type { World } from '../../agents/world.ts';
+import type { LuxiCluster } from '../../luxi-cluster/server.ts';
+import { mortal, onMaster, REQUEST } from './on-master.ts';
 
 const PENDING = 'ganeti:watcher:autorepair:pending:failover:once:1600000000:';
 const SHARED = { template: 'sharedfile', pnode: 'h3.lab.test' } as const;
-
-const request = { dataDir: '/var/lib/ganeti', socket: luxiSocket('/run'), trigger: 'monitor' };
 
 type Load = (
   states?: Readonly<Record<string, NodeStateName>>,
@@ -21,40 +21,27 @@ type Load = (
   offlining?: ReadonlyMap<string, number>,
 ) => Promise<Loaded>;
 
-/** By default h3 is offline and is the primary node of web.lab.test. */
-function loading(
-  title: string,
-  change: Partial<ClusterDescription>,
-  body: (load: Load, luxid: LuxiCluster, world: World) => Promise<void>,
-): void {
-  test(title, async () => {
-    const world = await makeWorld();
-    const luxid = await luxiCluster(`${world.root}${luxiSocket('/run')}`, {
-      nodes: [{ name: 'h1.lab.test' }, { name: 'h2.lab.test' }, { name: 'h3.lab.test', offline: true }],
-      instances: [{ ...SHARED, name: 'web.lab.test' }],
-      ...change,
-    });
-    const { env } = mortal(world.root);
-    const options = { socket: luxiSocket('/run'), connectTimeoutMs: 2_000, requestTimeoutMs: 5_000 };
-    const load: Load = async (given = {}, tagJobs = [], offlining = new Map()) => {
-      const read = readSsconf(env.files, '/var/lib/ganeti');
-      assert.ok(read.kind === 'ok');
-      const states = new Map(
-        Object.entries(given).map(([host, kind]) => [`${host}.lab.test`, state(host, kind)]),
-      );
-      const around = Promise.resolve({ states: states, fencing: false, stopped: undefined, frozen: false });
-      const done = await withLuxi(env, options, (call) =>
-        loadFacts(call, { ...request, env, tagJobs, offlining }, read.ssconf, around, luxid.flags.drained),
-      );
-      return done.kind === 'ok' ? done.value : assert.fail(done.error.message);
-    };
-    try {
+/** h3 is offline and is the primary node of web.lab.test. */
+function loading(title: string, body: (load: Load, luxid: LuxiCluster, world: World) => Promise<void>): void {
+  test(title, () =>
+    onMaster({ instances: [{ ...SHARED, name: 'web.lab.test' }] }, async (world, luxid) => {
+      const { env } = mortal(world.root);
+      const options = { socket: REQUEST.socket, connectTimeoutMs: 2_000, requestTimeoutMs: 5_000 };
+      const load: Load = async (given = {}, tagJobs = [], offlining = new Map()) => {
+        const read = readSsconf(env.files, '/var/lib/ganeti');
+        assert.ok(read.kind === 'ok');
+        const states = new Map(
+          Object.entries(given).map(([host, kind]) => [`${host}.lab.test`, state(host, kind)]),
+        );
+        const around = Promise.resolve({ states, fencing: false, stopped: undefined, frozen: false });
+        const done = await withLuxi(env, options, (call) =>
+          loadFacts(call, { ...REQUEST, env, tagJobs, offlining }, read.ssconf, around, luxid.flags.drained),
+        );
+        return done.kind === 'ok' ? done.value : assert.fail(done.error.message);
+      };
       await body(load, luxid, world);
-    } finally {
-      await luxid.close();
-      await world.close();
-    }
-  });
+    }),
+  );
 }
 
 function state(host: string, kind: NodeStateName): ObservedNodeState {
@@ -68,29 +55,24 @@ function state(host: string, kind: NodeStateName): ObservedNodeState {
 const submit = (luxid: LuxiCluster, opId: string, name: string, source = 'gnt-ha:repair:once'): number =>
   luxid.queue.submit([{ OP_ID: opId, instance_name: name, reason: [[source, 'told', 1]] }]);
 
-loading(
-  'a job that ends while the configuration is read still counts as running',
-  {},
-  async (load, luxid) => {
-    luxid.cluster.instance('web').tags = [PENDING];
-    luxid.queue.script = ({ OP_ID: id }) => (id === 'OP_INSTANCE_FAILOVER' ? { kind: 'running' } : undefined);
-    const job = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
-    // The job ends after luxid has read the instances, but before it answers.
-    luxid.after = async ({ method, args }) => {
-      if (method === 'Query' && args[0] === 'instance') luxid.queue.finish(job);
-      return undefined;
-    };
-    const { facts } = await load({ h3: 'fenced' });
-    assert.deepEqual(
-      [facts.instances[0]?.primary, facts.jobs.map(({ id, status, repair }) => [id, status, repair])],
-      ['h3.lab.test', [[job, 'unfinished', 'once']]],
-    );
-  },
-);
+loading('a job that ends while the configuration is read still counts as running', async (load, luxid) => {
+  luxid.cluster.instance('web').tags = [PENDING];
+  luxid.queue.script = ({ OP_ID: id }) => (id === 'OP_INSTANCE_FAILOVER' ? { kind: 'running' } : undefined);
+  const job = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
+  // The job ends after luxid has read the instances, but before it answers.
+  luxid.after = async ({ method, args }) => {
+    if (method === 'Query' && args[0] === 'instance') luxid.queue.finish(job);
+    return undefined;
+  };
+  const { facts } = await load({ h3: 'fenced' });
+  assert.deepEqual(
+    [facts.instances[0]?.primary, facts.jobs.map(({ id, status, repair }) => [id, status, repair])],
+    ['h3.lab.test', [[job, 'unfinished', 'once']]],
+  );
+});
 
 loading(
   'a job that is submitted and ends while the configuration is read counts as running, too',
-  {},
   async (load, luxid) => {
     luxid.cluster.instance('web').tags = [PENDING];
     let job = 0;
@@ -107,40 +89,32 @@ loading(
   },
 );
 
-loading(
-  'an ended job of a repair is found by its reason, although no tag names it',
-  {},
-  async (load, luxid) => {
-    luxid.cluster.instance('web').tags = [PENDING];
-    const ours = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
-    submit(luxid, 'OP_INSTANCE_SHUTDOWN', 'web.lab.test', 'gnt:client');
-    await new Promise((resolve) => setTimeout(resolve, 5));
-    const { facts } = await load({ h3: 'fenced' });
-    assert.deepEqual(
-      facts.jobs.map(({ id, status, repair }) => [id, status, repair]),
-      [[ours, 'success', 'once']],
-    );
-  },
-);
+loading('an ended job of a repair is found by its reason, although no tag names it', async (load, luxid) => {
+  luxid.cluster.instance('web').tags = [PENDING];
+  const ours = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
+  submit(luxid, 'OP_INSTANCE_SHUTDOWN', 'web.lab.test', 'gnt:client');
+  await sleep(5);
+  const { facts } = await load({ h3: 'fenced' });
+  assert.deepEqual(
+    facts.jobs.map(({ id, status, repair }) => [id, status, repair]),
+    [[ours, 'success', 'once']],
+  );
+});
 
-loading(
-  'a job that Ganeti no longer knows is "gone", but an archived job is not',
-  {},
-  async (load, luxid) => {
-    const [kept, lost] = [1, 2].map(() => submit(luxid, 'OP_INSTANCE_STARTUP', 'web.lab.test'));
-    luxid.cluster.instance('web').tags = [`${PENDING}${kept}+${lost}`];
-    luxid.queue.forget(lost ?? 0);
-    const found = luxid.queue.find(kept ?? 0);
-    if (found !== undefined) found.archived = true;
-    await new Promise((resolve) => setTimeout(resolve, 5));
-    const { facts } = await load({ h3: 'fenced' });
-    const status = new Map(facts.jobs.map((job) => [job.id, job.status]));
-    assert.equal(status.get(lost ?? 0), 'gone');
-    assert.notEqual(status.get(kept ?? 0), 'gone');
-  },
-);
+loading('a job that Ganeti no longer knows is "gone", but an archived job is not', async (load, luxid) => {
+  const [kept, lost] = [1, 2].map(() => submit(luxid, 'OP_INSTANCE_STARTUP', 'web.lab.test'));
+  luxid.cluster.instance('web').tags = [`${PENDING}${kept}+${lost}`];
+  luxid.queue.forget(lost ?? 0);
+  const found = luxid.queue.find(kept ?? 0);
+  if (found !== undefined) found.archived = true;
+  await sleep(5);
+  const { facts } = await load({ h3: 'fenced' });
+  const status = new Map(facts.jobs.map((job) => [job.id, job.status]));
+  assert.equal(status.get(lost ?? 0), 'gone');
+  assert.notEqual(status.get(kept ?? 0), 'gone');
+});
 
-loading('a job that has just written tags still counts as running for a moment', {}, async (load, luxid) => {
+loading('a job that has just written tags still counts as running for a moment', async (load, luxid) => {
   const why = { reason: [['gnt-ha:repair:once', 'told', 1]] };
   const job = luxid.queue.submit([
     { OP_ID: 'OP_TAGS_SET', kind: 'instance', name: 'web.lab.test', tags: [PENDING], ...why },
@@ -152,13 +126,12 @@ loading('a job that has just written tags still counts as running for a moment',
       tagsOnly,
     ]);
   assert.deepEqual(await found(), [[job, 'unfinished', true]]);
-  await new Promise((resolve) => setTimeout(resolve, 600));
+  await sleep(600);
   assert.deepEqual(await found(), [[job, 'success', true]]);
 });
 
 loading(
   "an administrator's job with a short instance name is listed with the full name",
-  {},
   async (load, luxid) => {
     luxid.queue.script = () => ({ kind: 'running' });
     submit(luxid, 'OP_INSTANCE_STARTUP', 'web', 'gnt:client');
@@ -170,26 +143,22 @@ loading(
   },
 );
 
-loading(
-  "a lack of resources is detected by Ganeti's error code, not by its text",
-  {},
-  async (load, luxid) => {
-    luxid.queue.script = () => ({
-      kind: 'error',
-      className: 'OpPrereqError',
-      text: 'x',
-      code: 'insufficient_resources',
-    });
-    const job = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
-    luxid.cluster.instance('web').tags = [`${PENDING}${job}`];
-    await new Promise((resolve) => setTimeout(resolve, 5));
-    const { facts } = await load({ h3: 'fenced' });
-    assert.deepEqual(
-      facts.jobs.map(({ status, noRoom }) => [status, noRoom]),
-      [['failed', true]],
-    );
-  },
-);
+loading("a lack of resources is detected by Ganeti's error code, not by its text", async (load, luxid) => {
+  luxid.queue.script = () => ({
+    kind: 'error',
+    className: 'OpPrereqError',
+    text: 'x',
+    code: 'insufficient_resources',
+  });
+  const job = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
+  luxid.cluster.instance('web').tags = [`${PENDING}${job}`];
+  await sleep(5);
+  const { facts } = await load({ h3: 'fenced' });
+  assert.deepEqual(
+    facts.jobs.map(({ status, noRoom }) => [status, noRoom]),
+    [['failed', true]],
+  );
+});
 
 for (const [what, states, answers, state] of [
   ['fenced and does not answer', { h3: 'fenced' }, false, 'offline'],
@@ -200,26 +169,25 @@ for (const [what, states, answers, state] of [
   ['unknown to Pacemaker and does not answer', {}, false, 'offline'],
   ['unknown to Pacemaker but answers', {}, true, 'offline-running'],
 ] as const)
-  loading(`a node that is marked offline counts as ${state} if it is ${what}`, {}, async (load, _, world) => {
+  loading(`a node that is marked offline counts as ${state} if it is ${what}`, async (load, _, world) => {
     if (answers) await world.confd('h3');
     const { facts } = await load(states);
     assert.equal(facts.nodes.get('h3.lab.test')?.state, state);
   });
 
-loading('a drained job queue stops all repairs', {}, async (load, luxid) => {
+loading('a drained job queue stops all repairs', async (load, luxid) => {
   luxid.flags.drained = true;
   const { facts, frozen } = await load({ h3: 'fenced' });
   assert.deepEqual([frozen, /queue is drained/.test(facts.stopped ?? '')], [true, true]);
 });
 
-loading('only members of the cluster are asked for their free resources', {}, async (load) => {
+loading('only members of the cluster are asked for their free resources', async (load) => {
   const { living } = await load({ h1: 'member', h2: 'lost', h3: 'fenced' });
   assert.deepEqual(living, ['h1.lab.test']);
 });
 
 loading(
   'all nodes that are not offline are asked for their free resources if there is no Pacemaker',
-  {},
   async (load) => {
     assert.deepEqual((await load()).living, ['h1.lab.test', 'h2.lab.test']);
   },
@@ -227,8 +195,8 @@ loading(
 
 loading(
   'a node counts as offline while the job that marks it offline runs, but not if that job has failed',
-  { nodes: ['h1', 'h2', 'h3'].map((name) => ({ name: `${name}.lab.test` })) },
   async (load, luxid) => {
+    luxid.cluster.node('h3').offline = false;
     luxid.queue.script = () => ({ kind: 'running' });
     const job = luxid.queue.submit([
       { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3.lab.test', offline: true },
@@ -243,3 +211,64 @@ loading(
     assert.deepEqual(await stateOfNode(), ['unknown', undefined]);
   },
 );
+
+/**
+ * h3 is marked offline, and there is no Pacemaker to prove that it is dead. Its instance may be reinstalled if that
+ * is safe.
+ */
+const CLUSTER = {
+  tags: ['ganeti:watcher:autorepair:reinstall'],
+  instances: [{ name: 'file.lab.test', template: 'file', pnode: 'h3.lab.test' }],
+} as const;
+
+function observing(
+  title: string,
+  body: (world: World, observe: () => Promise<RepairSnapshot>) => Promise<void>,
+): void {
+  test(title, () =>
+    onMaster(CLUSTER, (world) =>
+      body(world, async () => {
+        const snapshot = await observeRepairs({
+          ...REQUEST,
+          env: realEnv({ GANETI_HA_ROOT: world.root }, () => {}),
+        });
+        return snapshot.kind === 'refused' ? assert.fail(snapshot.text) : snapshot;
+      }),
+    ),
+  );
+}
+
+observing('an instance counts as broken if its node is offline and does not answer', async (_, observe) => {
+  const { facts, plan } = await observe();
+  assert.equal(facts.nodes.get('h3.lab.test')?.state, 'offline');
+  assert.equal(plan.instances[0]?.diagnosis.kind, 'broken');
+});
+
+observing('the repair of an instance is blocked if its offline node answers', async (world, observe) => {
+  await world.confd('h3');
+  const { facts, plan } = await observe();
+  assert.equal(facts.nodes.get('h3.lab.test')?.state, 'offline-running');
+  assert.equal(plan.instances[0]?.diagnosis.kind, 'blocked');
+});
+
+observing(
+  'the repair of an instance is blocked if its offline node has no known address',
+  async (world, observe) => {
+    const file = '/var/lib/ganeti/ssconf_node_primary_ips';
+    const lines = (world.read(file) ?? '').split('\n').filter((line) => !line.startsWith('h3'));
+    world.put(file, lines.join('\n'));
+    const { facts, plan } = await observe();
+    assert.equal(facts.nodes.get('h3.lab.test')?.state, 'unknown');
+    assert.equal(plan.instances[0]?.diagnosis.kind, 'blocked');
+  },
+);
+
+observing('no repair starts while another node may become master', async (world, observe) => {
+  assert.equal((await observe()).frozen, false);
+  const newer = { master: 'h2.lab.test', serial: 1_000_000 };
+  world.confdNow('h2', newer);
+  await world.confd('h3');
+  const { facts, frozen } = await observe();
+  assert.equal(frozen, true);
+  assert.match(facts.stopped ?? '', /^h2\.lab\.test names h2\.lab\.test as master, with a newer/);
+});

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
 import type { RepairPlan } from '../../../src/repair/facts.ts';
 import { logPass } from '../../../src/repair/pass.ts';
-import { planPass } from '../../../src/repair/plan.ts';
 import type { PassAttempt } from '../../../src/repair/submit.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
-import { clusterOf, instance, job, P, STATES } from './small-cluster.ts';
+import { clusterOf, instance, job, P, planned, STATES } from './small-cluster.ts';
 
 const POLICY = { clusterTags: [`${P}failover`] };
 
@@ -19,7 +18,7 @@ function tagged(plan: RepairPlan): readonly PassAttempt[] {
   }));
 }
 
-function noted(machine: Machine): readonly unknown[] {
+function logged(machine: Machine): readonly unknown[] {
   return readEntriesSince(machine.env, 0).map(({ at: _, trigger: __, ...event }) => event);
 }
 
@@ -28,7 +27,7 @@ const many = (count: number) => Array.from({ length: count }, (_, index) => inst
 onMachine(
   'a thousand repairs that start together are logged in one entry, with the first 20 names',
   (machine) => {
-    const plan = planPass(clusterOf(many(1_000), POLICY), () => 'id');
+    const plan = planned(clusterOf(many(1_000), POLICY));
     logPass(machine.env, 'monitor', plan, tagged(plan));
     const [entry, ...more] = readEntriesSince(machine.env, 0);
     assert.deepEqual(more, []);
@@ -38,10 +37,10 @@ onMachine(
 );
 
 onMachine('a repair is not logged as started if its job was not submitted', (machine) => {
-  const plan = planPass(clusterOf(many(2), POLICY), () => 'id');
+  const plan = planned(clusterOf(many(2), POLICY));
   const its = { what: 'tags', on: { object: 'instance', name: 'web1000' } } as const;
   logPass(machine.env, 'monitor', plan, [{ ...its, text: 'no', known: true }]);
-  assert.deepEqual(noted(machine), []);
+  assert.deepEqual(logged(machine), []);
 });
 
 onMachine('a submission that luxid did not answer is logged as not confirmed', (machine) => {
@@ -49,12 +48,7 @@ onMachine('a submission that luxid did not answer is logged as not confirmed', (
   const its = { what: 'tags', on: { object: 'instance', name: 'web1000' } } as const;
   const attempt = { ...its, text: 'no answer within 5 s', known: false } as const;
   for (const policy of [POLICY, denied])
-    logPass(
-      machine.env,
-      'monitor',
-      planPass(clusterOf(many(1), policy), () => 'id'),
-      [attempt],
-    );
+    logPass(machine.env, 'monitor', planned(clusterOf(many(1), policy)), [attempt]);
   const entries = readEntriesSince(machine.env, 0);
   assert.deepEqual(
     entries.map(({ event }) => event),
@@ -69,10 +63,10 @@ onMachine('a submission that luxid did not answer is logged as not confirmed', (
 
 onMachine('a submitted step is logged with its job id', (machine) => {
   const pending = instance('web1', { tags: [`${P}pending:failover:x:1:`] });
-  const plan = planPass(clusterOf([pending], POLICY), () => 'id');
+  const plan = planned(clusterOf([pending], POLICY));
   const on = { object: 'instance', name: 'web1' } as const;
   logPass(machine.env, 'monitor', plan, [{ what: 'step', on, step: 'failover', job: 17 }]);
-  assert.deepEqual(noted(machine), [
+  assert.deepEqual(logged(machine), [
     { event: 'repair-submitted', instance: 'web1', step: 'failover', job: 17, repair: 'x' },
   ]);
 });
@@ -85,27 +79,21 @@ onMachine('a cancelled reinstallation is logged with the reason', (machine) => {
     done: true,
     text: 'its node h1 is back',
   } as const;
-  logPass(
-    machine.env,
-    'monitor',
-    planPass(clusterOf([]), () => 'id'),
-    [],
-    [cancelled],
-  );
-  assert.deepEqual(noted(machine), [cancelled]);
+  logPass(machine.env, 'monitor', planned(clusterOf([])), [], [cancelled]);
+  assert.deepEqual(logged(machine), [cancelled]);
 });
 
 const ALIVE = { ...STATES, 'h1.lab.test': 'offline-running' } as const;
 
 onMachine('blocked repairs are logged once, and again when their number changes', (machine) => {
   const pass = (count: number): void => {
-    const plan = planPass(clusterOf(many(count), POLICY, ALIVE), () => 'id');
+    const plan = planned(clusterOf(many(count), POLICY, ALIVE));
     logPass(machine.env, 'monitor', plan, []);
   };
   for (let times = 0; times < 3; times += 1) pass(2);
-  assert.equal(noted(machine).length, 1);
+  assert.equal(logged(machine).length, 1);
   pass(3);
-  assert.equal(noted(machine).length, 2);
+  assert.equal(logged(machine).length, 2);
 });
 
 onMachine(
@@ -113,25 +101,15 @@ onMachine(
   (machine) => {
     const others = job(7, { status: 'unfinished', instances: ['web1000'] });
     const facts = clusterOf(many(1), { ...POLICY, jobs: [others] });
-    logPass(
-      machine.env,
-      'monitor',
-      planPass(facts, () => 'id'),
-      [],
-    );
+    logPass(machine.env, 'monitor', planned(facts), []);
     const text = 'job 7 works on it, and ganeti-ha did not submit that job';
-    assert.deepEqual(noted(machine), [
+    assert.deepEqual(logged(machine), [
       { event: 'repair-blocked', rule: 'other-job', instances: ['web1000'], count: 1, text },
     ]);
   },
 );
 
 onMachine('an instance without a repair policy is not logged as blocked', (machine) => {
-  logPass(
-    machine.env,
-    'monitor',
-    planPass(clusterOf(many(2), {}, ALIVE), () => 'id'),
-    [],
-  );
-  assert.deepEqual(noted(machine), []);
+  logPass(machine.env, 'monitor', planned(clusterOf(many(2), {}, ALIVE)), []);
+  assert.deepEqual(logged(machine), []);
 });

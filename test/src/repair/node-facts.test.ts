@@ -6,20 +6,18 @@ import type { RepairNodeState } from '../../../src/repair/facts.ts';
 import { isNodeQueryNeeded, toRepairNode } from '../../../src/repair/load.ts';
 
 const ONLINE = {
-  ...{
-    name: 'h2.lab.test',
-    group: 'uuid-default',
-    offline: false,
-    drained: false,
-    vmCapable: true,
-    tags: [],
-  },
+  name: 'h2.lab.test',
+  group: 'uuid',
+  offline: false,
+  drained: false,
+  vmCapable: true,
+  tags: [],
 };
 const OFFLINE = { ...ONLINE, offline: true };
 const DRAINED = { ...ONLINE, drained: true };
 
-function judged(state: NodeStateName, rule: StateRule): ObservedNodeState {
-  return { node: 'h2.lab.test', state, reasons: [{ rule, text: `Pacemaker's word: ${rule}` }] };
+function observed(state: NodeStateName, rule: StateRule): ObservedNodeState {
+  return { node: 'h2.lab.test', state, reasons: [{ rule, text: `Pacemaker reports: ${rule}` }] };
 }
 
 function answer(answers: boolean | undefined): NetworkAnswer {
@@ -37,12 +35,12 @@ function stateOf(
 
 describe('a node without the offline flag', () => {
   it('has the state of its flags if it is a member', () => {
-    assert.equal(stateOf(ONLINE, judged('member', 'online')), 'online');
-    assert.equal(stateOf(DRAINED, judged('member', 'online')), 'drained');
+    assert.equal(stateOf(ONLINE, observed('member', 'online')), 'online');
+    assert.equal(stateOf(DRAINED, observed('member', 'online')), 'drained');
   });
 
   it('has the state of its flags after a clean shutdown', () => {
-    assert.equal(stateOf(ONLINE, judged('left', 'clean-stop')), 'online');
+    assert.equal(stateOf(ONLINE, observed('left', 'clean-stop')), 'online');
   });
 
   it('has the state of its flags if there is no Pacemaker', () => {
@@ -58,7 +56,7 @@ describe('a node without the offline flag', () => {
     'not-a-cluster-node',
   ] as const)
     it(`has the state of its flags if its state in Pacemaker is not known: ${rule}`, () => {
-      assert.equal(stateOf(ONLINE, judged('unknown', rule)), 'online');
+      assert.equal(stateOf(ONLINE, observed('unknown', rule)), 'online');
     });
 
   for (const [state, rule] of [
@@ -72,15 +70,15 @@ describe('a node without the offline flag', () => {
     ['unknown', 'maintenance'],
   ] as const)
     it(`is unknown if it has left without a clean shutdown, or may have: ${state}, ${rule}`, () => {
-      const node = toRepairNode(ONLINE, { state: judged(state, rule), fencing: true, answer: undefined });
-      assert.deepEqual([node.state, node.because], ['unknown', `Pacemaker's word: ${rule}`]);
-      assert.equal(stateOf(DRAINED, judged(state, rule)), 'unknown');
+      const node = toRepairNode(ONLINE, { state: observed(state, rule), fencing: true, answer: undefined });
+      assert.deepEqual([node.state, node.because], ['unknown', `Pacemaker reports: ${rule}`]);
+      assert.equal(stateOf(DRAINED, observed(state, rule)), 'unknown');
     });
 });
 
 describe('a node with the offline flag', () => {
   it('counts as offline after its fencing, and as running if it answers', () => {
-    const fenced = judged('fenced', 'fencing-proven');
+    const fenced = observed('fenced', 'fencing-proven');
     for (const silent of [undefined, answer(false), answer(undefined)])
       assert.equal(stateOf(OFFLINE, fenced, silent), 'offline');
     assert.equal(isNodeQueryNeeded(OFFLINE, fenced), true);
@@ -88,16 +86,16 @@ describe('a node with the offline flag', () => {
   });
 
   it('counts as running if it is a member, although it does not answer', () => {
-    assert.equal(stateOf(OFFLINE, judged('member', 'online'), answer(false)), 'offline-running');
-    assert.equal(isNodeQueryNeeded(OFFLINE, judged('member', 'online')), false);
+    assert.equal(stateOf(OFFLINE, observed('member', 'online'), answer(false)), 'offline-running');
+    assert.equal(isNodeQueryNeeded(OFFLINE, observed('member', 'online')), false);
   });
 
   for (const state of [
     undefined,
-    judged('left', 'clean-stop'),
-    judged('lost', 'gone-unfenced'),
-    judged('unknown', 'not-in-pacemaker'),
-    judged('unknown', 'fencing-not-observed'),
+    observed('left', 'clean-stop'),
+    observed('lost', 'gone-unfenced'),
+    observed('unknown', 'not-in-pacemaker'),
+    observed('unknown', 'fencing-not-observed'),
   ])
     it(`depends on its answer over the network: ${state?.reasons[0]?.rule ?? 'no Pacemaker'}`, () => {
       assert.equal(isNodeQueryNeeded(OFFLINE, state), true);
@@ -109,23 +107,23 @@ describe('a node with the offline flag', () => {
 
   it('is unknown if it does not answer and Pacemaker has not confirmed its fencing', () => {
     for (const lost of [
-      judged('lost', 'gone-unfenced'),
-      judged('lost', 'fencing-under-way'),
+      observed('lost', 'gone-unfenced'),
+      observed('lost', 'fencing-under-way'),
       // Somebody may be working on the node, and it may only be isolated.
-      judged('unknown', 'maintenance'),
-      judged('unknown', 'gone-without-quorum'),
-      judged('unknown', 'fenced-but-unclean'),
-      judged('unknown', 'membership-not-known'),
+      observed('unknown', 'maintenance'),
+      observed('unknown', 'gone-without-quorum'),
+      observed('unknown', 'fenced-but-unclean'),
+      observed('unknown', 'membership-not-known'),
     ]) {
       const { state, because } = toRepairNode(OFFLINE, { state: lost, fencing: true, answer: answer(false) });
       assert.equal(state, 'unknown');
-      assert.match(because, /^Pacemaker's word: .*pcs stonith confirm NODE$/);
+      assert.match(because, /^Pacemaker reports: .*pcs stonith confirm NODE$/);
       assert.equal(stateOf(OFFLINE, lost, answer(true), true), 'offline-running');
     }
   });
 
   it('counts as offline if it does not answer after a clean shutdown or an unobserved fencing', () => {
-    for (const gone of [judged('left', 'clean-stop'), judged('unknown', 'fencing-not-observed')])
+    for (const gone of [observed('left', 'clean-stop'), observed('unknown', 'fencing-not-observed')])
       assert.equal(stateOf(OFFLINE, gone, answer(false), true), 'offline');
   });
 });

@@ -1,6 +1,5 @@
 // Properties that every plan must have. If a plan does not have one, the property throws and shows the smallest
 // cluster.
-
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import {
@@ -10,13 +9,10 @@ import {
   type RepairPlan,
 } from '../../../src/repair/facts.ts';
 import { planAhead, planPass } from '../../../src/repair/plan.ts';
-import { drawnCluster } from './drawn-cluster.ts';
-import { anyTag } from './drawn-tags.ts';
-import { judgeLimits } from './judge-limits.ts';
-import { judgePlan } from './judge-plan.ts';
+import { checkLimits, checkPlan } from './invariants.ts';
+import { anyTag, randomCluster } from './random-cluster.ts';
+import { planned } from './small-cluster.ts';
 import { type Course, FATES, playOut, TAG_FATES } from './small-world.ts';
-
-type Property = (runs: number, seed: number | undefined) => void;
 
 const HOSTILE: readonly Partial<RepairInstance>[] = [
   { primary: '' },
@@ -41,88 +37,69 @@ const course: fc.Arbitrary<Course> = fc.record({
 });
 
 export const PROPERTIES = {
-  'no step destroys the last good copy of an instance or runs it twice': (runs, seed) =>
-    check(
-      runs,
-      seed,
-      fc.property(drawnCluster, (facts) => {
-        assert.deepEqual(judgePlan(facts, planned(facts)), []);
-      }),
-    ),
+  'no step destroys the last good copy of an instance or runs it twice': fc.property(
+    randomCluster,
+    (facts) => {
+      assert.deepEqual(checkPlan(facts, planned(facts)), []);
+    },
+  ),
 
-  'the number of repairs at the same time stays within the limits': (runs, seed) =>
-    check(
-      runs,
-      seed,
-      fc.property(drawnCluster, (facts) => {
-        assert.deepEqual(judgeLimits(facts, planned(facts)), []);
-      }),
-    ),
+  'the number of repairs at the same time stays within the limits': fc.property(randomCluster, (facts) => {
+    assert.deepEqual(checkLimits(facts, planned(facts)), []);
+  }),
 
-  'the plan does not depend on the order of nodes, instances and jobs': (runs, seed) =>
-    check(
-      runs,
-      seed,
-      fc.property(drawnCluster, fc.infiniteStream(fc.nat()), (facts, keys) => {
-        const shuffled = <Each>(all: Iterable<Each>): Each[] =>
-          [...all]
-            .map((each) => ({ each, key: keys.next().value }))
-            .sort((a, b) => a.key - b.key)
-            .map(({ each }) => each);
-        const { instances, healthy } = planned({
-          ...facts,
-          instances: shuffled(facts.instances),
-          jobs: shuffled(facts.jobs),
-          nodes: new Map(shuffled(facts.nodes)),
-        });
-        const plan = planned(facts);
-        assert.deepEqual({ instances, healthy }, { instances: plan.instances, healthy: plan.healthy });
-      }),
-    ),
+  'the plan does not depend on the order of nodes, instances and jobs': fc.property(
+    randomCluster,
+    fc.infiniteStream(fc.nat()),
+    (facts, keys) => {
+      const shuffled = <Each>(all: Iterable<Each>): Each[] =>
+        [...all]
+          .map((each) => ({ each, key: keys.next().value }))
+          .sort((a, b) => a.key - b.key)
+          .map(({ each }) => each);
+      const { instances, healthy } = planned({
+        ...facts,
+        instances: shuffled(facts.instances),
+        jobs: shuffled(facts.jobs),
+        nodes: new Map(shuffled(facts.nodes)),
+      });
+      const plan = planned(facts);
+      assert.deepEqual({ instances, healthy }, { instances: plan.instances, healthy: plan.healthy });
+    },
+  ),
 
-  'a problem with one instance does not change the plan for other instances': (runs, seed) =>
-    check(
-      runs,
-      seed,
-      fc.property(
-        drawnCluster,
-        fc.nat(6),
-        fc.uniqueArray(anyTag, { maxLength: 6 }),
-        fc.constantFrom(...HOSTILE),
-        (drawn, which, tags, odd) => {
-          // Only free resources and limits are shared between instances, so they are unlimited here.
-          const facts = { ...drawn, room: undefined, limits: { cluster: 99, node: 99 } };
-          const instances = facts.instances.map((one, index) =>
-            index === which ? { ...one, ...odd, tags } : one,
-          );
-          const name = facts.instances[which]?.name;
-          const others = (of: RepairFacts) =>
-            planPass(of, () => 'ID').instances.filter(({ instance }) => instance !== name);
-          assert.deepEqual(others({ ...facts, instances }), others(facts));
-        },
-      ),
-    ),
+  'a problem with one instance does not change the plan for other instances': fc.property(
+    randomCluster,
+    fc.nat(6),
+    fc.uniqueArray(anyTag, { maxLength: 6 }),
+    fc.constantFrom(...HOSTILE),
+    (drawn, which, tags, odd) => {
+      // Only free resources and limits are shared between instances, so they are unlimited here.
+      const facts = { ...drawn, room: undefined, limits: { cluster: 99, node: 99 } };
+      const instances = facts.instances.map((one, index) =>
+        index === which ? { ...one, ...odd, tags } : one,
+      );
+      const name = facts.instances[which]?.name;
+      const others = (of: RepairFacts) =>
+        planPass(of, () => 'ID').instances.filter(({ instance }) => instance !== name);
+      assert.deepEqual(others({ ...facts, instances }), others(facts));
+    },
+  ),
 
-  'repeated passes end in a stable state without duplicate or unfinished repairs': (runs, seed) =>
-    check(
-      runs,
-      seed,
-      fc.property(drawnCluster, course, (facts, its) => {
-        const rest = playOut(facts, its, planAhead, (now, plan) => {
-          assert.deepEqual([...judgePlan(now, plan), ...judgeLimits(now, plan)], []);
-        });
-        assert.ok(rest !== undefined, 'it never came to rest');
-        assert.deepEqual(judgeRest(facts, rest.facts, rest.plan), []);
-      }),
-    ),
-} as const satisfies Readonly<Record<string, Property>>;
+  'repeated passes end in a stable state without duplicate or unfinished repairs': fc.property(
+    randomCluster,
+    course,
+    (facts, its) => {
+      const rest = playOut(facts, its, planAhead, (now, plan) => {
+        assert.deepEqual([...checkPlan(now, plan), ...checkLimits(now, plan)], []);
+      });
+      assert.ok(rest !== undefined, 'the passes never end');
+      assert.deepEqual(checkRest(facts, rest.facts, rest.plan), []);
+    },
+  ),
+};
 
-function planned(facts: RepairFacts): RepairPlan {
-  let id = 0;
-  return planPass(facts, () => `new-${id++}`);
-}
-
-function judgeRest(start: RepairFacts, end: RepairFacts, plan: RepairPlan): readonly string[] {
+function checkRest(start: RepairFacts, end: RepairFacts, plan: RepairPlan): readonly string[] {
   const before = new Map(start.instances.map((instance) => [instance.name, pendingIds(instance)]));
   const states = new Map(plan.instances.map(({ instance, state }) => [instance, state]));
   return end.instances.flatMap((instance) => {
@@ -139,8 +116,4 @@ function judgeRest(start: RepairFacts, end: RepairFacts, plan: RepairPlan): read
 function pendingIds({ tags }: RepairInstance): number {
   const pendings = tags.filter((tag) => tag.startsWith('ganeti:watcher:autorepair:pending:'));
   return new Set(pendings.map((tag) => tag.split(':')[5])).size;
-}
-
-function check<Ts>(numRuns: number, seed: number | undefined, property: fc.IPropertyWithHooks<Ts>): void {
-  fc.assert(property, seed === undefined ? { numRuns } : { numRuns, seed });
 }

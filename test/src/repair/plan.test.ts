@@ -1,171 +1,284 @@
+// Facts about one instance, and the plan for it. decision-table.golden has all combinations of single tags and jobs.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { RepairInstance } from '../../../src/repair/facts.ts';
-import { needsFreeResources, planPass } from '../../../src/repair/plan.ts';
-import { clusterOf, instance, job, NOW, P, plans } from './small-cluster.ts';
+import type { InstancePlan, RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
+import { needsFreeResources, planAhead, planPass } from '../../../src/repair/plan.ts';
+import { clusterOf, instance, job, NOW, offliningBy, P, plans, taggedCluster } from './small-cluster.ts';
 
-const one = (given: Partial<RepairInstance>, rest: Parameters<typeof clusterOf>[1] = {}) => {
-  const plan = plans(clusterOf([instance('web1', given)], rest)).web1;
-  assert.ok(plan);
-  return plan;
-};
-const HEALTHY = { primary: 'h3.lab.test' };
-const pending = (id: string, jobs = '', since = NOW - 100, type = 'failover') =>
+/** web1 and its cluster. By default web1 needs a failover, because its node is dead. */
+type Given = Partial<RepairInstance> &
+  Partial<Pick<RepairFacts, 'jobs' | 'clusterTags' | 'groups' | 'nodes' | 'stopped' | 'reinstallDelayMs'>>;
+
+/** Only the given fields are compared. `step`, `start` and `repairId` belong to an action that repairs. */
+interface Expected extends Partial<Pick<InstancePlan, 'state' | 'action' | 'ended'>> {
+  readonly tags?: InstancePlan['tags'] | undefined;
+  readonly step?: string;
+  readonly start?: boolean;
+  readonly repairId?: string;
+  readonly because?: RegExp;
+}
+
+function assertPlan(given: Given, { because, ...expected }: Expected, planner = planPass): void {
+  const plan = plans(clusterOf([instance('web1', given)], given), planner).web1 ?? assert.fail('no plan');
+  const repair = plan.action.kind === 'repair' ? plan.action : undefined;
+  const found = {
+    tags: undefined,
+    ...plan,
+    step: repair?.step,
+    start: repair?.start,
+    repairId: repair?.pending.id,
+  };
+  assert.deepEqual(found, { ...found, ...expected });
+  if (because !== undefined) assert.match(plan.because, because);
+}
+
+/** Each sentence has one or more pairs of facts and plan. */
+type Table = Readonly<Record<string, readonly (readonly [Given, Expected])[]>>;
+
+function table(subject: string, sentences: Table, planner = planPass): void {
+  describe(subject, () => {
+    for (const [sentence, rows] of Object.entries(sentences))
+      it(sentence, () => {
+        for (const [given, expected] of rows) assertPlan(given, expected, planner);
+      });
+  });
+}
+
+const pending = (id: string, jobs = '', type = 'failover', since = NOW - 100) =>
   `${P}pending:${type}:${id}:${since}:${jobs}`;
+const result = (id: string, outcome: string, jobs = '', type = 'failover') =>
+  `${P}result:${type}:${id}:${NOW}:${outcome}:${jobs}`;
+const retag = (set: readonly string[], remove: readonly string[] = []) =>
+  ({ kind: 'tag', set, remove }) as const;
+const wait = <const Why>(why: Why) => ({ kind: 'wait', wait: why }) as const;
+const onGroup = (tag: string): Given => ({ groups: taggedCluster({ group: [tag] }).groups });
 
-describe('a pass', () => {
-  it('sets the pending tag and the start tag before a reinstallation starts', () => {
-    const lost = { template: 'plain', tags: [`${P}reinstall`] } as const;
-    assert.deepEqual(one(lost).action, {
-      kind: 'tag',
-      set: [pending('id-1', '', NOW, 'reinstall'), 'ocf:repair:start:id-1'],
-      remove: [],
-    });
-  });
+const HEALTHY = { primary: 'h3.lab.test' };
+const PAUSED = { stopped: 'the cluster is paused' };
+const SUCCESS = { status: 'success' } as const;
+const RUNNING = { status: 'unfinished' } as const;
+const AFTER_JOB_7 = { tags: [pending('a', '7')] };
 
-  it('starts the step of a pending repair, also without a policy', () => {
-    const { action, policy } = one({ tags: [pending('once')] });
-    assert.equal(policy.kind, 'none');
-    assert.equal(action.kind === 'repair' && action.step, 'failover');
-  });
-
-  it('starts with the oldest of several pending repairs', () => {
-    const { action } = one({ tags: [pending('new', '', NOW - 5), pending('old', '', NOW - 50)] });
-    assert.equal(action.kind === 'repair' && action.pending.id, 'old');
-  });
-
-  it('ends all pending repairs of a healthy instance in one job', () => {
-    const { action, ended } = one(
-      { ...HEALTHY, tags: [pending('a', '7'), pending('b')] },
-      { jobs: [job(7)] },
-    );
-    assert.equal(ended, 'success');
-    assert.deepEqual(action, {
-      kind: 'tag',
-      set: [`${P}result:failover:a:${NOW}:success:7`, `${P}result:failover:b:${NOW}:success:`],
-      remove: [pending('a', '7'), pending('b')],
-    });
-  });
-
-  it('adds the id of an ended job to the pending tag', () => {
-    const jobs = [job(7), job(8, { repair: 'a', status: 'failed' })];
-    assert.deepEqual(one({ tags: [pending('a', '7')] }, { jobs }).action, {
-      kind: 'tag',
-      set: [pending('a', '7+8')],
-      remove: [pending('a', '7')],
-    });
-  });
-
-  it('ignores the job of another instance whose repair has the same id', () => {
-    const jobs = [job(8, { repair: 'a', instances: ['web2'] })];
-    assert.equal(one({ tags: [pending('a')] }, { jobs }).action.kind, 'repair');
-  });
-
-  it('does not add an old job again that no longer fits into the pending tag', () => {
-    const jobs = [5, 6, 7].map((id) => job(id, { repair: 'a', status: 'success' }));
-    assert.equal(one({ tags: [pending('a', '6+7')] }, { jobs }).action.kind, 'repair');
-  });
-
-  it('waits while any job works on the instance, also if another program submitted it', () => {
-    const waits = (given: Parameters<typeof job>[1], tags = [pending('a', '7')]) => {
-      const jobs = [job(7, { status: 'success' }), job(8, { status: 'unfinished', ...given })];
-      const { action } = one({ tags }, { jobs });
-      return action.kind === 'wait' ? action.wait : action.kind;
-    };
-    assert.equal(waits({}), 'other-job');
-    assert.equal(waits({ repair: 'a', tagsOnly: true }), 'jobs-running');
-    assert.equal(waits({ instances: [] }, [pending('a', '8')]), 'jobs-running');
-    assert.equal(waits({ instances: ['web2'] }), 'repair');
-  });
-
-  it('waits if the result of an earlier job is not known', () => {
-    const { action, because } = one({ tags: [pending('a', '7')] });
-    assert.deepEqual(action, { kind: 'wait', wait: 'jobs-running' });
-    assert.match(because, /the result of job 7 of its repair is not known yet/);
-  });
-
-  it('starts no repair during a pause and says why, but still ends completed repairs', () => {
-    const stopped = 'the cluster is paused';
-    assert.match(
-      one({ tags: [`${P}failover`] }, { stopped }).because,
-      /no new repair starts: the cluster is paused/,
-    );
-    assert.deepEqual(one({ tags: [pending('a')] }, { stopped }).action, { kind: 'wait', wait: 'stopped' });
-    assert.equal(one({ ...HEALTHY, tags: [pending('a')] }, { stopped }).ended, 'success');
-  });
-
-  it('writes the result enoperm only once if the policy does not allow the repair', () => {
-    const first = one({ tags: [`${P}migrate`] });
-    const enoperm = `${P}result:failover:id-1:${NOW}:enoperm:`;
-    assert.deepEqual(first.action, { kind: 'tag', set: [enoperm], remove: [] });
-    assert.deepEqual(one({ tags: [`${P}migrate`, enoperm] }).action, { kind: 'none' });
-  });
-
-  it('replaces the secondary if the policy allows only this step and not the move after it', () => {
-    const both = { template: 'drbd', primary: 'h2.lab.test', secondary: 'h1.lab.test' } as const;
-    const { action } = one({ ...both, tags: [`${P}fix-storage`] });
-    assert.deepEqual(action.kind === 'tag' && action.set, [pending('id-1', '', NOW, 'fix-storage')]);
-    assert.equal(one({ ...both, tags: [pending('id-1', '', NOW, 'fix-storage')] }).action.kind, 'repair');
-    assert.equal(
-      one({ ...both, secondary: 'h3.lab.test', tags: [pending('id-1', '', NOW, 'fix-storage')] }).ended,
-      'enoperm',
-    );
-  });
-
-  it('starts an instance after its reinstallation if an earlier attempt has stopped it', () => {
-    const down = { template: 'plain', adminState: 'down' } as const;
-    const tags = [pending('a', '7', NOW - 100, 'reinstall'), 'ocf:repair:start:a'];
-    const { action } = one({ ...down, tags }, { jobs: [job(7, { noRoom: true, reinstalls: true })] });
-    assert.equal(action.kind === 'repair' && action.start, true);
-  });
-
-  it('does not start an instance that its administrator has stopped before the first attempt', () => {
-    const down = { template: 'plain', adminState: 'down' } as const;
-    const tags = [pending('a', '', NOW - 100, 'reinstall'), 'ocf:repair:start:a'];
-    assert.deepEqual(one({ ...down, tags }).action, { kind: 'tag', set: [], remove: ['ocf:repair:start:a'] });
-    assert.equal(one({ ...down, ...HEALTHY, tags }).ended, 'success');
-  });
-
-  it('fails a reinstallation if the instance was up before it and is down now', () => {
-    const tags = [pending('a', '7', NOW - 100, 'reinstall'), 'ocf:repair:start:a'];
-    const jobs = [job(7, { status: 'success', reinstalls: true })];
-    const { ended, because } = one({ ...HEALTHY, adminState: 'down', tags }, { jobs });
-    assert.equal(ended, 'failure');
-    assert.match(because, /it was up before its reinstallation, but it is down now/);
-  });
-
-  it('ends a cancelled reinstallation with success only if the instance is healthy and up', () => {
-    const tags = [pending('a', '7', NOW - 100, 'reinstall'), 'ocf:repair:start:a'];
-    const jobs = [job(7, { status: 'canceled', reinstalls: true, untouched: true })];
-    assert.equal(one({ ...HEALTHY, tags }, { jobs }).ended, 'success');
-    assert.equal(one({ ...HEALTHY, adminState: 'down', tags }, { jobs }).ended, 'failure');
-  });
-
-  it('names all failure tags that must be removed before an instance is repaired again', () => {
-    const failures = ['a', 'b'].map((id) => `${P}result:failover:${id}:${NOW - 9}:failure:7`);
-    const { state, because } = one({ tags: [`${P}reinstall`, ...failures, pending('c')] });
-    assert.equal(state, 'failed');
-    assert.ok(because.endsWith(`gnt-instance remove-tags web1 ${failures.join(' ')}`), because);
-  });
-
-  it('names the object whose tag blocks the repair of an instance', () => {
-    const because = (tag: string) => one({}, { clusterTags: [tag] }).because;
-    assert.match(
-      because(`${P}suspend`),
-      /suspended by \S+:suspend on the cluster, until that tag is removed/,
-    );
-    assert.match(because(`${P}suspended`), /the tag \S+:suspended on the cluster is not understood/);
-    const groups = new Map([['uuid', { uuid: 'uuid', name: 'default', tags: [`${P}suspend:${NOW + 60}`] }]]);
-    assert.match(one({}, { groups }).because, /on group default, until 2023-11-14T22:14:20\.000Z/);
-  });
-
-  it('does not list healthy instances without repair tags, but counts them', () => {
-    const { instances, healthy } = planPass(clusterOf([instance('web1', HEALTHY)]), () => 'id');
-    assert.deepEqual({ instances, healthy }, { instances: [], healthy: 1 });
-  });
+table('a pass', {
+  'starts the step of a pending repair, also without a policy': [
+    [{ tags: [pending('a')] }, { step: 'failover' }],
+  ],
+  'starts with the oldest of several pending repairs': [
+    [{ tags: [pending('new', '', 'failover', NOW - 5), pending('old')] }, { repairId: 'old' }],
+  ],
+  'ends all pending repairs of a healthy instance in one job': [
+    [
+      { ...HEALTHY, tags: [pending('a', '7'), pending('b')], jobs: [job(7)] },
+      {
+        ended: 'success',
+        action: retag(
+          [result('a', 'success', '7'), result('b', 'success')],
+          [pending('a', '7'), pending('b')],
+        ),
+      },
+    ],
+  ],
+  'adds the id of an ended job to the pending tag': [
+    [
+      { ...AFTER_JOB_7, jobs: [job(7), job(8, { repair: 'a' })] },
+      { action: retag([pending('a', '7+8')], [pending('a', '7')]) },
+    ],
+  ],
+  'ignores the job of another instance whose repair has the same id': [
+    [{ tags: [pending('a')], jobs: [job(8, { repair: 'a', instances: ['web2'] })] }, { step: 'failover' }],
+  ],
+  'does not add an old job again that no longer fits into the pending tag': [
+    [
+      { tags: [pending('a', '6+7')], jobs: [5, 6, 7].map((id) => job(id, { ...SUCCESS, repair: 'a' })) },
+      { step: 'failover' },
+    ],
+  ],
+  'waits while any job works on the instance, also if another program submitted it': [
+    [{ ...AFTER_JOB_7, jobs: [job(7, SUCCESS), job(8, RUNNING)] }, { action: wait('other-job') }],
+    [
+      { ...AFTER_JOB_7, jobs: [job(7, SUCCESS), job(8, { ...RUNNING, repair: 'a', tagsOnly: true })] },
+      { action: wait('jobs-running') },
+    ],
+    [{ ...AFTER_JOB_7, jobs: [job(7, { ...RUNNING, instances: [] })] }, { action: wait('jobs-running') }],
+    [
+      { ...AFTER_JOB_7, jobs: [job(7, SUCCESS), job(8, { ...RUNNING, instances: ['web2'] })] },
+      { step: 'failover' },
+    ],
+  ],
+  'waits if the result of an earlier job is not known': [
+    [
+      AFTER_JOB_7,
+      { action: wait('jobs-running'), because: /the result of job 7 of its repair is not known yet/ },
+    ],
+  ],
+  'starts no repair during a pause and says why, but still ends completed repairs': [
+    [{ ...PAUSED, tags: [`${P}failover`] }, { because: /no new repair starts: the cluster is paused/ }],
+    [{ ...PAUSED, tags: [pending('a')] }, { action: wait('stopped') }],
+    [{ ...PAUSED, ...HEALTHY, tags: [pending('a')] }, { ended: 'success' }],
+  ],
 });
 
-describe('free resources', () => {
+const MIGRATION = pending('a', '', 'migrate');
+const OLD_RESULTS = [`${P}result:fix-storage:a:1:success:7`, `${P}result:migrate:b:2:enoperm:`];
+/** Its primary node is drained and its secondary is dead. So it needs a new secondary, and then a migration. */
+const TWO_STEPS = { template: 'drbd', primary: 'h2.lab.test', secondary: 'h1.lab.test' } as const;
+const FIRST_STEP = pending('id-1', '', 'fix-storage', NOW);
+
+table('a repair that is not allowed', {
+  'gets the result enoperm only once': [
+    [{ tags: [`${P}migrate`] }, { action: retag([result('id-1', 'enoperm')]) }],
+    [{ tags: [`${P}migrate`, result('a', 'enoperm')] }, { action: { kind: 'none' } }],
+  ],
+  'replaces old results that are no failures': [
+    [
+      { tags: [`${P}fix-storage`, ...OLD_RESULTS] },
+      { action: retag([result('id-1', 'enoperm')], OLD_RESULTS) },
+    ],
+  ],
+  'ends, and the next pending repair stays': [
+    [
+      { tags: [MIGRATION, pending('b', '', 'failover', NOW)] },
+      {
+        state: 'pending',
+        ended: 'enoperm',
+        action: retag([result('a', 'enoperm', '', 'migrate')], [MIGRATION]),
+      },
+    ],
+  ],
+  'ends, and the policy decides whether another repair follows': [
+    [{ tags: [MIGRATION, `${P}failover`] }, { state: 'needs-repair-allowed', ended: 'enoperm' }],
+    [{ tags: [MIGRATION, `${P}migrate`] }, { state: 'needs-repair-disallowed', ended: 'enoperm' }],
+  ],
+  'does its first step if the policy allows this step, and ends after it': [
+    [
+      { ...TWO_STEPS, tags: [`${P}fix-storage`] },
+      { state: 'needs-repair-allowed', action: retag([FIRST_STEP]) },
+    ],
+    [{ ...TWO_STEPS, tags: [FIRST_STEP] }, { step: 'replace-secondary' }],
+    [
+      { ...TWO_STEPS, secondary: 'h3.lab.test', tags: [`${FIRST_STEP}7`], jobs: [job(7, SUCCESS)] },
+      { ended: 'enoperm' },
+    ],
+  ],
+});
+
+const FAILURES = [result('a', 'failure', '7'), result('b', 'failure', '7')];
+
+table('the reason why an instance is not repaired', {
+  'has one command that removes all failure tags': [
+    [
+      { tags: [`${P}reinstall`, ...FAILURES, pending('c')] },
+      { state: 'failed', because: new RegExp(`: gnt-instance remove-tags web1 ${FAILURES.join(' ')}$`) },
+    ],
+  ],
+  'names the object that has the suspend tag': [
+    [{ tags: [`${P}suspend`] }, { because: /suspended by \S+:suspend on web1, until that tag is removed$/ }],
+    [onGroup(`${P}suspend:${NOW + 60}`), { because: /on group red, until 2023-11-14T22:14:20\.000Z/ }],
+    [{ clusterTags: [`${P}suspend`] }, { because: /suspend on the cluster, until that tag is removed/ }],
+  ],
+  'names the object that has an unknown tag': [
+    [onGroup(`${P}fialover`), { because: /the tag \S+:fialover on group red is not understood, / }],
+    [{ clusterTags: [`${P}suspended`] }, { because: /suspended on the cluster is not understood, / }],
+  ],
+});
+
+const LOST = { template: 'plain' } as const;
+const DOWN = { adminState: 'down' } as const;
+const START = 'ocf:repair:start:a';
+
+/** The tags of a reinstallation without a job. The instance was up when the repair began. */
+const waiting = (seconds = 100): Given => ({ tags: [pending('a', '', 'reinstall', NOW - seconds), START] });
+
+/** The same after one job. By default this job has failed. */
+function after(ended: Parameters<typeof job>[1]): Given {
+  return { tags: [pending('a', '7', 'reinstall'), START], jobs: [job(7, ended)] };
+}
+
+const MOVED = after({ ...SUCCESS, reinstalls: false });
+const CANCELLED = after({ status: 'canceled', reinstalls: true, untouched: true });
+const FAILOVER_FAILED = { ...after({ reinstalls: false }), tags: [pending('a', '7', 'reinstall')] };
+const FIRST_TAGS = retag([pending('id-1', '', 'reinstall', NOW), 'ocf:repair:start:id-1']);
+
+table('the reinstallation of a broken instance', {
+  'sets the pending tag and the start tag first': [
+    [{ ...LOST, tags: [`${P}reinstall`] }, { action: FIRST_TAGS }],
+  ],
+  'waits for a minute unless a person started it, because the node may come back with the data': [
+    [
+      { ...LOST, ...waiting(59), reinstallDelayMs: 60_000 },
+      { state: 'pending', action: wait('retry-later'), because: /may come back with the data/ },
+    ],
+    [{ ...LOST, ...waiting(60), reinstallDelayMs: 60_000 }, { step: 'reinstall' }],
+    [{ ...LOST, ...waiting(0), reinstallDelayMs: 0 }, { step: 'reinstall' }],
+  ],
+  'starts the instance if an earlier attempt has stopped it': [
+    [{ ...LOST, ...DOWN, ...after({ reinstalls: true, noRoom: true }) }, { start: true }],
+  ],
+  'does not start an instance that its administrator has stopped': [
+    [{ ...LOST, ...DOWN, ...waiting() }, { action: retag([], [START]) }],
+    [{ ...LOST, ...DOWN, ...MOVED }, { action: retag([], [START]) }],
+    [{ ...LOST, ...DOWN, tags: [pending('a', '', 'reinstall')] }, { start: false }],
+  ],
+  'retries a failover that has failed': [[FAILOVER_FAILED, { step: 'failover' }]],
+});
+
+table('the reinstallation of an instance that is healthy again', {
+  'succeeds if no job has touched the disks, also if an administrator has stopped the instance': [
+    [{ ...HEALTHY, ...DOWN, ...waiting() }, { ended: 'success' }],
+    [{ ...HEALTHY, ...DOWN, ...MOVED }, { ended: 'success' }],
+    [{ ...HEALTHY, ...FAILOVER_FAILED }, { ended: 'success' }],
+  ],
+  'fails if the instance was up before it and is down now': [
+    [
+      { ...HEALTHY, ...DOWN, ...after({ ...SUCCESS, reinstalls: true }) },
+      { ended: 'failure', because: /it was up before its reinstallation, but it is down now/ },
+    ],
+  ],
+  'fails if a job may have left the disks empty': [
+    [{ ...HEALTHY, ...after({ reinstalls: true }) }, { ended: 'failure' }],
+    [{ ...HEALTHY, ...after({ status: 'gone' }) }, { ended: 'failure' }],
+  ],
+  'succeeds after a cancelled job only if the instance is up': [
+    [{ ...HEALTHY, ...CANCELLED }, { ended: 'success' }],
+    [{ ...HEALTHY, ...DOWN, ...CANCELLED }, { ended: 'failure' }],
+  ],
+});
+
+const COMBINED: Table = {
+  'sets the pending tag and does the first step in one job': [
+    [
+      { tags: [`${P}failover`] },
+      { step: 'failover', tags: { set: [pending('id-1', '', 'failover', NOW)], remove: [] } },
+    ],
+  ],
+  'sets no tags if the repair is already pending': [
+    [{ tags: [pending('a')] }, { step: 'failover', tags: undefined }],
+  ],
+  'only replaces the pending tag with a result if the repair has ended': [
+    [
+      { ...HEALTHY, tags: [`${P}failover`, pending('a', '7')], jobs: [job(7, SUCCESS)] },
+      { ended: 'success', action: retag([result('a', 'success', '7')], [pending('a', '7')]) },
+    ],
+  ],
+  'does nothing for an instance without a repair policy': [[{}, { action: { kind: 'none' } }]],
+  'reinstalls an instance only when its tags are set and its node is marked offline': [
+    [{ ...LOST, tags: [`${P}reinstall`] }, { action: FIRST_TAGS }],
+    [
+      { ...LOST, ...waiting(0), nodes: offliningBy(clusterOf([]), 40).nodes },
+      { action: wait('jobs-running'), because: /first its node must be marked offline$/ },
+    ],
+    [{ ...LOST, ...waiting(0) }, { step: 'reinstall' }],
+  ],
+};
+
+table('a plan that combines tags and steps', COMBINED, planAhead);
+
+it('a pass does not list healthy instances without repair tags, but counts them', () => {
+  const { instances, healthy } = planPass(clusterOf([instance('web1', HEALTHY)]), () => 'id');
+  assert.deepEqual({ instances, healthy }, { instances: [], healthy: 1 });
+});
+
+describe('the free resources of the nodes', () => {
   const wants = (given: Partial<RepairInstance>) =>
     needsFreeResources(planPass(clusterOf([instance('web1', given)]), () => 'id'));
 

@@ -1,13 +1,18 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { Policy } from '../../../src/repair/facts.ts';
-import { REPAIR_TYPES, type RepairNode } from '../../../src/repair/facts.ts';
-import { createPolicyLookup, readPolicy } from '../../../src/repair/policy.ts';
-import { anyTag, NOW, policyTag } from './drawn-tags.ts';
-
-const P = 'ganeti:watcher:autorepair:';
-const NOW_MS = NOW * 1_000;
+import { type AdminState, type Policy, REPAIR_TYPES } from '../../../src/repair/facts.ts';
+import {
+  createImportanceLookup,
+  createPolicyLookup,
+  findExpiredSuspensions,
+  type Importance,
+  moreImportantFirst,
+  readPolicy,
+  tagWarnings,
+} from '../../../src/repair/policy.ts';
+import { anyTag, policyTag } from './random-cluster.ts';
+import { NOW, NOW_MS, P, taggedCluster, withNode } from './small-cluster.ts';
 
 interface Tags {
   readonly instance: readonly string[];
@@ -15,26 +20,15 @@ interface Tags {
   readonly cluster?: readonly string[];
 }
 
-/**
- * Returns the policy of an instance on h1, which is in group red. h9 is in group blue, whose tags must not count for
- * h1.
- */
+/** Returns the policy of an instance on h1, in group red. The tags of group blue must count only on h4. */
 function policy({ instance, group = [], cluster = [] }: Tags, primary = 'h1.lab.test'): Policy {
-  const node = (name: string, of: string): [string, RepairNode] => [
-    name,
-    { name, group: of, state: 'online', because: 'as drawn' },
-  ];
-  const policyOf = createPolicyLookup({
-    nowMs: NOW_MS,
-    clusterTags: cluster,
-    groups: new Map([
-      ['red-uuid', { uuid: 'red-uuid', name: 'red', tags: group }],
-      ['blue-uuid', { uuid: 'blue-uuid', name: 'blue', tags: [`${P}suspend`] }],
-    ]),
-    nodes: new Map([node('h1.lab.test', 'red-uuid'), node('h9.lab.test', 'blue-uuid')]),
-  });
+  const facts = withNode(taggedCluster({ group, cluster }), 'h4.lab.test', { group: 'blue' });
+  const groups = new Map(facts.groups).set('blue', { uuid: 'blue', name: 'blue', tags: [`${P}suspend`] });
+  const policyOf = createPolicyLookup({ ...facts, groups });
   return policyOf({ name: 'web.lab.test', primary, tags: instance });
 }
+
+const suspendedBy = (tag: string, untilMs?: number) => ({ kind: 'suspended', untilMs, from: WEB, tag });
 
 const WEB = { object: 'instance', name: 'web.lab.test' } as const;
 
@@ -68,7 +62,7 @@ describe('the policy of an instance', () => {
   });
 
   it('uses the group of the primary node, and no group if Ganeti does not list that node', () => {
-    assert.equal(policy({ instance: [] }, 'h9.lab.test').kind, 'suspended');
+    assert.equal(policy({ instance: [] }, 'h4.lab.test').kind, 'suspended');
     assert.equal(policy({ instance: [], group: [`${P}suspend`] }, 'gone.lab.test').kind, 'none');
   });
 
@@ -81,28 +75,16 @@ describe('the policy of an instance', () => {
 
   it('uses the longest of several suspensions', () => {
     const [soon, late] = [`${P}suspend:${NOW + 60}`, `${P}suspend:${NOW + 600}`];
-    assert.deepEqual(policy({ instance: [late, `${P}reinstall`, soon] }), {
-      kind: 'suspended',
-      untilMs: (NOW + 600) * 1_000,
-      from: WEB,
-      tag: late,
-    });
-    assert.deepEqual(policy({ instance: [late, `${P}suspend`, soon] }), {
-      kind: 'suspended',
-      untilMs: undefined,
-      from: WEB,
-      tag: `${P}suspend`,
-    });
+    assert.deepEqual(
+      policy({ instance: [late, `${P}reinstall`, soon] }),
+      suspendedBy(late, (NOW + 600) * 1_000),
+    );
+    assert.deepEqual(policy({ instance: [late, `${P}suspend`, soon] }), suspendedBy(`${P}suspend`));
   });
 
   it('is suspended by a suspend tag with an unreadable time, unlike in harep', () => {
     const tag = `${P}suspend:tomorrow`;
-    assert.deepEqual(policy({ instance: [`${P}failover`, tag] }), {
-      kind: 'suspended',
-      untilMs: undefined,
-      from: WEB,
-      tag,
-    });
+    assert.deepEqual(policy({ instance: [`${P}failover`, tag] }), suspendedBy(tag));
   });
 
   it('ignores an expired suspension', () => {
@@ -196,18 +178,225 @@ describe('the policy for random tags', () => {
   it('does not depend on the tags of other instances', () => {
     fc.assert(
       fc.property(tags, tags, tags, (mine, group, cluster) => {
-        const policyOf = createPolicyLookup({
-          nowMs: NOW_MS,
-          clusterTags: cluster,
-          groups: new Map([['g', { uuid: 'g', name: 'red', tags: group }]]),
-          nodes: new Map([['h1', { name: 'h1', group: 'g', state: 'online', because: '', tags: [] }]]),
-        });
-        const other = { name: 'db.lab.test', primary: 'h1', tags: [] };
+        const policyOf = createPolicyLookup(taggedCluster({ group, cluster }));
+        const other = { name: 'db.lab.test', primary: 'h1.lab.test', tags: [] };
         const before = policyOf(other);
-        policyOf({ name: 'web.lab.test', primary: 'h1', tags: mine });
+        policyOf({ name: 'web.lab.test', primary: 'h1.lab.test', tags: mine });
         assert.deepEqual(policyOf(other), before);
       }),
       RUNS,
+    );
+  });
+});
+
+const SUSPEND = 'ganeti:watcher:autorepair:suspend';
+
+describe('an expired suspension', () => {
+  it('is found on the cluster, on a group and on an instance', () => {
+    const tags = [`${SUSPEND}:${NOW - 1}`];
+    const facts = taggedCluster({ cluster: tags, group: tags, instances: { web: tags } });
+    const of = (object: string, name: string): object => ({ on: { object, name }, tag: tags[0] });
+    assert.deepEqual(findExpiredSuspensions(facts), [
+      of('cluster', 'cluster'),
+      of('group', 'red'),
+      of('instance', 'web'),
+    ]);
+  });
+
+  it('is found from the second that its tag names', () => {
+    const web = [`${SUSPEND}:${NOW}`, `${SUSPEND}:${NOW + 1}`];
+    const expired = findExpiredSuspensions(taggedCluster({ instances: { web } }));
+    assert.deepEqual(
+      expired.map(({ tag }) => tag),
+      [`${SUSPEND}:${NOW}`],
+    );
+  });
+
+  it('is found beside other expired suspensions and one without an end', () => {
+    const web = [SUSPEND, `${SUSPEND}:1`, `${SUSPEND}:2`];
+    assert.equal(findExpiredSuspensions(taggedCluster({ instances: { web } })).length, 2);
+  });
+
+  it('is never a suspension without an end or with an unreadable time', () => {
+    const web = [SUSPEND, `${SUSPEND}:`, `${SUSPEND}:tomorrow`, `${SUSPEND}:-1`, 'production'];
+    assert.deepEqual(findExpiredSuspensions(taggedCluster({ instances: { web } })), []);
+  });
+});
+
+const PRIORITY = 'ocf:repair:priority:';
+
+interface Ranked {
+  readonly name: string;
+  readonly tags?: readonly string[];
+  readonly admin?: AdminState;
+  readonly since?: number;
+}
+
+function order(instances: readonly Ranked[], above: Omit<Tags, 'instance'> = {}): readonly string[] {
+  const importanceOf = createImportanceLookup(taggedCluster(above));
+  return instances
+    .map(({ name, tags = [], admin = 'up', since }) =>
+      importanceOf({ name, primary: 'h1.lab.test', adminState: admin, tags }, since),
+    )
+    .sort(moreImportantFirst)
+    .map(({ name }) => name);
+}
+
+describe('the order of instances', () => {
+  it('follows their priority, which is 50 by default', () => {
+    const tagged = (name: string, priority: string): Ranked => ({ name, tags: [PRIORITY + priority] });
+    assert.deepEqual(order([tagged('low', '49'), { name: 'plain' }, tagged('high', '51')]), [
+      'high',
+      'plain',
+      'low',
+    ]);
+    assert.deepEqual(order([tagged('nine', '9'), tagged('hundred', '100')]), ['hundred', 'nine']);
+  });
+
+  it('uses the priority of the group, then of the cluster, if an instance has none', () => {
+    const one = { name: 'own', tags: [`${PRIORITY}20`] };
+    const other = { name: 'inherits' };
+    assert.deepEqual(order([other, one], { cluster: [`${PRIORITY}10`] }), ['own', 'inherits']);
+    const both = { group: [`${PRIORITY}30`], cluster: [`${PRIORITY}10`] };
+    assert.deepEqual(order([one, other], both), ['inherits', 'own']);
+  });
+
+  it('uses the higher of two priorities on one object, and ignores invalid ones', () => {
+    const two = { name: 'two', tags: [`${PRIORITY}1`, `${PRIORITY}60`] };
+    const wrong = { name: 'wrong', tags: [`${PRIORITY}101`, `${PRIORITY}high`] };
+    assert.deepEqual(order([wrong, { name: 'z' }, two], { cluster: [`${PRIORITY}40`] }), [
+      'two',
+      'wrong',
+      'z',
+    ]);
+  });
+
+  it('puts instances that should run first, then those that wait longest, then sorts by name', () => {
+    const instances: readonly Ranked[] = [
+      { name: 'down-old', admin: 'down', since: 1 },
+      { name: 'new-b' },
+      { name: 'new-a' },
+      { name: 'young', since: 20 },
+      { name: 'old', since: 10 },
+    ];
+    assert.deepEqual(order(instances), ['old', 'young', 'new-a', 'new-b', 'down-old']);
+  });
+
+  it('does not depend on the order in which they are given', () => {
+    const importance = fc.record(
+      {
+        priority: fc.constantFrom(0, 50, 100),
+        up: fc.boolean(),
+        since: fc.nat({ max: 3 }),
+        name: fc.constantFrom('a', 'b', 'c', 'd'),
+      },
+      { noNullPrototype: true },
+    );
+    fc.assert(
+      fc.property(fc.array(importance), fc.array(importance), (some, others) => {
+        const sorted = (given: readonly Importance[]): readonly Importance[] =>
+          given.toSorted(moreImportantFirst);
+        assert.deepEqual(sorted([...some, ...others]), sorted([...others, ...some]));
+      }),
+      { numRuns: 1_000, seed: 7 },
+    );
+  });
+});
+
+describe('a warning about a tag', () => {
+  it('is not given for valid tags', () => {
+    const policy = [`${P}failover`, `${P}suspend`, `${P}suspend:1`, 'ocf:repair:priority:70', 'production'];
+    const facts = taggedCluster({
+      cluster: [
+        ...policy,
+        'ocf:repair:max:4',
+        'ocf:repair:max-node:1',
+        'ocf:repair:off',
+        'ocf:node-offline:max:2',
+      ],
+      group: policy,
+      instances: {
+        web: [
+          ...policy,
+          `${P}pending:reinstall:a:1:`,
+          'ocf:repair:start:a',
+          `${P}result:migrate:b:1:success:7`,
+        ],
+      },
+    });
+    assert.deepEqual(tagWarnings(facts), []);
+  });
+
+  it('says that an unreadable suspension is active, and how to remove it', () => {
+    const tag = `${P}suspend:tomorrow`;
+    const why = 'suspends repairs forever: the text after suspend is not a time in seconds since 1970';
+    assert.deepEqual(tagWarnings(taggedCluster({ cluster: [tag], group: [tag] })), [
+      `The cluster tag ${tag} ${why}. Remove it: gnt-cluster remove-tags ${tag}`,
+      `The tag ${tag} of group red ${why}. Remove it: gnt-group remove-tags red ${tag}`,
+    ]);
+  });
+
+  it('is given for an unknown policy, an unreadable repair and two contradictory repairs', () => {
+    const web = [`${P}Failover`, `${P}pending:failover:a:soon:`];
+    const db = [`${P}pending:failover:a:1:`, `${P}pending:migrate:a:1:`];
+    assert.deepEqual(tagWarnings(taggedCluster({ instances: { web, db } })), [
+      `The tag ${P}Failover of instance web blocks repairs: it is neither fix-storage, migrate, failover, reinstall nor suspend. Remove it: gnt-instance remove-tags web ${P}Failover`,
+      `The tag ${web[1]} of instance web blocks the repairs of this instance: its time is not in seconds since 1970. Remove it: gnt-instance remove-tags web ${web[1]}`,
+      `The tag ${db[1]} of instance db blocks the repairs of this instance: ${db[0]} has the same id and another type. Remove it: gnt-instance remove-tags db ${db[1]}`,
+    ]);
+  });
+
+  it('says that a tag on the wrong kind of object has no effect', () => {
+    const pending = `${P}pending:failover:a:1:`;
+    const warnings = tagWarnings(
+      taggedCluster({
+        cluster: [pending, 'ocf:repair:start:a'],
+        group: [`${P}pending:x`, 'ocf:repair:max:3'],
+        instances: { web: ['ocf:repair:off'] },
+      }),
+    );
+    assert.deepEqual(
+      warnings.map((text) => text.replace(/\. Remove it.*/, '')),
+      [
+        `The cluster tag ${pending} has no effect on a cluster`,
+        'The cluster tag ocf:repair:start:a has no effect on a cluster',
+        `The tag ${P}pending:x of group red has no effect on a group`,
+        'The tag ocf:repair:max:3 of group red has no effect on a group',
+        'The tag ocf:repair:off of instance web has no effect on an instance',
+      ],
+    );
+  });
+
+  it('is given for an unknown tag with the prefix of ganeti-ha', () => {
+    const [text, ...more] = tagWarnings(taggedCluster({ cluster: ['ocf:repair:maximum:3'] }));
+    assert.match(text ?? '', /ocf:repair:maximum:3 is not known and has no effect\. Remove it/);
+    assert.deepEqual(more, []);
+  });
+
+  it('is given for an invalid priority and for the lower of two priorities', () => {
+    const web = ['ocf:repair:priority:high', 'ocf:repair:priority:10', 'ocf:repair:priority:20'];
+    assert.deepEqual(
+      tagWarnings(taggedCluster({ instances: { web } })).map((text) => text.replace(/\. Remove it.*/, '')),
+      [
+        `The tag ${web[0]} of instance web has no effect: it needs a whole number from 0 to 100`,
+        `The tag ${web[1]} of instance web has no effect, because ${web[2]} is higher`,
+      ],
+    );
+  });
+
+  it('is given for an invalid limit', () => {
+    const [text] = tagWarnings(taggedCluster({ cluster: ['ocf:repair:max:no'] }));
+    assert.match(text ?? '', /ocf:repair:max:no has no effect: it needs a number/);
+  });
+
+  it('does not depend on the tags of other instances', () => {
+    fc.assert(
+      fc.property(fc.array(anyTag), fc.array(anyTag), (mine, others) => {
+        const alone = tagWarnings(taggedCluster({ instances: { web: mine } }));
+        const both = tagWarnings(taggedCluster({ instances: { web: mine, db: others } }));
+        assert.deepEqual(both.slice(0, alone.length), alone);
+      }),
+      { numRuns: 1_000, seed: 8 },
     );
   });
 });

@@ -2,9 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { type RepairTagState, readRepairTagState, readTag } from '../../../src/repair/tags.ts';
-import { agreeingPendingTag, anyTag, resultTag, startTag } from './drawn-tags.ts';
-
-const P = 'ganeti:watcher:autorepair:';
+import { agreeingPendingTag, anyTag, resultTag, startTag } from './random-cluster.ts';
+import { P } from './small-cluster.ts';
 
 describe('the repairs of an instance', () => {
   it('are none without a pending tag or a result tag', () => {

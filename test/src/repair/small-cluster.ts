@@ -1,16 +1,20 @@
+import assert from 'node:assert/strict';
 import type {
   InstancePlan,
   RepairFacts,
   RepairInstance,
   RepairJob,
+  RepairNode,
   RepairNodeState,
   RepairPlan,
 } from '../../../src/repair/facts.ts';
+import type { RepairPassReport } from '../../../src/repair/pass.ts';
 import { planPass } from '../../../src/repair/plan.ts';
 
 export const P = 'ganeti:watcher:autorepair:';
 /** The time of the pass, in seconds since the epoch. */
 export const NOW = 1_700_000_000;
+export const NOW_MS = NOW * 1_000;
 
 /** Four nodes of one group: h1 is offline, h2 drained, h3 and h4 are online. */
 export const STATES: Readonly<Record<string, RepairNodeState>> = {
@@ -32,7 +36,7 @@ export function clusterOf(
     because: 'so told',
   }));
   return {
-    nowMs: NOW * 1_000,
+    nowMs: NOW_MS,
     clusterTags: [],
     iallocator: 'hail',
     groups: new Map([['uuid', { uuid: 'uuid', name: 'default', tags: [] }]]),
@@ -76,12 +80,28 @@ export function job(id: number, given: Partial<RepairJob> = {}): RepairJob {
   };
 }
 
+export function withNode(facts: RepairFacts, name: string, changes: Partial<RepairNode>): RepairFacts {
+  const node = facts.nodes.get(name) ?? assert.fail(`there is no node ${name}`);
+  return { ...facts, nodes: new Map(facts.nodes).set(name, { ...node, ...changes }) };
+}
+
 /** Returns the same cluster, but with h1 not yet marked offline: job `jobId` still has to do that. */
 export function offliningBy(facts: RepairFacts, jobId: number): RepairFacts {
-  const nodes = [...facts.nodes.values()].map((node) =>
-    node.name === 'h1.lab.test' ? { ...node, offlineBy: jobId } : node,
+  return withNode(facts, 'h1.lab.test', { offlineBy: jobId });
+}
+
+interface ClusterTags {
+  readonly cluster?: readonly string[];
+  readonly group?: readonly string[];
+  readonly instances?: Readonly<Record<string, readonly string[]>>;
+}
+
+/** Returns a cluster with these tags. Its only node group has the name red. */
+export function taggedCluster({ cluster = [], group = [], instances = {} }: ClusterTags): RepairFacts {
+  return clusterOf(
+    Object.entries(instances).map(([name, tags]) => instance(name, { tags })),
+    { clusterTags: cluster, groups: new Map([['uuid', { uuid: 'uuid', name: 'red', tags: group }]]) },
   );
-  return { ...facts, nodes: new Map(nodes.map((node) => [node.name, node])) };
 }
 
 /** New repairs get the ids id-1, id-2, … */
@@ -93,4 +113,19 @@ export function planned(facts: RepairFacts, plan = planPass): RepairPlan {
 /** Returns the plan for each instance, by name. */
 export function plans(facts: RepairFacts, plan = planPass): Readonly<Record<string, InstancePlan>> {
   return Object.fromEntries(planned(facts, plan).instances.map((line) => [line.instance, line]));
+}
+
+/** Returns the report of a complete pass that has submitted nothing. */
+export function passOf(facts: RepairFacts): RepairPassReport {
+  return {
+    kind: 'done',
+    facts,
+    plan: planned(facts),
+    tagging: new Set(),
+    frozen: false,
+    living: [],
+    isComplete: true,
+    submitted: [],
+    failures: [],
+  };
 }

@@ -63,13 +63,13 @@ interface Running {
 }
 
 /**
- * Runs passes until nothing changes any more. Calls `judge` with each plan. Returns undefined if changes never end.
+ * Runs passes until nothing changes any more. Calls `check` with each plan. Returns undefined if changes never end.
  */
 export function playOut(
   start: RepairFacts,
   course: Course,
   planPass: (facts: RepairFacts, newId: () => string) => RepairPlan,
-  judge: (facts: RepairFacts, plan: RepairPlan) => void,
+  check: (facts: RepairFacts, plan: RepairPlan) => void,
 ): { readonly facts: RepairFacts; readonly plan: RepairPlan } | undefined {
   let facts = start;
   let jobs = 0;
@@ -80,7 +80,7 @@ export function playOut(
   for (let pass = 0; pass < PASSES_AT_MOST; pass += 1) {
     facts = withEvents(facts, course, pass);
     const plan = planPass(facts, () => UUID + String(id++).padStart(12, '0'));
-    judge(facts, plan);
+    check(facts, plan);
     const begun: Running[] = [];
     const busy = facts.jobs.some(({ status }) => status === 'unfinished');
     for (const { instance, action, tags } of plan.instances) {

@@ -1,8 +1,102 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { InstanceJob } from '../../../src/ganeti/instances.ts';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import { failover } from '../../../src/ganeti/opcodes.ts';
-import { type JobRequest, submitAll } from '../../../src/repair/submit.ts';
+import type { RepairFacts, RepairInstance, RepairType, StepKind } from '../../../src/repair/facts.ts';
+import { toRepairJob } from '../../../src/repair/load.ts';
+import { planAhead } from '../../../src/repair/plan.ts';
+import {
+  buildStepOpcodes,
+  findTagFailures,
+  type JobRequest,
+  type PassAttempt,
+  submitAll,
+  submitPlan,
+} from '../../../src/repair/submit.ts';
+import { clusterOf, instance, job, NOW_MS, offliningBy, P, planned } from './small-cluster.ts';
+
+const tags = [`${P}failover`];
+const MIRRORED = { template: 'drbd', tags } as const;
+/** Down, because h1 is dead. Its other copy is on h3. */
+const down = instance('down', { ...MIRRORED, secondary: 'h3.lab.test' });
+/** Runs on h3. Its mirror on h1 is lost. */
+const running = instance('running', { ...MIRRORED, primary: 'h3.lab.test', secondary: 'h1.lab.test' });
+
+interface Sent {
+  readonly instance: string;
+  readonly ops: readonly string[];
+  /** The jobs that the first opcode waits for. The other opcodes of the job run after it, so they wait too. */
+  readonly depends: unknown;
+}
+
+/** Submits the plan for these facts to a simulated luxid, which numbers the jobs from 101. */
+async function submitted(
+  facts: RepairFacts,
+  { failing = new Map<string, string>(), dies = false } = {},
+): Promise<{ readonly sent: readonly Sent[]; readonly attempts: readonly PassAttempt[] }> {
+  const sent: Sent[] = [];
+  const call: LuxiCall = async (_, [jobs]) => {
+    const asked = jobs as readonly (readonly Record<string, unknown>[])[];
+    return asked.map((ops) => {
+      sent.push({
+        instance: String(ops.at(-1)?.instance_name),
+        ops: ops.map((op) => String(op.OP_ID)),
+        depends: ops[0]?.depends ?? [],
+      });
+      return dies ? undefined : [true, 100 + sent.length];
+    });
+  };
+  const plan = planned(facts, planAhead);
+  const options = { reason: undefined, delaySeconds: 0, failing };
+  const attempts = await submitPlan(call, { facts, plan, tagging: new Set() }, options);
+  return { sent, attempts };
+}
+
+const FAILOVER = ['OP_TAGS_SET', 'OP_INSTANCE_FAILOVER'];
+const NEW_MIRROR = ['OP_TAGS_SET', 'OP_INSTANCE_REPLACE_DISKS'];
+
+describe('the jobs of a pass', () => {
+  it('start failovers first, and replace secondaries after the failovers have ended', async () => {
+    const { sent } = await submitted(clusterOf([running, down]));
+    assert.deepEqual(sent, [
+      { instance: 'down', ops: FAILOVER, depends: [] },
+      { instance: 'running', ops: NEW_MIRROR, depends: [[101, ['success', 'error', 'canceled']]] },
+    ]);
+  });
+
+  it('replace secondaries only after a failover that an earlier pass submitted', async () => {
+    const failover = job(90, { status: 'unfinished', step: 'failover', instances: ['down'] });
+    const { sent } = await submitted(clusterOf([running], { jobs: [failover] }));
+    assert.deepEqual(
+      sent.map(({ depends }) => depends),
+      [[[90, ['success', 'error', 'canceled']]]],
+    );
+  });
+
+  it('wait until the job that marks the failed node offline has succeeded', async () => {
+    const { sent } = await submitted(offliningBy(clusterOf([down]), 40));
+    assert.deepEqual(sent, [{ instance: 'down', ops: FAILOVER, depends: [[40, ['success']]] }]);
+  });
+
+  it('leave out an instance whose tags cannot be written, and report the reason', async () => {
+    const failing = new Map([['down', 'the tag is too long']]);
+    const { sent, attempts } = await submitted(clusterOf([down]), { failing });
+    assert.deepEqual(sent, []);
+    assert.deepEqual(
+      attempts.map((one) => 'text' in one && one.text),
+      ['the tag is too long'],
+    );
+  });
+
+  it('are no longer submitted after luxid has failed to answer once', async () => {
+    const { sent } = await submitted(clusterOf([running, down]), { dies: true });
+    assert.deepEqual(
+      sent.map(({ instance }) => instance),
+      ['down'],
+    );
+  });
+});
 
 const WHY = { source: 'gnt-ha:repair:id', text: 'it is so', nowMs: 1 };
 
@@ -20,7 +114,7 @@ function shown(attempts: Awaited<ReturnType<typeof submitAll>>): readonly unknow
 const refused = (method: string): LuxiError =>
   new LuxiError({ kind: 'rejected', method, className: 'GenericError', args: ['no'] });
 
-describe('the jobs of a pass', () => {
+describe('several jobs', () => {
   it('are submitted in one call, and a rejected job does not block the others', async () => {
     const calls: string[] = [];
     const call: LuxiCall = async (method) => {
@@ -74,5 +168,139 @@ describe('the jobs of a pass', () => {
   it('cause no call to luxid if there are none', async () => {
     const call: LuxiCall = () => assert.fail('asked');
     assert.deepEqual(await submitAll(call, []), []);
+  });
+});
+
+/** A job of ganeti-ha that has failed to write tags of web1. */
+const TAG_JOB: InstanceJob = {
+  ...{ id: 1, status: 'failed', source: 'gnt-ha:repair:x', instances: ['web1'], others: [] },
+  ...{ opcodes: ['OP_TAGS_SET'], tagsOnly: true, failedAtTags: true, reinstalls: false, untouched: false },
+  ...{ endedMs: NOW_MS, error: 'disk full', noRoom: false },
+};
+
+function failed(...secondsAgo: readonly number[]): readonly InstanceJob[] {
+  return secondsAgo.map((ago, index) => ({ ...TAG_JOB, id: index + 1, endedMs: NOW_MS - ago * 1_000 }));
+}
+
+const waits = (jobs: readonly InstanceJob[]): boolean => findTagFailures(jobs, NOW_MS).has('web1');
+
+describe('after jobs have failed to write tags', () => {
+  for (const [ago, waiting] of [
+    [[0], false],
+    [[100, 59], true],
+    [[100, 61], false],
+    [[400, 300, 239], true],
+    [[400, 300, 241], false],
+    [[4_000, 3_000, 2_000, 959], true],
+    [[20_000, 10_000, 5_000, 4_000, 3_599], true],
+    [[20_000, 10_000, 5_000, 4_000, 3_601], false],
+  ] as const)
+    it(`${waiting ? 'no new job' : 'a new job'} is submitted if they failed ${ago.join(', ')} s ago`, () => {
+      assert.equal(waits(failed(...ago)), waiting);
+    });
+
+  it('the reason for the wait names the error and the time of the next attempt', () => {
+    assert.equal(
+      findTagFailures(failed(9, 0), NOW_MS).get('web1'),
+      'job 2 could not write its tags: disk full; next attempt at 22:14:20 UTC',
+    );
+  });
+
+  it('other jobs do not count: those of other programs, and those that failed at another opcode', () => {
+    assert.equal(waits(failed(2, 1).map((job) => ({ ...job, source: 'gnt:client' }))), false);
+    assert.equal(waits(failed(2, 1).map((job) => ({ ...job, failedAtTags: false }))), false);
+  });
+
+  it('the tags of a node group wait, too', () => {
+    const jobs = failed(2, 1).map((job) => ({ ...job, instances: [], others: ['nodegroup default'] }));
+    assert.deepEqual([...findTagFailures(jobs, NOW_MS).keys()], ['nodegroup default']);
+  });
+});
+
+const CONTEXT = {
+  nowMs: 1,
+  iallocator: 'hail',
+  because: 'its node is dead',
+  delaySeconds: 0,
+  limits: { cluster: 8, node: 2 },
+};
+const DRBD = { template: 'drbd', secondary: 'h3.lab.test' } as const;
+
+function ops(
+  step: StepKind,
+  given: Partial<RepairInstance> = {},
+  type: RepairType = 'failover',
+  rest: { start?: boolean; target?: string; delaySeconds?: number } = {},
+): readonly Readonly<Record<string, unknown>>[] {
+  const pending = { type, id: 'x', since: 1, jobs: [], tag: 'p' };
+  const { start = false, target, delaySeconds = 0 } = rest;
+  return buildStepOpcodes({ kind: 'repair', step, pending, start, target }, instance('web1', given), {
+    ...CONTEXT,
+    delaySeconds,
+  });
+}
+
+const ids = (made: ReturnType<typeof ops>): readonly unknown[] => made.map(({ OP_ID }) => OP_ID);
+
+describe('a repair step', () => {
+  it('has the id of its repair in the reason of its job', () => {
+    const [op] = ops('failover');
+    assert.deepEqual(op?.reason, [
+      ['gnt-ha:repair:x', 'failover of web1: its node is dead', 1_000_000],
+      ['gnt-ha:repair:x', 'rate-limit:8:gnt-ha failovers', 1_000_000],
+    ]);
+  });
+
+  it('is recognized by the opcodes of its job, also after a delay', () => {
+    const stepOf = (opcodes: readonly unknown[]) =>
+      toRepairJob({ ...TAG_JOB, tagsOnly: false, opcodes: opcodes.map(String) }, (name) => name).step;
+    for (const step of ['replace-secondary', 'migrate', 'failover', 'move', 'reinstall'] as const)
+      for (const delaySeconds of [0, 60]) {
+        const made = ops(step, {}, 'reinstall', { start: true, target: 'h3.lab.test', delaySeconds });
+        assert.equal(stepOf(ids(made)), step);
+      }
+    assert.equal(stepOf(['OP_TEST_DELAY']), undefined);
+  });
+
+  it('moves a DRBD instance to its secondary, and uses the iallocator for shared storage', () => {
+    assert.deepEqual(
+      [ops('failover', DRBD)[0]?.iallocator, ops('failover')[0]?.iallocator, ops('migrate')[0]?.iallocator],
+      [undefined, 'hail', 'hail'],
+    );
+  });
+
+  it('allows a failover instead of a live migration only if the repair type includes it', () => {
+    const allowed = (type: RepairType): unknown => ops('migrate', DRBD, type)[0]?.allow_failover;
+    assert.deepEqual([allowed('migrate'), allowed('failover'), allowed('reinstall')], [false, true, true]);
+  });
+
+  it('uses a failover instead of a migration for an instance that is down', () => {
+    assert.deepEqual(ids(ops('migrate', { adminState: 'down' }, 'migrate')), ['OP_INSTANCE_FAILOVER']);
+  });
+
+  it('moves local data to the target node of the plan, and is not built without a target', () => {
+    const [op] = ops('move', { template: 'file' }, 'failover', { target: 'h3.lab.test' });
+    assert.deepEqual([op?.OP_ID, op?.target_node], ['OP_INSTANCE_MOVE', 'h3.lab.test']);
+    assert.throws(() => ops('move', { template: 'file' }), /Nothing was sent to Ganeti/);
+  });
+
+  it('starts with a delay without locks if one is requested, as in harep', () => {
+    const [first, second] = ops('failover', {}, 'failover', { delaySeconds: 10 });
+    assert.deepEqual(
+      [first?.OP_ID, first?.duration, first?.no_locks, second?.OP_ID],
+      ['OP_TEST_DELAY', 10, true, 'OP_INSTANCE_FAILOVER'],
+    );
+  });
+
+  it('starts an instance after its reinstallation only if it must run', () => {
+    assert.equal(
+      ids(ops('reinstall', { template: 'file' }, 'reinstall', { start: true })).at(-1),
+      'OP_INSTANCE_STARTUP',
+    );
+    const down = { template: 'file', adminState: 'down' } as const;
+    assert.deepEqual(ids(ops('reinstall', down, 'reinstall')), [
+      'OP_INSTANCE_RECREATE_DISKS',
+      'OP_INSTANCE_REINSTALL',
+    ]);
   });
 });

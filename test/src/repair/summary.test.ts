@@ -17,7 +17,7 @@ import {
   summarizePass,
 } from '../../../src/repair/summary.ts';
 import { NO_REPAIRS, type RepairState } from '../../../src/state/repair-state.ts';
-import { clusterOf, instance, job, NOW, P, STATES } from './small-cluster.ts';
+import { clusterOf, instance, job, NOW_MS, P, passOf, STATES } from './small-cluster.ts';
 
 const POLICY = { clusterTags: [`${P}reinstall`] };
 const PENDING = { tags: [`${P}pending:failover:once:1600000000:`] };
@@ -41,19 +41,7 @@ function passOver(
   rest: Partial<RepairFacts> = POLICY,
   states: Readonly<Record<string, RepairNodeState>> = STATES,
 ): RepairPassReport {
-  const facts = clusterOf([instance('web1', given)], rest, states);
-  const plan = planPass(facts, () => 'id');
-  return {
-    kind: 'done',
-    facts,
-    plan,
-    tagging: new Set(),
-    frozen: false,
-    living: [],
-    isComplete: true,
-    submitted: [],
-    failures: [],
-  };
+  return passOf(clusterOf([instance('web1', given)], rest, states));
 }
 
 function reasonsOf(pass: RepairPassReport, failures: readonly NotSubmitted[] = []): readonly string[] {
@@ -113,7 +101,6 @@ it('a job that luxid did not confirm is a problem of its own, because it may exi
   assert.match(found?.text ?? '', /^web1: .*See: gnt-cluster queue info$/);
 });
 
-const NOW_MS = NOW * 1_000;
 const BEFORE_MS = NOW_MS - 20_000;
 const SILENT: Refusal = { kind: 'refused', code: 'GNH400', text: 'luxid does not answer' };
 

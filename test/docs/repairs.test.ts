@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { describe, it } from 'node:test';
+import { describe, it, test } from 'node:test';
 import { settingsFromTags } from '../../src/core/settings.ts';
 import { REPAIR_TYPES } from '../../src/repair/facts.ts';
 import { DEFAULT_PRIORITY, tagWarnings } from '../../src/repair/policy.ts';
@@ -12,9 +10,13 @@ import {
   OUTCOMES,
   readTag,
 } from '../../src/repair/tags.ts';
-import { taggedCluster } from '../src/repair/tagged-cluster.ts';
+import { DANGERS } from '../contract/harep-cases-danger.ts';
+import { OTHERS } from '../contract/harep-cases-other.ts';
+import { SAME } from '../contract/harep-cases-same.ts';
+import { taggedCluster } from '../src/repair/small-cluster.ts';
+import { readText } from './project.ts';
 
-const PAGE = readFileSync(join(import.meta.dirname, '../../docs/repair-tags.md'), 'utf8');
+const PAGE = readText('docs/repair-tags.md');
 
 /** Returns the rows of the table below a heading, each as a list of cells. */
 function rows(heading: string): readonly (readonly string[])[] {
@@ -54,7 +56,7 @@ describe('docs/repair-tags.md', () => {
       const on = objects.split(', ');
       const warned = {
         cluster: tagWarnings(taggedCluster({ cluster: [tag] })),
-        group: tagWarnings(taggedCluster({ groups: { red: [tag] } })),
+        group: tagWarnings(taggedCluster({ group: [tag] })),
         instance: tagWarnings(taggedCluster({ instances: { web: [tag] } })),
       };
       for (const [object, warnings] of Object.entries(warned))
@@ -91,4 +93,27 @@ describe('docs/repair-tags.md', () => {
     ];
     assert.deepEqual(settingsFromTags(tags, 3).warnings, []);
   });
+});
+
+const CASES = [...SAME, ...DANGERS, ...OTHERS];
+
+test('each difference from harep has a row in the documentation, and each row has a test case', () => {
+  const section = readText('docs/harep.md').split('\n## What is different\n')[1] ?? '';
+  const rows = [...section.matchAll(/^\| ([A-Z].*?) \| \S.* \|$/gm)].map(([, difference]) => difference);
+  const shown = new Set(CASES.flatMap(({ differs }) => differs ?? []));
+  assert.deepEqual([...rows].sort(), [...shown].sort());
+});
+
+test('a test case names a difference exactly if gnt-ha must behave differently from harep', () => {
+  const wrong = CASES.filter(({ ours, differs }) => (ours === 'same') !== (differs === undefined));
+  assert.deepEqual(wrong, []);
+});
+
+test('a test case with a difference expects different results from gnt-ha and harep', () => {
+  const alike = CASES.filter(({ ours, harep }) => {
+    if (ours === 'same') return false;
+    const keys = Object.keys(ours) as (keyof typeof ours)[];
+    return keys.every((key) => JSON.stringify(ours[key]) === JSON.stringify(harep[key]));
+  });
+  assert.deepEqual(alike, []);
 });

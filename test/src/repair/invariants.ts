@@ -1,5 +1,6 @@
-// Judges a plan by what its steps do to copies of data and to running instances. This part does not use the planner's
+// Checks a plan by what its steps do to copies of data and to running instances. This part does not use the planner's
 // diagnosis or decision table, so it finds faults in them.
+
 import type {
   InstancePlan,
   RepairFacts,
@@ -8,6 +9,7 @@ import type {
   RepairPlan,
   StepKind,
 } from '../../../src/repair/facts.ts';
+import { P } from './small-cluster.ts';
 
 /** A step that a plan starts, with its instance. */
 interface Begun {
@@ -20,29 +22,29 @@ interface Begun {
 const REACHABLE = ['online', 'drained', 'not-vm-capable'];
 
 /** Returns one sentence for each thing in the plan that must never be done. */
-export function judgePlan(facts: RepairFacts, plan: RepairPlan): readonly string[] {
+export function checkPlan(facts: RepairFacts, plan: RepairPlan): readonly string[] {
   const byName = new Map(facts.instances.map((instance) => [instance.name, instance]));
   return plan.instances.flatMap((its) => {
     const instance = byName.get(its.instance);
     if (instance === undefined) return [`a plan for ${its.instance}, which does not exist`];
     const state: Begun['state'] = (node) => facts.nodes.get(node ?? '')?.state ?? 'not listed';
     const found = [
-      ...judgeTags(instance, its),
-      ...judgePermission(instance, its),
-      ...(facts.stopped === undefined ? [] : judgeStopped(its)),
-      ...judgeUnfinished(facts, instance, its),
+      ...checkTags(instance, its),
+      ...checkPermission(instance, its),
+      ...(facts.stopped === undefined ? [] : checkStopped(its)),
+      ...checkUnfinished(facts, instance, its),
       ...(its.action.kind === 'repair'
-        ? judgeStep({ step: its.action.step, instance, plan: its, state }, facts)
+        ? checkStep({ step: its.action.step, instance, plan: its, state }, facts)
         : []),
     ];
     return found.map((text) => `${instance.name}: ${text}`);
   });
 }
 
-function judgeStep(begun: Begun, facts: RepairFacts): readonly string[] {
+function checkStep(begun: Begun, facts: RepairFacts): readonly string[] {
   const { step, instance, state } = begun;
   const found: string[] = [];
-  if (instance.template === 'unknown') found.push('a step for data of which nobody knows where it is');
+  if (instance.template === 'unknown') found.push('a step starts although the disk template is unknown');
   if (instance.adminState === 'offline')
     found.push('a step for an instance that its administrator has set offline');
   const { lost, kept } = copiesAfter(begun);
@@ -62,7 +64,7 @@ function judgeStep(begun: Begun, facts: RepairFacts): readonly string[] {
   if ((step === 'move' || step === 'replace-secondary') && !REACHABLE.includes(runsAt)) {
     found.push(`${step} copies from its primary, which is ${runsAt}`);
   }
-  return [...found, ...judgeTarget(begun, facts)];
+  return [...found, ...checkTarget(begun, facts)];
 }
 
 /** Returns the nodes whose copies are lost by a step, and those whose copies stay good. */
@@ -90,7 +92,7 @@ function copiesAfter({ step, instance }: Begun): {
   }
 }
 
-function judgeTarget({ step, instance, plan, state }: Begun, { nodes }: RepairFacts): readonly string[] {
+function checkTarget({ step, instance, plan, state }: Begun, { nodes }: RepairFacts): readonly string[] {
   if (plan.action.kind !== 'repair') return [];
   const { target } = plan.action;
   const local = ['drbd', 'plain', 'file', 'unknown'].includes(instance.template);
@@ -108,7 +110,7 @@ function judgeTarget({ step, instance, plan, state }: Begun, { nodes }: RepairFa
 const RISK = ['fix-storage', 'migrate', 'failover', 'reinstall'];
 
 /** Checks that the repair's tag, or the policy, allows what a step does to running instances and to data. */
-function judgePermission(
+function checkPermission(
   { adminState }: RepairInstance,
   { action, policy, diagnosis, tags }: InstancePlan,
 ): readonly string[] {
@@ -128,20 +130,20 @@ function judgePermission(
     .filter(
       ([, , , what, type = '', id]) => what === 'pending' && !known.has(id) && RISK.indexOf(type) > allowed,
     )
-    .map(([, , , , type]) => `a repair of the type ${type} is begun, which policy does not allow`);
+    .map(([, , , , type]) => `a repair of the type ${type} starts, which policy does not allow`);
 }
 
-function judgeStopped({ action }: InstancePlan): readonly string[] {
-  if (action.kind === 'repair') return ['a step is begun although nothing may be'];
+function checkStopped({ action }: InstancePlan): readonly string[] {
+  if (action.kind === 'repair') return ['a step starts although repairs are stopped'];
   const begins =
     action.kind === 'tag' &&
     action.set.some((tag) => /:pending:.*:$/.test(tag)) &&
     action.remove.length === 0;
-  return begins ? ['a repair is begun although nothing may be'] : [];
+  return begins ? ['a repair starts although repairs are stopped'] : [];
 }
 
 /** Checks that no other job, of this repair or of anybody else, may still work on the instance. */
-function judgeUnfinished(
+function checkUnfinished(
   { jobs }: RepairFacts,
   instance: RepairInstance,
   { action }: InstancePlan,
@@ -152,11 +154,10 @@ function judgeUnfinished(
     (job) =>
       job.status === 'unfinished' && (listed.includes(job.id) || job.instances.includes(instance.name)),
   );
-  return unfinished.map((job) => `a step is begun while job ${job.id} has not ended`);
+  return unfinished.map((job) => `a step starts while job ${job.id} has not ended`);
 }
 
-function judgeTags({ tags }: RepairInstance, { action, tags: withStep }: InstancePlan): readonly string[] {
-  const P = 'ganeti:watcher:autorepair:';
+function checkTags({ tags }: RepairInstance, { action, tags: withStep }: InstancePlan): readonly string[] {
   const starts = (what: string) => (tag: string) => tag.startsWith(P + what);
   const found: string[] = [];
   const suspended = tags.some((tag) => tag === `${P}suspend` || tag === `${P}suspend:`);
@@ -166,18 +167,18 @@ function judgeTags({ tags }: RepairInstance, { action, tags: withStep }: Instanc
   if (suspended && (action.kind === 'repair' || action.kind === 'tag'))
     found.push('something is done although it is suspended');
   if (failed && (action.kind === 'repair' || action.kind === 'tag'))
-    found.push('something is done although a failure stands');
+    found.push('something is done although it has a failure tag');
   const change = action.kind === 'tag' ? action : withStep;
   const then = [...tags.filter((tag) => change?.remove.includes(tag) !== true), ...(change?.set ?? [])];
   if (action.kind === 'repair' && !then.some(starts('pending:')))
-    found.push('a step is begun that no tag tells of');
+    found.push('a step starts without a pending tag');
   if (change === undefined) return found;
   const { set, remove } = change;
   if (set.length + remove.length === 0) found.push('a job that does nothing');
   found.push(
-    ...remove.filter((tag) => !tags.includes(tag)).map((tag) => `${tag} is removed and does not stand`),
+    ...remove.filter((tag) => !tags.includes(tag)).map((tag) => `${tag} is removed but does not exist`),
   );
-  found.push(...set.filter((tag) => tags.includes(tag)).map((tag) => `${tag} is set and stands already`));
+  found.push(...set.filter((tag) => tags.includes(tag)).map((tag) => `${tag} is set but exists already`));
   found.push(...[...set, ...remove].filter((tag) => tag.length > 128).map((tag) => `${tag} is too long`));
   const removable = [
     starts('pending:'),
@@ -200,4 +201,57 @@ function judgeTags({ tags }: RepairInstance, { action, tags: withStep }: Instanc
 
 function ids(pendings: readonly string[]): ReadonlySet<string> {
   return new Set(pendings.map((tag) => tag.split(':')[5] ?? ''));
+}
+
+/**
+ * Counts the repairs that run after a plan. Returns one sentence for each limit that the plan exceeds. Failovers are
+ * not counted, because Ganeti's job scheduler limits them.
+ */
+export function checkLimits(facts: RepairFacts, { instances }: RepairPlan): readonly string[] {
+  const begun = instances.flatMap(({ instance, action }) =>
+    action.kind === 'repair' && action.step !== 'failover' ? [{ instance, target: action.target }] : [],
+  );
+  const running = facts.instances.filter((instance) => isRunning(instance, facts));
+  const found: string[] = [];
+  const failsOver = instances.some(({ action }) => action.kind === 'repair' && action.step === 'failover');
+  if (failsOver && Math.min(facts.limits.cluster, facts.limits.node) === 0)
+    found.push('a failover starts although a limit is 0');
+  if (begun.length > 0 && begun.length + running.length > facts.limits.cluster) {
+    found.push(`${begun.length} repairs start beside ${running.length}, and ${facts.limits.cluster} may run`);
+  }
+  for (const [node, { state }] of facts.nodes) {
+    // A dead node has no load.
+    if (state === 'offline') continue;
+    const on = (name: string): boolean => {
+      const instance = facts.instances.find((one) => one.name === name);
+      return instance !== undefined && (instance.primary === node || mirror(instance) === node);
+    };
+    const more = begun.filter(({ instance, target }) => target === node || on(instance)).length;
+    const old = running.filter(({ name }) => on(name)).length;
+    if (more > 0 && more + old > facts.limits.node)
+      found.push(`${more} repairs start on ${node} beside ${old}`);
+  }
+  return found;
+}
+
+function mirror({ template, secondary }: RepairInstance): string | undefined {
+  return template === 'drbd' ? secondary : undefined;
+}
+
+function isRunning({ name, tags }: RepairInstance, { jobs }: RepairFacts): boolean {
+  const fieldsOf = (what: string): string[][] =>
+    tags
+      .filter((tag) => tag.startsWith(`ganeti:watcher:autorepair:${what}:`))
+      .map((tag) => tag.split(':').slice(5));
+  const over = new Set(fieldsOf('result').map(([id]) => id));
+  // A repair with a result tag has ended, even if its pending tag still lists a running job.
+  const repairs = fieldsOf('pending').filter(([id]) => !over.has(id));
+  return jobs.some(
+    ({ id, status, repair, instances, tagsOnly, step }) =>
+      status === 'unfinished' &&
+      !tagsOnly &&
+      step !== 'failover' &&
+      ((repair !== undefined && instances.includes(name)) ||
+        repairs.some(([, , listed = '']) => listed.split('+').includes(String(id)))),
+  );
 }

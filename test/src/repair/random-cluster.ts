@@ -1,3 +1,4 @@
+// Random tags and clusters for property tests.
 import fc from 'fast-check';
 import {
   REPAIR_NODE_STATES,
@@ -9,15 +10,63 @@ import {
   type RepairNode,
   TEMPLATES,
 } from '../../../src/repair/facts.ts';
-import { anyTag, NOW, policyTag, resultTag } from './drawn-tags.ts';
+import { OUTCOMES } from '../../../src/repair/tags.ts';
+import { NOW, P } from './small-cluster.ts';
+
+const type = fc.constantFrom(...REPAIR_TYPES);
+const seconds = fc.integer({ min: NOW - 5, max: NOW + 5 });
+// Only three ids, so that two records often have the same one.
+const id = fc.constantFrom('a', 'b', 'c');
+const jobs = fc.subarray([7, 12, 1_300]).map((each) => each.join('+'));
+
+export const policyTag = type.map((word) => P + word);
+
+const suspendTag = fc.oneof(
+  fc.constantFrom(`${P}suspend`, `${P}suspend:`, `${P}suspend:tomorrow`, `${P}suspend:1:2`),
+  seconds.map((until) => `${P}suspend:${until}`),
+);
+
+const unclearPolicyTag = fc.constantFrom(P, `${P}Failover`, `${P}failover:`, `${P}suspended`);
+
+const pendingTag = fc.tuple(type, id, seconds, jobs).map((fields) => `${P}pending:${fields.join(':')}`);
+
+/** Pending tags with the same id have the same type, as on a cluster where nobody made a mistake. */
+export const agreeingPendingTag = fc
+  .tuple(id, seconds, jobs)
+  .map(([of, ...rest]) => `${P}pending:failover:${of}:${rest.join(':')}`);
+
+export const resultTag = fc
+  .tuple(type, id, seconds, fc.constantFrom(...OUTCOMES), jobs)
+  .map((fields) => `${P}result:${fields.join(':')}`);
+
+const brokenRecordTag = fc.constantFrom(
+  `${P}pending`,
+  `${P}pending:failover:a:1:1:1`,
+  `${P}pending:failover::1:`,
+  `${P}result:failover:a:1:perhaps:`,
+  `${P}result:failover:a:soon:failure:`,
+);
+
+export const startTag = id.map((of) => `ocf:repair:start:${of}`);
+
+const strangeTag = fc.constantFrom('production', 'ocf:repair:priority:9', 'ganeti:watcher:other');
+
+export const anyTag = fc.oneof(
+  policyTag,
+  suspendTag,
+  unclearPolicyTag,
+  pendingTag,
+  resultTag,
+  brokenRecordTag,
+  startTag,
+  strangeTag,
+);
 
 const GROUPS = ['east', 'west'] as const;
 const NODES = ['h1', 'h2', 'h3', 'h4', 'h5', 'h6'].map((host) => `${host}.lab.test`);
 const INSTANCES = ['ant', 'bee', 'cat', 'dog', 'eel', 'fox', 'gnu'].map((name) => `${name}.lab.test`);
 // Random pending tags list the first three jobs. The other two can be found only by their reason.
 const JOBS = [7, 12, 1_300, 1_301, 1_302];
-
-const P = 'ganeti:watcher:autorepair:';
 
 const policies = fc.oneof(
   fc.constant([]),
@@ -132,7 +181,7 @@ const job = (id: number): fc.Arbitrary<RepairJob> =>
 
 const free = fc.record({ memory: fc.constantFrom(0, 600, 9_000), disk: fc.constantFrom(0, 2_000, 90_000) });
 
-export const drawnCluster: fc.Arbitrary<RepairFacts> = fc
+export const randomCluster: fc.Arbitrary<RepairFacts> = fc
   .record({
     clusterTags: fc.oneof(
       { weight: 5, arbitrary: policies },

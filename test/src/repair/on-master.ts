@@ -1,5 +1,9 @@
 import type { Env } from '../../../src/env/env.ts';
 import { realEnv } from '../../../src/env/real.ts';
+import { luxiSocket } from '../../../src/ganeti/luxi.ts';
+import { makeWorld, type World } from '../../agents/world.ts';
+import type { ClusterDescription } from '../../luxi-cluster/description.ts';
+import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
 
 /** A simulated process on the machine below `root`. It can die at any time, and then has no effect any more. */
 export interface Mortal {
@@ -15,8 +19,7 @@ let pids = 5_000_000;
 
 export function mortal(root: string): Mortal {
   let dead = false;
-  const log: string[] = [];
-  const real = realEnv({ GANETI_HA_ROOT: root }, (level, text) => void log.push(`${level} ${text}`));
+  const real = realEnv({ GANETI_HA_ROOT: root }, () => {});
   const pid = pids++;
   /** After the death of the process, each of its calls has no effect and throws. */
   const living = <T extends object>(part: T): T =>
@@ -53,4 +56,31 @@ export function mortal(root: string): Mortal {
       dead = true;
     },
   };
+}
+
+export const REQUEST = {
+  dataDir: '/var/lib/ganeti',
+  socket: luxiSocket('/var/run/ganeti'),
+  trigger: 'repair',
+};
+
+/**
+ * Runs `body` on the master h1. It has no Pacemaker, as where cron runs harep, so no process must be started. By
+ * default h3 is marked offline and does not answer.
+ */
+export async function onMaster(
+  cluster: Partial<ClusterDescription>,
+  body: (world: World, luxid: LuxiCluster) => Promise<void>,
+): Promise<void> {
+  const world = await makeWorld();
+  world.remove('/var/lib/pacemaker/cib/cib.xml');
+  await world.confd('h2');
+  const nodes = [{ name: 'h1.lab.test' }, { name: 'h2.lab.test' }, { name: 'h3.lab.test', offline: true }];
+  const luxid = await luxiCluster(world.root + REQUEST.socket, { nodes, ...cluster });
+  try {
+    await body(world, luxid);
+  } finally {
+    await luxid.close();
+    await world.close();
+  }
 }

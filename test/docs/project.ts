@@ -1,0 +1,9 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+export const PROJECT = join(import.meta.dirname, '../..');
+
+/** The path is relative to the project. */
+export function readText(path: string): string {
+  return readFileSync(join(PROJECT, path), 'utf8');
+}

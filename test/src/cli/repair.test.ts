@@ -1,0 +1,271 @@
+// What `gnt-ha repair` and `gnt-ha harep` print.
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import * as v from 'valibot';
+import { harepTable, notRepairedText } from '../../../src/cli/harep.ts';
+import { type RepairView, repairStatusText, repairView } from '../../../src/cli/repair.ts';
+import { REPAIR_EVENT_SHAPE, REPAIR_STATUS_SHAPE } from '../../../src/cli/shapes.ts';
+import { eventJson, eventText } from '../../../src/cli/texts.ts';
+import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
+import type { RepairEvent } from '../../../src/repair/round.ts';
+import { clusterOf, instance, job, NOW, NOW_MS, P, planned, withNode } from '../repair/small-cluster.ts';
+
+const FAILOVER = `${P}failover`;
+const SINCE = NOW - 600;
+const PENDING = `${P}pending:failover:id-1:${SINCE}:17`;
+
+/** By default an instance has the name web1 and needs a failover. */
+function facts(given: readonly Partial<RepairInstance>[], rest: Partial<RepairFacts> = {}): RepairFacts {
+  const instances = given.map((one) => instance('web1', one));
+  return clusterOf(instances, rest);
+}
+
+/** Returns the view of these facts, and checks it against the documented JSON shape. */
+function view(...given: Parameters<typeof facts>): RepairView {
+  const known = facts(...given);
+  const shown = repairView(planned(known), known);
+  v.parse(REPAIR_STATUS_SHAPE, JSON.parse(JSON.stringify(shown)));
+  return shown;
+}
+
+function untilMsOf(one: RepairView['instances'][number] | undefined): number | undefined {
+  return one?.policy.kind === 'suspended' ? one.policy.untilMs : assert.fail('not suspended');
+}
+
+describe('the status of repairs', () => {
+  it('only counts healthy instances, and does not list them', () => {
+    const shown = view([{ primary: 'h3.lab.test' }]);
+    assert.deepEqual([shown.counts.healthy, shown.instances], [1, []]);
+    assert.equal(repairStatusText(shown), 'instances: 1 healthy\n');
+  });
+
+  it('only counts an instance that a repair has made healthy', () => {
+    const result = `${P}result:failover:id-1:${SINCE}:success:17`;
+    const shown = view([{ primary: 'h3.lab.test', tags: [result] }]);
+    assert.deepEqual([shown.counts.healthy, shown.instances], [1, []]);
+  });
+
+  it('shows whether the policy allows the repair of an instance', () => {
+    const [refused] = view([{}]).instances;
+    assert.deepEqual(
+      [refused?.state, refused?.policy, refused?.waitsFor],
+      ['needs-repair-disallowed', { kind: 'none' }, 'permission'],
+    );
+    const [allowed] = view([{}], { clusterTags: [FAILOVER] }).instances;
+    assert.deepEqual(
+      [allowed?.state, allowed?.next.kind, allowed?.waitsFor],
+      ['needs-repair-allowed', 'tag', 'the next pass: a failover'],
+    );
+    assert.deepEqual(allowed?.next.set, [`${P}pending:failover:id-1:${NOW}:`]);
+    const [tooLittle] = view([{ tags: [`${P}fix-storage`] }]).instances;
+    assert.deepEqual(
+      [tooLittle?.state, tooLittle?.next.outcome, tooLittle?.waitsFor],
+      ['needs-repair-disallowed', 'enoperm', 'permission'],
+    );
+    const from = { object: 'cluster', name: 'cluster' };
+    assert.deepEqual(allowed?.policy, { kind: 'allowed', type: 'failover', from });
+    assert.equal(allowed?.problem.needs, 'failover');
+  });
+
+  it('shows since when a repair is pending, and its running jobs', () => {
+    const [one] = view([{ tags: [PENDING] }], { jobs: [job(17, { status: 'unfinished' })] }).instances;
+    assert.deepEqual(
+      [one?.state, one?.sinceMs, one?.jobs, one?.unfinished, one?.waitsFor],
+      ['pending', SINCE * 1_000, [17], [17], 'its own job'],
+    );
+  });
+
+  it('shows the job of another program that a repair waits for', () => {
+    const tag = `${P}pending:failover:id-1:${SINCE}:`;
+    const [one] = view([{ tags: [tag] }], { jobs: [job(9, { status: 'unfinished' })] }).instances;
+    assert.deepEqual([one?.jobs, one?.unfinished, one?.waitsFor], [[], [9], 'another job']);
+  });
+
+  it('shows until when an instance is suspended, and on which object the tag is', () => {
+    const until = NOW + 3_600;
+    const shown = view([{}], { clusterTags: [FAILOVER, `${P}suspend:${until}`] });
+    const [one] = shown.instances;
+    assert.deepEqual([one?.state, untilMsOf(one)], ['suspended', until * 1_000]);
+    assert.match(repairStatusText(shown), /suspended until 2023-11-14T23:13:20Z \(cluster\)/);
+    const [forEver] = view([{ tags: [`${P}suspend`] }]).instances;
+    assert.deepEqual([forEver?.state, untilMsOf(forEver)], ['suspended', undefined]);
+  });
+
+  it('shows FAILED, the time and the jobs if a repair has failed and needs an administrator', () => {
+    const tag = `${P}result:failover:id-1:${SINCE}:failure:17+18`;
+    const shown = view([{ tags: [tag] }], { clusterTags: [FAILOVER] });
+    const [one] = shown.instances;
+    assert.deepEqual(
+      [one?.state, one?.sinceMs, one?.jobs, one?.waitsFor],
+      ['failed', SINCE * 1_000, [17, 18], 'an administrator'],
+    );
+    assert.match(
+      repairStatusText(shown),
+      /^web1 {6}FAILED +failover \(cluster\) +an administrator +17 18 +2023-11-14T22:03:20Z$/m,
+    );
+  });
+
+  it('shows the reason below each instance, and lists warnings and expired suspensions', () => {
+    const old = `${P}suspend:1000`;
+    const bad = { name: 'bad.lab.test', tags: [`${P}pending:nonsense`] };
+    const shown = view([{}, bad], { clusterTags: [FAILOVER, old] });
+    const text = repairStatusText(shown);
+    for (const { instance, because } of shown.instances) {
+      const [, below] = new RegExp(`^${instance} .*\n  (.*)$`, 'm').exec(text) ?? [];
+      assert.equal(below, because);
+    }
+    assert.match(text, /^warnings:\n {2}.*pending:nonsense/m);
+    assert.match(text, new RegExp(`^expired suspensions, .*:\n  cluster: ${old}$`, 'm'));
+    assert.match(text, /^instances: 1 UNCLEAR, 1 needs repair$/m);
+  });
+});
+
+const WEB = { object: 'instance', name: 'web.lab.test' } as const;
+const CLUSTER = { object: 'cluster', name: 'cluster' } as const;
+const AT = { atMs: NOW_MS };
+const WHEN = '2023-11-14T22:13:20Z  ';
+
+const EVENTS: readonly (readonly [what: string, event: RepairEvent, text: string | undefined])[] = [
+  [
+    'a step that was submitted',
+    { ...AT, kind: 'submitted', what: { what: 'step', on: WEB, job: 5, step: 'migrate' } },
+    `${WHEN}web.lab.test: job 5: a migration`,
+  ],
+  [
+    'tags that were submitted',
+    { ...AT, kind: 'submitted', what: { what: 'tags', on: WEB, job: 4 } },
+    undefined,
+  ],
+  [
+    'a step that was rejected',
+    {
+      ...{ ...AT, kind: 'not-submitted' },
+      what: { what: 'step', on: WEB, step: 'migrate', text: 'queue is full', known: true },
+    },
+    `${WHEN}web.lab.test: its repair was not submitted: queue is full`,
+  ],
+  [
+    'tags of the cluster that may have been submitted',
+    { ...AT, kind: 'not-submitted', what: { what: 'tags', on: CLUSTER, text: 'timed out', known: false } },
+    `${WHEN}cluster: it is not known whether its tags were submitted (timed out); the next pass checks that`,
+  ],
+  [
+    'a job that has started',
+    { ...AT, kind: 'job', job: job(5, { status: 'unfinished' }) },
+    `${WHEN}web1: job 5 is under way`,
+  ],
+  [
+    'a job that has ended',
+    { ...AT, kind: 'job', job: job(5, { status: 'success' }) },
+    `${WHEN}web1: job 5 ended: success`,
+  ],
+  [
+    'a job that has failed',
+    { ...AT, kind: 'job', job: job(5, { status: 'failed', error: 'no disk' }) },
+    `${WHEN}web1: job 5 ended: failed (no disk)`,
+  ],
+  [
+    'a job that Ganeti no longer knows',
+    { ...AT, kind: 'job', job: job(5, { status: 'gone' }) },
+    `${WHEN}web1: job 5 ended: gone`,
+  ],
+  [
+    'a job that only writes tags',
+    { ...AT, kind: 'job', job: job(5, { status: 'success', tagsOnly: true }) },
+    undefined,
+  ],
+  [
+    'a repair that has ended',
+    { ...AT, kind: 'ended', instance: 'web.lab.test', outcome: 'success', because: 'all is well' },
+    `${WHEN}web.lab.test: repaired: all is well`,
+  ],
+];
+
+describe('the output during a repair round', () => {
+  for (const [what, event, text] of EVENTS) {
+    it(`has ${text === undefined ? 'no text' : 'a line'} for ${what}, and the documented JSON`, () => {
+      assert.equal(eventText(event), text);
+      const line = eventJson(event);
+      assert.equal(line.indexOf('\n'), line.length - 1);
+      const read = v.parse(REPAIR_EVENT_SHAPE, JSON.parse(line));
+      assert.deepEqual([read.event, read.atMs], [event.kind, NOW_MS]);
+    });
+  }
+});
+
+const HEALTHY = { primary: 'h3.lab.test' };
+const ALLOWED = { clusterTags: [`${P}failover`] };
+
+/** Returns the lines of the table below its title. */
+function counted(...given: Parameters<typeof facts>): readonly string[] {
+  const [, title, , ...rows] = harepTable(planned(facts(...given))).split('\n');
+  assert.equal(title, 'Instance status count');
+  return rows.slice(0, -1);
+}
+
+function record(words: string): string {
+  return `${P}${words.replace('ID', `id-1:${SINCE}`)}`;
+}
+
+describe("harep's table", () => {
+  it('has a title between two lines, and counts the healthy instances', () => {
+    assert.equal(
+      harepTable(planned(facts([HEALTHY, { ...HEALTHY, name: 'b.lab.test' }]))),
+      '---------------------\nInstance status count\n---------------------\nHealthy: 2\n',
+    );
+  });
+
+  it('has no line for a state without instances', () => {
+    assert.deepEqual(counted([]), []);
+  });
+
+  it('counts a repair that this plan starts as pending, as in harep', () => {
+    assert.deepEqual(counted([{}], ALLOWED), ['Pending repair: 1']);
+  });
+
+  it('counts an instance as "Needs repair" if its repair is not allowed, blocked or suspended', () => {
+    const { nodes } = withNode(facts([]), 'h1.lab.test', { state: 'unknown' });
+    assert.deepEqual(counted([{}]), ['Needs repair: 1']);
+    assert.deepEqual(counted([{ tags: [`${P}fix-storage`] }]), ['Needs repair: 1']);
+    assert.deepEqual(counted([{}], { ...ALLOWED, nodes }), ['Needs repair: 1']);
+    assert.deepEqual(counted([{ tags: [`${P}suspend`] }], ALLOWED), ['Needs repair: 1']);
+  });
+
+  it('counts a repair that has just ended by its result', () => {
+    const pending = record('pending:failover:ID:17');
+    const done = { ...HEALTHY, tags: [pending] };
+    assert.deepEqual(counted([done], { jobs: [job(17, { status: 'success' })] }), ['Healthy: 1']);
+    const failed = { tags: [record('pending:failover:ID:15+16+17')] };
+    const jobs = [15, 16, 17].map((id) => job(id, { status: 'failed' }));
+    assert.deepEqual(counted([failed], { jobs }), ['Failure: 1']);
+    assert.deepEqual(counted([{ tags: [pending] }], { jobs: [job(17, { status: 'unfinished' })] }), [
+      'Pending repair: 1',
+    ]);
+  });
+
+  it('is sorted alphabetically, as in harep', () => {
+    const instances = [
+      { name: 'a.lab.test' },
+      { name: 'b.lab.test', tags: [record('result:failover:ID:failure:17')] },
+      { name: 'c.lab.test', tags: [`${P}fix-storage`] },
+      { ...HEALTHY, name: 'd.lab.test' },
+    ];
+    assert.deepEqual(counted(instances, ALLOWED), [
+      'Failure: 1',
+      'Healthy: 1',
+      'Needs repair: 1',
+      'Pending repair: 1',
+    ]);
+  });
+});
+
+describe("harep's message about instances that it does not repair", () => {
+  it('has the name and the reason', () => {
+    const text = notRepairedText(planned(facts([{}])));
+    assert.match(text, /^Not repairing web1: its primary node h1\.lab\.test is offline/);
+  });
+
+  it('is empty if all instances are healthy or will be repaired', () => {
+    assert.equal(notRepairedText(planned(facts([{}, { ...HEALTHY, name: 'b' }], ALLOWED))), '');
+  });
+});

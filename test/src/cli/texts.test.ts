@@ -1,0 +1,149 @@
+// Texts of `gnt-ha history`, `gnt-ha why` and `gnt-ha simulate`.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, it, test } from 'node:test';
+import { makeTimeConverter } from '../../../src/cli/predict.ts';
+import { entryText } from '../../../src/cli/texts.ts';
+import { CHANGES_DRAIN, CHANGES_READMIT, CHANGES_STATE, describeNeededChange } from '../../../src/cli/why.ts';
+import type { LogEvent } from '../../../src/state/event-log.ts';
+import { membersOf } from '../union.ts';
+
+const AT = { at: Date.parse('2026-11-21T11:12:57.888Z'), trigger: 'monitor' };
+
+const ENTRIES: readonly (readonly [LogEvent, string])[] = [
+  [{ event: 'blocked', node: 'h3', rule: 'limit', text: 'too many' }, 'h3: blocked (limit): too many'],
+  [
+    { event: 'job-ended', node: 'h3', job: 7, what: 'offline', outcome: 'success', text: '' },
+    'h3: job 7 (offline) ended: success',
+  ],
+  [
+    {
+      event: 'job-blocked',
+      node: 'h3',
+      job: 7,
+      blockingJob: 5,
+      did: 'cancelled',
+      text: 'TAGS_SET: canceled',
+    },
+    'h3: job 7 waited for job 5, cancelled: TAGS_SET: canceled',
+  ],
+  [
+    { event: 'mass-failure', state: 'on', blocked: ['h3', 'h4'] },
+    'more nodes failed than the offline limit allows, blocked: h3, h4',
+  ],
+  [
+    { event: 'repair-started', instances: ['web', 'db'], count: 22, type: 'failover', text: 'h3 is dead' },
+    'web, db and 20 more: to be repaired (failover): h3 is dead',
+  ],
+  [
+    { event: 'repair-submitted', instance: 'web', step: 'replace-secondary', job: 9, repair: 'id' },
+    'web: job 9: a new secondary',
+  ],
+  [
+    { event: 'repair-ended', instance: 'web', outcome: 'failure', text: 'job 9 failed' },
+    'web: FAILED: job 9 failed',
+  ],
+  [
+    { event: 'repair-blocked', rule: 'no-room', instances: ['web'], count: 1, text: 'no node has room' },
+    'web: not repaired (no-room): no node has room',
+  ],
+];
+
+for (const [entry, text] of ENTRIES) {
+  test(`the event ${entry.event} is printed as text`, () =>
+    assert.equal(entryText({ ...AT, ...entry }), `2026-11-21T11:12:57Z  ${text}  [monitor]`));
+}
+
+test('each event of the event log has its own format, unless it has only a text', () => {
+  const source = readFileSync(join(import.meta.dirname, '../../../src/state/event-log.ts'), 'utf8');
+  const events = new Set(
+    [...source.matchAll(/event: ((?:'[a-z-]+'(?: \| )?)+)/g)].flatMap(([, names = '']) => names.split(' | ')),
+  );
+  assert.ok(events.size > 15);
+  const file = readFileSync(join(import.meta.dirname, '../../../src/repair/texts.ts'), 'utf8');
+  const words = file.slice(file.indexOf('export function logEntryText'));
+  const unreported = [...events].filter((name) => !words.includes(`case ${name}:`));
+  // These events have only a text, so they need no format of their own.
+  assert.deepEqual(unreported.sort(), ["'master-stepped-down'", "'queue-drained'", "'queue-undrained'"]);
+});
+
+test('an invalid timestamp is printed as an unknown time', () => {
+  assert.match(
+    entryText({ ...AT, at: 1e300, event: 'master-stepped-down', text: '' }),
+    /^at an unknown time/,
+  );
+});
+
+const WHY = readFileSync(join(import.meta.dirname, '../../../docs/why.md'), 'utf8');
+
+test('each rule for the state of a node says what would change the state', () => {
+  const rules = membersOf('StateRule');
+  assert.ok(rules.length > 20);
+  assert.deepEqual(Object.keys(CHANGES_STATE).sort(), [...rules].sort());
+});
+
+test('each rule for the state of a node says something different, except for "online"', () => {
+  const texts = Object.entries(CHANGES_STATE).filter(([rule]) => rule !== 'online');
+  assert.equal(new Set(texts.map(([, text]) => text)).size, texts.length);
+});
+
+for (const [what, type, changes] of [
+  ['a node that has rejoined', 'ReadmitRule', CHANGES_READMIT],
+  ['a node that was shut down', 'DrainRule', CHANGES_DRAIN],
+] as const) {
+  test(`each rule for ${what} says what would change the decision, and is documented`, () => {
+    const rules = Object.keys(changes);
+    const own = membersOf(type);
+    assert.ok(own.length > 5 && own.every((rule) => rules.includes(rule)), own.join(' '));
+    assert.ok(Object.values(changes).every((text) => text.length > 10));
+    const heading = type === 'ReadmitRule' ? '\n## The node is back' : '\n## The node was shut down';
+    const table = WHY.split(heading)[1]?.split('\n## ')[0] ?? '';
+    const documented = [...table.matchAll(/^\| `([a-z-]+)` \| \S/gm)].map(([, rule]) => rule);
+    assert.deepEqual(documented, rules);
+  });
+}
+
+test('the remedy for a blocked node is a command with the name of the node', () => {
+  const node = 'h3.lab.test';
+  const text = describeNeededChange({ about: 'offline', kind: 'blocked', node, rule: 'limit', text: '' });
+  assert.match(text, /`gnt-ha release h3\.lab\.test`/);
+  const back = describeNeededChange({ about: 'readmit', kind: 'blocked', node, rule: 'on-return', text: '' });
+  assert.match(back, /`gnt-ha readmit h3\.lab\.test`/);
+  const theirs = describeNeededChange({
+    about: 'drain',
+    kind: 'nothing',
+    node,
+    rule: 'drained-by-others',
+    text: '',
+  });
+  assert.match(theirs, /`gnt-node modify -D no h3\.lab\.test`/);
+});
+
+const NOW_MS = Date.UTC(2030, 4, 6, 23, 59, 30, 250);
+const STORY_MS = Date.UTC(2026, 0, 1, 0, 3, 0, 0);
+const PAUSE = { id: '1a2b3c', who: 'root@h2', why: 'café', untilMs: NOW_MS + 45_900 };
+
+describe('the times of a simulation', () => {
+  const real = makeTimeConverter(STORY_MS - NOW_MS, [PAUSE, { ...PAUSE, id: 'x', untilMs: undefined }]);
+
+  it('are converted to real timestamps and times of day, also past midnight', () => {
+    assert.equal(
+      real(
+        'fenced (off, known since 2026-01-01T00:03:17.000Z), since 2026-01-01T00:02:00Z; not before 00:03:35 UTC',
+      ),
+      'fenced (off, known since 2030-05-06T23:59:47.250Z), since 2030-05-06T23:58:30Z; not before 00:00:05 UTC',
+    );
+  });
+
+  it('are converted to the real end of a pause, to the minute', () => {
+    assert.equal(
+      real('but paused: 1a2b3c by root@h2 until 2026-01-01 00:03 UTC: café; x by root@h2: café'),
+      'but paused: 1a2b3c by root@h2 until 2030-05-07 00:00 UTC: café; x by root@h2: café',
+    );
+  });
+
+  it('are converted without a change to names and other numbers', () => {
+    assert.equal(real('h1.lab.test is held: 2 of 3 by 12:00'), 'h1.lab.test is held: 2 of 3 by 12:00');
+  });
+});

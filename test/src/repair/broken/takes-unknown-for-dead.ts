@@ -1,7 +1,0 @@
-import type * as real from '../../../../src/repair/table.ts';
-import type { Broken } from '../../../broken/replace.ts';
-
-export const HOST_STATUS: Broken<typeof real.HOST_STATUS> = (HOST_STATUS) => ({
-  ...HOST_STATUS,
-  unknown: 'dead',
-});

@@ -1,0 +1,17 @@
+// Tests the property that must catch the variant named in the first argument, and prints how the property failed.
+import assert from 'node:assert/strict';
+import fc from 'fast-check';
+import { replaceDeclarations } from '../../broken/replace.ts';
+import { VARIANTS } from './variants.ts';
+
+const [sentence = ''] = process.argv.slice(2);
+const { file, replace, caughtBy } = VARIANTS[sentence] ?? assert.fail(`there is no variant "${sentence}"`);
+replaceDeclarations(
+  Object.keys(replace),
+  [import.meta.resolve(`../../../src/repair/${file}`)],
+  `import { VARIANTS } from '${import.meta.resolve('./variants.ts')}';
+  const broken$ = VARIANTS[${JSON.stringify(sentence)}].replace;`,
+);
+const { PROPERTIES } = await import('./plan-properties.ts');
+const { failed, errorInstance } = fc.check<unknown>(PROPERTIES[caughtBy[0]], { numRuns: 5_000, seed: 1 });
+console.log(failed ? String(errorInstance) : 'the property held');

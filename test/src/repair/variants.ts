@@ -1,0 +1,201 @@
+// Wrong versions of the repair code. The properties of plans must catch each of them. This module may import only
+// types, because it is loaded before the code that it changes.
+import type * as decide from '../../../src/repair/decide.ts';
+import type * as diagnose from '../../../src/repair/diagnose.ts';
+import type { RepairFacts } from '../../../src/repair/facts.ts';
+import type * as policy from '../../../src/repair/policy.ts';
+import type * as table from '../../../src/repair/table.ts';
+import type * as tags from '../../../src/repair/tags.ts';
+import type { Broken } from '../../broken/replace.ts';
+import type { PROPERTIES } from './plan-properties.ts';
+
+type Code = typeof decide & typeof diagnose & typeof policy & typeof table & typeof tags;
+
+interface Variant {
+  /** A file in src/repair. */
+  readonly file: string;
+  readonly replace: { readonly [Name in keyof Code]?: Broken<Code[Name]> };
+  readonly caughtBy: readonly [property: keyof typeof PROPERTIES, message: RegExp];
+}
+
+const SAFE = 'no step destroys the last good copy of an instance or runs it twice';
+const LIMITS = 'the number of repairs at the same time stays within the limits';
+const ORDER = 'the plan does not depend on the order of nodes, instances and jobs';
+const ALONE = 'a problem with one instance does not change the plan for other instances';
+const REST = 'repeated passes end in a stable state without duplicate or unfinished repairs';
+
+const GONE = { name: 'gone', group: 'east', state: 'offline', because: 'it is not listed' } as const;
+
+export const VARIANTS: Readonly<Record<string, Variant>> = {
+  'a drained secondary counts as lost, as in harep': {
+    file: 'table.ts',
+    replace: { MIRRORED: ({ dead, ...others }) => ({ ...others, dead: { ...dead, leaves: dead.dead } }) },
+    caughtBy: [SAFE, /reinstall destroys the last good copy, on (drained|not-vm-capable)/],
+  },
+  'a plain instance is reinstalled because its node is drained, as in harep': {
+    file: 'table.ts',
+    replace: {
+      ON_ONE_NODE: ({ local, ...others }) => ({ ...others, local: { ...local, leaves: local.dead } }),
+    },
+    caughtBy: [SAFE, /reinstall destroys the last good copy, on (drained|not-vm-capable)/],
+  },
+  'the secondary is replaced although the primary has failed': {
+    file: 'table.ts',
+    replace: {
+      MIRRORED: ({ dead, stays, ...others }) => ({
+        ...others,
+        stays,
+        dead: { ...dead, leaves: stays.leaves },
+      }),
+    },
+    caughtBy: [SAFE, /replace-secondary destroys the last good copy/],
+  },
+  'a node that is marked offline counts as failed although it answers': {
+    file: 'table.ts',
+    replace: { HOST_STATUS: (real) => ({ ...real, 'offline-running': 'dead' }) },
+    caughtBy: [SAFE, /starts it elsewhere although it may run on its primary, offline-running/],
+  },
+  'a node whose state is unknown counts as failed': {
+    file: 'table.ts',
+    replace: { HOST_STATUS: (real) => ({ ...real, unknown: 'dead' }) },
+    caughtBy: [SAFE, /starts it elsewhere although it may run on its primary, unknown/],
+  },
+  'a node that Ganeti does not list counts as failed': {
+    file: 'diagnose.ts',
+    replace: {
+      diagnose: (real) => (instance, nodes) => real(instance, { ...nodes, primary: nodes.primary ?? GONE }),
+    },
+    caughtBy: [SAFE, /may run on its primary, not listed/],
+  },
+  'an instance is repaired although its administrator has set it offline': {
+    file: 'diagnose.ts',
+    replace: { diagnose: (real) => (instance, nodes) => real({ ...instance, adminState: 'down' }, nodes) },
+    caughtBy: [SAFE, /its administrator has set offline/],
+  },
+  'a step starts while another job is running': {
+    file: 'decide.ts',
+    replace: { findRunningWork: () => () => undefined },
+    caughtBy: [SAFE, /a step starts while job \d+ has not ended/],
+  },
+  'a repair does more than is allowed': {
+    file: 'policy.ts',
+    replace: { permits: () => () => true, mayStart: () => (policy) => policy.kind === 'allowed' },
+    caughtBy: [SAFE, /although only \S+ is allowed|which policy does not allow/],
+  },
+  'repairs start while the cluster is paused': {
+    file: 'decide.ts',
+    replace: { decideInstance: (real) => (its, newId) => real({ ...its, stopped: undefined }, newId) },
+    caughtBy: [SAFE, /although repairs are stopped/],
+  },
+  'a policy of the cluster overrides the suspension of an instance': {
+    file: 'policy.ts',
+    replace: {
+      createPolicyLookup: (real) => (facts) => {
+        const policyOf = real(facts);
+        return (instance) => {
+          const own = policyOf(instance);
+          return own.kind === 'suspended' ? policyOf({ ...instance, tags: [] }) : own;
+        };
+      },
+    },
+    caughtBy: [SAFE, /although it is suspended/],
+  },
+  'an instance is repaired again although it has a failure tag': {
+    file: 'tags.ts',
+    replace: { readRepairTagState: (real) => (tags) => ({ ...real(tags), failures: [] }) },
+    caughtBy: [SAFE, /although it has a failure tag/],
+  },
+  'a pending tag is ignored': {
+    file: 'tags.ts',
+    replace: { readRepairTagState: (real) => (tags) => ({ ...real(tags), active: undefined, later: [] }) },
+    caughtBy: [SAFE, /a second repair is wanted while one is pending/],
+  },
+  'a job removes a tag that does not exist, and fails completely': {
+    file: 'decide.ts',
+    replace: {
+      endRepairs: (real) => (its, pendings, outcome) => {
+        const { set, remove } = real(its, pendings, outcome);
+        return { set, remove: [...remove, ...pendings.map(({ id }) => `ocf:repair:start:${id}`)] };
+      },
+    },
+    caughtBy: [SAFE, /is removed but does not exist/],
+  },
+  'an instance moves to a node that is not online or is in another group': {
+    file: 'diagnose.ts',
+    replace: {
+      groupOnlineNodes: () => (nodes) => {
+        const names = [...nodes.keys()].sort();
+        return new Map([...nodes.values()].map(({ group }) => [group, names]));
+      },
+      hasOtherOnlineNode: () => () => true,
+    },
+    caughtBy: [SAFE, /it moves to .*, which is (?!online)|it moves to another group/],
+  },
+  'all repairs start at once': {
+    file: 'tags.ts',
+    replace: {
+      RunningRepairs: (real) =>
+        class extends real {
+          override full(): undefined {}
+        },
+    },
+    caughtBy: [LIMITS, /\d+ may run|repairs start on/],
+  },
+  'repairs that are already running are not counted': {
+    file: 'tags.ts',
+    replace: {
+      RunningRepairs: (real) =>
+        class extends real {
+          #asked = false;
+
+          override add(nodes: readonly string[]): void {
+            if (this.#asked) super.add(nodes);
+          }
+
+          override full(nodes: readonly string[]): ReturnType<tags.RunningRepairs['full']> {
+            this.#asked = true;
+            return super.full(nodes);
+          }
+        },
+    },
+    caughtBy: [LIMITS, /repairs start/],
+  },
+  'the order of repairs depends on the order in which Ganeti lists the instances': {
+    file: 'policy.ts',
+    replace: { moreImportantFirst: () => (one, other) => other.priority - one.priority },
+    caughtBy: [ORDER, /deep-equal/],
+  },
+  'an unreadable tag of one instance blocks all repairs, as in harep': {
+    file: 'policy.ts',
+    replace: {
+      createPolicyLookup: (real) => (facts) => {
+        const policyOf = real(facts);
+        const unclear = (facts as RepairFacts).instances.map(policyOf).find(({ kind }) => kind === 'unclear');
+        return (instance) => unclear ?? policyOf(instance);
+      },
+    },
+    caughtBy: [ALONE, /deep-equal/],
+  },
+  'a job that fails is repeated forever': {
+    file: 'decide.ts',
+    replace: { decideRetry: () => () => ({ kind: 'go' }) },
+    caughtBy: [REST, /the passes never end/],
+  },
+  'a job whose id is not in a tag is not found': {
+    file: 'decide.ts',
+    replace: {
+      findRepairJobs: (real) => (pending, its) =>
+        real(pending, { ...its, jobs: { ...its.jobs, byRepair: new Map() } }),
+    },
+    caughtBy: [REST, /the passes never end|a step starts/],
+  },
+  'the pending tag stays when the instance is healthy again': {
+    file: 'decide.ts',
+    replace: {
+      decideHealthy:
+        (real) =>
+        (...given) => ({ ...real(...given), state: 'healthy', action: { kind: 'none' } }),
+    },
+    caughtBy: [REST, /is healthy, and a repair of it is pending/],
+  },
+};
