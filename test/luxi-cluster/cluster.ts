@@ -17,7 +17,6 @@ export interface Cluster {
   /** Finds a node by its full or its short name. Throws if there is none. */
   node(name: string): ClusterNode;
   instance(name: string): ClusterInstance;
-  group(name: string): ClusterGroup;
   /** Finds only full names, like Ganeti. Undefined if there is none. */
   findNode(name: unknown): ClusterNode | undefined;
   findInstance(name: unknown): ClusterInstance | undefined;
@@ -33,7 +32,6 @@ export interface ClusterNode {
   readonly uuid: string;
   readonly name: string;
   readonly group: ClusterGroup;
-  readonly number: number;
   offline: boolean;
   drained: boolean;
   vmCapable: boolean;
@@ -75,8 +73,7 @@ export function makeCluster(description: ClusterDescription): Cluster {
   const instancesByName = byName(instances);
   for (const { name, pnode, snode } of instances)
     for (const place of snode === undefined ? [pnode] : [pnode, snode])
-      if (nodesByName.get(place)?.name !== place)
-        throw new Error(`${name} lies on ${place}, which is no node`);
+      if (nodesByName.get(place)?.name !== place) throw new Error(`${name} is on the unknown node ${place}`);
   return {
     name: 'gcluster.lab.test',
     master: description.master ?? nodes.find((node) => !node.offline && !node.drained)?.name ?? '',
@@ -87,11 +84,6 @@ export function makeCluster(description: ClusterDescription): Cluster {
     instances,
     node: (name) => known(nodesByName.get(name), name),
     instance: (name) => known(instancesByName.get(name), name),
-    group: (name) =>
-      known(
-        groups.find((group) => group.name === name),
-        name,
-      ),
     findNode: (name) => full(nodesByName, name),
     findInstance: (name) => full(instancesByName, name),
   };
@@ -100,9 +92,9 @@ export function makeCluster(description: ClusterDescription): Cluster {
 function makeNode(one: NodeDescription, at: number, groups: readonly ClusterGroup[]): ClusterNode {
   const { name, offline = false, drained = false, vmCapable = true, silent = false } = one;
   const group = one.group === undefined ? groups[0] : groups.find((group) => group.name === one.group);
-  if (group === undefined) throw new Error(`${name} is in group ${one.group}, which there is not`);
+  if (group === undefined) throw new Error(`${name} is in group ${one.group}, which does not exist`);
   return {
-    ...{ uuid: uuid('b', at), name, group, number: at + 1, offline, drained, vmCapable, silent },
+    ...{ uuid: uuid('b', at), name, group, offline, drained, vmCapable, silent },
     tags: [...(one.tags ?? [])],
     memory: one.memory ?? NODE_MEMORY_MIB,
     disk: one.disk ?? NODE_DISK_MIB,
@@ -112,7 +104,7 @@ function makeNode(one: NodeDescription, at: number, groups: readonly ClusterGrou
 function makeInstance(one: InstanceDescription, at: number): ClusterInstance {
   const { name, template, pnode, snode, adminState = 'up', memory = 128 } = one;
   if ((template === 'drbd') !== (snode !== undefined))
-    throw new Error(`${name}: drbd has a secondary, nothing else has`);
+    throw new Error(`${name}: only drbd has a secondary, and it needs one`);
   return {
     ...{ uuid: uuid('c', at), name, template, pnode, snode, adminState, memory },
     running: adminState === 'up',

@@ -1,9 +1,18 @@
 import { OpcodeError } from '../../src/simulate/ganeti-state.ts';
-import type { Cluster, ClusterInstance } from './cluster.ts';
+import {
+  type Cluster,
+  type ClusterInstance,
+  type ClusterNode,
+  diskInUse,
+  diskUsage,
+  memoryInUse,
+  onNode,
+} from './cluster.ts';
 import { type ClusterOpcode, summaryOf } from './opcode.ts';
-import { failover, migrate, move } from './opcode-moves.ts';
-import { changeTags } from './opcode-tags.ts';
-import { isUsable, place } from './placement.ts';
+
+const wrongState = (text: string) => new OpcodeError('OpPrereqError', text, 'wrong_state');
+const wrongInput = (text: string) => new OpcodeError('OpPrereqError', text, 'wrong_input');
+const unknownEntity = (text: string) => new OpcodeError('OpPrereqError', text, 'unknown_entity');
 
 /**
  * Changes the cluster like the real opcode and returns its result. Makes only those checks of Ganeti that matter for
@@ -22,12 +31,7 @@ export function perform(cluster: Cluster, op: ClusterOpcode): unknown {
       return null;
   }
   const instance = cluster.findInstance(op.instance_name);
-  if (instance === undefined)
-    throw new OpcodeError(
-      'OpPrereqError',
-      `Instance '${String(op.instance_name)}' not known`,
-      'unknown_entity',
-    );
+  if (instance === undefined) throw unknownEntity(`Instance '${String(op.instance_name)}' not known`);
   const result = performOn(cluster, instance, op);
   if (op.dry_run !== true) instance.history.push(summaryOf(op));
   return result;
@@ -68,23 +72,19 @@ function performOn(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcod
 
 function needsPrimary(cluster: Cluster, { pnode }: ClusterInstance): void {
   const primary = cluster.node(pnode);
-  if (primary.offline) throw new OpcodeError('OpPrereqError', `Can't use offline node`, 'wrong_state');
+  if (primary.offline) throw wrongState(`Can't use offline node`);
   if (primary.silent) throw new OpcodeError('OpExecError', `Error while contacting node ${pnode}: timed out`);
 }
 
 function replaceSecondary(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
   if (instance.template !== 'drbd' || op.mode !== 'replace_new_secondary')
-    throw new OpcodeError(
-      'OpPrereqError',
-      'Can only run replace disks for DRBD8-based instances',
-      'wrong_input',
-    );
+    throw wrongInput('Can only run replace disks for DRBD8-based instances');
   needsPrimary(cluster, instance);
   const taken = [instance.pnode, instance.snode ?? ''];
   const given =
     op.remote_node === undefined || op.remote_node === null ? undefined : cluster.findNode(op.remote_node);
   const node = given ?? place(cluster, instance, 'secondary', taken);
-  if (!isUsable(node)) throw new OpcodeError('OpPrereqError', `Can't use node ${node.name}`, 'wrong_state');
+  if (!isUsable(node)) throw wrongState(`Can't use node ${node.name}`);
   instance.snode = node.name;
   return null;
 }
@@ -96,11 +96,7 @@ function replaceSecondary(cluster: Cluster, instance: ClusterInstance, op: Clust
  */
 function recreateDisks(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
   if (!cluster.node(instance.pnode).offline && instance.adminState === 'up')
-    throw new OpcodeError(
-      'OpPrereqError',
-      `Instance '${instance.name}' is marked to be up, cannot recreate disks`,
-      'wrong_state',
-    );
+    throw wrongState(`Instance '${instance.name}' is marked to be up, cannot recreate disks`);
   const [primary, secondary] = nodesForDisks(cluster, instance, op);
   if (op.dry_run === true) return null;
   instance.pnode = primary;
@@ -129,26 +125,17 @@ function nodesForDisks(
 
 function reinstall(cluster: Cluster, instance: ClusterInstance): unknown {
   if (cluster.node(instance.pnode).offline)
-    throw new OpcodeError(
-      'OpPrereqError',
-      `Instance '${instance.name}': primary node offline, cannot reinstall`,
-      'wrong_state',
-    );
+    throw wrongState(`Instance '${instance.name}': primary node offline, cannot reinstall`);
   needsPrimary(cluster, instance);
   if (instance.adminState !== 'down')
-    throw new OpcodeError(
-      'OpPrereqError',
-      `Instance '${instance.name}' is marked to be ${instance.adminState}, cannot reinstall`,
-      'wrong_state',
-    );
+    throw wrongState(`Instance '${instance.name}' is marked to be ${instance.adminState}, cannot reinstall`);
   instance.blank = false;
   return null;
 }
 
 function setNodeFlags(cluster: Cluster, op: ClusterOpcode): unknown {
   const node = cluster.findNode(op.node_name);
-  if (node === undefined)
-    throw new OpcodeError('OpPrereqError', `Node '${String(op.node_name)}' not known`, 'unknown_entity');
+  if (node === undefined) throw unknownEntity(`Node '${String(op.node_name)}' not known`);
   const changed: [string, string][] = [];
   for (const flag of ['offline', 'drained'] as const) {
     const wanted = op[flag];
@@ -157,4 +144,143 @@ function setNodeFlags(cluster: Cluster, op: ClusterOpcode): unknown {
     changed.push([flag, wanted ? 'True' : 'False']);
   }
   return changed;
+}
+
+/** A DRBD instance moves to its secondary, an instance on shared storage to any node (instance_migration.py:335). */
+function failover(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
+  const { name, template } = instance;
+  if (template === 'plain' || template === 'file')
+    throw wrongState(`Instance's disk layout '${template}' does not allow failovers`);
+  const target = targetOf(cluster, instance, op);
+  const primary = cluster.node(instance.pnode);
+  if (primary.silent && !primary.offline)
+    throw new OpcodeError(
+      'OpExecError',
+      `Could not shutdown instance ${name} on node ${primary.name}: timed out`,
+    );
+  arrive(instance, target);
+  instance.running = instance.adminState === 'up';
+  return null;
+}
+
+function migrate(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
+  const { name, template } = instance;
+  if (template === 'plain' || template === 'file')
+    throw wrongState(`Instance's disk layout '${template}' does not allow migrations`);
+  const primary = cluster.node(instance.pnode);
+  if (!instance.running || primary.offline) {
+    if (op.allow_failover === true) return failover(cluster, instance, op);
+    throw wrongState(`Can't migrate, please use failover`);
+  }
+  if (primary.silent)
+    throw new OpcodeError('OpExecError', `Error while contacting node ${primary.name}: timed out (${name})`);
+  arrive(instance, targetOf(cluster, instance, op));
+  return null;
+}
+
+/** Stops the instance and copies its disks from a living node. Works for plain, file and also diskless (run). */
+function move(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
+  const { template, name } = instance;
+  if (template !== 'plain' && template !== 'file' && template !== 'diskless')
+    throw wrongState(`Instance disk 0 has disk type ${template} and is not suitable for copying`);
+  const target = usable(cluster.findNode(op.target_node), op.target_node);
+  const primary = cluster.node(instance.pnode);
+  if (primary.offline || primary.silent)
+    throw new OpcodeError('OpExecError', `Could not shutdown instance ${name} on node ${primary.name}`);
+  instance.pnode = target.name;
+  instance.running = instance.adminState === 'up';
+  return null;
+}
+
+function targetOf(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): ClusterNode {
+  const { target_node: target, iallocator } = op;
+  const named = typeof target === 'string' && target !== '';
+  const allocated = typeof iallocator === 'string' && iallocator !== '';
+  if (instance.template === 'drbd') {
+    if (named || allocated)
+      throw wrongInput(`Disk template 'drbd' does not allow a target node or an iallocator`);
+    return usable(cluster.findNode(instance.snode), instance.snode);
+  }
+  if (named && allocated) throw wrongInput('Do not specify both, iallocator and node');
+  if (named) return usable(cluster.findNode(target), target);
+  if (!allocated && cluster.defaultIallocator === '')
+    throw wrongInput('No iallocator or node given and no cluster-wide default iallocator found');
+  return place(cluster, instance, 'primary', [instance.pnode]);
+}
+
+function usable(node: ClusterNode | undefined, name: unknown): ClusterNode {
+  if (node === undefined) throw unknownEntity(`Node '${String(name)}' not known`);
+  if (!isUsable(node))
+    throw wrongState(`Can't use ${node.offline ? 'offline' : 'drained'} node ${node.name}`);
+  return node;
+}
+
+function arrive(instance: ClusterInstance, { name }: ClusterNode): void {
+  if (instance.template === 'drbd') instance.snode = instance.pnode;
+  instance.pnode = name;
+}
+
+/**
+ * Setting a tag again has no effect. If one of the tags to remove is missing, none is removed
+ * (lib/cmdlib/tags.py:213).
+ */
+function changeTags(cluster: Cluster, op: ClusterOpcode): unknown {
+  const tagged = taggedObject(cluster, op.kind, op.name);
+  const tags = Array.isArray(op.tags) ? op.tags.map(String) : [];
+  if (op.OP_ID === 'OP_TAGS_SET') {
+    const wrong = tags.find((tag) => !/^[\w.+*/:@-]{1,128}$/.test(tag));
+    if (wrong !== undefined) throw wrongInput(`Tag '${wrong}' is not valid or too long`);
+    tagged.tags = [...new Set([...tagged.tags, ...tags])];
+    return null;
+  }
+  const missing = tags.filter((tag) => !tagged.tags.includes(tag));
+  if (missing.length > 0) throw unknownEntity(`Tag(s) ${missing.join(', ')} not found`);
+  tagged.tags = tagged.tags.filter((tag) => !tags.includes(tag));
+  return null;
+}
+
+/** Throws OpcodeError if the object does not exist. */
+function taggedObject(cluster: Cluster, kind: unknown, name: unknown): { tags: string[] } {
+  const found =
+    kind === 'cluster'
+      ? cluster
+      : kind === 'instance'
+        ? cluster.findInstance(name)
+        : kind === 'node'
+          ? cluster.findNode(name)
+          : cluster.groups.find((group) => group.name === name);
+  if (found === undefined) throw unknownEntity(`${String(kind)} '${String(name)}' not known`);
+  return found;
+}
+
+/**
+ * A much simpler version of `hail`. Of the usable nodes in the same group with enough space, returns the one with the
+ * most free memory. Throws OpcodeError if there is none.
+ */
+function place(
+  cluster: Cluster,
+  instance: ClusterInstance,
+  role: 'primary' | 'secondary',
+  not: readonly string[],
+): ClusterNode {
+  const group = cluster.node(instance.pnode).group;
+  const free = (node: ClusterNode): number => node.memory - memoryInUse(cluster, node);
+  const fits = (node: ClusterNode): boolean =>
+    (role === 'secondary' || free(node) >= instance.memory) &&
+    (!onNode(instance.template) || node.disk - diskInUse(cluster, node) >= diskUsage(instance));
+  const [best] = cluster.nodes
+    .filter((node) => node.group === group && isUsable(node) && !node.silent && !not.includes(node.name))
+    .filter(fits)
+    .sort((a, b) => free(b) - free(a));
+  if (best === undefined)
+    throw new OpcodeError(
+      'OpPrereqError',
+      `Can't compute nodes using iallocator 'hail': Can't find solution for instance ${instance.name}`,
+      'insufficient_resources',
+    );
+  return best;
+}
+
+function isUsable({ offline, drained, vmCapable }: ClusterNode): boolean {
+  return !offline && !drained && vmCapable;
 }

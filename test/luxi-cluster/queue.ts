@@ -12,7 +12,6 @@ export interface ClusterJob {
   readonly opstatus: JobStatus[];
   readonly opresult: unknown[];
   readonly receivedMs: number;
-  startedMs: number | undefined;
   endedMs: number | undefined;
   archived: boolean;
 }
@@ -20,8 +19,6 @@ export interface ClusterJob {
 /** The result of one opcode. The default is `done`: the opcode changes the cluster as in Ganeti. */
 export type Outcome =
   | { readonly kind: 'done' }
-  /** The opcode succeeds but changes nothing. */
-  | { readonly kind: 'nothing'; readonly result?: unknown }
   | { readonly kind: 'error'; readonly className?: string; readonly text: string; readonly code?: string }
   /** The opcode runs until the test calls `finish`. */
   | { readonly kind: 'running' };
@@ -62,7 +59,6 @@ export function makeQueue(cluster: Cluster): JobQueue {
       if (job.status === 'queued') job.status = 'waiting';
       return false;
     }
-    job.startedMs ??= Date.now();
     const outcome = forced ?? state.script?.(op, job) ?? { kind: 'done' };
     if (outcome.kind === 'running') {
       job.status = 'running';
@@ -116,14 +112,14 @@ export function makeQueue(cluster: Cluster): JobQueue {
     submit: (ops: readonly ClusterOpcode[]) => {
       const id = ++state.last;
       state.jobs.push({
-        ...{
-          id,
-          status: 'queued',
-          ops: ops.map((op, at) => accepted(op, id, at)),
-          opstatus: ops.map(() => 'queued'),
-          opresult: ops.map(() => null),
-        },
-        ...{ receivedMs: Date.now(), startedMs: undefined, endedMs: undefined, archived: false },
+        id,
+        status: 'queued',
+        ops: ops.map((op, at) => accepted(op, id, at)),
+        opstatus: ops.map(() => 'queued'),
+        opresult: ops.map(() => null),
+        receivedMs: Date.now(),
+        endedMs: undefined,
+        archived: false,
       });
       advance();
       return id;
@@ -179,16 +175,7 @@ function carryOut(
   op: ClusterOpcode,
   outcome: Exclude<Outcome, { kind: 'running' }>,
 ): unknown {
-  switch (outcome.kind) {
-    case 'done':
-      return perform(cluster, op);
-    case 'nothing':
-      return outcome.result ?? null;
-    case 'error': {
-      const { className = 'OpExecError', text, code } = outcome;
-      throw new OpcodeError(className, text, ...(code === undefined ? [] : [code]));
-    }
-    default:
-      return outcome satisfies never;
-  }
+  if (outcome.kind === 'done') return perform(cluster, op);
+  const { className = 'OpExecError', text, code } = outcome;
+  throw new OpcodeError(className, text, ...(code === undefined ? [] : [code]));
 }

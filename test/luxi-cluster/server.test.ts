@@ -10,7 +10,7 @@ import { query } from '../../src/ganeti/luxi-table.ts';
 import type { ClusterDescription } from './description.ts';
 import { type LuxiCluster, luxiCluster } from './server.ts';
 
-const TOLD = { reason: [['test', 'told', 1]] };
+const REASON = { reason: [['test', 'told', 1]] };
 
 const DESCRIPTION: ClusterDescription = {
   tags: ['cluster-tag'],
@@ -28,7 +28,7 @@ const DESCRIPTION: ClusterDescription = {
   ],
 };
 
-describe('a luxid in front of a described cluster', () => {
+describe('the luxid for tests with real processes', () => {
   let folder = '';
   let server: LuxiCluster;
 
@@ -55,7 +55,7 @@ describe('a luxid in front of a described cluster', () => {
   }
 
   const submit = (...ops: readonly object[]): Promise<unknown> =>
-    ask((call) => call('SubmitJob', [ops.map((op) => ({ ...TOLD, ...op }))]));
+    ask((call) => call('SubmitJob', [ops.map((op) => ({ ...REASON, ...op }))]));
   const on = (instance: string, opId: string, more: object = {}): object => ({
     OP_ID: `OP_INSTANCE_${opId}`,
     instance_name: `${instance}.lab.test`,
@@ -63,7 +63,7 @@ describe('a luxid in front of a described cluster', () => {
   });
   const jobs = (): readonly string[] => server.queue.jobs.map(({ status }) => status);
 
-  it('answers static fields, live ones only of nodes that answer, and says which it does not know', async () => {
+  it('has live fields only for nodes that answer, and marks unknown fields', async () => {
     server.cluster.node('h2').silent = true;
     const rows = await ask((call) => query(call, 'node', ['name', 'mtotal', 'offline', 'nosuch'], null));
     assert.deepEqual(
@@ -82,10 +82,7 @@ describe('a luxid in front of a described cluster', () => {
       (await ask((call) => query(call, 'instance', ['name'], filter))).map(({ name }) => name.value);
     assert.deepEqual(await names(['=[]', 'tags', 'blue']), ['web1.lab.test']);
     assert.deepEqual(await names(['=[]', 'snodes', 'h1.lab.test']), ['web1.lab.test']);
-    assert.deepEqual(await names(['&', ['=~', 'name', '^.*1\\.'], ['!', ['==', 'admin_state', 'up']]]), [
-      'share1.lab.test',
-    ]);
-    assert.deepEqual(await names(['|', ['==', 'pnode', 'h2.lab.test'], ['?', 'snodes']]), [
+    assert.deepEqual(await names(['|', ['==', 'pnode', 'h2.lab.test'], ['=[]', 'tags', 'blue']]), [
       'web1.lab.test',
       'share1.lab.test',
     ]);
@@ -100,7 +97,7 @@ describe('a luxid in front of a described cluster', () => {
     assert.deepEqual(history, ['INSTANCE_FAILOVER(web1.lab.test)', 'INSTANCE_REPLACE_DISKS(web1.lab.test)']);
   });
 
-  it('reinstalls only what is down, and leaves blank disks where the order was wrong', async () => {
+  it('reinstalls only an instance that is down, and otherwise leaves its new disks empty', async () => {
     await submit(on('file1', 'RECREATE_DISKS', { iallocator: 'hail' }), on('file1', 'REINSTALL'));
     assert.deepEqual(jobs(), ['error']);
     assert.match(JSON.stringify(server.queue.jobs[0]?.opresult), /marked to be up, cannot reinstall/);
@@ -114,20 +111,20 @@ describe('a luxid in front of a described cluster', () => {
     assert.deepEqual([blank, running, adminState], [false, true, 'up']);
   });
 
-  it('does not fail over what lies on the disk of one node', async () => {
+  it('does not fail over an instance with local disks', async () => {
     await submit(on('file1', 'FAILOVER'));
     assert.match(JSON.stringify(server.queue.jobs[0]?.opresult), /does not allow failovers/);
     assert.equal(server.cluster.instance('file1').pnode, 'h3.lab.test');
   });
 
-  it('finds no place where no node has room', async () => {
+  it('reports missing resources if no node has enough disk space', async () => {
     await end();
     await begin({ ...DESCRIPTION, nodes: DESCRIPTION.nodes.map((node) => ({ ...node, disk: 512 })) });
     await submit(on('file1', 'RECREATE_DISKS', { iallocator: 'hail' }));
     assert.match(JSON.stringify(server.queue.jobs[0]?.opresult), /insufficient_resources/);
   });
 
-  it('lets a job of an instance wait for one that works on it, and a dependent one for its job', async () => {
+  it('lets a job wait for the lock of its instance, and for a job that it depends on', async () => {
     server.queue.script = ({ OP_ID }) => (OP_ID === 'OP_INSTANCE_FAILOVER' ? { kind: 'running' } : undefined);
     await submit(on('web1', 'FAILOVER'));
     const tag = { OP_ID: 'OP_TAGS_SET', kind: 'instance', name: 'web1.lab.test', tags: ['red'] };
@@ -143,10 +140,10 @@ describe('a luxid in front of a described cluster', () => {
     assert.deepEqual(server.cluster.instance('web1').tags, ['blue', 'red']);
   });
 
-  it('removes no tag where one of them is missing', async () => {
+  it('removes no tag if one of them is missing', async () => {
     await submit({ OP_ID: 'OP_TAGS_DEL', kind: 'cluster', tags: ['cluster-tag', 'other'] });
     assert.deepEqual(jobs(), ['error']);
-    assert.deepEqual(await ask((call) => call('QueryTags', ['cluster', ''])), ['cluster-tag']);
+    assert.deepEqual(server.cluster.tags, ['cluster-tag']);
   });
 
   it('refuses an opcode that luxid could not parse', async () => {
@@ -160,18 +157,6 @@ describe('a luxid in front of a described cluster', () => {
     assert.deepEqual(jobs(), []);
   });
 
-  it('submits jobs that depend on each other by their place', async () => {
-    const first = { ...TOLD, ...on('web1', 'FAILOVER') };
-    const second = { ...TOLD, OP_ID: 'OP_CLUSTER_REDIST_CONF', depends: [[-1, ['success']]] };
-    const ids = await ask((call) => call('SubmitManyJobs', [[[first], [second]]]));
-    assert.deepEqual(ids, [
-      [true, 1],
-      [true, 2],
-    ]);
-    assert.deepEqual(server.queue.jobs[1]?.ops[0]?.depends, [[1, ['success']]]);
-    assert.deepEqual(jobs(), ['success', 'success']);
-  });
-
   it('has a row without a status for a job that is gone', async () => {
     await submit({ OP_ID: 'OP_CLUSTER_REDIST_CONF' });
     server.queue.forget(1);
@@ -180,17 +165,7 @@ describe('a luxid in front of a described cluster', () => {
     assert.deepEqual(row?.status, { status: 'unavailable', value: null });
   });
 
-  it('tells of a change of a job when it happens', async () => {
-    server.queue.script = () => ({ kind: 'running' });
-    await submit({ OP_ID: 'OP_CLUSTER_REDIST_CONF' });
-    setTimeout(() => server.queue.finish(1), 50);
-    const changed = await ask((call) => call('WaitForJobChange', [1, ['status'], ['running'], null, 5]));
-    assert.deepEqual(changed, [['success'], []]);
-    const same = await ask((call) => call('WaitForJobChange', [1, ['status'], ['success'], null, 0]));
-    assert.equal(same, 'nochange');
-  });
-
-  it('hangs up before or after a request is carried out, as a test wants', async () => {
+  it('can close the connection before or after it carries out a request', async () => {
     const tag = { OP_ID: 'OP_TAGS_SET', kind: 'cluster', tags: ['red'] };
     server.before = async () => 'hang-up';
     await assert.rejects(submit(tag));

@@ -1,10 +1,12 @@
+// A luxid for real processes, such as the real harep. The simulator's luxid has no socket and runs in virtual time.
 import { mkdirSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { dirname } from 'node:path';
-import { answerRequest, type LuxidFlags } from './answer.ts';
+import { OpcodeError } from '../../src/simulate/ganeti-state.ts';
 import { type Cluster, makeCluster } from './cluster.ts';
 import type { ClusterDescription } from './description.ts';
-import { jobRows } from './query.ts';
+import { parseOpcodes } from './opcode.ts';
+import { clusterInfo, jobRows, queryRows } from './query.ts';
 import { type JobQueue, makeQueue } from './queue.ts';
 
 export interface LuxiRequest {
@@ -20,7 +22,7 @@ export interface LuxiCluster {
   readonly socket: string;
   readonly cluster: Cluster;
   readonly queue: JobQueue;
-  readonly flags: LuxidFlags;
+  readonly flags: { drained: boolean };
   /** All requests so far, in their order. */
   readonly requests: LuxiRequest[];
   /** Called before a request is carried out. The first request has number 1. */
@@ -35,8 +37,7 @@ export interface LuxiClusterOptions {
   readonly remembered?: boolean;
 }
 
-const CHANGING = /^(Submit|Cancel|Archive|Set)/;
-const WAIT_STEP_MS = 20;
+const CHANGING = /^(Submit|Cancel|Set)/;
 
 export async function luxiCluster(
   socketPath: string,
@@ -51,18 +52,17 @@ export async function luxiCluster(
     socket: socketPath,
     cluster,
     queue,
-    flags: { drained: false, watcherPause: null } as LuxidFlags,
+    flags: { drained: false },
     requests: [] as LuxiRequest[],
     before: undefined as Around | undefined,
     after: undefined as Around | undefined,
   };
 
-  const answer = async (frame: string, { method, args }: LuxiRequest): Promise<string> => {
-    if (method === 'WaitForJobChange') return JSON.stringify(await waitForJobChange(queue, args, sockets));
-    if (!remembered) return JSON.stringify(answerRequest(cluster, queue, state.flags, method, args));
-    if (CHANGING.test(method)) known.clear();
-    const text = known.get(frame) ?? JSON.stringify(answerRequest(cluster, queue, state.flags, method, args));
-    if (!CHANGING.test(method)) known.set(frame, text);
+  const answer = (frame: string, request: LuxiRequest): string => {
+    if (!remembered) return JSON.stringify(answerRequest(state, request));
+    if (CHANGING.test(request.method)) known.clear();
+    const text = known.get(frame) ?? JSON.stringify(answerRequest(state, request));
+    if (!CHANGING.test(request.method)) known.set(frame, text);
     return text;
   };
 
@@ -70,7 +70,7 @@ export async function luxiCluster(
     const request: LuxiRequest = JSON.parse(frame);
     const number = state.requests.push(request);
     if ((await state.before?.(request, number)) === 'hang-up') return void socket.destroy();
-    const text = await answer(frame, request);
+    const text = answer(frame, request);
     if ((await state.after?.(request, number)) === 'hang-up') return void socket.destroy();
     if (!socket.destroyed) socket.write(`${text}\x03`);
   };
@@ -101,21 +101,58 @@ export async function luxiCluster(
   });
 }
 
-/** Answers when the fields differ from the values that the client knows, or when the timeout is over. */
-async function waitForJobChange(
-  queue: JobQueue,
-  [id, fields, known, , timeoutSeconds]: readonly unknown[],
-  sockets: ReadonlySet<Socket>,
-): Promise<unknown> {
-  const names = Array.isArray(fields) ? fields.map(String) : [];
-  const deadline = Date.now() + Math.min(Number(timeoutSeconds ?? 60), 89) * 1000;
-  for (;;) {
-    const [cells] = jobRows(queue, [id]);
-    if (cells === undefined || queue.find(Number(id)) === undefined)
-      return { success: false, result: ['JobLost', [`Job ${String(id)} lost`]] };
-    const now = names.map((name) => cells(name)?.[1] ?? null);
-    if (JSON.stringify(now) !== JSON.stringify(known)) return { success: true, result: [now, []] };
-    if (Date.now() >= deadline || sockets.size === 0) return { success: true, result: 'nochange' };
-    await new Promise((resolve) => setTimeout(resolve, WAIT_STEP_MS));
+type Luxid = Pick<LuxiCluster, 'cluster' | 'queue' | 'flags'>;
+
+function answerRequest(luxid: Luxid, request: LuxiRequest): unknown {
+  try {
+    return { success: true, result: carryOut(luxid, request) };
+  } catch (error) {
+    if (error instanceof OpcodeError) return { success: false, result: error.encoded };
+    // If luxid cannot parse a request, it answers with plain text.
+    return { success: false, result: error instanceof Error ? error.message : String(error) };
   }
+}
+
+function carryOut({ cluster, queue, flags }: Luxid, { method, args }: LuxiRequest): unknown {
+  const [first, second, third] = args;
+  if (flags.drained && method.startsWith('Submit')) throw new OpcodeError('GenericError', 'Queue drained');
+  switch (method) {
+    case 'Query':
+      return {
+        fields: texts(second).map((name) => ({ name, title: name, kind: 'unknown', doc: '' })),
+        data: queryRows(cluster, queue, first, third).map((row) => texts(second).map(row)),
+      };
+    case 'QueryJobs': {
+      const ids = texts(first);
+      const rows = jobRows(queue, ids.length === 0 ? undefined : ids);
+      return rows.map((row) => texts(second).map((field) => row(field)[1]));
+    }
+    case 'QueryClusterInfo':
+      return clusterInfo(cluster);
+    case 'QueryConfigValues': {
+      const values: Readonly<Record<string, unknown>> = {
+        cluster_name: cluster.name,
+        master_node: cluster.master,
+        drain_flag: flags.drained,
+      };
+      return texts(first).map((field) => values[field] ?? null);
+    }
+    case 'SubmitJob':
+      return queue.submit(parseOpcodes(first));
+    case 'SubmitManyJobs':
+      return (Array.isArray(first) ? first : []).map(parseOpcodes).map((ops) => [true, queue.submit(ops)]);
+    case 'CancelJob': {
+      const cancelled = queue.cancel(Number(first));
+      return [cancelled, `Job ${first} ${cancelled ? 'canceled' : 'is no longer waiting in the queue'}`];
+    }
+    case 'SetDrainFlag':
+      flags.drained = first === true;
+      return true;
+    default:
+      throw new Error(`Unknown method ${method}`);
+  }
+}
+
+function texts(value: unknown): readonly string[] {
+  return Array.isArray(value) ? value.map(String) : [];
 }
