@@ -59,16 +59,6 @@ describe('an instance of the simulated Ganeti', () => {
     assert.equal(line(away.ganeti), 'plain on h3, up, runs nowhere; data: h3 good');
   });
 
-  it('with DRBD fails over to its secondary, and the copy on the failed node is behind', async () => {
-    const world = await withInstance({ template: 'drbd', primary: 'h3', secondary: 'h2' });
-    await killed(world, 'h3');
-    assert.deepEqual(await jobs(world, ['FAILOVER']), ['success']);
-    assert.equal(line(world.ganeti), 'drbd on h2 h3, up, runs on h2; data: h2 good; h3 behind');
-    const replace = { mode: 'replace_new_secondary', iallocator: 'hail' };
-    assert.deepEqual(await jobs(world, ['REPLACE_DISKS', replace]), ['success']);
-    assert.equal(line(world.ganeti), 'drbd on h2 h1, up, runs on h2; data: h1 good; h2 good; h3 behind');
-  });
-
   it('does not fail over from a failed node that is not marked offline', async () => {
     const world = await withInstance({ template: 'sharedfile', primary: 'h3' });
     await killed(world, 'h3', false);

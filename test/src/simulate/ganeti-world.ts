@@ -3,13 +3,10 @@ import type { Env } from '../../../src/env/env.ts';
 import { addGaneti } from '../../../src/simulate/ganeti.ts';
 import type { SimGaneti } from '../../../src/simulate/ganeti-administrator.ts';
 import type { GanetiOptions } from '../../../src/simulate/ganeti-initial.ts';
-import { makeWorld } from '../../../src/simulate/make-world.ts';
-import type { SimHost, World } from '../../../src/simulate/world.ts';
+import { type Hosts, makeHosts } from './hosts.ts';
 
-export interface GanetiWorld {
-  readonly world: World;
+export interface GanetiWorld extends Hosts {
   readonly ganeti: SimGaneti;
-  host(name: string): SimHost;
   /** Runs code as a process on a host. Returns its result. */
   on<T>(name: string, run: (env: Env) => Promise<T>): Promise<T>;
   /** Advances the virtual time. */
@@ -20,24 +17,14 @@ export interface GanetiWorld {
 
 /** Starts a simulated Ganeti cluster with the hosts h1, h2 and so on. By default h1 is the master. */
 export async function ganetiWorld(size: number, options: GanetiOptions = {}): Promise<GanetiWorld> {
-  const world = makeWorld(
-    Array.from({ length: size }, (_, index) => ({
-      name: `h${index + 1}`,
-      ganetiName: `h${index + 1}.lab.test`,
-      address: `192.0.2.${11 + index}`,
-    })),
-  );
+  const hosts = makeHosts(size);
+  const { world, host } = hosts;
   const ganeti = addGaneti(world, options);
-  const host = (name: string): SimHost => {
-    const one = world.host(name);
-    assert.ok(one !== undefined, name);
-    return one;
-  };
-  const pass = (seconds: number): Promise<void> => world.runUntil(world.clock.now() + seconds * 1_000);
+  const pass = (seconds: number): Promise<void> => hosts.run(seconds * 1_000);
   for (const one of world.hosts) world.powerOn(one);
   await pass(30);
   return {
-    ...{ world, ganeti, host, pass },
+    ...{ ...hosts, ganeti, pass },
     on: async (name, run) => {
       const results: Awaited<ReturnType<typeof run>>[] = [];
       const process = world.start(host(name), {

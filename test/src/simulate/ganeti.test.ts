@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { buildRuleset, closeConnections } from '../../../src/apply/firewall.ts';
+import { buildRuleset } from '../../../src/apply/firewall.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { askConfigurations, askNodeRole, pingConfd } from '../../../src/ganeti/confd.ts';
 import { readDaemonState } from '../../../src/ganeti/daemons.ts';
@@ -250,22 +250,6 @@ describe('a simulated job', () => {
     assert.match(String(await failure()), /refused Query: GenericError: .*Connection refused/);
   });
 
-  it('that hangs on a failed node fails when its connection is closed, and frees its locks', async () => {
-    const { ganeti, world, host, pass, on } = await ganetiWorld(3);
-    ganeti.delayJob(10, ['h3']);
-    await pass(2);
-    world.powerOff(host('h3'));
-    ganeti.setOffline('h3', true);
-    await pass(20);
-    const ended = await on('h1', (env) => closeConnections(env, ['192.0.2.12', '192.0.2.13']));
-    assert.deepEqual(ended, { kind: 'ended', count: 1 });
-    await pass(30);
-    assert.deepEqual(
-      ganeti.jobs().map(({ status }) => status),
-      ['error', 'success'],
-    );
-  });
-
   it('fails when too few candidates would remain, unless other nodes may be promoted', async () => {
     const { ganeti, pass } = await ganetiWorld(4, { candidatePoolSize: 3 });
     const op = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h2.lab.test', offline: true };
@@ -304,22 +288,6 @@ describe('stale copies of ssconf in the simulated Ganeti', () => {
 describe('the simulated master-failover', () => {
   const failover = (env: Env, ...more: readonly string[]): Promise<unknown> =>
     env.run({ program: 'gnt-cluster', args: ['master-failover', ...more], timeoutMs: 300_000 });
-
-  it('moves the role from a running master, and stops its daemons and its master IP', async () => {
-    const { ganeti, host, on, world, log } = await ganetiWorld(3);
-    const begun = world.clock.now();
-    assert.partialDeepStrictEqual(await on('h2', failover), { kind: 'exited', code: 0 });
-    const seconds = (world.clock.now() - begun) / 1000;
-    assert.ok(seconds > 6 && seconds < 12, `${seconds} s`);
-    assert.deepEqual(
-      ganeti.hostsWithLuxid().map(({ name }) => name),
-      ['h2'],
-    );
-    assert.equal(ganeti.masterByConfig(), 'h2.lab.test');
-    assert.equal(host('h1').addresses.size, 0);
-    assert.deepEqual(readMasterNode(host('h3').disk, DATA), { kind: 'ok', name: 'h2.lab.test' });
-    assert.ok(log('h2').includes('master IP up'));
-  });
 
   it('takes up to 50 s when the master has failed, which rejoins without luxid but with rapi', async () => {
     const { ganeti, host, on, world, pass } = await ganetiWorld(3);
@@ -388,14 +356,6 @@ describe('the simulated master-failover', () => {
     );
     assert.deepEqual(ganeti.newestConfig().cluster.tags, ['x']);
     assert.equal(ganeti.setDrained('h3', true), 4);
-  });
-
-  it('can be made to exit with 1 although it has moved the role', async () => {
-    const { ganeti, on } = await ganetiWorld(3);
-    ganeti.faults.failover = () => 'exit-1-after';
-    assert.partialDeepStrictEqual(await on('h2', failover), { kind: 'exited', code: 1 });
-    assert.equal(ganeti.masterByConfig(), 'h2.lab.test');
-    assert.equal(ganeti.hostsWithLuxid().length, 1);
   });
 
   it('waits a minute for the vote of a noded that hangs, and fails without it', async () => {

@@ -1,16 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
-import { makeWorld } from '../../../src/simulate/make-world.ts';
 import type { SimHost, World } from '../../../src/simulate/world.ts';
+import { makeHosts } from './hosts.ts';
 
 function twoHosts(): { world: World; h1: SimHost; h2: SimHost } {
-  const world = makeWorld([
-    { name: 'h1', ganetiName: 'h1.lab.test', address: '192.0.2.11' },
-    { name: 'h2', ganetiName: 'h2.lab.test', address: '192.0.2.12' },
-  ]);
-  const [h1, h2] = world.hosts;
-  assert.ok(h1 !== undefined && h2 !== undefined);
+  const { world, host } = makeHosts(2);
+  const [h1, h2] = [host('h1'), host('h2')];
   world.powerOn(h1);
   world.powerOn(h2);
   return { world, h1, h2 };

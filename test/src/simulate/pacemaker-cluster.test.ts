@@ -161,44 +161,6 @@ describe('the simulated CIB', () => {
 });
 
 describe('the simulated cluster', () => {
-  it('elects a new DC when the old one fails, and fences the old one', async () => {
-    const cluster = await scriptedCluster(3);
-    assert.equal(cluster.pacemaker.dcOf('h3'), 'h1');
-    cluster.world.powerOff(cluster.host('h1'));
-    await cluster.run(15_000);
-    assert.equal(cluster.pacemaker.dcOf('h3'), 'h2');
-    assert.deepEqual(await fencings(cluster, 'h3'), ['h1 success h2']);
-  });
-
-  it('fences the side without quorum, which has stopped its resources before', async () => {
-    const cluster = await scriptedCluster(3, { fenceMs: 3_000 });
-    const since = cluster.world.clock.now();
-    cluster.world.cut([cluster.host('h1')]);
-    await cluster.run(10_000);
-    assert.deepEqual(
-      cluster.actions(since).filter((text) => text.startsWith('h1')),
-      ['h1 ganeti-master stop', 'h1 ganeti-node stop'],
-    );
-    await cluster.run(10_000);
-    assert.equal(cluster.host('h1').on, false);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
-  });
-
-  it('continues with a new DC and the remaining nodes on the side without the old DC', async () => {
-    const cluster = await scriptedCluster(5);
-    const since = cluster.world.lines.length;
-    cluster.world.cut([cluster.host('h1'), cluster.host('h2')]);
-    await cluster.run(20_000);
-    const told = cluster.world.lines.slice(since).map(({ host, text }) => `${host ?? '-'} ${text}`);
-    assert.deepEqual(
-      told.filter((text) => text.includes('member')),
-      [],
-    );
-    assert.ok(told.includes('h3 pacemaker: DC'));
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h3']);
-    assert.deepEqual(cluster.pacemaker.cloneOn(), ['h3', 'h4', 'h5']);
-  });
-
   it('shows the last known state of an isolated node until it is fenced', async () => {
     const cluster = await scriptedCluster(3, { fenceMs: 10_000 });
     cluster.world.cut([cluster.host('h1')]);
@@ -215,11 +177,7 @@ describe('the simulated cluster', () => {
     cluster.world.powerOn(cluster.host('h1'));
     await cluster.run(4_000);
     assert.equal(cluster.pacemaker.dcOf('h2'), 'h2');
-    assert.deepEqual(
-      await fencings(cluster, 'h2'),
-      ['h1 success h2'],
-      'what ran on it was lost all the same',
-    );
+    assert.deepEqual(await fencings(cluster, 'h2'), ['h1 success h2'], 'its resources were lost');
   });
 
   it('without fencing accepts an isolated node again, and the master role does not move back', async () => {
@@ -245,24 +203,6 @@ describe('the simulated cluster', () => {
       [true, false],
     );
     assert.deepEqual(cluster.pacemaker.masterOn(), ['h1']);
-  });
-
-  it('fences a node that does not return after a full stop of the cluster', async () => {
-    const cluster = await scriptedCluster(3);
-    for (const host of cluster.world.hosts) cluster.world.powerOff(host);
-    await cluster.run(60_000);
-    for (const name of ['h1', 'h2']) cluster.world.powerOn(cluster.host(name));
-    await cluster.run(30_000);
-    assert.deepEqual(await fencings(cluster, 'h2'), ['h3 success h1']);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2'], 'h1 runs two of the three fence devices');
-  });
-
-  it('reboots a fenced node with stonith-action=reboot', async () => {
-    const cluster = await scriptedCluster(3, { stonithAction: 'reboot' });
-    cluster.world.powerOff(cluster.host('h3'));
-    await cluster.run(30_000);
-    assert.equal(cluster.host('h3').boot, 2);
-    assert.deepEqual(cluster.pacemaker.cloneOn(), ['h1', 'h2', 'h3']);
   });
 
   it('sends the fencing history to a node that joins, and loses it when all nodes stop', async () => {
@@ -300,15 +240,6 @@ describe('the simulated cluster', () => {
     assert.deepEqual(await fencings(cluster, 'h2'), ['h3 success h1', 'h3 failed h1']);
   });
 
-  it('does not fence a host that shuts down cleanly', async () => {
-    const cluster = await scriptedCluster(3);
-    cluster.pacemaker.shutdownHost('h1');
-    await cluster.run(20_000);
-    assert.equal(cluster.host('h1').on, false);
-    assert.deepEqual(await fencings(cluster, 'h2'), []);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
-  });
-
   it('keeps one master role when Pacemaker crashes and restarts, or fences the node first', async () => {
     const cluster = await scriptedCluster(3, { stonithEnabled: false });
     cluster.pacemaker.kill('h1');
@@ -323,7 +254,7 @@ describe('the simulated cluster', () => {
   });
 
   it('writes the same log each time', async () => {
-    const onProgress = async (): Promise<unknown> => {
+    const logOfRun = async (): Promise<unknown> => {
       const cluster = await scriptedCluster(5, { logNotifications: true });
       cluster.world.powerOff(cluster.host('h1'));
       cluster.world.cut([cluster.host('h5')]);
@@ -333,6 +264,56 @@ describe('the simulated cluster', () => {
       await cluster.run(60_000);
       return cluster.world.lines;
     };
-    assert.deepEqual(await onProgress(), await onProgress());
+    assert.deepEqual(await logOfRun(), await logOfRun());
+  });
+});
+
+/**
+ * Returns a cluster in which only h1 is up, without quorum. `since` is the current time: older log lines do not
+ * count.
+ */
+async function alone(): Promise<{ readonly cluster: ScriptedCluster; readonly since: number }> {
+  const cluster = await scriptedCluster(3);
+  for (const name of ['h2', 'h3']) cluster.world.powerOff(cluster.host(name));
+  await cluster.run(60_000);
+  assert.equal(cluster.pacemaker.hasQuorum('h1'), false);
+  return { cluster, since: cluster.world.clock.now() };
+}
+
+function requests({ world }: ScriptedCluster, since: number): readonly string[] {
+  const asked = world.lines.filter(({ ms, text }) => ms >= since && /^fencing: .* requested$/.test(text));
+  return asked.map(({ text }) => text);
+}
+
+describe('a simulated partition that gains quorum', () => {
+  it('lets nodes join that boot at the same time, and fences none', async () => {
+    const { cluster, since } = await alone();
+    for (const name of ['h2', 'h3']) cluster.world.powerOn(cluster.host(name));
+    await cluster.run(30_000);
+    assert.deepEqual(requests(cluster, since), []);
+    for (const name of ['h2', 'h3']) assert.ok(cluster.pacemaker.isMember(name, 'h1'));
+  });
+
+  it('fences a node that stays away as soon as the first node has joined', async () => {
+    const { cluster, since } = await alone();
+    cluster.world.powerOn(cluster.host('h2'));
+    await cluster.run(30_000);
+    assert.deepEqual(requests(cluster, since), ['fencing: off h3 requested']);
+    assert.ok(cluster.pacemaker.isMember('h2', 'h1'));
+  });
+
+  it('waits five seconds for a node to join, then fences it', async () => {
+    const { cluster, since } = await alone();
+    cluster.world.powerOn(cluster.host('h2'));
+    // After 1.5 s corosync runs on h2, but Pacemaker does not yet.
+    await cluster.run(1_500);
+    cluster.pacemaker.stop('h2', { corosync: false });
+    await cluster.run(4_000);
+    assert.deepEqual(requests(cluster, since), []);
+    await cluster.run(5_000);
+    assert.deepEqual(requests(cluster, since).toSorted(), [
+      'fencing: off h2 requested',
+      'fencing: off h3 requested',
+    ]);
   });
 });

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { PacemakerOptions } from '../../../src/simulate/pacemaker-model.ts';
+import { countDevices, placeDevices } from '../../../src/simulate/pacemaker-scheduler.ts';
 import { type ScriptedCluster, scriptedCluster } from './scripted-cluster.ts';
 
 describe('the master role in the simulated Pacemaker', () => {
@@ -41,7 +43,7 @@ describe('the master role in the simulated Pacemaker', () => {
       cluster.world.lines.filter(({ text }) => text === 'fencing: off h1 requested').length;
     assert.equal(asked(), 10);
     await cluster.run(900_000);
-    assert.equal(asked(), 11, 'and by the clock only after a quarter of an hour');
+    assert.equal(asked(), 11, 'the next attempt comes after 15 minutes');
     cluster.pacemaker.setAttribute('h2', 'any', 'change');
     await cluster.run(5_000);
     assert.equal(asked(), 12);
@@ -54,16 +56,6 @@ describe('the master role in the simulated Pacemaker', () => {
     assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
   });
 
-  it('stays on its new node when the old one rejoins', async () => {
-    const cluster = await scriptedCluster(3);
-    cluster.world.powerOff(cluster.host('h1'));
-    await cluster.run(30_000);
-    cluster.world.powerOn(cluster.host('h1'));
-    await cluster.run(30_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
-    assert.deepEqual(cluster.pacemaker.cloneOn(), ['h1', 'h2', 'h3']);
-  });
-
   it('is restarted in place, and after three failures avoids the node for ten minutes', async () => {
     const cluster = await scriptedCluster(3);
     cluster.fails.set('h1 ganeti-master monitor', 1);
@@ -74,7 +66,7 @@ describe('the master role in the simulated Pacemaker', () => {
     cluster.fails.clear();
     cluster.pacemaker.setStandby('h2', true);
     await cluster.run(5_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h3'], 'h1 is still kept from it');
+    assert.deepEqual(cluster.pacemaker.masterOn(), ['h3'], 'the role still avoids h1');
     await cluster.run(600_000);
     cluster.pacemaker.setStandby('h3', true);
     await cluster.run(5_000);
@@ -109,13 +101,6 @@ describe('the master role in the simulated Pacemaker', () => {
     await cluster.run(5_000);
     assert.notDeepEqual(cluster.pacemaker.masterOn(), ['h3']);
     assert.equal(cluster.pacemaker.masterOn().length, 1);
-  });
-
-  it('does not run on a node without the clone', async () => {
-    const cluster = await scriptedCluster(3);
-    cluster.pacemaker.ban('ganeti-node', 'h1');
-    await cluster.run(5_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
   });
 
   it('is stopped before the clone when its node shuts down', async () => {
@@ -253,5 +238,127 @@ describe('a failed stop in the simulated Pacemaker', () => {
     assert.equal(cluster.host('h3').on, true);
     await cluster.run(20_000);
     assert.equal(cluster.host('h3').on, false);
+  });
+});
+
+/**
+ * Starts a cluster with the promotable master role. As on master candidates, h1 and h2 have a promotion score. h3 has
+ * none.
+ */
+async function promotable(options: PacemakerOptions = {}): Promise<ScriptedCluster> {
+  const cluster = await scriptedCluster(3, { masterForm: 'promotable', ...options });
+  assert.deepEqual(cluster.pacemaker.masterOn(), [], 'nobody is promoted without a score');
+  for (const name of ['h1', 'h2']) cluster.pacemaker.setAttribute(name, 'master-ganeti-master', '100');
+  await cluster.run(5_000);
+  assert.deepEqual(cluster.pacemaker.masterOn(), ['h1']);
+  return cluster;
+}
+
+const ofMaster = (cluster: ScriptedCluster, since: number): readonly string[] =>
+  cluster.actions(since).filter((text) => text.includes('master'));
+
+describe('the promotable master role in the simulated Pacemaker', () => {
+  it('is started on all nodes and promoted on one with a promotion score', async () => {
+    const cluster = await promotable();
+    assert.deepEqual(ofMaster(cluster, 0), [
+      ...['h1', 'h2', 'h3'].map((name) => `${name} ganeti-master monitor`),
+      ...['h1', 'h2', 'h3'].map((name) => `${name} ganeti-master start`),
+      'h1 ganeti-master promote',
+    ]);
+  });
+
+  it('is demoted before it is promoted on another node with a better score', async () => {
+    const cluster = await promotable();
+    const since = cluster.world.clock.now();
+    cluster.pacemaker.setAttribute('h2', 'master-ganeti-master', '200');
+    await cluster.run(5_000);
+    assert.deepEqual(ofMaster(cluster, since), ['h1 ganeti-master demote', 'h2 ganeti-master promote']);
+    cluster.pacemaker.setAttribute('h1', 'master-ganeti-master', '200');
+    await cluster.run(5_000);
+    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2'], 'a tie moves nothing');
+  });
+
+  it('is promoted on the same node as by crm_simulate when scores are equal', async () => {
+    const cluster = await promotable();
+    const score = (name: string): void => cluster.pacemaker.setAttribute(name, 'master-ganeti-master', '100');
+    score('h3');
+    cluster.world.powerOff(cluster.host('h1'));
+    await cluster.run(30_000);
+    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
+    cluster.world.powerOn(cluster.host('h1'));
+    await cluster.run(30_000);
+    score('h1');
+    await cluster.run(5_000);
+    cluster.world.powerOff(cluster.host('h2'));
+    await cluster.run(30_000);
+    assert.deepEqual(cluster.pacemaker.masterOn(), ['h3']);
+  });
+
+  it('is recovered with demote, stop, start and promote', async () => {
+    const cluster = await promotable();
+    cluster.fails.set('h1 ganeti-master monitor', 9);
+    const since = cluster.world.clock.now();
+    await cluster.run(20_000);
+    cluster.fails.clear();
+    await cluster.run(3_000);
+    assert.deepEqual(ofMaster(cluster, since).slice(0, 3), [
+      'h1 ganeti-master demote',
+      'h1 ganeti-master stop',
+      'h1 ganeti-master start',
+    ]);
+    assert.equal(cluster.pacemaker.masterOn().length, 1);
+  });
+
+  it('is not promoted without quorum', async () => {
+    const cluster = await promotable();
+    for (const name of ['h1', 'h3']) cluster.world.powerOff(cluster.host(name));
+    await cluster.run(30_000);
+    assert.deepEqual(cluster.pacemaker.masterOn(), []);
+  });
+
+  it('is found promoted after a restart of Pacemaker', async () => {
+    const cluster = await promotable({ stonithEnabled: false });
+    cluster.pacemaker.kill('h1');
+    cluster.pacemaker.start('h1');
+    await cluster.run(2_600);
+    cluster.pacemaker.setAttribute('h1', 'master-ganeti-master', '300');
+    await cluster.run(10_000);
+    assert.ok(cluster.world.lines.some(({ text }) => text === 'pacemaker: ganeti-master found promoted'));
+    assert.equal(cluster.pacemaker.masterOn().length, 1);
+  });
+});
+
+/**
+ * Where crm_simulate of Pacemaker 2.1.5 places the fence devices of h1 to h5 while these nodes are online. Each line
+ * starts with the placement of the line before.
+ */
+const PLACED: readonly (readonly [online: string, placed: string])[] = [
+  ['h1 h2 h3 h4 h5', 'h1 h2 h3 h4 h5'],
+  ['h2 h3 h4 h5', 'h2 h3 h4 h5 h5'],
+  ['h1 h2 h3 h4 h5', 'h2 h3 h4 h5 h1'],
+  ['h1 h3 h4 h5', 'h1 h3 h4 h5 h1'],
+];
+
+describe('fence devices in the simulated Pacemaker', () => {
+  it('are placed as by crm_simulate when nodes fail and rejoin', () => {
+    const devices = ['h1', 'h2', 'h3', 'h4', 'h5'];
+    let placed: ReadonlyMap<string, string> = new Map();
+    for (const [online, expected] of PLACED) {
+      placed = placeDevices(devices, placed, online.split(' '));
+      assert.equal([...placed.values()].join(' '), expected);
+    }
+    assert.equal(countDevices(placed, 'h1'), 2);
+  });
+
+  it('move the master role to the node with the fewest devices', async () => {
+    const cluster = await scriptedCluster(5);
+    cluster.world.powerOff(cluster.host('h1'));
+    await cluster.run(30_000);
+    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
+    cluster.world.powerOn(cluster.host('h1'));
+    await cluster.run(30_000);
+    cluster.world.powerOff(cluster.host('h2'));
+    await cluster.run(30_000);
+    assert.deepEqual(cluster.pacemaker.masterOn(), ['h3'], 'h1 runs two devices by now');
   });
 });

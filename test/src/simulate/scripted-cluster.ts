@@ -1,12 +1,10 @@
-import assert from 'node:assert/strict';
 import type { Env } from '../../../src/env/env.ts';
 import { ExitCode, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
 import type { Agent } from '../../../src/ocf/run-agent.ts';
-import { makeWorld } from '../../../src/simulate/make-world.ts';
 import { addPacemaker } from '../../../src/simulate/pacemaker.ts';
 import type { SimPacemaker } from '../../../src/simulate/pacemaker-administrator.ts';
 import type { PacemakerOptions } from '../../../src/simulate/pacemaker-model.ts';
-import type { SimHost, World } from '../../../src/simulate/world.ts';
+import { type Hosts, makeHosts } from './hosts.ts';
 
 /** One call of an agent, with the environment variables that it received. */
 export interface SeenCall {
@@ -18,16 +16,13 @@ export interface SeenCall {
 }
 
 /** A simulated Pacemaker with scripted agents. They record each call, and only remember whether the resource runs. */
-export interface ScriptedCluster {
-  readonly world: World;
+export interface ScriptedCluster extends Hosts {
   readonly pacemaker: SimPacemaker;
   readonly calls: SeenCall[];
   /** Exit codes of the actions that must fail. A key is, for example, `h3 ganeti-node stop`. */
   readonly fails: Map<string, 1 | 2 | 5 | 6 | 9>;
   /** The duration of actions in milliseconds, with the same keys. Default: 5. */
   readonly takes: Map<string, number>;
-  host(name: string): SimHost;
-  run(ms: number): Promise<void>;
   /** The notifications after this time, as `NODE TYPE/OPERATION start=[NODES] stop=[NODES] KEY`. */
   notifies(since: number): readonly string[];
   /** The other calls after this time, as `NODE RESOURCE ACTION`. Recurring monitors are left out. */
@@ -41,13 +36,8 @@ export async function scriptedCluster(
   size: number,
   options: PacemakerOptions = {},
 ): Promise<ScriptedCluster> {
-  const world = makeWorld(
-    Array.from({ length: size }, (_, index) => ({
-      name: `h${index + 1}`,
-      ganetiName: `h${index + 1}.lab.test`,
-      address: `192.0.2.${11 + index}`,
-    })),
-  );
+  const hosts = makeHosts(size);
+  const { world } = hosts;
   const calls: SeenCall[] = [];
   const fails = new Map<string, 1 | 2 | 5 | 6 | 9>();
   const takes = new Map<string, number>();
@@ -55,13 +45,11 @@ export async function scriptedCluster(
   const pacemaker = addPacemaker(world, { agents, ...options });
   for (const host of world.hosts) world.powerOn(host);
   const cluster: ScriptedCluster = {
-    world,
+    ...hosts,
     pacemaker,
     calls,
     fails,
     takes,
-    host: (name) => world.host(name) ?? assert.fail(`no host ${name}`),
-    run: (ms) => world.runUntil(world.clock.now() + ms),
     notifies: (since) => calls.filter(({ ms, action }) => ms >= since && action === 'notify').map(notifyText),
     actions: (since) =>
       calls

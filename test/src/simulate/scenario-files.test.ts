@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { startCluster } from '../../../src/simulate/scenario.ts';
-import { parseCluster } from '../../../src/simulate/scenario-cluster.ts';
+import {
+  parseCluster,
+  parseCommands,
+  parseDuration,
+  ScenarioError,
+} from '../../../src/simulate/scenario-cluster.ts';
 
 function parsed(json: unknown) {
   return parseCluster(JSON.stringify(json), 'cluster.json');
@@ -37,5 +42,40 @@ describe('cluster.json', () => {
     assert.deepEqual(those('drained'), ['h4']);
     assert.deepEqual(those('master_candidate'), ['h1', 'h2']);
     assert.equal(ganeti.newestConfig().cluster.candidate_pool_size, 2);
+  });
+});
+
+describe('the commands of a scenario', () => {
+  it('are parsed with absolute and relative times, without comments and blank lines', () => {
+    const text = '# a story\n10s power-off h3\n\n+1m30s power-on h3 # again\n';
+    assert.deepEqual(
+      parseCommands(text, 'commands').map(({ atMs, verb, words, line }) => [atMs, verb, words, line]),
+      [
+        [10_000, 'power-off', ['h3'], 2],
+        [100_000, 'power-on', ['h3'], 4],
+      ],
+    );
+  });
+
+  for (const [text, line, why] of [
+    ['soon power-off h3', 1, '"soon" is not a time such as 90s, 1m30s or +10s'],
+    ['10s a\n5s b', 2, '5s is before the line above it'],
+    ['10s', 1, 'a time without a command'],
+  ] as const)
+    it(`are refused with the line number and the reason: ${why}`, () => {
+      const message = `commands, line ${line}: ${why}; nothing was simulated`;
+      assert.throws(() => parseCommands(text, 'commands'), { constructor: ScenarioError, line, message });
+    });
+
+  it('accept milliseconds, seconds, minutes and hours', () => {
+    assert.deepEqual(['250ms', '1.5s', '1m30s', '2h', '5', 'x', ''].map(parseDuration), [
+      250,
+      1_500,
+      90_000,
+      7_200_000,
+      undefined,
+      undefined,
+      undefined,
+    ]);
   });
 });

@@ -36,6 +36,12 @@ interface Case {
 
 const killed = ({ world, host }: ScriptedCluster): void => world.powerOff(host('h3'));
 
+async function rebooted(cluster: ScriptedCluster): Promise<void> {
+  killed(cluster);
+  await cluster.run(15_000);
+  cluster.world.powerOn(cluster.host('h3'));
+}
+
 const CASES: readonly Case[] = [
   { fixture: 'healthy.xml', happens: () => {}, ms: 1_000 },
   { fixture: 'fencing-pending.xml', options: { fenceMs: 10_000 }, happens: killed, ms: 11_000 },
@@ -46,24 +52,8 @@ const CASES: readonly Case[] = [
     ms: 15_000,
   },
   { fixture: 'fenced.xml', happens: killed, ms: 15_000 },
-  {
-    fixture: 'joining.xml',
-    happens: async (cluster) => {
-      killed(cluster);
-      await cluster.run(15_000);
-      cluster.world.powerOn(cluster.host('h3'));
-    },
-    ms: 2_000,
-  },
-  {
-    fixture: 'rebooted.xml',
-    happens: async (cluster) => {
-      killed(cluster);
-      await cluster.run(15_000);
-      cluster.world.powerOn(cluster.host('h3'));
-    },
-    ms: 6_000,
-  },
+  { fixture: 'joining.xml', happens: rebooted, ms: 2_000 },
+  { fixture: 'rebooted.xml', happens: rebooted, ms: 6_000 },
   {
     fixture: 'pacemaker-stopped.xml',
     happens: ({ pacemaker }) => pacemaker.stop('h3', { corosync: false }),
