@@ -1,9 +1,15 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
+import { ganetiMaster } from '../../ocf-metadata/ganeti-master.ts';
+import { ganetiMasterPromotable } from '../../ocf-metadata/ganeti-master-promotable.ts';
+import { current, generatedFiles } from '../../packaging/generated.ts';
+import { masterActions, promotableActions } from '../../src/agent/actions.ts';
 import { readParameters } from '../../src/ocf/call.ts';
 
-/** Values the longdesc of a parameter names, as a user would read them there. */
+/** The values that the longdesc of each parameter must name. */
 const NAMED: Readonly<Record<string, readonly string[]>> = {
   mode: ['partial', 'full'],
   evidence: ['fenced', 'lost'],
@@ -21,7 +27,7 @@ const NAMED: Readonly<Record<string, readonly string[]>> = {
 for (const agent of AGENTS) {
   describe(`the description of ${agent.name}`, () => {
     for (const parameter of agent.parameters) {
-      it(`gives ${parameter.name} a default in words, and names only values that the agent takes`, () => {
+      it(`names the default of ${parameter.name}, and only values that the agent accepts`, () => {
         const words = parameter.longdesc.join(' ');
         assert.match(words, /Default: /);
         if (parameter.default !== undefined) assert.ok(words.includes(`Default: ${parameter.default}`));
@@ -35,7 +41,7 @@ for (const agent of AGENTS) {
       });
     }
 
-    it('defaults to what the agent does without the parameter', () => {
+    it('has the same defaults as the agent', () => {
       const given = Object.fromEntries(
         agent.parameters.flatMap(({ name, default: fallback }) =>
           fallback === undefined ? [] : [[name, fallback]],
@@ -44,7 +50,7 @@ for (const agent of AGENTS) {
       assert.deepEqual(readParameters(given), readParameters({}));
     });
 
-    it('advises no timeout below ten seconds and no monitor but the lightest', () => {
+    it('advises no timeout below ten seconds and only monitors of depth 0', () => {
       for (const { name, timeoutSeconds, depth } of agent.actions) {
         assert.ok(timeoutSeconds >= 10, name);
         if (name === 'monitor') assert.equal(depth, 0);
@@ -60,3 +66,90 @@ for (const agent of AGENTS) {
     });
   });
 }
+
+/** pcs copies every advertised operation into a resource's configuration, and shows such an agent as promotable. */
+const ROLE_ACTIONS = ['promote', 'demote'];
+
+describe('the two forms of the master role', () => {
+  it('differ in promote and demote: only the promotable form has them', () => {
+    for (const { name, actions } of AGENTS) {
+      const advertised = actions
+        .map((action) => action.name)
+        .filter((action) => ROLE_ACTIONS.includes(action));
+      assert.deepEqual(advertised, name === 'ganeti-master-promotable' ? ROLE_ACTIONS : [], name);
+      if (name !== 'ganeti-master-promotable')
+        assert.ok(
+          actions.every(({ role }) => role === undefined),
+          name,
+        );
+    }
+    assert.ok(ROLE_ACTIONS.every((action) => Object.hasOwn(promotableActions.actions, action)));
+    assert.ok(ROLE_ACTIONS.every((action) => !Object.hasOwn(masterActions.actions, action)));
+  });
+
+  it('take the same parameters, except for non_candidate', () => {
+    const names = ({ parameters }: typeof ganetiMaster) => parameters.map(({ name }) => name);
+    assert.deepEqual(
+      names(ganetiMaster).filter((name) => name !== 'non_candidate'),
+      names(ganetiMasterPromotable),
+    );
+  });
+
+  it('have one monitor for each role, with intervals that differ', () => {
+    const monitors = ganetiMasterPromotable.actions.filter(({ name }) => name === 'monitor');
+    assert.deepEqual(
+      monitors.map(({ role }) => role),
+      ['Promoted', 'Unpromoted'],
+    );
+    assert.equal(new Set(monitors.map(({ intervalSeconds }) => intervalSeconds)).size, 2);
+  });
+});
+
+/** Returns the commands of a snippet. Continued lines are joined. */
+function commands(text: string): string[] {
+  return text
+    .replaceAll(/\s*\\\n\s*/g, ' ')
+    .split('\n')
+    .filter((line) => line !== '' && !line.startsWith('#'));
+}
+
+describe("the agents' examples together", () => {
+  for (const [shell, form] of [
+    ['pcs', ''],
+    ['crmsh', ''],
+    ['pcs', '-promotable'],
+    ['crmsh', '-promotable'],
+  ] as const) {
+    it(`are the lab's configuration for ${shell}${form}, without its fencing`, () => {
+      const snippet = commands(
+        readFileSync(join(import.meta.dirname, `../lab/snippets/${shell}${form}.txt`), 'utf8'),
+      );
+      const names = ['ganeti-node', `ganeti-master${form}`];
+      const examples = AGENTS.filter(({ name }) => names.includes(name)).flatMap((agent) =>
+        commands(agent.examples[shell]),
+      );
+      assert.notEqual(examples.length, 0);
+      assert.deepEqual(
+        examples.sort(),
+        snippet.filter((command) => /ganeti-(master|node)/.test(command)).sort(),
+      );
+    });
+  }
+});
+
+describe('a checked-in generated file', () => {
+  for (const { path, text } of generatedFiles()) {
+    it(`${path} is as \`npm run generate\` writes it`, () => {
+      assert.equal(current(path), text);
+    });
+  }
+});
+
+describe('the module with the metadata', () => {
+  for (const agent of ['ganeti-master', 'ganeti-master-promotable', 'ganeti-node']) {
+    it(`of ${agent} exports exactly the text of the XML file`, async () => {
+      const module: { default: string } = await import(`../../ocf-metadata/${agent}.xml.ts`);
+      assert.equal(module.default, current(`ocf-metadata/${agent}.xml`));
+    });
+  }
+});

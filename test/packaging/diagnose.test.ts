@@ -116,7 +116,7 @@ Media and Data Integrity Errors:    0`;
 describe('the diagnose script disks', () => {
   const SDA = { 'sys/block/sda/size': '1' };
   const SDB = { 'sys/block/sdb/size': '1' };
-  const judge = (disk: string, code: number, text: string): Report =>
+  const reportFor = (disk: string, code: number, text: string): Report =>
     makeHost({ [`sys/block/${disk}/size`]: '1' }, smartctl({ [disk]: [code, text] })).diagnose('disks');
 
   it('reports Ok for healthy disks', () => {
@@ -133,8 +133,8 @@ describe('the diagnose script disks', () => {
     const failing =
       'SMART Health Status: HARDWARE IMPENDING FAILURE GENERAL HARD DRIVE FAILURE [asc=5d, ascq=10]';
     const hot = 'SMART Health Status: WARNING - SPECIFIED TEMPERATURE EXCEEDED [asc=b, ascq=1]';
-    assert.equal(judge('sda', 8, failing).status, 'evacuate');
-    assert.deepEqual(judge('sda', 8, hot), { status: 'Ok', details: 'sda warns', code: 0 });
+    assert.equal(reportFor('sda', 8, failing).status, 'evacuate');
+    assert.deepEqual(reportFor('sda', 8, hot), { status: 'Ok', details: 'sda warns', code: 0 });
   });
 
   it('reports evacuate for an NVMe disk that has no spare cells, is read-only or is unreliable', () => {
@@ -142,14 +142,14 @@ describe('the diagnose script disks', () => {
     const readOnly = nvme('media has been placed in read only mode', 100);
     const unreliable = nvme('NVM subsystem reliability has been degraded', 14);
     for (const text of [spare, readOnly, unreliable])
-      assert.equal(judge('nvme0n1', 8, text).status, 'evacuate', text);
+      assert.equal(reportFor('nvme0n1', 8, text).status, 'evacuate', text);
   });
 
   it('reports Ok for an NVMe disk that is only hot, or only older than its warranty', () => {
     const hot = nvme('temperature is above or below threshold', 3);
     const worn = nvme('NVM subsystem reliability has been degraded', 104);
-    assert.deepEqual(judge('nvme0n1', 8, hot), { status: 'Ok', details: 'nvme0n1 warns', code: 0 });
-    assert.deepEqual(judge('nvme0n1', 8, worn), { status: 'Ok', details: 'nvme0n1 is worn', code: 0 });
+    assert.deepEqual(reportFor('nvme0n1', 8, hot), { status: 'Ok', details: 'nvme0n1 warns', code: 0 });
+    assert.deepEqual(reportFor('nvme0n1', 8, worn), { status: 'Ok', details: 'nvme0n1 is worn', code: 0 });
   });
 
   it('reports Ok for a failing disk only if all its data is in arrays with redundancy', () => {
@@ -162,12 +162,12 @@ describe('the diagnose script disks', () => {
   });
 
   it('reports Ok for a disk without SMART, as a RAID controller shows them', () => {
-    assert.deepEqual(judge('sda', 2, ''), { status: 'Ok', details: 'sda has no SMART status', code: 0 });
+    assert.deepEqual(reportFor('sda', 2, ''), { status: 'Ok', details: 'sda has no SMART status', code: 0 });
   });
 
   it('ends with an error if a disk does not answer, which leaves an earlier report valid', () => {
     for (const code of [124, 137])
-      assert.deepEqual(judge('sda', code, ''), { status: 'Ok', details: 'sda does not answer', code: 1 });
+      assert.deepEqual(reportFor('sda', code, ''), { status: 'Ok', details: 'sda does not answer', code: 1 });
   });
 
   it('reports Ok without disks, and without smartctl', () => {
@@ -227,7 +227,7 @@ describe('the diagnose script raid', () => {
     return host.diagnose('raid').status;
   };
 
-  it('reports evacuate if the next disk that fails would take data along', () => {
+  it('reports evacuate if one more failed disk would lose data', () => {
     assert.equal(statusAfterAnHour(array('raid1', '2', '1')), 'evacuate');
     assert.equal(statusAfterAnHour(array('raid5', '4', '1')), 'evacuate');
     assert.equal(statusAfterAnHour(array('raid6', '6', '2')), 'evacuate');
@@ -362,25 +362,25 @@ UUID=5 none swap sw 0 0
 /dev/loop0 /opt/tools squashfs ro 0 0
 tmpfs /sys/fs/cgroup tmpfs ro 0 0
 `;
-  const judge = (mounts: string, fstab = FSTAB): Report =>
+  const reportFor = (mounts: string, fstab = FSTAB): Report =>
     makeHost({ 'etc/fstab': fstab, 'proc/mounts': mounts }).diagnose('filesystem');
 
-  it('reports Ok if only those are read-only that may be', () => {
+  it('reports Ok if no file system is read-only by mistake', () => {
     const details = 'no file system of /etc/fstab is read-only by mistake';
-    assert.deepEqual(judge(MOUNTS), { status: 'Ok', details, code: 0 });
+    assert.deepEqual(reportFor(MOUNTS), { status: 'Ok', details, code: 0 });
   });
 
   it('reports evacuate if Linux has made a file system read-only', () => {
-    const root = judge(MOUNTS.replace('/ ext4 rw', '/ ext4 ro'));
+    const root = reportFor(MOUNTS.replace('/ ext4 rw', '/ ext4 ro'));
     assert.deepEqual(root, { status: 'evacuate', details: 'read-only: /', code: 0 });
-    const newKernel = judge(MOUNTS.replace('/ ext4 rw,relatime', '/ ext4 rw,relatime,emergency_ro'));
+    const newKernel = reportFor(MOUNTS.replace('/ ext4 rw,relatime', '/ ext4 rw,relatime,emergency_ro'));
     assert.equal(newKernel.status, 'evacuate');
-    const data = judge(MOUNTS.replace('ganeti xfs rw', 'ganeti xfs ro'));
+    const data = reportFor(MOUNTS.replace('ganeti xfs rw', 'ganeti xfs ro'));
     assert.deepEqual(data, { status: 'evacuate', details: 'read-only: /srv/ganeti', code: 0 });
   });
 
   it('prints valid JSON for odd folders', () => {
-    const report = judge('/dev/sdb1 /a"b\\040c ext4 ro 0 0\n', 'UUID=1 /a"b\\040c ext4 defaults 0 2\n');
+    const report = reportFor('/dev/sdb1 /a"b\\040c ext4 ro 0 0\n', 'UUID=1 /a"b\\040c ext4 defaults 0 2\n');
     assert.deepEqual(report, { status: 'evacuate', details: 'read-only: /ab040c', code: 0 });
   });
 

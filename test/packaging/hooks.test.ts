@@ -1,33 +1,89 @@
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { readFileSync, symlinkSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { beforeEach, describe, test } from 'node:test';
+import { MASTER_STARTED, UNCHANGED_FILE } from '../../src/env/paths.ts';
+import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
 const { root, script } = scriptRoot();
+const BINARY = '/usr/lib/ganeti-ha/ganeti-ha';
+
+/** Returns the exit code of the hook for h3, with the test folder in place of `/`. */
+function hook(phase = 'pre'): number | null {
+  const text = readFileSync(join(import.meta.dirname, '../../packaging/ganeti-hook'), 'utf8');
+  const env = { GANETI_HOOKS_PHASE: phase, GANETI_OP_TARGET: 'h3', GANETI_DATA_DIR: root };
+  return spawnSync('/bin/sh', ['-c', text.replaceAll(/ \/(run|usr|var)\//g, ` ${root}/$1/`)], { env }).status;
+}
+
+function runJob(node: string, source: string): void {
+  const input = offlineNode(node, { autoPromote: false }, { source, text: '', nowMs: 0 });
+  script('/queue/job-109', JSON.stringify({ ops: [{ input }] }));
+  script('/var/run/ganeti/livelocks/job_000109_1798158000', '');
+}
+
+describe('the hook for changes of nodes', () => {
+  beforeEach(() => {
+    script(BINARY, 'exit 65');
+    script(MASTER_STARTED, '');
+    runJob('h3', 'gnt:client:gnt-node');
+  });
+
+  test('refuses a change only if Pacemaker runs the master role', () => {
+    assert.equal(hook(), 1);
+    rmSync(root + MASTER_STARTED);
+    assert.equal(hook(), 0);
+  });
+
+  test('allows a job of ganeti-ha without the binary, but only for its own node', () => {
+    for (const source of ['ocf:ganeti:ganeti-master', 'gnt-ha', 'gnt-ha:incident']) {
+      runJob('h3', source);
+      assert.equal(hook(), 0, source);
+      runJob('h33', source);
+      assert.equal(hook(), 1, source);
+    }
+  });
+
+  test('allows a change if the binary fails or is missing', () => {
+    script(BINARY, 'exit 1');
+    assert.equal(hook(), 0);
+    rmSync(root + BINARY);
+    assert.equal(hook(), 0);
+  });
+
+  test('makes the next monitor run a new pass after a change', () => {
+    script(UNCHANGED_FILE, '');
+    hook('post');
+    assert.equal(existsSync(root + UNCHANGED_FILE), false);
+  });
+});
+
 const COMMANDS = '/etc/ganeti/node-diagnose-commands';
-script('/usr/lib/ganeti-ha/ganeti-ha', 'echo "called: $*"');
 
 /** Runs a hook of the package with the test folder in place of `/`, without any environment, as noded does. */
-function hook(task: 'diagnose' | 'repair'): string {
+function nodedHook(task: 'diagnose' | 'repair'): string {
   const file = join(import.meta.dirname, `../../packaging/hooks/maintd-${task}-post.d/ganeti-ha`);
   const text = readFileSync(file, 'utf8').replaceAll(/\/(etc|usr)\//g, `${root}/$1/`);
   return execFileSync('/bin/sh', ['-c', text], { env: {}, encoding: 'utf8' });
 }
 
-test('a node without diagnose scripts answers without a start of the binary', () => {
-  const healthy = '{"reports":[],"problems":[]}\n';
-  assert.equal(hook('diagnose'), healthy);
-  script(`${COMMANDS}/.hidden`, '');
-  assert.equal(hook('diagnose'), healthy);
-});
+describe('the hooks for diagnoses and repairs', () => {
+  beforeEach(() => script(BINARY, 'echo "called: $*"'));
 
-test('a node with any diagnose script calls the binary, even for a link to a missing file', () => {
-  symlinkSync('/no/such/file', `${root}${COMMANDS}/disks`);
-  assert.equal(hook('diagnose'), 'called: ganeti-node-hook diagnose\n');
-});
+  test('a node without diagnose scripts answers without a start of the binary', () => {
+    const healthy = '{"reports":[],"problems":[]}\n';
+    assert.equal(nodedHook('diagnose'), healthy);
+    script(`${COMMANDS}/.hidden`, '');
+    assert.equal(nodedHook('diagnose'), healthy);
+  });
 
-test('the hook for repairs always calls the binary', () => {
-  assert.equal(hook('repair'), 'called: ganeti-node-hook repair\n');
+  test('a node with any diagnose script calls the binary, even for a link to a missing file', () => {
+    symlinkSync('/no/such/file', `${root}${COMMANDS}/disks`);
+    assert.equal(nodedHook('diagnose'), 'called: ganeti-node-hook diagnose\n');
+  });
+
+  test('the hook for repairs always calls the binary', () => {
+    assert.equal(nodedHook('repair'), 'called: ganeti-node-hook repair\n');
+  });
 });

@@ -1,9 +1,49 @@
-// Runs the completion script in a real bash.
+// The man pages, and the completion script in a real bash.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { describe, it } from 'node:test';
+import { describe, it, test } from 'node:test';
 import { bashCompletion } from '../../packaging/completion/bash.ts';
+import { gntHaPage } from '../../packaging/man/gnt-ha-page.ts';
+import { maintdPage } from '../../packaging/man/maintd-page.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
+import type { Subcommand } from '../../src/cli/shared.ts';
+import { describeMaintenanceDaemon } from '../../src/maintenance/options.ts';
+
+const PAGE = gntHaPage({ version: '0.1.0', date: '2026-11-21' });
+
+/** Returns all commands and subcommands with their options. */
+function commands(
+  verbs: readonly Subcommand[],
+  above: string,
+): readonly (readonly [string, readonly string[]])[] {
+  return verbs.flatMap(({ describe: told, subcommands: below = [] }) => {
+    const command = told();
+    const name = `${above} ${command.name()}`;
+    const flags = command.options.map((option) => option.flags);
+    return [[name, flags] as const, ...commands(below, name)];
+  });
+}
+
+describe('the man page of gnt-ha', () => {
+  for (const [name, flags] of commands(SUBCOMMANDS, 'gnt-ha')) {
+    it(`has a section for ${name} with all its options`, () => {
+      const escaped = name.replaceAll('-', '\\-');
+      const section = PAGE.split('.SS ').find(
+        (part) => part.startsWith(`${escaped} [`) || part.startsWith(`${escaped}\n`),
+      );
+      assert.ok(section !== undefined);
+      for (const one of flags) assert.ok(section.includes(`.B ${one.replaceAll('-', '\\-')}\n`), one);
+    });
+  }
+});
+
+test('the man page of ganeti-maintd has all its options', () => {
+  const page = maintdPage({ version: '0.1.0', date: '2026-11-21' });
+  const section = page.split('.SH OPTIONS\n')[1]?.split('.SH ')[0] ?? '';
+  const { options } = describeMaintenanceDaemon();
+  assert.ok(options.length > 0);
+  for (const { flags } of options) assert.ok(section.includes(`.B ${flags.replaceAll('-', '\\-')}\n`), flags);
+});
 
 /** Returns what bash offers for the last word. `lists` has the contents of Ganeti's ssconf files. */
 function offered(words: readonly string[], lists: Readonly<Record<string, string>> = {}): readonly string[] {
