@@ -1,5 +1,5 @@
 import { escapeXml } from '../ocf/metadata.ts';
-import { isTrue, pairsOf } from './cib.ts';
+import { configuredResources, isTrue, pairsOf } from './cib.ts';
 import { childOf, childrenOf, type XmlElement } from './tools.ts';
 
 /**
@@ -147,10 +147,11 @@ export interface FenceDevice {
 }
 
 export function hasFenceDevices(configuration: XmlElement | undefined): boolean {
-  return listDevices(configuration).length > 0;
+  return configuredResources(configuration).some(({ settings }) => settings.attributes.class === 'stonith');
 }
 
-function listDevices(configuration: XmlElement | undefined): readonly XmlElement[] {
+/** Setup puts no device into a group or a clone. So those are not its own, and it copies none of them. */
+function listTopDevices(configuration: XmlElement | undefined): readonly XmlElement[] {
   return childrenOf(childOf(configuration, 'resources'), 'primitive').filter(
     ({ attributes }) => attributes.class === 'stonith',
   );
@@ -160,7 +161,7 @@ function listDevices(configuration: XmlElement | undefined): readonly XmlElement
 export function readOwnDevices(configuration: XmlElement | undefined): readonly FenceDevice[] {
   const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
   if (!isTrue(properties['stonith-enabled'] ?? 'true')) return [];
-  return listDevices(configuration).flatMap((device) => {
+  return listTopDevices(configuration).flatMap((device) => {
     const { id, type: agent = '' } = device.attributes;
     const { pcmk_host_list: node = '', ...options } = pairsOf(device, 'instance_attributes');
     return id === `fence-${node}` ? [{ node, agent, options }] : [];

@@ -8,6 +8,7 @@ import {
   fencingConfiguration,
   findDifferences,
   findOtherAgents,
+  hasFenceDevices,
   keepProperties,
   ROLE_CONFIGURATION,
   readOwnDevices,
@@ -321,4 +322,12 @@ describe('the setup that a hook starts', () => {
     it(what, async () =>
       assert.deepEqual(deviceFor(readOwnDevices(await parseXml(xml)), 'new')?.options, options),
     );
+
+  it('sees fence devices in a group, and copies none of them', async () => {
+    const grouped = await parseXml(
+      configured({}, {}).replace(/<primitive.*<\/primitive>/s, '<group id="g">$&</group>'),
+    );
+    assert.equal(hasFenceDevices(grouped), true);
+    assert.deepEqual(readOwnDevices(grouped), []);
+  });
 });
