@@ -1,16 +1,23 @@
 import { Command } from 'commander';
 import * as v from 'valibot';
 import type { Evidence } from '../core/evidence.ts';
+import { resolveName } from '../core/names.ts';
 import { decide, type NodeDecision, type Plan } from '../core/plan.ts';
+import { isMissing, type MasterStatus, type RoleSnapshot, type Self } from '../core/role.ts';
+import { decideStart, type StartAction, type StartPlan } from '../core/role-start.ts';
 import type { GanetiFacts, Snapshot } from '../core/snapshot.ts';
+import { masterReportText } from '../core/votes.ts';
 import type { Env } from '../env/env.ts';
 import type { LuxiSession } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { openLocalLuxid, takeLocalSnapshot } from '../observe/local.ts';
 import { checkNode } from '../observe/luxid.ts';
+import { observeRole } from '../observe/master-role.ts';
 import { askNetwork } from '../observe/peers.ts';
-import { type Parameters, readParameters } from '../ocf/call.ts';
+import { findOwnName } from '../observe/self.ts';
+import { type Parameters, readCall, readParameters } from '../ocf/call.ts';
+import { readSimulations } from '../ocf/simulation.ts';
 import { roleConfiguration } from '../pacemaker/cib.ts';
 import { noClusterText, resourceDirs, type Subcommand } from './shared.ts';
 
@@ -18,6 +25,8 @@ import { noClusterText, resourceDirs, type Subcommand } from './shared.ts';
 export interface Inspection {
   readonly snapshot: Snapshot;
   readonly plan: Plan;
+  /** What a start of the master role on this host would observe and decide. */
+  readonly role?: { readonly snapshot: RoleSnapshot; readonly decision: StartPlan };
   /** What this host cannot know, in sentences. */
   readonly gaps: readonly string[];
 }
@@ -26,27 +35,54 @@ type InspectionResult =
   | { readonly kind: 'ok'; readonly inspection: Inspection; readonly parameters: Parameters }
   | { readonly kind: 'no-cluster'; readonly text: string };
 
-/** Observes and decides like a pass of the agents, with their stored observations. Changes and stores nothing. */
+/**
+ * Observes and decides like a pass of the agents, with their stored observations. Changes and stores nothing.
+ * `roleOf`: adds the master role, if this is `true` or the name of this host.
+ */
 export async function inspect(
   env: Env,
   dirs: { dataDir?: string; runDir?: string },
+  roleOf?: string | true,
 ): Promise<InspectionResult> {
-  const raw = (await roleConfiguration(env))?.nodeParameters ?? {};
+  const configured = await roleConfiguration(env);
   const given = {
     ...(dirs.dataDir === undefined ? {} : { data_dir: dirs.dataDir }),
     ...(dirs.runDir === undefined ? {} : { run_dir: dirs.runDir }),
   };
-  const { parameters } = readParameters({ ...raw, ...given });
+  const { parameters } = readParameters({ ...configured?.nodeParameters, ...given });
   const read = readSsconf(env.files, parameters.dataDir);
   if (read.kind !== 'ok') return { kind: 'no-cluster', text: noClusterText(read) };
   const luxid = openLocalLuxid(env, parameters);
   try {
     const { snapshot, gaps } = await takeLocalSnapshot(env, parameters, read.ssconf, luxid);
     const complete = await completeSnapshot(env, parameters, snapshot, luxid);
-    return { kind: 'ok', inspection: { ...complete, gaps }, parameters };
+    const role =
+      roleOf && (await inspectRole(env, { ...configured?.masterParameters, ...given }, snapshot, roleOf));
+    return { kind: 'ok', inspection: { ...complete, gaps, ...(role && { role }) }, parameters };
   } finally {
     luxid.close();
   }
+}
+
+/** A real start waits for some obstacles to end. A command shows them. */
+function decideStartNow(snapshot: RoleSnapshot): ReturnType<typeof decideStart> {
+  return decideStart(snapshot, { confirmation: -1, manualFailover: -1, preconditions: -1 });
+}
+
+/** Only root can read the keys of the cluster. To other users all nodes would look silent. */
+async function inspectRole(
+  env: Env,
+  raw: Readonly<Record<string, string>>,
+  { cluster, ssconf: { nodeList } }: Snapshot,
+  roleOf: string | true,
+): Promise<Inspection['role']> {
+  const call = readCall('ganeti-master', [], {});
+  const own = await findOwnName(env, call, nodeList);
+  const isWanted = roleOf === true || (own.kind === 'known' && own.name === resolveName(roleOf, nodeList));
+  if (!isWanted || env.host.uid !== 0) return undefined;
+  const { parameters } = readParameters(raw);
+  const simulations = readSimulations(env, 'ganeti-master');
+  return observeRole({ env, call, parameters, simulations }, decideStartNow, { cluster });
 }
 
 /** Asks the nodes that are to be changed, as a pass does before it changes them, and decides again. */
@@ -87,6 +123,46 @@ export interface DecisionJson {
 
 export function toDecisionJson({ node: _node, ...decision }: NodeDecision): DecisionJson {
   return decision;
+}
+
+/** The master role in the JSON output. */
+export interface RoleJson {
+  readonly status: MasterStatus['kind'];
+  readonly text: string;
+  /** What a start or a promote on this node would do. */
+  readonly start: string;
+}
+
+/** Undefined for all nodes but the one that was inspected. */
+export function describeRole(node: string, { role }: Inspection): RoleJson | undefined {
+  if (role === undefined) return undefined;
+  const { master, actions, refusal } = role.decision;
+  if (!('me' in master) || master.me !== node) return undefined;
+  const steps = actions.flatMap((action) => START_STEPS[action.do] ?? []).join(', ') || 'change nothing';
+  const start = refusal === undefined ? steps : `fail: ${refusal.code} ${refusal.text}`;
+  return { status: master.kind, text: describeStatus(master), start };
+}
+
+/** The other actions only prepare a failover. */
+const START_STEPS: { readonly [Kind in StartAction['do']]?: string } = {
+  'skip-vote': "skip Ganeti's vote",
+  'take-master-role': 'take the role',
+  'start-master-daemons': 'start the missing parts of the role',
+};
+
+function describeStatus(master: MasterStatus & Self): string {
+  switch (master.kind) {
+    case 'confirmed':
+      return 'this node is the master';
+    case 'elsewhere':
+      return `ssconf here names ${master.ssconf.masterNode} as master`;
+    case 'stale':
+      return `ssconf here names this node, but ${masterReportText(master)} as master`;
+    case 'doubtful':
+      return `ssconf here names this node, but nothing confirms it: ${master.message}`;
+    default:
+      return master satisfies never;
+  }
 }
 
 /** Returns all facts about the node, with those that affect only the decision. */
@@ -147,12 +223,17 @@ function describeBySsconf(node: string, { offlineNodes, masterNode, masterCandid
 /** Changes when a snapshot of an older version can no longer be decided on. */
 const FORMAT = 'ganeti-ha snapshot 1';
 
-const FILE = v.object({ format: v.literal(FORMAT), gaps: v.array(v.string()), snapshot: v.looseObject({}) });
+const FILE = v.object({
+  format: v.literal(FORMAT),
+  gaps: v.array(v.string()),
+  snapshot: v.looseObject({}),
+  role: v.optional(v.looseObject({})),
+});
 
 /** JSON has no maps, so they are written as `{"map": [[key, value], …]}`. */
-function formatSnapshot({ snapshot, gaps }: Inspection): string {
+function formatSnapshot({ snapshot, role, gaps }: Inspection): string {
   const toJson = (_: string, value: unknown): unknown => (value instanceof Map ? { map: [...value] } : value);
-  return `${JSON.stringify({ format: FORMAT, gaps, snapshot }, toJson, 1)}\n`;
+  return `${JSON.stringify({ format: FORMAT, gaps, snapshot, role: role?.snapshot }, toJson, 1)}\n`;
 }
 
 function fromJson(_: string, value: unknown): unknown {
@@ -180,14 +261,21 @@ export function readSnapshotFile<T>(
   if (read.kind !== 'text')
     return unusable(read.kind === 'missing' ? 'does not exist' : `cannot be read (${read.message})`);
   try {
-    const { gaps, snapshot } = v.parse(FILE, JSON.parse(read.text, fromJson));
+    const { gaps, snapshot, role } = v.parse(FILE, JSON.parse(read.text, fromJson));
     // Only the frame was checked. What does not fit makes `decide` or `use` throw, and they can do nothing else.
     const known = snapshot as unknown as Snapshot;
-    return use({ snapshot: known, plan: decide(known), gaps });
+    const replayed = role && { role: replayRole(role as unknown as RoleSnapshot) };
+    return use({ snapshot: known, plan: decide(known), gaps, ...replayed });
   } catch (error) {
     const message = error instanceof Error ? error.message : String(error);
     return unusable(`is not a snapshot that this version can read (${message})`);
   }
+}
+
+function replayRole(snapshot: RoleSnapshot): NonNullable<Inspection['role']> {
+  const decision = decideStartNow(snapshot);
+  if (isMissing(decision)) throw new Error(`the fact ${decision.missing} is missing`);
+  return { snapshot, decision };
 }
 
 export const snapshotCommand: Subcommand = {
@@ -206,7 +294,7 @@ export const snapshotCommand: Subcommand = {
       warn(`${path} is no plain file, so it was not replaced. Nothing was saved. Name another file.\n`);
       return 1;
     }
-    const found = await inspect(env, command.opts<{ dataDir?: string; runDir?: string }>());
+    const found = await inspect(env, command.opts<{ dataDir?: string; runDir?: string }>(), true);
     if (found.kind === 'no-cluster') {
       warn(`${found.text}\n`);
       return 3;

@@ -11,9 +11,11 @@ import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
 import { type RepairState, readRepairState } from '../state/repair-state.ts';
 import {
   type DecisionJson,
+  describeRole,
   evidenceAbout,
   type Inspection,
   inspect,
+  type RoleJson,
   readSnapshotFile,
   toDecisionJson,
 } from './inspection.ts';
@@ -164,6 +166,8 @@ interface Why {
   readonly evidence: readonly Evidence[];
   readonly decision: DecisionJson;
   readonly wouldChange: { readonly state: string; readonly decision: string };
+  /** Only about the host that was asked. */
+  readonly masterRole?: RoleJson | undefined;
   /** The node's incidents, and problems of repairs that name it. Missing if there are none, or no daemon. */
   readonly maintenanceDaemon?: readonly string[];
   /** What this host cannot know. */
@@ -186,6 +190,7 @@ function explain(typed: string, inspection: Inspection, output: string, daemon?:
   const reports = daemon === undefined ? [] : findReports(daemon, node);
   const why = {
     ...makeExplanation(node, inspection),
+    masterRole: describeRole(node, inspection),
     ...(reports.length > 0 && { maintenanceDaemon: reports }),
   };
   return { kind: 'ok', text: output === 'json' ? `${JSON.stringify(why, null, 2)}\n` : whyText(why) };
@@ -229,17 +234,7 @@ function makeExplanation(node: string, { snapshot, plan, gaps }: Inspection): Wh
 
 /** Formats the explanation, from the facts to the decision. */
 function whyText(why: Why): string {
-  const {
-    node,
-    state,
-    reasons,
-    evidence,
-    decision,
-    wouldChange,
-    maintenanceDaemon: reports,
-    gaps,
-    last,
-  } = why;
+  const { node, state, reasons, evidence, decision, wouldChange, masterRole: role, gaps, last } = why;
   const [decisive, ...remarks] = reasons;
   const width = Math.max(0, ...evidence.map(({ source }) => source.length));
   const facts = evidence.map(
@@ -259,15 +254,21 @@ function whyText(why: Why): string {
     `decision: ${decisionText(decision)}`,
     `  ${decision.text}`,
     `  another decision needs: ${wouldChange.decision}`,
-    ...(reports === undefined
+    ...(role === undefined
       ? []
-      : ['', 'the maintenance daemon reports:', ...reports.map((one) => `  ${one}`)]),
-    ...(gaps.length === 0 ? [] : ['', 'not known here:', ...gaps.map((gap) => `  ${gap}`)]),
-    '',
-    "last in this host's event log:",
-    ...(last.length === 0 ? ['  nothing'] : last.map((entry) => `  ${entryText(entry)}`)),
+      : section(`master role: ${role.status}`, [role.text, `a start here would ${role.start}`])),
+    ...section('the maintenance daemon reports:', why.maintenanceDaemon ?? []),
+    ...section('not known here:', gaps),
+    ...section(
+      "last in this host's event log:",
+      last.length === 0 ? ['nothing'] : last.map((entry) => entryText(entry)),
+    ),
     '',
   ].join('\n');
+}
+
+function section(title: string, lines: readonly string[]): readonly string[] {
+  return lines.length === 0 ? [] : ['', title, ...lines.map((line) => `  ${line}`)];
 }
 
 export function decisionText({ about, kind, rule }: DecisionJson): string {
@@ -311,7 +312,7 @@ export const whyCommand: Subcommand = {
     const [node = ''] = command.args;
     const daemon = from === undefined ? readRepairState(env) : undefined;
     const answer = (inspection: Inspection): WhyResult => explain(node, inspection, output, daemon);
-    const found = from === undefined ? await inspect(env, dirs) : readSnapshotFile(env, from, answer);
+    const found = from === undefined ? await inspect(env, dirs, node) : readSnapshotFile(env, from, answer);
     const result = 'inspection' in found ? answer(found.inspection) : found;
     if (result.kind === 'ok') print(result.text);
     else warn(`${result.text}\n`);

@@ -25,10 +25,20 @@ export async function observeAndDecide<Decision>(
   context: ActionContext,
   decide: (snapshot: RoleSnapshot) => Decision | Missing,
 ): Promise<Decision> {
-  let asked: Partial<AskedFacts> = {};
+  return (await observeRole(context, decide, {})).decision;
+}
+
+/** Like `observeAndDecide`, but returns the facts too. If `known` has the cluster, nothing is stored. */
+export async function observeRole<Decision>(
+  context: ActionContext,
+  decide: (snapshot: RoleSnapshot) => Decision | Missing,
+  known: Partial<AskedFacts>,
+): Promise<{ readonly snapshot: RoleSnapshot; readonly decision: Decision }> {
+  let asked = known;
   for (;;) {
-    const decision = decide({ ...readLocalFacts(context), ...asked });
-    if (!isMissing(decision)) return decision;
+    const snapshot = { ...readLocalFacts(context), ...asked };
+    const decision = decide(snapshot);
+    if (!isMissing(decision)) return { snapshot, decision };
     asked = { ...asked, ...(await observeFact(context, decision)) };
   }
 }
