@@ -255,6 +255,7 @@ async function recheckLuxid(context: ActionContext, me: string, deadline: Deadli
 async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promise<StartPlan> {
   const { env } = context;
   let begun: Partial<WaitLimits> = {};
+  let oldMaster: string | undefined;
   for (;;) {
     const nowMs = env.clock.monotonic();
     const limits: WaitLimits = {
@@ -265,7 +266,17 @@ async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promi
     };
     const plan = await observeAndDecide(context, (snapshot) => decideStart(snapshot, limits));
     const { master, wait } = plan;
-    if (master.kind === 'elsewhere') forgetManualFailover(env);
+    if (master.kind === 'elsewhere') {
+      const hasMoved = oldMaster !== undefined && oldMaster !== master.ssconf.masterNode;
+      oldMaster = master.ssconf.masterNode;
+      // Scenario: `a-waiting-start-does-not-interrupt-a-manual-failover`.
+      if (hasMoved) {
+        recordManualFailover(env);
+        begun = {};
+        continue;
+      }
+      forgetManualFailover(env);
+    }
     if (wait === undefined) return plan;
     if (wait.text !== undefined) env.log('info', wait.text);
     begun = { ...begun, [wait.for]: limits[wait.for] };
