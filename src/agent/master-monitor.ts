@@ -47,6 +47,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
 
 /** Without this daemon no instance is repaired. But it never moves the master role. */
 async function restartMaintenanceDaemon(context: ActionContext): Promise<ActionResult> {
+  if (context.parameters.maintenanceDaemon === 'off') return SUCCESS;
   const { startMaintenanceDaemon } = await import('../apply/master-daemons.ts');
   const failed = await startMaintenanceDaemon(context);
   if (failed === undefined) return SUCCESS;

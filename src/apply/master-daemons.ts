@@ -34,7 +34,8 @@ export async function applyStop(
   if (parts === 'all') env.log('warning', `stopping the master daemons and the master IP: ${because}`);
   const result = await stopParts(context, parts, budgetMs);
   if (result.kind === 'failed') {
-    env.log('error', `GNH117 master daemons not all stopped: ${result.message}`);
+    if (parts === 'ip') env.log('warning', `this node has the master IP, but ${because}: ${result.message}`);
+    else env.log('error', `GNH117 master daemons not all stopped: ${result.message}`);
     return result.message;
   }
   if (parts !== 'all' && result.how !== '') env.log('warning', `${result.how}: ${because}`);

@@ -30,7 +30,7 @@ export function decideStop(snapshot: RoleSnapshot, before: RunState): readonly S
   const { owner, daemons, parameters } = snapshot;
   if (before !== 'started') {
     if (owner === undefined) return { missing: 'owner' };
-    if (owner.kind !== 'maybe-self' && daemons.length === 0) return [];
+    if (owner.kind !== 'maybe-self' && !hadDaemons(snapshot)) return [];
     // They can come from a killed failover: its wconfd keeps running, and was started without a vote.
     if (owner.kind === 'another') return [stopAction('daemons', `ssconf names ${owner.master} as master`)];
   }
@@ -44,11 +44,15 @@ export function decideStop(snapshot: RoleSnapshot, before: RunState): readonly S
   ];
 }
 
+/** If the daemons end while the other nodes are asked, the master IP may still have to go. */
+function hadDaemons({ daemons, identity }: RoleSnapshot): boolean {
+  return daemons.length > 0 || identity !== undefined;
+}
+
 /** Returns why the daemons cannot wait for the failover on the next master, or undefined if they can. */
 function findReasonToStop(snapshot: RoleSnapshot): string | Missing | undefined {
   const { quorum, ownNoded, invalidPidFiles, parameters } = snapshot;
-  // If the daemons end while the other nodes are asked, the master IP may still have to go.
-  const hasDaemons = snapshot.daemons.length > 0 || snapshot.identity !== undefined;
+  const hasDaemons = hadDaemons(snapshot);
   const role = hasDaemons ? decideRole(snapshot, false) : undefined;
   if (isMissing(role)) return role;
   // The other nodes already have another master, so no further failover comes.
@@ -81,9 +85,9 @@ function describeLostQuorum(answer: QuorumAnswer): string | undefined {
  */
 export function decideWithoutQuorum(snapshot: RoleSnapshot): readonly StopAction[] | Missing {
   const { keepsDaemons, daemons, isConfigured, quorum, runState } = snapshot;
+  if (keepsDaemons) return [];
   // If the daemons end while Pacemaker is asked, the master IP still has to go.
-  if (isConfigured === undefined)
-    return keepsDaemons || daemons.length === 0 ? [] : { missing: 'isConfigured' };
+  if (isConfigured === undefined) return daemons.length === 0 ? [] : { missing: 'isConfigured' };
   if (!isConfigured) return [];
   if (quorum === undefined) return { missing: 'quorum', timeoutMs: QUORUM_TIMEOUT_WITH_DAEMONS_MS };
   // If this node has not stepped down, the stop of the role decides. A slow crm_node must not stop a healthy master.

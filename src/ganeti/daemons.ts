@@ -239,6 +239,7 @@ async function stopProcess(
       ['stop', daemon],
       Math.min(budgetMs / 2, NORMAL_STOP_TIMEOUT_MS),
     );
+    if (before.kind === 'stopped' && normalStop.kind === 'done') return { kind: 'done', how: '' };
     if (pid === undefined) return normalStop;
     if (!isDaemon(env, pid, daemon)) return { kind: 'done', how: `stopped ${daemon}` };
     if (normalStop.kind === 'failed') details = ` (${normalStop.message})`;

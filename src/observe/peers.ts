@@ -1,3 +1,10 @@
+import {
+  decideOldMaster,
+  type OldMasterDecision,
+  type OldMasterFacts,
+  otherOnlineCandidates,
+} from '../core/old-masters.ts';
+import type { Candidacy } from '../core/role.ts';
 import type { NetworkAnswer } from '../core/snapshot.ts';
 import {
   type Configurations,
@@ -82,14 +89,29 @@ export async function askOnlineCandidates(
   ssconf: Ssconf,
   members: ReadonlySet<string>,
 ): Promise<Configurations> {
-  const { masterNode, masterCandidates, offlineNodes } = ssconf;
-  const nodes = without(masterCandidates, masterNode, ...offlineNodes).filter((node) => members.has(node));
+  const nodes = otherOnlineCandidates(ssconf).filter((node) => members.has(node));
   const { peerAnswers } = await askPeers(env, dataDir, ssconf, [{ ask: 'confd', nodes }]);
   // config.data may have 10 MB. So it is read only if a candidate contradicts.
   const isNeeded = peerAnswers.some(
-    ({ report }) => report.kind === 'answered' && report.master !== masterNode,
+    ({ report }) => report.kind === 'answered' && report.master !== ssconf.masterNode,
   );
   return { peerAnswers, mySerial: isNeeded ? readOwnSerial(env, dataDir) : undefined };
+}
+
+/** Observes each fact that `decideOldMaster` names as missing, until it can decide. */
+export async function observeOldMaster(
+  env: Env,
+  dataDir: string,
+  ssconf: Ssconf,
+  known: OldMasterFacts,
+): Promise<OldMasterDecision> {
+  const decision = decideOldMaster(known);
+  if (!('missing' in decision)) return decision;
+  const fact =
+    decision.missing === 'own'
+      ? { serial: readOwnSerial(env, dataDir) }
+      : await askPeers(env, dataDir, ssconf, decision.questions);
+  return observeOldMaster(env, dataDir, ssconf, { ...known, [decision.missing]: fact });
 }
 
 /** Undefined if the configuration is missing or unreadable. */
@@ -200,20 +222,6 @@ export function rememberOffline({ files }: Env, serial: number): void {
 
 export function forgetOffline({ files }: Env): void {
   if (files.stat(KNOWN_OFFLINE).kind === 'file') files.remove(KNOWN_OFFLINE);
-}
-
-/** The facts behind the promotion score. */
-export interface Candidacy {
-  /** False for a regular, drained or offline node. */
-  readonly candidate: boolean;
-  /** ssconf still names this node as master, so no other node has taken the role since. */
-  readonly wasMaster: boolean;
-  /** Configuration serial of this node. Undefined if it is unknown. */
-  readonly mySerial: number | undefined;
-  /** Highest serial of the other candidates. Undefined if none of them answered. */
-  readonly newestOther: number | undefined;
-  /** noded works on this node. Ganeti's failover needs it. */
-  readonly healthy: boolean;
 }
 
 const NO_CANDIDATE: Candidacy = {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { PROMOTED_SCORE, promotionScore } from '../../../src/agent/score.ts';
-import type { Candidacy } from '../../../src/observe/peers.ts';
+import type { Candidacy } from '../../../src/core/role.ts';
+import { PROMOTED_SCORE, promotionScore } from '../../../src/core/role.ts';
 
 const HEALTHY: Candidacy = {
   candidate: true,

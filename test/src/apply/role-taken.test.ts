@@ -46,15 +46,15 @@ describe('after a failover', () => {
     ({ pass, taken, left }) => {
       taken();
       assert.equal(left()?.due, true);
-      assert.equal(left()?.saveRound(['h3']), true);
+      assert.equal(left()?.save(['h3']), true);
       assert.equal(left()?.due, false);
       pass(20 * SECOND);
       assert.equal(left()?.due, true);
-      assert.equal(left()?.saveRound([]), true);
+      assert.equal(left()?.save([]), true);
       pass(39 * SECOND);
       assert.equal(left()?.due, false);
       pass(SECOND);
-      assert.equal(left()?.saveRound([]), false);
+      assert.equal(left()?.save([]), false);
       assert.equal(left(), undefined);
     },
   );
@@ -71,13 +71,13 @@ describe('after a failover', () => {
     ({ taken, pass, left }) => {
       taken();
       pass(60 * SECOND);
-      for (let round = 0; round < 3; round++) left()?.saveRound(['h1', 'h3']);
+      for (let round = 0; round < 3; round++) left()?.save(['h1', 'h3']);
       assert.deepEqual(left()?.unconfirmed, ['h1', 'h3']);
       assert.equal(left()?.takenFrom, 'h1');
       assert.equal(left()?.due, false);
-      left()?.saveUnconfirmed(['h1']);
+      left()?.save(['h1']);
       assert.deepEqual(left()?.unconfirmed, ['h1']);
-      left()?.saveUnconfirmed([]);
+      left()?.save([]);
       assert.equal(left(), undefined);
     },
   );
@@ -93,7 +93,7 @@ describe('without a valid record of a failover', () => {
   onHost('one round is due if the record is missing, and the old master is unknown', ({ left }) => {
     assert.equal(left()?.due, true);
     assert.equal(left()?.takenFrom, undefined);
-    assert.equal(left()?.saveRound([]), false);
+    assert.equal(left()?.save([]), false);
     assert.equal(left(), undefined);
   });
 
@@ -102,6 +102,6 @@ describe('without a valid record of a failover', () => {
     assert.equal(left()?.due, true);
     put('garbage');
     assert.equal(left()?.due, true);
-    assert.equal(left()?.saveRound([]), true);
+    assert.equal(left()?.save([]), true);
   });
 });
