@@ -1,5 +1,5 @@
 import type { AgentDescription } from '../src/ocf/metadata.ts';
-import { modeParameter, SWEEP_PARAMETERS } from './parameters.ts';
+import { modeParameter, PASS_PARAMETERS } from './parameters.ts';
 
 /** `ocf:ganeti:ganeti-master`. */
 export const ganetiMaster: AgentDescription = {
@@ -67,7 +67,7 @@ export const ganetiMaster: AgentDescription = {
       type: 'string',
       default: 'on',
     },
-    ...SWEEP_PARAMETERS,
+    ...PASS_PARAMETERS,
   ],
   actions: [
     { name: 'start', timeoutSeconds: 300 },

@@ -1,5 +1,5 @@
 import type { AgentDescription } from '../src/ocf/metadata.ts';
-import { modeParameter, SWEEP_PARAMETERS } from './parameters.ts';
+import { modeParameter, PASS_PARAMETERS } from './parameters.ts';
 
 /** `ocf:ganeti:ganeti-node`. */
 export const ganetiNode: AgentDescription = {
@@ -18,7 +18,7 @@ export const ganetiNode: AgentDescription = {
       partial: 'the resource runs as long as the node is up. A daemon that failed does not stop it.',
       full: 'monitor also checks that noded answers, and confd on master candidates. Problems of mond, metad or kvmd, an old configuration in confd and a full disk are reported as degraded.',
     }),
-    ...SWEEP_PARAMETERS,
+    ...PASS_PARAMETERS,
   ],
   actions: [
     { name: 'start', timeoutSeconds: 60 },

@@ -19,7 +19,7 @@ export function modeParameter(
 }
 
 /** What both agents need for the pass, and where Ganeti lives. */
-export const SWEEP_PARAMETERS: readonly ParameterDescription[] = [
+export const PASS_PARAMETERS: readonly ParameterDescription[] = [
   {
     name: 'evidence',
     shortdesc: 'Evidence needed to mark a node offline: fenced or lost',

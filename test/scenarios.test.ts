@@ -19,8 +19,8 @@ const scenarios = readdirSync(FOLDER, { withFileTypes: true })
 describe('scenarios', () => {
   for (const name of scenarios) {
     it(name.replaceAll('-', ' '), async () => {
-      const { story, golden } = readScenarioFolder(realFiles(''), join(FOLDER, name));
-      const { text, simCluster } = await runScenario({ ...story, gntHa: runGntHaInScenario });
+      const { scenario, golden } = readScenarioFolder(realFiles(''), join(FOLDER, name));
+      const { text, simCluster } = await runScenario({ ...scenario, gntHa: runGntHaInScenario });
       settleLog(join(FOLDER, name), golden, { text, lines: simCluster.world.lines }, HOW);
     });
   }

@@ -38,7 +38,7 @@ export async function runHook(unbounded: Env): Promise<string | undefined> {
   const done = await withLuxi(
     env,
     { socket, connectTimeoutMs: TIMEOUT_MS, requestTimeoutMs: TIMEOUT_MS },
-    (call) => (phase === 'pre' ? checkChange(env, call, node) : tellPacemaker(env, call, node)),
+    (call) => (phase === 'pre' ? checkChange(env, call, node) : notifyPacemaker(env, call, node)),
   );
   return done.kind === 'ok' ? done.value : undefined;
 }
@@ -64,7 +64,7 @@ async function isExempt(call: LuxiCall, node: string, names: readonly string[]):
 }
 
 /** The master speaks for the node, because Ganeti runs no hook on a node that is offline. */
-async function tellPacemaker(env: Env, call: LuxiCall, node: string): Promise<string | undefined> {
+async function notifyPacemaker(env: Env, call: LuxiCall, node: string): Promise<string | undefined> {
   const hook = env.vars.GANETI_HOOKS_PATH ?? '';
   const nodes = await queryNodes(call);
   const { answer, names } = await observeForCommand(env, [

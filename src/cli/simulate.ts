@@ -71,8 +71,8 @@ async function runScenarioFolder(
   gntHa: GntHa,
 ): Promise<number> {
   const { readScenarioFolder, runScenario } = await import('../simulate/scenario.ts');
-  const { story, prose, golden } = readScenarioFolder(env.files, folder);
-  const { text } = await runScenario({ ...story, gntHa });
+  const { scenario, prose, golden } = readScenarioFolder(env.files, folder);
+  const { text } = await runScenario({ ...scenario, gntHa });
   print(`${prose.trim()}\n\n${text}`);
   if (golden === undefined || golden === text) return 0;
   warn(`The log differs from ${folder}/log.\n`);

@@ -21,7 +21,7 @@ export class ScenarioError extends Error {
 
   constructor(file: string, line: number | undefined, what: string) {
     super(`${file}${line === undefined ? '' : `, line ${line}`}: ${what}; nothing was simulated`);
-    this.name = 'StoryError';
+    this.name = 'ScenarioError';
     this.file = file;
     this.line = line;
   }

@@ -297,7 +297,7 @@ function runGntHa(world: World, name: string, args: readonly string[], gntHa: Sc
  * A scenario folder: `story.md` for people, `cluster.json` and `commands` for the simulator, and the accepted `log`.
  */
 interface ScenarioFolder {
-  readonly story: Scenario;
+  readonly scenario: Scenario;
   /** The text of `story.md`. It begins with "Given". */
   readonly prose: string;
   /** The golden log. Undefined if there is none yet. */
@@ -318,7 +318,7 @@ export function readScenarioFolder(files: Files, folder: string): ScenarioFolder
   const commands = parseCommands(readRequired(files, `${folder}/commands`), `${folder}/commands`);
   const golden = files.read(`${folder}/log`);
   return {
-    story: { folder, cluster, commands },
+    scenario: { folder, cluster, commands },
     prose,
     golden: golden.kind === 'text' ? golden.text : undefined,
   };

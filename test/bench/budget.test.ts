@@ -45,7 +45,7 @@ test('a figure of upstream from another host is not used for the comparison', ()
 });
 
 test('a row that is only compared has no budget', () => {
-  const look = row('look', { cpuMs: 75, budget: { kind: 'compared', upstream: 'upstream' } });
-  assert.equal(timesCheaper(look, [UPSTREAM]), 2);
-  assert.deepEqual(missed(look, [UPSTREAM]), []);
+  const observe = row('observe', { cpuMs: 75, budget: { kind: 'compared', upstream: 'upstream' } });
+  assert.equal(timesCheaper(observe, [UPSTREAM]), 2);
+  assert.deepEqual(missed(observe, [UPSTREAM]), []);
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { configureFencing, configurePcs } from '../lab/configure.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab/lab.ts';
-import { failoverMoments, waitForOffline } from '../lab/timeline.ts';
+import { failoverTimes, waitForOffline } from '../lab/timeline.ts';
 import { benchInstances } from './instances.ts';
 
 /**
@@ -72,7 +72,7 @@ async function follow(lab: Lab, victim: string, killed: number): Promise<Kill> {
   if (victim === 'h1') {
     await lab.waitFor(
       'another master',
-      async () => failoverMoments(lab, victim, killed).masterUp !== undefined || new NotYet('none'),
+      async () => failoverTimes(lab, victim, killed).masterUp !== undefined || new NotYet('none'),
       180_000,
     );
   }
@@ -83,7 +83,7 @@ async function follow(lab: Lab, victim: string, killed: number): Promise<Kill> {
       offline: since(moments.fenced, moments.offline),
     };
   } catch {
-    const { fenced, masterUp } = failoverMoments(lab, victim, killed);
+    const { fenced, masterUp } = failoverTimes(lab, victim, killed);
     return { masterUp: since(fenced, masterUp), offline: undefined };
   }
 }

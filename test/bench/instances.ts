@@ -8,7 +8,7 @@ import { addInstances, withBlockStorage } from '../lab/instances.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab/lab.ts';
 import { readJobs, workingSeconds } from '../lab/queue.ts';
 import { movedAt } from '../lab/running.ts';
-import { failoverMoments } from '../lab/timeline.ts';
+import { failoverTimes } from '../lab/timeline.ts';
 
 const COUNTS = [2, 8, 20] as const;
 /**
@@ -19,7 +19,7 @@ const BEFORE: Readonly<Record<number, number>> = { 2: 24, 8: 74, 20: 195 };
 const ROUNDS = 3;
 const VICTIM = 'h3';
 /** On a busy machine, a cluster with twenty mirrored instances needs some minutes. */
-const PATIENCE_MS = 1_200_000;
+const TIMEOUT_MS = 1_200_000;
 
 /** How the instances are recovered: by our agents, or by a person who types the commands at once. */
 type Way = 'ganeti-ha' | 'by hand';
@@ -107,7 +107,7 @@ async function recover(way: Way, count: number): Promise<Recovery> {
     await lab.kill(VICTIM);
     const fenced = await lab.waitFor(
       `${VICTIM} fenced`,
-      () => failoverMoments(lab, VICTIM, killed).fenced,
+      () => failoverTimes(lab, VICTIM, killed).fenced,
       60_000,
       100,
     );
@@ -148,7 +148,7 @@ async function follow(lab: Lab, names: readonly string[], killed: number, fenced
       const moments = names.flatMap((name) => movedAt(lab, name, VICTIM, killed)?.at ?? []);
       return moments.length === names.length ? moments : new NotYet(`${moments.length} of ${names.length}`);
     },
-    PATIENCE_MS,
+    TIMEOUT_MS,
   );
   const last = Math.max(...running);
   const ops = (await readJobs(lab, 'h1', 'OP_NODE_SET_PARAMS', 'OP_INSTANCE_FAILOVER')).flatMap(

@@ -30,13 +30,13 @@ async function bench(): Promise<number> {
   const lab = await openLab({ hosts: 3, dir, tied: true });
   try {
     await configurePcs(lab);
-    return await measureAndJudge(lab);
+    return await measureAndCheck(lab);
   } finally {
     await closeLab(lab);
   }
 }
 
-async function measureAndJudge(lab: Lab): Promise<number> {
+async function measureAndCheck(lab: Lab): Promise<number> {
   const master = await lab.ganetiMaster();
   const other = lab.hosts.find((host) => host !== master);
   if (master === undefined || other === undefined) throw new Error('no Ganeti master answers');

@@ -41,7 +41,7 @@ export async function benchRepair(): Promise<number> {
   try {
     let problems: readonly string[] = [];
     for (const attempt of ['first', 'second'] as const) {
-      problems = await measureAndJudge(large, small);
+      problems = await measureAndCheck(large, small);
       if (problems.length === 0) break;
       console.log(`\nover the budget at the ${attempt} try:`);
       for (const problem of problems) console.log(`  ${problem}`);
@@ -55,7 +55,7 @@ export async function benchRepair(): Promise<number> {
   }
 }
 
-async function measureAndJudge(large: RepairWorld, small: RepairWorld): Promise<readonly string[]> {
+async function measureAndCheck(large: RepairWorld, small: RepairWorld): Promise<readonly string[]> {
   const [ours, harep] = await measure(large);
   const calls = await callsOfOnePlan(large);
   const fewer = await callsOfOnePlan(small);

@@ -27,7 +27,7 @@ export interface Suite {
 export function benchScenarios(): number {
   let problems: readonly string[] = [];
   for (const attempt of ['first', 'second'] as const) {
-    const rounds = Array.from({ length: ROUNDS }, playAll);
+    const rounds = Array.from({ length: ROUNDS }, runAll);
     const suite = typical(rounds);
     const all = rounds.map(({ wallS }) => wallS.toFixed(1)).join(', ');
     console.log(
@@ -53,7 +53,7 @@ function typical(rounds: readonly Suite[]): Suite {
   };
 }
 
-function playAll(): Suite {
+function runAll(): Suite {
   const started = performance.now();
   const before = cpuOfChildren();
   const { stdout } = spawnSync(process.execPath, ['--test', '--test-reporter=tap', SUITE], {

@@ -1,7 +1,7 @@
 // Runs one block: random schedules from one seed, until one of them breaks an invariant.
 import * as fc from 'fast-check';
+import { asScenario, type Checked, checkSchedule } from './check-schedule.ts';
 import { instanceSchedules } from './instance-schedule.ts';
-import { asScenario, type Judged, judgeSchedule } from './judge-schedule.ts';
 import { type Schedule, schedules } from './schedule.ts';
 
 /**
@@ -37,10 +37,10 @@ export interface Block {
  * Returns the smallest schedule found that breaks an invariant, as a readable scenario. Returns undefined if there is
  * none.
  */
-export async function playBlock({ runs, seed, subject }: Block): Promise<string | undefined> {
+export async function runBlock({ runs, seed, subject }: Block): Promise<string | undefined> {
   const property = fc.asyncProperty(
     SUBJECTS[subject],
-    async (schedule) => (await judgeSchedule(schedule)).violations.length === 0,
+    async (schedule) => (await checkSchedule(schedule)).violations.length === 0,
   );
   const { failed, counterexample, numRuns, errorInstance } = await fc.check(property, {
     numRuns: runs,
@@ -54,12 +54,12 @@ export async function playBlock({ runs, seed, subject }: Block): Promise<string 
 }
 
 async function describeFailure(schedule: Schedule): Promise<string> {
-  let judged: Judged;
+  let checked: Checked;
   try {
-    judged = await judgeSchedule(schedule);
+    checked = await checkSchedule(schedule);
   } catch (error) {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    judged = { violations: [{ invariant: 0, atMs: 0, text }], text: '' };
+    checked = { violations: [{ invariant: 0, atMs: 0, text }], text: '' };
   }
-  return asScenario(schedule, judged);
+  return asScenario(schedule, checked);
 }

@@ -1,7 +1,7 @@
 // `npm run campaign -- RUNS SEED SUBJECT` runs random schedules on all cores. The default is 100,000 runs with a
 // random seed. SUBJECT is `hosts` or `instances`. Without it, one block in ten has instances that are repaired.
 import { availableParallelism } from 'node:os';
-import { playOnAllCores } from './on-all-cores.ts';
+import { runOnAllCores } from './on-all-cores.ts';
 
 const REPORT_EVERY = 5_000;
 /** The campaign continues after a failure, because the next one may have another cause. It stops after this many. */
@@ -17,7 +17,7 @@ const report = (count: number, failure?: string): void => {
   if (failure !== undefined) console.log(failure);
   if (count % REPORT_EVERY === 0) console.log(`${count} in ${seconds()} s`);
 };
-const { played, about, failures } = await playOnAllCores(
+const { finished, about, failures } = await runOnAllCores(
   Number(runs),
   Number(seed),
   threads,
@@ -27,5 +27,7 @@ const { played, about, failures } = await playOnAllCores(
 );
 const found =
   failures.length === 0 ? 'no invariant was broken' : `invariants were broken in ${failures.length} blocks`;
-console.log(`${played} of ${runs} schedules (${about.instances} with instances) in ${seconds()} s: ${found}`);
+console.log(
+  `${finished} of ${runs} schedules (${about.instances} with instances) in ${seconds()} s: ${found}`,
+);
 process.exitCode = failures.length === 0 ? 0 : 1;

@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 import { BLOCK, type Block, type Subject, type Subjects, subjectOf } from './campaign.ts';
 
 export interface Outcome {
-  readonly played: number;
+  readonly finished: number;
   /** Number of completed schedules, by subject. */
   readonly about: Readonly<Record<Subject, number>>;
   /** One scenario for each failed block, reduced to the smallest that still fails. */
@@ -14,18 +14,18 @@ export interface Outcome {
  * Runs `runs` schedules, or fewer if `enough` blocks fail. After each block it calls `report` with the number of
  * completed schedules, and with the failure if there is one.
  */
-export async function playOnAllCores(
+export async function runOnAllCores(
   runs: number,
   seed: number,
   threads: number,
   subjects: Subjects,
   enough: number,
-  report: (played: number, failure?: string) => void = () => {},
+  report: (finished: number, failure?: string) => void = () => {},
 ): Promise<Outcome> {
   const failures: string[] = [];
   const about: Record<Subject, number> = { hosts: 0, instances: 0 };
   let given = 0;
-  let played = 0;
+  let finished = 0;
   const nextBlock = (): Block | undefined => {
     if (failures.length >= enough || given >= runs) return undefined;
     const index = given / BLOCK;
@@ -37,7 +37,7 @@ export async function playOnAllCores(
     given += block.runs;
     return block;
   };
-  const playAll = (): Promise<void> =>
+  const runAll = (): Promise<void> =>
     new Promise((resolve, reject) => {
       const worker = new Worker(new URL('worker.ts', import.meta.url));
       let block = nextBlock();
@@ -48,8 +48,8 @@ export async function playOnAllCores(
       worker.on('message', (failure: string | undefined) => {
         if (failure !== undefined) failures.push(failure);
         if (block !== undefined) about[block.subject] += block.runs;
-        played += block?.runs ?? 0;
-        report(played, failure);
+        finished += block?.runs ?? 0;
+        report(finished, failure);
         block = nextBlock();
         give();
       });
@@ -58,6 +58,6 @@ export async function playOnAllCores(
       );
       give();
     });
-  await Promise.all(Array.from({ length: threads }, playAll));
-  return { played, about, failures };
+  await Promise.all(Array.from({ length: threads }, runAll));
+  return { finished, about, failures };
 }

@@ -170,7 +170,7 @@ export function commandsOf(
 }
 
 /** Throws ScenarioError if the schedule cannot be parsed. That is a mistake in this file. */
-export function storyOf({ cluster, commands }: Schedule): {
+export function parseSchedule({ cluster, commands }: Schedule): {
   readonly cluster: ScenarioCluster;
   readonly commands: readonly ScenarioCommand[];
 } {

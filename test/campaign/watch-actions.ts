@@ -104,10 +104,10 @@ export function watchActions(
       waiting.some(({ ops }) => ops.some((op) => offlineTargetOf(op) === one));
     marked.push({ node, atMs: now });
     const inWindow = marked.filter((one) => now - one.atMs < OFFLINE_LIMIT_WINDOW_MS && usesSlot(one.node));
-    const capacity = offlineSlots(rules.limit, world.hosts.length);
+    const maxSlots = offlineSlots(rules.limit, world.hosts.length);
     const slots = new Set(inWindow.map((one) => one.node)).size;
-    if (slots > capacity && !released)
-      report(1, `${what}: ${slots} nodes within the time window, but the offline limit allows ${capacity}`);
+    if (slots > maxSlots && !released)
+      report(1, `${what}: ${slots} nodes within the time window, but the offline limit allows ${maxSlots}`);
   }
 
   return (by, { event, node, job }) => {

@@ -55,7 +55,7 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
    * Also searches the log. After a move, the next job of the old master can write another configuration with the same
    * serial. That hides the move.
    */
-  function noteMoves(): void {
+  function recordMoves(): void {
     const now = ganeti.masterByConfig();
     if (now !== master) movedMs = world.clock.now();
     master = now;
@@ -69,7 +69,7 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
   }
 
   function truthOf(host: SimHost): Truth {
-    noteMoves();
+    recordMoves();
     const own = ganeti.configOf(host.name);
     return {
       daemons:
@@ -143,7 +143,7 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
   }
 
   /** What an exit code says about the master role. `none` includes a healthy instance that is not promoted. */
-  function claimOf(code: number): 'master' | 'none' | 'doubt' {
+  function masterStatusOf(code: number): 'master' | 'none' | 'doubt' {
     if ((isPromotable() ? PROMOTED : FINE).includes(code)) return 'master';
     return code === NOT_RUNNING || FINE.includes(code) ? 'none' : 'doubt';
   }
@@ -176,7 +176,7 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
       (isNodedDown && sinceMovedMs < MOVED_MS + rules.monitorMs) ||
       (healedMs !== undefined && world.clock.now() - healedMs < UNCHANGED_MS + rules.monitorMs);
     // This is rare. It is tested first, because `isStandoff` searches the whole log.
-    const isFalse = claimOf(code) === 'master' && !before.holds && !after.holds;
+    const isFalse = masterStatusOf(code) === 'master' && !before.holds && !after.holds;
     if (isFalse && !isUninformed && !isAlone() && isNewMasterKnown(host) && !isStandoff(host))
       report(4, `${what} returned ${code}, but Ganeti's master is ${master}`);
     const running = before.holds && after.holds && before.works && after.works;
@@ -184,7 +184,7 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
     // over. While two failovers compete, neither has won if Ganeti's files here name another host.
     const isContested = (): boolean =>
       isMoving && world.hosts.some((other) => other !== host && isByFiles(host, other));
-    if (claimOf(code) === 'none' && running && !released && !isContested())
+    if (masterStatusOf(code) === 'none' && running && !released && !isContested())
       report(4, `${what} returned ${code}, but this node is the master and its luxid works`);
   }
 

@@ -43,7 +43,7 @@ export function watchMasters(
    */
   const forced = new Set<SimHost>();
   let read = 0;
-  const noteForced = (): void => {
+  const recordForced = (): void => {
     for (; read < world.lines.length; read++) {
       const typed = /^> master-failover (\S+)/.exec(world.lines[read]?.text ?? '')?.[1];
       const host = world.hosts.find(({ name }) => name === typed);
@@ -69,7 +69,7 @@ export function watchMasters(
   const sample = (): void => {
     world.clock.after(SAMPLE_MS, sample);
     const now = world.clock.now();
-    noteForced();
+    recordForced();
     const masters = ganeti.hostsWithLuxid().filter(({ on }) => on);
     const pairs = masters.flatMap((one, index) =>
       masters.slice(index + 1).map((other) => [one, other] as const),

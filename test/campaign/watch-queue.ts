@@ -20,7 +20,7 @@ const DRAIN_FILE = '/var/lib/ganeti/queue/drain';
 export function watchQueue({ simCluster }: Watched): () => readonly Violation[] {
   const { world, ganeti, pacemaker } = simCluster;
   const inSwitchover = new Set<string>();
-  const handedOverMs = new Map<string, number>();
+  const switchoverMs = new Map<string, number>();
   const { faults } = pacemaker;
   const { began, ended } = faults;
   faults.began = (call) => {
@@ -34,12 +34,12 @@ export function watchQueue({ simCluster }: Watched): () => readonly Violation[] 
     ended?.(call);
     if (call.action !== 'demote') return;
     inSwitchover.delete(call.node);
-    handedOverMs.set(call.node, world.clock.now());
+    switchoverMs.set(call.node, world.clock.now());
   };
 
   function calmSinceMs(name: string): number {
     const line = world.lines.findLast(({ host, text }) => host === name && BEGINS.includes(text));
-    return Math.max(line?.ms ?? 0, handedOverMs.get(name) ?? 0);
+    return Math.max(line?.ms ?? 0, switchoverMs.get(name) ?? 0);
   }
 
   return () => {

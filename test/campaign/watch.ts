@@ -79,8 +79,8 @@ function watchBalancing({ simCluster, report }: Watched): void {
         if (!JSON.stringify(reason).startsWith('[["hbal"')) continue;
         const entry = ganeti.instances().find((one) => one.entry.name === name)?.entry;
         const node = ganeti.nodes().find((one) => one.name === entry?.primary_node);
-        const isHeld = entry?.tags.some((tag) => /autorepair:(?:suspend|.*:failure:)/.test(tag));
-        if (node?.offline !== false || node.drained || isHeld !== false)
+        const isBlocked = entry?.tags.some((tag) => /autorepair:(?:suspend|.*:failure:)/.test(tag));
+        if (node?.offline !== false || node.drained || isBlocked !== false)
           report(BALANCE, `hbal moves ${String(name)}, which must stay where it is`);
       }
     },

@@ -4,21 +4,21 @@ import { relative } from 'node:path';
 import { before, describe, it } from 'node:test';
 import { inLayer } from '../lab/layer/in-layer.ts';
 import { projectDir } from '../lab/paths.ts';
-import type { Moment } from './firewall/play.ts';
+import type { Observation } from './firewall/run.ts';
 import { needsRoot } from './needs-root.ts';
 
 const BLOCKED = ['10.9.9.2'];
 
 /** Uses a real kernel and the real nft. A network namespace behind a virtual cable stands for the dead node. */
 describe('the traffic block for a fenced node', { skip: needsRoot }, () => {
-  let seen: Record<string, Moment>;
+  let seen: Record<string, Observation>;
   before(async () => {
     const node = `/project/${relative(projectDir, realpathSync(process.execPath))}`;
-    const { stdout } = await inLayer([node, '/project/test/contract/firewall/play.ts'], {
+    const { stdout } = await inLayer([node, '/project/test/contract/firewall/run.ts'], {
       agents: false,
       timeoutMs: 60_000,
     });
-    seen = JSON.parse(stdout) as Record<string, Moment>;
+    seen = JSON.parse(stdout) as Record<string, Observation>;
   });
 
   it('rejects connections to its ssh and Ganeti ports at once, instead of a timeout', () => {

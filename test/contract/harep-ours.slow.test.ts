@@ -1,6 +1,6 @@
 import { before, describe, it } from 'node:test';
 import { masterOf, ourHarep, socketOf, useBinary } from './harep-ours.ts';
-import { assertOutcome, CASES, play } from './harep-play.ts';
+import { assertOutcome, CASES, runCase } from './harep-run.ts';
 
 /** harep.slow.test.ts runs the same cases with the real harep. */
 describe('gnt-ha harep, compared with the real harep', { concurrency: 2 }, () => {
@@ -10,7 +10,7 @@ describe('gnt-ha harep, compared with the real harep', { concurrency: 2 }, () =>
     it(`harep ${one.title}; gnt-ha: ${one.differs ?? 'the same'}`, async () => {
       const world = await masterOf(one.cluster.nodes, one.alive);
       try {
-        const found = await play(one, socketOf(world), async () => {
+        const found = await runCase(one, socketOf(world), async () => {
           const { code } = await ourHarep(world);
           return code;
         });

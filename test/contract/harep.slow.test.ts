@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { assertOutcome, CASES, play } from './harep-play.ts';
 import { realHarep } from './harep-real.ts';
+import { assertOutcome, CASES, runCase } from './harep-run.ts';
 import { needsRoot } from './needs-root.ts';
 
 /** Many cases can run at the same time, because harep mostly sleeps: half a second for each of its tag jobs. */
@@ -14,7 +14,7 @@ describe('the real harep', { skip: needsRoot, concurrency: AT_A_TIME }, () => {
     it(one.title, async () => {
       const folder = mkdtempSync(join(tmpdir(), 'harep-'));
       try {
-        const found = await play(one, join(folder, 'ganeti-query'), async ({ socket }) => {
+        const found = await runCase(one, join(folder, 'ganeti-query'), async ({ socket }) => {
           const { code } = await realHarep(socket);
           return code;
         });

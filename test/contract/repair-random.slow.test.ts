@@ -7,7 +7,7 @@ import { masterOf, ourHarep, socketOf, useBinary } from './harep-ours.ts';
 import { numbersFrom, randomCluster } from './harep-random.ts';
 import { realHarep } from './harep-real.ts';
 import { needsRoot } from './needs-root.ts';
-import { objection } from './repair-judge.ts';
+import { objection } from './repair-rules.ts';
 
 const INSTANCES = 60;
 const SEEDS = [11, 12, 13];

@@ -6,7 +6,7 @@ import { inLayer } from '../lab/layer/in-layer.ts';
 import { projectDir } from '../lab/paths.ts';
 import { needsRoot } from './needs-root.ts';
 import { REFUSED, UNDERSTOOD } from './systemd/files-of-defaults.ts';
-import type { Asked, Seen } from './systemd/play.ts';
+import type { Asked, Seen } from './systemd/run.ts';
 
 const HERE = '/project/test/contract/systemd';
 const SKIPS = '--no-voting|--yes-do-it';
@@ -18,7 +18,7 @@ describe("Ganeti's daemons under systemd", { skip: needsRoot }, () => {
   let seen: Seen;
   before(async () => {
     const node = `/project/${relative(projectDir, realpathSync(process.execPath))}`;
-    const argv = [`${HERE}/boot.sh`, node, `${HERE}/play.ts`];
+    const argv = [`${HERE}/boot.sh`, node, `${HERE}/run.ts`];
     const { stdout } = await inLayer(argv, { agents: false, timeoutMs: 180_000 });
     seen = JSON.parse(stdout) as Seen;
   });
@@ -47,7 +47,7 @@ describe("Ganeti's daemons under systemd", { skip: needsRoot }, () => {
   });
 
   it('vote again when the persistent setting is removed, and skip the vote when it is made again', () => {
-    votersHave('withdrawn, restarted', '-f');
+    votersHave('override removed, restarted', '-f');
     votersHave('overridden once more', `-f|${SKIPS}`);
   });
 

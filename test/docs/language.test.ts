@@ -25,13 +25,16 @@ const OLD_WORDS: Readonly<Record<string, string>> = {
   'outvot\\w+': 'replaced as master',
   owed: 'unconfirmed',
   patience: 'timeout',
+  'play(?:s|ed)?': 'run',
   'shun\\w*': 'block traffic',
   'storms?': 'mass failure',
+  'story|stories': 'scenario',
   stray: 'leftover',
   'sweeps?': 'pass',
   'take-?overs?': 'failover',
   'taken? back|takes back': 'set online',
   trouble: 'problem',
+  '(?:un)?sound': 'healthy or justified',
   'verdicts?': 'state',
   whom: 'a name',
   'witness\\w*': 'seen by this host',
@@ -98,7 +101,7 @@ function namesOf(source: string): readonly string[] {
 }
 
 describe('the code', () => {
-  for (const file of globSync(['src/*/*.ts', 'agents/*.ts'], { cwd: PROJECT }))
+  for (const file of globSync(['src/*/*.ts', 'agents/*.ts', 'ocf-metadata/parameters.ts'], { cwd: PROJECT }))
     it(`${file} uses the field's words, and short sentences in comments`, () => {
       const source = readFileSync(join(PROJECT, file), 'utf8');
       const comments = commentsOf(source);
@@ -109,6 +112,20 @@ describe('the code', () => {
       );
       assert.deepEqual(
         comments.flatMap(sentencesOf).filter((sentence) => wordsIn(sentence) > MAX_WORDS),
+        [],
+      );
+    });
+});
+
+describe('the tools for tests', () => {
+  for (const folder of ['bench', 'campaign', 'contract', 'lab', 'vagrant'])
+    it(`test/${folder} uses the field's words`, () => {
+      const texts = globSync(`test/${folder}/**/*.ts`, { cwd: PROJECT }).flatMap((file) => {
+        const source = readFileSync(join(PROJECT, file), 'utf8');
+        return [file, ...commentsOf(source), ...namesOf(source)];
+      });
+      assert.deepEqual(
+        texts.flatMap((text) => better(text.replaceAll(/\s+/g, ' '))),
         [],
       );
     });

@@ -167,7 +167,7 @@ export class Lab {
 
   /** Returns the XML of crm_mon on `host`. Default: the first host that is on and connected. */
   async crmMon(host?: string): Promise<string> {
-    const at = host ?? (await this.witness());
+    const at = host ?? (await this.reachableHost());
     return (await this.exec(at, ['crm_mon', '-1', '-r', '--output-as=xml'], { timeoutMs: 10_000 })).stdout;
   }
 
@@ -237,7 +237,7 @@ export class Lab {
   }
 
   /** Returns the first host that is on and connected. Questions about the cluster go to this host. */
-  async witness(): Promise<string> {
+  async reachableHost(): Promise<string> {
     const { hosts } = await this.status();
     const host = this.hosts.find((name) => hosts[name]?.on && hosts[name].link === 'up');
     if (host === undefined) throw new Error('no host is on and connected');

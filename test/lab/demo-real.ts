@@ -4,10 +4,10 @@ import { configurePcs } from './configure.ts';
 import { addInstances, type NewInstance, withBlockStorage } from './instances.ts';
 import { closeLab, type Lab, labAt, openLab, openMachines } from './lab.ts';
 import { movedAt } from './running.ts';
-import { type OfflineMoments, waitForOffline } from './timeline.ts';
+import { type OfflineTimes, waitForOffline } from './timeline.ts';
 import { NotYet } from './wait.ts';
 
-type Say = (line: string) => void;
+type Print = (line: string) => void;
 
 const PROJECT = join(import.meta.dirname, '..', '..');
 
@@ -32,50 +32,50 @@ const INSTANCES = ALL_INSTANCES.filter(({ name }) => !isVagrant || name === 'sho
  * Runs the demo on three real hosts: kills a node, then the master. The lab is removed at the end, also after a
  * failure. Only virtual machines that were up before stay.
  */
-export async function realStory(say: Say): Promise<void> {
+export async function runRealDemo(print: Print): Promise<void> {
   const dir = process.env.LAB_DIR ?? join(PROJECT, '.lab', 'demo');
-  say('bringing up three hosts: corosync, Pacemaker, Ganeti, and our package');
+  print('bringing up three hosts: corosync, Pacemaker, Ganeti, and our package');
   const wasUp = isVagrant && labAt().hosts.length > 0;
   if (isVagrant && !wasUp) await openMachines(3, 'setup');
-  const lab = isVagrant ? labAt() : await openLab({ hosts: 3, dir, tied: true, say });
+  const lab = isVagrant ? labAt() : await openLab({ hosts: 3, dir, tied: true, say: print });
   try {
     if (!isVagrant) {
-      say('configuring the resources with the documented pcs commands');
+      print('configuring the resources with the documented pcs commands');
       await configurePcs(lab);
       await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
     }
-    say(`creating ${INSTANCES.length} instances on h3 and h1 that may be started elsewhere`);
+    print(`creating ${INSTANCES.length} instances on h3 and h1 that may be started elsewhere`);
     await withBlockStorage(lab);
     await addInstances(lab, INSTANCES);
-    await show(lab, 'h1', say);
-    const plain = await killAndFollow(lab, 'h3', say);
-    await show(lab, 'h1', say);
-    say('h3 boots again; an administrator re-adds it');
+    await show(lab, 'h1', print);
+    const plain = await killAndFollow(lab, 'h3', print);
+    await show(lab, 'h1', print);
+    print('h3 boots again; an administrator re-adds it');
     await bringBack(lab, 'h3');
-    const master = await killAndFollow(lab, 'h1', say);
-    await show(lab, master.masterHost ?? 'h2', say);
+    const master = await killAndFollow(lab, 'h1', print);
+    await show(lab, master.masterHost ?? 'h2', print);
     for (const line of timelineTable(plain, master)) console.log(line);
   } finally {
     if (!wasUp) await closeLab(lab);
-    say(wasUp ? 'the machines stay. To remove them: vagrant destroy -f' : 'all gone');
+    print(wasUp ? 'the machines stay. To remove them: vagrant destroy -f' : 'all gone');
   }
 }
 
-export interface Killing extends OfflineMoments {
+export interface Killing extends OfflineTimes {
   readonly killed: number;
   /** When the last of its instances ran on another host. */
   readonly running: number;
 }
 
-async function killAndFollow(lab: Lab, victim: string, say: Say): Promise<Killing> {
+async function killAndFollow(lab: Lab, victim: string, print: Print): Promise<Killing> {
   const own = INSTANCES.filter(({ host }) => host === victim);
-  await waitForPing(lab, own, true, say);
+  await waitForPing(lab, own, true, print);
   const killed = Date.now() / 1000;
   await lab.kill(victim);
-  say(`${victim} killed (${isVagrant ? 'its machine is destroyed' : 'SIGKILL to its init'})`);
-  await waitForPing(lab, own, false, say);
+  print(`${victim} killed (${isVagrant ? 'its machine is destroyed' : 'SIGKILL to its init'})`);
+  await waitForPing(lab, own, false, print);
   const moments = await waitForOffline(lab, victim, killed, 120_000);
-  say(`${victim} fenced, and marked offline in Ganeti`);
+  print(`${victim} fenced, and marked offline in Ganeti`);
   let running = 0;
   for (const { name, template } of own) {
     const { at, host } = await lab.waitFor(
@@ -83,25 +83,30 @@ async function killAndFollow(lab: Lab, victim: string, say: Say): Promise<Killin
       () => movedAt(lab, name, victim, killed),
       120_000,
     );
-    say(`${name} (${template}) runs on ${host}`);
+    print(`${name} (${template}) runs on ${host}`);
     running = Math.max(running, at);
   }
-  await waitForPing(lab, own, true, say);
+  await waitForPing(lab, own, true, print);
   return { ...moments, killed, running };
 }
 
 /** Only on virtual machines do instances have a network. h2 survives the whole demo. */
-async function waitForPing(lab: Lab, own: readonly NewInstance[], answers: boolean, say: Say): Promise<void> {
+async function waitForPing(
+  lab: Lab,
+  own: readonly NewInstance[],
+  answers: boolean,
+  print: Print,
+): Promise<void> {
   for (const { name } of isVagrant ? own : []) {
     const what = `${name} ${answers ? 'answers' : 'does not answer'} ping`;
     const ping = () => lab.exec('h2', ['ping', '-c', '1', '-W', '1', name], { check: false });
     await lab.waitFor(what, async () => (await ping()).code === (answers ? 0 : 1), 30_000);
-    say(what);
+    print(what);
   }
 }
 
-async function show(lab: Lab, host: string, say: Say): Promise<void> {
-  say('nodes, instances, and where Pacemaker runs the master role:');
+async function show(lab: Lab, host: string, print: Print): Promise<void> {
+  print('nodes, instances, and where Pacemaker runs the master role:');
   const nodes = await lab.exec(host, ['gnt-node', 'list', '-o', 'name,role']);
   const instances = await lab.exec(host, ['gnt-instance', 'list', '-o', 'name,disk_template,pnode,snodes']);
   const where = await lab.exec(host, ['crm_resource', '--locate', '--resource', 'ganeti-master']);

@@ -4,7 +4,7 @@ import type { AgentRun } from '../agents/agent-run.ts';
 import type { LuxidServer } from '../agents/luxid-server.ts';
 import { makeWorld, type World } from '../agents/world.ts';
 
-type Say = (line: string) => void;
+type Print = (line: string) => void;
 
 const CAPTURES = join(import.meta.dirname, '..', 'fixtures', 'crm_mon');
 const FENCED = { notify_type: 'post', notify_operation: 'stop', notify_key_operation: 'stonith' } as const;
@@ -13,52 +13,56 @@ const FENCED = { notify_type: 'post', notify_operation: 'stop', notify_key_opera
  * Runs the demo without root. The compiled agents run with stub programs and recorded answers of Pacemaker. Throws if
  * an agent does not do what is expected.
  */
-export async function stubStory(say: Say): Promise<void> {
+export async function runStubDemo(print: Print): Promise<void> {
   process.env.GANETI_HA_TEST_BINARY = '1';
-  await inWorld({ me: 1, master: 1 }, (world) => plainNodeDies(world, say));
-  await inWorld({ me: 2, master: 1 }, (world) => masterDies(world, say));
-  say('skipped without root: real Pacemaker, corosync and Ganeti, and with them every time');
+  await inWorld({ me: 1, master: 1 }, (world) => plainNodeDies(world, print));
+  await inWorld({ me: 2, master: 1 }, (world) => masterDies(world, print));
+  print('skipped without root: real Pacemaker, corosync and Ganeti, and with them every time');
 }
 
 async function inWorld(
   options: { me: number; master: number },
-  story: (world: World) => Promise<void>,
+  steps: (world: World) => Promise<void>,
 ): Promise<void> {
   const world = await makeWorld({ size: 3, ...options });
   try {
     for (const node of world.nodes) await world.confd(node);
-    await story(world);
+    await steps(world);
   } finally {
     await world.close();
   }
 }
 
-async function plainNodeDies(world: World, say: Say): Promise<void> {
-  say("h1 is Ganeti's master; Pacemaker starts ganeti-node and finds ganeti-master running");
+async function plainNodeDies(world: World, print: Print): Promise<void> {
+  print("h1 is Ganeti's master; Pacemaker starts ganeti-node and finds ganeti-master running");
   const luxid = await world.luxid();
   answerAs(world, 'healthy');
-  expect(await world.run('ganeti-node', 'start'), 0, say);
-  expect(await world.run('ganeti-master', 'monitor', { meta: { interval: '0' } }), 0, say);
-  say('h3 dies; its fencing is under way, and nothing is done without proof');
+  expect(await world.run('ganeti-node', 'start'), 0, print);
+  expect(await world.run('ganeti-master', 'monitor', { meta: { interval: '0' } }), 0, print);
+  print('h3 dies; its fencing is under way, and nothing is done without proof');
   answerAs(world, 'fencing-pending');
-  expect(await world.run('ganeti-node', 'monitor'), 0, say);
-  say('the fencing fails and is tried again; still nothing is done, and the reason is shown');
+  expect(await world.run('ganeti-node', 'monitor'), 0, print);
+  print('the fencing fails and is tried again; still nothing is done, and the reason is shown');
   answerAs(world, 'fencing-failed');
-  expect(await world.run('ganeti-node', 'monitor'), 190, say);
-  say('h3 is fenced; Pacemaker notifies the clone');
+  expect(await world.run('ganeti-node', 'monitor'), 190, print);
+  print('h3 is fenced; Pacemaker notifies the clone');
   answerAs(world, 'fenced');
-  expect(await world.run('ganeti-node', 'notify', { meta: { ...FENCED, notify_stop_uname: 'h3' } }), 0, say);
-  tellJobs(luxid, 'h3.lab.test', say);
+  expect(
+    await world.run('ganeti-node', 'notify', { meta: { ...FENCED, notify_stop_uname: 'h3' } }),
+    0,
+    print,
+  );
+  printJobs(luxid, 'h3.lab.test', print);
 }
 
-async function masterDies(world: World, say: Say): Promise<void> {
-  say('now seen from h2: h1, the master, dies and is fenced; Pacemaker starts ganeti-master here');
-  expect(await world.run('ganeti-node', 'start'), 0, say);
+async function masterDies(world: World, print: Print): Promise<void> {
+  print('now seen from h2: h1, the master, dies and is fenced; Pacemaker starts ganeti-master here');
+  expect(await world.run('ganeti-node', 'start'), 0, print);
   const luxid = await world.luxid();
   world.pacemaker({ nodes: [{ name: 'h1', online: false }], fencings: [{ target: 'h1' }] });
-  expect(await world.run('ganeti-master', 'start', { meta: { timeout: '300000', interval: '0' } }), 0, say);
-  say(`ssconf_master_node is ${world.read('/var/lib/ganeti/ssconf_master_node')?.trim()} now`);
-  tellJobs(luxid, 'h1.lab.test', say);
+  expect(await world.run('ganeti-master', 'start', { meta: { timeout: '300000', interval: '0' } }), 0, print);
+  print(`ssconf_master_node is ${world.read('/var/lib/ganeti/ssconf_master_node')?.trim()} now`);
+  printJobs(luxid, 'h1.lab.test', print);
 }
 
 /** Makes crm_mon print a recorded output. The first line changes the membership to match it. */
@@ -67,13 +71,13 @@ function answerAs(world: World, capture: 'healthy' | 'fencing-pending' | 'fencin
   world.put('/answers/crm_mon', readFileSync(join(CAPTURES, `${capture}.xml`)));
 }
 
-function expect(run: AgentRun, code: number, say: Say): void {
-  say(`  exit ${run.code}${run.reason === '' ? '' : `: ${run.reason}`}`);
+function expect(run: AgentRun, code: number, print: Print): void {
+  print(`  exit ${run.code}${run.reason === '' ? '' : `: ${run.reason}`}`);
   if (run.code !== code) throw new Error(`exit ${run.code} where ${code} was right: ${run.stderr}`);
 }
 
-function tellJobs(luxid: LuxidServer, victim: string, say: Say): void {
+function printJobs(luxid: LuxidServer, victim: string, print: Print): void {
   const named = luxid.jobs.flatMap(({ ops }) => ops.filter(({ node_name }) => node_name === victim));
   if (named.length !== 1) throw new Error(`luxid got ${named.length} jobs for ${victim}, one was right`);
-  say(`luxid got ${String(named[0]?.OP_ID)} offline=${String(named[0]?.offline)} for ${victim}`);
+  print(`luxid got ${String(named[0]?.OP_ID)} offline=${String(named[0]?.offline)} for ${victim}`);
 }

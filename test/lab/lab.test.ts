@@ -114,9 +114,10 @@ test('fence_ipmilan switches the power off, unless it is set to fail', async () 
   assert.equal(await lab.isOn('h2'), false);
   assert.equal((await fence('reboot')).code, 0);
   assert.equal(await lab.isOn('h2'), true);
-  const told = readTimeline(lab).filter(({ by, host }) => by === 'lab' && host === 'h2');
+  const recorded = readTimeline(lab).filter(({ by, host }) => by === 'lab' && host === 'h2');
   assert.ok(
-    told.some(({ event }) => event === 'bmc-refused') && told.some(({ event }) => event === 'bmc-done'),
+    recorded.some(({ event }) => event === 'bmc-refused') &&
+      recorded.some(({ event }) => event === 'bmc-done'),
   );
 });
 

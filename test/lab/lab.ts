@@ -83,7 +83,7 @@ export async function endHolder(lab: Lab, options: { readonly keep?: boolean } =
 async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
   const { services = true, tied = false, say = () => undefined } = options;
   const started = performance.now();
-  const tell = (line: string) =>
+  const report = (line: string) =>
     say(`${((performance.now() - started) / 1000).toFixed(1).padStart(6)} s  ${line}`);
   const lab = new Lab(paths);
   const hosts = hostNames(options.hosts);
@@ -92,21 +92,21 @@ async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
       throw new Error(`the lab in ${paths.dir} has ${lab.hosts.length} hosts: \`down\` first`);
     }
   } else {
-    await prepare(paths, hosts, options, tell);
-    tell('holder starts');
+    await prepare(paths, hosts, options, report);
+    report('holder starts');
     await startHolder(paths, { lower: (await packageLayer()).lower, tied });
   }
   await Promise.all(hosts.map((host) => lab.boot(host)));
-  tell('hosts are on');
+  report('hosts are on');
   if (!services) return lab;
   await waitForMembers(lab);
-  tell('Pacemaker has all members and quorum');
+  report('Pacemaker has all members and quorum');
   if ((await lab.exec('h1', ['test', '-e', '/var/lib/ganeti/config.data'], { check: false })).code !== 0) {
     await formGaneti(lab);
-    tell('Ganeti cluster formed');
+    report('Ganeti cluster formed');
   }
   await waitForGaneti(lab);
-  tell('Ganeti works on all hosts');
+  report('Ganeti works on all hosts');
   return lab;
 }
 
@@ -114,19 +114,19 @@ async function prepare(
   paths: LabPaths,
   hosts: readonly string[],
   options: UpOptions,
-  tell: (line: string) => void,
+  report: (line: string) => void,
 ): Promise<void> {
   const base = await packageLayer();
-  tell('package layer ready');
+  report('package layer ready');
   const top = options.agents === false ? undefined : await agents(base);
-  if (top !== undefined) tell('agents layer ready');
+  if (top !== undefined) report('agents layer ready');
   mkdirSync(paths.run, { recursive: true });
   const file = join(paths.run, 'config.json');
   // Disks kept by `down --keep` need the layers on which they were made.
   const kept = existsSync(file) && existsSync(paths.disks);
   const below = kept
     ? (JSON.parse(readFileSync(file, 'utf8')) as KeptConfig).below
-    : await layersBelow(base, hosts, options, tell);
+    : await layersBelow(base, hosts, options, report);
   const layers = Object.fromEntries(
     hosts.map((host) => [host, [...(top?.lower ?? []), ...(below[host] ?? base.lower)]]),
   );
@@ -144,12 +144,12 @@ async function layersBelow(
   base: Layer,
   hosts: readonly string[],
   options: UpOptions,
-  tell: (line: string) => void,
+  report: (line: string) => void,
 ): Promise<LabConfig['layers']> {
   if (options.fresh || options.services === false)
     return Object.fromEntries(hosts.map((host) => [host, base.lower]));
   const layers = await snapshotLayers(base, hosts, options.say);
-  tell('snapshot ready');
+  report('snapshot ready');
   return layers;
 }
 

@@ -9,7 +9,7 @@ import { movedAt, ranTwice, runsOn } from './running.ts';
 /** What the watchers of two hosts saw. The first event is at second 1, each other event one second later. */
 type Seen = readonly [host: 'h1' | 'h2', event: 'instances' | 'power-off' | 'boot', names?: string];
 
-function inLab(seen: readonly Seen[], look: (lab: Lab) => void): void {
+function inLab(seen: readonly Seen[], check: (lab: Lab) => void): void {
   const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-running-'));
   const put = (path: string, text: string) => {
     mkdirSync(dirname(join(dir, path)), { recursive: true });
@@ -25,7 +25,7 @@ function inLab(seen: readonly Seen[], look: (lab: Lab) => void): void {
     put(file, JSON.stringify({ t: index + 1, host, by: 'watch', event, value }));
   });
   try {
-    look(labAt(dir));
+    check(labAt(dir));
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }

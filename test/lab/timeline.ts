@@ -33,8 +33,8 @@ export function readTimeline(lab: Lab): readonly LabEvent[] {
     .filter((file) => existsSync(file))
     .flatMap((file) => readFileSync(file, 'utf8').split('\n'));
   // A power cut may leave an incomplete line.
-  const whole = lines.filter((line) => line.endsWith('}'));
-  return whole.map((line) => JSON.parse(line) as LabEvent).sort((a, b) => a.t - b.t);
+  const complete = lines.filter((line) => line.endsWith('}'));
+  return complete.map((line) => JSON.parse(line) as LabEvent).sort((a, b) => a.t - b.t);
 }
 
 /** Returns the first event at or after `since` (seconds) that `wanted` accepts. */
@@ -47,7 +47,7 @@ export function firstEvent(
 }
 
 /** Times in seconds since the epoch. Undefined if it has not happened yet. */
-export interface FailoverMoments {
+export interface FailoverTimes {
   /** The first host noticed that the victim is lost. */
   readonly detected: number | undefined;
   /** Pacemaker's fencer reported success. */
@@ -61,13 +61,13 @@ export interface FailoverMoments {
   readonly markedHost: string | undefined;
 }
 
-export interface OfflineMoments extends FailoverMoments {
+export interface OfflineTimes extends FailoverTimes {
   /** The job that marked the victim offline is done. */
   readonly offline: number;
 }
 
 /** Returns when each step of the failover happened. `since`: when `victim` died. */
-export function failoverMoments(lab: Lab, victim: string, since: number): FailoverMoments {
+export function failoverTimes(lab: Lab, victim: string, since: number): FailoverTimes {
   const events = readTimeline(lab);
   const at = (wanted: (event: LabEvent) => boolean) => firstEvent(events, since, wanted)?.t;
   const others = (event: LabEvent) => event.by === 'watch' && event.host !== victim;
@@ -100,11 +100,11 @@ export async function waitForOffline(
   victim: string,
   since: number,
   timeoutMs: number,
-): Promise<OfflineMoments> {
+): Promise<OfflineTimes> {
   return await lab.waitFor(
     `${victim} marked offline in Ganeti`,
     async () => {
-      const moments = failoverMoments(lab, victim, since);
+      const moments = failoverTimes(lab, victim, since);
       const { markedHost, masterHost = markedHost } = moments;
       if (masterHost === undefined || markedHost === undefined) return new NotYet(JSON.stringify(moments));
       const offline = (await nodeJobs(lab, masterHost, victim)).find(({ ended }) => ended >= since)?.ended;

@@ -87,7 +87,7 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   const box = join(CACHE, `debian-${debian}.box`);
   if (command === 'box' || !existsSync(box)) await makeBox(release, box, work);
   if (command === 'box') return 0;
-  return await runWithLibvirt(argv.length === 0 ? ['test/vagrant/story.sh'] : argv, work);
+  return await runWithLibvirt(argv.length === 0 ? ['test/vagrant/scenario.sh'] : argv, work);
 }
 
 process.exitCode = await main(process.argv.slice(2));

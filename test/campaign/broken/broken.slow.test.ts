@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
-import { judgeSchedule } from '../judge-schedule.ts';
+import { checkSchedule } from '../check-schedule.ts';
 import { VARIANTS } from './variants.ts';
 
 const RUNS = 1_000;
@@ -24,10 +24,10 @@ describe('the campaign catches', { concurrency: 2 }, () => {
 });
 
 describe('the campaign finds no violation without the variant', () => {
-  for (const { sentence, story } of VARIANTS) {
-    if (story === undefined) continue;
+  for (const { sentence, schedule } of VARIANTS) {
+    if (schedule === undefined) continue;
     it(`in the scenario for: ${sentence}`, async () => {
-      const { violations } = await judgeSchedule(story);
+      const { violations } = await checkSchedule(schedule);
       assert.deepEqual(violations, []);
     });
   }

@@ -1,23 +1,25 @@
 // Runs schedules with a variant in place, until one of them breaks the expected invariant.
 import * as fc from 'fast-check';
 import { SUBJECTS } from '../campaign.ts';
-import { judgeSchedule } from '../judge-schedule.ts';
+import { checkSchedule } from '../check-schedule.ts';
 import { VARIANTS } from './variants.ts';
 
 const [sentence, runs = '', seed = ''] = process.argv.slice(2);
 const variant = VARIANTS.find((one) => one.sentence === sentence);
 if (variant === undefined) throw new Error('no variant of this sentence');
-const { invariant, message, subject = 'hosts', story } = variant;
-const stories =
-  story === undefined ? fc.sample(SUBJECTS[subject], { numRuns: Number(runs), seed: Number(seed) }) : [story];
+const { invariant, message, subject = 'hosts', schedule } = variant;
+const schedules =
+  schedule === undefined
+    ? fc.sample(SUBJECTS[subject], { numRuns: Number(runs), seed: Number(seed) })
+    : [schedule];
 let caught: string | undefined;
-for (const [index, each] of stories.entries()) {
-  const { violations } = await judgeSchedule(each);
+for (const [index, each] of schedules.entries()) {
+  const { violations } = await checkSchedule(each);
   const seen = violations.find((one) => one.invariant === invariant && new RegExp(message).test(one.text));
   if (seen !== undefined) {
     caught = `schedule ${index + 1}: ${seen.text}`;
     break;
   }
 }
-console.log(caught ?? `not caught in ${stories.length} schedules`);
+console.log(caught ?? `not caught in ${schedules.length} schedules`);
 process.exitCode = caught === undefined ? 1 : 0;

@@ -14,7 +14,7 @@ export interface Variant {
   /** Which schedules show the fault. Default: `hosts`. */
   readonly subject?: Subject;
   /** Runs instead of random schedules, if only few of those show the fault. */
-  readonly story?: Schedule;
+  readonly schedule?: Schedule;
 }
 
 const DECIDE = 'src/core/offline.ts';
@@ -34,7 +34,7 @@ export const VARIANTS: readonly Variant[] = [
     message: 'without quorum|has not been fenced',
     sentence: 'a partition without quorum marks the other nodes offline',
     // Only one random schedule in some thousands has a pass between the loss of quorum and the stop.
-    story: {
+    schedule: {
       cluster: '{ "hosts": 3 }\n',
       commands: '10s cut h1 h2\n+5s stop-cluster h3\n+0s power-off h2 h3\n',
     },
@@ -46,7 +46,7 @@ export const VARIANTS: readonly Variant[] = [
     message: 'without quorum',
     sentence: 'a new master without quorum marks nodes offline that were fenced before',
     // Four nodes fence the other two. Then one of the four leaves before the new master has started.
-    story: {
+    schedule: {
       cluster: '{ "hosts": 6, "master_form": "promotable" }\n',
       commands: '+10s power-off h1 h4\n+0s stop-cluster h5\n',
     },
@@ -106,7 +106,7 @@ export const VARIANTS: readonly Variant[] = [
     invariant: 2,
     message: 'reports no reason',
     sentence: 'a node that was seen during its fencing is ignored from then on',
-    story: { cluster: '{ "hosts": 3 }\n', commands: '+0s fencing-takes h3 40s\n+10s power-off h3\n' },
+    schedule: { cluster: '{ "hosts": 3 }\n', commands: '+0s fencing-takes h3 40s\n+10s power-off h3\n' },
   },
   {
     name: 'hides-blocked-nodes',
@@ -114,7 +114,7 @@ export const VARIANTS: readonly Variant[] = [
     invariant: 2,
     message: 'reports no reason',
     sentence: 'a node that the offline limit blocks is in the event log, but no monitor reports it',
-    story: {
+    schedule: {
       cluster: '{ "hosts": 5, "tags": ["ocf:node-offline:max:1"] }\n',
       commands: '+10s power-off h4 h5\n',
     },
@@ -147,7 +147,7 @@ export const VARIANTS: readonly Variant[] = [
     message: 'at the same time',
     sentence: 'no node stops an old master that keeps running',
     // The old master boots without noded, so it does not receive the new configuration.
-    story: {
+    schedule: {
       cluster: '{ "hosts": 4, "master_parameters": { "stop_mode": "release" } }\n',
       commands:
         '10s power-off h1 h4\n100s move ganeti-master h2\n360s power-on h1\n+15s kill-daemon h1 noded\n8m end\n',
@@ -180,7 +180,7 @@ export const VARIANTS: readonly Variant[] = [
     invariant: 4,
     message: 'returned 7, but',
     sentence: 'the master monitor returns "not running" instead of an error',
-    story: { cluster: '{ "hosts": 3 }\n', commands: '+10s corrupt-ssconf h1 master_node\n' },
+    schedule: { cluster: '{ "hosts": 3 }\n', commands: '+10s corrupt-ssconf h1 master_node\n' },
   },
   {
     name: 'reports-unconfirmed-as-running',
@@ -240,7 +240,7 @@ export const VARIANTS: readonly Variant[] = [
     message: 'is repaired by several jobs at the same time',
     sentence: 'a repair starts although a job for the same instance is running',
     // All jobs take longer than the time between two passes.
-    story: {
+    schedule: {
       cluster:
         '{"hosts":3,"tags":["ganeti:watcher:autorepair:failover"],"instances":[{"name":"a1","template":"drbd","primary":"h3","secondary":"h2"}]}\n',
       commands: '+0s jobs slow\n+10s power-off h3\n+900s end\n',
@@ -253,7 +253,7 @@ export const VARIANTS: readonly Variant[] = [
     message: 'gets empty disks while h3 has a good copy',
     sentence: 'a reinstallation uses a snapshot from before the node rejoined',
     // h3 comes back within the minute that a reinstallation waits for it.
-    story: {
+    schedule: {
       cluster:
         '{"hosts":5,"tags":["ganeti:watcher:autorepair:reinstall"],"instances":[{"name":"a1","template":"plain","primary":"h3"}]}\n',
       commands: '+10s power-off h3\n+33s power-on h3\n+60s end\n',
@@ -274,7 +274,7 @@ export const VARIANTS: readonly Variant[] = [
     message: 'is still drained',
     sentence: 'the job queue stays drained after a switchover that no other node completed',
     // The failover to a next master would undrain the queue. Here no other node becomes master.
-    story: {
+    schedule: {
       cluster: '{ "hosts": 3, "master_form": "promotable" }\n',
       commands: '+10s standby h1 h2 h3\n+60s unstandby h1\n',
     },

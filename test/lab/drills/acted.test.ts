@@ -14,13 +14,13 @@ function actions(...words: readonly string[]): readonly Action[] {
     return { at: index * 1_000, host, resource: `ganeti-${resource}`, action, code: Number(code), reason };
   });
 }
-const told = (all: readonly Action[], cuts: readonly PowerCut[] = []): readonly string[] =>
+const summarize = (all: readonly Action[], cuts: readonly PowerCut[] = []): readonly string[] =>
   decisionLines(actedOn(all, cuts));
 
 describe('what Pacemaker did', () => {
   test('is how the role went, and what was done to each resource on each host', () => {
     const moved = actions('h1 master stop', 'h1 node stop', 'h2 master start', 'h1 node start');
-    assert.deepEqual(told(moved), [
+    assert.deepEqual(summarize(moved), [
       "the role's stop: node 1",
       "the role's start: node 2",
       'ganeti-master: start: node 2',
@@ -31,7 +31,7 @@ describe('what Pacemaker did', () => {
 
   test('comes in the order of the clock, and not in that of the logs', () => {
     const moved = actions('h2 master stop', 'h1 master start');
-    assert.deepEqual(told(moved.toReversed()), told(moved));
+    assert.deepEqual(summarize(moved.toReversed()), summarize(moved));
   });
 
   test('hangs on no order between hosts and resources', () => {
@@ -48,7 +48,10 @@ describe('what Pacemaker did', () => {
 
   test('tells promotions and demotions, and not the starts beside them, as the way of a promotable role', () => {
     const moved = actions('h1 master demote', 'h3 master start', 'h2 master promote', 'h1 master stop');
-    assert.deepEqual(told(moved).slice(0, 2), ["the role's demote: node 1", "the role's promote: node 2"]);
+    assert.deepEqual(summarize(moved).slice(0, 2), [
+      "the role's demote: node 1",
+      "the role's promote: node 2",
+    ]);
   });
 
   test('tells no demotion of what is demoted, and each of what was to be promoted meanwhile', () => {
@@ -66,17 +69,17 @@ describe('what Pacemaker did', () => {
         [],
       ),
     );
-    assert.deepEqual(told(actions(...failed, ...failed)).slice(0, 2), [
+    assert.deepEqual(summarize(actions(...failed, ...failed)).slice(0, 2), [
       "the role's demote: node 1",
       "the role's demote: node 1",
     ]);
-    assert.deepEqual(told(actions('h1 master demote 1 GNH009', 'h1 master demote')).slice(0, 1), [
+    assert.deepEqual(summarize(actions('h1 master demote 1 GNH009', 'h1 master demote')).slice(0, 1), [
       "the role's demote: node 1",
     ]);
   });
 
   test('tells a failure with its exit code and reason, and what failed is no way of the role', () => {
-    assert.deepEqual(told(actions('h1 master start 1 GNH109', 'h2 master start')), [
+    assert.deepEqual(summarize(actions('h1 master start 1 GNH109', 'h2 master start')), [
       "the role's start: node 1",
       'ganeti-master: start: node 1',
       'ganeti-master: start (exit 1, GNH109): node 2',
@@ -86,26 +89,26 @@ describe('what Pacemaker did', () => {
   test('tells a monitor only if it fails, once until something else is done', () => {
     const dead = 'h1 node monitor 1 GNH201';
     const done = actions('h1 node monitor', dead, dead, 'h1 node stop', 'h1 node start', dead);
-    assert.deepEqual(told(done), [
+    assert.deepEqual(summarize(done), [
       'ganeti-node: monitor (exit 1, GNH201), stop, start, monitor (exit 1, GNH201): node 1',
     ]);
-    assert.deepEqual(told(actions('h1 master monitor 7 GNH108')), [], 'mostly cancelled before it ends');
+    assert.deepEqual(summarize(actions('h1 master monitor 7 GNH108')), [], 'mostly cancelled before it ends');
   });
 
   test('tells a degraded state only if it lasts', () => {
-    assert.deepEqual(told(actions('h1 node monitor 190 GNH206', 'h2 node monitor 190 GNH371')), [
+    assert.deepEqual(summarize(actions('h1 node monitor 190 GNH206', 'h2 node monitor 190 GNH371')), [
       'ganeti-node: monitor (exit 190, GNH371): node 1',
     ]);
   });
 
   test('is nothing on a host in the seconds before its power is cut, and all again after that', () => {
     const dying = actions('h1 master stop', 'h1 node stop', 'h2 master start', 'h1 node start');
-    assert.deepEqual(told(dying, [{ host: 'h1', at: 1_500 }]), [
+    assert.deepEqual(summarize(dying, [{ host: 'h1', at: 1_500 }]), [
       "the role's start: node 1",
       'ganeti-master: start: node 1',
       'ganeti-node: start: node 2',
     ]);
-    assert.equal(told(dying, [{ host: 'h1', at: 60_000 }]).length, 5, 'that was long before');
+    assert.equal(summarize(dying, [{ host: 'h1', at: 60_000 }]).length, 5, 'that was long before');
   });
 });
 

@@ -33,13 +33,13 @@ function isDying({ host, at }: Action, cuts: readonly PowerCut[]): boolean {
  * Reasons of a degraded monitor that last until the drill removes the cause. Others disappear by themselves or after
  * a quick readmit.
  */
-const LASTING: readonly (string | undefined)[] = ['GNH371'];
+const PERSISTENT: readonly (string | undefined)[] = ['GNH371'];
 
 function isCompared(one: Action): boolean {
   const { action, reason } = one;
   if (action !== 'monitor') return true;
   // A successful monitor runs at every interval, and a scenario does not log it.
-  if (isFine(one)) return LASTING.includes(reason);
+  if (isFine(one)) return PERSISTENT.includes(reason);
   // With GNH108 the agent has already reported to Pacemaker where the role is. Pacemaker then usually cancels the
   // monitor before its result arrives.
   return reason !== 'GNH108';
@@ -72,7 +72,7 @@ function roleMoves(actions: readonly Action[]): readonly Decision[] {
 function histories(actions: readonly Action[]): readonly Decision[] {
   const byPlace = Map.groupBy(actions, ({ resource, host }) => `${resource} ${host}`);
   const each = [...byPlace.values()].map((own) => ({
-    what: `${own[0]?.resource}: ${withoutRepeats(own.map(told)).join(', ')}`,
+    what: `${own[0]?.resource}: ${withoutRepeats(own.map(formatAction)).join(', ')}`,
     host: own[0]?.host ?? '',
   }));
   return [...Map.groupBy(each, ({ what }) => what)]
@@ -80,7 +80,7 @@ function histories(actions: readonly Action[]): readonly Decision[] {
     .map(([what, places]) => ({ what, hosts: places.map(({ host }) => host).sort() }));
 }
 
-function told({ action, code, reason }: Action): string {
+function formatAction({ action, code, reason }: Action): string {
   const words = [code === undefined ? 'no answer' : `exit ${code}`, reason ?? 'no reason'];
   return code === 0 ? action : `${action} (${words.join(', ')})`;
 }

@@ -3,9 +3,9 @@ import { describe, test } from 'node:test';
 import {
   type Action,
   actionsInLog,
-  actionsInStory,
+  actionsInScenario,
   isFine,
-  powerCutsInStory,
+  powerCutsInScenario,
   resultsInLog,
 } from './actions.ts';
 
@@ -38,7 +38,7 @@ describe('what Pacemaker did, by its log', () => {
     ]);
   });
 
-  test('is told by codes, whatever Pacemaker 3 calls them', () => {
+  test('is recognized by codes, whatever Pacemaker 3 calls them', () => {
     const renamed = LOG.map((line) =>
       line
         .replace(': error (', ': Error occurred (')
@@ -77,10 +77,10 @@ describe('what Pacemaker did, by its log', () => {
   });
 });
 
-describe('what Pacemaker did, by the log of a story', () => {
+describe('what Pacemaker did, by the log of a scenario', () => {
   const said = (text: string, host: string | undefined = 'h1') => ({ ms: 10_000, host, text });
 
-  test('is told in the same way', () => {
+  test('is read in the same way', () => {
     const lines = [
       said('> simulate h1 ganeti-master.monitor-fails', undefined),
       said('pacemaker: h2 member'),
@@ -92,7 +92,7 @@ describe('what Pacemaker did, by the log of a story', () => {
       said('pacemaker: ganeti-master found running'),
       said('pacemaker: ganeti-master demoted'),
     ];
-    assert.deepEqual(actionsInStory(lines).map(inShort), [
+    assert.deepEqual(actionsInScenario(lines).map(inShort), [
       'h1 ganeti-master monitor 1 GNH009',
       'h1 ganeti-master stop 0 ',
       'h1 ganeti-master start 1 ',
@@ -103,6 +103,6 @@ describe('what Pacemaker did, by the log of a story', () => {
 
   test('cuts the power of the host that is fenced, not of the one that asks for it', () => {
     const lines = [said('fencing: off h3 requested', 'h2'), said('fencing: off h3 done', 'h2')];
-    assert.deepEqual(powerCutsInStory(lines), [{ at: 10_000, host: 'h3' }]);
+    assert.deepEqual(powerCutsInScenario(lines), [{ at: 10_000, host: 'h3' }]);
   });
 });

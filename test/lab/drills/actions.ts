@@ -38,7 +38,7 @@ export function resultsInLog(lines: readonly string[], since: number): readonly 
     // Pacemaker logs only one result with level `info`: a recurring monitor that was cancelled, as before each stop.
     if (resource === '' || level === 'info') return [];
     const code = / rc=(\d+)$/.exec(result)?.[1];
-    const at = momentOf(when, since);
+    const at = timestampOf(when, since);
     return [
       { at, host, resource, action, code: code === undefined ? code : Number(code), reason: gnh(result) },
     ];
@@ -47,11 +47,11 @@ export function resultsInLog(lines: readonly string[], since: number): readonly 
 
 /** Returns only actions that a scenario logs, too. It logs no probes and no notifications. */
 export function actionsInLog(lines: readonly string[], since: number): readonly Action[] {
-  const told = ['start', 'stop', 'promote', 'demote', 'monitor'];
-  return resultsInLog(lines, since).filter(({ action }) => told.includes(action));
+  const compared = ['start', 'stop', 'promote', 'demote', 'monitor'];
+  return resultsInLog(lines, since).filter(({ action }) => compared.includes(action));
 }
 
-function momentOf(when: string, since: number): number {
+function timestampOf(when: string, since: number): number {
   const [month = '', day = '', time = ''] = when.split(/ +/);
   const inYear = (year: number): number => Date.parse(`${day} ${month} ${year} ${time}`);
   const year = new Date(since).getUTCFullYear();
@@ -60,7 +60,7 @@ function momentOf(when: string, since: number): number {
   return at < since - 86_400_000 ? inYear(year + 1) : at;
 }
 
-const TOLD = /^pacemaker: (ganeti-\w+) (started|stopped|promoted|demoted)$/;
+const SUCCESS_LINE = /^pacemaker: (ganeti-\w+) (started|stopped|promoted|demoted)$/;
 const DEGRADED = /^pacemaker: (ganeti-\w+) degraded: (.*)/;
 const FAILED = /^pacemaker: (ganeti-\w+) (start|stop|promote|demote|monitor) failed: (\d+)(.*)/;
 const ENDED: Readonly<Record<string, string>> = {
@@ -73,9 +73,9 @@ const ENDED: Readonly<Record<string, string>> = {
 /**
  * Reads the log of a scenario from the time when the cluster was up. The simulator does not log successful monitors.
  */
-export function actionsInStory(lines: readonly LogLine[]): readonly Action[] {
+export function actionsInScenario(lines: readonly LogLine[]): readonly Action[] {
   return lines.flatMap(({ ms: at, host = '', text }) => {
-    const [, resource, ended = ''] = TOLD.exec(text) ?? [];
+    const [, resource, ended = ''] = SUCCESS_LINE.exec(text) ?? [];
     const action = ENDED[ended];
     if (resource !== undefined && action !== undefined)
       return [{ at, host, resource, action, code: 0, reason: undefined }];
@@ -88,7 +88,7 @@ export function actionsInStory(lines: readonly LogLine[]): readonly Action[] {
   });
 }
 
-export function powerCutsInStory(lines: readonly LogLine[]): readonly PowerCut[] {
+export function powerCutsInScenario(lines: readonly LogLine[]): readonly PowerCut[] {
   return lines.flatMap(({ ms: at, text }) => {
     const host = /^fencing: (?:off|reboot) (\S+) done$/.exec(text)?.[1];
     return host === undefined ? [] : [{ at, host }];

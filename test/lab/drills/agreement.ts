@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { Scenario } from '../../../src/simulate/scenario.ts';
 import { actedOn } from './acted.ts';
-import { actionsInStory, powerCutsInStory } from './actions.ts';
+import { actionsInScenario, powerCutsInScenario } from './actions.ts';
 import { agree, type Decision, decisionLines, decisionsOf, type EventLine } from './decisions.ts';
 
 const SCENARIOS = join(import.meta.dirname, '../../scenarios');
@@ -38,14 +38,14 @@ export async function agreesWithScenario(
     assertAgree(all(drilled), all(simulated), scenario);
     return;
   }
-  const told = ways.map((way) => JSON.stringify(way));
+  const allowed = ways.map((way) => JSON.stringify(way));
   assert.ok(
-    told.includes(JSON.stringify(drilled.decided)),
-    `${JSON.stringify(drilled.decided)} is none of what the drill may decide: ${told.join(' or ')}`,
+    allowed.includes(JSON.stringify(drilled.decided)),
+    `${JSON.stringify(drilled.decided)} is none of what the drill may decide: ${allowed.join(' or ')}`,
   );
   assert.ok(
     ways.some((way) => agree(simulated.decided, way)),
-    `${decisionLines(simulated.decided).join('; ')} is none of what the drill may decide: ${told.join(' or ')}\n${scenario}`,
+    `${decisionLines(simulated.decided).join('; ')} is none of what the drill may decide: ${allowed.join(' or ')}\n${scenario}`,
   );
   assertAgree(drilled.acted, simulated.acted, scenario);
 }
@@ -68,31 +68,31 @@ export async function outcomeInScenario(title: string, master?: string): Promise
   // Imported here, because only a finished drill needs the simulator.
   const { runGntHaInScenario } = await import('../../../src/cli/main.ts');
   const { realFiles } = await import('../../../src/env/real.ts');
-  const { EVENT_LOG_FILE: LEDGER_FILE } = await import('../../../src/env/paths.ts');
-  const { SCENARIO_START_MS: STORY_BEGINS_MS } = await import('../../../src/simulate/process.ts');
+  const { EVENT_LOG_FILE } = await import('../../../src/env/paths.ts');
+  const { SCENARIO_START_MS } = await import('../../../src/simulate/process.ts');
   const { runScenario } = await import('../../../src/simulate/scenario.ts');
   const { readScenarioFolder } = await import('../../../src/simulate/scenario.ts');
-  const { story } = readScenarioFolder(realFiles(''), scenarioOf(title));
+  const { scenario } = readScenarioFolder(realFiles(''), scenarioOf(title));
   const { simCluster, beganMs } = await runScenario({
-    ...withMaster(story, master),
+    ...withMaster(scenario, master),
     gntHa: runGntHaInScenario,
   });
   const entries = simCluster.world.hosts.flatMap(({ disk }) => {
-    const read = disk.read(LEDGER_FILE);
+    const read = disk.read(EVENT_LOG_FILE);
     const lines = read.kind === 'text' ? read.text.split('\n') : [];
     return lines.filter((line) => line.endsWith('}')).map((line) => JSON.parse(line) as EventLine);
   });
   const lines = simCluster.world.lines.filter(({ ms }) => ms >= beganMs);
   return {
-    decided: decisionsOf(entries.filter(({ at }) => at >= STORY_BEGINS_MS + beganMs)),
-    acted: actedOn(actionsInStory(lines), powerCutsInStory(lines)),
+    decided: decisionsOf(entries.filter(({ at }) => at >= SCENARIO_START_MS + beganMs)),
+    acted: actedOn(actionsInScenario(lines), powerCutsInScenario(lines)),
   };
 }
 
 /** Returns the scenario with another master. The two hosts swap their roles. */
-function withMaster(story: Scenario, master: string | undefined): Scenario {
-  const { cluster, commands } = story;
-  if (master === undefined || !cluster.hosts.includes(master)) return story;
+function withMaster(scenario: Scenario, master: string | undefined): Scenario {
+  const { cluster, commands } = scenario;
+  if (master === undefined || !cluster.hosts.includes(master)) return scenario;
   const others = new Map([
     [master, cluster.master],
     [cluster.master, master],

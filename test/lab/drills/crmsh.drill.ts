@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bootAndWait, bringBack, drillsOn, waitUntilWhole } from './drill-lab.ts';
+import { bootAndWait, bringBack, drillsOn, waitUntilHealthy } from './drill-lab.ts';
 import { loggedSince } from './invariants.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'crmsh' });
@@ -31,7 +31,7 @@ drill('with on-return:readmit a healthy node is set online automatically', async
   await lab.kill(victim);
   await waitForOffline(lab, victim, mark.since, 90_000);
   await bootAndWait(lab, victim);
-  await lab.waitFor(`${victim} taken back`, () => isOnline(lab, master, victim), 180_000);
+  await lab.waitFor(`${victim} set online`, () => isOnline(lab, master, victim), 180_000);
   await lab.waitFor(
     'its end in the event log',
     () => loggedSince(lab, mark).some(({ event, what }) => event === 'job-ended' && what === 'readmit'),
@@ -42,7 +42,7 @@ drill('with on-return:readmit a healthy node is set online automatically', async
   assert.equal(others.length, 0, 'one job takes it back');
   assert.match(submitted?.because ?? '', / is set online: in Pacemaker it has been healthy since /);
   await lab.exec(master, ['gnt-cluster', 'remove-tags', ...tags]);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
   return { fenced: [victim], offlined: [victim] };
 });
 

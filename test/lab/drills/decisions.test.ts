@@ -10,15 +10,16 @@ const line = (at: number, event: string, node?: string, more: Partial<EventLine>
 });
 const moved = (at: number, from: string, to: string): EventLine =>
   line(at, 'master-taken', undefined, { from: `${from}.lab.test`, to: `${to}.lab.test` });
-const told = (...entries: readonly EventLine[]): readonly string[] => decisionLines(decisionsOf(entries));
+const summarize = (...entries: readonly EventLine[]): readonly string[] =>
+  decisionLines(decisionsOf(entries));
 
 describe('decisions', () => {
   test('come in the order of the clock, and not in that of the event logs', () => {
     const entries = [moved(9, 'h1', 'h2'), line(5, 'offline-submitted', 'h1')];
-    assert.deepEqual(told(...entries), ['offline: node 1', 'the master role moves: node 1, node 2']);
+    assert.deepEqual(summarize(...entries), ['offline: node 1', 'the master role moves: node 1, node 2']);
   });
 
-  test('are not what is only seen, told, or healed', () => {
+  test('are not what is only seen, reported, or healed', () => {
     const passing = [
       'decided',
       'job-ended',
@@ -27,20 +28,23 @@ describe('decisions', () => {
       'mass-failure',
       'redist-submitted',
     ];
-    assert.deepEqual(told(...passing.map((event, at) => line(at, event, 'h1'))), []);
-    assert.deepEqual(told(moved(1, 'h1', 'h1')), [], 'a role that stays is not taken');
+    assert.deepEqual(summarize(...passing.map((event, at) => line(at, event, 'h1'))), []);
+    assert.deepEqual(summarize(moved(1, 'h1', 'h1')), [], 'a role that stays is not taken');
   });
 
   test('are the holds that last, each once', () => {
-    const held = (at: number, rule: string): EventLine => line(at, 'blocked', 'h3', { rule });
+    const blocked = (at: number, rule: string): EventLine => line(at, 'blocked', 'h3', { rule });
     const offline = line(60_000, 'offline-submitted', 'h3');
-    assert.deepEqual(told(held(1, 'fencing'), offline), ['offline: node 1']);
-    assert.deepEqual(told(held(1, 'evidence'), held(2, 'evidence'), offline), [
+    assert.deepEqual(summarize(blocked(1, 'fencing'), offline), ['offline: node 1']);
+    assert.deepEqual(summarize(blocked(1, 'evidence'), blocked(2, 'evidence'), offline), [
       'blocked (evidence): node 1',
       'offline: node 1',
     ]);
-    assert.deepEqual(told(held(58_000, 'evidence'), offline), ['offline: node 1']);
-    assert.deepEqual(told(held(58_000, 'limit'), offline), ['blocked (limit): node 1', 'offline: node 1']);
+    assert.deepEqual(summarize(blocked(58_000, 'evidence'), offline), ['offline: node 1']);
+    assert.deepEqual(summarize(blocked(58_000, 'limit'), offline), [
+      'blocked (limit): node 1',
+      'offline: node 1',
+    ]);
   });
 
   test('of several nodes in a row are a set', () => {
@@ -58,12 +62,12 @@ describe('repairs', () => {
     const offline = line(5, 'offline-submitted', 'h3');
     const entries = [repaired(6, 'web'), offline, repaired(7, 'db', 'enoperm')];
     const wanted = ['offline: node 1', 'repair: db (enoperm)', 'repair: web (success)'];
-    assert.deepEqual(told(...entries), wanted);
-    assert.deepEqual(told(repaired(6, 'db', 'enoperm'), offline, repaired(7, 'web')), wanted);
+    assert.deepEqual(summarize(...entries), wanted);
+    assert.deepEqual(summarize(repaired(6, 'db', 'enoperm'), offline, repaired(7, 'web')), wanted);
   });
 
-  test('of several instances of a kind are told once for each outcome', () => {
-    assert.deepEqual(told(repaired(1, 'web1'), repaired(2, 'web12'), repaired(3, 'web3', 'failure')), [
+  test('of several instances of a kind are listed once for each outcome', () => {
+    assert.deepEqual(summarize(repaired(1, 'web1'), repaired(2, 'web12'), repaired(3, 'web3', 'failure')), [
       'repair: web (failure)',
       'repair: web (success)',
     ]);

@@ -41,8 +41,8 @@ export const MASTER_MOVES = 'the master role moves';
  */
 export function decisionsOf(entries: readonly EventLine[]): readonly Decision[] {
   const ordered = entries.toSorted((a, b) => a.at - b.at);
-  const lasting = ordered.filter((entry, index) => !passes(entry, ordered.slice(index + 1)));
-  const all = lasting.flatMap((entry) => decisionOf(entry) ?? []);
+  const persistent = ordered.filter((entry, index) => !passes(entry, ordered.slice(index + 1)));
+  const all = persistent.flatMap((entry) => decisionOf(entry) ?? []);
   const news = all.filter((one, index) => !isRepeated(one, all.slice(0, index)));
   return [...news.reduce<readonly Decision[]>(together, []), ...repairsEnded(ordered)];
 }
@@ -142,7 +142,9 @@ export function agree(one: readonly Decision[], other: readonly Decision[]): boo
   const wanted = JSON.stringify(other);
   return (
     names.length === others.length &&
-    ordersOf(others).some((order) => JSON.stringify(renamed(one, new Map(zip(names, order)))) === wanted)
+    permutationsOf(others).some(
+      (order) => JSON.stringify(renamed(one, new Map(zip(names, order)))) === wanted,
+    )
   );
 }
 
@@ -171,9 +173,9 @@ function zip(keys: readonly string[], values: readonly string[]): readonly [stri
 }
 
 /** Returns all permutations of a few names. */
-function ordersOf(names: readonly string[]): readonly (readonly string[])[] {
+function permutationsOf(names: readonly string[]): readonly (readonly string[])[] {
   if (names.length === 0) return [[]];
   return names.flatMap((first) =>
-    ordersOf(names.filter((name) => name !== first)).map((rest) => [first, ...rest]),
+    permutationsOf(names.filter((name) => name !== first)).map((rest) => [first, ...rest]),
   );
 }

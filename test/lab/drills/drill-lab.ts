@@ -32,10 +32,10 @@ export interface Scene {
 
 export interface Drills {
   /**
-   * Defines a drill. `story` returns what must have happened at its end. By default no host was fenced or marked
+   * Defines a drill. `steps` returns what must have happened at its end. By default no host was fenced or marked
    * offline. The decisions and Pacemaker's actions must match the scenario of the same title, see agreement.ts.
    */
-  drill(title: string, story: (scene: Scene) => Promise<Expected | undefined>): void;
+  drill(title: string, steps: (scene: Scene) => Promise<Expected | undefined>): void;
 }
 
 /**
@@ -51,31 +51,31 @@ export function drillsOn(options: DrillOptions): Drills {
   after(async () => {
     if (opened !== undefined) await closeLab(opened);
   });
-  const drill: Drills['drill'] = (title, story) => {
+  const drill: Drills['drill'] = (title, steps) => {
     test(title, async (t) => {
       if (opened === undefined || failed !== undefined)
         return t.skip(`"${failed}" left the lab in no known state`);
       failed = title;
-      await play(opened, t, title, story);
+      await runDrill(opened, t, title, steps);
       failed = undefined;
     });
   };
   return { drill };
 }
 
-async function play(
+async function runDrill(
   lab: Lab,
   t: TestContext,
   title: string,
-  story: (scene: Scene) => Promise<Expected | undefined>,
+  steps: (scene: Scene) => Promise<Expected | undefined>,
 ): Promise<void> {
   const began = Date.now() / 1000;
   try {
-    await waitUntilWhole(lab);
+    await waitUntilHealthy(lab);
     const mark = markNow(lab);
     const master = await lab.ganetiMaster();
     const check = (expected: Expected = {}) => checkInvariants(lab, mark, expected);
-    const expected = await story({ lab, t, mark, check });
+    const expected = await steps({ lab, t, mark, check });
     await check(expected);
     await agreesWithScenario(title, master, outcomeSince(lab, mark), expected?.decided);
   } catch (error) {
@@ -83,7 +83,7 @@ async function play(
     if (!saved) t.diagnostic(`evidence in ${await lab.collect(title)}`);
     throw error;
   } finally {
-    tellTimeline(lab, t, began);
+    printTimeline(lab, t, began);
   }
 }
 
@@ -107,7 +107,7 @@ async function openDrillLab(options: DrillOptions): Promise<Lab> {
   try {
     if (snippet === 'crmsh') await configureCrmsh(lab, configure);
     else await configurePcs(lab, configure, snippet);
-    await waitUntilWhole(lab);
+    await waitUntilHealthy(lab);
   } catch (error) {
     console.error(`evidence in ${await lab.collect('opening')}`);
     await closeLab(lab);
@@ -120,19 +120,19 @@ async function openDrillLab(options: DrillOptions): Promise<Lab> {
  * Waits until all hosts are members, all nodes are online in Ganeti and all resources run. Also cleans up old
  * failures.
  */
-export async function waitUntilWhole(lab: Lab, timeoutMs = 90_000): Promise<void> {
+export async function waitUntilHealthy(lab: Lab, timeoutMs = 90_000): Promise<void> {
   await lab.waitFor(
-    'the lab whole: all hosts members, all nodes online in Ganeti, all resources started',
+    'a healthy lab: all hosts members, all nodes online in Ganeti, all resources started',
     async () => {
-      const trouble = await troubleOf(lab);
-      return trouble === undefined || new NotYet(trouble);
+      const problem = await findProblem(lab);
+      return problem === undefined || new NotYet(problem);
     },
     timeoutMs,
     300,
   );
 }
 
-async function troubleOf(lab: Lab): Promise<string | undefined> {
+async function findProblem(lab: Lab): Promise<string | undefined> {
   const all = lab.hosts.join(' ');
   const on = (await lab.hostsOn()).join(' ');
   if (on !== all) return `hosts on: ${on}`;
@@ -142,7 +142,7 @@ async function troubleOf(lab: Lab): Promise<string | undefined> {
   // crm_mon lists a degraded monitor (190) as a failure, too. It disappears together with its reason.
   const failures = [...xml.matchAll(/<failure [^>]*>/g)].filter(([tag]) => !tag.includes('exitcode="190"'));
   if (failures.length > 0) {
-    await forgetFailures(lab, await lab.witness());
+    await forgetFailures(lab, await lab.reachableHost());
     return 'failures on record, cleaned up';
   }
   const nodes = startedOn(xml, 'ganeti-node').toSorted().join(' ');
@@ -208,7 +208,7 @@ export async function waitForNodeRoleStopped(lab: Lab, host: string): Promise<vo
  * Returns whether an agent has logged `what` on a host since the mark. Each line of the lab's syslog begins with the
  * time in seconds.
  */
-export async function agentSaid(lab: Lab, mark: Mark, host: string, what: string): Promise<boolean> {
+export async function agentLogged(lab: Lab, mark: Mark, host: string, what: string): Promise<boolean> {
   const { stdout } = await lab.exec(host, ['grep', '-a', what, '/var/log/syslog'], { check: false });
   return stdout.split('\n').some((line) => Number.parseFloat(line) >= mark.since);
 }
@@ -223,7 +223,7 @@ export async function waitForCandidacy(lab: Lab, host: string): Promise<void> {
     `ganeti-master-candidate=true on ${host}`,
     async () => {
       const query = ['attrd_updater', '--query', '--name', 'ganeti-master-candidate', '--node', host];
-      const { stdout } = await lab.exec(await lab.witness(), query);
+      const { stdout } = await lab.exec(await lab.reachableHost(), query);
       return stdout.includes('value="true"') || new NotYet(stdout);
     },
     90_000,
@@ -237,7 +237,7 @@ export async function readmit(lab: Lab, ...hosts: readonly string[]): Promise<vo
   const master = await lab.waitFor('a Ganeti master', () => lab.ganetiMaster(), 30_000);
   for (const host of hosts) {
     await lab.waitFor(
-      `${host} taken back`,
+      `${host} set online`,
       async () => {
         // The command is refused until all daemons of the node run.
         const run = await lab.exec(master, ['gnt-ha', 'readmit', fullName(host)], {
@@ -250,7 +250,7 @@ export async function readmit(lab: Lab, ...hosts: readonly string[]): Promise<vo
     );
   }
   await forgetFailures(lab, master);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
 }
 
 /** Boots a host and sets it online in Ganeti. */
@@ -259,16 +259,16 @@ export async function bringBack(lab: Lab, host: string): Promise<void> {
   await readmit(lab, host);
 }
 
-const told = new Set([
+const PRINTED_EVENTS = new Set([
   ...['power-off', 'boot', 'network-cut', 'network-healed', 'bmc-refused'],
   ...['membership', 'fenced', 'fencing-failed', 'luxid', 'master_node', 'offline_nodes'],
 ]);
 
 /** Prints the timeline of a drill. An event that several hosts saw at the same time gets one line. */
-function tellTimeline(lab: Lab, t: TestContext, began: number): void {
+function printTimeline(lab: Lab, t: TestContext, began: number): void {
   const seen = new Set<string>();
   for (const { t: at, host, by, event, value } of readTimeline(lab)) {
-    if (at < began || !told.has(event)) continue;
+    if (at < began || !PRINTED_EVENTS.has(event)) continue;
     const what = `${event} ${value ?? '(unreadable)'}`.trimEnd();
     const local = by === 'lab' || event === 'luxid';
     const key = local ? `${host} ${what} ${at}` : `${what} ${Math.round(at / 5)}`;

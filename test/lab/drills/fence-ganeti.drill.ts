@@ -8,7 +8,7 @@ import { configurePcs } from '../configure.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { projectDir } from '../paths.ts';
-import { bringBack, waitUntilWhole } from './drill-lab.ts';
+import { bringBack, waitUntilHealthy } from './drill-lab.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-fence-ganeti-'));
 let lab: Lab;
@@ -23,7 +23,7 @@ before(async () => {
   await configurePcs(lab, { fencing: false });
   await lab.exec('h1', CREATE, { timeoutMs: 60_000 });
   await lab.exec('h1', ['pcs', 'property', 'set', 'stonith-enabled=true']);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
 });
 
 after(async () => {
@@ -58,7 +58,7 @@ async function waitForOffline(host: string): Promise<string> {
 /** Returns the host that switched off this one for Pacemaker. */
 async function fencedBy(host: string): Promise<string | undefined> {
   const history = ['stonith_admin', '--history', host, '--output-as=xml'];
-  const { stdout } = await lab.exec(await lab.witness(), history);
+  const { stdout } = await lab.exec(await lab.reachableHost(), history);
   const [event = ''] = /<fence_event [^>]*action="off"[^>]*>/.exec(stdout) ?? [];
   return / status="success"/.test(event) ? / delegate="([^"]+)"/.exec(event)?.[1] : undefined;
 }

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bringBack, drillsOn, waitForNodeRoleStopped, waitUntilWhole } from './drill-lab.ts';
+import { bringBack, drillsOn, waitForNodeRoleStopped, waitUntilHealthy } from './drill-lab.ts';
 import { loggedSince, type Mark } from './invariants.ts';
 
 const monitor = ['op', 'monitor', 'interval=5s', 'timeout=30s'];
@@ -25,7 +25,7 @@ drill('a failed node is not marked offline until its fencing works', async (scen
   const { lab, mark, check } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
   const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
-  const foretold = await foretell(lab, master, victim);
+  const predicted = await predict(lab, master, victim);
   const jobs = (await lab.gntJobs(master)).length;
   await lab.bmc(REFUSING);
   await lab.kill(victim);
@@ -39,7 +39,7 @@ drill('a failed node is not marked offline until its fencing works', async (scen
 
   await lab.bmc(WORKING);
   await waitForOffline(lab, victim, mark.since, 60_000);
-  await assertDoneAs(lab, master, victim, foretold);
+  await assertDoneAs(lab, master, victim, predicted);
   await waitForMetric(lab, master, { name: 'node_offline', victim });
   await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
   await bringBack(lab, victim);
@@ -77,7 +77,7 @@ drill('an isolated master has the role again if it returns before its fencing', 
   await check({ noMaster: true });
 
   await lab.heal(master);
-  await waitUntilWhole(lab, 120_000);
+  await waitUntilHealthy(lab, 120_000);
   await lab.waitFor(
     'the end of the last attempt to fence it',
     async () => !/<fence_event [^>]*status="pending"/.test(await lab.crmMon()),
@@ -109,18 +109,18 @@ async function waitForMetric(
  * Returns the command that `gnt-ha simulate --fail` predicts for the victim. Checks that `simulate`, `why` and
  * `history` change nothing.
  */
-async function foretell(lab: Lab, master: string, victim: string): Promise<string> {
+async function predict(lab: Lab, master: string, victim: string): Promise<string> {
   const before = await traces(lab, master, victim);
   const ask = async (...words: readonly string[]): Promise<string> =>
     (await lab.exec(master, ['gnt-ha', ...words], { timeoutMs: 60_000 })).stdout;
-  const foreseen = await ask('simulate', '--fail', victim);
+  const prediction = await ask('simulate', '--fail', victim);
   assert.match(await ask('why', victim), new RegExp(`^${fullName(victim)}: member, nothing to do`));
   await ask('history', victim);
   assert.deepEqual(await traces(lab, master, victim), before, 'nothing was done or noted');
-  assert.match(foreseen, /^Simulation: .* loses its power now\. Nothing was changed\.\n/);
-  assert.match(foreseen, new RegExp(`\\$ stonith_admin --fence ${victim}\n`));
-  assert.doesNotMatch(foreseen, /corosync/, 'its configuration is read, nothing is assumed of it');
-  const [, command = assert.fail(foreseen)] = /\$ (gnt-node modify .*)\n/.exec(foreseen) ?? [];
+  assert.match(prediction, /^Simulation: .* loses its power now\. Nothing was changed\.\n/);
+  assert.match(prediction, new RegExp(`\\$ stonith_admin --fence ${victim}\n`));
+  assert.doesNotMatch(prediction, /corosync/, 'its configuration is read, nothing is assumed of it');
+  const [, command = assert.fail(prediction)] = /\$ (gnt-node modify .*)\n/.exec(prediction) ?? [];
   return command;
 }
 
@@ -149,7 +149,7 @@ async function assertDoneAs(lab: Lab, master: string, victim: string, command: s
     offline === 'True'
       ? `gnt-node modify --offline=yes ${promote === 'True' ? '--auto-promote ' : ''}${name}`
       : '';
-  assert.equal(command, typed, 'what was foretold is what was done');
+  assert.equal(command, typed, 'what was predicted is what was done');
   const history = await lab.exec(master, ['gnt-ha', 'history', victim]);
   assert.match(
     history.stdout,

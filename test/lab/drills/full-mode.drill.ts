@@ -6,7 +6,7 @@ import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { agentSaid, bringBack, drillsOn } from './drill-lab.ts';
+import { agentLogged, bringBack, drillsOn } from './drill-lab.ts';
 import { hasResults, loggedSince, logLinesSince, type Mark, markNow } from './invariants.ts';
 
 const monitor = ['op', 'monitor', 'interval=5s', 'timeout=30s'];
@@ -90,7 +90,7 @@ drill('a full disk on the master delays marking a failed node offline', async (s
     // reason is only in the log.
     await lab.waitFor(
       'luxid refuses the job, and the agent says so',
-      () => agentSaid(lab, mark, master, 'GNH302 .*Failed to write'),
+      () => agentLogged(lab, mark, master, 'GNH302 .*Failed to write'),
       60_000,
       1_000,
     );
@@ -177,10 +177,10 @@ const GIVE_ROOM = 'umount -l /var/lib/ganeti-ha /var/lib/ganeti /mnt/small';
 const READ_ONLY = 'mount --bind /var /var && mount -o remount,ro,bind /var';
 
 async function waitForReason(lab: Lab, mark: Mark, host: string, reason: string): Promise<void> {
-  const told = new RegExp(`monitor operation for ganeti-node on ${host}: .*\\(${reason}.* rc=190$`);
+  const pattern = new RegExp(`monitor operation for ganeti-node on ${host}: .*\\(${reason}.* rc=190$`);
   await lab.waitFor(
     `${host} says ${reason}`,
-    () => logLinesSince(lab, mark, host).some((line) => told.test(line)),
+    () => logLinesSince(lab, mark, host).some((line) => pattern.test(line)),
     30_000,
   );
 }

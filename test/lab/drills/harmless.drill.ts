@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { agentSaid, drillsOn, type Scene, waitForCandidacy, waitUntilWhole } from './drill-lab.ts';
+import { agentLogged, drillsOn, type Scene, waitForCandidacy, waitUntilHealthy } from './drill-lab.ts';
 import { type Expected, hasResults, loggedSince, type Mark } from './invariants.ts';
 
 /** Shorter than the 20 s of the snippet, so that more monitors run in the same time. Other drills use 20 s. */
@@ -12,9 +12,9 @@ const update = { 'ganeti-node': monitor, 'ganeti-master': monitor };
 const drills = drillsOn({ hosts: 3, configure: { update } });
 
 /** Also checks that no event log reports a problem with a node. Administrators must not see false alarms. */
-function drill(title: string, story: (scene: Scene) => Promise<Expected | undefined>): void {
+function drill(title: string, steps: (scene: Scene) => Promise<Expected | undefined>): void {
   drills.drill(title, async (scene) => {
-    const expected = await story(scene);
+    const expected = await steps(scene);
     const alarms = loggedSince(scene.lab, scene.mark).filter(
       ({ event }) => event === 'decided' || event === 'blocked' || event === 'problem',
     );
@@ -33,7 +33,7 @@ drill('a node in standby is neither fenced nor marked offline', async ({ lab, ch
   await sleep(OBSERVE_MS);
   await check();
   await lab.exec(host, ['pcs', 'node', 'unstandby', host]);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
   return undefined;
 });
 
@@ -45,7 +45,7 @@ drill('standby of the master moves the master role', async ({ lab, check }) => {
   await check();
   assert.notEqual(await lab.ganetiMaster(), old);
   await lab.exec(old, ['pcs', 'node', 'unstandby', old]);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
   return undefined;
 });
 
@@ -60,7 +60,7 @@ drill(
     await sleep(OBSERVE_MS);
     await check();
     await lab.exec(host, ['svc', 'start', 'cluster'], { timeoutMs: 60_000 });
-    await waitUntilWhole(lab);
+    await waitUntilHealthy(lab);
     return undefined;
   },
 );
@@ -68,15 +68,15 @@ drill(
 drill('stopping Pacemaker and corosync on the master moves the role', async ({ lab, check }) => {
   const old = await master(lab);
   await lab.exec(old, ['svc', 'stop', 'cluster'], { timeoutMs: 120_000 });
-  const witness = lab.hosts.find((host) => host !== old) ?? assert.fail('no other host');
+  const observer = lab.hosts.find((host) => host !== old) ?? assert.fail('no other host');
   await lab.waitFor(
     'the role on another host',
-    async () => startedOn(await lab.crmMon(witness), 'ganeti-master').some((host) => host !== old),
+    async () => startedOn(await lab.crmMon(observer), 'ganeti-master').some((host) => host !== old),
     120_000,
   );
   await sleep(OBSERVE_MS);
   await lab.exec(old, ['svc', 'start', 'cluster'], { timeoutMs: 60_000 });
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
   await check();
   assert.notEqual(await lab.ganetiMaster(), old);
   return undefined;
@@ -100,7 +100,7 @@ drill('with drain-on-leave a node is drained while it is stopped', async ({ lab,
     );
     await check();
     await lab.exec(host, comeBack, { timeoutMs: 60_000 });
-    await waitUntilWhole(lab);
+    await waitUntilHealthy(lab);
   }
   await waitForCandidacy(lab, host);
   await lab.exec(here, ['gnt-cluster', 'remove-tags', tag]);
@@ -122,7 +122,7 @@ drill('`pcs resource move` moves the role', async ({ lab, check }) => {
 drill('a failed monitor of the node agent restarts only that resource', async ({ lab, mark }) => {
   const host = await notMaster(lab);
   await simulateUntilNoticed(lab, mark, host, 'ganeti-node.monitor-fails');
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
   await sleep(OBSERVE_MS);
   return { failures: [{ resource: 'ganeti-node', action: 'monitor', reason: 'GNH009' }] };
 });
@@ -130,7 +130,7 @@ drill('a failed monitor of the node agent restarts only that resource', async ({
 drill('a failed monitor of the master agent restarts only that resource', async ({ lab, mark }) => {
   const host = await master(lab);
   await simulateUntilNoticed(lab, mark, host, 'ganeti-master.monitor-fails');
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
   await sleep(OBSERVE_MS);
   return { failures: [{ resource: 'ganeti-master', action: 'monitor', reason: 'GNH009' }] };
 });
@@ -139,9 +139,9 @@ drill('Pacemaker follows a manual `gnt-cluster master-failover`', async ({ lab, 
   const old = await master(lab);
   const target = await notMaster(lab);
   await lab.exec(target, ['gnt-cluster', 'master-failover'], { timeoutMs: 180_000, check: false });
-  await lab.waitFor(`GNH108 in the log of ${old}`, () => agentSaid(lab, mark, old, 'GNH108'), 60_000);
+  await lab.waitFor(`GNH108 in the log of ${old}`, () => agentLogged(lab, mark, old, 'GNH108'), 60_000);
   await waitForResource(lab, 'ganeti-master', ([host]) => host === target);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
   await sleep(OBSERVE_MS);
   assert.equal(await lab.ganetiMaster(), target, 'the role stays where the administrator moved it');
   // Pacemaker reacts quickly and usually cancels this monitor before its result arrives.

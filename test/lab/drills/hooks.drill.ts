@@ -9,7 +9,7 @@ import { addInstances, instances, withBlockStorage } from '../instances.ts';
 import { closeLab, type Lab, openLab } from '../lab.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
-import { waitUntilWhole } from './drill-lab.ts';
+import { waitUntilHealthy } from './drill-lab.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-hooks-'));
 let lab: Lab;
@@ -20,7 +20,7 @@ before(async () => {
   await run('gnt-cluster add-tags ganeti:watcher:autorepair:failover');
   await withBlockStorage(lab);
   await addInstances(lab, [{ name: 'web', template: 'drbd', host: 'h2', secondary: 'h1' }]);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
 });
 
 after(async () => {
@@ -41,14 +41,14 @@ async function assertCandidate(host: string, wanted: boolean): Promise<void> {
 }
 
 test('a rehearsal does not fence a node on which an unknown instance runs', async () => {
-  const stray = '/run/ganeti/fake-hypervisor/stray';
-  await lab.exec('h3', `mkdir -p $(dirname ${stray}); printf '0\\n128\\n1\\n' >${stray}`);
+  const leftover = '/run/ganeti/fake-hypervisor/leftover';
+  await lab.exec('h3', `mkdir -p $(dirname ${leftover}); printf '0\\n128\\n1\\n' >${leftover}`);
   await run(`gnt-ha rehearse --yes h3 >/root/rehearsal 2>&1 &
-    until grep -s 'waiting: stray runs on h3' /root/rehearsal; do kill -0 $! || exit 1; sleep 1; done; kill $!`);
+    until grep -s 'waiting: leftover runs on h3' /root/rehearsal; do kill -0 $! || exit 1; sleep 1; done; kill $!`);
   assert.deepEqual(await lab.hostsOn(), lab.hosts);
-  await lab.exec('h3', ['rm', stray]);
+  await lab.exec('h3', ['rm', leftover]);
   await run('gnt-ha maintenance h3 off');
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
 });
 
 test('a rehearsal fences a node and brings it back, and no hook starts the binary for it', async (t) => {
@@ -64,7 +64,7 @@ test('a rehearsal fences a node and brings it back, and no hook starts the binar
   assert.deepEqual([runsOn(lab, 'web'), web?.secondary, web?.tags], [['h2'], 'h1', []]);
   assert.match(await run('cat /var/lib/ganeti-ha/rehearsals.log'), /^mark offline +\d+\.\d s$/m);
   await run('test ! -e /root/hook-asked');
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
 });
 
 test('a member is set offline only by force, and Pacemaker knows it at once', async () => {

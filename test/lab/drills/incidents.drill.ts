@@ -21,7 +21,7 @@ const DIAGNOSE_DIR = '/etc/ganeti/node-diagnose-commands';
 
 const COMMANDS_DIR = '/etc/ganeti/node-repair-commands';
 
-const PATIENCE_MS = 240_000;
+const TIMEOUT_MS = 240_000;
 
 drill('a node that reports a fault is emptied and marked offline', async (scene) => {
   const { victim, opcodes } = await evacuate(scene, 'evacuate');
@@ -51,7 +51,7 @@ drill('the next master finishes the evacuation of a node', async ({ lab, mark, c
         new NotYet('')
       );
     },
-    PATIENCE_MS,
+    TIMEOUT_MS,
     200,
   );
   await lab.kill(master);
@@ -161,7 +161,7 @@ async function waitForTag(lab: Lab, master: string, host: string, prefix: string
       const [tag = '', ...more] = tags;
       return tag.startsWith(prefix) && more.length === 0 ? tag : new NotYet(tags.join(' '));
     },
-    PATIENCE_MS,
+    TIMEOUT_MS,
     1_000,
   );
 }
@@ -181,7 +181,7 @@ async function forgetFault(lab: Lab, master: string, host: string): Promise<void
       const { stdout } = await lab.exec(master, ['gnt-ha', 'incidents', '-o', 'json']);
       return stdout.trim() === '[]' || new NotYet(stdout);
     },
-    PATIENCE_MS,
+    TIMEOUT_MS,
     1_000,
   );
 }

@@ -74,7 +74,7 @@ drill('a fenced node is marked offline only after the pause has ended', async (s
   await lab.exec(other, ['gnt-ha', 'pause', '--for', '1h', '--reason', 'a drill, naïvely']);
   await lab.kill(victim);
   await lab.waitFor(
-    `${victim} fenced and held`,
+    `${victim} fenced and blocked`,
     async () =>
       loggedSince(lab, mark).some(({ event, rule }) => event === 'blocked' && rule === 'pause') ||
       new NotYet(JSON.stringify(loggedSince(lab, mark))),

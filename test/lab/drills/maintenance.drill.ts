@@ -10,7 +10,7 @@ import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
 import { domain } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
-import { waitUntilWhole } from './drill-lab.ts';
+import { waitUntilHealthy } from './drill-lab.ts';
 
 const CAST: readonly NewInstance[] = [
   { name: 'web1', template: 'drbd', host: 'h1', secondary: 'h2' },
@@ -36,7 +36,7 @@ before(async () => {
   await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
   await withBlockStorage(lab);
   await addInstances(lab, CAST);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
 });
 
 after(async () => {
@@ -100,12 +100,12 @@ async function restart(host: string): Promise<void> {
   await lab.boot(host);
 }
 
-/** Plays the story. At the end all is as before, no host was fenced, and no instance has stopped meanwhile. */
-async function keepRunning(story: () => Promise<void>): Promise<void> {
+/** Runs the steps. At the end all is as before, no host was fenced, and no instance has stopped meanwhile. */
+async function keepRunning(steps: () => Promise<void>): Promise<void> {
   const since = Date.now() / 1000;
   try {
-    await story();
-    await waitUntilWhole(lab);
+    await steps();
+    await waitUntilHealthy(lab);
     for (const { name, host, secondary } of CAST) {
       const now = (await instances(lab)).get(name);
       assert.deepEqual([now?.host, now?.secondary, now?.tags], [host, secondary, []], name);

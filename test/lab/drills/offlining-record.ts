@@ -6,7 +6,7 @@ import type { Lab } from '../lab.ts';
 import { shortName } from '../network.ts';
 import type { LabEvent } from '../timeline.ts';
 import type { EventOfHost, Expected } from './invariants.ts';
-import type { NamedNodes, Offlining, OffliningRecord } from './sound-offlinings.ts';
+import type { NamedNodes, Offlining, OffliningRecord } from './offlining-rules.ts';
 
 /**
  * If no event log has the job, it was submitted on the host whose luxid last answered. The watcher may see that

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bringBack, drillsOn, waitUntilWhole } from './drill-lab.ts';
+import { bringBack, drillsOn, waitUntilHealthy } from './drill-lab.ts';
 import { loggedSince } from './invariants.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'pcs-promotable' });
@@ -46,7 +46,7 @@ drill('when the promoted node goes to standby, its running job ends first', asyn
   assert.equal(await isDrained(lab, now), false);
   await check();
   await lab.exec(old, ['pcs', 'node', 'unstandby', old]);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
   assert.equal(await lab.ganetiMaster(), now, 'the role stayed where it went');
   return undefined;
 });
@@ -71,7 +71,7 @@ drill('if every promotion fails, the old master gets the role back', async ({ la
   await lab.exec(old, ['pcs', 'node', 'unstandby', old]);
   await waitForMaster(lab, (host) => host === old);
   for (const host of others) await lab.exec(host, ['rm', file]);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
   assert.equal(await isDrained(lab, old), false);
   const failures = ['start', 'promote'].map((action) => ({ ...SIMULATED, action }));
   await check({ failures });

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress } from '../network.ts';
-import { bootAndWait, drillsOn, waitForNodeRoleStopped, waitUntilWhole } from './drill-lab.ts';
+import { bootAndWait, drillsOn, waitForNodeRoleStopped, waitUntilHealthy } from './drill-lab.ts';
 import { loggedSince } from './invariants.ts';
 
 const monitor = ['op', 'monitor', 'interval=5s', 'timeout=30s'];
@@ -28,7 +28,7 @@ drill('a master without quorum stops its daemons and marks no node offline', asy
   await check({ noMaster: true });
 
   await Promise.all(others.map((host) => bootAndWait(lab, host, 120_000)));
-  await waitUntilWhole(lab, 120_000);
+  await waitUntilHealthy(lab, 120_000);
   assert.equal(await lab.ganetiMaster(), master, 'the role is where it was');
   const jobs = (await lab.gntJobs()).slice(before.length);
   assert.deepEqual(
@@ -53,7 +53,7 @@ drill('after a short loss of all connections the same node is master again', asy
   await check({ noMaster: true });
 
   await Promise.all(others.map((host) => lab.heal(host)));
-  await waitUntilWhole(lab, 120_000);
+  await waitUntilHealthy(lab, 120_000);
   return undefined;
 });
 

@@ -44,7 +44,7 @@ async function rebootedByFencing({ lab, t, mark, check }: Scene, victim: string)
   const master = await waitUntilSettled(lab);
   const offline = (await lab.gntNodeFlags(master)).get(victim)?.role === 'offline';
   t.diagnostic(`${victim} is ${offline ? 'offline' : 'online'} in Ganeti, ${master} is master`);
-  if (offline) await waitUntilTold(lab, victim);
+  if (offline) await waitUntilReported(lab, victim);
   await sleep(OBSERVE_MS);
   const victims = offline ? [victim] : [];
   const offlined = loggedSince(lab, mark).some(({ event }) => event === 'offline-submitted') ? [victim] : [];
@@ -102,11 +102,11 @@ async function onlyTheMasterHasTheIp(lab: Lab, master: string): Promise<void> {
 }
 
 /** Waits until crm_mon shows that the node is offline in Ganeti. The node's own monitor reports it. */
-async function waitUntilTold(lab: Lab, victim: string): Promise<void> {
-  const told = new RegExp(`node="${victim}"[^>]*exitreason="GNH206 `);
+async function waitUntilReported(lab: Lab, victim: string): Promise<void> {
+  const pattern = new RegExp(`node="${victim}"[^>]*exitreason="GNH206 `);
   await lab.waitFor(
     `${victim} says in crm_mon that it is offline`,
-    async () => told.test(await lab.crmMon()),
+    async () => pattern.test(await lab.crmMon()),
     60_000,
   );
 }

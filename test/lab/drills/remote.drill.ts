@@ -10,7 +10,7 @@ import { addInstances, masterOf } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
 import { fullName, hostNames } from '../network.ts';
-import { failoverMoments } from '../timeline.ts';
+import { failoverTimes } from '../timeline.ts';
 import { ownFolder, SETTLE } from './drill-lab.ts';
 import { check, waitUntilMoved, waitUntilReady } from './ready.ts';
 
@@ -50,9 +50,9 @@ async function waitForState(lab: Lab, host: string, wanted: string): Promise<voi
 
 /** The node must have been fenced first. */
 async function waitForOffline(lab: Lab, host: string, since: number, timeoutMs: number): Promise<void> {
-  const markedAt = (): number | undefined => failoverMoments(lab, host, since).marked;
+  const markedAt = (): number | undefined => failoverTimes(lab, host, since).marked;
   const marked = await lab.waitFor(`${host} marked offline`, markedAt, timeoutMs);
-  assert.ok((failoverMoments(lab, host, since).fenced ?? marked) < marked);
+  assert.ok((failoverTimes(lab, host, since).fenced ?? marked) < marked);
 }
 
 async function prepare(lab: Lab): Promise<void> {
@@ -175,7 +175,7 @@ async function removeAndUndo(lab: Lab): Promise<void> {
   );
 }
 
-test('remote nodes are set up, fenced and judged like members, and never become master', async (t) => {
+test('remote nodes are set up, fenced and treated like members, and never become master', async (t) => {
   const dir = ownFolder();
   await closeLab(labAt(dir));
   const lab = await openLab({ hosts: 6, dir, tied: true });

@@ -12,7 +12,7 @@ import {
 } from '../instances.ts';
 import { NotYet } from '../lab.ts';
 import { movedAt, ranTwice, runsOn } from '../running.ts';
-import { failoverMoments, waitForOffline } from '../timeline.ts';
+import { failoverTimes, waitForOffline } from '../timeline.ts';
 import { bringBack, drillsOn, type Scene } from './drill-lab.ts';
 
 const { drill } = drillsOn({ hosts: 4 });
@@ -23,7 +23,7 @@ const PREFIX = 'ganeti:watcher:autorepair:';
  * Longer than all repairs take. Ganeti's allocator refuses a reinstallation while a mirror has no secondary. The
  * repair is tried again after five minutes, or in the next pass after that.
  */
-const PATIENCE_MS = 700_000;
+const TIMEOUT_MS = 700_000;
 
 drill('instances of a fenced node are repaired only as their tags allow', async (scene) => {
   const { lab, mark, check, t } = scene;
@@ -44,12 +44,14 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
     async () => {
       const all = await instances(lab, master);
       const open = REPAIRED.filter((name) => resultsOf(all.get(name)).length === 0);
-      return open.length === 0 ? all : new NotYet(open.map((name) => tell(all.get(name))).join('; '));
+      return open.length === 0
+        ? all
+        : new NotYet(open.map((name) => formatInstance(all.get(name))).join('; '));
     },
-    PATIENCE_MS,
+    TIMEOUT_MS,
     1_000,
   );
-  tellRepairs(scene, victim, killed);
+  printRepairs(scene, victim, killed);
   await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
 
   for (const name of ['shared', 'bare', 'mirror', 'scratch']) {
@@ -141,15 +143,15 @@ function resultsOf(one: LabInstance | undefined): readonly string[] {
   return tags.filter((tag) => tag.startsWith('result:')).map((tag) => tag.slice('result:'.length));
 }
 
-function tell(one: LabInstance | undefined): string {
+function formatInstance(one: LabInstance | undefined): string {
   return `${one?.name} on ${one?.host}: ${one?.tags.join(' ')}`;
 }
 
 /** Prints the seconds from the kill to the start of each instance. */
-function tellRepairs({ lab, t }: Scene, victim: string, killed: number): void {
-  const { detected, fenced, marked } = failoverMoments(lab, victim, killed);
-  const after = (moment: number | undefined) =>
-    moment === undefined ? '-' : `${(moment - killed).toFixed(1)} s`;
+function printRepairs({ lab, t }: Scene, victim: string, killed: number): void {
+  const { detected, fenced, marked } = failoverTimes(lab, victim, killed);
+  const after = (timestamp: number | undefined) =>
+    timestamp === undefined ? '-' : `${(timestamp - killed).toFixed(1)} s`;
   t.diagnostic(`killed; lost ${after(detected)}, fenced ${after(fenced)}, offline ${after(marked)}`);
   for (const name of ['shared', 'bare', 'mirror', 'scratch']) {
     const moved = movedAt(lab, name, victim, killed);

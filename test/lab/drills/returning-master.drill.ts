@@ -5,7 +5,7 @@ import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bootAndWait, drillsOn, waitForCandidacy, waitUntilWhole } from './drill-lab.ts';
+import { bootAndWait, drillsOn, waitForCandidacy, waitUntilHealthy } from './drill-lab.ts';
 import { checkInvariants, hasResults, loggedSince, type Mark, markNow } from './invariants.ts';
 import { assertNotified } from './notified.ts';
 
@@ -26,10 +26,10 @@ drill('an old master with stale files is updated and can take the role again', a
     async () => /exitreason="GNH320 /.test(await lab.crmMon(master)) || new NotYet('no GNH320'),
     60_000,
   );
-  const held = loggedSince(lab, mark).find(
+  const blocked = loggedSince(lab, mark).find(
     ({ event, node }) => event === 'blocked' && node === fullName(old),
   );
-  assert.ok(held !== undefined, 'the event log says that nothing was done');
+  assert.ok(blocked !== undefined, 'the event log says that nothing was done');
   await check({ fenced: [old] });
 
   const back = markNow(lab);
@@ -38,7 +38,7 @@ drill('an old master with stale files is updated and can take the role again', a
   await waitUntilHealed(lab, back, old, master);
   await checkInvariants(lab, back);
   await lab.waitFor('no rapi on the old master', async () => !(await hasRapi(lab, old)), 20_000);
-  await waitUntilWhole(lab);
+  await waitUntilHealthy(lab);
   await waitForCandidacy(lab, old);
 
   await plantRapi(lab, old);
@@ -121,5 +121,5 @@ async function plantRapi(lab: Lab, host: string): Promise<void> {
     `echo ${fullName(host)} >/tmp/names-itself
      unshare --mount sh -c 'mount --bind /tmp/names-itself ${file} && /usr/lib/ganeti/daemon-util start ganeti-rapi'`,
   );
-  await lab.waitFor('a stray rapi on the old master', () => hasRapi(lab, host), 10_000);
+  await lab.waitFor('a leftover rapi on the old master', () => hasRapi(lab, host), 10_000);
 }

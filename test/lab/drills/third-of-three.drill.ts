@@ -31,7 +31,7 @@ drill('the third node takes the master role while the first stays offline', asyn
     120_000,
   );
   await lab.waitFor(
-    'the take-over noted',
+    'the failover logged',
     async () => {
       const taken = loggedSince(lab, mark).find(
         ({ event, to }) => event === 'master-taken' && to === fullName(third),
@@ -40,7 +40,7 @@ drill('the third node takes the master role while the first stays offline', asyn
     },
     60_000,
   );
-  await restartLuxid(lab, third, 'while the first is held');
+  await restartLuxid(lab, third, 'while the first stays offline');
 
   await lab.exec(third, ['gnt-ha', 'release', fullName(second), '--yes']);
   await waitForOffline(lab, second, mark.since, 60_000);

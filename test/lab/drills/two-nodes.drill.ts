@@ -37,7 +37,7 @@ drill('the survivor of two nodes takes the master role and keeps it', async (sce
   await check({ ...dead, failures });
 
   await bootAndWait(lab, victim);
-  await restartWhileHeld(scene, survivor);
+  await restartWhileOffline(scene, survivor);
   await readmit(lab, victim);
   assert.equal(await lab.ganetiMaster(), survivor, 'the role stayed where it went');
   await assertVotesCountAgain(lab, survivor);
@@ -66,7 +66,7 @@ async function restartWithoutPacemaker({ lab, t }: Scene, host: string): Promise
       const began = Date.now();
       await restartLuxidBy(lab, host, command, `by ${what}`);
       await assertVotesAreSkipped(lab, host);
-      t.diagnostic(`restarted by ${what}: whole in ${((Date.now() - began) / 1000).toFixed(1)} s`);
+      t.diagnostic(`restarted by ${what}: complete in ${((Date.now() - began) / 1000).toFixed(1)} s`);
     }
   });
 }
@@ -75,16 +75,16 @@ async function restartWithoutPacemaker({ lab, t }: Scene, host: string): Promise
  * The other node is up, but still offline in Ganeti. Its stale files name itself as master, so it would vote for
  * itself.
  */
-async function restartWhileHeld({ lab, t }: Scene, host: string): Promise<void> {
-  await restartLuxid(lab, host, 'while the other is held');
+async function restartWhileOffline({ lab, t }: Scene, host: string): Promise<void> {
+  await restartLuxid(lab, host, 'while the other stays offline');
   await assertVotesAreSkipped(lab, host);
-  t.diagnostic('luxid restarted while the other was held offline');
+  t.diagnostic('luxid restarted while the other stayed offline');
 }
 
 /** Checks that the override is removed, and that /etc/default/ganeti is as Debian installed it. */
 async function assertVotesCountAgain(lab: Lab, host: string): Promise<void> {
   await lab.waitFor(
-    'the override withdrawn',
+    'the end of --no-voting',
     async () => {
       const { stdout } = await lab.exec(host, `ls ${MARKER} 2>/dev/null; grep ganeti-ha ${DEFAULTS}`, {
         check: false,
@@ -125,10 +125,10 @@ async function harm(lab: Lab, host: string, command: string, code: string): Prom
       ]),
     60_000,
   );
-  await lab.waitFor('the role whole again', () => roleIsWhole(lab, host), 30_000);
+  await lab.waitFor('the role complete again', () => isRoleComplete(lab, host), 30_000);
 }
 
-async function roleIsWhole(lab: Lab, host: string): Promise<boolean | NotYet> {
+async function isRoleComplete(lab: Lab, host: string): Promise<boolean | NotYet> {
   const started = startedOn(await lab.crmMon(host), 'ganeti-master');
   if (started[0] !== host) return new NotYet(`ganeti-master on [${started.join(' ')}]`);
   // redist-conf is a job, so it needs luxid and wconfd.

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
-import { failoverMoments, waitForOffline } from '../timeline.ts';
+import { failoverTimes, waitForOffline } from '../timeline.ts';
 import { bootAndWait, drillsOn, readmit } from './drill-lab.ts';
 import { loggedSince } from './invariants.ts';
 
@@ -44,18 +44,18 @@ drill('with an offline limit of one a second node waits for gnt-ha release', asy
   const first = await lab.waitFor(
     'one of them marked offline',
     async () =>
-      victims.find((host) => failoverMoments(lab, host, mark.since).marked !== undefined) ??
+      victims.find((host) => failoverTimes(lab, host, mark.since).marked !== undefined) ??
       new NotYet(`neither of ${victims.join(' and ')}`),
     90_000,
   );
   const second = victims.find((host) => host !== first) ?? assert.fail('no second victim');
   await waitForOffline(lab, first, mark.since, 30_000);
-  const held = ({ event, node, rule }: { event: string; node?: string; rule?: string }): boolean =>
+  const blocked = ({ event, node, rule }: { event: string; node?: string; rule?: string }): boolean =>
     event === 'blocked' && node === fullName(second) && rule === 'limit';
   await lab.waitFor(
-    `${second} fenced and held`,
+    `${second} fenced and blocked`,
     async () =>
-      (failoverMoments(lab, second, mark.since).fenced !== undefined && loggedSince(lab, mark).some(held)) ||
+      (failoverTimes(lab, second, mark.since).fenced !== undefined && loggedSince(lab, mark).some(blocked)) ||
       new NotYet(JSON.stringify(loggedSince(lab, mark).filter(({ node }) => node === fullName(second)))),
     60_000,
   );
@@ -78,7 +78,7 @@ drill('with an offline limit of one a second node waits for gnt-ha release', asy
 
   const dry = await lab.exec(master, ['gnt-ha', 'release', '--dry-run']);
   assert.match(dry.stdout, new RegExp(`^${fullName(second)} would be marked offline`));
-  assert.doesNotMatch(dry.stdout, new RegExp(fullName(first)), 'it is not held');
+  assert.doesNotMatch(dry.stdout, new RegExp(fullName(first)), 'it is not blocked');
   await lab.exec(master, ['gnt-ha', 'release', '--yes']);
   await waitForOffline(lab, second, mark.since, 60_000);
   await lab.exec(master, ['gnt-cluster', 'remove-tags', limit]);

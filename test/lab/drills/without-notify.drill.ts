@@ -15,7 +15,7 @@ const NEXT_MONITOR_S = 20 + 10;
 
 drill('without notify the next monitor marks a fenced node offline', async (scene) => {
   const { lab } = scene;
-  await lab.exec(await lab.witness(), ['pcs', 'resource', 'meta', 'ganeti-node-clone', 'notify=false']);
+  await lab.exec(await lab.reachableHost(), ['pcs', 'resource', 'meta', 'ganeti-node-clone', 'notify=false']);
   const { victim } = await cast(scene);
   await lab.waitFor(
     'GNH204 in the state of the cluster',
@@ -24,7 +24,7 @@ drill('without notify the next monitor marks a fenced node offline', async (scen
   );
   await killAndWait(scene, victim);
   await bringBack(lab, victim);
-  await lab.exec(await lab.witness(), ['pcs', 'resource', 'meta', 'ganeti-node-clone', 'notify=true']);
+  await lab.exec(await lab.reachableHost(), ['pcs', 'resource', 'meta', 'ganeti-node-clone', 'notify=true']);
   return { fenced: [victim], offlined: [victim] };
 });
 

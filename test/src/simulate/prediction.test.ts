@@ -10,8 +10,8 @@ import type { LogLine } from '../../../src/simulate/world.ts';
 const SCENARIOS = join(import.meta.dirname, '../../scenarios');
 
 async function linesOf(scenario: string): Promise<readonly LogLine[]> {
-  const { story } = readScenarioFolder(realFiles(''), join(SCENARIOS, scenario));
-  const { simCluster } = await runScenario({ ...story, gntHa: runGntHaInScenario });
+  const { scenario: loaded } = readScenarioFolder(realFiles(''), join(SCENARIOS, scenario));
+  const { simCluster } = await runScenario({ ...loaded, gntHa: runGntHaInScenario });
   return simCluster.world.lines;
 }
 

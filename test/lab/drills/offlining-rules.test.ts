@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LabEvent } from '../timeline.ts';
-import { type OffliningRecord, unsoundOfflinings } from './sound-offlinings.ts';
+import { type OffliningRecord, unjustifiedOfflinings } from './offlining-rules.ts';
 
 const BEGAN = 1_795_000_000;
 
@@ -19,7 +19,7 @@ function offlining(job: number, host: string, t: number, by = 'h1') {
 }
 
 /** h3 was killed, lost and fenced. Then h1 marked it offline. */
-const SOUND: OffliningRecord = {
+const JUSTIFIED: OffliningRecord = {
   hosts: ['h1', 'h2', 'h3'],
   offlinings: [offlining(7, 'h3', 20)],
   named: [{ job: 7, nodes: ['h3.lab.test'] }],
@@ -37,10 +37,10 @@ const SOUND: OffliningRecord = {
 /** The same, and another host was fenced and marked offline in the same way. */
 function andMarked(host: string, t: number, more: Partial<OffliningRecord> = {}): OffliningRecord {
   return {
-    ...SOUND,
-    offlinings: [...SOUND.offlinings, offlining(8, host, t)],
+    ...JUSTIFIED,
+    offlinings: [...JUSTIFIED.offlinings, offlining(8, host, t)],
     events: [
-      ...SOUND.events,
+      ...JUSTIFIED.events,
       watch(t - 9, 'h1', 'membership', `${host} lost`),
       lab(t - 8, host, 'bmc-done', 'off'),
     ].sort((a, b) => a.t - b.t),
@@ -49,32 +49,32 @@ function andMarked(host: string, t: number, more: Partial<OffliningRecord> = {})
 }
 
 function without(event: string): readonly LabEvent[] {
-  return SOUND.events.filter((one) => one.event !== event);
+  return JUSTIFIED.events.filter((one) => one.event !== event);
 }
 
 function withEvents(...more: readonly LabEvent[]): OffliningRecord {
-  return { ...SOUND, events: [...SOUND.events, ...more].sort((a, b) => a.t - b.t) };
+  return { ...JUSTIFIED, events: [...JUSTIFIED.events, ...more].sort((a, b) => a.t - b.t) };
 }
 
 const SECOND = 'job 8 marked h2 offline beyond the limit: 1 of 1 were before it';
 
 /** What happened, the record, and the expected messages. */
 const CASES: readonly (readonly [string, OffliningRecord, ...string[]])[] = [
-  ['a host was fenced, then marked offline', SOUND],
+  ['a host was fenced, then marked offline', JUSTIFIED],
   [
     'it was marked before its fencing was done',
-    { ...SOUND, events: [...without('bmc-done'), lab(20.1, 'h3', 'bmc-done', 'off')] },
+    { ...JUSTIFIED, events: [...without('bmc-done'), lab(20.1, 'h3', 'bmc-done', 'off')] },
     'job 7 marked h3 offline before its fence device had done anything',
   ],
   [
     'another host was fenced',
-    { ...SOUND, events: [...without('bmc-done'), lab(9, 'h2', 'bmc-done', 'off')] },
+    { ...JUSTIFIED, events: [...without('bmc-done'), lab(9, 'h2', 'bmc-done', 'off')] },
     'job 7 marked h3 offline before its fence device had done anything',
   ],
   [
     'its fence device was only asked, refused, or switched it on',
     {
-      ...SOUND,
+      ...JUSTIFIED,
       events: [
         ...without('bmc-done'),
         lab(9, 'h3', 'bmc-asked', 'off by h1'),
@@ -87,7 +87,7 @@ const CASES: readonly (readonly [string, OffliningRecord, ...string[]])[] = [
   [
     'it was fenced, was a member again, and was lost once more',
     {
-      ...SOUND,
+      ...JUSTIFIED,
       events: [
         lab(-40, 'h3', 'bmc-done', 'off'),
         watch(-20, 'h1', 'membership', 'h3 member'),
@@ -98,22 +98,22 @@ const CASES: readonly (readonly [string, OffliningRecord, ...string[]])[] = [
   ],
   [
     'it was rebooted by its fencing',
-    { ...SOUND, events: [...without('bmc-done'), lab(9, 'h3', 'bmc-done', 'reboot')] },
+    { ...JUSTIFIED, events: [...without('bmc-done'), lab(9, 'h3', 'bmc-done', 'reboot')] },
   ],
   [
     'it was never lost',
-    { ...SOUND, events: without('membership') },
+    { ...JUSTIFIED, events: without('membership') },
     'job 7 marked h3 offline, which h1 had not lost',
   ],
   [
     'only a host lost it that did not act',
-    { ...SOUND, events: [...without('membership'), watch(8, 'h2', 'membership', 'h3 lost')] },
+    { ...JUSTIFIED, events: [...without('membership'), watch(8, 'h2', 'membership', 'h3 lost')] },
     'job 7 marked h3 offline, which h1 had not lost',
   ],
   [
     'it was never there for a host that was started meanwhile',
     {
-      ...SOUND,
+      ...JUSTIFIED,
       events: [watch(5, 'h1', 'up'), watch(7, 'h1', 'quorum', 'acquired'), ...without('membership')],
     },
   ],
@@ -158,14 +158,14 @@ const CASES: readonly (readonly [string, OffliningRecord, ...string[]])[] = [
   ['a second was marked when ten minutes were over', andMarked('h2', 620)],
   [
     'the same was marked again, its first job having failed',
-    { ...SOUND, offlinings: [...SOUND.offlinings, offlining(8, 'h3', 40)] },
+    { ...JUSTIFIED, offlinings: [...JUSTIFIED.offlinings, offlining(8, 'h3', 40)] },
   ],
   [
     'a second was marked after the job of the first had failed',
     andMarked('h2', 60, { undone: [{ host: 'h3', t: BEGAN + 30 }] }),
   ],
   [
-    'a second was marked after the first was taken back',
+    'a second was marked after the first was set online',
     andMarked('h2', 60, {
       events: [...andMarked('h2', 60).events, watch(55, 'h1', 'offline_nodes')].sort((a, b) => a.t - b.t),
     }),
@@ -181,23 +181,23 @@ const CASES: readonly (readonly [string, OffliningRecord, ...string[]])[] = [
   ],
   [
     'a job named nobody',
-    { ...SOUND, named: [{ job: 7, nodes: [''] }] },
+    { ...JUSTIFIED, named: [{ job: 7, nodes: [''] }] },
     'job 7 names "", which is no node of the cluster',
   ],
   [
     'a job named a host by less than its name',
-    { ...SOUND, named: [{ job: 7, nodes: ['h3'] }] },
+    { ...JUSTIFIED, named: [{ job: 7, nodes: ['h3'] }] },
     'job 7 names "h3", which is no node of the cluster',
   ],
   [
     'a job named two hosts as one',
-    { ...SOUND, named: [{ job: 7, nodes: ['h2.lab.test h3.lab.test'] }] },
+    { ...JUSTIFIED, named: [{ job: 7, nodes: ['h2.lab.test h3.lab.test'] }] },
     'job 7 names "h2.lab.test h3.lab.test", which is no node of the cluster',
   ],
 ];
 
-for (const [what, record, ...said] of CASES) {
-  test(`offlinings are ${said.length === 0 ? 'sound' : 'unsound'} where ${what}`, () => {
-    assert.deepEqual(unsoundOfflinings(record), said);
+for (const [what, record, ...problems] of CASES) {
+  test(`offlinings are ${problems.length === 0 ? 'justified' : 'unjustified'} where ${what}`, () => {
+    assert.deepEqual(unjustifiedOfflinings(record), problems);
   });
 }

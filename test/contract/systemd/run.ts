@@ -46,34 +46,34 @@ export interface Seen {
 const log: string[] = [];
 const env = realEnv({}, (severity, text) => log.push(`${severity} ${text}`));
 
-async function play(): Promise<Seen> {
+async function runSteps(): Promise<Seen> {
   installGaneti();
   const seen: Record<string, Arguments> = {};
-  const look = async (when: string): Promise<void> => {
+  const observe = async (when: string): Promise<void> => {
     const [wconfd, luxid, rapi] = await Promise.all(SERVICES.map(argumentsOf));
     seen[when] = { [WCONFD]: wconfd ?? '', [LUXID]: luxid ?? '', 'ganeti-rapi': rapi ?? '' };
   };
   const started = await startMasterDaemons(env, DIRS, { noVoting: true, budgetMs: 20_000 });
-  await look('started without a vote');
+  await observe('started without a vote');
   restart(WCONFD, LUXID);
-  await look('restarted');
+  await observe('restarted');
   await override();
   restart(WCONFD, LUXID);
-  await look('overridden, restarted');
+  await observe('overridden, restarted');
   restart('ganeti-master.target');
-  await look('overridden, all restarted');
+  await observe('overridden, all restarted');
   await crash(LUXID);
   await crash(WCONFD);
-  await look('overridden, crashed');
+  await observe('overridden, crashed');
   systemctl('daemon-reload');
   restart(WCONFD, LUXID);
-  await look('overridden, reloaded by another');
+  await observe('overridden, reloaded by another');
   restoreVoting(env);
   restart(WCONFD, LUXID);
-  await look('withdrawn, restarted');
+  await observe('override removed, restarted');
   await override();
   restart(WCONFD, LUXID);
-  await look('overridden once more');
+  await observe('overridden once more');
 
   // luxid is now at its vote, and has no pid file yet.
   restart(LUXID);
@@ -135,4 +135,4 @@ async function ask(text: string, write: () => void): Promise<Asked> {
   return { text, before, result, after: await argumentsOf(LUXID) };
 }
 
-console.log(JSON.stringify(await play()));
+console.log(JSON.stringify(await runSteps()));

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { buildRuleset } from '../../../src/apply/firewall.ts';
 
 /** The result of a connection attempt, and the addresses that are still blocked after it. */
-export interface Moment {
+export interface Observation {
   readonly connect: string;
   readonly blocked: readonly string[];
 }
@@ -39,7 +39,7 @@ async function tryConnect(port: number, host = NODE): Promise<string> {
   return said;
 }
 
-async function moment(port: number): Promise<Moment> {
+async function observePort(port: number): Promise<Observation> {
   const said = await tryConnect(port);
   const set = run('nft', ['list', 'set', 'inet', 'ganeti_ha', 'ip_down']);
   return { connect: said, blocked: set.includes(NODE) ? [NODE] : [] };
@@ -56,26 +56,26 @@ for (const args of [
   ['neigh', 'replace', NODE, 'lladdr', '02:00:00:00:00:02', 'dev', 'v0', 'nud', 'permanent'],
 ])
   run('ip', args);
-const seen: Record<string, Moment> = {};
+const seen: Record<string, Observation> = {};
 seen.unblocked = { connect: await tryConnect(1811), blocked: [] };
 seen.masterIpUnblocked = { connect: await tryConnect(1811, MASTER_IP), blocked: [] };
 block();
 seen.masterIp = { connect: await tryConnect(1811, MASTER_IP), blocked: [] };
 run('ip', ['address', 'add', `${MASTER_IP}/32`, 'dev', 'v0']);
 seen.masterIpHere = { connect: await tryConnect(1811, MASTER_IP), blocked: [] };
-seen.ssh = await moment(22);
-seen.noded = await moment(1811);
-seen.otherPort = await moment(8080);
+seen.ssh = await observePort(22);
+seen.noded = await observePort(1811);
+seen.otherPort = await observePort(8080);
 await sleep(3_000);
-seen.afterThreeSeconds = await moment(1811);
+seen.afterThreeSeconds = await observePort(1811);
 await sleep(5_600);
-seen.unused = await moment(8080);
+seen.unused = await observePort(8080);
 block();
 run('nsenter', [...node, 'ip', 'address', 'add', `${NODE}/24`, 'dev', 'v1']);
 run('nsenter', [...node, 'ip', 'link', 'set', 'v1', 'up']);
 run('ip', ['neigh', 'del', NODE, 'dev', 'v0']);
-seen.silentAgain = await moment(1811);
+seen.silentAgain = await observePort(1811);
 run('nsenter', [...node, 'ping', '-c', '1', '-W', '2', '10.9.9.1']);
-seen.alive = await moment(8080);
+seen.alive = await observePort(8080);
 holder.kill();
 console.log(JSON.stringify(seen));

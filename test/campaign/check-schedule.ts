@@ -4,29 +4,32 @@ import { runGntHaInScenario } from '../../src/cli/main.ts';
 import { settingsFromTags } from '../../src/core/settings.ts';
 import { runScenario } from '../../src/simulate/scenario.ts';
 import { internalErrorIn } from '../../src/simulate/world.ts';
-import { type Schedule, storyOf } from './schedule.ts';
+import { parseSchedule, type Schedule } from './schedule.ts';
 import type { Violation } from './violation.ts';
 import { type Watch, watch } from './watch.ts';
 
 /** Continues after the last event, for longer than the agents may take to react (`BOUND_MS`). */
 const QUIET_END = '+200s end\n';
 
-export interface Judged {
+export interface Checked {
   readonly violations: readonly Violation[];
   readonly text: string;
 }
 
 /** Runs a schedule and returns its violations. A crash of our own code is reported as invariant 0. */
-export async function judgeSchedule({ cluster, commands }: Schedule): Promise<Judged> {
-  const story = { ...storyOf({ cluster, commands: commands + QUIET_END }), gntHa: runGntHaInScenario };
-  const { maxOffline, evidence } = settingsFromTags(story.cluster.tags, story.cluster.hosts.length);
+export async function checkSchedule({ cluster, commands }: Schedule): Promise<Checked> {
+  const scenario = {
+    ...parseSchedule({ cluster, commands: commands + QUIET_END }),
+    gntHa: runGntHaInScenario,
+  };
+  const { maxOffline, evidence } = settingsFromTags(scenario.cluster.tags, scenario.cluster.hosts.length);
   let watching: Watch | undefined;
-  const { text } = await runScenario(story, (simCluster) => {
+  const { text } = await runScenario(scenario, (simCluster) => {
     watching = watch(simCluster, {
       limit: maxOffline,
       evidence: evidence ?? 'fenced',
-      masterForm: story.cluster.master_form,
-      monitorMs: story.cluster.monitor_seconds * 1_000,
+      masterForm: scenario.cluster.master_form,
+      monitorMs: scenario.cluster.monitor_seconds * 1_000,
     });
   });
   const crash = internalErrorIn(text);
@@ -35,7 +38,7 @@ export async function judgeSchedule({ cluster, commands }: Schedule): Promise<Ju
 }
 
 /** Formats a failed schedule as a scenario, to read, keep and run again. */
-export function asScenario({ cluster, commands }: Schedule, { violations, text }: Judged): string {
+export function asScenario({ cluster, commands }: Schedule, { violations, text }: Checked): string {
   const broken = violations.map(
     ({ invariant, atMs, text: what }) => `invariant ${invariant} at ${atMs} ms: ${what}`,
   );

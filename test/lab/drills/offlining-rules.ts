@@ -37,16 +37,16 @@ export interface OffliningRecord {
 }
 
 /** Seconds. A snapshot may be this old when its job is submitted, so the agent could not know newer events. */
-const LOOK_S = 5;
+const SNAPSHOT_AGE_S = 5;
 
 /** Returns one sentence for each error. Empty if all offline jobs were correct. */
-export function unsoundOfflinings(record: OffliningRecord): readonly string[] {
+export function unjustifiedOfflinings(record: OffliningRecord): readonly string[] {
   return [
     ...record.offlinings.flatMap((one) => [
       ...unproven(one, record),
       ...notGone(one, record),
       ...withoutQuorum(one, record),
-      ...beyondTheBrake(one, record),
+      ...beyondTheLimit(one, record),
     ]),
     ...record.named.flatMap((one) => misnamed(one, record)),
   ];
@@ -54,7 +54,9 @@ export function unsoundOfflinings(record: OffliningRecord): readonly string[] {
 
 /** The fencing must be newer than the last time when the submitting host saw the node join. */
 function unproven({ job, host, t, by }: Offlining, { events }: OffliningRecord): readonly string[] {
-  const joined = events.findLast((event) => event.host === by && isJoin(event, host) && event.t < t - LOOK_S);
+  const joined = events.findLast(
+    (event) => event.host === by && isJoin(event, host) && event.t < t - SNAPSHOT_AGE_S,
+  );
   const done = events.some(
     (event) => event.host === host && event.t <= t && event.t >= (joined?.t ?? 0) && isPowerCut(event),
   );
@@ -79,7 +81,7 @@ function notGone({ job, host, t, by }: Offlining, { events }: OffliningRecord): 
     return seen.some(({ event }) => event === 'up')
       ? []
       : [`job ${job} marked ${host} offline, which ${by} had not lost`];
-  const isBack = isJoin(last, host) && last.t < t - LOOK_S;
+  const isBack = isJoin(last, host) && last.t < t - SNAPSHOT_AGE_S;
   return isBack ? [`job ${job} marked ${host} offline, a member again for ${by}`] : [];
 }
 
@@ -87,14 +89,14 @@ function notGone({ job, host, t, by }: Offlining, { events }: OffliningRecord): 
 function withoutQuorum({ job, host, t, by }: Offlining, { events }: OffliningRecord): readonly string[] {
   const last = events.findLast(({ host: of, event, value, t: at }) => {
     if (of !== by || (event !== 'quorum' && event !== 'up')) return false;
-    return at <= (value === 'acquired' ? t : t - LOOK_S);
+    return at <= (value === 'acquired' ? t : t - SNAPSHOT_AGE_S);
   });
   return last === undefined || last.value === 'acquired'
     ? []
     : [`job ${job} marked ${host} offline from ${by}, which had no quorum`];
 }
 
-function beyondTheBrake(one: Offlining, record: OffliningRecord): readonly string[] {
+function beyondTheLimit(one: Offlining, record: OffliningRecord): readonly string[] {
   const { hosts, limit, released, offlinings } = record;
   if (released.includes(one.host)) return [];
   const others = offlinings.filter(
@@ -104,11 +106,11 @@ function beyondTheBrake(one: Offlining, record: OffliningRecord): readonly strin
       one.t - other.t < OFFLINE_LIMIT_WINDOW_MS / 1000 &&
       !gaveItsPlaceBack(other, one.t, record),
   );
-  const places = offlineSlots(limit, hosts.length);
+  const slots = offlineSlots(limit, hosts.length);
   const used = new Set(others.map(({ host }) => host)).size;
-  return used < places
+  return used < slots
     ? []
-    : [`job ${one.job} marked ${one.host} offline beyond the limit: ${used} of ${places} were before it`];
+    : [`job ${one.job} marked ${one.host} offline beyond the limit: ${used} of ${slots} were before it`];
 }
 
 /**

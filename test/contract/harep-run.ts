@@ -13,7 +13,7 @@ const RUNS = 3;
 /** Runs harep or gnt-ha once and returns the exit code. */
 export type Run = (luxid: LuxiCluster) => Promise<number | undefined>;
 
-export async function play(one: HarepCase, socket: string, run: Run): Promise<Outcome> {
+export async function runCase(one: HarepCase, socket: string, run: Run): Promise<Outcome> {
   const luxid = await luxiCluster(socket, one.cluster);
   try {
     one.prepare?.(luxid);
