@@ -16,8 +16,8 @@ interface NodeObservations {
   /** Whether the node was a member at `atMs`. */
   readonly member: boolean;
   /** Ids of events that are older than the current or last membership of the node, oldest first. */
-  readonly baseline: readonly string[];
-  /** Successful off and reboot events that are not in the baseline. */
+  readonly olderEvents: readonly string[];
+  /** Successful off and reboot events that are not among the older events. */
   readonly events: readonly KnownEvent[];
   /** When this host first saw the last fencing after which the node rejoined. */
   readonly rejoinedAfterFencingMs?: number;
@@ -128,7 +128,7 @@ const SEQUENCE_STEP = 4;
  * 6 s. For longer intervals the membership changes are counted. If more than two nodes fail at once, the
  * notifications name the fenced ones.
  */
-const HARMLESS_GAP_MS = 5_000;
+const HARMLESS_UNOBSERVED_MS = 5_000;
 
 /**
  * Twice the clock difference that Ganeti allows between nodes (constants.NODE_MAX_CLOCK_SKEW, 150 s). An event that
@@ -142,7 +142,7 @@ const OLD_EVENT_MS = 300_000;
  * takes a member three changes, an absent node two. A reboot within Corosync's timeout (6.6 s by default) takes one
  * less and is missed, but fencing stopped its instances.
  */
-function findObservationGap(
+function findUnobservedInterval(
   previous: Observations | undefined,
   memory: NodeObservations | undefined,
   ring: number | undefined,
@@ -154,7 +154,7 @@ function findObservationGap(
   const changes = countRingChanges(previous.ring, ring);
   if (changes !== undefined && changes <= (memory.member ? 2 : 1)) return undefined;
   const elapsed = Math.abs(nowMs - previous.atMs);
-  if (elapsed <= HARMLESS_GAP_MS) return undefined;
+  if (elapsed <= HARMLESS_UNOBSERVED_MS) return undefined;
   const times = changes === undefined ? 'an unknown number of times' : `up to ${changes} times`;
   return `this host did not observe the cluster for ${Math.round(elapsed / 1000)} s, and the membership changed ${times}`;
 }
@@ -197,7 +197,7 @@ function countRingChanges(before: number | undefined, after: number | undefined)
 const REJOINED_AFTER_MS = 60_000;
 
 /** More than the 500 events that a fencer keeps (fenced_history.c, MAX_STONITH_HISTORY). */
-const MAX_BASELINE_EVENTS = 600;
+const MAX_OLDER_EVENTS = 600;
 
 /**
  * Returns the observations after one more snapshot. Call this for every snapshot, even if nothing seems wrong: a gap
@@ -229,7 +229,7 @@ function presenceOf(name: string, snapshot: FencingSnapshot): Presence {
 
 /**
  * For a snapshot without fencing history. `atMs`, `ring` and `member` do not change, so events that arrive later are
- * checked over the whole interval. Known events of a node that has rejoined still move to the baseline. New nodes are
+ * checked over the whole interval. Known events of a node that has rejoined still become older events. New nodes are
  * not added.
  */
 function updateWithoutHistory(
@@ -253,24 +253,24 @@ function updateNode(
 ): NodeObservations {
   const memory = observationsOf(previous, name);
   const presence = presenceOf(name, snapshot);
-  const gap = findObservationGap(previous, memory, snapshot.ring, nowMs);
+  const unobserved = findUnobservedInterval(previous, memory, snapshot.ring, nowMs);
   const back = presence === 'member' ? findPossibleRejoin(previous, snapshot.ring) : undefined;
   // The ring says nothing about a remote node. `limitRemoteEvidence` finds out whether such a node has rejoined.
   const isRemote = snapshot.nodes.some((node) => node.name === name && node.type === 'remote');
-  const doubt = isRemote && memory !== undefined ? undefined : (gap ?? back);
+  const doubt = isRemote && memory !== undefined ? undefined : (unobserved ?? back);
   const kept = (memory?.events ?? []).map((event) => withDoubt(event, doubt));
-  const known = new Set([...(memory?.baseline ?? []), ...kept.map(({ id }) => id)]);
+  const known = new Set([...(memory?.olderEvents ?? []), ...kept.map(({ id }) => id)]);
   const arrived = snapshot.fenceEvents
     .filter((event) => isSuccessfulFencing(event, name) && !known.has(event.id))
     .map((event) => toKnownEvent(event, doubt ?? findAgeDoubt(event, nowMs), nowMs));
   const notified = presence !== 'member' && snapshot.notifiedFenced?.includes(name) === true;
   const events = [...kept, ...arrived].map((event) => (notified ? withoutDoubt(event) : event));
-  const next = { baseline: [], ...memory, member: presence === 'member', events };
+  const next = { olderEvents: [], ...memory, member: presence === 'member', events };
   return updateEvents(next, presence, nowMs);
 }
 
 /**
- * If the node has rejoined, moves its old events to the baseline. If it is absent, marks its events with
+ * If the node has rejoined, moves its known events to the older events. If it is absent, marks its events with
  * `absentSince`.
  */
 function updateEvents(memory: NodeObservations, presence: Presence, nowMs: number): NodeObservations {
@@ -288,7 +288,7 @@ function updateEvents(memory: NodeObservations, presence: Presence, nowMs: numbe
       return {
         ...memory,
         ...(last === undefined ? {} : { rejoinedAfterFencingMs: last }),
-        baseline: [...memory.baseline, ...old].slice(-MAX_BASELINE_EVENTS),
+        olderEvents: [...memory.olderEvents, ...old].slice(-MAX_OLDER_EVENTS),
         events: memory.events.filter((event) => !isOld(event)),
       };
     }
@@ -374,8 +374,8 @@ function isNodeMemory(value: unknown): boolean {
   return (
     isRecord(value) &&
     typeof value.member === 'boolean' &&
-    Array.isArray(value.baseline) &&
-    value.baseline.every((id) => typeof id === 'string') &&
+    Array.isArray(value.olderEvents) &&
+    value.olderEvents.every((id) => typeof id === 'string') &&
     Array.isArray(value.events) &&
     value.events.every(isKnownEvent) &&
     (value.rejoinedAfterFencingMs === undefined || isValidTime(value.rejoinedAfterFencingMs))

@@ -163,14 +163,14 @@ function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFac
   readonly moves: readonly Move[];
   readonly left: readonly string[];
 } {
-  const room = new Map(others);
+  const freeMemory = new Map(others);
   const moves: Move[] = [];
   const left: string[] = [];
   for (const instance of instances) {
     const { name, storage, isUp, primary, secondary, memory, tags } = instance;
     if (!isUp || primary !== node.name) continue;
     const failure = settled.has(name) ? (settled.get(name) ?? 'it is still there after its job') : undefined;
-    const possible = [...room].filter(([other, free]) =>
+    const possible = [...freeMemory].filter(([other, free]) =>
       storage === 'mirrored' ? other === secondary : storage === 'shared' && free >= memory,
     );
     const [target] = possible.toSorted(([, one], [, other]) => other - one)[0] ?? [];
@@ -179,7 +179,7 @@ function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFac
       left.push(`${name} (${failure ?? describeObstacle(instance)})`);
       continue;
     }
-    if (target !== undefined) room.set(target, (room.get(target) ?? 0) - memory);
+    if (target !== undefined) freeMemory.set(target, (freeMemory.get(target) ?? 0) - memory);
     const old = readAway(tags);
     const away = { home: old?.at === primary ? old.home : node.name, at: target ?? node.name };
     const set = awayTags(away);

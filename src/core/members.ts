@@ -57,7 +57,7 @@ interface ConditionEntry {
 }
 
 /** Nine monitor intervals of 20 s. After a longer gap, changes may have been missed. */
-const MAX_OBSERVATION_GAP_MS = 180_000;
+const MAX_UNOBSERVED_MS = 180_000;
 
 /**
  * Updates the record after an observation. If any node joined or left since the last one, the times of all nodes
@@ -72,7 +72,7 @@ export function updateConditions(
 ): ConditionRecord {
   const elapsed = nowMs - (previous?.atMs ?? 0);
   const unbroken =
-    ring !== undefined && previous?.ring === ring && elapsed >= 0 && elapsed <= MAX_OBSERVATION_GAP_MS;
+    ring !== undefined && previous?.ring === ring && elapsed >= 0 && elapsed <= MAX_UNOBSERVED_MS;
   const nodes = [...conditions].map(([node, condition]) => {
     const before = unbroken ? findCondition(previous, node) : undefined;
     const sinceMs = before?.condition === condition ? Math.min(before.sinceMs, nowMs) : nowMs;

@@ -38,7 +38,7 @@ export interface MasterFacts {
   /** Size of the program of ganeti-ha on each of these nodes. It shows that versions differ. */
   readonly programs: ReadonlyMap<string, Answer<number | 'missing'>>;
   /** How many nodes have instances that would find no room elsewhere. */
-  readonly withoutRoom: Answer<number>;
+  readonly withoutResources: Answer<number>;
   readonly maxRunningJobs: Answer<number>;
   /** See `queryDrbdOptions`. */
   readonly drbdOptions: Answer<ReadonlyMap<string, string>>;

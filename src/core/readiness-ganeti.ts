@@ -15,7 +15,7 @@ import {
 export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
   'job-queue': (facts) => onMaster(facts, assessQueue),
   'maintenance-daemon': (facts) => onMaster(facts, assessDaemon),
-  room: (facts) => onMaster(facts, assessRoom),
+  room: (facts) => onMaster(facts, assessFreeResources),
   clocks: (facts) => onMaster(facts, assessClocks),
   certificates: assessCertificates,
   versions: (facts) => onMaster(facts, assessVersions),
@@ -66,13 +66,13 @@ function assessDaemon({ maintenanceDaemon }: MasterFacts): Finding {
   }
 }
 
-function assessRoom({ withoutRoom }: MasterFacts): Finding {
-  if (withoutRoom.kind === 'unknown')
-    return unknown(withoutRoom.message, 'Try it: hcheck -L --no-simulation');
-  return withoutRoom.value === 0
+function assessFreeResources({ withoutResources }: MasterFacts): Finding {
+  if (withoutResources.kind === 'unknown')
+    return unknown(withoutResources.message, 'Try it: hcheck -L --no-simulation');
+  return withoutResources.value === 0
     ? ok('if a node fails, the others have room for its instances')
     : warning(
-        `instances of ${withoutRoom.value} nodes would find no room elsewhere`,
+        `instances of ${withoutResources.value} nodes would find no room elsewhere`,
         'See: gnt-cluster verify. Free some memory, or balance the cluster: hbal -L -C',
       );
 }

@@ -42,15 +42,15 @@ export const NO_VOTING_ENV = `${OWN_RUN_DIR}/no-voting.env`;
 export const CONFD_OUTDATED = `${OWN_RUN_DIR}/confd.behind`;
 
 /** This node gave up the master role. With `daemons stay up` in it, only the next master stops the daemons here. */
-export const MASTER_STEPPED_DOWN = `${OWN_RUN_DIR}/master.released`;
+export const MASTER_STEPPED_DOWN = `${OWN_RUN_DIR}/master.stepped-down`;
 
 /** An administrator moved the master role away from this node. The file time is when this was noticed. */
-export const MANUAL_FAILOVER = `${OWN_RUN_DIR}/master.overruled`;
+export const MANUAL_FAILOVER = `${OWN_RUN_DIR}/master.manual-failover`;
 
 export const DAEMONS_STAY_UP = 'daemons stay up\n';
 
 /** This node took the master role, but not yet the master IP. Removed when the master IP is here. */
-export const MASTER_IP_MISSING = `${OWN_RUN_DIR}/master-ip.owed`;
+export const MASTER_IP_MISSING = `${OWN_RUN_DIR}/master-ip.missing`;
 
 /**
  * Written when this node takes the master role. Contains the time, the number of stop requests sent to each node, the
@@ -62,14 +62,14 @@ export const MASTER_TAKEN = `${OWN_RUN_DIR}/master.taken`;
 export const PROMOTABLE_STARTED = `${OWN_RUN_DIR}/promotable.started`;
 
 /** `promote` on this node began to take the role from another node. Contains the time of the first attempt. */
-export const SWITCHOVER_BEGUN = `${OWN_RUN_DIR}/hand-over.begun`;
+export const SWITCHOVER_BEGUN = `${OWN_RUN_DIR}/switchover.started`;
 
 /** The promotion score that this node published, and when it was last checked. */
 export const PROMOTION_SCORE = `${OWN_RUN_DIR}/promotion-score.json`;
 
 export const OBSERVATIONS_FILE = `${OWN_RUN_DIR}/observations.json`;
 
-export const UNCHANGED_FILE = `${OWN_RUN_DIR}/quiet.json`;
+export const UNCHANGED_FILE = `${OWN_RUN_DIR}/unchanged.json`;
 
 export const OBSERVATIONS_LOCK = `${OWN_RUN_DIR}/observations.lock`;
 

@@ -27,7 +27,7 @@ export interface InstanceJob {
   /** The exception of the first opcode that failed. */
   readonly error: string | undefined;
   /** The job failed because a node did not have enough free resources. */
-  readonly noRoom: boolean;
+  readonly noResources: boolean;
 }
 
 /** Opcodes with this status never ran. This includes `canceled`, because Ganeti cancels only jobs that wait. */
@@ -155,7 +155,7 @@ function jobOf(row: JobRow): InstanceJob | undefined {
         moveOrReinstallStatuses.every((status) => NEVER_RAN.some((one) => one === status)),
       endedMs: timestampMs(row.value('end_ts')),
       error: failed?.text,
-      noRoom: failed?.noRoom === true,
+      noResources: failed?.noResources === true,
     };
   } catch (error) {
     if (error instanceof LuxiError) return undefined;
@@ -213,7 +213,7 @@ function isReinstall({ OP_ID: id, dry_run: dry }: RecordedOpcode): boolean {
 
 function failureOf(row: JobRow): {
   readonly text: string;
-  readonly noRoom: boolean;
+  readonly noResources: boolean;
   /** The job never ran, because a job that it depends on failed (lib/jqueue, run, 3.0.2). */
   readonly dependency: boolean;
 } {
@@ -222,7 +222,7 @@ function failureOf(row: JobRow): {
   const text = exception?.text ?? String(result ?? 'no reason given');
   return {
     text,
-    noRoom: exception?.args[1] === 'insufficient_resources',
+    noResources: exception?.args[1] === 'insufficient_resources',
     dependency: /Dependency job \d+ finished with status/.test(text),
   };
 }

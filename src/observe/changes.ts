@@ -12,7 +12,7 @@ const UNCHANGED_MS = 60_000;
 
 interface UnchangedRecord extends ChangeMarks {
   readonly until: number;
-  readonly standing: readonly Reason[];
+  readonly problems: readonly Reason[];
 }
 
 /** Values that change with corosync's membership and with Pacemaker's configuration. */
@@ -27,7 +27,7 @@ interface ChangeMarks {
  */
 export function unresolvedProblems(env: Env): readonly Reason[] | undefined {
   const lastPass = readStateFile<UnchangedRecord>(env, UNCHANGED_FILE, {
-    ...{ ring: isText, cib: isText, until: isNumber, standing: Array.isArray },
+    ...{ ring: isText, cib: isText, until: isNumber, problems: Array.isArray },
   });
   if (
     lastPass === undefined ||
@@ -36,7 +36,7 @@ export function unresolvedProblems(env: Env): readonly Reason[] | undefined {
   )
     return undefined;
   return lastPass.ring === ringIdentity(env) && lastPass.cib === cibIdentity(env)
-    ? lastPass.standing
+    ? lastPass.problems
     : undefined;
 }
 
@@ -57,7 +57,7 @@ export function rememberUnchanged(
   const record: UnchangedRecord = {
     ...changeMarks,
     until: env.clock.now() + UNCHANGED_MS,
-    standing: problems,
+    problems,
   };
   env.files.write(UNCHANGED_FILE, JSON.stringify(record));
 }

@@ -68,24 +68,25 @@ async function askAsMaster(
     const result = await withLuxi(env, options, use);
     return result.kind === 'ok' ? { kind: 'known', value: result.value } : toUnknown(result.error);
   };
-  const [nodes, programs, withoutRoom, maxRunningJobs, drbdOptions, maintenanceDaemon] = await Promise.all([
-    askEachNode(ssconf, async (address): Promise<Answer<NodeReport>> => {
-      const answer = await askNodeReport(env, dataDir, address, TIMEOUT_MS);
-      return answer.kind === 'ok' ? { kind: 'known', value: answer.report } : toUnknown(answer);
-    }),
-    askEachNode(ssconf, async (address): Promise<Answer<number | 'missing'>> => {
-      const size = await fileSizeOn(env, dataDir, address, PROGRAM, TIMEOUT_MS);
-      return typeof size === 'object' ? toUnknown(size) : { kind: 'known', value: size };
-    }),
-    countNodesWithoutRoom(env),
-    askLuxid(queryJobSlots),
-    askLuxid(queryDrbdOptions),
-    maintenanceDaemonState(env),
-  ]);
+  const [nodes, programs, withoutResources, maxRunningJobs, drbdOptions, maintenanceDaemon] =
+    await Promise.all([
+      askEachNode(ssconf, async (address): Promise<Answer<NodeReport>> => {
+        const answer = await askNodeReport(env, dataDir, address, TIMEOUT_MS);
+        return answer.kind === 'ok' ? { kind: 'known', value: answer.report } : toUnknown(answer);
+      }),
+      askEachNode(ssconf, async (address): Promise<Answer<number | 'missing'>> => {
+        const size = await fileSizeOn(env, dataDir, address, PROGRAM, TIMEOUT_MS);
+        return typeof size === 'object' ? toUnknown(size) : { kind: 'known', value: size };
+      }),
+      countNodesWithoutResources(env),
+      askLuxid(queryJobSlots),
+      askLuxid(queryDrbdOptions),
+      maintenanceDaemonState(env),
+    ]);
   // The daemon reads the tags of repairs and balancing. It warns about each that has no effect.
   const reasons = readRepairState(env)?.reasons ?? [];
   const tagWarnings = reasons.filter(({ code }) => code === 'GNH405').map(({ text }) => text);
-  return { nodes, programs, withoutRoom, maxRunningJobs, drbdOptions, maintenanceDaemon, tagWarnings };
+  return { nodes, programs, withoutResources, maxRunningJobs, drbdOptions, maintenanceDaemon, tagWarnings };
 }
 
 /** Asks all nodes that are online in Ganeti. */
@@ -113,7 +114,7 @@ export async function maintenanceDaemonState(env: Env): Promise<MasterFacts['mai
 }
 
 /** Counts nodes for both kinds of instances: with a fixed secondary node, and with shared storage. */
-async function countNodesWithoutRoom(env: Env): Promise<Answer<number>> {
+async function countNodesWithoutResources(env: Env): Promise<Answer<number>> {
   const args = ['-L', '--machine-readable', '--no-simulation'];
   const outcome = await env.run({ program: 'hcheck', args, timeoutMs: TIMEOUT_MS });
   const output = outcome.kind === 'exited' ? outcome.stdout : '';

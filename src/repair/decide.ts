@@ -264,14 +264,14 @@ function afterFailure(
     hasEndedWithin(last, ms, nowMs)
       ? { kind: 'wait', wait, because: `${what}; the next attempt starts ${ms / 1_000} s after that` }
       : { kind: 'go' };
-  if (last.noRoom) {
-    const refusals = countTrailing(jobs, ({ noRoom }) => noRoom);
+  if (last.noResources) {
+    const refusals = countTrailing(jobs, ({ noResources }) => noResources);
     const { soon, later } = RESOURCES_RETRY_MS;
-    return retryAfter(refusals <= MAX_SOON_RETRIES ? soon : later, 'no-room');
+    return retryAfter(refusals <= MAX_SOON_RETRIES ? soon : later, 'no-resources');
   }
   if (mayHaveEmptyDisks(last, type)) return giveUp(`${what}, and its disks may be empty`);
   // A lack of free resources does not show whether the step itself works.
-  const tried = jobs.filter(({ noRoom }) => !noRoom);
+  const tried = jobs.filter(({ noResources }) => !noResources);
   const failures = countTrailing(tried, ({ status }) => status !== 'success');
   const delay = RETRY_AFTER_MS[failures - 1];
   if (delay === undefined) return giveUp(`${what}, after ${failures - 1} other failures`);
@@ -288,10 +288,10 @@ function mayHaveEmptyDisks(job: RepairJob, type: RepairType): boolean {
   return job.status !== 'success' && mayReinstall(job, type) && job.untouched !== true;
 }
 
-function describeOutcome({ id, status, error, noRoom }: RepairJob): string {
+function describeOutcome({ id, status, error, noResources }: RepairJob): string {
   if (status === 'gone') return `job ${id} is no longer in Ganeti's queue`;
   if (status === 'canceled') return `job ${id} was cancelled`;
-  return `job ${id} ${noRoom ? 'found no node with enough free resources' : 'failed'}${error === undefined ? '' : ` (${error})`}`;
+  return `job ${id} ${noResources ? 'found no node with enough free resources' : 'failed'}${error === undefined ? '' : ` (${error})`}`;
 }
 
 /** Also true if the job ended slightly in the future. The clock was set, or another node's clock is ahead. */

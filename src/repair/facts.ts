@@ -36,7 +36,7 @@ export interface RepairFacts {
   readonly instances: readonly RepairInstance[];
   readonly jobs: readonly RepairJob[];
   /** Undefined if it could not be queried. Then Ganeti's allocator looks for a node. */
-  readonly room: FreeResources | undefined;
+  readonly freeResources: FreeResources | undefined;
   readonly limits: RepairLimits;
   /** Why no new repair may start (pause, no quorum, drained job queue). Running repairs are still followed. */
   readonly stopped: string | undefined;
@@ -87,7 +87,7 @@ export interface RepairInstance extends Omit<ConfiguredInstance, 'template' | 's
 
 /** A Ganeti job that is unfinished, is listed in a `pending` tag, or looks like a repair. */
 export interface RepairJob
-  extends Pick<InstanceJob, 'id' | 'instances' | 'tagsOnly' | 'endedMs' | 'error' | 'noRoom'> {
+  extends Pick<InstanceJob, 'id' | 'instances' | 'tagsOnly' | 'endedMs' | 'error' | 'noResources'> {
   /** `gone`: the job is no longer in Ganeti's queue or archive. */
   readonly status: InstanceJob['status'] | 'gone';
   /** ID of the repair, from the job's reason. Undefined if ganeti-ha did not submit the job. */
@@ -208,7 +208,7 @@ export type WaitReason =
   | 'jobs-running'
   | 'other-job'
   | 'retry-later'
-  | 'no-room'
+  | 'no-resources'
   | 'limit-cluster'
   | 'limit-node'
   | 'stopped';

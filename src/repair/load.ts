@@ -158,7 +158,7 @@ const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
 /** Ganeti has deleted the file of this job, or lost it. */
 function createGoneJob(id: number): RepairJob {
   const unknown = { repair: undefined, endedMs: undefined, error: undefined };
-  return { id, status: 'gone', instances: [], tagsOnly: false, noRoom: false, ...unknown };
+  return { id, status: 'gone', instances: [], tagsOnly: false, noResources: false, ...unknown };
 }
 
 /** What is known about whether a node runs. */
@@ -293,7 +293,7 @@ export async function loadFacts(
     nodes,
     instances: cluster.instances.map(toRepairInstance),
     jobs,
-    room: undefined,
+    freeResources: undefined,
     limits: keepFreeSlots(limitsFromTags(cluster.tags).limits, cluster.maxRunningJobs),
     reinstallDelayMs: unattended === true ? REINSTALL_DELAY_MS : 0,
     stopped: stopped ?? (queueDrained ? 'the job queue is drained (gnt-cluster queue undrain)' : undefined),

@@ -109,7 +109,7 @@ async function observeWith(
   const newId = (): string => env.host.uuid();
   let plan = planAhead(facts, newId);
   if (needsFreeResources(plan)) {
-    facts = { ...facts, room: await loadFreeResources(env, socket, facts, plan, living) };
+    facts = { ...facts, freeResources: await loadFreeResources(env, socket, facts, plan, living) };
     plan = planAhead(facts, newId);
   }
   plan = { ...plan, warnings: [...plan.warnings, ...unreadable.map(formatUnreadable)] };
@@ -134,7 +134,7 @@ function refuseWithoutLuxid({ kind }: LuxiFailure, message: string, { masterNode
 const LOG_AGAIN_MS = 6 * 3_600_000;
 
 /** Only these waits are logged. They may last long, and they do not wait for a job of ganeti-ha. */
-const LOGGED_WAITS: readonly WaitReason[] = ['no-room', 'stopped', 'other-job'];
+const LOGGED_WAITS: readonly WaitReason[] = ['no-resources', 'stopped', 'other-job'];
 
 /**
  * More instances than this are only counted. Otherwise a power failure of the whole cluster would fill the event log.

@@ -88,7 +88,7 @@ function both(primary: string, secondary: string | undefined): readonly string[]
 /** Whether there are enough free resources for a step, and on which nodes if that is known. */
 type Reservation =
   | { readonly kind: 'fits'; readonly nodes: readonly (string | undefined)[] }
-  | { readonly kind: 'no-room'; readonly because: string };
+  | { readonly kind: 'no-resources'; readonly because: string };
 
 interface FreeNode {
   readonly name: string;
@@ -104,10 +104,10 @@ interface FreeNode {
 class ResourcePool {
   readonly #nodes: readonly FreeNode[];
 
-  constructor(onlineNodes: OnlineNodes, room: FreeResources | undefined) {
+  constructor(onlineNodes: OnlineNodes, freeResources: FreeResources | undefined) {
     this.#nodes = [...onlineNodes].flatMap(([group, names]) =>
       names.map((name) => {
-        const reported = room?.get(name);
+        const reported = freeResources?.get(name);
         return { name, group, left: reported && { ...reported } };
       }),
     );
@@ -118,7 +118,7 @@ class ResourcePool {
     const chosen: FreeNode[] = [];
     for (const required of requirements) {
       const node = this.#find(group, required, chosen, known);
-      if (node === undefined) return { kind: 'no-room', because: this.#lack(group, required, known) };
+      if (node === undefined) return { kind: 'no-resources', because: this.#lack(group, required, known) };
       chosen.push(node);
     }
     for (const [index, { left }] of chosen.entries()) {
@@ -178,7 +178,7 @@ function scheduleRepairs(
   facts: RepairFacts,
   onlineNodes: OnlineNodes,
 ): readonly InstanceDecision[] {
-  const room = new ResourcePool(onlineNodes, facts.room);
+  const pool = new ResourcePool(onlineNodes, facts.freeResources);
   const underWay = countRunning(cases, facts);
   return cases.map(({ its, decided }) => {
     const { instance, diagnosis } = its;
@@ -198,8 +198,8 @@ function scheduleRepairs(
       return decided;
     }
     const fit = reserve(action.step, instance, action.start);
-    if (fit.kind === 'no-room')
-      return waitFor(state, { wait: 'no-room', because: `${because}; it waits: ${fit.because}` });
+    if (fit.kind === 'no-resources')
+      return waitFor(state, { wait: 'no-resources', because: `${because}; it waits: ${fit.because}` });
     const target = isTargetChosenHere(action.step, instance) ? fit.nodes[0] : undefined;
     const nodes = [...findNodesUnderLoad(instance, facts.nodes), ...(target === undefined ? [] : [target])];
     // All failovers are submitted at once, so that Ganeti can start the next one without another pass. Ganeti itself
@@ -215,7 +215,7 @@ function scheduleRepairs(
   function reserve(step: StepKind, instance: RepairInstance, runs: boolean): Reservation {
     const group = facts.nodes.get(instance.primary)?.group ?? '';
     // Only a move does not use Ganeti's allocator. So it needs a node whose free resources are known.
-    return room.reserve(group, listRequiredResources(step, instance, runs), step === 'move');
+    return pool.reserve(group, listRequiredResources(step, instance, runs), step === 'move');
   }
 }
 
@@ -230,7 +230,8 @@ function isTargetChosenHere(step: StepKind, { template }: RepairInstance): boole
 
 /** Whether a repair runs, or will start as soon as possible. */
 function isReservationNeeded(its: InstanceCase, { state, action }: InstanceDecision): boolean {
-  if (action.kind === 'wait' && action.wait === 'no-room' && countRefusals(its) >= MAX_REFUSALS) return false;
+  if (action.kind === 'wait' && action.wait === 'no-resources' && countRefusals(its) >= MAX_REFUSALS)
+    return false;
   return (state === 'pending' || state === 'needs-repair-allowed') && action.kind !== 'none';
 }
 
@@ -243,7 +244,7 @@ const MAX_REFUSALS = 3;
 function countRefusals(its: InstanceCase): number {
   const { active } = its.records;
   const known = active === undefined ? [] : findRepairJobs(active, its).known;
-  return countTrailing(known, ({ noRoom }) => noRoom);
+  return countTrailing(known, ({ noResources }) => noResources);
 }
 
 /** Whether the instance must run after the repair. An earlier attempt to reinstall it may have stopped it. */
@@ -301,7 +302,7 @@ export function needsFreeResources({ instances }: RepairPlan): boolean {
     ({ action, diagnosis, ended }) =>
       action.kind === 'repair' ||
       (diagnosis.kind === 'broken' &&
-        ((action.kind === 'wait' && action.wait === 'no-room') ||
+        ((action.kind === 'wait' && action.wait === 'no-resources') ||
           (action.kind === 'tag' && ended === undefined))),
   );
 }

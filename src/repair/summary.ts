@@ -67,7 +67,7 @@ function findReasonCode(line: InstancePlan): ReasonCode | undefined {
   if (!isRepairRequested(line)) return undefined;
   if (diagnosis.kind === 'blocked') return BLOCK_REASON_CODES[diagnosis.rule];
   if (action.kind !== 'wait') return undefined;
-  return action.wait === 'no-room' ? 'GNH404' : action.wait === 'stopped' ? 'GNH407' : undefined;
+  return action.wait === 'no-resources' ? 'GNH404' : action.wait === 'stopped' ? 'GNH407' : undefined;
 }
 
 /** While repairs are open. A job that fails changes nothing that the daemon notices at once. */
@@ -86,7 +86,7 @@ export function nextPassIn({ open }: Pick<RepairState, 'open'>, plan: RepairPlan
   if (open) return OPEN_INTERVAL_MS;
   const waits = plan?.instances.flatMap(({ action }) => (action.kind === 'wait' ? [action.wait] : [])) ?? [];
   if (waits.includes('stopped')) return PAUSED_INTERVAL_MS;
-  return waits.includes('no-room') ? RESOURCES_INTERVAL_MS : MAX_INTERVAL_MS;
+  return waits.includes('no-resources') ? RESOURCES_INTERVAL_MS : MAX_INTERVAL_MS;
 }
 
 /** Codes that mean: luxid does not answer. */
@@ -144,7 +144,7 @@ function reasonForRefusal({ code, text }: Refusal): Reason | undefined {
 /** Whether the instance waits for something that ends soon or with a job. */
 function isWaitShort(line: InstancePlan): boolean {
   const { action, diagnosis } = line;
-  if (action.kind === 'wait' && action.wait !== 'stopped' && action.wait !== 'no-room') return true;
+  if (action.kind === 'wait' && action.wait !== 'stopped' && action.wait !== 'no-resources') return true;
   // Such a node is soon fenced, or answers again.
   return isRepairRequested(line) && diagnosis.kind === 'blocked' && diagnosis.rule === 'node-unknown';
 }

@@ -47,7 +47,7 @@ const WAIT_TEXTS: Readonly<Record<WaitReason, string>> = {
   'jobs-running': 'its own job',
   'other-job': 'another job',
   'retry-later': 'its next attempt',
-  'no-room': 'free resources',
+  'no-resources': 'free resources',
   'limit-cluster': 'other repairs to end',
   'limit-node': 'other repairs on its nodes to end',
   stopped: 'repairs to be allowed again',

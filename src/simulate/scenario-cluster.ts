@@ -252,7 +252,7 @@ export interface ScenarioFaults {
   /** What happens to jobs that start from now on. */
   jobs: 'normal' | 'slow' | 'failing' | 'stuck';
   /** What happens to instance jobs that start from now on. Jobs that only change tags succeed. */
-  instanceJobs: 'normal' | 'slow' | 'failing' | 'stuck' | 'waiting' | 'without-room';
+  instanceJobs: 'normal' | 'slow' | 'failing' | 'stuck' | 'waiting' | 'without-resources';
   /**
    * How `gnt-cluster master-failover` ends. `exit-1-after`: with exit code 1, although the role has moved. `dies`:
    * after the configuration has changed, before the daemons start.

@@ -19,7 +19,7 @@ const JOB_FAULTS = {
   failing: { error: ['OpExecError', ['simulated failure']] },
   stuck: { stuck: true },
   waiting: undefined,
-  'without-room': {
+  'without-resources': {
     error: [
       'OpPrereqError',
       ["Can't compute nodes using iallocator 'hail': simulated", 'insufficient_resources'],
@@ -111,10 +111,10 @@ export const faultVerbs: Verbs = {
       faults.crash.set(hostOf(world, name).name, { step: Number(step), action });
     },
   },
-  'deaf-pacemaker': forEachHost('HOST…', 'crm_mon and similar programs hang there', ({ faults }, { name }) =>
+  'hang-pacemaker': forEachHost('HOST…', 'crm_mon and similar programs hang there', ({ faults }, { name }) =>
     faults.hangingPacemaker.add(name),
   ),
-  'deaf-configuration': forEachHost(
+  'hang-cibadmin': forEachHost(
     'HOST…',
     "only cibadmin hangs there, which reads Pacemaker's configuration",
     ({ faults }, { name }) => faults.hangingCibadmin.add(name),

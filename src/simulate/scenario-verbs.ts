@@ -301,10 +301,10 @@ const instanceVerbs: Verbs = {
     'OP_INSTANCE_ACTIVATE_DISKS',
   ),
   'instance-jobs': {
-    usage: 'normal|slow|failing|stuck|waiting|without-room',
+    usage: 'normal|slow|failing|stuck|waiting|without-resources',
     does: 'how jobs that change instances end from now on; jobs that only change tags succeed; waiting: they have the locks of their nodes, and wait for a job that makes a mirror',
     act: ({ faults }, [how]) => {
-      const known = ['normal', 'slow', 'failing', 'stuck', 'waiting', 'without-room'] as const;
+      const known = ['normal', 'slow', 'failing', 'stuck', 'waiting', 'without-resources'] as const;
       const chosen = known.find((one) => one === how);
       if (chosen === undefined) throw new VerbError(`"${how ?? ''}" is not an allowed value`);
       faults.instanceJobs = chosen;

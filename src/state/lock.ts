@@ -66,7 +66,7 @@ function removeAbandonedLock(env: Env, file: string): boolean {
   if (!isAbandoned(env, file)) return false;
   // Two processes may find the same abandoned lock. This guard stops the second from deleting the new lock of the
   // first.
-  const guard = `${file}.takeover`;
+  const guard = `${file}.guard`;
   if (env.files.create(guard, ownerLine(env)).kind !== 'done') {
     if (isAbandoned(env, guard)) env.files.remove(guard);
     return false;

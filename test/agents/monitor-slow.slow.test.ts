@@ -22,7 +22,7 @@ inWorld('the node monitor ends before its timeout if Pacemaker and luxid hang', 
   assert.equal(run.code, 190, run.stderr);
   assert.match(run.told, /^GNH370 .*did not end within the 5 s .*GNH301/);
   assert.ok(run.ms < 5000, `${run.ms} ms`);
-  assert.equal(world.read('/run/ganeti-ha/quiet.json'), undefined, 'the next monitor looks again');
+  assert.equal(world.read('/run/ganeti-ha/unchanged.json'), undefined, 'the next monitor looks again');
 });
 
 inWorld('notify ends before its timeout if Pacemaker and luxid hang', {}, async (world) => {

@@ -149,7 +149,7 @@ describe('a new master and leftover master daemons on other nodes', { concurrenc
     const luxid = await watchingMaster(world);
     // No host has this address (RFC 5737).
     world.put('/var/lib/ganeti/ssconf_master_ip', '192.0.2.7\n');
-    world.put('/run/ganeti-ha/master-ip.owed', '1\n');
+    world.put('/run/ganeti-ha/master-ip.missing', '1\n');
     world.put(TAKEN, `${Date.now()} 3 -\n`);
     const noded = await world.noded('h2.lab.test');
     world.pacemaker({});

@@ -153,7 +153,7 @@ describe('the tag drain-on-leave', { concurrency: 3 }, () => {
       await world.run('ganeti-node', 'monitor');
       assert.equal(luxid.jobs.length, 1);
       agePast(world, 301_000);
-      world.remove('/run/ganeti-ha/quiet.json');
+      world.remove('/run/ganeti-ha/unchanged.json');
       await world.run('ganeti-node', 'monitor');
       assert.equal(luxid.jobs.length, 2);
     },
@@ -186,7 +186,7 @@ describe('a drained node that has rejoined', { concurrency: 3 }, () => {
     world.pacemaker({});
     await world.run('ganeti-node', 'monitor');
     healthyFor(world, 3_600_000);
-    world.remove('/run/ganeti-ha/quiet.json');
+    world.remove('/run/ganeti-ha/unchanged.json');
     const run = await world.run('ganeti-node', 'monitor');
     assert.deepEqual(opsOf(luxid), []);
     assert.match(run.told, /^GNH332 .*gnt-node modify -D no h3\.lab\.test$/);

@@ -203,11 +203,11 @@ describe('a master, while another node names itself master', { concurrency: 3 },
     for (const node of ['h1', 'h3']) await world.confd(node);
     await world.confd('h2', { master: 'h2.lab.test', serial: 10 });
     const luxid = await world.luxid();
-    world.put('/run/ganeti-ha/master.released', '1\n');
+    world.put('/run/ganeti-ha/master.stepped-down', '1\n');
     await world.run('ganeti-node', 'start');
     world.pacemaker({});
     await world.run('ganeti-node', 'monitor');
     assert.deepEqual(luxid.jobs, []);
-    assert.notEqual(world.read('/run/ganeti-ha/master.released'), undefined);
+    assert.notEqual(world.read('/run/ganeti-ha/master.stepped-down'), undefined);
   });
 });

@@ -12,7 +12,7 @@ const ONCE: RunOptions = { vars: { ...INSTANCE }, meta: { interval: '0' } };
 const RECURRING: RunOptions = { vars: { ...INSTANCE } };
 /** Ganeti's drain flag. It is empty if an administrator drained the queue. */
 const FLAG = '/var/lib/ganeti/queue/drain';
-const NOTE = '/run/ganeti-ha/hand-over.begun';
+const NOTE = '/run/ganeti-ha/switchover.started';
 const ASKED = ['master_node_name', 'get_file_info'];
 const OPENED = [...ASKED, 'jobqueue_set_drain_flag'];
 

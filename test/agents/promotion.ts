@@ -5,7 +5,7 @@ export const INSTANCE: RunOptions['vars'] = { OCF_RESOURCE_INSTANCE: 'ganeti-mas
 export const MARK = '/var/lib/ganeti-ha/queue-drained.json';
 export const STARTED = '/run/ganeti-ha/promotable.started';
 export const PROMOTED = '/run/ganeti-ha/master.started';
-export const RELEASED = '/run/ganeti-ha/master.released';
+export const RELEASED = '/run/ganeti-ha/master.stepped-down';
 
 /** Returns the promotion scores that `crm_attribute` set, oldest first: `h1=100`, or `h1 deleted`. */
 export function scores(world: World): readonly string[] {

@@ -126,7 +126,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
         /GNH334 Job 1 to set h3\.lab\.test online failed \(.*not tried again.* See: gnt-job info 1/,
       );
       healthyFor(world, 600_000);
-      world.remove('/run/ganeti-ha/quiet.json');
+      world.remove('/run/ganeti-ha/unchanged.json');
       await world.run('ganeti-node', 'monitor');
       assert.equal(luxid.jobs.length, 1);
     },
@@ -170,7 +170,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
       make(luxid, world);
       const first = await world.run('ganeti-node', 'monitor');
       healthyFor(world, 3_600_000);
-      world.remove('/run/ganeti-ha/quiet.json');
+      world.remove('/run/ganeti-ha/unchanged.json');
       await world.run('ganeti-node', 'monitor');
       assert.deepEqual(luxid.jobs, []);
       assert.match(first.stderr, told);

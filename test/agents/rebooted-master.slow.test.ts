@@ -8,7 +8,7 @@ import { fence, watchingMaster } from './watching-master.ts';
 const HERE = '127.0.0.1\n';
 const ELSEWHERE = '192.0.2.7\n';
 const MASTER_IP = '/var/lib/ganeti/ssconf_master_ip';
-const IP_MISSING = '/run/ganeti-ha/master-ip.owed';
+const IP_MISSING = '/run/ganeti-ha/master-ip.missing';
 
 describe('an old master that has rebooted quickly', { concurrency: 3 }, () => {
   inWorld('gets no traffic block if it answers over ConfD', {}, async (world) => {

@@ -56,7 +56,7 @@ inWorld('the modules that a monitor loads for a full pass are recorded', {}, asy
   await votesFor(world);
   await world.luxid();
   assert.equal((await world.run('ganeti-node', 'start')).code, 0);
-  world.remove('/run/ganeti-ha/quiet.json');
+  world.remove('/run/ganeti-ha/unchanged.json');
   const evaluated = (await evaluatedBy(world, 'ganeti-node', 'monitor')).join('\n');
   for (const expected of [
     /node_modules\/execa\//,

@@ -20,7 +20,7 @@ const OF_INSTANCES: readonly Kind[] = [
     weight: 4,
     verb: 'instance-jobs',
     words: (_, detail) =>
-      ['slow', 'failing', 'stuck', 'without-room', 'normal', 'normal'][detail % 6] ?? 'normal',
+      ['slow', 'failing', 'stuck', 'without-resources', 'normal', 'normal'][detail % 6] ?? 'normal',
   },
   { weight: 2, verb: 'migrate-instance', words: (_, detail) => instanceOf(detail) },
   { weight: 2, verb: 'stop-instance', words: (_, detail) => instanceOf(detail) },

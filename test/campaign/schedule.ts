@@ -87,7 +87,7 @@ export const KINDS: readonly Kind[] = [
         `${host} readmit ${about}`,
       ][detail % 4] ?? '',
   },
-  { weight: 1, verb: 'deaf-pacemaker', words: first },
+  { weight: 1, verb: 'hang-pacemaker', words: first },
   { weight: 2, verb: 'hearing-pacemaker', words: all },
   {
     weight: 1,

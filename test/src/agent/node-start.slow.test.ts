@@ -30,7 +30,7 @@ describe('start of ganeti-node', { concurrency: 3 }, () => {
 
   inWorld('removes temporary files of killed processes, but not of running ones', {}, async (world) => {
     const [dead, living] = [
-      '/run/ganeti-ha/quiet.json.4999998.new',
+      '/run/ganeti-ha/unchanged.json.4999998.new',
       `/var/lib/ganeti-ha/x.${process.pid}.new`,
     ];
     for (const file of [dead, living]) world.put(file, '{');

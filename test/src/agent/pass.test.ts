@@ -41,7 +41,7 @@ inWorld('the monitor succeeds if the saved observations contain an invalid times
   await world.run('ganeti-node', 'monitor');
   const path = '/run/ganeti-ha/observations.json';
   world.put(path, (world.read(path) ?? '').replace(/"firstSeenMs":\d+/g, '"firstSeenMs":1e20'));
-  world.remove('/run/ganeti-ha/quiet.json');
+  world.remove('/run/ganeti-ha/unchanged.json');
   const run = await world.run('ganeti-node', 'monitor');
   assert.ok(run.code === 0 || run.code === 190, run.stderr);
 });

@@ -55,12 +55,12 @@ const ENTRIES: readonly (readonly [LogEntry, string])[] = [
     {
       ...AT,
       event: 'repair-blocked',
-      rule: 'no-room',
+      rule: 'no-resources',
       instances: ['web'],
       count: 1,
       text: 'no node has room',
     },
-    '2026-11-21T11:12:57Z  web: not repaired (no-room): no node has room  [monitor]',
+    '2026-11-21T11:12:57Z  web: not repaired (no-resources): no node has room  [monitor]',
   ],
 ];
 

@@ -45,7 +45,7 @@ export function facts(
 export function job(id: number, status: RepairJob['status'], instance = 'web1.lab.test'): RepairJob {
   return {
     ...{ id, status, repair: undefined, instances: [instance], tagsOnly: false },
-    ...{ endedMs: undefined, error: undefined, noRoom: false },
+    ...{ endedMs: undefined, error: undefined, noResources: false },
   };
 }
 

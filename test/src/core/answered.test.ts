@@ -13,7 +13,7 @@ const off = (id: string, firstSeenMs: number): KnownEvent => ({
 });
 const memory = (...events: readonly KnownEvent[]): Observations => ({
   ...{ version: 1, atMs: 90 },
-  nodes: { h2: { member: false, baseline: [], events }, h3: { member: false, baseline: [], events } },
+  nodes: { h2: { member: false, olderEvents: [], events }, h3: { member: false, olderEvents: [], events } },
 });
 
 describe('a fenced node that answers over the network', () => {

@@ -289,9 +289,9 @@ describe('the saved observations', () => {
     '{"version":1,"atMs":"now","nodes":{}}',
     '{"version":1,"atMs":1e20,"nodes":{}}',
     '{"version":1,"atMs":1,"ring":-1,"nodes":{}}',
-    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"baseline":[],"events":[{"id":"e","action":"off","firstSeenMs":1e20,"witnessed":true,"absentSince":true}]}}}',
+    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e","action":"off","firstSeenMs":1e20,"witnessed":true,"absentSince":true}]}}}',
     '{"version":1,"atMs":1,"nodes":{"x":{"member":true}}}',
-    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"baseline":[],"events":[{"id":"e"}]}}}',
+    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e"}]}}}',
   ]) {
     it(`are not read from ${text === '' ? 'an empty file' : text}`, () => {
       assert.equal(parseObservations(text), undefined);

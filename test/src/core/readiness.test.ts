@@ -62,7 +62,7 @@ const REPORT = {
 const MASTER: MasterFacts = {
   nodes: reports(),
   programs: new Map(NODES.map((node) => [node, known(100)])),
-  withoutRoom: known(0),
+  withoutResources: known(0),
   maxRunningJobs: known(20),
   drbdOptions: known(new Map([['default', '--after-sb-1pri disconnect']])),
   maintenanceDaemon: 'runs',

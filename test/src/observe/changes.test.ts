@@ -69,7 +69,7 @@ for (const text of [
   'garbage',
   'null',
   '{}',
-  `{"ring":1,"cib":"x","until":${Date.now() + 30_000},"standing":[]}`,
+  `{"ring":1,"cib":"x","until":${Date.now() + 30_000},"problems":[]}`,
   '{"ring":"x"',
 ]) {
   onQuietMachine(`a saved result of ${JSON.stringify(text)} is ignored`, (machine) => {

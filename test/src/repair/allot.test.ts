@@ -28,24 +28,24 @@ describe('free resources are reserved for a more important instance', () => {
   const pending = `${AUTOREPAIR}pending:failover:${ID}:1:7`;
 
   it('whose repair will be retried', () => {
-    assert.equal(second([pending], [failed({})]), 'no-room');
+    assert.equal(second([pending], [failed({})]), 'no-resources');
   });
 
   it('for which Ganeti has just found too few resources', () => {
-    assert.equal(second([pending], [failed({ noRoom: true })]), 'no-room');
+    assert.equal(second([pending], [failed({ noResources: true })]), 'no-resources');
   });
 
   it('whose repair job is still running', () => {
-    assert.equal(second([pending], [job(7, 'unfinished')]), 'no-room');
+    assert.equal(second([pending], [job(7, 'unfinished')]), 'no-resources');
   });
 
   it('that waits for a job which ganeti-ha did not submit', () => {
-    assert.equal(second([POLICY], [job(7, 'unfinished')]), 'no-room');
+    assert.equal(second([POLICY], [job(7, 'unfinished')]), 'no-resources');
   });
 
   it('whose duplicate pending tags must be cleaned up first', () => {
     const mark = `${AUTOREPAIR}pending:failover:${ID}:1:`;
-    assert.equal(second([pending, mark], [{ ...job(7, 'success'), repair: ID }]), 'no-room');
+    assert.equal(second([pending, mark], [{ ...job(7, 'success'), repair: ID }]), 'no-resources');
   });
 });
 

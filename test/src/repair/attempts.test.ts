@@ -43,11 +43,11 @@ describe('a repair', () => {
   });
 
   it('is retried without limit if resources are missing: after one minute, later after five', () => {
-    const full = { noRoom: true };
-    assert.equal(after([{ ...full, ...ago(59) }]), 'no-room');
+    const full = { noResources: true };
+    assert.equal(after([{ ...full, ...ago(59) }]), 'no-resources');
     assert.equal(after([{ ...full, ...ago(61) }]), 'go');
     assert.equal(after([full, full, { ...full, ...ago(61) }]), 'go');
-    assert.equal(after([full, full, full, { ...full, ...ago(299) }]), 'no-room');
+    assert.equal(after([full, full, full, { ...full, ...ago(299) }]), 'no-resources');
     assert.equal(after([full, full, full, full, full, full]), 'go');
     assert.equal(after([FAILED, FAILED, full]), 'go');
     assert.equal(after([FAILED, full, FAILED, full, FAILED]), 'failure');
@@ -72,7 +72,7 @@ describe('a repair', () => {
     assert.equal(after([{ reinstalls: false }], 'reinstall'), 'go');
     assert.equal(after([{}], 'reinstall'), 'failure');
     assert.equal(after([{ status: 'gone' }], 'reinstall'), 'failure');
-    assert.equal(after([{ reinstalls: true, noRoom: true }], 'reinstall'), 'go');
+    assert.equal(after([{ reinstalls: true, noResources: true }], 'reinstall'), 'go');
   });
 
   it('fails after four successful jobs in a row that changed nothing', () => {

@@ -121,13 +121,13 @@ const job = (id: number): fc.Arbitrary<RepairJob> =>
       reinstalls: fc.constantFrom(undefined, false, false, true),
       agoMs: fc.constantFrom(1_000, 70_000, 290_000, 400_000, -5_000),
       error: fc.option(fc.constant('it did not work'), { nil: undefined }),
-      noRoom: fc.constantFrom(false, false, true),
+      noResources: fc.constantFrom(false, false, true),
     })
-    .map(({ agoMs, noRoom, ...rest }) => ({
+    .map(({ agoMs, noResources, ...rest }) => ({
       ...rest,
       id,
       endedMs: rest.status === 'unfinished' || rest.status === 'gone' ? undefined : NOW * 1_000 - agoMs,
-      noRoom: noRoom && rest.status === 'failed',
+      noResources: noResources && rest.status === 'failed',
     }));
 
 const free = fc.record({ memory: fc.constantFrom(0, 600, 9_000), disk: fc.constantFrom(0, 2_000, 90_000) });

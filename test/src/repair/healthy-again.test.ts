@@ -57,7 +57,7 @@ describe('the pending reinstallation of an instance that is still broken', () =>
   });
 
   it('starts the instance if an earlier attempt has stopped it', () => {
-    const job = ended('failed', { reinstalls: true, noRoom: true });
+    const job = ended('failed', { reinstalls: true, noResources: true });
     const next = first({ adminState: 'down', tags: [`${PENDING}7`, MARK] }, job);
     assert.equal(next?.kind === 'repair' && next.start, true);
   });

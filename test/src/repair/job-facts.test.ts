@@ -21,7 +21,7 @@ function stepOf(ops: readonly Opcode[]): StepKind | undefined {
       failedAtTags: false,
       reinstalls: false,
     },
-    ...{ untouched: false, endedMs: 1, error: undefined, noRoom: false },
+    ...{ untouched: false, endedMs: 1, error: undefined, noResources: false },
     status: 'success',
     opcodes: ops.map(({ OP_ID: id }) => id),
   };

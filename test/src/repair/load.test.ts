@@ -185,7 +185,7 @@ loading(
     await new Promise((resolve) => setTimeout(resolve, 5));
     const { facts } = await load({ h3: 'fenced' });
     assert.deepEqual(
-      facts.jobs.map(({ status, noRoom }) => [status, noRoom]),
+      facts.jobs.map(({ status, noResources }) => [status, noResources]),
       [['failed', true]],
     );
   },

@@ -87,6 +87,6 @@ function job(index: number): RepairJob {
     tagsOnly: false,
     endedMs: undefined,
     error: undefined,
-    noRoom: false,
+    noResources: false,
   };
 }

@@ -115,7 +115,7 @@ describe('a pass', () => {
   it('starts an instance after its reinstallation if an earlier attempt has stopped it', () => {
     const down = { template: 'plain', adminState: 'down' } as const;
     const tags = [pending('a', '7', NOW - 100, 'reinstall'), 'ocf:repair:start:a'];
-    const { action } = one({ ...down, tags }, { jobs: [job(7, { noRoom: true, reinstalls: true })] });
+    const { action } = one({ ...down, tags }, { jobs: [job(7, { noResources: true, reinstalls: true })] });
     assert.equal(action.kind === 'repair' && action.start, true);
   });
 

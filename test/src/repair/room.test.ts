@@ -20,7 +20,7 @@ describe('free resources', () => {
     const low = wanted('a-low', { tags: [PENDING, 'ocf:repair:priority:10'] });
     const high = wanted('b-high', { tags: [PENDING, 'ocf:repair:priority:90'] });
     const free = room(['h3', 1_500, 0], ['h4', 100, 0]);
-    assert.deepEqual(actions([low, high], { room: free }), { 'b-high': 'repair', 'a-low': 'no-room' });
+    assert.deepEqual(actions([low, high], { room: free }), { 'b-high': 'repair', 'a-low': 'no-resources' });
   });
 
   it('are reserved for a more important instance that waits for its next attempt', () => {
@@ -33,11 +33,11 @@ describe('free resources', () => {
       tagsOnly: false,
       error: undefined,
     } as const;
-    const jobs = [{ ...failed, endedMs: clusterOf([]).nowMs - 1_000, noRoom: false }];
+    const jobs = [{ ...failed, endedMs: clusterOf([]).nowMs - 1_000, noResources: false }];
     const free = room(['h3', 1_500, 0], ['h4', 0, 0]);
     assert.deepEqual(actions([high, wanted('web2')], { room: free, jobs }), {
       web1: 'retry-later',
-      web2: 'no-room',
+      web2: 'no-resources',
     });
   });
 
@@ -57,11 +57,11 @@ describe('free resources', () => {
     const jobs = [5, 6, 7].map((id) => ({
       ...refused(id),
       endedMs: clusterOf([]).nowMs - 1_000,
-      noRoom: true,
+      noResources: true,
     }));
     const free = room(['h3', 1_500, 0], ['h4', 0, 0]);
     assert.deepEqual(actions([high, wanted('web2')], { room: free, jobs }), {
-      web1: 'no-room',
+      web1: 'no-resources',
       web2: 'repair',
     });
   });
@@ -70,14 +70,14 @@ describe('free resources', () => {
     assert.deepEqual(actions([wanted('web1')], { room: undefined }), { web1: 'repair' });
     assert.deepEqual(actions([wanted('web1')], { room: room(['h3', 0, 0]) }), { web1: 'repair' });
     assert.deepEqual(actions([wanted('web1')], { room: room(['h3', 0, 0], ['h4', 0, 0]) }), {
-      web1: 'no-room',
+      web1: 'no-resources',
     });
   });
 
   it('are needed only on the secondary for a failover of a DRBD instance', () => {
     const mirrored = wanted('web1', { template: 'drbd', secondary: 'h4.lab.test' });
     const inOrder = (memory: number) => room(['h3', 9_000, 0], ['h4', memory, 0]);
-    assert.deepEqual(actions([mirrored], { room: inOrder(1_023) }), { web1: 'no-room' });
+    assert.deepEqual(actions([mirrored], { room: inOrder(1_023) }), { web1: 'no-resources' });
     assert.deepEqual(actions([mirrored], { room: inOrder(1_024) }), { web1: 'repair' });
   });
 
@@ -95,7 +95,7 @@ describe('free resources', () => {
     });
     const disks = (one: number, other: number) => room(['h3', 0, one], ['h4', 0, other]);
     assert.deepEqual(actions([lost], { room: disks(10_240, 10_240) }), { web1: 'repair' });
-    assert.deepEqual(actions([lost], { room: disks(90_000, 0) }), { web1: 'no-room' });
+    assert.deepEqual(actions([lost], { room: disks(90_000, 0) }), { web1: 'no-resources' });
   });
 
   it('decide where a local instance moves to, and it waits if no node is known to have enough', () => {
@@ -105,8 +105,8 @@ describe('free resources', () => {
       return action?.kind === 'repair' ? action.target : action;
     };
     assert.equal(target(room(['h3', 2_000, 20_000], ['h4', 2_000, 30_000])), 'h4.lab.test');
-    assert.deepEqual(target(undefined), { kind: 'wait', wait: 'no-room' });
-    assert.deepEqual(target(room(['h3', 0, 90_000])), { kind: 'wait', wait: 'no-room' });
+    assert.deepEqual(target(undefined), { kind: 'wait', wait: 'no-resources' });
+    assert.deepEqual(target(room(['h3', 0, 90_000])), { kind: 'wait', wait: 'no-resources' });
   });
 
   it('are reported as missing before the first job of a repair', () => {

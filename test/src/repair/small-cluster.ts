@@ -71,7 +71,7 @@ export function job(id: number, given: Partial<RepairJob> = {}): RepairJob {
     tagsOnly: false,
     endedMs: (NOW - 600) * 1_000,
     error: undefined,
-    noRoom: false,
+    noResources: false,
     ...given,
   };
 }

@@ -17,7 +17,7 @@ export const FATES = [
   /** The agent dies before it submits the job. */
   'never-submitted',
   'failed',
-  'no-room',
+  'no-resources',
   'canceled',
   'gone',
   /** The job succeeds but changes nothing. */
@@ -38,7 +38,7 @@ export interface Course {
   /** How the jobs that write tags end. All later ones succeed. */
   readonly tagFates: readonly (typeof TAG_FATES)[number][];
   /** How each repair job ends after those in `fates`. */
-  readonly afterThese: Exclude<Fate, 'no-room' | 'never-submitted' | 'gone'>;
+  readonly afterThese: Exclude<Fate, 'no-resources' | 'never-submitted' | 'gone'>;
   readonly events: readonly {
     readonly pass: number;
     readonly node: string;
@@ -153,7 +153,7 @@ function unfinished({ id, instance, action }: Running): RepairJob {
     tagsOnly: false,
     endedMs: undefined,
     error: undefined,
-    noRoom: false,
+    noResources: false,
     step: action.step,
     reinstalls: action.step === 'reinstall',
   };
@@ -178,8 +178,8 @@ function ended(start: RepairFacts, running: readonly Running[]): RepairFacts {
 function outcome(job: RepairJob, fate: Fate | undefined, endedMs: number): RepairJob {
   switch (fate) {
     case 'failed':
-    case 'no-room':
-      return { ...job, status: 'failed', endedMs, noRoom: fate === 'no-room' };
+    case 'no-resources':
+      return { ...job, status: 'failed', endedMs, noResources: fate === 'no-resources' };
     case 'canceled':
       return { ...job, status: 'canceled', endedMs };
     case 'gone':

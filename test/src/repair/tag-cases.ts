@@ -23,7 +23,7 @@ export interface TagCase {
 
 type Ended = Pick<RepairJob, 'status' | 'reinstalls' | 'untouched'> & {
   readonly agoS?: number;
-  readonly noRoom?: true;
+  readonly noResources?: true;
 };
 
 const JUST_NOW_S = 10;
@@ -47,8 +47,8 @@ const JOB_HISTORIES: Readonly<Record<string, readonly Ended[]>> = {
     { status: 'failed', agoS: LONG_AGO_S },
     { status: 'failed', agoS: LONG_AGO_S },
   ],
-  'no room just now': [{ status: 'failed', agoS: JUST_NOW_S, noRoom: true }],
-  'no room long ago': [{ status: 'failed', agoS: LONG_AGO_S, noRoom: true }],
+  'no room just now': [{ status: 'failed', agoS: JUST_NOW_S, noResources: true }],
+  'no room long ago': [{ status: 'failed', agoS: LONG_AGO_S, noResources: true }],
   canceled: [{ status: 'canceled', agoS: JUST_NOW_S }],
   'canceled (a reinstallation, not begun)': [
     { status: 'canceled', agoS: JUST_NOW_S, reinstalls: true, untouched: true },
@@ -59,7 +59,7 @@ const JOB_HISTORIES: Readonly<Record<string, readonly Ended[]>> = {
 const HISTORIES = Object.entries(JOB_HISTORIES).map(([words, ended], number) => ({
   words,
   jobs: ended.map(
-    ({ status, agoS, noRoom, reinstalls, untouched }, index): RepairJob => ({
+    ({ status, agoS, noResources, reinstalls, untouched }, index): RepairJob => ({
       // Each history has its own range of job ids.
       id: 100 * (number + 1) + index,
       status,
@@ -68,7 +68,7 @@ const HISTORIES = Object.entries(JOB_HISTORIES).map(([words, ended], number) => 
       tagsOnly: false,
       endedMs: agoS === undefined ? undefined : (NOW_S - agoS) * 1_000,
       error: undefined,
-      noRoom: noRoom === true,
+      noResources: noResources === true,
       reinstalls,
       untouched,
     }),

@@ -10,7 +10,7 @@ function failed(...secondsAgo: readonly number[]): readonly InstanceJob[] {
   return secondsAgo.map((ago, index) => ({
     ...{ id: index + 1, status: 'failed', source: 'gnt-ha:repair:x', instances: ['web1'], others: [] },
     ...{ opcodes: ['OP_TAGS_SET'], tagsOnly: true, failedAtTags: true, reinstalls: false, untouched: false },
-    ...{ endedMs: NOW - ago * 1_000, error: 'disk full', noRoom: false },
+    ...{ endedMs: NOW - ago * 1_000, error: 'disk full', noResources: false },
   }));
 }
 

@@ -137,7 +137,7 @@ onMachine(
   'a guard file left by a crash delays the takeover of a lock, but does not prevent it',
   async (machine) => {
     machine.put(PASS_LOCK, '999999999 1\n');
-    machine.put(`${PASS_LOCK}.takeover`, '999999999 1\n');
+    machine.put(`${PASS_LOCK}.guard`, '999999999 1\n');
     assert.equal(await withPassLock(machine.env, 2_000, async () => 'ran'), 'ran');
   },
 );
