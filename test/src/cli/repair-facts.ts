@@ -35,7 +35,7 @@ export function facts(
       ...one,
     })),
     jobs,
-    room: undefined,
+    freeResources: undefined,
     limits: { cluster: 10, node: 2 },
     stopped: undefined,
     ...rest,

@@ -13,7 +13,7 @@ function second(firstTags: readonly string[], jobs: readonly RepairJob[]): strin
         { name: 'web1.lab.test', tags: ['ocf:repair:priority:90', ...firstTags] },
         { name: 'web2.lab.test', tags: [`${AUTOREPAIR}pending:failover:two:5:`] },
       ],
-      { jobs, room: new Map([['h1.lab.test', { memory: 200, disk: 9_000 }]]) },
+      { jobs, freeResources: new Map([['h1.lab.test', { memory: 200, disk: 9_000 }]]) },
     ),
   );
   const action = plan.instances.find(({ instance }) => instance === 'web2.lab.test')?.action;

@@ -142,11 +142,11 @@ export const drawnCluster: fc.Arbitrary<RepairFacts> = fc
     nodes: fc.tuple(...NODES.map(node)),
     instances: fc.tuple(...INSTANCES.map(instance)),
     jobs: fc.tuple(...JOBS.map(job)),
-    room: fc.option(fc.dictionary(fc.constantFrom(...NODES), free), { nil: undefined }),
+    freeResources: fc.option(fc.dictionary(fc.constantFrom(...NODES), free), { nil: undefined }),
     limits: fc.record({ cluster: fc.constantFrom(0, 1, 2, 3, 99), node: fc.constantFrom(1, 2, 99) }),
     stopped: fc.constantFrom(undefined, undefined, undefined, 'the queue is drained'),
   })
-  .map(({ groups, nodes, room, ...rest }) => ({
+  .map(({ groups, nodes, freeResources, ...rest }) => ({
     ...rest,
     nowMs: NOW * 1_000,
     iallocator: 'hail',
@@ -154,5 +154,5 @@ export const drawnCluster: fc.Arbitrary<RepairFacts> = fc
       groups.map((group): [string, RepairGroup] => [group.name, { ...group, uuid: group.name }]),
     ),
     nodes: new Map(nodes.map((one) => [one.name, one])),
-    room: room === undefined ? undefined : new Map(Object.entries(room)),
+    freeResources: freeResources === undefined ? undefined : new Map(Object.entries(freeResources)),
   }));

@@ -88,7 +88,7 @@ function planOf(instances: readonly RepairInstance[]): readonly InstancePlan[] {
     nodes: new Map(all.map((node) => [node.name, node])),
     instances,
     jobs: JOBS,
-    room: new Map(all.map(({ name }) => [name, { memory: 1e12, disk: 1e12 }])),
+    freeResources: new Map(all.map(({ name }) => [name, { memory: 1e12, disk: 1e12 }])),
     limits: { cluster: Number.POSITIVE_INFINITY, node: Number.POSITIVE_INFINITY },
     stopped: undefined,
   };

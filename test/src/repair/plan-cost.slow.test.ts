@@ -57,7 +57,7 @@ function cluster(state: (node: number) => RepairNodeState): RepairFacts {
     nodes: new Map(nodes.map((node) => [node.name, node])),
     instances: Array.from({ length: INSTANCES }, (_, index) => instance(index, name)),
     jobs: Array.from({ length: INSTANCES / 10 }, (_, index) => job(index)),
-    room: new Map(names.map((node) => [node, { memory: 100_000, disk: 1_000_000 }])),
+    freeResources: new Map(names.map((node) => [node, { memory: 100_000, disk: 1_000_000 }])),
     limits: { cluster: 8, node: 2 },
     stopped: undefined,
   };

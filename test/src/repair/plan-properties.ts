@@ -91,7 +91,7 @@ export const PROPERTIES = {
         fc.constantFrom(...HOSTILE),
         (drawn, which, tags, odd) => {
           // Only free resources and limits are shared between instances, so they are unlimited here.
-          const facts = { ...drawn, room: undefined, limits: { cluster: 99, node: 99 } };
+          const facts = { ...drawn, freeResources: undefined, limits: { cluster: 99, node: 99 } };
           const instances = facts.instances.map((one, index) =>
             index === which ? { ...one, ...odd, tags } : one,
           );

@@ -20,7 +20,10 @@ describe('free resources', () => {
     const low = wanted('a-low', { tags: [PENDING, 'ocf:repair:priority:10'] });
     const high = wanted('b-high', { tags: [PENDING, 'ocf:repair:priority:90'] });
     const free = room(['h3', 1_500, 0], ['h4', 100, 0]);
-    assert.deepEqual(actions([low, high], { room: free }), { 'b-high': 'repair', 'a-low': 'no-resources' });
+    assert.deepEqual(actions([low, high], { freeResources: free }), {
+      'b-high': 'repair',
+      'a-low': 'no-resources',
+    });
   });
 
   it('are reserved for a more important instance that waits for its next attempt', () => {
@@ -35,7 +38,7 @@ describe('free resources', () => {
     } as const;
     const jobs = [{ ...failed, endedMs: clusterOf([]).nowMs - 1_000, noResources: false }];
     const free = room(['h3', 1_500, 0], ['h4', 0, 0]);
-    assert.deepEqual(actions([high, wanted('web2')], { room: free, jobs }), {
+    assert.deepEqual(actions([high, wanted('web2')], { freeResources: free, jobs }), {
       web1: 'retry-later',
       web2: 'no-resources',
     });
@@ -60,16 +63,16 @@ describe('free resources', () => {
       noResources: true,
     }));
     const free = room(['h3', 1_500, 0], ['h4', 0, 0]);
-    assert.deepEqual(actions([high, wanted('web2')], { room: free, jobs }), {
+    assert.deepEqual(actions([high, wanted('web2')], { freeResources: free, jobs }), {
       web1: 'no-resources',
       web2: 'repair',
     });
   });
 
   it('do not block a repair if they are not known for all nodes', () => {
-    assert.deepEqual(actions([wanted('web1')], { room: undefined }), { web1: 'repair' });
-    assert.deepEqual(actions([wanted('web1')], { room: room(['h3', 0, 0]) }), { web1: 'repair' });
-    assert.deepEqual(actions([wanted('web1')], { room: room(['h3', 0, 0], ['h4', 0, 0]) }), {
+    assert.deepEqual(actions([wanted('web1')], { freeResources: undefined }), { web1: 'repair' });
+    assert.deepEqual(actions([wanted('web1')], { freeResources: room(['h3', 0, 0]) }), { web1: 'repair' });
+    assert.deepEqual(actions([wanted('web1')], { freeResources: room(['h3', 0, 0], ['h4', 0, 0]) }), {
       web1: 'no-resources',
     });
   });
@@ -77,13 +80,15 @@ describe('free resources', () => {
   it('are needed only on the secondary for a failover of a DRBD instance', () => {
     const mirrored = wanted('web1', { template: 'drbd', secondary: 'h4.lab.test' });
     const inOrder = (memory: number) => room(['h3', 9_000, 0], ['h4', memory, 0]);
-    assert.deepEqual(actions([mirrored], { room: inOrder(1_023) }), { web1: 'no-resources' });
-    assert.deepEqual(actions([mirrored], { room: inOrder(1_024) }), { web1: 'repair' });
+    assert.deepEqual(actions([mirrored], { freeResources: inOrder(1_023) }), { web1: 'no-resources' });
+    assert.deepEqual(actions([mirrored], { freeResources: inOrder(1_024) }), { web1: 'repair' });
   });
 
   it('are not needed for a failover of an instance that is down', () => {
     const down = wanted('web1', { adminState: 'down' });
-    assert.deepEqual(actions([down], { room: room(['h3', 0, 0], ['h4', 0, 0]) }), { web1: 'repair' });
+    assert.deepEqual(actions([down], { freeResources: room(['h3', 0, 0], ['h4', 0, 0]) }), {
+      web1: 'repair',
+    });
   });
 
   it('are needed on two nodes to reinstall a DRBD instance', () => {
@@ -94,14 +99,14 @@ describe('free resources', () => {
       primary: 'h1.lab.test',
     });
     const disks = (one: number, other: number) => room(['h3', 0, one], ['h4', 0, other]);
-    assert.deepEqual(actions([lost], { room: disks(10_240, 10_240) }), { web1: 'repair' });
-    assert.deepEqual(actions([lost], { room: disks(90_000, 0) }), { web1: 'no-resources' });
+    assert.deepEqual(actions([lost], { freeResources: disks(10_240, 10_240) }), { web1: 'repair' });
+    assert.deepEqual(actions([lost], { freeResources: disks(90_000, 0) }), { web1: 'no-resources' });
   });
 
   it('decide where a local instance moves to, and it waits if no node is known to have enough', () => {
     const local = wanted('web1', { template: 'plain', primary: 'h2.lab.test' });
     const target = (free: ReturnType<typeof room> | undefined) => {
-      const action = plans(clusterOf([local], { room: free })).web1?.action;
+      const action = plans(clusterOf([local], { freeResources: free })).web1?.action;
       return action?.kind === 'repair' ? action.target : action;
     };
     assert.equal(target(room(['h3', 2_000, 20_000], ['h4', 2_000, 30_000])), 'h4.lab.test');
@@ -111,7 +116,7 @@ describe('free resources', () => {
 
   it('are reported as missing before the first job of a repair', () => {
     const announced = instance('web1', { tags: [`${P}failover`] });
-    const plan = plans(clusterOf([announced], { room: room(['h3', 0, 0], ['h4', 0, 0]) })).web1;
+    const plan = plans(clusterOf([announced], { freeResources: room(['h3', 0, 0], ['h4', 0, 0]) })).web1;
     assert.equal(plan?.action.kind, 'tag');
     assert.match(
       plan?.because ?? '',

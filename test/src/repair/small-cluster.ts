@@ -39,7 +39,7 @@ export function clusterOf(
     nodes: new Map(nodes.map((node) => [node.name, node])),
     instances,
     jobs: [],
-    room: undefined,
+    freeResources: undefined,
     limits: { cluster: 8, node: 8 },
     stopped: undefined,
     ...rest,

@@ -70,7 +70,7 @@ describe('the reasons of a pass contain', () => {
       'GNH403',
       passOver({ template: 'drbd', secondary: 'h2.lab.test' }),
     ],
-    ['a repair that lacks free resources', 'GNH404', passOver(PENDING, { room: FULL })],
+    ['a repair that lacks free resources', 'GNH404', passOver(PENDING, { freeResources: FULL })],
     ['an unknown tag', 'GNH405', passOver({ tags: [`${P}sometimes`] })],
     ['a repair that waits for the end of a pause', 'GNH407', passOver({}, PAUSED)],
   ];
@@ -173,7 +173,7 @@ describe('after a complete pass', () => {
     ['a job still runs', true, 5_000, passOver(PENDING, { jobs: [running] })],
     ['a node is gone but not yet offline', true, 5_000, passOver({}, POLICY, h1Is('unknown'))],
     ['repairs are paused', false, 20_000, passOver({}, PAUSED)],
-    ['no node has free resources', false, 60_000, passOver(PENDING, { room: FULL })],
+    ['no node has free resources', false, 60_000, passOver(PENDING, { freeResources: FULL })],
   ];
   for (const [what, open, waitMs, pass] of cases)
     it(`the next one is due after ${waitMs / 1_000} s if ${what}`, () => {
