@@ -3,7 +3,7 @@ import { type Decided, runLuxidSteps } from '../apply/luxid-steps.ts';
 import { reconcileMembers } from '../apply/members.ts';
 import { isMasterIpMissing, stopOldMasters } from '../apply/old-masters.ts';
 import { findWaitingRetries, pendingJobs } from '../core/jobs.ts';
-import { logMassFailure } from '../core/limits.ts';
+import { findMassFailureEvent } from '../core/limits.ts';
 import { isFullMember } from '../core/members.ts';
 import { pacemakerNameOf } from '../core/names.ts';
 import { isLimitReached, type OfflineDecision } from '../core/offline.ts';
@@ -191,7 +191,13 @@ async function recordDecisions(
       answering.flatMap((node) => pacemakerNameOf(cluster.names, node) ?? []),
       pass.beganMs,
     );
-  if (!areSlotsUnknown) logMassFailure(plan.offline, isLimitReached(plan.input), nowMs, eventLog);
+  const massFailure = findMassFailureEvent(
+    plan.offline,
+    isLimitReached(plan.input),
+    nowMs,
+    eventLog.entries(),
+  );
+  if (massFailure !== undefined && !areSlotsUnknown) eventLog.add(massFailure);
   reportPauses(overrides, nowMs, eventLog);
   const failed = findWaitingRetries(eventLog.entries(), ssconf.nodeList, nowMs);
   reportFailedOfflines(failed, plan.offline, eventLog);

@@ -73,7 +73,7 @@ export async function examineMasterRole(context: ActionContext, state: RunState)
       );
     case 'name-unknown':
       return answer(failure('GNH007', role.message));
-    case 'elsewhere':
+    case 'other':
       return answer(await monitorNonMaster(context, role.me, role.ssconf, state));
     case 'stale':
       return answer(monitorStaleMaster(context, role));
@@ -214,7 +214,7 @@ async function startWithin(context: ActionContext, deadline: Deadline): Promise<
   const failed =
     (await applyStart(context, master, plan, deadline)) ??
     // A failover has just asked luxid itself.
-    (master.kind === 'elsewhere' ? undefined : await checkNotMoved(context, master.me));
+    (master.kind === 'other' ? undefined : await checkNotMoved(context, master.me));
   if (failed !== undefined) return failed;
   saveMasterIpState(env, master.ssconf);
   const address = probeMasterIp(env, master.ssconf.masterIp);
@@ -255,7 +255,7 @@ async function recheckLuxid(context: ActionContext, me: string, deadline: Deadli
 async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promise<StartPlan> {
   const { env } = context;
   let begun: Partial<WaitLimits> = {};
-  let oldMaster: string | undefined;
+  let namedMaster: string | undefined;
   for (;;) {
     const nowMs = env.clock.monotonic();
     const limits: WaitLimits = {
@@ -266,17 +266,15 @@ async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promi
     };
     const plan = await observeAndDecide(context, (snapshot) => decideStart(snapshot, limits));
     const { master, wait } = plan;
-    if (master.kind === 'elsewhere') {
-      const hasMoved = oldMaster !== undefined && oldMaster !== master.ssconf.masterNode;
-      oldMaster = master.ssconf.masterNode;
-      // Scenario: `a-waiting-start-does-not-interrupt-a-manual-failover`.
-      if (hasMoved) {
-        recordManualFailover(env);
-        begun = {};
-        continue;
-      }
-      forgetManualFailover(env);
+    const before = namedMaster;
+    namedMaster = 'me' in master ? master.ssconf.masterNode : undefined;
+    // Scenario: `a-waiting-start-does-not-interrupt-a-manual-failover`.
+    if (master.kind === 'other' && before !== undefined && before !== namedMaster) {
+      recordManualFailover(env);
+      begun = {};
+      continue;
     }
+    if (master.kind === 'other') forgetManualFailover(env);
     if (wait === undefined) return plan;
     if (wait.text !== undefined) env.log('info', wait.text);
     begun = { ...begun, [wait.for]: limits[wait.for] };

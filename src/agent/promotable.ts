@@ -46,7 +46,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const role = await observeAndDecide(context, (snapshot) => decideRole(snapshot, true));
   if (!('me' in role))
     return failureFor(describeUnidentified(role, parameters.dataDir, 'the resource was not started'));
-  if (role.kind === 'elsewhere') deleteDrainRecord(env);
+  if (role.kind === 'other') deleteDrainRecord(env);
   // Do not record a stale old master as stepped down: ganeti-node must keep reporting it as stale.
   else if (role.kind !== 'stale') {
     const steppedDown = markSteppedDown(env);

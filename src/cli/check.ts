@@ -51,7 +51,7 @@ export const checkCommand: Subcommand = {
     resourceDirs(
       new Command('check')
         .description(
-          'check whether the next failure would be handled: fencing, configuration, quorum, room for instances. Changes nothing. Exit codes as for Nagios plugins: 0 OK, 1 WARNING, 2 FAILED, 3 UNKNOWN',
+          'check whether the next failure would be handled: fencing, configuration, quorum, free resources for instances. Changes nothing. Exit codes as for Nagios plugins: 0 OK, 1 WARNING, 2 FAILED, 3 UNKNOWN',
         )
         .addOption(outputOption()),
     ),

@@ -1,11 +1,11 @@
 import { Command } from 'commander';
 import * as v from 'valibot';
 import type { Evidence } from '../core/evidence.ts';
-import { resolveName } from '../core/names.ts';
+import { isSameNode, resolveName } from '../core/names.ts';
 import { decide, type NodeDecision, type Plan } from '../core/plan.ts';
 import { isMissing, type MasterStatus, type RoleSnapshot, type Self } from '../core/role.ts';
 import { decideStart, type StartAction, type StartPlan } from '../core/role-start.ts';
-import type { GanetiFacts, Snapshot } from '../core/snapshot.ts';
+import { type GanetiFacts, nodesWithState, type Snapshot } from '../core/snapshot.ts';
 import { masterReportText } from '../core/votes.ts';
 import type { Env } from '../env/env.ts';
 import type { LuxiSession } from '../ganeti/luxi.ts';
@@ -14,7 +14,7 @@ import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { openLocalLuxid, takeLocalSnapshot } from '../observe/local.ts';
 import { checkNode } from '../observe/luxid.ts';
 import { observeRole } from '../observe/master-role.ts';
-import { askNetwork } from '../observe/peers.ts';
+import { askNetwork, askOnlineCandidates } from '../observe/peers.ts';
 import { findOwnName } from '../observe/self.ts';
 import { type Parameters, readCall, readParameters } from '../ocf/call.ts';
 import { readSimulations } from '../ocf/simulation.ts';
@@ -56,12 +56,21 @@ export async function inspect(
   try {
     const { snapshot, gaps } = await takeLocalSnapshot(env, parameters, read.ssconf, luxid);
     const complete = await completeSnapshot(env, parameters, snapshot, luxid);
-    const role =
-      roleOf && (await inspectRole(env, { ...configured?.masterParameters, ...given }, snapshot, roleOf));
-    return { kind: 'ok', inspection: { ...complete, gaps, ...(role && { role }) }, parameters };
+    const agent = configured?.promotable ? 'ganeti-master-promotable' : 'ganeti-master';
+    const raw = { ...configured?.masterParameters, ...given };
+    const role = roleOf && (await inspectRole(env, { agent, raw }, snapshot, roleOf));
+    const all = [...gaps, ...describeNewerConfigurations(complete.plan)];
+    return { kind: 'ok', inspection: { ...complete, gaps: all, ...(role && { role }) }, parameters };
   } finally {
     luxid.close();
   }
+}
+
+function describeNewerConfigurations({ master: { isReplaced, newer } }: Plan): readonly string[] {
+  return (isReplaced ? newer : []).map(
+    ({ peer, master }) =>
+      `${peer} has a newer configuration and names ${master} as master. So this host submits no jobs. Run this on ${master}.`,
+  );
 }
 
 /** A real start waits for some obstacles to end. A command shows them. */
@@ -69,30 +78,35 @@ function decideStartNow(snapshot: RoleSnapshot): ReturnType<typeof decideStart> 
   return decideStart(snapshot, { confirmation: -1, manualFailover: -1, preconditions: -1 });
 }
 
-/** Only root can read the keys of the cluster. To other users all nodes would look silent. */
+/** Undefined on a remote node, which never takes the role. Also without root: no node answers without the keys. */
 async function inspectRole(
   env: Env,
-  raw: Readonly<Record<string, string>>,
+  { agent, raw }: { readonly agent: string; readonly raw: Readonly<Record<string, string>> },
   { cluster, ssconf: { nodeList } }: Snapshot,
   roleOf: string | true,
 ): Promise<Inspection['role']> {
-  const call = readCall('ganeti-master', [], {});
+  const call = readCall(agent, [], {});
   const own = await findOwnName(env, call, nodeList);
   const isWanted = roleOf === true || (own.kind === 'known' && own.name === resolveName(roleOf, nodeList));
-  if (!isWanted || env.host.uid !== 0) return undefined;
+  const nodes = cluster.answer.kind === 'ok' ? cluster.answer.state.nodes : [];
+  const isRemote = nodes.some(({ name, type }) => type === 'remote' && isSameNode(name, env.host.nodename));
+  if (!isWanted || isRemote || env.host.uid !== 0) return undefined;
   const { parameters } = readParameters(raw);
-  const simulations = readSimulations(env, 'ganeti-master');
+  const simulations = readSimulations(env, agent);
   return observeRole({ env, call, parameters, simulations }, decideStartNow, { cluster });
 }
 
-/** Asks the nodes that are to be changed, as a pass does before it changes them, and decides again. */
+/** Asks the candidates and the nodes that are to be changed, as a pass does, and decides again. */
 async function completeSnapshot(
   env: Env,
   { dataDir }: Parameters,
   first: Snapshot,
   luxid: LuxiSession,
 ): Promise<Pick<Inspection, 'snapshot' | 'plan'>> {
-  let snapshot = first;
+  const members = nodesWithState(first.cluster, 'member');
+  let snapshot = first.onMaster
+    ? { ...first, peers: await askOnlineCandidates(env, dataDir, first.ssconf, members) }
+    : first;
   for (;;) {
     const plan = decide(snapshot);
     const { unasked, unchecked } = plan;
@@ -136,11 +150,15 @@ export interface RoleJson {
 /** Undefined for all nodes but the one that was inspected. */
 export function describeRole(node: string, { role }: Inspection): RoleJson | undefined {
   if (role === undefined) return undefined;
-  const { master, actions, refusal } = role.decision;
+  const { master, actions, refusal, warning } = role.decision;
   if (!('me' in master) || master.me !== node) return undefined;
   const steps = actions.flatMap((action) => START_STEPS[action.do] ?? []).join(', ') || 'change nothing';
   const start = refusal === undefined ? steps : `fail: ${refusal.code} ${refusal.text}`;
-  return { status: master.kind, text: describeStatus(master), start };
+  return {
+    status: master.kind,
+    text: describeStatus(master),
+    start: warning === undefined ? start : `${start} (${warning})`,
+  };
 }
 
 /** The other actions only prepare a failover. */
@@ -154,7 +172,7 @@ function describeStatus(master: MasterStatus & Self): string {
   switch (master.kind) {
     case 'confirmed':
       return 'this node is the master';
-    case 'elsewhere':
+    case 'other':
       return `ssconf here names ${master.ssconf.masterNode} as master`;
     case 'stale':
       return `ssconf here names this node, but ${masterReportText(master)} as master`;

@@ -31,6 +31,13 @@ export const WHY_SHAPE = v.strictObject({
   evidence: v.array(EVIDENCE),
   decision: DECISION_SHAPE,
   wouldChange: v.strictObject({ state: v.string(), decision: v.string() }),
+  masterRole: v.optional(
+    v.strictObject({
+      status: v.picklist(['confirmed', 'other', 'stale', 'doubtful']),
+      text: v.string(),
+      start: v.string(),
+    }),
+  ),
   maintenanceDaemon: v.optional(v.array(v.string())),
   gaps: v.array(v.string()),
   last: v.array(ENTRY),

@@ -1,4 +1,4 @@
-import type { EventLog, LogEntry } from '../state/event-log.ts';
+import type { LogEntry, LogEvent } from '../state/event-log.ts';
 import type { OfflineLimit } from './settings.ts';
 
 /**
@@ -104,24 +104,25 @@ export function massFailureIn(entries: readonly LogEntry[]): MassFailure {
 }
 
 /**
- * Logs that a mass failure starts, continues or is over. Call it after the jobs of a pass were submitted, because a
- * new mass failure must not stop them.
+ * Returns the event if a mass failure starts, continues or is over. Log it after the jobs of a pass were submitted,
+ * because a new mass failure must not stop them.
  */
-export function logMassFailure(
+export function findMassFailureEvent(
   decisions: readonly Decision[],
   full: boolean,
   nowMs: number,
-  eventLog: EventLog,
-): void {
-  const before = massFailureIn(eventLog.entries());
+  entries: readonly LogEntry[],
+): LogEvent | undefined {
+  const before = massFailureIn(entries);
   const after = nextMassFailure(before, decisions, full, nowMs);
-  if (after.kind === 'none') return;
-  const at = lastMassFailureEntry(eventLog.entries())?.at ?? nowMs;
-  if (after.kind === before.kind && (after.kind === 'over' || Math.abs(nowMs - at) < LOG_AGAIN_MS)) return;
+  if (after.kind === 'none') return undefined;
+  const at = lastMassFailureEntry(entries)?.at ?? nowMs;
+  if (after.kind === before.kind && (after.kind === 'over' || Math.abs(nowMs - at) < LOG_AGAIN_MS))
+    return undefined;
   const blocked = decisions.flatMap((one) =>
     one.kind === 'blocked' && one.rule === 'limit' ? [one.node] : [],
   );
-  eventLog.add({ event: 'mass-failure', state: after.kind, blocked });
+  return { event: 'mass-failure', state: after.kind, blocked };
 }
 
 function lastMassFailureEntry(

@@ -55,7 +55,7 @@ export function decideRole(snapshot: RoleSnapshot, thorough: boolean): Role | Mi
 export function decideMaster(snapshot: RoleSnapshot, self: Self, thorough: boolean): MasterStatus | Missing {
   const { me, ssconf } = self;
   const { candidates, luxid, daemons, simulated } = snapshot;
-  if (ssconf.masterNode !== me) return { kind: 'elsewhere' };
+  if (ssconf.masterNode !== me) return { kind: 'other' };
   if (simulated.votesUnreachable !== undefined)
     return { kind: 'doubtful', message: simulated.votesUnreachable };
   if (candidates === undefined) return askCandidates(self);

@@ -37,7 +37,7 @@ export interface MasterFacts {
   readonly nodes: ReadonlyMap<string, Answer<NodeReport>>;
   /** Size of the program of ganeti-ha on each of these nodes. It shows that versions differ. */
   readonly programs: ReadonlyMap<string, Answer<number | 'missing'>>;
-  /** How many nodes have instances that would find no room elsewhere. */
+  /** How many nodes have instances that would fit on no other node. */
   readonly withoutResources: Answer<number>;
   readonly maxRunningJobs: Answer<number>;
   /** See `queryDrbdOptions`. */

@@ -11,11 +11,11 @@ import {
   warning,
 } from './readiness-finding.ts';
 
-/** Would Ganeti accept the jobs after a failure, and have room for the instances? */
+/** Would Ganeti accept the jobs after a failure, and have free resources for the instances? */
 export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
   'job-queue': (facts) => onMaster(facts, assessQueue),
   'maintenance-daemon': (facts) => onMaster(facts, assessDaemon),
-  room: (facts) => onMaster(facts, assessFreeResources),
+  resources: (facts) => onMaster(facts, assessFreeResources),
   clocks: (facts) => onMaster(facts, assessClocks),
   certificates: assessCertificates,
   versions: (facts) => onMaster(facts, assessVersions),
@@ -70,9 +70,9 @@ function assessFreeResources({ withoutResources }: MasterFacts): Finding {
   if (withoutResources.kind === 'unknown')
     return unknown(withoutResources.message, 'Try it: hcheck -L --no-simulation');
   return withoutResources.value === 0
-    ? ok('if a node fails, the others have room for its instances')
+    ? ok('if a node fails, its instances fit on the other nodes')
     : warning(
-        `instances of ${withoutResources.value} nodes would find no room elsewhere`,
+        `instances of ${withoutResources.value} nodes would fit on no other node`,
         'See: gnt-cluster verify. Free some memory, or balance the cluster: hbal -L -C',
       );
 }

@@ -73,7 +73,7 @@ function decideSteps(
       if (snapshot.nowMs < limits.confirmation && snapshot.simulated.votesUnreachable === undefined)
         return { actions: [], wait: { for: 'confirmation' } };
       return decideUnconfirmed(snapshot, role);
-    case 'elsewhere':
+    case 'other':
       return (
         waitForManualFailover(snapshot, role, limits) ??
         refuseNonCandidate(snapshot, role) ??

@@ -110,9 +110,9 @@ export function isMissing(decision: unknown): decision is Missing {
   return typeof decision === 'object' && decision !== null && 'missing' in decision;
 }
 
-/** Whether this node is the master. In all cases but `elsewhere`, its ssconf says so. */
+/** Whether this node is the master. In all cases but `other`, its ssconf says so. */
 export type MasterStatus =
-  | { readonly kind: 'elsewhere' }
+  | { readonly kind: 'other' }
   | { readonly kind: 'confirmed' }
   | StaleMaster
   /** It is neither confirmed nor contradicted. */

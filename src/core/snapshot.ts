@@ -86,7 +86,7 @@ export interface Snapshot {
   /** Since when each node has been healthy or stopped. */
   readonly conditions: ConditionRecord | undefined;
   readonly ganeti: GanetiFacts | undefined;
-  /** What ConfD on the other candidates answered. Only a pass asks them. */
+  /** What ConfD on the other candidates answered. Only the master asks them. */
   readonly peers?: Configurations;
   /** The master IP has been missing here since the role was taken. Only a pass checks this. */
   readonly isMasterIpMissing?: boolean;

@@ -118,7 +118,7 @@ export const OTHERS: readonly HarepCase[] = [
     },
     harep: { instances: ['web1 on h1+h3: REPLACE_DISKS!; result fix-storage failure (1)'] },
     ours: { instances: ['web1 on h1+h3: nothing; pending fix-storage (0)'] },
-    differs: 'An instance waits until there is room',
+    differs: 'An instance waits for free resources',
   },
   {
     title: 'never removes expired suspend tags',

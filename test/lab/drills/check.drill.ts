@@ -169,7 +169,7 @@ const FAULTS: readonly Fault[] = [
     mend: 'pcs resource manage ganeti-master --monitor',
   },
   {
-    id: 'room',
+    id: 'resources',
     status: 'warning',
     make: async (lab) => {
       const free = await lab.exec('h1', 'gnt-node list --no-headers --units=m -o mfree h1.lab.test');

@@ -115,6 +115,8 @@ async function predict(lab: Lab, master: string, victim: string): Promise<string
     (await lab.exec(master, ['gnt-ha', ...words], { timeoutMs: 60_000 })).stdout;
   const prediction = await ask('simulate', '--fail', victim);
   assert.match(await ask('why', victim), new RegExp(`^${fullName(victim)}: member, nothing to do`));
+  await ask('snapshot', '/root/cluster.json');
+  assert.match(await ask('why', '--from', '/root/cluster.json', master), /^master role: confirmed$/m);
   await ask('history', victim);
   assert.deepEqual(await traces(lab, master, victim), before, 'nothing was done or noted');
   assert.match(prediction, /^Simulation: .* loses its power now\. Nothing was changed\.\n/);

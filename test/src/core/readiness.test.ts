@@ -310,7 +310,7 @@ describe('the readiness of a cluster', () => {
   it('names the questions that only the master can answer', () => {
     const { status, onlyOnMaster } = assessReadiness({ ...HEALTHY, master: undefined });
     assert.equal(status, 'ok');
-    assert.ok(onlyOnMaster.includes('room'));
+    assert.ok(onlyOnMaster.includes('resources'));
   });
 
   it('keeps the DRBD options of the administrator, but nothing that a shell would run', () => {
