@@ -45,8 +45,8 @@ const ENTRIES: readonly (readonly [LogEvent, string])[] = [
     'web: FAILED: job 9 failed',
   ],
   [
-    { event: 'repair-blocked', rule: 'no-room', instances: ['web'], count: 1, text: 'no node has room' },
-    'web: not repaired (no-room): no node has room',
+    { event: 'repair-blocked', rule: 'no-resources', instances: ['web'], count: 1, text: 'no node has room' },
+    'web: not repaired (no-resources): no node has room',
   ],
 ];
 

@@ -37,7 +37,7 @@ export interface TagCase {
 
 type Ended = Pick<RepairJob, 'status' | 'reinstalls' | 'untouched'> & {
   readonly agoS?: number;
-  readonly noRoom?: true;
+  readonly noResources?: true;
 };
 
 const JUST_NOW_S = 10;
@@ -61,8 +61,8 @@ const JOB_HISTORIES: Readonly<Record<string, readonly Ended[]>> = {
     { status: 'failed', agoS: LONG_AGO_S },
     { status: 'failed', agoS: LONG_AGO_S },
   ],
-  'no room just now': [{ status: 'failed', agoS: JUST_NOW_S, noRoom: true }],
-  'no room long ago': [{ status: 'failed', agoS: LONG_AGO_S, noRoom: true }],
+  'no room just now': [{ status: 'failed', agoS: JUST_NOW_S, noResources: true }],
+  'no room long ago': [{ status: 'failed', agoS: LONG_AGO_S, noResources: true }],
   canceled: [{ status: 'canceled', agoS: JUST_NOW_S }],
   'canceled (a reinstallation, not begun)': [
     { status: 'canceled', agoS: JUST_NOW_S, reinstalls: true, untouched: true },
@@ -168,9 +168,9 @@ function planOf(instances: readonly RepairInstance[]): readonly InstancePlan[] {
     REPAIR_NODE_STATES.map((state) => [nodeName(role, state), state] as const),
   );
   const all = { ...Object.fromEntries(states), 'h9.lab.test': 'online' } as const;
-  const room = new Map(Object.keys(all).map((name) => [name, { memory: 1e12, disk: 1e12 }]));
+  const freeResources = new Map(Object.keys(all).map((name) => [name, { memory: 1e12, disk: 1e12 }]));
   const limits = { cluster: Number.POSITIVE_INFINITY, node: Number.POSITIVE_INFINITY };
-  const facts = clusterOf(instances, { nowMs: NOW_S * 1_000, jobs: JOBS, room, limits }, all);
+  const facts = clusterOf(instances, { nowMs: NOW_S * 1_000, jobs: JOBS, freeResources, limits }, all);
   return planPass(facts, () => 'ID').instances;
 }
 

@@ -8,7 +8,7 @@ import { clusterOf, instance, job, NOW_MS, P, planned, plans, STATES } from './s
 const PENDING = `${P}pending:reinstall:once:1600000000:`;
 const wanted = (name: string, given: Partial<RepairInstance> = {}) =>
   instance(name, { tags: [PENDING], ...given });
-const room = (...free: [host: string, memory: number, disk: number][]) =>
+const resources = (...free: [host: string, memory: number, disk: number][]) =>
   new Map(free.map(([host, memory, disk]) => [`${host}.lab.test`, { memory, disk }]));
 
 /** Returns the action for each instance, or what it waits for. The most important instance is first. */
@@ -54,52 +54,52 @@ describe('the limits for repairs at the same time', () => {
 describe('free resources for only one of two instances', () => {
   const pending = (jobs: string) => `${P}pending:failover:x:1:${jobs}`;
   const failed = job(7, { endedMs: NOW_MS - 1_000 });
-  const refused = (id: number) => ({ ...failed, id, noRoom: true });
+  const refused = (id: number) => ({ ...failed, id, noResources: true });
   const running = job(7, { status: 'unfinished', endedMs: undefined });
   const done = job(7, { status: 'success', repair: 'x' });
   type Row = readonly [what: string, tags: string[], jobs: RepairJob[], action: string];
   const reserved: readonly Row[] = [
     ['can be repaired now', [pending('')], [], 'repair'],
     ['waits for its next attempt', [pending('7')], [failed], 'retry-later'],
-    ['Ganeti has just refused for a lack of resources', [pending('7')], [refused(7)], 'no-room'],
+    ['Ganeti has just refused for a lack of resources', [pending('7')], [refused(7)], 'no-resources'],
     ['has a running repair job', [pending('7')], [running], 'jobs-running'],
     ['waits for a job of another program', [`${P}failover`], [running], 'other-job'],
     ['has duplicate pending tags to clean up', [pending('7'), pending('')], [done], 'tag'],
   ];
   const notReserved: readonly Row[] = [
-    ['Ganeti has refused three times', [pending('5+6+7')], [5, 6, 7].map(refused), 'no-room'],
+    ['Ganeti has refused three times', [pending('5+6+7')], [5, 6, 7].map(refused), 'no-resources'],
     ['has no repair policy', [], [], 'none'],
     ['has a failed repair', [`${P}result:failover:x:1:failure:7`], [], 'none'],
     ['needs more than its pending repair allows', [`${P}pending:migrate:x:1:`], [], 'tag'],
   ];
   for (const [are, rows, other] of [
-    ['are', reserved, 'no-room'],
+    ['are', reserved, 'no-resources'],
     ['are not', notReserved, 'repair'],
   ] as const)
     for (const [what, tags, jobs, action] of rows)
       it(`${are} reserved for a more important instance that ${what}`, () => {
         for (const disks of [{}, { template: 'drbd', secondary: 'h3.lab.test' }] as const) {
           const important = instance('web1', { ...disks, tags: ['ocf:repair:priority:90', ...tags] });
-          const free = room(['h3', 1_500, 0], ['h4', 100, 0]);
-          const found = actions([wanted('other', disks), important], { jobs, room: free });
+          const free = resources(['h3', 1_500, 0], ['h4', 100, 0]);
+          const found = actions([wanted('other', disks), important], { jobs, freeResources: free });
           assert.equal(found, `web1 ${action}, other ${other}`);
         }
       });
 });
 
 describe('free resources', () => {
-  const alone = (given: Partial<RepairInstance>, ...free: Parameters<typeof room>) =>
-    actions([wanted('web1', given)], { room: room(...free) });
+  const alone = (given: Partial<RepairInstance>, ...free: Parameters<typeof resources>) =>
+    actions([wanted('web1', given)], { freeResources: resources(...free) });
 
   it('do not block a repair if they are not known for all nodes', () => {
-    assert.equal(actions([wanted('web1')], { room: undefined }), 'web1 repair');
+    assert.equal(actions([wanted('web1')], { freeResources: undefined }), 'web1 repair');
     assert.equal(alone({}, ['h3', 0, 0]), 'web1 repair');
-    assert.equal(alone({}, ['h3', 0, 0], ['h4', 0, 0]), 'web1 no-room');
+    assert.equal(alone({}, ['h3', 0, 0], ['h4', 0, 0]), 'web1 no-resources');
   });
 
   it('are needed only on the secondary for a failover of a DRBD instance', () => {
     const mirrored = { template: 'drbd', secondary: 'h4.lab.test' } as const;
-    assert.equal(alone(mirrored, ['h3', 9_000, 0], ['h4', 1_023, 0]), 'web1 no-room');
+    assert.equal(alone(mirrored, ['h3', 9_000, 0], ['h4', 1_023, 0]), 'web1 no-resources');
     assert.equal(alone(mirrored, ['h3', 9_000, 0], ['h4', 1_024, 0]), 'web1 repair');
   });
 
@@ -110,23 +110,23 @@ describe('free resources', () => {
   it('are needed on two nodes to reinstall a DRBD instance', () => {
     const lost = { template: 'drbd', adminState: 'down', secondary: 'h1.lab.test' } as const;
     assert.equal(alone(lost, ['h3', 0, 10_240], ['h4', 0, 10_240]), 'web1 repair');
-    assert.equal(alone(lost, ['h3', 0, 90_000], ['h4', 0, 0]), 'web1 no-room');
+    assert.equal(alone(lost, ['h3', 0, 90_000], ['h4', 0, 0]), 'web1 no-resources');
   });
 
   it('decide where a local instance moves to, and it waits if no node is known to have enough', () => {
     const local = wanted('web1', { template: 'plain', primary: 'h2.lab.test' });
-    const target = (free: ReturnType<typeof room> | undefined) => {
-      const action = plans(clusterOf([local], { room: free })).web1?.action;
+    const target = (free: ReturnType<typeof resources> | undefined) => {
+      const action = plans(clusterOf([local], { freeResources: free })).web1?.action;
       return action?.kind === 'repair' ? action.target : action;
     };
-    assert.equal(target(room(['h3', 2_000, 20_000], ['h4', 2_000, 30_000])), 'h4.lab.test');
-    assert.deepEqual(target(undefined), { kind: 'wait', wait: 'no-room' });
-    assert.deepEqual(target(room(['h3', 0, 90_000])), { kind: 'wait', wait: 'no-room' });
+    assert.equal(target(resources(['h3', 2_000, 20_000], ['h4', 2_000, 30_000])), 'h4.lab.test');
+    assert.deepEqual(target(undefined), { kind: 'wait', wait: 'no-resources' });
+    assert.deepEqual(target(resources(['h3', 0, 90_000])), { kind: 'wait', wait: 'no-resources' });
   });
 
   it('are reported as missing before the first job of a repair', () => {
     const announced = instance('web1', { tags: [`${P}failover`] });
-    const plan = plans(clusterOf([announced], { room: room(['h3', 0, 0], ['h4', 0, 0]) })).web1;
+    const plan = plans(clusterOf([announced], { freeResources: resources(['h3', 0, 0], ['h4', 0, 0]) })).web1;
     assert.equal(plan?.action.kind, 'tag');
     assert.match(
       plan?.because ?? '',

@@ -155,7 +155,7 @@ loading("a lack of resources is detected by Ganeti's error code, not by its text
   await sleep(5);
   const { facts } = await load({ h3: 'fenced' });
   assert.deepEqual(
-    facts.jobs.map(({ status, noRoom }) => [status, noRoom]),
+    facts.jobs.map(({ status, noResources }) => [status, noResources]),
     [['failed', true]],
   );
 });

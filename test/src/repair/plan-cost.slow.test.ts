@@ -52,7 +52,7 @@ function cluster(state: (node: number) => RepairNodeState): RepairFacts {
     groups: new Map(['east', 'west'].map((group) => [group, { uuid: group, name: group, tags: [] }])),
     nodes: new Map(nodes.map((node) => [node.name, node])),
     jobs: Array.from({ length: INSTANCES / 10 }, (_, index) => numberedJob(index)),
-    room: new Map(nodes.map(({ name }) => [name, { memory: 100_000, disk: 1_000_000 }])),
+    freeResources: new Map(nodes.map(({ name }) => [name, { memory: 100_000, disk: 1_000_000 }])),
     limits: { cluster: 8, node: 2 },
   });
 }

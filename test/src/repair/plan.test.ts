@@ -212,7 +212,7 @@ table('the reinstallation of a broken instance', {
     [{ ...LOST, ...waiting(0), reinstallDelayMs: 0 }, { step: 'reinstall' }],
   ],
   'starts the instance if an earlier attempt has stopped it': [
-    [{ ...LOST, ...DOWN, ...after({ reinstalls: true, noRoom: true }) }, { start: true }],
+    [{ ...LOST, ...DOWN, ...after({ reinstalls: true, noResources: true }) }, { start: true }],
   ],
   'does not start an instance that its administrator has stopped': [
     [{ ...LOST, ...DOWN, ...waiting() }, { action: retag([], [START]) }],
