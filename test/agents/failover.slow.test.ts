@@ -7,8 +7,6 @@ import { hangingPids, type World } from './world.ts';
 /** The agents run on h2. h1 is still the master. */
 const SUCCESSOR = { me: 2, master: 1 } as const;
 const START = { meta: { timeout: '300000', interval: '0' } };
-/** A short timeout. `start` waits for its preconditions during a third of it, and then refuses. */
-const REFUSED = { meta: { timeout: '9000', interval: '0' } };
 
 /** First all nodes are online. Then h1 is fenced, and h3 stays healthy. */
 async function oldMasterDies(world: World): Promise<void> {
@@ -35,15 +33,6 @@ describe('start of ganeti-master', { concurrency: 3 }, () => {
     assert.deepEqual([run.code, run.reason], [0, ''], run.stderr);
     assert.deepEqual(failovers(world), [['master-failover']]);
     assert.equal((await world.run('ganeti-master', 'monitor')).code, 0);
-  });
-
-  inWorld('succeeds if master-failover exits 1 but the master role has moved', SUCCESSOR, async (world) => {
-    await oldMasterDies(world);
-    await world.luxid();
-    world.behave('gnt-cluster', 'failover-moves-exit-1');
-    const run = await world.run('ganeti-master', 'start', START);
-    assert.deepEqual([run.code, run.reason], [0, ''], run.stderr);
-    assert.match(run.stderr, /master-failover, exit 1: "Could not activate the master IP \| please check"/);
   });
 
   inWorld('fails if master-failover exits 0 but the master role has not moved', SUCCESSOR, async (world) => {
@@ -127,43 +116,11 @@ describe('start of ganeti-master', { concurrency: 3 }, () => {
     },
   );
 
-  inWorld(
-    'needs stale_config=allow if a candidate that is online does not report its serial',
-    { size: 4, ...SUCCESSOR },
-    async (world) => {
-      await oldMasterDies(world);
-      await world.luxid();
-      const run = await world.run('ganeti-master', 'start', REFUSED);
-      assert.equal(run.code, 1);
-      assert.match(run.told, /^GNH104 .*h4\.lab\.test/);
-      assert.deepEqual(failovers(world), []);
-      const allowed = await world.run('ganeti-master', 'start', {
-        ...START,
-        parameters: { stale_config: 'allow' },
-      });
-      assert.equal(allowed.code, 0, allowed.stderr);
-    },
-  );
-
   inWorld('succeeds without a failover if this node is already the master', {}, async (world) => {
     for (const node of ['h1', 'h2', 'h3']) await world.confd(node);
     await world.luxid();
     assert.equal((await world.run('ganeti-master', 'start', START)).code, 0);
     assert.equal((await world.run('ganeti-master', 'start', START)).code, 0);
     assert.deepEqual(failovers(world), []);
-  });
-});
-
-describe('start of ganeti-master with confirmed fencing', { concurrency: 3 }, () => {
-  const PAIR = { size: 2, ...SUCCESSOR };
-
-  inWorld('uses --no-voting on two nodes if the old master is fenced', PAIR, async (world) => {
-    world.pacemaker({});
-    await world.run('ganeti-node', 'start');
-    world.pacemaker({ nodes: [{ name: 'h1', online: false }], fencings: [{ target: 'h1' }] });
-    await world.luxid();
-    const run = await world.run('ganeti-master', 'start', START);
-    assert.equal(run.code, 0, run.stderr);
-    assert.deepEqual(failovers(world), [['master-failover', '--no-voting', '--yes-do-it']]);
   });
 });

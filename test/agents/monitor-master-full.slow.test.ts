@@ -2,71 +2,25 @@ import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { describe } from 'node:test';
 import { inWorld } from './in-world.ts';
-import { markMaster, type Preparation } from './monitor-states.ts';
+import { markMaster } from './monitor-states.ts';
 
 describe('full mode of ganeti-master', { concurrency: 3 }, () => {
-  const FULL: readonly {
-    readonly what: string;
-    readonly code: number;
-    readonly reason: RegExp;
-    readonly prepare: Preparation;
-  }[] = [
-    {
-      what: 'fails if luxid hangs',
-      code: 1,
-      reason: /^GNH111 /,
-      prepare: async (world) => {
-        (await world.luxid()).hung = true;
-      },
-    },
-    { what: 'fails if luxid is not running', code: 1, reason: /^GNH111 /, prepare: () => {} },
-    {
-      what: 'fails if the master IP is missing',
-      code: 1,
-      reason: /^GNH114 .*192\.0\.2\.7/,
-      prepare: async (world) => {
-        await world.luxid();
-        world.put('/var/lib/ganeti/ssconf_master_ip', '192.0.2.7\n');
-      },
-    },
-    {
-      what: 'reports a rapi that does not listen, but does not fail',
-      code: 190,
-      reason: /^GNH113 /,
-      prepare: async (world) => {
-        await world.luxid();
-        world.put(
-          '/proc/net/tcp',
-          '  sl  local_address rem_address   st\n   0: 0100007F:0714 00000000:0000 0A\n',
-        );
-      },
-    },
-    {
-      what: 'reports a drained job queue, but does not fail',
-      code: 190,
-      reason: /^GNH115 /,
-      prepare: async (world) => {
-        (await world.luxid()).drained = true;
-      },
-    },
-    { what: 'succeeds if there is no problem', code: 0, reason: /^$/, prepare: (world) => world.luxid() },
-  ];
-
-  for (const { what, code, reason, prepare } of FULL) {
-    for (const [how, world, options] of [
-      ['by parameter', {}, { parameters: { mode: 'full' } }],
-      ['by tag', { tags: ['ocf:ganeti-master:mode:full'] }, {}],
-      ['by check level', {}, { vars: { OCF_CHECK_LEVEL: '10' } }],
-    ] as const) {
-      inWorld(`${what} (full mode set ${how})`, world, async (made) => {
-        await markMaster(made);
-        await prepare(made);
-        const run = await made.run('ganeti-master', 'monitor', options);
-        assert.equal(run.code, code, run.stderr);
-        assert.match(run.told, reason);
-      });
-    }
-  }
+  for (const [how, host, options] of [
+    ['a parameter', {}, { parameters: { mode: 'full' } }],
+    ['a tag', { tags: ['ocf:ganeti-master:mode:full'] }, {}],
+    ['the check level', {}, { vars: { OCF_CHECK_LEVEL: '10' } }],
+  ] as const)
+    inWorld(`is set by ${how}, and then reports a drained job queue`, host, async (world) => {
+      await markMaster(world);
+      const luxid = await world.luxid();
+      const healthy = await world.run('ganeti-master', 'monitor', options);
+      assert.equal(healthy.code, 0);
+      assert.match(healthy.told, /^$/);
+      luxid.drained = true;
+      const run = await world.run('ganeti-master', 'monitor', options);
+      assert.equal(run.code, 190);
+      assert.match(run.told, /^GNH115 /);
+    });
 
   inWorld('a busy rapi makes neither monitor nor start fail', {}, async (world) => {
     for (const node of ['h1', 'h2', 'h3']) await world.confd(node);

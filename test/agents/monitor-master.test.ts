@@ -95,13 +95,6 @@ describe('the monitor of ganeti-master', { concurrency: 3 }, () => {
     assert.deepEqual([run.code, run.reason], [7, '']);
   });
 
-  inWorld('returns "not running" with a reason after a manual failover', { master: 2 }, async (world) => {
-    await markMaster(world);
-    const run = await world.run('ganeti-master', 'monitor', RECURRING);
-    assert.equal(run.code, 7);
-    assert.match(run.told, /^GNH108 .*h2\.lab\.test/);
-  });
-
   inWorld(
     'a manual failover is logged before its Pacemaker attribute is set',
     { master: 2 },

@@ -78,17 +78,4 @@ describe('full mode of ganeti-node', { concurrency: 3 }, () => {
       }
     });
   }
-
-  inWorld('reports a stale ConfD only after it has been stale for a minute', { me: 2 }, async (world) => {
-    await markNode(world);
-    await world.confd('h1', { serial: 12 });
-    for (const node of ['h2', 'h3']) await world.confd(node);
-    await world.noded('h2');
-    const fresh = await world.run('ganeti-node', 'monitor', FULL);
-    assert.equal(fresh.code, 0, fresh.stderr);
-    world.put('/run/ganeti-ha/confd.behind', `10 ${Date.now() - 60_000}\n`);
-    const run = await world.run('ganeti-node', 'monitor', FULL);
-    assert.equal(run.code, 190, run.stderr);
-    assert.match(run.told, /^GNH366 ganeti-confd here is stale \(serial 10, .*serial 12/);
-  });
 });

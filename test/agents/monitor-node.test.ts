@@ -166,14 +166,6 @@ describe('the monitor of ganeti-node on a replaced master', { concurrency: 3 }, 
     assert.match(run.told, /^GNH206 .*gnt-ha readmit h1\.lab\.test$/);
     assert.doesNotMatch(run.stderr, /GNH109/);
   });
-
-  inWorld('recommends stop-master on this node if luxid still works here', {}, async (world) => {
-    await successor(world, { 'h1.lab.test': 1 });
-    await world.luxid();
-    const run = await world.run('ganeti-node', 'monitor', RECURRING);
-    assert.equal(run.code, 190, run.stderr);
-    assert.match(run.told, /^GNH109 .*If both stay, run on h1\.lab\.test: \S+ stop-master$/);
-  });
 });
 
 inWorld('the monitor of ganeti-node fails if its state file cannot be read', {}, async (world) => {

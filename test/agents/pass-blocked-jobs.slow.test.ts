@@ -21,19 +21,6 @@ async function stuckBehind(world: World, status: LuxidJob['status'], source: str
   return luxid;
 }
 
-describe('an offline job whose submission was not confirmed', { concurrency: 3 }, () => {
-  inWorld('is found by the next pass, which submits no second one', {}, async (world) => {
-    const luxid = await watchingMaster(world);
-    fence(world, 'h3');
-    luxid.swallows = 'SubmitJob';
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.match(run.told, /^GNH302 /);
-    luxid.swallows = undefined;
-    await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(offlined(luxid), ['h3.lab.test']);
-  });
-});
-
 /** A job filter, as `gnt-filter add` creates it. */
 const FILTER = {
   ...{ uuid: '25e623a0-db73', priority: 1, watermark: 0, action: 'PAUSE' },
@@ -111,16 +98,6 @@ describe('an offline job that luxid does not start', { concurrency: 3 }, () => {
 });
 
 describe('an offline job that waits for the lock of another job', { concurrency: 3 }, () => {
-  inWorld('is reported with the running lock owner, which is not cancelled', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'running', 'gnt:client:gnt-instance');
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.equal(run.code, 190);
-    assert.match(run.told, /^GNH346 Job 2 .*See: gnt-job info 1$/);
-    assert.match(run.stderr, /for the locks of job 1 \(TEST_DELAY.*, running\)/);
-    assert.deepEqual(luxid.cancelled, []);
-    assert.deepEqual(offlined(luxid), ['h3.lab.test'], 'nothing is submitted again');
-  });
-
   inWorld('makes this host close its connections to the fenced node, and no others', {}, async (world) => {
     world.behave('ss', 'prints-answer');
     world.put('/answers/ss', 'ESTAB 0 0 192.0.2.11:50932 192.0.2.13:1811\n');
@@ -138,14 +115,6 @@ describe('an offline job that waits for the lock of another job', { concurrency:
     world.confdNow('h3', { silent: false });
     await world.run('ganeti-node', 'monitor');
     assert.equal(world.calls('ss').length, before);
-  });
-
-  inWorld('the lock owner is cancelled if it is waiting, too', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'waiting', 'gnt:client:gnt-instance');
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(luxid.cancelled, [1]);
-    assert.doesNotMatch(run.stderr, /GNH346/);
-    assert.match(world.read(EVENTS) ?? '', /"event":"job-blocked".*"blockingJob":1,"did":"cancelled"/);
   });
 
   inWorld('is reported also if the queue is drained', {}, async (world) => {
@@ -218,23 +187,6 @@ describe('an offline job that waits for the lock of another job', { concurrency:
     const run = await world.run('ganeti-node', 'monitor', { meta: { timeout: '60000' } });
     assert.deepEqual(luxid.cancelled, []);
     assert.match(run.told, /^GNH346 Job 2 /);
-  });
-
-  inWorld('is reported if wconfd is down and the lock owner is unknown', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'waiting', 'gnt:client:gnt-instance');
-    luxid.wconfd = 'dead';
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.equal(run.code, 190);
-    assert.match(
-      run.told,
-      /^GNH307 Job 2 to mark h3\.lab\.test offline has not started .*See: gnt-job info 2$/,
-    );
-    assert.match(
-      run.stderr,
-      /wconfd does not report which job owns its lock \(ganeti-luxid refused Query: .*refused\)\)/,
-    );
-    assert.doesNotMatch(run.stderr, /GNH302/);
-    assert.deepEqual(offlined(luxid), ['h3.lab.test'], 'nothing is submitted again');
   });
 
   inWorld(

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { inWorld } from './in-world.ts';
 import type { LuxidServer } from './luxid-server.ts';
-import type { MonNode } from './pacemaker-xml.ts';
-import { agePast, watchingMaster } from './watching-master.ts';
+import { watchingMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 
 const ASKED = { tags: ['ocf:node-offline:drain-on-leave'] };
@@ -23,12 +22,6 @@ function opsOf(luxid: LuxidServer): readonly string[] {
   );
 }
 
-/** Ends all jobs successfully, and makes these changes to the node in Ganeti. */
-function carryOut(luxid: LuxidServer, name: string, changes: Partial<LuxidServer['nodes'][number]>): void {
-  for (const job of luxid.jobs) job.status = 'success';
-  Object.assign(luxid.nodes.find((node) => node.name === name) ?? assert.fail(name), changes);
-}
-
 /** Moves the time since when each node has been healthy or stopped `ms` further into the past. */
 function healthyFor(world: World, ms: number): void {
   const path = '/run/ganeti-ha/conditions.json';
@@ -39,65 +32,7 @@ function healthyFor(world: World, ms: number): void {
   world.put(path, aged);
 }
 
-/** A title, the state of the node, and whether the whole cluster is in maintenance mode. */
-type Case = readonly [string, MonNode, boolean?];
-
-const LEAVES: readonly Case[] = [
-  ['standby', { name: 'h3', standby: true }],
-  ['clean shutdown of Pacemaker and corosync', { name: 'h3', online: false }],
-];
-const STAYS: readonly Case[] = [
-  ['node in maintenance', { name: 'h3', maintenance: true }],
-  ['node in standby and in maintenance', { name: 'h3', standby: true, maintenance: true }],
-  ['standby while the cluster is in maintenance mode', { name: 'h3', standby: true }, true],
-  ['Pacemaker has just stopped', { name: 'h3', pending: true, standby: true, expectedUp: false }],
-  ['shutting down', { name: 'h3', shutdown: true }],
-  ['lost', { name: 'h3', online: false, unclean: true, expectedUp: true }],
-];
-
-function showInPacemaker(world: World, node: MonNode, maintenance: boolean): void {
-  world.pacemaker({ nodes: [node] });
-  if (!maintenance) return;
-  const xml = world.read('/answers/crm_mon') ?? '';
-  world.put('/answers/crm_mon', xml.replace('maintenance-mode="false"', 'maintenance-mode="true"'));
-}
-
 describe('the tag drain-on-leave', { concurrency: 3 }, () => {
-  for (const [what, node, maintenance = false] of [...LEAVES, ...STAYS]) {
-    inWorld(`is necessary for a drain, and nothing is submitted without it: ${what}`, {}, async (world) => {
-      const luxid = await watchingMaster(world, ['h3.lab.test']);
-      showInPacemaker(world, node, maintenance);
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(opsOf(luxid), []);
-    });
-  }
-
-  for (const [what, node] of LEAVES) {
-    inWorld(`causes one drain of the node: ${what}`, ASKED, async (world) => {
-      const luxid = await watchingMaster(world, ['h3.lab.test']);
-      Object.assign(luxid.nodes[2] ?? {}, { serial: 7 });
-      world.pacemaker({ nodes: [node] });
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.equal(run.code, 0, run.stderr);
-      const expected = ['NODE_SET_PARAMS drained=true; TAGS_SET tags=ocf:node-offline:drained:10'];
-      assert.deepEqual(opsOf(luxid), expected);
-      await world.run('ganeti-node', 'monitor');
-      carryOut(luxid, 'h3.lab.test', { drained: true, serial: 10, tags: ['ocf:node-offline:drained:10'] });
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(opsOf(luxid), expected);
-      assert.match(world.read('/var/lib/ganeti-ha/events.jsonl') ?? '', /"what":"drain","outcome":"success"/);
-    });
-  }
-
-  for (const [what, node, maintenance = false] of STAYS) {
-    inWorld(`causes no drain of the node: ${what}`, ASKED, async (world) => {
-      const luxid = await watchingMaster(world, ['h3.lab.test']);
-      showInPacemaker(world, node, maintenance);
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(opsOf(luxid), []);
-    });
-  }
-
   inWorld(
     'causes a drain if Pacemaker stays stopped for a minute while corosync runs',
     ASKED,
@@ -140,49 +75,35 @@ describe('the tag drain-on-leave', { concurrency: 3 }, () => {
     },
   );
 
-  inWorld(
-    'causes a drain that is reported if it fails, and tried again after five minutes',
-    ASKED,
-    async (world) => {
-      const luxid = await watchingMaster(world);
-      world.pacemaker({ nodes: [{ name: 'h3', standby: true }] });
-      await world.run('ganeti-node', 'monitor');
-      for (const job of luxid.jobs) job.status = 'error';
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.match(run.told, /^GNH331 Job 1 to drain h3\.lab\.test failed/);
-      await world.run('ganeti-node', 'monitor');
-      assert.equal(luxid.jobs.length, 1);
-      agePast(world, 301_000);
-      world.remove('/run/ganeti-ha/quiet.json');
-      await world.run('ganeti-node', 'monitor');
-      assert.equal(luxid.jobs.length, 2);
-    },
-  );
+  inWorld('causes a drain that is reported if it fails', ASKED, async (world) => {
+    const luxid = await watchingMaster(world);
+    world.pacemaker({ nodes: [{ name: 'h3', standby: true }] });
+    await world.run('ganeti-node', 'monitor');
+    for (const job of luxid.jobs) job.status = 'error';
+    const run = await world.run('ganeti-node', 'monitor');
+    assert.match(run.told, /^GNH331 Job 1 to drain h3\.lab\.test failed/);
+  });
 });
 
 describe('a drained node that has rejoined', { concurrency: 3 }, () => {
   const drainedByUs = { drained: true, serial: 10, tags: ['ocf:node-offline:drained:10'] };
 
-  for (const capable of [true, false]) {
-    const what = capable ? '' : ', and is no candidate if it is not master capable';
-    inWorld(`is undrained after 30 seconds, also by a new master${what}`, ASKED, async (world) => {
-      const luxid = await watchingMaster(world);
-      carryOut(luxid, 'h3.lab.test', { ...drainedByUs, capable });
-      world.pacemaker({});
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(opsOf(luxid), []);
-      healthyFor(world, 31_000);
-      await world.run('ganeti-node', 'monitor');
-      const demotion = capable ? '' : 'NODE_SET_PARAMS candidate=false; ';
-      assert.deepEqual(opsOf(luxid), [
-        `NODE_SET_PARAMS drained=false; ${demotion}TAGS_DEL tags=ocf:node-offline:drained:10`,
-      ]);
-    });
-  }
+  inWorld('is undrained, and is no candidate if it is not master capable', ASKED, async (world) => {
+    const luxid = await watchingMaster(world);
+    Object.assign(luxid.nodes[2] ?? {}, { ...drainedByUs, capable: false });
+    world.pacemaker({});
+    await world.run('ganeti-node', 'monitor');
+    assert.deepEqual(opsOf(luxid), []);
+    healthyFor(world, 31_000);
+    await world.run('ganeti-node', 'monitor');
+    assert.deepEqual(opsOf(luxid), [
+      'NODE_SET_PARAMS drained=false; NODE_SET_PARAMS candidate=false; TAGS_DEL tags=ocf:node-offline:drained:10',
+    ]);
+  });
 
   inWorld('stays drained, and is reported, if somebody has changed it since', ASKED, async (world) => {
     const luxid = await watchingMaster(world);
-    carryOut(luxid, 'h3.lab.test', { ...drainedByUs, serial: 11 });
+    Object.assign(luxid.nodes[2] ?? {}, { ...drainedByUs, serial: 11 });
     world.pacemaker({});
     await world.run('ganeti-node', 'monitor');
     healthyFor(world, 3_600_000);

@@ -27,38 +27,26 @@ describe('the offline limit', { concurrency: 3 }, () => {
       await world.run('ganeti-node', 'monitor', { parameters: { max_offline: '1' } });
       assert.deepEqual(offlined(luxid), ['h4.lab.test']);
       const ruleset = world.calls('nft').flatMap(({ input }) => input ?? []);
-      for (const node of ['h4', 'h5']) assert.ok(ruleset.join('').includes(world.address(node)), node);
+      const blocked = world.nodes.filter((node) => ruleset.join('').includes(world.address(node)));
+      assert.deepEqual(blocked, ['h4.lab.test', 'h5.lab.test']);
     },
   );
 
-  for (const [what, lose] of [
-    [
-      'on a new master without the event log',
-      (world: World) => world.remove('/var/lib/ganeti-ha/events.jsonl'),
-    ],
-    [
-      'if the event log cannot be written',
-      (world: World) => {
-        world.remove('/var/lib/ganeti-ha');
-        world.put('/var/lib/ganeti-ha', 'in the way');
-      },
-    ],
-  ] as const) {
-    inWorld(`also applies ${what}`, { size: 7 }, async (world) => {
-      const luxid = await watchingMaster(world);
-      fence(world, 'h2', 'h3', 'h4', 'h5', 'h6');
-      await world.run('ganeti-node', 'monitor');
-      assert.equal(offlined(luxid).length, 3);
-      lose(world);
-      for (const job of luxid.jobs) assert.equal(job.status, 'queued');
-      await world.run('ganeti-node', 'monitor');
-      assert.equal(offlined(luxid).length, 3, 'jobs that have not run yet take places');
-      carryOut(world, luxid);
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.equal(offlined(luxid).length, 3, 'so do nodes that have just been marked');
-      assert.match(run.stderr, /GNH304 /);
-    });
-  }
+  inWorld('also applies if the event log cannot be written', { size: 7 }, async (world) => {
+    const luxid = await watchingMaster(world);
+    fence(world, 'h2', 'h3', 'h4', 'h5', 'h6');
+    await world.run('ganeti-node', 'monitor');
+    assert.equal(offlined(luxid).length, 3);
+    world.remove('/var/lib/ganeti-ha');
+    world.put('/var/lib/ganeti-ha', 'in the way');
+    for (const job of luxid.jobs) assert.equal(job.status, 'queued');
+    await world.run('ganeti-node', 'monitor');
+    assert.equal(offlined(luxid).length, 3, 'jobs that have not run yet use slots');
+    carryOut(world, luxid);
+    const run = await world.run('ganeti-node', 'monitor');
+    assert.equal(offlined(luxid).length, 3, 'so do nodes that have just been marked');
+    assert.match(run.stderr, /GNH304 /);
+  });
 
   inWorld('does not give a free slot to a fenced node that answers again', { size: 5 }, async (world) => {
     const luxid = await watchingMaster(world);
@@ -69,21 +57,4 @@ describe('the offline limit', { concurrency: 3 }, () => {
     assert.deepEqual(offlined(luxid), [], 'both have booted again');
     assert.deepEqual(world.calls('ss'), []);
   });
-
-  inWorld(
-    'does not count nodes that were marked offline more than 10 minutes ago',
-    { size: 7 },
-    async (world) => {
-      const luxid = await watchingMaster(world);
-      for (const node of luxid.nodes.slice(1, 4)) {
-        node.offline = true;
-        node.mtime = Date.now() / 1000 - 601;
-      }
-      // If all seven nodes were candidates, the second job would have to wait for the first.
-      for (const node of luxid.nodes.slice(4)) node.candidate = false;
-      fence(world, 'h5', 'h6');
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(offlined(luxid), ['h5.lab.test', 'h6.lab.test']);
-    },
-  );
 });

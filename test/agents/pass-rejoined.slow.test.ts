@@ -46,6 +46,7 @@ describe('the jobs for a node that rejoins after fencing', { concurrency: 3 }, (
       await world.run('ganeti-node', 'monitor');
       back(world);
       await world.run('ganeti-node', 'monitor');
+      assert.deepEqual(luxid.jobs[1]?.ops[0]?.depends, [[1, ['success']]]);
       assert.deepEqual(luxid.cancelled, [2, 1]);
     },
   );
@@ -108,37 +109,6 @@ describe('offline jobs with problems', { concurrency: 3 }, () => {
       },
     );
 
-  inWorld('a job that fails is reported, and repeated at growing intervals', {}, async (world) => {
-    const luxid = await watchingMaster(world);
-    fence(world, 'h3');
-    const fail = async (): Promise<void> => {
-      await world.run('ganeti-node', 'monitor');
-      for (const job of luxid.jobs) job.status = 'error';
-      await world.run('ganeti-node', 'monitor');
-    };
-    await fail();
-    assert.match((await world.run('ganeti-node', 'monitor')).told, /^GNH307 Job 1 .* tried again at/);
-    agePast(world, 31_000);
-    await fail();
-    agePast(world, 31_000);
-    await world.run('ganeti-node', 'monitor');
-    assert.equal(luxid.jobs.length, 2, 'after the second failure half a minute is not enough');
-    agePast(world, 31_000);
-    await world.run('ganeti-node', 'monitor');
-    assert.equal(luxid.jobs.length, 3);
-  });
-
-  inWorld('a failed job is repeated even if the clock was set back', {}, async (world) => {
-    const luxid = await watchingMaster(world);
-    fence(world, 'h3');
-    await world.run('ganeti-node', 'monitor');
-    for (const job of luxid.jobs) job.status = 'error';
-    await world.run('ganeti-node', 'monitor');
-    agePast(world, -7_200_000);
-    await world.run('ganeti-node', 'monitor');
-    assert.equal(luxid.jobs.length, 2);
-  });
-
   inWorld(
     'an unchanged problem is not logged in full again, and the decision is logged once',
     { size: 5 },
@@ -177,24 +147,6 @@ describe('a master, while another node names itself master', { concurrency: 3 },
       const run = await world.run('ganeti-node', 'monitor');
       assert.deepEqual(luxid.jobs, []);
       assert.match(run.stderr, /GNH109 .*h2\.lab\.test/);
-    },
-  );
-
-  inWorld(
-    'marks fenced nodes offline with a majority, but does not overwrite a newer configuration',
-    { size: 4 },
-    async (world) => {
-      for (const node of ['h1', 'h2']) await world.confd(node);
-      await world.confd('h3', { master: 'h3.lab.test', serial: 50 });
-      const luxid = await world.luxid();
-      world.put('/run/ganeti-ha/master.started', '1\n');
-      await world.run('ganeti-node', 'start');
-      world.pacemaker({ nodes: [{ name: 'h4', online: false }], fencings: [{ target: 'h4' }] });
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(
-        luxid.jobs.map(({ ops }) => ops.map(({ OP_ID }) => OP_ID)),
-        [['OP_NODE_SET_PARAMS']],
-      );
     },
   );
 

@@ -40,25 +40,6 @@ function isReleased(world: World): boolean {
 }
 
 describe('demote', { concurrency: 3 }, () => {
-  inWorld('drains the queue, waits for the running job, and steps down', {}, async (world) => {
-    const luxid = await masterWithJob(world);
-    const running = world.run(AGENT, 'demote', DEMOTE);
-    while (!luxid.drained) await setTimeout(20);
-    assert.notEqual(world.read(MARK), undefined, 'the mark is there before the drain');
-    await setTimeout(1_000);
-    assert.equal(isReleased(world), false);
-    for (const job of luxid.jobs) job.status = 'success';
-    const run = await running;
-    assert.deepEqual([run.code, run.reason], [0, ''], run.stderr);
-    assert.equal(isReleased(world), true);
-    assert.equal(luxid.drained, true, 'until the successor’s failover');
-    assert.deepEqual(events(world), ['queue-drained', 'master-stepped-down']);
-    assert.deepEqual(scores(world), ['h1=55']);
-    assert.deepEqual(luxid.cancelled, []);
-    assert.equal((await world.run(AGENT, 'monitor', RECURRING)).code, 0);
-    assert.equal((await world.run(AGENT, 'monitor', ONCE)).code, 0, 'unpromoted, though ssconf names it');
-  });
-
   inWorld(
     'writes its name into its own drain flag, but not into the flag of an administrator',
     {},
@@ -113,6 +94,7 @@ describe('demote', { concurrency: 3 }, () => {
     const luxid = await masterWithJob(world);
     const running = world.run(AGENT, 'demote', DEMOTE);
     while (!luxid.drained) await setTimeout(20);
+    assert.notEqual(world.read(MARK), undefined, 'the drain is recorded before it starts');
     world.pacemaker({ quorum: false });
     const run = await running;
     assert.equal(run.code, 0, run.stderr);

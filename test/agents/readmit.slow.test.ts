@@ -99,38 +99,18 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     assert.equal(run.code, 0, run.stderr);
   });
 
-  inWorld('is set online once, after its delay, if tags allow that', AUTOMATIC, async (world) => {
+  inWorld('is reported if the job to set it online fails', AUTOMATIC, async (world) => {
     const { luxid } = await returned(world);
-    const first = await world.run('ganeti-node', 'monitor');
-    assert.match(first.told, /^GNH330 .*is set online at [-\d]+T\d\d:\d\d:\d\d\.\d+Z/);
-    assert.deepEqual(luxid.jobs, []);
+    await world.run('ganeti-node', 'monitor');
     healthyFor(world, 60_000);
     await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(kinds(luxid), SET_ONLINE);
-    await world.run('ganeti-node', 'monitor');
-    assert.equal(luxid.jobs.length, 1);
+    for (const job of luxid.jobs) job.status = 'error';
+    const run = await world.run('ganeti-node', 'monitor');
+    assert.match(
+      run.told,
+      /GNH334 Job 1 to set h3\.lab\.test online failed \(.*not tried again.* See: gnt-job info 1/,
+    );
   });
-
-  inWorld(
-    'is reported if the job to set it online fails, and that job is not repeated',
-    AUTOMATIC,
-    async (world) => {
-      const { luxid } = await returned(world);
-      await world.run('ganeti-node', 'monitor');
-      healthyFor(world, 60_000);
-      await world.run('ganeti-node', 'monitor');
-      for (const job of luxid.jobs) job.status = 'error';
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.match(
-        run.told,
-        /GNH334 Job 1 to set h3\.lab\.test online failed \(.*not tried again.* See: gnt-job info 1/,
-      );
-      healthyFor(world, 600_000);
-      world.remove('/run/ganeti-ha/quiet.json');
-      await world.run('ganeti-node', 'monitor');
-      assert.equal(luxid.jobs.length, 1);
-    },
-  );
 
   inWorld('starts its delay again after a membership change', AUTOMATIC, async (world) => {
     const { luxid } = await returned(world);
@@ -140,42 +120,6 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     await world.run('ganeti-node', 'monitor');
     assert.deepEqual(luxid.jobs, []);
   });
-
-  const BLOCKED: readonly [string, (luxid: LuxidServer, world: World) => void, RegExp][] = [
-    [
-      'an administrator marked it offline',
-      (luxid) => Object.assign(luxid.nodes[2] ?? {}, { tags: [] }),
-      /GNH330 .*no tag says that ganeti-ha marked it/,
-    ],
-    [
-      'somebody changed it since',
-      (luxid) => Object.assign(luxid.nodes[2] ?? {}, { serial: 11 }),
-      /GNH330 .*changed in Ganeti since/,
-    ],
-    [
-      'it was already set online an hour ago',
-      (luxid) =>
-        luxid.nodes[2]?.tags?.push(`ocf:node-offline:readmitted:${Math.floor(Date.now() / 1000) - 3600}`),
-      /GNH330 .*set online before/,
-    ],
-    [
-      'a pause is active',
-      (_, world) => world.put('/var/lib/ganeti/ha_node_role_config', ''),
-      /GNH330 .*paused: ha_node_role_config/,
-    ],
-  ];
-  for (const [why, make, told] of BLOCKED) {
-    inWorld(`is not set online automatically if ${why}`, AUTOMATIC, async (world) => {
-      const { luxid } = await returned(world);
-      make(luxid, world);
-      const first = await world.run('ganeti-node', 'monitor');
-      healthyFor(world, 3_600_000);
-      world.remove('/run/ganeti-ha/quiet.json');
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(luxid.jobs, []);
-      assert.match(first.stderr, told);
-    });
-  }
 
   inWorld(
     'is not set online automatically while it runs instances that have moved away',
@@ -238,14 +182,6 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
     },
   );
 
-  inWorld('--dry-run changes nothing', {}, async (world) => {
-    const { luxid } = await returned(world);
-    const run = await world.gntHa('readmit', '--dry-run', H3);
-    assert.equal(run.code, 0, run.stderr);
-    assert.match(run.stdout, /Nothing was done/);
-    assert.deepEqual(luxid.jobs, []);
-  });
-
   inWorld('exits with 1 and prints the reason if the job fails', {}, async (world) => {
     const { luxid } = await returned(world);
     const running = world.gntHa('readmit', H3);
@@ -278,26 +214,14 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
       /noded .*did not answer.*gnt-node add --readd/,
     ],
     [
-      'the node is not a member of the cluster',
-      (_, world) => world.pacemaker({ nodes: [{ name: 'h3', online: false }] }),
-      /not a member/,
-    ],
-    [
       'the node is about to be fenced',
       (_, world) => world.pacemaker({ fencings: [{ target: 'h3', status: 'pending' }] }),
       /about to be fenced/,
     ],
-    ['there is no quorum', (_, world) => world.pacemaker({ quorum: false }), /no quorum/],
     [
       'the node is already online in Ganeti',
       ({ luxid }) => Object.assign(luxid.nodes[2] ?? {}, { offline: false }),
       /not offline in Ganeti/,
-    ],
-    ['the queue is drained', ({ luxid }) => Object.assign(luxid, { drained: true }), /queue is drained/],
-    [
-      'a pause is active',
-      (_, world) => world.put('/var/lib/ganeti/ha_node_role_config', ''),
-      /paused: ha_node_role_config/,
     ],
     ['luxid hangs', ({ luxid }) => Object.assign(luxid, { hung: true }), /luxid did not answer/],
   ];

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { inWorld } from './in-world.ts';
-import { fence, watchingMaster } from './watching-master.ts';
+import { watchingMaster } from './watching-master.ts';
 
 /** Every host has the address HERE. No host has the address ELSEWHERE (TEST-NET-1). */
 const HERE = '127.0.0.1\n';
@@ -11,17 +11,6 @@ const MASTER_IP = '/var/lib/ganeti/ssconf_master_ip';
 const IP_MISSING = '/run/ganeti-ha/master-ip.owed';
 
 describe('an old master that has rebooted quickly', { concurrency: 3 }, () => {
-  inWorld('gets no traffic block if it answers over ConfD', {}, async (world) => {
-    await watchingMaster(world);
-    fence(world, 'h3');
-    world.confdNow('h3', { silent: false });
-    await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(
-      world.calls('nft').filter(({ input = '' }) => input.includes('reject')),
-      [],
-    );
-  });
-
   inWorld(
     'removes the master IP from its interface if it is no longer master',
     { master: 2 },
@@ -36,13 +25,6 @@ describe('an old master that has rebooted quickly', { concurrency: 3 }, () => {
       assert.deepEqual(remove?.args, ['address', 'del', '127.0.0.1/24', 'dev', 'eth0']);
     },
   );
-
-  inWorld('keeps the master IP if it is still master', {}, async (world) => {
-    world.put(MASTER_IP, HERE);
-    await watchingMaster(world);
-    await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(world.calls('ip'), []);
-  });
 });
 
 describe('a failover that ended without the master IP', { concurrency: 3 }, () => {

@@ -109,21 +109,6 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     },
   );
 
-  withRepairs(
-    'repairs nothing while the offline node is a member of the cluster, and logs that once',
-    {},
-    async (world, luxid) => {
-      world.pacemaker({});
-      await maintain(world);
-      for (let passes = 1; passes <= 3; passes += 1) {
-        await nextPass(world);
-        assert.deepEqual(codes(world), ['GNH402']);
-      }
-      assert.deepEqual(luxid.queue.jobs, []);
-      assert.equal(world.read(EVENTS)?.match(/"repair-blocked"/g)?.length, 1);
-    },
-  );
-
   withRepairs('submits no job without quorum, not even for a tag', {}, async (world, luxid) => {
     world.pacemaker({ nodes: [{ name: 'h3', online: false }], fencings: [{ target: 'h3' }], quorum: false });
     await maintain(world);

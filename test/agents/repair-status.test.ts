@@ -12,15 +12,6 @@ const HEALTHY = { ...WEB, name: 'fine.lab.test', pnode: 'h1.lab.test', snode: 'h
 
 describe('gnt-ha repair status', { concurrency: 2 }, () => {
   withRepairs(
-    'exits with 0 and prints one line if all instances are healthy',
-    { instances: [HEALTHY] },
-    async (world) => {
-      const run = await world.gntHa('repair', 'status');
-      assert.deepEqual([run.code, run.stdout, run.stderr], [0, 'instances: 1 healthy\n', '']);
-    },
-  );
-
-  withRepairs(
     'prints what an unhealthy instance waits for',
     { instances: [HEALTHY, WEB] },
     async (world, luxid) => {

@@ -23,6 +23,7 @@ async function takenAlone(world: World): Promise<void> {
   await world.luxid();
   const run = await world.run('ganeti-master', 'start', START);
   assert.equal(run.code, 0, run.stderr);
+  assert.equal(lasts(world), true);
 }
 
 function gone(world: World): void {
@@ -36,13 +37,6 @@ function lasts(world: World): boolean {
 }
 
 describe("the setting to start daemons without Ganeti's vote", { concurrency: 3 }, () => {
-  inWorld('stays active after a failover without a vote', PAIR, async (world) => {
-    await takenAlone(world);
-    assert.equal(lasts(world), true);
-    assert.equal((await world.run('ganeti-master', 'monitor')).code, 0);
-    assert.equal(lasts(world), true);
-  });
-
   inWorld('is made before the failover, and removed if the failover fails', PAIR, async (world) => {
     world.put(DEFAULTS, OWN);
     await world.confd('h2');

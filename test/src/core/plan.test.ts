@@ -9,6 +9,7 @@ import type { Pause } from '../../../src/core/overrides.ts';
 import { decide } from '../../../src/core/plan.ts';
 import { findReadmitObjections, MIN_READMIT_INTERVAL_MS } from '../../../src/core/readmit.ts';
 import type { NodeCheck } from '../../../src/core/snapshot.ts';
+import type { PeerAnswer } from '../../../src/core/votes.ts';
 import type { LogEntry } from '../../../src/state/event-log.ts';
 import { NOW, type SnapshotChanges, type StateText, snapshotOf } from './small-snapshot.ts';
 
@@ -25,20 +26,20 @@ function decided(changes: SnapshotChanges): string {
   return [about, kind, 'rule' in decision ? decision.rule : '-'].join(' ');
 }
 
-function play(
-  cases: readonly (readonly [string, SnapshotChanges, string])[],
-  base: SnapshotChanges = {},
-): void {
+function play(base: SnapshotChanges, cases: readonly (readonly [string, SnapshotChanges, string])[]): void {
   for (const [what, changes, expected] of cases)
     it(`${what}: ${expected}`, () => assert.equal(decided({ ...base, ...changes }), expected));
 }
 
-function jobFailed(what: 'readmit' | 'drain', at = NOW - 1_000): Pick<SnapshotChanges, 'entries'> {
-  const entry: LogEntry = {
-    ...{ at, trigger: 'monitor', event: 'job-ended', node: 'b', job: 3, what },
-    ...{ outcome: 'failed', text: 'no reason' },
-  };
-  return { entries: [entry] };
+/** An event log with one failed job for each of these ages. */
+function jobFailed(what: 'readmit' | 'drain' | 'offline', ...agesMs: readonly number[]): SnapshotChanges {
+  const entries = agesMs.map(
+    (ageMs, job): LogEntry => ({
+      ...{ at: NOW - ageMs, trigger: 'monitor', event: 'job-ended', node: 'b', job, what },
+      ...{ outcome: 'failed', text: 'no reason' },
+    }),
+  );
+  return { entries };
 }
 
 describe('a member that is offline in Ganeti', () => {
@@ -48,63 +49,53 @@ describe('a member that is offline in Ganeti', () => {
     set: { onReturn: 'readmit', readmitAfterMs: 60_000 },
   };
   const long = { since: ['healthy', NOW - 60_000] } as const;
-  play(
+  play(base, [
+    ['is set online when it was healthy long enough', long, 'readmit readmit healthy-long-enough'],
+    ['waits until it was healthy long enough', { since: ['healthy', NOW - 59_999] }, 'readmit wait delay'],
     [
-      ['is set online when it was healthy long enough', long, 'readmit readmit healthy-long-enough'],
-      ['waits until it was healthy long enough', { since: ['healthy', NOW - 59_999] }, 'readmit wait delay'],
-      [
-        'starts to wait when it is first seen as healthy',
-        { since: ['stopped', NOW - 60_000] },
-        'readmit wait delay',
-      ],
-      ['stays offline by default', { ...long, set: {} }, 'readmit blocked on-return'],
-      ['stays offline without quorum', { ...long, quorum: false }, 'readmit blocked no-quorum'],
-      [
-        'stays offline in maintenance mode',
-        { ...long, maintenanceMode: true },
-        'readmit blocked maintenance-mode',
-      ],
-      ['stays offline during a pause', { ...long, ...PAUSED }, 'readmit blocked pause'],
-      ['stays offline if an administrator marked it', { ...long, tags: {} }, 'readmit blocked not-ours'],
-      [
-        'stays offline if it was changed since',
-        { ...long, tags: { offlinedSerial: 6 } },
-        'readmit blocked changed-since',
-      ],
-      [
-        'stays offline if it was set online less than a day ago',
-        { ...long, tags: { offlinedSerial: 7, readmittedMs: NOW - MIN_READMIT_INTERVAL_MS + 1 } },
-        'readmit blocked readmitted-before',
-      ],
-      [
-        'is set online again after a day',
-        { ...long, tags: { offlinedSerial: 7, readmittedMs: NOW - MIN_READMIT_INTERVAL_MS } },
-        'readmit readmit healthy-long-enough',
-      ],
-      [
-        'stays offline in standby',
-        { ...long, state: 'member online standby' },
-        'readmit blocked not-healthy',
-      ],
-      ['is still joining', { state: 'member pending' }, 'readmit nothing joining'],
-      ['has an unfinished job', { jobs: ['NODE_SET_PARAMS(b)'] }, 'readmit nothing job-pending'],
-      ['had a job that failed', { ...long, ...jobFailed('readmit') }, 'readmit blocked job-failed'],
-      ['has been fenced again', { state: 'fenced fencing-proven' }, 'offline nothing already-offline'],
+      'starts to wait when it is first seen as healthy',
+      { since: ['stopped', NOW - 60_000] },
+      'readmit wait delay',
     ],
-    base,
-  );
+    ['stays offline by default', { ...long, set: {} }, 'readmit blocked on-return'],
+    ['stays offline without quorum', { ...long, quorum: false }, 'readmit blocked no-quorum'],
+    [
+      'stays offline in maintenance mode',
+      { ...long, maintenanceMode: true },
+      'readmit blocked maintenance-mode',
+    ],
+    ['stays offline during a pause', { ...long, ...PAUSED }, 'readmit blocked pause'],
+    ['stays offline if an administrator marked it', { ...long, tags: {} }, 'readmit blocked not-ours'],
+    [
+      'stays offline if it was changed since',
+      { ...long, tags: { offlinedSerial: 6 } },
+      'readmit blocked changed-since',
+    ],
+    [
+      'stays offline if it was set online less than a day ago',
+      { ...long, tags: { offlinedSerial: 7, readmittedMs: NOW - MIN_READMIT_INTERVAL_MS + 1 } },
+      'readmit blocked readmitted-before',
+    ],
+    [
+      'is set online again after a day',
+      { ...long, tags: { offlinedSerial: 7, readmittedMs: NOW - MIN_READMIT_INTERVAL_MS } },
+      'readmit readmit healthy-long-enough',
+    ],
+    ['stays offline in standby', { ...long, state: 'member online standby' }, 'readmit blocked not-healthy'],
+    ['is still joining', { state: 'member pending' }, 'readmit nothing joining'],
+    ['has an unfinished job', { jobs: ['NODE_SET_PARAMS(b)'] }, 'readmit nothing job-pending'],
+    ['had a job that failed', { ...long, ...jobFailed('readmit', 600_000) }, 'readmit blocked job-failed'],
+    ['has been fenced again', { state: 'fenced fencing-proven' }, 'offline nothing already-offline'],
+  ]);
   const noLuxid = { node: undefined, ssconf: snapshotOf({ node: { offline: true } }).ssconf };
-  play(
+  play(base, [
+    ['stays offline if luxid does not answer', noLuxid, 'readmit blocked ganeti-not-known'],
     [
-      ['stays offline if luxid does not answer', noLuxid, 'readmit blocked ganeti-not-known'],
-      [
-        'is set online only by the master',
-        { ...noLuxid, onMaster: false },
-        'readmit nothing decided-on-master',
-      ],
+      'is set online only by the master',
+      { ...noLuxid, onMaster: false },
+      'readmit nothing decided-on-master',
     ],
-    base,
-  );
+  ]);
 
   it('is checked before it is set online, and stays offline if there is an objection', () => {
     const wanted = { ...base, ...long };
@@ -124,6 +115,13 @@ const HEALTHY_CHECK: NodeCheck = {
     ['moved', 'c'],
   ]),
 };
+
+it('a node that was changed in Ganeti stays offline, and the reason says so', () => {
+  const { nodes } = decide(
+    snapshotOf({ node: { offline: true }, tags: { offlinedSerial: 6 }, set: { onReturn: 'readmit' } }),
+  );
+  assert.match(nodes[1]?.text ?? '', /changed in Ganeti since/);
+});
 
 describe('an objection against setting a node online', () => {
   const base: SnapshotChanges = { node: { offline: true } };
@@ -183,50 +181,56 @@ describe('an objection against setting a node online', () => {
 describe('a node that leaves the cluster', () => {
   const standby = 'member online standby' as const;
   const stopped = 'member online pending' as const;
-  play(
+  play({ set: { drainOnLeave: true } }, [
+    ['is drained in standby', { state: standby }, 'drain drain left-cleanly'],
+    ['is drained when it was shut down', { state: 'left clean-stop' }, 'drain drain left-cleanly'],
+    ['is not drained without the tag', { state: standby, set: {} }, 'offline nothing member'],
+    ['is not drained without quorum', { state: standby, quorum: false }, 'drain blocked no-quorum'],
     [
-      ['is drained in standby', { state: standby }, 'drain drain left-cleanly'],
-      ['is drained when it was shut down', { state: 'left clean-stop' }, 'drain drain left-cleanly'],
-      ['is not drained without the tag', { state: standby, set: {} }, 'offline nothing member'],
-      ['is not drained without quorum', { state: standby, quorum: false }, 'drain blocked no-quorum'],
-      [
-        'is not drained in maintenance mode',
-        { state: standby, maintenanceMode: true },
-        'offline nothing member',
-      ],
-      ['is not drained during a pause', { state: standby, ...PAUSED }, 'drain wait pause'],
-      ['is not drained while it has a job', { state: standby, jobs: ['x(b)'] }, 'drain nothing job-pending'],
-      ['is not drained as the master', { state: standby, node: { role: 'master' } }, 'drain blocked master'],
-      [
-        'is not drained if the job queue is drained',
-        { state: standby, queueDrained: true },
-        'drain blocked queue-drained',
-      ],
-      ['waits after a failed job', { state: standby, ...jobFailed('drain') }, 'drain wait job-failed'],
-      [
-        'is not drained while it may still be joining',
-        { state: stopped, since: ['stopped', NOW - 59_999] },
-        'drain wait joining',
-      ],
-      [
-        'is drained if its Pacemaker stays stopped for a minute',
-        { state: stopped, since: ['stopped', NOW - 60_000] },
-        'drain drain left-cleanly',
-      ],
-      ['is marked offline if it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
-      [
-        'is not drained if luxid does not answer',
-        { state: standby, node: undefined },
-        'drain blocked ganeti-not-known',
-      ],
-      [
-        'is drained only by the master',
-        { state: standby, node: undefined, onMaster: false },
-        'drain nothing decided-on-master',
-      ],
+      'is not drained in maintenance mode',
+      { state: standby, maintenanceMode: true },
+      'offline nothing member',
     ],
-    { set: { drainOnLeave: true } },
-  );
+    ['is not drained during a pause', { state: standby, ...PAUSED }, 'drain wait pause'],
+    ['is not drained while it has a job', { state: standby, jobs: ['x(b)'] }, 'drain nothing job-pending'],
+    ['is not drained as the master', { state: standby, node: { role: 'master' } }, 'drain blocked master'],
+    [
+      'is not drained if the job queue is drained',
+      { state: standby, queueDrained: true },
+      'drain blocked queue-drained',
+    ],
+    ['waits after a failed job', { state: standby, ...jobFailed('drain', 299_999) }, 'drain wait job-failed'],
+    ['gets a new job later', { state: standby, ...jobFailed('drain', 300_000) }, 'drain drain left-cleanly'],
+    ['is not drained in maintenance', { state: `${standby} maintenance` }, 'offline nothing member'],
+    [
+      'is not drained during its shutdown',
+      { state: 'member online shutting-down' },
+      'offline nothing member',
+    ],
+    ['is not drained if it is lost', { state: 'lost gone-unfenced' }, 'offline blocked evidence'],
+    ['is not changed by default', { state: 'left clean-stop', set: {} }, 'offline nothing left'],
+    [
+      'is not drained while it may still be joining',
+      { state: stopped, since: ['stopped', NOW - 59_999] },
+      'drain wait joining',
+    ],
+    [
+      'is drained if its Pacemaker stays stopped for a minute',
+      { state: stopped, since: ['stopped', NOW - 60_000] },
+      'drain drain left-cleanly',
+    ],
+    ['is marked offline if it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
+    [
+      'is not drained if luxid does not answer',
+      { state: standby, node: undefined },
+      'drain blocked ganeti-not-known',
+    ],
+    [
+      'is drained only by the master',
+      { state: standby, node: undefined, onMaster: false },
+      'drain nothing decided-on-master',
+    ],
+  ]);
 });
 
 describe('a drained node', () => {
@@ -234,48 +238,45 @@ describe('a drained node', () => {
   const byUs: LogEntry = {
     ...{ at: NOW, trigger: 'notify', event: 'drain-submitted', node: 'c', job: 1, because: '' },
   };
-  play(
+  play({ node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true } }, [
+    ['is undrained when it was healthy for half a minute', long, 'drain undrain back'],
     [
-      ['is undrained when it was healthy for half a minute', long, 'drain undrain back'],
-      [
-        'waits until it was healthy for half a minute',
-        { since: ['healthy', NOW - 29_999] },
-        'drain wait settling',
-      ],
-      ['waits during a pause', { ...long, ...PAUSED }, 'drain wait pause'],
-      ['stays drained without quorum', { ...long, quorum: false }, 'drain blocked no-quorum'],
-      ['stays drained in standby', { ...long, state: 'member online standby' }, 'drain nothing not-back'],
-      ['stays drained while it is gone', { state: 'left clean-stop' }, 'drain nothing not-back'],
-      [
-        'stays drained in maintenance mode',
-        { ...long, maintenanceMode: true },
-        'drain blocked maintenance-mode',
-      ],
-      [
-        'stays drained if an administrator drained it',
-        { ...long, tags: {} },
-        'drain nothing drained-by-others',
-      ],
-      [
-        'stays drained for the same reason even without quorum',
-        { ...long, tags: {}, quorum: false },
-        'drain nothing drained-by-others',
-      ],
-      [
-        'stays drained if it was changed since',
-        { ...long, tags: { drainedSerial: 6 } },
-        'drain blocked changed-since',
-      ],
-      ['stays drained without the tag', { ...long, set: {} }, 'drain nothing tag-gone'],
-      [
-        'is undrained without the tag if this host has drained a node before',
-        { ...long, set: {}, entries: [byUs] },
-        'drain undrain back',
-      ],
-      ['is marked offline when it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
+      'waits until it was healthy for half a minute',
+      { since: ['healthy', NOW - 29_999] },
+      'drain wait settling',
     ],
-    { node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true } },
-  );
+    ['waits during a pause', { ...long, ...PAUSED }, 'drain wait pause'],
+    ['stays drained without quorum', { ...long, quorum: false }, 'drain blocked no-quorum'],
+    ['stays drained in standby', { ...long, state: 'member online standby' }, 'drain nothing not-back'],
+    ['stays drained while it is gone', { state: 'left clean-stop' }, 'drain nothing not-back'],
+    [
+      'stays drained in maintenance mode',
+      { ...long, maintenanceMode: true },
+      'drain blocked maintenance-mode',
+    ],
+    [
+      'stays drained if an administrator drained it',
+      { ...long, tags: {} },
+      'drain nothing drained-by-others',
+    ],
+    [
+      'stays drained for the same reason even without quorum',
+      { ...long, tags: {}, quorum: false },
+      'drain nothing drained-by-others',
+    ],
+    [
+      'stays drained if it was changed since',
+      { ...long, tags: { drainedSerial: 6 } },
+      'drain blocked changed-since',
+    ],
+    ['stays drained without the tag', { ...long, set: {} }, 'drain nothing tag-gone'],
+    [
+      'is undrained without the tag if this host has drained a node before',
+      { ...long, set: {}, entries: [byUs] },
+      'drain undrain back',
+    ],
+    ['is marked offline when it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
+  ]);
 });
 
 describe('a node to mark offline', () => {
@@ -288,7 +289,7 @@ describe('a node to mark offline', () => {
     assert.deepEqual(asked.unasked, []);
   });
 
-  play([
+  play({}, [
     [
       'is blocked if it answers',
       { ...dead, network: [{ ...answer, answers: true }] },
@@ -305,20 +306,43 @@ describe('a node to mark offline', () => {
 describe('the actions of a pass', () => {
   const answer = { node: 'b', what: 'asked', atMs: NOW, answers: false };
   const dead = { state: 'fenced fencing-proven', network: [answer] } as const;
+  const lost = { ...dead, state: 'lost gone-unfenced', set: { evidence: 'lost' } } as const;
+  const answering = { network: [{ ...answer, answers: true }] };
   const marked = 'block-traffic mark-offline';
-  const otherMaster = (serial: number): SnapshotChanges => ({
-    peers: { mySerial: 10, peerAnswers: [{ peer: 'c', report: { kind: 'answered', master: 'c', serial } }] },
+  const names = (peer: string, master: string, serial: number): PeerAnswer => ({
+    peer,
+    report: { kind: 'answered', master, serial },
+  });
+  const otherMaster = (serial: number, ...more: readonly PeerAnswer[]): SnapshotChanges => ({
+    peers: { mySerial: 10, peerAnswers: [names('c', 'c', serial), ...more] },
   });
   const cases: readonly [string, SnapshotChanges, string][] = [
     ['in a healthy cluster', {}, ''],
     ['for a fenced node', dead, marked],
-    ['before that node is asked', { ...dead, network: [] }, ''],
+    ['if it answers again', { ...dead, ...answering }, ''],
+    [
+      'if only luxid knows that it is offline',
+      { ...dead, node: { offline: true }, ssconf: snapshotOf().ssconf },
+      '',
+    ],
+    ['if another client marks it offline', { ...dead, jobs: ['x(b)'], areOfflineJobs: true }, ''],
+    ['29 s after its job failed', { ...dead, ...jobFailed('offline', 29_000) }, ''],
+    ['31 s after its job failed', { ...dead, ...jobFailed('offline', 31_000) }, marked],
+    ['31 s after its second job failed', { ...dead, ...jobFailed('offline', 62_000, 31_000) }, ''],
+    ['62 s after its second job failed', { ...dead, ...jobFailed('offline', 93_000, 62_000) }, marked],
+    ['if the clock was set back after that', { ...dead, ...jobFailed('offline', -7_200_000) }, marked],
+    ['for a lost node with evidence=lost', lost, 'mark-offline'],
+    ['if that lost node answers', { ...lost, ...answering }, ''],
+    ['for an unclean member', { state: 'member online unclean-online' }, ''],
+    ['for a joining node', { state: 'member pending' }, ''],
+    ['before a fenced node is asked', { ...dead, network: [] }, ''],
     ['if there was no time to ask it', { ...dead, network: [{ ...answer, answers: undefined }] }, ''],
     ['before luxid has answered', { ...dead, node: undefined }, ''],
     ['with a drained queue', { ...dead, queueDrained: true }, ''],
     ['with use-poweroff', { ...dead, set: { usePoweroff: true } }, `${marked} power`],
     ['with on_return=readmit', { ...dead, set: { onReturn: 'readmit' } }, `${marked} tag-offline`],
     ['if a newer configuration names another master', { ...dead, ...otherMaster(11) }, ''],
+    ['if it does so against a majority', { ...dead, ...otherMaster(11, names('d', 'a', 10)) }, marked],
     ['if an older one does', { ...dead, ...otherMaster(9) }, `${marked} push-config`],
     ['without quorum', { ...dead, ...otherMaster(9), quorum: false }, ''],
     ['without the master IP', { isMasterIpMissing: true }, 'activate-master-ip'],

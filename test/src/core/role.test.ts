@@ -227,3 +227,7 @@ table('a pass on a node that other nodes no longer name as master', pass, REPLAC
   ['leaves it if the master does not answer', { ...ELSEWHERE, confd: { c: ['b', 11] } }, 'other'],
   ['removes the master IP', { ...ELSEWHERE, ...NO_LUXID, addresses: ['192.0.2.200'] }, 'other ip'],
 ]);
+
+table('a pass on the master', pass, { confd: { b: ['a', 10], c: ['a', 10] } }, [
+  ['keeps the master IP', { addresses: ['192.0.2.200'] }, 'master'],
+]);

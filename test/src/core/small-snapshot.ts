@@ -24,6 +24,8 @@ export interface SnapshotChanges extends Partial<Snapshot> {
   readonly queueDrained?: boolean;
   /** Summaries of unfinished jobs that change `b`. */
   readonly jobs?: readonly string[];
+  /** Whether these jobs mark `b` offline. */
+  readonly areOfflineJobs?: boolean;
   /** Since when `b` has been healthy or stopped. */
   readonly since?: readonly [NodeCondition, number];
   readonly evidence?: readonly Evidence[];
@@ -83,7 +85,8 @@ export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
       ? {
           ...{ masterNode: 'a', queueDrained: changes.queueDrained === true, nodes },
           jobs: jobs.map((summary, id) => ({
-            ...{ id, status: 'queued', summary: [summary], about: ['b'], offlines: [], powers: [] },
+            ...{ id, status: 'queued', summary: [summary], about: ['b'], powers: [] },
+            offlines: changes.areOfflineJobs === true ? ['b'] : [],
             source: undefined,
           })),
         }
