@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 
@@ -68,4 +69,10 @@ export async function runAgent(
     told: logged.findLast((line) => reason !== '' && line.startsWith(reason.slice(0, 20))) ?? reason,
     ms: performance.now() - started,
   };
+}
+
+/** Checks the exit code, and the reason if a pattern is given. A failure shows the log of the run. */
+export function assertExit(run: AgentRun, code: number, reason?: RegExp): void {
+  assert.equal(run.code, code, `exit code ${run.code}, not ${code}\n${run.stderr}`);
+  if (reason !== undefined) assert.match(run.told, reason);
 }

@@ -4,28 +4,26 @@ import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync, symlinkSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
-import { connect, createServer, type Server, type Socket } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { describe } from 'node:test';
 import { createServer as createTlsServer } from 'node:tls';
 import { certificate } from '../src/ganeti/machine.ts';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { markMaster, markNode } from './monitor-states.ts';
-import { fence, gone, offlined, watchingMaster } from './watching-master.ts';
+import { FULL, markMaster, markNode, votesFor } from './monitor-states.ts';
+import { fence, gone, monitor, offlined, onMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 
-const FULL = { parameters: { mode: 'full' } };
 const DAEMONS = ['luxid', 'wconfd', 'rapi', 'noded', 'confd'];
 
 /** Accepts connections to the port of noded and never answers, like the kernel does for a busy daemon. */
-async function silentServer(world: World, node: string): Promise<Server> {
-  const server = createServer((socket) => void socket.on('error', () => {}));
-  await new Promise<void>((resolve) => server.listen(1811, world.address(node), resolve));
-  return server;
+function silentServer(world: World, node: string): Promise<void> {
+  return world.listen(createServer(), node, 1811);
 }
 
 async function healthyNode(world: World): Promise<void> {
   await markNode(world);
-  for (const node of world.nodes) await world.confd(node);
+  await votesFor(world);
   await world.luxid();
 }
 
@@ -51,22 +49,15 @@ describe('attacks by local users and other machines', { concurrency: 3 }, () => 
 
   inWorld('idle connections that keep noded busy make neither monitor nor start fail', {}, async (world) => {
     await healthyNode(world);
-    const noded = await silentServer(world, 'h1');
+    await silentServer(world, 'h1');
     // The agent has to see the idle connections, so it reads the kernel's real table.
     rmSync(`${world.root}/proc/net`, { recursive: true, force: true });
     symlinkSync('/proc/net', `${world.root}/proc/net`);
     const idle = Array.from({ length: 60 }, () => connect(1811, world.address('h1')).on('error', () => {}));
     await Promise.all(idle.map((socket) => once(socket, 'connect')));
-    try {
-      const run = await world.run('ganeti-node', 'monitor', FULL);
-      assert.equal(run.code, 190, run.stderr);
-      assert.match(run.told, /^GNH208 ganeti-noded is busy .*nothing was done/);
-      assert.equal((await world.run('ganeti-node', 'start', FULL)).code, 0);
-      assert.deepEqual(world.calls('daemon-util'), []);
-    } finally {
-      for (const socket of idle) socket.destroy();
-      noded.close();
-    }
+    assertExit(await monitor(world, FULL), 190, /^GNH208 ganeti-noded is busy .*nothing was done/);
+    assertExit(await world.run('ganeti-node', 'start', FULL), 0);
+    assert.deepEqual(world.calls('daemon-util'), []);
   });
 
   inWorld('another process on the port of a stopped noded is not mistaken for noded', {}, async (world) => {
@@ -74,45 +65,30 @@ describe('attacks by local users and other machines', { concurrency: 3 }, () => 
     world.remove('/var/run/ganeti/ganeti-noded.pid');
     const own = await certificate(world.root);
     const stranger = createTlsServer(own, (socket) => void socket.on('error', () => {}));
-    await new Promise<void>((resolve) => stranger.listen(1811, world.address('h1'), resolve));
-    try {
-      const run = await world.run('ganeti-node', 'monitor', FULL);
-      assert.equal(run.code, 1, run.stderr);
-      assert.match(run.told, /^GNH201 ganeti-noded is dead .*another process uses TCP port 1811/);
-    } finally {
-      stranger.close();
-    }
+    await world.listen(stranger, 'h1', 1811);
+    const run = await monitor(world, FULL);
+    assertExit(run, 1, /^GNH201 ganeti-noded is dead .*another process uses TCP port 1811/);
   });
 
-  inWorld('a fenced node is set offline although another machine uses its address', {}, async (world) => {
-    const luxid = await watchingMaster(world);
-    const stranger = await silentServer(world, 'h3');
-    try {
-      fence(world, 'h3');
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(offlined(luxid), ['h3.lab.test'], run.stderr);
-      assert.match(run.stderr, /GNH209 Another machine answers at the address of h3\.lab\.test/);
-    } finally {
-      stranger.close();
-    }
+  onMaster('another machine at its address does not keep a fenced node online', {}, async (world, luxid) => {
+    await silentServer(world, 'h3');
+    fence(world, 'h3');
+    const run = await monitor(world);
+    assert.deepEqual(offlined(luxid), ['h3.lab.test'], run.stderr);
+    assert.match(run.stderr, /GNH209 Another machine answers at the address of h3\.lab\.test/);
   });
 
-  inWorld(
-    'a node without confirmed fencing is not set offline while its address accepts connections',
+  onMaster(
+    'a node without confirmed fencing is not marked offline while its address accepts connections',
     { tags: ['ocf:node-offline:evidence:lost'] },
-    async (world) => {
-      const luxid = await watchingMaster(world);
-      const stranger = await silentServer(world, 'h3');
-      try {
-        world.pacemaker({
-          nodes: [{ name: 'h3', online: false, unclean: true, expectedUp: true }],
-          stonith: false,
-        });
-        const run = await world.run('ganeti-node', 'monitor');
-        assert.deepEqual(offlined(luxid), [], run.stderr);
-      } finally {
-        stranger.close();
-      }
+    async (world, luxid) => {
+      await silentServer(world, 'h3');
+      world.pacemaker({
+        nodes: [{ name: 'h3', online: false, unclean: true, expectedUp: true }],
+        stonith: false,
+      });
+      const run = await monitor(world);
+      assert.deepEqual(offlined(luxid), [], run.stderr);
     },
   );
 
@@ -120,30 +96,22 @@ describe('attacks by local users and other machines', { concurrency: 3 }, () => 
     await healthyNode(world);
     await world.noded('h1');
     world.put('/usr/sbin/ganeti-mond', '');
-    const sockets: Socket[] = [];
     const mond = createHttpServer((_, response) => {
       const flood = (): void => {
         while (response.writable && response.write('x'.repeat(65_536)));
         response.once('drain', flood);
       };
       flood();
-    }).on('connection', (socket: Socket) => sockets.push(socket.on('error', () => {})));
-    await new Promise<void>((resolve) => mond.listen(1815, world.address('h1'), resolve));
-    try {
-      const run = await world.run('ganeti-node', 'monitor', FULL);
-      assert.equal(run.code, 190, run.stderr);
-      assert.match(run.told, /^GNH203 ganeti-mond is refusing .*longer than 4194304 bytes/);
-    } finally {
-      for (const socket of sockets) socket.destroy();
-      mond.close();
-    }
+    });
+    await world.listen(mond, 'h1', 1815);
+    const run = await monitor(world, FULL);
+    assertExit(run, 190, /^GNH203 ganeti-mond is refusing .*longer than 4194304 bytes/);
   });
 
-  inWorld('Pacemaker nodes named __proto__ or constructor do not break the monitor', {}, async (world) => {
-    const luxid = await watchingMaster(world);
+  onMaster('nodes named __proto__ or constructor do not break the monitor', {}, async (world, luxid) => {
     const named = [{ name: '__proto__' }, { name: 'constructor', online: false }];
     world.pacemaker({ nodes: [...named, ...gone('h3')], fencings: [{ target: 'h3' }] });
-    const run = await world.run('ganeti-node', 'monitor');
+    const run = await monitor(world);
     assert.doesNotMatch(run.stderr, /GNH011/);
     assert.deepEqual(offlined(luxid), ['h3.lab.test'], run.stderr);
   });

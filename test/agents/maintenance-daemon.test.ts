@@ -10,7 +10,7 @@ import { EXIT_FAILURE, runMaintenanceDaemon } from '../../src/maintenance/daemon
 import { readCall, readParameters } from '../../src/ocf/call.ts';
 import { SUCCESS } from '../../src/ocf/result.ts';
 import { NO_SIMULATIONS } from '../../src/ocf/simulation.ts';
-import { runAgent } from './agent-run.ts';
+import { assertExit, runAgent } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { NO_VOTING } from './maintenance-daemon.ts';
 import { markMaster } from './monitor-states.ts';
@@ -21,8 +21,7 @@ import { MAINTENANCE_DAEMON, type World } from './world.ts';
 describe('the monitor of a master without a living maintenance daemon', { concurrency: 2 }, () => {
   inWorld('starts ganeti-maintd', { maintained: false }, async (world) => {
     await markMaster(world);
-    const run = await world.run('ganeti-master', 'monitor');
-    assert.deepEqual([run.code, run.reason], [0, '']);
+    assertExit(await world.run('ganeti-master', 'monitor'), 0, /^$/);
     assert.deepEqual(
       world.calls().map(({ program, args }) => [program, args]),
       [['ganeti-maintd', NO_VOTING]],
@@ -32,68 +31,63 @@ describe('the monitor of a master without a living maintenance daemon', { concur
   inWorld('starts ganeti-maintd if only the file of a dead daemon is left', {}, async (world) => {
     await markMaster(world);
     world.put(MAINTENANCE_DAEMON, '4194305 1\n');
-    assert.equal((await world.run('ganeti-master', 'monitor')).code, 0);
+    assertExit(await world.run('ganeti-master', 'monitor'), 0);
     assert.equal(world.calls('ganeti-maintd').length, 1);
   });
 
   inWorld('does not kill a ganeti-maintd that starts slowly', { maintained: false }, async (world) => {
     await markMaster(world);
     world.behave('ganeti-maintd', 'takes-6-s');
-    const run = await world.run('ganeti-master', 'monitor', { meta: { timeout: '30000' } });
-    assert.equal(run.code, 0, run.stderr);
+    assertExit(await world.run('ganeti-master', 'monitor', { meta: { timeout: '30000' } }), 0);
   });
 
   inWorld('returns "degraded" as long as ganeti-maintd fails', { maintained: false }, async (world) => {
     await markMaster(world);
     world.behave('ganeti-maintd', 'exits-1');
     const run = await world.run('ganeti-master', 'monitor');
-    assert.equal(run.code, 190, run.stderr);
+    assertExit(run, 190);
     assert.match(run.reason, /^GNH408 .*See \/var\/log\/ganeti\/maintenance-daemon\.log$/);
     world.behave('ganeti-maintd', undefined);
-    assert.equal((await world.run('ganeti-master', 'monitor')).code, 0);
+    assertExit(await world.run('ganeti-master', 'monitor'), 0);
   });
 });
 
-inWorld(
-  'the monitor of a master in partial mode only reads two files to find its maintenance daemon',
-  {},
-  async (world) => {
-    await markMaster(world);
-    const real = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
-    const reads: string[] = [];
-    const env: Env = {
-      ...real,
-      files: {
-        ...real.files,
-        read: (path, maxBytes) => {
-          reads.push(path);
-          return real.files.read(path, maxBytes);
-        },
+inWorld('a monitor in partial mode finds the maintenance daemon with two reads', {}, async (world) => {
+  await markMaster(world);
+  const real = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
+  const reads: string[] = [];
+  const env: Env = {
+    ...real,
+    files: {
+      ...real.files,
+      read: (path, maxBytes) => {
+        reads.push(path);
+        return real.files.read(path, maxBytes);
       },
-      host: {
-        ...real.host,
-        processStart: (pid) => {
-          reads.push(`/proc/${pid}/stat`);
-          return real.host.processStart(pid);
-        },
+    },
+    host: {
+      ...real.host,
+      processStart: (pid) => {
+        reads.push(`/proc/${pid}/stat`);
+        return real.host.processStart(pid);
       },
-      run: ({ program }) => assert.fail(`${program} was started`),
-    };
-    const vars = { OCF_RESKEY_CRM_meta_interval: '20000', OCF_RESKEY_CRM_meta_on_node: world.me };
-    const result = await monitor({
-      env,
-      call: readCall('ganeti-master', ['monitor'], vars),
-      parameters: readParameters({ mode: 'partial' }).parameters,
-      simulations: NO_SIMULATIONS,
-    });
-    assert.equal(result, SUCCESS);
-    assert.deepEqual(reads, [
-      '/var/lib/ganeti/ssconf_master_node',
-      MAINTENANCE_DAEMON,
-      `/proc/${process.pid}/stat`,
-    ]);
-  },
-);
+    },
+    run: ({ program }) => assert.fail(`${program} was started`),
+  };
+  const vars = { OCF_RESKEY_CRM_meta_interval: '20000', OCF_RESKEY_CRM_meta_on_node: world.me };
+  const result = await monitor({
+    env,
+    call: readCall('ganeti-master', ['monitor'], vars),
+    parameters: readParameters({ mode: 'partial' }).parameters,
+    simulations: NO_SIMULATIONS,
+  });
+  assert.equal(result, SUCCESS);
+  assert.deepEqual(reads, [
+    '/var/lib/ganeti/ssconf_master_node',
+    MAINTENANCE_DAEMON,
+    `/proc/${process.pid}/stat`,
+  ]);
+});
 
 /** Without repairs the daemon asks nothing, so it starts and ends quickly. */
 const IDLE = { tags: ['ocf:repair:off'] };
@@ -159,16 +153,10 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
       assert.deepEqual([run.code, run.stdout, run.stderr], [0, '', '']);
       const owner = await untilStarted(world);
       await markMaster(world);
-      assert.equal((await world.run('ganeti-master', 'stop')).code, 0);
+      assertExit(await world.run('ganeti-master', 'stop'), 0);
       assert.equal(world.read(MAINTENANCE_DAEMON), undefined);
-      await until(
-        () =>
-          !isOwnerAlive(
-            realEnv({}, () => {}),
-            owner,
-          ),
-        'the end of the daemon',
-      );
+      const env = realEnv({}, () => {});
+      await until(() => !isOwnerAlive(env, owner), 'the end of the daemon');
       assert.match(world.read('/var/log/ganeti/maintenance-daemon.log') ?? '', /the maintenance daemon ends/);
     },
   );

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { runAgent } from './agent-run.ts';
+import { assertExit, runAgent } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 
 const METADATA = join(import.meta.dirname, '..', '..', 'ocf-metadata');
@@ -52,7 +52,7 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
     async (world) => {
       assert.equal((await world.run(agent, 'meta-data')).stdout, await xml());
       const usage = await world.run(agent, 'usage');
-      assert.equal(usage.code, 0);
+      assertExit(usage, 0);
       assert.match(usage.stdout, new RegExp(`^usage: ${agent} \\{start\\|.*stop\\|monitor\\|.*meta-data`));
       assert.deepEqual(world.calls(), []);
     },
@@ -72,28 +72,23 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
   }
 
   inWorld(`${agent} ignores arguments after the action`, {}, async (world) => {
-    const run = await runAgent(agent, ['usage', 'stop', '--help'], { GANETI_HA_ROOT: world.root });
-    assert.equal(run.code, 0);
+    assertExit(await runAgent(agent, ['usage', 'stop', '--help'], { GANETI_HA_ROOT: world.root }), 0);
   });
 
   inWorld(
     `${agent} validate-all checks the parameters at level 0 and also the installation at level 10`,
     { ganeti: 'absent' },
     async (world) => {
-      const valid = await world.run(agent, 'validate-all');
-      assert.deepEqual([valid.code, valid.reason], [0, '']);
-      const machine = await world.run(agent, 'validate-all', { vars: { OCF_CHECK_LEVEL: '10' } });
-      assert.equal(machine.code, 5);
-      assert.match(machine.told, /^GNH004 /);
+      assertExit(await world.run(agent, 'validate-all'), 0, /^$/);
+      assertExit(await world.run(agent, 'validate-all', { vars: { OCF_CHECK_LEVEL: '10' } }), 5, /^GNH004 /);
       const wrong = await world.run(agent, 'validate-all', { parameters: { mode: 'half' } });
-      assert.equal(wrong.code, 6);
-      assert.match(wrong.told, /^GNH002 mode=/);
+      assertExit(wrong, 6, /^GNH002 mode=/);
     },
   );
 
   test(`${agent} refuses a test root that other users can write to`, async () => {
     const run = await runAgent(agent, ['monitor'], { GANETI_HA_ROOT: '/tmp' });
-    assert.equal(run.code, 1);
+    assertExit(run, 1);
     assert.match(run.reason, /^GNH011 GANETI_HA_ROOT=\/tmp is refused/);
   });
 }

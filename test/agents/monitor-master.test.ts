@@ -1,61 +1,53 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import { ownerLine } from '../../src/env/process.ts';
-import { realEnv } from '../../src/env/real.ts';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { DOUBT, markMaster, markNode, PROBE, RECURRING, votesAgainst, votesFor } from './monitor-states.ts';
+import { DOUBT, markMaster, markNode, PROBE, votesAgainst, votesFor } from './monitor-states.ts';
+import { promotedHere, scores } from './promotion.ts';
+import { withinLimit } from './timing.ts';
+import { monitor, watchingMaster } from './watching-master.ts';
+import { TEST_PROCESS, type World } from './world.ts';
+
+for (const agent of ['ganeti-master', 'ganeti-master-promotable'] as const)
+  describe(`the monitor of ${agent} without a confirmed master role`, { concurrency: 3 }, () => {
+    for (const [what, reason, prepare] of DOUBT)
+      inWorld(`a probe fails with a reason if ${what}`, {}, async (world) => {
+        await prepare(world);
+        assertExit(await world.run(agent, 'monitor', PROBE), 1, reason);
+        assert.deepEqual(scores(world), []);
+      });
+
+    for (const [what, reason, prepare] of DOUBT.slice(0, 5))
+      inWorld(`a recurring monitor fails with a reason if ${what}`, {}, async (world) => {
+        promotedHere(world);
+        await prepare(world);
+        assertExit(await world.run(agent, 'monitor'), 1, reason);
+      });
+
+    inWorld('a probe returns "not running" if the peers name a newer master', {}, async (world) => {
+      await votesAgainst(world);
+      assertExit(await world.run(agent, 'monitor', PROBE), 7, /^GNH109 .*h2\.lab\.test/);
+    });
+
+    inWorld('a probe fails if the peers name a newer master but luxid works here', {}, async (world) => {
+      await votesAgainst(world);
+      await world.luxid();
+      assertExit(await world.run(agent, 'monitor', PROBE), 1, /^GNH109 .*h2\.lab\.test/);
+    });
+
+    inWorld('a probe returns "not running" if ssconf names another master', { master: 2 }, async (world) => {
+      assertExit(await world.run(agent, 'monitor', PROBE), 7, /^$/);
+      assert.deepEqual(scores(world), []);
+    });
+  });
 
 describe('the monitor of ganeti-master', { concurrency: 3 }, () => {
-  for (const { what, reason, prepare } of DOUBT) {
-    inWorld(`a probe fails with a reason if ${what}`, {}, async (world) => {
-      await prepare(world);
-      const run = await world.run('ganeti-master', 'monitor', PROBE);
-      assert.equal(run.code, 1, run.stderr);
-      assert.match(run.told, reason);
-    });
-  }
-
-  for (const { what, reason, prepare } of DOUBT.slice(0, 5)) {
-    inWorld(`a recurring monitor fails with a reason if ${what}`, {}, async (world) => {
-      await markMaster(world);
-      await prepare(world);
-      const run = await world.run('ganeti-master', 'monitor', RECURRING);
-      assert.equal(run.code, 1, run.stderr);
-      assert.match(run.told, reason);
-    });
-  }
-
-  inWorld(
-    'a recurring monitor fails on a started master if the files of Ganeti are missing',
-    {},
-    async (world) => {
-      await markMaster(world);
-      world.remove('/var/lib/ganeti');
-      const unused = await world.run('ganeti-master', 'monitor', RECURRING);
-      assert.equal(unused.code, 1, unused.stderr);
-      world.remove('/usr');
-      const absent = await world.run('ganeti-master', 'monitor', RECURRING);
-      assert.equal(absent.code, 1, absent.stderr);
-    },
-  );
-
-  inWorld(
-    'a probe returns "not running" if ssconf is stale and the peers name a newer master',
-    {},
-    async (world) => {
-      await votesAgainst(world);
-      const run = await world.run('ganeti-master', 'monitor', PROBE);
-      assert.equal(run.code, 7, run.stderr);
-      assert.match(run.told, /^GNH109 .*h2\.lab\.test/);
-    },
-  );
-
-  inWorld('a probe fails if the peers name a newer master but luxid still works here', {}, async (world) => {
-    await votesAgainst(world);
-    await world.luxid();
-    const run = await world.run('ganeti-master', 'monitor', PROBE);
-    assert.equal(run.code, 1, run.stderr);
-    assert.match(run.told, /^GNH109 .*h2\.lab\.test/);
+  inWorld('a started master fails if the files of Ganeti are missing', {}, async (world) => {
+    await markMaster(world);
+    world.remove('/var/lib/ganeti');
+    assertExit(await world.run('ganeti-master', 'monitor'), 1);
+    world.remove('/usr');
+    assertExit(await world.run('ganeti-master', 'monitor'), 1);
   });
 
   inWorld('a recurring monitor fails after ganeti-node has found a newer master', {}, async (world) => {
@@ -63,63 +55,131 @@ describe('the monitor of ganeti-master', { concurrency: 3 }, () => {
     await markNode(world);
     await votesAgainst(world);
     await world.luxid();
-    assert.equal((await world.run('ganeti-node', 'monitor', RECURRING)).code, 190);
-    const run = await world.run('ganeti-master', 'monitor', RECURRING);
-    assert.equal(run.code, 1, run.stderr);
-    assert.match(run.told, /^GNH109 /);
+    assertExit(await monitor(world), 190);
+    assertExit(await world.run('ganeti-master', 'monitor'), 1, /^GNH109 /);
   });
 
   inWorld('ganeti-node reports no stale master while ganeti-master is starting', {}, async (world) => {
     await markNode(world);
     await votesAgainst(world);
-    world.put('/run/ganeti-ha/master.starting', ownerLine(realEnv({}, () => {})));
-    const run = await world.run('ganeti-node', 'monitor', RECURRING);
+    world.put('/run/ganeti-ha/master.starting', TEST_PROCESS);
+    const run = await monitor(world);
     assert.doesNotMatch(run.stderr, /GNH109/);
     world.put('/run/ganeti-ha/master.starting', '4194305 1\n');
-    assert.match((await world.run('ganeti-node', 'monitor', RECURRING)).told, /^GNH109/);
+    assert.match((await monitor(world)).told, /^GNH109/);
   });
 
   inWorld('a probe returns "running" and records it if the peers name this node', {}, async (world) => {
     await votesFor(world);
-    assert.equal((await world.run('ganeti-master', 'monitor', PROBE)).code, 0);
+    assertExit(await world.run('ganeti-master', 'monitor', PROBE), 0);
     assert.notEqual(world.read('/run/ganeti-ha/master.started'), undefined);
   });
 
   inWorld('a probe returns "running" if luxid answers here and no peer answers', {}, async (world) => {
     await world.luxid();
-    assert.equal((await world.run('ganeti-master', 'monitor', PROBE)).code, 0);
+    assertExit(await world.run('ganeti-master', 'monitor', PROBE), 0);
   });
 
-  inWorld('a probe returns "not running" if ssconf names another master', { master: 2 }, async (world) => {
-    const run = await world.run('ganeti-master', 'monitor', PROBE);
-    assert.deepEqual([run.code, run.reason], [7, '']);
+  inWorld('a manual failover is logged before its attribute is set', { master: 2 }, async (world) => {
+    await markMaster(world);
+    await world.run('ganeti-master', 'monitor', { vars: { HA_LOGFACILITY: 'daemon' } });
+    const told = world.calls().filter(({ program }) => program === 'logger' || program === 'attrd_updater');
+    const [log, attribute] = told;
+    assert.match(log?.input ?? '', /GNH108/);
+    assert.deepEqual(attribute?.args.slice(0, 2), ['--name', 'ganeti-master-moved']);
   });
-
-  inWorld(
-    'a manual failover is logged before its Pacemaker attribute is set',
-    { master: 2 },
-    async (world) => {
-      await markMaster(world);
-      await world.run('ganeti-master', 'monitor', { ...RECURRING, vars: { HA_LOGFACILITY: 'daemon' } });
-      const told = world.calls().filter(({ program }) => program === 'logger' || program === 'attrd_updater');
-      const [log, attribute] = told;
-      assert.match(log?.input ?? '', /GNH108/);
-      assert.deepEqual(attribute?.args.slice(0, 2), ['--name', 'ganeti-master-moved']);
-    },
-  );
 
   inWorld(
     'a probe on a non-candidate returns "not running", or fails with non_candidate=error',
     { master: 2, candidates: [2, 3] },
     async (world) => {
-      assert.equal((await world.run('ganeti-master', 'monitor', PROBE)).code, 7);
+      assertExit(await world.run('ganeti-master', 'monitor', PROBE), 7);
       const strict = await world.run('ganeti-master', 'monitor', {
         ...PROBE,
         parameters: { non_candidate: 'error' },
       });
-      assert.notEqual(strict.code, 0);
-      assert.notEqual(strict.code, 7);
-      assert.match(strict.told, /^GNH101 /);
+      assertExit(strict, 5, /^GNH101 /);
     },
   );
 });
+
+const H2 = 'h2.lab.test';
+
+/**
+ * h1 is the master here, and its luxid works. h2 names itself as master, with a newer configuration that h1 has not
+ * received.
+ */
+async function rival(world: World): Promise<void> {
+  await watchingMaster(world);
+  world.confdNow(H2, { master: H2, serial: 11 });
+  world.pacemaker({});
+}
+
+describe('beside a self-proclaimed master with a newer configuration', { concurrency: 3 }, () => {
+  inWorld('ganeti-master fails if most nodes name that candidate', { candidates: [1, 2] }, async (world) => {
+    await rival(world);
+    await world.noded(H2, { master: H2 });
+    await world.noded('h3.lab.test', { master: H2 });
+    const node = await monitor(world);
+    assert.match(node.told, /^GNH109 .*h2\.lab\.test names h2\.lab\.test, and luxid works here, too/);
+    const master = await world.run('ganeti-master', 'monitor');
+    assertExit(master, 1);
+    assert.match(master.reason, /^GNH109 /);
+  });
+
+  for (const { title, third } of [
+    { title: 'ganeti-master does not fail if the third node names this node', third: 'h1.lab.test' },
+    { title: 'ganeti-master does not fail if the third node does not answer', third: undefined },
+  ]) {
+    inWorld(title, { candidates: [1, 2] }, async (world) => {
+      await rival(world);
+      await world.noded(H2, { master: H2 });
+      if (third !== undefined) await world.noded('h3.lab.test', { master: third });
+      const node = await monitor(world);
+      assert.match(node.told, /^GNH109 .* submits no jobs/);
+      assertExit(await world.run('ganeti-master', 'monitor'), 0);
+    });
+  }
+});
+
+inWorld('recurring monitors of both agents start no process if nothing has changed', {}, async (world) => {
+  await markMaster(world);
+  await votesFor(world);
+  assertExit(await world.run('ganeti-master', 'monitor'), 0);
+  assertExit(await world.run('ganeti-node', 'start'), 0);
+  const before = world.calls().length;
+  assertExit(await monitor(world), 0);
+  assertExit(await world.run('ganeti-master', 'monitor'), 0);
+  assert.deepEqual(world.calls().slice(before), []);
+});
+
+inWorld('the monitor of ganeti-node always runs crm_mon if noded is down', {}, async (world) => {
+  await markMaster(world);
+  await votesFor(world);
+  assertExit(await world.run('ganeti-node', 'start'), 0);
+  world.remove('/var/run/ganeti/ganeti-noded.pid');
+  const before = world.calls().length;
+  assertExit(await monitor(world), 0);
+  const programs = world.calls().map(({ program }) => program);
+  assert.ok(programs.slice(before).includes('crm_mon'), programs.join(' '));
+});
+
+for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'] as const) {
+  inWorld(
+    `a probe of ${agent} returns "not installed" within 200 ms if Ganeti is missing`,
+    { ganeti: 'absent' },
+    async (world) => {
+      const run = await withinLimit(world, agent, 200, () => world.run(agent, 'monitor', PROBE));
+      assertExit(run, 5, /^GNH004 /);
+      assert.deepEqual(world.calls(), []);
+    },
+  );
+
+  inWorld(
+    `a probe of ${agent} returns "not running" on a node outside any Ganeti cluster`,
+    { ganeti: 'unused' },
+    async (world) => {
+      assertExit(await world.run(agent, 'monitor', PROBE), 7);
+    },
+  );
+}

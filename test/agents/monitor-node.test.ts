@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
+import { createServer as createHttpServer } from 'node:http';
 import { describe } from 'node:test';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { DOUBT, markNode, type Preparation, RECURRING, votesFor } from './monitor-states.ts';
-import type { RunOptions, World, WorldOptions } from './world.ts';
+import { DOUBT, FULL, markNode, type Preparation, votesFor } from './monitor-states.ts';
+import { fence, monitor, onMaster } from './watching-master.ts';
+import type { RunOptions, World } from './world.ts';
 
 /**
  * Removes `notify` from the clone in the CIB. The agent can see this only in the CIB: a recurring monitor keeps the
@@ -17,130 +20,68 @@ function withoutNotify(world: World): void {
 }
 
 describe('the monitor of ganeti-node', { concurrency: 3 }, () => {
-  for (const { what, prepare } of DOUBT) {
+  for (const [what, , prepare] of DOUBT) {
     inWorld(`never returns "not running" for a started node if ${what}`, {}, async (world) => {
       await markNode(world);
       await prepare(world);
-      const run = await world.run('ganeti-node', 'monitor', RECURRING);
+      const run = await monitor(world);
       assert.ok(run.code === 0 || run.code === 190 || run.code === 1, run.stderr);
       if (/ssconf|node list/.test(what)) {
-        assert.equal(run.code, 190);
+        assertExit(run, 190);
         assert.match(run.reason, /^GNH00[56] /);
       }
     });
   }
 
-  const DEGRADED: readonly {
-    readonly what: string;
-    readonly reason: RegExp;
-    readonly world?: WorldOptions;
-    readonly options?: RunOptions;
-    readonly prepare: Preparation;
-  }[] = [
-    {
-      what: 'notify is not set on the clone',
-      reason: /^GNH204 /,
-      prepare: async (world) => {
-        await votesFor(world);
-        withoutNotify(world);
-      },
-    },
-    {
-      what: 'fencing is off',
-      reason: /^GNH205 /,
-      prepare: async (world) => {
-        await votesFor(world);
-        world.pacemaker({ stonith: false });
-      },
-    },
-    {
-      what: 'this node is offline in Ganeti',
-      reason: /^GNH206 /,
-      world: { me: 3 },
-      prepare: async (world) => {
-        for (const node of ['h1', 'h2', 'h3']) await world.confd(node, { roles: { 'h3.lab.test': 2 } });
-      },
-    },
-    {
-      what: 'this node is offline in Ganeti and notify is not set: both codes, one remedy',
-      reason: /^GNH206 .* \(also: GNH204\)\. .*gnt-ha readmit h3\.lab\.test$/,
-      world: { me: 3 },
-      prepare: async (world) => {
-        withoutNotify(world);
-        for (const node of ['h1', 'h2', 'h3']) await world.confd(node, { roles: { 'h3.lab.test': 2 } });
-      },
-    },
-    {
-      what: 'crm_mon fails',
-      reason: /^GNH301 /,
-      prepare: async (world) => {
-        await votesFor(world);
-        world.behave('crm_mon', 'exits-1');
-      },
-    },
-    {
-      what: 'crm_mon prints invalid output',
-      reason: /^GNH301 /,
-      prepare: async (world) => {
-        await votesFor(world);
-        world.behave('crm_mon', 'prints-garbage');
-      },
-    },
-    {
-      what: 'the Ganeti name of this node is unknown',
-      reason: /^GNH007 .*somebody/,
-      options: { meta: { on_node: 'somebody' } },
-      prepare: votesFor,
-    },
+  const offline = (world: World): void => {
+    for (const node of world.nodes) world.confdNow(node, { roles: { 'h3.lab.test': 2 } });
+  };
+  const offlineWithoutNotify = (world: World): void => {
+    offline(world);
+    withoutNotify(world);
+  };
+  const BOTH = /^GNH206 .* \(also: GNH204\)\. .*gnt-ha readmit h3\.lab\.test$/;
+  const DEGRADED: readonly [what: string, me: number, RegExp, Preparation, RunOptions?][] = [
+    ['notify is not set on the clone', 1, /^GNH204 /, withoutNotify],
+    ['fencing is off', 1, /^GNH205 /, (world) => world.pacemaker({ stonith: false })],
+    ['this node is offline in Ganeti', 3, /^GNH206 /, offline],
+    ['this node is offline and notify is not set', 3, BOTH, offlineWithoutNotify],
+    ['crm_mon fails', 1, /^GNH301 /, (world) => world.behave('crm_mon', 'exits-1')],
+    ['crm_mon prints invalid output', 1, /^GNH301 /, (world) => world.behave('crm_mon', 'prints-garbage')],
+    ['its Ganeti name is unknown', 1, /^GNH007 .*somebody/, () => {}, { meta: { on_node: 'somebody' } }],
   ];
-
-  for (const { what, reason, prepare, world: worldOptions = {}, options = {} } of DEGRADED) {
-    inWorld(`returns "degraded" with a reason if ${what}`, worldOptions, async (world) => {
+  for (const [what, me, reason, prepare, options] of DEGRADED)
+    inWorld(`returns "degraded" with a reason if ${what}`, { me }, async (world) => {
       await markNode(world);
+      await votesFor(world);
       await prepare(world);
-      for (const _ of [1, 2]) {
-        const run = await world.run('ganeti-node', 'monitor', options);
-        assert.equal(run.code, 190, run.stderr);
-        assert.match(run.told, reason);
-      }
+      for (const _ of [1, 2]) assertExit(await monitor(world, options), 190, reason);
     });
-  }
 
   const DEAD_MASTER = { name: 'h1', online: false, unclean: true, expectedUp: true };
-  inWorld(
-    'reports on the other nodes that fencing of the lost master has failed',
-    { me: 2 },
-    async (world) => {
-      await markNode(world);
-      for (const node of ['h2', 'h3']) await world.confd(node);
-      const pending = { target: 'h1', status: 'pending' } as const;
-      world.pacemaker({ nodes: [DEAD_MASTER], fencings: [pending] });
-      const first = await world.run('ganeti-node', 'monitor', RECURRING);
-      assert.equal(first.code, 0, first.stderr);
+  inWorld('reports that the fencing of the lost master has failed', { me: 2 }, async (world) => {
+    await markNode(world);
+    for (const node of ['h2', 'h3']) await world.confd(node);
+    const pending = { target: 'h1', status: 'pending' } as const;
+    world.pacemaker({ nodes: [DEAD_MASTER], fencings: [pending] });
+    assertExit(await monitor(world), 0);
 
-      // The membership stays the same. Only the fencing history has a new entry.
-      const answer = world.read('/answers/crm_mon') ?? '';
-      const failed =
-        '<fence_event status="failed" action="off" target="h1" client="c" origin="h2" completed="2026-11-21 03:19:45Z"/>';
-      world.put('/answers/crm_mon', answer.replace('</fence_history>', `${failed}</fence_history>`));
-      const second = await world.run('ganeti-node', 'monitor', RECURRING);
-      assert.equal(second.code, 190, second.stderr);
-      assert.match(
-        second.reason,
-        /^GNH303 h1 is gone .*fencing \(off\) has failed.*stonith history show h1$/,
-      );
-    },
-  );
+    // The membership stays the same. Only the fencing history has a new entry.
+    const answer = world.read('/answers/crm_mon') ?? '';
+    const failed =
+      '<fence_event status="failed" action="off" target="h1" client="c" origin="h2" completed="2026-11-21 03:19:45Z"/>';
+    world.put('/answers/crm_mon', answer.replace('</fence_history>', `${failed}</fence_history>`));
+    const second = await monitor(world);
+    assertExit(second, 190);
+    assert.match(second.reason, /^GNH303 h1 is gone .*fencing \(off\) has failed.*stonith history show h1$/);
+  });
 
   inWorld('returns "degraded" until ConfD on this candidate answers', {}, async (world) => {
     await markNode(world);
     for (const node of ['h2', 'h3']) await world.confd(node);
-    const silent = await world.run('ganeti-node', 'monitor', RECURRING);
-    assert.equal(silent.code, 190, silent.stderr);
-    assert.match(silent.told, /^GNH202 /);
+    assertExit(await monitor(world), 190, /^GNH202 /);
     await world.confd('h1');
-    const answers = await world.run('ganeti-node', 'monitor', RECURRING);
-    assert.equal(answers.code, 0, answers.stderr);
+    assertExit(await monitor(world), 0);
   });
 });
 
@@ -154,16 +95,13 @@ describe('the monitor of ganeti-node on a replaced master', { concurrency: 3 }, 
 
   inWorld('recommends redist-conf if this node is online in Ganeti', {}, async (world) => {
     await successor(world, { 'h1.lab.test': 1 });
-    const run = await world.run('ganeti-node', 'monitor', RECURRING);
-    assert.equal(run.code, 190, run.stderr);
-    assert.match(run.told, /^GNH109 .*redist-conf/);
+    assertExit(await monitor(world), 190, /^GNH109 .*redist-conf/);
   });
 
   inWorld('recommends only gnt-ha readmit if this node is offline in Ganeti', {}, async (world) => {
     await successor(world, { 'h1.lab.test': 2 });
-    const run = await world.run('ganeti-node', 'monitor', RECURRING);
-    assert.equal(run.code, 190, run.stderr);
-    assert.match(run.told, /^GNH206 .*gnt-ha readmit h1\.lab\.test$/);
+    const run = await monitor(world);
+    assertExit(run, 190, /^GNH206 .*gnt-ha readmit h1\.lab\.test$/);
     assert.doesNotMatch(run.stderr, /GNH109/);
   });
 });
@@ -172,9 +110,98 @@ inWorld('the monitor of ganeti-node fails if its state file cannot be read', {},
   const path = `${world.root}/run/ganeti-ha/node.started`;
   mkdirSync(`${world.root}/run/ganeti-ha`, { recursive: true });
   symlinkSync('node.started', path);
-  const run = await world.run('ganeti-node', 'monitor', RECURRING);
-  assert.equal(run.code, 1, run.stderr);
-  assert.match(run.told, /^GNH008 .*ELOOP/);
+  assertExit(await monitor(world), 1, /^GNH008 .*ELOOP/);
   rmSync(path);
-  assert.equal((await world.run('ganeti-node', 'monitor', RECURRING)).code, 7);
+  assertExit(await monitor(world), 7);
+});
+
+/** A metad with a process, but without its socket. */
+function metad(world: World): void {
+  world.put('/proc/4711/comm', 'ganeti-metad\n');
+  world.put('/proc/4711/stat', `4711 (ganeti-metad) S 1${' 0'.repeat(40)}\n`);
+  world.put('/var/run/ganeti/ganeti-metad.pid', '4711\n');
+}
+
+function stoppedMetad(world: World): void {
+  metad(world);
+  world.remove('/proc/4711/comm');
+}
+
+function enableKvmd(world: World): void {
+  world.put('/usr/sbin/ganeti-kvmd', '');
+  world.put('/var/lib/ganeti/ssconf_enabled_user_shutdown', 'True\n');
+  world.put('/var/lib/ganeti/ssconf_hypervisor_list', 'kvm\n');
+}
+
+describe('full mode of ganeti-node never fails for an optional part', { concurrency: 3 }, () => {
+  const problems: readonly [string, Preparation, RegExp?][] = [
+    ['no problem on a healthy node', () => {}],
+    ['no problem if metad is not running', stoppedMetad],
+    ['a kvmd that should run but does not', enableKvmd, /^GNH368 ganeti-kvmd is dead /],
+    [
+      'a metad that runs but does not answer',
+      metad,
+      /^GNH369 ganeti-metad is dead .*instances get no metadata\. Run: .*daemon-util stop ganeti-metad$/,
+    ],
+    [
+      'that no file can be written below /var/lib',
+      (world) => world.put('/var/lib/ganeti-ha/write-probe/in-the-way', ''),
+      /^GNH371 No file can be written below \/var\/lib .*(EISDIR|EPERM|ENOTEMPTY)/,
+    ],
+  ];
+  for (const [what, prepare, reason] of problems)
+    inWorld(`it reports ${what}`, {}, async (world) => {
+      await markNode(world);
+      await votesFor(world);
+      await world.luxid();
+      await world.noded('h1');
+      world.put('/usr/sbin/ganeti-mond', '');
+      const mond = createHttpServer((_, response) => void response.end('[1]'));
+      await world.listen(mond, 'h1', 1815);
+      await prepare(world);
+      assertExit(await monitor(world, FULL), reason === undefined ? 0 : 190, reason ?? /^$/);
+    });
+});
+
+const FENCED_H3 = {
+  notify_type: 'post',
+  notify_operation: 'stop',
+  notify_key_operation: 'stonith',
+  notify_stop_uname: 'h3',
+};
+
+describe('both agents at the same time', () => {
+  inWorld('submit only one job for a fenced node', {}, async (world) => {
+    await votesFor(world);
+    const luxid = await world.luxid();
+    // luxid answers slowly. So without a lock, each agent would find no job yet and submit its own.
+    luxid.delayMs = 300;
+    await world.run('ganeti-node', 'start');
+    fence(world, 'h3');
+    const runs = await Promise.all([
+      world.run('ganeti-node', 'notify', { meta: FENCED_H3 }),
+      world.run('ganeti-master', 'start', { meta: { timeout: '300000' } }),
+      monitor(world),
+    ]);
+    assert.deepEqual(
+      runs.map(({ code }) => code),
+      [0, 0, 0],
+      runs.map(({ stderr }) => stderr).join('\n'),
+    );
+    assert.deepEqual(
+      luxid.jobs.map(({ ops }) => ops.map(({ node_name }) => node_name)),
+      [['h3.lab.test']],
+    );
+    assert.equal(world.read('/run/ganeti-ha/pass.lock'), undefined);
+  });
+});
+
+onMaster('the monitor succeeds if the saved observations contain an invalid timestamp', {}, async (world) => {
+  fence(world, 'h3');
+  await monitor(world);
+  const path = '/run/ganeti-ha/observations.json';
+  world.put(path, (world.read(path) ?? '').replace(/"firstSeenMs":\d+/g, '"firstSeenMs":1e20'));
+  world.remove('/run/ganeti-ha/quiet.json');
+  const run = await monitor(world);
+  assert.ok(run.code === 0 || run.code === 190, run.stderr);
 });

@@ -1,22 +1,36 @@
 // Offline jobs that do not run. For example, a job that hangs on the dead node owns the lock.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { LuxidJob, LuxidServer } from './luxid-server.ts';
-import { agePast, fence, gone, offlined, watchingMaster } from './watching-master.ts';
+import { until } from './until.ts';
+import {
+  agePast,
+  eventLog,
+  fence,
+  gone,
+  monitor,
+  offlined,
+  onMaster,
+  submitOfflineJob,
+  watchingMaster,
+} from './watching-master.ts';
 import type { World } from './world.ts';
 
-const EVENTS = '/var/lib/ganeti-ha/events.jsonl';
+const ADMINISTRATOR = 'gnt:client:gnt-instance';
 
 /** Job 1 owns the lock of h3 when h3 dies. Job 2 is to mark h3 offline, and has waited for this lock for 31 s. */
-async function stuckBehind(world: World, status: LuxidJob['status'], source: string): Promise<LuxidServer> {
+async function blockedBy(
+  world: World,
+  status: LuxidJob['status'],
+  source = ADMINISTRATOR,
+): Promise<LuxidServer> {
   const luxid = await watchingMaster(world);
   const reason = [[source, 'why', 1]];
   luxid.jobs.push({ id: 1, status, ops: [{ OP_ID: 'OP_TEST_DELAY', reason }], results: [] });
   luxid.locks.push({ name: 'node/4837a0b6', owner: ['1'], pending: [['exclusive', ['2']]] });
-  fence(world, 'h3');
-  await world.run('ganeti-node', 'monitor');
-  assert.deepEqual(offlined(luxid), ['h3.lab.test']);
+  await submitOfflineJob(world, luxid);
   agePast(world, 31_000);
   return luxid;
 }
@@ -32,40 +46,30 @@ describe('an offline job that luxid does not start', { concurrency: 3 }, () => {
   /** Job 1 is to mark h3 offline, and has been in the queue for 31 s. */
   async function queued(world: World): Promise<LuxidServer> {
     const luxid = await watchingMaster(world);
-    fence(world, 'h3');
-    await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(offlined(luxid), ['h3.lab.test']);
+    await submitOfflineJob(world, luxid);
     agePast(world, 31_000);
     return luxid;
   }
 
-  inWorld(
-    'is reported with the jobs that take all slots, and with the command to free one',
-    {},
-    async (world) => {
-      const luxid = await queued(world);
-      luxid.slots = 3;
-      const ops = [{ OP_ID: 'OP_TEST_DELAY' }];
-      for (const [id, status] of [
-        [2, 'running'],
-        [3, 'waiting'],
-        [4, 'waiting'],
-      ] as const)
-        luxid.jobs.push({ id, status, ops, results: [] });
-      luxid.locks.push({
-        name: 'node/uuid-of-h3.lab.test',
-        owner: ['2'],
-        pending: [['exclusive', ['3']]],
-      });
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.match(run.told, /^GNH348 All 3 job slots are taken.* Run: gnt-job cancel 3$/);
-      assert.match(
-        run.stderr,
-        /job 2 \(TEST_DELAY.*, running\), job 3 .*; of these 2, 3 wait for h3\.lab\.test\./,
-      );
-      assert.deepEqual(luxid.cancelled, [], 'whose job may end is for a person to say');
-    },
-  );
+  inWorld('is reported with the jobs that take all slots, and a remedy', {}, async (world) => {
+    const luxid = await queued(world);
+    luxid.slots = 3;
+    const ops = [{ OP_ID: 'OP_TEST_DELAY' }];
+    for (const id of [2, 3, 4])
+      luxid.jobs.push({ id, status: id === 2 ? 'running' : 'waiting', ops, results: [] });
+    luxid.locks.push({
+      name: 'node/uuid-of-h3.lab.test',
+      owner: ['2'],
+      pending: [['exclusive', ['3']]],
+    });
+    const run = await monitor(world);
+    assert.match(run.told, /^GNH348 All 3 job slots are taken.* Run: gnt-job cancel 3$/);
+    assert.match(
+      run.stderr,
+      /job 2 \(TEST_DELAY.*, running\), job 3 .*; of these 2, 3 wait for h3\.lab\.test\./,
+    );
+    assert.deepEqual(luxid.cancelled, [], 'only an administrator cancels these jobs');
+  });
 
   inWorld('is reported with the job filter that pauses it', {}, async (world) => {
     const luxid = await queued(world);
@@ -74,7 +78,7 @@ describe('an offline job that luxid does not start', { concurrency: 3 }, () => {
     for (const predicates of [others, unclear])
       luxid.filters.push({ ...FILTER, uuid: 'of-others', priority: 0, predicates });
     luxid.filters.push(FILTER);
-    const run = await world.run('ganeti-node', 'monitor');
+    const run = await monitor(world);
     assert.match(run.told, /^GNH349 A job filter \("no changes.* gnt-filter delete 25e623a0-db73$/);
   });
 
@@ -82,8 +86,8 @@ describe('an offline job that luxid does not start', { concurrency: 3 }, () => {
     const luxid = await queued(world);
     luxid.filters.push({ ...FILTER, action: 'REJECT' });
     for (const job of luxid.jobs) job.status = 'canceled';
-    for (const _ of ['when it is seen', 'and at the next look']) {
-      const run = await world.run('ganeti-node', 'monitor');
+    for (const _ of [1, 2]) {
+      const run = await monitor(world);
       assert.match(run.told, /^GNH349 A job filter .*gnt-filter delete 25e623a0-db73$/);
     }
     assert.deepEqual(offlined(luxid), ['h3.lab.test']);
@@ -92,7 +96,7 @@ describe('an offline job that luxid does not start', { concurrency: 3 }, () => {
   inWorld('is reported even if no cause is known', {}, async (world) => {
     const luxid = await queued(world);
     luxid.filters.push({ ...FILTER, uuid: 'first', priority: 0, action: 'ACCEPT' }, FILTER);
-    const run = await world.run('ganeti-node', 'monitor');
+    const run = await monitor(world);
     assert.match(run.stderr, /GNH307 Job 1 .*it is still in the job queue/);
   });
 });
@@ -101,151 +105,111 @@ describe('an offline job that waits for the lock of another job', { concurrency:
   inWorld('makes this host close its connections to the fenced node, and no others', {}, async (world) => {
     world.behave('ss', 'prints-answer');
     world.put('/answers/ss', 'ESTAB 0 0 192.0.2.11:50932 192.0.2.13:1811\n');
-    await stuckBehind(world, 'running', 'gnt:client:gnt-instance');
-    await world.run('ganeti-node', 'monitor');
+    await blockedBy(world, 'running');
+    await monitor(world);
     const [first, ...more] = world.calls('ss').map(({ args }) => args.join(' '));
     assert.equal(first, `--kill --tcp --numeric --no-header dst ${world.address('h3')} dport = 1811`);
     assert.ok(more.length > 0 && more.every((args) => args === first), more.join('\n'));
-    assert.match(world.read(EVENTS) ?? '', /"event":"connections-closed","nodes":\["h3\.lab\.test"\]/);
-  });
-
-  inWorld('closes no connections to a node that answers again', {}, async (world) => {
-    await stuckBehind(world, 'running', 'gnt:client:gnt-instance');
-    const before = world.calls('ss').length;
-    world.confdNow('h3', { silent: false });
-    await world.run('ganeti-node', 'monitor');
-    assert.equal(world.calls('ss').length, before);
+    assert.match(eventLog(world), /"event":"connections-closed","nodes":\["h3\.lab\.test"\]/);
   });
 
   inWorld('is reported also if the queue is drained', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'running', 'gnt:client:gnt-instance');
+    const luxid = await blockedBy(world, 'running');
     luxid.drained = true;
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.equal(run.code, 190);
-    assert.match(run.told, /^GNH346 Job 2 .*See: gnt-job info 1$/);
+    assertExit(await monitor(world), 190, /^GNH346 Job 2 .*See: gnt-job info 1$/);
     assert.deepEqual(offlined(luxid), ['h3.lab.test'], 'nothing is submitted again');
   });
 
   inWorld('a waiting lock owner is cancelled also if the queue is drained', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'waiting', 'gnt:client:gnt-instance');
+    const luxid = await blockedBy(world, 'waiting');
     luxid.drained = true;
-    const run = await world.run('ganeti-node', 'monitor');
+    const run = await monitor(world);
     assert.deepEqual(luxid.cancelled, [1]);
     assert.doesNotMatch(run.stderr, /GNH346/);
   });
 
-  inWorld('no job is cancelled and no connection is closed during a pause', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'waiting', 'gnt:client:gnt-instance');
+  const FORBIDDEN: readonly [string, (world: World) => void, RegExp?][] = [
+    ['during a pause', (world) => world.put('/var/lib/ganeti/ha_node_role_config', ''), /GNH346 Job 2 /],
+    ['if the node answers again', (world) => world.confdNow('h3', { silent: false }), /GNH346 Job 2 /],
+    [
+      'without quorum',
+      (world) => world.pacemaker({ nodes: gone('h3'), fencings: [{ target: 'h3' }], quorum: false }),
+    ],
+  ];
+  for (const [when, change, logged] of FORBIDDEN)
+    inWorld(`no job is cancelled and no connection is closed ${when}`, {}, async (world) => {
+      const luxid = await blockedBy(world, 'waiting');
+      const before = world.calls('ss').length;
+      change(world);
+      const run = await monitor(world);
+      assert.deepEqual([luxid.cancelled, world.calls('ss').length], [[], before]);
+      if (logged !== undefined) assert.match(run.stderr, logged);
+    });
+
+  inWorld('is only reported if luxid accepts the next job slowly', { size: 5 }, async (world) => {
+    const luxid = await blockedBy(world, 'waiting');
     const before = world.calls('ss').length;
-    world.put('/var/lib/ganeti/ha_node_role_config', '');
-    const run = await world.run('ganeti-node', 'monitor');
+    fence(world, 'h3', 'h4');
+    luxid.submitDelayMs = 3_200;
+    const run = await monitor(world);
+    assert.deepEqual(offlined(luxid), ['h3.lab.test', 'h4.lab.test']);
+    assert.match(run.told, /^GNH346 Job 2 /);
     assert.deepEqual(luxid.cancelled, []);
-    assert.equal(world.calls('ss').length, before);
-    assert.match(run.stderr, /GNH346 Job 2 /);
+    const ended = JSON.stringify(world.calls('ss').slice(before));
+    assert.ok(!ended.includes(world.address('h3')), ended);
   });
 
-  inWorld(
-    'is reported, and nothing is cancelled, if luxid takes long to accept the next job',
-    { size: 5 },
-    async (world) => {
-      const luxid = await stuckBehind(world, 'waiting', 'gnt:client:gnt-instance');
-      const before = world.calls('ss').length;
-      fence(world, 'h3', 'h4');
-      luxid.submitDelayMs = 3_200;
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(offlined(luxid), ['h3.lab.test', 'h4.lab.test']);
-      assert.match(run.told, /^GNH346 Job 2 /);
-      assert.deepEqual(luxid.cancelled, []);
-      const ended = JSON.stringify(world.calls('ss').slice(before));
-      assert.ok(!ended.includes(world.address('h3')), ended);
-    },
-  );
-
-  inWorld(
-    'is not reported if it ends while luxid takes long to accept the next job',
-    { size: 5 },
-    async (world) => {
-      const luxid = await stuckBehind(world, 'running', 'gnt:client:gnt-instance');
-      fence(world, 'h3', 'h4');
-      luxid.submitDelayMs = 3_200;
-      const monitor = world.run('ganeti-node', 'monitor');
-      let over = false;
-      void monitor.finally(() => {
-        over = true;
-      });
-      while (!over && offlined(luxid).length < 2) await new Promise((resolve) => setTimeout(resolve, 10));
-      const job = luxid.jobs.find(({ id }) => id === 2);
-      assert.ok(job !== undefined);
-      job.status = 'success';
-      assert.doesNotMatch((await monitor).stderr, /GNH346|GNH307/);
-    },
-  );
+  inWorld('is not reported if it ends during a slow submission', { size: 5 }, async (world) => {
+    const luxid = await blockedBy(world, 'running');
+    fence(world, 'h3', 'h4');
+    luxid.submitDelayMs = 3_200;
+    const running = monitor(world);
+    await until(() => offlined(luxid).length === 2, 'the second offline job');
+    const job = luxid.jobs.find(({ id }) => id === 2);
+    assert.ok(job !== undefined);
+    job.status = 'success';
+    assert.doesNotMatch((await running).stderr, /GNH346|GNH307/);
+  });
 
   inWorld('no job is cancelled if luxid answers slowly', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'waiting', 'gnt:client:gnt-instance');
+    const luxid = await blockedBy(world, 'waiting');
     luxid.delayMs = 3_100;
-    const run = await world.run('ganeti-node', 'monitor', { meta: { timeout: '60000' } });
+    const run = await monitor(world, { meta: { timeout: '60000' } });
     assert.deepEqual(luxid.cancelled, []);
     assert.match(run.told, /^GNH346 Job 2 /);
   });
 
-  inWorld(
-    'is reported together with a luxid that does not answer the query for the lock owner',
-    {},
-    async (world) => {
-      const luxid = await stuckBehind(world, 'waiting', 'gnt:client:gnt-instance');
-      luxid.wconfd = 'silent';
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.match(run.told, /^GNH307 Job 2 .*GNH302/);
-      assert.match(run.stderr, /GNH302 .* did not answer Query .*; not all jobs were checked/);
-    },
-  );
+  inWorld('is reported if luxid does not answer the query for locks', {}, async (world) => {
+    const luxid = await blockedBy(world, 'waiting');
+    luxid.wconfd = 'silent';
+    const run = await monitor(world);
+    assert.match(run.told, /^GNH307 Job 2 .*GNH302/);
+    assert.match(run.stderr, /GNH302 .* did not answer Query .*; not all jobs were checked/);
+  });
 
   inWorld('is reported if luxid does not answer the request to cancel the lock owner', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'waiting', 'gnt:client:gnt-instance');
+    const luxid = await blockedBy(world, 'waiting');
     luxid.swallows = 'CancelJob';
-    const run = await world.run('ganeti-node', 'monitor');
+    const run = await monitor(world);
     assert.match(run.stderr, /GNH307 Job 2 .*could not be found or cancelled \(.* did not answer CancelJob/);
   });
 
-  inWorld(
-    'the lock owner is cancelled only once if two offline jobs wait for it',
-    { size: 5 },
-    async (world) => {
-      const luxid = await watchingMaster(world);
-      const reason = [['gnt:client:gnt-instance', 'why', 1]];
-      luxid.jobs.push({ id: 1, status: 'waiting', ops: [{ OP_ID: 'OP_TEST_DELAY', reason }], results: [] });
-      luxid.locks.push({ name: 'cluster/BGL', owner: ['1'], pending: [['exclusive', ['2', '3']]] });
-      fence(world, 'h3', 'h4');
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(offlined(luxid), ['h3.lab.test', 'h4.lab.test']);
-      agePast(world, 31_000);
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(luxid.cancelled, [1]);
-      assert.doesNotMatch(run.stderr, /GNH346/);
-    },
-  );
-
-  inWorld('no job is cancelled and no connection is closed without quorum', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'waiting', 'gnt:client:gnt-instance');
-    world.pacemaker({ nodes: gone('h3'), fencings: [{ target: 'h3' }], quorum: false });
-    const before = world.calls('ss').length;
-    await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(luxid.cancelled, []);
-    assert.equal(world.calls('ss').length, before);
-  });
-
-  inWorld('no job is cancelled if the node answers again', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'waiting', 'gnt:client:gnt-instance');
-    world.confdNow('h3', { silent: false });
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.deepEqual(luxid.cancelled, []);
-    assert.match(run.stderr, /GNH346 Job 2 /);
+  onMaster('the lock owner is cancelled once if two jobs wait for it', { size: 5 }, async (world, luxid) => {
+    const reason = [['gnt:client:gnt-instance', 'why', 1]];
+    luxid.jobs.push({ id: 1, status: 'waiting', ops: [{ OP_ID: 'OP_TEST_DELAY', reason }], results: [] });
+    luxid.locks.push({ name: 'cluster/BGL', owner: ['1'], pending: [['exclusive', ['2', '3']]] });
+    fence(world, 'h3', 'h4');
+    await monitor(world);
+    assert.deepEqual(offlined(luxid), ['h3.lab.test', 'h4.lab.test']);
+    agePast(world, 31_000);
+    const run = await monitor(world);
+    assert.deepEqual(luxid.cancelled, [1]);
+    assert.doesNotMatch(run.stderr, /GNH346/);
   });
 
   inWorld('a waiting lock owner is not cancelled if our agents submitted it', {}, async (world) => {
-    const luxid = await stuckBehind(world, 'waiting', 'ocf:ganeti:ganeti-node');
-    const run = await world.run('ganeti-node', 'monitor');
+    const luxid = await blockedBy(world, 'waiting', 'ocf:ganeti:ganeti-node');
+    const run = await monitor(world);
     assert.deepEqual(luxid.cancelled, []);
     assert.match(run.told, /^GNH346 /);
   });

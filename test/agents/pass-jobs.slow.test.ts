@@ -1,27 +1,38 @@
+// How a pass submits, follows and cancels offline jobs.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { fence, offlined, watchingMaster } from './watching-master.ts';
+import {
+  agePast,
+  eventLog,
+  fence,
+  gone,
+  monitor,
+  offlined,
+  onMaster,
+  submitOfflineJob,
+  watchingMaster,
+} from './watching-master.ts';
+import type { World } from './world.ts';
 
 describe('the pass that submits jobs', { concurrency: 3 }, () => {
-  inWorld('logs the evidence for a job that luxid did not confirm', {}, async (world) => {
-    const luxid = await watchingMaster(world);
+  onMaster('logs the evidence for a job that luxid did not confirm', {}, async (world, luxid) => {
     fence(world, 'h3');
     luxid.swallows = 'SubmitJob';
-    await world.run('ganeti-node', 'monitor');
+    await monitor(world);
     luxid.swallows = undefined;
-    await world.run('ganeti-node', 'monitor');
+    await monitor(world);
     assert.match(
-      world.read('/var/lib/ganeti-ha/events.jsonl') ?? '',
+      eventLog(world),
       /"event":"offline-submitted","node":"h3.lab.test","job":1,"because":"h3 was fenced .*"evidence":\[/,
     );
   });
 
-  inWorld('does not log a job of another client, or an older job, as its own', {}, async (world) => {
-    const luxid = await watchingMaster(world);
+  onMaster('does not log a job of another client, or an older job, as its own', {}, async (world, luxid) => {
     fence(world, 'h3');
     luxid.swallows = 'SubmitJob';
-    await world.run('ganeti-node', 'monitor');
+    await monitor(world);
     const [job] = luxid.jobs;
     assert.ok(job !== undefined);
     const by = (source: string): typeof job.ops =>
@@ -29,15 +40,14 @@ describe('the pass that submits jobs', { concurrency: 3 }, () => {
     luxid.jobs.splice(0, 1, { ...job, ops: by('gnt:client:gnt-node') });
     luxid.jobs.push({ ...job, id: 2, receivedMs: Date.now() - 60_000 });
     luxid.swallows = undefined;
-    assert.doesNotMatch((await world.run('ganeti-node', 'monitor')).told, /GNH302/);
-    assert.doesNotMatch(world.read('/var/lib/ganeti-ha/events.jsonl') ?? '', /"event":"offline-submitted"/);
+    assert.doesNotMatch((await monitor(world)).told, /GNH302/);
+    assert.doesNotMatch(eventLog(world), /"event":"offline-submitted"/);
   });
 
-  inWorld('submits nothing if luxid names a different master than ssconf', {}, async (world) => {
-    const luxid = await watchingMaster(world);
+  onMaster('submits nothing if luxid names a different master than ssconf', {}, async (world, luxid) => {
     fence(world, 'h3');
     world.put('/answers/luxid-master', 'h2.lab.test\n');
-    const run = await world.run('ganeti-node', 'monitor');
+    const run = await monitor(world);
     assert.match(run.told, /^GNH302 .*h2\.lab\.test/);
     assert.deepEqual(luxid.jobs, []);
   });
@@ -46,18 +56,126 @@ describe('the pass that submits jobs', { concurrency: 3 }, () => {
     const luxid = await watchingMaster(world, ['h3.lab.test']);
     world.behave('nft', 'exits-1');
     fence(world, 'h3');
-    const run = await world.run('ganeti-node', 'monitor');
+    const run = await monitor(world);
     assert.match(run.stderr, /GNH312/);
     assert.deepEqual(offlined(luxid), ['h3.lab.test']);
   });
 
-  inWorld('marks a node offline also if the event log cannot be written', {}, async (world) => {
-    const luxid = await watchingMaster(world);
+  onMaster('marks a node offline also if the event log cannot be written', {}, async (world, luxid) => {
     fence(world, 'h3');
     world.remove('/var/lib/ganeti-ha');
     world.put('/var/lib/ganeti-ha', 'in the way');
-    const run = await world.run('ganeti-node', 'monitor');
+    const run = await monitor(world);
     assert.match(run.stderr, /GNH313/);
     assert.deepEqual(offlined(luxid), ['h3.lab.test']);
+  });
+});
+
+const OURS = [['ocf:ganeti:ganeti-node', 'was fenced', 1]];
+
+/** h3 is online again after its fencing. The nodes in `dead` are fenced. */
+function rejoin(world: World, ...dead: readonly string[]): void {
+  world.pacemaker({ nodes: gone(...dead), fencings: ['h3', ...dead].map((target) => ({ target })) });
+}
+
+describe('the jobs for a node that rejoins after fencing', { concurrency: 3 }, () => {
+  onMaster('the offline job is cancelled, and this is reported once', {}, async (world, luxid) => {
+    await submitOfflineJob(world, luxid);
+    world.pacemaker({ fencings: [{ target: 'h3' }] });
+    assertExit(await monitor(world), 190, /^GNH310 h3\.lab\.test/);
+    assert.deepEqual(luxid.cancelled, [1]);
+    assertExit(await monitor(world), 0, /^$/);
+    assert.deepEqual([offlined(luxid), luxid.cancelled], [['h3.lab.test'], [1]]);
+  });
+
+  onMaster('the offline job is cancelled also if luxid refuses another job', {}, async (world, luxid) => {
+    await submitOfflineJob(world, luxid);
+    luxid.refuses.push('h2.lab.test');
+    rejoin(world, 'h2');
+    await monitor(world, { parameters: { max_offline: '3' } });
+    assert.deepEqual(luxid.cancelled, [1]);
+  });
+
+  onMaster('the offline job is cancelled also if the queue is drained', {}, async (world, luxid) => {
+    await submitOfflineJob(world, luxid);
+    luxid.drained = true;
+    rejoin(world, 'h2');
+    const run = await monitor(world, { parameters: { max_offline: '3' } });
+    assert.deepEqual(luxid.cancelled, [1]);
+    assert.match(run.stderr, /GNH115 .*h2\.lab\.test.*gnt-cluster queue undrain/);
+  });
+
+  onMaster(
+    'the power-off job is cancelled before the offline job that it depends on',
+    { tags: ['ocf:node-offline:use-poweroff'] },
+    async (world, luxid) => {
+      await submitOfflineJob(world, luxid);
+      rejoin(world);
+      await monitor(world);
+      assert.deepEqual(luxid.jobs[1]?.ops[0]?.depends, [[1, ['success']]]);
+      assert.deepEqual(luxid.cancelled, [2, 1]);
+    },
+  );
+
+  onMaster('jobs of an old master are cancelled, but not jobs of other clients', {}, async (world, luxid) => {
+    const op = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3.lab.test', offline: true };
+    luxid.jobs.push({ id: 1, status: 'queued', ops: [{ ...op, reason: OURS }], results: [] });
+    const theirs = [['gnt:client:gnt-node', 'modify', 1]];
+    luxid.jobs.push({ id: 2, status: 'queued', ops: [{ ...op, reason: theirs }], results: [] });
+    rejoin(world, 'h2');
+    await monitor(world);
+    assert.deepEqual(luxid.cancelled, [1]);
+  });
+});
+
+describe('offline jobs with problems', { concurrency: 3 }, () => {
+  onMaster('a refused job does not prevent the others', { size: 5 }, async (world, luxid) => {
+    luxid.refuses.push('h2.lab.test');
+    fence(world, 'h2', 'h3');
+    const run = await monitor(world);
+    assert.deepEqual(offlined(luxid), ['h3.lab.test']);
+    assert.match(run.told, /^GNH302 .*h2\.lab\.test/);
+  });
+
+  onMaster('a job that has not started after 30 seconds is reported', {}, async (world, luxid) => {
+    await submitOfflineJob(world, luxid);
+    assertExit(await monitor(world), 0);
+    agePast(world, 31_000);
+    const run = await monitor(world);
+    assert.match(
+      run.told,
+      /^GNH307 Job 1 to mark h3\.lab\.test offline has not started since .*gnt-job info 1$/,
+    );
+    assert.equal(luxid.jobs.length, 1);
+  });
+
+  for (const [status, words] of [
+    ['queued', /^GNH307 Job 1 .*has not started since .*; it is still in the job queue/],
+    ['running', /^GNH307 Job 1 .* offline is still running, since /],
+  ] as const)
+    onMaster(`a job of another client is reported if it stays ${status}`, {}, async (world, luxid) => {
+      const op = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3.lab.test', offline: true };
+      luxid.jobs.push({ id: 1, status, ops: [op], results: [] });
+      fence(world, 'h3');
+      assertExit(await monitor(world), 0);
+      agePast(world, 31_000);
+      assert.match((await monitor(world)).told, words);
+    });
+
+  onMaster('an unchanged problem or decision is logged once', { size: 5 }, async (world, luxid) => {
+    luxid.hung = true;
+    fence(world, 'h3');
+    const logged: number[] = [];
+    for (const _ of [1, 2]) {
+      const run = await monitor(world);
+      assert.match(run.told, /^GNH302 /);
+      logged.push(run.stderr.match(/not marked offline: h3\.lab\.test/g)?.length ?? 0);
+    }
+    luxid.hung = false;
+    luxid.refuses.push('h3.lab.test');
+    for (const _ of [1, 2]) await monitor(world);
+    assert.equal(eventLog(world).match(/"event":"decided"/g)?.length, 1);
+    const [first = 0, second = 0] = logged;
+    assert.ok(second < first, `logged ${first} and then ${second} times`);
   });
 });

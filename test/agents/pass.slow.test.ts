@@ -1,10 +1,21 @@
+// The pass on the master, in cases that the simulator cannot play. Its decisions are in test/src/core/plan.test.ts.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { LogEntry } from '../../src/state/event-log.ts';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { fence, gone, offlined, watchingMaster } from './watching-master.ts';
-
-const EVENTS = '/var/lib/ganeti-ha/events.jsonl';
+import type { LuxidServer } from './luxid-server.ts';
+import {
+  eventLog,
+  fence,
+  gone,
+  monitor,
+  offlined,
+  onMaster,
+  submitOfflineJob,
+  watchingMaster,
+} from './watching-master.ts';
+import type { World } from './world.ts';
 
 describe('the pass', { concurrency: 3 }, () => {
   inWorld('of a new master names its agent in each job', { size: 5, me: 2, master: 1 }, async (world) => {
@@ -13,8 +24,7 @@ describe('the pass', { concurrency: 3 }, () => {
     await world.run('ganeti-node', 'start');
     fence(world, 'h1', 'h4');
     const luxid = await world.luxid();
-    const run = await world.run('ganeti-master', 'start', { meta: { timeout: '300000' } });
-    assert.deepEqual([run.code, run.reason], [0, ''], run.stderr);
+    assertExit(await world.run('ganeti-master', 'start', { meta: { timeout: '300000' } }), 0, /^$/);
     assert.deepEqual(offlined(luxid), ['h1.lab.test', 'h4.lab.test']);
     for (const { ops } of luxid.jobs)
       assert.match(
@@ -23,55 +33,206 @@ describe('the pass', { concurrency: 3 }, () => {
       );
   });
 
-  inWorld('marks no node offline without quorum, and reports that', {}, async (world) => {
-    const luxid = await watchingMaster(world);
+  onMaster('marks no node offline without quorum, and reports that', {}, async (world, luxid) => {
     world.pacemaker({ nodes: gone('h2', 'h3'), fencings: [{ target: 'h3' }], quorum: false });
-    const run = await world.run('ganeti-node', 'monitor');
-    assert.equal(run.code, 190);
-    assert.match(run.told, /^GNH305 /);
+    assertExit(await monitor(world), 190, /^GNH305 /);
     assert.deepEqual(luxid.jobs, []);
   });
-
-  inWorld(
-    'cancels an offline job, and reports that, if the node rejoins before the job starts',
-    {},
-    async (world) => {
-      const luxid = await watchingMaster(world);
-      fence(world, 'h3');
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(offlined(luxid), ['h3.lab.test']);
-      world.pacemaker({ fencings: [{ target: 'h3' }] });
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.equal(run.code, 190);
-      assert.match(run.told, /^GNH310 h3\.lab\.test/);
-      assert.deepEqual(luxid.cancelled, [1]);
-      const after = await world.run('ganeti-node', 'monitor');
-      assert.deepEqual([after.code, after.reason], [0, ''], after.stderr);
-      assert.deepEqual([offlined(luxid), luxid.cancelled], [['h3.lab.test'], [1]]);
-    },
-  );
 });
 
 describe('a fenced node that still answers on the network', { concurrency: 3 }, () => {
-  inWorld(
-    'is marked offline when it stops answering, with the network check in the evidence',
-    {},
-    async (world) => {
-      const luxid = await watchingMaster(world);
-      fence(world, 'h3');
-      world.confdNow('h3', { silent: false });
-      await world.run('ganeti-node', 'monitor');
-      world.confdNow('h3', { silent: true });
-      await world.run('ganeti-node', 'monitor');
-      assert.deepEqual(offlined(luxid), ['h3.lab.test']);
-      const lines = (world.read(EVENTS) ?? '').split('\n').filter((line) => line !== '');
-      const entries = lines.map((line): LogEntry => JSON.parse(line));
-      const submitted = entries.find((entry) => entry.event === 'offline-submitted');
-      assert.deepEqual(
-        submitted?.evidence?.map(({ source }) => source),
-        ['fencing-history', 'own-memory', 'pacemaker', 'corosync', 'network'],
-      );
-      assert.ok(submitted?.evidence?.every(({ atMs }) => Math.abs(atMs - Date.now()) < 60_000));
-    },
+  onMaster('is marked offline, with all evidence, when it stops answering', {}, async (world, luxid) => {
+    fence(world, 'h3');
+    world.confdNow('h3', { silent: false });
+    await monitor(world);
+    world.confdNow('h3', { silent: true });
+    await monitor(world);
+    assert.deepEqual(offlined(luxid), ['h3.lab.test']);
+    const lines = eventLog(world)
+      .split('\n')
+      .filter((line) => line !== '');
+    const entries = lines.map((line): LogEntry => JSON.parse(line));
+    const submitted = entries.find((entry) => entry.event === 'offline-submitted');
+    assert.deepEqual(
+      submitted?.evidence?.map(({ source }) => source),
+      ['fencing-history', 'own-memory', 'pacemaker', 'corosync', 'network'],
+    );
+    assert.ok(submitted?.evidence?.every(({ atMs }) => Math.abs(atMs - Date.now()) < 60_000));
+  });
+});
+
+describe('a master, while another node names itself master', { concurrency: 3 }, () => {
+  inWorld('submits nothing against a newer configuration without a majority', {}, async (world) => {
+    await world.confd('h1');
+    await world.confd('h2', { master: 'h2.lab.test', serial: 50 });
+    const luxid = await world.luxid();
+    world.put('/run/ganeti-ha/master.started', '1\n');
+    await world.run('ganeti-node', 'start');
+    fence(world, 'h3');
+    const run = await monitor(world);
+    assert.deepEqual(luxid.jobs, []);
+    assert.match(run.stderr, /GNH109 .*h2\.lab\.test/);
+  });
+
+  // Otherwise a `redist-conf` of the old master could overwrite the configuration of the new one.
+  inWorld('submits nothing after it has stepped down', {}, async (world) => {
+    for (const node of ['h1', 'h3']) await world.confd(node);
+    await world.confd('h2', { master: 'h2.lab.test', serial: 10 });
+    const luxid = await world.luxid();
+    world.put('/run/ganeti-ha/master.released', '1\n');
+    await world.run('ganeti-node', 'start');
+    world.pacemaker({});
+    await monitor(world);
+    assert.deepEqual(luxid.jobs, []);
+    assert.notEqual(world.read('/run/ganeti-ha/master.released'), undefined);
+  });
+});
+
+/** Ends all jobs successfully, and marks their nodes offline in Ganeti and in ssconf. */
+function carryOut(world: World, luxid: LuxidServer): void {
+  const done = offlined(luxid);
+  for (const job of luxid.jobs) job.status = 'success';
+  for (const node of luxid.nodes) {
+    if (!done.includes(node.name)) continue;
+    node.offline = true;
+    node.mtime = Date.now() / 1000;
+  }
+  world.put('/var/lib/ganeti/ssconf_offline_nodes', done.map((name) => `${name}\n`).join(''));
+}
+
+describe('the offline limit', { concurrency: 3 }, () => {
+  inWorld('does not limit the blocking of traffic', { size: 5 }, async (world) => {
+    const luxid = await watchingMaster(world, ['h4.lab.test', 'h5.lab.test']);
+    fence(world, 'h4', 'h5');
+    await monitor(world, { parameters: { max_offline: '1' } });
+    assert.deepEqual(offlined(luxid), ['h4.lab.test']);
+    const ruleset = world.calls('nft').flatMap(({ input }) => input ?? []);
+    const blocked = world.nodes.filter((node) => ruleset.join('').includes(world.address(node)));
+    assert.deepEqual(blocked, ['h4.lab.test', 'h5.lab.test']);
+  });
+
+  onMaster('also applies if the event log cannot be written', { size: 7 }, async (world, luxid) => {
+    fence(world, 'h2', 'h3', 'h4', 'h5', 'h6');
+    await monitor(world);
+    assert.equal(offlined(luxid).length, 3);
+    world.remove('/var/lib/ganeti-ha');
+    world.put('/var/lib/ganeti-ha', 'in the way');
+    for (const job of luxid.jobs) assert.equal(job.status, 'queued');
+    await monitor(world);
+    assert.equal(offlined(luxid).length, 3, 'jobs that have not run yet use slots');
+    carryOut(world, luxid);
+    const run = await monitor(world);
+    assert.equal(offlined(luxid).length, 3, 'so do nodes that have just been marked');
+    assert.match(run.stderr, /GNH304 /);
+  });
+
+  onMaster('gives no slot to a fenced node that answers again', { size: 5 }, async (world, luxid) => {
+    fence(world, 'h4', 'h5');
+    world.confdNow('h4', { silent: false });
+    world.confdNow('h5', { silent: false });
+    await monitor(world, { parameters: { max_offline: '1' } });
+    assert.deepEqual(offlined(luxid), [], 'both have booted again');
+    assert.deepEqual(world.calls('ss'), []);
+  });
+});
+
+const HOUR_MS = 3_600_000;
+
+/** Sets our cluster properties in Pacemaker, by name. They contain pauses and lifted limits. */
+function setOverrides(world: World, properties: Readonly<Record<string, string>>): void {
+  const pairs = Object.entries(properties).map(
+    ([name, value]) => `<nvpair id="ganeti-ha-${name}" name="${name}" value="${value}"/>`,
   );
+  const set = `<cluster_property_set id="ganeti-ha-orders">${pairs.join('')}</cluster_property_set>`;
+  world.put('/answers/cibadmin', `<crm_config>${set}</crm_config>`);
+  // Pacemaker changes this file, too. The agents notice the change there.
+  world.put('/var/lib/pacemaker/cib/cib.xml', `<cib>${set}<configuration><nodes/></configuration></cib>`);
+}
+
+/** Returns the value of an override that ends at `untilMs`. It was set one hour before that. */
+function endingAt(untilMs: number, why = ''): string {
+  const iso = (ms: number): string => new Date(ms).toISOString();
+  return `${iso(untilMs)} ${iso(untilMs - HOUR_MS)} root@h2 ${why}`.trim();
+}
+
+function removed(world: World): readonly (string | undefined)[] {
+  return world
+    .calls('crm_attribute')
+    .filter(({ args }) => args.includes('--delete'))
+    .map(({ args }) => args[args.indexOf('--name') + 1]);
+}
+
+describe('a pause', { concurrency: 3 }, () => {
+  onMaster('is reported with its decoded reason', {}, async (world) => {
+    setOverrides(world, {
+      'ganeti-ha-pause-1a2b3c': endingAt(Date.now() + HOUR_MS, 'caf%C3%A9 &amp; switch'),
+    });
+    const rest = await monitor(world);
+    assertExit(rest, 190);
+    assert.match(
+      rest.told,
+      /^GNH320 Paused \(1a2b3c by root@h2 until .* UTC: café & switch\); .* gnt-ha resume --all$/,
+    );
+  });
+
+  onMaster('that has expired has no effect, and is removed an hour later', {}, async (world, luxid) => {
+    setOverrides(world, {
+      'ganeti-ha-pause-aaaaaa': endingAt(Date.now() - 60_000),
+      'ganeti-ha-pause-bbbbbb': endingAt(Date.now() - HOUR_MS - 60_000),
+    });
+    await submitOfflineJob(world, luxid);
+    assert.deepEqual(removed(world), ['ganeti-ha-pause-bbbbbb']);
+  });
+
+  onMaster('with an unreadable value is still active', {}, async (world, luxid) => {
+    setOverrides(world, { 'ganeti-ha-pause-1a2b3c': 'do not touch anything!' });
+    fence(world, 'h3');
+    const run = await monitor(world);
+    assert.match(run.told, /do not touch anything!/);
+    assert.deepEqual(luxid.jobs, []);
+  });
+
+  for (const behaviour of ['exits-1', 'prints-garbage']) {
+    onMaster(`is assumed while cibadmin ${behaviour}`, {}, async (world, luxid) => {
+      world.behave('cibadmin', behaviour);
+      fence(world, 'h3');
+      assertExit(await monitor(world), 190, /^GNH321 /);
+      assert.deepEqual(luxid.jobs, []);
+      world.behave('cibadmin', 'prints-answer');
+      await monitor(world);
+      assert.deepEqual(offlined(luxid), ['h3.lab.test'], 'it is asked again at once');
+    });
+  }
+
+  onMaster('still lets the pass cancel the offline job of a rejoined node', {}, async (world, luxid) => {
+    await submitOfflineJob(world, luxid);
+    setOverrides(world, { 'ganeti-ha-pause-1a2b3c': endingAt(Date.now() + HOUR_MS) });
+    world.pacemaker({});
+    await monitor(world);
+    assert.deepEqual(luxid.cancelled, [1]);
+  });
+});
+
+describe('an override of the offline limit', { concurrency: 3 }, () => {
+  onMaster('is removed when its offline job has succeeded', { size: 5 }, async (world, luxid) => {
+    const one = { parameters: { max_offline: '1' } };
+    fence(world, 'h4', 'h5');
+    const blockedOne = await monitor(world, one);
+    assert.match(blockedOne.told, /^GNH304 .* gnt-ha release h5\.lab\.test$/);
+    setOverrides(world, { 'ganeti-ha-release-h5.lab.test': endingAt(Date.now() + 600_000) });
+    await monitor(world, one);
+    assert.deepEqual(offlined(luxid), ['h4.lab.test', 'h5.lab.test']);
+    assert.deepEqual(removed(world), [], 'its job may still fail');
+    world.put('/var/lib/ganeti/ssconf_offline_nodes', 'h4.lab.test\nh5.lab.test\n');
+    for (const job of luxid.jobs) job.status = 'success';
+    await monitor(world, one);
+    assert.deepEqual(removed(world), ['ganeti-ha-release-h5.lab.test']);
+  });
+
+  onMaster('has no effect on an online node, and is removed at once', {}, async (world, luxid) => {
+    setOverrides(world, { 'ganeti-ha-release-h3.lab.test': endingAt(Date.now() + 600_000) });
+    await monitor(world);
+    assert.deepEqual(luxid.jobs, []);
+    assert.deepEqual(removed(world), ['ganeti-ha-release-h3.lab.test']);
+  });
 });

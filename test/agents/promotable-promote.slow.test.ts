@@ -1,25 +1,36 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { LuxidServer } from './luxid-server.ts';
-import { AGENT, events, INSTANCE, MARK, PROMOTED, RELEASED, STARTED, scores } from './promotion.ts';
+import { votesFor } from './monitor-states.ts';
+import type { NodedServer } from './noded-server.ts';
+import {
+  AGENT,
+  ATTRIBUTE,
+  DRAIN_RECORD,
+  events,
+  FLAG,
+  INSTANCE,
+  ONCE,
+  PROMOTE,
+  PROMOTED,
+  RECURRING,
+  STARTED,
+  STEPPED_DOWN,
+  scores,
+} from './promotion.ts';
 import type { RunOptions, World } from './world.ts';
 
 /** The agents run on h2, which is to take the master role from h1. */
 const SUCCESSOR = { me: 2, master: 1 } as const;
-const PROMOTE: RunOptions = { vars: { ...INSTANCE }, meta: { timeout: '300000', interval: '0' } };
 /** A short timeout. `promote` waits for its preconditions during a third of it, and then refuses. */
-const REFUSED: RunOptions = { vars: { ...INSTANCE }, meta: { timeout: '9000', interval: '0' } };
-const ONCE: RunOptions = { vars: { ...INSTANCE }, meta: { interval: '0' } };
-const RECURRING: RunOptions = { vars: { ...INSTANCE } };
-/** Ganeti's drain flag. Every candidate has a copy. A failover removes only the one on the new master. */
-const FLAG = '/var/lib/ganeti/queue/drain';
-const ATTRIBUTE = 'ganeti-queue-drained';
+const REFUSED: RunOptions = { vars: INSTANCE, meta: { timeout: '9000', interval: '0' } };
 
 /** h1 is online and has stepped down. On this node an instance is started. */
 async function candidate(world: World): Promise<LuxidServer> {
-  for (const node of world.nodes) await world.confd(node);
-  assert.equal((await world.run(AGENT, 'start', ONCE)).code, 0);
+  await votesFor(world);
+  assertExit(await world.run(AGENT, 'start', ONCE), 0);
   return await world.luxid();
 }
 
@@ -36,47 +47,37 @@ describe('promote', { concurrency: 3 }, () => {
   inWorld('takes the master role from an online node that was demoted', SUCCESSOR, async (world) => {
     await candidate(world);
     world.put(FLAG, '');
-    const run = await world.run(AGENT, 'promote', PROMOTE);
-    assert.deepEqual([run.code, run.reason], [0, ''], run.stderr);
+    assertExit(await world.run(AGENT, 'promote', PROMOTE), 0, /^$/);
     assert.deepEqual(failovers(world), [['master-failover']]);
     assert.equal(scores(world).at(-1), 'h2=1000');
-    assert.equal(world.read(MARK), undefined);
-    assert.equal((await world.run(AGENT, 'monitor', RECURRING)).code, 8);
+    assert.equal(world.read(DRAIN_RECORD), undefined);
+    assertExit(await world.run(AGENT, 'monitor', RECURRING), 8);
     othersKnow(world);
-    assert.equal((await world.run(AGENT, 'monitor', ONCE)).code, 8);
+    assertExit(await world.run(AGENT, 'monitor', ONCE), 8);
   });
 
   inWorld('is refused without quorum', SUCCESSOR, async (world) => {
     await candidate(world);
     world.pacemaker({ quorum: false });
-    const run = await world.run(AGENT, 'promote', REFUSED);
-    assert.equal(run.code, 1);
-    assert.match(run.told, /^GNH102 /);
+    assertExit(await world.run(AGENT, 'promote', REFUSED), 1, /^GNH102 /);
     assert.deepEqual(failovers(world), []);
     assert.equal((await world.run(AGENT, 'monitor', RECURRING)).code, 0, 'still unpromoted');
   });
 
-  inWorld(
-    'fails and leaves no drain record if the failover does not move the role',
-    SUCCESSOR,
-    async (world) => {
-      await candidate(world);
-      world.put(FLAG, '');
-      world.behave('gnt-cluster', 'failover-stays-exit-0');
-      const run = await world.run(AGENT, 'promote', PROMOTE);
-      assert.equal(run.code, 1);
-      assert.match(run.told, /^GNH106 /);
-      assert.equal(world.read(MARK), undefined);
-      assert.equal(world.read(PROMOTED), undefined);
-    },
-  );
+  inWorld('fails and leaves no drain record if the role does not move', SUCCESSOR, async (world) => {
+    await candidate(world);
+    world.put(FLAG, '');
+    world.behave('gnt-cluster', 'failover-stays-exit-0');
+    assertExit(await world.run(AGENT, 'promote', PROMOTE), 1, /^GNH106 /);
+    assert.equal(world.read(DRAIN_RECORD), undefined);
+    assert.equal(world.read(PROMOTED), undefined);
+  });
 
   inWorld('undrains the queue if the failover has not done that', SUCCESSOR, async (world) => {
     const luxid = await candidate(world);
     world.put(FLAG, '');
     luxid.drained = true;
-    const run = await world.run(AGENT, 'promote', PROMOTE);
-    assert.equal(run.code, 0, run.stderr);
+    assertExit(await world.run(AGENT, 'promote', PROMOTE), 0);
     assert.equal(luxid.drained, false);
     assert.equal(events(world).at(-1), 'queue-undrained');
   });
@@ -92,12 +93,11 @@ describe('promote', { concurrency: 3 }, () => {
     });
     assert.notEqual(killed.code, 0);
     assert.equal(world.read('/var/lib/ganeti/ssconf_master_node'), 'h2.lab.test\n');
-    assert.notEqual(world.read(MARK), undefined);
+    assert.notEqual(world.read(DRAIN_RECORD), undefined);
     luxid.hung = false;
     othersKnow(world);
-    const run = await world.run(AGENT, 'promote', PROMOTE);
-    assert.equal(run.code, 0, run.stderr);
-    assert.deepEqual([luxid.drained, world.read(MARK)], [false, undefined]);
+    assertExit(await world.run(AGENT, 'promote', PROMOTE), 0);
+    assert.deepEqual([luxid.drained, world.read(DRAIN_RECORD)], [false, undefined]);
     assert.equal(failovers(world).length, 1);
   });
 
@@ -105,61 +105,46 @@ describe('promote', { concurrency: 3 }, () => {
     const luxid = await candidate(world);
     world.put(FLAG, '');
     world.pacemaker({ nodes: [{ name: 'h1', attributes: { [ATTRIBUTE]: 'administrator' } }] });
-    const run = await world.run(AGENT, 'promote', PROMOTE);
-    assert.equal(run.code, 0, run.stderr);
+    assertExit(await world.run(AGENT, 'promote', PROMOTE), 0);
     assert.equal(luxid.drained, true);
-    assert.equal(world.read(MARK), undefined);
+    assert.equal(world.read(DRAIN_RECORD), undefined);
     const deleted = world.calls('attrd_updater').map(({ args }) => args);
     assert.deepEqual(deleted.at(-1), ['--name', ATTRIBUTE, '--delete', '--node', 'h1']);
-    assert.equal((await world.run(AGENT, 'monitor', RECURRING)).code, 8);
-    assert.equal(luxid.drained, true, 'nobody of ours lifts it');
+    assertExit(await world.run(AGENT, 'monitor', RECURRING), 8);
+    assert.equal(luxid.drained, true, 'the monitor does not undrain it');
   });
 
-  inWorld(
-    'does not drain the queue again if the administrator has undrained it since',
-    SUCCESSOR,
-    async (world) => {
-      const luxid = await candidate(world);
-      world.pacemaker({ nodes: [{ name: 'h1', attributes: { [ATTRIBUTE]: 'administrator' } }] });
-      assert.equal((await world.run(AGENT, 'promote', PROMOTE)).code, 0);
-      assert.equal(luxid.drained, false);
-    },
-  );
+  inWorld('does not restore a drain that the administrator has ended', SUCCESSOR, async (world) => {
+    const luxid = await candidate(world);
+    world.pacemaker({ nodes: [{ name: 'h1', attributes: { [ATTRIBUTE]: 'administrator' } }] });
+    assertExit(await world.run(AGENT, 'promote', PROMOTE), 0);
+    assert.equal(luxid.drained, false);
+  });
 });
 
 describe('start and stop of an instance', { concurrency: 3 }, () => {
-  inWorld(
-    'start on the node that Ganeti names as master ends unpromoted, and promote needs no failover',
-    {},
-    async (world) => {
-      for (const node of world.nodes) await world.confd(node);
-      await world.luxid();
-      assert.equal((await world.run(AGENT, 'start', ONCE)).code, 0);
-      assert.notEqual(world.read(RELEASED), undefined);
-      assert.equal((await world.run(AGENT, 'monitor', RECURRING)).code, 0);
-      assert.equal((await world.run(AGENT, 'promote', PROMOTE)).code, 0);
-      assert.deepEqual(failovers(world), []);
-      assert.equal((await world.run(AGENT, 'monitor', RECURRING)).code, 8);
-    },
-  );
+  inWorld('the master starts unpromoted, and its promote needs no failover', {}, async (world) => {
+    await votesFor(world);
+    await world.luxid();
+    assertExit(await world.run(AGENT, 'start', ONCE), 0);
+    assert.notEqual(world.read(STEPPED_DOWN), undefined);
+    assertExit(await world.run(AGENT, 'monitor', RECURRING), 0);
+    assertExit(await world.run(AGENT, 'promote', PROMOTE), 0);
+    assert.deepEqual(failovers(world), []);
+    assertExit(await world.run(AGENT, 'monitor', RECURRING), 8);
+  });
 
-  inWorld(
-    'start on a rejoined old master ends unpromoted with a low score, and promote is refused',
-    {},
-    async (world) => {
-      await world.confd('h1', { serial: 10 });
-      for (const node of ['h2', 'h3']) await world.confd(node, { master: 'h2.lab.test', serial: 12 });
-      assert.equal((await world.run(AGENT, 'start', ONCE)).code, 0);
-      assert.equal(world.read(RELEASED), undefined);
-      assert.deepEqual(scores(world), ['h1=5']);
-      const run = await world.run(AGENT, 'monitor', RECURRING);
-      assert.equal(run.code, 0, run.stderr);
-      assert.match(run.reason, /^GNH109 /);
-      const promoted = await world.run(AGENT, 'promote', REFUSED);
-      assert.equal(promoted.code, 1);
-      assert.match(promoted.told, /^GNH109 /);
-    },
-  );
+  inWorld('a stale master starts with a low score, and its promote is refused', {}, async (world) => {
+    await world.confd('h1', { serial: 10 });
+    for (const node of ['h2', 'h3']) await world.confd(node, { master: 'h2.lab.test', serial: 12 });
+    assertExit(await world.run(AGENT, 'start', ONCE), 0);
+    assert.equal(world.read(STEPPED_DOWN), undefined);
+    assert.deepEqual(scores(world), ['h1=5']);
+    const run = await world.run(AGENT, 'monitor', RECURRING);
+    assertExit(run, 0);
+    assert.match(run.reason, /^GNH109 /);
+    assertExit(await world.run(AGENT, 'promote', REFUSED), 1, /^GNH109 /);
+  });
 
   for (const ganeti of ['absent', 'unused'] as const) {
     inWorld(`start fails with a reason if Ganeti is ${ganeti}`, { ganeti }, async (world) => {
@@ -172,18 +157,151 @@ describe('start and stop of an instance', { concurrency: 3 }, () => {
 
   inWorld('start fails with a reason if ssconf_master_node is empty', {}, async (world) => {
     world.put('/var/lib/ganeti/ssconf_master_node', '');
-    const run = await world.run(AGENT, 'start', ONCE);
-    assert.equal(run.code, 1);
-    assert.match(run.told, /^GNH006 /);
+    assertExit(await world.run(AGENT, 'start', ONCE), 1, /^GNH006 /);
   });
 
   inWorld('stop deletes the score, and the instance is not running', SUCCESSOR, async (world) => {
     await candidate(world);
-    assert.equal((await world.run(AGENT, 'stop', ONCE)).code, 0);
+    assertExit(await world.run(AGENT, 'stop', ONCE), 0);
     assert.equal(scores(world).at(-1), 'h2 deleted');
     const before = scores(world).length;
-    assert.equal((await world.run(AGENT, 'stop', ONCE)).code, 0);
-    assert.equal(scores(world).length, before, 'what is stopped has none to withdraw');
-    assert.equal((await world.run(AGENT, 'monitor', ONCE)).code, 7);
+    assertExit(await world.run(AGENT, 'stop', ONCE), 0);
+    assert.equal(scores(world).length, before, 'a stopped instance has no score to delete');
+    assertExit(await world.run(AGENT, 'monitor', ONCE), 7);
+  });
+});
+
+const ATTEMPT = '/run/ganeti-ha/hand-over.begun';
+const ASKED = ['master_node_name', 'get_file_info'];
+const UNDRAINED = [...ASKED, 'jobqueue_set_drain_flag'];
+
+/**
+ * h1 has stepped down with a drained queue. Our agent wrote a text into the drain flag, so its size is not 0. The
+ * instance on h2 is started.
+ */
+async function switchedOver(world: World): Promise<NodedServer> {
+  await votesFor(world);
+  world.put(STARTED, '1\n');
+  return await world.noded('h1.lab.test', { files: { [FLAG]: 35 } });
+}
+
+async function failedPromote(world: World): Promise<string> {
+  world.simulate(`${AGENT}.start-fails`);
+  const run = await world.run(AGENT, 'promote', PROMOTE);
+  assertExit(run, 1, /^SIMULATED GNH009 /);
+  world.remove(`/etc/ganeti-ha/simulate.d/${AGENT}.start-fails`);
+  return run.stderr;
+}
+
+/** Pacemaker can also promote h3. */
+function withAnother(world: World): void {
+  world.pacemaker({
+    nodes: [
+      { name: 'h1', standby: true },
+      { name: 'h3', attributes: { 'master-ganeti-master': '100' } },
+    ],
+  });
+}
+
+/** Moves the start of the first attempt more than 5 minutes into the past. */
+function age(world: World): void {
+  world.put(ATTEMPT, `${Date.now() - 301_000}\n`);
+}
+
+describe('a promote that fails', { concurrency: 3 }, () => {
+  inWorld('undrains the old queue if no other node can be promoted', SUCCESSOR, async (world) => {
+    const noded = await switchedOver(world);
+    assert.match(await failedPromote(world), /GNH357 the job queue is undrained: h1\.lab\.test had/);
+    assert.deepEqual(noded.functions, UNDRAINED);
+    assert.deepEqual(noded.given, [[], [FLAG], [false]]);
+    assert.deepEqual(events(world), ['queue-undrained']);
+    assert.equal(world.read(ATTEMPT), undefined);
+  });
+
+  inWorld('waits five minutes if another node can be promoted', SUCCESSOR, async (world) => {
+    const noded = await switchedOver(world);
+    withAnother(world);
+    await failedPromote(world);
+    assertExit(await world.run(AGENT, 'monitor', RECURRING), 0);
+    assert.deepEqual(noded.functions, []);
+    age(world);
+    await failedPromote(world);
+    assert.deepEqual(noded.functions, UNDRAINED);
+  });
+
+  for (const [who, act] of [
+    ['monitor', RECURRING],
+    ['start', ONCE],
+  ] as const) {
+    inWorld(
+      `is followed by an undrain by the ${who} after five minutes if it was killed`,
+      SUCCESSOR,
+      async (world) => {
+        const noded = await switchedOver(world);
+        world.behave('gnt-cluster', 'hangs');
+        const wrapper = ['timeout', '-s', 'KILL', '6'];
+        assert.notEqual((await world.run(AGENT, 'promote', { ...PROMOTE, wrapper })).code, 0);
+        assert.equal(world.calls('gnt-cluster').length, 1);
+        assert.notEqual(world.read(ATTEMPT), undefined);
+        assertExit(await world.run(AGENT, who, act), 0);
+        assert.deepEqual(noded.functions, []);
+        age(world);
+        assertExit(await world.run(AGENT, who, act), 0);
+        assert.deepEqual(noded.functions, UNDRAINED);
+        assertExit(await world.run(AGENT, who, act), 0);
+        assert.deepEqual(noded.functions, UNDRAINED, 'once');
+      },
+    );
+  }
+
+  inWorld('retries the undrain if noded on the old master does not answer', SUCCESSOR, async (world) => {
+    await votesFor(world);
+    world.put(STARTED, '1\n');
+    world.put(FLAG, '');
+    assert.match(
+      await failedPromote(world),
+      /GNH357 the queue of h1\.lab\.test may still be drained: its noded/,
+    );
+    assert.notEqual(world.read(ATTEMPT), undefined);
+    age(world);
+    const noded = await world.noded('h1.lab.test', { files: { [FLAG]: 35 } });
+    assertExit(await world.run(AGENT, 'monitor', RECURRING), 0);
+    assert.deepEqual(noded.functions, UNDRAINED);
+  });
+
+  inWorld('keeps a later drain of an administrator', SUCCESSOR, async (world) => {
+    const noded = await switchedOver(world);
+    withAnother(world);
+    await failedPromote(world);
+    noded.files[FLAG] = 0;
+    age(world);
+    assertExit(await world.run(AGENT, 'monitor', RECURRING), 0);
+    assert.deepEqual([noded.functions, world.read(ATTEMPT)], [ASKED, undefined]);
+  });
+
+  const UNCHANGED: readonly [string, (world: World, noded: NodedServer) => unknown, readonly string[]][] = [
+    ['Pacemaker does not answer', (world) => world.behave('crm_mon', 'exits-1'), []],
+    ['there is no quorum', (world) => world.pacemaker({ quorum: false }), []],
+    ['an administrator drained the queue', (_, noded) => (noded.files[FLAG] = 0), ASKED],
+    ['the queue is not drained', (_, noded) => delete noded.files[FLAG], ASKED],
+    ['the old master names another one', (_, noded) => (noded.master = 'h3.lab.test'), ['master_node_name']],
+  ];
+  for (const [why, change, asked] of UNCHANGED)
+    inWorld(`undrains nothing if ${why}`, SUCCESSOR, async (world) => {
+      const noded = await switchedOver(world);
+      change(world, noded);
+      await failedPromote(world);
+      assert.deepEqual([noded.functions, events(world)], [asked, []]);
+      assert.equal(world.read(ATTEMPT) !== undefined, asked.length === 0, 'it retries until noded was asked');
+    });
+
+  inWorld('undrains nothing there if the next promote succeeds', SUCCESSOR, async (world) => {
+    const noded = await switchedOver(world);
+    withAnother(world);
+    await failedPromote(world);
+    await world.luxid();
+    assertExit(await world.run(AGENT, 'promote', PROMOTE), 0);
+    assert.equal(world.read(ATTEMPT), undefined);
+    assert.ok(!noded.functions.includes('jobqueue_set_drain_flag'), noded.functions.join(' '));
   });
 });

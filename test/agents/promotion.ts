@@ -1,11 +1,17 @@
 import type { RunOptions, World } from './world.ts';
 
 export const AGENT = 'ganeti-master-promotable';
-export const INSTANCE: RunOptions['vars'] = { OCF_RESOURCE_INSTANCE: 'ganeti-master' };
-export const MARK = '/var/lib/ganeti-ha/queue-drained.json';
+export const INSTANCE = { OCF_RESOURCE_INSTANCE: 'ganeti-master' };
+export const RECURRING: RunOptions = { vars: INSTANCE };
+export const ONCE: RunOptions = { vars: INSTANCE, meta: { interval: '0' } };
+export const PROMOTE: RunOptions = { vars: INSTANCE, meta: { timeout: '300000', interval: '0' } };
+/** Ganeti's drain flag. Every candidate has a copy. It is empty if an administrator drained the queue. */
+export const FLAG = '/var/lib/ganeti/queue/drain';
+export const ATTRIBUTE = 'ganeti-queue-drained';
+export const DRAIN_RECORD = '/var/lib/ganeti-ha/queue-drained.json';
 export const STARTED = '/run/ganeti-ha/promotable.started';
 export const PROMOTED = '/run/ganeti-ha/master.started';
-export const RELEASED = '/run/ganeti-ha/master.released';
+export const STEPPED_DOWN = '/run/ganeti-ha/master.released';
 
 /** Returns the promotion scores that `crm_attribute` set, oldest first: `h1=100`, or `h1 deleted`. */
 export function scores(world: World): readonly string[] {
@@ -21,6 +27,7 @@ export function scores(world: World): readonly string[] {
 export function promotedHere(world: World): void {
   world.put(STARTED, '1\n');
   world.put(PROMOTED, '1\n');
+  world.remove(STEPPED_DOWN);
 }
 
 /** Returns the names of all events in the event log, oldest first. */

@@ -4,6 +4,7 @@ import { describe } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterDescription } from '../luxi-cluster/description.ts';
 import type { LuxiCluster } from '../luxi-cluster/server.ts';
+import { assertExit } from './agent-run.ts';
 import {
   AUTOREPAIR,
   changeConfiguration,
@@ -16,11 +17,11 @@ import {
   withRepairs,
 } from './repair-world.ts';
 import { until } from './until.ts';
+import { EVENTS, monitor } from './watching-master.ts';
 import { TEST_PROCESS, type World } from './world.ts';
 
 const FAILOVER = 'OP_INSTANCE_FAILOVER';
 const CONFIG = '/var/lib/ganeti';
-const EVENTS = '/var/lib/ganeti-ha/events.jsonl';
 
 /** An instance on shared storage. One failover repairs it. */
 const SHARED: Partial<ClusterDescription> = {
@@ -50,49 +51,37 @@ function codes(world: World): readonly string[] {
 }
 
 describe('the maintenance daemon', { concurrency: 2 }, () => {
-  withRepairs(
-    'repairs the instance of an offline node with a failover and a new mirror, then leaves luxid alone',
-    {},
-    async (world, luxid) => {
-      await maintain(world);
-      await until(() => isRepaired(luxid) && repairState(world)?.open === false, 'the repair');
-      assert.deepEqual(steps(luxid), [FAILOVER, 'OP_INSTANCE_REPLACE_DISKS']);
-      const { pnode, snode } = luxid.cluster.instance('web');
-      assert.deepEqual([pnode, snode, codes(world)], ['h1.lab.test', 'h2.lab.test', []]);
-      await untilSilent(luxid);
-      assert.match((await world.gntHa('history')).stdout, /web\.lab\.test.*failover.* {2}\[maintd\]/);
-    },
-  );
+  withRepairs('repairs an instance in two steps, and then asks luxid no more', {}, async (world, luxid) => {
+    await maintain(world);
+    await until(() => isRepaired(luxid) && repairState(world)?.open === false, 'the repair');
+    assert.deepEqual(steps(luxid), [FAILOVER, 'OP_INSTANCE_REPLACE_DISKS']);
+    const { pnode, snode } = luxid.cluster.instance('web');
+    assert.deepEqual([pnode, snode, codes(world)], ['h1.lab.test', 'h2.lab.test', []]);
+    await untilSilent(luxid);
+    assert.match((await world.gntHa('history')).stdout, /web\.lab\.test.*failover.* {2}\[maintd\]/);
+  });
 
-  withRepairs(
-    'does not repeat a job that runs, and notes its success when it ends',
-    SHARED,
-    async (world, luxid) => {
-      stepsTakeLong(luxid);
-      await maintain(world);
-      await until(() => steps(luxid).length > 0, 'a failover');
-      for (const _ of ['one', 'another']) assert.equal((await nextPass(world)).open, true);
-      assert.deepEqual(steps(luxid), [FAILOVER]);
-      luxid.queue.finish(luxid.queue.jobs.find(({ status }) => status === 'running')?.id ?? 0);
-      changeConfiguration(world);
-      await until(() => isRepaired(luxid), 'the tag of a success');
-      assert.deepEqual(steps(luxid), [FAILOVER]);
-    },
-  );
+  withRepairs('waits for a running job, and records its success', SHARED, async (world, luxid) => {
+    stepsTakeLong(luxid);
+    await maintain(world);
+    await until(() => steps(luxid).length > 0, 'a failover');
+    for (const _ of ['one', 'another']) assert.equal((await nextPass(world)).open, true);
+    assert.deepEqual(steps(luxid), [FAILOVER]);
+    luxid.queue.finish(luxid.queue.jobs.find(({ status }) => status === 'running')?.id ?? 0);
+    changeConfiguration(world);
+    await until(() => isRepaired(luxid), 'the tag of a success');
+    assert.deepEqual(steps(luxid), [FAILOVER]);
+  });
 
-  withRepairs(
-    'repairs nothing without a permission, and begins soon after a tag gives one',
-    { tags: [] },
-    async (world, luxid) => {
-      await maintain(world);
-      assert.equal((await nextPass(world)).counts.disallowed, 1);
-      await untilSilent(luxid);
-      assert.deepEqual(luxid.queue.jobs, []);
-      luxid.cluster.tags = [`${AUTOREPAIR}failover`];
-      changeConfiguration(world);
-      await until(() => isRepaired(luxid), 'the repair');
-    },
-  );
+  withRepairs('repairs nothing until a tag allows it', { tags: [] }, async (world, luxid) => {
+    await maintain(world);
+    assert.equal((await nextPass(world)).counts.disallowed, 1);
+    await untilSilent(luxid);
+    assert.deepEqual(luxid.queue.jobs, []);
+    luxid.cluster.tags = [`${AUTOREPAIR}failover`];
+    changeConfiguration(world);
+    await until(() => isRepaired(luxid), 'the repair');
+  });
 
   withRepairs(
     'asks luxid nothing while the cluster has the tag ocf:repair:off, but gnt-ha repair still works',
@@ -102,7 +91,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
       await maintain(world);
       for (const _ of ['one', 'another']) assert.equal((await nextPass(world)).off, true);
       assert.deepEqual(luxid.requests, []);
-      assert.equal((await world.gntHa('repair')).code, 0);
+      assertExit(await world.gntHa('repair'), 0);
       assert.deepEqual(steps(luxid), [FAILOVER]);
       world.put(`${CONFIG}/ssconf_cluster_tags`, `${AUTOREPAIR}failover\n`);
       await until(() => repairState(world)?.off === undefined, 'a pass after the tag was removed');
@@ -126,19 +115,15 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     await until(() => isRepaired(luxid), 'the repair');
   });
 
-  withRepairs(
-    'repairs nothing in maintenance mode, but gnt-ha repair still works',
-    SHARED,
-    async (world, luxid) => {
-      const dead = { nodes: [{ name: 'h3', online: false }], fencings: [{ target: 'h3' }] };
-      world.pacemaker({ ...dead, maintenanceMode: true });
-      await maintain(world);
-      for (const _ of ['one', 'another']) await nextPass(world);
-      assert.deepEqual([luxid.queue.jobs, codes(world)], [[], ['GNH407']]);
-      assert.equal((await world.gntHa('repair')).code, 0);
-      assert.deepEqual(steps(luxid), [FAILOVER]);
-    },
-  );
+  withRepairs('leaves repairs to gnt-ha repair in maintenance mode', SHARED, async (world, luxid) => {
+    const dead = { nodes: [{ name: 'h3', online: false }], fencings: [{ target: 'h3' }] };
+    world.pacemaker({ ...dead, maintenanceMode: true });
+    await maintain(world);
+    for (const _ of ['one', 'another']) await nextPass(world);
+    assert.deepEqual([luxid.queue.jobs, codes(world)], [[], ['GNH407']]);
+    assertExit(await world.gntHa('repair'), 0);
+    assert.deepEqual(steps(luxid), [FAILOVER]);
+  });
 
   withRepairs('continues soon after a luxid that was down answers again', {}, async (world, luxid) => {
     luxid.before = async () => 'hang-up';
@@ -170,26 +155,19 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     await until(() => isRepaired(luxid), 'the repair');
   });
 
-  withRepairs(
-    'uses the parameters of ganeti-node in Pacemaker, which may allow repairs without fencing',
-    SHARED,
-    async (world, luxid) => {
-      world.pacemaker({ nodes: [{ name: 'h3', online: false, expectedUp: true }] });
-      const daemon = await maintain(world);
-      await nextPass(world);
-      assert.deepEqual([luxid.queue.jobs, codes(world)], [[], ['GNH402']]);
-      await daemon.kill();
-      const parameter = '<nvpair id="e" name="evidence" value="lost"/>';
-      const resource = `<primitive id="node" class="ocf" provider="ganeti" type="ganeti-node"><instance_attributes id="p">${parameter}</instance_attributes></primitive>`;
-      const cib = '/var/lib/pacemaker/cib/cib.xml';
-      world.put(
-        cib,
-        (world.read(cib) ?? '').replace('</nodes>', `</nodes><resources>${resource}</resources>`),
-      );
-      world.maintenanceDaemon();
-      await until(() => isRepaired(luxid), 'the repair');
-    },
-  );
+  withRepairs('uses the parameter evidence=lost of ganeti-node', SHARED, async (world, luxid) => {
+    world.pacemaker({ nodes: [{ name: 'h3', online: false, expectedUp: true }] });
+    const daemon = await maintain(world);
+    await nextPass(world);
+    assert.deepEqual([luxid.queue.jobs, codes(world)], [[], ['GNH402']]);
+    await daemon.kill();
+    const parameter = '<nvpair id="e" name="evidence" value="lost"/>';
+    const resource = `<primitive id="node" class="ocf" provider="ganeti" type="ganeti-node"><instance_attributes id="p">${parameter}</instance_attributes></primitive>`;
+    const cib = '/var/lib/pacemaker/cib/cib.xml';
+    world.put(cib, (world.read(cib) ?? '').replace('</nodes>', `</nodes><resources>${resource}</resources>`));
+    world.maintenanceDaemon();
+    await until(() => isRepaired(luxid), 'the repair');
+  });
 
   withRepairs(
     'submits the repair while the job that marks the node offline still runs',
@@ -214,29 +192,25 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
   );
 
   for (const submission of [1, 2, 3])
-    withRepairs(
-      `is followed by one that repeats nothing if it is killed at submission ${submission}`,
-      {},
-      async (world, luxid) => {
-        const first = await maintain(world);
-        let seen = 0;
-        luxid.after = async ({ method }) => {
-          if (method !== 'SubmitManyJobs') return undefined;
-          seen += 1;
-          if (seen === submission) await first.kill();
-          return undefined;
-        };
-        assert.equal(await first.ended, null);
-        assert.equal(seen, submission);
-        world.maintenanceDaemon();
-        await until(() => isRepaired(luxid) && repairState(world)?.open === false, 'the repair');
-        assert.deepEqual(luxid.cluster.instance('web').history, [
-          'INSTANCE_FAILOVER(web.lab.test)',
-          'INSTANCE_REPLACE_DISKS(web.lab.test)',
-        ]);
-        assert.deepEqual(steps(luxid), [FAILOVER, 'OP_INSTANCE_REPLACE_DISKS']);
-      },
-    );
+    withRepairs(`repeats nothing after a kill at submission ${submission}`, {}, async (world, luxid) => {
+      const first = await maintain(world);
+      let seen = 0;
+      luxid.after = async ({ method }) => {
+        if (method !== 'SubmitManyJobs') return undefined;
+        seen += 1;
+        if (seen === submission) await first.kill();
+        return undefined;
+      };
+      assert.equal(await first.ended, null);
+      assert.equal(seen, submission);
+      world.maintenanceDaemon();
+      await until(() => isRepaired(luxid) && repairState(world)?.open === false, 'the repair');
+      assert.deepEqual(luxid.cluster.instance('web').history, [
+        'INSTANCE_FAILOVER(web.lab.test)',
+        'INSTANCE_REPLACE_DISKS(web.lab.test)',
+      ]);
+      assert.deepEqual(steps(luxid), [FAILOVER, 'OP_INSTANCE_REPLACE_DISKS']);
+    });
 });
 
 withRepairs(
@@ -245,16 +219,43 @@ withRepairs(
   async (world, luxid) => {
     await maintain(world);
     world.put('/run/ganeti-ha/master.started', '1\n');
-    assert.equal((await world.run('ganeti-node', 'start')).code, 0);
+    assertExit(await world.run('ganeti-node', 'start'), 0);
     await until(() => codes(world).includes('GNH401'), 'the failed repair');
     for (const _ of ['full', 'quiet']) {
-      const run = await world.run('ganeti-node', 'monitor');
-      assert.equal(run.code, 190);
+      const run = await monitor(world);
+      assertExit(run, 190);
       assert.match(run.reason, /^GNH401 .*See: gnt-ha repair status$/);
     }
     luxid.cluster.instance('web').tags = [];
     changeConfiguration(world);
     await until(() => isRepaired(luxid) && codes(world).length === 0, 'the repair');
-    assert.doesNotMatch((await world.run('ganeti-node', 'monitor')).reason, /GNH401/);
+    assert.doesNotMatch((await monitor(world)).reason, /GNH401/);
   },
 );
+
+describe('a repair tag that cannot be written', () => {
+  withRepairs(
+    'is tried twice, and again if an administrator names the instance',
+    {},
+    async (world, luxid) => {
+      luxid.queue.script = ({ OP_ID: id }) =>
+        id === 'OP_TAGS_SET' ? { kind: 'error', text: 'disk full' } : undefined;
+      await maintain(world);
+      await until(
+        () => repairState(world)?.reasons.some(({ code }) => code === 'GNH406') === true,
+        'a problem',
+      );
+      for (let times = 0; times < 3; times += 1) await nextPass(world);
+      assert.equal(luxid.queue.jobs.length, 2);
+      assert.match(
+        repairState(world)?.reasons[0]?.text ?? '',
+        /^web\.lab\.test: .*See: gnt-ha repair status$/,
+      );
+      assertExit(await world.gntHa('repair'), 1);
+      assert.equal(luxid.queue.jobs.length, 2);
+      luxid.queue.script = undefined;
+      assert.equal((await world.gntHa('repair', 'web')).code, 0, 'a named instance is tried at once');
+      assert.equal(luxid.cluster.instance('web').running, true);
+    },
+  );
+});

@@ -1,10 +1,12 @@
-// Runs `gnt-ha repair` as a real process, with a simulated Ganeti cluster.
+// Runs `gnt-ha repair` and `gnt-ha harep` as real processes, with a simulated Ganeti cluster.
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { describe } from 'node:test';
 import * as v from 'valibot';
 import { REPAIR_EVENT_SHAPE, REPAIR_SHAPE } from '../../src/cli/shapes.ts';
+import { assertExit } from './agent-run.ts';
+import { inWorld } from './in-world.ts';
 import { AUTOREPAIR, steps, stepsTakeLong, WEB, withRepairs } from './repair-world.ts';
 import { until } from './until.ts';
 import type { World } from './world.ts';
@@ -36,14 +38,14 @@ describe('gnt-ha repair', { concurrency: 2 }, () => {
   withRepairs('starts a repair, and prints its step and its job', {}, async (world, luxid) => {
     stepsTakeLong(luxid);
     const run = await world.gntHa('repair');
-    assert.equal(run.code, 0, run.stderr);
+    assertExit(run, 0);
     assert.match(run.stdout, /^web\.lab\.test: job \d+: a failover$/m);
     assert.match(run.stdout, /^web\.lab\.test {2}pending {2}failover \(cluster\) +its own job +1 +20/m);
     assert.deepEqual(steps(luxid), ['OP_INSTANCE_FAILOVER']);
   });
 
   withRepairs('appears in the history of the instance and of the failed node', {}, async (world) => {
-    assert.equal((await world.gntHa('repair')).code, 0);
+    assertExit(await world.gntHa('repair'), 0);
     const { stdout } = await world.gntHa('history', 'web');
     assert.match(
       stdout,
@@ -53,15 +55,11 @@ describe('gnt-ha repair', { concurrency: 2 }, () => {
     assert.equal((await world.gntHa('history', 'h2')).stdout, '');
   });
 
-  withRepairs(
-    'exits with 0 if there is nothing to do, and prints that',
-    { instances: [] },
-    async (world, luxid) => {
-      const run = await world.gntHa('repair');
-      assert.deepEqual([run.code, run.stdout], [0, 'Nothing to do.\n\ninstances: none\n']);
-      assert.deepEqual(luxid.queue.jobs, []);
-    },
-  );
+  withRepairs('exits with 0 if there is nothing to do', { instances: [] }, async (world, luxid) => {
+    const run = await world.gntHa('repair');
+    assert.deepEqual([run.code, run.stdout], [0, 'Nothing to do.\n\ninstances: none\n']);
+    assert.deepEqual(luxid.queue.jobs, []);
+  });
 
   withRepairs('repairs only the named instance', { instances: [WEB, DB] }, async (world, luxid) => {
     stepsTakeLong(luxid);
@@ -93,30 +91,26 @@ describe('gnt-ha repair', { concurrency: 2 }, () => {
     luxid.queue.script = ({ OP_ID }) =>
       OP_ID === 'OP_TAGS_SET' ? { kind: 'error', text: 'no tag today' } : undefined;
     const run = await world.gntHa('repair');
-    assert.equal(run.code, 1);
+    assertExit(run, 1);
     assert.match(run.stderr, /web\.lab\.test: .* could not write its tags: .*no tag today/);
     assert.equal(luxid.cluster.instance('web').pnode, 'h3.lab.test');
     assert.equal(luxid.queue.jobs.length, 2, 'a third one waits for a minute');
   });
 
-  withRepairs(
-    'exits with 1 and starts nothing during a pause, and prints the pause',
-    {},
-    async (world, luxid) => {
-      world.put('/var/lib/ganeti/ha_node_role_config', '');
-      const run = await world.gntHa('repair');
-      assert.equal(run.code, 1);
-      assert.match(run.stdout, /^no new repair starts: .*ha_node_role_config/m);
-      assert.match(
-        run.stdout,
-        /^web\.lab\.test +needs repair +failover \(cluster\) +repairs to be allowed again/m,
-      );
-      assert.deepEqual(luxid.queue.jobs, []);
-    },
-  );
+  withRepairs('exits with 1 and starts nothing during a pause', {}, async (world, luxid) => {
+    world.put('/var/lib/ganeti/ha_node_role_config', '');
+    const run = await world.gntHa('repair');
+    assertExit(run, 1);
+    assert.match(run.stdout, /^no new repair starts: .*ha_node_role_config/m);
+    assert.match(
+      run.stdout,
+      /^web\.lab\.test +needs repair +failover \(cluster\) +repairs to be allowed again/m,
+    );
+    assert.deepEqual(luxid.queue.jobs, []);
+  });
 
   withRepairs('exits with 2 for an unknown option', {}, async (world) => {
-    assert.equal((await world.gntHa('repair', '--force')).code, 2);
+    assertExit(await world.gntHa('repair', '--force'), 2);
   });
 });
 
@@ -151,29 +145,25 @@ describe('gnt-ha repair --watch', { concurrency: 2 }, () => {
     assert.equal(job?.status, 'running');
   });
 
-  withRepairs(
-    'with -o json prints one line for each event, and the complete result last',
-    {},
-    async (world) => {
-      const { child, printed, told } = watch(world, '-o', 'json');
-      assert.equal(await ended(child), 0, told());
-      const lines = printed()
-        .trimEnd()
-        .split('\n')
-        .map((line) => JSON.parse(line));
-      const round = v.parse(REPAIR_SHAPE, lines.pop());
-      const events = lines.map((line) => v.parse(REPAIR_EVENT_SHAPE, line));
-      assert.deepEqual(
-        events.flatMap((event) => (event.event === 'ended' ? [event.outcome] : [])),
-        ['success'],
-      );
-      assert.deepEqual([round.counts.healthy, round.left], [1, false]);
-      assert.deepEqual(
-        round.submitted.flatMap(({ step }) => step ?? []),
-        ['failover', 'replace-secondary'],
-      );
-    },
-  );
+  withRepairs('with -o json prints a line for each event, and then the result', {}, async (world) => {
+    const { child, printed, told } = watch(world, '-o', 'json');
+    assert.equal(await ended(child), 0, told());
+    const lines = printed()
+      .trimEnd()
+      .split('\n')
+      .map((line) => JSON.parse(line));
+    const round = v.parse(REPAIR_SHAPE, lines.pop());
+    const events = lines.map((line) => v.parse(REPAIR_EVENT_SHAPE, line));
+    assert.deepEqual(
+      events.flatMap((event) => (event.event === 'ended' ? [event.outcome] : [])),
+      ['success'],
+    );
+    assert.deepEqual([round.counts.healthy, round.left], [1, false]);
+    assert.deepEqual(
+      round.submitted.flatMap(({ step }) => step ?? []),
+      ['failover', 'replace-secondary'],
+    );
+  });
 
   withRepairs(
     'exits with 1 if a repair has failed, and prints the reason',
@@ -194,4 +184,114 @@ describe('gnt-ha repair --watch', { concurrency: 2 }, () => {
       assert.equal(steps(luxid).filter((id) => id === 'OP_INSTANCE_SHUTDOWN').length, 1);
     },
   );
+});
+
+/** Kills the process that does the repairs. It owns the lock. */
+function killAtWork(world: World): void {
+  const pid = Number.parseInt(world.read('/run/ganeti-ha/repair.lock') ?? '', 10);
+  assert.ok(pid > 1, 'nobody holds the lock');
+  process.kill(pid, 'SIGKILL');
+}
+
+describe('the next gnt-ha repair', { concurrency: 2 }, () => {
+  for (const [submission, what] of [
+    [1, 'after it had set the pending tag'],
+    [2, 'after it had submitted the repair'],
+    [3, 'after it had written the job id into the tag'],
+  ] as const)
+    withRepairs(`repeats no step if the first one was killed ${what}`, {}, async (world, luxid) => {
+      let seen = 0;
+      luxid.after = async ({ method }) => {
+        if (method !== 'SubmitManyJobs') return undefined;
+        seen += 1;
+        if (seen === submission) killAtWork(world);
+        return undefined;
+      };
+      const killed = await world.gntHa('repair');
+      assert.equal(killed.code, undefined);
+      assert.equal(seen, submission);
+      assertExit(await world.gntHa('repair'), 0);
+      const { history, tags } = luxid.cluster.instance('web');
+      assert.deepEqual(history, ['INSTANCE_FAILOVER(web.lab.test)', 'INSTANCE_REPLACE_DISKS(web.lab.test)']);
+      assert.equal(tags.length, 1);
+      assert.match(tags[0] ?? '', /:result:failover:\S+:success:\d+\+\d+$/);
+    });
+});
+
+const FINE = { ...WEB, name: 'fine.lab.test', pnode: 'h1.lab.test', snode: 'h2.lab.test' };
+
+describe('gnt-ha harep', { concurrency: 2 }, () => {
+  withRepairs('submits a repair and prints the table', { instances: [WEB, FINE] }, async (world, luxid) => {
+    luxid.queue.script = ({ OP_ID }) => (OP_ID.startsWith('OP_TAGS_') ? undefined : { kind: 'running' });
+    const run = await world.gntHa('harep', '-L');
+    assertExit(run, 0);
+    assert.match(run.stdout, /^Executing repair on web\.lab\.test: job \d+: a failover$/m);
+    assert.match(
+      run.stdout,
+      /\n---------------------\nInstance status count\n---------------------\nHealthy: 1\nPending repair: 1\n$/,
+    );
+  });
+
+  withRepairs('adds the job delay before the repair step, without locks', {}, async (world, luxid) => {
+    await world.gntHa('harep', '--job-delay=2.5', '--reason=night shift');
+    const job = luxid.queue.jobs.find(({ ops }) => ops.some(({ OP_ID }) => OP_ID === 'OP_INSTANCE_FAILOVER'));
+    assert.deepEqual(
+      job?.ops.map(({ OP_ID, duration, no_locks: free }) => [OP_ID, duration, free]),
+      [
+        ['OP_TAGS_SET', undefined, undefined],
+        ['OP_TEST_DELAY', 2.5, true],
+        ['OP_INSTANCE_FAILOVER', undefined, undefined],
+      ],
+    );
+    assert.match(JSON.stringify(job?.ops[2]?.reason), /night shift/);
+  });
+
+  withRepairs('adds no delay with --job-delay=0', {}, async (world, luxid) => {
+    await world.gntHa('harep', '--job-delay=0');
+    const opcodes = luxid.queue.jobs.flatMap(({ ops }) => ops.map(({ OP_ID }) => OP_ID));
+    assert.ok(opcodes.includes('OP_INSTANCE_FAILOVER'));
+    assert.ok(!opcodes.includes('OP_TEST_DELAY'));
+  });
+
+  withRepairs('submits no job with --dry-run, but counts the repair as pending', {}, async (world, luxid) => {
+    const run = await world.gntHa('harep', '--dry-run');
+    assertExit(run, 0);
+    assert.match(run.stdout, /\nPending repair: 1\n$/);
+    assert.deepEqual(luxid.queue.jobs, []);
+  });
+
+  withRepairs(
+    'exits 0 although a repair has failed, like Ganeti’s harep',
+    {
+      instances: [{ ...WEB, tags: [`${AUTOREPAIR}result:failover:x:1000:failure:4`] }],
+    },
+    async (world) => {
+      const run = await world.gntHa('harep');
+      assertExit(run, 0);
+      assert.match(run.stdout, /^Not repairing web\.lab\.test: .*\n(.*\n)*Failure: 1\n$/m);
+    },
+  );
+
+  withRepairs('connects to the luxid socket given with -L', {}, async (world) => {
+    assertExit(await world.gntHa('harep', '-L/var/run/ganeti/socket/ganeti-query', '--dry-run'), 0);
+    const nowhere = await world.gntHa('harep', '-L/nowhere', '--dry-run');
+    assert.deepEqual([nowhere.code, nowhere.stdout], [1, '']);
+    assert.match(nowhere.stderr, /^Error: GNH4\d\d /);
+  });
+
+  inWorld('prints help, version and usage errors without Ganeti', { ganeti: 'absent' }, async (world) => {
+    for (const [words, code, printed, told] of [
+      [['harep', '-h'], 0, /^Usage: gnt-ha harep .*\n[\s\S]*\n {2}-L, --luxi \[socket\]/, /^$/],
+      [['harep', '--dry-run', '--help'], 0, /^Usage: gnt-ha harep /, /^$/],
+      [['help', 'harep'], 0, /^Usage: gnt-ha harep /, /^$/],
+      [['harep', '-V'], 0, /ganeti-ha/, /^$/],
+      [['harep', 'web'], 2, /^$/, /^error: too many arguments/],
+      [['harep', '--bogus'], 2, /^$/, /^error: unknown option '--bogus'/],
+    ] as const) {
+      const run = await world.gntHa(...words);
+      assert.equal(run.code, code);
+      assert.match(run.stdout, printed);
+      assert.match(run.stderr, told);
+    }
+  });
 });

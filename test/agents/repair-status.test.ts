@@ -5,6 +5,7 @@ import { describe } from 'node:test';
 import * as v from 'valibot';
 import { REPAIR_SHAPE, REPAIR_STATUS_SHAPE, STATUS_SHAPE } from '../../src/cli/shapes.ts';
 import { NO_REPAIRS } from '../../src/state/repair-state.ts';
+import { assertExit } from './agent-run.ts';
 import { AUTOREPAIR, WEB, withRepairs } from './repair-world.ts';
 import { MAINTENANCE_DAEMON, TEST_PROCESS } from './world.ts';
 
@@ -16,7 +17,7 @@ describe('gnt-ha repair status', { concurrency: 2 }, () => {
     { instances: [HEALTHY, WEB] },
     async (world, luxid) => {
       const run = await world.gntHa('repair', 'status', '-o', 'json');
-      assert.equal(run.code, 0, run.stderr);
+      assertExit(run, 0);
       const shown = v.parse(REPAIR_STATUS_SHAPE, JSON.parse(run.stdout));
       assert.equal(shown.counts.healthy, 1);
       const [one, ...more] = shown.instances;
@@ -34,7 +35,7 @@ describe('gnt-ha repair status', { concurrency: 2 }, () => {
     { instances: [{ ...WEB, tags: [`${AUTOREPAIR}result:failover:x:1000:failure:4`] }] },
     async (world) => {
       const run = await world.gntHa('repair', 'status');
-      assert.equal(run.code, 1);
+      assertExit(run, 1);
       assert.match(run.stdout, /^web\.lab\.test {2}FAILED /m);
       assert.match(run.stdout, /gnt-instance remove-tags web\.lab\.test ganeti:/);
     },
@@ -49,26 +50,22 @@ describe('gnt-ha repair status', { concurrency: 2 }, () => {
 
   withRepairs('exits with 2 if an instance name is given', {}, async (world) => {
     const run = await world.gntHa('repair', 'status', 'web');
-    assert.equal(run.code, 2);
+    assertExit(run, 2);
     assert.match(run.stderr, /too many arguments/);
   });
 });
 
 describe('gnt-ha repair --dry-run', { concurrency: 2 }, () => {
-  withRepairs(
-    'prints the planned steps with their reasons, and changes nothing',
-    {},
-    async (world, luxid) => {
-      const run = await world.gntHa('repair', '--dry-run');
-      assert.equal(run.code, 0, run.stderr);
-      assert.match(run.stdout, /^Nothing was done\. instances: 1 needs repair$/m);
-      assert.match(run.stdout, /^ {2}web\.lab\.test: a failover \(policy failover \(cluster\)\)$/m);
-      assert.match(run.stdout, /^ {4}\+ ganeti:watcher:autorepair:pending:failover:[-\da-f]{36}:\d+:$/m);
-      assert.deepEqual(luxid.queue.jobs, []);
-      assert.deepEqual(luxid.cluster.instance('web').tags, []);
-      assert.equal(world.read('/var/lib/ganeti-ha/events.jsonl'), undefined);
-    },
-  );
+  withRepairs('prints the planned steps, and changes nothing', {}, async (world, luxid) => {
+    const run = await world.gntHa('repair', '--dry-run');
+    assertExit(run, 0);
+    assert.match(run.stdout, /^Nothing was done\. instances: 1 needs repair$/m);
+    assert.match(run.stdout, /^ {2}web\.lab\.test: a failover \(policy failover \(cluster\)\)$/m);
+    assert.match(run.stdout, /^ {4}\+ ganeti:watcher:autorepair:pending:failover:[-\da-f]{36}:\d+:$/m);
+    assert.deepEqual(luxid.queue.jobs, []);
+    assert.deepEqual(luxid.cluster.instance('web').tags, []);
+    assert.equal(world.read('/var/lib/ganeti-ha/events.jsonl'), undefined);
+  });
 
   withRepairs(
     'prints only the named instances',
@@ -100,8 +97,7 @@ describe('gnt-ha repair --dry-run', { concurrency: 2 }, () => {
   }
 
   withRepairs('exits with 2 if --watch is also given', {}, async (world) => {
-    const run = await world.gntHa('repair', '--dry-run', '--watch');
-    assert.equal(run.code, 2);
+    assertExit(await world.gntHa('repair', '--dry-run', '--watch'), 2);
   });
 });
 
@@ -129,16 +125,12 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
     assert.match(stdout, /^cluster {2}degraded/m);
   });
 
-  withRepairs(
-    'prints that the state of repairs is unknown if the maintenance daemon is dead',
-    {},
-    async (world) => {
-      world.put(FILE, state({ open: true, owner: '4194305 1\n' }));
-      const { stdout } = await world.gntHa('status');
-      assert.match(stdout, /^repairs {2}unknown$/m);
-      assert.doesNotMatch(stdout, /^cluster {2}acting/m);
-    },
-  );
+  withRepairs('prints no state of repairs from a dead maintenance daemon', {}, async (world) => {
+    world.put(FILE, state({ open: true, owner: '4194305 1\n' }));
+    const { stdout } = await world.gntHa('status');
+    assert.match(stdout, /^repairs {2}unknown$/m);
+    assert.doesNotMatch(stdout, /^cluster {2}acting/m);
+  });
 
   withRepairs('reports a master without a living maintenance daemon', {}, async (world) => {
     world.remove(MAINTENANCE_DAEMON);

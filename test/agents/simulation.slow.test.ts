@@ -1,161 +1,66 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import type { AgentRun } from './agent-run.ts';
+import { type AgentRun, assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import type { AgentName, RunOptions, World, WorldOptions } from './world.ts';
+import { FULL, markMaster, markNode, PROBE, votesFor } from './monitor-states.ts';
+import { fence, monitor } from './watching-master.ts';
+import type { AgentName, RunOptions, World } from './world.ts';
 
-interface Simulated {
-  readonly agent: AgentName;
-  readonly condition: string;
-  readonly action: string;
-  readonly options?: RunOptions;
-  readonly world?: WorldOptions;
-  /** The exit codes without and with the simulation file. */
-  readonly codes: readonly [number, number];
-  readonly reason: RegExp;
-  prepare?(world: World): Promise<unknown>;
+interface Setup extends RunOptions {
+  /** The number of this node. h1 is the master. */
+  readonly me?: number;
+  readonly isH3Fenced?: boolean;
 }
 
-const FULL: RunOptions = { parameters: { mode: 'full' } };
-const PROBE: RunOptions = { meta: { interval: '0' } };
+const STRICT_PROBE: Setup = { ...PROBE, parameters: { non_candidate: 'error' }, me: 2 };
 
-/** The conditions that can be simulated, each with an action whose result it changes. */
-const CASES: readonly Simulated[] = [
-  {
-    agent: 'ganeti-node',
-    condition: 'monitor-fails',
-    action: 'monitor',
-    codes: [0, 1],
-    reason: /^SIMULATED GNH009 /,
-  },
-  {
-    agent: 'ganeti-node',
-    condition: 'start-fails',
-    action: 'start',
-    codes: [0, 1],
-    reason: /^SIMULATED GNH009 /,
-  },
-  {
-    agent: 'ganeti-node',
-    condition: 'stop-fails',
-    action: 'stop',
-    codes: [0, 1],
-    reason: /^SIMULATED GNH009 /,
-  },
-  {
-    agent: 'ganeti-master',
-    condition: 'monitor-fails',
-    action: 'monitor',
-    codes: [0, 1],
-    reason: /^SIMULATED GNH009 /,
-  },
-  {
-    agent: 'ganeti-master',
-    condition: 'start-fails',
-    action: 'start',
-    codes: [0, 1],
-    reason: /^SIMULATED GNH009 /,
-  },
-  {
-    agent: 'ganeti-master',
-    condition: 'stop-fails',
-    action: 'stop',
-    codes: [0, 1],
-    reason: /^SIMULATED GNH009 /,
-  },
-  {
-    agent: 'ganeti-master',
-    condition: 'master-daemon-down',
-    action: 'monitor',
-    options: FULL,
-    codes: [0, 1],
-    reason: /^SIMULATED GNH111 /,
-  },
-  {
-    agent: 'ganeti-master',
-    condition: 'master-ip-missing',
-    action: 'monitor',
-    options: FULL,
-    codes: [0, 1],
-    reason: /^SIMULATED GNH114 /,
-  },
-  {
-    agent: 'ganeti-master',
-    condition: 'luxi-hangs',
-    action: 'monitor',
-    options: FULL,
-    codes: [0, 1],
-    reason: /^SIMULATED GNH111 /,
-  },
-  {
-    agent: 'ganeti-master',
-    condition: 'votes-unreachable',
-    action: 'monitor',
-    options: PROBE,
-    codes: [0, 1],
-    reason: /^SIMULATED GNH110 /,
-  },
-  {
-    agent: 'ganeti-master',
-    condition: 'not-candidate',
-    action: 'start',
-    world: { me: 2 },
-    codes: [0, 1],
-    reason: /^SIMULATED GNH101 /,
-  },
-  {
-    agent: 'ganeti-master',
-    condition: 'not-candidate',
-    action: 'monitor',
-    world: { me: 2 },
-    options: { ...PROBE, parameters: { non_candidate: 'error' } },
-    codes: [7, 5],
-    reason: /^SIMULATED GNH101 /,
-  },
-  {
-    agent: 'ganeti-node',
-    condition: 'luxi-hangs',
-    action: 'monitor',
-    codes: [0, 190],
-    reason: /^SIMULATED GNH302 /,
-    prepare: async (world) => h3IsFenced(world),
-  },
-  {
-    agent: 'ganeti-node',
-    condition: 'fencing-unproven',
-    action: 'monitor',
-    codes: [0, 190],
-    reason: /^SIMULATED GNH303 /,
-    prepare: async (world) => h3IsFenced(world),
-  },
+/** Each condition with an action that it changes, the exit codes without and with its file, and the reason. */
+const CASES: readonly [AgentName, string, string, number, number, string, Setup?][] = [
+  ['ganeti-node', 'monitor-fails', 'monitor', 0, 1, 'GNH009'],
+  ['ganeti-node', 'start-fails', 'start', 0, 1, 'GNH009'],
+  ['ganeti-node', 'stop-fails', 'stop', 0, 1, 'GNH009'],
+  ['ganeti-node', 'luxi-hangs', 'monitor', 0, 190, 'GNH302', { isH3Fenced: true }],
+  ['ganeti-node', 'fencing-unproven', 'monitor', 0, 190, 'GNH303', { isH3Fenced: true }],
+  ['ganeti-master', 'monitor-fails', 'monitor', 0, 1, 'GNH009'],
+  ['ganeti-master', 'start-fails', 'start', 0, 1, 'GNH009'],
+  ['ganeti-master', 'stop-fails', 'stop', 0, 1, 'GNH009'],
+  ['ganeti-master', 'master-daemon-down', 'monitor', 0, 1, 'GNH111', FULL],
+  ['ganeti-master', 'master-ip-missing', 'monitor', 0, 1, 'GNH114', FULL],
+  ['ganeti-master', 'luxi-hangs', 'monitor', 0, 1, 'GNH111', FULL],
+  ['ganeti-master', 'votes-unreachable', 'monitor', 0, 1, 'GNH110', PROBE],
+  ['ganeti-master', 'not-candidate', 'start', 0, 1, 'GNH101', { me: 2 }],
+  ['ganeti-master', 'not-candidate', 'monitor', 7, 5, 'GNH101', STRICT_PROBE],
 ];
 
 describe('a simulation file', { concurrency: 3 }, () => {
-  for (const simulated of CASES) {
-    const { agent, condition, action, codes, reason } = simulated;
-    inWorld(
-      `${action} of ${agent} ends with ${codes[0]} without the file ${condition}`,
-      simulated.world ?? {},
-      async (world) => {
-        const before = await run(world, simulated);
-        assert.equal(before.code, codes[0], before.stderr);
-        assert.ok(!before.stderr.includes('SIMULATED'), before.stderr);
-      },
-    );
-    inWorld(
-      `${agent}.${condition} makes ${action} end with ${codes[1]} and a reason that begins with SIMULATED`,
-      simulated.world ?? {},
-      async (world) => {
-        world.simulate(`${agent}.${condition}`);
-        const after = await run(world, simulated);
-        assert.equal(after.code, codes[1], after.stderr);
-        assert.match(after.reason, reason);
-      },
-    );
+  for (const [agent, condition, action, normal, simulated, reason, setup = {}] of CASES) {
+    const { me = 1, isH3Fenced = false } = setup;
+    const runOnHealthyNode = async (world: World): Promise<AgentRun> => {
+      await votesFor(world);
+      await world.luxid();
+      await markNode(world);
+      if (me === 1) await markMaster(world);
+      if (isH3Fenced) {
+        await world.run('ganeti-node', 'start');
+        fence(world, 'h3');
+      }
+      return await world.run(agent, action, setup);
+    };
+    inWorld(`${action} of ${agent} ends with ${normal} without ${condition}`, { me }, async (world) => {
+      const run = await runOnHealthyNode(world);
+      assertExit(run, normal);
+      assert.doesNotMatch(run.stderr, /SIMULATED/);
+    });
+    inWorld(`${agent}.${condition} makes ${action} end with ${simulated}`, { me }, async (world) => {
+      world.simulate(`${agent}.${condition}`);
+      const run = await runOnHealthyNode(world);
+      assertExit(run, simulated);
+      assert.match(run.reason, new RegExp(`^SIMULATED ${reason} `));
+    });
   }
 
   inWorld('not-candidate sets the node attribute to false', { me: 2 }, async (world) => {
-    for (const node of world.nodes) await world.confd(node);
+    await votesFor(world);
     world.simulate('not-candidate');
     await world.run('ganeti-node', 'start');
     assert.deepEqual(
@@ -165,43 +70,38 @@ describe('a simulation file', { concurrency: 3 }, () => {
   });
 
   inWorld('is reported before real problems', { size: 7 }, async (world) => {
-    for (const node of world.nodes) await world.confd(node);
+    await votesFor(world);
     await world.luxid();
     await world.run('ganeti-node', 'start');
-    const dead = ['h2', 'h3', 'h4'];
-    world.pacemaker({
-      nodes: dead.map((name) => ({ name, online: false })),
-      fencings: dead.map((target) => ({ target })),
-    });
+    fence(world, 'h2', 'h3', 'h4');
     world.simulate('luxi-hangs');
-    const run = await world.run('ganeti-node', 'monitor', { parameters: { max_offline: '1' } });
+    const run = await monitor(world, { parameters: { max_offline: '1' } });
     assert.match(run.reason, /^SIMULATED GNH302 /);
     assert.match(run.reason, /GNH304/);
   });
 
   inWorld('for one agent does not affect the other', {}, async (world) => {
     world.simulate('ganeti-master.stop-fails');
-    assert.equal((await world.run('ganeti-node', 'stop')).code, 0);
+    assertExit(await world.run('ganeti-node', 'stop'), 0);
   });
 
   inWorld('without an agent name affects both agents', {}, async (world) => {
     world.simulate('stop-fails');
-    assert.equal((await world.run('ganeti-node', 'stop')).code, 1);
-    assert.equal((await world.run('ganeti-master', 'stop')).code, 1);
+    assertExit(await world.run('ganeti-node', 'stop'), 1);
+    assertExit(await world.run('ganeti-master', 'stop'), 1);
   });
 
   inWorld('that is writable for others is rejected, and named in the log', {}, async (world) => {
     world.put('/etc/ganeti-ha/simulate.d/ganeti-node.stop-fails', '', 0o666);
     const run = await world.run('ganeti-node', 'stop');
-    assert.equal(run.code, 0);
+    assertExit(run, 0);
     assert.match(run.stderr, /GNH010 .*ganeti-node\.stop-fails/);
   });
 
   for (const agent of ['ganeti-node', 'ganeti-master'] as const) {
     inWorld(`with a very long duration does not make stop of ${agent} fail`, {}, async (world) => {
       world.simulate(`${agent}.monitor-fails`, 'for 99999999999h');
-      const stop = await world.run(agent, 'stop');
-      assert.deepEqual([stop.code, stop.reason], [0, '']);
+      assertExit(await world.run(agent, 'stop'), 0, /^$/);
     });
 
     inWorld(`with a misspelt name is reported by ${agent}`, {}, async (world) => {
@@ -213,18 +113,3 @@ describe('a simulation file', { concurrency: 3 }, () => {
     });
   }
 });
-
-async function h3IsFenced(world: World): Promise<void> {
-  await world.run('ganeti-node', 'start');
-  world.pacemaker({ nodes: [{ name: 'h3', online: false }], fencings: [{ target: 'h3' }] });
-}
-
-/** Sets up a healthy node, prepares the case and runs its action. */
-async function run(world: World, simulated: Simulated): Promise<AgentRun> {
-  for (const node of world.nodes) await world.confd(node);
-  await world.luxid();
-  world.put('/run/ganeti-ha/node.started', '1\n');
-  if (world.me === 'h1.lab.test') world.put('/run/ganeti-ha/master.started', '1\n');
-  await simulated.prepare?.(world);
-  return await world.run(simulated.agent, simulated.action, simulated.options);
-}

@@ -1,16 +1,20 @@
-// Runs `gnt-ha status` as a real process.
+// Runs `gnt-ha status`, `gnt-ha snapshot` and `gnt-ha metrics` as real processes.
 import assert from 'node:assert/strict';
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { describe } from 'node:test';
 import * as v from 'valibot';
 import project from '../../package.json' with { type: 'json' };
 import { STATUS_SHAPE } from '../../src/cli/shapes.ts';
+import { realEnv } from '../../src/env/real.ts';
+import { shareClusterView, viewCluster } from '../../src/maintenance/cluster-view.ts';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { cibNodesXml } from './pacemaker-xml.ts';
-import { fence, watchingMaster } from './watching-master.ts';
+import { fence, monitor, onMaster, watchingMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 
 type Shown = v.InferOutput<typeof STATUS_SHAPE>;
@@ -42,57 +46,45 @@ describe('gnt-ha --version', () => {
 });
 
 describe('gnt-ha status', { concurrency: 3 }, () => {
-  inWorld(
-    'exits with 0 in a healthy cluster, and prints the master on which Ganeti and Pacemaker agree',
-    {},
-    async (world) => {
-      await watchingMaster(world);
-      world.pacemaker({ masterOn: 'h1' });
-      const { code, shown } = await status(world);
-      assert.deepEqual([code, shown.health, shown.problems], [0, 'healthy', []]);
-      assert.deepEqual(shown.master, { ganeti: 'h1.lab.test', pacemaker: ['h1'], agree: true });
-      assert.deepEqual(
-        shown.nodes.map(({ node, pacemaker, ganeti, state }) => [node, pacemaker, ganeti, state]),
-        [
-          ['h1.lab.test', 'online', 'master', 'member'],
-          ['h2.lab.test', 'online', 'candidate', 'member'],
-          ['h3.lab.test', 'online', 'candidate', 'member'],
-        ],
-      );
-      assert.deepEqual([shown.limit?.slots, shown.limit?.taken, shown.jobs], [1, [], []]);
-    },
-  );
+  onMaster('exits with 0 in a healthy cluster, and prints master and nodes', {}, async (world) => {
+    world.pacemaker({ masterOn: 'h1' });
+    const { code, shown } = await status(world);
+    assert.deepEqual([code, shown.health, shown.problems], [0, 'healthy', []]);
+    assert.deepEqual(shown.master, { ganeti: 'h1.lab.test', pacemaker: ['h1'], agree: true });
+    assert.deepEqual(
+      shown.nodes.map(({ node, pacemaker, ganeti, state }) => [node, pacemaker, ganeti, state]),
+      [
+        ['h1.lab.test', 'online', 'master', 'member'],
+        ['h2.lab.test', 'online', 'candidate', 'member'],
+        ['h3.lab.test', 'online', 'candidate', 'member'],
+      ],
+    );
+    assert.deepEqual([shown.limit?.slots, shown.limit?.taken, shown.jobs], [1, [], []]);
+  });
 
-  inWorld('exits with 1 if Ganeti and Pacemaker do not agree on the master', {}, async (world) => {
-    await watchingMaster(world);
+  onMaster('exits with 1 if Ganeti and Pacemaker do not agree on the master', {}, async (world) => {
     world.pacemaker({ masterOn: 'h2' });
     const { code, shown } = await status(world);
     assert.deepEqual([code, shown.master.agree], [1, false]);
     assert.match((await world.gntHa('status')).stdout, /Pacemaker h2: THEY DO NOT AGREE/);
   });
 
-  inWorld(
-    'exits with 2 while a job marks a node offline, and prints the job and the offline limit',
-    {},
-    async (world) => {
-      await watchingMaster(world);
-      fence(world, 'h3');
-      await world.run('ganeti-node', 'monitor');
-      const { code, shown } = await status(world);
-      assert.deepEqual([code, shown.health], [2, 'acting']);
-      assert.deepEqual(shown.jobs, [{ id: 1, status: 'queued', summary: 'NODE_SET_PARAMS(h3.lab.test)' }]);
-      assert.deepEqual(shown.limit?.taken, ['h3.lab.test']);
-      const text = (await world.gntHa('status')).stdout;
-      assert.match(text, /^cluster {2}acting, quorum: yes$/m);
-      assert.match(text, /^h3\.lab\.test {2}offline {4}\S+ +fenced +nothing to do \(job-pending\)$/m);
-    },
-  );
+  onMaster('exits with 2 while a job marks a node offline, and prints the job', {}, async (world) => {
+    fence(world, 'h3');
+    await monitor(world);
+    const { code, shown } = await status(world);
+    assert.deepEqual([code, shown.health], [2, 'acting']);
+    assert.deepEqual(shown.jobs, [{ id: 1, status: 'queued', summary: 'NODE_SET_PARAMS(h3.lab.test)' }]);
+    assert.deepEqual(shown.limit?.taken, ['h3.lab.test']);
+    const text = (await world.gntHa('status')).stdout;
+    assert.match(text, /^cluster {2}acting, quorum: yes$/m);
+    assert.match(text, /^h3\.lab\.test {2}offline {4}\S+ +fenced +nothing to do \(job-pending\)$/m);
+  });
 
-  inWorld(
+  onMaster(
     'exits with 1 if a node is blocked, and prints the command that explains it',
     { tags: ['ocf:node-offline:max:0'] },
     async (world) => {
-      await watchingMaster(world);
       fence(world, 'h3');
       const { code, shown } = await status(world);
       assert.equal(code, 1);
@@ -103,8 +95,7 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     },
   );
 
-  inWorld('exits with 1 during a pause, and prints what caused it', {}, async (world) => {
-    await watchingMaster(world);
+  onMaster('exits with 1 during a pause, and prints what caused it', {}, async (world) => {
     world.put('/var/lib/ganeti/ha_node_role_config', '');
     const { code, shown } = await status(world);
     assert.equal(code, 1);
@@ -115,38 +106,30 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     );
   });
 
-  inWorld(
-    "ignores upstream's pause file on a node that is not master, and prints that",
-    { me: 2 },
-    async (world) => {
-      world.pacemaker({ masterOn: 'h1' });
-      await world.run('ganeti-node', 'start');
-      assert.match(
-        (await status(world)).shown.gaps.join('\n'),
-        /^The master may be paused by its file ha_node_role_config\. .* Run on h1\.lab\.test: gnt-ha pause --list$/m,
-      );
-      world.put('/var/lib/ganeti/ha_node_role_config', '');
-      const { code, shown } = await status(world);
-      assert.deepEqual([code, shown.problems, shown.pauses], [0, [], []]);
-      assert.match(
-        shown.gaps.join('\n'),
-        / The same file on this host has no effect\. Run on h1\.lab\.test: gnt-ha pause --list$/m,
-      );
-    },
-  );
+  inWorld("ignores upstream's pause file on a node that is not master", { me: 2 }, async (world) => {
+    world.pacemaker({ masterOn: 'h1' });
+    await world.run('ganeti-node', 'start');
+    assert.match(
+      (await status(world)).shown.gaps.join('\n'),
+      /^The master may be paused by its file ha_node_role_config\. .* Run on h1\.lab\.test: gnt-ha pause --list$/m,
+    );
+    world.put('/var/lib/ganeti/ha_node_role_config', '');
+    const { code, shown } = await status(world);
+    assert.deepEqual([code, shown.problems, shown.pauses], [0, [], []]);
+    assert.match(
+      shown.gaps.join('\n'),
+      / The same file on this host has no effect\. Run on h1\.lab\.test: gnt-ha pause --list$/m,
+    );
+  });
 
-  inWorld(
-    "exits with 1 while upstream's pause file exists, also on a master whose luxid is down",
-    {},
-    async (world) => {
-      await world.run('ganeti-node', 'start');
-      beHere(world, 'h1.lab.test');
-      world.put('/var/lib/ganeti/ha_node_role_config', '');
-      const { code, shown } = await status(world);
-      assert.deepEqual([code, shown.pauses?.length], [1, 1]);
-      assert.doesNotMatch(shown.gaps.join('\n'), /ha_node_role_config/);
-    },
-  );
+  inWorld("exits with 1 for upstream's pause file, even if luxid is down", {}, async (world) => {
+    await world.run('ganeti-node', 'start');
+    beHere(world, 'h1.lab.test');
+    world.put('/var/lib/ganeti/ha_node_role_config', '');
+    const { code, shown } = await status(world);
+    assert.deepEqual([code, shown.pauses?.length], [1, 1]);
+    assert.doesNotMatch(shown.gaps.join('\n'), /ha_node_role_config/);
+  });
 
   inWorld('exits with 3 if Pacemaker does not answer or there is no cluster', {}, async (world) => {
     world.behave('crm_mon', 'exits-1');
@@ -168,31 +151,24 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     }
   });
 
-  inWorld('prints SIMULATED if a fault is simulated', {}, async (world) => {
-    await watchingMaster(world);
+  onMaster('prints SIMULATED if a fault is simulated', {}, async (world) => {
     world.simulate('monitor-fails');
     assert.match((await world.gntHa('status')).stdout, /^ {2}SIMULATED /m);
   });
 
-  inWorld(
-    '--watch without a terminal prints plain text, and ends when its output is closed',
-    {},
-    async (world) => {
-      await watchingMaster(world);
-      const child = watch(world);
-      const [text] = await once(child.stdout.setEncoding('utf8'), 'data');
-      assert.match(String(text), /^cluster /);
-      let warnings = '';
-      child.stderr.setEncoding('utf8').on('data', (words: string) => {
-        warnings += words;
-      });
-      child.stdout.destroy();
-      assert.deepEqual([await once(child, 'close'), warnings], [[141, null], '']);
-    },
-  );
+  onMaster('--watch prints plain text into a pipe until it is closed', {}, async (world) => {
+    const child = watch(world);
+    const [text] = await once(child.stdout.setEncoding('utf8'), 'data');
+    assert.match(String(text), /^cluster /);
+    let warnings = '';
+    child.stderr.setEncoding('utf8').on('data', (words: string) => {
+      warnings += words;
+    });
+    child.stdout.destroy();
+    assert.deepEqual([await once(child, 'close'), warnings], [[141, null], '']);
+  });
 
-  inWorld('--watch redraws a terminal and ends with Ctrl-C', {}, async (world) => {
-    await watchingMaster(world);
+  onMaster('--watch redraws a terminal and ends with Ctrl-C', {}, async (world) => {
     // `script` of util-linux runs the program in a terminal. The keys come from standard input.
     const command = `stty rows 9 columns 100; exec ${process.execPath} ${MAIN} gnt-ha status --watch`;
     const child = spawn('script', ['--quiet', '--return', '--command', command, '/dev/null'], {
@@ -211,8 +187,7 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     assert.equal(first.split('\n').length, 9, 'eight lines and the one of the cursor: nothing scrolls');
   });
 
-  inWorld('--watch with -o json prints one line for each update', {}, async (world) => {
-    await watchingMaster(world);
+  onMaster('--watch with -o json prints one line for each update', {}, async (world) => {
     const child = watch(world, '-o', 'json');
     let told = '';
     for await (const text of child.stdout.setEncoding('utf8')) {
@@ -221,5 +196,111 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     }
     child.kill();
     for (const line of told.trim().split('\n').slice(0, 2)) v.parse(STATUS_SHAPE, JSON.parse(line));
+  });
+});
+
+const SNAPSHOT = '/root/cluster.json';
+
+/** Saves a snapshot of a cluster whose node h3 has died. */
+async function saveSnapshot(world: World): Promise<void> {
+  await watchingMaster(world);
+  fence(world, 'h3');
+  assertExit(await world.gntHa('snapshot', SNAPSHOT), 0);
+}
+
+describe('gnt-ha snapshot', { concurrency: 3 }, () => {
+  inWorld('saves all that gnt-ha why needs on a host without a cluster', {}, async (world) => {
+    await saveSnapshot(world);
+    const there = await world.gntHa('why', 'h3', '--from', SNAPSHOT);
+    rmSync(join(world.root, 'var/lib/ganeti'), { recursive: true });
+    const elsewhere = await world.gntHa('why', 'h3', '--from', SNAPSHOT);
+    assert.match(elsewhere.stdout, /^h3\.lab\.test: fenced, to be marked offline\n/);
+    assert.deepEqual([elsewhere.code, elsewhere.stdout], [0, there.stdout]);
+  });
+
+  onMaster('refuses to replace a symbolic link', {}, async (world) => {
+    writeFileSync(join(world.root, 'precious'), 'kept');
+    symlinkSync(join(world.root, 'precious'), join(world.root, 'link'));
+    const refused = await world.gntHa('snapshot', '/link');
+    assert.deepEqual([refused.code, readFileSync(join(world.root, 'precious'), 'utf8')], [1, 'kept']);
+    assert.match(refused.stderr, /^\/link is no plain file/);
+  });
+
+  for (const [what, damage] of [
+    ['is truncated', (text: string) => text.slice(0, 1000)],
+    ['contains an unknown state', (text: string) => text.replaceAll('fencing-proven', 'nonsense')],
+    ['has no evidence', (text: string) => text.replace('"evidence"', '"nothing"')],
+    ['is empty', () => ''],
+  ] as const) {
+    inWorld(`saves a file that gnt-ha why rejects if it ${what}`, {}, async (world) => {
+      await saveSnapshot(world);
+      const path = join(world.root, SNAPSHOT);
+      writeFileSync(path, damage(readFileSync(path, 'utf8')));
+      const refused = await world.gntHa('why', 'h3', '--from', SNAPSHOT);
+      assertExit(refused, 3);
+      assert.match(refused.stderr, /^\/root\/cluster\.json is not a snapshot that this version can read \(/);
+    });
+  }
+});
+
+const FOLDER = '/var/lib/prometheus/node-exporter';
+const FILE = `${FOLDER}/ganeti-ha.prom`;
+
+describe('gnt-ha metrics', { concurrency: 3 }, () => {
+  onMaster('prints the state of the nodes and who is master', {}, async (world) => {
+    world.pacemaker({ masterOn: 'h1' });
+    const { code, stdout } = await world.gntHa('metrics');
+    assert.equal(code, 0);
+    for (const line of [
+      'ganeti_ha_quorum{cluster="gcluster.lab.test"} 1',
+      'ganeti_ha_master{cluster="gcluster.lab.test",node="h1.lab.test"} 1',
+      'ganeti_ha_masters_agree{cluster="gcluster.lab.test"} 1',
+      'ganeti_ha_node_state{cluster="gcluster.lab.test",node="h3.lab.test",state="member"} 1',
+    ])
+      assert.ok(stdout.includes(`\n${line}\n`), `${line} is not in\n${stdout}`);
+  });
+
+  onMaster('replaces a file in one step, and everybody may read it', {}, async (world) => {
+    const run = await world.gntHa('metrics', '--write', FILE);
+    assert.deepEqual([run.code, run.stdout, run.stderr], [0, '', '']);
+    assert.match(readFileSync(join(world.root, FILE), 'utf8'), /^# HELP ganeti_ha_/);
+    assert.equal(statSync(join(world.root, FILE)).mode & 0o777, 0o644);
+    assert.deepEqual(readdirSync(join(world.root, FOLDER)), ['ganeti-ha.prom']);
+  });
+
+  onMaster('says so if the file cannot be written', {}, async (world) => {
+    mkdirSync(join(world.root, FILE), { recursive: true });
+    const run = await world.gntHa('metrics', '--write', FILE);
+    assertExit(run, 1);
+    assert.match(run.stderr, /ganeti-ha\.prom was not written: it is no plain file/);
+  });
+
+  inWorld('prints nothing on a host without a cluster', {}, async (world) => {
+    rmSync(join(world.root, 'var/lib/ganeti'), { recursive: true });
+    const run = await world.gntHa('metrics');
+    assert.deepEqual([run.code, run.stdout], [3, '']);
+    assert.match(run.stderr, /^This host is not a node of a Ganeti cluster/);
+  });
+});
+
+describe('the snapshot for the metrics', { concurrency: 2 }, () => {
+  onMaster('asks no other node, even if one is about to be marked offline', {}, async (world) => {
+    fence(world, 'h3');
+    const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
+    const refuse = async (): Promise<never> => assert.fail('another node was asked');
+    const net = { ...env.net, askUdp: refuse, httpsPost: refuse, probeTcp: refuse, httpGet: refuse };
+    const view = await viewCluster({ ...env, net });
+    assert.ok(view.kind === 'seen');
+    assert.deepEqual(view.plan.unasked, ['h3.lab.test'], 'a pass would ask this node now');
+  });
+
+  onMaster('is shared by all requests within ten seconds', {}, async (world) => {
+    const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
+    let ms = 0;
+    const look = shareClusterView({ ...env, clock: { ...env.clock, monotonic: () => ms } });
+    const [first, second] = await Promise.all([look(), look()]);
+    assert.ok(first !== undefined && first === second);
+    ms = 10_000;
+    assert.notEqual(await look(), first);
   });
 });

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import { type AgentRun, assertExit } from './agent-run.ts';
+import { inWorld } from './in-world.ts';
+import { hungLuxid } from './monitor-states.ts';
 import { withinLimit } from './timing.ts';
 import { type AgentName, makeWorld, type RunOptions, type World, type WorldOptions } from './world.ts';
 
@@ -41,9 +44,7 @@ const STATES: readonly State[] = [
   },
   {
     name: 'with a luxid that accepts connections and never answers',
-    prepare: async (world) => {
-      (await world.luxid()).hung = true;
-    },
+    prepare: hungLuxid,
   },
   { name: 'with a crm_node and a crm_mon that hang', prepare: (world) => hangPacemaker(world) },
   {
@@ -65,11 +66,12 @@ const STATES: readonly State[] = [
 ];
 
 for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'] as const) {
-  for (const { name, world: worldOptions, options, prepare } of STATES) {
+  for (const { name, world: worldOptions = {}, options, prepare } of STATES) {
     for (const started of [true, false]) {
-      test(`${agent} stop succeeds within a second ${name}, ${started ? 'started' : 'not started'}`, async () => {
-        const world = await makeWorld(worldOptions);
-        try {
+      inWorld(
+        `${agent} stop succeeds within a second ${name}, ${started ? 'started' : 'not started'}`,
+        worldOptions,
+        async (world) => {
           await prepare?.(world);
           const stop = await withinLimit(world, agent, STOP_LIMIT_MS, () => {
             if (started) world.put(STARTED[agent], '1\n');
@@ -77,50 +79,37 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
           });
           assert.deepEqual([stop.code, stop.stdout, stop.reason], [0, '', '']);
           assert.equal(world.read(STARTED[agent]), undefined);
-        } finally {
-          await world.close();
-        }
-      });
+        },
+      );
     }
   }
 
-  test(`${agent} stop succeeds if its log cannot be written`, async () => {
-    const world = await makeWorld();
+  inWorld(`${agent} stop succeeds if its log cannot be written`, {}, async (world) => {
     world.put(STARTED[agent], '1\n');
     // The invalid parameter makes the agent write to the log.
     const stop = await world.run(agent, 'stop', {
       parameters: { mode: 'half' },
       wrapper: ['sh', '-c', 'exec "$@" 2>/dev/full', 'sh'],
     });
-    assert.equal(stop.code, 0);
+    assertExit(stop, 0);
     assert.equal(world.read(STARTED[agent]), undefined);
-    await world.close();
   });
 
-  test(`${agent} stop succeeds on an instance that is already stopped`, async () => {
-    const world = await makeWorld();
+  inWorld(`${agent} stop succeeds on an instance that is already stopped`, {}, async (world) => {
     world.put(STARTED[agent], '1\n');
-    for (let times = 0; times < 3; times++) assert.equal((await world.run(agent, 'stop')).code, 0);
-    assert.equal((await world.run(agent, 'monitor')).code, 7);
-    await world.close();
+    for (let times = 0; times < 3; times++) assertExit(await world.run(agent, 'stop'), 0);
+    assertExit(await world.run(agent, 'monitor'), 7);
   });
 
-  test(
-    `${agent} stop succeeds on a full disk, and removes the file that marks the role as started`,
-    needsMounts,
-    async () => {
-      await inNamespace(agent, FULL_DISK, (after) => assert.equal(after, 'gone'));
-    },
-  );
+  test(`${agent} stop succeeds on a full disk, and removes its marker`, needsMounts, async (t) => {
+    assert.equal((await inNamespace(t, agent, FULL_DISK)).stdout, 'gone\n');
+  });
 
-  test(
-    `${agent} stop succeeds on a read-only disk, and reports that the role stays marked as started`,
-    needsMounts,
-    async () => {
-      const stderr = await inNamespace(agent, READ_ONLY, (after) => assert.equal(after, 'there'));
-      assert.match(stderr, /GNH116 .*EROFS/);
-    },
-  );
+  test(`${agent} stop succeeds on a read-only disk, and reports its marker`, needsMounts, async (t) => {
+    const { stdout, stderr } = await inNamespace(t, agent, READ_ONLY);
+    assert.equal(stdout, 'there\n');
+    assert.match(stderr, /GNH116 .*EROFS/);
+  });
 }
 
 function hangPacemaker(world: World): void {
@@ -142,27 +131,20 @@ mkdir -p $R/run/ganeti-ha $R/var/lib/ganeti-ha
 echo 1 >$MARKER
 for folder in run var; do mount --bind $R/$folder $R/$folder; mount -o remount,bind,ro $R/$folder; done`;
 
-async function inNamespace(
-  agent: AgentName,
-  prepare: string,
-  check: (marker: string) => void,
-): Promise<string> {
+/** Runs a stop after `prepare`. Its output says whether the marker of the started role is still there. */
+async function inNamespace(t: TestContext, agent: AgentName, prepare: string): Promise<AgentRun> {
   const world = await makeWorld();
-  try {
-    const marker = `${world.root}${STARTED[agent]}`;
-    const script = `R=${world.root} MARKER=${marker}${prepare}
+  t.after(() => world.close());
+  const marker = `${world.root}${STARTED[agent]}`;
+  const script = `R=${world.root} MARKER=${marker}${prepare}
 "$@"; code=$?
 if [ -e "$MARKER" ]; then echo there; else echo gone; fi
 exit $code`;
-    const wrapper = ['unshare', '--mount', 'sh', '-c', script, 'sh'];
-    const vars = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' };
-    const stop = await withinLimit(world, agent, STOP_LIMIT_MS, () =>
-      world.run(agent, 'stop', { wrapper, vars }),
-    );
-    assert.deepEqual([stop.code, stop.reason], [0, '']);
-    check(stop.stdout.trim());
-    return stop.stderr;
-  } finally {
-    await world.close();
-  }
+  const wrapper = ['unshare', '--mount', 'sh', '-c', script, 'sh'];
+  const vars = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' };
+  const stop = await withinLimit(world, agent, STOP_LIMIT_MS, () =>
+    world.run(agent, 'stop', { wrapper, vars }),
+  );
+  assertExit(stop, 0, /^$/);
+  return stop;
 }

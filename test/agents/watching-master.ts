@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
+import type { AgentRun } from './agent-run.ts';
+import { inWorld } from './in-world.ts';
 import type { LuxidServer } from './luxid-server.ts';
 import type { MonNode } from './pacemaker-xml.ts';
-import type { World } from './world.ts';
+import type { RunOptions, World, WorldOptions } from './world.ts';
 
 /**
  * Starts `ganeti-node` on the master of a healthy cluster. The nodes in `silent` have no ConfD, as if they were
@@ -13,6 +15,27 @@ export async function watchingMaster(world: World, silent: readonly string[] = [
   const luxid = await world.luxid();
   assert.equal((await world.run('ganeti-node', 'start')).code, 0);
   return luxid;
+}
+
+/** Defines a test on such a master. */
+export function onMaster(
+  title: string,
+  options: WorldOptions,
+  body: (world: World, luxid: LuxidServer) => Promise<void>,
+): void {
+  inWorld(title, options, async (world) => body(world, await watchingMaster(world)));
+}
+
+/** Runs the monitor of `ganeti-node`, which starts a pass if something has changed. */
+export function monitor(world: World, options?: RunOptions): Promise<AgentRun> {
+  return world.run('ganeti-node', 'monitor', options);
+}
+
+/** Fences h3, and runs the pass that submits its offline job. The job stays in the queue. */
+export async function submitOfflineJob(world: World, luxid: LuxidServer): Promise<void> {
+  fence(world, 'h3');
+  await monitor(world);
+  assert.deepEqual(offlined(luxid), ['h3.lab.test']);
 }
 
 export function gone(...names: readonly string[]): readonly MonNode[] {
@@ -30,9 +53,15 @@ export function offlined(luxid: LuxidServer): readonly unknown[] {
   );
 }
 
-/** Moves all entries of the event log `ms` into the past. */
-export function agePast(world: World, ms: number): void {
-  const path = '/var/lib/ganeti-ha/events.jsonl';
-  const aged = (world.read(path) ?? '').replace(/"at":(\d+)/g, (_, at: string) => `"at":${Number(at) - ms}`);
+export const EVENTS = '/var/lib/ganeti-ha/events.jsonl';
+
+export function eventLog(world: World): string {
+  return world.read(EVENTS) ?? '';
+}
+
+/** Moves all timestamps in one of our files `ms` into the past. */
+export function agePast(world: World, ms: number, path = EVENTS): void {
+  const text = world.read(path) ?? assert.fail(`${path} is missing`);
+  const aged = text.replace(/(?<="(?:at|sinceMs)":)\d+/g, (at) => String(Number(at) - ms));
   world.put(path, aged);
 }

@@ -3,25 +3,24 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import * as v from 'valibot';
 import { WHY_SHAPE } from '../../src/cli/shapes.ts';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { fence, watchingMaster } from './watching-master.ts';
+import { EVENTS, fence, monitor, onMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 
 const H3 = 'h3.lab.test';
-const EVENTS = '/var/lib/ganeti-ha/events.jsonl';
 const MEMORY = '/run/ganeti-ha/observations.json';
 const CONDITIONS = '/run/ganeti-ha/conditions.json';
 
 /** Returns the JSON output, checked against the documented shape. */
 async function why(world: World, node = H3): Promise<v.InferOutput<typeof WHY_SHAPE>> {
   const run = await world.gntHa('why', node, '-o', 'json');
-  assert.equal(run.code, 0, run.stderr);
+  assertExit(run, 0);
   return v.parse(WHY_SHAPE, JSON.parse(run.stdout));
 }
 
 describe('gnt-ha why', { concurrency: 3 }, () => {
-  inWorld('prints the evidence, the rule, the decision and what would change it', {}, async (world) => {
-    await watchingMaster(world);
+  onMaster('prints the evidence, the rule, the decision and what would change it', {}, async (world) => {
     fence(world, 'h3');
     const told = await why(world, 'h3');
     assert.deepEqual(
@@ -42,8 +41,7 @@ describe('gnt-ha why', { concurrency: 3 }, () => {
     );
   });
 
-  inWorld('makes the same decision as the pass, and changes nothing', {}, async (world) => {
-    const luxid = await watchingMaster(world);
+  onMaster('makes the same decision as the pass, and changes nothing', {}, async (world, luxid) => {
     fence(world, 'h3');
     const kept = (): readonly unknown[] => [EVENTS, MEMORY, CONDITIONS].map((path) => world.read(path));
     const before = kept();
@@ -53,7 +51,7 @@ describe('gnt-ha why', { concurrency: 3 }, () => {
       luxid.methods.every((method) => method.startsWith('Query')),
       luxid.methods.join(' '),
     );
-    await world.run('ganeti-node', 'monitor');
+    await monitor(world);
     assert.equal((await why(world)).decision.rule, 'job-pending');
   });
 
@@ -62,8 +60,7 @@ describe('gnt-ha why', { concurrency: 3 }, () => {
     ['answers', {}, 'gnt-node modify -O yes h3.lab.test'],
     ['evidence', {}, 'a successful fencing'],
   ] as const) {
-    inWorld(`prints that the rule ${rule} blocks the node, and what unblocks it`, options, async (world) => {
-      await watchingMaster(world);
+    onMaster(`prints that the rule ${rule} blocks the node, and what unblocks it`, options, async (world) => {
       fence(world, 'h3');
       if (rule === 'answers') world.confdNow('h3', { silent: false });
       if (rule === 'evidence')
@@ -77,8 +74,7 @@ describe('gnt-ha why', { concurrency: 3 }, () => {
     });
   }
 
-  inWorld('uses the resource parameters from the Pacemaker configuration', {}, async (world) => {
-    await watchingMaster(world);
+  onMaster('uses the resource parameters from the Pacemaker configuration', {}, async (world) => {
     const nvpair = '<nvpair id="n" name="max_offline" value="0"/>';
     const primitive = `<primitive id="p" class="ocf" provider="ganeti" type="ganeti-node"><instance_attributes id="i">${nvpair}</instance_attributes></primitive>`;
     world.put(
@@ -96,8 +92,7 @@ describe('gnt-ha why', { concurrency: 3 }, () => {
     assert.match(told.gaps.join(' '), /not the Ganeti master.* Run this on the master: h1\.lab\.test\./);
   });
 
-  inWorld('reports a luxid that does not answer', {}, async (world) => {
-    const luxid = await watchingMaster(world);
+  onMaster('reports a luxid that does not answer', {}, async (world, luxid) => {
     luxid.hung = true;
     assert.match((await why(world)).gaps.join(' '), /did not answer QueryConfigValues/);
   });
@@ -107,35 +102,30 @@ describe('gnt-ha why', { concurrency: 3 }, () => {
     assert.deepEqual([run.code, run.stdout], [3, '']);
     assert.match(run.stderr, /The node name "h9" is unknown or ambiguous/);
     world.remove('/var/lib/ganeti');
-    assert.equal((await world.gntHa('why', 'h1')).code, 3);
+    assertExit(await world.gntHa('why', 'h1'), 3);
   });
 });
 
 describe('gnt-ha history', { concurrency: 3 }, () => {
-  inWorld(
-    'prints decisions and actions, oldest first, and filters them by node, number and age',
-    {},
-    async (world) => {
-      await watchingMaster(world);
-      fence(world, 'h3');
-      await world.run('ganeti-node', 'monitor');
-      const lines = (await world.gntHa('history', 'h3')).stdout.trimEnd().split('\n');
-      assert.match(lines.at(0) ?? '', /^\d{4}-\S+Z {2}h3\.lab\.test: traffic blocked/);
-      assert.match(lines.at(-2) ?? '', /^\d{4}-\S+Z {2}h3\.lab\.test: to be marked offline: h3 was fenced/);
-      assert.match(lines.at(-1) ?? '', /h3\.lab\.test: job 1 to mark it offline: .* \[monitor\]$/);
-      const last = await world.gntHa('history', '-n', '1', '-o', 'json');
-      assert.deepEqual(
-        JSON.parse(last.stdout).map(({ event }: { event: string }) => event),
-        ['offline-submitted'],
-      );
-      assert.equal((await world.gntHa('history', 'h2')).stdout, '');
-      assert.equal((await world.gntHa('history', '--since', '2099-01-01T00:00Z')).stdout, '');
-      assert.equal(
-        (await world.gntHa('history', '--since', '1h')).stdout.trimEnd().split('\n').length,
-        lines.length,
-      );
-    },
-  );
+  onMaster('prints events oldest first, filtered by node, number and age', {}, async (world) => {
+    fence(world, 'h3');
+    await monitor(world);
+    const lines = (await world.gntHa('history', 'h3')).stdout.trimEnd().split('\n');
+    assert.match(lines.at(0) ?? '', /^\d{4}-\S+Z {2}h3\.lab\.test: traffic blocked/);
+    assert.match(lines.at(-2) ?? '', /^\d{4}-\S+Z {2}h3\.lab\.test: to be marked offline: h3 was fenced/);
+    assert.match(lines.at(-1) ?? '', /h3\.lab\.test: job 1 to mark it offline: .* \[monitor\]$/);
+    const last = await world.gntHa('history', '-n', '1', '-o', 'json');
+    assert.deepEqual(
+      JSON.parse(last.stdout).map(({ event }: { event: string }) => event),
+      ['offline-submitted'],
+    );
+    assert.equal((await world.gntHa('history', 'h2')).stdout, '');
+    assert.equal((await world.gntHa('history', '--since', '2099-01-01T00:00Z')).stdout, '');
+    assert.equal(
+      (await world.gntHa('history', '--since', '1h')).stdout.trimEnd().split('\n').length,
+      lines.length,
+    );
+  });
 
   inWorld('skips an incomplete line, and prints an entry of a newer version', {}, async (world) => {
     world.put(EVENTS, '{"at":1,"trigger":"monitor","event":"moonrise","text":"full"}\n{"at":2,"trig');

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import {
   chmodSync,
   existsSync,
@@ -9,13 +10,14 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import type { Server } from 'node:net';
 import { hostname, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { ownerLine } from '../../src/env/process.ts';
 import { realEnv } from '../../src/env/real.ts';
 import { type AgentRun, runAgent } from './agent-run.ts';
 import { assertDecentCalls, type Call, readCalls } from './calls.ts';
-import { type ConfdScript, type ConfdServer, confdServer } from './confd-server.ts';
+import { type ConfdScript, confdServer } from './confd-server.ts';
 import { type LuxidServer, luxidServer } from './luxid-server.ts';
 import { type DaemonRun, runDaemon } from './maintenance-daemon.ts';
 import { CERTIFICATES, type NodedScript, type NodedServer, nodedServer } from './noded-server.ts';
@@ -47,6 +49,10 @@ export interface World {
   luxid(): Promise<LuxidServer>;
   /** Starts noded on a node. */
   noded(node: string, script?: Partial<NodedScript>): Promise<NodedServer>;
+  /** Lets this server listen at the address of a node, until this world ends. */
+  listen(server: Server, node: string, port: number): Promise<void>;
+  /** Runs this when the world ends, even after a failed test. */
+  atEnd(close: () => unknown): void;
   simulate(file: string, content?: string): void;
   address(node: string): string;
   /** Runs `gnt-ha` with these arguments. */
@@ -123,7 +129,7 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
   const numbers = Array.from({ length: size }, (_, index) => index + 1);
   const nodes = numbers.map(ganetiName);
   const key = randomBytes(20).toString('hex');
-  const servers: (ConfdServer | LuxidServer | NodedServer)[] = [];
+  const servers: { close(): unknown }[] = [];
   const daemons: DaemonRun[] = [];
   const scripts = new Map<string, ConfdScript>();
   const world: World = {
@@ -192,6 +198,13 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
       servers.push(server);
       return server;
     },
+    listen: async (server, node, port) => {
+      world.atEnd(() => server.close());
+      server.on('connection', (socket) => world.atEnd(() => socket.destroy()));
+      server.on('connection', (socket) => socket.on('error', () => {}));
+      await once(server.listen(port, address(node)), 'listening');
+    },
+    atEnd: (close) => servers.push({ close }),
     simulate: (file, content = '') => {
       world.put(`/etc/ganeti-ha/simulate.d/${file}`, content);
       chmodSync(`${root}/etc/ganeti-ha/simulate.d`, 0o755);

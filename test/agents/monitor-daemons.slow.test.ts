@@ -1,10 +1,12 @@
-// Pacemaker kills a monitor that exceeds its timeout, and recovers the resource. What the monitor found out is then
-// lost.
+// Monitors while daemons hang or are busy. Pacemaker kills a monitor at its timeout, and its result is then lost.
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
+import { describe } from 'node:test';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { markNode } from './monitor-states.ts';
+import { markMaster, markNode, votesFor } from './monitor-states.ts';
+import { monitor } from './watching-master.ts';
 import type { World } from './world.ts';
 
 /** Every program and daemon that a pass calls exceeds its own timeout. */
@@ -18,9 +20,8 @@ async function everythingSlow(world: World): Promise<void> {
 
 inWorld('the node monitor ends before its timeout if Pacemaker and luxid hang', {}, async (world) => {
   await everythingSlow(world);
-  const run = await world.run('ganeti-node', 'monitor', { meta: { timeout: '5000' } });
-  assert.equal(run.code, 190, run.stderr);
-  assert.match(run.told, /^GNH370 .*did not end within the 5 s .*GNH301/);
+  const run = await monitor(world, { meta: { timeout: '5000' } });
+  assertExit(run, 190, /^GNH370 .*did not end within the 5 s .*GNH301/);
   assert.ok(run.ms < 5000, `${run.ms} ms`);
   assert.equal(world.read('/run/ganeti-ha/quiet.json'), undefined, 'the next monitor looks again');
 });
@@ -36,7 +37,7 @@ inWorld('notify ends before its timeout if Pacemaker and luxid hang', {}, async 
     notify_key_operation: 'stonith',
   };
   const run = await world.run('ganeti-node', 'notify', { meta });
-  assert.equal(run.code, 0, run.stderr);
+  assertExit(run, 0);
   assert.match(run.stderr, /GNH370/);
   assert.ok(run.ms < 5000, `${run.ms} ms`);
 });
@@ -46,29 +47,20 @@ inWorld('full mode of ganeti-node ends in time if noded, MonD and ConfD hang', {
   for (const node of ['h2', 'h3']) await world.confd(node);
   await world.luxid();
   world.put('/usr/sbin/ganeti-mond', '');
-  const host = world.address('h1');
-  const silent = [1811, 1815].map((port) =>
-    createServer((socket) => void socket.on('error', () => {}).unref()).listen(port, host),
-  );
-  const confd = createSocket('udp4').bind(1814, host);
-  try {
-    const options = { parameters: { mode: 'full' }, meta: { timeout: '10000' } };
-    const run = await world.run('ganeti-node', 'monitor', options);
-    assert.equal(run.code, 1, run.stderr);
-    assert.match(run.told, /^GNH201 ganeti-noded is hung /);
-    assert.ok(run.ms < 10_000, `${run.ms} ms`);
-  } finally {
-    for (const server of silent) server.close();
-    confd.close();
-  }
+  for (const port of [1811, 1815]) await world.listen(createServer(), 'h1', port);
+  const confd = createSocket('udp4').bind(1814, world.address('h1'));
+  world.atEnd(() => confd.close());
+  const options = { parameters: { mode: 'full' }, meta: { timeout: '10000' } };
+  const run = await monitor(world, options);
+  assertExit(run, 1, /^GNH201 ganeti-noded is hung /);
+  assert.ok(run.ms < 10_000, `${run.ms} ms`);
 });
 
 inWorld('full mode of ganeti-master ends within 10 s if luxid hangs', {}, async (world) => {
   world.put('/run/ganeti-ha/master.started', '1\n');
   (await world.luxid()).hung = true;
   const run = await world.run('ganeti-master', 'monitor', { parameters: { mode: 'full' } });
-  assert.equal(run.code, 1, run.stderr);
-  assert.match(run.told, /^GNH111 luxid is hung /);
+  assertExit(run, 1, /^GNH111 luxid is hung /);
   assert.ok(run.ms < 10_000, `${run.ms} ms`);
 });
 
@@ -79,7 +71,7 @@ inWorld('full mode of ganeti-master succeeds if luxid comes back within seconds'
   });
   const run = await world.run('ganeti-master', 'monitor', { parameters: { mode: 'full' } });
   await coming;
-  assert.equal(run.code, 0, run.stderr);
+  assertExit(run, 0);
 });
 
 inWorld('full mode of ganeti-master only reports a luxid that names another master', {}, async (world) => {
@@ -87,6 +79,34 @@ inWorld('full mode of ganeti-master only reports a luxid that names another mast
   world.put('/answers/luxid-master', 'h2.lab.test\n');
   await world.luxid();
   const run = await world.run('ganeti-master', 'monitor', { parameters: { mode: 'full' } });
-  assert.equal(run.code, 190, run.stderr);
-  assert.match(run.told, /^GNH367 .*names h2\.lab\.test as master, ssconf h1\.lab\.test/);
+  assertExit(run, 190, /^GNH367 .*names h2\.lab\.test as master, ssconf h1\.lab\.test/);
+});
+
+describe('full mode of ganeti-master', { concurrency: 3 }, () => {
+  for (const [how, host, options] of [
+    ['a parameter', {}, { parameters: { mode: 'full' } }],
+    ['a tag', { tags: ['ocf:ganeti-master:mode:full'] }, {}],
+    ['the check level', {}, { vars: { OCF_CHECK_LEVEL: '10' } }],
+  ] as const)
+    inWorld(`is set by ${how}, and then reports a drained job queue`, host, async (world) => {
+      await markMaster(world);
+      const luxid = await world.luxid();
+      assertExit(await world.run('ganeti-master', 'monitor', options), 0, /^$/);
+      luxid.drained = true;
+      assertExit(await world.run('ganeti-master', 'monitor', options), 190, /^GNH115 /);
+    });
+
+  inWorld('a busy rapi makes neither monitor nor start fail', {}, async (world) => {
+    await votesFor(world);
+    await world.luxid();
+    // The kernel accepts the connection, but rapi is too busy to answer.
+    await world.listen(createServer(), 'h1', 5080);
+    world.put('/var/run/ganeti/ganeti-rapi.pid', '4711\n');
+    world.put('/proc/4711/comm', 'ganeti-rapi\n');
+    world.put('/proc/4711/stat', '4711 (ganeti-rapi) S 1 4711\n');
+    world.put('/proc/4711/cmdline', `/usr/sbin/ganeti-rapi\0-b\0${world.address('h1')}\0`);
+    assertExit(await world.run('ganeti-master', 'start', { meta: { timeout: '60000' } }), 0);
+    const run = await world.run('ganeti-master', 'monitor', { parameters: { mode: 'full' } });
+    assertExit(run, 190, /^GNH113 rapi is hung .*the master role stays/);
+  });
 });
