@@ -1,8 +1,17 @@
 import assert from 'node:assert/strict';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import fc from 'fast-check';
-import { addressFamily, type BlockedNode, blockTraffic, buildRuleset } from '../../../src/apply/firewall.ts';
+import {
+  addressFamily,
+  type BlockedNode,
+  blockTraffic,
+  buildRuleset,
+  type CloseResult,
+  closeConnections,
+} from '../../../src/apply/firewall.ts';
+import type { Command, Outcome } from '../../../src/env/env.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
+import { printed } from '../pacemaker/fixtures.ts';
 
 const H3: BlockedNode = { addresses: ['192.0.2.13', '198.51.100.13'], sshPort: 2222 };
 
@@ -89,4 +98,50 @@ describe('the address family of', () => {
       assert.equal(addressFamily(text), family);
     });
   }
+});
+
+async function closeWith(
+  addresses: readonly string[],
+  outcome: Outcome,
+): Promise<{ readonly result: CloseResult; readonly commands: readonly Command[] }> {
+  const machine = makeMachine();
+  const commands: Command[] = [];
+  const host = { ...machine.env.host, addresses: () => ['192.0.2.11'] };
+  const run = async (command: Command): Promise<Outcome> => {
+    commands.push(command);
+    return outcome;
+  };
+  try {
+    return { result: await closeConnections({ ...machine.env, host, run }, addresses), commands };
+  } finally {
+    machine.close();
+  }
+}
+
+it('the connections to noded at each address are closed and counted', async () => {
+  const { result, commands } = await closeWith(
+    ['192.0.2.13', '2001:db8::13'],
+    printed('ESTAB 0 0 192.0.2.11:50932 192.0.2.13:1811\n'),
+  );
+  assert.deepEqual(result, { kind: 'ended', count: 2 });
+  assert.deepEqual(
+    commands.map(({ program, args }) => [program, ...args].join(' ')),
+    [
+      'ss --kill --tcp --numeric --no-header dst 192.0.2.13 dport = 1811',
+      'ss --kill --tcp --numeric --no-header dst 2001:db8::13 dport = 1811',
+    ],
+  );
+});
+
+it('ss does not run without a valid address of another host', async () => {
+  for (const address of ['', ' ', 'h3.lab.test', '0.0.0.0/0', '192.0.2.11'])
+    assert.deepEqual((await closeWith([address], printed(''))).commands, [], address);
+});
+
+it('a kernel that cannot close connections and a missing ss are reported', async () => {
+  const words = 'SOCK_DESTROY answers: Operation not supported';
+  const cannot = await closeWith(['192.0.2.13'], printed('', 0, `${words}\n`));
+  assert.deepEqual(cannot.result, { kind: 'failed', message: `ss: ${words}` });
+  const missing = await closeWith(['192.0.2.13'], { kind: 'not-found', program: 'ss' });
+  assert.deepEqual(missing.result, { kind: 'failed', message: 'ss: not-found' });
 });

@@ -2,10 +2,30 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import { DEFAULTS_FILE, removeDefaultsBlock, startWithoutVote } from '../../../src/apply/no-voting.ts';
-import { NO_VOTING, NO_VOTING_ENV } from '../../../src/env/paths.ts';
+import {
+  DEFAULTS_BLOCK,
+  DEFAULTS_FILE,
+  endNoVoting,
+  keepNoVoting,
+  removeDefaultsBlock,
+  startWithoutVote,
+} from '../../../src/apply/no-voting.ts';
+import { mapNames } from '../../../src/core/names.ts';
+import type { NodeStateName } from '../../../src/core/node-state.ts';
+import type { ClusterSnapshot } from '../../../src/core/snapshot.ts';
+import {
+  MASTER_STARTED,
+  MASTER_STARTING,
+  MASTER_STEPPED_DOWN,
+  NO_VOTING,
+  NO_VOTING_ENV,
+} from '../../../src/env/paths.ts';
+import { ownerLine } from '../../../src/env/process.ts';
+import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
 import { isNoVoting, restoreVoting } from '../../../src/state/run-state.ts';
-import { type Machine, makeMachine } from '../ganeti/machine.ts';
+import { goneNode, HEALTHY_CLUSTER } from '../core/gone.ts';
+import { snapshotOf } from '../core/small-snapshot.ts';
+import { DIRS, type Machine, makeMachine } from '../ganeti/machine.ts';
 
 /** Like the file in Debian 12, but the administrator has added `-d` for luxid. */
 const OWN = 'RAPI_ARGS="-b 127.0.0.1 --require-authentication"\nWCONFD_ARGS=""\nLUXID_ARGS="-d"\n';
@@ -32,6 +52,12 @@ describe('the vote of luxid and wconfd', () => {
     const script = `set -e; f=${machine.root}/defaults; if [[ -s $f ]]; then . $f; fi
       eval args="\\"\\$${daemon}_ARGS \\$EXTRA_${daemon}_ARGS\\""; echo "[$args]"`;
     return execFileSync('bash', ['-c', script], { encoding: 'utf8' }).trim();
+  }
+
+  async function assertNotSkipped(text: string): Promise<void> {
+    const result = await startWithoutVote(machine.env);
+    assert.ok(result.kind === 'failed' && result.message.includes(text), JSON.stringify(result));
+    assert.equal(isNoVoting(machine.env), false);
   }
 
   it('is skipped at every start after no-voting was set up, and other arguments stay the same', async () => {
@@ -94,9 +120,7 @@ describe('the vote of luxid and wconfd', () => {
     machine.env.files.remove(DEFAULTS_FILE);
     machine.put('/srv/defaults', OWN);
     symlinkSync(`${machine.root}/srv/defaults`, machine.root + DEFAULTS_FILE);
-    const result = await startWithoutVote(machine.env);
-    assert.ok(result.kind === 'failed' && result.message.includes('not a regular file owned by root'));
-    assert.equal(isNoVoting(machine.env), false);
+    await assertNotSkipped('not a regular file owned by root');
     assert.equal(machine.read('/srv/defaults'), OWN);
   });
 
@@ -151,42 +175,161 @@ describe('the vote of luxid and wconfd', () => {
 
     it('is not skipped if systemctl fails, and the next call tries again', async () => {
       machine.program('systemctl', 'exits-1');
-      const result = await startWithoutVote(machine.env);
-      assert.ok(result.kind === 'failed' && result.message.includes('systemctl show'));
+      await assertNotSkipped('systemctl show');
       assert.equal(machine.read(DROP_IN), undefined);
-      assert.equal(isNoVoting(machine.env), false);
       machine.program('systemctl', 'systemctl-knows-units');
       assert.deepEqual(await startWithoutVote(machine.env), { kind: 'done' });
     });
 
     it('is not skipped if a later drop-in overrides ours', async () => {
       machine.put('/another-drop-in', '');
-      const result = await startWithoutVote(machine.env);
-      assert.ok(result.kind === 'failed' && result.message.includes('does not read'));
+      await assertNotSkipped('does not read');
       assert.equal(machine.read(DROP_IN), undefined);
-      assert.equal(isNoVoting(machine.env), false);
     });
 
     for (const command of ['-d', `\${LUXID_ARGS} $ONETIME_ARGS`, '--options=$LUXID_ARGS']) {
       it(`is not skipped if luxid is started with ${command}, and systemd is not reloaded`, async () => {
         machine.put('/own-command', command);
-        const result = await startWithoutVote(machine.env);
-        assert.ok(result.kind === 'failed' && result.message.includes('does not start with $LUXID_ARGS'));
+        await assertNotSkipped('does not start with $LUXID_ARGS');
         assert.equal(reloads(), 0);
-        assert.equal(isNoVoting(machine.env), false);
       });
     }
 
     it('is not skipped if the arguments of the administrator cannot be copied', async () => {
       machine.put(DEFAULTS_FILE, 'LUXID_ARGS="--x=$(date)"\n');
-      const result = await startWithoutVote(machine.env);
-      assert.ok(result.kind === 'failed' && result.message.includes('LUXID_ARGS'));
-      assert.equal(isNoVoting(machine.env), false);
+      await assertNotSkipped('LUXID_ARGS');
     });
 
     it('is not affected by a leftover block in the defaults file, which has no assignment', async () => {
-      const { DEFAULTS_BLOCK: BLOCK } = await import('../../../src/apply/no-voting.ts');
-      assert.doesNotMatch(BLOCK, /=/);
+      assert.doesNotMatch(DEFAULTS_BLOCK, /=/);
     });
+  });
+});
+
+const ME = 'h1';
+const SMALL = snapshotOf();
+
+/** h1 is the master. h2, h3 and so on have these states. A node that has `left` is in standby. */
+function clusterOf(others: readonly NodeStateName[], quorum = true): ClusterSnapshot {
+  const states = ['member' as const, ...others].map((state, at) => ({
+    node: `h${at + 1}`,
+    state,
+    reasons: [],
+  }));
+  const nodes = states.map(({ node, state }) => ({
+    ...goneNode(node),
+    id: node,
+    online: state === 'member' || state === 'left',
+    expectedUp: true,
+    attributes: {},
+  }));
+  const answer = {
+    kind: 'ok',
+    state: { ...HEALTHY_CLUSTER, quorum, dc: ME, nodes, fenceEvents: [] },
+  } as const;
+  const nodeList = states.map(({ node }) => node);
+  return { ...SMALL.cluster, answer, states, names: mapNames(nodes, nodeList) };
+}
+
+function ssconfOf({ states }: ClusterSnapshot): Ssconf {
+  const nodeList = states.map(({ node }) => node);
+  return { ...SMALL.ssconf, masterNode: ME, nodeList, masterCandidates: nodeList };
+}
+
+describe('no-voting, after a pass on the master', () => {
+  let machine: Machine;
+  beforeEach(() => {
+    machine = makeMachine();
+    machine.put(MASTER_STARTED, '1\n');
+  });
+  afterEach(() => machine.close());
+
+  const DEAD = clusterOf(['fenced']);
+  const TWO = ssconfOf(DEAD);
+
+  async function keep(cluster: ClusterSnapshot | undefined, ssconf = TWO): Promise<boolean> {
+    assert.deepEqual(await keepNoVoting({ env: machine.env, parameters: DIRS }, ssconf, ME, cluster), []);
+    return isNoVoting(machine.env);
+  }
+
+  for (const [what, cluster, isStarted] of [
+    ['the other of two nodes is fenced', DEAD, true],
+    ['two of three nodes are up', clusterOf(['member', 'fenced']), false],
+    ['two of four nodes are up', clusterOf(['member', 'fenced', 'fenced']), true],
+    ['one of three nodes is up', clusterOf(['fenced', 'fenced']), true],
+    ['the other node is in standby, because its noded still votes', clusterOf(['left']), false],
+  ] as const)
+    it(`is ${isStarted ? 'started' : 'not started'} if ${what}`, async () => {
+      assert.equal(await keep(cluster, ssconfOf(cluster)), isStarted);
+      assert.match(machine.read(DEFAULTS_FILE) ?? 'missing', isStarted ? /no-voting\.sh/ : /^missing$/);
+    });
+
+  for (const [what, cluster] of [
+    ['the other node is back', clusterOf(['member'])],
+    ['the other node is lost', clusterOf(['lost'])],
+    ['the state of the other node is unknown', clusterOf(['unknown'])],
+    ['there is no quorum', clusterOf(['fenced'], false)],
+  ] as const)
+    it(`is ended, and the defaults file is restored, if ${what}`, async () => {
+      machine.put(DEFAULTS_FILE, OWN);
+      assert.deepEqual([await keep(DEAD), await keep(cluster)], [true, false]);
+      assert.equal(machine.read(DEFAULTS_FILE), OWN);
+    });
+
+  it('continues while the other node is back, but offline in Ganeti', async () => {
+    const offline = { ...TWO, offlineNodes: ['h2'] };
+    await keep(DEAD, offline);
+    assert.equal(await keep(clusterOf(['member']), offline), true);
+    assert.equal(await keep(clusterOf(['member'])), false);
+  });
+
+  it('is not started if our agent did not start the master, or if the master has stepped down', async () => {
+    machine.put(MASTER_STEPPED_DOWN, '1\n');
+    assert.equal(await keep(DEAD), false);
+    machine.env.files.remove(MASTER_STEPPED_DOWN);
+    machine.env.files.remove(MASTER_STARTED);
+    assert.equal(await keep(DEAD), false);
+  });
+
+  it('is ended if the master is stopped while no-voting is being set up', async () => {
+    const { files } = machine.env;
+    const env = {
+      ...machine.env,
+      files: {
+        ...files,
+        write: (path: string, text: string, mode?: number) => {
+          files.remove(MASTER_STARTED);
+          return files.write(path, text, mode);
+        },
+      },
+    };
+    await keepNoVoting({ env, parameters: DIRS }, TWO, ME, DEAD);
+    assert.equal(isNoVoting(machine.env), false);
+  });
+
+  it('is reported with the reason if it cannot be made persistent', async () => {
+    machine.put(`${DEFAULTS_FILE}/in-the-way`, '');
+    const [reason, ...more] = await keepNoVoting({ env: machine.env, parameters: DIRS }, TWO, ME, DEAD);
+    assert.deepEqual(more, []);
+    assert.equal(reason?.code, 'GNH365');
+    assert.match(reason?.text ?? '', /1 of 2 nodes are up.*EISDIR/);
+  });
+
+  it('is not ended while a start of the master role is under way', async () => {
+    await startWithoutVote(machine.env);
+    machine.put(MASTER_STARTING, ownerLine(machine.env));
+    endNoVoting(machine.env, 'this node is not master');
+    assert.equal(isNoVoting(machine.env), true);
+    machine.env.files.remove(MASTER_STARTING);
+    endNoVoting(machine.env, 'this node is not master');
+    assert.equal(isNoVoting(machine.env), false);
+  });
+
+  it('does not change if Pacemaker does not answer', async () => {
+    const silent = { ...DEAD, answer: { kind: 'unavailable', message: 'timeout' } } as const;
+    assert.equal(await keep(silent), false);
+    await keep(DEAD);
+    assert.equal(await keep(silent), true);
+    assert.equal(await keep(undefined), true);
   });
 });

@@ -1,7 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { mapNames, type NamedNode, type NameMatch } from '../../../src/core/names.ts';
+import {
+  isSameNode,
+  mapNames,
+  type NamedNode,
+  type NameMatch,
+  resolveName,
+  toListedSpelling,
+} from '../../../src/core/names.ts';
 
 function node(name: string, ganetiName?: string): NamedNode {
   return { name, attributes: ganetiName === undefined ? {} : { 'ganeti-name': ganetiName } };
@@ -13,56 +20,29 @@ function match(nodes: readonly NamedNode[], names: readonly string[], name: stri
 
 const ABC = ['a.example.com', 'b.example.com', 'c.example.com'];
 
-describe('the Pacemaker node of a Ganeti node', () => {
-  it('is found by its exact name', () => {
-    assert.deepEqual(match([node('a.example.com')], ABC, 'a.example.com'), {
-      kind: 'mapped',
-      pacemaker: 'a.example.com',
-      how: 'exact',
+describe('the Pacemaker node of a.example.com', () => {
+  const A = 'a.example.com';
+  const TWINS = [A, 'a.example.org'];
+  const cases: readonly [string, readonly NamedNode[], readonly string[], string][] = [
+    ['is found by its exact name', [node(A)], ABC, `exact ${A}`],
+    ['is found regardless of upper and lower case', [node('A.Example.COM')], ABC, 'exact A.Example.COM'],
+    ['is found by its short name if that is unique', [node('b'), node('a')], ABC, 'short a'],
+    ['is found by ganeti-name if no name matches', [node('host17', A)], ABC, 'attribute host17'],
+    ['is found by ganeti-name if the short name is not unique', [node('a', A)], TWINS, 'attribute a'],
+    ['is missing if that attribute names the other node', [node('a', 'a.example.org')], TWINS, 'none'],
+    ['is ambiguous without that attribute', [node('a')], TWINS, 'ambiguous'],
+    ['is ambiguous in the other order, too', [node('a')], TWINS.toReversed(), 'ambiguous'],
+    ['is found by its exact name first', [node('a'), node(A)], ['a', A], `exact ${A}`],
+    ['is not the exact match of another node', [node('a')], ['a', A], 'none'],
+    ['is not a node of another domain', [node('a.example.org')], ABC, 'none'],
+    ['is ambiguous if two attributes name it', [node('x', A), node('y', A)], ABC, 'ambiguous'],
+    ['is not a node with an empty attribute', [node('x', ' ')], ABC, 'none'],
+  ];
+  for (const [what, nodes, names, expected] of cases)
+    it(what, () => {
+      const found = match(nodes, names, A);
+      assert.equal(found?.kind === 'mapped' ? `${found.how} ${found.pacemaker}` : found?.kind, expected);
     });
-  });
-
-  it('is found regardless of upper and lower case', () => {
-    assert.partialDeepStrictEqual(match([node('A.Example.COM')], ABC, 'a.example.com'), {
-      pacemaker: 'A.Example.COM',
-      how: 'exact',
-    });
-  });
-
-  it('is found by its short name if that is unique', () => {
-    assert.partialDeepStrictEqual(match([node('a'), node('b')], ABC, 'b.example.com'), {
-      pacemaker: 'b',
-      how: 'short',
-    });
-  });
-
-  it('is found by the attribute ganeti-name if two Ganeti nodes have the same short name', () => {
-    const names = ['a.north.example.com', 'a.south.example.com'];
-    const nodes = [node('a', 'a.south.example.com')];
-    assert.deepEqual(match(nodes, names, 'a.south.example.com'), {
-      kind: 'mapped',
-      pacemaker: 'a',
-      how: 'attribute',
-    });
-    assert.equal(match(nodes, names, 'a.north.example.com')?.kind, 'none');
-    assert.equal(match([node('a')], names, 'a.south.example.com')?.kind, 'ambiguous');
-  });
-
-  it('is found by the attribute ganeti-name if no name matches', () => {
-    assert.partialDeepStrictEqual(match([node('host17', 'c.example.com')], ABC, 'c.example.com'), {
-      pacemaker: 'host17',
-      how: 'attribute',
-    });
-  });
-
-  it('is found by its exact name first, and is not used again for a matching short name', () => {
-    const nodes = [node('a'), node('a.example.com')];
-    assert.partialDeepStrictEqual(match(nodes, ['a', 'a.example.com'], 'a.example.com'), {
-      pacemaker: 'a.example.com',
-      how: 'exact',
-    });
-    assert.equal(match([node('a')], ['a', 'a.example.com'], 'a.example.com')?.kind, 'none');
-  });
 });
 
 describe('two Pacemaker entries for one node whose id has changed', () => {
@@ -96,21 +76,6 @@ describe('two Pacemaker entries for one node whose id has changed', () => {
 });
 
 describe('an uncertain name is not mapped', () => {
-  it('two Ganeti nodes with the same short name', () => {
-    const names = ['a.example.com', 'a.example.org'];
-    assert.equal(match([node('a')], names, 'a.example.com')?.kind, 'ambiguous');
-    assert.equal(match([node('a')], names, 'a.example.org')?.kind, 'ambiguous');
-  });
-
-  it('full names in different domains', () => {
-    assert.equal(match([node('a.example.org')], ABC, 'a.example.com')?.kind, 'none');
-  });
-
-  it('two Pacemaker nodes whose attributes name the same Ganeti node', () => {
-    const nodes = [node('x', 'a.example.com'), node('y', 'a.example.com')];
-    assert.equal(match(nodes, ABC, 'a.example.com')?.kind, 'ambiguous');
-  });
-
   it('a Pacemaker node whose attribute names another Ganeti node', () => {
     const found = match([node('a', 'b.example.com')], ABC, 'a.example.com');
     assert.equal(found?.kind, 'ambiguous');
@@ -118,10 +83,6 @@ describe('an uncertain name is not mapped', () => {
       found?.kind === 'ambiguous' ? found.text : '',
       /its attribute ganeti-name is b\.example\.com/,
     );
-  });
-
-  it('an empty attribute', () => {
-    assert.equal(match([node('x', ' ')], ABC, 'a.example.com')?.kind, 'none');
   });
 
   it('an empty name in Ganeti or Pacemaker', () => {
@@ -159,5 +120,33 @@ describe('for all clusters', () => {
         assert.ok([...owners.values()].every((set) => set.size === 1));
       }),
     );
+  });
+});
+
+describe('node names', () => {
+  it('are equal regardless of upper and lower case, but an empty name equals nothing', () => {
+    assert.ok(isSameNode('H3.Lab.test', 'h3.lab.test'));
+    assert.ok(!isSameNode('h3', 'h3.lab.test'));
+    assert.ok(!isSameNode('', ''));
+  });
+
+  it('get the spelling of the node list', () => {
+    assert.equal(toListedSpelling(['h1', 'Node3'], 'node3'), 'Node3');
+    assert.equal(toListedSpelling(['h1'], 'gone'), 'gone');
+  });
+});
+
+describe('a typed node name', () => {
+  const nodes = ['h1.lab.test', 'h3.lab.test', 'h3.other.test'];
+
+  it('may be a full name, or a short name that only one node has', () => {
+    assert.equal(resolveName('H3.LAB.TEST', nodes), 'h3.lab.test');
+    assert.equal(resolveName('H1', nodes), 'h1.lab.test');
+  });
+
+  it('is not resolved if several nodes or none have it', () => {
+    assert.equal(resolveName('h3', nodes), undefined);
+    assert.equal(resolveName('h2', nodes), undefined);
+    assert.equal(resolveName('', nodes), undefined);
   });
 });

@@ -2,29 +2,150 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { addObservation, type FencingSnapshot, type Observations } from '../../../src/core/fencing-proof.ts';
-import type { ObservedNodeState } from '../../../src/core/node-state.ts';
-import { determineNodeStates, type PacemakerSnapshot } from '../../../src/core/node-state.ts';
 import {
-  hasQuorum,
-  members,
-  newWorld,
-  picture,
-  type Step,
-  snapshot,
-  take,
-  type World,
-} from './observed-world.ts';
+  type CrmMonNode,
+  determineNodeStates,
+  type ObservedNodeState,
+  type PacemakerSnapshot,
+} from '../../../src/core/node-state.ts';
+
+/**
+ * A simulated cluster that knows the real state of each node, and the facts that an observer would read. As in
+ * Pacemaker, fencing clears the flags of its target, and the fencing history does not show when a node joined. Each
+ * join and each departure creates a new ring. Unlike in Pacemaker, fencing also works without quorum.
+ */
+interface World {
+  nowMs: number;
+  ring: number;
+  readonly nodes: readonly WorldNode[];
+  history: readonly WorldEvent[];
+}
+
+type Truth = 'member' | 'crashed' | 'fenced' | 'left';
+
+interface WorldNode {
+  readonly name: string;
+  truth: Truth;
+}
+
+interface WorldEvent {
+  readonly id: string;
+  readonly target: string;
+  readonly action: string;
+  readonly status: 'success' | 'failed';
+  readonly completedMs: number;
+}
+
+type Step =
+  | { readonly kind: 'crash' | 'fence' | 'fencing-fails' | 'boot' | 'leave'; readonly node: number }
+  | { readonly kind: 'clear-history' }
+  | { readonly kind: 'wait'; readonly seconds: number };
+
+const RING_STEP = 4;
+/** Shorter than any real boot: even network namespaces need 6 s from their fencing until they rejoin. */
+const BOOT_MS = 5_000;
+
+function newWorld(count: number, startMs: number): World {
+  const nodes = Array.from(
+    { length: count },
+    (_, index): WorldNode => ({
+      name: `n${index + 1}`,
+      truth: 'member',
+    }),
+  );
+  return { nowMs: startMs, ring: 100, nodes, history: [] };
+}
+
+/** Applies one step. A step that is not possible in the current state changes nothing. */
+function take(world: World, step: Step): void {
+  switch (step.kind) {
+    case 'wait':
+      world.nowMs += step.seconds * 1000;
+      return;
+    case 'clear-history':
+      world.history = [];
+      return;
+    case 'crash':
+      if (change(world, step.node, ['member'], 'crashed')) world.nowMs += 8_000;
+      return;
+    case 'leave':
+      if (change(world, step.node, ['member'], 'left')) world.nowMs += 1_000;
+      return;
+    case 'boot':
+      if (change(world, step.node, ['crashed', 'fenced', 'left'], 'member')) world.nowMs += BOOT_MS;
+      return;
+    case 'fencing-fails':
+      record(world, step.node, 'failed');
+      return;
+    case 'fence': {
+      const node = world.nodes[step.node];
+      if (node === undefined) return;
+      if (node.truth === 'member') change(world, step.node, ['member'], 'fenced');
+      else node.truth = 'fenced';
+      record(world, step.node, 'success');
+    }
+  }
+}
+
+function change(world: World, index: number, from: readonly Truth[], to: Truth): boolean {
+  const node = world.nodes[index];
+  if (node === undefined || !from.includes(node.truth)) return false;
+  node.truth = to;
+  // A joining Corosync has already formed rings of its own, so the number grows by more than one step.
+  world.ring += RING_STEP + (to === 'member' ? 1 : 0);
+  return true;
+}
+
+function record(world: World, index: number, status: WorldEvent['status']): void {
+  const target = world.nodes[index]?.name ?? '';
+  world.nowMs += 1_000;
+  const id = `${target}|off|${world.nowMs}`;
+  world.history = [{ id, target, action: 'off', status, completedMs: world.nowMs }, ...world.history];
+}
+
+/** Returns the nodes as Pacemaker would show them. */
+function crmMonNodes(world: World): readonly CrmMonNode[] {
+  return world.nodes.map(({ name, truth }) => ({
+    name,
+    type: 'member',
+    online: truth === 'member',
+    pending: false,
+    unclean: truth === 'crashed',
+    standby: false,
+    maintenance: false,
+    shutdown: false,
+    expectedUp: truth === 'member' || truth === 'crashed',
+  }));
+}
+
+function members(world: World): readonly string[] {
+  return world.nodes.filter(({ truth }) => truth === 'member').map(({ name }) => name);
+}
+
+function hasQuorum(world: World): boolean {
+  return members(world).length * 2 > world.nodes.length;
+}
+
+function snapshot(world: World): FencingSnapshot {
+  return {
+    nodes: crmMonNodes(world),
+    fenceEvents: world.history,
+    fenceHistoryKnown: true,
+    ring: world.ring,
+    corosyncMembers: members(world),
+  };
+}
 
 const START = Date.parse('2026-05-01T10:00:00Z');
 const COUNT = 4;
 
 /** How a host observes the cluster. The faulty versions below replace one part of it. */
-interface Judge {
+interface Observer {
   readonly observe: typeof addObservation;
   readonly corosyncMembers: (world: World) => readonly string[] | undefined;
 }
 
-const SOUND: Judge = { observe: addObservation, corosyncMembers: members };
+const CORRECT: Observer = { observe: addObservation, corosyncMembers: members };
 
 const node = fc.nat({ max: COUNT - 1 });
 const anyStep: fc.Arbitrary<Step> = fc.oneof(
@@ -40,24 +161,24 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 /** After a step the host may fail to observe the cluster, because its agent hangs or its Pacemaker restarts. */
-const story = fc.array(fc.record({ step: anyStep, look: fc.boolean() }), { maxLength: 25 });
+const story = fc.array(fc.record({ step: anyStep, isObserved: fc.boolean() }), { maxLength: 25 });
 
-function lookAt(world: World, memory: Observations | undefined, judge: Judge): Observations {
-  const seen: FencingSnapshot = { ...snapshot(world), corosyncMembers: judge.corosyncMembers(world) };
-  return judge.observe(memory, seen, world.nowMs);
+function observeWorld(world: World, memory: Observations | undefined, observer: Observer): Observations {
+  const seen: FencingSnapshot = { ...snapshot(world), corosyncMembers: observer.corosyncMembers(world) };
+  return observer.observe(memory, seen, world.nowMs);
 }
 
 function statesOf(
   world: World,
   memory: Observations | undefined,
-  judge: Judge,
+  observer: Observer,
 ): readonly ObservedNodeState[] {
   const state: PacemakerSnapshot = {
     quorum: hasQuorum(world),
     stonithEnabled: true,
     maintenanceMode: false,
     fenceHistoryKnown: true,
-    nodes: picture(world),
+    nodes: crmMonNodes(world),
     fenceEvents: world.history,
   };
   const names = world.nodes.map(({ name }) => name);
@@ -65,7 +186,7 @@ function statesOf(
     ganetiNodes: names,
     names: new Map(names.map((name) => [name, { kind: 'mapped', pacemaker: name, how: 'exact' }])),
     cluster: { kind: 'ok', state },
-    corosyncMembers: judge.corosyncMembers(world),
+    corosyncMembers: observer.corosyncMembers(world),
     observations: memory,
     notifiedFenced: [],
     simulatedUnproven: false,
@@ -73,16 +194,16 @@ function statesOf(
 }
 
 /** Invariant 1: a node gets the state `fenced` only if it was really fenced and has not rejoined since. */
-function neverFalselyFenced(judge: Judge): fc.RunDetails<[{ step: Step; look: boolean }[]]> {
+function neverFalselyFenced(observer: Observer): fc.RunDetails<[{ step: Step; isObserved: boolean }[]]> {
   return fc.check(
     fc.property(story, (steps) => {
       const world = newWorld(COUNT, START);
       let memory: Observations | undefined;
-      for (const { step, look } of steps) {
+      for (const { step, isObserved } of steps) {
         take(world, step);
-        if (!look) continue;
-        memory = lookAt(world, memory, judge);
-        for (const state of statesOf(world, memory, judge)) {
+        if (!isObserved) continue;
+        memory = observeWorld(world, memory, observer);
+        for (const state of statesOf(world, memory, observer)) {
           const truth = world.nodes.find(({ name }) => name === state.node)?.truth;
           if (state.state === 'fenced') assert.equal(truth, 'fenced', state.node);
           if (truth === 'member') assert.equal(state.state, 'member', state.node);
@@ -94,15 +215,15 @@ function neverFalselyFenced(judge: Judge): fc.RunDetails<[{ step: Step; look: bo
 }
 
 /** Invariant 2: a host that observes the cluster after every step recognises every fenced node. */
-function alwaysRecognised(judge: Judge): fc.RunDetails<[Step[]]> {
+function alwaysRecognised(observer: Observer): fc.RunDetails<[Step[]]> {
   return fc.check(
     fc.property(fc.array(anyStep, { maxLength: 25 }), (steps) => {
       const world = newWorld(COUNT, START);
-      let memory: Observations | undefined = lookAt(world, undefined, judge);
+      let memory: Observations | undefined = observeWorld(world, undefined, observer);
       for (const step of steps) {
         take(world, step);
-        memory = lookAt(world, memory, judge);
-        for (const state of statesOf(world, memory, judge)) {
+        memory = observeWorld(world, memory, observer);
+        for (const state of statesOf(world, memory, observer)) {
           const truth = world.nodes.find(({ name }) => name === state.node)?.truth;
           if (truth === 'fenced') assert.equal(state.state, 'fenced', state.node);
           if (truth === 'left') assert.equal(state.state, 'left', state.node);
@@ -114,19 +235,19 @@ function alwaysRecognised(judge: Judge): fc.RunDetails<[Step[]]> {
   );
 }
 
-function holds(details: { readonly failed: boolean }, say: () => string): void {
-  assert.ok(!details.failed, say());
+function holds<T>(details: fc.RunDetails<T>): void {
+  assert.ok(!details.failed, fc.defaultReportMessage(details) ?? '');
 }
 
 /** Faulty: accepts every successful fencing in the history as proof, however old it is. */
-const believesTheHistory: Judge = {
-  ...SOUND,
+const believesTheHistory: Observer = {
+  ...CORRECT,
   observe: (_previous, seen, nowMs) => wasObserved(addObservation(undefined, seen, nowMs)),
 };
 
 /** Faulty: keeps its observations, but ignores intervals in which it did not observe the cluster. */
-const ignoresGaps: Judge = {
-  ...SOUND,
+const ignoresIntervals: Observer = {
+  ...CORRECT,
   observe: (previous, seen, nowMs) => {
     const next = addObservation(previous, seen, nowMs);
     return previous === undefined ? next : wasObserved(next);
@@ -134,8 +255,8 @@ const ignoresGaps: Judge = {
 };
 
 /** Faulty: forgets a proof when the fencing history is cleared. */
-const forgetsWithTheHistory: Judge = {
-  ...SOUND,
+const forgetsWithTheHistory: Observer = {
+  ...CORRECT,
   observe: (previous, seen, nowMs) => {
     const known = new Set(seen.fenceEvents.map(({ id }) => id));
     const next = addObservation(previous, seen, nowMs);
@@ -157,21 +278,20 @@ function wasObserved(memory: Observations): Observations {
 
 describe('after any history of a cluster', () => {
   it('a node is called fenced only if it was fenced, even if the host missed some events', () => {
-    const details = neverFalselyFenced(SOUND);
-    holds(details, () => fc.defaultReportMessage(details) ?? '');
+    holds(neverFalselyFenced(CORRECT));
   });
 
   it('a node is called fenced only if it was fenced, even if the ring number is unknown', () => {
-    const details = neverFalselyFenced({
-      ...SOUND,
-      observe: (previous, seen, nowMs) => addObservation(previous, { ...seen, ring: undefined }, nowMs),
-    });
-    holds(details, () => fc.defaultReportMessage(details) ?? '');
+    holds(
+      neverFalselyFenced({
+        ...CORRECT,
+        observe: (previous, seen, nowMs) => addObservation(previous, { ...seen, ring: undefined }, nowMs),
+      }),
+    );
   });
 
   it('every fenced node is recognised by a host that observes the cluster after each step', () => {
-    const details = alwaysRecognised(SOUND);
-    holds(details, () => fc.defaultReportMessage(details) ?? '');
+    holds(alwaysRecognised(CORRECT));
   });
 });
 
@@ -181,7 +301,7 @@ describe('these properties fail for a host', () => {
   });
 
   it('that ignores unobserved intervals', () => {
-    assert.ok(neverFalselyFenced(ignoresGaps).failed);
+    assert.ok(neverFalselyFenced(ignoresIntervals).failed);
   });
 
   it('that forgets a proof when the fencing history is cleared', () => {
@@ -189,6 +309,6 @@ describe('these properties fail for a host', () => {
   });
 
   it('that does not know the members in Corosync', () => {
-    assert.ok(alwaysRecognised({ ...SOUND, corosyncMembers: () => undefined }).failed);
+    assert.ok(alwaysRecognised({ ...CORRECT, corosyncMembers: () => undefined }).failed);
   });
 });

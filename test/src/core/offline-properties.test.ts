@@ -30,14 +30,7 @@ const limit: fc.Arbitrary<OfflineLimit | undefined> = fc.oneof(
 );
 const state = fc.record({
   node: name,
-  state: fc.constantFrom(
-    'fenced' as const,
-    'fenced' as const,
-    'lost' as const,
-    'member' as const,
-    'left' as const,
-    'unknown' as const,
-  ),
+  state: fc.constantFrom('fenced', 'fenced', 'lost', 'member', 'left', 'unknown'),
   reasons: fc.constant([{ rule: 'fencing-proven' as const, text: 'as drawn' }]),
 });
 
@@ -119,7 +112,7 @@ function safe(candidate: Decide): fc.RunDetails<[OfflineInput]> {
       const unasked = offlined.filter((node) => !released.has(node));
       assert.ok(unasked.length === 0 || total <= capacity, 'limit');
       if (offlined.length > 0) {
-        assert.ok(drawn.overrides.kind === 'known', 'orders');
+        assert.ok(drawn.overrides.kind === 'known', 'overrides');
         assert.deepEqual(activePauses(drawn.overrides.pauses, NOW), [], 'pause');
       }
       const anew = unasked.filter((node) => !drawn.retries.includes(node));
@@ -142,10 +135,10 @@ function complete(candidate: Decide): fc.RunDetails<[OfflineInput]> {
   return fc.check(
     fc.property(input, (drawn) => {
       const decisions = candidate(drawn);
-      const judged = [...new Set(drawn.states.map(({ node }) => node))].sort();
+      const observed = [...new Set(drawn.states.map(({ node }) => node))].sort();
       assert.deepEqual(
         decisions.map(({ node }) => node),
-        judged,
+        observed,
       );
       const waiting = ['cooldown', 'candidates'];
       const placed = decisions.filter(
@@ -203,73 +196,36 @@ describe('for all clusters and node states', () => {
 });
 
 describe('these properties fail for a decision', () => {
-  const broken: readonly [string, typeof safe, Decide][] = [
-    ['that ignores missing quorum', safe, (drawn) => decideOffline({ ...drawn, quorum: true })],
+  const broken: readonly [string, typeof safe, (drawn: OfflineInput) => Partial<OfflineInput>][] = [
+    ['ignores missing quorum', safe, () => ({ quorum: true })],
+    ['accepts less evidence than required', safe, () => ({ evidenceWanted: 'lost' })],
+    ['does not recognise the master', safe, () => ({ master: 'nobody' })],
+    ['ignores the offline limit', safe, () => ({ limit: { kind: 'count', count: 99 } })],
+    ['ignores pauses', safe, (drawn) => ({ overrides: withoutPauses(drawn.overrides) })],
     [
-      'that accepts less evidence than required',
+      'treats unknown overrides as none',
       safe,
-      (drawn) => decideOffline({ ...drawn, evidenceWanted: 'lost' }),
+      (drawn) => (drawn.overrides.kind === 'unknown' ? { overrides: NO_OVERRIDES } : {}),
     ],
-    ['that does not recognise the master', safe, (drawn) => decideOffline({ ...drawn, master: 'nobody' })],
+    ['ignores the cooldown', safe, () => ({ massFailure: NO_MASS_FAILURE })],
+    ['marks all candidates offline at once', safe, () => ({ candidates: [] })],
+    ['forgets which nodes were marked offline before', safe, () => ({ recentOfflinings: [] })],
     [
-      'that ignores the offline limit',
+      'accepts unknown names',
       safe,
-      (drawn) => decideOffline({ ...drawn, limit: { kind: 'count', count: 99 } }),
+      (drawn) => ({ knownNodes: [...drawn.knownNodes, '', 'stranger', ...NAMES] }),
     ],
-    [
-      'that ignores pauses',
-      safe,
-      (drawn) => decideOffline({ ...drawn, overrides: withoutPauses(drawn.overrides) }),
-    ],
-    [
-      'that treats unknown overrides as none',
-      safe,
-      (drawn) =>
-        decideOffline({
-          ...drawn,
-          overrides: drawn.overrides.kind === 'unknown' ? NO_OVERRIDES : drawn.overrides,
-        }),
-    ],
-    ['that ignores the cooldown', safe, (drawn) => decideOffline({ ...drawn, massFailure: NO_MASS_FAILURE })],
-    [
-      'that marks all candidates offline at once',
-      safe,
-      (drawn) => decideOffline({ ...drawn, candidates: [] }),
-    ],
-    [
-      'that forgets which nodes were marked offline before',
-      safe,
-      (drawn) => decideOffline({ ...drawn, recentOfflinings: [] }),
-    ],
-    [
-      'that accepts unknown names',
-      safe,
-      (drawn) => decideOffline({ ...drawn, knownNodes: [...drawn.knownNodes, '', 'stranger', ...NAMES] }),
-    ],
-    [
-      'that ignores which nodes are already offline',
-      safe,
-      (drawn) => decideOffline({ ...drawn, offlineInGaneti: [], recentOfflinings: drawn.recentOfflinings }),
-    ],
-    [
-      'that considers only one node',
-      complete,
-      (drawn) => decideOffline({ ...drawn, states: drawn.states.slice(0, 1) }),
-    ],
-    [
-      'that never marks a node offline',
-      complete,
-      (drawn) => decideOffline({ ...drawn, limit: { kind: 'count', count: 0 } }),
-    ],
-    ['that forgets its own jobs', settles, (drawn) => decideOffline({ ...drawn, pendingJobs: [] })],
+    ['ignores which nodes are already offline', safe, () => ({ offlineInGaneti: [] })],
+    ['considers only one node', complete, (drawn) => ({ states: drawn.states.slice(0, 1) })],
+    ['never marks a node offline', complete, () => ({ limit: { kind: 'count', count: 0 } })],
+    ['forgets its own jobs', settles, () => ({ pendingJobs: [] })],
   ];
-  for (const [what, property, candidate] of broken) {
-    it(what, () => {
-      assert.ok(property(candidate).failed);
+  for (const [what, property, mistake] of broken)
+    it(`that ${what}`, () => {
+      assert.ok(property((drawn) => decideOffline({ ...drawn, ...mistake(drawn) })).failed);
     });
-  }
 });
 
-function withoutPauses(orders: Overrides): Overrides {
-  return orders.kind === 'known' ? { ...orders, pauses: [] } : orders;
+function withoutPauses(overrides: Overrides): Overrides {
+  return overrides.kind === 'known' ? { ...overrides, pauses: [] } : overrides;
 }

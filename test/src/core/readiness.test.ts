@@ -129,169 +129,115 @@ function withRemote(online: boolean, masterCandidates = ['a', 'b']): Partial<Rea
 
 const SILENT = { kind: 'unknown', message: 'no answer in time' } as const;
 
-/** One change of the healthy cluster, and the only questions that then have another answer than OK. */
-const CASES: readonly [string, Partial<ReadinessFacts>, Readonly<Record<string, ReadinessStatus>>][] = [
-  ['nothing', {}, {}],
-  ['a remote node', withRemote(true), {}],
-  ['a remote node without a connection', withRemote(false), { names: 'failed' }],
-  ['a remote node that is a candidate', withRemote(true, NODES), { successor: 'warning' }],
-  ['a remote node as the only other candidate', withRemote(true, ['a', 'c']), { successor: 'failed' }],
-  [
-    'a remote node without a device',
-    {
-      ...withRemote(true),
-      ...setup({ devices: DEVICES.slice(0, 2) }),
-      ...fencing({ usableHere: new Map() }),
-    },
-    { 'fencing-device': 'failed' },
-  ],
-  [
-    'a device that only a remote node could use',
-    {
-      ...withRemote(true),
-      placement: { ...PLACEMENT, bans: [{ resource: 'fence-b', node: 'a', kind: 'banned', why: '' }] },
-    },
-    { 'fencing-elsewhere': 'failed' },
-  ],
-  ['fencing off', { snapshot: withState({ stonithEnabled: false }) }, { 'fencing-enabled': 'failed' }],
+const pacemaker = (changes: Partial<State>): Partial<ReadinessFacts> => ({ snapshot: withState(changes) });
+const nodeAgent = (changes: Partial<AgentSetup>) =>
+  setup({ agents: AGENTS.with(0, agent('ganeti-node', changes)) });
+const onB = (report: Partial<NodeReport>) => master({ nodes: reports(report) });
+const certificate = (days: number) => ({
+  certificates: [{ file: 'server.pem', endsMs: NOW + days * DAY_MS }],
+});
+const drbd = (options: string) => master({ drbdOptions: known(new Map([['default', options]])) });
+
+function fencings(...results: readonly ('success' | 'failed')[]): Partial<ReadinessFacts> {
+  return pacemaker({ fenceEvents: results.map((status, index) => fenced(status, NOW - 2 + index)) });
+}
+
+function withoutDevice(node: string): Partial<ReadinessFacts> {
+  const devices = DEVICES.filter(({ id }) => id !== `fence-${node}`);
+  return { ...setup({ devices }), ...fencing({ usableHere: new Map() }) };
+}
+
+/** These nodes may not use the fence device of `b`. */
+function banned(...nodes: readonly string[]): Partial<ReadinessFacts> {
+  const bans = nodes.map((node) => ({ resource: 'fence-b', node, kind: 'banned' as const, why: '' }));
+  return { placement: { ...PLACEMENT, bans } };
+}
+
+const REMOTE = withRemote(true);
+const PROMOTABLE = setup({
+  agents: [agent('ganeti-node'), agent('ganeti-master-promotable')],
+  constraints: { colocation: false, order: 'none', candidates: false, manualFailover: false },
+});
+
+/** One change of the healthy cluster, the resulting status, and the only questions that get it in place of OK. */
+const CASES: readonly [string, Partial<ReadinessFacts>, ReadinessStatus, string?][] = [
+  ['no change', {}, 'ok'],
+  ['a remote node', REMOTE, 'ok'],
+  ['a remote node without a connection', withRemote(false), 'failed', 'names'],
+  ['a remote node that is a candidate', withRemote(true, NODES), 'warning', 'successor'],
+  ['a remote node as the only other candidate', withRemote(true, ['a', 'c']), 'failed', 'successor'],
+  ['a remote node without a device', { ...REMOTE, ...withoutDevice('c') }, 'failed', 'fencing-device'],
+  ['a device that only a remote node may use', { ...REMOTE, ...banned('a') }, 'failed', 'fencing-elsewhere'],
+  ['fencing off', pacemaker({ stonithEnabled: false }), 'failed', 'fencing-enabled'],
   [
     'no answer of the fencer',
     { fencing: SILENT },
-    {
-      'fencing-device': 'unknown',
-      'fencing-elsewhere': 'unknown',
-      'fencing-answer': 'unknown',
-      'fencing-last': 'unknown',
-    },
+    'unknown',
+    'fencing-device fencing-elsewhere fencing-answer fencing-last',
   ],
+  ['a node without a device', withoutDevice('a'), 'failed', 'fencing-device'],
+  ['devices that only this node may not use', fencing({ usableHere: new Map() }), 'ok'],
+  ['a device that only its own node may use', banned('a', 'c'), 'failed', 'fencing-elsewhere'],
   [
-    'a node without a device',
-    { ...setup({ devices: DEVICES.slice(1) }), ...fencing({ usableHere: new Map() }) },
-    { 'fencing-device': 'failed' },
-  ],
-  ['a device that only its own nodes may not use here', fencing({ usableHere: new Map() }), {}],
-  [
-    'a device that only its own node may use',
-    {
-      placement: {
-        ...PLACEMENT,
-        bans: ['a', 'c'].map((node) => ({ resource: 'fence-b', node, kind: 'banned', why: '' })),
-      },
-    },
-    { 'fencing-elsewhere': 'failed' },
-  ],
-  [
-    'a device that does not answer',
+    'a stopped device',
     fencing({ devices: new Map([['fence-a', 'stopped' as never]]) }),
-    { 'fencing-answer': 'failed' },
+    'failed',
+    'fencing-answer',
   ],
+  ['a fencing that failed after a good one', fencings('success', 'failed'), 'warning', 'fencing-last'],
+  ['a fencing that succeeded after a bad one', fencings('failed', 'success'), 'ok'],
+  ['the node agent twice', setup({ agents: [...AGENTS, agent('ganeti-node')] }), 'failed', 'agents'],
+  ['no resource for the master', setup({ agents: AGENTS.slice(0, 1) }), 'failed', 'agents'],
+  ['no notify', nodeAgent({ notify: false }), 'warning', 'notify'],
+  ['an agent that does not answer', nodeAgent({ short: undefined }), 'unknown', 'timeouts'],
   [
-    'a fencing that failed after a good one',
-    { snapshot: withState({ fenceEvents: [fenced('success', NOW - 2), fenced('failed', NOW - 1)] }) },
-    { 'fencing-last': 'warning' },
-  ],
-  [
-    'a fencing that succeeded after a bad one',
-    { snapshot: withState({ fenceEvents: [fenced('failed', NOW - 2), fenced('success', NOW - 1)] }) },
-    {},
-  ],
-  ['the node agent twice', setup({ agents: [...AGENTS, agent('ganeti-node')] }), { agents: 'failed' }],
-  ['no resource for the master', setup({ agents: AGENTS.slice(0, 1) }), { agents: 'failed' }],
-  [
-    'no notify',
-    setup({ agents: [agent('ganeti-node', { notify: false }), agent('ganeti-master')] }),
-    { notify: 'warning' },
-  ],
-  [
-    'an agent that does not answer',
-    setup({ agents: [agent('ganeti-node', { short: undefined }), agent('ganeti-master')] }),
-    {
-      timeouts: 'unknown',
-    },
-  ],
-  [
-    'an order that is mandatory',
+    'a mandatory order',
     setup({ constraints: { ...SETUP.constraints, order: 'mandatory' } }),
-    { constraints: 'warning' },
+    'warning',
+    'constraints',
   ],
+  ['the promotable form without constraints', PROMOTABLE, 'ok'],
+  ['quorum that one more failure ends', { mayFail: 0 }, 'failed', 'quorum'],
+  ['a quorum device', { mayFail: null }, 'ok'],
+  ['two nodes without two_node', corosync(2, false), 'failed', 'two-nodes'],
+  ['two nodes with a quorum device', corosync(2, false, ['quorum.device']), 'ok'],
+  ['two nodes that do not wait for all', corosync(2, true, ['quorum.wait_for_all']), 'warning', 'two-nodes'],
+  ['another master in Pacemaker', { roleHolders: ['b'] }, 'failed', 'master'],
+  ['maintenance mode', pacemaker({ maintenanceMode: true }), 'failed', 'successor pause'],
   [
-    'the promotable form without constraints',
-    setup({
-      agents: [agent('ganeti-node'), agent('ganeti-master-promotable')],
-      constraints: { colocation: false, order: 'none', candidates: false, manualFailover: false },
-    }),
-    {},
-  ],
-  ['quorum that one more failure ends', { mayFail: 0 }, { quorum: 'failed' }],
-  ['a quorum device', { mayFail: null }, {}],
-  ['two nodes without two_node', corosync(2, false), { 'two-nodes': 'failed' }],
-  ['two nodes with a quorum device', corosync(2, false, ['quorum.device']), {}],
-  [
-    'two nodes that do not wait for all',
-    corosync(2, true, ['quorum.wait_for_all']),
-    { 'two-nodes': 'warning' },
-  ],
-  ['another master in Pacemaker', { roleHolders: ['b'] }, { master: 'failed' }],
-  [
-    'maintenance mode',
-    { snapshot: withState({ maintenanceMode: true }) },
-    {
-      successor: 'failed',
-      pause: 'failed',
-    },
-  ],
-  [
-    'a noded that does not answer',
+    'no answer of noded',
     master({ nodes: new Map([['b', SILENT]]) }),
-    {
-      clocks: 'unknown',
-      certificates: 'unknown',
-      versions: 'unknown',
-    },
+    'unknown',
+    'clocks certificates versions',
   ],
-  ['a clock that is 11 s slow', master({ nodes: reports({ clockMs: -11_000 }) }), { clocks: 'warning' }],
-  ['a clock that Ganeti refuses', master({ nodes: reports({ clockMs: 151_000 }) }), { clocks: 'failed' }],
-  ['an older Ganeti', master({ nodes: reports({ release: '3.0.1' }) }), { versions: 'warning' }],
-  ['a Ganeti that is too old', master({ nodes: reports({ release: '2.16.1' }) }), { versions: 'failed' }],
+  ['a clock that is 11 s slow', onB({ clockMs: -11_000 }), 'warning', 'clocks'],
+  ['a clock that Ganeti refuses', onB({ clockMs: 151_000 }), 'failed', 'clocks'],
+  ['an older Ganeti', onB({ release: '3.0.1' }), 'warning', 'versions'],
+  ['a Ganeti that is too old', onB({ release: '2.16.1' }), 'failed', 'versions'],
   [
-    'a node without ganeti-ha',
+    'no ganeti-ha on b',
     master({ programs: new Map([['b', known('missing' as const)]]) }),
-    {
-      versions: 'failed',
-    },
+    'failed',
+    'versions',
   ],
+  ['a certificate for 29 days', certificate(29.5), 'warning', 'certificates'],
+  ['a certificate for 6 days', certificate(6.5), 'failed', 'certificates'],
+  ["DRBD with Ganeti's own options", drbd('--max-buffers 8000'), 'warning', 'drbd-split-brain'],
+  ['no DRBD', master({ drbdOptions: known(new Map()) }), 'ok'],
   [
-    'a certificate for 29 days',
-    { certificates: [{ file: 'server.pem', endsMs: NOW + 29.5 * DAY_MS }] },
-    { certificates: 'warning' },
-  ],
-  [
-    'a certificate for 6 days',
-    { certificates: [{ file: 'server.pem', endsMs: NOW + 6.5 * DAY_MS }] },
-    { certificates: 'failed' },
-  ],
-  [
-    "DRBD with Ganeti's own options",
-    master({ drbdOptions: known(new Map([['default', '--max-buffers 8000']])) }),
-    { 'drbd-split-brain': 'warning' },
-  ],
-  ['no DRBD', master({ drbdOptions: known(new Map()) }), {}],
-  [
-    'a luxid that does not answer',
+    'no answer of luxid',
     master({ maxRunningJobs: SILENT, drbdOptions: SILENT }),
-    {
-      'job-queue': 'unknown',
-      'drbd-split-brain': 'unknown',
-    },
+    'unknown',
+    'job-queue drbd-split-brain',
   ],
 ];
 
 describe('the readiness of a cluster', () => {
-  for (const [what, changes, expected] of CASES)
-    it(`with ${what}: ${Object.keys(expected).join(', ') || 'all is well'}`, () => {
-      const { results } = assessReadiness({ ...HEALTHY, ...changes });
-      const bad = results.filter(({ status }) => status !== 'ok');
-      assert.deepEqual(Object.fromEntries(bad.map(({ id, status }) => [id, status])), expected);
+  for (const [what, changes, expected, questions] of CASES)
+    it(`is ${expected} with ${what}`, () => {
+      const bad = assessReadiness({ ...HEALTHY, ...changes }).results.filter(({ status }) => status !== 'ok');
+      assert.deepEqual(bad.map(({ id }) => id).sort(), questions?.split(' ').sort() ?? []);
+      for (const { id, status } of bad) assert.equal(status, expected, id);
     });
 
   it('has no good answer about Pacemaker while Pacemaker does not answer', () => {
@@ -315,10 +261,8 @@ describe('the readiness of a cluster', () => {
 
   it('keeps the DRBD options of the administrator, but nothing that a shell would run', () => {
     const remedyFor = (options: string): string | undefined =>
-      assessReadiness({
-        ...HEALTHY,
-        ...master({ drbdOptions: known(new Map([['g', options]])) }),
-      }).results.find(({ id }) => id === 'drbd-split-brain')?.remedy;
+      assessReadiness({ ...HEALTHY, ...drbd(options) }).results.find(({ id }) => id === 'drbd-split-brain')
+        ?.remedy;
     assert.match(remedyFor('--max-buffers 8000') ?? '', /'--max-buffers 8000 --after-sb-1pri disconnect'$/);
     assert.match(remedyFor("x'; reboot '") ?? '', /net-custom='--after-sb-1pri disconnect'$/);
   });

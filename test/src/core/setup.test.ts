@@ -51,6 +51,13 @@ function planned(given: SetupFacts): { readonly conf: string; readonly commands:
   return { conf, commands };
 }
 
+function refusal(given: SetupFacts): string {
+  const plan = planMembership(given);
+  return plan.kind === 'refused' ? plan.text : '';
+}
+
+/** A member of a running cluster of h1 and h2. */
+const up = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
 const COMPLETE = { conf: '', commands: [] };
 
 describe('the Pacemaker cluster of a Ganeti cluster', () => {
@@ -84,10 +91,8 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
   });
 
   it('keeps a node that is offline in Ganeti, and adds no other one', () => {
-    const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {} }));
-    const report = { corosyncConf, resources: 5 };
     const offline = ['h2.lab.test', 'h3.lab.test'];
-    assert.deepEqual(planned(facts({ h1: report, h2: undefined, h3: undefined }, offline)), COMPLETE);
+    assert.deepEqual(planned(facts({ h1: up, h2: undefined, h3: undefined }, offline)), COMPLETE);
   });
 
   it('forgets a node that was removed from Ganeti', () => {
@@ -103,23 +108,18 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
   });
 
   it('finishes a change that was interrupted after the new file was written', () => {
-    const report = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
-    const rest = (...members: string[]) =>
-      planned(facts({ h1: { ...report, members }, h2: report })).commands.join();
+    const rest = (...members: string[]) => planned(facts({ h1: { ...up, members }, h2: up })).commands.join();
     assert.match(rest('h1', 'h2', 'h3'), /corosync-cfgtool -R,.*fence-h3.*--remove h3$/);
     assert.equal(rest('h1'), 'corosync-cfgtool -R');
     assert.equal(rest('h1', 'h2'), '');
   });
 
   it('does not get so many new members that it loses quorum', () => {
-    const report = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
-    assert.throws(() => planned(facts({ h1: report, h2: report, h3: {}, h4: {} })), /would lose quorum/);
+    assert.throws(() => planned(facts({ h1: up, h2: up, h3: {}, h4: {} })), /would lose quorum/);
   });
 
   it('is started again where it does not run', () => {
-    const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {} }));
-    const report = { corosyncConf, resources: 5 };
-    const { commands } = planned(facts({ h1: report, h2: { ...report, isRunning: false } }));
+    const { commands } = planned(facts({ h1: up, h2: { ...up, isRunning: false } }));
     assert.deepEqual(commands, [
       'gnt-cluster command -n h2.lab.test systemctl enable --now corosync pacemaker',
     ]);
@@ -127,8 +127,7 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
 
   it('is not made again by a master that is not in it', () => {
     const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {} }));
-    const plan = planMembership(facts({ h1: {}, h2: { corosyncConf } }));
-    assert.equal(plan.kind === 'refused' && plan.text.includes('without h1.lab.test'), true);
+    assert.match(refusal(facts({ h1: {}, h2: { corosyncConf } })), /without h1\.lab\.test/);
   });
 
   it('gets a new node, and the others keep their ids and go on', () => {
@@ -147,15 +146,12 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
     const corosyncConf = 'nodelist {\n node {\n name: h1\n }\n node {\n name: h2\n }\n}\n';
     const report = { corosyncConf, resources: 3 };
     assert.deepEqual(planned(facts({ h1: report, h2: report })), COMPLETE);
-    const plan = planMembership(facts({ h1: report, h2: report, h3: {} }));
-    assert.equal(plan.kind === 'refused' && plan.text.includes('without h3.lab.test'), true);
+    assert.match(refusal(facts({ h1: report, h2: report, h3: {} })), /without h3\.lab\.test/);
   });
 
   it('is not formed while a node has no package, or another version', () => {
-    const silent = planMembership(facts({ h1: {}, h2: undefined }));
-    assert.equal(silent.kind === 'refused' && silent.text.includes('does not run on h2.lab.test'), true);
-    const older = planMembership(facts({ h1: {}, h2: { version: '0' } }));
-    assert.equal(older.kind === 'refused' && older.text.includes('h2.lab.test has ganeti-ha 0'), true);
+    assert.match(refusal(facts({ h1: {}, h2: undefined })), /does not run on h2\.lab\.test/);
+    assert.match(refusal(facts({ h1: {}, h2: { version: '0' } })), /h2\.lab\.test has ganeti-ha 0/);
   });
 });
 
@@ -217,10 +213,6 @@ describe('a cluster with more nodes than members', () => {
     ...given,
     nodes: given.nodes.map((node) => ({ ...node, isMasterCapable: node.isCandidate })),
   });
-  const refusal = (given: SetupFacts): string => {
-    const plan = planMembership(given);
-    return plan.kind === 'refused' ? plan.text : '';
-  };
 
   it('has 16 members, with all candidates among them', () => {
     const all = facts(
@@ -281,8 +273,6 @@ describe('a cluster with more nodes than members', () => {
 });
 
 describe('the setup that a hook starts', () => {
-  const up = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
-
   const edited = (old: string, text: string): SetupFacts =>
     facts({ h1: up, h2: { ...up, corosyncConf: up.corosyncConf.replace(old, text) }, h3: {} });
 

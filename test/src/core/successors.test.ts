@@ -2,27 +2,19 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { mapNames } from '../../../src/core/names.ts';
 import { successorsOf, successorsText } from '../../../src/core/successors.ts';
-import { queryPlacement } from '../../../src/pacemaker/cib.ts';
 import type { PacemakerNode } from '../../../src/pacemaker/crm-mon.ts';
-import { makeMachine } from '../ganeti/machine.ts';
-import { capture, recordedState } from '../pacemaker/fixtures.ts';
+import { capture, placementIn, recordedState } from '../pacemaker/fixtures.ts';
 
 const BANNED = capture('crm_mon/banned.xml');
 const HEALTHY = BANNED.replace(/<ban .*\/>/, '');
 
 /** Returns where the role of h1 could move. `placement` is the output of crm_mon, `h3` changes the state of h3. */
-async function told(
+async function targets(
   placement: string,
   h3: Partial<PacemakerNode> = {},
   masterCandidates = ['h1', 'h2', 'h3'],
 ) {
-  const machine = makeMachine();
-  const run = async () => ({
-    ...({ kind: 'exited', code: 0, stderr: '', durationMs: 1 } as const),
-    stdout: placement,
-  });
-  const found = await queryPlacement({ ...machine.env, run }, 1_000);
-  machine.close();
+  const found = await placementIn(placement);
   const state = await recordedState('standby');
   const nodes = state.nodes.map((node) =>
     node.name === 'h3' ? { ...node, standby: false, ...h3 } : { ...node, attributes: {} },
@@ -38,11 +30,11 @@ async function told(
 
 describe('the nodes to which the master role can move', () => {
   it('are all other nodes without an obstacle', async () => {
-    assert.deepEqual(await told(HEALTHY), ['h2, h3', null]);
+    assert.deepEqual(await targets(HEALTHY), ['h2, h3', null]);
   });
 
   it('exclude a node that a constraint bans', async () => {
-    assert.deepEqual(await told(BANNED), ['h3 (h2 banned by cli-ban-ganeti-master-on-h2)', null]);
+    assert.deepEqual(await targets(BANNED), ['h3 (h2 banned by cli-ban-ganeti-master-on-h2)', null]);
   });
 
   const NOBODY: readonly [string, Partial<PacemakerNode>, string[], string][] = [
@@ -52,7 +44,7 @@ describe('the nodes to which the master role can move', () => {
   ];
   for (const [what, h3, candidates, why] of NOBODY)
     it(`are none if one is banned and the other ${what}`, async () => {
-      assert.deepEqual(await told(BANNED, h3, candidates), [
+      assert.deepEqual(await targets(BANNED, h3, candidates), [
         `no node (h2 banned by cli-ban-ganeti-master-on-h2; ${why})`,
         'Run: pcs resource clear ganeti-master',
       ]);
@@ -63,12 +55,12 @@ describe('the nodes to which the master role can move', () => {
       /<resource_history .*\/>/,
       '<resource_history id="ganeti-master" migration-threshold="3" fail-count="3"/>',
     );
-    assert.deepEqual(await told(failed, { online: false }), [
+    assert.deepEqual(await targets(failed, { online: false }), [
       'no node (h2 failed there 3 times; h3 down)',
       'Run: pcs resource cleanup ganeti-master',
     ]);
     const never = failed.replace('threshold="3"', 'threshold="0"');
-    assert.deepEqual(await told(never), ['h2, h3', null], 'a threshold of 0 moves nothing away');
+    assert.deepEqual(await targets(never), ['h2, h3', null], 'a threshold of 0 moves nothing away');
   });
 
   it('are none while the role is disabled', async () => {
@@ -76,14 +68,14 @@ describe('the nodes to which the master role can move', () => {
       'ocf:ganeti:ganeti-master"',
       'ocf:ganeti:ganeti-master" target_role="Stopped"',
     );
-    assert.deepEqual(await told(disabled), [
+    assert.deepEqual(await targets(disabled), [
       'no node (the role is disabled)',
       'Run: pcs resource enable ganeti-master',
     ]);
   });
 
   it('are unknown if Pacemaker does not manage the role or does not answer', async () => {
-    assert.equal(await told(HEALTHY.replaceAll('ganeti-master', 'other')), undefined);
-    assert.equal(await told(''), undefined);
+    assert.equal(await targets(HEALTHY.replaceAll('ganeti-master', 'other')), undefined);
+    assert.equal(await targets(''), undefined);
   });
 });

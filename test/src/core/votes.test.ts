@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
+import { findObjection, type NodesWithoutVote, type VoterReport } from '../../../src/core/no-voting.ts';
 import {
   canWinVote,
   checkPeerAgreement,
@@ -26,11 +27,26 @@ function state(peerAnswers: readonly PeerAnswer[], other: Partial<PeerAgreementI
   return checkPeerAgreement({ me: ME, ssconfMaster: ME, mySerial: 10, peerAnswers, ...other });
 }
 
-describe('the answers of the other candidates', () => {
-  it('confirm this master if they name it', () => {
-    assert.equal(state([vote('h2', ME, 10), vote('h3', ME, 10)]).kind, 'confirmed');
-  });
+describe('the master that ssconf names', () => {
+  const NO_SERIAL = { mySerial: undefined };
+  const cases: readonly [PeerAgreement['kind'], string, PeerAnswer[], Partial<PeerAgreementInput>?][] = [
+    ['confirmed', 'all candidates name it', [vote('h2', ME, 10), vote('h3', ME, 10)]],
+    ['contradicted', 'one serial is newer', [vote('h2', 'h2', 11), vote('h3', ME, 10), vote('h4', ME, 10)]],
+    ['undecided', 'a majority with older serials disagrees', [vote('h2', 'h3', 9), vote('h3', 'h3', 9)]],
+    ['contradicted', 'one of them has the same serial', [vote('h2', 'h3', 9), vote('h3', 'h3', 10)]],
+    ['undecided', 'the only peer is a stale master', [vote('h2', 'h2', 9)]],
+    ['confirmed', 'only a stale master disagrees', [vote('h2', 'h2', 9), vote('h3', ME, 10)]],
+    ['undecided', 'only this node answers', [vote(ME, ME, 10), silence('h2')]],
+    ['contradicted', 'its own serial is unknown', [vote('h2', 'h2', 9)], NO_SERIAL],
+    ['contradicted', 'only an older peer agrees then', [vote('h2', 'h2', 9), vote('h3', ME, 8)], NO_SERIAL],
+    ['confirmed', 'it is another node that agrees', [vote('h2', 'h2', 10)], { ssconfMaster: 'h2' }],
+    ['contradicted', 'it is another node that disagrees', [vote('h2', 'h3', 11)], { ssconfMaster: 'h2' }],
+  ];
+  for (const [kind, what, peerAnswers, other] of cases)
+    it(`is ${kind} if ${what}`, () => assert.equal(state(peerAnswers, other).kind, kind));
+});
 
+describe('the answers of the other candidates', () => {
   it('contradict an old master with an older configuration, even if only one of them answers', () => {
     const told = state([vote('h2', 'h2', 11), silence('h3')]);
     assert.partialDeepStrictEqual(told, {
@@ -39,29 +55,6 @@ describe('the answers of the other candidates', () => {
       by: ['h2'],
       master: 'h2',
     });
-  });
-
-  it('contradict if one configuration is newer, even if more candidates with older ones agree', () => {
-    const told = state([vote('h2', 'h2', 11), vote('h3', ME, 10), vote('h4', ME, 10)]);
-    assert.equal(told.kind, 'contradicted');
-  });
-
-  it('contradict by majority if all configurations have the same serial', () => {
-    const told = state([vote('h2', 'h2', 10), vote('h3', 'h2', 10)]);
-    assert.ok(told.kind === 'contradicted' && told.why === 'majority');
-  });
-
-  it('decide nothing if the majority has only older configurations, as just after a failover', () => {
-    assert.equal(state([vote('h2', 'h3', 9), vote('h3', 'h3', 9)]).kind, 'undecided');
-    assert.equal(state([vote('h2', 'h3', 9), vote('h3', 'h3', 10)]).kind, 'contradicted');
-  });
-
-  it('decide nothing if the only other candidate is an old master with an older configuration', () => {
-    assert.equal(state([vote('h2', 'h2', 9)]).kind, 'undecided');
-  });
-
-  it('confirm the current master of three if only an old master contradicts it', () => {
-    assert.equal(state([vote('h2', 'h2', 9), vote('h3', ME, 10)]).kind, 'confirmed');
   });
 
   it('decide nothing if none answers, as in a cluster of two with one failed node', () => {
@@ -77,26 +70,14 @@ describe('the answers of the other candidates', () => {
     });
   });
 
-  it('do not include the answer of this node itself', () => {
-    assert.equal(state([vote(ME, ME, 10), silence('h2')]).kind, 'undecided');
-  });
-
-  it('contradict a node that cannot read its own configuration', () => {
-    assert.equal(state([vote('h2', 'h2', 9)], { mySerial: undefined }).kind, 'contradicted');
-    assert.equal(
-      state([vote('h2', 'h2', 9), vote('h3', ME, 8)], { mySerial: undefined }).kind,
-      'contradicted',
-    );
-  });
-
-  it('also confirm or contradict another node that ssconf names as master', () => {
-    assert.equal(state([vote('h2', 'h2', 10)], { ssconfMaster: 'h2' }).kind, 'confirmed');
-    assert.equal(state([vote('h2', 'h3', 11)], { ssconfMaster: 'h2' }).kind, 'contradicted');
+  it('contradict by majority if all configurations have the same serial', () => {
+    const told = state([vote('h2', 'h2', 10), vote('h3', 'h2', 10)]);
+    assert.ok(told.kind === 'contradicted' && told.why === 'majority');
   });
 });
 
 const SERIAL = fc.integer({ min: 0, max: 5 });
-const SAYS: fc.Arbitrary<CandidateReport> = fc.oneof(
+const REPORT: fc.Arbitrary<CandidateReport> = fc.oneof(
   fc.record({
     kind: fc.constant('answered' as const),
     master: fc.constantFrom('h1', 'h2', 'h3'),
@@ -106,7 +87,7 @@ const SAYS: fc.Arbitrary<CandidateReport> = fc.oneof(
   fc.constant<CandidateReport>({ kind: 'silent', reason: 'no answer' }),
 );
 const VOTES = fc
-  .array(SAYS, { maxLength: 7 })
+  .array(REPORT, { maxLength: 7 })
   .map((all) => all.map((report, index): PeerAnswer => ({ peer: `h${index + 2}`, report })));
 
 function answers(
@@ -119,10 +100,10 @@ describe('for all answers, the check', () => {
   it('never confirms a master that no other candidate names', () => {
     fc.assert(
       fc.property(VOTES, SERIAL, (peerAnswers, mySerial) => {
-        const strangers = peerAnswers.filter(
+        const disagreeing = peerAnswers.filter(
           ({ report }) => report.kind !== 'answered' || report.master !== ME,
         );
-        assert.notEqual(state(strangers, { mySerial }).kind, 'confirmed');
+        assert.notEqual(state(disagreeing, { mySerial }).kind, 'confirmed');
       }),
     );
   });
@@ -144,10 +125,10 @@ describe('for all answers, the check', () => {
   it('never contradicts a master if no candidate names another one', () => {
     fc.assert(
       fc.property(VOTES, fc.option(SERIAL, { nil: undefined }), (peerAnswers, mySerial) => {
-        const friends = peerAnswers.filter(
+        const agreeing = peerAnswers.filter(
           ({ report }) => report.kind !== 'answered' || report.master === ME,
         );
-        assert.notEqual(state(friends, { mySerial }).kind, 'contradicted');
+        assert.notEqual(state(agreeing, { mySerial }).kind, 'contradicted');
       }),
     );
   });
@@ -166,18 +147,9 @@ describe('for all answers, the check', () => {
     fc.assert(
       fc.property(VOTES, SERIAL, SERIAL, (peerAnswers, first, second) => {
         const others = peerAnswers.filter(({ peer }) => peer !== 'h2');
-        const atFirst = checkPeerAgreement({
-          me: 'h1',
-          ssconfMaster: 'h1',
-          mySerial: first,
-          peerAnswers: [...others, vote('h2', 'h2', second)],
-        });
-        const atSecond = checkPeerAgreement({
-          me: 'h2',
-          ssconfMaster: 'h2',
-          mySerial: second,
-          peerAnswers: [...others, vote('h1', 'h1', first)],
-        });
+        const atFirst = state([...others, vote('h2', 'h2', second)], { mySerial: first });
+        const h2 = { me: 'h2', ssconfMaster: 'h2', mySerial: second };
+        const atSecond = state([...others, vote('h1', 'h1', first)], h2);
         assert.ok(atFirst.kind !== 'confirmed' || atSecond.kind !== 'confirmed');
       }),
     );
@@ -206,3 +178,90 @@ describe("Ganeti's own vote", () => {
     });
   }
 });
+
+type Report = Omit<VoterReport, 'peer'>;
+type Excluded = Partial<NodesWithoutVote> & { readonly offline?: readonly string[] };
+type Case = readonly [string, Readonly<Record<string, Report>>, RegExp, Excluded?];
+
+const SILENT: Report = { report: { kind: 'silent', reason: 'no answer' }, noded: { kind: 'silent' } };
+const REJECTS: Report = { ...SILENT, noded: { kind: 'refuses' } };
+const ALLOWED = /^allowed$/;
+
+/** A node that names this master. Without a serial only its noded answers. */
+function names(master: string, serial?: number): Report {
+  const report = serial === undefined ? SILENT.report : ({ kind: 'answered', master, serial } as const);
+  return { report, noded: { kind: 'names', master } };
+}
+
+/** Each row says why h1, with serial 12, must not start without the vote. By default all other nodes are fenced. */
+function objections(title: string, base: Excluded, cases: readonly Case[]): void {
+  describe(title, () => {
+    for (const [what, reports, expected, more] of cases)
+      it(`is ${expected === ALLOWED ? 'allowed' : 'refused'} if ${what}`, () => {
+        const all = {
+          offline: [],
+          offlineMembers: [],
+          absent: [],
+          living: new Set(['h1']),
+          ...base,
+          ...more,
+        };
+        const voters = Object.entries(reports).map(([peer, report]) => ({ peer, ...report }));
+        const ssconf = { nodeList: ['h1', 'h2', 'h3', 'h4'], offlineNodes: all.offline };
+        const reason = findObjection(voters, all, ssconf, 'h1', 12);
+        assert.match(reason ? `${reason.code} ${reason.what}; ${reason.remedy}` : 'allowed', expected);
+      });
+  });
+}
+
+const ITSELF = /^GNH105 h2 .* names itself as.*; Start Pacemaker on h2\.$/;
+objections('--no-voting beside a node that is neither a member nor fenced', { absent: ['h2'] }, [
+  ['it does not answer', { h2: SILENT }, ALLOWED],
+  ['it names this node', { h2: names('h1', 12) }, ALLOWED],
+  ['it names a fenced node', { h2: names('h4', 12) }, ALLOWED],
+  ['it is newer', { h2: names('h1', 13) }, /^GNH103 h2 .* \(serial 13, here 12\); Let h2 take the role\.$/],
+  ['it names itself', { h2: names('h2', 12) }, ITSELF],
+  ['it names itself with an older serial', { h2: names('h2', 11) }, ITSELF],
+  ['only its noded names itself', { h2: names('h2') }, ITSELF],
+  ['only its ConfD names itself', { h2: { ...names('h2', 12), noded: SILENT.noded } }, ITSELF],
+  ['it rejects the certificate', { h2: REJECTS }, /^GNH105 h2 .* answers, and does not accept this node/],
+  [
+    'it names another such node',
+    { h2: names('h3'), h3: SILENT },
+    /^GNH105 h2 .* names h3 as master;/,
+    { absent: ['h2', 'h3'] },
+  ],
+  [
+    'several are newer, and the message names the newest',
+    { h2: names('h2'), h3: names('h3', 13), h4: names('h3', 14) },
+    /^GNH103 h4 .*Let h4 take/,
+    { absent: ['h2', 'h3', 'h4'] },
+  ],
+]);
+
+objections('--no-voting beside an offline node that is no member', { absent: ['h2'], offline: ['h2'] }, [
+  ['its serial is older', { h2: names('h2', 11) }, ALLOWED],
+  ['it rejects the certificate', { h2: REJECTS }, ALLOWED],
+  [
+    'it names an old master that is a member',
+    { h2: names('h3') },
+    ALLOWED,
+    { living: new Set(['h1', 'h3']) },
+  ],
+  ['it names itself and its serial is unknown', { h2: names('h2') }, /names itself/],
+  [
+    "it would help a fenced master to win Ganeti's vote",
+    { h2: names('h4'), h3: names('h4') },
+    /^GNH105 h4 would win Ganeti's vote .*: h2, h3 name h4 as master;/,
+    { absent: ['h2', 'h3'], offline: ['h2', 'h3'] },
+  ],
+]);
+
+const OFFLINE_MEMBER = { offlineMembers: ['h2'], offline: ['h2'], living: new Set(['h1', 'h2']) };
+objections('--no-voting beside a member that is offline in this ssconf', OFFLINE_MEMBER, [
+  ['it does not answer', { h2: SILENT }, /does not report which node is master/],
+  ['it rejects the certificate', { h2: REJECTS }, /does not report which node is master/],
+  ['its serial is older', { h2: names('h2', 11) }, ALLOWED],
+  ['it names a fenced master', { h2: names('h4') }, ALLOWED],
+  ['its serial is newer', { h2: names('h2', 13) }, /^GNH103 h2 .*; Bring the newest master back\.$/],
+]);

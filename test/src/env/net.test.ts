@@ -1,13 +1,18 @@
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { after, afterEach, beforeEach, describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type HttpAnswer, serveHttp } from '../../../src/env/http-server.ts';
 import { realNet } from '../../../src/env/net.ts';
+import { limitWaitFor } from '../../../src/env/process.ts';
+import { loopback, type Machine, makeMachine } from '../ganeti/machine.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'gha-net-'));
 const net = realNet(root);
@@ -33,7 +38,7 @@ async function listen(server: Server, path?: string): Promise<number> {
   return path === undefined ? (server.address() as AddressInfo).port : 0;
 }
 
-test('a unix socket sends data, and keeps received data until it is read', async () => {
+it('a unix socket sends data, and keeps received data until it is read', async () => {
   await listen(
     createServer((socket) => socket.on('data', (data) => socket.end(`you said ${data.toString()}`))),
     `${root}/echo`,
@@ -48,7 +53,7 @@ test('a unix socket sends data, and keeps received data until it is read', async
   connected.value.close();
 });
 
-test('unread data does not fill the memory, however much the peer sends', async () => {
+it('unread data does not fill the memory, however much the peer sends', async () => {
   const chunk = Buffer.alloc(65_536, 'x');
   let sent = 0;
   const flood = (socket: Socket): void => {
@@ -64,7 +69,7 @@ test('unread data does not fill the memory, however much the peer sends', async 
   connected.value.close();
 });
 
-test('a read without data times out, and a later read succeeds', async () => {
+it('a read without data times out, and a later read succeeds', async () => {
   await listen(
     createServer((socket) => setTimeout(() => socket.write('late'), 300)),
     `${root}/slow`,
@@ -77,19 +82,19 @@ test('a read without data times out, and a later read succeeds', async () => {
   connected.value.close();
 });
 
-test('a connection to a missing socket fails with ENOENT', async () => {
+it('a connection to a missing socket fails with ENOENT', async () => {
   const result = await net.connectUnix('/none', 1000);
   assert.equal(result.kind === 'failed' && result.code, 'ENOENT');
 });
 
-test('a TCP probe succeeds on an open port and is refused on a closed one', async () => {
+it('a TCP probe succeeds on an open port and is refused on a closed one', async () => {
   const port = await listen(createServer());
   assert.deepEqual(await net.probeTcp('127.0.0.1', port, 1000), { kind: 'ok', value: true });
   const refused = await net.probeTcp('127.0.0.2', port, 1000);
   assert.equal(refused.kind === 'failed' && refused.code, 'ECONNREFUSED');
 });
 
-test('an HTTP request returns status and body, and times out if the server does not answer', async () => {
+it('an HTTP request returns status and body, and times out if the server does not answer', async () => {
   const port = await listen(createHttpServer((_, response) => response.writeHead(404).end('[1,"ü"]')));
   assert.deepEqual(await net.httpGet(`http://127.0.0.1:${port}/`, 2000), {
     kind: 'ok',
@@ -99,7 +104,7 @@ test('an HTTP request returns status and body, and times out if the server does 
   assert.equal(silent.kind === 'failed' && silent.code, 'ETIMEDOUT');
 });
 
-test('an endless HTTP answer is aborted after 4 MiB', async () => {
+it('an endless HTTP answer is aborted after 4 MiB', async () => {
   let sent = 0;
   const server = createHttpServer((_, response) => {
     const flood = (): void => {
@@ -113,7 +118,7 @@ test('an endless HTTP answer is aborted after 4 MiB', async () => {
   assert.ok(sent < 16 * 1024 * 1024, `${sent} bytes were taken`);
 });
 
-test('a POST sends our certificate and accepts only a server of the same authority', async () => {
+it('a POST sends our certificate and accepts only a server of the same authority', async () => {
   const pem = (name: string): string =>
     readFileSync(join(import.meta.dirname, '../../fixtures/noded', name), 'utf8');
   const own = pem('server.pem');
@@ -141,7 +146,7 @@ test('a POST sends our certificate and accepts only a server of the same authori
   assert.equal(refused.kind === 'failed' && refused.isAuthentic, true, JSON.stringify(refused));
 });
 
-test('UDP answers are collected until there are enough, or until the timeout', async () => {
+it('UDP answers are collected until there are enough, or until the timeout', async () => {
   const server = createSocket('udp4');
   closers.push(() => server.close());
   server.on('message', (text, from) => {
@@ -167,6 +172,74 @@ test('UDP answers are collected until there are enough, or until the timeout', a
   assert.equal(heard.length, 4);
 });
 
-test('a UDP question without addresses returns at once', async () => {
+it('a UDP question without addresses returns at once', async () => {
   await net.askUdp({ to: [], timeoutMs: 600_000, onDatagram: () => false });
+});
+
+/** Longer than the time limit of the tests. If the code waits for the fenced host, the test fails. */
+const LONG_MS = 60_000;
+
+describe('UDP questions to a host that was just fenced', { timeout: 20_000 }, () => {
+  const address = loopback();
+  const [living, fenced] = [address(1), address(2)];
+  let machine: Machine;
+  let port: number;
+  beforeEach(async () => {
+    machine = makeMachine();
+    const echo = createSocket('udp4', (text, from) => echo.send(text, from.port, from.address));
+    echo.unref().bind(0, living);
+    await once(echo, 'listening');
+    port = echo.address().port;
+  });
+  afterEach(() => machine.close());
+
+  /** Returns the answers that arrived before `askUdp` returned. */
+  async function ask(to: readonly string[]): Promise<readonly string[]> {
+    const heard: string[] = [];
+    await limitWaitFor(machine.env, [fenced]).net.askUdp({
+      to: to.map((one) => ({ address: one, port, payload: one })),
+      timeoutMs: LONG_MS,
+      again: { atMs: [], isUnanswered: (index) => !heard.includes(to[index] ?? '') },
+      onDatagram: (payload) => {
+        heard.push(payload);
+        return heard.length === to.length;
+      },
+    });
+    return heard;
+  }
+
+  it('end as soon as all other hosts have answered', async () => {
+    assert.deepEqual(await ask([fenced, living]), [living]);
+  });
+
+  it('wait a short time if no other host is asked, because it may have booted again', async () => {
+    assert.deepEqual(await ask([fenced]), []);
+    const back = createSocket('udp4', (text, from) => back.send(text, from.port, from.address));
+    back.bind(port, fenced);
+    await once(back, 'listening');
+    assert.deepEqual(await ask([fenced]), [fenced]);
+    back.close();
+  });
+});
+
+async function freePort(): Promise<number> {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const address = server.address();
+  server.close();
+  return typeof address === 'object' && address !== null ? address.port : assert.fail('no port');
+}
+
+it('an error in one request fails only that request, and is logged', async () => {
+  const port = await freePort();
+  const logged: string[] = [];
+  const answer = async (_: string, path: string): Promise<HttpAnswer> => {
+    await sleep(1);
+    if (path === '/bad') throw new Error('a bug');
+    return { status: 200, type: 'text/plain', body: 'well' };
+  };
+  serveHttp((level, text) => logged.push(`${level}: ${text}`), { host: '127.0.0.1', port }, answer);
+  assert.equal((await fetch(`http://127.0.0.1:${port}/bad`)).status, 500);
+  assert.deepEqual(logged, ['error: GNH011 an HTTP request failed: Error: a bug']);
+  assert.equal(await (await fetch(`http://127.0.0.1:${port}/good`)).text(), 'well');
 });

@@ -1,7 +1,114 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { test } from 'node:test';
-import { realEnv } from '../../../src/env/real.ts';
+import { execFileSync, spawn } from 'node:child_process';
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { realEnv, realFiles, testRoot, UntrustedTestRootError } from '../../../src/env/real.ts';
+
+const root = fs.mkdtempSync(join(tmpdir(), 'gha-files-'));
+after(() => fs.rmSync(root, { recursive: true, force: true }));
+const files = realFiles(root);
+
+test('a file is read completely, with its modification time', () => {
+  fs.mkdirSync(`${root}/etc`);
+  fs.writeFileSync(`${root}/etc/text`, 'ü\n');
+  fs.utimesSync(`${root}/etc/text`, 1000, 2000);
+  assert.deepEqual(files.read('/etc/text'), { kind: 'text', text: 'ü\n', mtimeMs: 2_000_000 });
+  assert.deepEqual(files.readBase64('/etc/text'), { kind: 'text', text: 'w7wK', mtimeMs: 2_000_000 });
+});
+
+test('a file that does not exist is missing, and one that cannot be read is unreadable', () => {
+  assert.deepEqual(files.read('/etc/none'), { kind: 'missing' });
+  assert.deepEqual(files.read('/etc/text/below'), { kind: 'missing' });
+  const directory = files.read('/etc');
+  assert.ok(directory.kind === 'unreadable');
+  assert.match(directory.message, /EISDIR/);
+  fs.symlinkSync('loop', `${root}/etc/loop`);
+  assert.equal(files.read('/etc/loop').kind, 'unreadable');
+  assert.equal(files.stat('/etc/loop').kind, 'unreadable');
+  assert.equal(files.stat('/etc/none').kind, 'missing');
+});
+
+test('a FIFO and a device are unreadable, and reading them does not block', () => {
+  execFileSync('mkfifo', [`${root}/etc/fifo`]);
+  fs.symlinkSync('/dev/zero', `${root}/etc/zero`);
+  for (const file of ['/etc/fifo', '/etc/zero']) assert.equal(files.read(file).kind, 'unreadable');
+});
+
+test('a file larger than the limit is unreadable, even if its reported size is 0', () => {
+  fs.writeFileSync(`${root}/etc/ten`, '0123456789');
+  assert.equal(files.read('/etc/ten', 10).kind, 'text');
+  const long = files.read('/etc/ten', 9);
+  assert.ok(long.kind === 'unreadable' && /larger than 9 bytes/.test(long.message));
+  // A sparse file uses no disk space, but reading it would use all memory.
+  fs.truncateSync(`${root}/etc/ten`, 2 ** 40);
+  assert.equal(files.read('/etc/ten').kind, 'unreadable');
+  fs.symlinkSync('/proc/self/maps', `${root}/etc/maps`);
+  assert.equal(files.read('/etc/maps', 5_000).kind, 'unreadable');
+  assert.match(files.read('/etc/maps').kind, /text/);
+});
+
+test('stat follows a symbolic link, lstat does not', () => {
+  fs.symlinkSync('text', `${root}/etc/link`);
+  assert.equal(files.stat('/etc/link').kind, 'file');
+  assert.equal(files.lstat('/etc/link').kind, 'other');
+});
+
+test('a listing is sorted, and empty if the folder is missing', () => {
+  for (const name of ['b', 'a', 'c']) files.write(`/list/${name}`, '');
+  assert.deepEqual(files.list('/list'), ['a', 'b', 'c']);
+  assert.deepEqual(files.list('/no/list'), []);
+});
+
+test('a write creates missing folders, replaces the file atomically and leaves no temporary file', () => {
+  assert.equal(files.write('/var/lib/deep/file', 'old', 0o600).kind, 'done');
+  const before = fs.statSync(`${root}/var/lib/deep/file`);
+  assert.equal(before.mode & 0o777, 0o600);
+  assert.equal(files.write('/var/lib/deep/file', 'new').kind, 'done');
+  assert.notEqual(fs.statSync(`${root}/var/lib/deep/file`).ino, before.ino);
+  assert.deepEqual(fs.readdirSync(`${root}/var/lib/deep`), ['file']);
+  assert.equal(fs.readFileSync(`${root}/var/lib/deep/file`, 'utf8'), 'new');
+});
+
+test('a failed write changes nothing, returns the reason and leaves no temporary file', () => {
+  fs.mkdirSync(`${root}/full/target`, { recursive: true });
+  fs.writeFileSync(`${root}/full/target/in-the-way`, '');
+  const result = files.write('/full/target', 'text');
+  assert.ok(result.kind === 'failed');
+  assert.match(result.message, /EISDIR|ENOTEMPTY|EEXIST/);
+  assert.deepEqual(fs.readdirSync(`${root}/full`), ['target']);
+  assert.equal(files.write('/etc/text/below/file', 'x').kind, 'failed');
+});
+
+test('create does not replace an existing file', () => {
+  assert.deepEqual(files.create('/locks/one', 'me'), { kind: 'done' });
+  assert.deepEqual(files.create('/locks/one', 'you'), { kind: 'exists' });
+  assert.equal(fs.readFileSync(`${root}/locks/one`, 'utf8'), 'me');
+  assert.equal(files.create('/etc/text/below', '').kind, 'failed');
+});
+
+test('append adds to the end and creates missing folders', () => {
+  files.append('/log/lines', 'one\n');
+  files.append('/log/lines', 'two\n');
+  assert.equal(fs.readFileSync(`${root}/log/lines`, 'utf8'), 'one\ntwo\n');
+});
+
+test('removing a missing file succeeds, removing a folder fails', () => {
+  assert.deepEqual(files.remove('/no/such/file'), { kind: 'done' });
+  assert.deepEqual(files.remove('/etc/text/below'), { kind: 'done' });
+  assert.equal(files.remove('/log').kind, 'failed');
+  assert.deepEqual(files.remove('/log/lines'), { kind: 'done' });
+  assert.equal(fs.existsSync(`${root}/log/lines`), false);
+});
+
+test('rename moves a file, and fails with a message if it is missing', () => {
+  files.write('/moved/from', 'x');
+  assert.equal(files.rename('/moved/from', '/moved/to').kind, 'done');
+  assert.equal(fs.readFileSync(`${root}/moved/to`, 'utf8'), 'x');
+  const again = files.rename('/moved/from', '/moved/to');
+  assert.ok(again.kind === 'failed' && /ENOENT/.test(again.message));
+});
 
 const { host, clock } = realEnv({}, () => {});
 
@@ -32,4 +139,52 @@ test('uuids differ, the loopback address is an own address, and the clock advanc
   const before = clock.now();
   await clock.sleep(20);
   assert.ok(clock.now() - before >= 15);
+});
+
+const uid = process.geteuid?.() ?? -1;
+const folder = fs.mkdtempSync(join(tmpdir(), 'gha-root-'));
+after(() => fs.rmSync(folder, { recursive: true, force: true }));
+
+test('the real root is used if the variable is missing or empty', () => {
+  assert.equal(testRoot(undefined, uid), '');
+  assert.equal(testRoot('', uid), '');
+});
+
+test('a folder that only its owner can write is accepted as test root', () => {
+  fs.chmodSync(folder, 0o755);
+  assert.equal(testRoot(`${folder}//`, uid), folder);
+  fs.chmodSync(folder, 0o700);
+  assert.equal(testRoot(folder, uid), folder);
+});
+
+for (const mode of [0o775, 0o757, 0o777, 0o1777]) {
+  test(`a folder with mode ${mode.toString(8)} is refused`, () => {
+    fs.chmodSync(folder, mode);
+    assert.throws(() => testRoot(folder, uid), UntrustedTestRootError);
+    assert.throws(() => realEnv({ GANETI_HA_ROOT: folder }, () => {}), UntrustedTestRootError);
+    fs.chmodSync(folder, 0o755);
+  });
+}
+
+test('another user’s folder, a link, a file, a relative and a missing path are refused', () => {
+  assert.throws(() => testRoot(folder, uid + 1), UntrustedTestRootError);
+  fs.symlinkSync(folder, `${folder}/link`);
+  fs.writeFileSync(`${folder}/file`, '');
+  for (const path of [`${folder}/link`, `${folder}/file`, `${folder}/none`, 'relative', '.']) {
+    assert.throws(() => testRoot(path, uid), UntrustedTestRootError, path);
+  }
+});
+
+test('the error contains path, user and mode, and names the remedy', () => {
+  fs.chmodSync(folder, 0o777);
+  assert.throws(
+    () => testRoot(folder, uid),
+    (error: unknown) =>
+      error instanceof UntrustedTestRootError &&
+      error.path === folder &&
+      error.uid === uid &&
+      (error.mode ?? 0) % 0o1000 === 0o777 &&
+      /Unset the variable/.test(error.message),
+  );
+  fs.chmodSync(folder, 0o755);
 });

@@ -16,8 +16,7 @@ import {
   powerOffNode,
   redistributeConfig,
 } from '../../../src/ganeti/opcodes.ts';
-import { replay, replayed } from './replay.ts';
-import { luxidAnswering } from './scripted-luxid.ts';
+import { answered, replay, replayed, tableOf } from './scripted-luxid.ts';
 
 const at = (nowMs: number): JobReason => ({ source: 'ocf:ganeti:ganeti-node', text: 'probe', nowMs });
 
@@ -116,18 +115,8 @@ test('no query is sent for an empty list of jobs, because luxid would return all
 });
 
 test('a job that was cancelled before it ran has failed', async () => {
-  const server = await luxidAnswering({
-    data: [
-      [
-        [0, 5],
-        [0, 'canceled'],
-        [0, ['canceled']],
-        [0, ['Job canceled by request']],
-      ],
-    ],
-  });
-  const result = await server.ask((call) => queryJobOutcomes(call, [5]));
-  await server.close();
+  const table = tableOf([5, 'canceled', ['canceled'], ['Job canceled by request']]);
+  const result = await answered(table, (call) => queryJobOutcomes(call, [5]));
   assert.ok(result.kind === 'ok');
   assert.deepEqual(result.value.get(5), {
     kind: 'failed',
@@ -138,18 +127,8 @@ test('a job that was cancelled before it ran has failed', async () => {
 
 test('the error of a job is the error of the opcode that failed, not of the one before it', async () => {
   const cell = [['powered'], ['OpExecError', ['no route', 'x']]];
-  const server = await luxidAnswering({
-    data: [
-      [
-        [0, 5],
-        [0, 'error'],
-        [0, ['success', 'error']],
-        [0, cell],
-      ],
-    ],
-  });
-  const result = await server.ask((call) => queryJobOutcomes(call, [5]));
-  await server.close();
+  const table = tableOf([5, 'error', ['success', 'error'], cell]);
+  const result = await answered(table, (call) => queryJobOutcomes(call, [5]));
   assert.ok(result.kind === 'ok');
   assert.deepEqual(result.value.get(5), {
     kind: 'failed',
@@ -159,18 +138,8 @@ test('the error of a job is the error of the opcode that failed, not of the one 
 });
 
 test('an unknown job status is a protocol error', async () => {
-  const server = await luxidAnswering({
-    data: [
-      [
-        [0, 5],
-        [0, 'paused'],
-        [0, ['paused']],
-        [0, [null]],
-      ],
-    ],
-  });
-  const result = await server.ask((call) => queryJobOutcomes(call, [5]));
-  await server.close();
+  const table = tableOf([5, 'paused', ['paused'], [null]]);
+  const result = await answered(table, (call) => queryJobOutcomes(call, [5]));
   assert.ok(result.kind === 'failed' && result.error.failure.kind === 'protocol');
 });
 
@@ -196,18 +165,8 @@ test('only an opcode that sets the offline flag marks a node offline', async () 
     op({ OP_ID: 'OP_OTHER', offline: true }),
     op({ offline: true }),
   ];
-  const server = await luxidAnswering({
-    data: [
-      [
-        [0, 5],
-        [0, 'running'],
-        [0, []],
-        [0, ops],
-      ],
-    ],
-  });
-  const result = await server.ask((call) => queryUnfinishedJobs(call, ['h2.lab.test', 'h3.lab.test']));
-  await server.close();
+  const table = tableOf([5, 'running', [], ops]);
+  const result = await answered(table, (call) => queryUnfinishedJobs(call, ['h2.lab.test', 'h3.lab.test']));
   assert.ok(result.kind === 'ok');
   assert.deepEqual(result.value[0]?.offlines, ['h3.lab.test'], "by Ganeti's name, whatever was typed");
 });
@@ -225,24 +184,13 @@ for (const [name, id, status] of [
 }
 
 test('an invalid out-of-band result is not read as an empty one', () => {
-  for (const result of [
-    null,
-    true,
-    'done',
-    [['a', 'b']],
-    [
-      [
-        [0, 'h3'],
-        [7, null],
-      ],
-    ],
-    [
-      [
-        [2, null],
-        [0, null],
-      ],
-    ],
-  ]) {
-    assert.equal(oobResults(result), undefined);
-  }
+  for (const json of [
+    'null',
+    'true',
+    '"done"',
+    '[["a","b"]]',
+    '[[[0,"h3"],[7,null]]]',
+    '[[[2,null],[0,null]]]',
+  ])
+    assert.equal(oobResults(JSON.parse(json)), undefined, json);
 });

@@ -3,8 +3,10 @@ import { mkdtemp, rename, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { after, describe, it } from 'node:test';
 import fc from 'fast-check';
+import { waitUntilComplete } from '../../../src/apply/master-start.ts';
+import type { Env } from '../../../src/env/env.ts';
 import {
   describeException,
   type LuxiCall,
@@ -13,6 +15,10 @@ import {
   luxiSocket,
   withLuxi,
 } from '../../../src/ganeti/luxi.ts';
+import { readCall, readParameters } from '../../../src/ocf/call.ts';
+import { deadlineIn } from '../../../src/ocf/deadline.ts';
+import { snapshotOf } from '../core/small-snapshot.ts';
+import { makeMachine } from './machine.ts';
 import { answerFrame, env, type Script, type ScriptedLuxid, scriptedLuxid } from './scripted-luxid.ts';
 
 const servers: ScriptedLuxid[] = [];
@@ -34,25 +40,25 @@ async function failureOf(script: Script, requestTimeoutMs?: number): Promise<Lux
   return result.kind === 'failed' ? result.error.failure : assert.fail();
 }
 
-test('the socket is the query socket of Ganeti 3', () => {
+it('the socket is the query socket of Ganeti 3', () => {
   assert.equal(luxiSocket('/var/run/ganeti'), '/var/run/ganeti/socket/ganeti-query');
 });
 
-test('a request is sent as JSON that ends with byte 3, and the result is returned unchanged', async () => {
+it('a request is sent as JSON that ends with byte 3, and the result is returned unchanged', async () => {
   const server = await serve((_, socket) => socket.write(answerFrame(['h1.lab.test', { ü: null }])));
   const result = await server.ask(ping);
   assert.deepEqual(result, { kind: 'ok', value: ['h1.lab.test', { ü: null }] });
   assert.deepEqual(server.requests, [{ method: 'QueryConfigValues', args: [['master_node']] }]);
 });
 
-test('an answer with the version key of older Ganeti releases is accepted', async () => {
+it('an answer with the version key of older Ganeti releases is accepted', async () => {
   const server = await serve((_, socket) =>
     socket.write(`${JSON.stringify({ success: true, result: 7, version: 2_000_000 })}\x03`),
   );
   assert.deepEqual(await server.ask(ping), { kind: 'ok', value: 7 });
 });
 
-test('an answer is complete however the stream is split, even inside a character', async () => {
+it('an answer is complete however the stream is split, even inside a character', async () => {
   await fc.assert(
     fc.asyncProperty(fc.jsonValue(), fc.array(fc.nat(40), { maxLength: 6 }), async (value, cuts) => {
       const bytes = Buffer.from(answerFrame(value));
@@ -74,7 +80,7 @@ test('an answer is complete however the stream is split, even inside a character
   );
 });
 
-test('parallel requests are answered in order, even if all answers arrive together', async () => {
+it('parallel requests are answered in order, even if all answers arrive together', async () => {
   let held = '';
   const server = await serve(({ method }, socket) => {
     held += answerFrame(`to ${method}`);
@@ -86,7 +92,7 @@ test('parallel requests are answered in order, even if all answers arrive togeth
   assert.deepEqual(result, { kind: 'ok', value: ['to First', 'to Second', 'to Third'] });
 });
 
-test('a refusal keeps its exception class and arguments, and the connection stays usable', async () => {
+it('a refusal keeps its exception class and arguments, and the connection stays usable', async () => {
   const server = await serve(({ method }, socket) => {
     const refusal = { success: false, result: ['OpPrereqError', ['Node h9 is\nunknown', 'unknown_entity']] };
     socket.write(method === 'SubmitJob' ? `${JSON.stringify(refusal)}\x03` : answerFrame('well'));
@@ -106,28 +112,28 @@ test('a refusal keeps its exception class and arguments, and the connection stay
   assert.equal(result.value.next, 'well');
 });
 
-test('a refusal with a single text has this text as its only argument', async () => {
+it('a refusal with a single text has this text as its only argument', async () => {
   const failure = await failureOf((_, socket) =>
     socket.write('{"success":false,"result":["GenericError","Queue drained"]}\x03'),
   );
   assert.deepEqual(failure.kind === 'rejected' && failure.args, ['Queue drained']);
 });
 
-test('the message of a refusal does not contain the changing socket number', () => {
+it('the message of a refusal does not contain the changing socket number', () => {
   const words = (socket: number): string =>
     describeException('GenericError', [`Network.Socket.connect: <socket: ${socket}>: does not exist`]);
   assert.equal(words(10), 'GenericError: Network.Socket.connect: does not exist');
   assert.equal(words(11), words(10));
 });
 
-test('a luxid that accepts the connection but never answers causes a timeout', async () => {
+it('a luxid that accepts the connection but never answers causes a timeout', async () => {
   const started = performance.now();
   const failure = await failureOf(() => {}, 150);
   assert.deepEqual(failure, { kind: 'timeout', phase: 'answer', method: 'QueryConfigValues', afterMs: 150 });
   assert.ok(performance.now() - started < 1000);
 });
 
-test('single bytes that keep arriving do not extend the timeout', async () => {
+it('single bytes that keep arriving do not extend the timeout', async () => {
   const started = performance.now();
   const failure = await failureOf((_, socket) => {
     const timer = setInterval(() => socket.write(' '), 30);
@@ -137,7 +143,7 @@ test('single bytes that keep arriving do not extend the timeout', async () => {
   assert.ok(performance.now() - started < 1000);
 });
 
-test('a late answer is not used as the answer to the next request', async () => {
+it('a late answer is not used as the answer to the next request', async () => {
   const server = await serve(({ method }, socket) => {
     if (method === 'Slow') setTimeout(() => socket.write(answerFrame('late')), 150);
   });
@@ -150,7 +156,7 @@ test('a late answer is not used as the answer to the next request', async () => 
   assert.ok(result.value.every((error) => error instanceof LuxiError && error.failure.kind === 'timeout'));
 });
 
-test('an answer without a request makes the next request fail, but not the one before it', async () => {
+it('an answer without a request makes the next request fail, but not the one before it', async () => {
   const server = await serve((_, socket) => socket.write(answerFrame('first') + answerFrame('unasked')));
   const result = await server.ask(async (call) => [
     await call('A', []),
@@ -162,7 +168,7 @@ test('an answer without a request makes the next request fail, but not the one b
   assert.ok(second instanceof LuxiError && second.failure.kind === 'protocol');
 });
 
-test('a connection that closes in the middle of an answer is reported as closed', async () => {
+it('a connection that closes in the middle of an answer is reported as closed', async () => {
   const failure = await failureOf((_, socket) => {
     socket.end('{"success":true,"res');
   });
@@ -170,7 +176,7 @@ test('a connection that closes in the middle of an answer is reported as closed'
   assert.equal(failure.received, 20);
 });
 
-test('a connection that closes at once is reported as closed', async () => {
+it('a connection that closes at once is reported as closed', async () => {
   assert.equal((await failureOf((_, socket) => socket.destroy())).kind, 'closed');
 });
 
@@ -182,14 +188,14 @@ for (const [what, text] of [
   ['a success flag that is a text', '{"success":"yes","result":1}'],
   ['an error without a class', '{"success":false,"result":[1,2]}'],
 ] as const) {
-  test(`${what} is a protocol error that quotes the start of the answer`, async () => {
+  it(`${what} is a protocol error that quotes the start of the answer`, async () => {
     const failure = await failureOf((_, socket) => socket.write(`${text}\x03`));
     assert.ok(failure.kind === 'protocol');
     assert.ok(failure.excerpt.startsWith(JSON.stringify(text).slice(0, 10)));
   });
 }
 
-test('an answer of 8 MiB is read completely', async () => {
+it('an answer of 8 MiB is read completely', async () => {
   const value = Array.from({ length: 80_000 }, (_, index) => `${index} ${'x'.repeat(95)}`);
   const frame = answerFrame(value);
   const server = await serve((_, socket) => socket.write(frame));
@@ -198,7 +204,7 @@ test('an answer of 8 MiB is read completely', async () => {
   assert.deepEqual(result.value, value);
 });
 
-test('a missing socket and a socket without a listener are reported differently', async () => {
+it('a missing socket and a socket without a listener are reported differently', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'luxid-'));
   const connect = async (socket: string): Promise<string> => {
     const result = await withLuxi(env, { socket, connectTimeoutMs: 500, requestTimeoutMs: 500 }, ping);
@@ -217,7 +223,7 @@ test('a missing socket and a socket without a listener are reported differently'
   await rm(folder, { recursive: true });
 });
 
-test('the connection is closed after use, even if the caller throws', async () => {
+it('the connection is closed after use, even if the caller throws', async () => {
   let open = 0;
   const server = await serve((_, socket) => {
     open += 1;
@@ -237,7 +243,7 @@ test('the connection is closed after use, even if the caller throws', async () =
   assert.equal(open, 0);
 });
 
-test('a connection is retried until the timeout while the backlog of luxid is full', async () => {
+it('a connection is retried until the timeout while the backlog of luxid is full', async () => {
   const server = await serve((_, socket) => socket.write(answerFrame('well')));
   let refusals = 3;
   const busy = {
@@ -261,4 +267,56 @@ test('a connection is retried until the timeout while the backlog of luxid is fu
     method: undefined,
     afterMs: 250,
   });
+});
+
+const HOUR_MS = 3_600_000;
+
+describe('when a time server sets the clock', () => {
+  const machine = makeMachine();
+  after(() => machine.close());
+
+  /** Returns an Env whose wall clock jumps by `stepMs` each time it is read. */
+  function jumping(stepMs: number): Env {
+    let asked = 0;
+    const now = (): number => {
+      asked += 1;
+      return 1e12 + asked * stepMs;
+    };
+    return { ...machine.env, clock: { ...machine.env.clock, now } };
+  }
+
+  for (const [how, stepMs] of [
+    ['forward', HOUR_MS],
+    ['back', -HOUR_MS],
+  ] as const) {
+    it(`a request to luxid keeps its timeout (clock set ${how})`, async () => {
+      // The answer takes 400 ms. That is within the long timeout of the test, and after the short one.
+      const server = await serve((_, socket) => setTimeout(() => socket.write(answerFrame(1)), 400));
+      const options = { socket: server.socket, connectTimeoutMs: 1000, requestTimeoutMs: 1000 };
+      const answer = await withLuxi({ ...jumping(stepMs), net: env.net }, options, ping);
+      assert.deepEqual(answer, { kind: 'ok', value: 1 });
+      const short = { ...options, requestTimeoutMs: 100 };
+      const started = performance.now();
+      const late = await withLuxi({ ...jumping(stepMs), net: env.net }, short, ping);
+      assert.equal(late.kind, 'failed');
+      assert.ok(performance.now() - started < 350);
+    });
+
+    it(`the wait for the master daemons lasts until the deadline (clock set ${how})`, async () => {
+      const env = jumping(stepMs);
+      const { parameters } = readParameters({ run_dir: '/nowhere' });
+      const context = {
+        env,
+        call: readCall('ganeti-master', ['start'], {}),
+        parameters,
+        simulations: { active: () => undefined, refused: [] },
+      };
+      const ssconf = { ...snapshotOf().ssconf, masterIp: '' };
+      const started = performance.now();
+      const missing = await waitUntilComplete(context, ssconf, deadlineIn(env.clock, 1000, 0));
+      const ms = performance.now() - started;
+      assert.equal(missing.essentialParts.length, 2);
+      assert.ok(ms > 900 && ms < 2500, `${ms} ms`);
+    });
+  }
 });

@@ -1,4 +1,5 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import {
   chmodSync,
   copyFileSync,
@@ -10,6 +11,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { type AddressInfo, createServer, type ListenOptions, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -35,6 +37,10 @@ export interface Machine {
   suspend(pid: number): Promise<void>;
   /** Sends SIGKILL, and waits until the process is gone or a zombie. */
   kill(pid: number): Promise<void>;
+  /** Lets this server listen until the machine is closed. Returns its port, which is a free one by default. */
+  listen(server: Server, host: string, port?: number): Promise<number>;
+  /** Opens a Unix socket that gives this answer to every request. Without an answer it hangs. */
+  socket(path: string, answer?: string): Promise<void>;
   /** The calls that the stubs have recorded, one line each. */
   calls(): readonly string[];
   close(): void;
@@ -62,6 +68,11 @@ export function makeMachine(): Machine {
     mkdirSync(dirname(root + path), { recursive: true });
     writeFileSync(root + path, text);
   };
+  const servers: Server[] = [];
+  const serve = async (server: Server, options: ListenOptions): Promise<void> => {
+    servers.push(server.on('connection', (socket) => socket.on('error', () => {}).unref()));
+    await once(server.listen(options), 'listening');
+  };
   return {
     root,
     env,
@@ -88,11 +99,23 @@ export function makeMachine(): Machine {
       process.kill(pid, 'SIGKILL');
       await untilState(pid, /\) Z|^$/);
     },
+    listen: async (server, host, port = 0) => {
+      await serve(server, { host, port });
+      return (server.address() as AddressInfo).port;
+    },
+    socket: async (path, answer = '') => {
+      mkdirSync(dirname(root + path), { recursive: true });
+      const server = createServer((socket) =>
+        socket.on('data', (data) => data.includes('\x03') && socket.write(answer)),
+      );
+      await serve(server, { path: root + path });
+    },
     calls: () => (read('/calls.log') ?? '').split('\n').filter((line) => line !== ''),
     close: () => {
       // A later process with the same name may have replaced the pid file. Then endDaemons() does not find the first
       // one.
       for (const child of children) child.kill('SIGKILL');
+      for (const server of servers) server.close();
       endDaemons(root);
       rmSync(root, { recursive: true, force: true });
     },

@@ -1,11 +1,20 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync } from 'node:fs';
-import { createServer, type Server } from 'node:net';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import type { Env } from '../../../src/env/env.ts';
+import type { Env, Files } from '../../../src/env/env.ts';
+import { runCommand } from '../../../src/env/process.ts';
+import { realEnv } from '../../../src/env/real.ts';
 import { readDaemonState } from '../../../src/ganeti/daemons.ts';
-import { stopMasterDaemons } from '../../../src/ganeti/master-daemons.ts';
-import { startMasterDaemons, startMissingMasterDaemons } from '../../../src/ganeti/master-start.ts';
+import { endStartingDaemons, stopMasterDaemons } from '../../../src/ganeti/master-daemons.ts';
+import {
+  type FailoverRun,
+  masterFailover,
+  startMasterDaemons,
+  startMissingMasterDaemons,
+} from '../../../src/ganeti/master-start.ts';
+import { scriptRoot } from '../env/scripts.ts';
 import { DATA, DIRS, type Machine, makeMachine, RUN } from './machine.ts';
 
 const MASTER_IP = '192.0.2.100';
@@ -14,13 +23,11 @@ const NO_VOTING = { noVoting: true, budgetMs: 20_000 };
 
 describe('the master daemons', () => {
   let machine: Machine;
-  let servers: Server[];
   /** This host has the master IP until the stub of `ip` is called to remove it. */
   let env: Env;
 
   beforeEach(() => {
     machine = makeMachine();
-    servers = [];
     machine.program('daemon-util', 'daemon-util-obeys');
     machine.program('ip', 'ip-shows-eth0');
     machine.put(`${DATA}/ssconf_master_ip`, `${MASTER_IP}\n`);
@@ -29,20 +36,12 @@ describe('the master daemons', () => {
       existsSync(`${machine.root}/master-ip-is-gone`) ? ['192.0.2.11'] : ['192.0.2.11', MASTER_IP];
     env = machine.withHost({ addresses });
   });
-  afterEach(() => {
-    for (const server of servers) server.close();
-    machine.close();
-  });
+  afterEach(() => machine.close());
 
-  /** Opens a daemon socket that gives this answer to every request. */
-  async function answering(name: string, answer = '{"success":true,"result":"x"}'): Promise<void> {
-    mkdirSync(`${machine.root}${RUN}/socket`, { recursive: true });
-    const server = createServer((socket) => {
-      socket.on('error', () => {});
-      socket.on('data', () => socket.write(`${answer}\x03`));
-    });
-    servers.push(server);
-    await new Promise<void>((resolve) => server.listen(`${machine.root}${RUN}/socket/${name}`, resolve));
+  /** Opens the sockets of wconfd and luxid. */
+  async function answering(wconfd = '{"success":true,"result":"x"}'): Promise<void> {
+    await machine.socket(`${RUN}/socket/ganeti-wconfd`, `${wconfd}\x03`);
+    await machine.socket(`${RUN}/socket/ganeti-query`, '{"success":true,"result":"x"}\x03');
   }
 
   function running(): readonly string[] {
@@ -149,8 +148,7 @@ describe('the master daemons', () => {
   });
 
   it('are completed by starting the missing one', async () => {
-    await answering('ganeti-wconfd');
-    await answering('ganeti-query');
+    await answering();
     for (const daemon of ['ganeti-wconfd', 'ganeti-luxid']) await machine.daemon(daemon);
     assert.deepEqual(await startMissingMasterDaemons(env, DIRS, VOTING), {
       kind: 'done',
@@ -160,8 +158,7 @@ describe('the master daemons', () => {
   });
 
   it('are completed by restarting one that hangs', async () => {
-    await answering('ganeti-wconfd');
-    await answering('ganeti-query');
+    await answering();
     for (const daemon of ['ganeti-rapi', 'ganeti-luxid']) await machine.daemon(daemon);
     const hung = await machine.daemon('ganeti-wconfd');
     await machine.suspend(hung);
@@ -172,8 +169,7 @@ describe('the master daemons', () => {
   });
 
   it('are completed by restarting one that answers only with errors', async () => {
-    await answering('ganeti-wconfd', '{"success":false,"result":["GenericError",["No configuration"]]}');
-    await answering('ganeti-query');
+    await answering('{"success":false,"result":["GenericError",["No configuration"]]}');
     for (const daemon of ['ganeti-rapi', 'ganeti-luxid']) await machine.daemon(daemon);
     const refusing = await machine.daemon('ganeti-wconfd');
     assert.equal((await startMissingMasterDaemons(env, DIRS, VOTING)).kind, 'done');
@@ -183,10 +179,174 @@ describe('the master daemons', () => {
   });
 
   it('that are complete are not touched', async () => {
-    await answering('ganeti-wconfd');
-    await answering('ganeti-query');
+    await answering();
     for (const daemon of ['ganeti-wconfd', 'ganeti-rapi', 'ganeti-luxid']) await machine.daemon(daemon);
     assert.deepEqual(await startMissingMasterDaemons(env, DIRS, VOTING), { kind: 'done', how: '' });
     assert.deepEqual(machine.calls(), []);
   });
+});
+
+interface FakeProcess {
+  readonly comm: string;
+  readonly cmdline?: string;
+  readonly state?: string;
+  readonly uid?: number;
+  readonly groups?: string;
+  /** The process id on this host, then the ids in its containers (`NSpid` in /proc/PID/status). */
+  readonly ids?: string;
+}
+
+/** The group of the folder with the pid files: gnt-daemons. */
+const DAEMONS_GID = 117;
+/** The user of the agents. This is root, but in a test it is the user who runs the test. */
+const ROOT = process.getuid?.() ?? 0;
+
+describe('daemons that are still starting', () => {
+  let root: string;
+  let signals: (readonly [pid: number, signal: string])[];
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), 'gha-starting-'));
+    signals = [];
+  });
+  afterEach(() => rmSync(root, { recursive: true, force: true }));
+
+  function put(path: string, text: string): void {
+    mkdirSync(join(root, path, '..'), { recursive: true });
+    writeFileSync(join(root, path), text);
+  }
+
+  function running(pid: number, fake: FakeProcess): void {
+    const { comm, cmdline = '', state = 'S', uid = ROOT, groups = '', ids = `${pid}` } = fake;
+    put(`/proc/${pid}/comm`, `${comm}\n`);
+    put(`/proc/${pid}/cmdline`, cmdline);
+    put(`/proc/${pid}/stat`, `${pid} (${comm}) ${state} 1`);
+    put(`/proc/${pid}/status`, `Uid:\t${uid}\t${uid}\nGroups:\t${groups} \nNSpid:\t${ids}\n`);
+  }
+
+  /** Runs endStartingDaemons. The processes in `ignoring` ignore SIGTERM. */
+  function end(budgetMs = 5_000, ignoring: readonly number[] = []): ReturnType<typeof endStartingDaemons> {
+    const env = realEnv({ GANETI_HA_ROOT: root }, () => {});
+    const signal = (pid: number, how: 'SIGTERM' | 'SIGKILL'): boolean => {
+      signals.push([pid, how]);
+      if (how === 'SIGKILL' || !ignoring.includes(pid))
+        rmSync(join(root, `/proc/${pid}`), { recursive: true });
+      return true;
+    };
+    const files: Files = {
+      ...env.files,
+      stat: (path) =>
+        path === RUN
+          ? { kind: 'directory', size: 0, mtimeMs: 0, uid: 0, gid: DAEMONS_GID, mode: 0o775 }
+          : env.files.stat(path),
+    };
+    return endStartingDaemons({ ...env, files, host: { ...env.host, signal } }, RUN, budgetMs);
+  }
+
+  it('are stopped, but daemons with a pid file keep running', async () => {
+    running(41, { comm: 'ganeti-wconfd' });
+    put(`${RUN}/ganeti-wconfd.pid`, '41\n');
+    running(42, { comm: 'ganeti-luxid' });
+    const ended = await end();
+    assert.deepEqual(signals, [[42, 'SIGTERM']]);
+    assert.deepEqual(ended, { kind: 'done', how: 'stopped ganeti-luxid, which was still starting' });
+  });
+
+  it('are stopped only if they belong to root or to a user of Ganeti', async () => {
+    const groups = `106 ${DAEMONS_GID} 118`;
+    running(42, { comm: 'ganeti-luxid', uid: 1000, groups: '1000' });
+    running(43, { comm: 'ganeti-wconfd', uid: 33 });
+    running(44, { comm: 'ganeti', cmdline: '/bin/sh\0./ganeti\0start\0x\0', uid: 105, groups });
+    running(45, { comm: 'ganeti-luxid', uid: 105, groups });
+    assert.deepEqual(await end(), { kind: 'done', how: 'stopped ganeti-luxid, which was still starting' });
+    assert.deepEqual(signals, [[45, 'SIGTERM']]);
+  });
+
+  it('are killed when they ignore SIGTERM', async () => {
+    running(42, { comm: 'ganeti-luxid' });
+    assert.equal((await end(5_000, [42])).kind, 'done');
+    assert.deepEqual(signals, [
+      [42, 'SIGTERM'],
+      [42, 'SIGKILL'],
+    ]);
+  });
+
+  for (const { what, ...process } of [
+    { what: 'a process in a container, which may have its own Ganeti', ids: '42\t7' },
+    { what: 'a zombie', state: 'Z' },
+  ]) {
+    it(`do not include ${what}`, async () => {
+      running(42, { comm: 'ganeti-luxid', ...process });
+      assert.deepEqual(await end(), { kind: 'done', how: '' });
+      assert.deepEqual(signals, []);
+    });
+  }
+
+  it('do not include noded or an init script that stops Ganeti', async () => {
+    running(42, { comm: 'ganeti-noded' });
+    running(43, { comm: 'ganeti', cmdline: '/bin/sh\0/etc/init.d/ganeti\0stop\0' });
+    assert.deepEqual(await end(), { kind: 'done', how: '' });
+    assert.deepEqual(signals, []);
+  });
+
+  it('are waited for while the init script runs, and a timeout is reported', async () => {
+    running(43, { comm: 'S20ganeti', cmdline: '/bin/sh\0/etc/rc2.d/S20ganeti\0start\0' });
+    const ended = await end(300);
+    assert.equal(ended.kind, 'failed');
+    assert.match(ended.kind === 'failed' ? ended.message : '', /after 300 ms: \/etc\/init\.d\/ganeti$/);
+    assert.deepEqual(signals, []);
+  });
+});
+
+const scripts = scriptRoot();
+
+/** Runs the master failover with this shell script instead of gnt-cluster. */
+async function failoverWith(script: string, noVoting = false, timeoutMs = 5000): Promise<FailoverRun> {
+  scripts.script('/usr/sbin/gnt-cluster', script);
+  return await masterFailover(
+    { run: (command) => runCommand(scripts.root, command) },
+    { noVoting, timeoutMs },
+  );
+}
+
+it('a failover runs master-failover without options by default', async () => {
+  const run = await failoverWith('echo "$#: $*"');
+  assert.ok(run.kind === 'exited');
+  assert.deepEqual([run.code, run.output], [0, '"1: master-failover"']);
+});
+
+it('a failover without a vote uses --yes-do-it, because there is no terminal to confirm it', async () => {
+  const run = await failoverWith('echo "$*"', true);
+  assert.ok(run.kind === 'exited');
+  assert.equal(run.output, '"master-failover --no-voting --yes-do-it"');
+});
+
+it('a failed failover returns its exit code and its output on one line', async () => {
+  const run = await failoverWith(
+    'echo "Failure: prerequisites" >&2; printf "not\\ta \\"candidate\\"\\n"; exit 1',
+  );
+  assert.ok(run.kind === 'exited');
+  assert.equal(run.code, 1);
+  assert.equal(JSON.parse(run.output), 'not a "candidate" | Failure: prerequisites');
+});
+
+it('only the end of a long output is kept', async () => {
+  const run = await failoverWith(
+    'i=0; while [ $i -lt 300 ]; do echo "line $i"; i=$((i+1)); done; echo last words',
+  );
+  assert.ok(run.kind === 'exited' && run.output.endsWith('last words"') && run.output.length < 1100);
+});
+
+it('a failover that hangs is stopped and reported as a timeout', async () => {
+  const run = await failoverWith('echo begun; sleep 60', false, 300);
+  assert.ok(run.kind === 'timed-out');
+  assert.equal(run.output, '"begun"');
+  assert.ok(run.durationMs < 3000);
+});
+
+it('nothing is started when gnt-cluster is not installed', async () => {
+  const run = await masterFailover(
+    { run: async ({ program }) => ({ kind: 'not-found', program }) },
+    { noVoting: false, timeoutMs: 1 },
+  );
+  assert.deepEqual(run, { kind: 'not-started', message: 'gnt-cluster is not installed' });
 });

@@ -1,71 +1,29 @@
+// jobs.test.ts compares the opcodes for dead nodes with requests that a real luxid has accepted.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { describe, it } from 'node:test';
 import {
+  delay,
+  failover,
   type JobReason,
+  migrate,
+  move,
+  type Opcode,
   OpcodeRefusedError,
   offlineNode,
-  onlyAfter,
   powercycleNode,
   powerOffNode,
-  redistributeConfig,
+  reinstall,
   removeTags,
+  replaceSecondary,
   setNodeFlags,
   setTags,
 } from '../../../src/ganeti/opcodes.ts';
+import { unparsable } from '../../luxi-cluster/opcode-parameters.ts';
 
 const WHY: JobReason = { source: 'ocf:ganeti:ganeti-node', text: 'h3 was fenced', nowMs: 1_753_000_000_123 };
 
-test('every opcode has a reason in nanoseconds, high priority and only parameters of Ganeti 3.0', () => {
-  const common = ['OP_ID', 'comment', 'debug_level', 'depends', 'priority', 'reason'];
-  const own = {
-    OP_NODE_SET_PARAMS: ['auto_promote', 'force', 'node_name', 'offline'],
-    OP_NODE_POWERCYCLE: ['force', 'node_name'],
-    OP_OOB_COMMAND: ['command', 'ignore_status', 'node_names', 'power_delay', 'timeout'],
-    OP_CLUSTER_REDIST_CONF: [],
-  };
-  const ops = [
-    offlineNode('h3.lab.test', { autoPromote: false }, WHY),
-    powercycleNode('h3.lab.test', WHY),
-    powerOffNode('h3.lab.test', WHY),
-    redistributeConfig(WHY),
-  ];
-  assert.deepEqual(
-    Object.fromEntries(
-      ops.map((op) => [
-        op.OP_ID,
-        Object.keys(op)
-          .filter((key) => !common.includes(key))
-          .sort(),
-      ]),
-    ),
-    own,
-  );
-  for (const op of ops) {
-    const sent = JSON.stringify(op);
-    assert.ok(
-      sent.includes('"reason":[["ocf:ganeti:ganeti-node","h3 was fenced",1753000000123000000]]'),
-      sent,
-    );
-    assert.ok(sent.includes('"priority":-10'), sent);
-  }
-});
-
-test('an opcode that marks a node offline promotes another node only on request', () => {
-  assert.equal(offlineNode('h3', { autoPromote: true }, WHY).auto_promote, true);
-  assert.equal(offlineNode('h3', { autoPromote: false }, WHY).auto_promote, false);
-});
-
-test('the power opcodes use no force', () => {
-  assert.equal(powercycleNode('h3', WHY).force, false);
-  assert.equal(powerOffNode('h3', WHY).ignore_status, false);
-});
-
-test('an opcode can depend on the success of another job', () => {
-  assert.deepEqual(onlyAfter(powerOffNode('h3', WHY), 41).depends, [[41, ['success']]]);
-});
-
 for (const name of ['', ' ', '\t', 'h3 h2', 'h3\n', '-f', '--force', 'h3;reboot', '.', 'ａ']) {
-  test(`no opcode is built for the invalid node name ${JSON.stringify(name)}`, () => {
+  it(`no opcode is built for the invalid node name ${JSON.stringify(name)}`, () => {
     const refused = (error: unknown): boolean => error instanceof OpcodeRefusedError && error.given === name;
     assert.throws(() => offlineNode(name, { autoPromote: false }, WHY), refused);
     assert.throws(() => powercycleNode(name, WHY), refused);
@@ -73,14 +31,14 @@ for (const name of ['', ' ', '\t', 'h3 h2', 'h3\n', '-f', '--force', 'h3;reboot'
   });
 }
 
-test('a reason is sent in ASCII, because a luxid in the C locale refuses other characters', () => {
+it('a reason is sent in ASCII, because a luxid in the C locale refuses other characters', () => {
   const op = offlineNode('h3', { autoPromote: false }, { ...WHY, text: 'h3’s BMC: „später“\n😀' });
   assert.deepEqual(op.reason, [
     ['ocf:ganeti:ganeti-node', 'h3?s BMC: ?sp?ter???', 1_753_000_000_123_000_000],
   ]);
 });
 
-test('a node is drained or set online without force, and others are promoted only on request', () => {
+it('a node is drained or set online without force, and others are promoted only on request', () => {
   const { offline, drained, force, auto_promote } = setNodeFlags('h3.lab.test', { drained: true }, WHY);
   assert.deepEqual([offline, drained, force, auto_promote], [undefined, true, false, false]);
   const promoting = setNodeFlags('h3.lab.test', { drained: true, auto_promote: true }, WHY);
@@ -89,11 +47,108 @@ test('a node is drained or set online without force, and others are promoted onl
   assert.deepEqual([back.offline, back.powered, back.force], [false, true, false]);
 });
 
-test('tags and flags are changed on exactly one node', () => {
+it('tags and flags are changed on exactly one node', () => {
   for (const make of [setTags, removeTags]) {
     const { kind, name, tags } = make({ kind: 'node', name: 'h3.lab.test' }, ['a:b'], WHY);
     assert.deepEqual([kind, name, tags], ['node', 'h3.lab.test', ['a:b']]);
     assert.throws(() => make({ kind: 'node', name: '' }, ['a:b'], WHY), OpcodeRefusedError);
   }
   assert.throws(() => setNodeFlags('h3 h4', { offline: false }, WHY), OpcodeRefusedError);
+});
+
+const HAIL = { kind: 'allocated', by: 'hail' } as const;
+const SECONDARY = { kind: 'secondary' } as const;
+
+/** Functions that build the opcodes of one repair step, for the instance with this name. */
+const MADE: Readonly<Record<string, (name: string) => readonly Opcode[]>> = {
+  'a new secondary': (name) => [replaceSecondary(name, 'hail', WHY)],
+  'a migration': (name) => [migrate(name, HAIL, { allowFailover: true }, WHY)],
+  'a failover': (name) => [failover(name, SECONDARY, WHY)],
+  'a move': (name) => [move(name, 'h2.lab.test', WHY)],
+  'a reinstallation': (name) => reinstall(name, { iallocator: 'hail', up: true, start: true }, WHY),
+  tags: (name) => [
+    setTags({ kind: 'instance', name }, ['a'], WHY),
+    removeTags({ kind: 'nodegroup', name }, ['a'], WHY),
+  ],
+};
+
+describe('an opcode of a repair', () => {
+  for (const [what, make] of Object.entries(MADE)) {
+    it(`for ${what} has all parameters that Ganeti requires and no unknown ones`, () => {
+      assert.deepEqual(
+        [...make('web.lab.test'), delay(1.5, WHY)]
+          .map((op) => unparsable(op))
+          .filter((wrong) => wrong !== undefined),
+        [],
+      );
+    });
+
+    it(`for ${what} is not built for an invalid name`, () => {
+      for (const name of ['', 'web db', 'web,db', '-web', '*'])
+        assert.throws(() => make(name), OpcodeRefusedError);
+    });
+  }
+
+  it('has its reason in ASCII', () => {
+    const why = { ...WHY, source: 'gnt-ha:repair:id', text: 'h3 is offline – dead' } as const;
+    const [[source, text] = []] = failover('web', SECONDARY, why).reason as readonly (readonly unknown[])[];
+    assert.deepEqual([source, text], ['gnt-ha:repair:id', 'h3 is offline ? dead']);
+  });
+
+  it('has normal priority, but an opcode for tags has high priority', () => {
+    assert.deepEqual(
+      [failover('web', HAIL, WHY).priority, setTags({ kind: 'cluster' }, ['a'], WHY).priority],
+      [0, -10],
+    );
+  });
+
+  it('names an allocator only when Ganeti chooses the node, so not for a DRBD failover', () => {
+    assert.equal('iallocator' in failover('web', SECONDARY, WHY), false);
+    assert.equal(migrate('web', HAIL, { allowFailover: false }, WHY).iallocator, 'hail');
+  });
+
+  it('for a failover respects disk consistency and the policy of the node group', () => {
+    const op = failover('web', SECONDARY, WHY);
+    assert.deepEqual([op.ignore_consistency, op.ignore_ipolicy], [false, false]);
+  });
+});
+
+describe('a reinstallation', () => {
+  const ids = (up: boolean, start: boolean): readonly string[] =>
+    reinstall('web', { iallocator: 'hail', up, start }, WHY).map(({ OP_ID }) =>
+      OP_ID.replace('OP_INSTANCE_', ''),
+    );
+
+  it('shuts down an instance that is up before it recreates the disks', () => {
+    assert.deepEqual(ids(true, true), [
+      'RECREATE_DISKS',
+      'SHUTDOWN',
+      'RECREATE_DISKS',
+      'REINSTALL',
+      'STARTUP',
+    ]);
+  });
+
+  it('starts with a dry run while the instance is up', () => {
+    const ops = reinstall('web', { iallocator: 'hail', up: true, start: true }, WHY);
+    assert.deepEqual(
+      ops.map(({ dry_run: dry }) => dry),
+      [true, undefined, undefined, undefined, undefined],
+    );
+  });
+
+  it('neither stops nor starts an instance that is down', () => {
+    assert.deepEqual(ids(false, false), ['RECREATE_DISKS', 'REINSTALL']);
+  });
+
+  it('starts an instance that was up before the first attempt', () => {
+    assert.deepEqual(ids(false, true), ['RECREATE_DISKS', 'REINSTALL', 'STARTUP']);
+  });
+});
+
+describe('tags of the cluster', () => {
+  it('are set without a name', () => {
+    const { kind, tags, name } = setTags({ kind: 'cluster' }, ['a:b'], WHY);
+    assert.deepEqual([kind, tags, name], ['cluster', ['a:b'], undefined]);
+  });
 });

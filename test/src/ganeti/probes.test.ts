@@ -4,12 +4,15 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
+import { createServer as createHttpsServer } from 'node:https';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { after, afterEach, before, beforeEach, describe, it } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { createServer as createTlsServer } from 'node:tls';
+import type { Env } from '../../../src/env/env.ts';
 import {
+  isListening,
   isMondEnabled,
   probeConfd,
   probeKvmd,
@@ -18,49 +21,32 @@ import {
   probeMetad,
   probeMond,
   probeNoded,
+  probeRapi,
   probeWconfd,
 } from '../../../src/ganeti/probes.ts';
 import { CERTIFICATES, nodedServer } from '../../agents/noded-server.ts';
-import { certificate, DATA, DIRS, loopback, makeMachine, RUN } from './machine.ts';
+import { certificate, DATA, DIRS, loopback, type Machine, makeMachine, RUN } from './machine.ts';
 
 const SHORT_MS = 300;
+
+/** Reads the kernel's tables from /tables in place of /proc. */
+function withTables(env: Env): Env {
+  return {
+    ...env,
+    files: { ...env.files, read: (path) => env.files.read(path.replace('/proc', '/tables')) },
+  };
+}
 
 describe('a probe', () => {
   const machine = makeMachine();
   const address = loopback();
-  const servers: Server[] = [];
   const { env } = machine;
-
-  async function listen<T extends Server>(server: T, port: number, host: string): Promise<T> {
-    servers.push(server);
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject);
-      server.listen(port, host, resolve);
-    });
-    return server;
-  }
-
-  async function listenAt(path: string, answer: string | undefined): Promise<void> {
-    mkdirSync(`${machine.root}${RUN}/socket`, { recursive: true });
-    const server = createServer((socket) => {
-      socket.on('error', () => {});
-      socket.on('data', (data) => {
-        if (answer !== undefined && data.toString('utf8').endsWith('\x03')) socket.write(answer);
-      });
-      socket.unref();
-    });
-    servers.push(server);
-    await new Promise<void>((resolve) => server.listen(`${machine.root}${path}`, resolve));
-  }
 
   before(() => {
     for (const pem of ['client.pem', 'server.pem'])
       machine.put(`${DATA}/${pem}`, readFileSync(join(CERTIFICATES, pem)));
   });
-  after(() => {
-    for (const server of servers) server.close();
-    machine.close();
-  });
+  after(() => machine.close());
 
   /** A TLS server that does not belong to Ganeti. Its certificate is not the cluster's. */
   async function stranger(): Promise<Server> {
@@ -77,17 +63,14 @@ describe('a probe', () => {
     const pem = readFileSync(join(CERTIFICATES, 'server.pem'));
     const other = readFileSync(join(CERTIFICATES, 'stranger.pem'));
     const options = { key: pem, cert: pem, ca: other, requestCert: true, rejectUnauthorized: true };
-    await listen(createTlsServer(options), 1811, address(2));
+    await machine.listen(createTlsServer(options), address(2), 1811);
     assert.deepEqual(await probeNoded(env, DIRS, address(2)), { kind: 'ok' });
   });
 
   it('reports noded as dead when another process answers on its port', async () => {
-    await listen(await stranger(), 1811, address(3));
-    await listen(
-      createServer((socket) => void socket.on('error', () => {}).end('220 mail.example.com ESMTP\r\n')),
-      1811,
-      address(5),
-    );
+    await machine.listen(await stranger(), address(3), 1811);
+    const mail = createServer((socket) => void socket.end('220 mail.example.com ESMTP\r\n'));
+    await machine.listen(mail, address(5), 1811);
     for (const place of [address(3), address(5)]) {
       const result = await probeNoded(env, DIRS, place);
       assert.ok(result.kind === 'dead' && /another process uses TCP port 1811/.test(result.message));
@@ -103,8 +86,7 @@ describe('a probe', () => {
 
   it('reports noded as hung when it accepts the connection but does not answer', async () => {
     const pid = await machine.daemon('ganeti-noded');
-    const silent = createServer((socket) => void socket.on('error', () => {}).unref());
-    await listen(silent, 1811, address(4));
+    await machine.listen(createServer(), address(4), 1811);
     const result = await probeNoded(env, DIRS, address(4), SHORT_MS);
     assert.ok(result.kind === 'hung' && result.message.includes(`${SHORT_MS} ms`));
     await machine.kill(pid);
@@ -127,25 +109,18 @@ describe('a probe', () => {
   });
 
   it('reports MonD as ok, refusing, hung or dead', async () => {
-    await listen(
-      createHttpServer((_, response) => void response.end('[1]')),
-      1815,
-      address(1),
-    );
-    await listen(
-      createHttpServer((_, response) => void response.writeHead(500).end()),
-      1815,
-      address(2),
-    );
-    await listen(
-      createServer((socket) => void socket.on('error', () => {}).unref()),
-      1815,
-      address(3),
-    );
+    const mond = (status: number, body: string) =>
+      createHttpServer((_, response) => void response.writeHead(status).end(body));
+    await machine.listen(mond(200, '[1]'), address(1), 1815);
+    await machine.listen(mond(500, ''), address(2), 1815);
+    await machine.listen(createServer(), address(3), 1815);
+    await machine.listen(mond(200, '<html>'), address(5), 1815);
     assert.deepEqual(await probeMond(env, address(1)), { kind: 'ok' });
     assert.equal((await probeMond(env, address(2))).kind, 'refusing');
     assert.equal((await probeMond(env, address(3), SHORT_MS)).kind, 'hung');
     assert.equal((await probeMond(env, address(4))).kind, 'dead');
+    const result = await probeMond(env, address(5));
+    assert.ok(result.kind === 'refusing' && result.message.includes('<html>'));
   });
 
   it('expects MonD when its program is installed and its unit is not masked', () => {
@@ -161,16 +136,6 @@ describe('a probe', () => {
     bare.close();
   });
 
-  it('reports MonD as refusing when it does not answer with its versions', async () => {
-    await listen(
-      createHttpServer((_, response) => void response.end('<html>')),
-      1815,
-      address(5),
-    );
-    const result = await probeMond(env, address(5));
-    assert.ok(result.kind === 'refusing' && result.message.includes('<html>'));
-  });
-
   it('reports wconfd and luxid as refusing when they answer with an error or with garbage', async () => {
     for (const [folder, answer, told] of [
       ['no', '{"success":false,"result":["GenericError",["Queue drained"]]}\x03', 'Queue drained'],
@@ -178,9 +143,8 @@ describe('a probe', () => {
       ['endless', 'x'.repeat(70_000), 'too long'],
     ] as const) {
       const run = `${RUN}/${folder}`;
-      mkdirSync(`${machine.root}${run}/socket`, { recursive: true });
-      await listenAt(`${run}/socket/ganeti-wconfd`, answer);
-      await listenAt(`${run}/socket/ganeti-query`, answer);
+      await machine.socket(`${run}/socket/ganeti-wconfd`, answer);
+      await machine.socket(`${run}/socket/ganeti-query`, answer);
       for (const result of [await probeWconfd(env, run), await probeLuxid(env, run)])
         assert.ok(result.kind === 'refusing' && result.message.includes(told), JSON.stringify(result));
     }
@@ -188,8 +152,7 @@ describe('a probe', () => {
 
   it('reports a daemon as hung when its answer stays incomplete', async () => {
     const run = `${RUN}/begins`;
-    mkdirSync(`${machine.root}${run}/socket`, { recursive: true });
-    await listenAt(`${run}/socket/ganeti-wconfd`, '{"success":tr');
+    await machine.socket(`${run}/socket/ganeti-wconfd`, '{"success":tr');
     assert.equal((await probeWconfd(env, run, SHORT_MS)).kind, 'hung');
   });
 
@@ -197,7 +160,7 @@ describe('a probe', () => {
     assert.deepEqual(await probeMetad(env, RUN), { kind: 'ok' });
     await machine.daemon('ganeti-metad');
     assert.equal((await probeMetad(env, RUN)).kind, 'dead');
-    await listenAt(`${RUN}/socket/ganeti-metad`, '{"success":true,"result":"ganeti-ha"}\x03');
+    await machine.socket(`${RUN}/socket/ganeti-metad`, '{"success":true,"result":"ganeti-ha"}\x03');
     assert.deepEqual(await probeMetad(env, RUN), { kind: 'ok' });
   });
 
@@ -222,16 +185,15 @@ describe('a probe', () => {
   });
 
   it('reports wconfd and luxid as ok when they answer', async () => {
-    await listenAt(`${RUN}/socket/ganeti-wconfd`, '{"success":true,"result":"ganeti-ha"}\x03');
-    await listenAt(`${RUN}/socket/ganeti-query`, '{"success":true,"result":["h1.lab.test"]}\x03');
+    await machine.socket(`${RUN}/socket/ganeti-wconfd`, '{"success":true,"result":"ganeti-ha"}\x03');
+    await machine.socket(`${RUN}/socket/ganeti-query`, '{"success":true,"result":["h1.lab.test"]}\x03');
     assert.deepEqual(await probeWconfd(env, RUN), { kind: 'ok' });
     assert.deepEqual(await probeLuxid(env, RUN), { kind: 'ok' });
   });
 
   it('reports wconfd as hung when it does not answer, and as dead without a socket', async () => {
     const other = `${RUN}/other`;
-    mkdirSync(`${machine.root}${other}/socket`, { recursive: true });
-    await listenAt(`${other}/socket/ganeti-wconfd`, undefined);
+    await machine.socket(`${other}/socket/ganeti-wconfd`);
     assert.equal((await probeWconfd(env, other, SHORT_MS)).kind, 'hung');
     assert.equal((await probeWconfd(env, '/nowhere')).kind, 'dead');
   });
@@ -267,24 +229,110 @@ describe('a probe', () => {
   });
 
   it('reports ConfD as dead at once when no process has its port', async () => {
-    const tables = makeMachine();
-    tables.put(`${DATA}/hmac.key`, 'key');
-    const files = {
-      ...tables.env.files,
-      read: (path: string) => tables.env.files.read(path.replace('/proc', '/tables')),
-    };
-    tables.put(
-      '/tables/net/udp',
-      '  sl  local_address rem_address   st\n 1: 0100007F:0035 00000000:0000 07 0\n',
-    );
+    machine.put(`${DATA}/hmac.key`, 'key');
+    machine.put('/tables/net/udp', 'header\n 1: 0100007F:0035 00000000:0000 07 0\n');
     const started = performance.now();
-    assert.equal((await probeConfd({ ...tables.env, files }, DIRS, address(7), 5000)).kind, 'dead');
+    assert.equal((await probeConfd(withTables(env), DIRS, address(7), 5000)).kind, 'dead');
     assert.ok(performance.now() - started < 1000);
-    tables.close();
   });
 
   it('reports whether an interface has the master IP', () => {
     assert.deepEqual(probeMasterIp(env, '127.0.0.1'), { kind: 'ok' });
     assert.equal(probeMasterIp(env, '192.0.2.100').kind, 'dead');
+  });
+});
+
+describe('the rapi probe', () => {
+  const address = loopback();
+  let machine: Machine;
+  beforeEach(() => {
+    machine = makeMachine();
+  });
+  afterEach(() => machine.close());
+
+  async function answering(status: number): Promise<Server> {
+    const keys = await certificate(machine.root);
+    return createHttpsServer(keys, (_, response) => void response.writeHead(status).end('2'));
+  }
+
+  /** Starts a rapi process. Returns an Env in which its command line has these options. */
+  async function rapi(...words: readonly string[]): Promise<Env> {
+    const pid = await machine.daemon('ganeti-rapi');
+    return withFile(`/proc/${pid}/cmdline`, ['python3', '/usr/sbin/ganeti-rapi', ...words, ''].join('\0'));
+  }
+
+  function withFile(path: string, text: string): Env {
+    const { files } = machine.env;
+    const read: typeof files.read = (asked) =>
+      asked === path ? { kind: 'text', text, mtimeMs: 0 } : files.read(asked);
+    return { ...machine.env, files: { ...files, read } };
+  }
+
+  it('reports ok when rapi answers over HTTPS, even if it asks for a password', async () => {
+    for (const status of [200, 401]) {
+      const port = await machine.listen(await answering(status), address(1));
+      const env = await rapi('-b', address(1), '-p', String(port), '--require-authentication');
+      assert.deepEqual(await probeRapi(env, RUN), { kind: 'ok' }, String(status));
+    }
+  });
+
+  it('finds the address and port in the command line of rapi', async () => {
+    const port = await machine.listen(await answering(200), '127.0.0.1');
+    for (const words of [
+      [`--port=${port}`],
+      [`-p${port}`, '-b', '0.0.0.0'],
+      ['--bind', '127.0.0.1', '--port', String(port)],
+    ]) {
+      assert.deepEqual(await probeRapi(await rapi(...words), RUN), { kind: 'ok' }, words.join(' '));
+    }
+  });
+
+  it('uses plain HTTP when rapi was started without TLS', async () => {
+    const port = await machine.listen(
+      createHttpServer((_, response) => void response.end('2')),
+      '127.0.0.1',
+    );
+    assert.deepEqual(await probeRapi(await rapi('--no-ssl', '-p', String(port)), RUN), { kind: 'ok' });
+    assert.equal((await probeRapi(await rapi('-p', String(port)), RUN)).kind, 'refusing');
+  });
+
+  it('reports an HTTP error as refusing, no answer as hung and no listener as dead', async () => {
+    const failing = await machine.listen(await answering(500), address(2));
+    const env = await rapi('-b', address(2), '-p', String(failing));
+    assert.deepEqual(await probeRapi(env, RUN), {
+      kind: 'refusing',
+      message: 'ganeti-rapi answers with HTTP status 500',
+    });
+    const unresponsive = await machine.listen(createServer(), address(3));
+    assert.equal(
+      (await probeRapi(await rapi('-b', address(3), '-p', String(unresponsive)), RUN, SHORT_MS)).kind,
+      'hung',
+    );
+    assert.equal((await probeRapi(await rapi('-b', address(4), '-p', '1'), RUN)).kind, 'dead');
+  });
+
+  it('reports hung at once when rapi is suspended', async () => {
+    await machine.suspend(await machine.daemon('ganeti-rapi'));
+    const started = performance.now();
+    assert.equal((await probeRapi(machine.env, RUN, 5000)).kind, 'hung');
+    assert.ok(performance.now() - started < 1000);
+  });
+
+  it('reports dead without a process and a listener, but ok when port tables are unreadable', async () => {
+    const nobody = '  sl  local_address rem_address   st\n 1: 0100007F:0035 00000000:0000 0A 0\n';
+    assert.equal((await probeRapi(withFile('/proc/net/tcp', nobody), RUN)).kind, 'dead');
+    const files = {
+      ...machine.env.files,
+      read: () => ({ kind: 'unreadable' as const, message: 'EACCES' }),
+    };
+    assert.deepEqual(await probeRapi({ ...machine.env, files }, RUN), { kind: 'ok' });
+  });
+
+  it('finds a listening port, also on IPv6, but not a port that is only connected', () => {
+    const six = '00000000000000000000000000000000';
+    machine.put('/tables/net/tcp', 'header\n 0: 0100007F:13D8 0100007F:9C40 01 0\n');
+    assert.equal(isListening(withTables(machine.env), 'tcp', 5080), false);
+    machine.put('/tables/net/tcp6', `header\n 0: ${six}:13D8 ${six}:0000 0A 0\n`);
+    assert.equal(isListening(withTables(machine.env), 'tcp', 5080), true);
   });
 });

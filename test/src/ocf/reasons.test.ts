@@ -15,25 +15,12 @@ describe('the catalogue of reasons', () => {
   const lists = files.filter((file) => /^GNH\dxx\.md$/.test(file)).sort();
   const pages = files.filter((file) => !lists.includes(file));
 
-  it('has a page for every code', () => {
-    assert.deepEqual(
-      CODES.filter((code) => !pages.includes(`${code}.md`)),
-      [],
-    );
-  });
-
-  it('has a code for every page', () => {
-    assert.deepEqual(
-      pages.filter((page) => !Object.hasOwn(CATALOGUE, page.replace(/\.md$/, ''))),
-      [],
-    );
+  it('has a page for every code, and no other page', () => {
+    assert.deepEqual(pages.toSorted(), CODES.map((code) => `${code}.md`).sort());
   });
 
   it('has codes of three digits and no title twice', () => {
-    assert.deepEqual(
-      CODES.filter((code) => !/^GNH\d{3}$/.test(code)),
-      [],
-    );
+    for (const code of CODES) assert.match(code, /^GNH\d{3}$/);
     assert.equal(new Set(Object.values(CATALOGUE)).size, CODES.length);
   });
 
@@ -69,18 +56,8 @@ describe('the catalogue of reasons', () => {
     sources.flatMap((file) => readFileSync(join(PROJECT, file), 'utf8').match(/GNH\d{3}/g) ?? []),
   );
 
-  it('has no code that the source code does not use', () => {
-    assert.deepEqual(
-      CODES.filter((code) => !named.has(code)),
-      [],
-    );
-  });
-
-  it('has every code that the source code uses', () => {
-    assert.deepEqual(
-      [...named].filter((code) => !Object.hasOwn(CATALOGUE, code)),
-      [],
-    );
+  it('has exactly the codes that the source code uses', () => {
+    assert.deepEqual([...named].sort(), CODES.toSorted());
   });
 });
 
@@ -96,7 +73,7 @@ describe('the page of', () => {
         ['## What happened', '## What was not done', '## What to do'],
       );
       for (const section of text.split(/^## .*$/m).slice(1)) assert.notEqual(section.trim(), '');
-      assert.ok(lines.length <= PAGE_LINES, `${lines.length} lines are more than one reads at 3 a.m.`);
+      assert.ok(lines.length <= PAGE_LINES, `${lines.length} lines are too many for one page`);
     });
   }
 });

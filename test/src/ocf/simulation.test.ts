@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { chmodSync, chownSync, mkdirSync, renameSync, symlinkSync, utimesSync } from 'node:fs';
-import { after, describe, test } from 'node:test';
+import { chmodSync, chownSync, mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs';
+import { after, describe, type TestOptions, test } from 'node:test';
 import { CONDITIONS, readSimulations, type Simulations } from '../../../src/ocf/simulation.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
 
@@ -55,9 +55,18 @@ for (const [content, minutes] of [
   ['for 90s\n', 1.5],
   ['for 2h', 120],
   ['a drill of the operations team\n  for 20m  \n', 20],
+  ['until tomorrow', 10],
+  ['for ever', 10],
+  ['for 5', 10],
+  ['note', 10],
+  ['for 25h', 24 * 60],
+  ['for 99999999999h', 24 * 60],
+  [`for ${'9'.repeat(400)}s`, 24 * 60],
+  ['until +275760-09-13T00:00:00Z', 24 * 60],
 ] as const) {
-  test(`the content ${JSON.stringify(content)} keeps a file active for ${minutes} minutes`, () => {
+  test(`the content ${JSON.stringify(content.slice(0, 50))} keeps a file active for ${minutes} minutes`, () => {
     const machine = machineWith(FILE, content);
+    assert.deepEqual(read(machine).refused, []);
     assert.equal(inForce(machine, minutes * 60_000 - 5_000), true);
     assert.equal(inForce(machine, minutes * 60_000 + 5_000), false);
   });
@@ -68,26 +77,6 @@ test('the content can set the end time, even one in the past', () => {
   assert.deepEqual([inForce(machine, 3_500_000), inForce(machine, 3_700_000)], [true, false]);
   assert.equal(inForce(machineWith(FILE, 'until 2020-01-01T00:00:00Z')), false);
 });
-
-for (const content of ['until tomorrow', 'for ever', 'for 5', 'note']) {
-  test(`the content ${JSON.stringify(content)} is a comment, and the file is active for ten minutes`, () => {
-    const machine = machineWith(FILE, content);
-    assert.deepEqual([inForce(machine), inForce(machine, 11 * 60_000)], [true, false]);
-  });
-}
-
-for (const content of [
-  'for 99999999999h',
-  `for ${'9'.repeat(400)}s`,
-  'until +275760-09-13T00:00:00Z',
-  'for 25h',
-]) {
-  test(`the content ${JSON.stringify(content.slice(0, 30))} keeps a file active for at most 24 hours`, () => {
-    const machine = machineWith(FILE, content);
-    assert.deepEqual(read(machine).refused, []);
-    assert.deepEqual([inForce(machine, 23.9 * 3_600_000), inForce(machine, 24.1 * 3_600_000)], [true, false]);
-  });
-}
 
 test('a file with an mtime in the far future is refused, because it would never expire', () => {
   const machine = machineWith();
@@ -114,10 +103,7 @@ test('a file for another agent and a hidden file are ignored and not reported', 
   const machine = machineWith(`${FOLDER}/ganeti-master.monitor-fails`);
   machine.put(`${FOLDER}/.ganeti-node.monitor-fails.swp`, '');
   const simulations = read(machine);
-  assert.deepEqual(
-    CONDITIONS.filter((condition) => simulations.active(condition) !== undefined),
-    [],
-  );
+  for (const condition of CONDITIONS) assert.equal(simulations.active(condition), undefined);
   assert.deepEqual(simulations.refused, []);
 });
 
@@ -129,10 +115,7 @@ for (const name of [
 ]) {
   test(`a file with the unknown name ${name} has no effect and is reported`, () => {
     const simulations = read(machineWith(`${FOLDER}/${name}`));
-    assert.deepEqual(
-      CONDITIONS.filter((condition) => simulations.active(condition) !== undefined),
-      [],
-    );
+    for (const condition of CONDITIONS) assert.equal(simulations.active(condition), undefined);
     assert.equal(simulations.refused.length, 1);
     assert.ok(
       simulations.refused[0]?.startsWith(`${FOLDER}/${name} is not the name of a condition; known: `),
@@ -150,56 +133,33 @@ test('no condition simulates a fenced or lost node', () => {
 describe('a simulation file is refused, reported and has no effect', () => {
   const asRoot = { skip: process.getuid?.() === 0 ? false : 'only root can give a file to somebody else' };
 
-  function assertRefused(machine: Machine): void {
-    const simulations = read(machine);
-    assert.equal(simulations.active('monitor-fails'), undefined);
-    assert.equal(simulations.refused.length, 1);
-    assert.ok(simulations.refused[0]?.startsWith(FILE));
-  }
-
-  for (const mode of [0o664, 0o646, 0o666]) {
-    test(`when others can write to it (${mode.toString(8)})`, () => {
+  const link = (path: string): void => {
+    const target = path.replace(/\/etc\/.*/, '/elsewhere');
+    renameSync(path, target);
+    symlinkSync(target, path);
+  };
+  const folder = (path: string): void => {
+    rmSync(path);
+    mkdirSync(path);
+  };
+  const cases: readonly [string, string, (path: string) => void, TestOptions?][] = [
+    ['its group can write to it', FILE, (path) => chmodSync(path, 0o664)],
+    ['other users can write to it', FILE, (path) => chmodSync(path, 0o646)],
+    ['all users can write to it', FILE, (path) => chmodSync(path, 0o666)],
+    ['all users can write to its directory', FOLDER, (path) => chmodSync(path, 0o777)],
+    ['it is a symbolic link', FILE, link],
+    ['its directory is a symbolic link', FOLDER, link],
+    ['it is a directory', FILE, folder],
+    ['it belongs to another user', FILE, (path) => chownSync(path, 65534, 65534), asRoot],
+    ['its directory belongs to another user', FOLDER, (path) => chownSync(path, 65534, 65534), asRoot],
+  ];
+  for (const [what, path, change, options = {}] of cases)
+    test(`when ${what}`, options, () => {
       const machine = machineWith();
-      chmodSync(machine.root + FILE, mode);
-      assertRefused(machine);
+      change(machine.root + path);
+      const simulations = read(machine);
+      assert.equal(simulations.active('monitor-fails'), undefined);
+      assert.equal(simulations.refused.length, 1);
+      assert.ok(simulations.refused[0]?.startsWith(FILE));
     });
-  }
-
-  test('when others can write to its directory', () => {
-    const machine = machineWith();
-    chmodSync(machine.root + FOLDER, 0o777);
-    assertRefused(machine);
-  });
-
-  test('when it is a symbolic link', () => {
-    const machine = machineWith();
-    renameSync(machine.root + FILE, `${machine.root}/elsewhere`);
-    symlinkSync(`${machine.root}/elsewhere`, machine.root + FILE);
-    assertRefused(machine);
-  });
-
-  test('when its directory is a symbolic link', () => {
-    const machine = machineWith();
-    renameSync(machine.root + FOLDER, `${machine.root}/elsewhere`);
-    symlinkSync(`${machine.root}/elsewhere`, machine.root + FOLDER);
-    assertRefused(machine);
-  });
-
-  test('when it is a directory', () => {
-    const machine = machineWith(`${FOLDER}/.other`);
-    mkdirSync(machine.root + FILE);
-    assertRefused(machine);
-  });
-
-  test('when it belongs to another user', asRoot, () => {
-    const machine = machineWith();
-    chownSync(machine.root + FILE, 65534, 65534);
-    assertRefused(machine);
-  });
-
-  test('when its directory belongs to another user', asRoot, () => {
-    const machine = machineWith();
-    chownSync(machine.root + FOLDER, 65534, 65534);
-    assertRefused(machine);
-  });
 });

@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ClusterState } from '../../../src/pacemaker/crm-mon.ts';
-import { parseClusterState } from '../../../src/pacemaker/crm-mon.ts';
+import type { Outcome } from '../../../src/env/env.ts';
+import { realEnv } from '../../../src/env/real.ts';
+import { queryPlacement } from '../../../src/pacemaker/cib.ts';
+import { type ClusterState, parseClusterState } from '../../../src/pacemaker/crm-mon.ts';
 
 const FIXTURES = join(import.meta.dirname, '..', '..', 'fixtures');
 
@@ -18,4 +20,13 @@ export async function recordedState(name: string): Promise<ClusterState> {
   const answer = await parseClusterState(capture(`crm_mon/${name}.xml`));
   if (answer.kind === 'unavailable') throw new Error(answer.message);
   return answer.state;
+}
+
+export function printed(stdout: string, code = 0, stderr = ''): Outcome {
+  return { kind: 'exited', code, stdout, stderr, durationMs: 1 };
+}
+
+/** Returns where resources run, if crm_mon prints this. */
+export function placementIn(xml: string, code = 0): ReturnType<typeof queryPlacement> {
+  return queryPlacement({ ...realEnv({}, () => {}), run: async () => printed(xml, code) }, 1_000);
 }

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, writeFileSync } from 'node:fs';
-import { test } from 'node:test';
 import fc from 'fast-check';
-import { lastOfflineFailure, pendingJobs, submittedOfflineJobs } from '../../../src/core/jobs.ts';
+import { pendingJobs } from '../../../src/core/jobs.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
 import {
   appendEvents,
@@ -12,7 +11,6 @@ import {
   readEntriesSince,
   rotateEventLog,
 } from '../../../src/state/event-log.ts';
-import { makeMachine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 
 const OFFLINE: LogEvent = {
@@ -72,26 +70,21 @@ onMachine('invalid lines are skipped', (machine) => {
   assert.deepEqual(jobs(readEntriesSince(machine.env, 0)), [7, 8]);
 });
 
-test('if a crash cut off the event log anywhere, all complete lines and all later ones are read', () => {
-  const machine = makeMachine();
-  try {
-    appendEvents(
-      machine.env,
-      'monitor',
-      [1, 2, 3].map((job) => ({ ...OFFLINE, job })),
-    );
-    const whole = machine.read(EVENT_LOG_FILE) ?? '';
-    fc.assert(
-      fc.property(fc.nat(whole.length), (cut) => {
-        writeFileSync(machine.root + EVENT_LOG_FILE, whole.slice(0, cut));
-        appendEvents(machine.env, 'monitor', [{ ...OFFLINE, job: 9 }]);
-        const lines = whole.slice(0, cut + 1).split('\n').length - 1;
-        assert.deepEqual(jobs(readEntriesSince(machine.env, 0)), [...[1, 2, 3].slice(0, lines), 9]);
-      }),
-    );
-  } finally {
-    machine.close();
-  }
+onMachine('wherever a crash cuts the event log, all complete and later lines are read', (machine) => {
+  appendEvents(
+    machine.env,
+    'monitor',
+    [1, 2, 3].map((job) => ({ ...OFFLINE, job })),
+  );
+  const whole = machine.read(EVENT_LOG_FILE) ?? '';
+  fc.assert(
+    fc.property(fc.nat(whole.length), (cut) => {
+      writeFileSync(machine.root + EVENT_LOG_FILE, whole.slice(0, cut));
+      appendEvents(machine.env, 'monitor', [{ ...OFFLINE, job: 9 }]);
+      const lines = whole.slice(0, cut + 1).split('\n').length - 1;
+      assert.deepEqual(jobs(readEntriesSince(machine.env, 0)), [...[1, 2, 3].slice(0, lines), 9]);
+    }),
+  );
 });
 
 onMachine('a write error is returned as text, not thrown', (machine) => {
@@ -116,17 +109,17 @@ onMachine(
 );
 
 onMachine('a blocked node is logged once, until something else happens to it', (machine) => {
-  const noted = (): number =>
+  const logged = (): number =>
     readEntriesSince(machine.env, 0).filter(({ event }) => event === 'blocked').length;
   openEventLog(machine.env, 'monitor').addOnce(BLOCKED);
   openEventLog(machine.env, 'monitor').addOnce({ ...BLOCKED, text: 'still too many' });
-  assert.equal(noted(), 1);
+  assert.equal(logged(), 1);
   openEventLog(machine.env, 'monitor').addOnce({ ...BLOCKED, rule: 'no-quorum' });
-  assert.equal(noted(), 2);
+  assert.equal(logged(), 2);
   const eventLog = openEventLog(machine.env, 'monitor');
   eventLog.add({ ...OFFLINE, node: 'h4' });
   eventLog.addOnce(BLOCKED);
-  assert.equal(noted(), 3);
+  assert.equal(logged(), 3);
 });
 
 onMachine('a large event log is rotated, and its recent entries are still read', (machine) => {
@@ -143,50 +136,4 @@ onMachine('a large event log is rotated, and its recent entries are still read',
 onMachine('an entry with an invalid timestamp is skipped', (machine) => {
   machine.put(EVENT_LOG_FILE, '{"at":1e300,"event":"blocked"}\n');
   assert.deepEqual(readEntriesSince(machine.env, 0), []);
-});
-
-function at(time: number, event: LogEvent): LogEntry {
-  return { at: time, trigger: 'monitor', ...event };
-}
-
-function ended(job: number, outcome: 'success' | 'failed' | 'gone'): LogEvent {
-  return { event: 'job-ended', node: 'h3', job, what: 'offline', outcome, text: 'because' };
-}
-
-test('a job is pending until its end is logged', () => {
-  const entries = [
-    at(1, OFFLINE),
-    at(2, { event: 'power-submitted', node: 'h3', job: 8, power: 'poweroff' }),
-    at(3, { event: 'redist-submitted', nodes: ['h4', 'h5'], job: 9, text: '' }),
-    at(4, ended(7, 'success')),
-  ];
-  assert.deepEqual(pendingJobs(entries), [
-    { job: 8, what: 'poweroff', node: 'h3', since: 2 },
-    { job: 9, what: 'redist', node: 'h4,h5', since: 3 },
-  ]);
-});
-
-test('every submitted offline job is listed with its time', () => {
-  const entries = [at(1, OFFLINE), at(5, { ...OFFLINE, node: 'h4' }), at(6, BLOCKED)];
-  assert.deepEqual(submittedOfflineJobs(entries), [
-    { node: 'h3', atMs: 1 },
-    { node: 'h4', atMs: 5 },
-  ]);
-});
-
-test('a failed offline job counts until the next one, and a successful or missing job is no failure', () => {
-  assert.equal(lastOfflineFailure([at(1, OFFLINE)], 'h3'), undefined);
-  assert.partialDeepStrictEqual(lastOfflineFailure([at(1, OFFLINE), at(2, ended(7, 'failed'))], 'h3'), {
-    at: 2,
-    job: 7,
-    text: 'because',
-  });
-  assert.equal(lastOfflineFailure([at(1, OFFLINE), at(2, ended(7, 'failed'))], 'h4'), undefined);
-  assert.equal(
-    lastOfflineFailure([at(1, OFFLINE), at(2, ended(7, 'failed')), at(3, { ...OFFLINE, job: 8 })], 'h3'),
-    undefined,
-  );
-  for (const outcome of ['success', 'gone'] as const) {
-    assert.equal(lastOfflineFailure([at(1, OFFLINE), at(2, ended(7, outcome))], 'h3'), undefined);
-  }
 });

@@ -37,18 +37,15 @@ onMachine('the result is returned and the lock is removed, even if the work thro
   assert.equal(machine.read(PASS_LOCK), undefined);
 });
 
-onMachine(
-  'a second pass on the same host does not run at the same time, and gives up after its timeout',
-  async (machine) => {
-    await withPassLock(machine.env, 0, async () => {
-      assert.match(machine.read(PASS_LOCK) ?? '', new RegExp(`^${process.pid} \\d+\n$`));
-      assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), undefined);
-      const started = performance.now();
-      assert.equal(await withPassLock(machine.env, 200, async () => 'ran'), undefined);
-      assert.ok(performance.now() - started >= 190);
-    });
-  },
-);
+onMachine('a second pass gives up after its timeout while the first one runs', async (machine) => {
+  await withPassLock(machine.env, 0, async () => {
+    assert.match(machine.read(PASS_LOCK) ?? '', new RegExp(`^${process.pid} \\d+\n$`));
+    assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), undefined);
+    const started = performance.now();
+    assert.equal(await withPassLock(machine.env, 200, async () => 'ran'), undefined);
+    assert.ok(performance.now() - started >= 190);
+  });
+});
 
 onMachine('a second pass waits for the first', async (machine) => {
   const first = withPassLock(
@@ -78,22 +75,19 @@ onMachine('the lock of a killed process is taken over at once', async (machine) 
   assert.equal(machine.read(PASS_LOCK), undefined);
 });
 
-onMachine(
-  'only one of several processes at a time takes over the lock of a killed process',
-  async (machine) => {
-    for (let round = 0; round < 3; round++) {
-      await killedHolder(machine);
-      machine.put('/diary', '');
-      const holders = [1, 2, 3].map(() => holder(machine, '1', '30'));
-      await Promise.all(holders.map((child) => once(child, 'close')));
-      const words = (machine.read('/diary') ?? '')
-        .trim()
-        .split('\n')
-        .map((line) => line.split(' ')[1]);
-      assert.deepEqual(words, ['in', 'out', 'in', 'out', 'in', 'out']);
-    }
-  },
-);
+onMachine('only one process at a time takes over the lock of a killed process', async (machine) => {
+  for (let round = 0; round < 3; round++) {
+    await killedHolder(machine);
+    machine.put('/diary', '');
+    const holders = [1, 2, 3].map(() => holder(machine, '1', '30'));
+    await Promise.all(holders.map((child) => once(child, 'close')));
+    const words = (machine.read('/diary') ?? '')
+      .trim()
+      .split('\n')
+      .map((line) => line.split(' ')[1]);
+    assert.deepEqual(words, ['in', 'out', 'in', 'out', 'in', 'out']);
+  }
+});
 
 onMachine('a process does not remove a new lock that has replaced an abandoned one', async (machine) => {
   machine.put(PASS_LOCK, '999999999 1\n');
@@ -111,7 +105,8 @@ onMachine('a process does not remove a new lock that has replaced an abandoned o
   assert.equal(machine.read(PASS_LOCK), ownerLine(machine.env));
 });
 
-for (const text of ['', 'garbage', '0 0', '-1 0', '1.5 0', `${process.pid}`]) {
+// The last one names an ended process whose pid a new process has now.
+for (const text of ['', 'garbage', '0 0', '-1 0', '1.5 0', `${process.pid}`, `${process.pid} 1`]) {
   onMachine(`a lock file with the text “${text}” has no owner`, async (machine) => {
     machine.put(PASS_LOCK, `${text}\n`);
     assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), 'ran');
@@ -128,35 +123,21 @@ onMachine('a lock stays valid while its process runs, even if the clock is chang
   });
 });
 
-onMachine('a new process with the pid of an ended one does not own its lock', async (machine) => {
-  machine.put(PASS_LOCK, `${process.pid} 1\n`);
-  assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), 'ran');
+onMachine('a guard file that a crash has left only delays the next pass', async (machine) => {
+  machine.put(PASS_LOCK, '999999999 1\n');
+  machine.put(`${PASS_LOCK}.takeover`, '999999999 1\n');
+  assert.equal(await withPassLock(machine.env, 2_000, async () => 'ran'), 'ran');
 });
 
 onMachine(
-  'a guard file left by a crash delays the takeover of a lock, but does not prevent it',
-  async (machine) => {
-    machine.put(PASS_LOCK, '999999999 1\n');
-    machine.put(`${PASS_LOCK}.takeover`, '999999999 1\n');
-    assert.equal(await withPassLock(machine.env, 2_000, async () => 'ran'), 'ran');
-  },
-);
-
-onMachine('if the lock cannot be written, the pass still runs and logs a warning', async (machine) => {
-  machine.put('/run/ganeti-ha', 'in the way');
-  const logged: string[] = [];
-  const env = { ...machine.env, log: (_: string, message: string) => logged.push(message) };
-  assert.equal(await withPassLock(env, 0, async () => 'ran'), 'ran');
-  assert.match(logged.join('\n'), /pass lock not taken/);
-});
-
-onMachine(
-  'if the lock cannot be written, work that needs it does not run and a warning is logged',
+  'if the lock cannot be written, a pass still runs, but work that needs it does not',
   async (machine) => {
     machine.put('/run/ganeti-ha', 'in the way');
     const logged: string[] = [];
     const env = { ...machine.env, log: (_: string, message: string) => logged.push(message) };
+    assert.equal(await withPassLock(env, 0, async () => 'ran'), 'ran');
+    assert.match(logged.join('\n'), /pass lock not taken/);
     assert.equal(await withLock(env, PASS_LOCK, 0, async () => 'ran', true), undefined);
-    assert.match(logged.join('\n'), /pass lock not taken .*; nothing is done/);
+    assert.match(logged.at(-1) ?? '', /pass lock not taken .*; nothing is done/);
   },
 );

@@ -7,6 +7,7 @@ import {
   parseLiftedLimit,
   parsePause,
   pauseProperty,
+  timeOfDay,
 } from '../../../src/core/overrides.ts';
 
 const NOW = Date.UTC(2026, 0, 1, 12);
@@ -54,4 +55,13 @@ test('a property is read as a pause, as a limit override, or as neither', () => 
 test('a reason with a plain percent sign is shown unchanged', () => {
   const value = `${new Date(NOW).toISOString()} ${new Date(NOW).toISOString()} jo 100% sure`;
   assert.equal(parsePause(pauseProperty('x'), value)?.why, '100% sure');
+});
+
+test('a timestamp is shown as the time of day in UTC', () => {
+  assert.equal(timeOfDay(Date.UTC(2026, 0, 2, 3, 4, 5, 999)), '03:04:05 UTC');
+});
+
+test('an invalid timestamp is shown as unknown and causes no exception', () => {
+  for (const ms of [Number.NaN, Number.POSITIVE_INFINITY, -9e15])
+    assert.equal(timeOfDay(ms), 'no known time');
 });

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { chmodSync } from 'node:fs';
-import { after, test } from 'node:test';
+import { after, describe, it } from 'node:test';
+import { parseStringPromise } from 'xml2js';
 import type { Env } from '../../../src/env/env.ts';
+import { type AgentDescription, metadataXml } from '../../../src/ocf/metadata.ts';
 import { degraded, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
 import { type ActionHandler, type Agent, type Answer, runAgent } from '../../../src/ocf/run-agent.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
@@ -29,7 +31,7 @@ function run(
   return runAgent(agentWith(handler), { ...env, vars: { ...env.vars, ...vars } }, args);
 }
 
-test('the result of a handler sets exit code and exit reason, and standard output stays empty', async () => {
+it('the result of a handler sets exit code and exit reason, and standard output stays empty', async () => {
   assert.deepEqual(await run(async () => SUCCESS, ['monitor']), { code: 0, stdout: '', stderr: '' });
   assert.deepEqual(await run(async () => NOT_RUNNING, ['monitor']), { code: 7, stdout: '', stderr: '' });
   assert.deepEqual(await run(async () => degraded({ code: 'GNH204', text: 'No notify.' }), ['monitor']), {
@@ -39,20 +41,20 @@ test('the result of a handler sets exit code and exit reason, and standard outpu
   });
 });
 
-test('a handler that throws returns 1 with a reason, and the error is in the log', async () => {
+it('a handler that throws returns 1 with a reason, and the error is in the log', async () => {
   const answer = await run(() => Promise.reject(new RangeError('out of order')), ['monitor']);
   assert.equal(answer.code, 1);
   assert.match(answer.stderr, /^ocf-exit-reason:GNH011 .*out of order/);
   assert.ok(logged.some((line) => /GNH011 .*RangeError: out of order/.test(line)));
 });
 
-test('the reason of an internal error ends with the cleanup command, also for a clone instance', async () => {
+it('the reason of an internal error ends with the cleanup command, also for a clone instance', async () => {
   const vars = { OCF_RESOURCE_INSTANCE: 'ganeti-node:1' };
   const answer = await run(() => Promise.reject(new Error('x'.repeat(200))), ['monitor'], vars);
   assert.match(answer.stderr, /\.\.\. See the log, then run: pcs resource cleanup ganeti-node\n$/);
 });
 
-test('a stop that throws is repeated without simulations, then gives up the role and succeeds', async () => {
+it('a stop that throws is repeated without simulations, then gives up the role and succeeds', async () => {
   machine.put('/etc/ganeti-ha/simulate.d/start-fails', '');
   for (const place of ['', '/ganeti-ha', '/ganeti-ha/simulate.d', '/ganeti-ha/simulate.d/start-fails'])
     chmodSync(`${machine.root}/etc${place}`, 0o755);
@@ -68,13 +70,13 @@ test('a stop that throws is repeated without simulations, then gives up the role
   machine.env.files.remove('/etc/ganeti-ha/simulate.d/start-fails');
 });
 
-test('a stop succeeds even if none of its modules can be loaded', async () => {
+it('a stop succeeds even if none of its modules can be loaded', async () => {
   const gone = (): Promise<never> => Promise.reject(new Error('no such module'));
   const agent = { ...agentWith(async () => SUCCESS), actions: { stop: gone }, giveUp: gone };
   assert.equal((await runAgent(agent, env, ['stop'])).code, 0);
 });
 
-test('an invalid parameter makes every action fail except stop', async () => {
+it('an invalid parameter makes every action fail except stop', async () => {
   const wrong = { OCF_RESKEY_mode: 'half' };
   const called: string[] = [];
   const handler: ActionHandler = async ({ call, parameters }) => {
@@ -87,7 +89,7 @@ test('an invalid parameter makes every action fail except stop', async () => {
   assert.deepEqual(called, ['stop undefined']);
 });
 
-test('without root a monitor fails, but validate-all and meta-data work', async () => {
+it('without root a monitor fails, but validate-all and meta-data work', async () => {
   const nobody = { ...env, vars: {}, host: { ...env.host, uid: 65534 } };
   const answer = (action: string): Promise<Answer> =>
     runAgent(
@@ -103,7 +105,7 @@ test('without root a monitor fails, but validate-all and meta-data work', async 
 });
 
 for (const action of ['usage', 'help', '--help', '-h']) {
-  test(`${action} lists the actions and succeeds`, async () => {
+  it(`${action} lists the actions and succeeds`, async () => {
     const answer = await run(async () => SUCCESS, [action]);
     assert.deepEqual(answer, {
       code: 0,
@@ -113,10 +115,53 @@ for (const action of ['usage', 'help', '--help', '-h']) {
   });
 }
 
-test('an unknown action returns 3 with a reason', async () => {
+it('an unknown action returns 3 with a reason', async () => {
   for (const args of [['promote'], [], ['toString']]) {
     const answer = await run(async () => SUCCESS, args);
     assert.deepEqual([answer.code, answer.stdout], [3, '']);
     assert.match(answer.stderr, /^ocf-exit-reason:GNH001 /);
   }
+});
+
+const AGENT: AgentDescription = {
+  name: 'odd',
+  shortdesc: 'a < b & "c"',
+  longdesc: ['first > one', 'second'],
+  parameters: [
+    { name: 'p', shortdesc: 'P', longdesc: ['one line'], type: 'string', default: '"<&>"' },
+    { name: 'q', shortdesc: 'Q', longdesc: ['one line'], type: 'integer' },
+  ],
+  actions: [
+    { name: 'start', timeoutSeconds: 20 },
+    { name: 'monitor', timeoutSeconds: 20, intervalSeconds: 10, depth: 0 },
+  ],
+  examples: { crmsh: '', pcs: '' },
+};
+
+describe('metadata XML', () => {
+  const xml = metadataXml(AGENT);
+
+  it('has no encoding declaration, because crmsh 4.4.1 cannot parse one', () => {
+    assert.match(xml, /^<\?xml version="1.0"\?>\n/);
+  });
+
+  it('has the OCF version, because pcs refuses the agent without it', () => {
+    assert.match(xml, /<version>1\.1<\/version>/);
+  });
+
+  it('keeps every text, whatever characters it contains', async () => {
+    const { 'resource-agent': agent } = await parseStringPromise(xml);
+    assert.equal(agent.shortdesc[0]._, AGENT.shortdesc);
+    assert.equal(agent.longdesc[0]._, '\nfirst > one\n\nsecond\n');
+    const [p, q] = agent.parameters[0].parameter;
+    assert.deepEqual(p.content[0].$, { type: 'string', default: '"<&>"' });
+    assert.deepEqual(q.content[0].$, { type: 'integer' });
+    assert.deepEqual(
+      agent.actions[0].action.map((action: { $: object }) => action.$),
+      [
+        { name: 'start', timeout: '20s' },
+        { name: 'monitor', timeout: '20s', interval: '10s', depth: '0' },
+      ],
+    );
+  });
 });

@@ -3,9 +3,13 @@ import { test } from 'node:test';
 import { readOwnershipTags } from '../../../src/ganeti/config.ts';
 import { LuxiError } from '../../../src/ganeti/luxi.ts';
 import { query } from '../../../src/ganeti/luxi-table.ts';
-import { queryCandidatePoolSize, queryConfigValues, queryNodes } from '../../../src/ganeti/queries.ts';
-import { replayed } from './replay.ts';
-import { luxidAnswering } from './scripted-luxid.ts';
+import {
+  queryCandidatePoolSize,
+  queryConfigValues,
+  queryLocks,
+  queryNodes,
+} from '../../../src/ganeti/queries.ts';
+import { answered, replayed, tableOf } from './scripted-luxid.ts';
 
 const H3 = {
   name: 'h3.lab.test',
@@ -83,9 +87,7 @@ const GOOD = [
 ];
 
 test('the row that the next tests damage is valid', async () => {
-  const server = await luxidAnswering({ fields: [], data: [GOOD] });
-  const result = await server.ask(queryNodes);
-  await server.close();
+  const result = await answered({ fields: [], data: [GOOD] }, queryNodes);
   assert.ok(result.kind !== 'failed');
 });
 
@@ -101,18 +103,14 @@ for (const [what, data] of [
   ['a missing list of rows', null],
 ] as const) {
   test(`${what} makes the query fail`, async () => {
-    const server = await luxidAnswering({ fields: [], data });
-    const result = await server.ask(queryNodes);
-    await server.close();
+    const result = await answered({ fields: [], data }, queryNodes);
     assert.ok(result.kind === 'failed' && result.error.failure.kind === 'protocol');
     assert.equal(result.error.failure.method, 'Query');
   });
 }
 
 test('an unknown configuration value, which luxid answers with null, is a protocol error', async () => {
-  const server = await luxidAnswering(['h1.lab.test', null]);
-  const result = await server.ask(queryConfigValues);
-  await server.close();
+  const result = await answered(['h1.lab.test', null], queryConfigValues);
   assert.ok(result.kind === 'failed' && result.error.failure.kind === 'protocol');
   assert.match(result.error.message, /QueryConfigValues is not valid: 1: .*boolean/);
 });
@@ -123,4 +121,29 @@ test('an answer that is nested too deeply to be printed is a protocol error', as
     queryConfigValues(async () => deep),
     (error) => error instanceof LuxiError && error.failure.kind === 'protocol',
   );
+});
+
+/**
+ * Recorded from Ganeti 3.0.2. Job 8 hangs and holds the lock of a node. Job 10, which marks this node offline, and
+ * job 9 wait for the lock.
+ */
+const RECORDED = tableOf(
+  ['cluster/BGL', ['8', '9', '10'], []],
+  ['cluster/[lockset]', [], []],
+  ['node-res/4837a0b6-0780-4f26-92eb-36d6a9f7ffb1', [], [['exclusive', ['10']]]],
+  ['node/4837a0b6-0780-4f26-92eb-36d6a9f7ffb1', ['8'], ['10', '9'].map((job) => ['exclusive', [job]])],
+);
+
+test('a lock lists the jobs that own it and the jobs that wait for it', async () => {
+  const locks = await queryLocks(async () => RECORDED);
+  assert.deepEqual(locks.at(-1), {
+    name: 'node/4837a0b6-0780-4f26-92eb-36d6a9f7ffb1',
+    owners: [8],
+    waiting: [10, 9],
+  });
+});
+
+test('an owner that is not a job is ignored, and a cell without a value is an empty list', async () => {
+  const table = tableOf(['node/1', ['masterfailover', '0', '7'], null]);
+  assert.deepEqual(await queryLocks(async () => table), [{ name: 'node/1', owners: [7], waiting: [] }]);
 });

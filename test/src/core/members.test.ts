@@ -1,6 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findDeparture, isHealthy } from '../../../src/core/members.ts';
+import {
+  type ConditionRecord,
+  conditionSinceMs,
+  findDeparture,
+  isHealthy,
+  type NodeCondition,
+  updateConditions,
+} from '../../../src/core/members.ts';
 import type { ObservedNodeState, StateRule } from '../../../src/core/node-state.ts';
 
 function seen(state: ObservedNodeState['state'], ...rules: readonly StateRule[]): ObservedNodeState {
@@ -39,4 +46,47 @@ describe('the departure of a node', () => {
   it('a member without any reason in its state does not count as healthy', () => {
     assert.equal(isHealthy(seen('member')), false);
   });
+});
+
+const HEALTHY: ReadonlyMap<string, NodeCondition> = new Map([['a', 'healthy']]);
+
+function observe(
+  previous: ConditionRecord | undefined,
+  atMs: number,
+  ring: number | undefined = 8,
+): ConditionRecord {
+  return updateConditions(previous, HEALTHY, ring, atMs);
+}
+
+it('an unchanged condition counts from the first observation', () => {
+  const last = observe(observe(observe(undefined, 1_000), 21_000), 41_000);
+  assert.equal(conditionSinceMs(last, 'a', 'healthy'), 1_000);
+  assert.equal(conditionSinceMs(last, 'a', 'stopped'), undefined);
+  assert.equal(conditionSinceMs(last, 'b', 'healthy'), undefined);
+});
+
+const breaks: readonly [string, (first: ConditionRecord) => ConditionRecord][] = [
+  ['a node joined or left', (first) => observe(first, 21_000, 12)],
+  [
+    'the ring number was unknown in between',
+    (first) => observe(updateConditions(first, HEALTHY, undefined, 11_000), 21_000),
+  ],
+  ['the cluster was not observed for more than three minutes', (first) => observe(first, 201_001)],
+  ['the clock was set back', (first) => observe(observe(first, 500), 1_500)],
+  [
+    'the node was not healthy in between',
+    (first) => observe(updateConditions(first, new Map(), 8, 11_000), 21_000),
+  ],
+];
+for (const [what, then] of breaks) {
+  it(`the time of a condition starts again if ${what}`, () => {
+    const last = then(observe(undefined, 1_000));
+    assert.notEqual(conditionSinceMs(last, 'a', 'healthy'), 1_000);
+    assert.ok((conditionSinceMs(last, 'a', 'healthy') ?? Number.POSITIVE_INFINITY) <= last.atMs);
+  });
+}
+
+it('the start time of a condition is kept when it is saved and read again', () => {
+  const stored: ConditionRecord = JSON.parse(JSON.stringify(observe(undefined, 1_000)));
+  assert.equal(conditionSinceMs(observe(stored, 21_000), 'a', 'healthy'), 1_000);
 });

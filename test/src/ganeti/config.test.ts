@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict';
+import { after, describe, it } from 'node:test';
+import {
+  needsAutoPromote,
+  type PoolNode,
+  readmittedTag,
+  readOwnConfiguration,
+  readOwnershipTags,
+  roleTag,
+} from '../../../src/ganeti/config.ts';
+import { DATA, makeMachine } from './machine.ts';
+
+const FILE = `${DATA}/config.data`;
+
+describe("this node's own configuration", () => {
+  const machine = makeMachine();
+  after(() => machine.close());
+
+  it('has the name of its master and the serial of the whole file', () => {
+    const nodes = { 'uuid-1': { name: 'h1.lab.test' }, 'uuid-2': { name: 'h2.lab.test' } };
+    machine.put(
+      FILE,
+      JSON.stringify({ serial_no: 22, cluster: { master_node: 'uuid-2', serial_no: 14 }, nodes }),
+    );
+    assert.deepEqual(readOwnConfiguration(machine.env, DATA), {
+      kind: 'known',
+      master: 'h2.lab.test',
+      serial: 22,
+    });
+  });
+
+  it('is missing on a node that is no master candidate', () => {
+    assert.deepEqual(readOwnConfiguration(machine.env, '/nowhere'), { kind: 'missing' });
+  });
+
+  const broken = {
+    'truncated in the middle': '{"serial_no":22,"cluster":{',
+    empty: '',
+    'not an object': '[]',
+    'without a serial': '{"cluster":{"master_node":"a"},"nodes":{"a":{"name":"h1"}}}',
+    'with a serial that is a text':
+      '{"serial_no":"22","cluster":{"master_node":"a"},"nodes":{"a":{"name":"h1"}}}',
+    'with a master that is not one of its nodes':
+      '{"serial_no":22,"cluster":{"master_node":"b"},"nodes":{"a":{"name":"h1"}}}',
+    'with a master named like a property of every object':
+      '{"serial_no":22,"cluster":{"master_node":"constructor"},"nodes":{}}',
+  };
+  for (const [what, text] of Object.entries(broken)) {
+    it(`is unreadable when it is ${what}, and the message names the file`, () => {
+      machine.put(FILE, text);
+      const own = readOwnConfiguration(machine.env, DATA);
+      assert.ok(own.kind === 'unreadable' && own.message.includes(FILE));
+    });
+  }
+});
+
+/**
+ * One letter for each node: `C` master candidate (or master), `R` regular, `D` drained, `O` offline, `N` not master
+ * capable.
+ */
+function pool(letters: string): readonly PoolNode[] {
+  return [...letters].map((letter, index) => ({
+    name: `h${index + 1}`,
+    masterCandidate: letter === 'C',
+    drained: letter === 'D',
+    offline: letter === 'O',
+    masterCapable: letter !== 'N',
+  }));
+}
+
+for (const [story, letters, node, size, needed] of [
+  ['no promotion is needed when all nodes are candidates', 'CCC', 'h3', 10, false],
+  ['a promotion is needed when a regular node can replace a candidate', 'CCR', 'h2', 2, true],
+  ['no promotion is needed for a regular node', 'CCR', 'h3', 2, false],
+  ['no promotion is needed when the pool stays full', 'CCCR', 'h2', 2, false],
+  ['drained and offline nodes cannot be promoted', 'CCDO', 'h2', 2, false],
+  ['nodes that are not master capable cannot be promoted', 'CCN', 'h2', 2, false],
+  ['a promotion is needed when the pool was already too small', 'CCRR', 'h2', 4, true],
+  ['a promotion is needed for the only candidate', 'CR', 'h1', 1, true],
+  ['no promotion is needed for an unknown node', 'CCR', 'h9', 2, false],
+] as const) {
+  it(story, () => {
+    assert.equal(needsAutoPromote(node, pool(letters), size), needed);
+  });
+}
+
+it('foreign and invalid tags are not ownership tags', () => {
+  assert.deepEqual(readOwnershipTags(['rack:4', 'ocf:node-offline:drained', 'ocf:node-offline:drained:x']), {
+    drainedSerial: undefined,
+    offlinedSerial: undefined,
+    readmittedMs: undefined,
+    tags: [],
+    roleTags: [],
+  });
+});
+
+it('ownership tags are read as they were written, with the serial that Ganeti has after the change', () => {
+  const tags = [roleTag('drained', 1), roleTag('offlined', 7), readmittedTag(1_800_000_000_999), 'rack:4'];
+  assert.deepEqual(tags.slice(0, 3), [
+    'ocf:node-offline:drained:4',
+    'ocf:node-offline:offlined:10',
+    'ocf:node-offline:readmitted:1800000000',
+  ]);
+  assert.deepEqual(readOwnershipTags(tags), {
+    drainedSerial: 4,
+    offlinedSerial: 10,
+    readmittedMs: 1_800_000_000_000,
+    tags: tags.slice(0, 3),
+    roleTags: tags.slice(0, 2),
+  });
+});
+
+it('the newest of several ownership tags counts, in any order', () => {
+  const tags = [roleTag('drained', 9), roleTag('drained', 30), roleTag('drained', 10)];
+  assert.equal(readOwnershipTags(tags).drainedSerial, 33);
+  assert.equal(readOwnershipTags(tags.toReversed()).drainedSerial, 33);
+});

@@ -1,0 +1,98 @@
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { after, test } from 'node:test';
+import { WRITE_PROBE } from '../../../src/env/paths.ts';
+import { realFiles } from '../../../src/env/real.ts';
+import { checkStateDisk } from '../../../src/observe/daemons.ts';
+import { findOwnName, ganetiPresence } from '../../../src/observe/self.ts';
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
+import { cibNodesXml } from '../../agents/pacemaker-xml.ts';
+import { onMachine } from '../ganeti/on-machine.ts';
+
+const NODES = ['h1.lab.test', 'h2.lab.test', 'h2.other.test', 'short'];
+
+const H1 = 'h1.lab.test';
+
+/** The name from Pacemaker, the host name, the result, and the attribute ganeti-name of the node pcmk-1. */
+const NAMES: readonly [string, string | undefined, string, string | undefined, string?][] = [
+  ['is found by the full name', H1, 'x', H1],
+  ['is found regardless of upper and lower case', 'H1.LAB.TEST', 'x', H1],
+  ['is found by the short name', 'h1', 'x', H1],
+  ['is found if Ganeti has the short name', 'short.lab.test', 'x', 'short'],
+  ['is unknown if two nodes share the short name', 'h2', 'x', undefined],
+  ['is unknown in another domain', 'h1.elsewhere.test', 'x', undefined],
+  ['is found by the attribute ganeti-name', 'pcmk-1', 'x', H1, H1],
+  ['is not the attribute of another node', 'pcmk-2', 'x', undefined, H1],
+  ['is unknown if the attribute names no node', 'pcmk-1', 'x', undefined, 'nobody'],
+  ['is found by the host name if Pacemaker reports none', undefined, 'h1', H1],
+  ['is unknown if that host name does not match', undefined, 'localhost', undefined],
+];
+for (const [what, onNode, nodename, expected, attribute] of NAMES)
+  onMachine(`the own name ${what}`, async (machine) => {
+    if (attribute !== undefined)
+      machine.put(CIB_FILE, `<cib><configuration>${cibNodesXml('pcmk-1', attribute)}</configuration></cib>`);
+    const own = await findOwnName(machine.withHost({ nodename }), { onNode }, NODES);
+    if (own.kind === 'unknown') assert.match(own.text, /crm_attribute --node \S+ --name ganeti-name/);
+    assert.equal(own.kind === 'known' ? own.name : undefined, expected);
+  });
+
+const folder = mkdtempSync(join(tmpdir(), 'presence-'));
+after(() => rmSync(folder, { recursive: true }));
+
+let count = 0;
+function presenceWith(...paths: readonly string[]): ReturnType<typeof ganetiPresence> {
+  const root = join(folder, `${count++}`);
+  for (const path of paths) {
+    mkdirSync(join(root, dirname(path)), { recursive: true });
+    writeFileSync(join(root, path), '');
+  }
+  return ganetiPresence({ files: realFiles(root) }, '/var/lib/ganeti');
+}
+
+test('Ganeti is not installed if its programs and its data directory are missing', () => {
+  assert.equal(presenceWith('/etc/hosts'), 'not-installed');
+});
+
+test('a node with Ganeti, but without ssconf files, is in no cluster', () => {
+  assert.equal(presenceWith('/usr/sbin/gnt-cluster'), 'no-cluster');
+  assert.equal(presenceWith('/usr/sbin/ganeti-noded'), 'no-cluster');
+  assert.equal(presenceWith('/usr/local/sbin/ganeti-noded'), 'no-cluster');
+  assert.equal(presenceWith('/var/lib/ganeti/rapi/users'), 'no-cluster');
+});
+
+test('a node with ssconf files is in a cluster, even if one of them is missing', () => {
+  assert.equal(presenceWith('/var/lib/ganeti/ssconf_master_node'), 'cluster');
+  assert.equal(presenceWith('/usr/sbin/gnt-cluster', '/var/lib/ganeti/ssconf_cluster_name'), 'cluster');
+});
+
+test('a node with an unreadable data directory counts as part of a cluster', () => {
+  const files = { ...realFiles(folder), stat: () => ({ kind: 'unreadable', message: 'EIO' }) as const };
+  assert.equal(ganetiPresence({ files }, '/var/lib/ganeti'), 'cluster');
+});
+
+onMachine('a successful write test causes no problem and leaves no file', (machine) => {
+  assert.equal(checkStateDisk(machine.env), undefined);
+  assert.equal(machine.read(WRITE_PROBE), undefined);
+});
+
+onMachine('a leftover test file of a killed monitor causes no problem and is removed', (machine) => {
+  machine.put(WRITE_PROBE, 'x');
+  assert.equal(checkStateDisk(machine.env), undefined);
+  assert.equal(machine.read(WRITE_PROBE), undefined);
+});
+
+for (const words of ['ENOSPC: no space left on device, write', 'EROFS: read-only file system, open']) {
+  onMachine(`the write error "${words}" is reported with its text`, (machine) => {
+    const files = { ...machine.env.files, create: () => ({ kind: 'failed' as const, message: words }) };
+    const reason = checkStateDisk({ ...machine.env, files });
+    assert.equal(reason?.code, 'GNH371');
+    assert.ok(reason?.text.includes(words));
+  });
+}
+
+onMachine('a test file that cannot be removed is reported', (machine) => {
+  machine.put(`${WRITE_PROBE}/in-the-way`, '');
+  assert.equal(checkStateDisk(machine.env)?.code, 'GNH371');
+});

@@ -1,0 +1,273 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { resolveMode } from '../../../src/core/settings.ts';
+import { fencedByNotification, readCall, readNotification, readParameters } from '../../../src/ocf/call.ts';
+
+const META = 'OCF_RESKEY_CRM_meta_';
+
+function read(
+  vars: Record<string, string> = {},
+  args: readonly string[] = ['monitor'],
+): ReturnType<typeof readCall> {
+  return readCall('ganeti-node', args, vars);
+}
+
+test('the variables of a recurring monitor are parsed', () => {
+  const call = read({
+    OCF_RESOURCE_INSTANCE: 'ganeti-node:1',
+    OCF_CHECK_LEVEL: '10',
+    OCF_RESKEY_mode: 'full',
+    OCF_RESKEY_crm_feature_set: '3.16.1',
+    [`${META}timeout`]: '30000',
+    [`${META}interval`]: '20000',
+    [`${META}on_node`]: 'h1',
+    [`${META}clone`]: '1',
+  });
+  assert.deepEqual(call, {
+    action: 'monitor',
+    instance: 'ganeti-node:1',
+    timeoutMs: 30_000,
+    probe: false,
+    checkLevel: 10,
+    onNode: 'h1',
+    clone: true,
+    parameters: { mode: 'full' },
+  });
+});
+
+test('without variables a call is a probe with the default timeout of Pacemaker', () => {
+  const call = read({}, []);
+  assert.deepEqual(
+    [call.action, call.instance, call.probe, call.timeoutMs],
+    ['', 'ganeti-node', true, 20_000],
+  );
+  assert.deepEqual([call.onNode, call.clone, call.checkLevel], [undefined, false, 0]);
+});
+
+for (const interval of ['0', '', 'soon']) {
+  test(`an interval of ${JSON.stringify(interval)} means a probe`, () => {
+    assert.equal(read({ [`${META}interval`]: interval }).probe, true);
+  });
+}
+
+for (const timeout of ['0', '', '-5', 'INFINITY', '1e9']) {
+  test(`a timeout of ${JSON.stringify(timeout)} is replaced by the default of Pacemaker`, () => {
+    assert.equal(read({ [`${META}timeout`]: timeout }).timeoutMs, 20_000);
+  });
+}
+
+test('further arguments and empty parameters are ignored', () => {
+  assert.equal(read({}, ['stop', 'start', '--force']).action, 'stop');
+  assert.deepEqual(read({ OCF_RESKEY_mode: '' }).parameters, {});
+});
+
+test('a node name is trimmed, and a blank one is ignored', () => {
+  assert.equal(read({ [`${META}on_node`]: ' ' }).onNode, undefined);
+  assert.equal(read({ [`${META}on_node`]: ' h1 ' }).onNode, 'h1');
+});
+
+test('every environment can be parsed, and all numbers are valid', () => {
+  const names = fc.constantFrom(
+    `${META}timeout`,
+    `${META}interval`,
+    `${META}on_node`,
+    'OCF_CHECK_LEVEL',
+    'OCF_RESKEY_mode',
+    '__proto__',
+    'OCF_RESKEY_',
+    'OCF_RESKEY___proto__',
+  );
+  fc.assert(
+    fc.property(fc.dictionary(names, fc.string({ unit: 'binary' })), fc.array(fc.string()), (vars, args) => {
+      const call = read(vars, args);
+      assert.ok(Number.isFinite(call.timeoutMs) && call.timeoutMs > 0);
+      assert.ok(Number.isFinite(call.checkLevel));
+      assert.notEqual(call.onNode?.trim(), '');
+      assert.equal(call.probe, !/^\s*\d*[1-9]\d*\s*$/.test(vars[`${META}interval`] ?? ''));
+    }),
+  );
+});
+
+const DEFAULTS = {
+  mode: undefined,
+  evidence: undefined,
+  maxOffline: undefined,
+  onReturn: undefined,
+  readmitAfter: undefined,
+  stopMode: 'auto',
+  nonCandidate: 'stopped',
+  staleConfig: 'refuse',
+  maintenanceDaemon: 'on',
+  dataDir: '/var/lib/ganeti',
+  runDir: '/var/run/ganeti',
+};
+
+test('without parameters the defaults apply', () => {
+  assert.deepEqual(readParameters({}), { kind: 'ok', parameters: DEFAULTS });
+});
+
+test('valid values are accepted', () => {
+  const raw = {
+    mode: 'full',
+    evidence: 'lost',
+    max_offline: '1/3',
+    on_return: 'readmit',
+    readmit_after: '600',
+    stop_mode: 'daemons',
+    non_candidate: 'error',
+    stale_config: 'allow',
+    maintenance_daemon: 'off',
+    data_dir: '/srv/ganeti/',
+    run_dir: '/run/ganeti',
+  };
+  assert.deepEqual(readParameters(raw), {
+    kind: 'ok',
+    parameters: {
+      mode: 'full',
+      evidence: 'lost',
+      maxOffline: '1/3',
+      onReturn: 'readmit',
+      readmitAfter: 600,
+      stopMode: 'daemons',
+      nonCandidate: 'error',
+      staleConfig: 'allow',
+      maintenanceDaemon: 'off',
+      dataDir: '/srv/ganeti',
+      runDir: '/run/ganeti',
+    },
+  });
+});
+
+for (const [name, value] of [
+  ['mode', 'FULL'],
+  ['evidence', 'fenced,lost'],
+  ['max_offline', '-1'],
+  ['max_offline', '2/1'],
+  ['max_offline', '1/0'],
+  ['max_offline', '99999'],
+  ['max_offline', '0.5'],
+  ['max_offline', '2 '],
+  ['on_return', 'rejoin'],
+  ['readmit_after', '59'],
+  ['readmit_after', '86401'],
+  ['readmit_after', '1h'],
+  ['max_offline', 'all'],
+  ['stop_mode', 'kill'],
+  ['non_candidate', 'yes'],
+  ['stale_config', 'maybe'],
+  ['run_dir', '/var/../etc'],
+  ['data_dir', 'relative'],
+  ['data_dir', '/var/../etc'],
+  ['run_dir', '/var/run\n/etc'],
+] as const) {
+  test(`${name}=${JSON.stringify(value)} is refused, and the default is returned for a stop`, () => {
+    const read = readParameters({ [name]: value });
+    assert.ok(read.kind === 'invalid');
+    assert.ok(read.message.startsWith(`${name}=`));
+    assert.deepEqual(read.parameters, DEFAULTS);
+  });
+}
+
+test('the message names all invalid parameters', () => {
+  const read = readParameters({ mode: 'x', evidence: 'y' });
+  assert.match(read.kind === 'invalid' ? read.message : '', /^mode=x .*; evidence=y /);
+});
+
+test('unknown parameters are ignored', () => {
+  assert.equal(readParameters({ trace_ra: '1', constructor: 'x' }).kind, 'ok');
+});
+
+test('a directory never contains ".." and never ends with a slash', () => {
+  fc.assert(
+    fc.property(fc.array(fc.constantFrom('a', '..', '.', '', 'b c', '\n'), { maxLength: 5 }), (parts) => {
+      const read = readParameters({ data_dir: `/${parts.join('/')}` });
+      const { dataDir } = read.parameters;
+      assert.ok(dataDir.startsWith('/') && !dataDir.split('/').includes('..') && !dataDir.includes('\n'));
+      assert.ok(dataDir === '/' || !dataDir.endsWith('/'));
+    }),
+  );
+});
+
+test('the mode comes from the check level, then the parameter, then the tag, else it is partial', () => {
+  const modeOf = (level: number, raw: Record<string, string>, tags: () => readonly string[]) =>
+    resolveMode('masterMode', readParameters(raw).parameters, level, tags);
+  const tag = (mode: string) => () => [`ocf:ganeti-master:mode:${mode}`];
+  const noTags = () => [];
+  assert.equal(modeOf(10, { mode: 'partial' }, tag('partial')), 'full');
+  assert.equal(modeOf(20, { mode: 'partial' }, noTags), 'full');
+  assert.equal(modeOf(0, { mode: 'partial' }, tag('full')), 'partial');
+  assert.equal(modeOf(0, {}, tag('full')), 'full');
+  assert.equal(modeOf(5, {}, noTags), 'partial');
+  modeOf(0, { mode: 'full' }, () => assert.fail('the tag is read only where it decides'));
+});
+
+const PREFIX = 'OCF_RESKEY_CRM_meta_notify_';
+
+function vars(values: Readonly<Record<string, string>>): Record<string, string> {
+  return Object.fromEntries(Object.entries(values).map(([name, value]) => [PREFIX + name, value]));
+}
+
+const FENCED = {
+  type: 'post',
+  operation: 'stop',
+  key_operation: 'stonith',
+  stop_uname: 'h3',
+  stop_resource: 'n:2',
+};
+
+function fenced(changes: Readonly<Record<string, string>> = {}): readonly string[] {
+  return fencedByNotification(readNotification(vars({ ...FENCED, ...changes })));
+}
+
+test('without notify variables there is no notification', () => {
+  assert.equal(readNotification({}), undefined);
+  assert.deepEqual(fencedByNotification(undefined), []);
+});
+
+test('names are paired with resources, and a missing resource is undefined', () => {
+  const notification = readNotification(vars({ ...FENCED, stop_uname: 'h3 h2', stop_resource: 'n:2' }));
+  assert.deepEqual(notification?.stop, [
+    { node: 'h3', resource: 'n:2' },
+    { node: 'h2', resource: undefined },
+  ]);
+});
+
+test('a list of whitespace is empty', () => {
+  for (const blank of [' ', '', '\t', '  \n ']) assert.deepEqual(fenced({ stop_uname: blank }), []);
+});
+
+test('a node that is listed twice is returned once', () =>
+  assert.deepEqual(fenced({ stop_uname: 'h3 h3  h2' }), ['h3', 'h2']));
+
+test('a node is fenced only in a post-stop notification with the key operation stonith', () => {
+  assert.deepEqual(fenced(), ['h3']);
+  assert.deepEqual(fenced({ type: 'pre' }), []);
+  assert.deepEqual(fenced({ operation: 'start' }), []);
+  for (const key of ['stopped', 'stop', '', ' ', 'STONITH', 'stonith_complete']) {
+    assert.deepEqual(fenced({ key_operation: key }), [], key);
+  }
+});
+
+test('nodes in the start list are not fenced nodes', () => {
+  assert.deepEqual(fenced({ stop_uname: ' ', start_uname: 'h1 h2' }), []);
+});
+
+test('a notification with an unknown type or operation is ignored', () => {
+  assert.equal(readNotification(vars({ ...FENCED, operation: 'migrate' })), undefined);
+  assert.equal(readNotification(vars({ ...FENCED, type: '' })), undefined);
+});
+
+test('every returned name is in the list, is not empty and is returned once', () => {
+  const blanks = fc.stringMatching(/^[ \t\n]{0,4}$/);
+  const list = fc.array(fc.tuple(blanks, fc.stringMatching(/^[a-z0-9.-]{0,6}$/)), { maxLength: 6 });
+  fc.assert(
+    fc.property(list, blanks, (words, end) => {
+      const text = words.map(([blank, word]) => blank + word).join(' ') + end;
+      const found = fenced({ stop_uname: text });
+      assert.ok(found.every((name) => name !== '' && !/\s/.test(name) && text.includes(name)));
+      assert.equal(new Set(found).size, found.length);
+      assert.equal(found.length > 0, text.trim() !== '');
+    }),
+  );
+});

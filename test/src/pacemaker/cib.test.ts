@@ -1,0 +1,236 @@
+import assert from 'node:assert/strict';
+import { after, describe, it } from 'node:test';
+import type { Command, Env, Outcome } from '../../../src/env/env.ts';
+import { deleteAttributeOf, setNodeAttribute } from '../../../src/pacemaker/attributes.ts';
+import {
+  CIB_FILE,
+  findPacemakerMasters,
+  isMasterConfigured,
+  permanentGanetiNames,
+  roleConfiguration,
+} from '../../../src/pacemaker/cib.ts';
+import { queryFencing } from '../../../src/pacemaker/fencing.ts';
+import { readSetup } from '../../../src/pacemaker/setup.ts';
+import { makeMachine } from '../ganeti/machine.ts';
+import { capture, placementIn, printed } from './fixtures.ts';
+
+const NODE = '<clone id="c"><primitive id="n" class="ocf" provider="ganeti" type="ganeti-node"/></clone>';
+
+function threshold(value: string): string {
+  return `<meta_attributes id="m-${value}"><nvpair id="t-${value}" name="migration-threshold" value="${value}"/></meta_attributes>`;
+}
+
+describe('the configuration of the roles', () => {
+  const machine = makeMachine();
+  after(() => machine.close());
+
+  async function thresholdOf(master: string, defaults = ''): Promise<number | undefined> {
+    machine.put(
+      CIB_FILE,
+      `<cib><configuration><crm_config/><nodes/><resources>${NODE}${master}</resources>
+      <rsc_defaults>${defaults}</rsc_defaults></configuration></cib>`,
+    );
+    const roles = await roleConfiguration(machine.env);
+    assert.ok(roles !== undefined);
+    return roles.migrationThreshold;
+  }
+
+  const primitive = (meta = ''): string =>
+    `<primitive id="m" class="ocf" provider="ganeti" type="ganeti-master">${meta}</primitive>`;
+
+  it('has the migration-threshold of the master role from the innermost place that sets it', async () => {
+    assert.equal(await thresholdOf(primitive(threshold('3'))), 3);
+    assert.equal(await thresholdOf(primitive(threshold('3')), threshold('7')), 3);
+    assert.equal(await thresholdOf(primitive(), threshold('7')), 7);
+    assert.equal(
+      await thresholdOf(`<clone id="k">${threshold('4')}${primitive()}</clone>`, threshold('7')),
+      4,
+    );
+  });
+
+  it('is read from the CIB on disk through templates and groups when Pacemaker is stopped', async () => {
+    machine.put(CIB_FILE, capture('cib/templates.xml').replace(/<clone id="old-clone">.*?<\/clone>/s, ''));
+    const roles = await roleConfiguration(machine.env);
+    assert.partialDeepStrictEqual(roles, {
+      ...{ notify: true, monitorSeconds: 17, promotable: false, migrationThreshold: 3 },
+      nodeParameters: { max_offline: '1', evidence: 'lost' },
+    });
+    assert.ok(await isMasterConfigured(machine.env));
+  });
+
+  it('has no master role when only an unused template defines it', async () => {
+    const unused = capture('cib/templates.xml').replace('template="master-template"', 'type="Dummy"');
+    machine.put(CIB_FILE, unused);
+    assert.ok(!(await isMasterConfigured(machine.env)));
+  });
+
+  it('has no migration-threshold when it is not set, not a number or 0', async () => {
+    assert.equal(await thresholdOf(primitive(threshold('0'))), undefined);
+    assert.equal(await thresholdOf(primitive()), undefined);
+    assert.equal(await thresholdOf(''), undefined);
+    assert.equal(await thresholdOf(primitive(threshold('INFINITY'))), undefined);
+  });
+});
+
+describe('attributes of this node', () => {
+  const machine = makeMachine();
+  after(() => machine.close());
+  const commands: Command[] = [];
+  const env: Env = {
+    ...machine.env,
+    run: (command) => {
+      commands.push(command);
+      return machine.env.run(command);
+    },
+  };
+
+  it('are set and removed with attrd_updater', async () => {
+    machine.program('attrd_updater', 'prints-answer');
+    machine.put('/answers/attrd_updater', '');
+    assert.deepEqual(await setNodeAttribute(env, 'ganeti-master-candidate', 'false', 5_000), {
+      kind: 'done',
+    });
+    assert.deepEqual(await deleteAttributeOf(env, 'h1', 'ganeti-master-candidate', 5_000), { kind: 'done' });
+    assert.deepEqual(
+      commands.map(({ args }) => args.join(' ')),
+      ['--name ganeti-master-candidate --update false', '--name ganeti-master-candidate --delete --node h1'],
+    );
+  });
+
+  for (const behaviour of ['exits-1', 'hangs']) {
+    it(`are reported as unchanged after an attrd_updater that ${behaviour}`, async () => {
+      machine.program('attrd_updater', behaviour);
+      const result = await setNodeAttribute(env, 'ganeti-master-candidate', 'true', 500);
+      assert.match(result.kind === 'failed' ? result.message : 'done', /was not changed: attrd_updater/);
+    });
+  }
+});
+
+describe('the permanent attribute ganeti-name', () => {
+  const machine = makeMachine();
+  after(() => machine.close());
+  const put = (text: string): void => machine.put('/var/lib/pacemaker/cib/cib.xml', text);
+
+  it('is read from the CIB on disk', async () => {
+    put(capture('cib/ganeti-name.xml'));
+    assert.deepEqual(await permanentGanetiNames(machine.env), new Map([['h2', 'h2.lab.test']]));
+  });
+
+  it('is unknown when the CIB is truncated, empty or missing', async () => {
+    put(capture('cib/ganeti-name.xml').slice(0, -200));
+    assert.deepEqual(await permanentGanetiNames(machine.env), new Map());
+    put('');
+    assert.deepEqual(await permanentGanetiNames(machine.env), new Map());
+    const empty = makeMachine();
+    assert.deepEqual(await permanentGanetiNames(empty.env), new Map());
+    empty.close();
+  });
+});
+
+const RECORDED = capture('crm_mon/resources.xml');
+
+async function mastersIn(xml: string, code = 0): Promise<readonly string[] | undefined> {
+  const placement = await placementIn(xml, code);
+  return placement && findPacemakerMasters(placement);
+}
+
+it('the node with ganeti-master is found among all resources', async () => {
+  assert.deepEqual(await mastersIn(RECORDED), ['h1']);
+});
+
+it('a stopped master resource is on no node', async () => {
+  const stopped = RECORDED.replace(
+    /(resource_agent="ocf:ganeti:ganeti-master" role=)"Started"/,
+    '$1"Stopped"',
+  );
+  assert.deepEqual(await mastersIn(stopped), []);
+});
+
+for (const role of ['Promoted', 'Master']) {
+  it(`only the instance with the role ${role} counts for the promotable resource`, async () => {
+    const promotable = RECORDED.replace(
+      'resource_agent="ocf:ganeti:ganeti-master" role="Started"',
+      `resource_agent="ocf:ganeti:ganeti-master-promotable" role="${role}"`,
+    );
+    assert.deepEqual(await mastersIn(promotable), ['h1']);
+    assert.deepEqual(await mastersIn(promotable.replace(`role="${role}"`, 'role="Unpromoted"')), []);
+  });
+}
+
+it('a failed or invalid answer is unknown, not an empty list', async () => {
+  assert.equal(await mastersIn(RECORDED, 102), undefined);
+  assert.equal(await mastersIn('<pacemaker-result/>'), undefined);
+  assert.equal(await mastersIn('garbage'), undefined);
+});
+
+const METADATA = `<resource-agent><actions>
+  <action name="start" timeout="300s"/><action name="stop" timeout="60s"/>
+  <action name="monitor" timeout="30s" interval="20s"/><action name="notify" timeout="60s"/>
+  <action name="meta-data" timeout="900s"/></actions></resource-agent>`;
+
+describe("Pacemaker's configuration", () => {
+  const machine = makeMachine();
+  after(() => machine.close());
+  const env = { ...machine.env, run: async () => printed(METADATA) };
+
+  it('as documented has all constraints, a monitored device, and enough time for each operation', async () => {
+    machine.put(CIB_FILE, capture('cib/documented.xml'));
+    const setup = await readSetup(env, 1_000);
+    assert.deepEqual(setup?.constraints, {
+      ...{ colocation: true, order: 'optional', candidates: true, manualFailover: true },
+    });
+    assert.deepEqual(setup?.devices[0], { id: 'fence-h1', hosts: ['h1'], monitored: true });
+    const [node, master] = setup?.agents ?? [];
+    assert.partialDeepStrictEqual(node, {
+      id: 'ganeti-node-clone',
+      cloned: true,
+      notify: true,
+      monitored: true,
+    });
+    assert.deepEqual(node?.short, [{ operation: 'start', seconds: 60, neededSeconds: 300 }]);
+    assert.deepEqual(master?.short, [], 'it gets no notifications, so it needs no time for them');
+  });
+
+  it('gives an operation without a timeout 20 s, as Pacemaker does', async () => {
+    machine.put(CIB_FILE, capture('cib/documented.xml').replace(/<op name="stop"[^>]*>/g, ''));
+    const setup = await readSetup(env, 1_000);
+    assert.deepEqual(setup?.agents[1]?.short, [{ operation: 'stop', seconds: 20, neededSeconds: 60 }]);
+  });
+
+  it('is undefined without a configuration', async () => {
+    machine.put(CIB_FILE, 'garbage');
+    assert.equal(await readSetup(env, 1_000), undefined);
+  });
+});
+
+describe('the fence devices', () => {
+  const machine = makeMachine();
+  after(() => machine.close());
+  const RESOURCES = `<pacemaker-result><nodes><node name="h1" online="true" feature_set="3.16.1"/></nodes><resources>
+    <resource id="fence-h1" resource_agent="stonith:fence_lab" role="Started" failed="false"/>
+    <group id="g"><resource id="fence-h2" resource_agent="stonith:fence_lab" role="Stopped" failed="false"/></group>
+    <resource id="x" resource_agent="ocf:ganeti:ganeti-master" role="Started"/></resources></pacemaker-result>`;
+  const answering = (list: Outcome) => ({
+    ...machine.env,
+    run: async ({ program }: Command) => (program === 'crm_mon' ? printed(RESOURCES) : list),
+  });
+
+  it('have the state that Pacemaker reports, also inside a group', async () => {
+    const list = printed('<list><item name="device">fence-h1</item></list>');
+    const answer = await queryFencing(answering(list), ['h1'], 1_000);
+    assert.ok(answer.kind === 'known');
+    assert.deepEqual(
+      [...answer.report.devices],
+      [
+        ['fence-h1', 'started'],
+        ['fence-h2', 'stopped'],
+      ],
+    );
+    assert.deepEqual([...answer.report.usableHere], [['h1', ['fence-h1']]]);
+  });
+
+  it('are unknown if the fencer does not answer', async () => {
+    const answer = await queryFencing(answering(printed('', 102)), ['h1'], 1_000);
+    assert.equal(answer.kind, 'unknown');
+  });
+});

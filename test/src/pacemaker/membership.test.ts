@@ -1,0 +1,184 @@
+import assert from 'node:assert/strict';
+import { rmSync, utimesSync } from 'node:fs';
+import { after, describe, it } from 'node:test';
+import {
+  COROSYNC_CONF,
+  type CorosyncConf,
+  cibIdentity,
+  corosyncMembers,
+  parseNodeList,
+  queryQuorum,
+  readCorosyncConf,
+  ringIdentity,
+  ringSequence,
+} from '../../../src/pacemaker/membership.ts';
+import { makeMachine } from '../ganeti/machine.ts';
+import { capture } from './fixtures.ts';
+
+describe("corosync's membership", () => {
+  it('lists the members without lost nodes', () => {
+    assert.deepEqual(parseNodeList(capture('crm_node/healthy.txt')), ['h1', 'h2', 'h3']);
+    assert.deepEqual(parseNodeList(capture('crm_node/fenced.txt')), ['h1', 'h2']);
+  });
+
+  it('includes a booting node before Pacemaker runs on it', () => {
+    assert.deepEqual(parseNodeList(capture('crm_node/joining.txt')), ['h1', 'h2', 'h3']);
+  });
+
+  for (const text of ['error: Could not connect', '1 h1 resting', '1 h1 member extra', 'x h1 member']) {
+    it(`is not read from "${text}"`, () => {
+      assert.equal(parseNodeList(text), undefined);
+    });
+  }
+});
+
+describe('the query with crm_node', () => {
+  const machine = makeMachine();
+  after(() => machine.close());
+
+  it('returns the list of members', async () => {
+    machine.program('crm_node', 'crm-node');
+    machine.put('/answers/members', capture('crm_node/fenced.txt'));
+    assert.deepEqual(await corosyncMembers(machine.env, 5_000), { kind: 'ok', members: ['h1', 'h2'] });
+  });
+
+  it('reports an empty list as unavailable, not as an empty cluster', async () => {
+    machine.put('/answers/members', '');
+    assert.equal((await corosyncMembers(machine.env, 5_000)).kind, 'unavailable');
+  });
+
+  it('returns the quorum, although Pacemaker 2.1.5 exits with 106 if there is none', async () => {
+    for (const quorum of [true, false]) {
+      machine.put('/answers/quorum', quorum ? '1\n' : '0\n');
+      assert.deepEqual(await queryQuorum(machine.env, 5_000), { kind: 'ok', quorum });
+    }
+  });
+
+  for (const behaviour of ['exits-1', 'hangs', 'prints-garbage']) {
+    it(`returns neither members nor quorum from a crm_node that ${behaviour}`, async () => {
+      machine.program('crm_node', behaviour);
+      assert.equal((await corosyncMembers(machine.env, 500)).kind, 'unavailable');
+      assert.equal((await queryQuorum(machine.env, 500)).kind, 'unavailable');
+    });
+  }
+});
+
+const RING = '/var/lib/corosync/ringid_1';
+const CIB = '/var/lib/pacemaker/cib/cib.xml';
+
+describe('change detection from the files of corosync and Pacemaker', () => {
+  const machine = makeMachine();
+  after(() => machine.close());
+
+  /** Writes the ring sequence number as corosync does: eight bytes, the lowest first. */
+  const ring = (hex: string): void => machine.put(RING, Buffer.from(hex, 'hex'));
+
+  it('returns nothing when corosync and Pacemaker never ran', () => {
+    assert.equal(ringIdentity(machine.env), undefined);
+    assert.equal(ringSequence(machine.env), undefined);
+    assert.equal(cibIdentity(machine.env), undefined);
+  });
+
+  it('reads the ring sequence number', () => {
+    ring('0d00000000000000');
+    assert.equal(ringSequence(machine.env), 13);
+    ring('0001000000000000');
+    assert.equal(ringSequence(machine.env), 256);
+  });
+
+  it('detects a new ring', () => {
+    ring('0900000000000000');
+    const before = ringIdentity(machine.env);
+    assert.equal(ringIdentity(machine.env), before);
+    ring('0d00000000000000');
+    assert.notEqual(ringIdentity(machine.env), before);
+  });
+
+  it('returns no sequence number when the file is truncated', () => {
+    ring('0d00');
+    assert.equal(ringSequence(machine.env), undefined);
+  });
+
+  it('uses the newest of several ring files, and none when it is unclear which is the newest', () => {
+    const other = '/var/lib/corosync/ringid_7';
+    ring('0d00000000000000');
+    machine.put(other, Buffer.alloc(8));
+    const nowS = Date.now() / 1000;
+    for (const [seconds, sequence] of [
+      [nowS - 100, 13],
+      [nowS - 10, undefined],
+      [nowS + 100, undefined],
+    ] as const) {
+      utimesSync(machine.root + RING, nowS - 10, nowS - 10);
+      utimesSync(machine.root + other, seconds, seconds);
+      assert.equal(ringSequence(machine.env), sequence, `${seconds - nowS} s`);
+    }
+    utimesSync(machine.root + other, nowS - 5, nowS - 5);
+    assert.equal(ringSequence(machine.env), 0);
+    rmSync(machine.root + other);
+  });
+
+  it('detects a changed CIB of the same size', () => {
+    machine.put(CIB, '<cib/>');
+    utimesSync(machine.root + CIB, 1000, 1000);
+    const before = cibIdentity(machine.env);
+    utimesSync(machine.root + CIB, 1000, 1001);
+    assert.notEqual(cibIdentity(machine.env), before);
+  });
+});
+
+describe('the configuration of corosync', () => {
+  const machine = makeMachine();
+  after(() => machine.close());
+
+  function read(totem: string, quorum: string, nodes = 3): CorosyncConf {
+    const members = Array.from({ length: nodes }, (_, index) => `  node {\n    nodeid: ${index + 1}\n  }\n`);
+    machine.put(
+      COROSYNC_CONF,
+      `# token: 1\ntotem {\n${totem}\n}\nquorum {\n${quorum}\n}\nnodelist {\n${members.join('')}}\n`,
+    );
+    const answer = readCorosyncConf(machine.env);
+    assert.equal(answer.kind, 'known');
+    return answer.kind === 'known' ? answer.conf : assert.fail();
+  }
+
+  it('is unknown when the file is missing', () => {
+    assert.deepEqual(readCorosyncConf(machine.env), {
+      kind: 'unknown',
+      message: '/etc/corosync/corosync.conf is missing',
+    });
+  });
+
+  it('has the token timeout of corosync, which grows with each node beyond two', () => {
+    assert.equal(read('', '', 2).tokenMs, 3_000);
+    assert.equal(read('', '', 3).tokenMs, 3_650);
+    assert.equal(read('  token: 5000', '', 4).tokenMs, 6_300);
+    assert.equal(read('token:5000\n  token_coefficient: 0', '', 4).tokenMs, 5_000);
+    assert.equal(read('  token: soon', '', 2).tokenMs, 3_000, 'corosync would not start with it');
+  });
+
+  it('ignores settings in the wrong section', () => {
+    assert.equal(read('', '  token: 9000', 2).tokenMs, 3_000);
+    assert.equal(read('  two_node: 1', '', 2).twoNode, false);
+    assert.equal(read('  interface {\n    token: 9000\n  }\n  token: 4000', '', 2).tokenMs, 4_000);
+  });
+
+  it('has two_node and the names of other settings that affect quorum and timeouts', () => {
+    assert.equal(read('', '  two_node: 1', 2).twoNode, true);
+    assert.deepEqual(read('', '  two_node: 0\n  last_man_standing: 0'), {
+      tokenMs: 3_650,
+      twoNode: false,
+      nodes: 3,
+      others: [],
+    });
+    const device = '  device {\n    votes: 1\n    net {\n      host: q1\n    }\n  }\n  last_man_standing: 1';
+    assert.deepEqual(read('  consensus: 6000', device).others, [
+      'totem.consensus',
+      'quorum.device',
+      'quorum.last_man_standing',
+    ]);
+    assert.deepEqual(read('', '  two_node: 1\n  wait_for_all: 1', 2).others, []);
+    const apart = '  two_node: 1\n  wait_for_all: 0\n  expected_votes: 3';
+    assert.deepEqual(read('', apart, 2).others, ['quorum.expected_votes', 'quorum.wait_for_all']);
+  });
+});
