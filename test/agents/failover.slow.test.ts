@@ -213,7 +213,7 @@ describe("the setting to start daemons without Ganeti's vote", { concurrency: 3 
 const HERE = '127.0.0.1\n';
 const ELSEWHERE = '192.0.2.7\n';
 const MASTER_IP = '/var/lib/ganeti/ssconf_master_ip';
-const IP_MISSING = '/run/ganeti-ha/master-ip.owed';
+const IP_MISSING = '/run/ganeti-ha/master-ip.missing';
 
 describe('an old master that has rebooted quickly', { concurrency: 3 }, () => {
   inWorld('removes the master IP if it is no longer master', { master: 2 }, async (world) => {

@@ -201,7 +201,7 @@ onMaster('the monitor succeeds if the saved observations contain an invalid time
   await monitor(world);
   const path = '/run/ganeti-ha/observations.json';
   world.put(path, (world.read(path) ?? '').replace(/"firstSeenMs":\d+/g, '"firstSeenMs":1e20'));
-  world.remove('/run/ganeti-ha/quiet.json');
+  world.remove('/run/ganeti-ha/unchanged.json');
   const run = await monitor(world);
   assert.ok(run.code === 0 || run.code === 190, run.stderr);
 });

@@ -171,7 +171,7 @@ describe('start and stop of an instance', { concurrency: 3 }, () => {
   });
 });
 
-const ATTEMPT = '/run/ganeti-ha/hand-over.begun';
+const ATTEMPT = '/run/ganeti-ha/switchover.started';
 const ASKED = ['master_node_name', 'get_file_info'];
 const UNDRAINED = [...ASKED, 'jobqueue_set_drain_flag'];
 

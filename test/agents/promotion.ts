@@ -11,7 +11,7 @@ export const ATTRIBUTE = 'ganeti-queue-drained';
 export const DRAIN_RECORD = '/var/lib/ganeti-ha/queue-drained.json';
 export const STARTED = '/run/ganeti-ha/promotable.started';
 export const PROMOTED = '/run/ganeti-ha/master.started';
-export const STEPPED_DOWN = '/run/ganeti-ha/master.released';
+export const STEPPED_DOWN = '/run/ganeti-ha/master.stepped-down';
 
 /** Returns the promotion scores that `crm_attribute` set, oldest first: `h1=100`, or `h1 deleted`. */
 export function scores(world: World): readonly string[] {

@@ -298,7 +298,7 @@ describe('a drained node that has rejoined', { concurrency: 3 }, () => {
     world.pacemaker({});
     await monitor(world);
     agePast(world, 3_600_000, CONDITIONS);
-    world.remove('/run/ganeti-ha/quiet.json');
+    world.remove('/run/ganeti-ha/unchanged.json');
     const run = await monitor(world);
     assert.deepEqual(opsOf(luxid), []);
     assert.match(run.told, /^GNH332 .*gnt-node modify -D no h3\.lab\.test$/);

@@ -87,7 +87,7 @@ export const KINDS: readonly Kind[] = [
         `${host} readmit ${about}`,
       ][detail % 4] ?? '',
   },
-  { weight: 1, verb: 'deaf-pacemaker', words: first },
+  { weight: 1, verb: 'hang-pacemaker', words: first },
   { weight: 2, verb: 'hearing-pacemaker', words: all },
   {
     weight: 1,
@@ -170,7 +170,7 @@ export function commandsOf(
 }
 
 /** Throws ScenarioError if the schedule cannot be parsed. That is a mistake in this file. */
-export function storyOf({ cluster, commands }: Schedule): {
+export function parseSchedule({ cluster, commands }: Schedule): {
   readonly cluster: ScenarioCluster;
   readonly commands: readonly ScenarioCommand[];
 } {

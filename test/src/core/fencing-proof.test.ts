@@ -166,9 +166,9 @@ describe('the saved observations', () => {
     '{"version":1,"atMs":"now","nodes":{}}',
     '{"version":1,"atMs":1e20,"nodes":{}}',
     '{"version":1,"atMs":1,"ring":-1,"nodes":{}}',
-    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"baseline":[],"events":[{"id":"e","action":"off","firstSeenMs":1e20,"wasObserved":true,"absentSince":true}]}}}',
+    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e","action":"off","firstSeenMs":1e20,"wasObserved":true,"absentSince":true}]}}}',
     '{"version":1,"atMs":1,"nodes":{"x":{"member":true}}}',
-    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"baseline":[],"events":[{"id":"e"}]}}}',
+    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e"}]}}}',
   ]) {
     it(`are not read from ${text === '' ? 'an empty file' : text}`, () => {
       assert.equal(parseObservations(text), undefined);
@@ -199,7 +199,7 @@ const off = (id: string, firstSeenMs: number): KnownEvent => ({
 });
 const memory = (...events: readonly KnownEvent[]): Observations => ({
   ...{ version: 1, atMs: 90 },
-  nodes: { h2: { member: false, baseline: [], events }, h3: { member: false, baseline: [], events } },
+  nodes: { h2: { member: false, olderEvents: [], events }, h3: { member: false, olderEvents: [], events } },
 });
 
 describe('a fenced node that answers over the network', () => {

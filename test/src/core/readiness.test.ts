@@ -62,7 +62,7 @@ const REPORT = {
 const MASTER: MasterFacts = {
   nodes: reports(),
   programs: new Map(NODES.map((node) => [node, known(100)])),
-  withoutRoom: known(0),
+  withoutResources: known(0),
   maxRunningJobs: known(20),
   drbdOptions: known(new Map([['default', '--after-sb-1pri disconnect']])),
   maintenanceDaemon: 'runs',
@@ -256,7 +256,7 @@ describe('the readiness of a cluster', () => {
   it('names the questions that only the master can answer', () => {
     const { status, onlyOnMaster } = assessReadiness({ ...HEALTHY, master: undefined });
     assert.equal(status, 'ok');
-    assert.ok(onlyOnMaster.includes('room'));
+    assert.ok(onlyOnMaster.includes('resources'));
   });
 
   it('keeps the DRBD options of the administrator, but nothing that a shell would run', () => {

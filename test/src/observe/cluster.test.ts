@@ -175,7 +175,7 @@ for (const text of [
   'garbage',
   'null',
   '{}',
-  `{"ring":1,"cib":"x","until":${Date.now() + 30_000},"standing":[]}`,
+  `{"ring":1,"cib":"x","until":${Date.now() + 30_000},"problems":[]}`,
   '{"ring":"x"',
 ]) {
   afterPass(`a saved result of ${JSON.stringify(text)} is ignored`, (machine) => {

@@ -13,7 +13,7 @@ function second(firstTags: readonly string[], jobs: readonly RepairJob[]): strin
         { name: 'web1.lab.test', tags: ['ocf:repair:priority:90', ...firstTags] },
         { name: 'web2.lab.test', tags: [`${AUTOREPAIR}pending:failover:two:5:`] },
       ],
-      { jobs, room: new Map([['h1.lab.test', { memory: 200, disk: 9_000 }]]) },
+      { jobs, freeResources: new Map([['h1.lab.test', { memory: 200, disk: 9_000 }]]) },
     ),
   );
   const action = plan.instances.find(({ instance }) => instance === 'web2.lab.test')?.action;
@@ -28,24 +28,24 @@ describe('free resources are reserved for a more important instance', () => {
   const pending = `${AUTOREPAIR}pending:failover:${ID}:1:7`;
 
   it('whose repair will be retried', () => {
-    assert.equal(second([pending], [failed({})]), 'no-room');
+    assert.equal(second([pending], [failed({})]), 'no-resources');
   });
 
   it('for which Ganeti has just found too few resources', () => {
-    assert.equal(second([pending], [failed({ noRoom: true })]), 'no-room');
+    assert.equal(second([pending], [failed({ noResources: true })]), 'no-resources');
   });
 
   it('whose repair job is still running', () => {
-    assert.equal(second([pending], [job(7, 'unfinished')]), 'no-room');
+    assert.equal(second([pending], [job(7, 'unfinished')]), 'no-resources');
   });
 
   it('that waits for a job which ganeti-ha did not submit', () => {
-    assert.equal(second([POLICY], [job(7, 'unfinished')]), 'no-room');
+    assert.equal(second([POLICY], [job(7, 'unfinished')]), 'no-resources');
   });
 
   it('whose duplicate pending tags must be cleaned up first', () => {
     const mark = `${AUTOREPAIR}pending:failover:${ID}:1:`;
-    assert.equal(second([pending, mark], [{ ...job(7, 'success'), repair: ID }]), 'no-room');
+    assert.equal(second([pending, mark], [{ ...job(7, 'success'), repair: ID }]), 'no-resources');
   });
 });
 

@@ -121,13 +121,13 @@ const job = (id: number): fc.Arbitrary<RepairJob> =>
       reinstalls: fc.constantFrom(undefined, false, false, true),
       agoMs: fc.constantFrom(1_000, 70_000, 290_000, 400_000, -5_000),
       error: fc.option(fc.constant('it did not work'), { nil: undefined }),
-      noRoom: fc.constantFrom(false, false, true),
+      noResources: fc.constantFrom(false, false, true),
     })
-    .map(({ agoMs, noRoom, ...rest }) => ({
+    .map(({ agoMs, noResources, ...rest }) => ({
       ...rest,
       id,
       endedMs: rest.status === 'unfinished' || rest.status === 'gone' ? undefined : NOW * 1_000 - agoMs,
-      noRoom: noRoom && rest.status === 'failed',
+      noResources: noResources && rest.status === 'failed',
     }));
 
 const free = fc.record({ memory: fc.constantFrom(0, 600, 9_000), disk: fc.constantFrom(0, 2_000, 90_000) });
@@ -142,11 +142,11 @@ export const drawnCluster: fc.Arbitrary<RepairFacts> = fc
     nodes: fc.tuple(...NODES.map(node)),
     instances: fc.tuple(...INSTANCES.map(instance)),
     jobs: fc.tuple(...JOBS.map(job)),
-    room: fc.option(fc.dictionary(fc.constantFrom(...NODES), free), { nil: undefined }),
+    freeResources: fc.option(fc.dictionary(fc.constantFrom(...NODES), free), { nil: undefined }),
     limits: fc.record({ cluster: fc.constantFrom(0, 1, 2, 3, 99), node: fc.constantFrom(1, 2, 99) }),
     stopped: fc.constantFrom(undefined, undefined, undefined, 'the queue is drained'),
   })
-  .map(({ groups, nodes, room, ...rest }) => ({
+  .map(({ groups, nodes, freeResources, ...rest }) => ({
     ...rest,
     nowMs: NOW * 1_000,
     iallocator: 'hail',
@@ -154,5 +154,5 @@ export const drawnCluster: fc.Arbitrary<RepairFacts> = fc
       groups.map((group): [string, RepairGroup] => [group.name, { ...group, uuid: group.name }]),
     ),
     nodes: new Map(nodes.map((one) => [one.name, one])),
-    room: room === undefined ? undefined : new Map(Object.entries(room)),
+    freeResources: freeResources === undefined ? undefined : new Map(Object.entries(freeResources)),
   }));

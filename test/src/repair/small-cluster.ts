@@ -39,7 +39,7 @@ export function clusterOf(
     nodes: new Map(nodes.map((node) => [node.name, node])),
     instances,
     jobs: [],
-    room: undefined,
+    freeResources: undefined,
     limits: { cluster: 8, node: 8 },
     stopped: undefined,
     ...rest,
@@ -71,7 +71,7 @@ export function job(id: number, given: Partial<RepairJob> = {}): RepairJob {
     tagsOnly: false,
     endedMs: (NOW - 600) * 1_000,
     error: undefined,
-    noRoom: false,
+    noResources: false,
     ...given,
   };
 }

@@ -125,7 +125,7 @@ onMachine('a lock stays valid while its process runs, even if the clock is chang
 
 onMachine('a guard file that a crash has left only delays the next pass', async (machine) => {
   machine.put(PASS_LOCK, '999999999 1\n');
-  machine.put(`${PASS_LOCK}.takeover`, '999999999 1\n');
+  machine.put(`${PASS_LOCK}.guard`, '999999999 1\n');
   assert.equal(await withPassLock(machine.env, 2_000, async () => 'ran'), 'ran');
 });
 
