@@ -60,9 +60,9 @@ describe('start of ganeti-master', { concurrency: 3 }, () => {
     await world.luxid();
     await world.run('ganeti-node', 'start');
     world.pacemaker({ quorum: false });
-    const looks = world.calls('crm_mon').length;
+    const queries = world.calls('crm_mon').length;
     const running = world.run('ganeti-master', 'start', START);
-    while (world.calls('crm_mon').length === looks) await setTimeout(50);
+    while (world.calls('crm_mon').length === queries) await setTimeout(50);
     await setTimeout(300);
     fence(world, 'h1');
     const run = await running;

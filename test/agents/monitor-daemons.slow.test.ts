@@ -23,7 +23,7 @@ inWorld('the node monitor ends before its timeout if Pacemaker and luxid hang', 
   const run = await monitor(world, { meta: { timeout: '5000' } });
   assertExit(run, 190, /^GNH370 .*did not end within the 5 s .*GNH301/);
   assert.ok(run.ms < 5000, `${run.ms} ms`);
-  assert.equal(world.read('/run/ganeti-ha/unchanged.json'), undefined, 'the next monitor looks again');
+  assert.equal(world.read('/run/ganeti-ha/unchanged.json'), undefined, 'the next monitor runs a pass');
 });
 
 inWorld('notify ends before its timeout if Pacemaker and luxid hang', {}, async (world) => {

@@ -297,10 +297,10 @@ describe('the snapshot for the metrics', { concurrency: 2 }, () => {
   onMaster('is shared by all requests within ten seconds', {}, async (world) => {
     const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
     let ms = 0;
-    const look = shareClusterView({ ...env, clock: { ...env.clock, monotonic: () => ms } });
-    const [first, second] = await Promise.all([look(), look()]);
+    const observe = shareClusterView({ ...env, clock: { ...env.clock, monotonic: () => ms } });
+    const [first, second] = await Promise.all([observe(), observe()]);
     assert.ok(first !== undefined && first === second);
     ms = 10_000;
-    assert.notEqual(await look(), first);
+    assert.notEqual(await observe(), first);
   });
 });

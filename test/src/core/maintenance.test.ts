@@ -38,7 +38,7 @@ function instance(change: Partial<MaintainedInstance>): MaintainedInstance {
 }
 
 /** Returns what all steps say, until the last one. */
-function story(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: MaintenanceFacts): string[] {
+function stepsOf(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: MaintenanceFacts): string[] {
   const told: string[] = [];
   let facts = first;
   for (;;) {
@@ -51,7 +51,7 @@ function story(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: Main
 }
 
 describe('the maintenance of a node', () => {
-  const stories: readonly [string, Partial<MaintenanceFacts>, readonly string[]][] = [
+  const cases: readonly [string, Partial<MaintenanceFacts>, readonly string[]][] = [
     [
       'drains it before its instances leave',
       { instances: [instance({})] },
@@ -107,9 +107,9 @@ describe('the maintenance of a node', () => {
     ['is refused while it is down', { node: { ...NODE, problem: 'down' } }, ['refuse']],
     ['waits for other jobs', { busy: 'job 7' }, ['wait']],
   ];
-  for (const [title, change, expected] of stories)
+  for (const [title, change, expected] of cases)
     it(title, () => {
-      assert.deepEqual(story(decideOn, { ...FACTS, ...change }), expected);
+      assert.deepEqual(stepsOf(decideOn, { ...FACTS, ...change }), expected);
     });
 });
 
@@ -118,7 +118,7 @@ describe('the end of a maintenance', () => {
   const away = ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h2'];
   const before = ['unstandby', 'undrain'];
   const after = ['unmark', 'done'];
-  const stories: readonly [string, MaintainedInstance, string[]][] = [
+  const cases: readonly [string, MaintainedInstance, string[]][] = [
     ['brings an instance back', instance({ primary: 'h2', tags: away }), ['web migrates back to h1']],
     ['leaves one that was moved since', instance({ primary: 'h3', tags: away }), ['web stays where it is']],
     ['leaves one that never was there', instance({ primary: 'h2' }), []],
@@ -138,19 +138,19 @@ describe('the end of a maintenance', () => {
       ['web starts again'],
     ],
   ];
-  for (const [title, one, expected] of stories)
+  for (const [title, one, expected] of cases)
     it(title, () => {
-      const told = story(decideOff, { ...FACTS, node, instances: [one] });
+      const told = stepsOf(decideOff, { ...FACTS, node, instances: [one] });
       assert.deepEqual(told, [...before, ...expected, ...after]);
     });
 
   it('waits until the node is back', () => {
-    assert.deepEqual(story(decideOff, { ...FACTS, node: { ...node, problem: 'down' } }), ['wait']);
+    assert.deepEqual(stepsOf(decideOff, { ...FACTS, node: { ...node, problem: 'down' } }), ['wait']);
   });
 
   it('stays open if an instance could not come back', () => {
     const facts = { ...FACTS, node, settled: new Map([['web', 'no room']]) };
-    assert.deepEqual(story(decideOff, facts), [...before, 'done web (no room)']);
+    assert.deepEqual(stepsOf(decideOff, facts), [...before, 'done web (no room)']);
   });
 });
 
@@ -183,7 +183,7 @@ describe('a rolling maintenance', () => {
 it('a rehearsal ends even if an instance cannot come home', () => {
   const node = { ...NODE, standby: true, tags: [maintenanceTag, rehearsalTag] };
   const facts = { ...FACTS, node, settled: new Map([['web', 'no memory']]) };
-  assert.deepEqual(story(decideOff, facts), ['end-rehearsal', 'unstandby', 'done web (no memory)']);
+  assert.deepEqual(stepsOf(decideOff, facts), ['end-rehearsal', 'unstandby', 'done web (no memory)']);
 });
 
 it('a rehearsal fences only a drained and empty node that the cluster does not need', () => {

@@ -161,7 +161,7 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 /** After a step the host may fail to observe the cluster, because its agent hangs or its Pacemaker restarts. */
-const story = fc.array(fc.record({ step: anyStep, isObserved: fc.boolean() }), { maxLength: 25 });
+const anyHistory = fc.array(fc.record({ step: anyStep, isObserved: fc.boolean() }), { maxLength: 25 });
 
 function observeWorld(world: World, memory: Observations | undefined, observer: Observer): Observations {
   const seen: FencingSnapshot = { ...snapshot(world), corosyncMembers: observer.corosyncMembers(world) };
@@ -196,7 +196,7 @@ function statesOf(
 /** Invariant 1: a node gets the state `fenced` only if it was really fenced and has not rejoined since. */
 function neverFalselyFenced(observer: Observer): fc.RunDetails<[{ step: Step; isObserved: boolean }[]]> {
   return fc.check(
-    fc.property(story, (steps) => {
+    fc.property(anyHistory, (steps) => {
       const world = newWorld(COUNT, START);
       let memory: Observations | undefined;
       for (const { step, isObserved } of steps) {

@@ -38,6 +38,12 @@ const CASES: readonly [string, Partial<OldMasterFacts>, RegExp][] = [
   ['is only reported if most nodes name it', { allNodes: peers({ b: 'b', c: 'b' }) }, /^wait .*may be newer/],
   ['is asked again if it is down', { answers: peers({}) }, /^wait$/],
   ['is reported if only its ConfD answers', { answers: peers({}, 9) }, /^wait b is up/],
+  [
+    'is reported also if the old master is unknown',
+    { answers: peers({}, 9), takenFrom: undefined },
+    /^wait b is up/,
+  ],
+  ['is not reported if another node was master', { answers: peers({}, 9), takenFrom: 'c' }, /^wait$/],
   ['is not blamed if noded here fails too', { answers: peers({}, 9), ownNoded: peers({}) }, /^wait$/],
 ];
 

@@ -1,13 +1,17 @@
 // The decisions on the master role, as tables of what is true in the cluster and what follows on the node `a`.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import fc from 'fast-check';
 import { decideRole } from '../../../src/core/master.ts';
 import type { NodeStateName } from '../../../src/core/node-state.ts';
 import {
   type AskedFacts,
+  type Candidacy,
   isMissing,
   type LocalFacts,
   type Missing,
+  PROMOTED_SCORE,
+  promotionScore,
   type RoleSnapshot,
   type Self,
 } from '../../../src/core/role.ts';
@@ -231,3 +235,60 @@ table('a pass on a node that other nodes no longer name as master', pass, REPLAC
 table('a pass on the master', pass, { confd: { b: ['a', 10], c: ['a', 10] } }, [
   ['keeps the master IP', { addresses: ['192.0.2.200'] }, 'master'],
 ]);
+
+const HEALTHY: Candidacy = {
+  candidate: true,
+  wasMaster: false,
+  mySerial: 10,
+  newestOther: 10,
+  healthy: true,
+};
+
+function score(change: Partial<Candidacy>): number | undefined {
+  return promotionScore({ ...HEALTHY, ...change });
+}
+
+const anyCandidacy: fc.Arbitrary<Candidacy> = fc.record({
+  candidate: fc.boolean(),
+  wasMaster: fc.boolean(),
+  mySerial: fc.option(fc.nat(20), { nil: undefined }),
+  newestOther: fc.option(fc.nat(20), { nil: undefined }),
+  healthy: fc.boolean(),
+});
+
+describe('the promotion score', () => {
+  it('has the documented values', () => {
+    assert.equal(score({}), 100);
+    assert.equal(score({ wasMaster: true }), 110);
+    assert.equal(score({ newestOther: 11 }), 10);
+    assert.equal(score({ newestOther: undefined }), 100);
+    assert.equal(score({ mySerial: undefined }), 1);
+    assert.equal(score({ healthy: false }), 50);
+    assert.equal(score({ candidate: false }), undefined);
+  });
+
+  it('exists only for candidates, and is a positive integer below the score of the master', () => {
+    fc.assert(
+      fc.property(anyCandidacy, (candidacy) => {
+        const found = promotionScore(candidacy);
+        if (!candidacy.candidate) return found === undefined;
+        return found !== undefined && Number.isInteger(found) && found > 0 && found < PROMOTED_SCORE;
+      }),
+    );
+  });
+
+  it('is always higher for the newest configuration than for an older one', () => {
+    fc.assert(
+      fc.property(anyCandidacy, anyCandidacy, fc.nat(20), (one, other, newest) => {
+        const fresh = promotionScore({ ...one, candidate: true, mySerial: newest, newestOther: newest });
+        const older = promotionScore({
+          ...other,
+          candidate: true,
+          mySerial: newest - 1,
+          newestOther: newest,
+        });
+        return (fresh ?? 0) > (older ?? 0);
+      }),
+    );
+  });
+});

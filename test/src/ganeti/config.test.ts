@@ -68,7 +68,7 @@ function pool(letters: string): readonly PoolNode[] {
   }));
 }
 
-for (const [story, letters, node, size, needed] of [
+for (const [title, letters, node, size, needed] of [
   ['no promotion is needed when all nodes are candidates', 'CCC', 'h3', 10, false],
   ['a promotion is needed when a regular node can replace a candidate', 'CCR', 'h2', 2, true],
   ['no promotion is needed for a regular node', 'CCR', 'h3', 2, false],
@@ -79,7 +79,7 @@ for (const [story, letters, node, size, needed] of [
   ['a promotion is needed for the only candidate', 'CR', 'h1', 1, true],
   ['no promotion is needed for an unknown node', 'CCR', 'h9', 2, false],
 ] as const) {
-  it(story, () => {
+  it(title, () => {
     assert.equal(needsAutoPromote(node, pool(letters), size), needed);
   });
 }

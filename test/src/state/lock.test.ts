@@ -92,12 +92,12 @@ onMachine('only one process at a time takes over the lock of a killed process', 
 onMachine('a process does not remove a new lock that has replaced an abandoned one', async (machine) => {
   machine.put(PASS_LOCK, '999999999 1\n');
   // Another process takes over the lock after this process has read it, and before this process removes it.
-  let looks = 0;
+  let reads = 0;
   const files = {
     ...machine.env.files,
     read: (path: string) => {
       const seen = machine.env.files.read(path);
-      if (path === PASS_LOCK && ++looks === 1) machine.put(PASS_LOCK, ownerLine(machine.env));
+      if (path === PASS_LOCK && ++reads === 1) machine.put(PASS_LOCK, ownerLine(machine.env));
       return seen;
     },
   };
