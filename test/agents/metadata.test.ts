@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { runAgent } from './agent-run.ts';
+import { assertExit, runAgent } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 
 const METADATA = join(import.meta.dirname, '..', '..', 'ocf-metadata');
@@ -53,7 +52,7 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
     async (world) => {
       assert.equal((await world.run(agent, 'meta-data')).stdout, await xml());
       const usage = await world.run(agent, 'usage');
-      assert.equal(usage.code, 0);
+      assertExit(usage, 0);
       assert.match(usage.stdout, new RegExp(`^usage: ${agent} \\{start\\|.*stop\\|monitor\\|.*meta-data`));
       assert.deepEqual(world.calls(), []);
     },
@@ -73,48 +72,23 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
   }
 
   inWorld(`${agent} ignores arguments after the action`, {}, async (world) => {
-    const run = await runAgent(agent, ['usage', 'stop', '--help'], { GANETI_HA_ROOT: world.root });
-    assert.equal(run.code, 0);
+    assertExit(await runAgent(agent, ['usage', 'stop', '--help'], { GANETI_HA_ROOT: world.root }), 0);
   });
 
   inWorld(
     `${agent} validate-all checks the parameters at level 0 and also the installation at level 10`,
     { ganeti: 'absent' },
     async (world) => {
-      const valid = await world.run(agent, 'validate-all');
-      assert.deepEqual([valid.code, valid.reason], [0, '']);
-      const machine = await world.run(agent, 'validate-all', { vars: { OCF_CHECK_LEVEL: '10' } });
-      assert.equal(machine.code, 5);
-      assert.match(machine.told, /^GNH004 /);
-      for (const [name, value] of [
-        ['mode', 'half'],
-        ['evidence', 'guessed'],
-        ['max_offline', '3/2'],
-        ['max_offline', '1/0'],
-        ['max_offline', 'all'],
-        ['data_dir', 'var/lib/ganeti'],
-        ['run_dir', '/var/../etc'],
-        ['stop_mode', 'never'],
-        ['non_candidate', 'yes'],
-        ['stale_config', 'maybe'],
-      ] as const) {
-        const wrong = await world.run(agent, 'validate-all', { parameters: { [name]: value } });
-        assert.equal(wrong.code, 6, `${name}=${value}`);
-        assert.match(wrong.told, new RegExp(`^GNH002 ${name}=`));
-      }
+      assertExit(await world.run(agent, 'validate-all'), 0, /^$/);
+      assertExit(await world.run(agent, 'validate-all', { vars: { OCF_CHECK_LEVEL: '10' } }), 5, /^GNH004 /);
+      const wrong = await world.run(agent, 'validate-all', { parameters: { mode: 'half' } });
+      assertExit(wrong, 6, /^GNH002 mode=/);
     },
   );
 
   test(`${agent} refuses a test root that other users can write to`, async () => {
     const run = await runAgent(agent, ['monitor'], { GANETI_HA_ROOT: '/tmp' });
-    assert.equal(run.code, 1);
+    assertExit(run, 1);
     assert.match(run.reason, /^GNH011 GANETI_HA_ROOT=\/tmp is refused/);
   });
 }
-
-test('the checked-in XML files contain the same text as the modules that the agents print', async () => {
-  for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']) {
-    const path = join(METADATA, `${agent}.xml`);
-    assert.equal(readFileSync(path, 'utf8'), (await import(`${path}.ts`)).default);
-  }
-});

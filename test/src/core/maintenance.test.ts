@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
+  findEvacuation,
+  formatFinalTag,
+  formatOpenTag,
+  readIncidentTags,
+} from '../../../src/core/incidents.ts';
+import {
   chooseNext,
   decideOff,
   decideOn,
@@ -32,7 +38,7 @@ function instance(change: Partial<MaintainedInstance>): MaintainedInstance {
 }
 
 /** Returns what all steps say, until the last one. */
-function story(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: MaintenanceFacts): string[] {
+function stepsOf(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: MaintenanceFacts): string[] {
   const told: string[] = [];
   let facts = first;
   for (;;) {
@@ -45,7 +51,7 @@ function story(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: Main
 }
 
 describe('the maintenance of a node', () => {
-  const stories: readonly [string, Partial<MaintenanceFacts>, readonly string[]][] = [
+  const cases: readonly [string, Partial<MaintenanceFacts>, readonly string[]][] = [
     [
       'drains it before its instances leave',
       { instances: [instance({})] },
@@ -101,9 +107,9 @@ describe('the maintenance of a node', () => {
     ['is refused while it is down', { node: { ...NODE, problem: 'down' } }, ['refuse']],
     ['waits for other jobs', { busy: 'job 7' }, ['wait']],
   ];
-  for (const [title, change, expected] of stories)
+  for (const [title, change, expected] of cases)
     it(title, () => {
-      assert.deepEqual(story(decideOn, { ...FACTS, ...change }), expected);
+      assert.deepEqual(stepsOf(decideOn, { ...FACTS, ...change }), expected);
     });
 });
 
@@ -112,7 +118,7 @@ describe('the end of a maintenance', () => {
   const away = ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h2'];
   const before = ['unstandby', 'undrain'];
   const after = ['unmark', 'done'];
-  const stories: readonly [string, MaintainedInstance, string[]][] = [
+  const cases: readonly [string, MaintainedInstance, string[]][] = [
     ['brings an instance back', instance({ primary: 'h2', tags: away }), ['web migrates back to h1']],
     ['leaves one that was moved since', instance({ primary: 'h3', tags: away }), ['web stays where it is']],
     ['leaves one that never was there', instance({ primary: 'h2' }), []],
@@ -132,19 +138,19 @@ describe('the end of a maintenance', () => {
       ['web starts again'],
     ],
   ];
-  for (const [title, one, expected] of stories)
+  for (const [title, one, expected] of cases)
     it(title, () => {
-      const told = story(decideOff, { ...FACTS, node, instances: [one] });
+      const told = stepsOf(decideOff, { ...FACTS, node, instances: [one] });
       assert.deepEqual(told, [...before, ...expected, ...after]);
     });
 
   it('waits until the node is back', () => {
-    assert.deepEqual(story(decideOff, { ...FACTS, node: { ...node, problem: 'down' } }), ['wait']);
+    assert.deepEqual(stepsOf(decideOff, { ...FACTS, node: { ...node, problem: 'down' } }), ['wait']);
   });
 
   it('stays open if an instance could not come back', () => {
     const facts = { ...FACTS, node, settled: new Map([['web', 'no room']]) };
-    assert.deepEqual(story(decideOff, facts), [...before, 'done web (no room)']);
+    assert.deepEqual(stepsOf(decideOff, facts), [...before, 'done web (no room)']);
   });
 });
 
@@ -177,7 +183,7 @@ describe('a rolling maintenance', () => {
 it('a rehearsal ends even if an instance cannot come home', () => {
   const node = { ...NODE, standby: true, tags: [maintenanceTag, rehearsalTag] };
   const facts = { ...FACTS, node, settled: new Map([['web', 'no memory']]) };
-  assert.deepEqual(story(decideOff, facts), ['end-rehearsal', 'unstandby', 'done web (no memory)']);
+  assert.deepEqual(stepsOf(decideOff, facts), ['end-rehearsal', 'unstandby', 'done web (no memory)']);
 });
 
 it('a rehearsal fences only a drained and empty node that the cluster does not need', () => {
@@ -192,4 +198,41 @@ it('a rehearsal fences only a drained and empty node that the cluster does not n
 it('a rolling maintenance takes the order of hroller, but the master last', () => {
   const nodes = ['h1', 'h2', 'h3'].map((name) => ({ name, tags: [], isMaster: name === 'h1' }));
   assert.equal(chooseNext(nodes, 'run', ['h1', 'h3', 'h2']), nodes[2]);
+});
+
+const ID = '0f9c6a52-1111-8222-8333-444455556666';
+const OPEN = formatOpenTag({ uuid: ID, action: 'evacuate-failover', since: 1_700_000_000 });
+
+describe('the tags of an incident', () => {
+  it('are read as they were written', () => {
+    const [open] = readIncidentTags([OPEN]);
+    assert.deepEqual(open, {
+      ...{ status: 'pending', uuid: ID, action: 'evacuate-failover', since: 1_700_000_000, tag: OPEN },
+    });
+    const final = readIncidentTags([formatFinalTag('repairready', ID), formatFinalTag('repairfailed', ID)]);
+    assert.deepEqual(
+      final.map(({ status }) => status),
+      ['failed', 'completed'],
+    );
+  });
+
+  it("fit into Ganeti's 128 characters", () => {
+    assert.ok(OPEN.length <= 128, `${OPEN.length}`);
+  });
+
+  for (const tag of [
+    'green',
+    'maintd:',
+    `maintd:event:${ID}:reboot:1`,
+    'maintd:repairready:abc',
+    `maintd:other:${ID}`,
+  ])
+    it(`do not include ${tag}`, () => assert.deepEqual(readIncidentTags([tag]), []));
+});
+
+it('the most severe open incident decides how instances leave the node', () => {
+  const other = formatOpenTag({ uuid: ID.replace('0', '1'), action: 'evacuate', since: 1 });
+  assert.equal(findEvacuation([other]), 'evacuate');
+  assert.equal(findEvacuation([other, OPEN]), 'evacuate-failover');
+  assert.equal(findEvacuation([formatFinalTag('repairready', ID)]), undefined);
 });

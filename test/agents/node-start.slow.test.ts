@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict';
+import { describe } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import { assertExit } from './agent-run.ts';
+import { inWorld } from './in-world.ts';
+import { votesFor } from './monitor-states.ts';
+import { monitor } from './watching-master.ts';
+import type { World } from './world.ts';
+
+const MARKER = '/run/ganeti-ha/node.started';
+const FULL = { parameters: { mode: 'full' }, meta: { timeout: '12000' } };
+
+function daemonUtil(world: World): readonly string[] {
+  return world.calls('daemon-util').map(({ args }) => args.join(' '));
+}
+
+describe('start of ganeti-node', { concurrency: 3 }, () => {
+  inWorld('records the start and does not touch any daemon, even if it runs twice', {}, async (world) => {
+    for (const _ of [1, 2]) {
+      const run = await world.run('ganeti-node', 'start');
+      assert.deepEqual([run.code, run.stdout, run.reason], [0, '', '']);
+    }
+    assert.notEqual(world.read(MARKER), undefined);
+    assert.deepEqual(daemonUtil(world), []);
+  });
+
+  inWorld('fails with a message if the run state cannot be written', { maintained: false }, async (world) => {
+    world.put('/run/ganeti-ha', 'in the way');
+    assertExit(await world.run('ganeti-node', 'start'), 1, /^GNH008 /);
+  });
+
+  inWorld('removes temporary files of killed processes, but not of running ones', {}, async (world) => {
+    const [dead, living] = [
+      '/run/ganeti-ha/unchanged.json.4999998.new',
+      `/var/lib/ganeti-ha/x.${process.pid}.new`,
+    ];
+    for (const file of [dead, living]) world.put(file, '{');
+    assertExit(await world.run('ganeti-node', 'start'), 0);
+    assert.deepEqual([world.read(dead), world.read(living)], [undefined, '{']);
+  });
+
+  inWorld('fails if Ganeti is not installed', { ganeti: 'absent' }, async (world) => {
+    assertExit(await world.run('ganeti-node', 'start'), 5, /^GNH004 /);
+  });
+
+  inWorld('in full mode does not restart daemons that answer', {}, async (world) => {
+    await world.noded('h1');
+    await world.confd('h1');
+    assertExit(await world.run('ganeti-node', 'start', FULL), 0);
+    assert.deepEqual(daemonUtil(world), []);
+    assertExit(await monitor(world, FULL), 0);
+  });
+
+  inWorld('in full mode fails if a restart of noded does not help', {}, async (world) => {
+    world.remove('/var/run/ganeti/ganeti-noded.pid');
+    await world.confd('h1');
+    const run = await world.run('ganeti-node', 'start', FULL);
+    assertExit(run, 1, /^GNH201 /);
+    assert.ok(daemonUtil(world).includes('start ganeti-noded'), daemonUtil(world).join(', '));
+    assert.equal(world.read(MARKER), undefined);
+    assert.ok(run.ms < 12_000, `${run.ms} ms`);
+  });
+
+  inWorld('in full mode reports the error message of daemon-util', {}, async (world) => {
+    world.remove('/var/run/ganeti/ganeti-noded.pid');
+    world.behave('daemon-util', 'exits-1');
+    const run = await world.run('ganeti-node', 'start', FULL);
+    assertExit(run, 1, /^GNH201 .*daemon-util start ganeti-noded ended with 1: failed by the test/);
+  });
+
+  inWorld('in full mode restarts a ConfD that does not answer', {}, async (world) => {
+    await world.noded('h1');
+    assertExit(await world.run('ganeti-node', 'start', FULL), 1, /^GNH202 /);
+    assert.ok(daemonUtil(world).includes('start ganeti-confd'), daemonUtil(world).join(', '));
+  });
+});
+
+describe('monitor of ganeti-node in full mode', { concurrency: 3 }, () => {
+  inWorld('waits for daemons that are down for a few seconds', {}, async (world) => {
+    for (const node of ['h2', 'h3']) await world.confd(node);
+    world.put(MARKER, '1\n');
+    const running = monitor(world, FULL);
+    await setTimeout(3_000);
+    await world.noded('h1');
+    await world.confd('h1');
+    const run = await running;
+    // The pass may have run before ConfD was back. This is reported, but the monitor does not fail.
+    assert.ok(run.code === 0 || /^GNH202 .* on this candidate/.test(run.told), run.stderr);
+    assert.notEqual(run.code, 1);
+    assertExit(await monitor(world, FULL), 0);
+  });
+
+  inWorld('fails before its timeout if noded stays down', {}, async (world) => {
+    await votesFor(world);
+    world.put(MARKER, '1\n');
+    const run = await monitor(world, FULL);
+    assertExit(run, 1, /^GNH201 /);
+    assert.ok(run.ms > 4_000 && run.ms < 12_000, `${run.ms} ms`);
+  });
+});

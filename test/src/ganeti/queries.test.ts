@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { readOwnershipTags } from '../../../src/ganeti/config.ts';
+import { LuxiError } from '../../../src/ganeti/luxi.ts';
+import { query } from '../../../src/ganeti/luxi-table.ts';
+import {
+  queryCandidatePoolSize,
+  queryConfigValues,
+  queryLocks,
+  queryNodes,
+} from '../../../src/ganeti/queries.ts';
+import { answered, replayed, tableOf } from './scripted-luxid.ts';
+
+const H3 = {
+  name: 'h3.lab.test',
+  uuid: '45a72da3-b0b8-442e-bb3b-a95d5d4dc387',
+  role: 'candidate',
+  offline: false,
+  drained: false,
+  masterCandidate: true,
+  masterCapable: true,
+  powered: undefined,
+  serial: 1,
+  changedMs: 1_797_794_805_370,
+  ownershipTags: readOwnershipTags([]),
+  tags: [],
+};
+
+test('nodes have their roles, and no power state without an out-of-band program', async () => {
+  const nodes = await replayed('nodes', queryNodes);
+  assert.deepEqual(
+    nodes.map(({ name, role }) => [name, role]),
+    [
+      ['h1.lab.test', 'master'],
+      ['h2.lab.test', 'candidate'],
+      ['h3.lab.test', 'candidate'],
+    ],
+  );
+  assert.deepEqual(nodes[2], H3);
+});
+
+test('a node that was marked offline and powered off has both flags', async () => {
+  const nodes = await replayed('nodes-powered-off', queryNodes);
+  assert.deepEqual(nodes[2], {
+    ...H3,
+    role: 'offline',
+    offline: true,
+    masterCandidate: false,
+    powered: false,
+    serial: 5,
+    changedMs: 1_797_794_910_366,
+  });
+  assert.equal(nodes[0]?.powered, true);
+});
+
+test('the size of the candidate pool comes from the cluster info', async () => {
+  assert.equal(await replayed('cluster-info', queryCandidatePoolSize), 10);
+});
+
+test('one query returns the master and whether the queue is drained', async () => {
+  const open = await replayed('config-values', queryConfigValues);
+  assert.deepEqual(open, { masterNode: 'h1.lab.test', queueDrained: false });
+  assert.equal((await replayed('config-values-drained', queryConfigValues)).queueDrained, true);
+});
+
+test('each cell of a query has its own status', async () => {
+  const rows = await replayed('cell-status', (call) =>
+    query(call, 'node', ['name', 'nosuch', 'bootid'], null),
+  );
+  assert.deepEqual(rows[0]?.name, { status: 'ok', value: 'h1.lab.test' });
+  assert.deepEqual(rows[0]?.nosuch, { status: 'unknown-field', value: null });
+});
+
+/** In the order of the fields that `queryNodes` asks for. */
+const GOOD = [
+  [0, 'h1'],
+  [0, '45a72da3-b0b8-442e-bb3b-a95d5d4dc387'],
+  [0, 'M'],
+  [0, false],
+  [0, false],
+  [0, true],
+  [0, true],
+  [3, null],
+  [0, 1],
+  [0, 1.5],
+  [0, []],
+];
+
+test('the row that the next tests damage is valid', async () => {
+  const result = await answered({ fields: [], data: [GOOD] }, queryNodes);
+  assert.ok(result.kind !== 'failed');
+});
+
+for (const [what, data] of [
+  ['a missing name', [GOOD.with(0, [2, null])]],
+  ['an empty name', [GOOD.with(0, [0, ''])]],
+  ['an unknown role', [GOOD.with(2, [0, 'X'])]],
+  ['an unavailable offline flag', [GOOD.with(3, [3, null])]],
+  ['a flag that is a text', [GOOD.with(3, [0, 'False'])]],
+  ['a row that is too short', [GOOD.slice(0, 3)]],
+  ['an unknown cell status', [GOOD.with(7, [5, null])]],
+  ['a cell without a status', [GOOD.with(0, ['h1'])]],
+  ['a missing list of rows', null],
+] as const) {
+  test(`${what} makes the query fail`, async () => {
+    const result = await answered({ fields: [], data }, queryNodes);
+    assert.ok(result.kind === 'failed' && result.error.failure.kind === 'protocol');
+    assert.equal(result.error.failure.method, 'Query');
+  });
+}
+
+test('an unknown configuration value, which luxid answers with null, is a protocol error', async () => {
+  const result = await answered(['h1.lab.test', null], queryConfigValues);
+  assert.ok(result.kind === 'failed' && result.error.failure.kind === 'protocol');
+  assert.match(result.error.message, /QueryConfigValues is not valid: 1: .*boolean/);
+});
+
+test('an answer that is nested too deeply to be printed is a protocol error', async () => {
+  const deep: unknown = JSON.parse('['.repeat(200_000) + ']'.repeat(200_000));
+  await assert.rejects(
+    queryConfigValues(async () => deep),
+    (error) => error instanceof LuxiError && error.failure.kind === 'protocol',
+  );
+});
+
+/**
+ * Recorded from Ganeti 3.0.2. Job 8 hangs and holds the lock of a node. Job 10, which marks this node offline, and
+ * job 9 wait for the lock.
+ */
+const RECORDED = tableOf(
+  ['cluster/BGL', ['8', '9', '10'], []],
+  ['cluster/[lockset]', [], []],
+  ['node-res/4837a0b6-0780-4f26-92eb-36d6a9f7ffb1', [], [['exclusive', ['10']]]],
+  ['node/4837a0b6-0780-4f26-92eb-36d6a9f7ffb1', ['8'], ['10', '9'].map((job) => ['exclusive', [job]])],
+);
+
+test('a lock lists the jobs that own it and the jobs that wait for it', async () => {
+  const locks = await queryLocks(async () => RECORDED);
+  assert.deepEqual(locks.at(-1), {
+    name: 'node/4837a0b6-0780-4f26-92eb-36d6a9f7ffb1',
+    owners: [8],
+    waiting: [10, 9],
+  });
+});
+
+test('an owner that is not a job is ignored, and a cell without a value is an empty list', async () => {
+  const table = tableOf(['node/1', ['masterfailover', '0', '7'], null]);
+  assert.deepEqual(await queryLocks(async () => table), [{ name: 'node/1', owners: [7], waiting: [] }]);
+});
