@@ -20,6 +20,8 @@ export interface ReadinessFacts {
   readonly mayFail: number | null;
   /** Undefined if Pacemaker's configuration cannot be read. */
   readonly setup: PacemakerSetup | undefined;
+  /** Monitors that may no longer run. Undefined if Pacemaker did not answer. */
+  readonly lostMonitors: readonly string[] | undefined;
   readonly fencing: FencingAnswer;
   readonly certificates: readonly { readonly file: string; readonly endsMs: number | undefined }[];
   /** Undefined on every node but the master. */

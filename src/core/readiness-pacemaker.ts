@@ -20,6 +20,7 @@ export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   agents: (facts) => withSetup(facts, findWrongAgents),
   notify: (facts) => withSetup(facts, assessNotify),
   timeouts: (facts) => withSetup(facts, findShortTimeouts),
+  monitors: assessMonitors,
   constraints: assessConstraints,
   quorum: assessQuorum,
   'two-nodes': assessTwoNodes,
@@ -96,6 +97,14 @@ function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
         `${silent.type} does not say how much time it needs`,
         `See: crm_resource --show-metadata ocf:ganeti:${silent.type}`,
       );
+}
+
+function assessMonitors(facts: ReadinessFacts): Finding {
+  const { lostMonitors } = facts;
+  if (lostMonitors === undefined) return pacemakerSilent(facts);
+  return lostMonitors.length === 0
+    ? ok('Pacemaker has lost no monitor')
+    : warning(`Pacemaker may no longer monitor ${lostMonitors.join(', ')}`, 'Run: pcs resource cleanup');
 }
 
 /** The promotable form needs no constraints: its scores do the same. */

@@ -7,7 +7,7 @@ import { queryDrbdOptions, queryJobSlots } from '../ganeti/queries.ts';
 import { findPacemakerMasters, queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
 import { queryFencing } from '../pacemaker/fencing.ts';
 import { countTolerableFailures, readCorosyncConf } from '../pacemaker/membership.ts';
-import { readSetup } from '../pacemaker/setup.ts';
+import { queryLostMonitors, readSetup } from '../pacemaker/setup.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 import { readRepairState } from '../state/repair-state.ts';
 import { isMaintenanceDaemonAlive } from '../state/run-state.ts';
@@ -32,9 +32,10 @@ export async function observeReadiness(
       ? answer.state.nodes.filter(({ type }) => type === 'member' || type === 'remote')
       : [];
   const names = nodes.map(({ name }) => name);
-  const [placement, setup, fencing, master] = await Promise.all([
+  const [placement, setup, lostMonitors, fencing, master] = await Promise.all([
     queryPlacement(env, TIMEOUT_MS),
     readSetup(env, TIMEOUT_MS),
+    queryLostMonitors(env, TIMEOUT_MS),
     queryFencing(env, names, TIMEOUT_MS),
     snapshot.onMaster ? askAsMaster(env, snapshot, dirs) : undefined,
   ]);
@@ -45,6 +46,7 @@ export async function observeReadiness(
     corosync: readCorosyncConf(env),
     mayFail: countTolerableFailures(env, answer),
     setup,
+    lostMonitors,
     fencing,
     certificates: readCertificateEnds(env, dirs.dataDir),
     master,

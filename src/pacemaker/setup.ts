@@ -203,3 +203,30 @@ function deviceSetup(device: ConfiguredResource): DeviceSetup {
   const hosts = [...(list ?? '').split(/[\s;,]+/), ...mapped].filter((host) => host !== '');
   return { id: device.id, hosts: hosts.length === 0 ? undefined : hosts, monitored: hasMonitor(device) };
 }
+
+const HISTORY_ARGS = ['--query', '--xpath', '/cib/status//lrm_resource[@provider="ganeti"]'] as const;
+
+/** cibadmin found nothing. */
+const NO_SUCH_OBJECT = 105;
+
+/**
+ * Returns monitors that may no longer run, as "RESOURCE on NODE". Undefined if Pacemaker does not answer. Maintenance
+ * mode cancels a monitor and deletes its record, but keeps the record of a degraded result. The scheduler takes that
+ * for a running monitor, and never starts a new one.
+ */
+export async function queryLostMonitors(env: Env, timeoutMs: number): Promise<readonly string[] | undefined> {
+  const outcome = await env.run({ program: 'cibadmin', args: HISTORY_ARGS, timeoutMs });
+  if (outcome.kind === 'exited' && outcome.code === NO_SUCH_OBJECT) return [];
+  const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
+  return root && [root, ...root.children].flatMap(findLostMonitor);
+}
+
+function findLostMonitor(resource: XmlElement): readonly string[] {
+  const records = childrenOf(resource, 'lrm_rsc_op').map(({ attributes }) => attributes);
+  const degraded = records.find((one) => one.interval !== '0' && /^19[01]$/.test(one['rc-code'] ?? ''));
+  if (degraded === undefined) return [];
+  const isReplaced = records.some(
+    (one) => one.id === degraded.operation_key || Number(one['call-id']) > Number(degraded['call-id']),
+  );
+  return isReplaced ? [] : [`${resource.attributes.id} on ${degraded.on_node}`];
+}

@@ -119,7 +119,7 @@ export const faultVerbs: Verbs = {
     "only cibadmin hangs there, which reads Pacemaker's configuration",
     ({ faults }, { name }) => faults.hangingCibadmin.add(name),
   ),
-  'hearing-pacemaker': forEachHost('HOST…', 'these programs answer again', ({ faults }, { name }) => {
+  'wake-pacemaker': forEachHost('HOST…', 'these programs answer again', ({ faults }, { name }) => {
     faults.hangingPacemaker.delete(name);
     faults.hangingCibadmin.delete(name);
   }),

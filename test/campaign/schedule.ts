@@ -88,7 +88,7 @@ export const KINDS: readonly Kind[] = [
       ][detail % 4] ?? '',
   },
   { weight: 1, verb: 'hang-pacemaker', words: first },
-  { weight: 2, verb: 'hearing-pacemaker', words: all },
+  { weight: 2, verb: 'wake-pacemaker', words: all },
   {
     weight: 1,
     verb: 'failovers',

@@ -10,6 +10,7 @@ import type { ReadinessStatus } from '../../../src/core/readiness-finding.ts';
 import { configurePcs } from '../configure.ts';
 import { addInstances, withBlockStorage } from '../instances.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
+import { SETTLE } from './drill-lab.ts';
 import { check, waitUntilReady } from './ready.ts';
 
 type Change = string | ((lab: Lab) => Promise<unknown>);
@@ -106,6 +107,16 @@ const FAULTS: readonly Fault[] = [
     status: 'failed',
     make: 'pcs resource op remove ganeti-master monitor',
     mend: 'pcs resource update ganeti-master op monitor interval=20s timeout=30s',
+  },
+  {
+    id: 'monitors',
+    status: 'warning',
+    make: async (lab) => {
+      await on('h1', 'gnt-ha pause --reason drill; until crm_mon -1 | grep -q GNH320; do sleep 1; done')(lab);
+      for (const mode of [true, false])
+        await on('h1', `pcs property set maintenance-mode=${mode}; ${SETTLE}`)(lab);
+    },
+    mend: `gnt-ha resume --all; pcs resource cleanup; ${SETTLE}`,
   },
   {
     id: 'constraints',

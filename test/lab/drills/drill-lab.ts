@@ -166,7 +166,7 @@ export const SETTLE = `until crm_resource --wait --timeout=3s ||
  * start at that moment fails with "Internal communication failure (No such device)". Afterwards it waits until the
  * failed resources have started again.
  */
-async function forgetFailures(lab: Lab, host: string): Promise<void> {
+export async function forgetFailures(lab: Lab, host: string): Promise<void> {
   const settle = () => lab.exec(host, SETTLE, { check: false });
   await settle();
   await lab.exec(host, ['pcs', 'resource', 'cleanup']);

@@ -1,7 +1,7 @@
 // Queries and restarts luxid without Pacemaker, as an administrator would.
 import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
-import { SETTLE } from './drill-lab.ts';
+import { forgetFailures, SETTLE } from './drill-lab.ts';
 
 export async function luxidAnswers(lab: Lab, host: string): Promise<boolean | NotYet> {
   const { code, stderr } = await lab.exec(host, 'timeout 5 gnt-cluster info >/dev/null', { check: false });
@@ -18,6 +18,8 @@ export async function inMaintenance(lab: Lab, host: string, work: () => Promise<
   await lab.exec(host, SETTLE, { timeoutMs: 150_000 });
   await work();
   await lab.exec(host, ['pcs', 'property', 'set', 'maintenance-mode=false']);
+  // As docs/maintenance.md says. Otherwise a monitor that was degraded never runs again.
+  await forgetFailures(lab, host);
 }
 
 /** Runs a command that restarts luxid, and waits until a new luxid answers. `how` is for the messages. */

@@ -79,6 +79,7 @@ const HEALTHY: ReadinessFacts = {
   corosync: { kind: 'known', conf: { tokenMs: 3650, twoNode: false, nodes: 3, others: [] } },
   mayFail: 1,
   setup: SETUP,
+  lostMonitors: [],
   fencing: { kind: 'known', report: REPORT },
   certificates: [{ file: 'server.pem', endsMs: NOW + 300 * DAY_MS }],
   master: MASTER,
@@ -190,6 +191,7 @@ const CASES: readonly [string, Partial<ReadinessFacts>, ReadinessStatus, string?
   ['no resource for the master', setup({ agents: AGENTS.slice(0, 1) }), 'failed', 'agents'],
   ['no notify', nodeAgent({ notify: false }), 'warning', 'notify'],
   ['an agent that does not answer', nodeAgent({ short: undefined }), 'unknown', 'timeouts'],
+  ['a lost monitor', { lostMonitors: ['ganeti-node on a'] }, 'warning', 'monitors'],
   [
     'a mandatory order',
     setup({ constraints: { ...SETUP.constraints, order: 'mandatory' } }),

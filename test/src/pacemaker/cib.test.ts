@@ -10,7 +10,7 @@ import {
   roleConfiguration,
 } from '../../../src/pacemaker/cib.ts';
 import { queryFencing } from '../../../src/pacemaker/fencing.ts';
-import { readSetup } from '../../../src/pacemaker/setup.ts';
+import { queryLostMonitors, readSetup } from '../../../src/pacemaker/setup.ts';
 import { makeMachine } from '../ganeti/machine.ts';
 import { capture, placementIn, printed } from './fixtures.ts';
 
@@ -195,6 +195,15 @@ describe("Pacemaker's configuration", () => {
     machine.put(CIB_FILE, capture('cib/documented.xml').replace(/<op name="stop"[^>]*>/g, ''));
     const setup = await readSetup(env, 1_000);
     assert.deepEqual(setup?.agents[1]?.short, [{ operation: 'stop', seconds: 20, neededSeconds: 60 }]);
+  });
+
+  it('has lost a degraded monitor after maintenance mode, until the resource starts again', async () => {
+    const lostIn = (xml: string) => queryLostMonitors({ ...env, run: async () => printed(xml) }, 1_000);
+    const history = capture('cib/lost-monitors.xml');
+    assert.deepEqual(await lostIn(history), ['ganeti-node on h1', 'ganeti-node on h3']);
+    assert.deepEqual(await lostIn(history.replace('call-id="25"', 'call-id="30"')), ['ganeti-node on h3']);
+    assert.deepEqual(await lostIn(history.replaceAll('node_last_0', 'node_monitor_20000')), []);
+    assert.equal(await lostIn('garbage'), undefined);
   });
 
   it('is undefined without a configuration', async () => {
