@@ -113,8 +113,9 @@ const FAULTS: readonly Fault[] = [
     status: 'warning',
     make: async (lab) => {
       await on('h1', 'gnt-ha pause --reason drill; until crm_mon -1 | grep -q GNH320; do sleep 1; done')(lab);
-      for (const mode of [true, false])
-        await on('h1', `pcs property set maintenance-mode=${mode}; ${SETTLE}`)(lab);
+      const record = `cibadmin --query --xpath '//lrm_rsc_op[@id="ganeti-node_monitor_20000"]'`;
+      await on('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
+      await on('h1', `pcs property set maintenance-mode=false; ${SETTLE}`)(lab);
     },
     mend: `gnt-ha resume --all; pcs resource cleanup; ${SETTLE}`,
   },
