@@ -112,6 +112,8 @@ const FAULTS: readonly Fault[] = [
     id: 'monitors',
     status: 'warning',
     make: async (lab) => {
+      // A monitor that is degraded from its start keeps a pending record, also after it was cancelled.
+      await on('h1', `while cibadmin --query --xpath '//lrm_rsc_op[@call-id="-1"]'; do sleep 1; done`)(lab);
       await on('h1', 'gnt-ha pause --reason drill; until crm_mon -1 | grep -q GNH320; do sleep 1; done')(lab);
       const record = `cibadmin --query --xpath '//lrm_rsc_op[@id="ganeti-node_monitor_20000"]'`;
       await on('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
