@@ -1,5 +1,4 @@
 import { mapNames } from '../core/names.ts';
-import { PROMOTED_SCORE } from '../core/role.ts';
 import type { Env } from '../env/env.ts';
 import { MANUAL_FAILOVER } from '../env/paths.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
@@ -7,7 +6,7 @@ import { type ActionResult, ExitCode } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { deleteAttributeOf, setAttributeOf, setPromotionScore } from '../pacemaker/attributes.ts';
 import { type ClusterAnswer, type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { refreshPromotionScore, resourceOf } from './score.ts';
+import { PROMOTED_SCORE, refreshPromotionScore, resourceOf } from './score.ts';
 
 /**
  * Records that this node has just noticed a manual failover. The next start on this node then waits

@@ -1,4 +1,4 @@
-import { PROMOTED_SCORE, promotionScore } from '../core/role.ts';
+import type { Candidacy } from '../core/role.ts';
 import type { Env } from '../env/env.ts';
 import { PROMOTION_SCORE } from '../env/paths.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
@@ -64,6 +64,35 @@ function deleteScoreRecord(env: Env): void {
 
 function currentRing(env: Env): string {
   return ringIdentity(env) ?? '';
+}
+
+/** Higher than the score of every candidate, so that the role stays on its node. */
+export const PROMOTED_SCORE = 1000;
+
+const CURRENT_CONFIG_SCORE = 100;
+
+const OLDER_CONFIG_SCORE = 10;
+
+const UNKNOWN_SERIAL_SCORE = 1;
+
+/**
+ * Added for the previous master. After a failed monitor the role should restart on the same node, because that needs
+ * no failover.
+ */
+const PREVIOUS_MASTER_BONUS = 10;
+
+/**
+ * Returns the promotion score of this node. Undefined means no score: Pacemaker then does not promote it. A node with
+ * an older configuration or an unknown serial gets a small score, as a last resort. Its promote still fails as long
+ * as a newer configuration can be reached.
+ */
+export function promotionScore(candidacy: Candidacy): number | undefined {
+  const { candidate, wasMaster, mySerial, newestOther, healthy } = candidacy;
+  if (!candidate) return undefined;
+  if (mySerial === undefined) return UNKNOWN_SERIAL_SCORE;
+  const fresh = newestOther === undefined || mySerial >= newestOther;
+  const base = fresh ? CURRENT_CONFIG_SCORE + (wasMaster ? PREVIOUS_MASTER_BONUS : 0) : OLDER_CONFIG_SCORE;
+  return healthy ? base : base / 2;
 }
 
 const TIMEOUT_MS = 5_000;

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
+import { PROMOTED_SCORE, promotionScore } from '../../../src/agent/score.ts';
 import { decideRole } from '../../../src/core/master.ts';
 import type { NodeStateName } from '../../../src/core/node-state.ts';
 import {
@@ -10,8 +11,6 @@ import {
   isMissing,
   type LocalFacts,
   type Missing,
-  PROMOTED_SCORE,
-  promotionScore,
   type RoleSnapshot,
   type Self,
 } from '../../../src/core/role.ts';
