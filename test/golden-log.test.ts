@@ -25,30 +25,30 @@ function saying(line: string): Promise<Went> {
   return went(async () => ({ code: 1, output: `${line}\n` }));
 }
 
-const STORIES: Readonly<Record<string, () => Promise<Went>>> = {
+const SCENARIOS: Readonly<Record<string, () => Promise<Went>>> = {
   'a process that ended by an error nobody caught': () =>
     went(async () => {
       throw new RangeError('nobody caught it');
     }),
   GNH011: () => saying('ocf-exit-reason:GNH011 internal error in monitor: RangeError'),
   'a simulated GNH011': () => saying('SIMULATED GNH011 internal error in monitor'),
-  'GNH011 before the story began': async () => ({
+  'GNH011 before the scenario began': async () => ({
     ...QUIET,
     lines: [{ ms: 1_000, host: 'h1', text: 'error: GNH011 internal error in start: TypeError' }],
   }),
 };
 
 describe('the log of a scenario', () => {
-  for (const [title, story] of Object.entries(STORIES)) {
+  for (const [title, scenario] of Object.entries(SCENARIOS)) {
     it(`is not written anew with ${title}: the old one stays`, async () => {
       writeFileSync(LOG, 'as it was reviewed\n');
-      const played = await story();
+      const played = await scenario();
       assert.throws(() => settleLog(FOLDER, 'as it was reviewed\n', played, 'write'), /an internal error/);
       assert.equal(readFileSync(LOG, 'utf8'), 'as it was reviewed\n');
     });
 
     it(`with ${title} fails although the kept one is the same`, async () => {
-      const played = await story();
+      const played = await scenario();
       assert.throws(() => settleLog(FOLDER, played.text, played, 'compare'), /an internal error/);
     });
   }

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 
 const HELPER = `
 import { test } from 'node:test';
-export const fails = () => test('fails', () => { throw new Error('as told'); });
+export const fails = () => test('fails', () => { throw new Error('as reported'); });
 `;
 
 const RUNNER = `

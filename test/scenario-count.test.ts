@@ -6,12 +6,12 @@ import { SUITE_BUDGET } from './bench/scenarios.ts';
 
 const FOLDER = join(import.meta.dirname, 'scenarios');
 
-it(`there are at least ${SUITE_BUDGET.scenarios} scenarios, not counting twice what plays the same`, () => {
+it(`there are at least ${SUITE_BUDGET.scenarios} scenarios, not counting twice what runs the same`, () => {
   const folders = readdirSync(FOLDER, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-  const plays = folders.map(({ name }) =>
+  const runs = folders.map(({ name }) =>
     ['cluster.json', 'commands'].map((file) => readFileSync(join(FOLDER, name, file), 'utf8')).join(''),
   );
-  const distinct = new Set(plays).size;
+  const distinct = new Set(runs).size;
   assert.ok(
     distinct >= SUITE_BUDGET.scenarios,
     `${distinct} of ${folders.length} play something of their own`,

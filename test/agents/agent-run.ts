@@ -14,7 +14,7 @@ export interface AgentRun {
   /** The last `ocf-exit-reason:` line without its prefix: Pacemaker shows the last one. Empty if there is none. */
   readonly reason: string;
   /** The same reason in full, from the log. The line for Pacemaker may be cut short. */
-  readonly told: string;
+  readonly reported: string;
   /** Duration in milliseconds, including the start of the program. */
   readonly ms: number;
 }
@@ -66,7 +66,7 @@ export async function runAgent(
     code: killed ? undefined : code,
     ...output,
     reason,
-    told: logged.findLast((line) => reason !== '' && line.startsWith(reason.slice(0, 20))) ?? reason,
+    reported: logged.findLast((line) => reason !== '' && line.startsWith(reason.slice(0, 20))) ?? reason,
     ms: performance.now() - started,
   };
 }
@@ -74,5 +74,5 @@ export async function runAgent(
 /** Checks the exit code, and the reason if a pattern is given. A failure shows the log of the run. */
 export function assertExit(run: AgentRun, code: number, reason?: RegExp): void {
   assert.equal(run.code, code, `exit code ${run.code}, not ${code}\n${run.stderr}`);
-  if (reason !== undefined) assert.match(run.told, reason);
+  if (reason !== undefined) assert.match(run.reported, reason);
 }

@@ -4,10 +4,10 @@ import { runStubDemo } from '../lab/demo-stubs.ts';
 
 describe('the demo without root', () => {
   it('runs its scenario to the end with the compiled agents', async () => {
-    const told: string[] = [];
-    await runStubDemo((line) => told.push(line));
-    assert.ok(told.includes('luxid got OP_NODE_SET_PARAMS offline=true for h3.lab.test'));
-    assert.ok(told.includes('luxid got OP_NODE_SET_PARAMS offline=true for h1.lab.test'));
-    assert.match(told.at(-1) ?? '', /^skipped without root/);
+    const reported: string[] = [];
+    await runStubDemo((line) => reported.push(line));
+    assert.ok(reported.includes('luxid got OP_NODE_SET_PARAMS offline=true for h3.lab.test'));
+    assert.ok(reported.includes('luxid got OP_NODE_SET_PARAMS offline=true for h1.lab.test'));
+    assert.match(reported.at(-1) ?? '', /^skipped without root/);
   });
 });

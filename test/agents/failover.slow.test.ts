@@ -234,7 +234,7 @@ describe('a failover that ended without the master IP', { concurrency: 3 }, () =
     world.put(IP_MISSING, '1\n');
     const luxid = await watchingMaster(world);
     const run = await monitor(world);
-    assert.match(run.told, /^GNH114 .*192\.0\.2\.7/);
+    assert.match(run.reported, /^GNH114 .*192\.0\.2\.7/);
     await monitor(world);
     assert.deepEqual(
       luxid.jobs.map(({ ops }) => ops.map(({ OP_ID }) => OP_ID)),

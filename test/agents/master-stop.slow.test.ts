@@ -134,8 +134,8 @@ describe('stop of ganeti-master', { concurrency: 3 }, () => {
       world.pacemaker({ quorum });
       assertExit(await world.run('ganeti-master', 'stop', { ...STOP, ...options }), 0, /^$/);
       assert.deepEqual(living([voting, bystander]), ended ? [bystander] : [voting, bystander]);
-      const told = eventLog(world).includes(`stopped ${daemon}, which was still starting`);
-      assert.equal(told, ended && quorum);
+      const reported = eventLog(world).includes(`stopped ${daemon}, which was still starting`);
+      assert.equal(reported, ended && quorum);
     });
   }
 

@@ -66,7 +66,7 @@ for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable']
       async (world) => {
         const run = await world.run(agent, action);
         assert.deepEqual([run.code, run.stdout], [3, '']);
-        assert.match(run.told, /^GNH001 /);
+        assert.match(run.reported, /^GNH001 /);
       },
     );
   }

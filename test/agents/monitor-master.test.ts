@@ -66,7 +66,7 @@ describe('the monitor of ganeti-master', { concurrency: 3 }, () => {
     const run = await monitor(world);
     assert.doesNotMatch(run.stderr, /GNH109/);
     world.put('/run/ganeti-ha/master.starting', '4194305 1\n');
-    assert.match((await monitor(world)).told, /^GNH109/);
+    assert.match((await monitor(world)).reported, /^GNH109/);
   });
 
   inWorld('a probe returns "running" and records it if the peers name this node', {}, async (world) => {
@@ -83,8 +83,10 @@ describe('the monitor of ganeti-master', { concurrency: 3 }, () => {
   inWorld('a manual failover is logged before its attribute is set', { master: 2 }, async (world) => {
     await markMaster(world);
     await world.run('ganeti-master', 'monitor', { vars: { HA_LOGFACILITY: 'daemon' } });
-    const told = world.calls().filter(({ program }) => program === 'logger' || program === 'attrd_updater');
-    const [log, attribute] = told;
+    const reported = world
+      .calls()
+      .filter(({ program }) => program === 'logger' || program === 'attrd_updater');
+    const [log, attribute] = reported;
     assert.match(log?.input ?? '', /GNH108/);
     assert.deepEqual(attribute?.args.slice(0, 2), ['--name', 'ganeti-master-moved']);
   });
@@ -121,7 +123,7 @@ describe('beside a self-proclaimed master with a newer configuration', { concurr
     await world.noded(H2, { master: H2 });
     await world.noded('h3.lab.test', { master: H2 });
     const node = await monitor(world);
-    assert.match(node.told, /^GNH109 .*h2\.lab\.test names h2\.lab\.test, and luxid works here, too/);
+    assert.match(node.reported, /^GNH109 .*h2\.lab\.test names h2\.lab\.test, and luxid works here, too/);
     const master = await world.run('ganeti-master', 'monitor');
     assertExit(master, 1);
     assert.match(master.reason, /^GNH109 /);
@@ -136,7 +138,7 @@ describe('beside a self-proclaimed master with a newer configuration', { concurr
       await world.noded(H2, { master: H2 });
       if (third !== undefined) await world.noded('h3.lab.test', { master: third });
       const node = await monitor(world);
-      assert.match(node.told, /^GNH109 .* submits no jobs/);
+      assert.match(node.reported, /^GNH109 .* submits no jobs/);
       assertExit(await world.run('ganeti-master', 'monitor'), 0);
     });
   }

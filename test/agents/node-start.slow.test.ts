@@ -85,7 +85,7 @@ describe('monitor of ganeti-node in full mode', { concurrency: 3 }, () => {
     await world.confd('h1');
     const run = await running;
     // The pass may have run before ConfD was back. This is reported, but the monitor does not fail.
-    assert.ok(run.code === 0 || /^GNH202 .* on this candidate/.test(run.told), run.stderr);
+    assert.ok(run.code === 0 || /^GNH202 .* on this candidate/.test(run.reported), run.stderr);
     assert.notEqual(run.code, 1);
     assertExit(await monitor(world, FULL), 0);
   });

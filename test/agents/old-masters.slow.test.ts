@@ -73,9 +73,9 @@ describe('a new master and leftover master daemons on other nodes', { concurrenc
     const noded = await world.noded('h2.lab.test', { master: 'h2.lab.test' });
     world.pacemaker({});
     world.put(TAKEN, `${Date.now()} 3 - h2.lab.test\n`);
-    const { told } = await monitor(world);
+    const { reported } = await monitor(world);
     assert.match(
-      told,
+      reported,
       /^GNH109 h2\.lab\.test names h2\.lab\.test as master, and .* master daemons were not stopped/,
     );
     assert.ok(!noded.functions.includes('node_stop_master'), noded.functions.join(' '));

@@ -63,7 +63,7 @@ describe('an offline job that luxid does not start', { concurrency: 3 }, () => {
       pending: [['exclusive', ['3']]],
     });
     const run = await monitor(world);
-    assert.match(run.told, /^GNH348 All 3 job slots are taken.* Run: gnt-job cancel 3$/);
+    assert.match(run.reported, /^GNH348 All 3 job slots are taken.* Run: gnt-job cancel 3$/);
     assert.match(
       run.stderr,
       /job 2 \(TEST_DELAY.*, running\), job 3 .*; of these 2, 3 wait for h3\.lab\.test\./,
@@ -79,7 +79,7 @@ describe('an offline job that luxid does not start', { concurrency: 3 }, () => {
       luxid.filters.push({ ...FILTER, uuid: 'of-others', priority: 0, predicates });
     luxid.filters.push(FILTER);
     const run = await monitor(world);
-    assert.match(run.told, /^GNH349 A job filter \("no changes.* gnt-filter delete 25e623a0-db73$/);
+    assert.match(run.reported, /^GNH349 A job filter \("no changes.* gnt-filter delete 25e623a0-db73$/);
   });
 
   inWorld('is reported with the job filter that rejected it, also by the next monitor', {}, async (world) => {
@@ -88,7 +88,7 @@ describe('an offline job that luxid does not start', { concurrency: 3 }, () => {
     for (const job of luxid.jobs) job.status = 'canceled';
     for (const _ of [1, 2]) {
       const run = await monitor(world);
-      assert.match(run.told, /^GNH349 A job filter .*gnt-filter delete 25e623a0-db73$/);
+      assert.match(run.reported, /^GNH349 A job filter .*gnt-filter delete 25e623a0-db73$/);
     }
     assert.deepEqual(offlined(luxid), ['h3.lab.test']);
   });
@@ -153,7 +153,7 @@ describe('an offline job that waits for the lock of another job', { concurrency:
     luxid.submitDelayMs = 3_200;
     const run = await monitor(world);
     assert.deepEqual(offlined(luxid), ['h3.lab.test', 'h4.lab.test']);
-    assert.match(run.told, /^GNH346 Job 2 /);
+    assert.match(run.reported, /^GNH346 Job 2 /);
     assert.deepEqual(luxid.cancelled, []);
     const ended = JSON.stringify(world.calls('ss').slice(before));
     assert.ok(!ended.includes(world.address('h3')), ended);
@@ -176,14 +176,14 @@ describe('an offline job that waits for the lock of another job', { concurrency:
     luxid.delayMs = 3_100;
     const run = await monitor(world, { meta: { timeout: '60000' } });
     assert.deepEqual(luxid.cancelled, []);
-    assert.match(run.told, /^GNH346 Job 2 /);
+    assert.match(run.reported, /^GNH346 Job 2 /);
   });
 
   inWorld('is reported if luxid does not answer the query for locks', {}, async (world) => {
     const luxid = await blockedBy(world, 'waiting');
     luxid.wconfd = 'silent';
     const run = await monitor(world);
-    assert.match(run.told, /^GNH307 Job 2 .*GNH302/);
+    assert.match(run.reported, /^GNH307 Job 2 .*GNH302/);
     assert.match(run.stderr, /GNH302 .* did not answer Query .*; not all jobs were checked/);
   });
 
@@ -211,6 +211,6 @@ describe('an offline job that waits for the lock of another job', { concurrency:
     const luxid = await blockedBy(world, 'waiting', 'ocf:ganeti:ganeti-node');
     const run = await monitor(world);
     assert.deepEqual(luxid.cancelled, []);
-    assert.match(run.told, /^GNH346 /);
+    assert.match(run.reported, /^GNH346 /);
   });
 });

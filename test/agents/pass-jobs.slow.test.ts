@@ -40,7 +40,7 @@ describe('the pass that submits jobs', { concurrency: 3 }, () => {
     luxid.jobs.splice(0, 1, { ...job, ops: by('gnt:client:gnt-node') });
     luxid.jobs.push({ ...job, id: 2, receivedMs: Date.now() - 60_000 });
     luxid.swallows = undefined;
-    assert.doesNotMatch((await monitor(world)).told, /GNH302/);
+    assert.doesNotMatch((await monitor(world)).reported, /GNH302/);
     assert.doesNotMatch(eventLog(world), /"event":"offline-submitted"/);
   });
 
@@ -48,7 +48,7 @@ describe('the pass that submits jobs', { concurrency: 3 }, () => {
     fence(world, 'h3');
     world.put('/answers/luxid-master', 'h2.lab.test\n');
     const run = await monitor(world);
-    assert.match(run.told, /^GNH302 .*h2\.lab\.test/);
+    assert.match(run.reported, /^GNH302 .*h2\.lab\.test/);
     assert.deepEqual(luxid.jobs, []);
   });
 
@@ -134,7 +134,7 @@ describe('offline jobs with problems', { concurrency: 3 }, () => {
     fence(world, 'h2', 'h3');
     const run = await monitor(world);
     assert.deepEqual(offlined(luxid), ['h3.lab.test']);
-    assert.match(run.told, /^GNH302 .*h2\.lab\.test/);
+    assert.match(run.reported, /^GNH302 .*h2\.lab\.test/);
   });
 
   onMaster('a job that has not started after 30 seconds is reported', {}, async (world, luxid) => {
@@ -143,7 +143,7 @@ describe('offline jobs with problems', { concurrency: 3 }, () => {
     agePast(world, 31_000);
     const run = await monitor(world);
     assert.match(
-      run.told,
+      run.reported,
       /^GNH307 Job 1 to mark h3\.lab\.test offline has not started since .*gnt-job info 1$/,
     );
     assert.equal(luxid.jobs.length, 1);
@@ -159,7 +159,7 @@ describe('offline jobs with problems', { concurrency: 3 }, () => {
       fence(world, 'h3');
       assertExit(await monitor(world), 0);
       agePast(world, 31_000);
-      assert.match((await monitor(world)).told, words);
+      assert.match((await monitor(world)).reported, words);
     });
 
   onMaster('an unchanged problem or decision is logged once', { size: 5 }, async (world, luxid) => {
@@ -168,7 +168,7 @@ describe('offline jobs with problems', { concurrency: 3 }, () => {
     const logged: number[] = [];
     for (const _ of [1, 2]) {
       const run = await monitor(world);
-      assert.match(run.told, /^GNH302 /);
+      assert.match(run.reported, /^GNH302 /);
       logged.push(run.stderr.match(/not marked offline: h3\.lab\.test/g)?.length ?? 0);
     }
     luxid.hung = false;

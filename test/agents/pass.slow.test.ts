@@ -1,4 +1,4 @@
-// The pass on the master, in cases that the simulator cannot play. Its decisions are in test/src/core/plan.test.ts.
+// The pass on the master, in cases that the simulator cannot run. Its decisions are in test/src/core/plan.test.ts.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { LogEntry } from '../../src/state/event-log.ts';
@@ -170,7 +170,7 @@ describe('a pause', { concurrency: 3 }, () => {
     const rest = await monitor(world);
     assertExit(rest, 190);
     assert.match(
-      rest.told,
+      rest.reported,
       /^GNH320 Paused \(1a2b3c by root@h2 until .* UTC: café & switch\); .* gnt-ha resume --all$/,
     );
   });
@@ -188,7 +188,7 @@ describe('a pause', { concurrency: 3 }, () => {
     setOverrides(world, { 'ganeti-ha-pause-1a2b3c': 'do not touch anything!' });
     fence(world, 'h3');
     const run = await monitor(world);
-    assert.match(run.told, /do not touch anything!/);
+    assert.match(run.reported, /do not touch anything!/);
     assert.deepEqual(luxid.jobs, []);
   });
 
@@ -218,7 +218,7 @@ describe('an override of the offline limit', { concurrency: 3 }, () => {
     const one = { parameters: { max_offline: '1' } };
     fence(world, 'h4', 'h5');
     const blockedOne = await monitor(world, one);
-    assert.match(blockedOne.told, /^GNH304 .* gnt-ha release h5\.lab\.test$/);
+    assert.match(blockedOne.reported, /^GNH304 .* gnt-ha release h5\.lab\.test$/);
     setOverrides(world, { 'ganeti-ha-release-h5.lab.test': endingAt(Date.now() + 600_000) });
     await monitor(world, one);
     assert.deepEqual(offlined(luxid), ['h4.lab.test', 'h5.lab.test']);

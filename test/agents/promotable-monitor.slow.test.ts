@@ -57,7 +57,7 @@ describe('the monitor of ganeti-master-promotable', { concurrency: 3 }, () => {
     world.put('/proc/net/tcp', '');
     const full = { ...RECURRING, parameters: { mode: 'full' } };
     const run = await world.run(AGENT, 'monitor', full);
-    assert.deepEqual([run.code, run.told.slice(0, 6)], [191, 'GNH115']);
+    assert.deepEqual([run.code, run.reported.slice(0, 6)], [191, 'GNH115']);
     assert.equal(luxid.drained, true, 'an administrator’s drain stays');
   });
 

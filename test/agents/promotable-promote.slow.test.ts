@@ -150,7 +150,7 @@ describe('start and stop of an instance', { concurrency: 3 }, () => {
     inWorld(`start fails with a reason if Ganeti is ${ganeti}`, { ganeti }, async (world) => {
       const run = await world.run(AGENT, 'start', ONCE);
       assert.equal(run.code, ganeti === 'absent' ? 5 : 1);
-      assert.match(run.told, ganeti === 'absent' ? /^GNH004 / : /^GNH005 /);
+      assert.match(run.reported, ganeti === 'absent' ? /^GNH004 / : /^GNH005 /);
       assert.equal(world.read(STARTED), undefined);
     });
   }

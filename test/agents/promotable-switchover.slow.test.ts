@@ -136,8 +136,8 @@ describe('demote', { concurrency: 3 }, () => {
     assertExit(await world.run(AGENT, 'demote', DEMOTE), 0);
     assert.equal(world.read(DRAIN_RECORD), undefined);
     assert.ok(!luxid.methods.includes('SetDrainFlag'));
-    const told = world.calls('attrd_updater').map(({ args }) => args);
-    assert.deepEqual(told, [['--name', ATTRIBUTE, '--update', 'administrator']]);
+    const reported = world.calls('attrd_updater').map(({ args }) => args);
+    assert.deepEqual(reported, [['--name', ATTRIBUTE, '--update', 'administrator']]);
     assertExit(await world.run(AGENT, 'stop', ONCE), 0);
     assert.equal(luxid.drained, true);
   });
@@ -275,8 +275,8 @@ describe('a queue that a switchover has drained', { concurrency: 3 }, () => {
     promotedHere(world);
     assertExit(await world.run(AGENT, 'demote', DEMOTE), 0);
     assert.deepEqual([luxid.drained, world.read(DRAIN_RECORD)], [true, undefined]);
-    const told = world.calls('attrd_updater').map(({ args }) => args);
-    assert.deepEqual(told, [['--name', ATTRIBUTE, '--update', 'administrator']]);
+    const reported = world.calls('attrd_updater').map(({ args }) => args);
+    assert.deepEqual(reported, [['--name', ATTRIBUTE, '--update', 'administrator']]);
   });
 
   for (const [mode, code] of Object.entries({ partial: 'GNH357', full: 'GNH115' }))

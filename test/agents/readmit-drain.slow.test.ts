@@ -88,7 +88,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     for (const job of luxid.jobs) job.status = 'error';
     const run = await monitor(world);
     assert.match(
-      run.told,
+      run.reported,
       /GNH334 Job 1 to set h3\.lab\.test online failed \(.*not tried again.* See: gnt-job info 1/,
     );
   });
@@ -109,7 +109,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     agePast(world, 60_000, CONDITIONS);
     const run = await monitor(world);
     assert.deepEqual(luxid.jobs, []);
-    assert.match(run.told, /^GNH333 .*db .*Stop them on h3\.lab\.test/);
+    assert.match(run.reported, /^GNH333 .*db .*Stop them on h3\.lab\.test/);
   });
 
   inWorld('gets its ownership tag from a second job when it is marked offline', AUTOMATIC, async (world) => {
@@ -199,13 +199,13 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
     ],
     ['luxid hangs', ({ luxid }) => Object.assign(luxid, { hung: true }), /luxid did not answer/],
   ];
-  for (const [why, make, told] of REFUSED) {
+  for (const [why, make, reported] of REFUSED) {
     inWorld(`refuses if ${why}`, {}, async (world) => {
       const made = await rejoined(world);
       await make(made, world);
       const run = await world.gntHa('readmit', H3);
       assert.equal(run.code, 1, run.stdout);
-      assert.match(run.stderr, told);
+      assert.match(run.stderr, reported);
       assert.deepEqual(made.luxid.jobs, []);
     });
   }
@@ -262,10 +262,10 @@ describe('the tag drain-on-leave', { concurrency: 3 }, () => {
     world.pacemaker({ nodes: [{ name: 'h3', standby: true }] });
     luxid.drained = true;
     const drained = await monitor(world);
-    assert.match(drained.told, /^GNH115 .*h3\.lab\.test is not drained yet.*gnt-cluster queue undrain$/);
+    assert.match(drained.reported, /^GNH115 .*h3\.lab\.test is not drained yet.*gnt-cluster queue undrain$/);
     luxid.hung = true;
     const hung = await monitor(world);
-    assert.match(hung.told, /^GNH302 luxid on this master cannot be used/);
+    assert.match(hung.reported, /^GNH302 luxid on this master cannot be used/);
     assert.deepEqual(opsOf(luxid), []);
   });
 
@@ -274,7 +274,7 @@ describe('the tag drain-on-leave', { concurrency: 3 }, () => {
     await monitor(world);
     for (const job of luxid.jobs) job.status = 'error';
     const run = await monitor(world);
-    assert.match(run.told, /^GNH331 Job 1 to drain h3\.lab\.test failed/);
+    assert.match(run.reported, /^GNH331 Job 1 to drain h3\.lab\.test failed/);
   });
 });
 
@@ -301,7 +301,7 @@ describe('a drained node that has rejoined', { concurrency: 3 }, () => {
     world.remove('/run/ganeti-ha/unchanged.json');
     const run = await monitor(world);
     assert.deepEqual(opsOf(luxid), []);
-    assert.match(run.told, /^GNH332 .*gnt-node modify -D no h3\.lab\.test$/);
+    assert.match(run.reported, /^GNH332 .*gnt-node modify -D no h3\.lab\.test$/);
   });
 });
 

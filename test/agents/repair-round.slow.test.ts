@@ -13,11 +13,11 @@ import type { World } from './world.ts';
 
 const DB = { ...WEB, name: 'db.lab.test' };
 
-/** Starts `gnt-ha repair --watch`. `printed` and `told` return its output and its error output so far. */
+/** Starts `gnt-ha repair --watch`. `printed` and `reported` return its output and its error output so far. */
 function watch(
   world: World,
   ...words: readonly string[]
-): { child: ChildProcess; printed: () => string; told: () => string } {
+): { child: ChildProcess; printed: () => string; reported: () => string } {
   const main = join(import.meta.dirname, '../../agents/main.ts');
   const args = [main, 'gnt-ha', 'repair', '--watch', ...words];
   const child = spawn(process.execPath, args, { env: { GANETI_HA_ROOT: world.root } });
@@ -26,7 +26,7 @@ function watch(
     child[stream].setEncoding('utf8').on('data', (chunk: string) => {
       text[stream] += chunk;
     });
-  return { child, printed: () => text.stdout, told: () => text.stderr };
+  return { child, printed: () => text.stdout, reported: () => text.stderr };
 }
 
 async function ended(child: ChildProcess): Promise<number | null> {
@@ -136,18 +136,21 @@ describe('gnt-ha repair --watch', { concurrency: 2 }, () => {
 
   withRepairs('leaves its jobs running at Ctrl-C, and prints their ids', {}, async (world, luxid) => {
     stepsTakeLong(luxid);
-    const { child, told } = watch(world);
+    const { child, reported } = watch(world);
     await until(() => steps(luxid).length > 0 && luxid.cluster.instance('web').tags.length > 0, 'a failover');
     const job = luxid.queue.jobs.find(({ status }) => status === 'running');
     child.kill('SIGINT');
     assert.equal(await ended(child), 1);
-    assert.match(told(), new RegExp(`^Ganeti continues jobs? .*\\b${job?.id}\\b.*See: gnt-ha repair status`));
+    assert.match(
+      reported(),
+      new RegExp(`^Ganeti continues jobs? .*\\b${job?.id}\\b.*See: gnt-ha repair status`),
+    );
     assert.equal(job?.status, 'running');
   });
 
   withRepairs('with -o json prints a line for each event, and then the result', {}, async (world) => {
-    const { child, printed, told } = watch(world, '-o', 'json');
-    assert.equal(await ended(child), 0, told());
+    const { child, printed, reported } = watch(world, '-o', 'json');
+    assert.equal(await ended(child), 0, reported());
     const lines = printed()
       .trimEnd()
       .split('\n')
@@ -280,7 +283,7 @@ describe('gnt-ha harep', { concurrency: 2 }, () => {
   });
 
   inWorld('prints help, version and usage errors without Ganeti', { ganeti: 'absent' }, async (world) => {
-    for (const [words, code, printed, told] of [
+    for (const [words, code, printed, reported] of [
       [['harep', '-h'], 0, /^Usage: gnt-ha harep .*\n[\s\S]*\n {2}-L, --luxi \[socket\]/, /^$/],
       [['harep', '--dry-run', '--help'], 0, /^Usage: gnt-ha harep /, /^$/],
       [['help', 'harep'], 0, /^Usage: gnt-ha harep /, /^$/],
@@ -291,7 +294,7 @@ describe('gnt-ha harep', { concurrency: 2 }, () => {
       const run = await world.gntHa(...words);
       assert.equal(run.code, code);
       assert.match(run.stdout, printed);
-      assert.match(run.stderr, told);
+      assert.match(run.stderr, reported);
     }
   });
 });

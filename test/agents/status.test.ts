@@ -189,13 +189,13 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
 
   onMaster('--watch with -o json prints one line for each update', {}, async (world) => {
     const child = watch(world, '-o', 'json');
-    let told = '';
+    let reported = '';
     for await (const text of child.stdout.setEncoding('utf8')) {
-      told += text;
-      if (told.split('\n').length > 2) break;
+      reported += text;
+      if (reported.split('\n').length > 2) break;
     }
     child.kill();
-    for (const line of told.trim().split('\n').slice(0, 2)) v.parse(STATUS_SHAPE, JSON.parse(line));
+    for (const line of reported.trim().split('\n').slice(0, 2)) v.parse(STATUS_SHAPE, JSON.parse(line));
   });
 });
 

@@ -22,17 +22,17 @@ async function why(world: World, node = H3): Promise<v.InferOutput<typeof WHY_SH
 describe('gnt-ha why', { concurrency: 3 }, () => {
   onMaster('prints the evidence, the rule, the decision and what would change it', {}, async (world) => {
     fence(world, 'h3');
-    const told = await why(world, 'h3');
+    const reported = await why(world, 'h3');
     assert.deepEqual(
-      [told.node, told.state, told.reasons[0]?.rule, told.decision.kind],
+      [reported.node, reported.state, reported.reasons[0]?.rule, reported.decision.kind],
       [H3, 'fenced', 'fencing-proven', 'offline'],
     );
     assert.deepEqual(
-      told.evidence.map(({ source }) => source),
+      reported.evidence.map(({ source }) => source),
       ['fencing-history', 'own-memory', 'pacemaker', 'corosync', 'ganeti', 'network'],
     );
-    assert.match(told.wouldChange.state, /return as a member/);
-    assert.deepEqual(told.gaps, []);
+    assert.match(reported.wouldChange.state, /return as a member/);
+    assert.deepEqual(reported.gaps, []);
     const text = (await world.gntHa('why', H3)).stdout;
     assert.match(text, /^h3\.lab\.test: fenced, to be marked offline\n/);
     assert.match(
@@ -68,9 +68,9 @@ describe('gnt-ha why', { concurrency: 3 }, () => {
           nodes: [{ name: 'h3', online: false, unclean: true, expectedUp: true }],
           fencings: [{ target: 'h3', status: 'failed' }],
         });
-      const told = await why(world);
-      assert.deepEqual([told.decision.kind, told.decision.rule], ['blocked', rule]);
-      assert.ok(told.wouldChange.decision.includes(more), told.wouldChange.decision);
+      const reported = await why(world);
+      assert.deepEqual([reported.decision.kind, reported.decision.rule], ['blocked', rule]);
+      assert.ok(reported.wouldChange.decision.includes(more), reported.wouldChange.decision);
     });
   }
 
@@ -87,9 +87,9 @@ describe('gnt-ha why', { concurrency: 3 }, () => {
 
   inWorld('prints what it cannot know on a node that is not master', { me: 2 }, async (world) => {
     await world.run('ganeti-node', 'start');
-    const told = await why(world, 'h1');
-    assert.deepEqual([told.node, told.state], ['h1.lab.test', 'member']);
-    assert.match(told.gaps.join(' '), /not the Ganeti master.* Run this on the master: h1\.lab\.test\./);
+    const reported = await why(world, 'h1');
+    assert.deepEqual([reported.node, reported.state], ['h1.lab.test', 'member']);
+    assert.match(reported.gaps.join(' '), /not the Ganeti master.* Run this on the master: h1\.lab\.test\./);
   });
 
   onMaster('reports a luxid that does not answer', {}, async (world, luxid) => {

@@ -117,8 +117,18 @@ describe('the code', () => {
     });
 });
 
-describe('the tools for tests', () => {
-  for (const folder of ['bench', 'campaign', 'contract', 'lab', 'vagrant'])
+describe('the tests', () => {
+  for (const folder of [
+    'agents',
+    'bench',
+    'campaign',
+    'contract',
+    'lab',
+    'luxi-cluster',
+    'packaging',
+    'src',
+    'vagrant',
+  ])
     it(`test/${folder} uses the field's words`, () => {
       const texts = globSync(`test/${folder}/**/*.ts`, { cwd: PROJECT }).flatMap((file) => {
         const source = readText(file);

@@ -10,7 +10,7 @@ import { query } from '../../src/ganeti/luxi-table.ts';
 import type { ClusterDescription } from './description.ts';
 import { type LuxiCluster, luxiCluster } from './server.ts';
 
-const REASON = { reason: [['test', 'told', 1]] };
+const REASON = { reason: [['test', 'reported', 1]] };
 
 const DESCRIPTION: ClusterDescription = {
   tags: ['cluster-tag'],

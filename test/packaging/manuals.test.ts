@@ -16,8 +16,8 @@ function commands(
   verbs: readonly Subcommand[],
   above: string,
 ): readonly (readonly [string, readonly string[]])[] {
-  return verbs.flatMap(({ describe: told, subcommands: below = [] }) => {
-    const command = told();
+  return verbs.flatMap(({ describe: reported, subcommands: below = [] }) => {
+    const command = reported();
     const name = `${above} ${command.name()}`;
     const flags = command.options.map((option) => option.flags);
     return [[name, flags] as const, ...commands(below, name)];
@@ -55,8 +55,8 @@ function offered(words: readonly string[], lists: Readonly<Record<string, string
     COMP_WORDS=("$@") COMP_CWORD=$(($# - 1))
     _gnt_ha
     printf '%s\\n' "\${COMPREPLY[@]}"`;
-  const told = execFileSync('bash', ['-c', script, 'bash', ...words], { encoding: 'utf8' });
-  return told.split('\n').filter((word) => word !== '');
+  const reported = execFileSync('bash', ['-c', script, 'bash', ...words], { encoding: 'utf8' });
+  return reported.split('\n').filter((word) => word !== '');
 }
 
 describe('completion for bash', () => {

@@ -62,7 +62,7 @@ describe('gnt-ha pause', { concurrency: 3 }, () => {
       new RegExp(`^Paused: ${pause?.id} by jo_smith@.* To end it: gnt-ha resume ${pause?.id}\n$`),
     );
     fence(world, 'h3');
-    assert.match((await world.run('ganeti-node', 'monitor')).told, /^GNH320 /);
+    assert.match((await world.run('ganeti-node', 'monitor')).reported, /^GNH320 /);
     assert.deepEqual(luxid.jobs, []);
     assert.equal((await gntHa(world, 'resume')).code, 0);
     await world.run('ganeti-node', 'monitor');

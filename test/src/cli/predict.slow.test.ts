@@ -68,7 +68,7 @@ async function oneMarkedOneBlocked(world: World): Promise<LuxidServer> {
   offline(world, luxid, 'h4');
   fence(world, 'h4', 'h5');
   const run = await world.run('ganeti-node', 'monitor');
-  assert.match(run.told, /^GNH304 h5 was fenced .* but no more than 1 may be marked offline/);
+  assert.match(run.reported, /^GNH304 h5 was fenced .* but no more than 1 may be marked offline/);
   return luxid;
 }
 

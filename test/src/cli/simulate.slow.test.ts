@@ -46,7 +46,7 @@ describe('gnt-ha simulate', { concurrency: 2 }, () => {
     ['soon power-off h1', '"soon" is not a time .*'],
   ] as const) {
     it(`names the file and the line of the invalid command "${line}"`, async () => {
-      const folder = mkdtempSync(join(tmpdir(), 'gha-story-'));
+      const folder = mkdtempSync(join(tmpdir(), 'gha-scenario-'));
       try {
         writeFileSync(join(folder, 'story.md'), 'Given one host.\n');
         writeFileSync(join(folder, 'cluster.json'), '{"hosts": 1}');

@@ -121,11 +121,11 @@ test('the remedy for a blocked node is a command with the name of the node', () 
 });
 
 const NOW_MS = Date.UTC(2030, 4, 6, 23, 59, 30, 250);
-const STORY_MS = Date.UTC(2026, 0, 1, 0, 3, 0, 0);
+const SCENARIO_MS = Date.UTC(2026, 0, 1, 0, 3, 0, 0);
 const PAUSE = { id: '1a2b3c', who: 'root@h2', why: 'café', untilMs: NOW_MS + 45_900 };
 
 describe('the times of a simulation', () => {
-  const real = makeTimeConverter(STORY_MS - NOW_MS, [PAUSE, { ...PAUSE, id: 'x', untilMs: undefined }]);
+  const real = makeTimeConverter(SCENARIO_MS - NOW_MS, [PAUSE, { ...PAUSE, id: 'x', untilMs: undefined }]);
 
   it('are converted to real timestamps and times of day, also past midnight', () => {
     assert.equal(

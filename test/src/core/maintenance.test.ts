@@ -39,13 +39,13 @@ function instance(change: Partial<MaintainedInstance>): MaintainedInstance {
 
 /** Returns what all steps say, until the last one. */
 function stepsOf(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: MaintenanceFacts): string[] {
-  const told: string[] = [];
+  const reported: string[] = [];
   let facts = first;
   for (;;) {
     const step = decide(facts);
-    if (step.kind === 'move') told.push(...step.moves.map((move) => `${move.instance} ${move.text}`));
-    else told.push(step.kind === 'done' ? ['done', ...step.left].join(' ') : step.kind);
-    if (step.kind === 'wait' || step.kind === 'refuse' || step.kind === 'done') return told;
+    if (step.kind === 'move') reported.push(...step.moves.map((move) => `${move.instance} ${move.text}`));
+    else reported.push(step.kind === 'done' ? ['done', ...step.left].join(' ') : step.kind);
+    if (step.kind === 'wait' || step.kind === 'refuse' || step.kind === 'done') return reported;
     facts = predictStep(facts, step);
   }
 }
@@ -140,8 +140,8 @@ describe('the end of a maintenance', () => {
   ];
   for (const [title, one, expected] of cases)
     it(title, () => {
-      const told = stepsOf(decideOff, { ...FACTS, node, instances: [one] });
-      assert.deepEqual(told, [...before, ...expected, ...after]);
+      const reported = stepsOf(decideOff, { ...FACTS, node, instances: [one] });
+      assert.deepEqual(reported, [...before, ...expected, ...after]);
     });
 
   it('waits until the node is back', () => {

@@ -26,7 +26,10 @@ function decided(changes: SnapshotChanges): string {
   return [about, kind, 'rule' in decision ? decision.rule : '-'].join(' ');
 }
 
-function play(base: SnapshotChanges, cases: readonly (readonly [string, SnapshotChanges, string])[]): void {
+function runCases(
+  base: SnapshotChanges,
+  cases: readonly (readonly [string, SnapshotChanges, string])[],
+): void {
   for (const [what, changes, expected] of cases)
     it(`${what}: ${expected}`, () => assert.equal(decided({ ...base, ...changes }), expected));
 }
@@ -49,7 +52,7 @@ describe('a member that is offline in Ganeti', () => {
     set: { onReturn: 'readmit', readmitAfterMs: 60_000 },
   };
   const long = { since: ['healthy', NOW - 60_000] } as const;
-  play(base, [
+  runCases(base, [
     ['is set online when it was healthy long enough', long, 'readmit readmit healthy-long-enough'],
     ['waits until it was healthy long enough', { since: ['healthy', NOW - 59_999] }, 'readmit wait delay'],
     [
@@ -88,7 +91,7 @@ describe('a member that is offline in Ganeti', () => {
     ['has been fenced again', { state: 'fenced fencing-proven' }, 'offline nothing already-offline'],
   ]);
   const noLuxid = { node: undefined, ssconf: snapshotOf({ node: { offline: true } }).ssconf };
-  play(base, [
+  runCases(base, [
     ['stays offline if luxid does not answer', noLuxid, 'readmit blocked ganeti-not-known'],
     [
       'is set online only by the master',
@@ -181,7 +184,7 @@ describe('an objection against setting a node online', () => {
 describe('a node that leaves the cluster', () => {
   const standby = 'member online standby' as const;
   const stopped = 'member online pending' as const;
-  play({ set: { drainOnLeave: true } }, [
+  runCases({ set: { drainOnLeave: true } }, [
     ['is drained in standby', { state: standby }, 'drain drain left-cleanly'],
     ['is drained when it was shut down', { state: 'left clean-stop' }, 'drain drain left-cleanly'],
     ['is not drained without the tag', { state: standby, set: {} }, 'offline nothing member'],
@@ -238,7 +241,7 @@ describe('a drained node', () => {
   const byUs: LogEntry = {
     ...{ at: NOW, trigger: 'notify', event: 'drain-submitted', node: 'c', job: 1, because: '' },
   };
-  play({ node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true } }, [
+  runCases({ node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true } }, [
     ['is undrained when it was healthy for half a minute', long, 'drain undrain back'],
     [
       'waits until it was healthy for half a minute',
@@ -289,7 +292,7 @@ describe('a node to mark offline', () => {
     assert.deepEqual(asked.unasked, []);
   });
 
-  play({}, [
+  runCases({}, [
     [
       'is blocked if it answers',
       { ...dead, network: [{ ...answer, answers: true }] },

@@ -48,8 +48,8 @@ describe('the master that ssconf names', () => {
 
 describe('the answers of the other candidates', () => {
   it('contradict an old master with an older configuration, even if only one of them answers', () => {
-    const told = state([vote('h2', 'h2', 11), silence('h3')]);
-    assert.partialDeepStrictEqual(told, {
+    const reported = state([vote('h2', 'h2', 11), silence('h3')]);
+    assert.partialDeepStrictEqual(reported, {
       kind: 'contradicted',
       why: 'newer-configuration',
       by: ['h2'],
@@ -71,8 +71,8 @@ describe('the answers of the other candidates', () => {
   });
 
   it('contradict by majority if all configurations have the same serial', () => {
-    const told = state([vote('h2', 'h2', 10), vote('h3', 'h2', 10)]);
-    assert.ok(told.kind === 'contradicted' && told.why === 'majority');
+    const reported = state([vote('h2', 'h2', 10), vote('h3', 'h2', 10)]);
+    assert.ok(reported.kind === 'contradicted' && reported.why === 'majority');
   });
 });
 

@@ -134,8 +134,8 @@ describe('a ConfD query', () => {
       lost.add(request.rsalt);
       return [];
     });
-    const [told] = await askConfigurations(machine.env, DATA, [own], 5000);
-    assert.deepEqual(told?.report, { kind: 'answered', master: 'h1', serial: 21 });
+    const [reported] = await askConfigurations(machine.env, DATA, [own], 5000);
+    assert.deepEqual(reported?.report, { kind: 'answered', master: 'h1', serial: 21 });
   });
 
   it('contains the current time', async () => {

@@ -137,7 +137,7 @@ describe('a probe', () => {
   });
 
   it('reports wconfd and luxid as refusing when they answer with an error or with garbage', async () => {
-    for (const [folder, answer, told] of [
+    for (const [folder, answer, reported] of [
       ['no', '{"success":false,"result":["GenericError",["Queue drained"]]}\x03', 'Queue drained'],
       ['garbage', 'HTTP/1.1 400 Bad Request\r\n\r\n\x03', 'not JSON'],
       ['endless', 'x'.repeat(70_000), 'too long'],
@@ -146,7 +146,7 @@ describe('a probe', () => {
       await machine.socket(`${run}/socket/ganeti-wconfd`, answer);
       await machine.socket(`${run}/socket/ganeti-query`, answer);
       for (const result of [await probeWconfd(env, run), await probeLuxid(env, run)])
-        assert.ok(result.kind === 'refusing' && result.message.includes(told), JSON.stringify(result));
+        assert.ok(result.kind === 'refusing' && result.message.includes(reported), JSON.stringify(result));
     }
   });
 

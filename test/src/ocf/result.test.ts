@@ -55,17 +55,17 @@ test('further codes are inserted before the remedy, so that they are not copied 
 });
 
 test('further codes are shown only when there is room for them and the remedy', () => {
-  const told = (remedy: string): string =>
+  const reported = (remedy: string): string =>
     exitReasonLine({
       code: 'GNH303',
       text: addFurtherCodes(`${'It is bad '.repeat(20)}. ${remedy}`, ['GNH204']),
     });
   assert.match(
-    told('Run: crm_mon -1'),
+    reported('Run: crm_mon -1'),
     /^ocf-exit-reason:GNH303 It is bad .*\.\.\. \(also: GNH204\)\. Run: crm_mon -1$/,
   );
   const long = `Run: gnt-node ${'x'.repeat(76)}`;
-  assert.ok(told(long).endsWith(`... ${long}`), told(long));
+  assert.ok(reported(long).endsWith(`... ${long}`), reported(long));
 });
 
 test('an exit reason is always one line and never longer than the limit of Pacemaker', () => {
@@ -124,12 +124,12 @@ function remedyOf(text: string): string {
 
 /** Returns what a pass reports about a blocked node. The remedy depends on the rule that blocks. */
 function blockedOne(blocker: OfflineBlocker): readonly Template[] {
-  const told: Template[] = [];
+  const reported: Template[] = [];
   const eventLog: EventLog = {
     entries: () => [{ at: 0, trigger: 'monitor', event: 'blocked', node: NAME, rule: blocker, text: '' }],
     add: () => undefined,
     addOnce: () => undefined,
-    report: (code, text) => told.push({ code, text, file: `agent/report.ts (${blocker})` }),
+    report: (code, text) => reported.push({ code, text, file: `agent/report.ts (${blocker})` }),
     reasons: () => [],
   };
   const text = `${NAME} is lost, and so on and on, with ${NAME} and all that is known of it, at length`;
@@ -140,8 +140,8 @@ function blockedOne(blocker: OfflineBlocker): readonly Template[] {
     eventLog,
     3_600_000,
   );
-  assert.equal(told.length, 1, blocker);
-  return told;
+  assert.equal(reported.length, 1, blocker);
+  return reported;
 }
 
 const BLOCKERS = [

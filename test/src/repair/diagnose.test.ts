@@ -12,7 +12,7 @@ function found(
   elsewhere = true,
 ) {
   const node = (name: string, state: RepairNodeState | undefined) =>
-    state && { name, group: 'uuid', state, because: 'so told' };
+    state && { name, group: 'uuid', state, because: 'so reported' };
   const its = instance('web1', { secondary: secondary && 'h2.lab.test', ...given });
   return diagnose(its, {
     primary: node('h1.lab.test', primary),
@@ -45,7 +45,7 @@ describe('the diagnosis of an instance', () => {
     const { because } = found({ template: 'drbd' }, 'drained', 'offline');
     assert.match(
       because,
-      /^its primary node h1\.lab\.test is drained \(so told\), its secondary node h2\.lab\.test is offline/,
+      /^its primary node h1\.lab\.test is drained \(so reported\), its secondary node h2\.lab\.test is offline/,
     );
   });
 

@@ -53,7 +53,7 @@ function state(host: string, kind: NodeStateName): ObservedNodeState {
 }
 
 const submit = (luxid: LuxiCluster, opId: string, name: string, source = 'gnt-ha:repair:once'): number =>
-  luxid.queue.submit([{ OP_ID: opId, instance_name: name, reason: [[source, 'told', 1]] }]);
+  luxid.queue.submit([{ OP_ID: opId, instance_name: name, reason: [[source, 'reported', 1]] }]);
 
 loading('a job that ends while the configuration is read still counts as running', async (load, luxid) => {
   luxid.cluster.instance('web').tags = [PENDING];
@@ -115,7 +115,7 @@ loading('a job that Ganeti no longer knows is "gone", but an archived job is not
 });
 
 loading('a job that has just written tags still counts as running for a moment', async (load, luxid) => {
-  const why = { reason: [['gnt-ha:repair:once', 'told', 1]] };
+  const why = { reason: [['gnt-ha:repair:once', 'reported', 1]] };
   const job = luxid.queue.submit([
     { OP_ID: 'OP_TAGS_SET', kind: 'instance', name: 'web.lab.test', tags: [PENDING], ...why },
   ]);

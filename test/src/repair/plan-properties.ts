@@ -12,7 +12,7 @@ import { planAhead, planPass } from '../../../src/repair/plan.ts';
 import { checkLimits, checkPlan } from './invariants.ts';
 import { anyTag, randomCluster } from './random-cluster.ts';
 import { planned } from './small-cluster.ts';
-import { type Course, FATES, playOut, TAG_FATES } from './small-world.ts';
+import { type Course, FATES, runToEnd, TAG_FATES } from './small-world.ts';
 
 const HOSTILE: readonly Partial<RepairInstance>[] = [
   { primary: '' },
@@ -90,7 +90,7 @@ export const PROPERTIES = {
     randomCluster,
     course,
     (facts, its) => {
-      const rest = playOut(facts, its, planAhead, (now, plan) => {
+      const rest = runToEnd(facts, its, planAhead, (now, plan) => {
         assert.deepEqual([...checkPlan(now, plan), ...checkLimits(now, plan)], []);
       });
       assert.ok(rest !== undefined, 'the passes never end');

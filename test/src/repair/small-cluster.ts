@@ -33,7 +33,7 @@ export function clusterOf(
     name,
     group: 'uuid',
     state,
-    because: 'so told',
+    because: 'so reported',
   }));
   return {
     nowMs: NOW_MS,

@@ -65,7 +65,7 @@ interface Running {
 /**
  * Runs passes until nothing changes any more. Calls `check` with each plan. Returns undefined if changes never end.
  */
-export function playOut(
+export function runToEnd(
   start: RepairFacts,
   course: Course,
   planPass: (facts: RepairFacts, newId: () => string) => RepairPlan,

@@ -61,7 +61,7 @@ describe('the simulated Ganeti after the start of all hosts', () => {
 
   it('answers the LUXI queries of the agents', async () => {
     const { on } = await ganetiWorld(3, { candidates: ['h1', 'h2'], drained: ['h3'], clusterTags: ['a:b'] });
-    const told = await on('h1', (env) =>
+    const reported = await on('h1', (env) =>
       ask(env, async (call) => ({
         nodes: await queryNodes(call),
         values: await queryConfigValues(call),
@@ -70,12 +70,12 @@ describe('the simulated Ganeti after the start of all hosts', () => {
       })),
     );
     assert.deepEqual(
-      told.nodes.map(({ name, role }) => `${name} ${role}`),
+      reported.nodes.map(({ name, role }) => `${name} ${role}`),
       ['h1.lab.test master', 'h2.lab.test candidate', 'h3.lab.test drained'],
     );
-    assert.deepEqual(told.jobs, []);
-    assert.deepEqual(told.values, { masterNode: 'h1.lab.test', queueDrained: false });
-    assert.equal(told.poolSize, 10);
+    assert.deepEqual(reported.jobs, []);
+    assert.deepEqual(reported.values, { masterNode: 'h1.lab.test', queueDrained: false });
+    assert.equal(reported.poolSize, 10);
   });
 
   it('answers ConfD queries, unless the clocks differ by more than five minutes', async () => {

@@ -15,7 +15,7 @@ function twoHosts(): { world: World; h1: SimHost; h2: SimHost } {
 /**
  * Runs code as a process on a host. Returns how the process ended, and the virtual time of its end in milliseconds.
  */
-async function play(
+async function runOn(
   world: World,
   host: SimHost,
   run: (env: Env) => Promise<void>,
@@ -35,7 +35,7 @@ describe('a simulated process', () => {
     const { world, h1 } = twoHosts();
     h1.skewMs = -5_000;
     const seen: number[] = [];
-    const end = await play(world, h1, async (env) => {
+    const end = await runOn(world, h1, async (env) => {
       seen.push(env.clock.now());
       await env.clock.sleep(1_500);
       seen.push(env.clock.now());
@@ -47,7 +47,7 @@ describe('a simulated process', () => {
   it('ends with its host and has no effect afterwards', async () => {
     const { world, h1 } = twoHosts();
     world.clock.after(1_000, () => world.powerOff(h1));
-    const end = await play(world, h1, async (env) => {
+    const end = await runOn(world, h1, async (env) => {
       env.files.write('/etc/before', 'x');
       await env.clock.sleep(2_000);
       env.files.write('/etc/after', 'x');
@@ -61,10 +61,10 @@ describe('a simulated process', () => {
     const write = async (env: Env): Promise<void> => {
       for (const name of ['a', 'b', 'c']) env.files.write(`/etc/${name}`, 'x');
     };
-    assert.deepEqual(await play(world, h1, write, { dieAtStep: 3 }), ['killed', 0]);
+    assert.deepEqual(await runOn(world, h1, write, { dieAtStep: 3 }), ['killed', 0]);
     assert.deepEqual(h1.disk.list('/etc'), ['a', 'b']);
     const begun = world.clock.now();
-    const slow = await play(world, h1, (env) => env.clock.sleep(90_000), { timeoutMs: 30_000 });
+    const slow = await runOn(world, h1, (env) => env.clock.sleep(90_000), { timeoutMs: 30_000 });
     assert.deepEqual(slow, ['timed-out', begun + 30_000]);
   });
 
@@ -72,7 +72,7 @@ describe('a simulated process', () => {
     const { world, h1 } = twoHosts();
     world.programs.set('hangs', () => new Promise(() => {}));
     const kinds: string[] = [];
-    const [how, ms] = await play(world, h1, async (env) => {
+    const [how, ms] = await runOn(world, h1, async (env) => {
       for (const program of ['hangs', 'absent'])
         kinds.push((await env.run({ program, args: [], timeoutMs: 5_000 })).kind);
     });
@@ -118,12 +118,12 @@ describe('the simulated network', () => {
     const results: string[] = [];
     for (const prepare of tries) {
       prepare();
-      await play(world, h1, async (env) => {
+      await runOn(world, h1, async (env) => {
         const result = await env.net.probeTcp('192.0.2.12', 1811, 1_000);
         results.push(result.kind === 'ok' ? 'ok' : result.code);
       });
     }
-    await play(world, h1, async (env) => {
+    await runOn(world, h1, async (env) => {
       const result = await env.net.probeTcp('192.0.2.11', 1811, 1_000);
       results.push(result.kind === 'ok' ? 'ok' : result.code);
     });

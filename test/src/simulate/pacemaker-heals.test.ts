@@ -88,13 +88,13 @@ describe('the simulated cluster after random failures', () => {
           }
           await mend(cluster, refusing);
           const names = cluster.world.hosts.map(({ name }) => name);
-          const story = cluster.world.lines
+          const scenario = cluster.world.lines
             .map(({ ms, host, text }) => `${ms} ${host ?? '-'} ${text}`)
             .join('\n');
-          assert.deepEqual(cluster.pacemaker.cloneOn(), names, story);
-          assert.equal(cluster.pacemaker.masterOn().length, 1, story);
-          assert.equal(new Set(names.map((name) => cluster.pacemaker.dcOf(name))).size, 1, story);
-          assert.doesNotMatch(story, /CRASH/);
+          assert.deepEqual(cluster.pacemaker.cloneOn(), names, scenario);
+          assert.equal(cluster.pacemaker.masterOn().length, 1, scenario);
+          assert.equal(new Set(names.map((name) => cluster.pacemaker.dcOf(name))).size, 1, scenario);
+          assert.doesNotMatch(scenario, /CRASH/);
         },
       ),
       { numRuns: Number(process.env.RUNS ?? 60), seed: Number(process.env.SEED ?? 1) },

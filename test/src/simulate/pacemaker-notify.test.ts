@@ -21,8 +21,8 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
   it('about a fenced node: pre-stop before the fencing, post-stop after it', async () => {
     const cluster = await scriptedCluster(3, { fenceMs: 5_000 });
     const since = cluster.world.clock.now();
-    const told = await after(cluster, kill(cluster, 'h3'));
-    assert.deepEqual(told, [
+    const reported = await after(cluster, kill(cluster, 'h3'));
+    assert.deepEqual(reported, [
       'h1 pre/stop start=[ ] stop=[h3] stop',
       'h2 pre/stop start=[ ] stop=[h3] stop',
       'h1 post/stop start=[ ] stop=[h3] stonith',
@@ -41,9 +41,9 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
       [5, ['h2', 'h5'], 'h2'],
     ] as const) {
       const cluster = await scriptedCluster(size);
-      const told = await after(cluster, kill(cluster, ...dead));
+      const reported = await after(cluster, kill(cluster, ...dead));
       const survivors = ['h1', 'h2', 'h3', 'h4', 'h5'].filter((name) => !dead.some((one) => one === name));
-      assert.deepEqual(told, [
+      assert.deepEqual(reported, [
         ...survivors.map((name) => `${name} pre/stop start=[ ] stop=[${dead.join(' ')}] stop`),
         ...survivors.map((name) => `${name} post/stop start=[ ] stop=[${named}] stonith`),
       ]);
@@ -52,7 +52,7 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
 
   it('about a fenced node and a node that goes to standby: post-stop names only the fenced one', async () => {
     const cluster = await scriptedCluster(5);
-    const told = await after(
+    const reported = await after(
       cluster,
       () => {
         cluster.world.powerOff(cluster.host('h5'));
@@ -62,10 +62,10 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
       },
       30_000,
     );
-    assert.ok(told.includes('h1 pre/stop start=[ ] stop=[h2 h5] stop'), told.join('\n'));
-    assert.ok(told.includes('h1 post/stop start=[ ] stop=[h5] stonith'), told.join('\n'));
+    assert.ok(reported.includes('h1 pre/stop start=[ ] stop=[h2 h5] stop'), reported.join('\n'));
+    assert.ok(reported.includes('h1 post/stop start=[ ] stop=[h5] stonith'), reported.join('\n'));
     assert.deepEqual(
-      told.filter((line) => line.includes('stopped')),
+      reported.filter((line) => line.includes('stopped')),
       [],
     );
   });
@@ -94,8 +94,8 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
   ] as const) {
     it(`about ${what}: post-stop has the key operation stopped`, async () => {
       const cluster = await scriptedCluster(3);
-      const told = await after(cluster, () => happens(cluster));
-      assert.deepEqual(told, [
+      const reported = await after(cluster, () => happens(cluster));
+      assert.deepEqual(reported, [
         'h1 pre/stop start=[ ] stop=[h3] stop',
         'h2 pre/stop start=[ ] stop=[h3] stop',
         'h3 pre/stop start=[ ] stop=[h3] stop',
@@ -109,14 +109,14 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
     const cluster = await scriptedCluster(3);
     cluster.fails.set('h1 ganeti-node monitor', 1);
     await cluster.run(1_000);
-    const told = await after(
+    const reported = await after(
       cluster,
       () => {
         cluster.world.clock.after(19_000, () => cluster.fails.clear());
       },
       22_000,
     );
-    const h2 = told.filter((line) => line.startsWith('h2 '));
+    const h2 = reported.filter((line) => line.startsWith('h2 '));
     assert.deepEqual(h2, [
       'h2 pre/stop start=[h1] stop=[h1] stop',
       'h2 post/stop start=[h1] stop=[h1] stopped',
@@ -128,8 +128,8 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
   it('about a node that joins: before the start to the others, after it to all nodes', async () => {
     const cluster = await scriptedCluster(3);
     await after(cluster, kill(cluster, 'h3'));
-    const told = await after(cluster, () => cluster.world.powerOn(cluster.host('h3')));
-    assert.deepEqual(told, [
+    const reported = await after(cluster, () => cluster.world.powerOn(cluster.host('h3')));
+    assert.deepEqual(reported, [
       'h1 pre/start start=[h3] stop=[ ] start',
       'h2 pre/start start=[h3] stop=[ ] start',
       'h1 post/start start=[h3] stop=[ ] running',
@@ -140,17 +140,17 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
 
   it('about a disabled clone: only before the stop', async () => {
     const cluster = await scriptedCluster(3);
-    const told = await after(cluster, () => cluster.pacemaker.disable('ganeti-node'));
+    const reported = await after(cluster, () => cluster.pacemaker.disable('ganeti-node'));
     assert.deepEqual(
-      told,
+      reported,
       ['h1', 'h2', 'h3'].map((name) => `${name} pre/stop start=[ ] stop=[h1 h2 h3] stop`),
     );
   });
 
   it('about lost quorum: only before the stop, and no node is fenced', async () => {
     const cluster = await scriptedCluster(3);
-    const told = await after(cluster, kill(cluster, 'h2', 'h3'));
-    assert.deepEqual(told, ['h1 pre/stop start=[ ] stop=[h1 h2 h3] stop']);
+    const reported = await after(cluster, kill(cluster, 'h2', 'h3'));
+    assert.deepEqual(reported, ['h1 pre/stop start=[ ] stop=[h1 h2 h3] stop']);
     assert.deepEqual(cluster.pacemaker.cloneOn(), []);
     assert.deepEqual(cluster.pacemaker.masterOn(), []);
   });

@@ -136,8 +136,8 @@ describe('the master role in the simulated Pacemaker', () => {
     const since = cluster.world.clock.now();
     cluster.pacemaker.refresh('ganeti-master');
     await cluster.run(5_000);
-    const told = cluster.actions(since).filter((text) => /start|stop/.test(text));
-    assert.deepEqual(told.toSorted(), [
+    const reported = cluster.actions(since).filter((text) => /start|stop/.test(text));
+    assert.deepEqual(reported.toSorted(), [
       'h1 ganeti-master start',
       'h1 ganeti-master stop',
       'h2 ganeti-master stop',
@@ -184,9 +184,9 @@ describe('a clean shutdown of a node in the simulated Pacemaker', () => {
     await cluster.run(20_000);
     assert.ok(leftAt(cluster) - since < 500);
     assert.deepEqual(cluster.pacemaker.masterOn(), ['h1']);
-    const told = cluster.notifies(since).filter((text) => text.includes('post'));
+    const reported = cluster.notifies(since).filter((text) => text.includes('post'));
     assert.deepEqual(
-      told,
+      reported,
       ['h1', 'h3'].map((name) => `${name} post/stop start=[ ] stop=[h2] stopped`),
     );
   });

@@ -47,7 +47,7 @@ describe('cluster.json', () => {
 
 describe('the commands of a scenario', () => {
   it('are parsed with absolute and relative times, without comments and blank lines', () => {
-    const text = '# a story\n10s power-off h3\n\n+1m30s power-on h3 # again\n';
+    const text = '# a scenario\n10s power-off h3\n\n+1m30s power-on h3 # again\n';
     assert.deepEqual(
       parseCommands(text, 'commands').map(({ atMs, verb, words, line }) => [atMs, verb, words, line]),
       [
