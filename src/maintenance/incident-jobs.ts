@@ -18,7 +18,7 @@ import type { RepairSnapshot } from '../repair/load.ts';
 import type { FaultSummary } from '../repair/summary.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { decideIncidents, type IncidentStep, type NodeDecision } from './incidents.ts';
-import type { NodeWatch } from './node-watch.ts';
+import { dropUsedConfirmations, type NodeWatch } from './node-watch.ts';
 
 type TagStep = Extract<IncidentStep, { kind: 'tag' }>;
 
@@ -50,6 +50,7 @@ export async function reactToFaults(
   const read = readSsconf(env.files, dataDir);
   if (read.kind !== 'ok') return { incidents: [], reasons: [] };
   const { ssconf } = read;
+  dropUsedConfirmations(watch, pass.facts.nodes);
   const { reports, commands, problems } = watch;
   const starting = findStarting(pass, submitted);
   const decisions = decideIncidents(pass, {

@@ -17,7 +17,8 @@ const COMMAND_TIMEOUT_MS = 5_000;
  * The conversation with the nodes about their faults. It goes on in the background, because a node may need many
  * seconds for an answer. A node that does not answer changes nothing.
  */
-export interface NodeWatch extends Pick<IncidentFacts, 'reports' | 'commands' | 'problems'> {
+export interface NodeWatch extends Pick<IncidentFacts, 'commands' | 'problems'> {
+  readonly reports: Map<string, readonly NodeReport[]>;
   /** Rises with each answer that changed something. */
   readonly changes: number;
   /** Asks these nodes for their faults. What others reported before is forgotten. */
@@ -66,6 +67,20 @@ export function watchNodes(env: Env, dataDir: string): NodeWatch {
       });
     },
   };
+}
+
+/**
+ * A confirmation starts only one incident. After the removal of its tag, the node has to report the fault again.
+ * Scenario: `a-node-that-is-repaired-at-once-is-not-emptied-again`.
+ */
+export function dropUsedConfirmations({ reports }: NodeWatch, nodes: ReadonlyMap<string, RepairNode>): void {
+  for (const [node, own] of reports) {
+    const tagged = readIncidentTags(nodes.get(node)?.tags).map(({ uuid }) => uuid);
+    reports.set(
+      node,
+      own.map((one) => (tagged.includes(one.uuid) ? { ...one, isConfirmed: false } : one)),
+    );
+  }
 }
 
 /** noded runs a hook to its end, even if nobody waits. So a node gets no second call before the first has ended. */

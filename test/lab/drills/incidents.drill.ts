@@ -106,8 +106,17 @@ async function evacuate(
   const tag = await waitForTag(lab, master, victim, 'maintd:repairready:');
   await check({ emptied: [victim], offlineNow: [victim] });
   await assertLeft(lab, victim, mark);
-  const { stdout } = await lab.exec(master, ['gnt-ha', 'incidents', '-o', 'json']);
-  const [incident]: { status: string; jobs: number[]; tag: string }[] = JSON.parse(stdout);
+  // The command shows the last pass of the daemon, which comes after the tag.
+  const incident = await lab.waitFor(
+    'the end of the incident',
+    async () => {
+      const { stdout } = await lab.exec(master, ['gnt-ha', 'incidents', '-o', 'json']);
+      const [first]: { status: string; jobs: number[]; tag: string }[] = JSON.parse(stdout);
+      return first?.status === 'pending' ? new NotYet(stdout) : first;
+    },
+    30_000,
+    1_000,
+  );
   assert.deepEqual([incident?.status, incident?.tag], ['completed', tag]);
   const jobs = (await lab.gntJobs(master)).slice(before);
   const opcodes = jobs.map(({ summary }) => summary).join(' ');
