@@ -62,6 +62,7 @@ const EARLY_PASS_TIMEOUT_MS = 10_000;
 /**
  * Runs `failover`, and in parallel a pass as soon as luxid answers here as master. `gnt-cluster master-failover` then
  * still waits some seconds for the master IP. Dead nodes are marked offline without that delay.
+ * Scenario: `a-fenced-master-is-replaced-and-marked-offline`.
  */
 async function withEarlyPass<T>(
   context: ActionContext,

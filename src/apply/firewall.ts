@@ -184,6 +184,7 @@ export async function closeConnections(env: Env, addresses: readonly string[]): 
  * Blocks traffic from this host to the fenced nodes, so that Ganeti does not wait for them. A node that answers is
  * not blocked: an old master must stay reachable to be stopped. `silent`: nodes that did not answer a moment ago;
  * they are not asked again. A failure is only reported, because nothing depends on the block.
+ * Scenario: `a-fenced-master-is-replaced-and-marked-offline`.
  */
 export async function blockFenced(
   env: Env,

@@ -260,6 +260,20 @@ function additionalReasons(seen: CrmMonNode): readonly StateReason[] {
   return reasons;
 }
 
+/** Rules that mean: the node did not shut down cleanly, and there is no proof that it is down. */
+const UNPROVEN_RULES: ReadonlySet<StateRule> = new Set([
+  'maintenance',
+  'gone-without-quorum',
+  'fenced-but-unclean',
+  'remote-disconnected',
+  'membership-not-known',
+]);
+
+/** Such a node may still run its instances and master daemons. */
+export function isUnproven({ state, reasons }: ObservedNodeState): boolean {
+  return state === 'lost' || (state === 'unknown' && reasons.some(({ rule }) => UNPROVEN_RULES.has(rule)));
+}
+
 function unknownState(node: string, rule: StateRule, text: string): ObservedNodeState {
   return { node, state: 'unknown', reasons: [{ rule, text }] };
 }

@@ -10,6 +10,7 @@ import {
   type NoVotingProposal,
   voterQuestions,
 } from './no-voting.ts';
+import { isUnproven } from './node-state.ts';
 import {
   isMissing,
   type MasterStatus,
@@ -258,10 +259,12 @@ function refuseWithoutQuorum({ answer }: ClusterSnapshot, oldMaster: string): St
  * this start just before that master was lost. In a network partition both nodes would then be master. With fencing
  * disabled the role moves by Ganeti's vote alone.
  * Scenario: `a-master-isolated-during-a-switchover-is-not-replaced-without-fencing`.
+ * Scenario: `an-isolated-master-is-not-replaced-in-maintenance-mode`.
  */
 function refuseUnfenced({ answer, states }: ClusterSnapshot, oldMaster: string): StartSteps | undefined {
   const state = states.find(({ node }) => node === oldMaster);
-  if (answer.kind !== 'ok' || !answer.state.stonithEnabled || state?.state !== 'lost') return undefined;
+  if (answer.kind !== 'ok' || !answer.state.stonithEnabled) return undefined;
+  if (state === undefined || !isUnproven(state)) return undefined;
   const why = state.reasons.map(({ text }) => text).join('; ');
   return refuse(
     'GNH105',

@@ -1,5 +1,6 @@
 import { resolveName } from '../core/names.ts';
 import type { ObservedNodeState, StateRule } from '../core/node-state.ts';
+import { isUnproven } from '../core/node-state.ts';
 import { pauseReason } from '../core/overrides.ts';
 import { requiredEvidence } from '../core/settings.ts';
 import { type ClusterSnapshot, isInMaintenanceMode, type NetworkAnswer } from '../core/snapshot.ts';
@@ -198,19 +199,6 @@ const NOT_IN_PACEMAKER_RULES: ReadonlySet<StateRule> = new Set([
   'not-in-pacemaker',
   'not-a-cluster-node',
 ]);
-
-/** Rules that mean: the node did not shut down cleanly, and there is no proof that it is down. */
-const UNPROVEN_RULES: ReadonlySet<StateRule> = new Set([
-  'maintenance',
-  'gone-without-quorum',
-  'fenced-but-unclean',
-  'remote-disconnected',
-  'membership-not-known',
-]);
-
-function isUnproven({ state, reasons }: ObservedNodeState): boolean {
-  return state === 'lost' || (state === 'unknown' && reasons.some(({ rule }) => UNPROVEN_RULES.has(rule)));
-}
 
 const CONFIRM = 'if you know that it is off, run: pcs stonith confirm NODE';
 
