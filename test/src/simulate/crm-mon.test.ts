@@ -123,11 +123,9 @@ describe('the simulated crm_mon reports the same as the real one', () => {
     const cluster = await scriptedCluster(3);
     cluster.pacemaker.stop('h3');
     await cluster.run(5_000);
-    const program = cluster.world.programs.get('crm_mon') ?? assert.fail('no crm_mon');
-    const answer = program(cluster.host('h3'), { program: 'crm_mon', args: [], timeoutMs: 5_000 });
-    await cluster.run(1_000);
-    const outcome = await answer;
-    assert.equal(outcome.kind, 'exited');
+    const outcome = await cluster.on('h3', (env) =>
+      env.run({ program: 'crm_mon', args: [], timeoutMs: 5_000 }),
+    );
     assert.ok(outcome.kind === 'exited');
     assert.equal(outcome.code, 102);
     const file = readFileSync(join(FIXTURES, 'disconnected.xml'), 'utf8');

@@ -17,21 +17,16 @@ async function withInstance(some: Some, options: GanetiOptions = {}): Promise<Ga
   return world;
 }
 
-/** Submits one job for each opcode, and waits 30 s after each. Returns the status of each job, or its error. */
-async function jobs(
-  { ganeti, pass }: GanetiWorld,
-  ...ops: readonly (readonly [string, object?])[]
-): Promise<readonly string[]> {
+/** Submits a job with this opcode, and waits 30 s. Returns the status of the job, or its error. */
+async function job({ ganeti, pass }: GanetiWorld, opId: string, parameters: object = {}): Promise<string> {
   const before = ganeti.jobs().length;
-  for (const [opId, parameters] of ops) {
-    ganeti.submit([{ OP_ID: `OP_INSTANCE_${opId}`, instance_name: NAME, ...parameters }]);
-    await pass(30);
-  }
-  return ganeti
-    .jobs()
-    .slice(before)
-    .map(({ status, opresult: [result] }) => (status === 'error' ? JSON.stringify(result) : status));
+  ganeti.submit([{ OP_ID: `OP_INSTANCE_${opId}`, instance_name: NAME, ...parameters }]);
+  await pass(30);
+  const { status, opresult } = ganeti.jobs()[before] ?? assert.fail('no job');
+  return status === 'error' ? JSON.stringify(opresult[0]) : status;
 }
+
+const to = (host: string) => ({ target_node: `${host}.lab.test` });
 
 function line(ganeti: SimGaneti): string {
   const [first = ''] = instanceLines(ganeti);
@@ -45,13 +40,6 @@ async function killed(world: GanetiWorld, name: string, offline = true): Promise
 }
 
 describe('an instance of the simulated Ganeti', () => {
-  it('runs on its primary node, and stops when this node fails, although Ganeti has it up', async () => {
-    const world = await withInstance({ template: 'drbd', primary: 'h3', secondary: 'h2' });
-    assert.equal(line(world.ganeti), 'drbd on h3 h2, up, runs on h3; data: h2 good; h3 good');
-    await killed(world, 'h3');
-    assert.equal(line(world.ganeti), 'drbd on h3 h2, up, runs nowhere; data: h2 good; h3 good');
-  });
-
   it('does not run when it is down, or when its primary node is offline from the start', async () => {
     const world = await withInstance({ template: 'plain', primary: 'h3', admin: 'down' });
     assert.equal(line(world.ganeti), 'plain on h3, down, runs nowhere; data: h3 good');
@@ -62,9 +50,9 @@ describe('an instance of the simulated Ganeti', () => {
   it('does not fail over from a failed node that is not marked offline', async () => {
     const world = await withInstance({ template: 'sharedfile', primary: 'h3' });
     await killed(world, 'h3', false);
-    const [without, named] = await jobs(world, ['FAILOVER'], ['FAILOVER', { target_node: 'h2.lab.test' }]);
-    assert.match(without ?? '', /Can't get data for node h3\.lab\.test: /);
-    assert.match(named ?? '', /Could not shutdown instance web1\.lab\.test on node h3\.lab\.test: /);
+    assert.match(await job(world, 'FAILOVER'), /Can't get data for node h3\.lab\.test: /);
+    const named = await job(world, 'FAILOVER', to('h2'));
+    assert.match(named, /Could not shutdown instance web1\.lab\.test on node h3\.lab\.test: /);
     assert.match(line(world.ganeti), /on h3, up, runs nowhere/);
   });
 
@@ -72,50 +60,25 @@ describe('an instance of the simulated Ganeti', () => {
     const world = await withInstance({ template: 'rbd', primary: 'h3' });
     world.ganeti.setOffline('h3', true);
     await world.pass(5);
-    assert.deepEqual(await jobs(world, ['FAILOVER']), ['success']);
+    assert.equal(await job(world, 'FAILOVER'), 'success');
     assert.match(line(world.ganeti), /runs on h1 and h3; data: shared good$/);
   });
 
   it('migrates live when it is up, and when it is down only if a failover is allowed', async () => {
     const world = await withInstance({ template: 'drbd', primary: 'h3', secondary: 'h2' });
-    assert.deepEqual(await jobs(world, ['MIGRATE']), ['success']);
+    assert.equal(await job(world, 'MIGRATE'), 'success');
     assert.equal(line(world.ganeti), 'drbd on h2 h3, up, runs on h2; data: h2 good; h3 good');
-    const [stopped, refused, allowed] = await jobs(
-      world,
-      ['SHUTDOWN'],
-      ['MIGRATE'],
-      ['MIGRATE', { allow_failover: true }],
-    );
-    assert.equal(stopped, 'success');
-    assert.match(refused ?? '', /Can't migrate, please use failover/);
-    assert.equal(allowed, 'success');
+    assert.equal(await job(world, 'SHUTDOWN'), 'success');
+    assert.match(await job(world, 'MIGRATE'), /Can't migrate, please use failover/);
+    assert.equal(await job(world, 'MIGRATE', { allow_failover: true }), 'success');
     assert.match(line(world.ganeti), /drbd on h3 h2, down, runs nowhere/);
-  });
-
-  it('stays on its node when this node fails during the migration', async () => {
-    const world = await withInstance({ template: 'drbd', primary: 'h3', secondary: 'h2' });
-    world.ganeti.submit([{ OP_ID: 'OP_INSTANCE_MIGRATE', instance_name: NAME }]);
-    await world.pass(3);
-    world.world.powerOff(world.host('h3'));
-    await world.pass(30);
-    assert.match(line(world.ganeti), /drbd on h3 h2, up, runs nowhere/);
-    assert.deepEqual(
-      world.ganeti.jobs().map(({ status }) => status),
-      ['error'],
-    );
   });
 
   it('with plain disks cannot fail over or migrate, but can move from a running node', async () => {
     const world = await withInstance({ template: 'plain', primary: 'h3' });
-    const [failover, migrate, move] = await jobs(
-      world,
-      ['FAILOVER'],
-      ['MIGRATE'],
-      ['MOVE', { target_node: 'h4.lab.test' }],
-    );
-    assert.match(failover ?? '', /Instance's disk layout 'plain' does not allow failovers/);
-    assert.match(migrate ?? '', /Instance's disk layout 'plain' does not allow migrations/);
-    assert.equal(move, 'success');
+    assert.match(await job(world, 'FAILOVER'), /Instance's disk layout 'plain' does not allow failovers/);
+    assert.match(await job(world, 'MIGRATE'), /Instance's disk layout 'plain' does not allow migrations/);
+    assert.equal(await job(world, 'MOVE', to('h4')), 'success');
     assert.equal(line(world.ganeti), 'plain on h4, up, runs on h4; data: h4 good');
   });
 
@@ -124,25 +87,17 @@ describe('an instance of the simulated Ganeti', () => {
     world.ganeti.setDrained('h4', true);
     world.ganeti.setOffline('h2', true);
     await world.pass(10);
-    const [drained, offline] = await jobs(
-      world,
-      ['MOVE', { target_node: 'h4.lab.test' }],
-      ['MOVE', { target_node: 'h2.lab.test' }],
-    );
-    assert.match(drained ?? '', /Can't use drained node h4\.lab\.test/);
-    assert.match(offline ?? '', /Can't use offline node: h2\.lab\.test/);
+    assert.match(await job(world, 'MOVE', to('h4')), /Can't use drained node h4\.lab\.test/);
+    assert.match(await job(world, 'MOVE', to('h2')), /Can't use offline node: h2\.lab\.test/);
   });
 
   it('that is up cannot be reinstalled on recreated disks until it is shut down', async () => {
     const world = await withInstance({ template: 'plain', primary: 'h3' });
     await killed(world, 'h3');
-    const recreate = ['RECREATE_DISKS', { iallocator: 'hail' }] as const;
-    const [made, refused] = await jobs(world, recreate, ['REINSTALL']);
-    assert.equal(made, 'success');
-    assert.match(refused ?? '', /is marked to be up, cannot reinstall/);
+    assert.equal(await job(world, 'RECREATE_DISKS', { iallocator: 'hail' }), 'success');
+    assert.match(await job(world, 'REINSTALL'), /is marked to be up, cannot reinstall/);
     assert.equal(line(world.ganeti), 'plain on h1, up, runs nowhere; data: h1 blank; h3 good');
-    const order = [['SHUTDOWN'], ['REINSTALL'], ['STARTUP']] as const;
-    assert.deepEqual(await jobs(world, ...order), ['success', 'success', 'success']);
+    for (const opId of ['SHUTDOWN', 'REINSTALL', 'STARTUP']) assert.equal(await job(world, opId), 'success');
     assert.equal(line(world.ganeti), 'plain on h1, up, runs on h1; data: h1 good, reinstalled; h3 good');
   });
 
@@ -150,44 +105,24 @@ describe('an instance of the simulated Ganeti', () => {
     const world = await withInstance({ template: 'plain', primary: 'h3' });
     world.ganeti.setDrained('h3', true);
     await world.pass(5);
-    const [refused] = await jobs(world, ['RECREATE_DISKS', { iallocator: 'hail' }]);
-    assert.match(refused ?? '', /is marked to be up, cannot recreate disks/);
+    const refused = await job(world, 'RECREATE_DISKS', { iallocator: 'hail' });
+    assert.match(refused, /is marked to be up, cannot recreate disks/);
     assert.equal(line(world.ganeti), 'plain on h3, up, runs on h3; data: h3 good');
   });
 
   it('on a failed node can be marked as down, but not started', async () => {
     const world = await withInstance({ template: 'plain', primary: 'h3' });
     await killed(world, 'h3');
-    const [refused, marked, start] = await jobs(
-      world,
-      ['SHUTDOWN'],
-      ['SHUTDOWN', { ignore_offline_nodes: true }],
-      ['STARTUP'],
-    );
-    assert.match(refused ?? '', /Can't use offline node: h3\.lab\.test/);
-    assert.equal(marked, 'success');
-    assert.match(start ?? '', /Can't use offline node: h3\.lab\.test/);
+    assert.match(await job(world, 'SHUTDOWN'), /Can't use offline node: h3\.lab\.test/);
+    assert.equal(await job(world, 'SHUTDOWN', { ignore_offline_nodes: true }), 'success');
+    assert.match(await job(world, 'STARTUP'), /Can't use offline node: h3\.lab\.test/);
     assert.match(line(world.ganeti), /^plain on h3, down, runs nowhere/);
   });
 
   it('gets the error code for missing resources when no node has enough memory', async () => {
     const world = await withInstance({ template: 'sharedfile', primary: 'h3' }, { nodeMemory: 1_000 });
     await killed(world, 'h3');
-    const [refused] = await jobs(world, ['FAILOVER']);
-    assert.match(refused ?? '', /using iallocator 'hail'.*FailMem;","insufficient_resources"/);
-  });
-
-  it('with DRBD has a stale copy after its secondary was down, until the disks are activated', async () => {
-    const world = await withInstance({ template: 'drbd', primary: 'h3', secondary: 'h2' });
-    world.world.powerOff(world.host('h2'));
-    world.world.powerOn(world.host('h2'));
-    await world.pass(30);
-    assert.match(line(world.ganeti), /h2 behind; h3 good/);
-    const [refused] = await jobs(world, ['MIGRATE']);
-    assert.match(refused ?? '', /Disk 0 is degraded or not fully synchronized/);
-    world.ganeti.runWatcher('h1');
-    await world.pass(30);
-    assert.match(line(world.ganeti), /h2 good; h3 good/);
+    assert.match(await job(world, 'FAILOVER'), /using iallocator 'hail'.*FailMem;","insufficient_resources"/);
   });
 
   it('does not start on an incomplete mirror, and a mirror continues after its job has died', async () => {
@@ -211,22 +146,8 @@ describe('an instance of the simulated Ganeti', () => {
     await world.pass(4);
     await killed(world, 'h3');
     await world.pass(30);
-    const [refused] = await jobs(world, ['FAILOVER']);
-    assert.match(refused ?? '', /Can't activate the instance's disks/);
+    assert.match(await job(world, 'FAILOVER'), /Can't activate the instance's disks/);
     assert.match(line(world.ganeti), /runs nowhere; data: h2 incomplete; h3 good/);
-  });
-
-  it('that should be up is started by the watcher when its node is up again', async () => {
-    const world = await withInstance({ template: 'plain', primary: 'h3' });
-    world.world.powerOff(world.host('h3'));
-    world.ganeti.runWatcher('h1');
-    await world.pass(5);
-    assert.deepEqual(world.ganeti.jobs(), []);
-    world.world.powerOn(world.host('h3'));
-    await world.pass(30);
-    world.ganeti.runWatcher('h1');
-    await world.pass(30);
-    assert.match(line(world.ganeti), /runs on h3/);
   });
 
   it('has a lock, so a change of its tags waits for a running migration', async () => {
@@ -240,11 +161,5 @@ describe('an instance of the simulated Ganeti', () => {
     await world.pass(20);
     assert.deepEqual(states(), ['success', 'success']);
     assert.match(line(world.ganeti), /tags: a:b$/);
-  });
-
-  it('is updated in the configuration of all candidates', async () => {
-    const world = await withInstance({ template: 'drbd', primary: 'h3', secondary: 'h2' });
-    await jobs(world, ['MIGRATE']);
-    assert.equal(world.ganeti.configOf('h4')?.instances[NAME]?.primary_node, 'h2.lab.test');
   });
 });

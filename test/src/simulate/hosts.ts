@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Env } from '../../../src/env/env.ts';
 import { makeWorld } from '../../../src/simulate/make-world.ts';
 import type { SimHost, World } from '../../../src/simulate/world.ts';
 
@@ -7,6 +8,8 @@ export interface Hosts {
   host(name: string): SimHost;
   /** Advances the virtual time. */
   run(ms: number): Promise<void>;
+  /** Runs code as a process on a host. Returns its result. */
+  on<T>(name: string, code: (env: Env) => Promise<T>): Promise<T>;
 }
 
 /** Returns a simulated world with the hosts h1, h2 and so on. They are still off. */
@@ -18,9 +21,14 @@ export function makeHosts(size: number): Hosts {
       address: `192.0.2.${11 + index}`,
     })),
   );
-  return {
-    world,
-    host: (name) => world.host(name) ?? assert.fail(`no host ${name}`),
-    run: (ms) => world.runUntil(world.clock.now() + ms),
-  };
+  const host = (name: string) => world.host(name) ?? assert.fail(`no host ${name}`);
+  const run = (ms: number) => world.runUntil(world.clock.now() + ms);
+  async function on<T>(name: string, code: (env: Env) => Promise<T>): Promise<T> {
+    const results: T[] = [];
+    const keepResult = async (env: Env) => void results.push(await code(env));
+    const process = world.start(host(name), { vars: {}, timeoutMs: 600_000, run: keepResult });
+    while (process.alive) await run(50);
+    return results[0] ?? assert.fail(`the process ended: ${await process.ended}`);
+  }
+  return { world, host, run, on };
 }

@@ -4,12 +4,12 @@ import type { Env } from '../../../src/env/env.ts';
 import type { SimHost, World } from '../../../src/simulate/world.ts';
 import { makeHosts } from './hosts.ts';
 
-function twoHosts(): { world: World; h1: SimHost; h2: SimHost } {
-  const { world, host } = makeHosts(2);
+function twoHosts() {
+  const { world, host, on } = makeHosts(2);
   const [h1, h2] = [host('h1'), host('h2')];
   world.powerOn(h1);
   world.powerOn(h2);
-  return { world, h1, h2 };
+  return { world, h1, h2, on };
 }
 
 /**
@@ -105,28 +105,20 @@ describe('a simulated host', () => {
 
 describe('the simulated network', () => {
   it('accepts or refuses a connection, and does not answer for a host that is isolated or off', async () => {
-    const { world, h1, h2 } = twoHosts();
+    const { world, h1, h2, on } = twoHosts();
     world.services.push({
       tcp: (to, port) => (to === h2 && port === 1811 ? { kind: 'accepts', tls: true } : undefined),
     });
-    const tries: (() => void)[] = [
-      () => {},
-      () => world.cut([h2]),
-      () => world.heal([h2]),
-      () => world.powerOff(h2),
-    ];
-    const results: string[] = [];
-    for (const prepare of tries) {
-      prepare();
-      await runOn(world, h1, async (env) => {
-        const result = await env.net.probeTcp('192.0.2.12', 1811, 1_000);
-        results.push(result.kind === 'ok' ? 'ok' : result.code);
-      });
-    }
-    await runOn(world, h1, async (env) => {
-      const result = await env.net.probeTcp('192.0.2.11', 1811, 1_000);
-      results.push(result.kind === 'ok' ? 'ok' : result.code);
-    });
-    assert.deepEqual(results, ['ok', 'ETIMEDOUT', 'ok', 'ETIMEDOUT', 'ECONNREFUSED']);
+    const connect = async ({ address }: SimHost): Promise<string> => {
+      const result = await on('h1', (env) => env.net.probeTcp(address, 1811, 1_000));
+      return result.kind === 'ok' ? 'ok' : result.code;
+    };
+    assert.deepEqual([await connect(h1), await connect(h2)], ['ECONNREFUSED', 'ok']);
+    world.cut([h2]);
+    assert.equal(await connect(h2), 'ETIMEDOUT');
+    world.heal([h2]);
+    assert.equal(await connect(h2), 'ok');
+    world.powerOff(h2);
+    assert.equal(await connect(h2), 'ETIMEDOUT');
   });
 });

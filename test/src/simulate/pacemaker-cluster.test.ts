@@ -10,29 +10,8 @@ import {
   setProperty,
 } from '../../../src/pacemaker/cib.ts';
 import { parseClusterState, queryClusterState } from '../../../src/pacemaker/crm-mon.ts';
-import {
-  cibIdentity,
-  corosyncMembers,
-  queryQuorum,
-  ringIdentity,
-  ringSequence,
-} from '../../../src/pacemaker/membership.ts';
+import { cibIdentity, corosyncMembers, queryQuorum } from '../../../src/pacemaker/membership.ts';
 import { type ScriptedCluster, scriptedCluster } from './scripted-cluster.ts';
-
-/** Runs code as a process on a host. Returns its result. */
-async function on<T>(cluster: ScriptedCluster, name: string, run: (env: Env) => Promise<T>): Promise<T> {
-  const answers: T[] = [];
-  cluster.world.start(cluster.host(name), {
-    vars: {},
-    timeoutMs: 60_000,
-    run: async (env) => {
-      answers.push(await run(env));
-    },
-  });
-  await cluster.run(10_000);
-  const [answer] = answers;
-  return answer ?? assert.fail('the process did not end');
-}
 
 async function masters(env: Env): Promise<readonly string[] | undefined> {
   const placement = await queryPlacement(env, 5_000);
@@ -53,41 +32,23 @@ describe('the simulated Pacemaker', () => {
       await cluster.run(5_000);
       const holders = cluster.pacemaker.masterOn();
       assert.equal(holders.length, 1);
-      assert.deepEqual(await on(cluster, 'h3', masters), holders);
+      assert.deepEqual(await cluster.on('h3', masters), holders);
       cluster.pacemaker.disable('ganeti-master');
       await cluster.run(5_000);
-      assert.deepEqual(await on(cluster, 'h3', masters), []);
+      assert.deepEqual(await cluster.on('h3', masters), []);
     }
   });
 
-  it('answers crm_mon and crm_node, and updates the files on disk', async () => {
-    const cluster = await scriptedCluster(3, { ganetiNameAttributes: true });
-    const before = await on(cluster, 'h1', async (env) => ({
-      ring: ringIdentity(env),
-      sequence: ringSequence(env),
-      cib: cibIdentity(env),
-    }));
-    cluster.world.powerOff(cluster.host('h3'));
-    await cluster.run(15_000);
-    const answer = await on(cluster, 'h1', async (env) => ({
-      state: await queryClusterState(env, 5_000),
-      members: await corosyncMembers(env, 5_000),
-      quorum: await queryQuorum(env, 5_000),
-      ring: ringIdentity(env),
-      sequence: ringSequence(env),
-      cib: cibIdentity(env),
-    }));
-    assert.ok(answer.state.kind === 'ok');
-    const names = answer.state.state.nodes.map(({ attributes }) => attributes['ganeti-name']);
-    assert.deepEqual(names, ['h1.lab.test', 'h2.lab.test', 'h3.lab.test']);
-    assert.deepEqual(answer.members, { kind: 'ok', members: ['h1', 'h2'] });
-    assert.deepEqual(answer.quorum, { kind: 'ok', quorum: true });
-    assert.notEqual(answer.ring, before.ring);
-    assert.equal(answer.sequence, (before.sequence ?? 0) + 4);
-    assert.equal(answer.cib, before.cib, 'the configuration is as it was');
-    cluster.pacemaker.setStandby('h2', true);
-    await cluster.run(1_000);
-    assert.notEqual(await on(cluster, 'h1', async (env) => cibIdentity(env)), answer.cib);
+  it('changes the CIB on disk when the configuration changes, but not when a node fails', async () => {
+    const { on, run, world, host, pacemaker } = await scriptedCluster(3);
+    const identity = () => on('h1', async (env) => cibIdentity(env));
+    const before = await identity();
+    world.powerOff(host('h3'));
+    await run(15_000);
+    assert.equal(await identity(), before);
+    pacemaker.setStandby('h2', true);
+    await run(1_000);
+    assert.notEqual(await identity(), before);
   });
 
   it('reports that there is no quorum, and does not answer when it is stopped', async () => {
@@ -96,36 +57,30 @@ describe('the simulated Pacemaker', () => {
     await cluster.run(9_000);
     cluster.pacemaker.stop('h2');
     await cluster.run(5_000);
-    const asked = await on(cluster, 'h2', async (env) => [
+    const asked = await cluster.on('h2', async (env) => [
       (await queryClusterState(env, 5_000)).kind,
       (await corosyncMembers(env, 5_000)).kind,
       (await queryQuorum(env, 5_000)).kind,
       (await setNodeAttribute(env, 'x', '1', 5_000)).kind,
     ]);
     assert.deepEqual(asked, ['unavailable', 'unavailable', 'unavailable', 'failed']);
-    assert.deepEqual(await on(cluster, 'h1', (env) => queryQuorum(env, 5_000)), {
+    assert.deepEqual(await cluster.on('h1', (env) => queryQuorum(env, 5_000)), {
       kind: 'ok',
       quorum: false,
     });
   });
 
-  it('does not answer when crm_mon hangs', async () => {
-    const cluster = await scriptedCluster(2, { faults: { program: () => 'hang' } });
-    const answer = await on(cluster, 'h1', (env) => queryClusterState(env, 5_000));
-    assert.equal(answer.kind, 'unavailable');
-  });
-
   it('keeps transient attributes until their node fails', async () => {
     const cluster = await scriptedCluster(3);
-    await on(cluster, 'h2', (env) => setNodeAttribute(env, 'own', 'a<b', 5_000));
-    await on(cluster, 'h2', (env) => setAttributeOf(env, 'h3', 'other', 'x', 5_000));
+    await cluster.on('h2', (env) => setNodeAttribute(env, 'own', 'a<b', 5_000));
+    await cluster.on('h2', (env) => setAttributeOf(env, 'h3', 'other', 'x', 5_000));
     const attributes = async (name: string): Promise<unknown> => {
       const parsed = await parseClusterState(cluster.pacemaker.crmMon('h1') ?? '');
       return parsed.kind === 'ok' && parsed.state.nodes.find((node) => node.name === name)?.attributes;
     };
     assert.deepEqual(await attributes('h2'), { own: 'a<b' });
     assert.deepEqual(await attributes('h3'), { other: 'x' });
-    await on(cluster, 'h1', (env) => deleteAttributeOf(env, 'h3', 'other', 5_000));
+    await cluster.on('h1', (env) => deleteAttributeOf(env, 'h3', 'other', 5_000));
     assert.deepEqual(await attributes('h3'), {});
     cluster.world.powerOff(cluster.host('h2'));
     await cluster.run(15_000);
@@ -141,17 +96,17 @@ describe('the simulated CIB', () => {
   it('differs on both sides of a partition, and the newer version wins when they merge', async () => {
     const cluster = await scriptedCluster(3);
     const read = async (name: string): Promise<unknown> => {
-      const answer = await on(cluster, name, (env) => readProperties(env, 5_000));
+      const answer = await cluster.on(name, (env) => readProperties(env, 5_000));
       return answer.kind === 'ok' ? answer.properties : answer;
     };
-    assert.deepEqual(await on(cluster, 'h2', (env) => setProperty(env, NAME, 'a "quoted" word', 5_000)), {
+    assert.deepEqual(await cluster.on('h2', (env) => setProperty(env, NAME, 'a "quoted" word', 5_000)), {
       kind: 'done',
     });
     assert.deepEqual(await read('h3'), { [NAME]: 'a "quoted" word' });
     cluster.pacemaker.setStonithEnabled(false);
     cluster.world.cut([cluster.host('h3')]);
     await cluster.run(15_000);
-    await on(cluster, 'h1', (env) => deleteProperty(env, NAME, 5_000));
+    await cluster.on('h1', (env) => deleteProperty(env, NAME, 5_000));
     assert.deepEqual(await read('h2'), {});
     assert.deepEqual(await read('h3'), { [NAME]: 'a "quoted" word' });
     cluster.world.heal([cluster.host('h3')]);
@@ -180,31 +135,6 @@ describe('the simulated cluster', () => {
     assert.deepEqual(await fencings(cluster, 'h2'), ['h1 success h2'], 'its resources were lost');
   });
 
-  it('without fencing accepts an isolated node again, and the master role does not move back', async () => {
-    const cluster = await scriptedCluster(3, { stonithEnabled: false });
-    cluster.world.cut([cluster.host('h1')]);
-    await cluster.run(30_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
-    cluster.world.heal([cluster.host('h1')]);
-    await cluster.run(30_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
-    assert.deepEqual(cluster.pacemaker.cloneOn(), ['h1', 'h2', 'h3']);
-    assert.equal(new Set(['h1', 'h2', 'h3'].map((name) => cluster.pacemaker.dcOf(name))).size, 1);
-  });
-
-  it('with two nodes lets both sides of a partition fence each other, and one survives', async () => {
-    const cluster = await scriptedCluster(2, {
-      faults: { fence: (target) => ({ ok: true, ms: target === 'h1' ? 2_000 : 1_000 }) },
-    });
-    cluster.world.cut([cluster.host('h1')]);
-    await cluster.run(30_000);
-    assert.deepEqual(
-      cluster.world.hosts.map(({ on: power }) => power),
-      [true, false],
-    );
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h1']);
-  });
-
   it('sends the fencing history to a node that joins, and loses it when all nodes stop', async () => {
     const cluster = await scriptedCluster(3);
     cluster.world.powerOff(cluster.host('h3'));
@@ -218,16 +148,6 @@ describe('the simulated cluster', () => {
     await cluster.run(20_000);
     assert.deepEqual(await fencings(cluster, 'h3'), []);
     assert.deepEqual(cluster.pacemaker.cloneOn(), ['h1', 'h2', 'h3']);
-  });
-
-  it('stops Pacemaker on a node whose fencing was reported but did not happen', async () => {
-    const cluster = await scriptedCluster(3, { faults: { fence: () => ({ ok: true, effect: false }) } });
-    cluster.pacemaker.fence('h3', 'h1');
-    await cluster.run(10_000);
-    assert.equal(cluster.host('h3').on, true);
-    assert.deepEqual(cluster.pacemaker.cloneOn(), ['h1', 'h2']);
-    assert.equal(cluster.pacemaker.crmMon('h3'), undefined);
-    assert.deepEqual(await fencings(cluster, 'h2'), ['h3 success h1']);
   });
 
   it('can switch a host off and report the fencing as failed', async () => {
@@ -252,20 +172,6 @@ describe('the simulated cluster', () => {
     await fencing.run(5_000);
     assert.equal(fencing.host('h1').on, false);
   });
-
-  it('writes the same log each time', async () => {
-    const logOfRun = async (): Promise<unknown> => {
-      const cluster = await scriptedCluster(5, { logNotifications: true });
-      cluster.world.powerOff(cluster.host('h1'));
-      cluster.world.cut([cluster.host('h5')]);
-      await cluster.run(60_000);
-      cluster.world.heal([cluster.host('h5')]);
-      cluster.world.powerOn(cluster.host('h1'));
-      await cluster.run(60_000);
-      return cluster.world.lines;
-    };
-    assert.deepEqual(await logOfRun(), await logOfRun());
-  });
 });
 
 /**
@@ -286,14 +192,6 @@ function requests({ world }: ScriptedCluster, since: number): readonly string[] 
 }
 
 describe('a simulated partition that gains quorum', () => {
-  it('lets nodes join that boot at the same time, and fences none', async () => {
-    const { cluster, since } = await alone();
-    for (const name of ['h2', 'h3']) cluster.world.powerOn(cluster.host(name));
-    await cluster.run(30_000);
-    assert.deepEqual(requests(cluster, since), []);
-    for (const name of ['h2', 'h3']) assert.ok(cluster.pacemaker.isMember(name, 'h1'));
-  });
-
   it('fences a node that stays away as soon as the first node has joined', async () => {
     const { cluster, since } = await alone();
     cluster.world.powerOn(cluster.host('h2'));

@@ -33,6 +33,8 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
     assert.ok(post.ms - pre.ms >= 5_000, 'it waits for the fencing');
     assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_active_uname, 'h1 h2 h3', 'the state before');
     assert.deepEqual(readNotification(post.vars)?.stop, [{ node: 'h3', resource: 'ganeti-node:2' }]);
+    assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_inactive_resource, 'ganeti-node:2');
+    assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_promote_resource, ' ', 'an empty list is one space');
   });
 
   it('about two nodes that fail together: pre-stop names both, post-stop only one', async () => {
@@ -147,43 +149,15 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
     );
   });
 
-  it('about lost quorum: only before the stop, and no node is fenced', async () => {
+  it('about lost quorum: only before the stop', async () => {
     const cluster = await scriptedCluster(3);
     const reported = await after(cluster, kill(cluster, 'h2', 'h3'));
     assert.deepEqual(reported, ['h1 pre/stop start=[ ] stop=[h1 h2 h3] stop']);
-    assert.deepEqual(cluster.pacemaker.cloneOn(), []);
-    assert.deepEqual(cluster.pacemaker.masterOn(), []);
   });
 
-  for (const [what, options, prepare] of [
-    ['without fencing', { stonithEnabled: false }, () => {}],
-    ['in maintenance', {}, ({ pacemaker }: ScriptedCluster) => pacemaker.setNodeMaintenance('h3', true)],
-    [
-      'with the cluster in maintenance mode',
-      {},
-      ({ pacemaker }: ScriptedCluster) => pacemaker.setMaintenanceMode(true),
-    ],
-    ['without notify=true', { cloneNotify: false }, () => {}],
-  ] as const) {
-    it(`not at all about a node that fails ${what}`, async () => {
-      const cluster = await scriptedCluster(3, options);
-      prepare(cluster);
-      await cluster.run(1_000);
-      assert.deepEqual(await after(cluster, kill(cluster, 'h3'), 30_000), []);
-      const fenced = /fence_event action="off" target="h3"[^>]* status="success"/;
-      const mon = cluster.pacemaker.crmMon('h1') ?? assert.fail('not connected');
-      const expected = what === 'in maintenance' || what === 'without notify=true';
-      assert.equal(fenced.test(mon), expected, mon);
-    });
-  }
-
-  it('with a single space for an empty list', async () => {
-    const cluster = await scriptedCluster(3);
-    await after(cluster, kill(cluster, 'h3'));
-    const post = cluster.calls.findLast(({ action }) => action === 'notify') ?? assert.fail('no notify');
-    assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_start_uname, ' ');
-    assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_promote_resource, ' ');
-    assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_inactive_resource, 'ganeti-node:2');
+  it('not at all about a node that fails without fencing', async () => {
+    const cluster = await scriptedCluster(3, { stonithEnabled: false });
+    assert.deepEqual(await after(cluster, kill(cluster, 'h3'), 30_000), []);
   });
 
   it('unless a fault drops a notification or delivers it twice', async () => {

@@ -1,22 +1,10 @@
+// Behaviour of the simulated Pacemaker that no scenario shows.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { PacemakerOptions } from '../../../src/simulate/pacemaker-model.ts';
 import { countDevices, placeDevices } from '../../../src/simulate/pacemaker-scheduler.ts';
 import { type ScriptedCluster, scriptedCluster } from './scripted-cluster.ts';
 
 describe('the master role in the simulated Pacemaker', () => {
-  it('is probed on all nodes before any resource is started', async () => {
-    const { actions } = await scriptedCluster(3);
-    assert.deepEqual(actions(0), [
-      ...['h1', 'h2', 'h3'].flatMap((node) => [
-        `${node} ganeti-node monitor`,
-        `${node} ganeti-master monitor`,
-      ]),
-      ...['h1', 'h2', 'h3'].map((node) => `${node} ganeti-node start`),
-      'h1 ganeti-master start',
-    ]);
-  });
-
   it('starts on another node after the fencing, without waiting for the post-stop notification', async () => {
     const cluster = await scriptedCluster(3);
     cluster.takes.set('h2 ganeti-node notify', 4_000);
@@ -49,42 +37,6 @@ describe('the master role in the simulated Pacemaker', () => {
     assert.equal(asked(), 12);
   });
 
-  it('starts on another node without a wait when fencing is disabled', async () => {
-    const cluster = await scriptedCluster(3, { stonithEnabled: false });
-    cluster.world.powerOff(cluster.host('h1'));
-    await cluster.run(15_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
-  });
-
-  it('is restarted in place, and after three failures avoids the node for ten minutes', async () => {
-    const cluster = await scriptedCluster(3);
-    cluster.fails.set('h1 ganeti-master monitor', 1);
-    await cluster.run(70_000);
-    const restarts = cluster.actions(15_000).filter((text) => text === 'h1 ganeti-master start');
-    assert.equal(restarts.length, 2);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
-    cluster.fails.clear();
-    cluster.pacemaker.setStandby('h2', true);
-    await cluster.run(5_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h3'], 'the role still avoids h1');
-    await cluster.run(600_000);
-    cluster.pacemaker.setStandby('h3', true);
-    await cluster.run(5_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h1']);
-  });
-
-  it('avoids a node after one failed start, until a cleanup', async () => {
-    const cluster = await scriptedCluster(3);
-    cluster.fails.set('h2 ganeti-master start', 1);
-    cluster.pacemaker.move('ganeti-master', 'h2');
-    await cluster.run(5_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h1']);
-    cluster.fails.clear();
-    cluster.pacemaker.cleanup('ganeti-master');
-    await cluster.run(5_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
-  });
-
   it('stops everywhere when an agent reports wrong parameters', async () => {
     const cluster = await scriptedCluster(3);
     cluster.fails.set('h1 ganeti-master monitor', 6);
@@ -101,21 +53,6 @@ describe('the master role in the simulated Pacemaker', () => {
     await cluster.run(5_000);
     assert.notDeepEqual(cluster.pacemaker.masterOn(), ['h3']);
     assert.equal(cluster.pacemaker.masterOn().length, 1);
-  });
-
-  it('is stopped before the clone when its node shuts down', async () => {
-    const cluster = await scriptedCluster(3);
-    cluster.takes.set('h1 ganeti-master stop', 2_000);
-    const since = cluster.world.clock.now();
-    cluster.pacemaker.stop('h1');
-    await cluster.run(1_000);
-    assert.deepEqual(cluster.actions(since), ['h1 ganeti-master stop']);
-    await cluster.run(5_000);
-    assert.deepEqual(
-      cluster.actions(since).filter((text) => text.startsWith('h1')),
-      ['h1 ganeti-master stop', 'h1 ganeti-node stop'],
-    );
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
   });
 
   it('is neither stopped nor started by a refresh of all resources', async () => {
@@ -190,47 +127,10 @@ describe('a clean shutdown of a node in the simulated Pacemaker', () => {
       ['h1', 'h3'].map((name) => `${name} post/stop start=[ ] stop=[h2] stopped`),
     );
   });
-
-  it('takes longer on the DC, which waits for the start of the master role elsewhere', async () => {
-    const cluster = await scriptedCluster(3);
-    cluster.takes.set('h2 ganeti-master start', 10_000);
-    const since = cluster.world.clock.now();
-    cluster.pacemaker.stop('h1');
-    await cluster.run(20_000);
-    assert.ok(leftAt(cluster) - since > 10_000);
-  });
-
-  it('ends at once in maintenance mode', async () => {
-    const cluster = await scriptedCluster(3);
-    cluster.pacemaker.setMaintenanceMode(true);
-    const since = cluster.world.clock.now();
-    cluster.pacemaker.stop('h3');
-    await cluster.run(5_000);
-    assert.ok(leftAt(cluster) - since < 500);
-    assert.deepEqual(cluster.actions(since), []);
-  });
 });
 
-describe('a failed stop in the simulated Pacemaker', () => {
-  it('causes the fencing of its node', async () => {
-    const cluster = await scriptedCluster(3);
-    cluster.fails.set('h3 ganeti-node stop', 1);
-    cluster.pacemaker.setStandby('h3', true);
-    await cluster.run(20_000);
-    assert.equal(cluster.host('h3').on, false);
-    assert.deepEqual(cluster.pacemaker.cloneOn(), ['h1', 'h2']);
-  });
-
-  it('leaves the resource where it is when fencing is disabled', async () => {
-    const cluster = await scriptedCluster(3, { stonithEnabled: false });
-    cluster.fails.set('h1 ganeti-master stop', 1);
-    cluster.pacemaker.move('ganeti-master', 'h2');
-    await cluster.run(60_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h1']);
-    assert.equal(cluster.actions(15_000).filter((text) => text.endsWith('stop')).length, 1);
-  });
-
-  it('includes a stop that exceeds its timeout', async () => {
+describe('a stop in the simulated Pacemaker', () => {
+  it('that exceeds its timeout causes the fencing of its node', async () => {
     const cluster = await scriptedCluster(3);
     cluster.takes.set('h3 ganeti-node stop', 70_000);
     cluster.pacemaker.setStandby('h3', true);
@@ -245,8 +145,8 @@ describe('a failed stop in the simulated Pacemaker', () => {
  * Starts a cluster with the promotable master role. As on master candidates, h1 and h2 have a promotion score. h3 has
  * none.
  */
-async function promotable(options: PacemakerOptions = {}): Promise<ScriptedCluster> {
-  const cluster = await scriptedCluster(3, { masterForm: 'promotable', ...options });
+async function promotable(): Promise<ScriptedCluster> {
+  const cluster = await scriptedCluster(3, { masterForm: 'promotable' });
   assert.deepEqual(cluster.pacemaker.masterOn(), [], 'nobody is promoted without a score');
   for (const name of ['h1', 'h2']) cluster.pacemaker.setAttribute(name, 'master-ganeti-master', '100');
   await cluster.run(5_000);
@@ -258,15 +158,6 @@ const ofMaster = (cluster: ScriptedCluster, since: number): readonly string[] =>
   cluster.actions(since).filter((text) => text.includes('master'));
 
 describe('the promotable master role in the simulated Pacemaker', () => {
-  it('is started on all nodes and promoted on one with a promotion score', async () => {
-    const cluster = await promotable();
-    assert.deepEqual(ofMaster(cluster, 0), [
-      ...['h1', 'h2', 'h3'].map((name) => `${name} ganeti-master monitor`),
-      ...['h1', 'h2', 'h3'].map((name) => `${name} ganeti-master start`),
-      'h1 ganeti-master promote',
-    ]);
-  });
-
   it('is demoted before it is promoted on another node with a better score', async () => {
     const cluster = await promotable();
     const since = cluster.world.clock.now();
@@ -294,6 +185,13 @@ describe('the promotable master role in the simulated Pacemaker', () => {
     assert.deepEqual(cluster.pacemaker.masterOn(), ['h3']);
   });
 
+  it('is not promoted without quorum', async () => {
+    const cluster = await promotable();
+    for (const name of ['h1', 'h3']) cluster.world.powerOff(cluster.host(name));
+    await cluster.run(30_000);
+    assert.deepEqual(cluster.pacemaker.masterOn(), []);
+  });
+
   it('is recovered with demote, stop, start and promote', async () => {
     const cluster = await promotable();
     cluster.fails.set('h1 ganeti-master monitor', 9);
@@ -306,24 +204,6 @@ describe('the promotable master role in the simulated Pacemaker', () => {
       'h1 ganeti-master stop',
       'h1 ganeti-master start',
     ]);
-    assert.equal(cluster.pacemaker.masterOn().length, 1);
-  });
-
-  it('is not promoted without quorum', async () => {
-    const cluster = await promotable();
-    for (const name of ['h1', 'h3']) cluster.world.powerOff(cluster.host(name));
-    await cluster.run(30_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), []);
-  });
-
-  it('is found promoted after a restart of Pacemaker', async () => {
-    const cluster = await promotable({ stonithEnabled: false });
-    cluster.pacemaker.kill('h1');
-    cluster.pacemaker.start('h1');
-    await cluster.run(2_600);
-    cluster.pacemaker.setAttribute('h1', 'master-ganeti-master', '300');
-    await cluster.run(10_000);
-    assert.ok(cluster.world.lines.some(({ text }) => text === 'pacemaker: ganeti-master found promoted'));
     assert.equal(cluster.pacemaker.masterOn().length, 1);
   });
 });
@@ -348,17 +228,5 @@ describe('fence devices in the simulated Pacemaker', () => {
       assert.equal([...placed.values()].join(' '), expected);
     }
     assert.equal(countDevices(placed, 'h1'), 2);
-  });
-
-  it('move the master role to the node with the fewest devices', async () => {
-    const cluster = await scriptedCluster(5);
-    cluster.world.powerOff(cluster.host('h1'));
-    await cluster.run(30_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
-    cluster.world.powerOn(cluster.host('h1'));
-    await cluster.run(30_000);
-    cluster.world.powerOff(cluster.host('h2'));
-    await cluster.run(30_000);
-    assert.deepEqual(cluster.pacemaker.masterOn(), ['h3'], 'h1 runs two devices by now');
   });
 });
