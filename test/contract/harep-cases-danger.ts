@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobQueue } from '../luxi-cluster/queue.ts';
+import { runsLong } from '../luxi-cluster/queue.ts';
 import type { HarepCase } from './harep-case.ts';
 import { clusterWith, drbd, instance, pending } from './harep-cluster.ts';
 
@@ -177,7 +178,7 @@ export const DANGERS: readonly HarepCase[] = [
     cluster: clusterWith([drbd('web1', 'h1', 'h3', { tags: [pending('fix-storage', [1])] })]),
     prepare: (luxid) => {
       const { queue } = luxid;
-      queue.script = ({ OP_ID }) => (OP_ID === 'OP_INSTANCE_REPLACE_DISKS' ? { kind: 'running' } : undefined);
+      queue.script = runsLong('OP_INSTANCE_REPLACE_DISKS');
       queue.submit([REPLACE]);
       queue.script = undefined;
       luxid.after = async ({ method, args: [what] }) => {
@@ -205,7 +206,7 @@ export const DANGERS: readonly HarepCase[] = [
     cluster: clusterWith([drbd('web1', 'h1', 'h3')]),
     prepare: (luxid) => {
       const { queue } = luxid;
-      queue.script = ({ OP_ID }) => (OP_ID === 'OP_INSTANCE_REPLACE_DISKS' ? { kind: 'running' } : undefined);
+      queue.script = runsLong('OP_INSTANCE_REPLACE_DISKS');
       queue.submit([REPLACE]);
       queue.script = undefined;
       // The first run of harep does not end before job 1 ends. Its own repair and its tag are jobs 2 and 3.

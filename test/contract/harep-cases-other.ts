@@ -1,6 +1,8 @@
+import { fails, runsLong } from '../luxi-cluster/queue.ts';
 import type { HarepCase } from './harep-case.ts';
 import { clusterWith, drbd, instance, pending } from './harep-cluster.ts';
 
+const SHARED = ['ext', 'rbd', 'sharedfile', 'gluster', 'blockdev', 'diskless'] as const;
 const REDIST = { OP_ID: 'OP_CLUSTER_REDIST_CONF' };
 
 /** Cases in which harep does too little, or not what Ganeti's design document says. */
@@ -15,37 +17,14 @@ export const OTHERS: readonly HarepCase[] = [
   {
     title: 'does not repair instances with disk templates other than DRBD and plain',
     cluster: clusterWith(
-      [
-        instance('ext', 'ext1', 'h2'),
-        instance('rbd', 'rbd1', 'h2'),
-        instance('sharedfile', 'share1', 'h2'),
-        instance('gluster', 'glus1', 'h2'),
-        instance('blockdev', 'block1', 'h2'),
-        instance('diskless', 'none1', 'h2'),
-        instance('file', 'file1', 'h2'),
-      ],
+      [...SHARED, 'file' as const].map((template) => instance(template, template, 'h2')),
       { nodes: [{ name: 'h1.lab.test' }, { name: 'h2.lab.test', offline: true }] },
     ),
-    harep: {
-      instances: [
-        'ext1 on h2: nothing; no tag',
-        'rbd1 on h2: nothing; no tag',
-        'share1 on h2: nothing; no tag',
-        'glus1 on h2: nothing; no tag',
-        'block1 on h2: nothing; no tag',
-        'none1 on h2: nothing; no tag',
-        'file1 on h2: nothing; no tag',
-      ],
-    },
+    harep: { instances: [...SHARED, 'file'].map((name) => `${name} on h2: nothing; no tag`) },
     ours: {
       instances: [
-        'ext1 on h1: FAILOVER; result failover success (1)',
-        'rbd1 on h1: FAILOVER; result failover success (1)',
-        'share1 on h1: FAILOVER; result failover success (1)',
-        'glus1 on h1: FAILOVER; result failover success (1)',
-        'block1 on h1: FAILOVER; result failover success (1)',
-        'none1 on h1: FAILOVER; result failover success (1)',
-        'file1 on h1: asks RECREATE_DISKS, SHUTDOWN, RECREATE_DISKS, REINSTALL, STARTUP; result reinstall success (1)',
+        ...SHARED.map((name) => `${name} on h1: FAILOVER; result failover success (1)`),
+        'file on h1: asks RECREATE_DISKS, SHUTDOWN, RECREATE_DISKS, REINSTALL, STARTUP; result reinstall success (1)',
       ],
     },
     differs: 'Every disk template is repaired',
@@ -99,8 +78,7 @@ export const OTHERS: readonly HarepCase[] = [
     title: 'gives up after one failed job',
     cluster: clusterWith([drbd('web1', 'h1', 'h3')]),
     prepare: ({ queue }) => {
-      queue.script = ({ OP_ID }) =>
-        OP_ID === 'OP_INSTANCE_REPLACE_DISKS' ? { kind: 'error', text: 'a hiccup' } : undefined;
+      queue.script = fails('OP_INSTANCE_REPLACE_DISKS');
     },
     harep: { instances: ['web1 on h1+h3: REPLACE_DISKS!; result fix-storage failure (1)'] },
     ours: { instances: ['web1 on h1+h3: REPLACE_DISKS!; pending fix-storage (1)'] },
@@ -186,8 +164,7 @@ export const OTHERS: readonly HarepCase[] = [
     title: 'submits all repairs at once',
     cluster: clusterWith(['web1', 'web2', 'web3', 'web4'].map((name) => drbd(name, 'h1', 'h3'))),
     prepare: ({ queue }) => {
-      queue.script = ({ OP_ID }) =>
-        OP_ID === 'OP_TEST_DELAY' || OP_ID === 'OP_INSTANCE_REPLACE_DISKS' ? { kind: 'running' } : undefined;
+      queue.script = runsLong('OP_TEST_DELAY', 'OP_INSTANCE_REPLACE_DISKS');
     },
     harep: {
       instances: ['web1', 'web2', 'web3', 'web4'].map(

@@ -58,40 +58,20 @@ describe('gnt-ha repair --dry-run on random clusters', { skip: needsRoot }, () =
 
   for (const seed of SEEDS) {
     it(`decides like harep if the nodes that harep treats as offline are really offline (seed ${seed})`, async () => {
-      const luxid = await luxiCluster(socketOf(world), randomCluster(INSTANCES, seed));
-      try {
-        const { code, stdout } = await realHarep(luxid.socket, '--dry-run');
-        assert.equal(code, 0);
-        const theirs = decisionsOfHarep(stdout);
-        const ours = ourDecisions((await world.gntHa('repair', '--dry-run', '-o', 'json')).stdout);
-        const nothing: Decision = { set: undefined, removed: [] };
-        const compared = luxid.cluster.instances.filter((one) => harepIsRight(one, luxid.cluster));
-        for (const instance of compared) {
-          const { name, tags, pnode, snode = '', template, adminState } = instance;
-          const what = `${name}: ${template} ${adminState} on ${pnode} ${snode}, ${tags.join(' ')}`;
-          assert.deepEqual(ours.get(name) ?? nothing, expected(theirs.get(name) ?? nothing, instance), what);
-        }
-        assert.ok(compared.filter(({ name }) => theirs.has(name)).length > INSTANCES / 10);
-        assert.deepEqual(luxid.queue.jobs, []);
-      } finally {
-        await luxid.close();
+      await using luxid = await luxiCluster(socketOf(world), randomCluster(INSTANCES, seed));
+      const { code, stdout } = await realHarep(luxid.socket, '--dry-run');
+      assert.equal(code, 0);
+      const theirs = decisionsOfHarep(stdout);
+      const ours = ourDecisions((await world.gntHa('repair', '--dry-run', '-o', 'json')).stdout);
+      const nothing: Decision = { set: undefined, removed: [] };
+      const compared = luxid.cluster.instances.filter((one) => harepIsRight(one, luxid.cluster));
+      for (const instance of compared) {
+        const { name, tags, pnode, snode = '', template, adminState } = instance;
+        const what = `${name}: ${template} ${adminState} on ${pnode} ${snode}, ${tags.join(' ')}`;
+        assert.deepEqual(ours.get(name) ?? nothing, expected(theirs.get(name) ?? nothing, instance), what);
       }
-    });
-
-    it(`reinstalls no instance that has a copy on an online node (seed ${seed})`, async () => {
-      const luxid = await luxiCluster(socketOf(world), randomCluster(INSTANCES, seed));
-      try {
-        const ours = ourDecisions((await world.gntHa('repair', '--dry-run', '-o', 'json')).stdout);
-        const reinstalled = luxid.cluster.instances.filter(
-          ({ name }) => ours.get(name)?.set === 'pending reinstall',
-        );
-        assert.ok(reinstalled.length > 0);
-        for (const { name, pnode, snode } of reinstalled)
-          for (const node of snode === undefined ? [pnode] : [pnode, snode])
-            assert.equal(luxid.cluster.node(node).offline, true, name);
-      } finally {
-        await luxid.close();
-      }
+      assert.ok(compared.filter(({ name }) => theirs.has(name)).length > INSTANCES / 10);
+      assert.deepEqual(luxid.queue.jobs, []);
     });
   }
 });

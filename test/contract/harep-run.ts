@@ -14,19 +14,15 @@ const RUNS = 3;
 export type Run = (luxid: LuxiCluster) => Promise<number | undefined>;
 
 export async function runCase(one: HarepCase, socket: string, run: Run): Promise<Outcome> {
-  const luxid = await luxiCluster(socket, one.cluster);
-  try {
-    one.prepare?.(luxid);
-    const exits: (number | undefined)[] = [];
-    for (let number = 1; number <= (one.runs ?? RUNS); number++) {
-      if (number > 1) one.between?.(luxid, number);
-      const together = Array.from({ length: one.together ?? 1 }, () => run(luxid));
-      exits.push(...(await Promise.all(together)).sort());
-    }
-    return outcomeOf(luxid, exits);
-  } finally {
-    await luxid.close();
+  await using luxid = await luxiCluster(socket, one.cluster);
+  one.prepare?.(luxid);
+  const exits: (number | undefined)[] = [];
+  for (let number = 1; number <= (one.runs ?? RUNS); number++) {
+    if (number > 1) one.between?.(luxid, number);
+    const together = Array.from({ length: one.together ?? 1 }, () => run(luxid));
+    exits.push(...(await Promise.all(together)).sort());
   }
+  return outcomeOf(luxid, exits);
 }
 
 /** Compares only the fields in `expected`. Without `exits`, every run must end with 0. */

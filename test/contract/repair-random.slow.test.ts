@@ -71,53 +71,41 @@ describe('gnt-ha harep on random clusters of all disk templates', () => {
 
   for (const seed of SEEDS) {
     it(`makes only needed and allowed repairs, and completes them although connections fail (seed ${seed})`, async () => {
-      const luxid = await luxiCluster(socketOf(world), drawn(seed));
-      try {
-        const up = new Set(luxid.cluster.instances.filter(({ running }) => running).map(({ name }) => name));
-        assert.deepEqual(await live(luxid, seed, { hangUp: 0.1, fails: 0 }), []);
-        for (const { name, blank, running, tags } of luxid.cluster.instances) {
-          assert.equal(blank, false, name);
-          assert.equal(running, up.has(name), name);
-          assert.equal(pendings(tags), 0, `${name}: ${tags.join(' ')}`);
-        }
-        assert.ok(luxid.cluster.instances.some(({ history }) => history.length > 0));
-      } finally {
-        await luxid.close();
+      await using luxid = await luxiCluster(socketOf(world), drawn(seed));
+      const up = new Set(luxid.cluster.instances.filter(({ running }) => running).map(({ name }) => name));
+      assert.deepEqual(await live(luxid, seed, { hangUp: 0.1, fails: 0 }), []);
+      for (const { name, blank, running, tags } of luxid.cluster.instances) {
+        assert.equal(blank, false, name);
+        assert.equal(running, up.has(name), name);
+        assert.equal(pendings(tags), 0, `${name}: ${tags.join(' ')}`);
       }
+      assert.ok(luxid.cluster.instances.some(({ history }) => history.length > 0));
     });
 
     it(`makes no wrong repair if jobs fail, too, and leaves at most one pending tag (seed ${seed})`, async () => {
-      const luxid = await luxiCluster(socketOf(world), drawn(seed));
-      try {
-        assert.deepEqual(await live(luxid, seed, { hangUp: 0.05, fails: 0.3 }), []);
-        for (const { name, tags } of luxid.cluster.instances) assert.ok(pendings(tags) <= 1, name);
-      } finally {
-        await luxid.close();
-      }
+      await using luxid = await luxiCluster(socketOf(world), drawn(seed));
+      assert.deepEqual(await live(luxid, seed, { hangUp: 0.05, fails: 0.3 }), []);
+      for (const { name, tags } of luxid.cluster.instances) assert.ok(pendings(tags) <= 1, name);
     });
   }
 
   it('is checked by rules that also find mistakes of the real harep', { skip: needsRoot }, async () => {
     const random = randomCluster(HAREPS, SEED_OF_HAREP, { nodes: MANY_NODES });
     const last = drbd('last', 'h3', 'h4', { tags: ['reinstall'] });
-    const luxid = await luxiCluster(socketOf(world), {
+    await using luxid = await luxiCluster(socketOf(world), {
       ...random,
       instances: [last, ...(random.instances ?? [])],
     });
-    try {
-      const objections: string[] = [];
-      luxid.queue.script = (op) => {
-        const wrong = objection(op, luxid.cluster, Date.now());
-        if (wrong !== undefined) objections.push(wrong);
-        return undefined;
-      };
-      await realHarep(luxid.socket, '--job-delay=0');
-      const said = objections.join('\n');
-      assert.match(said, /RECREATE_DISKS of \S+: its primary lives and has its data/);
-      assert.match(said, /RECREATE_DISKS of \S+: its secondary lives and has its data/);
-      assert.match(said, /FAILOVER of \S+: it runs, and could be migrated/);
-    } finally {
-      await luxid.close();
-    }
+    const objections: string[] = [];
+    luxid.queue.script = (op) => {
+      const wrong = objection(op, luxid.cluster, Date.now());
+      if (wrong !== undefined) objections.push(wrong);
+      return undefined;
+    };
+    await realHarep(luxid.socket, '--job-delay=0');
+    const said = objections.join('\n');
+    assert.match(said, /RECREATE_DISKS of \S+: its primary lives and has its data/);
+    assert.match(said, /RECREATE_DISKS of \S+: its secondary lives and has its data/);
+    assert.match(said, /FAILOVER of \S+: it runs, and could be migrated/);
   });
 });

@@ -35,6 +35,7 @@ export interface ClusterNode {
   offline: boolean;
   drained: boolean;
   vmCapable: boolean;
+  /** The node does not answer queries, whatever its flags are. */
   silent: boolean;
   tags: string[];
   readonly memory: number;
@@ -76,7 +77,7 @@ export function makeCluster(description: ClusterDescription): Cluster {
       if (nodesByName.get(place)?.name !== place) throw new Error(`${name} is on the unknown node ${place}`);
   return {
     name: 'gcluster.lab.test',
-    master: description.master ?? nodes.find((node) => !node.offline && !node.drained)?.name ?? '',
+    master: nodes.find((node) => !node.offline && !node.drained)?.name ?? '',
     tags: [...tags],
     defaultIallocator,
     groups,
@@ -90,11 +91,11 @@ export function makeCluster(description: ClusterDescription): Cluster {
 }
 
 function makeNode(one: NodeDescription, at: number, groups: readonly ClusterGroup[]): ClusterNode {
-  const { name, offline = false, drained = false, vmCapable = true, silent = false } = one;
+  const { name, offline = false, drained = false, vmCapable = true } = one;
   const group = one.group === undefined ? groups[0] : groups.find((group) => group.name === one.group);
   if (group === undefined) throw new Error(`${name} is in group ${one.group}, which does not exist`);
   return {
-    ...{ uuid: uuid('b', at), name, group, offline, drained, vmCapable, silent },
+    ...{ uuid: uuid('b', at), name, group, offline, drained, vmCapable, silent: false },
     tags: [...(one.tags ?? [])],
     memory: one.memory ?? NODE_MEMORY_MIB,
     disk: one.disk ?? NODE_DISK_MIB,
@@ -109,7 +110,7 @@ function makeInstance(one: InstanceDescription, at: number): ClusterInstance {
     ...{ uuid: uuid('c', at), name, template, pnode, snode, adminState, memory },
     running: adminState === 'up',
     tags: [...(one.tags ?? [])],
-    disks: one.disks ?? (template === 'diskless' ? [] : [1024]),
+    disks: template === 'diskless' ? [] : [1024],
     blank: false,
     history: [],
   };

@@ -1,7 +1,5 @@
 /** Describes a Ganeti cluster. Everything has a default, except names, disk templates and the nodes of instances. */
 export interface ClusterDescription {
-  /** Name of a node. Default: the first node that is neither offline nor drained. */
-  readonly master?: string;
   readonly tags?: readonly string[];
   /** Empty if the cluster has none. Default: `hail`. */
   readonly defaultIallocator?: string;
@@ -23,8 +21,6 @@ export interface NodeDescription {
   readonly offline?: boolean;
   readonly drained?: boolean;
   readonly vmCapable?: boolean;
-  /** The node does not answer Ganeti, whatever its flags are. */
-  readonly silent?: boolean;
   readonly tags?: readonly string[];
   /** In MiB. */
   readonly memory?: number;
@@ -54,8 +50,6 @@ export interface InstanceDescription {
   readonly snode?: string;
   readonly adminState?: 'up' | 'down' | 'offline';
   readonly tags?: readonly string[];
-  /** Size of each disk in MiB. */
-  readonly disks?: readonly number[];
   /** In MiB. */
   readonly memory?: number;
 }

@@ -26,7 +26,6 @@ export function perform(cluster: Cluster, op: ClusterOpcode): unknown {
     case 'OP_NODE_SET_PARAMS':
       return setNodeFlags(cluster, op);
     case 'OP_TEST_DELAY':
-    case 'OP_GROUP_VERIFY_DISKS':
     case 'OP_CLUSTER_REDIST_CONF':
       return null;
   }
@@ -61,43 +60,31 @@ function performOn(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcod
       instance.adminState = 'down';
       instance.running = false;
       return null;
-    case 'OP_INSTANCE_ACTIVATE_DISKS':
-    case 'OP_INSTANCE_DEACTIVATE_DISKS':
-      needsPrimary(cluster, instance);
-      return null;
     default:
       throw new OpcodeError('OpPrereqError', `the described cluster cannot do ${op.OP_ID}`);
   }
 }
 
 function needsPrimary(cluster: Cluster, { pnode }: ClusterInstance): void {
-  const primary = cluster.node(pnode);
-  if (primary.offline) throw wrongState(`Can't use offline node`);
-  if (primary.silent) throw new OpcodeError('OpExecError', `Error while contacting node ${pnode}: timed out`);
+  if (cluster.node(pnode).offline) throw wrongState(`Can't use offline node`);
 }
 
 function replaceSecondary(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
   if (instance.template !== 'drbd' || op.mode !== 'replace_new_secondary')
     throw wrongInput('Can only run replace disks for DRBD8-based instances');
   needsPrimary(cluster, instance);
-  const taken = [instance.pnode, instance.snode ?? ''];
-  const given =
-    op.remote_node === undefined || op.remote_node === null ? undefined : cluster.findNode(op.remote_node);
-  const node = given ?? place(cluster, instance, 'secondary', taken);
-  if (!isUsable(node)) throw wrongState(`Can't use node ${node.name}`);
-  instance.snode = node.name;
+  instance.snode = place(cluster, instance, 'secondary', [instance.pnode, instance.snode ?? '']).name;
   return null;
 }
 
-/**
- * Ganeti skips the check of the admin state only if the primary is marked offline (instance_storage.py:983). Nodes
- * that are named in the opcode may be drained (run, 3.0.2). Without named nodes and without an allocator, the
- * instance keeps its nodes.
- */
+/** Ganeti skips the check of the admin state only if the primary is marked offline (instance_storage.py:983). */
 function recreateDisks(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
   if (!cluster.node(instance.pnode).offline && instance.adminState === 'up')
     throw wrongState(`Instance '${instance.name}' is marked to be up, cannot recreate disks`);
-  const [primary, secondary] = nodesForDisks(cluster, instance, op);
+  if (typeof op.iallocator !== 'string') throw wrongInput('the described cluster needs an iallocator');
+  const not = [instance.pnode, instance.snode ?? ''];
+  const primary = place(cluster, instance, 'primary', not).name;
+  const secondary = instance.snode && place(cluster, instance, 'secondary', [...not, primary]).name;
   if (op.dry_run === true) return null;
   instance.pnode = primary;
   instance.snode = secondary;
@@ -106,27 +93,9 @@ function recreateDisks(cluster: Cluster, instance: ClusterInstance, op: ClusterO
   return null;
 }
 
-function nodesForDisks(
-  cluster: Cluster,
-  instance: ClusterInstance,
-  { nodes, iallocator }: ClusterOpcode,
-): readonly [string, string | undefined] {
-  const [first, second]: readonly unknown[] = Array.isArray(nodes) ? nodes : [];
-  if (typeof first === 'string') return [first, typeof second === 'string' ? second : undefined];
-  if (typeof iallocator !== 'string') {
-    needsPrimary(cluster, instance);
-    return [instance.pnode, instance.snode];
-  }
-  const not = [instance.pnode, instance.snode ?? ''];
-  const primary = place(cluster, instance, 'primary', not).name;
-  if (instance.template !== 'drbd') return [primary, undefined];
-  return [primary, place(cluster, instance, 'secondary', [...not, primary]).name];
-}
-
 function reinstall(cluster: Cluster, instance: ClusterInstance): unknown {
   if (cluster.node(instance.pnode).offline)
     throw wrongState(`Instance '${instance.name}': primary node offline, cannot reinstall`);
-  needsPrimary(cluster, instance);
   if (instance.adminState !== 'down')
     throw wrongState(`Instance '${instance.name}' is marked to be ${instance.adminState}, cannot reinstall`);
   instance.blank = false;
@@ -148,23 +117,16 @@ function setNodeFlags(cluster: Cluster, op: ClusterOpcode): unknown {
 
 /** A DRBD instance moves to its secondary, an instance on shared storage to any node (instance_migration.py:335). */
 function failover(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
-  const { name, template } = instance;
+  const { template } = instance;
   if (template === 'plain' || template === 'file')
     throw wrongState(`Instance's disk layout '${template}' does not allow failovers`);
-  const target = targetOf(cluster, instance, op);
-  const primary = cluster.node(instance.pnode);
-  if (primary.silent && !primary.offline)
-    throw new OpcodeError(
-      'OpExecError',
-      `Could not shutdown instance ${name} on node ${primary.name}: timed out`,
-    );
-  arrive(instance, target);
+  arrive(instance, targetOf(cluster, instance, op));
   instance.running = instance.adminState === 'up';
   return null;
 }
 
 function migrate(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
-  const { name, template } = instance;
+  const { template } = instance;
   if (template === 'plain' || template === 'file')
     throw wrongState(`Instance's disk layout '${template}' does not allow migrations`);
   const primary = cluster.node(instance.pnode);
@@ -172,8 +134,6 @@ function migrate(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode)
     if (op.allow_failover === true) return failover(cluster, instance, op);
     throw wrongState(`Can't migrate, please use failover`);
   }
-  if (primary.silent)
-    throw new OpcodeError('OpExecError', `Error while contacting node ${primary.name}: timed out (${name})`);
   arrive(instance, targetOf(cluster, instance, op));
   return null;
 }
@@ -185,7 +145,7 @@ function move(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): u
     throw wrongState(`Instance disk 0 has disk type ${template} and is not suitable for copying`);
   const target = usable(cluster.findNode(op.target_node), op.target_node);
   const primary = cluster.node(instance.pnode);
-  if (primary.offline || primary.silent)
+  if (primary.offline)
     throw new OpcodeError('OpExecError', `Could not shutdown instance ${name} on node ${primary.name}`);
   instance.pnode = target.name;
   instance.running = instance.adminState === 'up';

@@ -39,12 +39,10 @@ const OWN: Readonly<Record<string, readonly string[]>> = {
     ...[...INSTANCE, 'force', 'ignore_offline_nodes', 'timeout', 'no_remember', 'admin_state_source'],
   ],
   OP_INSTANCE_ACTIVATE_DISKS: [...INSTANCE, 'ignore_size', 'wait_for_sync'],
-  OP_INSTANCE_DEACTIVATE_DISKS: [...INSTANCE, 'force'],
   OP_NODE_SET_PARAMS: [
     ...[...NODE, 'force', 'hv_state', 'disk_state', 'master_candidate', 'offline', 'drained', 'auto_promote'],
     ...['master_capable', 'vm_capable', 'secondary_ip', 'ndparams', 'powered'],
   ],
-  OP_GROUP_VERIFY_DISKS: ['group_name'],
   OP_CLUSTER_REDIST_CONF: [],
 };
 

@@ -25,6 +25,14 @@ export type Outcome =
 
 export type JobScript = (op: ClusterOpcode, job: ClusterJob) => Outcome | undefined;
 
+export function runsLong(...opIds: readonly string[]): JobScript {
+  return ({ OP_ID }) => (opIds.includes(OP_ID) ? { kind: 'running' } : undefined);
+}
+
+export function fails(...opIds: readonly string[]): JobScript {
+  return ({ OP_ID }) => (opIds.includes(OP_ID) ? { kind: 'error', text: 'no luck' } : undefined);
+}
+
 /** Ganeti's job queue without delays: if a job can run, it runs before `submit` returns. */
 export interface JobQueue {
   readonly jobs: ClusterJob[];

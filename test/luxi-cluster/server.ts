@@ -18,7 +18,7 @@ export interface LuxiRequest {
 export type Around = (request: LuxiRequest, number: number) => Promise<'hang-up' | undefined>;
 
 /** A simulated luxid on a real unix socket. */
-export interface LuxiCluster {
+export interface LuxiCluster extends AsyncDisposable {
   readonly socket: string;
   readonly cluster: Cluster;
   readonly queue: JobQueue;
@@ -93,12 +93,11 @@ export async function luxiCluster(
     server.once('error', reject);
     server.listen(socketPath, resolve);
   });
-  return Object.assign(state, {
-    close: async () => {
-      for (const socket of sockets) socket.destroy();
-      await new Promise((resolve) => server.close(resolve));
-    },
-  });
+  const close = async (): Promise<void> => {
+    for (const socket of sockets) socket.destroy();
+    await new Promise((resolve) => server.close(resolve));
+  };
+  return Object.assign(state, { close, [Symbol.asyncDispose]: close });
 }
 
 type Luxid = Pick<LuxiCluster, 'cluster' | 'queue' | 'flags'>;
@@ -145,9 +144,6 @@ function carryOut({ cluster, queue, flags }: Luxid, { method, args }: LuxiReques
       const cancelled = queue.cancel(Number(first));
       return [cancelled, `Job ${first} ${cancelled ? 'canceled' : 'is no longer waiting in the queue'}`];
     }
-    case 'SetDrainFlag':
-      flags.drained = first === true;
-      return true;
     default:
       throw new Error(`Unknown method ${method}`);
   }
