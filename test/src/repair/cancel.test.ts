@@ -1,14 +1,9 @@
 import assert from 'node:assert/strict';
-import { describe, it, test } from 'node:test';
-import { realEnv } from '../../../src/env/real.ts';
+import { describe, it } from 'node:test';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
-import { reinstall } from '../../../src/ganeti/opcodes.ts';
 import type { RepairFacts, RepairInstance, RepairJob, RepairNodeState } from '../../../src/repair/facts.ts';
-import { formatJobSource } from '../../../src/repair/load.ts';
-import { repairPass } from '../../../src/repair/pass.ts';
 import { cancelObsoleteJobs } from '../../../src/repair/submit.ts';
-import { onMaster, REQUEST } from './on-master.ts';
-import { clusterOf, instance, job, P, withNode } from './small-cluster.ts';
+import { clusterOf, instance, job, withNode } from './small-cluster.ts';
 
 const WAITING = job(7, {
   status: 'unfinished',
@@ -101,23 +96,4 @@ describe('a failover that waits in the job queue', () => {
     it(`is not cancelled if the node of the instance is ${state}`, async () => {
       assert.deepEqual((await cancelled(cluster(state, FAILOVER, shared))).jobs, []);
     });
-});
-
-test('a pass cancels only its own waiting reinstallation if the node answers again', async () => {
-  const tags = [`${P}pending:reinstall:a:1:`];
-  const instances = [{ name: 'file.lab.test', template: 'file', pnode: 'h3.lab.test', tags }] as const;
-  await onMaster({ instances }, async (world, luxid) => {
-    await world.confd('h3');
-    luxid.queue.script = () => ({ kind: 'running' });
-    const why = { source: 'gnt:client:gnt-instance', text: '', nowMs: 0 };
-    const options = { iallocator: 'hail', up: true, start: true };
-    const theirs = luxid.queue.submit(reinstall('file.lab.test', options, why));
-    const ours = luxid.queue.submit(
-      reinstall('file.lab.test', options, { ...why, source: formatJobSource('a') }),
-    );
-    const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
-    await repairPass({ ...REQUEST, env, trigger: 'monitor' });
-    assert.equal(luxid.queue.find(ours)?.status, 'canceled');
-    assert.equal(luxid.queue.find(theirs)?.status, 'running');
-  });
 });

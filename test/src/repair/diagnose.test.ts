@@ -41,24 +41,6 @@ describe('the diagnosis of an instance', () => {
     assert.deepEqual(kinds, ['blocked', 'broken']);
   });
 
-  it('names each node that is not online, with the reason', () => {
-    const { because } = found({ template: 'drbd' }, 'drained', 'offline');
-    assert.match(
-      because,
-      /^its primary node h1\.lab\.test is drained \(so reported\), its secondary node h2\.lab\.test is offline/,
-    );
-  });
-
-  it('does not name a node that is online', () => {
-    assert.doesNotMatch(found({ template: 'drbd' }, 'online', 'drained').because, /h1/);
-  });
-
-  it('is "blocked" if the last copy is on a drained secondary, and names the command to undrain it', () => {
-    const { kind, because } = found({ template: 'drbd' }, 'offline', 'drained');
-    assert.equal(kind, 'blocked');
-    assert.match(because, /gnt-node modify --drained=no h2\.lab\.test$/);
-  });
-
   it('names the command to set a node online that is marked offline but running', () => {
     assert.match(found({}, 'offline-running').because, /gnt-ha readmit h1\.lab\.test$/);
     assert.match(

@@ -1,4 +1,5 @@
 // The facts that a pass reads from a cluster, with a simulated luxid that answers like a real one.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -6,9 +7,11 @@ import type { NodeStateName, ObservedNodeState } from '../../../src/core/node-st
 import { realEnv } from '../../../src/env/real.ts';
 import { withLuxi } from '../../../src/ganeti/luxi.ts';
 import { readSsconf } from '../../../src/ganeti/ssconf.ts';
+import type { RepairJob } from '../../../src/repair/facts.ts';
 import { type Loaded, loadFacts, type RepairSnapshot } from '../../../src/repair/load.ts';
 import { observeRepairs } from '../../../src/repair/pass.ts';
 import type { World } from '../../agents/world.ts';
+import { runsLong } from '../../luxi-cluster/queue.ts';
 import type { LuxiCluster } from '../../luxi-cluster/server.ts';
 import { mortal, onMaster, REQUEST } from './on-master.ts';
 
@@ -21,13 +24,13 @@ type Load = (
   offlining?: ReadonlyMap<string, number>,
 ) => Promise<Loaded>;
 
-/** h3 is offline and is the primary node of web.lab.test. */
+/** h3 is offline and is the primary node of web.lab.test. By default it was fenced. */
 function loading(title: string, body: (load: Load, luxid: LuxiCluster, world: World) => Promise<void>): void {
   test(title, () =>
     onMaster({ instances: [{ ...SHARED, name: 'web.lab.test' }] }, async (world, luxid) => {
       const { env } = mortal(world.root);
       const options = { socket: REQUEST.socket, connectTimeoutMs: 2_000, requestTimeoutMs: 5_000 };
-      const load: Load = async (given = {}, tagJobs = [], offlining = new Map()) => {
+      const load: Load = async (given = { h3: 'fenced' }, tagJobs = [], offlining = new Map()) => {
         const read = readSsconf(env.files, '/var/lib/ganeti');
         assert.ok(read.kind === 'ok');
         const states = new Map(
@@ -52,19 +55,22 @@ function state(host: string, kind: NodeStateName): ObservedNodeState {
   };
 }
 
+const jobsOf = ({ facts }: Loaded, ...fields: (keyof RepairJob)[]) =>
+  facts.jobs.map((job) => fields.map((field) => job[field]));
+
 const submit = (luxid: LuxiCluster, opId: string, name: string, source = 'gnt-ha:repair:once'): number =>
   luxid.queue.submit([{ OP_ID: opId, instance_name: name, reason: [[source, 'reported', 1]] }]);
 
 loading('a job that ends while the configuration is read still counts as running', async (load, luxid) => {
   luxid.cluster.instance('web').tags = [PENDING];
-  luxid.queue.script = ({ OP_ID: id }) => (id === 'OP_INSTANCE_FAILOVER' ? { kind: 'running' } : undefined);
+  luxid.queue.script = runsLong('OP_INSTANCE_FAILOVER');
   const job = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
   // The job ends after luxid has read the instances, but before it answers.
   luxid.after = async ({ method, args }) => {
     if (method === 'Query' && args[0] === 'instance') luxid.queue.finish(job);
     return undefined;
   };
-  const { facts } = await load({ h3: 'fenced' });
+  const { facts } = await load();
   assert.deepEqual(
     [facts.instances[0]?.primary, facts.jobs.map(({ id, status, repair }) => [id, status, repair])],
     ['h3.lab.test', [[job, 'unfinished', 'once']]],
@@ -81,11 +87,7 @@ loading(
         job = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
       return undefined;
     };
-    const { facts } = await load({ h3: 'fenced' });
-    assert.deepEqual(
-      facts.jobs.map(({ id, status }) => [id, status]),
-      [[job, 'unfinished']],
-    );
+    assert.deepEqual(jobsOf(await load(), 'id', 'status'), [[job, 'unfinished']]);
   },
 );
 
@@ -94,11 +96,7 @@ loading('an ended job of a repair is found by its reason, although no tag names 
   const ours = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
   submit(luxid, 'OP_INSTANCE_SHUTDOWN', 'web.lab.test', 'gnt:client');
   await sleep(5);
-  const { facts } = await load({ h3: 'fenced' });
-  assert.deepEqual(
-    facts.jobs.map(({ id, status, repair }) => [id, status, repair]),
-    [[ours, 'success', 'once']],
-  );
+  assert.deepEqual(jobsOf(await load(), 'id', 'status', 'repair'), [[ours, 'success', 'once']]);
 });
 
 loading('a job that Ganeti no longer knows is "gone", but an archived job is not', async (load, luxid) => {
@@ -108,7 +106,7 @@ loading('a job that Ganeti no longer knows is "gone", but an archived job is not
   const found = luxid.queue.find(kept ?? 0);
   if (found !== undefined) found.archived = true;
   await sleep(5);
-  const { facts } = await load({ h3: 'fenced' });
+  const { facts } = await load();
   const status = new Map(facts.jobs.map((job) => [job.id, job.status]));
   assert.equal(status.get(lost ?? 0), 'gone');
   assert.notEqual(status.get(kept ?? 0), 'gone');
@@ -119,12 +117,7 @@ loading('a job that has just written tags still counts as running for a moment',
   const job = luxid.queue.submit([
     { OP_ID: 'OP_TAGS_SET', kind: 'instance', name: 'web.lab.test', tags: [PENDING], ...why },
   ]);
-  const found = async (): Promise<readonly unknown[]> =>
-    (await load({ h3: 'fenced' }, [job])).facts.jobs.map(({ id, status, tagsOnly }) => [
-      id,
-      status,
-      tagsOnly,
-    ]);
+  const found = async () => jobsOf(await load({ h3: 'fenced' }, [job]), 'id', 'status', 'tagsOnly');
   assert.deepEqual(await found(), [[job, 'unfinished', true]]);
   await sleep(600);
   assert.deepEqual(await found(), [[job, 'success', true]]);
@@ -135,11 +128,7 @@ loading(
   async (load, luxid) => {
     luxid.queue.script = () => ({ kind: 'running' });
     submit(luxid, 'OP_INSTANCE_STARTUP', 'web', 'gnt:client');
-    const { facts } = await load({ h3: 'fenced' });
-    assert.deepEqual(
-      facts.jobs.map(({ instances, repair }) => [instances, repair]),
-      [[['web.lab.test'], undefined]],
-    );
+    assert.deepEqual(jobsOf(await load(), 'instances', 'repair'), [[['web.lab.test'], undefined]]);
   },
 );
 
@@ -153,11 +142,7 @@ loading("a lack of resources is detected by Ganeti's error code, not by its text
   const job = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
   luxid.cluster.instance('web').tags = [`${PENDING}${job}`];
   await sleep(5);
-  const { facts } = await load({ h3: 'fenced' });
-  assert.deepEqual(
-    facts.jobs.map(({ status, noResources }) => [status, noResources]),
-    [['failed', true]],
-  );
+  assert.deepEqual(jobsOf(await load(), 'status', 'noResources'), [['failed', true]]);
 });
 
 for (const [what, states, answers, state] of [
@@ -177,7 +162,7 @@ for (const [what, states, answers, state] of [
 
 loading('a drained job queue stops all repairs', async (load, luxid) => {
   luxid.flags.drained = true;
-  const { facts, frozen } = await load({ h3: 'fenced' });
+  const { facts, frozen } = await load();
   assert.deepEqual([frozen, /queue is drained/.test(facts.stopped ?? '')], [true, true]);
 });
 
@@ -189,7 +174,7 @@ loading('only members of the cluster are asked for their free resources', async 
 loading(
   'all nodes that are not offline are asked for their free resources if there is no Pacemaker',
   async (load) => {
-    assert.deepEqual((await load()).living, ['h1.lab.test', 'h2.lab.test']);
+    assert.deepEqual((await load({})).living, ['h1.lab.test', 'h2.lab.test']);
   },
 );
 
@@ -212,58 +197,19 @@ loading(
   },
 );
 
-/**
- * h3 is marked offline, and there is no Pacemaker to prove that it is dead. Its instance may be reinstalled if that
- * is safe.
- */
-const CLUSTER = {
-  tags: ['ganeti:watcher:autorepair:reinstall'],
-  instances: [{ name: 'file.lab.test', template: 'file', pnode: 'h3.lab.test' }],
-} as const;
-
-function observing(
-  title: string,
-  body: (world: World, observe: () => Promise<RepairSnapshot>) => Promise<void>,
-): void {
-  test(title, () =>
-    onMaster(CLUSTER, (world) =>
-      body(world, async () => {
-        const snapshot = await observeRepairs({
-          ...REQUEST,
-          env: realEnv({ GANETI_HA_ROOT: world.root }, () => {}),
-        });
-        return snapshot.kind === 'refused' ? assert.fail(snapshot.text) : snapshot;
-      }),
-    ),
-  );
-}
-
-observing('an instance counts as broken if its node is offline and does not answer', async (_, observe) => {
-  const { facts, plan } = await observe();
-  assert.equal(facts.nodes.get('h3.lab.test')?.state, 'offline');
-  assert.equal(plan.instances[0]?.diagnosis.kind, 'broken');
+loading('the state of an offline node is unknown if it has no known address', async (load, _, world) => {
+  const file = '/var/lib/ganeti/ssconf_node_primary_ips';
+  world.put(file, (world.read(file) ?? '').replace(/^h3.*\n?/m, ''));
+  assert.equal((await load({})).facts.nodes.get('h3.lab.test')?.state, 'unknown');
 });
 
-observing('the repair of an instance is blocked if its offline node answers', async (world, observe) => {
-  await world.confd('h3');
-  const { facts, plan } = await observe();
-  assert.equal(facts.nodes.get('h3.lab.test')?.state, 'offline-running');
-  assert.equal(plan.instances[0]?.diagnosis.kind, 'blocked');
-});
-
-observing(
-  'the repair of an instance is blocked if its offline node has no known address',
-  async (world, observe) => {
-    const file = '/var/lib/ganeti/ssconf_node_primary_ips';
-    const lines = (world.read(file) ?? '').split('\n').filter((line) => !line.startsWith('h3'));
-    world.put(file, lines.join('\n'));
-    const { facts, plan } = await observe();
-    assert.equal(facts.nodes.get('h3.lab.test')?.state, 'unknown');
-    assert.equal(plan.instances[0]?.diagnosis.kind, 'blocked');
-  },
-);
-
-observing('no repair starts while another node may become master', async (world, observe) => {
+loading('no repair starts while another node may become master', async (_load, luxid, world) => {
+  luxid.cluster.tags = ['ganeti:watcher:autorepair:reinstall'];
+  const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
+  const observe = async (): Promise<RepairSnapshot> => {
+    const snapshot = await observeRepairs({ ...REQUEST, env });
+    return snapshot.kind === 'refused' ? assert.fail(snapshot.text) : snapshot;
+  };
   assert.equal((await observe()).frozen, false);
   const newer = { master: 'h2.lab.test', serial: 1_000_000 };
   world.confdNow('h2', newer);

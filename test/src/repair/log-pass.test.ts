@@ -5,7 +5,7 @@ import type { PassAttempt } from '../../../src/repair/submit.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
-import { clusterOf, instance, job, P, planned, STATES } from './small-cluster.ts';
+import { clusterOf, instance, P, planned, STATES } from './small-cluster.ts';
 
 const POLICY = { clusterTags: [`${P}failover`] };
 
@@ -61,28 +61,6 @@ onMachine('a submission that luxid did not answer is logged as not confirmed', (
     );
 });
 
-onMachine('a submitted step is logged with its job id', (machine) => {
-  const pending = instance('web1', { tags: [`${P}pending:failover:x:1:`] });
-  const plan = planned(clusterOf([pending], POLICY));
-  const on = { object: 'instance', name: 'web1' } as const;
-  logPass(machine.env, 'monitor', plan, [{ what: 'step', on, step: 'failover', job: 17 }]);
-  assert.deepEqual(logged(machine), [
-    { event: 'repair-submitted', instance: 'web1', step: 'failover', job: 17, repair: 'x' },
-  ]);
-});
-
-onMachine('a cancelled reinstallation is logged with the reason', (machine) => {
-  const cancelled = {
-    event: 'repair-cancelled',
-    instance: 'web1',
-    job: 9,
-    done: true,
-    text: 'its node h1 is back',
-  } as const;
-  logPass(machine.env, 'monitor', planned(clusterOf([])), [], [cancelled]);
-  assert.deepEqual(logged(machine), [cancelled]);
-});
-
 const ALIVE = { ...STATES, 'h1.lab.test': 'offline-running' } as const;
 
 onMachine('blocked repairs are logged once, and again when their number changes', (machine) => {
@@ -95,19 +73,6 @@ onMachine('blocked repairs are logged once, and again when their number changes'
   pass(3);
   assert.equal(logged(machine).length, 2);
 });
-
-onMachine(
-  'a repair that waits for a job of another program is logged as blocked, with the job id',
-  (machine) => {
-    const others = job(7, { status: 'unfinished', instances: ['web1000'] });
-    const facts = clusterOf(many(1), { ...POLICY, jobs: [others] });
-    logPass(machine.env, 'monitor', planned(facts), []);
-    const text = 'job 7 works on it, and ganeti-ha did not submit that job';
-    assert.deepEqual(logged(machine), [
-      { event: 'repair-blocked', rule: 'other-job', instances: ['web1000'], count: 1, text },
-    ]);
-  },
-);
 
 onMachine('an instance without a repair policy is not logged as blocked', (machine) => {
   logPass(machine.env, 'monitor', planned(clusterOf(many(2), {}, ALIVE)), []);

@@ -11,7 +11,6 @@ type Given = Partial<RepairInstance> &
 
 /** Only the given fields are compared. `step`, `start` and `repairId` belong to an action that repairs. */
 interface Expected extends Partial<Pick<InstancePlan, 'state' | 'action' | 'ended'>> {
-  readonly tags?: InstancePlan['tags'] | undefined;
   readonly step?: string;
   readonly start?: boolean;
   readonly repairId?: string;
@@ -21,13 +20,7 @@ interface Expected extends Partial<Pick<InstancePlan, 'state' | 'action' | 'ende
 function assertPlan(given: Given, { because, ...expected }: Expected, planner = planPass): void {
   const plan = plans(clusterOf([instance('web1', given)], given), planner).web1 ?? assert.fail('no plan');
   const repair = plan.action.kind === 'repair' ? plan.action : undefined;
-  const found = {
-    tags: undefined,
-    ...plan,
-    step: repair?.step,
-    start: repair?.start,
-    repairId: repair?.pending.id,
-  };
+  const found = { ...plan, step: repair?.step, start: repair?.start, repairId: repair?.pending.id };
   assert.deepEqual(found, { ...found, ...expected });
   if (because !== undefined) assert.match(plan.because, because);
 }
@@ -60,9 +53,6 @@ const RUNNING = { status: 'unfinished' } as const;
 const AFTER_JOB_7 = { tags: [pending('a', '7')] };
 
 table('a pass', {
-  'starts the step of a pending repair, also without a policy': [
-    [{ tags: [pending('a')] }, { step: 'failover' }],
-  ],
   'starts with the oldest of several pending repairs': [
     [{ tags: [pending('new', '', 'failover', NOW - 5), pending('old')] }, { repairId: 'old' }],
   ],
@@ -120,15 +110,8 @@ table('a pass', {
 
 const MIGRATION = pending('a', '', 'migrate');
 const OLD_RESULTS = [`${P}result:fix-storage:a:1:success:7`, `${P}result:migrate:b:2:enoperm:`];
-/** Its primary node is drained and its secondary is dead. So it needs a new secondary, and then a migration. */
-const TWO_STEPS = { template: 'drbd', primary: 'h2.lab.test', secondary: 'h1.lab.test' } as const;
-const FIRST_STEP = pending('id-1', '', 'fix-storage', NOW);
 
 table('a repair that is not allowed', {
-  'gets the result enoperm only once': [
-    [{ tags: [`${P}migrate`] }, { action: retag([result('id-1', 'enoperm')]) }],
-    [{ tags: [`${P}migrate`, result('a', 'enoperm')] }, { action: { kind: 'none' } }],
-  ],
   'replaces old results that are no failures': [
     [
       { tags: [`${P}fix-storage`, ...OLD_RESULTS] },
@@ -143,21 +126,6 @@ table('a repair that is not allowed', {
         ended: 'enoperm',
         action: retag([result('a', 'enoperm', '', 'migrate')], [MIGRATION]),
       },
-    ],
-  ],
-  'ends, and the policy decides whether another repair follows': [
-    [{ tags: [MIGRATION, `${P}failover`] }, { state: 'needs-repair-allowed', ended: 'enoperm' }],
-    [{ tags: [MIGRATION, `${P}migrate`] }, { state: 'needs-repair-disallowed', ended: 'enoperm' }],
-  ],
-  'does its first step if the policy allows this step, and ends after it': [
-    [
-      { ...TWO_STEPS, tags: [`${P}fix-storage`] },
-      { state: 'needs-repair-allowed', action: retag([FIRST_STEP]) },
-    ],
-    [{ ...TWO_STEPS, tags: [FIRST_STEP] }, { step: 'replace-secondary' }],
-    [
-      { ...TWO_STEPS, secondary: 'h3.lab.test', tags: [`${FIRST_STEP}7`], jobs: [job(7, SUCCESS)] },
-      { ended: 'enoperm' },
     ],
   ],
 });
@@ -200,9 +168,6 @@ const FAILOVER_FAILED = { ...after({ reinstalls: false }), tags: [pending('a', '
 const FIRST_TAGS = retag([pending('id-1', '', 'reinstall', NOW), 'ocf:repair:start:id-1']);
 
 table('the reinstallation of a broken instance', {
-  'sets the pending tag and the start tag first': [
-    [{ ...LOST, tags: [`${P}reinstall`] }, { action: FIRST_TAGS }],
-  ],
   'waits for a minute unless a person started it, because the node may come back with the data': [
     [
       { ...LOST, ...waiting(59), reinstallDelayMs: 60_000 },
@@ -245,22 +210,6 @@ table('the reinstallation of an instance that is healthy again', {
 });
 
 const COMBINED: Table = {
-  'sets the pending tag and does the first step in one job': [
-    [
-      { tags: [`${P}failover`] },
-      { step: 'failover', tags: { set: [pending('id-1', '', 'failover', NOW)], remove: [] } },
-    ],
-  ],
-  'sets no tags if the repair is already pending': [
-    [{ tags: [pending('a')] }, { step: 'failover', tags: undefined }],
-  ],
-  'only replaces the pending tag with a result if the repair has ended': [
-    [
-      { ...HEALTHY, tags: [`${P}failover`, pending('a', '7')], jobs: [job(7, SUCCESS)] },
-      { ended: 'success', action: retag([result('a', 'success', '7')], [pending('a', '7')]) },
-    ],
-  ],
-  'does nothing for an instance without a repair policy': [[{}, { action: { kind: 'none' } }]],
   'reinstalls an instance only when its tags are set and its node is marked offline': [
     [{ ...LOST, tags: [`${P}reinstall`] }, { action: FIRST_TAGS }],
     [

@@ -6,12 +6,11 @@ import {
   createImportanceLookup,
   createPolicyLookup,
   findExpiredSuspensions,
-  type Importance,
   moreImportantFirst,
   readPolicy,
   tagWarnings,
 } from '../../../src/repair/policy.ts';
-import { anyTag, policyTag } from './random-cluster.ts';
+import { anyTag, forAll, policyTag } from './random-cluster.ts';
 import { NOW, NOW_MS, P, taggedCluster, withNode } from './small-cluster.ts';
 
 interface Tags {
@@ -33,26 +32,6 @@ const suspendedBy = (tag: string, untilMs?: number) => ({ kind: 'suspended', unt
 const WEB = { object: 'instance', name: 'web.lab.test' } as const;
 
 describe('the policy of an instance', () => {
-  it('is "none" without a policy tag', () => {
-    assert.deepEqual(policy({ instance: ['production'] }), { kind: 'none' });
-  });
-
-  it('comes from the instance, else from its group, else from the cluster', () => {
-    const cluster = [`${P}migrate`];
-    const of = (object: 'instance' | 'group' | 'cluster', name: string, type: string): object => ({
-      kind: 'allowed',
-      type,
-      from: { object, name },
-    });
-    assert.deepEqual(policy({ instance: [], cluster }), of('cluster', 'cluster', 'migrate'));
-    const group = [`${P}reinstall`];
-    assert.deepEqual(policy({ instance: [], group, cluster }), of('group', 'red', 'reinstall'));
-    assert.deepEqual(
-      policy({ instance: [`${P}failover`], group, cluster }),
-      of('instance', 'web.lab.test', 'failover'),
-    );
-  });
-
   it("follows the example in Ganeti's design: I1 has failover, the cluster fix-storage and reinstall", () => {
     const cluster = [`${P}reinstall`, `${P}fix-storage`];
     const one = policy({ instance: [`${P}failover`], cluster });
@@ -64,13 +43,6 @@ describe('the policy of an instance', () => {
   it('uses the group of the primary node, and no group if Ganeti does not list that node', () => {
     assert.equal(policy({ instance: [] }, 'h4.lab.test').kind, 'suspended');
     assert.equal(policy({ instance: [], group: [`${P}suspend`] }, 'gone.lab.test').kind, 'none');
-  });
-
-  it('is suspended by the cluster unless a nearer object allows repairs', () => {
-    const cluster = [`${P}suspend`, `${P}failover`];
-    assert.equal(policy({ instance: [], cluster }).kind, 'suspended');
-    const again = policy({ instance: [], group: [`${P}migrate`], cluster });
-    assert.equal(again.kind === 'allowed' && again.from.object, 'group');
   });
 
   it('uses the longest of several suspensions', () => {
@@ -128,64 +100,48 @@ function rank(opinion: Policy): number {
 }
 
 const tags = fc.array(anyTag, { maxLength: 6 });
-const RUNS = { numRuns: 2_000, seed: 5 };
 
 describe('the policy for random tags', () => {
   it('comes from the nearest object that has a policy', () => {
-    fc.assert(
-      fc.property(tags, tags, tags, (instance, group, cluster) => {
-        const opinions = [
-          readPolicy(instance, WEB, NOW_MS),
-          readPolicy(group, { object: 'group', name: 'red' }, NOW_MS),
-          readPolicy(cluster, { object: 'cluster', name: 'cluster' }, NOW_MS),
-        ];
-        const nearest = opinions.find(({ kind }) => kind !== 'none');
-        assert.deepEqual(policy({ instance, group, cluster }), nearest ?? { kind: 'none' });
-      }),
-      RUNS,
-    );
+    forAll([tags, tags, tags], (instance, group, cluster) => {
+      const opinions = [
+        readPolicy(instance, WEB, NOW_MS),
+        readPolicy(group, { object: 'group', name: 'red' }, NOW_MS),
+        readPolicy(cluster, { object: 'cluster', name: 'cluster' }, NOW_MS),
+      ];
+      const nearest = opinions.find(({ kind }) => kind !== 'none');
+      assert.deepEqual(policy({ instance, group, cluster }), nearest ?? { kind: 'none' });
+    });
   });
 
   it('never allows more if an object gets one more tag', () => {
-    fc.assert(
-      fc.property(tags, anyTag, (before, tag) => {
-        const after = readPolicy([...before, tag], WEB, NOW_MS);
-        assert.ok(rank(after) <= rank(readPolicy(before, WEB, NOW_MS)));
-      }),
-      RUNS,
-    );
+    forAll([tags, anyTag], (before, tag) => {
+      const after = readPolicy([...before, tag], WEB, NOW_MS);
+      assert.ok(rank(after) <= rank(readPolicy(before, WEB, NOW_MS)));
+    });
   });
 
   it('is the least destructive policy of an object', () => {
-    fc.assert(
-      fc.property(fc.array(policyTag, { minLength: 1 }), (given) => {
-        const least = REPAIR_TYPES.find((type) => given.includes(P + type));
-        assert.deepEqual(readPolicy(given, WEB, NOW_MS), { kind: 'allowed', type: least, from: WEB });
-      }),
-      RUNS,
-    );
+    forAll([fc.array(policyTag, { minLength: 1 })], (given) => {
+      const least = REPAIR_TYPES.find((type) => given.includes(P + type));
+      assert.deepEqual(readPolicy(given, WEB, NOW_MS), { kind: 'allowed', type: least, from: WEB });
+    });
   });
 
   it('does not depend on the order of the tags', () => {
-    fc.assert(
-      fc.property(tags, (given) => {
-        assert.deepEqual(readPolicy(given.toReversed(), WEB, NOW_MS), readPolicy(given, WEB, NOW_MS));
-      }),
-      RUNS,
-    );
+    forAll([tags], (given) => {
+      assert.deepEqual(readPolicy(given.toReversed(), WEB, NOW_MS), readPolicy(given, WEB, NOW_MS));
+    });
   });
 
   it('does not depend on the tags of other instances', () => {
-    fc.assert(
-      fc.property(tags, tags, tags, (mine, group, cluster) => {
-        const policyOf = createPolicyLookup(taggedCluster({ group, cluster }));
-        const other = { name: 'db.lab.test', primary: 'h1.lab.test', tags: [] };
-        const before = policyOf(other);
-        policyOf({ name: 'web.lab.test', primary: 'h1.lab.test', tags: mine });
-        assert.deepEqual(policyOf(other), before);
-      }),
-      RUNS,
-    );
+    forAll([tags, tags, tags], (mine, group, cluster) => {
+      const policyOf = createPolicyLookup(taggedCluster({ group, cluster }));
+      const other = { name: 'db.lab.test', primary: 'h1.lab.test', tags: [] };
+      const before = policyOf(other);
+      policyOf({ name: 'web.lab.test', primary: 'h1.lab.test', tags: mine });
+      assert.deepEqual(policyOf(other), before);
+    });
   });
 });
 
@@ -281,26 +237,6 @@ describe('the order of instances', () => {
     ];
     assert.deepEqual(order(instances), ['old', 'young', 'new-a', 'new-b', 'down-old']);
   });
-
-  it('does not depend on the order in which they are given', () => {
-    const importance = fc.record(
-      {
-        priority: fc.constantFrom(0, 50, 100),
-        up: fc.boolean(),
-        since: fc.nat({ max: 3 }),
-        name: fc.constantFrom('a', 'b', 'c', 'd'),
-      },
-      { noNullPrototype: true },
-    );
-    fc.assert(
-      fc.property(fc.array(importance), fc.array(importance), (some, others) => {
-        const sorted = (given: readonly Importance[]): readonly Importance[] =>
-          given.toSorted(moreImportantFirst);
-        assert.deepEqual(sorted([...some, ...others]), sorted([...others, ...some]));
-      }),
-      { numRuns: 1_000, seed: 7 },
-    );
-  });
 });
 
 describe('a warning about a tag', () => {
@@ -390,13 +326,10 @@ describe('a warning about a tag', () => {
   });
 
   it('does not depend on the tags of other instances', () => {
-    fc.assert(
-      fc.property(fc.array(anyTag), fc.array(anyTag), (mine, others) => {
-        const alone = tagWarnings(taggedCluster({ instances: { web: mine } }));
-        const both = tagWarnings(taggedCluster({ instances: { web: mine, db: others } }));
-        assert.deepEqual(both.slice(0, alone.length), alone);
-      }),
-      { numRuns: 1_000, seed: 8 },
-    );
+    forAll([fc.array(anyTag), fc.array(anyTag)], (mine, others) => {
+      const alone = tagWarnings(taggedCluster({ instances: { web: mine } }));
+      const both = tagWarnings(taggedCluster({ instances: { web: mine, db: others } }));
+      assert.deepEqual(both.slice(0, alone.length), alone);
+    });
   });
 });

@@ -13,6 +13,14 @@ import {
 import { OUTCOMES } from '../../../src/repair/tags.ts';
 import { NOW, P } from './small-cluster.ts';
 
+/** Calls `check` with many random values, the same ones in each run. */
+export function forAll<Values extends [unknown, ...unknown[]]>(
+  arbitraries: { [Index in keyof Values]: fc.Arbitrary<Values[Index]> },
+  check: (...values: Values) => void,
+): void {
+  fc.assert(fc.property<Values>(...arbitraries, check), { numRuns: 3_000, seed: 6 });
+}
+
 const type = fc.constantFrom(...REPAIR_TYPES);
 const seconds = fc.integer({ min: NOW - 5, max: NOW + 5 });
 // Only three ids, so that two records often have the same one.

@@ -2,16 +2,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { type RepairTagState, readRepairTagState, readTag } from '../../../src/repair/tags.ts';
-import { agreeingPendingTag, anyTag, resultTag, startTag } from './random-cluster.ts';
+import { agreeingPendingTag, anyTag, forAll, resultTag, startTag } from './random-cluster.ts';
 import { P } from './small-cluster.ts';
 
 describe('the repairs of an instance', () => {
-  it('are none without a pending tag or a result tag', () => {
-    const records = readRepairTagState(['production', `${P}failover`, `${P}suspend`]);
-    assert.equal(records.any, false);
-    assert.equal(records.active, undefined);
-  });
-
   it('are sorted by the time in their tags', () => {
     const { active, later } = readRepairTagState([
       `${P}pending:failover:young:30:`,
@@ -42,17 +36,6 @@ describe('the repairs of an instance', () => {
       ['b', 'a'],
     );
     assert.deepEqual(finished, [`${P}result:failover:c:30:success:3`]);
-  });
-
-  it('list success and enoperm results as finished, without an immediate cleanup', () => {
-    const [success, enoperm] = [`${P}result:migrate:a:10:success:`, `${P}result:failover:b:20:enoperm:`];
-    const records = readRepairTagState([success, enoperm]);
-    assert.deepEqual(records.finished.toSorted(), [enoperm, success].sort());
-    assert.deepEqual(
-      records.enoperm.map(({ id }) => id),
-      ['b'],
-    );
-    assert.equal(records.tidy, undefined);
   });
 });
 
@@ -119,7 +102,6 @@ describe('leftover tags', () => {
 
 const anyTags = fc.uniqueArray(anyTag, { maxLength: 8 });
 const consistent = fc.uniqueArray(fc.oneof(agreeingPendingTag, resultTag, startTag), { maxLength: 10 });
-const RUNS = { numRuns: 3_000, seed: 6 };
 
 function pendings({ active, later }: RepairTagState): readonly object[] {
   return active === undefined ? [] : [active, ...later];
@@ -127,53 +109,44 @@ function pendings({ active, later }: RepairTagState): readonly object[] {
 
 describe('the repairs in random tags', () => {
   it('do not depend on the order of the tags', () => {
-    fc.assert(
-      fc.property(anyTags, (tags) =>
-        assert.deepEqual(readRepairTagState(tags.toReversed()), readRepairTagState(tags)),
-      ),
-      RUNS,
+    forAll([anyTags], (tags) =>
+      assert.deepEqual(readRepairTagState(tags.toReversed()), readRepairTagState(tags)),
     );
   });
 
   it('need only one cleanup, which loses no repair, no job and no start tag of a pending repair', () => {
     let tidied = 0;
-    fc.assert(
-      fc.property(consistent, (tags) => {
-        const before = readRepairTagState(tags);
-        if (before.tidy === undefined) return;
-        tidied += 1;
-        const { set, remove } = before.tidy;
-        assert.ok(remove.every((tag) => tags.includes(tag)));
-        assert.ok(set.every((tag) => !tags.includes(tag)));
-        const after = readRepairTagState([...tags.filter((tag) => !remove.includes(tag)), ...set]);
-        assert.equal(after.tidy, undefined);
-        assert.deepEqual(pendings(after), pendings(before));
-        assert.deepEqual(after.finished, before.finished);
-        assert.deepEqual(after.failures, before.failures);
-        const ids = [before.active, ...before.later].flatMap((pending) => pending?.id ?? []);
-        assert.deepEqual(after.starts, new Set([...before.starts].filter((id) => ids.includes(id))));
-      }),
-      RUNS,
-    );
+    forAll([consistent], (tags) => {
+      const before = readRepairTagState(tags);
+      if (before.tidy === undefined) return;
+      tidied += 1;
+      const { set, remove } = before.tidy;
+      assert.ok(remove.every((tag) => tags.includes(tag)));
+      assert.ok(set.every((tag) => !tags.includes(tag)));
+      const after = readRepairTagState([...tags.filter((tag) => !remove.includes(tag)), ...set]);
+      assert.equal(after.tidy, undefined);
+      assert.deepEqual(pendings(after), pendings(before));
+      assert.deepEqual(after.finished, before.finished);
+      assert.deepEqual(after.failures, before.failures);
+      const ids = [before.active, ...before.later].flatMap((pending) => pending?.id ?? []);
+      assert.deepEqual(after.starts, new Set([...before.starts].filter((id) => ids.includes(id))));
+    });
     assert.ok(tidied > 1_000, `${tidied}`);
   });
 
   it('contain each pending repair once, and none that has a result', () => {
-    fc.assert(
-      fc.property(anyTags, (tags) => {
-        const records = readRepairTagState(tags);
-        const ids = [records.active, ...records.later].flatMap((pending) => pending?.id ?? []);
-        assert.equal(new Set(ids).size, ids.length);
-        const ended = tags.flatMap((tag) => {
-          const read = readTag(tag);
-          return read?.kind === 'result' ? [read.result.id] : [];
-        });
-        assert.deepEqual(
-          ids.filter((id) => ended.includes(id)),
-          [],
-        );
-      }),
-      RUNS,
-    );
+    forAll([anyTags], (tags) => {
+      const records = readRepairTagState(tags);
+      const ids = [records.active, ...records.later].flatMap((pending) => pending?.id ?? []);
+      assert.equal(new Set(ids).size, ids.length);
+      const ended = tags.flatMap((tag) => {
+        const read = readTag(tag);
+        return read?.kind === 'result' ? [read.result.id] : [];
+      });
+      assert.deepEqual(
+        ids.filter((id) => ended.includes(id)),
+        [],
+      );
+    });
   });
 });

@@ -8,8 +8,8 @@ import type {
   RepairJob,
   RepairNodeState,
   RepairPlan,
-  StepKind,
 } from '../../../src/repair/facts.ts';
+import { job, withNode } from './small-cluster.ts';
 
 /** How the job of a repair ends. */
 export const FATES = [
@@ -71,6 +71,7 @@ export function runToEnd(
   planPass: (facts: RepairFacts, newId: () => string) => RepairPlan,
   check: (facts: RepairFacts, plan: RepairPlan) => void,
 ): { readonly facts: RepairFacts; readonly plan: RepairPlan } | undefined {
+  const lastEvent = Math.max(0, ...course.events.map(({ pass }) => pass));
   let facts = start;
   let jobs = 0;
   let tagJobs = 0;
@@ -78,7 +79,8 @@ export function runToEnd(
   let quiet = 0;
   let running: readonly Running[] = [];
   for (let pass = 0; pass < PASSES_AT_MOST; pass += 1) {
-    facts = withEvents(facts, course, pass);
+    for (const { pass: at, node, state } of course.events)
+      if (at === pass) facts = withNode(facts, node, { state });
     const plan = planPass(facts, () => UUID + String(id++).padStart(12, '0'));
     check(facts, plan);
     const begun: Running[] = [];
@@ -98,7 +100,7 @@ export function runToEnd(
     }
     const active =
       busy || plan.instances.some(({ action }) => action.kind === 'tag' || action.kind === 'repair');
-    quiet = active || pass <= lastEvent(course) ? 0 : quiet + 1;
+    quiet = active || pass <= lastEvent ? 0 : quiet + 1;
     if (quiet === 2) return { facts, plan };
     facts = ended(facts, running);
     running = begun;
@@ -109,19 +111,6 @@ export function runToEnd(
     };
   }
   return undefined;
-}
-
-function lastEvent({ events }: Course): number {
-  return Math.max(0, ...events.map(({ pass }) => pass));
-}
-
-function withEvents(facts: RepairFacts, { events }: Course, pass: number): RepairFacts {
-  const nodes = new Map(facts.nodes);
-  for (const { pass: at, node, state } of events) {
-    const old = nodes.get(node);
-    if (at === pass && old !== undefined) nodes.set(node, { ...old, state });
-  }
-  return { ...facts, nodes };
 }
 
 function withTags(
@@ -144,19 +133,9 @@ function changed(
   return { ...facts, instances: facts.instances.map((one) => (one.name === name ? change(one) : one)) };
 }
 
-function unfinished({ id, instance, action }: Running): RepairJob {
-  return {
-    id,
-    status: 'unfinished',
-    repair: action.pending.id,
-    instances: [instance],
-    tagsOnly: false,
-    endedMs: undefined,
-    error: undefined,
-    noResources: false,
-    step: action.step,
-    reinstalls: action.step === 'reinstall',
-  };
+function unfinished({ id, instance, action: { step, pending } }: Running): RepairJob {
+  const work = { repair: pending.id, instances: [instance], step, reinstalls: step === 'reinstall' };
+  return job(id, { ...work, status: 'unfinished', endedMs: undefined });
 }
 
 /** Ends all running jobs. Ours end as their `Fate` says, all others succeed. */
@@ -205,44 +184,24 @@ function repaired(
 ): RepairInstance {
   const { primary, secondary } = instance;
   const group = nodes.get(primary)?.group;
-  const others = [...nodes.values()]
+  const [first, second] = [...nodes.values()]
     .filter((node) => node.state === 'online' && node.group === group)
     .map(({ name }) => name)
     .filter((name) => name !== primary && name !== secondary);
-  return { ...instance, ...(changes[step](instance, others, start, target) ?? {}) };
-}
-
-type Change = Partial<RepairInstance> | undefined;
-
-const changes: Readonly<
-  Record<
-    StepKind,
-    (
-      instance: RepairInstance,
-      others: readonly string[],
-      start: boolean,
-      target: string | undefined,
-    ) => Change
-  >
-> = {
-  'replace-secondary': (_, [secondary]) => (secondary === undefined ? undefined : { secondary }),
-  migrate: moved,
-  failover: moved,
-  move: (_instance, _others, _start, target) => (target === undefined ? undefined : { primary: target }),
-  reinstall: ({ template }, [first, second], start) => {
-    if (first === undefined || (template === 'drbd' && second === undefined)) return undefined;
-    const adminState = start ? 'up' : 'down';
-    return { primary: first, secondary: template === 'drbd' ? second : undefined, adminState };
-  },
-};
-
-function moved(
-  { template, primary, secondary }: RepairInstance,
-  [other]: readonly string[],
-  _: boolean,
-  target: string | undefined,
-): Change {
-  if (template === 'drbd') return { primary: secondary ?? primary, secondary: primary };
-  const to = target ?? other;
-  return to === undefined ? undefined : { primary: to };
+  const mirrored = instance.template === 'drbd';
+  switch (step) {
+    case 'replace-secondary':
+      return { ...instance, secondary: first ?? secondary };
+    case 'migrate':
+    case 'failover':
+      if (mirrored) return { ...instance, primary: secondary ?? primary, secondary: primary };
+      return { ...instance, primary: target ?? first ?? primary };
+    case 'move':
+      return { ...instance, primary: target ?? primary };
+    case 'reinstall': {
+      if (first === undefined || (mirrored && second === undefined)) return instance;
+      const adminState = start ? 'up' : 'down';
+      return { ...instance, primary: first, secondary: mirrored ? second : undefined, adminState };
+    }
+  }
 }

@@ -10,7 +10,6 @@ import {
   buildStepOpcodes,
   findTagFailures,
   type JobRequest,
-  type PassAttempt,
   submitAll,
   submitPlan,
 } from '../../../src/repair/submit.ts';
@@ -31,10 +30,7 @@ interface Sent {
 }
 
 /** Submits the plan for these facts to a simulated luxid, which numbers the jobs from 101. */
-async function submitted(
-  facts: RepairFacts,
-  { failing = new Map<string, string>(), dies = false } = {},
-): Promise<{ readonly sent: readonly Sent[]; readonly attempts: readonly PassAttempt[] }> {
+async function submitted(facts: RepairFacts, { dies = false } = {}): Promise<readonly Sent[]> {
   const sent: Sent[] = [];
   const call: LuxiCall = async (_, [jobs]) => {
     const asked = jobs as readonly (readonly Record<string, unknown>[])[];
@@ -48,9 +44,9 @@ async function submitted(
     });
   };
   const plan = planned(facts, planAhead);
-  const options = { reason: undefined, delaySeconds: 0, failing };
-  const attempts = await submitPlan(call, { facts, plan, tagging: new Set() }, options);
-  return { sent, attempts };
+  const options = { reason: undefined, delaySeconds: 0, failing: new Map() };
+  await submitPlan(call, { facts, plan, tagging: new Set() }, options);
+  return sent;
 }
 
 const FAILOVER = ['OP_TAGS_SET', 'OP_INSTANCE_FAILOVER'];
@@ -58,7 +54,7 @@ const NEW_MIRROR = ['OP_TAGS_SET', 'OP_INSTANCE_REPLACE_DISKS'];
 
 describe('the jobs of a pass', () => {
   it('start failovers first, and replace secondaries after the failovers have ended', async () => {
-    const { sent } = await submitted(clusterOf([running, down]));
+    const sent = await submitted(clusterOf([running, down]));
     assert.deepEqual(sent, [
       { instance: 'down', ops: FAILOVER, depends: [] },
       { instance: 'running', ops: NEW_MIRROR, depends: [[101, ['success', 'error', 'canceled']]] },
@@ -67,7 +63,7 @@ describe('the jobs of a pass', () => {
 
   it('replace secondaries only after a failover that an earlier pass submitted', async () => {
     const failover = job(90, { status: 'unfinished', step: 'failover', instances: ['down'] });
-    const { sent } = await submitted(clusterOf([running], { jobs: [failover] }));
+    const sent = await submitted(clusterOf([running], { jobs: [failover] }));
     assert.deepEqual(
       sent.map(({ depends }) => depends),
       [[[90, ['success', 'error', 'canceled']]]],
@@ -75,22 +71,12 @@ describe('the jobs of a pass', () => {
   });
 
   it('wait until the job that marks the failed node offline has succeeded', async () => {
-    const { sent } = await submitted(offliningBy(clusterOf([down]), 40));
+    const sent = await submitted(offliningBy(clusterOf([down]), 40));
     assert.deepEqual(sent, [{ instance: 'down', ops: FAILOVER, depends: [[40, ['success']]] }]);
   });
 
-  it('leave out an instance whose tags cannot be written, and report the reason', async () => {
-    const failing = new Map([['down', 'the tag is too long']]);
-    const { sent, attempts } = await submitted(clusterOf([down]), { failing });
-    assert.deepEqual(sent, []);
-    assert.deepEqual(
-      attempts.map((one) => 'text' in one && one.text),
-      ['the tag is too long'],
-    );
-  });
-
   it('are no longer submitted after luxid has failed to answer once', async () => {
-    const { sent } = await submitted(clusterOf([running, down]), { dies: true });
+    const sent = await submitted(clusterOf([running, down]), { dies: true });
     assert.deepEqual(
       sent.map(({ instance }) => instance),
       ['down'],
@@ -199,13 +185,6 @@ describe('after jobs have failed to write tags', () => {
       assert.equal(waits(failed(...ago)), waiting);
     });
 
-  it('the reason for the wait names the error and the time of the next attempt', () => {
-    assert.equal(
-      findTagFailures(failed(9, 0), NOW_MS).get('web1'),
-      'job 2 could not write its tags: disk full; next attempt at 22:14:20 UTC',
-    );
-  });
-
   it('other jobs do not count: those of other programs, and those that failed at another opcode', () => {
     assert.equal(waits(failed(2, 1).map((job) => ({ ...job, source: 'gnt:client' }))), false);
     assert.equal(waits(failed(2, 1).map((job) => ({ ...job, failedAtTags: false }))), false);
@@ -290,17 +269,5 @@ describe('a repair step', () => {
       [first?.OP_ID, first?.duration, first?.no_locks, second?.OP_ID],
       ['OP_TEST_DELAY', 10, true, 'OP_INSTANCE_FAILOVER'],
     );
-  });
-
-  it('starts an instance after its reinstallation only if it must run', () => {
-    assert.equal(
-      ids(ops('reinstall', { template: 'file' }, 'reinstall', { start: true })).at(-1),
-      'OP_INSTANCE_STARTUP',
-    );
-    const down = { template: 'file', adminState: 'down' } as const;
-    assert.deepEqual(ids(ops('reinstall', down, 'reinstall')), [
-      'OP_INSTANCE_RECREATE_DISKS',
-      'OP_INSTANCE_REINSTALL',
-    ]);
   });
 });

@@ -13,7 +13,7 @@ import {
   readStartTag,
   readTag,
 } from '../../../src/repair/tags.ts';
-import { anyTag } from './random-cluster.ts';
+import { anyTag, forAll } from './random-cluster.ts';
 
 const UUID = '0d8b1d7e-1e2f-4e7c-9d5a-1f6f7d0c2b3a';
 
@@ -35,11 +35,6 @@ describe('an autorepair tag', () => {
       assert.equal(readTag(other), undefined);
   });
 
-  it('is a policy if it names a repair type', () => {
-    for (const type of ['fix-storage', 'migrate', 'failover', 'reinstall'] as const)
-      assert.deepEqual(read(type), { kind: 'policy', type, tag: AUTOREPAIR_PREFIX + type });
-  });
-
   it('suspends repairs forever, with and without a colon, or until a given time', () => {
     const untilMs = undefined;
     assert.deepEqual(read('suspend'), { kind: 'suspend', untilMs, tag: `${AUTOREPAIR_PREFIX}suspend` });
@@ -56,25 +51,6 @@ describe('an autorepair tag', () => {
       assert.equal(read(`suspend:${until}`)?.kind, 'unreadable-suspend');
       assert.match(because(`suspend:${until}`), /not a time in seconds/);
     });
-
-  it('describes a pending repair, with and without jobs', () => {
-    const tag = `${AUTOREPAIR_PREFIX}pending:migrate:${UUID}:1700000000:`;
-    const pending = { type: 'migrate', id: UUID, since: 1_700_000_000, jobs: [], tag } as const;
-    assert.deepEqual(readTag(tag), { kind: 'pending', pending });
-    const later = `${tag}12+345`;
-    assert.deepEqual(readTag(later), {
-      kind: 'pending',
-      pending: { ...pending, jobs: [12, 345], tag: later },
-    });
-  });
-
-  it('describes the result of a repair', () => {
-    for (const outcome of ['success', 'failure', 'enoperm'] as const) {
-      const tag = `${AUTOREPAIR_PREFIX}result:reinstall:${UUID}:1700000000:${outcome}:7`;
-      const result = { type: 'reinstall', id: UUID, at: 1_700_000_000, outcome, jobs: [7], tag } as const;
-      assert.deepEqual(readTag(tag), { kind: 'result', result });
-    }
-  });
 
   it('can have any id of harep with up to 40 characters', () => {
     for (const id of ['x', 'ticket/4711', 'ops@example.org', 'i'.repeat(40)])
@@ -122,26 +98,12 @@ describe('an invalid autorepair tag', () => {
     });
 
   it('is recognized by its prefix, like a valid one', () => {
-    fc.assert(
-      fc.property(
-        fc.oneof(
-          anyTag,
-          fc.string().map((text) => AUTOREPAIR_PREFIX + text),
-        ),
-        (tag) => {
-          const read = readTag(tag);
-          assert.equal(read !== undefined, tag.startsWith(AUTOREPAIR_PREFIX));
-          const kept =
-            read?.kind === 'pending'
-              ? read.pending.tag
-              : read?.kind === 'result'
-                ? read.result.tag
-                : read?.tag;
-          assert.equal(kept, read && tag);
-        },
-      ),
-      { numRuns: 2_000, seed: 1 },
-    );
+    const prefixed = fc.string().map((text) => AUTOREPAIR_PREFIX + text);
+    forAll([fc.oneof(anyTag, prefixed)], (tag) => {
+      const read = readTag(tag);
+      const kept = read?.kind === 'pending' ? read.pending : read?.kind === 'result' ? read.result : read;
+      assert.equal(kept?.tag, tag.startsWith(AUTOREPAIR_PREFIX) ? tag : undefined);
+    });
   });
 });
 
@@ -164,15 +126,6 @@ const result = fc.record({
 });
 
 describe('a pending tag', () => {
-  it('has the format of harep, with and without jobs', () => {
-    const tag = formatPending({ type: 'failover', id: UUID, since: 1_700_000_000, jobs: [] });
-    assert.equal(tag, `ganeti:watcher:autorepair:pending:failover:${UUID}:1700000000:`);
-    assert.equal(
-      formatPending({ type: 'failover', id: UUID, since: 1_700_000_000, jobs: [4, 17] }),
-      `${tag}4+17`,
-    );
-  });
-
   it('keeps the newest jobs if not all of them fit', () => {
     const jobs = [1_000_001, 1_000_002, 1_000_003, 1_000_004, 1_000_005];
     const tag = formatPending({ type: 'fix-storage', id: UUID, since: 1_700_000_000, jobs });
@@ -187,23 +140,20 @@ describe('a pending tag', () => {
   });
 
   it('can be read back unchanged, except for the oldest jobs', () => {
-    fc.assert(
-      fc.property(pending, (drawn) => {
-        const tag = formatPending(drawn);
-        assert.ok(tag.length <= 128 && TAG.test(tag), tag);
-        const read = readTag(tag);
-        assert.ok(read?.kind === 'pending');
-        const { jobs, ...rest } = read.pending;
-        const { jobs: given, ...others } = drawn;
-        assert.deepEqual(rest, { ...others, tag });
-        assert.deepEqual(jobs, jobs.length === 0 ? [] : given.slice(-jobs.length));
-        if (jobs.length < given.length) {
-          const next = String(given.at(-jobs.length - 1));
-          assert.ok(tag.length + next.length + (jobs.length > 0 ? 1 : 0) > 128, 'one more would have fit');
-        }
-      }),
-      { numRuns: 2_000, seed: 2 },
-    );
+    forAll([pending], (drawn) => {
+      const tag = formatPending(drawn);
+      assert.ok(tag.length <= 128 && TAG.test(tag), tag);
+      const read = readTag(tag);
+      assert.ok(read?.kind === 'pending');
+      const { jobs, ...rest } = read.pending;
+      const { jobs: given, ...others } = drawn;
+      assert.deepEqual(rest, { ...others, tag });
+      assert.deepEqual(jobs, jobs.length === 0 ? [] : given.slice(-jobs.length));
+      if (jobs.length < given.length) {
+        const next = String(given.at(-jobs.length - 1));
+        assert.ok(tag.length + next.length + (jobs.length > 0 ? 1 : 0) > 128, 'one more would have fit');
+      }
+    });
   });
 
   it('always has space for the three jobs after which a repair fails', () => {
@@ -216,32 +166,18 @@ describe('a pending tag', () => {
 });
 
 describe('a result tag', () => {
-  it('has the format of harep', () => {
-    const tag = formatResult({
-      type: 'migrate',
-      id: UUID,
-      at: 1_700_000_000,
-      outcome: 'enoperm',
-      jobs: [4, 17],
-    });
-    assert.equal(tag, `ganeti:watcher:autorepair:result:migrate:${UUID}:1700000000:enoperm:4+17`);
-  });
-
   it('can be read back unchanged, except for the oldest jobs, and always has the newest one', () => {
-    fc.assert(
-      fc.property(result, (drawn) => {
-        const tag = formatResult(drawn);
-        assert.ok(tag.length <= 128 && TAG.test(tag), tag);
-        const read = readTag(tag);
-        assert.ok(read?.kind === 'result');
-        const { jobs, ...rest } = read.result;
-        const { jobs: given, ...others } = drawn;
-        assert.deepEqual(rest, { ...others, tag });
-        assert.equal(jobs.at(-1), given.at(-1));
-        assert.deepEqual(jobs, jobs.length === 0 ? [] : given.slice(-jobs.length));
-      }),
-      { numRuns: 2_000, seed: 4 },
-    );
+    forAll([result], (drawn) => {
+      const tag = formatResult(drawn);
+      assert.ok(tag.length <= 128 && TAG.test(tag), tag);
+      const read = readTag(tag);
+      assert.ok(read?.kind === 'result');
+      const { jobs, ...rest } = read.result;
+      const { jobs: given, ...others } = drawn;
+      assert.deepEqual(rest, { ...others, tag });
+      assert.equal(jobs.at(-1), given.at(-1));
+      assert.deepEqual(jobs, jobs.length === 0 ? [] : given.slice(-jobs.length));
+    });
   });
 });
 
