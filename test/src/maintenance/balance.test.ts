@@ -222,7 +222,7 @@ function balancing(
 ): void {
   test(title, async () => {
     const names = ['a.lab.test', 'b.lab.test'];
-    const luxid = await luxiCluster(root + SOCKET, {
+    await using luxid = await luxiCluster(root + SOCKET, {
       nodes: [{ name: 'h3.lab.test' }, { name: 'h4.lab.test' }],
       instances: names.map((name) => ({ name, template: 'rbd', pnode: 'h3.lab.test' })),
     });
@@ -233,11 +233,7 @@ function balancing(
       { nowMs: Date.now() },
     );
     const known = { settings: SETTINGS, facts, plan: planned(facts), lastMs: 0 };
-    try {
-      await body(luxid, (env = real) => balance(env, SOCKET, known), real);
-    } finally {
-      await luxid.close();
-    }
+    await body(luxid, (env = real) => balance(env, SOCKET, known), real);
   });
 }
 

@@ -40,13 +40,12 @@ interface Given {
   readonly instances?: readonly RepairInstance[];
   readonly rest?: Partial<RepairFacts>;
   readonly tagging?: readonly string[];
-  readonly master?: string;
   readonly problems?: readonly string[];
 }
 
 /** Decides about h2, which is drained and empty by default. */
 function decideFor(given: Given): NodeDecision | undefined {
-  const { state = 'drained', tags = [], instances = [], rest, tagging = [], master = 'h3.lab.test' } = given;
+  const { state = 'drained', tags = [], instances = [], rest, tagging = [] } = given;
   const cluster = clusterOf(instances, rest, { 'h2.lab.test': state, 'h3.lab.test': 'online' });
   const facts = withNode(cluster, 'h2.lab.test', { tags });
   const reports: IncidentFacts['reports'] = new Map(
@@ -57,7 +56,13 @@ function decideFor(given: Given): NodeDecision | undefined {
   );
   const problems = new Map([['h2.lab.test', given.problems ?? []]]);
   const pass = { ...passOf(facts), tagging: new Set(tagging) };
-  return decideIncidents(pass, { master, reports, commands, problems, starting: undefined })[0];
+  return decideIncidents(pass, {
+    master: 'h3.lab.test',
+    reports,
+    commands,
+    problems,
+    starting: undefined,
+  })[0];
 }
 
 /** Short form of the next step: what it does, the flag that it changes, and the tags. */
@@ -73,13 +78,9 @@ const CANCELED = formatFinalTag('repaircanceled', ID);
 const STARTED = (action: IncidentAction): string => formatOpenTag({ uuid: ID, action, since: NOW });
 const WEB = instance('web1', { primary: 'h2.lab.test' });
 
+// Scenarios show the usual course of incidents. These are the rare cases.
 describe('a node', () => {
   const cases: readonly (readonly [string, Given, unknown])[] = [
-    [
-      'that reports "evacuate" is drained and tagged by one job',
-      { state: 'online', reports: [report('evacuate')] },
-      ['started', 'drained', [STARTED('evacuate')], []],
-    ],
     [
       'that an administrator has drained is only tagged',
       { reports: [report('evacuate')] },
@@ -87,28 +88,9 @@ describe('a node', () => {
     ],
     ['that still has an instance stays as it is', { tags: [open('evacuate')], instances: [WEB] }, undefined],
     [
-      'that is empty is marked offline',
-      { tags: [open('evacuate')] },
-      ['completed', 'offline', [READY], [open('evacuate')]],
-    ],
-    [
       'that died while it was emptied is not marked offline again',
       { state: 'offline', tags: [open('evacuate')] },
       ['completed', [READY], [open('evacuate')]],
-    ],
-    [
-      'that somebody undrains keeps its instances',
-      { state: 'online', tags: [open('evacuate')], instances: [WEB] },
-      ['canceled', [CANCELED], [open('evacuate')]],
-    ],
-    [
-      'that reports a more severe fault does not wait',
-      {
-        tags: [open('evacuate')],
-        instances: [WEB],
-        reports: [report('evacuate-failover', { uuid: OTHER_ID })],
-      },
-      ['started', [formatOpenTag({ uuid: OTHER_ID, action: 'evacuate-failover', since: NOW })], []],
     ],
     [
       'that reports a second fault of the same kind waits for the first one',
@@ -128,34 +110,14 @@ describe('a node', () => {
     ['in an unknown state waits', { state: 'unknown', reports: [report('evacuate')] }, undefined],
     ['waits during a pause', { reports: [report('evacuate')], rest: { stopped: 'paused' } }, undefined],
     [
-      'that is the master needs an administrator',
-      { state: 'online', reports: [report('evacuate')], master: 'h2.lab.test' },
-      'blocked',
-    ],
-    [
-      'that reports "live-repair" is tagged before its command starts',
-      { state: 'online', reports: [report('live-repair')] },
-      ['started', [STARTED('live-repair')], []],
-    ],
-    [
       'that names no command gets the tag for a failure',
       { state: 'online', reports: [report('live-repair', { command: undefined })] },
       ['failed', [FAILED], []],
     ],
     [
-      'with the tag for a live repair runs its command',
-      { state: 'online', tags: [open('live-repair')], reports: [report('live-repair')] },
-      'command',
-    ],
-    [
       'that has not answered this master yet runs no command',
       { state: 'online', tags: [open('live-repair')] },
       undefined,
-    ],
-    [
-      'whose command succeeded gets the tag "repairready"',
-      { state: 'online', tags: [open('live-repair')], command: { kind: 'ended', success: true, text: '' } },
-      ['completed', [READY], [open('live-repair')]],
     ],
     [
       'whose command failed gets the tag "repairfailed"',
@@ -166,11 +128,6 @@ describe('a node', () => {
       'that is healthy again before its command started is forgotten',
       { state: 'online', tags: [open('live-repair')], reports: [], command: { kind: 'unknown' } },
       ['forgotten', [], [open('live-repair')]],
-    ],
-    [
-      'that no longer reports a cancelled fault is forgotten',
-      { tags: [CANCELED], reports: [] },
-      ['forgotten', [], [CANCELED]],
     ],
     [
       'with a cancelled fault is not forgotten while one of its scripts fails',
@@ -188,18 +145,6 @@ describe('a node', () => {
       undefined,
     ],
     ['that is offline is not asked any more', { state: 'offline', reports: [report('evacuate')] }, undefined],
-    [
-      'that still reports a cancelled fault is skipped',
-      { tags: [CANCELED], reports: [report('evacuate')] },
-      undefined,
-    ],
   ];
   for (const [what, given, step] of cases) it(what, () => assert.deepEqual(stepOf(given), step));
-
-  it('whose last instance cannot leave gets the tag "repairfailed", and the reason names it', () => {
-    const local = instance('local1', { primary: 'h2.lab.test', template: 'plain' });
-    const step = decideFor({ tags: [open('evacuate')], instances: [local] })?.step;
-    assert.ok(step?.kind === 'tag' && step.outcome === 'failed');
-    assert.match(step.text, /local1/);
-  });
 });

@@ -195,8 +195,7 @@ describe('the metrics of the cluster', () => {
 
 describe('the metrics of the maintenance daemon', () => {
   it('contain what an alert needs', () => {
-    const found = read(viewOf());
-    const expected = {
+    assertHas(read(viewOf()), {
       ganeti_ha_last_pass_timestamp_seconds: NOW_MS / 1_000,
       ganeti_ha_repairs_off: 0,
       'ganeti_ha_problem code="GNH401",reason="repair failed"': 1,
@@ -207,8 +206,7 @@ describe('the metrics of the maintenance daemon', () => {
       'ganeti_ha_repairs state="suspended"': 0,
       'ganeti_ha_incidents status="pending"': 1,
       'ganeti_ha_incidents status="failed"': 0,
-    };
-    assert.deepEqual({ ...found, ...expected }, found);
+    });
   });
 
   it('lack what is not known while repairs are switched off', () => {
