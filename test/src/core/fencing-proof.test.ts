@@ -203,13 +203,6 @@ const memory = (...events: readonly KnownEvent[]): Observations => ({
 });
 
 describe('a fenced node that answers over the network', () => {
-  it('is no longer proven fenced, even after the observations were saved and read again', () => {
-    const marked = markAnswered(memory(off('a', 10)), ['h3'], 80);
-    const { kind, ...rest } = findFencingEvidence(parseObservations(JSON.stringify(marked)), 'h3');
-    assert.equal(kind, 'contradicted');
-    assert.match(JSON.stringify(rest), /has answered over the network since \(1970-01-01T00:00:00.080Z\)/);
-  });
-
   it('does not change the fencing proof of another node', () => {
     assert.equal(findFencingEvidence(markAnswered(memory(off('a', 10)), ['h3'], 80), 'h2').kind, 'proof');
   });

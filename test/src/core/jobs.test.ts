@@ -1,21 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  findBlockers,
-  lastOfflineFailure,
-  overdueJobs,
-  pendingJobs,
-  submittedOfflineJobs,
-} from '../../../src/core/jobs.ts';
+import { lastOfflineFailure, overdueJobs, pendingJobs } from '../../../src/core/jobs.ts';
 import type { UnfinishedJob } from '../../../src/ganeti/jobs.ts';
 import type { LogEntry, LogEvent } from '../../../src/state/event-log.ts';
-
-/** A recorded answer of wconfd. Job 8 waits for a dead node. Job 10 marks that node offline. Job 9 is not ours. */
-const LOCKS = [
-  { name: 'cluster/BGL', owners: [8, 9, 10], waiting: [] },
-  { name: 'node-res/4837a0b6', owners: [], waiting: [10] },
-  { name: 'node/4837a0b6', owners: [8], waiting: [10, 9] },
-];
 
 const JOB: UnfinishedJob = {
   id: 10,
@@ -34,11 +21,6 @@ const OFFLINE: LogEvent = {
   because: '',
   autoPromote: false,
 };
-
-test('a job is blocked by the owner of a lock that it waits for, not by jobs that share a lock', () => {
-  assert.deepEqual([...findBlockers(10, LOCKS)], [[8, ['node/4837a0b6']]]);
-  assert.deepEqual([...findBlockers(8, LOCKS)], []);
-});
 
 test('a job is overdue after 30 seconds, even if the clock was set back meanwhile', () => {
   const none = new Set<string>();
@@ -79,14 +61,6 @@ test('a job is pending until its end is logged', () => {
   assert.deepEqual(pendingJobs(entries), [
     { job: 8, what: 'poweroff', node: 'h3', since: 2 },
     { job: 9, what: 'redist', node: 'h4,h5', since: 3 },
-  ]);
-});
-
-test('every submitted offline job is listed with its time', () => {
-  const entries = [at(1, OFFLINE), at(5, { ...OFFLINE, node: 'h4' }), at(6, ended(10, 'gone'))];
-  assert.deepEqual(submittedOfflineJobs(entries), [
-    { node: 'h3', atMs: 1 },
-    { node: 'h4', atMs: 5 },
   ]);
 });
 

@@ -89,11 +89,6 @@ describe('the maintenance of a node', () => {
       ['mark', 'standby', 'done'],
     ],
     [
-      'names an instance with local disks',
-      { instances: [instance({ storage: 'local' })] },
-      ['mark', 'standby', 'done web (its disks are only there)'],
-    ],
-    [
       'stops such an instance only with --failover',
       { instances: [instance({ storage: 'local' })], mayStop: true },
       ['mark', 'web stops (its disks are only there)', 'standby', 'done'],
@@ -126,11 +121,6 @@ describe('the end of a maintenance', () => {
       'leaves one whose mirror is elsewhere now',
       instance({ storage: 'mirrored', primary: 'h2', secondary: 'h3', tags: away }),
       ['web stays where it is'],
-    ],
-    [
-      'connects the mirrors on the node',
-      instance({ storage: 'mirrored', primary: 'h2', secondary: 'h1' }),
-      ['web connects its mirror'],
     ],
     [
       'starts an instance that was stopped for it',

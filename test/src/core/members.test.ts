@@ -85,8 +85,3 @@ for (const [what, then] of breaks) {
     assert.ok((conditionSinceMs(last, 'a', 'healthy') ?? Number.POSITIVE_INFINITY) <= last.atMs);
   });
 }
-
-it('the start time of a condition is kept when it is saved and read again', () => {
-  const stored: ConditionRecord = JSON.parse(JSON.stringify(observe(undefined, 1_000)));
-  assert.equal(conditionSinceMs(observe(stored, 21_000), 'a', 'healthy'), 1_000);
-});

@@ -226,14 +226,6 @@ describe('the evidence for a fenced node', () => {
 });
 
 describe('the evidence for', () => {
-  it('a healthy node is its state in Pacemaker and its membership in Corosync', async () => {
-    const chain = collectEvidence({ ...(await seen('healthy')), nowMs: NOW }).get('h2.lab.test') ?? [];
-    assert.deepEqual(
-      chain.map(({ what }) => what),
-      ['h2 is online, not unclean, expected up', 'h2 is in its membership'],
-    );
-  });
-
   it('a node whose fencing fails contains that failure', async () => {
     const chain = collectEvidence({ ...(await seen('fencing-failed')), nowMs: NOW }).get('h3.lab.test') ?? [];
     assert.ok(

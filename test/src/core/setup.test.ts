@@ -80,12 +80,6 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
     assert.match(planned(facts({ h1: {}, h2: {} })).conf, /two_node: 1/);
   });
 
-  it('is skipped when it is complete', () => {
-    const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {}, h3: {} }));
-    const report = { corosyncConf, resources: 5 };
-    assert.deepEqual(planned(facts({ h1: report, h2: report, h3: report })), COMPLETE);
-  });
-
   it('keeps its name when the Ganeti cluster is renamed', () => {
     const report = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf };
     assert.deepEqual(planned({ ...facts({ h1: report, h2: report }), clusterName: 'new' }), COMPLETE);

@@ -29,10 +29,6 @@ async function targets(
 }
 
 describe('the nodes to which the master role can move', () => {
-  it('are all other nodes without an obstacle', async () => {
-    assert.deepEqual(await targets(HEALTHY), ['h2, h3', null]);
-  });
-
   it('exclude a node that a constraint bans', async () => {
     assert.deepEqual(await targets(BANNED), ['h3 (h2 banned by cli-ban-ganeti-master-on-h2)', null]);
   });

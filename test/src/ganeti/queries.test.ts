@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { findBlockers } from '../../../src/core/jobs.ts';
 import { readOwnershipTags } from '../../../src/ganeti/config.ts';
 import { LuxiError } from '../../../src/ganeti/luxi.ts';
 import { query } from '../../../src/ganeti/luxi-table.ts';
@@ -141,6 +142,12 @@ test('a lock lists the jobs that own it and the jobs that wait for it', async ()
     owners: [8],
     waiting: [10, 9],
   });
+});
+
+test('a job is blocked by the owner of a lock that it waits for, not by jobs that share a lock', async () => {
+  const locks = await queryLocks(async () => RECORDED);
+  assert.deepEqual([...findBlockers(10, locks)], [[8, ['node/4837a0b6-0780-4f26-92eb-36d6a9f7ffb1']]]);
+  assert.deepEqual([...findBlockers(8, locks)], []);
 });
 
 test('an owner that is not a job is ignored, and a cell without a value is an empty list', async () => {
