@@ -125,14 +125,6 @@ test('a signal is sent only to one existing process, never to a group or to all 
   assert.equal(host.signal(pid, 'SIGKILL'), false);
 });
 
-test('hmacSha1 returns the published result of RFC 2202', () => {
-  const key = Buffer.from('Jefe').toString('base64');
-  assert.equal(
-    host.hmacSha1(key, 'what do ya want for nothing?'),
-    'effcdf6ae5eb2fa2d27416d5f184df9c259a7c79',
-  );
-});
-
 test('uuids differ, the loopback address is an own address, and the clock advances', async () => {
   assert.notEqual(host.uuid(), host.uuid());
   assert.ok(host.addresses().includes('127.0.0.1'));

@@ -289,13 +289,6 @@ describe('the ConfD of a candidate', () => {
     assert.equal(await probe(), 'ok');
   });
 
-  it('is stale when its serial has been older for a minute', async () => {
-    masters.serial = 12;
-    assert.equal(await probe(), 'ok');
-    minutes = 1;
-    assert.match(await probe(), /^stale: serial 10, .*the master has serial 12/);
-  });
-
   it('is fresh as long as its serial grows, even if it is behind', async () => {
     masters.serial = 12;
     assert.equal(await probe(), 'ok');

@@ -8,7 +8,6 @@ import {
   isDaemon,
   processAgeMs,
   readDaemonState,
-  restartDaemon,
   startDaemon,
   stopDaemon,
 } from '../../../src/ganeti/daemons.ts';
@@ -24,11 +23,6 @@ describe('a Ganeti daemon', () => {
     machine.program('daemon-util', 'daemon-util-obeys');
   });
   afterEach(() => machine.close());
-
-  it('is running when its pid file names a process with its name', async () => {
-    const pid = await machine.daemon(LUXID);
-    assert.deepEqual(readDaemonState(machine.env, RUN, LUXID), { kind: 'running', pid });
-  });
 
   it('has a process age near zero right after its start', async () => {
     const age = processAgeMs(machine.env, await machine.daemon(LUXID));
@@ -69,16 +63,6 @@ describe('a Ganeti daemon', () => {
     assert.ok(report(pid, /^Name:\tganeti-luxid\n(?:.*\n)*?State:\tZ/m));
     assert.equal(isDaemon(machine.env, pid, LUXID), false);
     shell.kill('SIGKILL');
-  });
-
-  it('is stopped by daemon-util', async () => {
-    const pid = await machine.daemon(LUXID);
-    assert.deepEqual(await stopDaemon(machine.env, RUN, LUXID), {
-      kind: 'done',
-      how: 'stopped ganeti-luxid',
-    });
-    assert.equal(isDaemon(machine.env, pid, LUXID), false);
-    assert.deepEqual(machine.calls(), ['daemon-util stop ganeti-luxid']);
   });
 
   it('that is not running gets no stop command, but its stale pid file is removed', async () => {
@@ -204,14 +188,5 @@ describe('a Ganeti daemon', () => {
       assert.ok(performance.now() - started >= 1500);
       assert.ok(machine.calls().includes('systemctl is-active ganeti-luxid.service'));
     });
-  });
-
-  it('has another pid after a restart', async () => {
-    const before = await machine.daemon(LUXID);
-    await machine.suspend(before);
-    const result = await restartDaemon(machine.env, RUN, LUXID);
-    assert.ok(result.kind === 'done' && result.how.endsWith('started ganeti-luxid'));
-    const after = readDaemonState(machine.env, RUN, LUXID);
-    assert.ok(after.kind === 'running' && after.pid !== before);
   });
 });

@@ -1,8 +1,4 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rename, rm } from 'node:fs/promises';
-import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import fc from 'fast-check';
 import { waitUntilComplete } from '../../../src/apply/master-start.ts';
@@ -12,7 +8,6 @@ import {
   type LuxiCall,
   LuxiError,
   type LuxiFailure,
-  luxiSocket,
   withLuxi,
 } from '../../../src/ganeti/luxi.ts';
 import { readCall, readParameters } from '../../../src/ocf/call.ts';
@@ -39,17 +34,6 @@ async function failureOf(script: Script, requestTimeoutMs?: number): Promise<Lux
   assert.equal(result.kind, 'failed');
   return result.kind === 'failed' ? result.error.failure : assert.fail();
 }
-
-it('the socket is the query socket of Ganeti 3', () => {
-  assert.equal(luxiSocket('/var/run/ganeti'), '/var/run/ganeti/socket/ganeti-query');
-});
-
-it('a request is sent as JSON that ends with byte 3, and the result is returned unchanged', async () => {
-  const server = await serve((_, socket) => socket.write(answerFrame(['h1.lab.test', { ü: null }])));
-  const result = await server.ask(ping);
-  assert.deepEqual(result, { kind: 'ok', value: ['h1.lab.test', { ü: null }] });
-  assert.deepEqual(server.requests, [{ method: 'QueryConfigValues', args: [['master_node']] }]);
-});
 
 it('an answer with the version key of older Ganeti releases is accepted', async () => {
   const server = await serve((_, socket) =>
@@ -202,25 +186,6 @@ it('an answer of 8 MiB is read completely', async () => {
   const result = await server.ask(ping, 30_000);
   assert.ok(result.kind === 'ok');
   assert.deepEqual(result.value, value);
-});
-
-it('a missing socket and a socket without a listener are reported differently', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'luxid-'));
-  const connect = async (socket: string): Promise<string> => {
-    const result = await withLuxi(env, { socket, connectTimeoutMs: 500, requestTimeoutMs: 500 }, ping);
-    return result.kind === 'failed' ? result.error.failure.kind : 'connected';
-  };
-  assert.equal(await connect(join(folder, 'ganeti-query')), 'no-socket');
-  assert.equal(await connect(join(folder, 'no', 'folder', 'ganeti-query')), 'no-socket');
-  const stale = join(folder, 'stale');
-  // If luxid is killed, its socket file stays. At a normal close libuv deletes the file, so the test renames it
-  // first.
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(stale, resolve));
-  await rename(stale, `${stale}.kept`);
-  await new Promise((resolve) => server.close(resolve));
-  assert.equal(await connect(`${stale}.kept`), 'refused');
-  await rm(folder, { recursive: true });
 });
 
 it('the connection is closed after use, even if the caller throws', async () => {

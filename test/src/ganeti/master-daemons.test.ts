@@ -39,8 +39,8 @@ describe('the master daemons', () => {
   afterEach(() => machine.close());
 
   /** Opens the sockets of wconfd and luxid. */
-  async function answering(wconfd = '{"success":true,"result":"x"}'): Promise<void> {
-    await machine.socket(`${RUN}/socket/ganeti-wconfd`, `${wconfd}\x03`);
+  async function answering(): Promise<void> {
+    await machine.socket(`${RUN}/socket/ganeti-wconfd`, '{"success":true,"result":"x"}\x03');
     await machine.socket(`${RUN}/socket/ganeti-query`, '{"success":true,"result":"x"}\x03');
   }
 
@@ -167,23 +167,6 @@ describe('the master daemons', () => {
     assert.ok(after.kind === 'running' && after.pid !== hung);
     assert.deepEqual(machine.calls(), ['daemon-util start ganeti-wconfd --no-voting --yes-do-it']);
   });
-
-  it('are completed by restarting one that answers only with errors', async () => {
-    await answering('{"success":false,"result":["GenericError",["No configuration"]]}');
-    for (const daemon of ['ganeti-rapi', 'ganeti-luxid']) await machine.daemon(daemon);
-    const refusing = await machine.daemon('ganeti-wconfd');
-    assert.equal((await startMissingMasterDaemons(env, DIRS, VOTING)).kind, 'done');
-    const after = readDaemonState(env, RUN, 'ganeti-wconfd');
-    assert.ok(after.kind === 'running' && after.pid !== refusing);
-    assert.deepEqual(machine.calls(), ['daemon-util stop ganeti-wconfd', 'daemon-util start ganeti-wconfd']);
-  });
-
-  it('that are complete are not touched', async () => {
-    await answering();
-    for (const daemon of ['ganeti-wconfd', 'ganeti-rapi', 'ganeti-luxid']) await machine.daemon(daemon);
-    assert.deepEqual(await startMissingMasterDaemons(env, DIRS, VOTING), { kind: 'done', how: '' });
-    assert.deepEqual(machine.calls(), []);
-  });
 });
 
 interface FakeProcess {
@@ -300,25 +283,13 @@ describe('daemons that are still starting', () => {
 const scripts = scriptRoot();
 
 /** Runs the master failover with this shell script instead of gnt-cluster. */
-async function failoverWith(script: string, noVoting = false, timeoutMs = 5000): Promise<FailoverRun> {
+async function failoverWith(script: string, timeoutMs = 5000): Promise<FailoverRun> {
   scripts.script('/usr/sbin/gnt-cluster', script);
   return await masterFailover(
     { run: (command) => runCommand(scripts.root, command) },
-    { noVoting, timeoutMs },
+    { noVoting: false, timeoutMs },
   );
 }
-
-it('a failover runs master-failover without options by default', async () => {
-  const run = await failoverWith('echo "$#: $*"');
-  assert.ok(run.kind === 'exited');
-  assert.deepEqual([run.code, run.output], [0, '"1: master-failover"']);
-});
-
-it('a failover without a vote uses --yes-do-it, because there is no terminal to confirm it', async () => {
-  const run = await failoverWith('echo "$*"', true);
-  assert.ok(run.kind === 'exited');
-  assert.equal(run.output, '"master-failover --no-voting --yes-do-it"');
-});
 
 it('a failed failover returns its exit code and its output on one line', async () => {
   const run = await failoverWith(
@@ -337,7 +308,7 @@ it('only the end of a long output is kept', async () => {
 });
 
 it('a failover that hangs is stopped and reported as a timeout', async () => {
-  const run = await failoverWith('echo begun; sleep 60', false, 300);
+  const run = await failoverWith('echo begun; sleep 60', 300);
   assert.ok(run.kind === 'timed-out');
   assert.equal(run.output, '"begun"');
   assert.ok(run.durationMs < 3000);

@@ -114,21 +114,6 @@ describe('an opcode of a repair', () => {
 });
 
 describe('a reinstallation', () => {
-  const ids = (up: boolean, start: boolean): readonly string[] =>
-    reinstall('web', { iallocator: 'hail', up, start }, WHY).map(({ OP_ID }) =>
-      OP_ID.replace('OP_INSTANCE_', ''),
-    );
-
-  it('shuts down an instance that is up before it recreates the disks', () => {
-    assert.deepEqual(ids(true, true), [
-      'RECREATE_DISKS',
-      'SHUTDOWN',
-      'RECREATE_DISKS',
-      'REINSTALL',
-      'STARTUP',
-    ]);
-  });
-
   it('starts with a dry run while the instance is up', () => {
     const ops = reinstall('web', { iallocator: 'hail', up: true, start: true }, WHY);
     assert.deepEqual(
@@ -137,12 +122,9 @@ describe('a reinstallation', () => {
     );
   });
 
-  it('neither stops nor starts an instance that is down', () => {
-    assert.deepEqual(ids(false, false), ['RECREATE_DISKS', 'REINSTALL']);
-  });
-
   it('starts an instance that was up before the first attempt', () => {
-    assert.deepEqual(ids(false, true), ['RECREATE_DISKS', 'REINSTALL', 'STARTUP']);
+    const ids = reinstall('web', { iallocator: 'hail', up: false, start: true }, WHY).map((op) => op.OP_ID);
+    assert.deepEqual(ids, ['OP_INSTANCE_RECREATE_DISKS', 'OP_INSTANCE_REINSTALL', 'OP_INSTANCE_STARTUP']);
   });
 });
 

@@ -1,3 +1,4 @@
+// The scenarios in-full-mode-* have the usual cases: a daemon that is dead, hangs or answers with errors.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
@@ -17,7 +18,6 @@ import {
   probeConfd,
   probeKvmd,
   probeLuxid,
-  probeMasterIp,
   probeMetad,
   probeMond,
   probeNoded,
@@ -84,16 +84,9 @@ describe('a probe', () => {
     await machine.kill(pid);
   });
 
-  it('reports noded as hung when it accepts the connection but does not answer', async () => {
-    const pid = await machine.daemon('ganeti-noded');
-    await machine.listen(createServer(), address(4), 1811);
-    const result = await probeNoded(env, DIRS, address(4), SHORT_MS);
-    assert.ok(result.kind === 'hung' && result.message.includes(`${SHORT_MS} ms`));
-    await machine.kill(pid);
-  });
-
   it('reports noded as busy when idle connections fill its backlog, and as hung when suspended', async () => {
     const pid = await machine.daemon('ganeti-noded');
+    await machine.listen(createServer(), address(4), 1811);
     const idle = Array.from({ length: 60 }, () => connect(1811, address(4)).on('error', () => {}));
     await Promise.all(idle.map((socket) => once(socket, 'connect')));
     assert.equal((await probeNoded(env, DIRS, address(4), SHORT_MS)).kind, 'busy');
@@ -103,22 +96,9 @@ describe('a probe', () => {
     await machine.kill(pid);
   });
 
-  it('reports noded as dead when no process listens on its port', async () => {
-    const result = await probeNoded(env, DIRS, address(7));
-    assert.ok(result.kind === 'dead' && result.message.includes('ECONNREFUSED'));
-  });
-
-  it('reports MonD as ok, refusing, hung or dead', async () => {
-    const mond = (status: number, body: string) =>
-      createHttpServer((_, response) => void response.writeHead(status).end(body));
-    await machine.listen(mond(200, '[1]'), address(1), 1815);
-    await machine.listen(mond(500, ''), address(2), 1815);
-    await machine.listen(createServer(), address(3), 1815);
-    await machine.listen(mond(200, '<html>'), address(5), 1815);
-    assert.deepEqual(await probeMond(env, address(1)), { kind: 'ok' });
-    assert.equal((await probeMond(env, address(2))).kind, 'refusing');
-    assert.equal((await probeMond(env, address(3), SHORT_MS)).kind, 'hung');
-    assert.equal((await probeMond(env, address(4))).kind, 'dead');
+  it('reports MonD as refusing when it answers with a web page', async () => {
+    const server = createHttpServer((_, response) => void response.end('<html>'));
+    await machine.listen(server, address(5), 1815);
     const result = await probeMond(env, address(5));
     assert.ok(result.kind === 'refusing' && result.message.includes('<html>'));
   });
@@ -184,29 +164,7 @@ describe('a probe', () => {
     assert.equal(probe().kind, 'hung');
   });
 
-  it('reports wconfd and luxid as ok when they answer', async () => {
-    await machine.socket(`${RUN}/socket/ganeti-wconfd`, '{"success":true,"result":"ganeti-ha"}\x03');
-    await machine.socket(`${RUN}/socket/ganeti-query`, '{"success":true,"result":["h1.lab.test"]}\x03');
-    assert.deepEqual(await probeWconfd(env, RUN), { kind: 'ok' });
-    assert.deepEqual(await probeLuxid(env, RUN), { kind: 'ok' });
-  });
-
-  it('reports wconfd as hung when it does not answer, and as dead without a socket', async () => {
-    const other = `${RUN}/other`;
-    await machine.socket(`${other}/socket/ganeti-wconfd`);
-    assert.equal((await probeWconfd(env, other, SHORT_MS)).kind, 'hung');
-    assert.equal((await probeWconfd(env, '/nowhere')).kind, 'dead');
-  });
-
-  it('reports ConfD as hung when its port is open but it does not answer', async () => {
-    machine.put(`${DATA}/hmac.key`, 'key');
-    const socket = createSocket('udp4');
-    await new Promise<void>((resolve) => socket.bind(1814, address(6), resolve));
-    assert.equal((await probeConfd(env, DIRS, address(6), SHORT_MS)).kind, 'hung');
-    await new Promise<void>((resolve) => socket.close(() => resolve()));
-  });
-
-  it('reports ConfD as busy when more datagrams arrive than it can read', async () => {
+  it('reports a silent ConfD as hung, but as busy when more datagrams arrive than it can read', async () => {
     machine.put(`${DATA}/hmac.key`, 'key');
     const program = `
       const socket = require('node:dgram').createSocket('udp4');
@@ -226,19 +184,6 @@ describe('a probe', () => {
     clearInterval(flood);
     stranger.close();
     confd.kill('SIGKILL');
-  });
-
-  it('reports ConfD as dead at once when no process has its port', async () => {
-    machine.put(`${DATA}/hmac.key`, 'key');
-    machine.put('/tables/net/udp', 'header\n 1: 0100007F:0035 00000000:0000 07 0\n');
-    const started = performance.now();
-    assert.equal((await probeConfd(withTables(env), DIRS, address(7), 5000)).kind, 'dead');
-    assert.ok(performance.now() - started < 1000);
-  });
-
-  it('reports whether an interface has the master IP', () => {
-    assert.deepEqual(probeMasterIp(env, '127.0.0.1'), { kind: 'ok' });
-    assert.equal(probeMasterIp(env, '192.0.2.100').kind, 'dead');
   });
 });
 
@@ -296,13 +241,7 @@ describe('the rapi probe', () => {
     assert.equal((await probeRapi(await rapi('-p', String(port)), RUN)).kind, 'refusing');
   });
 
-  it('reports an HTTP error as refusing, no answer as hung and no listener as dead', async () => {
-    const failing = await machine.listen(await answering(500), address(2));
-    const env = await rapi('-b', address(2), '-p', String(failing));
-    assert.deepEqual(await probeRapi(env, RUN), {
-      kind: 'refusing',
-      message: 'ganeti-rapi answers with HTTP status 500',
-    });
+  it('reports no answer as hung and no listener as dead', async () => {
     const unresponsive = await machine.listen(createServer(), address(3));
     assert.equal(
       (await probeRapi(await rapi('-b', address(3), '-p', String(unresponsive)), RUN, SHORT_MS)).kind,
@@ -311,16 +250,7 @@ describe('the rapi probe', () => {
     assert.equal((await probeRapi(await rapi('-b', address(4), '-p', '1'), RUN)).kind, 'dead');
   });
 
-  it('reports hung at once when rapi is suspended', async () => {
-    await machine.suspend(await machine.daemon('ganeti-rapi'));
-    const started = performance.now();
-    assert.equal((await probeRapi(machine.env, RUN, 5000)).kind, 'hung');
-    assert.ok(performance.now() - started < 1000);
-  });
-
-  it('reports dead without a process and a listener, but ok when port tables are unreadable', async () => {
-    const nobody = '  sl  local_address rem_address   st\n 1: 0100007F:0035 00000000:0000 0A 0\n';
-    assert.equal((await probeRapi(withFile('/proc/net/tcp', nobody), RUN)).kind, 'dead');
+  it('reports ok when the pid file and the port tables are unreadable', async () => {
     const files = {
       ...machine.env.files,
       read: () => ({ kind: 'unreadable' as const, message: 'EACCES' }),

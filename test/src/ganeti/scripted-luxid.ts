@@ -12,7 +12,6 @@ export type Script = (request: { method: string; args: readonly unknown[] }, soc
 
 export interface ScriptedLuxid {
   readonly socket: string;
-  readonly requests: readonly { method: string; args: readonly unknown[] }[];
   /** Connects to this server with the real client and runs `use`. */
   ask<T>(use: (call: LuxiCall) => Promise<T>, requestTimeoutMs?: number): Promise<LuxiResult<T>>;
   close(): Promise<void>;
@@ -27,7 +26,6 @@ export const env = {
 export async function scriptedLuxid(script: Script): Promise<ScriptedLuxid> {
   const folder = await mkdtemp(join(tmpdir(), 'luxid-'));
   const socketPath = join(folder, 'ganeti-query');
-  const requests: { method: string; args: readonly unknown[] }[] = [];
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);
@@ -37,17 +35,12 @@ export async function scriptedLuxid(script: Script): Promise<ScriptedLuxid> {
     socket.on('data', (chunk: string) => {
       const frames = (rest + chunk).split('\x03');
       rest = frames.pop() ?? '';
-      for (const frame of frames) {
-        const request = JSON.parse(frame) as { method: string; args: readonly unknown[] };
-        requests.push(request);
-        script(request, socket);
-      }
+      for (const frame of frames) script(JSON.parse(frame), socket);
     });
   });
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
   return {
     socket: socketPath,
-    requests,
     ask: (use, requestTimeoutMs = 2000) =>
       withLuxi(env, { socket: socketPath, connectTimeoutMs: 2000, requestTimeoutMs }, use),
     close: async () => {

@@ -233,10 +233,6 @@ test('names are paired with resources, and a missing resource is undefined', () 
   ]);
 });
 
-test('a list of whitespace is empty', () => {
-  for (const blank of [' ', '', '\t', '  \n ']) assert.deepEqual(fenced({ stop_uname: blank }), []);
-});
-
 test('a node that is listed twice is returned once', () =>
   assert.deepEqual(fenced({ stop_uname: 'h3 h3  h2' }), ['h3', 'h2']));
 

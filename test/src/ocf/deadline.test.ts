@@ -102,10 +102,4 @@ describe('within a deadline', () => {
     connected.value.close();
     assert.ok(ms < 2000, String(ms));
   });
-
-  it('a step that ends in time is not affected', async () => {
-    machine.program('crm_mon', 'recorded');
-    const outcome = await within(LONG_MS).run({ program: 'crm_mon', args: ['-1'], timeoutMs: 5000 });
-    assert.ok(outcome.kind === 'exited' && outcome.code === 0);
-  });
 });

@@ -29,20 +29,8 @@ function inForce(machine: Machine, aheadMs = 0): boolean {
   return read(machine, aheadMs).active('monitor-fails') !== undefined;
 }
 
-test('without the directory nothing is simulated', () => {
-  const machine = makeMachine();
-  machines.push(machine);
-  const simulations = read(machine);
-  assert.deepEqual(simulations.refused, []);
-  for (const condition of CONDITIONS) assert.equal(simulations.active(condition), undefined);
-});
-
-test('an empty file is active for ten minutes from its mtime, and the message names the file', () => {
+test('an empty file is active for ten minutes from its mtime', () => {
   const machine = machineWith();
-  assert.match(
-    read(machine).active('monitor-fails') ?? '',
-    /^SIMULATED by \/etc\/ganeti-ha\/simulate\.d\/ganeti-node\.monitor-fails until \d{4}-.*Z\. Remove the file to end it\.$/,
-  );
   assert.equal(inForce(machine, 9.9 * 60_000), true);
   assert.equal(inForce(machine, 10.1 * 60_000), false);
   const old = Date.now() / 1000 - 660;

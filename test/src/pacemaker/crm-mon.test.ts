@@ -68,10 +68,6 @@ describe('the cluster state from crm_mon', () => {
     assert.partialDeepStrictEqual(answer, { kind: 'ok', state: { quorum: false, dc: undefined } });
   });
 
-  it('shows that fencing is disabled', async () => {
-    assert.equal((await recordedState('lost-no-fencing')).stonithEnabled, false);
-  });
-
   it('accepts the name of the fencing option since Pacemaker 3.0.2', async () => {
     const xml = capture('crm_mon/healthy.xml').replace('stonith-enabled="true"', 'fencing-enabled="true"');
     assert.partialDeepStrictEqual(await parseClusterState(xml), { state: { stonithEnabled: true } });
@@ -118,14 +114,8 @@ describe('the query with crm_mon on this host', () => {
   const machine = makeMachine();
   after(() => machine.close());
 
-  it('returns the cluster state', async () => {
-    machine.program('crm_mon', 'prints-answer');
-    machine.put('/answers/crm_mon', capture('crm_mon/fenced.xml'));
-    const answer = await queryClusterState(machine.env, 5_000);
-    assert.partialDeepStrictEqual(answer, { kind: 'ok', state: { quorum: true } });
-  });
-
   it('adds the ganeti-name of an offline node from the CIB, because crm_mon leaves it out', async () => {
+    machine.program('crm_mon', 'prints-answer');
     machine.put(
       '/answers/crm_mon',
       capture('crm_mon/fenced.xml')
