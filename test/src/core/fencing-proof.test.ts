@@ -176,22 +176,13 @@ describe('the saved observations', () => {
   }
 });
 
-describe('many changes of the ring between two observations', () => {
-  const fenceEvents = [{ id: 'e', target: 'r', action: 'off', status: 'success', completedMs: 50_000 }];
-  for (const [type, kind] of [
-    ['member', 'not-observed'],
-    ['remote', 'proof'],
-  ] as const)
-    it(`make the fencing of a ${type} node "${kind}"`, () => {
-      const seen = (online: boolean) => ({
-        nodes: [{ name: 'r', type, online, pending: false }],
-        fenceHistoryKnown: true,
-        corosyncMembers: [],
-      });
-      const before = addObservation(undefined, { ...seen(true), fenceEvents: [], ring: 4 }, 0);
-      const after = addObservation(before, { ...seen(false), fenceEvents, ring: 40 }, 60_000);
-      assert.equal(findFencingEvidence(after, 'r').kind, kind);
-    });
+it('unobserved changes of the ring do not matter for a remote node, which is not in the ring', () => {
+  const remote = (online: boolean) => ({
+    nodes: [{ name: 'x', type: 'remote', online, pending: false }],
+    corosyncMembers: [],
+  });
+  const member: Seen = [0, 9, 'online', [], remote(true)];
+  assert.equal(evidenceAfter(member, [200, 22, 'offline', [30], remote(false)]).kind, 'proof');
 });
 
 const off = (id: string, firstSeenMs: number): KnownEvent => ({

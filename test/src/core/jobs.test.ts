@@ -65,18 +65,10 @@ test('a job is pending until its end is logged', () => {
 });
 
 test('a failed offline job counts until the next one, and a successful or missing job is no failure', () => {
-  assert.equal(lastOfflineFailure([at(1, OFFLINE)], 'h3'), undefined);
-  assert.partialDeepStrictEqual(lastOfflineFailure([at(1, OFFLINE), at(2, ended(10, 'failed'))], 'h3'), {
-    at: 2,
-    job: 10,
-    text: 'because',
-  });
-  assert.equal(lastOfflineFailure([at(1, OFFLINE), at(2, ended(10, 'failed'))], 'h4'), undefined);
-  assert.equal(
-    lastOfflineFailure([at(1, OFFLINE), at(2, ended(10, 'failed')), at(3, { ...OFFLINE, job: 8 })], 'h3'),
-    undefined,
-  );
-  for (const outcome of ['success', 'gone'] as const) {
-    assert.equal(lastOfflineFailure([at(1, OFFLINE), at(2, ended(10, outcome))], 'h3'), undefined);
-  }
+  const failed = [at(1, OFFLINE), at(2, ended(10, 'failed'))];
+  assert.partialDeepStrictEqual(lastOfflineFailure(failed, 'h3'), { at: 2, job: 10, text: 'because' });
+  assert.equal(lastOfflineFailure(failed, 'h4'), undefined);
+  assert.equal(lastOfflineFailure([...failed, at(3, { ...OFFLINE, job: 8 })], 'h3'), undefined);
+  for (const end of [[], [at(2, ended(10, 'success'))], [at(2, ended(10, 'gone'))]])
+    assert.equal(lastOfflineFailure([at(1, OFFLINE), ...end], 'h3'), undefined);
 });

@@ -51,6 +51,9 @@ function stepsOf(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: Ma
 }
 
 describe('the maintenance of a node', () => {
+  const local = { instances: [instance({ storage: 'local' })] };
+  const master = { node: { ...NODE, isMaster: true } };
+  const closing = { node: { ...NODE, connection: 'closing' } } as const;
   const cases: readonly [string, Partial<MaintenanceFacts>, readonly string[]][] = [
     [
       'drains it before its instances leave',
@@ -58,39 +61,19 @@ describe('the maintenance of a node', () => {
       ['mark', 'web migrates to h2', 'standby', 'done'],
     ],
     ['disconnects a remote node at the end', { node: REMOTE }, ['mark', 'standby', 'disconnect', 'done']],
+    ['waits until that connection has ended', closing, ['mark', 'standby', 'wait']],
+    ['keeps it for a rehearsal', { node: REMOTE, isRehearsal: true }, ['mark', 'standby', 'done']],
     [
-      'waits until that connection has ended',
-      { node: { ...NODE, connection: 'closing' } },
-      ['mark', 'standby', 'wait'],
-    ],
-    [
-      'keeps the connection for a rehearsal',
-      { node: REMOTE, isRehearsal: true },
-      ['mark', 'standby', 'done'],
-    ],
-    [
-      'keeps the connection while an instance runs there',
-      { node: REMOTE, instances: [instance({ storage: 'local' })] },
+      'keeps it while an instance runs there',
+      { ...local, node: REMOTE },
       ['mark', 'standby', 'done web (its disks are only there)'],
     ],
+    ['moves the master role first', master, ['mark', 'standby', 'mark', 'done']],
+    ['refuses a master without a successor', { ...master, hasSuccessor: false }, ['refuse']],
+    ['leaves stopped instances', { instances: [instance({ isUp: false })] }, ['mark', 'standby', 'done']],
     [
-      'moves the master role first',
-      { node: { ...NODE, isMaster: true } },
-      ['mark', 'standby', 'mark', 'done'],
-    ],
-    [
-      'refuses a master without a successor',
-      { node: { ...NODE, isMaster: true }, hasSuccessor: false },
-      ['refuse'],
-    ],
-    [
-      'leaves instances that are down',
-      { instances: [instance({ isUp: false })] },
-      ['mark', 'standby', 'done'],
-    ],
-    [
-      'stops such an instance only with --failover',
-      { instances: [instance({ storage: 'local' })], mayStop: true },
+      'stops an instance with local disks only with --failover',
+      { ...local, mayStop: true },
       ['mark', 'web stops (its disks are only there)', 'standby', 'done'],
     ],
     [

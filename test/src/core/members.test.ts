@@ -8,53 +8,45 @@ import {
   type NodeCondition,
   updateConditions,
 } from '../../../src/core/members.ts';
-import type { ObservedNodeState, StateRule } from '../../../src/core/node-state.ts';
-
-function seen(state: ObservedNodeState['state'], ...rules: readonly StateRule[]): ObservedNodeState {
-  return { node: 'c', state, reasons: rules.map((rule) => ({ rule, text: `c: ${rule}` })) };
-}
+import { type StateText, stateOf } from './small-snapshot.ts';
 
 describe('the departure of a node', () => {
-  const cases: readonly [string, ObservedNodeState, string, boolean][] = [
-    ['healthy member', seen('member', 'online'), 'none', true],
-    ['clean shutdown of Pacemaker and Corosync', seen('left', 'clean-stop'), 'left', false],
-    ['standby', seen('member', 'online', 'standby'), 'standby', false],
-    ['Pacemaker stopped, Corosync running', seen('member', 'online', 'pending'), 'stopped', false],
-    ['joining in standby', seen('member', 'online', 'pending', 'standby'), 'stopped', false],
-    ['Corosync running, Pacemaker never started', seen('member', 'corosync-member'), 'none', false],
-    ['shutting down', seen('member', 'online', 'shutting-down'), 'none', false],
-    ['node in maintenance', seen('member', 'online', 'maintenance'), 'none', false],
-    ['standby in maintenance', seen('member', 'online', 'standby', 'maintenance'), 'none', false],
-    ['clean shutdown in maintenance', seen('left', 'clean-stop', 'maintenance'), 'none', false],
-    ['about to be fenced', seen('member', 'online', 'standby', 'unclean-online'), 'none', false],
-    ['fenced', seen('fenced', 'fencing-proven'), 'none', false],
-    ['fenced in standby', seen('fenced', 'fencing-proven', 'standby'), 'none', false],
-    ['lost', seen('lost', 'gone-unfenced'), 'none', false],
-    ['unknown', seen('unknown', 'no-cluster-state'), 'none', false],
+  const cases: readonly [string, StateText, string, boolean][] = [
+    ['healthy member', 'member online', 'none', true],
+    ['clean shutdown of Pacemaker and Corosync', 'left clean-stop', 'left', false],
+    ['standby', 'member online standby', 'standby', false],
+    ['Pacemaker stopped, Corosync running', 'member online pending', 'stopped', false],
+    ['joining in standby', 'member online pending standby', 'stopped', false],
+    ['Corosync running, Pacemaker never started', 'member corosync-member', 'none', false],
+    ['shutting down', 'member online shutting-down', 'none', false],
+    ['node in maintenance', 'member online maintenance', 'none', false],
+    ['standby in maintenance', 'member online standby maintenance', 'none', false],
+    ['clean shutdown in maintenance', 'left clean-stop maintenance', 'none', false],
+    ['about to be fenced', 'member online standby unclean-online', 'none', false],
+    ['fenced', 'fenced fencing-proven', 'none', false],
+    ['fenced in standby', 'fenced fencing-proven standby', 'none', false],
+    ['lost', 'lost gone-unfenced', 'none', false],
+    ['unknown', 'unknown no-cluster-state', 'none', false],
   ];
   for (const [what, state, kind, healthy] of cases) {
     it(`${what}: ${kind === 'none' ? 'no departure' : kind}`, () => {
-      assert.equal(findDeparture(state, false).kind, kind);
-      assert.equal(isHealthy(state), healthy);
+      assert.equal(findDeparture(stateOf('c', state), false).kind, kind);
+      assert.equal(isHealthy(stateOf('c', state)), healthy);
     });
   }
 
   it('no node counts as departed while the cluster is in maintenance mode', () => {
-    for (const [, state] of cases) assert.equal(findDeparture(state, true).kind, 'none');
+    for (const [, state] of cases) assert.equal(findDeparture(stateOf('c', state), true).kind, 'none');
   });
 
   it('a member without any reason in its state does not count as healthy', () => {
-    assert.equal(isHealthy(seen('member')), false);
+    assert.equal(isHealthy({ node: 'c', state: 'member', reasons: [] }), false);
   });
 });
 
 const HEALTHY: ReadonlyMap<string, NodeCondition> = new Map([['a', 'healthy']]);
 
-function observe(
-  previous: ConditionRecord | undefined,
-  atMs: number,
-  ring: number | undefined = 8,
-): ConditionRecord {
+function observe(previous: ConditionRecord | undefined, atMs: number, ring = 8): ConditionRecord {
   return updateConditions(previous, HEALTHY, ring, atMs);
 }
 

@@ -50,11 +50,8 @@ describe('two Pacemaker entries for one node whose id has changed', () => {
 
   for (const name of ['h3', 'H3', 'h3.example.com'])
     it(`named h3 and ${name}: the remedy removes the old entry by its id`, () => {
-      const found = match(
-        [entry('h3', '3', false), entry(name, '33', true)],
-        ['h3.example.com'],
-        'h3.example.com',
-      );
+      const entries = [entry('h3', '3', false), entry(name, '33', true)];
+      const found = match(entries, ['h3.example.com'], 'h3.example.com');
       assert.deepEqual(found, {
         kind: 'ambiguous',
         text: `several Pacemaker nodes could be h3.example.com: ${name === 'h3.example.com' ? `${name} (id 33), h3 (id 3)` : `h3 (id 3), ${name} (id 33)`}`,
@@ -78,11 +75,8 @@ describe('two Pacemaker entries for one node whose id has changed', () => {
 describe('an uncertain name is not mapped', () => {
   it('a Pacemaker node whose attribute names another Ganeti node', () => {
     const found = match([node('a', 'b.example.com')], ABC, 'a.example.com');
-    assert.equal(found?.kind, 'ambiguous');
-    assert.match(
-      found?.kind === 'ambiguous' ? found.text : '',
-      /its attribute ganeti-name is b\.example\.com/,
-    );
+    assert.ok(found?.kind === 'ambiguous');
+    assert.match(found.text, /its attribute ganeti-name is b\.example\.com/);
   });
 
   it('an empty name in Ganeti or Pacemaker', () => {
@@ -92,24 +86,20 @@ describe('an uncertain name is not mapped', () => {
   });
 });
 
-describe('Pacemaker nodes that are not Ganeti nodes', () => {
-  it('are listed', () => {
-    assert.deepEqual(mapNames([node('a'), node('quorum-only')], ABC).notGanetis, ['quorum-only']);
-  });
+it('Pacemaker nodes that are not Ganeti nodes are listed', () => {
+  assert.deepEqual(mapNames([node('a'), node('quorum-only')], ABC).notGanetis, ['quorum-only']);
 });
 
 describe('for all clusters', () => {
   const label = fc.constantFrom('a', 'A', 'b', 'n1', '');
   const name = fc.tuple(label, fc.constantFrom('', '.x', '.y', '.X')).map(([host, domain]) => host + domain);
-  const nodes = fc.array(fc.record({ name, claim: fc.option(name, { nil: undefined }) }), { maxLength: 6 });
+  const anyNode = fc.tuple(name, fc.option(name, { nil: undefined })).map((names) => node(...names));
+  const nodes = fc.array(anyNode, { maxLength: 6 });
 
   it('mapped nodes have names, and no two Ganeti nodes map to the same Pacemaker node', () => {
     fc.assert(
       fc.property(nodes, fc.array(name, { maxLength: 6 }), (drawn, names) => {
-        const { byGaneti } = mapNames(
-          drawn.map((each) => node(each.name, each.claim)),
-          names,
-        );
+        const { byGaneti } = mapNames(drawn, names);
         const mapped = [...byGaneti].flatMap(([ganeti, found]) =>
           found.kind === 'mapped' ? [[ganeti.toLowerCase(), found.pacemaker.toLowerCase()] as const] : [],
         );

@@ -1,13 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { addObservation, type FencingSnapshot, type Observations } from '../../../src/core/fencing-proof.ts';
-import {
-  type CrmMonNode,
-  determineNodeStates,
-  type ObservedNodeState,
-  type PacemakerSnapshot,
-} from '../../../src/core/node-state.ts';
+import { addObservation, type KnownEvent, type Observations } from '../../../src/core/fencing-proof.ts';
+import { type CrmMonNode, determineNodeStates } from '../../../src/core/node-state.ts';
+import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
 
 /**
  * A simulated cluster that knows the real state of each node, and the facts that an observer would read. As in
@@ -41,19 +37,14 @@ type Step =
   | { readonly kind: 'clear-history' }
   | { readonly kind: 'wait'; readonly seconds: number };
 
+const NAMES = ['n1', 'n2', 'n3', 'n4'];
 const RING_STEP = 4;
 /** Shorter than any real boot: even network namespaces need 6 s from their fencing until they rejoin. */
 const BOOT_MS = 5_000;
 
-function newWorld(count: number, startMs: number): World {
-  const nodes = Array.from(
-    { length: count },
-    (_, index): WorldNode => ({
-      name: `n${index + 1}`,
-      truth: 'member',
-    }),
-  );
-  return { nowMs: startMs, ring: 100, nodes, history: [] };
+function newWorld(): World {
+  const nodes = NAMES.map((name): WorldNode => ({ name, truth: 'member' }));
+  return { nowMs: Date.parse('2026-05-01T10:00:00Z'), ring: 100, nodes, history: [] };
 }
 
 /** Applies one step. A step that is not possible in the current state changes nothing. */
@@ -106,14 +97,9 @@ function record(world: World, index: number, status: WorldEvent['status']): void
 /** Returns the nodes as Pacemaker would show them. */
 function crmMonNodes(world: World): readonly CrmMonNode[] {
   return world.nodes.map(({ name, truth }) => ({
-    name,
-    type: 'member',
+    ...goneNode(name),
     online: truth === 'member',
-    pending: false,
     unclean: truth === 'crashed',
-    standby: false,
-    maintenance: false,
-    shutdown: false,
     expectedUp: truth === 'member' || truth === 'crashed',
   }));
 }
@@ -126,28 +112,15 @@ function hasQuorum(world: World): boolean {
   return members(world).length * 2 > world.nodes.length;
 }
 
-function snapshot(world: World): FencingSnapshot {
-  return {
-    nodes: crmMonNodes(world),
-    fenceEvents: world.history,
-    fenceHistoryKnown: true,
-    ring: world.ring,
-    corosyncMembers: members(world),
-  };
-}
+type Observe = typeof addObservation;
 
-const START = Date.parse('2026-05-01T10:00:00Z');
-const COUNT = 4;
-
-/** How a host observes the cluster. The faulty versions below replace one part of it. */
+/** What a host does differently from a correct one when it observes the cluster. */
 interface Observer {
-  readonly observe: typeof addObservation;
-  readonly corosyncMembers: (world: World) => readonly string[] | undefined;
+  readonly observe?: Observe;
+  readonly membersOf?: (world: World) => readonly string[] | undefined;
 }
 
-const CORRECT: Observer = { observe: addObservation, corosyncMembers: members };
-
-const node = fc.nat({ max: COUNT - 1 });
+const node = fc.nat({ max: NAMES.length - 1 });
 const anyStep: fc.Arbitrary<Step> = fc.oneof(
   { weight: 3, arbitrary: fc.record({ kind: fc.constantFrom('crash' as const), node }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constantFrom('fence' as const), node }) },
@@ -163,152 +136,116 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
 /** After a step the host may fail to observe the cluster, because its agent hangs or its Pacemaker restarts. */
 const anyHistory = fc.array(fc.record({ step: anyStep, isObserved: fc.boolean() }), { maxLength: 25 });
 
-function observeWorld(world: World, memory: Observations | undefined, observer: Observer): Observations {
-  const seen: FencingSnapshot = { ...snapshot(world), corosyncMembers: observer.corosyncMembers(world) };
-  return observer.observe(memory, seen, world.nowMs);
+/** Returns a host that keeps its observations. Each call observes the world, and returns each node's state. */
+function hostIn(world: World, { observe = addObservation, membersOf = members }: Observer) {
+  let observations: Observations | undefined;
+  return () => {
+    const nodes = crmMonNodes(world);
+    const state = { ...HEALTHY_CLUSTER, quorum: hasQuorum(world), nodes, fenceEvents: world.history };
+    const corosyncMembers = membersOf(world);
+    const seen = { ...state, ring: world.ring, corosyncMembers };
+    observations = observe(observations, seen, world.nowMs);
+    const states = determineNodeStates({
+      ganetiNodes: NAMES,
+      names: new Map(NAMES.map((name) => [name, { kind: 'mapped', pacemaker: name, how: 'exact' }])),
+      cluster: { kind: 'ok', state },
+      corosyncMembers,
+      observations,
+      notifiedFenced: [],
+      simulatedUnproven: false,
+    });
+    return world.nodes.map((one) => ({ ...one, state: states.find(({ node }) => node === one.name)?.state }));
+  };
 }
 
-function statesOf(
-  world: World,
-  memory: Observations | undefined,
-  observer: Observer,
-): readonly ObservedNodeState[] {
-  const state: PacemakerSnapshot = {
-    quorum: hasQuorum(world),
-    stonithEnabled: true,
-    maintenanceMode: false,
-    fenceHistoryKnown: true,
-    nodes: crmMonNodes(world),
-    fenceEvents: world.history,
-  };
-  const names = world.nodes.map(({ name }) => name);
-  return determineNodeStates({
-    ganetiNodes: names,
-    names: new Map(names.map((name) => [name, { kind: 'mapped', pacemaker: name, how: 'exact' }])),
-    cluster: { kind: 'ok', state },
-    corosyncMembers: observer.corosyncMembers(world),
-    observations: memory,
-    notifiedFenced: [],
-    simulatedUnproven: false,
-  });
-}
+const RUNS = { numRuns: 3_000, seed: 42 };
 
 /** Invariant 1: a node gets the state `fenced` only if it was really fenced and has not rejoined since. */
-function neverFalselyFenced(observer: Observer): fc.RunDetails<[{ step: Step; isObserved: boolean }[]]> {
-  return fc.check(
-    fc.property(anyHistory, (steps) => {
-      const world = newWorld(COUNT, START);
-      let memory: Observations | undefined;
-      for (const { step, isObserved } of steps) {
-        take(world, step);
-        if (!isObserved) continue;
-        memory = observeWorld(world, memory, observer);
-        for (const state of statesOf(world, memory, observer)) {
-          const truth = world.nodes.find(({ name }) => name === state.node)?.truth;
-          if (state.state === 'fenced') assert.equal(truth, 'fenced', state.node);
-          if (truth === 'member') assert.equal(state.state, 'member', state.node);
-        }
+function neverFalselyFenced(observer: Observer) {
+  const property = fc.property(anyHistory, (steps) => {
+    const world = newWorld();
+    const observe = hostIn(world, observer);
+    for (const { step, isObserved } of steps) {
+      take(world, step);
+      if (!isObserved) continue;
+      for (const { name, truth, state } of observe()) {
+        if (state === 'fenced') assert.equal(truth, 'fenced', name);
+        if (truth === 'member') assert.equal(state, 'member', name);
       }
-    }),
-    { numRuns: 3_000, seed: 42 },
-  );
+    }
+  });
+  return fc.check(property, RUNS);
 }
 
 /** Invariant 2: a host that observes the cluster after every step recognises every fenced node. */
-function alwaysRecognised(observer: Observer): fc.RunDetails<[Step[]]> {
-  return fc.check(
-    fc.property(fc.array(anyStep, { maxLength: 25 }), (steps) => {
-      const world = newWorld(COUNT, START);
-      let memory: Observations | undefined = observeWorld(world, undefined, observer);
-      for (const step of steps) {
-        take(world, step);
-        memory = observeWorld(world, memory, observer);
-        for (const state of statesOf(world, memory, observer)) {
-          const truth = world.nodes.find(({ name }) => name === state.node)?.truth;
-          if (truth === 'fenced') assert.equal(state.state, 'fenced', state.node);
-          if (truth === 'left') assert.equal(state.state, 'left', state.node);
-          if (truth === 'crashed') assert.equal(state.state, hasQuorum(world) ? 'lost' : 'unknown');
-        }
-      }
-    }),
-    { numRuns: 3_000, seed: 42 },
-  );
+function alwaysRecognised(observer: Observer) {
+  const property = fc.property(fc.array(anyStep, { maxLength: 25 }), (steps) => {
+    const world = newWorld();
+    const observe = hostIn(world, observer);
+    observe();
+    for (const step of steps) {
+      take(world, step);
+      const crashed = hasQuorum(world) ? 'lost' : 'unknown';
+      for (const { name, truth, state } of observe())
+        assert.equal(state, truth === 'crashed' ? crashed : truth, name);
+    }
+  });
+  return fc.check(property, RUNS);
 }
 
 function holds<T>(details: fc.RunDetails<T>): void {
   assert.ok(!details.failed, fc.defaultReportMessage(details) ?? '');
 }
 
-/** Faulty: accepts every successful fencing in the history as proof, however old it is. */
-const believesTheHistory: Observer = {
-  ...CORRECT,
-  observe: (_previous, seen, nowMs) => wasObserved(addObservation(undefined, seen, nowMs)),
-};
-
-/** Faulty: keeps its observations, but ignores intervals in which it did not observe the cluster. */
-const ignoresIntervals: Observer = {
-  ...CORRECT,
-  observe: (previous, seen, nowMs) => {
-    const next = addObservation(previous, seen, nowMs);
-    return previous === undefined ? next : wasObserved(next);
-  },
-};
-
-/** Faulty: forgets a proof when the fencing history is cleared. */
-const forgetsWithTheHistory: Observer = {
-  ...CORRECT,
-  observe: (previous, seen, nowMs) => {
-    const known = new Set(seen.fenceEvents.map(({ id }) => id));
-    const next = addObservation(previous, seen, nowMs);
-    const nodes = Object.entries(next.nodes).map(
-      ([name, memory]) =>
-        [name, { ...memory, events: memory.events.filter(({ id }) => known.has(id)) }] as const,
-    );
-    return { ...next, nodes: Object.fromEntries(nodes) };
-  },
-};
+function withEvents(memory: Observations, change: (events: readonly KnownEvent[]) => KnownEvent[]) {
+  const nodes = Object.entries(memory.nodes).map(
+    ([name, each]) => [name, { ...each, events: change(each.events) }] as const,
+  );
+  return { ...memory, nodes: Object.fromEntries(nodes) };
+}
 
 function wasObserved(memory: Observations): Observations {
-  const nodes = Object.entries(memory.nodes).map(([name, each]) => {
-    const events = each.events.map((event) => ({ ...event, wasObserved: true }));
-    return [name, { ...each, events }] as const;
-  });
-  return { ...memory, nodes: Object.fromEntries(nodes) };
+  return withEvents(memory, (events) => events.map((event) => ({ ...event, wasObserved: true })));
 }
 
 describe('after any history of a cluster', () => {
   it('a node is called fenced only if it was fenced, even if the host missed some events', () => {
-    holds(neverFalselyFenced(CORRECT));
+    holds(neverFalselyFenced({}));
   });
 
   it('a node is called fenced only if it was fenced, even if the ring number is unknown', () => {
-    holds(
-      neverFalselyFenced({
-        ...CORRECT,
-        observe: (previous, seen, nowMs) => addObservation(previous, { ...seen, ring: undefined }, nowMs),
-      }),
-    );
+    const observe: Observe = (old, seen, nowMs) => addObservation(old, { ...seen, ring: undefined }, nowMs);
+    holds(neverFalselyFenced({ observe }));
   });
 
   it('every fenced node is recognised by a host that observes the cluster after each step', () => {
-    holds(alwaysRecognised(CORRECT));
+    holds(alwaysRecognised({}));
   });
 });
 
 describe('these properties fail for a host', () => {
   it('that accepts every successful fencing in the history as proof', () => {
-    assert.ok(neverFalselyFenced(believesTheHistory).failed);
+    const observe: Observe = (_old, seen, nowMs) => wasObserved(addObservation(undefined, seen, nowMs));
+    assert.ok(neverFalselyFenced({ observe }).failed);
   });
 
   it('that ignores unobserved intervals', () => {
-    assert.ok(neverFalselyFenced(ignoresIntervals).failed);
+    const observe: Observe = (old, seen, nowMs) => {
+      const next = addObservation(old, seen, nowMs);
+      return old === undefined ? next : wasObserved(next);
+    };
+    assert.ok(neverFalselyFenced({ observe }).failed);
   });
 
   it('that forgets a proof when the fencing history is cleared', () => {
-    assert.ok(alwaysRecognised(forgetsWithTheHistory).failed);
+    const observe: Observe = (old, seen, nowMs) => {
+      const isListed = ({ id }: KnownEvent) => seen.fenceEvents.some((event) => event.id === id);
+      return withEvents(addObservation(old, seen, nowMs), (events) => events.filter(isListed));
+    };
+    assert.ok(alwaysRecognised({ observe }).failed);
   });
 
   it('that does not know the members in Corosync', () => {
-    assert.ok(alwaysRecognised({ ...CORRECT, corosyncMembers: () => undefined }).failed);
+    assert.ok(alwaysRecognised({ membersOf: () => undefined }).failed);
   });
 });

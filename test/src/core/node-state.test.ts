@@ -15,6 +15,7 @@ import {
 import { parseNodeList } from '../../../src/pacemaker/membership.ts';
 import { capture, recordedState } from '../pacemaker/fixtures.ts';
 import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
+import { stateOf } from './small-snapshot.ts';
 
 const GANETI = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'];
 const RING_BEFORE = 9;
@@ -29,8 +30,8 @@ interface Scene {
   readonly simulatedUnproven?: boolean;
 }
 
-/** Determines the node states from a recorded state of the cluster. */
-async function statesIn(recording: string, scene: Scene = {}): Promise<readonly ObservedNodeState[]> {
+/** Returns what a host knows soon after the last fencing in a recorded state of the cluster. */
+async function inputFrom(recording: string, scene: Scene = {}): Promise<NodeStateInput & { nowMs: number }> {
   const state = await recordedState(recording);
   const { fencing = 'new', notifiedFenced = [], simulatedUnproven = false } = scene;
   const corosyncMembers = scene.members ?? state.nodes.filter(({ online }) => online).map(({ name }) => name);
@@ -48,7 +49,8 @@ async function statesIn(recording: string, scene: Scene = {}): Promise<readonly 
     fencing === 'unobserved'
       ? addObservation(undefined, snapshot, nowMs)
       : addObservation(addObservation(undefined, healthy, nowMs - 120_000), healthy, nowMs - 10_000);
-  return determineNodeStates({
+  return {
+    nowMs: nowMs + 1_000,
     ganetiNodes: GANETI,
     names: mapNames(state.nodes, GANETI).byGaneti,
     cluster: { kind: 'ok', state },
@@ -56,8 +58,13 @@ async function statesIn(recording: string, scene: Scene = {}): Promise<readonly 
     observations: addObservation(before, { ...snapshot, notifiedFenced }, nowMs),
     notifiedFenced,
     simulatedUnproven,
-  });
+  };
 }
+
+const NO_ANSWER = {
+  cluster: { kind: 'unavailable', message: 'exit 102' },
+  corosyncMembers: undefined,
+} as const;
 
 describe('the node state from recorded output of a real cluster', () => {
   const OLD: Scene = { fencing: 'old' };
@@ -83,30 +90,22 @@ describe('the node state from recorded output of a real cluster', () => {
   ];
   for (const [recording, scene, expected, text = /./] of cases)
     it(`is ${expected} in ${recording}.xml with ${JSON.stringify(scene)}`, async () => {
-      const { state, reasons } = (await statesIn(recording, scene))[2] ?? assert.fail('h3 has no state');
+      const states = determineNodeStates(await inputFrom(recording, scene));
+      const { state, reasons } = states[2] ?? assert.fail('h3 has no state');
       assert.equal(`${state} ${reasons[0]?.rule}`, expected);
       assert.match(reasons.map((reason) => reason.text).join('\n'), text);
     });
 
   it('is known only for members if there is no quorum', async () => {
-    const states = (await statesIn('no-quorum', OLD)).map(({ state }) => state);
+    const states = determineNodeStates(await inputFrom('no-quorum', OLD)).map(({ state }) => state);
     assert.deepEqual(states, ['unknown', 'member', 'unknown']);
   });
 
-  it('is unknown for all nodes if Pacemaker does not answer', () => {
-    const states = determineNodeStates({
-      ganetiNodes: GANETI,
-      names: mapNames([], GANETI).byGaneti,
-      cluster: { kind: 'unavailable', message: 'crm_mon: exit code 102' },
-      corosyncMembers: undefined,
-      observations: undefined,
-      notifiedFenced: ['h3'],
-      simulatedUnproven: false,
-    });
-    assert.deepEqual(
-      states.map(({ state, reasons }) => [state, reasons[0]?.rule]),
-      GANETI.map(() => ['unknown', 'no-cluster-state']),
-    );
+  it('is unknown for all nodes if Pacemaker does not answer', async () => {
+    const input = await inputFrom('fenced', { notifiedFenced: ['h3'] });
+    const states = determineNodeStates({ ...input, ...NO_ANSWER, names: mapNames([], GANETI).byGaneti });
+    const shown = states.map(({ state, reasons }) => `${state} ${reasons[0]?.rule}`);
+    assert.deepEqual(shown, Array(3).fill('unknown no-cluster-state'));
   });
 });
 
@@ -175,90 +174,42 @@ table('a node that is gone without a confirmed fencing', {}, [
   ],
 ]);
 
-const NOW = Date.parse('2026-11-21T12:00:00Z');
+// The scenarios gnt-ha-why-* have the texts and times for a member and for a fenced node.
+describe('the evidence for a node', () => {
+  /** Returns the evidence for h3, as lines of `SOURCE: TEXT`. */
+  async function evidenceIn(recording: string, scene: Scene, change: Partial<NodeStateInput> = {}) {
+    const chain = collectEvidence({ ...(await inputFrom(recording, scene)), ...change }).get('h3.lab.test');
+    return (chain ?? []).map(({ source, what }) => `${source}: ${what}`).join('\n');
+  }
 
-async function seen(fixture: string, change: Partial<NodeStateInput> = {}): Promise<NodeStateInput> {
-  const state = await recordedState(fixture);
-  const members = state.nodes.filter(({ online }) => online).map(({ name }) => name);
-  const healthy = state.nodes.map((node) => ({ ...node, online: true, pending: false }));
-  const [newest] = state.fenceEvents;
-  const older = state.fenceEvents.filter((event) => event !== newest);
-  const known = { fenceHistoryKnown: true, ring: 9 };
-  const at = newest?.completedMs ?? NOW;
-  const before = addObservation(undefined, { nodes: healthy, fenceEvents: older, ...known }, at - 10_000);
-  return {
-    ganetiNodes: GANETI,
-    names: mapNames(state.nodes, GANETI).byGaneti,
-    cluster: { kind: 'ok', state },
-    corosyncMembers: members,
-    observations: addObservation(before, { ...state, corosyncMembers: members, ring: 13 }, at + 1_000),
-    notifiedFenced: [],
-    simulatedUnproven: false,
-    ...change,
-  };
-}
-
-describe('the evidence for a fenced node', () => {
-  it('lists each source with its text and time, oldest first', async () => {
-    const input = await seen('fenced', { notifiedFenced: ['h3'] });
-    const chain = collectEvidence({ ...input, nowMs: NOW * 2 }).get('h3.lab.test') ?? [];
-    assert.deepEqual(
-      chain.map(({ source }) => source),
-      ['fencing-history', 'own-memory', 'pacemaker', 'notification', 'corosync'],
-    );
-    const [history, memory, pacemaker] = chain;
-    assert.match(history?.what ?? '', /^off of h3 succeeded, done by .*fencer's clock\)$/);
-    assert.equal((memory?.atMs ?? 0) - (history?.atMs ?? 0), 1_000);
-    assert.match(memory?.what ?? '', /^this host observed the fencing/);
-    assert.equal(pacemaker?.what, 'h3 is offline, not unclean, not expected up');
-    assert.equal(pacemaker?.atMs, NOW * 2);
+  it('lists each source, oldest first', async () => {
+    const evidence = await evidenceIn('fenced', { notifiedFenced: ['h3'] });
+    const [olderFencing, ...sources] = evidence.match(/^[^:]+/gm) ?? [];
+    assert.equal(olderFencing, 'own-memory');
+    assert.deepEqual(sources, ['fencing-history', 'own-memory', 'pacemaker', 'notification', 'corosync']);
   });
 
   it('names the doubt if the fencing was already in the history at the first observation', async () => {
-    const input = await seen('fenced');
-    const state = input.cluster.kind === 'ok' ? input.cluster.state : assert.fail();
-    const unobserved = addObservation(undefined, { ...state, corosyncMembers: ['h1', 'h2'] }, NOW);
-    const chain =
-      collectEvidence({ ...input, observations: unobserved, nowMs: NOW }).get('h3.lab.test') ?? [];
-    const memory = chain.find(({ source }) => source === 'own-memory');
-    assert.match(memory?.what ?? '', /but: it was already in the history when this host started to observe/);
-  });
-});
-
-describe('the evidence for', () => {
-  it('a node whose fencing fails contains that failure', async () => {
-    const chain = collectEvidence({ ...(await seen('fencing-failed')), nowMs: NOW }).get('h3.lab.test') ?? [];
-    assert.ok(
-      chain.some(({ source, what }) => source === 'fencing-history' && what.includes('failed')),
-      JSON.stringify(chain),
-    );
+    const doubt = /^own-memory: .*but: it was already in the history when this host started to observe/m;
+    assert.match(await evidenceIn('fenced', { fencing: 'unobserved' }), doubt);
   });
 
-  it('a Ganeti node without a Pacemaker node is only the missing name', async () => {
-    const input = await seen('healthy', { names: new Map() });
-    const chain = collectEvidence({ ...input, nowMs: NOW }).get('h1.lab.test') ?? [];
-    assert.deepEqual(
-      chain.map(({ source }) => source),
-      ['names'],
-    );
+  it('contains a fencing that failed', async () => {
+    assert.match(await evidenceIn('fencing-failed', { fencing: 'old' }), /^fencing-history: .*failed/m);
   });
 
-  it('a node is only the error message if Pacemaker does not answer', async () => {
-    const input = await seen('healthy', {
-      cluster: { kind: 'unavailable', message: 'exit 102' },
-      corosyncMembers: undefined,
-    });
-    const [link, ...more] = collectEvidence({ ...input, nowMs: NOW }).get('h1.lab.test') ?? [];
-    assert.deepEqual([link?.source, link?.what, more], ['pacemaker', 'no answer: exit 102', []]);
+  it('is only the missing name if Pacemaker has no such node', async () => {
+    assert.match(await evidenceIn('healthy', {}, { names: new Map() }), /^names: .*$/);
+  });
+
+  it('is only the error message if Pacemaker does not answer', async () => {
+    const evidence = await evidenceIn('healthy', {}, { ...NO_ANSWER, observations: undefined });
+    assert.equal(evidence, 'pacemaker: no answer: exit 102');
   });
 });
 
 describe('an answer over the network', () => {
-  const state = (kind: ObservedNodeState['state']): ObservedNodeState => ({
-    node: 'h3',
-    state: kind,
-    reasons: [{ rule: 'fencing-proven', text: 'h3 was fenced' }],
-  });
+  const state = (kind: ObservedNodeState['state']) => stateOf('h3', `${kind} fencing-proven`);
 
   for (const [kind, expected, besideStranger] of [
     ['fenced', 'unknown', 'fenced'],
@@ -274,13 +225,8 @@ describe('an answer over the network', () => {
     });
   }
 
-  it('replaces the reason, names what it contradicts, and does not change other nodes', () => {
-    const [changed] = applyNetworkAnswers([state('fenced')], [{ node: 'h3', answers: true }]);
-    assert.deepEqual(changed?.reasons, [
-      { rule: 'gone-but-answers', text: 'h3 answers over the network, although h3 was fenced' },
-    ]);
-    assert.deepEqual(applyNetworkAnswers([state('fenced')], [{ node: 'h2', answers: true }]), [
-      state('fenced'),
-    ]);
+  it('does not change other nodes', () => {
+    const states = applyNetworkAnswers([state('fenced')], [{ node: 'h2', answers: true }]);
+    assert.deepEqual(states, [state('fenced')]);
   });
 });

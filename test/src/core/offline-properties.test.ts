@@ -88,98 +88,88 @@ const input: fc.Arbitrary<OfflineInput> = fc.record({
 });
 
 /** Invariants 1 and 6: a node is marked offline only if every rule allows it. */
-function safe(candidate: Decide): fc.RunDetails<[OfflineInput]> {
-  return fc.check(
-    fc.property(input, (drawn) => {
-      const offlined = candidate(drawn).flatMap((each) => (each.kind === 'offline' ? [each.node] : []));
-      for (const node of offlined) {
-        const states = drawn.states.filter((each) => each.node === node).map((each) => each.state);
-        const enough = drawn.evidenceWanted === 'lost' ? ['fenced', 'lost'] : ['fenced'];
-        assert.ok(states.length === 1 && enough.includes(states[0] ?? ''), 'evidence');
-        assert.ok(drawn.quorum, 'quorum');
-        assert.ok(drawn.master !== undefined && node !== drawn.master, 'master');
-        assert.ok(drawn.knownNodes.includes(node), 'name');
-        assert.ok(![...drawn.offlineInGaneti, ...drawn.pendingJobs].includes(node), 'idempotent');
-      }
-      const counting = drawn.recentOfflinings.filter(
-        (each) =>
-          NOW - each.atMs < OFFLINE_LIMIT_WINDOW_MS &&
-          [...drawn.offlineInGaneti, ...drawn.pendingJobs].includes(each.node),
-      );
-      const total = new Set([...counting.map((each) => each.node), ...offlined]).size;
-      const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
-      const released = nodesWithLiftedLimit(drawn.overrides, NOW);
-      const unasked = offlined.filter((node) => !released.has(node));
-      assert.ok(unasked.length === 0 || total <= capacity, 'limit');
-      if (offlined.length > 0) {
-        assert.ok(drawn.overrides.kind === 'known', 'overrides');
-        assert.deepEqual(activePauses(drawn.overrides.pauses, NOW), [], 'pause');
-      }
-      const anew = unasked.filter((node) => !drawn.retries.includes(node));
-      const isCooldown = cooldownEnd(drawn.massFailure, drawn.cooldownMs, NOW) !== undefined;
-      assert.ok(!isCooldown || anew.length === 0, 'cooldown');
-      const going = new Set([...drawn.beingMarked, ...offlined]);
-      const leaving = drawn.candidates.filter((node) => going.has(node));
-      const left = drawn.candidates.length - leaving.length;
-      const alone = leaving.length <= 1;
-      const chosen = unasked.some((node) => drawn.candidates.includes(node));
-      const freely = ![...released].some((node) => leaving.includes(node));
-      assert.ok(!chosen || !freely || alone || 2 * left > drawn.candidates.length, 'candidates');
-    }),
-    { numRuns: 3_000, seed: 7 },
+function safe(candidate: Decide, drawn: OfflineInput): void {
+  const offlined = candidate(drawn).flatMap((each) => (each.kind === 'offline' ? [each.node] : []));
+  for (const node of offlined) {
+    const states = drawn.states.filter((each) => each.node === node).map((each) => each.state);
+    const enough = drawn.evidenceWanted === 'lost' ? ['fenced', 'lost'] : ['fenced'];
+    assert.ok(states.length === 1 && enough.includes(states[0] ?? ''), 'evidence');
+    assert.ok(drawn.quorum, 'quorum');
+    assert.ok(drawn.master !== undefined && node !== drawn.master, 'master');
+    assert.ok(drawn.knownNodes.includes(node), 'name');
+    assert.ok(![...drawn.offlineInGaneti, ...drawn.pendingJobs].includes(node), 'idempotent');
+  }
+  const counting = drawn.recentOfflinings.filter(
+    (each) =>
+      NOW - each.atMs < OFFLINE_LIMIT_WINDOW_MS &&
+      [...drawn.offlineInGaneti, ...drawn.pendingJobs].includes(each.node),
   );
+  const total = new Set([...counting.map((each) => each.node), ...offlined]).size;
+  const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
+  const released = nodesWithLiftedLimit(drawn.overrides, NOW);
+  const unasked = offlined.filter((node) => !released.has(node));
+  assert.ok(unasked.length === 0 || total <= capacity, 'limit');
+  if (offlined.length > 0) {
+    assert.ok(drawn.overrides.kind === 'known', 'overrides');
+    assert.deepEqual(activePauses(drawn.overrides.pauses, NOW), [], 'pause');
+  }
+  const anew = unasked.filter((node) => !drawn.retries.includes(node));
+  const isCooldown = cooldownEnd(drawn.massFailure, drawn.cooldownMs, NOW) !== undefined;
+  assert.ok(!isCooldown || anew.length === 0, 'cooldown');
+  const going = new Set([...drawn.beingMarked, ...offlined]);
+  const leaving = drawn.candidates.filter((node) => going.has(node));
+  const left = drawn.candidates.length - leaving.length;
+  const alone = leaving.length <= 1;
+  const chosen = unasked.some((node) => drawn.candidates.includes(node));
+  const freely = ![...released].some((node) => leaving.includes(node));
+  assert.ok(!chosen || !freely || alone || 2 * left > drawn.candidates.length, 'candidates');
 }
 
 /** Invariant 2, as far as decisions go: a fenced node is marked offline, or the decision says why not. */
-function complete(candidate: Decide): fc.RunDetails<[OfflineInput]> {
-  return fc.check(
-    fc.property(input, (drawn) => {
-      const decisions = candidate(drawn);
-      const observed = [...new Set(drawn.states.map(({ node }) => node))].sort();
-      assert.deepEqual(
-        decisions.map(({ node }) => node),
-        observed,
-      );
-      const waiting = ['cooldown', 'candidates'];
-      const placed = decisions.filter(
-        (each) => each.kind === 'offline' || (each.kind === 'blocked' && waiting.includes(each.rule)),
-      ).length;
-      for (const decision of decisions) {
-        assert.notEqual(decision.text, '');
-        const states = drawn.states.filter((each) => each.node === decision.node);
-        if (decision.kind === 'nothing' && states.some((each) => each.state === 'fenced')) {
-          const [list, why] = [[...drawn.offlineInGaneti, ...drawn.pendingJobs], decision.rule];
-          assert.ok(list.includes(decision.node) && ['already-offline', 'job-pending'].includes(why));
-        }
-        if (decision.kind === 'blocked' && decision.rule === 'limit') {
-          const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
-          const before = new Set(drawn.recentOfflinings.map((each) => each.node)).size;
-          assert.ok(before + placed >= capacity, 'blocked although a slot was free');
-        }
-      }
-    }),
-    { numRuns: 3_000, seed: 7 },
+function complete(candidate: Decide, drawn: OfflineInput): void {
+  const decisions = candidate(drawn);
+  const observed = [...new Set(drawn.states.map(({ node }) => node))].sort();
+  assert.deepEqual(
+    decisions.map(({ node }) => node),
+    observed,
   );
+  const waiting = ['cooldown', 'candidates'];
+  const placed = decisions.filter(
+    (each) => each.kind === 'offline' || (each.kind === 'blocked' && waiting.includes(each.rule)),
+  ).length;
+  for (const decision of decisions) {
+    assert.notEqual(decision.text, '');
+    const states = drawn.states.filter((each) => each.node === decision.node);
+    if (decision.kind === 'nothing' && states.some((each) => each.state === 'fenced')) {
+      const [list, why] = [[...drawn.offlineInGaneti, ...drawn.pendingJobs], decision.rule];
+      assert.ok(list.includes(decision.node) && ['already-offline', 'job-pending'].includes(why));
+    }
+    if (decision.kind === 'blocked' && decision.rule === 'limit') {
+      const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
+      const before = new Set(drawn.recentOfflinings.map((each) => each.node)).size;
+      assert.ok(before + placed >= capacity, 'blocked although a slot was free');
+    }
+  }
 }
 
 /** If all decisions of a pass have been carried out, the next pass marks no further node offline. */
-function settles(candidate: Decide): fc.RunDetails<[OfflineInput]> {
-  return fc.check(
-    fc.property(input, (drawn) => {
-      const offlined = candidate(drawn).flatMap((each) => (each.kind === 'offline' ? [each.node] : []));
-      const next = candidate({
-        ...drawn,
-        pendingJobs: [...drawn.pendingJobs, ...offlined],
-        beingMarked: [...drawn.beingMarked, ...offlined],
-        recentOfflinings: [...drawn.recentOfflinings, ...offlined.map((node) => ({ node, atMs: NOW }))],
-      });
-      assert.deepEqual(
-        next.filter(({ kind }) => kind === 'offline'),
-        [],
-      );
-    }),
-    { numRuns: 2_000, seed: 7 },
+function settles(candidate: Decide, drawn: OfflineInput): void {
+  const offlined = candidate(drawn).flatMap((each) => (each.kind === 'offline' ? [each.node] : []));
+  const next = candidate({
+    ...drawn,
+    pendingJobs: [...drawn.pendingJobs, ...offlined],
+    beingMarked: [...drawn.beingMarked, ...offlined],
+    recentOfflinings: [...drawn.recentOfflinings, ...offlined.map((node) => ({ node, atMs: NOW }))],
+  });
+  assert.deepEqual(
+    next.filter(({ kind }) => kind === 'offline'),
+    [],
   );
+}
+
+function check(invariant: typeof safe, candidate: Decide): fc.RunDetails<[OfflineInput]> {
+  const property = fc.property(input, (drawn) => invariant(candidate, drawn));
+  return fc.check(property, { numRuns: 3_000, seed: 7 });
 }
 
 describe('for all clusters and node states', () => {
@@ -189,7 +179,7 @@ describe('for all clusters and node states', () => {
     ['after all decisions were carried out, no further node is marked offline', settles],
   ] as const) {
     it(what, () => {
-      const details = property(decideOffline);
+      const details = check(property, decideOffline);
       assert.ok(!details.failed, fc.defaultReportMessage(details) ?? '');
     });
   }
@@ -222,7 +212,7 @@ describe('these properties fail for a decision', () => {
   ];
   for (const [what, property, mistake] of broken)
     it(`that ${what}`, () => {
-      assert.ok(property((drawn) => decideOffline({ ...drawn, ...mistake(drawn) })).failed);
+      assert.ok(check(property, (drawn) => decideOffline({ ...drawn, ...mistake(drawn) })).failed);
     });
 });
 

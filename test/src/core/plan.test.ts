@@ -50,62 +50,38 @@ describe('a member that is offline in Ganeti', () => {
     node: { offline: true },
     tags: { offlinedSerial: 7 },
     set: { onReturn: 'readmit', readmitAfterMs: 60_000 },
+    since: ['healthy', NOW - 60_000],
   };
-  const long = { since: ['healthy', NOW - 60_000] } as const;
+  const DAY = MIN_READMIT_INTERVAL_MS;
+  const readmitted = (ageMs: number) => ({ tags: { offlinedSerial: 7, readmittedMs: NOW - ageMs } });
   runCases(base, [
-    ['is set online when it was healthy long enough', long, 'readmit readmit healthy-long-enough'],
+    ['is set online when it was healthy long enough', {}, 'readmit readmit healthy-long-enough'],
     ['waits until it was healthy long enough', { since: ['healthy', NOW - 59_999] }, 'readmit wait delay'],
-    [
-      'starts to wait when it is first seen as healthy',
-      { since: ['stopped', NOW - 60_000] },
-      'readmit wait delay',
-    ],
-    ['stays offline by default', { ...long, set: {} }, 'readmit blocked on-return'],
-    ['stays offline without quorum', { ...long, quorum: false }, 'readmit blocked no-quorum'],
-    [
-      'stays offline in maintenance mode',
-      { ...long, maintenanceMode: true },
-      'readmit blocked maintenance-mode',
-    ],
-    ['stays offline during a pause', { ...long, ...PAUSED }, 'readmit blocked pause'],
-    ['stays offline if an administrator marked it', { ...long, tags: {} }, 'readmit blocked not-ours'],
-    [
-      'stays offline if it was changed since',
-      { ...long, tags: { offlinedSerial: 6 } },
-      'readmit blocked changed-since',
-    ],
-    [
-      'stays offline if it was set online less than a day ago',
-      { ...long, tags: { offlinedSerial: 7, readmittedMs: NOW - MIN_READMIT_INTERVAL_MS + 1 } },
-      'readmit blocked readmitted-before',
-    ],
-    [
-      'is set online again after a day',
-      { ...long, tags: { offlinedSerial: 7, readmittedMs: NOW - MIN_READMIT_INTERVAL_MS } },
-      'readmit readmit healthy-long-enough',
-    ],
-    ['stays offline in standby', { ...long, state: 'member online standby' }, 'readmit blocked not-healthy'],
+    ['waits if it was stopped until now', { since: ['stopped', NOW - 60_000] }, 'readmit wait delay'],
+    ['stays offline by default', { set: {} }, 'readmit blocked on-return'],
+    ['stays offline without quorum', { quorum: false }, 'readmit blocked no-quorum'],
+    ['stays offline in maintenance mode', { maintenanceMode: true }, 'readmit blocked maintenance-mode'],
+    ['stays offline during a pause', PAUSED, 'readmit blocked pause'],
+    ['stays offline if an administrator marked it', { tags: {} }, 'readmit blocked not-ours'],
+    ['stays offline after a later change', { tags: { offlinedSerial: 6 } }, 'readmit blocked changed-since'],
+    ['is not set online twice in a day', readmitted(DAY - 1), 'readmit blocked readmitted-before'],
+    ['is set online again after a day', readmitted(DAY), 'readmit readmit healthy-long-enough'],
+    ['stays offline in standby', { state: 'member online standby' }, 'readmit blocked not-healthy'],
     ['is still joining', { state: 'member pending' }, 'readmit nothing joining'],
     ['has an unfinished job', { jobs: ['NODE_SET_PARAMS(b)'] }, 'readmit nothing job-pending'],
-    ['had a job that failed', { ...long, ...jobFailed('readmit', 600_000) }, 'readmit blocked job-failed'],
+    ['had a job that failed', jobFailed('readmit', 600_000), 'readmit blocked job-failed'],
     ['has been fenced again', { state: 'fenced fencing-proven' }, 'offline nothing already-offline'],
   ]);
-  const noLuxid = { node: undefined, ssconf: snapshotOf({ node: { offline: true } }).ssconf };
-  runCases(base, [
-    ['stays offline if luxid does not answer', noLuxid, 'readmit blocked ganeti-not-known'],
-    [
-      'is set online only by the master',
-      { ...noLuxid, onMaster: false },
-      'readmit nothing decided-on-master',
-    ],
+  runCases({ ...base, node: undefined, ssconf: snapshotOf(base).ssconf }, [
+    ['stays offline if luxid does not answer', {}, 'readmit blocked ganeti-not-known'],
+    ['is set online only by the master', { onMaster: false }, 'readmit nothing decided-on-master'],
   ]);
 
   it('is checked before it is set online, and stays offline if there is an objection', () => {
-    const wanted = { ...base, ...long };
-    assert.deepEqual(decide(snapshotOf(wanted)).unchecked, ['b']);
+    assert.deepEqual(decide(snapshotOf(base)).unchecked, ['b']);
     const check = { ...HEALTHY_CHECK, confd: false };
-    assert.deepEqual(decide(snapshotOf({ ...wanted, checks: [HEALTHY_CHECK] })).unchecked, []);
-    assert.equal(decided({ ...wanted, checks: [check] }), 'readmit blocked objection');
+    assert.deepEqual(decide(snapshotOf({ ...base, checks: [HEALTHY_CHECK] })).unchecked, []);
+    assert.equal(decided({ ...base, checks: [check] }), 'readmit blocked objection');
   });
 });
 
@@ -128,14 +104,12 @@ it('a node that was changed in Ganeti stays offline, and the reason says so', ()
 
 describe('an objection against setting a node online', () => {
   const base: SnapshotChanges = { node: { offline: true } };
+  const noded = (clockMs: number, ...running: string[]): Partial<NodeCheck> => ({
+    daemons: { kind: 'answered', clockMs, running },
+  });
   const cases: readonly [string, SnapshotChanges, Partial<NodeCheck>, RegExp | undefined][] = [
     ['is not raised if all is well', {}, {}, undefined],
-    [
-      'is not raised in standby, because an administrator may want that',
-      { state: 'member online standby' },
-      {},
-      undefined,
-    ],
+    ['is not raised in standby, which may be wanted', { state: 'member online standby' }, {}, undefined],
     ['the node was shut down', { state: 'left clean-stop' }, {}, /not a member/],
     ['the node is joining', { state: 'member online pending' }, {}, /not a member/],
     ['the node is about to be fenced', { state: 'member online unclean-online' }, {}, /about to be fenced/],
@@ -143,29 +117,14 @@ describe('an objection against setting a node online', () => {
     ['the node is not offline', { node: {} }, {}, /not offline/],
     ['the job queue is drained', { queueDrained: true }, {}, /drained/],
     ['a pause is active', PAUSED, {}, /^paused: x by root@a/],
-    [
-      'its noded does not answer',
-      {},
-      { daemons: { kind: 'failed', message: 'no answer' } },
-      /noded .*no answer/,
-    ],
+    ['its noded is silent', {}, { daemons: { kind: 'failed', message: 'no answer' } }, /noded .*no answer/],
     ['its ConfD does not answer', {}, { confd: false }, /ConfD/],
-    [
-      'its clock is more than 150 seconds behind',
-      {},
-      { daemons: { kind: 'answered', clockMs: -150_001, running: [] } },
-      /-150 s off/,
-    ],
-    [
-      'its clock is unreadable',
-      {},
-      { daemons: { kind: 'answered', clockMs: Number.NaN, running: [] } },
-      /clock/,
-    ],
+    ['its clock is more than 150 seconds behind', {}, noded(-150_001), /-150 s off/],
+    ['its clock is unreadable', {}, noded(Number.NaN), /clock/],
     [
       'it runs an instance of another node',
       {},
-      { daemons: { kind: 'answered', clockMs: 0, running: ['own', 'moved'] } },
+      noded(0, 'own', 'moved'),
       /^b runs instances that belong to other nodes: moved \(its primary is c\)$/,
     ],
   ];
@@ -182,100 +141,54 @@ describe('an objection against setting a node online', () => {
 });
 
 describe('a node that leaves the cluster', () => {
-  const standby = 'member online standby' as const;
-  const stopped = 'member online pending' as const;
-  runCases({ set: { drainOnLeave: true } }, [
-    ['is drained in standby', { state: standby }, 'drain drain left-cleanly'],
+  const stoppedFor = (ms: number): SnapshotChanges => ({
+    state: 'member online pending',
+    since: ['stopped', NOW - ms],
+  });
+  runCases({ state: 'member online standby', set: { drainOnLeave: true } }, [
+    ['is drained in standby', {}, 'drain drain left-cleanly'],
     ['is drained when it was shut down', { state: 'left clean-stop' }, 'drain drain left-cleanly'],
-    ['is not drained without the tag', { state: standby, set: {} }, 'offline nothing member'],
-    ['is not drained without quorum', { state: standby, quorum: false }, 'drain blocked no-quorum'],
-    [
-      'is not drained in maintenance mode',
-      { state: standby, maintenanceMode: true },
-      'offline nothing member',
-    ],
-    ['is not drained during a pause', { state: standby, ...PAUSED }, 'drain wait pause'],
-    ['is not drained while it has a job', { state: standby, jobs: ['x(b)'] }, 'drain nothing job-pending'],
-    ['is not drained as the master', { state: standby, node: { role: 'master' } }, 'drain blocked master'],
-    [
-      'is not drained if the job queue is drained',
-      { state: standby, queueDrained: true },
-      'drain blocked queue-drained',
-    ],
-    ['waits after a failed job', { state: standby, ...jobFailed('drain', 299_999) }, 'drain wait job-failed'],
-    ['gets a new job later', { state: standby, ...jobFailed('drain', 300_000) }, 'drain drain left-cleanly'],
-    ['is not drained in maintenance', { state: `${standby} maintenance` }, 'offline nothing member'],
-    [
-      'is not drained during its shutdown',
-      { state: 'member online shutting-down' },
-      'offline nothing member',
-    ],
+    ['is not drained without the tag', { set: {} }, 'offline nothing member'],
+    ['is not drained without quorum', { quorum: false }, 'drain blocked no-quorum'],
+    ['is not drained in maintenance mode', { maintenanceMode: true }, 'offline nothing member'],
+    ['is not drained during a pause', PAUSED, 'drain wait pause'],
+    ['is not drained while it has a job', { jobs: ['x(b)'] }, 'drain nothing job-pending'],
+    ['is not drained as the master', { node: { role: 'master' } }, 'drain blocked master'],
+    ['is not drained if the job queue is drained', { queueDrained: true }, 'drain blocked queue-drained'],
+    ['waits after a failed job', jobFailed('drain', 299_999), 'drain wait job-failed'],
+    ['gets a new job later', jobFailed('drain', 300_000), 'drain drain left-cleanly'],
+    ['is skipped in maintenance', { state: 'member online standby maintenance' }, 'offline nothing member'],
+    ['is skipped during its shutdown', { state: 'member online shutting-down' }, 'offline nothing member'],
     ['is not drained if it is lost', { state: 'lost gone-unfenced' }, 'offline blocked evidence'],
     ['is not changed by default', { state: 'left clean-stop', set: {} }, 'offline nothing left'],
-    [
-      'is not drained while it may still be joining',
-      { state: stopped, since: ['stopped', NOW - 59_999] },
-      'drain wait joining',
-    ],
-    [
-      'is drained if its Pacemaker stays stopped for a minute',
-      { state: stopped, since: ['stopped', NOW - 60_000] },
-      'drain drain left-cleanly',
-    ],
+    ['is not drained while it may still be joining', stoppedFor(59_999), 'drain wait joining'],
+    ['is drained if its Pacemaker is stopped for a minute', stoppedFor(60_000), 'drain drain left-cleanly'],
     ['is marked offline if it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
-    [
-      'is not drained if luxid does not answer',
-      { state: standby, node: undefined },
-      'drain blocked ganeti-not-known',
-    ],
-    [
-      'is drained only by the master',
-      { state: standby, node: undefined, onMaster: false },
-      'drain nothing decided-on-master',
-    ],
+    ['is not drained if luxid does not answer', { node: undefined }, 'drain blocked ganeti-not-known'],
+    ['is left to the master', { node: undefined, onMaster: false }, 'drain nothing decided-on-master'],
   ]);
 });
 
 describe('a drained node', () => {
-  const long = { since: ['healthy', NOW - 30_000] } as const;
+  const since = ['healthy', NOW - 30_000] as const;
   const byUs: LogEntry = {
     ...{ at: NOW, trigger: 'notify', event: 'drain-submitted', node: 'c', job: 1, because: '' },
   };
-  runCases({ node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true } }, [
-    ['is undrained when it was healthy for half a minute', long, 'drain undrain back'],
-    [
-      'waits until it was healthy for half a minute',
-      { since: ['healthy', NOW - 29_999] },
-      'drain wait settling',
-    ],
-    ['waits during a pause', { ...long, ...PAUSED }, 'drain wait pause'],
-    ['stays drained without quorum', { ...long, quorum: false }, 'drain blocked no-quorum'],
-    ['stays drained in standby', { ...long, state: 'member online standby' }, 'drain nothing not-back'],
+  runCases({ node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true }, since }, [
+    ['is undrained when it was healthy for half a minute', {}, 'drain undrain back'],
+    ['waits until then', { since: ['healthy', NOW - 29_999] }, 'drain wait settling'],
+    ['waits during a pause', PAUSED, 'drain wait pause'],
+    ['stays drained without quorum', { quorum: false }, 'drain blocked no-quorum'],
+    ['stays drained in standby', { state: 'member online standby' }, 'drain nothing not-back'],
     ['stays drained while it is gone', { state: 'left clean-stop' }, 'drain nothing not-back'],
-    [
-      'stays drained in maintenance mode',
-      { ...long, maintenanceMode: true },
-      'drain blocked maintenance-mode',
-    ],
-    [
-      'stays drained if an administrator drained it',
-      { ...long, tags: {} },
-      'drain nothing drained-by-others',
-    ],
-    [
-      'stays drained for the same reason even without quorum',
-      { ...long, tags: {}, quorum: false },
-      'drain nothing drained-by-others',
-    ],
-    [
-      'stays drained if it was changed since',
-      { ...long, tags: { drainedSerial: 6 } },
-      'drain blocked changed-since',
-    ],
-    ['stays drained without the tag', { ...long, set: {} }, 'drain nothing tag-gone'],
+    ['stays drained in maintenance mode', { maintenanceMode: true }, 'drain blocked maintenance-mode'],
+    ['stays drained if an administrator drained it', { tags: {} }, 'drain nothing drained-by-others'],
+    ['keeps that reason without quorum', { tags: {}, quorum: false }, 'drain nothing drained-by-others'],
+    ['stays drained after a later change', { tags: { drainedSerial: 6 } }, 'drain blocked changed-since'],
+    ['stays drained without the tag', { set: {} }, 'drain nothing tag-gone'],
     [
       'is undrained without the tag if this host has drained a node before',
-      { ...long, set: {}, entries: [byUs] },
+      { set: {}, entries: [byUs] },
       'drain undrain back',
     ],
     ['is marked offline when it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
@@ -292,17 +205,10 @@ describe('a node to mark offline', () => {
     assert.deepEqual(asked.unasked, []);
   });
 
-  runCases({}, [
-    [
-      'is blocked if it answers',
-      { ...dead, network: [{ ...answer, answers: true }] },
-      'offline blocked answers',
-    ],
-    [
-      'is marked offline if the answer is not authenticated',
-      { ...dead, network: [{ ...answer, answers: 'stranger' }] },
-      'offline offline -',
-    ],
+  const answering = (answers: true | 'stranger') => ({ network: [{ ...answer, answers }] });
+  runCases(dead, [
+    ['is blocked if it answers', answering(true), 'offline blocked answers'],
+    ['is marked offline if the answer is not authenticated', answering('stranger'), 'offline offline -'],
   ]);
 });
 

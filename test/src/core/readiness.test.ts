@@ -12,16 +12,16 @@ import type { NodeReport } from '../../../src/ganeti/noded.ts';
 import type { AgentInstance } from '../../../src/pacemaker/cib.ts';
 import type { PacemakerNode } from '../../../src/pacemaker/crm-mon.ts';
 import type { AgentSetup, DeviceSetup } from '../../../src/pacemaker/setup.ts';
+import { goneNode } from './gone.ts';
 import { NOW, snapshotOf } from './small-snapshot.ts';
+
+type Changes = Partial<ReadinessFacts>;
 
 const NODES = ['a', 'b', 'c'];
 const DAY_MS = 86_400_000;
 
 function pacemakerNode(name: string): PacemakerNode {
-  return {
-    ...{ name, id: name, type: 'member', online: true, pending: false, unclean: false, expectedUp: true },
-    ...{ standby: false, maintenance: false, shutdown: false, attributes: {} },
-  };
+  return { ...goneNode(name), id: name, online: true, expectedUp: true, attributes: {} };
 }
 
 function instance(type: string, nodes: readonly string[]): AgentInstance {
@@ -101,28 +101,20 @@ function fenced(status: 'success' | 'failed', completedMs: number): State['fence
   return { id: `${completedMs}`, target: 'b', action: 'off', status, client: '', origin: 'a', completedMs };
 }
 
-const corosync = (
-  nodes: number,
-  twoNode: boolean,
-  others: readonly string[] = [],
-): Partial<ReadinessFacts> => ({
+const corosync = (nodes: number, twoNode: boolean, others: readonly string[] = []): Changes => ({
   corosync: { kind: 'known', conf: { tokenMs: 3000, twoNode, nodes, others } },
 });
 
-const setup = (changes: Partial<typeof SETUP>): Partial<ReadinessFacts> => ({
-  setup: { ...SETUP, ...changes },
-});
+const setup = (changes: Partial<typeof SETUP>): Changes => ({ setup: { ...SETUP, ...changes } });
 
-const master = (changes: Partial<MasterFacts>): Partial<ReadinessFacts> => ({
-  master: { ...MASTER, ...changes },
-});
+const master = (changes: Partial<MasterFacts>): Changes => ({ master: { ...MASTER, ...changes } });
 
-const fencing = (changes: Partial<typeof REPORT>): Partial<ReadinessFacts> => ({
+const fencing = (changes: Partial<typeof REPORT>): Changes => ({
   fencing: { kind: 'known', report: { ...REPORT, ...changes } },
 });
 
 /** `c` is a remote node. */
-function withRemote(online: boolean, masterCandidates = ['a', 'b']): Partial<ReadinessFacts> {
+function withRemote(online: boolean, masterCandidates = ['a', 'b']): Changes {
   const nodes = [pacemakerNode('a'), pacemakerNode('b'), { ...pacemakerNode('c'), type: 'remote', online }];
   const snapshot = withState({ nodes });
   return { snapshot: { ...snapshot, ssconf: { ...snapshot.ssconf, masterCandidates } } };
@@ -130,7 +122,7 @@ function withRemote(online: boolean, masterCandidates = ['a', 'b']): Partial<Rea
 
 const SILENT = { kind: 'unknown', message: 'no answer in time' } as const;
 
-const pacemaker = (changes: Partial<State>): Partial<ReadinessFacts> => ({ snapshot: withState(changes) });
+const pacemaker = (changes: Partial<State>): Changes => ({ snapshot: withState(changes) });
 const nodeAgent = (changes: Partial<AgentSetup>) =>
   setup({ agents: AGENTS.with(0, agent('ganeti-node', changes)) });
 const onB = (report: Partial<NodeReport>) => master({ nodes: reports(report) });
@@ -139,17 +131,17 @@ const certificate = (days: number) => ({
 });
 const drbd = (options: string) => master({ drbdOptions: known(new Map([['default', options]])) });
 
-function fencings(...results: readonly ('success' | 'failed')[]): Partial<ReadinessFacts> {
+function fencings(...results: readonly ('success' | 'failed')[]): Changes {
   return pacemaker({ fenceEvents: results.map((status, index) => fenced(status, NOW - 2 + index)) });
 }
 
-function withoutDevice(node: string): Partial<ReadinessFacts> {
+function withoutDevice(node: string): Changes {
   const devices = DEVICES.filter(({ id }) => id !== `fence-${node}`);
   return { ...setup({ devices }), ...fencing({ usableHere: new Map() }) };
 }
 
 /** These nodes may not use the fence device of `b`. */
-function banned(...nodes: readonly string[]): Partial<ReadinessFacts> {
+function banned(...nodes: readonly string[]): Changes {
   const bans = nodes.map((node) => ({ resource: 'fence-b', node, kind: 'banned' as const, why: '' }));
   return { placement: { ...PLACEMENT, bans } };
 }
@@ -161,7 +153,7 @@ const PROMOTABLE = setup({
 });
 
 /** One change of the healthy cluster, the resulting status, and the only questions that get it in place of OK. */
-const CASES: readonly [string, Partial<ReadinessFacts>, ReadinessStatus, string?][] = [
+const CASES: readonly [string, Changes, ReadinessStatus, string?][] = [
   ['no change', {}, 'ok'],
   ['a remote node', REMOTE, 'ok'],
   ['a remote node without a connection', withRemote(false), 'failed', 'names'],

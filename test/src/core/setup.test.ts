@@ -59,6 +59,7 @@ function refusal(given: SetupFacts): string {
 
 /** A member of a running cluster of h1 and h2. */
 const up = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
+const upOfThree = { ...up, corosyncConf: planned(facts({ h1: {}, h2: {}, h3: {} })).conf };
 const COMPLETE = { conf: '', commands: [] };
 
 describe('the Pacemaker cluster of a Ganeti cluster', () => {
@@ -77,7 +78,7 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
   });
 
   it('gets the settings for two nodes', () => {
-    assert.match(planned(facts({ h1: {}, h2: {} })).conf, /two_node: 1/);
+    assert.match(up.corosyncConf, /two_node: 1/);
   });
 
   it('keeps its name when the Ganeti cluster is renamed', () => {
@@ -91,9 +92,7 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
   });
 
   it('forgets a node that was removed from Ganeti', () => {
-    const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {}, h3: {} }));
-    const report = { corosyncConf, resources: 5 };
-    const { commands } = planned(facts({ h1: report, h2: report }));
+    const { commands } = planned(facts({ h1: upOfThree, h2: upOfThree }));
     assert.match(commands[0] ?? '', /wait until Pacemaker and Corosync are stopped on h3/);
     assert.deepEqual(commands.slice(-3), [
       'corosync-cfgtool -R',
@@ -157,12 +156,8 @@ describe('the configuration of Pacemaker', () => {
   it('differs only in what is missing or has another value', async () => {
     const wanted = await parse(ROLE_CONFIGURATION);
     assert.deepEqual(findDifferences(wanted, wanted), []);
-    const changed = await parse(
-      ROLE_CONFIGURATION.replace('name="notify" value="true"', 'name="notify" value="false"').replace(
-        /<rsc_order[^>]*>/,
-        '',
-      ),
-    );
+    const withoutNotify = ROLE_CONFIGURATION.replace('"notify" value="true"', '"notify" value="false"');
+    const changed = await parse(withoutNotify.replace(/<rsc_order[^>]*>/, ''));
     assert.deepEqual(findDifferences(wanted, changed), [
       'ganeti-node-clone-meta_attributes-notify',
       'order-ganeti-node-clone-ganeti-master-Optional',
@@ -199,10 +194,7 @@ describe('a cluster with more nodes than members', () => {
   const REMOTE = { canBeMember: false, canBeRemote: true };
   const small = (reports: Parameters<typeof facts>[0]): SetupFacts => ({ ...facts(reports), maxMembers: 3 });
   const fresh = small({ h1: {}, h2: {}, h3: { ...REMOTE, remoteKeyHash: 'b' }, h4: {} });
-  const member = {
-    corosyncConf: planned(facts({ h1: {}, h2: {}, h3: {} })).conf,
-    connections: [{ name: 'h4', isOwn: true }],
-  };
+  const member = { corosyncConf: upOfThree.corosyncConf, connections: [{ name: 'h4', isOwn: true }] };
   const members = { h1: member, h2: member, h3: member };
   const incapable = (given: SetupFacts): SetupFacts => ({
     ...given,
@@ -271,24 +263,19 @@ describe('the setup that a hook starts', () => {
   const edited = (old: string, text: string): SetupFacts =>
     facts({ h1: up, h2: { ...up, corosyncConf: up.corosyncConf.replace(old, text) }, h3: {} });
 
-  for (const [what, given, kind] of [
-    ['adds a node', facts({ h1: up, h2: up, h3: { isRunning: false } }), 'planned'],
-    ['keeps a longer token', edited('totem {', 'totem {\n  token: 9000'), 'refused'],
-    ['keeps another address of a link', edited('198.51.100.2', '203.0.113.2'), 'refused'],
-    ['changes only one member', facts({ h1: up, h3: {} }), 'refused'],
-    ['forms no cluster', facts({ h1: {}, h2: {} }), 'refused'],
-    [
-      'starts no Pacemaker that was stopped',
-      facts({ h1: up, h2: { ...up, isRunning: false }, h3: {} }),
-      'refused',
-    ],
-    [
-      'changes nothing while a node is offline',
-      facts({ h1: up, h2: undefined, h3: {} }, ['h2.lab.test']),
-      'refused',
-    ],
+  it('adds a node', () => {
+    assert.equal(planNodesOnly(facts({ h1: up, h2: up, h3: { isRunning: false } })).kind, 'planned');
+  });
+
+  for (const [what, given] of [
+    ['keeps a longer token', edited('totem {', 'totem {\n  token: 9000')],
+    ['keeps another address of a link', edited('198.51.100.2', '203.0.113.2')],
+    ['changes only one member', facts({ h1: up, h3: {} })],
+    ['forms no cluster', facts({ h1: {}, h2: {} })],
+    ['starts no Pacemaker that was stopped', facts({ h1: up, h2: { ...up, isRunning: false }, h3: {} })],
+    ['changes nothing while a node is offline', facts({ h1: up, h2: undefined, h3: {} }, ['h2.lab.test'])],
   ] as const)
-    it(what, () => assert.equal(planNodesOnly(given).kind, kind));
+    it(what, () => assert.equal(planNodesOnly(given).kind, 'refused'));
 
   const configured = (...all: readonly Record<string, string>[]): string =>
     fencingConfiguration(all.map((options, index) => ({ node: `h${index}`, agent: 'fence_x', options })));

@@ -90,69 +90,43 @@ const VOTES = fc
   .array(REPORT, { maxLength: 7 })
   .map((all) => all.map((report, index): PeerAnswer => ({ peer: `h${index + 2}`, report })));
 
-function answers(
-  peerAnswers: readonly PeerAnswer[],
-): readonly { readonly master: string; readonly serial: number }[] {
-  return peerAnswers.flatMap(({ report }) => (report.kind === 'answered' ? [report] : []));
+/** Defines a test with random answers and two random serials. */
+function always(title: string, check: (votes: PeerAnswer[], first: number, second: number) => void): void {
+  it(title, () => fc.assert(fc.property(VOTES, SERIAL, SERIAL, check)));
 }
 
 describe('for all answers, the check', () => {
-  it('never confirms a master that no other candidate names', () => {
-    fc.assert(
-      fc.property(VOTES, SERIAL, (peerAnswers, mySerial) => {
-        const disagreeing = peerAnswers.filter(
-          ({ report }) => report.kind !== 'answered' || report.master !== ME,
-        );
-        assert.notEqual(state(disagreeing, { mySerial }).kind, 'confirmed');
-      }),
-    );
+  always('never confirms a master that no other candidate names', (votes, mySerial) => {
+    const disagreeing = votes.filter(({ report }) => report.kind !== 'answered' || report.master !== ME);
+    assert.notEqual(state(disagreeing, { mySerial }).kind, 'confirmed');
   });
 
-  it('never confirms a master if the newest configuration names another one', () => {
-    fc.assert(
-      fc.property(VOTES, SERIAL, (peerAnswers, mySerial) => {
-        if (state(peerAnswers, { mySerial }).kind !== 'confirmed') return;
-        const heard = answers(peerAnswers);
-        const newest = Math.max(
-          mySerial,
-          ...heard.filter(({ master }) => master === ME).map((one) => one.serial),
-        );
-        assert.ok(heard.every(({ master, serial }) => master === ME || serial <= newest));
-      }),
-    );
+  always('never confirms a master if the newest configuration names another one', (votes, mySerial) => {
+    if (state(votes, { mySerial }).kind !== 'confirmed') return;
+    const heard = votes.flatMap(({ report }) => (report.kind === 'answered' ? [report] : []));
+    const agreeing = heard.filter(({ master }) => master === ME);
+    const newest = Math.max(mySerial, ...agreeing.map(({ serial }) => serial));
+    assert.ok(heard.every(({ master, serial }) => master === ME || serial <= newest));
   });
 
-  it('never contradicts a master if no candidate names another one', () => {
-    fc.assert(
-      fc.property(VOTES, fc.option(SERIAL, { nil: undefined }), (peerAnswers, mySerial) => {
-        const agreeing = peerAnswers.filter(
-          ({ report }) => report.kind !== 'answered' || report.master === ME,
-        );
-        assert.notEqual(state(agreeing, { mySerial }).kind, 'contradicted');
-      }),
-    );
+  always('never contradicts a master if no candidate names another one', (votes, mySerial) => {
+    const agreeing = votes.filter(({ report }) => report.kind !== 'answered' || report.master === ME);
+    for (const serial of [mySerial, undefined])
+      assert.notEqual(state(agreeing, { mySerial: serial }).kind, 'contradicted');
   });
 
-  it('gives the same result in any order, and if another candidate does not answer', () => {
-    fc.assert(
-      fc.property(VOTES, SERIAL, (peerAnswers, mySerial) => {
-        const kind = state(peerAnswers, { mySerial }).kind;
-        assert.equal(state([...peerAnswers].reverse(), { mySerial }).kind, kind);
-        assert.equal(state([...peerAnswers, silence('h99')], { mySerial }).kind, kind);
-      }),
-    );
+  always('gives the same result in any order, and with one more silent candidate', (votes, mySerial) => {
+    const kind = state(votes, { mySerial }).kind;
+    assert.equal(state([...votes].reverse(), { mySerial }).kind, kind);
+    assert.equal(state([...votes, silence('h99')], { mySerial }).kind, kind);
   });
 
-  it('never confirms two nodes that both name themselves as master', () => {
-    fc.assert(
-      fc.property(VOTES, SERIAL, SERIAL, (peerAnswers, first, second) => {
-        const others = peerAnswers.filter(({ peer }) => peer !== 'h2');
-        const atFirst = state([...others, vote('h2', 'h2', second)], { mySerial: first });
-        const h2 = { me: 'h2', ssconfMaster: 'h2', mySerial: second };
-        const atSecond = state([...others, vote('h1', 'h1', first)], h2);
-        assert.ok(atFirst.kind !== 'confirmed' || atSecond.kind !== 'confirmed');
-      }),
-    );
+  always('never confirms two nodes that both name themselves as master', (votes, first, second) => {
+    const others = votes.filter(({ peer }) => peer !== 'h2');
+    const atFirst = state([...others, vote('h2', 'h2', second)], { mySerial: first });
+    const h2 = { me: 'h2', ssconfMaster: 'h2', mySerial: second };
+    const atSecond = state([...others, vote('h1', 'h1', first)], h2);
+    assert.ok(atFirst.kind !== 'confirmed' || atSecond.kind !== 'confirmed');
   });
 });
 
@@ -163,20 +137,9 @@ describe('newer configurations', () => {
   });
 });
 
-describe("Ganeti's own vote", () => {
-  for (const [all, living, won] of [
-    [3, 2, true],
-    [3, 1, false],
-    [2, 1, false],
-    [2, 2, true],
-    [5, 3, true],
-    [4, 2, false],
-    [1, 1, true],
-  ] as const) {
-    it(`${won ? 'can' : 'cannot'} be won by ${living} of ${all}`, () => {
-      assert.equal(canWinVote(all, living), won);
-    });
-  }
+it("Ganeti's own vote can be won only by more than half of all nodes", () => {
+  const needed = (all: number) => [1, 2, 3, 4, 5].find((living) => canWinVote(all, living));
+  assert.deepEqual([1, 2, 3, 4, 5].map(needed), [1, 2, 2, 3, 3]);
 });
 
 type Report = Omit<VoterReport, 'peer'>;
@@ -185,6 +148,7 @@ type Case = readonly [string, Readonly<Record<string, Report>>, RegExp, Excluded
 
 const SILENT: Report = { report: { kind: 'silent', reason: 'no answer' }, noded: { kind: 'silent' } };
 const REJECTS: Report = { ...SILENT, noded: { kind: 'refuses' } };
+const ALONE = { offline: [], offlineMembers: [], absent: [], living: new Set(['h1']) };
 const ALLOWED = /^allowed$/;
 
 /** A node that names this master. Without a serial only its noded answers. */
@@ -198,14 +162,7 @@ function objections(title: string, base: Excluded, cases: readonly Case[]): void
   describe(title, () => {
     for (const [what, reports, expected, more] of cases)
       it(`is ${expected === ALLOWED ? 'allowed' : 'refused'} if ${what}`, () => {
-        const all = {
-          offline: [],
-          offlineMembers: [],
-          absent: [],
-          living: new Set(['h1']),
-          ...base,
-          ...more,
-        };
+        const all = { ...ALONE, ...base, ...more };
         const voters = Object.entries(reports).map(([peer, report]) => ({ peer, ...report }));
         const ssconf = { nodeList: ['h1', 'h2', 'h3', 'h4'], offlineNodes: all.offline };
         const reason = findObjection(voters, all, ssconf, 'h1', 12);
