@@ -134,8 +134,12 @@ test('uuids differ, the loopback address is an own address, and the clock advanc
 });
 
 const uid = process.geteuid?.() ?? -1;
-const folder = fs.mkdtempSync(join(tmpdir(), 'gha-root-'));
-after(() => fs.rmSync(folder, { recursive: true, force: true }));
+
+function folderWith(mode: number): string {
+  const folder = fs.mkdtempSync(`${root}/root-`);
+  fs.chmodSync(folder, mode);
+  return folder;
+}
 
 test('the real root is used if the variable is missing or empty', () => {
   assert.equal(testRoot(undefined, uid), '');
@@ -143,40 +147,25 @@ test('the real root is used if the variable is missing or empty', () => {
 });
 
 test('a folder that only its owner can write is accepted as test root', () => {
-  fs.chmodSync(folder, 0o755);
-  assert.equal(testRoot(`${folder}//`, uid), folder);
-  fs.chmodSync(folder, 0o700);
-  assert.equal(testRoot(folder, uid), folder);
+  for (const folder of [0o755, 0o700].map(folderWith))
+    for (const path of [folder, `${folder}//`]) assert.equal(testRoot(path, uid), folder);
 });
 
 for (const mode of [0o775, 0o757, 0o777, 0o1777]) {
-  test(`a folder with mode ${mode.toString(8)} is refused`, () => {
-    fs.chmodSync(folder, mode);
-    assert.throws(() => testRoot(folder, uid), UntrustedTestRootError);
-    assert.throws(() => realEnv({ GANETI_HA_ROOT: folder }, () => {}), UntrustedTestRootError);
-    fs.chmodSync(folder, 0o755);
+  test(`a folder with mode ${mode.toString(8)} is refused with its path, user, mode and a remedy`, () => {
+    const path = folderWith(mode);
+    const details = { path, uid, mode: fs.statSync(path).mode, message: /Unset the variable/ };
+    assert.throws(() => testRoot(path, uid), details);
+    assert.throws(() => realEnv({ GANETI_HA_ROOT: path }, () => {}), UntrustedTestRootError);
   });
 }
 
 test('another user’s folder, a link, a file, a relative and a missing path are refused', () => {
+  const folder = folderWith(0o755);
   assert.throws(() => testRoot(folder, uid + 1), UntrustedTestRootError);
   fs.symlinkSync(folder, `${folder}/link`);
   fs.writeFileSync(`${folder}/file`, '');
   for (const path of [`${folder}/link`, `${folder}/file`, `${folder}/none`, 'relative', '.']) {
     assert.throws(() => testRoot(path, uid), UntrustedTestRootError, path);
   }
-});
-
-test('the error contains path, user and mode, and names the remedy', () => {
-  fs.chmodSync(folder, 0o777);
-  assert.throws(
-    () => testRoot(folder, uid),
-    (error: unknown) =>
-      error instanceof UntrustedTestRootError &&
-      error.path === folder &&
-      error.uid === uid &&
-      (error.mode ?? 0) % 0o1000 === 0o777 &&
-      /Unset the variable/.test(error.message),
-  );
-  fs.chmodSync(folder, 0o755);
 });

@@ -1,26 +1,26 @@
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import type { Outcome } from '../../../src/env/env.ts';
+import type { Command, Outcome } from '../../../src/env/env.ts';
 import { runCommand } from '../../../src/env/process.ts';
+import { fasterThan } from './results.ts';
 import { livesIn, scriptRoot } from './scripts.ts';
 
 const { root, script, lines } = scriptRoot();
 
-function run(
-  program: string,
-  extra: {
-    args?: readonly string[];
-    timeoutMs?: number;
-    input?: string;
-    env?: Readonly<Record<string, string>>;
-  } = {},
-): Promise<Outcome> {
-  const { args = [], timeoutMs = 20_000, ...rest } = extra;
-  return runCommand(root, { program, args, timeoutMs, ...rest });
+function run(program: string, more: Partial<Command> = {}): Promise<Outcome> {
+  return runCommand(root, { program, args: [], timeoutMs: 20_000, ...more });
 }
+
+async function outputOf(program: string, more: Partial<Command> = {}): Promise<string> {
+  const outcome = await run(program, more);
+  return outcome.kind === 'exited' ? outcome.stdout : assert.fail(outcome.kind);
+}
+
+const skip = spawnSync('python3', ['--version']).status !== 0 && 'this test needs python3';
 
 /** Returns the test processes that still run. Each of them has written its id to /pids. */
 function survivors(): readonly number[] {
@@ -48,20 +48,17 @@ test('the output and the exit code of a program are returned', async () => {
 test('arguments are passed unchanged, without a shell', async () => {
   script('/usr/sbin/tells-args', 'for arg; do printf "<%s>" "$arg"; done');
   const args = ['a b', '$HOME', '`id`', '', "'", '"', '*', ';reboot', 'ü\n2'];
-  const outcome = await run('tells-args', { args });
-  assert.equal(outcome.kind === 'exited' && outcome.stdout, args.map((arg) => `<${arg}>`).join(''));
+  assert.equal(await outputOf('tells-args', { args }), args.map((arg) => `<${arg}>`).join(''));
 });
 
 test('standard input is closed, so a program that asks a question does not wait', async () => {
   script('/usr/sbin/asks', 'readlink /proc/$$/fd/0; read answer; echo "[$answer]"');
-  const outcome = await run('asks');
-  assert.equal(outcome.kind === 'exited' && outcome.stdout, '/dev/null\n[]\n');
+  assert.equal(await outputOf('asks'), '/dev/null\n[]\n');
 });
 
 test('a text for standard input is passed completely', async () => {
   script('/usr/sbin/reads', 'cat');
-  const outcome = await run('reads', { input: 'one\ntwo\n' });
-  assert.equal(outcome.kind === 'exited' && outcome.stdout, 'one\ntwo\n');
+  assert.equal(await outputOf('reads', { input: 'one\ntwo\n' }), 'one\ntwo\n');
 });
 
 test('a program that does not read its input causes no error', async () => {
@@ -74,47 +71,29 @@ test('a program gets only the environment variables that it needs', async () => 
   script('/usr/sbin/tells-environment', 'exec env');
   process.env.GHA_SECRET = 'x';
   process.env.LANG = 'de_DE.UTF-8';
-  const outcome = await run('tells-environment', { env: { TZ: 'UTC' } });
+  const output = await outputOf('tells-environment', { env: { TZ: 'UTC' } });
   delete process.env.GHA_SECRET;
-  assert.ok(outcome.kind === 'exited');
-  const names = outcome.stdout
-    .trim()
-    .split('\n')
-    .map((line) => line.split('=')[0]);
-  assert.deepEqual(
-    names.filter((name) => name !== 'PWD' && name !== '_' && name !== 'SHLVL' && name !== 'OLDPWD').sort(),
-    ['GANETI_HA_ROOT', 'HOME', 'LC_ALL', 'PATH', 'TZ'],
-  );
-  assert.match(outcome.stdout, /^LC_ALL=C$/m);
-  assert.match(outcome.stdout, new RegExp(`^PATH=${root}/usr/sbin:`, 'm'));
-  assert.match(outcome.stdout, /^PWD=\/$/m);
+  const ofTheShell = ['PWD', '_', 'SHLVL', 'OLDPWD'];
+  const names = output.match(/^[^=\n]+/gm)?.filter((name) => !ofTheShell.includes(name));
+  assert.deepEqual(names?.sort(), ['GANETI_HA_ROOT', 'HOME', 'LC_ALL', 'PATH', 'TZ']);
+  assert.match(output, /^LC_ALL=C$/m);
+  assert.match(output, new RegExp(`^PATH=${root}/usr/sbin:`, 'm'));
+  assert.match(output, /^PWD=\/$/m);
 });
 
 test('after its timeout, a program and its descendants are killed, even if they ignore SIGTERM', async () => {
-  script(
-    '/usr/sbin/grandchild',
-    'trap "" TERM HUP INT; echo $$ >>$GANETI_HA_ROOT/pids; sleep 1000; sleep 1000',
-  );
-  script(
-    '/usr/sbin/child',
-    'trap "" TERM HUP INT; echo $$ >>$GANETI_HA_ROOT/pids; grandchild & grandchild & wait; sleep 1000',
-  );
-  script(
-    '/usr/sbin/stubborn',
-    'trap "" TERM HUP INT; echo $$ >>$GANETI_HA_ROOT/pids; echo begun; child & child & wait; sleep 1000',
-  );
-  const started = performance.now();
-  const outcome = await run('stubborn', { timeoutMs: 1500 });
+  const stubborn = 'trap "" TERM HUP INT; echo $$ >>$GANETI_HA_ROOT/pids';
+  script('/usr/sbin/grandchild', `${stubborn}; sleep 1000; sleep 1000`);
+  script('/usr/sbin/child', `${stubborn}; grandchild & grandchild & wait; sleep 1000`);
+  script('/usr/sbin/stubborn', `${stubborn}; echo begun; child & child & wait; sleep 1000`);
+  const outcome = await fasterThan(10_000, () => run('stubborn', { timeoutMs: 1500 }));
   assert.equal(outcome.kind, 'timed-out');
   assert.equal(outcome.kind === 'timed-out' && outcome.stdout, 'begun\n');
-  assert.ok(performance.now() - started < 10_000);
   assert.equal(lines('/pids').length, 7);
   assert.deepEqual(await survivorsInTheEnd(), []);
 });
 
-test('after the timeout, processes that another thread has started are killed, too', {
-  skip: hasPython() ? false : 'no python3 to make threads with',
-}, async () => {
+test('after the timeout, processes of another thread are killed, too', { skip }, async () => {
   script(
     '/usr/sbin/threads',
     `exec python3 -c '
@@ -133,9 +112,7 @@ threading.Thread(target=work).start()
 });
 
 // A debugger that does not react has the same effect as a broken disk: the killed process does not end.
-test('a killed program that does not end delays neither its result nor the end of the caller', {
-  skip: hasPython() ? false : 'no python3 to write a debugger with',
-}, async () => {
+test('a killed program that does not end delays neither its result nor the caller', { skip }, async () => {
   script(
     '/usr/sbin/debugged',
     `exec python3 -c '
@@ -169,9 +146,7 @@ time.sleep(1000)
 test('a started daemon that keeps the output open does not delay the result of its program', async () => {
   script('/usr/sbin/daemon', 'echo $$ >>$GANETI_HA_ROOT/pids; exec sleep 1000');
   script('/usr/sbin/starts-daemon', 'echo starting; setsid daemon & exit 4');
-  const started = performance.now();
-  const outcome = await run('starts-daemon', { timeoutMs: 15_000 });
-  assert.ok(performance.now() - started < 10_000);
+  const outcome = await fasterThan(10_000, () => run('starts-daemon', { timeoutMs: 15_000 }));
   assert.ok(outcome.kind === 'exited', outcome.kind);
   assert.deepEqual([outcome.code, outcome.stdout], [4, 'starting\n']);
   assert.equal(survivors().length, 1, 'a daemon lives on');
@@ -189,37 +164,23 @@ test('a program is found only by its plain name and only in the trusted folders'
   script('/usr/sbin/nested/program', 'echo evil');
   process.env.PATH = `${root}/opt/evil:${process.env.PATH}`;
   assert.deepEqual(await run('program'), { kind: 'not-found', program: 'program' });
-  for (const program of [
-    '../opt/evil/program',
-    'nested/program',
-    `${root}/opt/evil/program`,
-    '',
-    '.',
-    '..',
-  ]) {
-    assert.equal((await run(program)).kind, 'not-found', JSON.stringify(program));
-  }
+  const paths = ['../opt/evil/program', 'nested/program', `${root}/opt/evil/program`, '', '.', '..'];
+  for (const path of paths) assert.equal((await run(path)).kind, 'not-found', JSON.stringify(path));
 });
 
 test('a program is looked up only in the directory of its command, if there is one', async () => {
   script('/usr/sbin/disks', 'echo wrong');
   script('/opt/scripts/disks', 'echo right');
-  const command = { args: [], timeoutMs: 20_000, directory: '/opt/scripts' };
-  const outcome = await runCommand(root, { ...command, program: 'disks' });
-  assert.equal(outcome.kind === 'exited' && outcome.stdout, 'right\n');
+  assert.equal(await outputOf('disks', { directory: '/opt/scripts' }), 'right\n');
   for (const program of ['speaks', '../scripts/disks', ''])
-    assert.equal((await runCommand(root, { ...command, program })).kind, 'not-found', program);
+    assert.equal((await run(program, { directory: '/opt/scripts' })).kind, 'not-found', program);
 });
 
 test('the trusted folders are searched in order, /usr/lib/ganeti last', async () => {
   script('/usr/lib/ganeti/twice', 'echo last');
   script('/usr/bin/twice', 'echo first');
   script('/usr/lib/ganeti/once', 'echo here');
-  const said = async (program: string): Promise<string> => {
-    const outcome = await run(program);
-    return outcome.kind === 'exited' ? outcome.stdout : outcome.kind;
-  };
-  assert.deepEqual([await said('twice'), await said('once')], ['first\n', 'here\n']);
+  assert.deepEqual([await outputOf('twice'), await outputOf('once')], ['first\n', 'here\n']);
 });
 
 test('with a test root, no program of the real machine is run', async () => {
@@ -228,7 +189,6 @@ test('with a test root, no program of the real machine is run', async () => {
 
 test('a program that cannot be executed returns an error message and throws nothing', async () => {
   script('/usr/sbin/bad-interpreter', '');
-  const { writeFileSync } = await import('node:fs');
   writeFileSync(`${root}/usr/sbin/bad-interpreter`, '#!/no/such/interpreter\n');
   const outcome = await run('bad-interpreter');
   assert.ok(outcome.kind === 'not-started', outcome.kind);
@@ -241,7 +201,3 @@ test('a program with endless output is killed', async () => {
   assert.equal(outcome.kind, 'killed');
   assert.deepEqual(await survivorsInTheEnd(), []);
 });
-
-function hasPython(): boolean {
-  return process.getBuiltinModule('node:child_process').spawnSync('python3', ['--version']).status === 0;
-}

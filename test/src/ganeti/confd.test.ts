@@ -3,12 +3,17 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { createHmac } from 'node:crypto';
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
-import { after, afterEach, before, beforeEach, describe, it } from 'node:test';
-import type { Env } from '../../../src/env/env.ts';
-import { askConfigurations, askNodeRole, pingConfd } from '../../../src/ganeti/confd.ts';
+import { after, describe, it } from 'node:test';
+import {
+  askConfigurations,
+  askNodeRole,
+  type CandidateReport,
+  pingConfd,
+} from '../../../src/ganeti/confd.ts';
 import { probeConfdFreshness } from '../../../src/ganeti/probes.ts';
-import { type ConfdScript, type ConfdServer, confdServer } from '../../agents/confd-server.ts';
-import { DATA, loopback, type Machine, makeMachine } from './machine.ts';
+import { fasterThan, summary } from '../env/results.ts';
+import { DATA, loopback } from './machine.ts';
+import { scopedMachine } from './on-machine.ts';
 
 // hmac.key may contain any bytes, not only text.
 const KEY = Buffer.from([0, 255, 10, 128, 7, 65, 200, 13]);
@@ -24,62 +29,59 @@ interface Request {
 
 type Reply = { status?: number; answer: unknown; key?: Buffer; salt?: string; protocol?: number } | string;
 
+type Script = (request: Request) => readonly Reply[];
+
+const sign = (key: Buffer, text: string): string => createHmac('sha1', key).update(text).digest('hex');
+
 function datagram(request: Request, reply: Reply): string {
   if (typeof reply === 'string') return reply;
   const { status = 0, answer, key = KEY, salt = request.rsalt, protocol = 1 } = reply;
   const msg = JSON.stringify({ protocol, status, answer, serial: 1 });
-  const hmac = createHmac('sha1', key)
-    .update(salt + msg)
-    .digest('hex');
+  const hmac = sign(key, salt + msg);
   return `plj0${JSON.stringify({ msg, salt, hmac })}`;
 }
 
-describe('a ConfD query', () => {
-  const machine: Machine = makeMachine();
-  const address = loopback();
-  const sockets: Socket[] = [];
-  const timers: NodeJS.Timeout[] = [];
-  let used = 0;
+const machine = scopedMachine();
+machine.put(`${DATA}/hmac.key`, KEY);
+const address = loopback();
+const sockets: Socket[] = [];
+const timers: NodeJS.Timeout[] = [];
+let used = 0;
 
-  /** Starts a server on its own address. It sends every reply that the script returns for a request. */
-  async function server(script: (request: Request) => readonly Reply[], delayMs = 0): Promise<string> {
-    used += 1;
-    const own = address(used);
-    const socket = createSocket('udp4');
-    sockets.push(socket);
-    socket.on('message', (packet, from) => {
-      const outer = JSON.parse(packet.toString('utf8').slice(4));
-      const signature = createHmac('sha1', KEY)
-        .update(outer.salt + outer.msg)
-        .digest('hex');
-      assert.equal(outer.hmac, signature);
-      const request: Request = { ...JSON.parse(outer.msg), salt: outer.salt };
-      const timer = setTimeout(() => {
-        for (const reply of script(request))
-          socket.send(datagram(request, reply), from.port, from.address, () => {});
-      }, delayMs);
-      timers.push(timer);
-    });
-    await new Promise<void>((resolve, reject) => {
-      socket.once('error', reject);
-      socket.bind(1814, own, resolve);
-    });
-    return own;
-  }
+/** Starts a server on its own address. It sends every reply that the script returns for a request. */
+async function server(script: Script, delayMs = 0): Promise<string> {
+  used += 1;
+  const own = address(used);
+  const socket = createSocket('udp4');
+  sockets.push(socket);
+  socket.on('message', (packet, from) => {
+    const outer = JSON.parse(packet.toString('utf8').slice(4));
+    const signature = sign(KEY, outer.salt + outer.msg);
+    assert.equal(outer.hmac, signature);
+    const request: Request = { ...JSON.parse(outer.msg), salt: outer.salt };
+    const timer = setTimeout(() => {
+      for (const reply of script(request))
+        socket.send(datagram(request, reply), from.port, from.address, () => {});
+    }, delayMs);
+    timers.push(timer);
+  });
+  await once(socket.bind(1814, own), 'listening');
+  return own;
+}
 
-  /** Returns the script of a healthy master candidate. */
-  function candidate(master: string, serial: number, role = 1): (request: Request) => readonly Reply[] {
-    return ({ type, query }) => {
-      if (type === 1) return [{ answer: role }];
-      if (type === 3) return [{ answer: master }];
-      return query === '/serial_no' ? [{ answer: serial }] : [{ answer: 'version' }];
-    };
-  }
+/** Returns the script of a healthy master candidate. */
+function candidate(master: string, serial: number, role = 1): Script {
+  return ({ type, query }) => {
+    if (type === 1) return [{ answer: role }];
+    if (type === 3) return [{ answer: master }];
+    return query === '/serial_no' ? [{ answer: serial }] : [{ answer: 'version' }];
+  };
+}
 
-  /** Starts a process that answers one request with an endless flood of unsigned datagrams. */
-  async function flood(): Promise<ChildProcess> {
-    used += 1;
-    const program = `
+/** Starts a process that answers one request with an endless flood of unsigned datagrams. */
+async function flood(): Promise<ChildProcess> {
+  used += 1;
+  const program = `
       const socket = require('node:dgram').createSocket('udp4');
       const garbage = 'plj0' + JSON.stringify({ msg: 'x'.repeat(60_000), salt: '1', hmac: '' });
       const send = (from) => {
@@ -88,19 +90,23 @@ describe('a ConfD query', () => {
       };
       socket.once('message', (_, from) => send(from));
       socket.bind(1814, '${address(used)}', () => console.log('ready'));`;
-    const child = spawn(process.execPath, ['-e', program], { stdio: ['ignore', 'pipe', 'inherit'] });
-    assert.ok(child.stdout !== null);
-    await once(child.stdout, 'data');
-    return child;
-  }
+  const child = spawn(process.execPath, ['-e', program], { stdio: ['ignore', 'pipe', 'inherit'] });
+  assert.ok(child.stdout !== null);
+  await once(child.stdout, 'data');
+  return child;
+}
 
-  before(() => machine.put(`${DATA}/hmac.key`, KEY));
-  after(() => {
-    for (const timer of timers) clearTimeout(timer);
-    for (const socket of sockets) socket.close();
-    machine.close();
-  });
+/** Returns what a query reports about a server with this script. */
+async function reportOf(script: Script, timeoutMs?: number): Promise<CandidateReport | undefined> {
+  return (await askConfigurations(machine.env, DATA, [await server(script)], timeoutMs))[0]?.report;
+}
 
+after(() => {
+  for (const timer of timers) clearTimeout(timer);
+  for (const socket of sockets) socket.close();
+});
+
+describe('a ConfD query', () => {
   it('ends at its timeout and uses little memory when another process floods its port', async () => {
     const child = await flood();
     const before = process.memoryUsage();
@@ -117,9 +123,7 @@ describe('a ConfD query', () => {
   it('returns master and serial of every candidate in the order asked, before the timeout', async () => {
     const first = await server(candidate('h1', 21));
     const second = await server(candidate('h2', 22));
-    const started = performance.now();
-    const answers = await askConfigurations(machine.env, DATA, [second, first], 5000);
-    assert.ok(performance.now() - started < 2000);
+    const answers = await fasterThan(2000, () => askConfigurations(machine.env, DATA, [second, first], 5000));
     assert.deepEqual(answers, [
       { address: second, report: { kind: 'answered', master: 'h2', serial: 22 } },
       { address: first, report: { kind: 'answered', master: 'h1', serial: 21 } },
@@ -156,7 +160,7 @@ describe('a ConfD query', () => {
     assert.deepEqual(await pingConfd(machine.env, DATA, own), { kind: 'answered' });
   });
 
-  const strangers: Readonly<Record<string, (request: Request) => readonly Reply[]>> = {
+  const strangers: Readonly<Record<string, Script>> = {
     'a reply signed with another key': () => [{ answer: 'h9', key: Buffer.from('other') }],
     'a reply to another request': () => [{ answer: 'h9', salt: 'not-ours' }],
     'a reply with another protocol version': () => [{ answer: 'h9', protocol: 2 }],
@@ -164,16 +168,10 @@ describe('a ConfD query', () => {
     garbage: () => ['', 'plj0', 'plj0{', 'plj0[]', 'plj0null', 'plj0{"msg":1,"salt":2,"hmac":3}', '\u0000'],
   };
   for (const [what, script] of Object.entries(strangers)) {
-    it(`ignores ${what} and reports no answer`, async () => {
-      const own = await server(script);
-      const [answer] = await askConfigurations(machine.env, DATA, [own], SHORT_MS);
-      assert.equal(answer?.report.kind, 'silent');
-    });
-
-    it(`accepts the valid reply that follows ${what}`, async () => {
-      const own = await server((request) => [...script(request), ...candidate('h1', 5)(request)]);
-      const [answer] = await askConfigurations(machine.env, DATA, [own]);
-      assert.deepEqual(answer?.report, { kind: 'answered', master: 'h1', serial: 5 });
+    it(`ignores ${what}, and accepts a valid reply after it`, async () => {
+      assert.equal((await reportOf(script, SHORT_MS))?.kind, 'silent');
+      const report = await reportOf((request) => [...script(request), ...candidate('h1', 5)(request)]);
+      assert.deepEqual(report, { kind: 'answered', master: 'h1', serial: 5 });
     });
   }
 
@@ -188,30 +186,30 @@ describe('a ConfD query', () => {
   });
 
   it('uses the first of two different answers to one question', async () => {
-    const own = await server((request) => [...candidate('h1', 5)(request), ...candidate('h9', 99)(request)]);
-    const [answer] = await askConfigurations(machine.env, DATA, [own]);
-    assert.deepEqual(answer?.report, { kind: 'answered', master: 'h1', serial: 5 });
+    const report = await reportOf((request) => [
+      ...candidate('h1', 5)(request),
+      ...candidate('h9', 99)(request),
+    ]);
+    assert.deepEqual(report, { kind: 'answered', master: 'h1', serial: 5 });
   });
 
   it('reports no answer when ConfD answers only one of the questions', async () => {
-    const own = await server((request) => (request.type === 3 ? [{ answer: 'h1' }] : []));
-    const [answer] = await askConfigurations(machine.env, DATA, [own], SHORT_MS);
-    assert.equal(answer?.report.kind, 'silent');
+    const report = await reportOf((request) => (request.type === 3 ? [{ answer: 'h1' }] : []), SHORT_MS);
+    assert.equal(report?.kind, 'silent');
   });
 
   it('reports no answer when the answer has the wrong type', async () => {
-    const own = await server(() => [{ answer: { name: 'h1' } }]);
-    const [answer] = await askConfigurations(machine.env, DATA, [own], SHORT_MS);
-    assert.equal(answer?.report.kind, 'silent');
+    const report = await reportOf(() => [{ answer: { name: 'h1' } }], SHORT_MS);
+    assert.equal(report?.kind, 'silent');
   });
 
   it('reports no answer when ConfD answers too late, and waits for all nodes in parallel', async () => {
     const late = await server(candidate('h1', 5), 3 * SHORT_MS);
     const later = await server(candidate('h1', 5), 3 * SHORT_MS);
     const quick = await server(candidate('h1', 6));
-    const started = performance.now();
-    const answers = await askConfigurations(machine.env, DATA, [late, quick, later, address(60)], SHORT_MS);
-    assert.ok(performance.now() - started < 2 * SHORT_MS);
+    const answers = await fasterThan(2 * SHORT_MS, () =>
+      askConfigurations(machine.env, DATA, [late, quick, later, address(60)], SHORT_MS),
+    );
     assert.deepEqual(
       answers.map(({ report }) => report.kind),
       ['silent', 'answered', 'silent', 'silent'],
@@ -221,11 +219,8 @@ describe('a ConfD query', () => {
   it('takes a role from the newest configuration', async () => {
     const old = await server(candidate('h1', 7, 0));
     const fresh = await server(candidate('h1', 8, 2));
-    assert.deepEqual(await askNodeRole(machine.env, DATA, [fresh, old], 'h3.lab.test'), {
-      kind: 'known',
-      role: 'offline',
-      serial: 8,
-    });
+    const role = await askNodeRole(machine.env, DATA, [fresh, old], 'h3.lab.test');
+    assert.deepEqual(role, { kind: 'known', role: 'offline', serial: 8 });
   });
 
   it('is not sent when the node name is empty', async () => {
@@ -235,97 +230,53 @@ describe('a ConfD query', () => {
   });
 
   it('fails without hmac.key, and the reason names the file', async () => {
-    const bare = makeMachine();
+    const bare = scopedMachine();
     const ping = await pingConfd(bare.env, DATA, address(7));
     assert.ok(ping.kind === 'no-key' && ping.reason.includes('/var/lib/ganeti/hmac.key'));
     const [answer] = await askConfigurations(bare.env, DATA, [address(7)]);
     assert.ok(answer?.report.kind === 'silent' && answer.report.reason.includes('hmac.key'));
-    bare.close();
   });
 
   it('returns at once when there are no nodes to ask', async () => {
-    const started = performance.now();
-    assert.deepEqual(await askConfigurations(machine.env, DATA, [], 5000), []);
-    assert.ok(performance.now() - started < 1000);
+    assert.deepEqual(await fasterThan(1000, () => askConfigurations(machine.env, DATA, [], 5000)), []);
   });
 });
 
-const MASTER = 'h1.lab.test';
-
 describe('the ConfD of a candidate', () => {
-  const address = loopback();
-  let machine: Machine;
-  let servers: ConfdServer[];
-  let own: ConfdScript;
-  let masters: ConfdScript;
-  let minutes: number;
+  const at = (serial: number): Script => candidate('h1', serial);
+  const SILENT: Script = () => [];
+  const NO_CONFIG: Script = () => [{ status: 1, answer: 0 }];
+  const OTHER = candidate('h3', 10);
+  const OK = /^ok$/;
 
-  beforeEach(async () => {
-    machine = makeMachine();
-    machine.put(`${DATA}/hmac.key`, 'key');
-    own = { master: MASTER, serial: 10, roles: {} };
-    masters = { master: MASTER, serial: 10, roles: {} };
-    minutes = 0;
-    servers = [await confdServer(address(1), 'key', own), await confdServer(address(2), 'key', masters)];
-  });
-  afterEach(async () => {
-    for (const server of servers) await server.close();
-    machine.close();
-  });
-
-  async function probe({ isMaster = false } = {}): Promise<string> {
-    const masterAddress = isMaster ? undefined : address(2);
-    const { clock } = machine.env;
-    const env: Env = { ...machine.env, clock: { ...clock, now: () => clock.now() + minutes * 60_000 } };
-    const peers = { dataDir: DATA, master: MASTER, ownAddress: address(1), masterAddress };
-    // The clock of `env` may be ahead, and the salt of a request is the time. The scripted ConfD accepts any salt.
-    const result = await probeConfdFreshness(env, peers, 500);
-    return result.kind === 'ok' ? 'ok' : `${result.kind}: ${result.message}`;
-  }
-
-  it('is fresh when its serial is the one of the master or newer', async () => {
-    assert.equal(await probe(), 'ok');
-    own.serial = 11;
-    assert.equal(await probe(), 'ok');
-  });
-
-  it('is fresh as long as its serial grows, even if it is behind', async () => {
-    masters.serial = 12;
-    assert.equal(await probe(), 'ok');
-    minutes = 1;
-    own.serial = 11;
-    masters.serial = 20;
-    assert.equal(await probe(), 'ok');
-    minutes = 2;
-    own.serial = 20;
-    assert.equal(await probe(), 'ok');
-    minutes = 3;
-    masters.serial = 21;
-    assert.equal(await probe(), 'ok');
-  });
-
-  it('is stale when it serves no configuration', async () => {
-    Object.defineProperty(own, 'master', { get: () => undefined });
-    assert.match(await probe(), /^stale: it serves no configuration/);
-  });
-
-  it('is not reported as stale when the ConfD of the master does not answer', async () => {
-    masters.silent = true;
-    assert.equal(await probe(), 'ok');
-    minutes = 1;
-    assert.equal(await probe(), 'ok');
-  });
-
-  it('is stale on the master when it has named another master for a minute', async () => {
-    own.master = 'h3.lab.test';
-    await servers.pop()?.close();
-    assert.equal(await probe({ isMaster: true }), 'ok');
-    minutes = 1;
-    assert.match(await probe({ isMaster: true }), /^stale: .*h3\.lab\.test; ssconf names h1\.lab\.test/);
-  });
-
-  it('is not reported as stale when it does not answer, which another probe reports', async () => {
-    own.silent = true;
-    assert.equal(await probe(), 'ok');
-  });
+  /** Each probe is a minute after the last: its result, this ConfD, and the ConfD of the master if that is another. */
+  const cases: readonly [string, ...[RegExp, Script, Script?][]][] = [
+    ["is fresh with the master's serial or a newer one", [OK, at(10), at(10)], [OK, at(11), at(10)]],
+    [
+      'is fresh as long as its serial grows, even if it is behind',
+      [OK, at(10), at(12)],
+      [OK, at(11), at(20)],
+      [OK, at(20), at(20)],
+      [OK, at(20), at(21)],
+    ],
+    ['is stale when it serves no configuration', [/^stale: it serves no configuration/, NO_CONFIG, at(10)]],
+    ['is not stale when the master does not answer', [OK, at(10), SILENT], [OK, at(10), SILENT]],
+    ['is not stale when it does not answer, which another probe reports', [OK, SILENT, at(10)]],
+    [
+      'is stale on the master when it has named another master for a minute',
+      [OK, OTHER],
+      [/^stale: .*h3; ssconf names h1$/, OTHER],
+    ],
+  ];
+  for (const [what, ...probes] of cases)
+    it(what, async () => {
+      const { env, put } = scopedMachine();
+      put(`${DATA}/hmac.key`, KEY);
+      for (const [minute, [expected, own, master]] of probes.entries()) {
+        const clock = { ...env.clock, now: () => Date.now() + minute * 60_000 };
+        const addresses = { ownAddress: await server(own), masterAddress: master && (await server(master)) };
+        const peers = { dataDir: DATA, master: 'h1', ...addresses };
+        assert.match(summary(await probeConfdFreshness({ ...env, clock }, peers, 500)), expected);
+      }
+    });
 });

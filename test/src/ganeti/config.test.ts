@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import {
   needsAutoPromote,
   type PoolNode,
@@ -8,25 +8,20 @@ import {
   readOwnershipTags,
   roleTag,
 } from '../../../src/ganeti/config.ts';
-import { DATA, makeMachine } from './machine.ts';
+import { DATA } from './machine.ts';
+import { scopedMachine } from './on-machine.ts';
 
 const FILE = `${DATA}/config.data`;
 
 describe("this node's own configuration", () => {
-  const machine = makeMachine();
-  after(() => machine.close());
+  const machine = scopedMachine();
 
   it('has the name of its master and the serial of the whole file', () => {
     const nodes = { 'uuid-1': { name: 'h1.lab.test' }, 'uuid-2': { name: 'h2.lab.test' } };
-    machine.put(
-      FILE,
-      JSON.stringify({ serial_no: 22, cluster: { master_node: 'uuid-2', serial_no: 14 }, nodes }),
-    );
-    assert.deepEqual(readOwnConfiguration(machine.env, DATA), {
-      kind: 'known',
-      master: 'h2.lab.test',
-      serial: 22,
-    });
+    const cluster = { master_node: 'uuid-2', serial_no: 14 };
+    machine.put(FILE, JSON.stringify({ serial_no: 22, cluster, nodes }));
+    const own = readOwnConfiguration(machine.env, DATA);
+    assert.deepEqual(own, { kind: 'known', master: 'h2.lab.test', serial: 22 });
   });
 
   it('is missing on a node that is no master candidate', () => {
@@ -84,28 +79,20 @@ for (const [title, letters, node, size, needed] of [
   });
 }
 
-it('foreign and invalid tags are not ownership tags', () => {
-  assert.deepEqual(readOwnershipTags(['rack:4', 'ocf:node-offline:drained', 'ocf:node-offline:drained:x']), {
-    drainedSerial: undefined,
-    offlinedSerial: undefined,
-    readmittedMs: undefined,
-    tags: [],
-    roleTags: [],
-  });
-});
-
-it('ownership tags are read as they were written, with the serial that Ganeti has after the change', () => {
-  const tags = [roleTag('drained', 1), roleTag('offlined', 7), readmittedTag(1_800_000_000_999), 'rack:4'];
-  assert.deepEqual(tags.slice(0, 3), [
+it('ownership tags have Ganeti’s serial after the change, and foreign or invalid tags are ignored', () => {
+  const tags = [roleTag('drained', 1), roleTag('offlined', 7), readmittedTag(1_800_000_000_999)];
+  assert.deepEqual(tags, [
     'ocf:node-offline:drained:4',
     'ocf:node-offline:offlined:10',
     'ocf:node-offline:readmitted:1800000000',
   ]);
-  assert.deepEqual(readOwnershipTags(tags), {
+  const ignored = ['rack:4', 'ocf:node-offline:drained', 'ocf:node-offline:drained:x'];
+  assert.equal(readOwnershipTags(ignored).drainedSerial, undefined);
+  assert.deepEqual(readOwnershipTags([...tags, ...ignored]), {
     drainedSerial: 4,
     offlinedSerial: 10,
     readmittedMs: 1_800_000_000_000,
-    tags: tags.slice(0, 3),
+    tags,
     roleTags: tags.slice(0, 2),
   });
 });

@@ -11,7 +11,9 @@ import {
   startDaemon,
   stopDaemon,
 } from '../../../src/ganeti/daemons.ts';
+import { fasterThan, summary } from '../env/results.ts';
 import { type Machine, makeMachine, RUN } from './machine.ts';
+import { scopedMachine } from './on-machine.ts';
 
 const LUXID: Daemon = 'ganeti-luxid';
 const PID_FILE = `${RUN}/${LUXID}.pid`;
@@ -75,23 +77,20 @@ describe('a Ganeti daemon', () => {
   it('that is suspended is killed at once', async () => {
     const pid = await machine.daemon(LUXID);
     await machine.suspend(pid);
-    const started = performance.now();
-    const result = await stopDaemon(machine.env, RUN, LUXID);
+    const result = await fasterThan(3000, () => stopDaemon(machine.env, RUN, LUXID));
     assert.ok(result.kind === 'done' && result.how.startsWith('killed ganeti-luxid'));
-    assert.ok(performance.now() - started < 3000);
     assert.equal(isDaemon(machine.env, pid, LUXID), false);
     assert.equal(machine.read(PID_FILE), undefined);
   });
 
   it('is stopped with a signal when daemon-util fails, hangs or is missing', async () => {
     for (const behaviour of ['daemon-util-fails', 'hangs', undefined]) {
-      const other = makeMachine();
+      const other = scopedMachine();
       if (behaviour !== undefined) other.program('daemon-util', behaviour);
       const pid = await other.daemon(LUXID);
       const result = await stopDaemon(other.env, RUN, LUXID, 1500);
       assert.ok(result.kind === 'done' && result.how.includes('daemon-util stop ganeti-luxid'), behaviour);
       assert.equal(isDaemon(other.env, pid, LUXID), false);
-      other.close();
     }
   });
 
@@ -120,10 +119,7 @@ describe('a Ganeti daemon', () => {
   it('starts although a killed daemon left its pid file behind', async () => {
     const pid = await machine.daemon(LUXID);
     await machine.kill(pid);
-    assert.deepEqual(await startDaemon(machine.env, RUN, LUXID), {
-      kind: 'done',
-      how: 'started ganeti-luxid',
-    });
+    assert.equal(summary(await startDaemon(machine.env, RUN, LUXID)), 'done: started ganeti-luxid');
     assert.equal(readDaemonState(machine.env, RUN, LUXID).kind, 'running');
   });
 
@@ -143,15 +139,13 @@ describe('a Ganeti daemon', () => {
   it('that ends right after its start has failed, even if daemon-util reports success', async () => {
     machine.program('daemon-util', 'daemon-util-starts-nothing');
     const result = await startDaemon(machine.env, RUN, LUXID);
-    assert.ok(result.kind === 'failed' && result.message.includes('ended right after its start'));
+    assert.match(summary(result), /^failed: .*ended right after its start/);
   });
 
   it('that cannot be started returns the error message of daemon-util', async () => {
     machine.program('daemon-util', 'daemon-util-fails');
     const result = await startDaemon(machine.env, RUN, LUXID);
-    assert.ok(
-      result.kind === 'failed' && result.message.includes('ended with 1: start-stop-daemon: warning'),
-    );
+    assert.match(summary(result), /^failed: .*ended with 1: start-stop-daemon: warning/);
   });
 
   describe('managed by systemd', () => {
@@ -163,10 +157,7 @@ describe('a Ganeti daemon', () => {
 
     it('is waited for until it has a pid file', async () => {
       machine.program('daemon-util', 'daemon-util-starts-late');
-      assert.deepEqual(await startDaemon(machine.env, RUN, LUXID), {
-        kind: 'done',
-        how: 'started ganeti-luxid',
-      });
+      assert.equal(summary(await startDaemon(machine.env, RUN, LUXID)), 'done: started ganeti-luxid');
       assert.equal(readDaemonState(machine.env, RUN, LUXID).kind, 'running');
     });
 
@@ -174,10 +165,8 @@ describe('a Ganeti daemon', () => {
       it(`is no longer waited for when systemd reports it as ${state}`, async () => {
         machine.program('daemon-util', 'daemon-util-starts-nothing');
         machine.put('/state', `${state}\n`);
-        const started = performance.now();
-        const result = await startDaemon(machine.env, RUN, LUXID, [], 30_000);
-        assert.ok(result.kind === 'failed' && result.message.includes('see its log'));
-        assert.ok(performance.now() - started < 10_000);
+        const result = await fasterThan(10_000, () => startDaemon(machine.env, RUN, LUXID, [], 30_000));
+        assert.match(summary(result), /^failed: .*see its log/);
       });
     }
 

@@ -7,6 +7,7 @@ import {
   queryUnfinishedInstanceJobs,
 } from '../../../src/ganeti/instances.ts';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
+import { tableOf } from './scripted-luxid.ts';
 
 const INSTANCE = {
   ...{ name: 'web.lab.test', disk_template: 'drbd', admin_state: 'up', pnode: 'h1', snodes: ['h2'] },
@@ -109,10 +110,9 @@ interface Row {
 /** Simulates a luxid with these jobs. Their ids start at 1. */
 function luxidWithJobs(...rows: readonly Row[]): LuxiCall {
   const data = rows.map(({ status = 'running', ops, opstatus = ops.map(() => status) }, index) => {
-    const cells = [index + 1, status, ops, opstatus, ops.map(() => null), null];
-    return cells.map((value) => [0, value]);
+    return [index + 1, status, ops, opstatus, ops.map(() => null), null];
   });
-  return async () => ({ data });
+  return async () => tableOf(...data);
 }
 
 const web = { instance_name: 'web.lab.test' };

@@ -16,7 +16,7 @@ import {
   powerOffNode,
   redistributeConfig,
 } from '../../../src/ganeti/opcodes.ts';
-import { answered, replay, replayed, tableOf } from './scripted-luxid.ts';
+import { isProtocolError, replay, replayed, tableOf } from './scripted-luxid.ts';
 
 const at = (nowMs: number): JobReason => ({ source: 'ocf:ganeti:ganeti-node', text: 'probe', nowMs });
 
@@ -99,14 +99,8 @@ for (const [name, id, error] of [
 
 test('each outcome belongs to its job id, and a job that Ganeti does not know is gone', async () => {
   const outcomes = await replayed('jobs-one-gone', (call) => queryJobOutcomes(call, [1, 2, 99_999]));
-  assert.deepEqual(
-    [...outcomes].map(([id, { kind }]) => [id, kind]),
-    [
-      [1, 'success'],
-      [2, 'success'],
-      [99_999, 'gone'],
-    ],
-  );
+  const kinds = [...outcomes].map(([id, { kind }]) => `${id} ${kind}`);
+  assert.deepEqual(kinds, ['1 success', '2 success', '99999 gone']);
 });
 
 test('no query is sent for an empty list of jobs, because luxid would return all jobs', async () => {
@@ -114,33 +108,24 @@ test('no query is sent for an empty list of jobs, because luxid would return all
   assert.equal(outcomes.size, 0);
 });
 
+/** Returns the outcome of a job with this status, and with the status and the result of each opcode. */
+async function outcomeOf(status: string, opstatus: readonly string[], results: readonly unknown[]) {
+  return (await queryJobOutcomes(async () => tableOf([5, status, opstatus, results]), [5])).get(5);
+}
+
 test('a job that was cancelled before it ran has failed', async () => {
-  const table = tableOf([5, 'canceled', ['canceled'], ['Job canceled by request']]);
-  const result = await answered(table, (call) => queryJobOutcomes(call, [5]));
-  assert.ok(result.kind === 'ok');
-  assert.deepEqual(result.value.get(5), {
-    kind: 'failed',
-    status: 'canceled',
-    error: 'Job canceled by request',
-  });
+  const job = await outcomeOf('canceled', ['canceled'], ['Job canceled by request']);
+  assert.deepEqual(job, { kind: 'failed', status: 'canceled', error: 'Job canceled by request' });
 });
 
 test('the error of a job is the error of the opcode that failed, not of the one before it', async () => {
-  const cell = [['powered'], ['OpExecError', ['no route', 'x']]];
-  const table = tableOf([5, 'error', ['success', 'error'], cell]);
-  const result = await answered(table, (call) => queryJobOutcomes(call, [5]));
-  assert.ok(result.kind === 'ok');
-  assert.deepEqual(result.value.get(5), {
-    kind: 'failed',
-    status: 'error',
-    error: 'OpExecError: no route (x)',
-  });
+  const results = [['powered'], ['OpExecError', ['no route', 'x']]];
+  const job = await outcomeOf('error', ['success', 'error'], results);
+  assert.deepEqual(job, { kind: 'failed', status: 'error', error: 'OpExecError: no route (x)' });
 });
 
 test('an unknown job status is a protocol error', async () => {
-  const table = tableOf([5, 'paused', ['paused'], [null]]);
-  const result = await answered(table, (call) => queryJobOutcomes(call, [5]));
-  assert.ok(result.kind === 'failed' && result.error.failure.kind === 'protocol');
+  await assert.rejects(outcomeOf('paused', ['paused'], [null]), isProtocolError);
 });
 
 test('an unfinished job lists the nodes that it will mark offline', async () => {
@@ -166,9 +151,8 @@ test('only an opcode that sets the offline flag marks a node offline', async () 
     op({ offline: true }),
   ];
   const table = tableOf([5, 'running', [], ops]);
-  const result = await answered(table, (call) => queryUnfinishedJobs(call, ['h2.lab.test', 'h3.lab.test']));
-  assert.ok(result.kind === 'ok');
-  assert.deepEqual(result.value[0]?.offlines, ['h3.lab.test'], "by Ganeti's name, whatever was typed");
+  const [job] = await queryUnfinishedJobs(async () => table, ['h2.lab.test', 'h3.lab.test']);
+  assert.deepEqual(job?.offlines, ['h3.lab.test'], "by Ganeti's name, whatever was typed");
 });
 
 for (const [name, id, status] of [

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { after, describe, it } from 'node:test';
+import { once } from 'node:events';
+import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { waitUntilComplete } from '../../../src/apply/master-start.ts';
 import type { Env } from '../../../src/env/env.ts';
@@ -13,30 +14,19 @@ import {
 import { readCall, readParameters } from '../../../src/ocf/call.ts';
 import { deadlineIn } from '../../../src/ocf/deadline.ts';
 import { snapshotOf } from '../core/small-snapshot.ts';
-import { makeMachine } from './machine.ts';
-import { answerFrame, env, type Script, type ScriptedLuxid, scriptedLuxid } from './scripted-luxid.ts';
-
-const servers: ScriptedLuxid[] = [];
-after(async () => {
-  for (const server of servers) await server.close();
-});
-
-async function serve(script: Script): Promise<ScriptedLuxid> {
-  const server = await scriptedLuxid(script);
-  servers.push(server);
-  return server;
-}
+import { fasterThan } from '../env/results.ts';
+import { scopedMachine } from './on-machine.ts';
+import { answerFrame, env, type Script, scriptedLuxid } from './scripted-luxid.ts';
 
 const ping = (call: LuxiCall): Promise<unknown> => call('QueryConfigValues', [['master_node']]);
 
 async function failureOf(script: Script, requestTimeoutMs?: number): Promise<LuxiFailure> {
-  const result = await (await serve(script)).ask(ping, requestTimeoutMs);
-  assert.equal(result.kind, 'failed');
-  return result.kind === 'failed' ? result.error.failure : assert.fail();
+  const result = await (await scriptedLuxid(script)).ask(ping, requestTimeoutMs);
+  return result.kind === 'failed' ? result.error.failure : assert.fail('luxid has answered');
 }
 
 it('an answer with the version key of older Ganeti releases is accepted', async () => {
-  const server = await serve((_, socket) =>
+  const server = await scriptedLuxid((_, socket) =>
     socket.write(`${JSON.stringify({ success: true, result: 7, version: 2_000_000 })}\x03`),
   );
   assert.deepEqual(await server.ask(ping), { kind: 'ok', value: 7 });
@@ -57,7 +47,6 @@ it('an answer is complete however the stream is split, even inside a character',
         socket.write(bytes.subarray(at));
       });
       const result = await server.ask(ping);
-      await server.close();
       assert.equal(JSON.stringify(result), JSON.stringify({ kind: 'ok', value }));
     }),
     { numRuns: 60 },
@@ -66,7 +55,7 @@ it('an answer is complete however the stream is split, even inside a character',
 
 it('parallel requests are answered in order, even if all answers arrive together', async () => {
   let held = '';
-  const server = await serve(({ method }, socket) => {
+  const server = await scriptedLuxid(({ method }, socket) => {
     held += answerFrame(`to ${method}`);
     if (method === 'Third') socket.write(held);
   });
@@ -77,7 +66,7 @@ it('parallel requests are answered in order, even if all answers arrive together
 });
 
 it('a refusal keeps its exception class and arguments, and the connection stays usable', async () => {
-  const server = await serve(({ method }, socket) => {
+  const server = await scriptedLuxid(({ method }, socket) => {
     const refusal = { success: false, result: ['OpPrereqError', ['Node h9 is\nunknown', 'unknown_entity']] };
     socket.write(method === 'SubmitJob' ? `${JSON.stringify(refusal)}\x03` : answerFrame('well'));
   });
@@ -111,10 +100,8 @@ it('the message of a refusal does not contain the changing socket number', () =>
 });
 
 it('a luxid that accepts the connection but never answers causes a timeout', async () => {
-  const started = performance.now();
-  const failure = await failureOf(() => {}, 150);
+  const failure = await fasterThan(1000, () => failureOf(() => {}, 150));
   assert.deepEqual(failure, { kind: 'timeout', phase: 'answer', method: 'QueryConfigValues', afterMs: 150 });
-  assert.ok(performance.now() - started < 1000);
 });
 
 it('single bytes that keep arriving do not extend the timeout', async () => {
@@ -128,7 +115,7 @@ it('single bytes that keep arriving do not extend the timeout', async () => {
 });
 
 it('a late answer is not used as the answer to the next request', async () => {
-  const server = await serve(({ method }, socket) => {
+  const server = await scriptedLuxid(({ method }, socket) => {
     if (method === 'Slow') setTimeout(() => socket.write(answerFrame('late')), 150);
   });
   const result = await server.ask(async (call) => {
@@ -141,7 +128,9 @@ it('a late answer is not used as the answer to the next request', async () => {
 });
 
 it('an answer without a request makes the next request fail, but not the one before it', async () => {
-  const server = await serve((_, socket) => socket.write(answerFrame('first') + answerFrame('unasked')));
+  const server = await scriptedLuxid((_, socket) =>
+    socket.write(answerFrame('first') + answerFrame('unasked')),
+  );
   const result = await server.ask(async (call) => [
     await call('A', []),
     await call('B', []).catch((e: unknown) => e),
@@ -153,9 +142,7 @@ it('an answer without a request makes the next request fail, but not the one bef
 });
 
 it('a connection that closes in the middle of an answer is reported as closed', async () => {
-  const failure = await failureOf((_, socket) => {
-    socket.end('{"success":true,"res');
-  });
+  const failure = await failureOf((_, socket) => socket.end('{"success":true,"res'));
   assert.ok(failure.kind === 'closed');
   assert.equal(failure.received, 20);
 });
@@ -182,45 +169,30 @@ for (const [what, text] of [
 it('an answer of 8 MiB is read completely', async () => {
   const value = Array.from({ length: 80_000 }, (_, index) => `${index} ${'x'.repeat(95)}`);
   const frame = answerFrame(value);
-  const server = await serve((_, socket) => socket.write(frame));
+  const server = await scriptedLuxid((_, socket) => socket.write(frame));
   const result = await server.ask(ping, 30_000);
   assert.ok(result.kind === 'ok');
   assert.deepEqual(result.value, value);
 });
 
-it('the connection is closed after use, even if the caller throws', async () => {
-  let open = 0;
-  const server = await serve((_, socket) => {
-    open += 1;
-    socket.on('close', () => {
-      open -= 1;
-    });
+it('the connection is closed after use, even if the caller throws', { timeout: 5000 }, async () => {
+  let closed: Promise<unknown> | undefined;
+  const server = await scriptedLuxid((_, socket) => {
+    closed = once(socket, 'close');
     socket.write(answerFrame(1));
   });
-  await assert.rejects(
-    server.ask(async (call) => {
-      await ping(call);
-      throw new RangeError('not ours');
-    }),
-    RangeError,
-  );
-  await new Promise((resolve) => setTimeout(resolve, 50));
-  assert.equal(open, 0);
+  const throwing = (call: LuxiCall) => ping(call).then(() => Promise.reject(new RangeError('not ours')));
+  await assert.rejects(server.ask(throwing), RangeError);
+  await closed;
 });
 
 it('a connection is retried until the timeout while the backlog of luxid is full', async () => {
-  const server = await serve((_, socket) => socket.write(answerFrame('well')));
+  const server = await scriptedLuxid((_, socket) => socket.write(answerFrame('well')));
   let refusals = 3;
-  const busy = {
-    ...env,
-    net: {
-      ...env.net,
-      connectUnix: (path: string, timeoutMs: number) =>
-        refusals-- > 0
-          ? Promise.resolve({ kind: 'failed', code: 'EAGAIN', message: 'connect EAGAIN' } as const)
-          : env.net.connectUnix(path, timeoutMs),
-    },
-  };
+  const full = { kind: 'failed', code: 'EAGAIN', message: 'connect EAGAIN' } as const;
+  const connectUnix = async (path: string, timeoutMs: number) =>
+    refusals-- > 0 ? full : await env.net.connectUnix(path, timeoutMs);
+  const busy = { ...env, net: { ...env.net, connectUnix } };
   const options = { socket: server.socket, connectTimeoutMs: 2000, requestTimeoutMs: 2000 };
   assert.deepEqual(await withLuxi(busy, options, ping), { kind: 'ok', value: 'well' });
   refusals = Number.POSITIVE_INFINITY;
@@ -237,8 +209,7 @@ it('a connection is retried until the timeout while the backlog of luxid is full
 const HOUR_MS = 3_600_000;
 
 describe('when a time server sets the clock', () => {
-  const machine = makeMachine();
-  after(() => machine.close());
+  const machine = scopedMachine();
 
   /** Returns an Env whose wall clock jumps by `stepMs` each time it is read. */
   function jumping(stepMs: number): Env {
@@ -256,15 +227,13 @@ describe('when a time server sets the clock', () => {
   ] as const) {
     it(`a request to luxid keeps its timeout (clock set ${how})`, async () => {
       // The answer takes 400 ms. That is within the long timeout of the test, and after the short one.
-      const server = await serve((_, socket) => setTimeout(() => socket.write(answerFrame(1)), 400));
+      const server = await scriptedLuxid((_, socket) => setTimeout(() => socket.write(answerFrame(1)), 400));
       const options = { socket: server.socket, connectTimeoutMs: 1000, requestTimeoutMs: 1000 };
       const answer = await withLuxi({ ...jumping(stepMs), net: env.net }, options, ping);
       assert.deepEqual(answer, { kind: 'ok', value: 1 });
       const short = { ...options, requestTimeoutMs: 100 };
-      const started = performance.now();
-      const late = await withLuxi({ ...jumping(stepMs), net: env.net }, short, ping);
+      const late = await fasterThan(350, () => withLuxi({ ...jumping(stepMs), net: env.net }, short, ping));
       assert.equal(late.kind, 'failed');
-      assert.ok(performance.now() - started < 350);
     });
 
     it(`the wait for the master daemons lasts until the deadline (clock set ${how})`, async () => {

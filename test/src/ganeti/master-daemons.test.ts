@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, rmSync, unlinkSync } from 'node:fs';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import type { Env, Files } from '../../../src/env/env.ts';
-import { runCommand } from '../../../src/env/process.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import { readDaemonState } from '../../../src/ganeti/daemons.ts';
 import { endStartingDaemons, stopMasterDaemons } from '../../../src/ganeti/master-daemons.ts';
@@ -14,8 +11,10 @@ import {
   startMasterDaemons,
   startMissingMasterDaemons,
 } from '../../../src/ganeti/master-start.ts';
+import { summary } from '../env/results.ts';
 import { scriptRoot } from '../env/scripts.ts';
 import { DATA, DIRS, type Machine, makeMachine, RUN } from './machine.ts';
+import { scopedMachine } from './on-machine.ts';
 
 const MASTER_IP = '192.0.2.100';
 const VOTING = { noVoting: false, budgetMs: 20_000 };
@@ -81,15 +80,13 @@ describe('the master daemons', () => {
   it('are stopped even if the master IP is unknown, which is reported', async () => {
     machine.put(`${DATA}/ssconf_master_ip`, '');
     await machine.daemon('ganeti-rapi');
-    const result = await stopMasterDaemons(env, DIRS);
-    assert.ok(result.kind === 'failed' && result.message.includes('ssconf_master_ip'));
+    assert.match(summary(await stopMasterDaemons(env, DIRS)), /^failed: .*ssconf_master_ip/);
     assert.deepEqual(running(), []);
   });
 
   it("never remove the node's own address when they are stopped", async () => {
     machine.put(`${DATA}/ssconf_node_primary_ips`, `h1.lab.test ${MASTER_IP}\n`);
-    const result = await stopMasterDaemons(env, DIRS);
-    assert.ok(result.kind === 'failed' && result.message.includes("node's own address"));
+    assert.match(summary(await stopMasterDaemons(env, DIRS)), /^failed: .*node's own address/);
     assert.deepEqual(machine.calls(), []);
   });
 
@@ -116,30 +113,23 @@ describe('the master daemons', () => {
     ]);
   });
 
-  it('leave no --no-voting option for a later start when their start fails', async () => {
+  it('are not started after the first one has failed, and no --no-voting is left behind', async () => {
     machine.put(`${DATA}/ganeti-wconfd.onetime.conf`, 'ONETIME_ARGS=--no-voting --yes-do-it\n');
     machine.program('daemon-util', 'daemon-util-fails');
     assert.equal((await startMasterDaemons(env, DIRS, NO_VOTING)).kind, 'failed');
     assert.equal(machine.read(`${DATA}/ganeti-wconfd.onetime.conf`), undefined);
-  });
-
-  it('are not started after the first one has failed', async () => {
-    machine.program('daemon-util', 'daemon-util-fails');
-    assert.equal((await startMasterDaemons(env, DIRS, VOTING)).kind, 'failed');
-    assert.deepEqual(machine.calls(), ['daemon-util start ganeti-wconfd']);
+    assert.deepEqual(machine.calls(), ['daemon-util start ganeti-wconfd --no-voting --yes-do-it']);
   });
 
   it('all get a stop command when their systemd unit is installed, even if none runs', async () => {
     mkdirSync(`${machine.root}/run/systemd/system`, { recursive: true });
     machine.put('/etc/systemd/system/ganeti.target', '');
     await startMasterDaemons(env, DIRS, VOTING);
-    assert.deepEqual(machine.calls().slice(0, 3), [
+    assert.deepEqual(machine.calls(), [
       'daemon-util stop ganeti-luxid',
       'daemon-util stop ganeti-rapi',
       'daemon-util stop ganeti-wconfd',
-    ]);
-    // The systemd unit of rapi starts only if luxid is active.
-    assert.deepEqual(machine.calls().slice(3), [
+      // The systemd unit of rapi starts only if luxid is active.
       'daemon-util start ganeti-wconfd',
       'daemon-util start ganeti-luxid',
       'daemon-util start ganeti-rapi',
@@ -150,10 +140,7 @@ describe('the master daemons', () => {
   it('are completed by starting the missing one', async () => {
     await answering();
     for (const daemon of ['ganeti-wconfd', 'ganeti-luxid']) await machine.daemon(daemon);
-    assert.deepEqual(await startMissingMasterDaemons(env, DIRS, VOTING), {
-      kind: 'done',
-      how: 'started ganeti-rapi',
-    });
+    assert.equal(summary(await startMissingMasterDaemons(env, DIRS, VOTING)), 'done: started ganeti-rapi');
     assert.deepEqual(machine.calls(), ['daemon-util start ganeti-rapi']);
   });
 
@@ -185,34 +172,30 @@ const DAEMONS_GID = 117;
 const ROOT = process.getuid?.() ?? 0;
 
 describe('daemons that are still starting', () => {
-  let root: string;
-  let signals: (readonly [pid: number, signal: string])[];
+  let machine: Machine;
+  let signals: string[];
   beforeEach(() => {
-    root = mkdtempSync(join(tmpdir(), 'gha-starting-'));
+    machine = makeMachine();
+    // Only the processes of a test are in this /proc.
+    unlinkSync(`${machine.root}/proc`);
     signals = [];
   });
-  afterEach(() => rmSync(root, { recursive: true, force: true }));
-
-  function put(path: string, text: string): void {
-    mkdirSync(join(root, path, '..'), { recursive: true });
-    writeFileSync(join(root, path), text);
-  }
+  afterEach(() => machine.close());
 
   function running(pid: number, fake: FakeProcess): void {
     const { comm, cmdline = '', state = 'S', uid = ROOT, groups = '', ids = `${pid}` } = fake;
-    put(`/proc/${pid}/comm`, `${comm}\n`);
-    put(`/proc/${pid}/cmdline`, cmdline);
-    put(`/proc/${pid}/stat`, `${pid} (${comm}) ${state} 1`);
-    put(`/proc/${pid}/status`, `Uid:\t${uid}\t${uid}\nGroups:\t${groups} \nNSpid:\t${ids}\n`);
+    machine.put(`/proc/${pid}/comm`, `${comm}\n`);
+    machine.put(`/proc/${pid}/cmdline`, cmdline);
+    machine.put(`/proc/${pid}/stat`, `${pid} (${comm}) ${state} 1`);
+    machine.put(`/proc/${pid}/status`, `Uid:\t${uid}\t${uid}\nGroups:\t${groups} \nNSpid:\t${ids}\n`);
   }
 
   /** Runs endStartingDaemons. The processes in `ignoring` ignore SIGTERM. */
   function end(budgetMs = 5_000, ignoring: readonly number[] = []): ReturnType<typeof endStartingDaemons> {
-    const env = realEnv({ GANETI_HA_ROOT: root }, () => {});
+    const { env, root } = machine;
     const signal = (pid: number, how: 'SIGTERM' | 'SIGKILL'): boolean => {
-      signals.push([pid, how]);
-      if (how === 'SIGKILL' || !ignoring.includes(pid))
-        rmSync(join(root, `/proc/${pid}`), { recursive: true });
+      signals.push(`${how} ${pid}`);
+      if (how === 'SIGKILL' || !ignoring.includes(pid)) rmSync(`${root}/proc/${pid}`, { recursive: true });
       return true;
     };
     const files: Files = {
@@ -227,10 +210,10 @@ describe('daemons that are still starting', () => {
 
   it('are stopped, but daemons with a pid file keep running', async () => {
     running(41, { comm: 'ganeti-wconfd' });
-    put(`${RUN}/ganeti-wconfd.pid`, '41\n');
+    machine.put(`${RUN}/ganeti-wconfd.pid`, '41\n');
     running(42, { comm: 'ganeti-luxid' });
     const ended = await end();
-    assert.deepEqual(signals, [[42, 'SIGTERM']]);
+    assert.deepEqual(signals, ['SIGTERM 42']);
     assert.deepEqual(ended, { kind: 'done', how: 'stopped ganeti-luxid, which was still starting' });
   });
 
@@ -240,42 +223,31 @@ describe('daemons that are still starting', () => {
     running(43, { comm: 'ganeti-wconfd', uid: 33 });
     running(44, { comm: 'ganeti', cmdline: '/bin/sh\0./ganeti\0start\0x\0', uid: 105, groups });
     running(45, { comm: 'ganeti-luxid', uid: 105, groups });
-    assert.deepEqual(await end(), { kind: 'done', how: 'stopped ganeti-luxid, which was still starting' });
-    assert.deepEqual(signals, [[45, 'SIGTERM']]);
+    assert.equal(summary(await end()), 'done: stopped ganeti-luxid, which was still starting');
+    assert.deepEqual(signals, ['SIGTERM 45']);
   });
 
   it('are killed when they ignore SIGTERM', async () => {
     running(42, { comm: 'ganeti-luxid' });
     assert.equal((await end(5_000, [42])).kind, 'done');
-    assert.deepEqual(signals, [
-      [42, 'SIGTERM'],
-      [42, 'SIGKILL'],
-    ]);
+    assert.deepEqual(signals, ['SIGTERM 42', 'SIGKILL 42']);
   });
 
-  for (const { what, ...process } of [
-    { what: 'a process in a container, which may have its own Ganeti', ids: '42\t7' },
-    { what: 'a zombie', state: 'Z' },
-  ]) {
+  for (const [what, process] of [
+    ['a process in a container, which may have its own Ganeti', { comm: 'ganeti-luxid', ids: '42\t7' }],
+    ['a zombie', { comm: 'ganeti-luxid', state: 'Z' }],
+    ['noded', { comm: 'ganeti-noded' }],
+    ['an init script that stops Ganeti', { comm: 'ganeti', cmdline: '/bin/sh\0/etc/init.d/ganeti\0stop\0' }],
+  ] as const)
     it(`do not include ${what}`, async () => {
-      running(42, { comm: 'ganeti-luxid', ...process });
+      running(42, process);
       assert.deepEqual(await end(), { kind: 'done', how: '' });
       assert.deepEqual(signals, []);
     });
-  }
-
-  it('do not include noded or an init script that stops Ganeti', async () => {
-    running(42, { comm: 'ganeti-noded' });
-    running(43, { comm: 'ganeti', cmdline: '/bin/sh\0/etc/init.d/ganeti\0stop\0' });
-    assert.deepEqual(await end(), { kind: 'done', how: '' });
-    assert.deepEqual(signals, []);
-  });
 
   it('are waited for while the init script runs, and a timeout is reported', async () => {
     running(43, { comm: 'S20ganeti', cmdline: '/bin/sh\0/etc/rc2.d/S20ganeti\0start\0' });
-    const ended = await end(300);
-    assert.equal(ended.kind, 'failed');
-    assert.match(ended.kind === 'failed' ? ended.message : '', /after 300 ms: \/etc\/init\.d\/ganeti$/);
+    assert.match(summary(await end(300)), /^failed: .*after 300 ms: \/etc\/init\.d\/ganeti$/);
     assert.deepEqual(signals, []);
   });
 });
@@ -283,12 +255,10 @@ describe('daemons that are still starting', () => {
 const scripts = scriptRoot();
 
 /** Runs the master failover with this shell script instead of gnt-cluster. */
-async function failoverWith(script: string, timeoutMs = 5000): Promise<FailoverRun> {
+function failoverWith(script: string, timeoutMs = 5000): Promise<FailoverRun> {
   scripts.script('/usr/sbin/gnt-cluster', script);
-  return await masterFailover(
-    { run: (command) => runCommand(scripts.root, command) },
-    { noVoting: false, timeoutMs },
-  );
+  const env = realEnv({ GANETI_HA_ROOT: scripts.root }, () => {});
+  return masterFailover(env, { noVoting: false, timeoutMs });
 }
 
 it('a failed failover returns its exit code and its output on one line', async () => {
@@ -301,9 +271,7 @@ it('a failed failover returns its exit code and its output on one line', async (
 });
 
 it('only the end of a long output is kept', async () => {
-  const run = await failoverWith(
-    'i=0; while [ $i -lt 300 ]; do echo "line $i"; i=$((i+1)); done; echo last words',
-  );
+  const run = await failoverWith('seq -f "line %g" 300; echo last words');
   assert.ok(run.kind === 'exited' && run.output.endsWith('last words"') && run.output.length < 1100);
 });
 
@@ -315,9 +283,6 @@ it('a failover that hangs is stopped and reported as a timeout', async () => {
 });
 
 it('nothing is started when gnt-cluster is not installed', async () => {
-  const run = await masterFailover(
-    { run: async ({ program }) => ({ kind: 'not-found', program }) },
-    { noVoting: false, timeoutMs: 1 },
-  );
+  const run = await masterFailover(scopedMachine().env, { noVoting: false, timeoutMs: 1 });
   assert.deepEqual(run, { kind: 'not-started', message: 'gnt-cluster is not installed' });
 });

@@ -1,4 +1,4 @@
-import { test } from 'node:test';
+import { after, test } from 'node:test';
 import { type Machine, makeMachine } from './machine.ts';
 
 /** Defines a test with its own Machine, which is closed at the end. */
@@ -11,4 +11,11 @@ export function onMachine(title: string, body: (machine: Machine) => void | Prom
       machine.close();
     }
   });
+}
+
+/** Returns a Machine that is closed at the end of the current test, suite or file. */
+export function scopedMachine(): Machine {
+  const machine = makeMachine();
+  after(() => machine.close());
+  return machine;
 }

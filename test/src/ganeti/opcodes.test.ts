@@ -75,12 +75,7 @@ const MADE: Readonly<Record<string, (name: string) => readonly Opcode[]>> = {
 describe('an opcode of a repair', () => {
   for (const [what, make] of Object.entries(MADE)) {
     it(`for ${what} has all parameters that Ganeti requires and no unknown ones`, () => {
-      assert.deepEqual(
-        [...make('web.lab.test'), delay(1.5, WHY)]
-          .map((op) => unparsable(op))
-          .filter((wrong) => wrong !== undefined),
-        [],
-      );
+      for (const op of [...make('web.lab.test'), delay(1.5, WHY)]) assert.equal(unparsable(op), undefined);
     });
 
     it(`for ${what} is not built for an invalid name`, () => {
@@ -96,10 +91,8 @@ describe('an opcode of a repair', () => {
   });
 
   it('has normal priority, but an opcode for tags has high priority', () => {
-    assert.deepEqual(
-      [failover('web', HAIL, WHY).priority, setTags({ kind: 'cluster' }, ['a'], WHY).priority],
-      [0, -10],
-    );
+    assert.equal(failover('web', HAIL, WHY).priority, 0);
+    assert.equal(setTags({ kind: 'cluster' }, ['a'], WHY).priority, -10);
   });
 
   it('names an allocator only when Ganeti chooses the node, so not for a DRBD failover', () => {
@@ -128,9 +121,7 @@ describe('a reinstallation', () => {
   });
 });
 
-describe('tags of the cluster', () => {
-  it('are set without a name', () => {
-    const { kind, tags, name } = setTags({ kind: 'cluster' }, ['a:b'], WHY);
-    assert.deepEqual([kind, tags, name], ['cluster', ['a:b'], undefined]);
-  });
+it('tags of the cluster are set without a name', () => {
+  const { kind, tags, name } = setTags({ kind: 'cluster' }, ['a:b'], WHY);
+  assert.deepEqual([kind, tags, name], ['cluster', ['a:b'], undefined]);
 });

@@ -8,7 +8,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
-import { after, afterEach, before, beforeEach, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { createServer as createTlsServer } from 'node:tls';
 import type { Env } from '../../../src/env/env.ts';
@@ -25,33 +25,21 @@ import {
   probeWconfd,
 } from '../../../src/ganeti/probes.ts';
 import { CERTIFICATES, nodedServer } from '../../agents/noded-server.ts';
-import { certificate, DATA, DIRS, loopback, type Machine, makeMachine, RUN } from './machine.ts';
+import { summary } from '../env/results.ts';
+import { certificate, DATA, DIRS, loopback, RUN } from './machine.ts';
+import { scopedMachine } from './on-machine.ts';
 
 const SHORT_MS = 300;
 
-/** Reads the kernel's tables from /tables in place of /proc. */
-function withTables(env: Env): Env {
-  return {
-    ...env,
-    files: { ...env.files, read: (path) => env.files.read(path.replace('/proc', '/tables')) },
-  };
-}
+const pem = (name: string): Buffer => readFileSync(join(CERTIFICATES, name));
+const KEYS = { key: pem('server.pem'), cert: pem('server.pem') };
 
 describe('a probe', () => {
-  const machine = makeMachine();
+  const machine = scopedMachine();
   const address = loopback();
   const { env } = machine;
 
-  before(() => {
-    for (const pem of ['client.pem', 'server.pem'])
-      machine.put(`${DATA}/${pem}`, readFileSync(join(CERTIFICATES, pem)));
-  });
-  after(() => machine.close());
-
-  /** A TLS server that does not belong to Ganeti. Its certificate is not the cluster's. */
-  async function stranger(): Promise<Server> {
-    return createTlsServer(await certificate(machine.root), (socket) => void socket.on('error', () => {}));
-  }
+  for (const name of ['client.pem', 'server.pem']) machine.put(`${DATA}/${name}`, pem(name));
 
   it('reports noded as ok when it answers with the cluster certificate', async () => {
     const noded = await nodedServer(address(1));
@@ -60,15 +48,15 @@ describe('a probe', () => {
   });
 
   it('reports noded as ok when it refuses our certificate, as this node is no candidate', async () => {
-    const pem = readFileSync(join(CERTIFICATES, 'server.pem'));
-    const other = readFileSync(join(CERTIFICATES, 'stranger.pem'));
-    const options = { key: pem, cert: pem, ca: other, requestCert: true, rejectUnauthorized: true };
+    const options = { ...KEYS, ca: pem('stranger.pem'), requestCert: true, rejectUnauthorized: true };
     await machine.listen(createTlsServer(options), address(2), 1811);
     assert.deepEqual(await probeNoded(env, DIRS, address(2)), { kind: 'ok' });
   });
 
   it('reports noded as dead when another process answers on its port', async () => {
-    await machine.listen(await stranger(), address(3), 1811);
+    const foreign = await certificate(machine.root);
+    const stranger = createTlsServer(foreign, (socket) => void socket.on('error', () => {}));
+    await machine.listen(stranger, address(3), 1811);
     const mail = createServer((socket) => void socket.end('220 mail.example.com ESMTP\r\n'));
     await machine.listen(mail, address(5), 1811);
     for (const place of [address(3), address(5)]) {
@@ -99,12 +87,11 @@ describe('a probe', () => {
   it('reports MonD as refusing when it answers with a web page', async () => {
     const server = createHttpServer((_, response) => void response.end('<html>'));
     await machine.listen(server, address(5), 1815);
-    const result = await probeMond(env, address(5));
-    assert.ok(result.kind === 'refusing' && result.message.includes('<html>'));
+    assert.match(summary(await probeMond(env, address(5))), /^refusing: .*<html>/);
   });
 
   it('expects MonD when its program is installed and its unit is not masked', () => {
-    const bare = makeMachine();
+    const bare = scopedMachine();
     assert.equal(isMondEnabled(bare.env), true);
     mkdirSync(`${bare.root}/etc/systemd/system`, { recursive: true });
     symlinkSync('/dev/null', `${bare.root}/etc/systemd/system/ganeti-mond.service`);
@@ -113,7 +100,6 @@ describe('a probe', () => {
     assert.equal(isMondEnabled(bare.env), true);
     bare.env.files.remove('/usr/sbin/ganeti-mond');
     assert.equal(isMondEnabled(bare.env), false);
-    bare.close();
   });
 
   it('reports wconfd and luxid as refusing when they answer with an error or with garbage', async () => {
@@ -189,40 +175,36 @@ describe('a probe', () => {
 
 describe('the rapi probe', () => {
   const address = loopback();
-  let machine: Machine;
-  beforeEach(() => {
-    machine = makeMachine();
-  });
-  afterEach(() => machine.close());
+  const machine = scopedMachine();
 
-  async function answering(status: number): Promise<Server> {
-    const keys = await certificate(machine.root);
-    return createHttpsServer(keys, (_, response) => void response.writeHead(status).end('2'));
+  function answering(status: number): Server {
+    return createHttpsServer(KEYS, (_, response) => void response.writeHead(status).end('2'));
   }
 
   /** Starts a rapi process. Returns an Env in which its command line has these options. */
   async function rapi(...words: readonly string[]): Promise<Env> {
     const pid = await machine.daemon('ganeti-rapi');
-    return withFile(`/proc/${pid}/cmdline`, ['python3', '/usr/sbin/ganeti-rapi', ...words, ''].join('\0'));
+    const cmdline = ['python3', '/usr/sbin/ganeti-rapi', ...words, ''].join('\0');
+    return withFiles({ [`/proc/${pid}/cmdline`]: cmdline });
   }
 
-  function withFile(path: string, text: string): Env {
+  function withFiles(texts: Readonly<Record<string, string>>): Env {
     const { files } = machine.env;
-    const read: typeof files.read = (asked) =>
-      asked === path ? { kind: 'text', text, mtimeMs: 0 } : files.read(asked);
+    const read: typeof files.read = (path) =>
+      texts[path] === undefined ? files.read(path) : { kind: 'text', text: texts[path], mtimeMs: 0 };
     return { ...machine.env, files: { ...files, read } };
   }
 
   it('reports ok when rapi answers over HTTPS, even if it asks for a password', async () => {
     for (const status of [200, 401]) {
-      const port = await machine.listen(await answering(status), address(1));
+      const port = await machine.listen(answering(status), address(1));
       const env = await rapi('-b', address(1), '-p', String(port), '--require-authentication');
       assert.deepEqual(await probeRapi(env, RUN), { kind: 'ok' }, String(status));
     }
   });
 
   it('finds the address and port in the command line of rapi', async () => {
-    const port = await machine.listen(await answering(200), '127.0.0.1');
+    const port = await machine.listen(answering(200), '127.0.0.1');
     for (const words of [
       [`--port=${port}`],
       [`-p${port}`, '-b', '0.0.0.0'],
@@ -233,36 +215,30 @@ describe('the rapi probe', () => {
   });
 
   it('uses plain HTTP when rapi was started without TLS', async () => {
-    const port = await machine.listen(
-      createHttpServer((_, response) => void response.end('2')),
-      '127.0.0.1',
-    );
+    const plain = createHttpServer((_, response) => void response.end('2'));
+    const port = await machine.listen(plain, '127.0.0.1');
     assert.deepEqual(await probeRapi(await rapi('--no-ssl', '-p', String(port)), RUN), { kind: 'ok' });
     assert.equal((await probeRapi(await rapi('-p', String(port)), RUN)).kind, 'refusing');
   });
 
   it('reports no answer as hung and no listener as dead', async () => {
     const unresponsive = await machine.listen(createServer(), address(3));
-    assert.equal(
-      (await probeRapi(await rapi('-b', address(3), '-p', String(unresponsive)), RUN, SHORT_MS)).kind,
-      'hung',
-    );
+    const env = await rapi('-b', address(3), '-p', String(unresponsive));
+    assert.equal((await probeRapi(env, RUN, SHORT_MS)).kind, 'hung');
     assert.equal((await probeRapi(await rapi('-b', address(4), '-p', '1'), RUN)).kind, 'dead');
   });
 
   it('reports ok when the pid file and the port tables are unreadable', async () => {
-    const files = {
-      ...machine.env.files,
-      read: () => ({ kind: 'unreadable' as const, message: 'EACCES' }),
-    };
+    const files = { ...machine.env.files, read: () => ({ kind: 'unreadable' as const, message: 'EACCES' }) };
     assert.deepEqual(await probeRapi({ ...machine.env, files }, RUN), { kind: 'ok' });
   });
 
   it('finds a listening port, also on IPv6, but not a port that is only connected', () => {
     const six = '00000000000000000000000000000000';
-    machine.put('/tables/net/tcp', 'header\n 0: 0100007F:13D8 0100007F:9C40 01 0\n');
-    assert.equal(isListening(withTables(machine.env), 'tcp', 5080), false);
-    machine.put('/tables/net/tcp6', `header\n 0: ${six}:13D8 ${six}:0000 0A 0\n`);
-    assert.equal(isListening(withTables(machine.env), 'tcp', 5080), true);
+    const connected = { '/proc/net/tcp': 'header\n 0: 0100007F:13D8 0100007F:9C40 01 0\n' };
+    const listens = (tcp6: string) =>
+      isListening(withFiles({ ...connected, '/proc/net/tcp6': `header\n${tcp6}` }), 'tcp', 5080);
+    assert.equal(listens(''), false);
+    assert.equal(listens(` 0: ${six}:13D8 ${six}:0000 0A 0\n`), true);
   });
 });

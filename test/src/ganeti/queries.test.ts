@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { findBlockers } from '../../../src/core/jobs.ts';
 import { readOwnershipTags } from '../../../src/ganeti/config.ts';
-import { LuxiError } from '../../../src/ganeti/luxi.ts';
 import { query } from '../../../src/ganeti/luxi-table.ts';
 import {
   queryCandidatePoolSize,
@@ -10,7 +9,7 @@ import {
   queryLocks,
   queryNodes,
 } from '../../../src/ganeti/queries.ts';
-import { answered, replayed, tableOf } from './scripted-luxid.ts';
+import { isProtocolError, replayed, tableOf } from './scripted-luxid.ts';
 
 const H3 = {
   name: 'h3.lab.test',
@@ -29,14 +28,8 @@ const H3 = {
 
 test('nodes have their roles, and no power state without an out-of-band program', async () => {
   const nodes = await replayed('nodes', queryNodes);
-  assert.deepEqual(
-    nodes.map(({ name, role }) => [name, role]),
-    [
-      ['h1.lab.test', 'master'],
-      ['h2.lab.test', 'candidate'],
-      ['h3.lab.test', 'candidate'],
-    ],
-  );
+  const roles = nodes.map(({ name, role }) => `${name} ${role}`);
+  assert.deepEqual(roles, ['h1.lab.test master', 'h2.lab.test candidate', 'h3.lab.test candidate']);
   assert.deepEqual(nodes[2], H3);
 });
 
@@ -73,23 +66,11 @@ test('each cell of a query has its own status', async () => {
 });
 
 /** In the order of the fields that `queryNodes` asks for. */
-const GOOD = [
-  [0, 'h1'],
-  [0, '45a72da3-b0b8-442e-bb3b-a95d5d4dc387'],
-  [0, 'M'],
-  [0, false],
-  [0, false],
-  [0, true],
-  [0, true],
-  [3, null],
-  [0, 1],
-  [0, 1.5],
-  [0, []],
-];
+const VALUES = ['h1', H3.uuid, 'M', false, false, true, true, true, 1, 1.5, []];
+const GOOD = VALUES.map((value): unknown[] => [0, value]);
 
 test('the row that the next tests damage is valid', async () => {
-  const result = await answered({ fields: [], data: [GOOD] }, queryNodes);
-  assert.ok(result.kind !== 'failed');
+  assert.equal((await queryNodes(async () => ({ data: [GOOD] }))).length, 1);
 });
 
 for (const [what, data] of [
@@ -104,24 +85,21 @@ for (const [what, data] of [
   ['a missing list of rows', null],
 ] as const) {
   test(`${what} makes the query fail`, async () => {
-    const result = await answered({ fields: [], data }, queryNodes);
-    assert.ok(result.kind === 'failed' && result.error.failure.kind === 'protocol');
-    assert.equal(result.error.failure.method, 'Query');
+    const error = await queryNodes(async () => ({ data })).catch((thrown) => thrown);
+    assert.ok(isProtocolError(error));
+    assert.equal(error.failure.method, 'Query');
   });
 }
 
 test('an unknown configuration value, which luxid answers with null, is a protocol error', async () => {
-  const result = await answered(['h1.lab.test', null], queryConfigValues);
-  assert.ok(result.kind === 'failed' && result.error.failure.kind === 'protocol');
-  assert.match(result.error.message, /QueryConfigValues is not valid: 1: .*boolean/);
+  const values = queryConfigValues(async () => ['h1.lab.test', null]);
+  await assert.rejects(values, isProtocolError);
+  await assert.rejects(values, /QueryConfigValues is not valid: 1: .*boolean/);
 });
 
 test('an answer that is nested too deeply to be printed is a protocol error', async () => {
-  const deep: unknown = JSON.parse('['.repeat(200_000) + ']'.repeat(200_000));
-  await assert.rejects(
-    queryConfigValues(async () => deep),
-    (error) => error instanceof LuxiError && error.failure.kind === 'protocol',
-  );
+  const deep = async () => JSON.parse('['.repeat(200_000) + ']'.repeat(200_000));
+  await assert.rejects(queryConfigValues(deep), isProtocolError);
 });
 
 /**

@@ -3,26 +3,22 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as setTimeoutPromise } from 'node:timers/promises';
-import { realNet } from '../../../src/env/net.ts';
-import { type LuxiCall, type LuxiResult, withLuxi } from '../../../src/ganeti/luxi.ts';
+import { after } from 'node:test';
+import { realEnv } from '../../../src/env/real.ts';
+import { type LuxiCall, LuxiError, type LuxiResult, withLuxi } from '../../../src/ganeti/luxi.ts';
 
 /** Handles one request. `socket` is the connection to the client. */
 export type Script = (request: { method: string; args: readonly unknown[] }, socket: Socket) => void;
 
-export interface ScriptedLuxid {
+interface ScriptedLuxid {
   readonly socket: string;
   /** Connects to this server with the real client and runs `use`. */
   ask<T>(use: (call: LuxiCall) => Promise<T>, requestTimeoutMs?: number): Promise<LuxiResult<T>>;
-  close(): Promise<void>;
 }
 
-export const env = {
-  net: realNet(''),
-  clock: { now: () => Date.now(), monotonic: () => performance.now(), sleep: setTimeoutPromise },
-};
+export const env = realEnv({}, () => {});
 
-/** Starts a server on a unix socket in a temporary folder. The script answers its requests. */
+/** Starts a server on a unix socket until the end of the test. The script answers its requests. */
 export async function scriptedLuxid(script: Script): Promise<ScriptedLuxid> {
   const folder = await mkdtemp(join(tmpdir(), 'luxid-'));
   const socketPath = join(folder, 'ganeti-query');
@@ -39,15 +35,15 @@ export async function scriptedLuxid(script: Script): Promise<ScriptedLuxid> {
     });
   });
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
+  after(async () => {
+    for (const socket of sockets) socket.destroy();
+    await new Promise((resolve) => server.close(resolve));
+    await rm(folder, { recursive: true, force: true });
+  });
   return {
     socket: socketPath,
     ask: (use, requestTimeoutMs = 2000) =>
       withLuxi(env, { socket: socketPath, connectTimeoutMs: 2000, requestTimeoutMs }, use),
-    close: async () => {
-      for (const socket of sockets) socket.destroy();
-      await new Promise((resolve) => server.close(resolve));
-      await rm(folder, { recursive: true, force: true });
-    },
   };
 }
 
@@ -56,13 +52,9 @@ export function answerFrame(result: unknown): string {
   return `${JSON.stringify({ success: true, result })}\x03`;
 }
 
-/** Runs `use` against a server that answers every request with this result. */
-export async function answered<T>(
-  result: unknown,
-  use: (call: LuxiCall) => Promise<T>,
-): Promise<LuxiResult<T>> {
-  const server = await scriptedLuxid((_, socket) => socket.write(answerFrame(result)));
-  return await server.ask(use).finally(server.close);
+/** Whether this error says that an answer of luxid is not valid. */
+export function isProtocolError(error: unknown): boolean {
+  return error instanceof LuxiError && error.failure.kind === 'protocol';
 }
 
 /** Returns the answer to a query in which each cell has a value. */
@@ -70,13 +62,8 @@ export function tableOf(...rows: readonly (readonly unknown[])[]): { readonly da
   return { data: rows.map((row) => row.map((value) => [0, value])) };
 }
 
-interface Exchange {
-  readonly request: string;
-  readonly answer: string;
-}
-
 /** Reads a recorded exchange with a real luxid, see test/fixtures/luxi/README.md. */
-function recorded(name: string): Exchange {
+function recorded(name: string): { readonly request: string; readonly answer: string } {
   const text = readFileSync(new URL(`../../fixtures/luxi/${name}.luxi`, import.meta.url), 'utf8');
   const match = /^> (.*)\n< (.*)\n$/.exec(text);
   if (match?.[1] === undefined || match[2] === undefined) throw new Error(`${name}.luxi is no exchange`);
@@ -95,7 +82,7 @@ export async function replay<T>(name: string, use: (call: LuxiCall) => Promise<T
     const surprise = { success: false, result: ['UnexpectedRequest', [sent, `expected ${request}`]] };
     socket.write(`${sent === request ? answer : JSON.stringify(surprise)}\x03`);
   });
-  return await server.ask(use).finally(server.close);
+  return await server.ask(use);
 }
 
 /** Like `replay`, but returns the value. Throws LuxiError if a request fails. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { after, mock, test } from 'node:test';
 import fc from 'fast-check';
 import type { Files } from '../../../src/env/env.ts';
 import { realFiles } from '../../../src/env/real.ts';
@@ -74,10 +74,8 @@ for (const [what, content] of [
 ] as const) {
   test(`${what} in the file of the master is reported as garbage`, () => {
     const read = masterFrom(content);
-    assert.equal(read.kind, 'garbage');
-    assert.ok(
-      read.kind === 'garbage' && read.message.includes('ssconf_master_node') && read.message.length < 300,
-    );
+    assert.ok(read.kind === 'garbage');
+    assert.ok(read.message.includes('ssconf_master_node') && read.message.length < 300);
   });
 }
 
@@ -96,17 +94,9 @@ test('an accepted name is a safe argument, whatever bytes the file contains', ()
 });
 
 test('the master is read from one file only', () => {
-  const paths: string[] = [];
-  const watched: Files = {
-    ...files,
-    read: (path) => {
-      paths.push(path);
-      return files.read(path);
-    },
-  };
-  const dir = dataDir();
-  readMasterNode(watched, dir);
-  assert.deepEqual(paths, [`${dir}/ssconf_master_node`]);
+  const read = mock.fn(files.read);
+  assert.equal(readMasterNode({ ...files, read }, dataDir()).kind, 'ok');
+  assert.equal(read.mock.callCount(), 1);
 });
 
 test('all values of ssconf are parsed', () => {

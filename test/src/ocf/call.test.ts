@@ -6,10 +6,7 @@ import { fencedByNotification, readCall, readNotification, readParameters } from
 
 const META = 'OCF_RESKEY_CRM_meta_';
 
-function read(
-  vars: Record<string, string> = {},
-  args: readonly string[] = ['monitor'],
-): ReturnType<typeof readCall> {
+function read(vars: Record<string, string>, args: readonly string[] = ['monitor']) {
   return readCall('ganeti-node', args, vars);
 }
 
@@ -107,66 +104,34 @@ test('without parameters the defaults apply', () => {
   assert.deepEqual(readParameters({}), { kind: 'ok', parameters: DEFAULTS });
 });
 
-test('valid values are accepted', () => {
-  const raw = {
-    mode: 'full',
-    evidence: 'lost',
-    max_offline: '1/3',
-    on_return: 'readmit',
-    readmit_after: '600',
-    stop_mode: 'daemons',
-    non_candidate: 'error',
-    stale_config: 'allow',
-    maintenance_daemon: 'off',
-    data_dir: '/srv/ganeti/',
-    run_dir: '/run/ganeti',
-  };
-  assert.deepEqual(readParameters(raw), {
-    kind: 'ok',
-    parameters: {
-      mode: 'full',
-      evidence: 'lost',
-      maxOffline: '1/3',
-      onReturn: 'readmit',
-      readmitAfter: 600,
-      stopMode: 'daemons',
-      nonCandidate: 'error',
-      staleConfig: 'allow',
-      maintenanceDaemon: 'off',
-      dataDir: '/srv/ganeti',
-      runDir: '/run/ganeti',
-    },
-  });
-});
+/** Each parameter with a valid value, what is read from it, and invalid values. */
+const PARAMETERS: readonly [string, string, object, string[]][] = [
+  ['mode', 'full', { mode: 'full' }, ['FULL']],
+  ['evidence', 'lost', { evidence: 'lost' }, ['fenced,lost']],
+  ['max_offline', '1/3', { maxOffline: '1/3' }, ['-1', '2/1', '1/0', '99999', '0.5', '2 ', 'all']],
+  ['on_return', 'readmit', { onReturn: 'readmit' }, ['rejoin']],
+  ['readmit_after', '600', { readmitAfter: 600 }, ['59', '86401', '1h']],
+  ['stop_mode', 'daemons', { stopMode: 'daemons' }, ['kill']],
+  ['non_candidate', 'error', { nonCandidate: 'error' }, ['yes']],
+  ['stale_config', 'allow', { staleConfig: 'allow' }, ['maybe']],
+  ['maintenance_daemon', 'off', { maintenanceDaemon: 'off' }, ['no']],
+  ['data_dir', '/srv/ganeti/', { dataDir: '/srv/ganeti' }, ['relative', '/var/../etc']],
+  ['run_dir', '/run/ganeti', { runDir: '/run/ganeti' }, ['/var/../etc', '/var/run\n/etc']],
+];
 
-for (const [name, value] of [
-  ['mode', 'FULL'],
-  ['evidence', 'fenced,lost'],
-  ['max_offline', '-1'],
-  ['max_offline', '2/1'],
-  ['max_offline', '1/0'],
-  ['max_offline', '99999'],
-  ['max_offline', '0.5'],
-  ['max_offline', '2 '],
-  ['on_return', 'rejoin'],
-  ['readmit_after', '59'],
-  ['readmit_after', '86401'],
-  ['readmit_after', '1h'],
-  ['max_offline', 'all'],
-  ['stop_mode', 'kill'],
-  ['non_candidate', 'yes'],
-  ['stale_config', 'maybe'],
-  ['run_dir', '/var/../etc'],
-  ['data_dir', 'relative'],
-  ['data_dir', '/var/../etc'],
-  ['run_dir', '/var/run\n/etc'],
-] as const) {
-  test(`${name}=${JSON.stringify(value)} is refused, and the default is returned for a stop`, () => {
-    const read = readParameters({ [name]: value });
-    assert.ok(read.kind === 'invalid');
-    assert.ok(read.message.startsWith(`${name}=`));
-    assert.deepEqual(read.parameters, DEFAULTS);
+for (const [name, valid, parsed, invalid] of PARAMETERS) {
+  test(`${name}=${valid} is accepted`, () => {
+    const parameters = { ...DEFAULTS, ...parsed };
+    assert.deepEqual(readParameters({ [name]: valid }), { kind: 'ok', parameters });
   });
+
+  for (const value of invalid)
+    test(`${name}=${JSON.stringify(value)} is refused, and the default is returned for a stop`, () => {
+      const read = readParameters({ [name]: value });
+      assert.ok(read.kind === 'invalid');
+      assert.ok(read.message.startsWith(`${name}=`));
+      assert.deepEqual(read.parameters, DEFAULTS);
+    });
 }
 
 test('the message names all invalid parameters', () => {
@@ -208,13 +173,7 @@ function vars(values: Readonly<Record<string, string>>): Record<string, string> 
   return Object.fromEntries(Object.entries(values).map(([name, value]) => [PREFIX + name, value]));
 }
 
-const FENCED = {
-  type: 'post',
-  operation: 'stop',
-  key_operation: 'stonith',
-  stop_uname: 'h3',
-  stop_resource: 'n:2',
-};
+const FENCED = { type: 'post', operation: 'stop', key_operation: 'stonith', stop_uname: 'h3' };
 
 function fenced(changes: Readonly<Record<string, string>> = {}): readonly string[] {
   return fencedByNotification(readNotification(vars({ ...FENCED, ...changes })));
@@ -245,7 +204,7 @@ test('a node is fenced only in a post-stop notification with the key operation s
   }
 });
 
-test('nodes in the start list are not fenced nodes', () => {
+test('a blank stop list is empty, and nodes in the start list are not fenced nodes', () => {
   assert.deepEqual(fenced({ stop_uname: ' ', start_uname: 'h1 h2' }), []);
 });
 

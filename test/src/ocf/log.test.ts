@@ -1,47 +1,26 @@
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
-import type { Command, Log } from '../../../src/env/env.ts';
+import { test } from 'node:test';
+import type { Command, Env, Log } from '../../../src/env/env.ts';
 import { bufferedLog } from '../../../src/ocf/log.ts';
-import { readCalls } from '../../agents/calls.ts';
-import { type Machine, makeMachine } from '../ganeti/machine.ts';
+import { fasterThan } from '../env/results.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
+import { printed } from '../pacemaker/fixtures.ts';
 
-const machines: Machine[] = [];
-after(() => {
-  for (const machine of machines) machine.close();
-});
+const machine = scopedMachine();
 
-interface Sent {
-  readonly stderr: string;
-  readonly machine: Machine;
-  readonly ms: number;
-}
-
-/** Sends everything that `say` logs, with these environment variables. */
-async function send(
-  vars: Readonly<Record<string, string>>,
-  say: (log: Log) => void,
-  { isTerminal = false, logger = 'recorded' } = {},
-): Promise<Sent> {
-  const machine = makeMachine();
-  machines.push(machine);
-  machine.program('logger', logger);
-  let stderr = '';
-  const buffered = bufferedLog({
-    isTerminal: () => isTerminal,
-    write: (text) => {
-      stderr += text;
-    },
-  });
-  say(buffered.log);
-  const started = performance.now();
-  const { env } = machine;
-  // On a busy machine, logger may exceed the time limit of the agent. Another test checks that limit.
-  const patient = {
-    clock: { ...env.clock, monotonic: () => 0 },
-    run: (command: Command) => env.run({ ...command, timeoutMs: 30_000 }),
+/** Sends everything that `say` logs. `logger` is the stub that runs. Without one, each call succeeds at once. */
+async function send(vars: Env['vars'], say: (log: Log) => void, { isTerminal = false, logger = '' } = {}) {
+  const written: string[] = [];
+  const calls: Command[] = [];
+  const buffered = bufferedLog({ isTerminal: () => isTerminal, write: (text) => written.push(text) });
+  if (logger) machine.program('logger', logger);
+  const run = async (command: Command) => {
+    calls.push(command);
+    return logger ? await machine.env.run(command) : printed('');
   };
-  await buffered.flush({ ...env, ...(logger === 'recorded' ? patient : {}), vars }, 'ganeti-node(node)[7]');
-  return { stderr, machine, ms: performance.now() - started };
+  say(buffered.log);
+  await buffered.flush({ ...machine.env, run, vars }, 'ganeti-node(node)[7]');
+  return { stderr: written.join(''), calls };
 }
 
 const speak = (log: Log): void => {
@@ -52,15 +31,16 @@ const speak = (log: Log): void => {
 };
 
 test('no process is started when nothing was logged', async () => {
-  const { stderr, machine } = await send({ HA_LOGFACILITY: 'daemon' }, () => {});
-  assert.deepEqual([stderr, readCalls(machine.root)], ['', []]);
+  const { stderr, calls } = await send({ HA_LOGFACILITY: 'daemon' }, () => {});
+  assert.deepEqual([stderr, calls], ['', []]);
 });
 
 test('with a syslog facility each level goes to logger in one call, with the tag of the agent', async () => {
-  const { stderr, machine } = await send({ HA_LOGFACILITY: 'daemon' }, speak);
+  const { stderr, calls } = await send({ HA_LOGFACILITY: 'daemon' }, speak);
   assert.equal(stderr, '');
+  assert.ok(calls.every(({ program }) => program === 'logger'));
   assert.deepEqual(
-    readCalls(machine.root).map(({ args, input }) => [args, input]),
+    calls.map(({ args, input }) => [args, input]),
     [
       [['--tag', 'ganeti-node(node)[7]', '--priority', 'daemon.err'], 'ERROR: third\n'],
       [['--tag', 'ganeti-node(node)[7]', '--priority', 'daemon.warning'], 'WARNING: second in two lines\n'],
@@ -71,16 +51,16 @@ test('with a syslog facility each level goes to logger in one call, with the tag
 
 for (const vars of [{}, { HA_LOGFACILITY: 'none' }, { HA_LOGFACILITY: '' }]) {
   test(`with ${JSON.stringify(vars)} each message is one line on standard error, in order`, async () => {
-    const { stderr, machine } = await send(vars, speak);
+    const { stderr, calls } = await send(vars, speak);
     assert.equal(stderr, 'INFO: first\nWARNING: second in two lines\nERROR: third\n');
-    assert.deepEqual(readCalls(machine.root), []);
+    assert.deepEqual(calls, []);
   });
 }
 
 test('a terminal gets the lines even if a syslog facility is set', async () => {
-  const { stderr, machine } = await send({ HA_LOGFACILITY: 'daemon' }, speak, { isTerminal: true });
+  const { stderr, calls } = await send({ HA_LOGFACILITY: 'daemon' }, speak, { isTerminal: true });
   assert.match(stderr, /^INFO: first$/m);
-  assert.deepEqual(readCalls(machine.root), []);
+  assert.deepEqual(calls, []);
 });
 
 test('debug lines are written only when HA_debug enables them', async () => {
@@ -90,7 +70,7 @@ test('debug lines are written only when HA_debug enables them', async () => {
 });
 
 test('a log file gets a copy with tag and time, and an invalid path loses no lines', async () => {
-  const { machine } = await send({ HA_LOGFILE: '/var/log/ha.log', HA_LOGFACILITY: 'daemon' }, speak);
+  await send({ HA_LOGFILE: '/var/log/ha.log', HA_LOGFACILITY: 'daemon' }, speak);
   assert.match(
     machine.read('/var/log/ha.log') ?? '',
     /^ganeti-node\(node\)\[7\]:\t\d{4}-\S+Z INFO: first\n.* WARNING: second in two lines\n/,
@@ -108,8 +88,8 @@ for (const logger of ['exits-1', 'no-such-stub']) {
 }
 
 test('a logger that hangs delays an action by less than one second', async () => {
-  const { stderr, ms } = await send({ HA_LOGFACILITY: 'daemon' }, speak, { logger: 'hangs' });
-  assert.ok(ms < 1000, `${ms} ms`);
+  const sending = () => send({ HA_LOGFACILITY: 'daemon' }, speak, { logger: 'hangs' });
+  const { stderr } = await fasterThan(1000, sending);
   assert.match(stderr, /^ERROR: third$/m);
 });
 

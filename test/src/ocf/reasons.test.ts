@@ -25,22 +25,13 @@ describe('the catalogue of reasons', () => {
   });
 
   it('has a list for each first digit, with codes in order and their titles', () => {
-    const listed = lists.map((list) => [
-      list,
-      [...readFileSync(join(PAGES, list), 'utf8').matchAll(/^\| \[(GNH\d{3})\]\((\S+)\) \| (.*) \|$/gm)].map(
-        ([, code, file, title]) => [code, file, title],
-      ),
-    ]);
-    const digits = [...new Set(CODES.map((code) => code.charAt(3)))].sort();
-    assert.deepEqual(
-      listed,
-      digits.map((digit) => [
-        `GNH${digit}xx.md`,
-        CODES.filter((code) => code.charAt(3) === digit)
-          .sort()
-          .map((code) => [code, `${code}.md`, CATALOGUE[code]]),
-      ]),
-    );
+    const listOf = (code: string): string => `GNH${code.charAt(3)}xx.md`;
+    assert.deepEqual(lists, [...new Set(CODES.map(listOf))].sort());
+    for (const list of lists) {
+      const codes = CODES.filter((code) => listOf(code) === list).sort();
+      const rows = codes.map((code) => `| [${code}](${code}.md) | ${CATALOGUE[code]} |`);
+      assert.deepEqual(readFileSync(join(PAGES, list), 'utf8').match(/^\| \[GNH\d{3}\].*$/gm), rows);
+    }
   });
 
   it('has an index that links to each list', () => {

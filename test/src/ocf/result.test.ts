@@ -171,9 +171,7 @@ describe('with node names of 20 characters the exit reason keeps the complete re
     if (Buffer.byteLength(remedy) > REMEDY_BYTES) continue;
     for (const also of [[], ['GNH204'], ['GNH204', 'GNH205', 'GNH311']]) {
       test(`${code} of ${file}: ${remedy}${also.length === 0 ? '' : `, with ${also.length} more`}`, () => {
-        const reason = exitReasonLine({ code, text: addFurtherCodes(text, also) }).slice(
-          'ocf-exit-reason:'.length,
-        );
+        const reason = exitReasonLine({ code, text: addFurtherCodes(text, also) }).slice(PREFIX.length);
         assert.ok(reason.endsWith(remedy), reason);
         assert.ok(Buffer.byteLength(reason) <= MAX_EXIT_REASON_BYTES, reason);
       });

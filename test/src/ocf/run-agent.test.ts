@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
 import { chmodSync } from 'node:fs';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { parseStringPromise } from 'xml2js';
 import type { Env } from '../../../src/env/env.ts';
 import { type AgentDescription, metadataXml } from '../../../src/ocf/metadata.ts';
 import { degraded, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
 import { type ActionHandler, type Agent, type Answer, runAgent } from '../../../src/ocf/run-agent.ts';
-import { type Machine, makeMachine } from '../ganeti/machine.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
 
-const machine: Machine = makeMachine();
-after(() => machine.close());
+const machine = scopedMachine();
 const logged: string[] = [];
 const env: Env = { ...machine.env, log: (level, message) => logged.push(`${level}: ${message}`) };
 
@@ -23,23 +22,18 @@ function agentWith(handler: ActionHandler): Agent {
   };
 }
 
-function run(
-  handler: ActionHandler,
-  args: readonly string[],
-  vars: Readonly<Record<string, string>> = {},
-): Promise<Answer> {
+function run(handler: ActionHandler, args: readonly string[], vars: Env['vars'] = {}): Promise<Answer> {
   return runAgent(agentWith(handler), { ...env, vars: { ...env.vars, ...vars } }, args);
 }
 
-it('the result of a handler sets exit code and exit reason, and standard output stays empty', async () => {
-  assert.deepEqual(await run(async () => SUCCESS, ['monitor']), { code: 0, stdout: '', stderr: '' });
-  assert.deepEqual(await run(async () => NOT_RUNNING, ['monitor']), { code: 7, stdout: '', stderr: '' });
-  assert.deepEqual(await run(async () => degraded({ code: 'GNH204', text: 'No notify.' }), ['monitor']), {
-    code: 190,
-    stdout: '',
-    stderr: 'ocf-exit-reason:GNH204 No notify.\n',
+for (const [result, code, stderr] of [
+  [SUCCESS, 0, ''],
+  [NOT_RUNNING, 7, ''],
+  [degraded({ code: 'GNH204', text: 'No notify.' }), 190, 'ocf-exit-reason:GNH204 No notify.\n'],
+] as const)
+  it(`a handler sets the exit code ${code} and its reason, and standard output stays empty`, async () => {
+    assert.deepEqual(await run(async () => result, ['monitor']), { code, stdout: '', stderr });
   });
-});
 
 it('a handler that throws returns 1 with a reason, and the error is in the log', async () => {
   const answer = await run(() => Promise.reject(new RangeError('out of order')), ['monitor']);
@@ -91,12 +85,8 @@ it('an invalid parameter makes every action fail except stop', async () => {
 
 it('without root a monitor fails, but validate-all and meta-data work', async () => {
   const nobody = { ...env, vars: {}, host: { ...env.host, uid: 65534 } };
-  const answer = (action: string): Promise<Answer> =>
-    runAgent(
-      agentWith(async () => SUCCESS),
-      nobody,
-      [action],
-    );
+  const agent = agentWith(async () => SUCCESS);
+  const answer = (action: string): Promise<Answer> => runAgent(agent, nobody, [action]);
   const monitor = await answer('monitor');
   assert.equal(monitor.code, 4);
   assert.match(monitor.stderr, /GNH003/);

@@ -1,19 +1,15 @@
 import assert from 'node:assert/strict';
 import { chmodSync, chownSync, mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs';
-import { after, describe, type TestOptions, test } from 'node:test';
+import { describe, type TestOptions, test } from 'node:test';
 import { CONDITIONS, readSimulations, type Simulations } from '../../../src/ocf/simulation.ts';
-import { type Machine, makeMachine } from '../ganeti/machine.ts';
+import type { Machine } from '../ganeti/machine.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
 
 const FOLDER = '/etc/ganeti-ha/simulate.d';
 const FILE = `${FOLDER}/ganeti-node.monitor-fails`;
-const machines: Machine[] = [];
-after(() => {
-  for (const machine of machines) machine.close();
-});
 
 function machineWith(path = FILE, content = ''): Machine {
-  const machine = makeMachine();
-  machines.push(machine);
+  const machine = scopedMachine();
   machine.put(path, content);
   for (const place of ['/etc', '/etc/ganeti-ha', FOLDER]) chmodSync(machine.root + place, 0o755);
   chmodSync(machine.root + path, 0o644);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import type { Command, Outcome } from '../../../src/env/env.ts';
 import {
   CIB_FILE,
@@ -10,8 +10,10 @@ import {
 } from '../../../src/pacemaker/cib.ts';
 import { queryFencing } from '../../../src/pacemaker/fencing.ts';
 import { queryLostMonitors, readSetup } from '../../../src/pacemaker/setup.ts';
-import { makeMachine } from '../ganeti/machine.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, placementIn, printed } from './fixtures.ts';
+
+const machine = scopedMachine();
 
 const NODE = '<clone id="c"><primitive id="n" class="ocf" provider="ganeti" type="ganeti-node"/></clone>';
 
@@ -20,9 +22,6 @@ function threshold(value: string): string {
 }
 
 describe('the configuration of the roles', () => {
-  const machine = makeMachine();
-  after(() => machine.close());
-
   async function thresholdOf(master: string, defaults = ''): Promise<number | undefined> {
     machine.put(
       CIB_FILE,
@@ -41,10 +40,8 @@ describe('the configuration of the roles', () => {
     assert.equal(await thresholdOf(primitive(threshold('3'))), 3);
     assert.equal(await thresholdOf(primitive(threshold('3')), threshold('7')), 3);
     assert.equal(await thresholdOf(primitive(), threshold('7')), 7);
-    assert.equal(
-      await thresholdOf(`<clone id="k">${threshold('4')}${primitive()}</clone>`, threshold('7')),
-      4,
-    );
+    const clone = `<clone id="k">${threshold('4')}${primitive()}</clone>`;
+    assert.equal(await thresholdOf(clone, threshold('7')), 4);
   });
 
   it('is read from the CIB on disk through templates and groups when Pacemaker is stopped', async () => {
@@ -71,20 +68,12 @@ describe('the configuration of the roles', () => {
   });
 });
 
-describe('the permanent attribute ganeti-name', () => {
-  const machine = makeMachine();
-  after(() => machine.close());
-  const put = (text: string): void => machine.put('/var/lib/pacemaker/cib/cib.xml', text);
-
-  it('is unknown when the CIB is truncated, empty or missing', async () => {
-    put(capture('cib/ganeti-name.xml').slice(0, -200));
+it('the permanent attribute ganeti-name is unknown when the CIB is truncated, empty or missing', async () => {
+  for (const text of [capture('cib/ganeti-name.xml').slice(0, -200), '']) {
+    machine.put(CIB_FILE, text);
     assert.deepEqual(await permanentGanetiNames(machine.env), new Map());
-    put('');
-    assert.deepEqual(await permanentGanetiNames(machine.env), new Map());
-    const empty = makeMachine();
-    assert.deepEqual(await permanentGanetiNames(empty.env), new Map());
-    empty.close();
-  });
+  }
+  assert.deepEqual(await permanentGanetiNames(scopedMachine().env), new Map());
 });
 
 const RECORDED = capture('crm_mon/resources.xml');
@@ -94,28 +83,17 @@ async function mastersIn(xml: string, code = 0): Promise<readonly string[] | und
   return placement && findPacemakerMasters(placement);
 }
 
-it('the node with ganeti-master is found among all resources', async () => {
-  assert.deepEqual(await mastersIn(RECORDED), ['h1']);
-});
-
-it('a stopped master resource is on no node', async () => {
-  const stopped = RECORDED.replace(
-    /(resource_agent="ocf:ganeti:ganeti-master" role=)"Started"/,
-    '$1"Stopped"',
-  );
-  assert.deepEqual(await mastersIn(stopped), []);
-});
-
-for (const role of ['Promoted', 'Master']) {
-  it(`only the instance with the role ${role} counts for the promotable resource`, async () => {
-    const promotable = RECORDED.replace(
-      'resource_agent="ocf:ganeti:ganeti-master" role="Started"',
-      `resource_agent="ocf:ganeti:ganeti-master-promotable" role="${role}"`,
-    );
-    assert.deepEqual(await mastersIn(promotable), ['h1']);
-    assert.deepEqual(await mastersIn(promotable.replace(`role="${role}"`, 'role="Unpromoted"')), []);
+for (const [agent, role, masters] of [
+  ['ganeti-master', 'Started', ['h1']],
+  ['ganeti-master', 'Stopped', []],
+  ['ganeti-master-promotable', 'Promoted', ['h1']],
+  ['ganeti-master-promotable', 'Master', ['h1']],
+  ['ganeti-master-promotable', 'Unpromoted', []],
+] as const)
+  it(`the master role is on ${masters[0] ?? 'no node'} if ${agent} is ${role} on h1`, async () => {
+    const xml = RECORDED.replace(':ganeti-master" role="Started"', `:${agent}" role="${role}"`);
+    assert.deepEqual(await mastersIn(xml), masters);
   });
-}
 
 it('a failed or invalid answer is unknown, not an empty list', async () => {
   assert.equal(await mastersIn(RECORDED, 102), undefined);
@@ -129,8 +107,6 @@ const METADATA = `<resource-agent><actions>
   <action name="meta-data" timeout="900s"/></actions></resource-agent>`;
 
 describe("Pacemaker's configuration", () => {
-  const machine = makeMachine();
-  after(() => machine.close());
   const env = { ...machine.env, run: async () => printed(METADATA) };
 
   it('as documented has all constraints, a monitored device, and enough time for each operation', async () => {
@@ -173,8 +149,6 @@ describe("Pacemaker's configuration", () => {
 });
 
 describe('the fence devices', () => {
-  const machine = makeMachine();
-  after(() => machine.close());
   const RESOURCES = `<pacemaker-result><nodes><node name="h1" online="true" feature_set="3.16.1"/></nodes><resources>
     <resource id="fence-h1" resource_agent="stonith:fence_lab" role="Started" failed="false"/>
     <group id="g"><resource id="fence-h2" resource_agent="stonith:fence_lab" role="Stopped" failed="false"/></group>
@@ -188,13 +162,8 @@ describe('the fence devices', () => {
     const list = printed('<list><item name="device">fence-h1</item></list>');
     const answer = await queryFencing(answering(list), ['h1'], 1_000);
     assert.ok(answer.kind === 'known');
-    assert.deepEqual(
-      [...answer.report.devices],
-      [
-        ['fence-h1', 'started'],
-        ['fence-h2', 'stopped'],
-      ],
-    );
+    const devices = Object.fromEntries(answer.report.devices);
+    assert.deepEqual(devices, { 'fence-h1': 'started', 'fence-h2': 'stopped' });
     assert.deepEqual([...answer.report.usableHere], [['h1', ['fence-h1']]]);
   });
 

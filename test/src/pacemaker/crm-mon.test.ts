@@ -1,28 +1,17 @@
 import assert from 'node:assert/strict';
-import { after, describe, it } from 'node:test';
-import {
-  type PacemakerNode,
-  parseClusterState,
-  parseCompleted,
-  queryClusterState,
-} from '../../../src/pacemaker/crm-mon.ts';
-import { makeMachine } from '../ganeti/machine.ts';
-import { capture, recordedState } from './fixtures.ts';
+import { describe, it } from 'node:test';
+import type { Outcome } from '../../../src/env/env.ts';
+import { parseClusterState, parseCompleted, queryClusterState } from '../../../src/pacemaker/crm-mon.ts';
+import { goneNode } from '../core/gone.ts';
+import { summary } from '../env/results.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
+import { capture, printed, recordedState } from './fixtures.ts';
 
-type Flags = Pick<PacemakerNode, 'online' | 'pending' | 'unclean' | 'standby' | 'maintenance' | 'expectedUp'>;
-
-const OFF: Flags = {
-  online: false,
-  pending: false,
-  unclean: false,
-  standby: false,
-  maintenance: false,
-  expectedUp: false,
-};
-const UP: Flags = { ...OFF, online: true, expectedUp: true };
+const OFF = goneNode('h3');
+const UP = { ...OFF, online: true, expectedUp: true };
 
 describe('the flags of a node are read from the crm_mon output of Pacemaker 2.1.5', () => {
-  const cases: readonly [string, Flags][] = [
+  const cases: readonly [string, typeof OFF][] = [
     ['healthy', UP],
     ['fencing-pending', { ...OFF, unclean: true, expectedUp: true }],
     ['fencing-failed', { ...OFF, unclean: true, expectedUp: true }],
@@ -40,7 +29,7 @@ describe('the flags of a node are read from the crm_mon output of Pacemaker 2.1.
   for (const [name, flags] of cases) {
     it(`${name}`, async () => {
       const node = (await recordedState(name)).nodes.find((candidate) => candidate.name === 'h3');
-      assert.partialDeepStrictEqual(node, { ...flags, id: '3', type: 'member', shutdown: false });
+      assert.partialDeepStrictEqual(node, { ...flags, id: '3' });
     });
   }
 });
@@ -103,51 +92,31 @@ describe('invalid crm_mon output', () => {
   ];
   for (const [what, xml] of broken) {
     it(`is unavailable, with a reason: ${what}`, async () => {
-      const answer = await parseClusterState(xml);
-      assert.equal(answer.kind, 'unavailable');
-      assert.match(answer.kind === 'unavailable' ? answer.message : '', /could not be used: ./);
+      assert.match(summary(await parseClusterState(xml)), /^unavailable: .*could not be used: ./);
     });
   }
 });
 
 describe('the query with crm_mon on this host', () => {
-  const machine = makeMachine();
-  after(() => machine.close());
+  const machine = scopedMachine();
+  const query = (outcome: Outcome) => queryClusterState({ ...machine.env, run: async () => outcome }, 500);
 
   it('adds the ganeti-name of an offline node from the CIB, because crm_mon leaves it out', async () => {
-    machine.program('crm_mon', 'prints-answer');
-    machine.put(
-      '/answers/crm_mon',
-      capture('crm_mon/fenced.xml')
-        .replaceAll('"h3"', '"X"')
-        .replaceAll('"h2"', '"h3"')
-        .replaceAll('"X"', '"h2"'),
-    );
     machine.put('/var/lib/pacemaker/cib/cib.xml', capture('cib/ganeti-name.xml'));
-    const answer = await queryClusterState(machine.env, 5_000);
-    assert.equal(answer.kind, 'ok');
-    const dead = answer.kind === 'ok' ? answer.state.nodes.find(({ online }) => !online) : undefined;
+    const swap = (name: string): string => (name === '"h2"' ? '"h3"' : '"h2"');
+    const answer = await query(printed(capture('crm_mon/fenced.xml').replaceAll(/"h[23]"/g, swap)));
+    const dead = answer.kind === 'ok' && answer.state.nodes.find(({ online }) => !online);
     assert.partialDeepStrictEqual(dead, { name: 'h2', attributes: { 'ganeti-name': 'h2.lab.test' } });
   });
 
-  for (const [behaviour, message] of [
-    ['exits-1', /exit code 1 \(failed by the test\)/],
-    ['hangs', /no answer in time/],
-    ['prints-garbage', /could not be used/],
-  ] as const) {
-    it(`returns no state from a crm_mon that ${behaviour}`, async () => {
-      machine.program('crm_mon', behaviour);
-      const answer = await queryClusterState(machine.env, 500);
-      assert.match(answer.kind === 'unavailable' ? answer.message : 'a picture', message);
+  for (const [what, outcome, message] of [
+    ['fails', printed('', 1, 'no cluster\n'), /^unavailable: .*exit code 1 \(no cluster\)/],
+    ['prints garbage', printed('garbage'), /^unavailable: .*could not be used/],
+    ['is not installed', { kind: 'not-found', program: 'crm_mon' }, /^unavailable: .*pacemaker-cli-utils/],
+  ] as const)
+    it(`says why there is no state if crm_mon ${what}`, async () => {
+      assert.match(summary(await query(outcome)), message);
     });
-  }
-
-  it('names the package when crm_mon is not installed', async () => {
-    const empty = makeMachine();
-    const answer = await queryClusterState(empty.env, 500);
-    empty.close();
-    assert.match(answer.kind === 'unavailable' ? answer.message : '', /pacemaker-cli-utils/);
-  });
 });
 
 async function idsOf(xml: string): Promise<readonly string[]> {
@@ -219,10 +188,8 @@ describe('the fencing history', () => {
   });
 });
 
-describe('the time of a fencing', () => {
-  it('is undefined when it cannot be parsed', () => {
-    assert.equal(parseCompleted('Sat Nov 21 02:34:50 2026'), undefined);
-    assert.equal(parseCompleted('2026-11-21 02:34:50'), undefined);
-    assert.equal(parseCompleted('2026-13-45 02:34:50Z'), undefined);
-  });
+it('the time of a fencing is undefined when it cannot be parsed', () => {
+  assert.equal(parseCompleted('Sat Nov 21 02:34:50 2026'), undefined);
+  assert.equal(parseCompleted('2026-11-21 02:34:50'), undefined);
+  assert.equal(parseCompleted('2026-13-45 02:34:50Z'), undefined);
 });

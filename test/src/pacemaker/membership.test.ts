@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { rmSync, utimesSync } from 'node:fs';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import {
   COROSYNC_CONF,
   type CorosyncConf,
@@ -12,8 +12,11 @@ import {
   ringIdentity,
   ringSequence,
 } from '../../../src/pacemaker/membership.ts';
-import { makeMachine } from '../ganeti/machine.ts';
+import { summary } from '../env/results.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture } from './fixtures.ts';
+
+const machine = scopedMachine();
 
 describe("corosync's membership", () => {
   it('lists the members without lost nodes', () => {
@@ -29,9 +32,6 @@ describe("corosync's membership", () => {
 });
 
 describe('the query with crm_node', () => {
-  const machine = makeMachine();
-  after(() => machine.close());
-
   it('reports an empty list as unavailable, not as an empty cluster', async () => {
     machine.program('crm_node', 'crm-node');
     machine.put('/answers/members', '');
@@ -58,9 +58,6 @@ const RING = '/var/lib/corosync/ringid_1';
 const CIB = '/var/lib/pacemaker/cib/cib.xml';
 
 describe('change detection from the files of corosync and Pacemaker', () => {
-  const machine = makeMachine();
-  after(() => machine.close());
-
   /** Writes the ring sequence number as corosync does: eight bytes, the lowest first. */
   const ring = (hex: string): void => machine.put(RING, Buffer.from(hex, 'hex'));
 
@@ -119,9 +116,6 @@ describe('change detection from the files of corosync and Pacemaker', () => {
 });
 
 describe('the configuration of corosync', () => {
-  const machine = makeMachine();
-  after(() => machine.close());
-
   function read(totem: string, quorum: string, nodes = 3): CorosyncConf {
     const members = Array.from({ length: nodes }, (_, index) => `  node {\n    nodeid: ${index + 1}\n  }\n`);
     machine.put(
@@ -129,15 +123,11 @@ describe('the configuration of corosync', () => {
       `# token: 1\ntotem {\n${totem}\n}\nquorum {\n${quorum}\n}\nnodelist {\n${members.join('')}}\n`,
     );
     const answer = readCorosyncConf(machine.env);
-    assert.equal(answer.kind, 'known');
-    return answer.kind === 'known' ? answer.conf : assert.fail();
+    return answer.kind === 'known' ? answer.conf : assert.fail(answer.message);
   }
 
   it('is unknown when the file is missing', () => {
-    assert.deepEqual(readCorosyncConf(machine.env), {
-      kind: 'unknown',
-      message: '/etc/corosync/corosync.conf is missing',
-    });
+    assert.equal(summary(readCorosyncConf(machine.env)), 'unknown: /etc/corosync/corosync.conf is missing');
   });
 
   it('has the token timeout of corosync, which grows with each node beyond two', () => {
@@ -156,12 +146,8 @@ describe('the configuration of corosync', () => {
 
   it('has two_node and the names of other settings that affect quorum and timeouts', () => {
     assert.equal(read('', '  two_node: 1', 2).twoNode, true);
-    assert.deepEqual(read('', '  two_node: 0\n  last_man_standing: 0'), {
-      tokenMs: 3_650,
-      twoNode: false,
-      nodes: 3,
-      others: [],
-    });
+    const off = read('', '  two_node: 0\n  last_man_standing: 0');
+    assert.deepEqual(off, { tokenMs: 3_650, twoNode: false, nodes: 3, others: [] });
     const device = '  device {\n    votes: 1\n    net {\n      host: q1\n    }\n  }\n  last_man_standing: 1';
     assert.deepEqual(read('  consensus: 6000', device).others, [
       'totem.consensus',
