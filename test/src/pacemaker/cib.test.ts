@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Command, Outcome } from '../../../src/env/env.ts';
+import { deleteAttributeOf } from '../../../src/pacemaker/attributes.ts';
 import {
   CIB_FILE,
   findPacemakerMasters,
@@ -74,6 +75,12 @@ it('the permanent attribute ganeti-name is unknown when the CIB is truncated, em
     assert.deepEqual(await permanentGanetiNames(machine.env), new Map());
   }
   assert.deepEqual(await permanentGanetiNames(scopedMachine().env), new Map());
+});
+
+it('an attribute is deleted on the named node', async ({ mock }) => {
+  const run = mock.fn(async (_: Command) => printed(''));
+  assert.deepEqual(await deleteAttributeOf({ ...machine.env, run }, 'h1', 'moved', 5_000), { kind: 'done' });
+  assert.equal(run.mock.calls[0]?.arguments[0].args.join(' '), '--name moved --delete --node h1');
 });
 
 const RECORDED = capture('crm_mon/resources.xml');
