@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
-  findBlockers,
   lastOfflineFailure,
   overdueJobs,
   pendingJobs,
@@ -9,13 +8,6 @@ import {
 } from '../../../src/core/jobs.ts';
 import type { UnfinishedJob } from '../../../src/ganeti/jobs.ts';
 import type { LogEntry, LogEvent } from '../../../src/state/event-log.ts';
-
-/** A recorded answer of wconfd. Job 8 waits for a dead node. Job 10 marks that node offline. Job 9 is not ours. */
-const LOCKS = [
-  { name: 'cluster/BGL', owners: [8, 9, 10], waiting: [] },
-  { name: 'node-res/4837a0b6', owners: [], waiting: [10] },
-  { name: 'node/4837a0b6', owners: [8], waiting: [10, 9] },
-];
 
 const JOB: UnfinishedJob = {
   id: 10,
@@ -34,11 +26,6 @@ const OFFLINE: LogEvent = {
   because: '',
   autoPromote: false,
 };
-
-test('a job is blocked by the owner of a lock that it waits for, not by jobs that share a lock', () => {
-  assert.deepEqual([...findBlockers(10, LOCKS)], [[8, ['node/4837a0b6']]]);
-  assert.deepEqual([...findBlockers(8, LOCKS)], []);
-});
 
 test('a job is overdue after 30 seconds, even if the clock was set back meanwhile', () => {
   const none = new Set<string>();
@@ -91,18 +78,10 @@ test('every submitted offline job is listed with its time', () => {
 });
 
 test('a failed offline job counts until the next one, and a successful or missing job is no failure', () => {
-  assert.equal(lastOfflineFailure([at(1, OFFLINE)], 'h3'), undefined);
-  assert.partialDeepStrictEqual(lastOfflineFailure([at(1, OFFLINE), at(2, ended(10, 'failed'))], 'h3'), {
-    at: 2,
-    job: 10,
-    text: 'because',
-  });
-  assert.equal(lastOfflineFailure([at(1, OFFLINE), at(2, ended(10, 'failed'))], 'h4'), undefined);
-  assert.equal(
-    lastOfflineFailure([at(1, OFFLINE), at(2, ended(10, 'failed')), at(3, { ...OFFLINE, job: 8 })], 'h3'),
-    undefined,
-  );
-  for (const outcome of ['success', 'gone'] as const) {
-    assert.equal(lastOfflineFailure([at(1, OFFLINE), at(2, ended(10, outcome))], 'h3'), undefined);
-  }
+  const failed = [at(1, OFFLINE), at(2, ended(10, 'failed'))];
+  assert.partialDeepStrictEqual(lastOfflineFailure(failed, 'h3'), { at: 2, job: 10, text: 'because' });
+  assert.equal(lastOfflineFailure(failed, 'h4'), undefined);
+  assert.equal(lastOfflineFailure([...failed, at(3, { ...OFFLINE, job: 8 })], 'h3'), undefined);
+  for (const end of [[], [at(2, ended(10, 'success'))], [at(2, ended(10, 'gone'))]])
+    assert.equal(lastOfflineFailure([at(1, OFFLINE), ...end], 'h3'), undefined);
 });

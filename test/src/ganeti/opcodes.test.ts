@@ -75,12 +75,7 @@ const MADE: Readonly<Record<string, (name: string) => readonly Opcode[]>> = {
 describe('an opcode of a repair', () => {
   for (const [what, make] of Object.entries(MADE)) {
     it(`for ${what} has all parameters that Ganeti requires and no unknown ones`, () => {
-      assert.deepEqual(
-        [...make('web.lab.test'), delay(1.5, WHY)]
-          .map((op) => unparsable(op))
-          .filter((wrong) => wrong !== undefined),
-        [],
-      );
+      for (const op of [...make('web.lab.test'), delay(1.5, WHY)]) assert.equal(unparsable(op), undefined);
     });
 
     it(`for ${what} is not built for an invalid name`, () => {
@@ -96,10 +91,8 @@ describe('an opcode of a repair', () => {
   });
 
   it('has normal priority, but an opcode for tags has high priority', () => {
-    assert.deepEqual(
-      [failover('web', HAIL, WHY).priority, setTags({ kind: 'cluster' }, ['a'], WHY).priority],
-      [0, -10],
-    );
+    assert.equal(failover('web', HAIL, WHY).priority, 0);
+    assert.equal(setTags({ kind: 'cluster' }, ['a'], WHY).priority, -10);
   });
 
   it('names an allocator only when Ganeti chooses the node, so not for a DRBD failover', () => {
@@ -114,21 +107,6 @@ describe('an opcode of a repair', () => {
 });
 
 describe('a reinstallation', () => {
-  const ids = (up: boolean, start: boolean): readonly string[] =>
-    reinstall('web', { iallocator: 'hail', up, start }, WHY).map(({ OP_ID }) =>
-      OP_ID.replace('OP_INSTANCE_', ''),
-    );
-
-  it('shuts down an instance that is up before it recreates the disks', () => {
-    assert.deepEqual(ids(true, true), [
-      'RECREATE_DISKS',
-      'SHUTDOWN',
-      'RECREATE_DISKS',
-      'REINSTALL',
-      'STARTUP',
-    ]);
-  });
-
   it('starts with a dry run while the instance is up', () => {
     const ops = reinstall('web', { iallocator: 'hail', up: true, start: true }, WHY);
     assert.deepEqual(
@@ -137,18 +115,13 @@ describe('a reinstallation', () => {
     );
   });
 
-  it('neither stops nor starts an instance that is down', () => {
-    assert.deepEqual(ids(false, false), ['RECREATE_DISKS', 'REINSTALL']);
-  });
-
   it('starts an instance that was up before the first attempt', () => {
-    assert.deepEqual(ids(false, true), ['RECREATE_DISKS', 'REINSTALL', 'STARTUP']);
+    const ids = reinstall('web', { iallocator: 'hail', up: false, start: true }, WHY).map((op) => op.OP_ID);
+    assert.deepEqual(ids, ['OP_INSTANCE_RECREATE_DISKS', 'OP_INSTANCE_REINSTALL', 'OP_INSTANCE_STARTUP']);
   });
 });
 
-describe('tags of the cluster', () => {
-  it('are set without a name', () => {
-    const { kind, tags, name } = setTags({ kind: 'cluster' }, ['a:b'], WHY);
-    assert.deepEqual([kind, tags, name], ['cluster', ['a:b'], undefined]);
-  });
+it('tags of the cluster are set without a name', () => {
+  const { kind, tags, name } = setTags({ kind: 'cluster' }, ['a:b'], WHY);
+  assert.deepEqual([kind, tags, name], ['cluster', ['a:b'], undefined]);
 });

@@ -1,3 +1,4 @@
+// The scenarios in-full-mode-* have the usual cases: a daemon that is dead, hangs or answers with errors.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
@@ -7,7 +8,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
-import { after, afterEach, before, beforeEach, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { createServer as createTlsServer } from 'node:tls';
 import type { Env } from '../../../src/env/env.ts';
@@ -17,7 +18,6 @@ import {
   probeConfd,
   probeKvmd,
   probeLuxid,
-  probeMasterIp,
   probeMetad,
   probeMond,
   probeNoded,
@@ -25,33 +25,21 @@ import {
   probeWconfd,
 } from '../../../src/ganeti/probes.ts';
 import { CERTIFICATES, nodedServer } from '../../agents/noded-server.ts';
-import { certificate, DATA, DIRS, loopback, type Machine, makeMachine, RUN } from './machine.ts';
+import { summary } from '../env/results.ts';
+import { certificate, DATA, DIRS, loopback, RUN } from './machine.ts';
+import { scopedMachine } from './on-machine.ts';
 
 const SHORT_MS = 300;
 
-/** Reads the kernel's tables from /tables in place of /proc. */
-function withTables(env: Env): Env {
-  return {
-    ...env,
-    files: { ...env.files, read: (path) => env.files.read(path.replace('/proc', '/tables')) },
-  };
-}
+const pem = (name: string): Buffer => readFileSync(join(CERTIFICATES, name));
+const KEYS = { key: pem('server.pem'), cert: pem('server.pem') };
 
 describe('a probe', () => {
-  const machine = makeMachine();
+  const machine = scopedMachine();
   const address = loopback();
   const { env } = machine;
 
-  before(() => {
-    for (const pem of ['client.pem', 'server.pem'])
-      machine.put(`${DATA}/${pem}`, readFileSync(join(CERTIFICATES, pem)));
-  });
-  after(() => machine.close());
-
-  /** A TLS server that does not belong to Ganeti. Its certificate is not the cluster's. */
-  async function stranger(): Promise<Server> {
-    return createTlsServer(await certificate(machine.root), (socket) => void socket.on('error', () => {}));
-  }
+  for (const name of ['client.pem', 'server.pem']) machine.put(`${DATA}/${name}`, pem(name));
 
   it('reports noded as ok when it answers with the cluster certificate', async () => {
     const noded = await nodedServer(address(1));
@@ -60,15 +48,15 @@ describe('a probe', () => {
   });
 
   it('reports noded as ok when it refuses our certificate, as this node is no candidate', async () => {
-    const pem = readFileSync(join(CERTIFICATES, 'server.pem'));
-    const other = readFileSync(join(CERTIFICATES, 'stranger.pem'));
-    const options = { key: pem, cert: pem, ca: other, requestCert: true, rejectUnauthorized: true };
+    const options = { ...KEYS, ca: pem('stranger.pem'), requestCert: true, rejectUnauthorized: true };
     await machine.listen(createTlsServer(options), address(2), 1811);
     assert.deepEqual(await probeNoded(env, DIRS, address(2)), { kind: 'ok' });
   });
 
   it('reports noded as dead when another process answers on its port', async () => {
-    await machine.listen(await stranger(), address(3), 1811);
+    const foreign = await certificate(machine.root);
+    const stranger = createTlsServer(foreign, (socket) => void socket.on('error', () => {}));
+    await machine.listen(stranger, address(3), 1811);
     const mail = createServer((socket) => void socket.end('220 mail.example.com ESMTP\r\n'));
     await machine.listen(mail, address(5), 1811);
     for (const place of [address(3), address(5)]) {
@@ -84,16 +72,9 @@ describe('a probe', () => {
     await machine.kill(pid);
   });
 
-  it('reports noded as hung when it accepts the connection but does not answer', async () => {
-    const pid = await machine.daemon('ganeti-noded');
-    await machine.listen(createServer(), address(4), 1811);
-    const result = await probeNoded(env, DIRS, address(4), SHORT_MS);
-    assert.ok(result.kind === 'hung' && result.message.includes(`${SHORT_MS} ms`));
-    await machine.kill(pid);
-  });
-
   it('reports noded as busy when idle connections fill its backlog, and as hung when suspended', async () => {
     const pid = await machine.daemon('ganeti-noded');
+    await machine.listen(createServer(), address(4), 1811);
     const idle = Array.from({ length: 60 }, () => connect(1811, address(4)).on('error', () => {}));
     await Promise.all(idle.map((socket) => once(socket, 'connect')));
     assert.equal((await probeNoded(env, DIRS, address(4), SHORT_MS)).kind, 'busy');
@@ -103,28 +84,14 @@ describe('a probe', () => {
     await machine.kill(pid);
   });
 
-  it('reports noded as dead when no process listens on its port', async () => {
-    const result = await probeNoded(env, DIRS, address(7));
-    assert.ok(result.kind === 'dead' && result.message.includes('ECONNREFUSED'));
-  });
-
-  it('reports MonD as ok, refusing, hung or dead', async () => {
-    const mond = (status: number, body: string) =>
-      createHttpServer((_, response) => void response.writeHead(status).end(body));
-    await machine.listen(mond(200, '[1]'), address(1), 1815);
-    await machine.listen(mond(500, ''), address(2), 1815);
-    await machine.listen(createServer(), address(3), 1815);
-    await machine.listen(mond(200, '<html>'), address(5), 1815);
-    assert.deepEqual(await probeMond(env, address(1)), { kind: 'ok' });
-    assert.equal((await probeMond(env, address(2))).kind, 'refusing');
-    assert.equal((await probeMond(env, address(3), SHORT_MS)).kind, 'hung');
-    assert.equal((await probeMond(env, address(4))).kind, 'dead');
-    const result = await probeMond(env, address(5));
-    assert.ok(result.kind === 'refusing' && result.message.includes('<html>'));
+  it('reports MonD as refusing when it answers with a web page', async () => {
+    const server = createHttpServer((_, response) => void response.end('<html>'));
+    await machine.listen(server, address(5), 1815);
+    assert.match(summary(await probeMond(env, address(5))), /^refusing: .*<html>/);
   });
 
   it('expects MonD when its program is installed and its unit is not masked', () => {
-    const bare = makeMachine();
+    const bare = scopedMachine();
     assert.equal(isMondEnabled(bare.env), true);
     mkdirSync(`${bare.root}/etc/systemd/system`, { recursive: true });
     symlinkSync('/dev/null', `${bare.root}/etc/systemd/system/ganeti-mond.service`);
@@ -133,7 +100,6 @@ describe('a probe', () => {
     assert.equal(isMondEnabled(bare.env), true);
     bare.env.files.remove('/usr/sbin/ganeti-mond');
     assert.equal(isMondEnabled(bare.env), false);
-    bare.close();
   });
 
   it('reports wconfd and luxid as refusing when they answer with an error or with garbage', async () => {
@@ -184,29 +150,7 @@ describe('a probe', () => {
     assert.equal(probe().kind, 'hung');
   });
 
-  it('reports wconfd and luxid as ok when they answer', async () => {
-    await machine.socket(`${RUN}/socket/ganeti-wconfd`, '{"success":true,"result":"ganeti-ha"}\x03');
-    await machine.socket(`${RUN}/socket/ganeti-query`, '{"success":true,"result":["h1.lab.test"]}\x03');
-    assert.deepEqual(await probeWconfd(env, RUN), { kind: 'ok' });
-    assert.deepEqual(await probeLuxid(env, RUN), { kind: 'ok' });
-  });
-
-  it('reports wconfd as hung when it does not answer, and as dead without a socket', async () => {
-    const other = `${RUN}/other`;
-    await machine.socket(`${other}/socket/ganeti-wconfd`);
-    assert.equal((await probeWconfd(env, other, SHORT_MS)).kind, 'hung');
-    assert.equal((await probeWconfd(env, '/nowhere')).kind, 'dead');
-  });
-
-  it('reports ConfD as hung when its port is open but it does not answer', async () => {
-    machine.put(`${DATA}/hmac.key`, 'key');
-    const socket = createSocket('udp4');
-    await new Promise<void>((resolve) => socket.bind(1814, address(6), resolve));
-    assert.equal((await probeConfd(env, DIRS, address(6), SHORT_MS)).kind, 'hung');
-    await new Promise<void>((resolve) => socket.close(() => resolve()));
-  });
-
-  it('reports ConfD as busy when more datagrams arrive than it can read', async () => {
+  it('reports a silent ConfD as hung, but as busy when more datagrams arrive than it can read', async () => {
     machine.put(`${DATA}/hmac.key`, 'key');
     const program = `
       const socket = require('node:dgram').createSocket('udp4');
@@ -227,57 +171,40 @@ describe('a probe', () => {
     stranger.close();
     confd.kill('SIGKILL');
   });
-
-  it('reports ConfD as dead at once when no process has its port', async () => {
-    machine.put(`${DATA}/hmac.key`, 'key');
-    machine.put('/tables/net/udp', 'header\n 1: 0100007F:0035 00000000:0000 07 0\n');
-    const started = performance.now();
-    assert.equal((await probeConfd(withTables(env), DIRS, address(7), 5000)).kind, 'dead');
-    assert.ok(performance.now() - started < 1000);
-  });
-
-  it('reports whether an interface has the master IP', () => {
-    assert.deepEqual(probeMasterIp(env, '127.0.0.1'), { kind: 'ok' });
-    assert.equal(probeMasterIp(env, '192.0.2.100').kind, 'dead');
-  });
 });
 
 describe('the rapi probe', () => {
   const address = loopback();
-  let machine: Machine;
-  beforeEach(() => {
-    machine = makeMachine();
-  });
-  afterEach(() => machine.close());
+  const machine = scopedMachine();
 
-  async function answering(status: number): Promise<Server> {
-    const keys = await certificate(machine.root);
-    return createHttpsServer(keys, (_, response) => void response.writeHead(status).end('2'));
+  function answering(status: number): Server {
+    return createHttpsServer(KEYS, (_, response) => void response.writeHead(status).end('2'));
   }
 
   /** Starts a rapi process. Returns an Env in which its command line has these options. */
   async function rapi(...words: readonly string[]): Promise<Env> {
     const pid = await machine.daemon('ganeti-rapi');
-    return withFile(`/proc/${pid}/cmdline`, ['python3', '/usr/sbin/ganeti-rapi', ...words, ''].join('\0'));
+    const cmdline = ['python3', '/usr/sbin/ganeti-rapi', ...words, ''].join('\0');
+    return withFiles({ [`/proc/${pid}/cmdline`]: cmdline });
   }
 
-  function withFile(path: string, text: string): Env {
+  function withFiles(texts: Readonly<Record<string, string>>): Env {
     const { files } = machine.env;
-    const read: typeof files.read = (asked) =>
-      asked === path ? { kind: 'text', text, mtimeMs: 0 } : files.read(asked);
+    const read: typeof files.read = (path) =>
+      texts[path] === undefined ? files.read(path) : { kind: 'text', text: texts[path], mtimeMs: 0 };
     return { ...machine.env, files: { ...files, read } };
   }
 
   it('reports ok when rapi answers over HTTPS, even if it asks for a password', async () => {
     for (const status of [200, 401]) {
-      const port = await machine.listen(await answering(status), address(1));
+      const port = await machine.listen(answering(status), address(1));
       const env = await rapi('-b', address(1), '-p', String(port), '--require-authentication');
       assert.deepEqual(await probeRapi(env, RUN), { kind: 'ok' }, String(status));
     }
   });
 
   it('finds the address and port in the command line of rapi', async () => {
-    const port = await machine.listen(await answering(200), '127.0.0.1');
+    const port = await machine.listen(answering(200), '127.0.0.1');
     for (const words of [
       [`--port=${port}`],
       [`-p${port}`, '-b', '0.0.0.0'],
@@ -288,51 +215,30 @@ describe('the rapi probe', () => {
   });
 
   it('uses plain HTTP when rapi was started without TLS', async () => {
-    const port = await machine.listen(
-      createHttpServer((_, response) => void response.end('2')),
-      '127.0.0.1',
-    );
+    const plain = createHttpServer((_, response) => void response.end('2'));
+    const port = await machine.listen(plain, '127.0.0.1');
     assert.deepEqual(await probeRapi(await rapi('--no-ssl', '-p', String(port)), RUN), { kind: 'ok' });
     assert.equal((await probeRapi(await rapi('-p', String(port)), RUN)).kind, 'refusing');
   });
 
-  it('reports an HTTP error as refusing, no answer as hung and no listener as dead', async () => {
-    const failing = await machine.listen(await answering(500), address(2));
-    const env = await rapi('-b', address(2), '-p', String(failing));
-    assert.deepEqual(await probeRapi(env, RUN), {
-      kind: 'refusing',
-      message: 'ganeti-rapi answers with HTTP status 500',
-    });
+  it('reports no answer as hung and no listener as dead', async () => {
     const unresponsive = await machine.listen(createServer(), address(3));
-    assert.equal(
-      (await probeRapi(await rapi('-b', address(3), '-p', String(unresponsive)), RUN, SHORT_MS)).kind,
-      'hung',
-    );
+    const env = await rapi('-b', address(3), '-p', String(unresponsive));
+    assert.equal((await probeRapi(env, RUN, SHORT_MS)).kind, 'hung');
     assert.equal((await probeRapi(await rapi('-b', address(4), '-p', '1'), RUN)).kind, 'dead');
   });
 
-  it('reports hung at once when rapi is suspended', async () => {
-    await machine.suspend(await machine.daemon('ganeti-rapi'));
-    const started = performance.now();
-    assert.equal((await probeRapi(machine.env, RUN, 5000)).kind, 'hung');
-    assert.ok(performance.now() - started < 1000);
-  });
-
-  it('reports dead without a process and a listener, but ok when port tables are unreadable', async () => {
-    const nobody = '  sl  local_address rem_address   st\n 1: 0100007F:0035 00000000:0000 0A 0\n';
-    assert.equal((await probeRapi(withFile('/proc/net/tcp', nobody), RUN)).kind, 'dead');
-    const files = {
-      ...machine.env.files,
-      read: () => ({ kind: 'unreadable' as const, message: 'EACCES' }),
-    };
+  it('reports ok when the pid file and the port tables are unreadable', async () => {
+    const files = { ...machine.env.files, read: () => ({ kind: 'unreadable' as const, message: 'EACCES' }) };
     assert.deepEqual(await probeRapi({ ...machine.env, files }, RUN), { kind: 'ok' });
   });
 
   it('finds a listening port, also on IPv6, but not a port that is only connected', () => {
     const six = '00000000000000000000000000000000';
-    machine.put('/tables/net/tcp', 'header\n 0: 0100007F:13D8 0100007F:9C40 01 0\n');
-    assert.equal(isListening(withTables(machine.env), 'tcp', 5080), false);
-    machine.put('/tables/net/tcp6', `header\n 0: ${six}:13D8 ${six}:0000 0A 0\n`);
-    assert.equal(isListening(withTables(machine.env), 'tcp', 5080), true);
+    const connected = { '/proc/net/tcp': 'header\n 0: 0100007F:13D8 0100007F:9C40 01 0\n' };
+    const listens = (tcp6: string) =>
+      isListening(withFiles({ ...connected, '/proc/net/tcp6': `header\n${tcp6}` }), 'tcp', 5080);
+    assert.equal(listens(''), false);
+    assert.equal(listens(` 0: ${six}:13D8 ${six}:0000 0A 0\n`), true);
   });
 });

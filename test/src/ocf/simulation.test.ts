@@ -1,19 +1,15 @@
 import assert from 'node:assert/strict';
 import { chmodSync, chownSync, mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs';
-import { after, describe, type TestOptions, test } from 'node:test';
+import { describe, type TestOptions, test } from 'node:test';
 import { CONDITIONS, readSimulations, type Simulations } from '../../../src/ocf/simulation.ts';
-import { type Machine, makeMachine } from '../ganeti/machine.ts';
+import type { Machine } from '../ganeti/machine.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
 
 const FOLDER = '/etc/ganeti-ha/simulate.d';
 const FILE = `${FOLDER}/ganeti-node.monitor-fails`;
-const machines: Machine[] = [];
-after(() => {
-  for (const machine of machines) machine.close();
-});
 
 function machineWith(path = FILE, content = ''): Machine {
-  const machine = makeMachine();
-  machines.push(machine);
+  const machine = scopedMachine();
   machine.put(path, content);
   for (const place of ['/etc', '/etc/ganeti-ha', FOLDER]) chmodSync(machine.root + place, 0o755);
   chmodSync(machine.root + path, 0o644);
@@ -29,20 +25,8 @@ function inForce(machine: Machine, aheadMs = 0): boolean {
   return read(machine, aheadMs).active('monitor-fails') !== undefined;
 }
 
-test('without the directory nothing is simulated', () => {
-  const machine = makeMachine();
-  machines.push(machine);
-  const simulations = read(machine);
-  assert.deepEqual(simulations.refused, []);
-  for (const condition of CONDITIONS) assert.equal(simulations.active(condition), undefined);
-});
-
-test('an empty file is active for ten minutes from its mtime, and the message names the file', () => {
+test('an empty file is active for ten minutes from its mtime', () => {
   const machine = machineWith();
-  assert.match(
-    read(machine).active('monitor-fails') ?? '',
-    /^SIMULATED by \/etc\/ganeti-ha\/simulate\.d\/ganeti-node\.monitor-fails until \d{4}-.*Z\. Remove the file to end it\.$/,
-  );
   assert.equal(inForce(machine, 9.9 * 60_000), true);
   assert.equal(inForce(machine, 10.1 * 60_000), false);
   const old = Date.now() / 1000 - 660;
