@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
+import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import type { AgentRun } from '../agents/agent-run.ts';
 import { makeWorld, type World } from '../agents/world.ts';
 import { NODES } from './harep-cluster.ts';
@@ -26,6 +27,9 @@ export async function masterOf(nodes = NODES, alive: readonly string[] = []): Pr
     masterOn: 'h1',
   });
   world.put('/var/lib/ganeti/ssconf_offline_nodes', offline.map((name) => `${name}\n`).join(''));
+  // Without our agent in it, the repairs do not ask Pacemaker.
+  const agent = '<primitive id="ganeti-master" class="ocf" provider="ganeti" type="ganeti-master"/>';
+  world.put(CIB_FILE, `<cib><configuration><nodes/><resources>${agent}</resources></configuration></cib>`);
   return world;
 }
 
