@@ -138,7 +138,6 @@ async function notifyMember(cluster: Cluster, member: Member, lists: NotifyLists
     return;
   }
   if (delivery === 'twice') cluster.world.log(member.host, `${text} delivered twice`);
-  else if (cluster.logNotifications) cluster.world.log(member.host, text);
   for (let times = delivery === 'twice' ? 2 : 1; times > 0; times--) {
     const call = callAgent(cluster, member, 'ganeti-node', 'notify', { lists });
     member.calls.add(call);

@@ -200,8 +200,6 @@ export interface Cluster {
   readonly faults: Faults;
   readonly fenceMs: number;
   readonly dcDeadtimeMs: number;
-  /** Writes each notification to the scenario log. */
-  readonly logNotifications: boolean;
 }
 
 /** The status section looks the same for a node that was never seen and for a node that was fenced. */
@@ -293,8 +291,6 @@ export interface PacemakerOptions {
     readonly node?: Readonly<Record<string, string>>;
     readonly master?: Readonly<Record<string, string>>;
   };
-  /** Sets the permanent node attribute `ganeti-name` on each node. */
-  readonly ganetiNameAttributes?: boolean;
   readonly twoNode?: boolean;
   readonly waitForAll?: boolean;
   readonly lastManStanding?: boolean;
@@ -307,12 +303,10 @@ export interface PacemakerOptions {
   /** Replaces the real agents, for tests of this model. */
   readonly agents?: Partial<Cluster['agents']>;
   readonly faults?: Faults;
-  readonly logNotifications?: boolean;
 }
 
 /** The configuration at the start of the scenario. */
 export function makeConfiguration(options: PacemakerOptions, hosts: readonly SimHost[]): Configuration {
-  const names = options.ganetiNameAttributes === true;
   return {
     fenceDevices: options.stonithEnabled ?? true,
     stonithEnabled: options.stonithEnabled ?? true,
@@ -332,9 +326,7 @@ export function makeConfiguration(options: PacemakerOptions, hosts: readonly Sim
     },
     disabled: new Set(),
     rules: [],
-    permanent: new Map(
-      hosts.map(({ name, ganetiName }) => [name, new Map(names ? [['ganeti-name', ganetiName]] : [])]),
-    ),
+    permanent: new Map(hosts.map(({ name }) => [name, new Map()])),
     epoch: 1,
   };
 }

@@ -28,7 +28,6 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
     faults: options.faults ?? {},
     fenceMs: options.fenceMs ?? 100,
     dcDeadtimeMs: options.dcDeadtimeMs ?? 4_000,
-    logNotifications: options.logNotifications ?? false,
   };
   // Daemons, membership and the scheduler call each other. So these callbacks use `daemons`, which is created below.
   const { changed } = new Controller(cluster, {

@@ -1,11 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  lastOfflineFailure,
-  overdueJobs,
-  pendingJobs,
-  submittedOfflineJobs,
-} from '../../../src/core/jobs.ts';
+import { lastOfflineFailure, overdueJobs, pendingJobs } from '../../../src/core/jobs.ts';
 import type { UnfinishedJob } from '../../../src/ganeti/jobs.ts';
 import type { LogEntry, LogEvent } from '../../../src/state/event-log.ts';
 
@@ -66,14 +61,6 @@ test('a job is pending until its end is logged', () => {
   assert.deepEqual(pendingJobs(entries), [
     { job: 8, what: 'poweroff', node: 'h3', since: 2 },
     { job: 9, what: 'redist', node: 'h4,h5', since: 3 },
-  ]);
-});
-
-test('every submitted offline job is listed with its time', () => {
-  const entries = [at(1, OFFLINE), at(5, { ...OFFLINE, node: 'h4' }), at(6, ended(10, 'gone'))];
-  assert.deepEqual(submittedOfflineJobs(entries), [
-    { node: 'h3', atMs: 1 },
-    { node: 'h4', atMs: 5 },
   ]);
 });
 

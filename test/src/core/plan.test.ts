@@ -265,7 +265,7 @@ describe('the actions of a pass', () => {
     });
 });
 
-describe('the slots of nodes that the previous master marked offline', () => {
+describe('the slots of offline nodes', () => {
   const old = NOW - OFFLINE_LIMIT_WINDOW_MS;
   const seen = (atMs: number, source: 'own-memory' | 'fencing-history' = 'own-memory'): SnapshotChanges => ({
     evidence: [{ source, what: 'off of b', atMs }],
@@ -274,7 +274,10 @@ describe('the slots of nodes that the previous master marked offline', () => {
     trigger: 'monitor',
     entries: [{ at, trigger: 'master-start', event: 'master-taken', from: 'c', to: 'a', text: '' }],
   });
+  const job = { node: 'b', job: 1, because: '', autoPromote: false };
+  const submitted: LogEntry = { at: NOW - 1_000, trigger: 'monitor', event: 'offline-submitted', ...job };
   const cases: readonly [string, number | undefined, SnapshotChanges, readonly string[]][] = [
+    ['count if this host submitted the job within the window', old, { entries: [submitted] }, ['b']],
     ['count if Ganeti dates them within the window', NOW - 1_000, {}, ['b']],
     ['do not count before that', old, {}, []],
     ['count if this host saw the fencing within the window', old, seen(NOW - 1_000), ['b']],
