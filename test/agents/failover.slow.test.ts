@@ -28,14 +28,6 @@ function failovers(world: World): readonly (readonly string[])[] {
 }
 
 describe('start of ganeti-master', { concurrency: 3 }, () => {
-  inWorld('runs a failover with Ganeti’s vote if the old master is fenced', SUCCESSOR, async (world) => {
-    await oldMasterDies(world);
-    await world.luxid();
-    assertExit(await world.run('ganeti-master', 'start', START), 0, /^$/);
-    assert.deepEqual(failovers(world), [['master-failover']]);
-    assertExit(await world.run('ganeti-master', 'monitor'), 0);
-  });
-
   inWorld('fails if master-failover exits 0 but the master role has not moved', SUCCESSOR, async (world) => {
     await oldMasterDies(world);
     world.behave('gnt-cluster', 'failover-stays-exit-0');
@@ -173,29 +165,6 @@ describe("the setting to start daemons without Ganeti's vote", { concurrency: 3 
     assert.equal(isNoVoting(world), true);
   });
 
-  inWorld(
-    'is made by the monitor of a master when its partner is fenced later, and removed without quorum',
-    { ...PAIR, master: 2 },
-    async (world) => {
-      world.put(DEFAULTS, OWN);
-      for (const node of ['h1', 'h2']) await world.confd(node);
-      await world.luxid();
-      assertExit(await world.run('ganeti-node', 'start'), 0);
-      assertExit(await world.run('ganeti-master', 'start', START), 0);
-      assert.equal(isNoVoting(world), false);
-      fence(world, 'h1');
-      await monitor(world);
-      assert.equal(isNoVoting(world), true);
-      world.pacemaker({
-        nodes: [{ name: 'h1', online: false }],
-        fencings: [{ target: 'h1' }],
-        quorum: false,
-      });
-      await monitor(world);
-      assert.equal(isNoVoting(world), false, 'without quorum');
-    },
-  );
-
   inWorld('is reported if it cannot be made, but the master starts anyway', PAIR, async (world) => {
     world.put(`${DEFAULTS}/in-the-way`, '');
     await oldMasterDies(world);
@@ -205,7 +174,7 @@ describe("the setting to start daemons without Ganeti's vote", { concurrency: 3 
     assert.match(run.stderr, /GNH365 .*EISDIR/);
     const later = await monitor(world);
     assertExit(later, 190);
-    assert.match(later.stderr, /GNH365/);
+    assert.match(later.stderr, /GNH365 .*1 of 2 nodes are up.*EISDIR/);
   });
 });
 

@@ -1,56 +1,34 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { assertExit, runAgent } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 
 const METADATA = join(import.meta.dirname, '..', '..', 'ocf-metadata');
-const BINARY = join(import.meta.dirname, '..', '..', 'build/root/usr/lib/ganeti-ha/ganeti-ha');
-const isRoot = process.getuid?.() === 0;
 const hasNetworkNamespace = spawnSync('unshare', ['--net', 'true']).status === 0;
 
 for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'] as const) {
-  const xml = async (): Promise<string> => (await import(join(METADATA, `${agent}.xml.ts`))).default;
+  const xml = readFileSync(join(METADATA, `${agent}.xml`), 'utf8');
 
   test(`${agent} meta-data prints the checked-in XML with an empty environment`, async () => {
     const run = await runAgent(agent, ['meta-data'], {});
-    assert.deepEqual([run.code, run.stdout, run.stderr], [0, await xml(), '']);
+    assert.deepEqual([run.code, run.stdout, run.stderr], [0, xml, '']);
   });
 
   test(`${agent} meta-data works without network and DNS`, {
     skip: hasNetworkNamespace ? false : 'unshare --net needs root',
   }, async () => {
     const run = await runAgent(agent, ['meta-data'], { PATH: '/usr/bin:/bin' }, ['unshare', '--net']);
-    assert.deepEqual([run.code, run.stdout], [0, await xml()]);
-  });
-
-  test(`${agent} meta-data works as the user nobody`, {
-    skip: isRoot ? false : 'only root can become nobody',
-  }, async () => {
-    const nobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'];
-    // The user nobody may have no access to the sources. So this runs a copy of the compiled binary.
-    const copied = spawnSync('sh', [
-      '-c',
-      'd=$(mktemp -d) && chmod 755 $d && cp "$1" $d/p && echo $d',
-      'sh',
-      BINARY,
-    ]);
-    const folder = copied.stdout.toString().trim();
-    try {
-      const [file = '', ...args] = [...nobody, `${folder}/p`, agent, 'meta-data'];
-      const run = spawnSync(file, args, { env: { PATH: '/usr/bin:/bin' }, encoding: 'utf8', cwd: '/' });
-      assert.deepEqual([run.status, run.stdout], [0, await xml()], run.stderr);
-    } finally {
-      spawnSync('rm', ['-rf', folder]);
-    }
+    assert.deepEqual([run.code, run.stdout], [0, xml]);
   });
 
   inWorld(
     `${agent} meta-data and usage work without Ganeti and start no process`,
     { ganeti: 'absent' },
     async (world) => {
-      assert.equal((await world.run(agent, 'meta-data')).stdout, await xml());
+      assert.equal((await world.run(agent, 'meta-data')).stdout, xml);
       const usage = await world.run(agent, 'usage');
       assertExit(usage, 0);
       assert.match(usage.stdout, new RegExp(`^usage: ${agent} \\{start\\|.*stop\\|monitor\\|.*meta-data`));

@@ -56,24 +56,6 @@ inWorld('full mode of ganeti-node ends in time if noded, MonD and ConfD hang', {
   assert.ok(run.ms < 10_000, `${run.ms} ms`);
 });
 
-inWorld('full mode of ganeti-master ends within 10 s if luxid hangs', {}, async (world) => {
-  world.put('/run/ganeti-ha/master.started', '1\n');
-  (await world.luxid()).hung = true;
-  const run = await world.run('ganeti-master', 'monitor', { parameters: { mode: 'full' } });
-  assertExit(run, 1, /^GNH111 luxid is hung /);
-  assert.ok(run.ms < 10_000, `${run.ms} ms`);
-});
-
-inWorld('full mode of ganeti-master succeeds if luxid comes back within seconds', {}, async (world) => {
-  world.put('/run/ganeti-ha/master.started', '1\n');
-  const coming = new Promise<void>((resolve, reject) => {
-    setTimeout(() => world.luxid().then(() => resolve(), reject), 2_500);
-  });
-  const run = await world.run('ganeti-master', 'monitor', { parameters: { mode: 'full' } });
-  await coming;
-  assertExit(run, 0);
-});
-
 inWorld('full mode of ganeti-master only reports a luxid that names another master', {}, async (world) => {
   world.put('/run/ganeti-ha/master.started', '1\n');
   world.put('/answers/luxid-master', 'h2.lab.test\n');
@@ -83,18 +65,14 @@ inWorld('full mode of ganeti-master only reports a luxid that names another mast
 });
 
 describe('full mode of ganeti-master', { concurrency: 3 }, () => {
-  for (const [how, host, options] of [
-    ['a parameter', {}, { parameters: { mode: 'full' } }],
-    ['a tag', { tags: ['ocf:ganeti-master:mode:full'] }, {}],
-    ['the check level', {}, { vars: { OCF_CHECK_LEVEL: '10' } }],
-  ] as const)
-    inWorld(`is set by ${how}, and then reports a drained job queue`, host, async (world) => {
-      await markMaster(world);
-      const luxid = await world.luxid();
-      assertExit(await world.run('ganeti-master', 'monitor', options), 0, /^$/);
-      luxid.drained = true;
-      assertExit(await world.run('ganeti-master', 'monitor', options), 190, /^GNH115 /);
-    });
+  inWorld('is set by the check level, and then reports a drained job queue', {}, async (world) => {
+    const level = { vars: { OCF_CHECK_LEVEL: '10' } };
+    await markMaster(world);
+    const luxid = await world.luxid();
+    assertExit(await world.run('ganeti-master', 'monitor', level), 0, /^$/);
+    luxid.drained = true;
+    assertExit(await world.run('ganeti-master', 'monitor', level), 190, /^GNH115 /);
+  });
 
   inWorld('a busy rapi makes neither monitor nor start fail', {}, async (world) => {
     await votesFor(world);

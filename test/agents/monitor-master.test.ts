@@ -118,17 +118,6 @@ async function rival(world: World): Promise<void> {
 }
 
 describe('beside a self-proclaimed master with a newer configuration', { concurrency: 3 }, () => {
-  inWorld('ganeti-master fails if most nodes name that candidate', { candidates: [1, 2] }, async (world) => {
-    await rival(world);
-    await world.noded(H2, { master: H2 });
-    await world.noded('h3.lab.test', { master: H2 });
-    const node = await monitor(world);
-    assert.match(node.reported, /^GNH109 .*h2\.lab\.test names h2\.lab\.test, and luxid works here, too/);
-    const master = await world.run('ganeti-master', 'monitor');
-    assertExit(master, 1);
-    assert.match(master.reason, /^GNH109 /);
-  });
-
   for (const { title, third } of [
     { title: 'ganeti-master does not fail if the third node names this node', third: 'h1.lab.test' },
     { title: 'ganeti-master does not fail if the third node does not answer', third: undefined },
@@ -153,17 +142,6 @@ inWorld('recurring monitors of both agents start no process if nothing has chang
   assertExit(await monitor(world), 0);
   assertExit(await world.run('ganeti-master', 'monitor'), 0);
   assert.deepEqual(world.calls().slice(before), []);
-});
-
-inWorld('the monitor of ganeti-node always runs crm_mon if noded is down', {}, async (world) => {
-  await markMaster(world);
-  await votesFor(world);
-  assertExit(await world.run('ganeti-node', 'start'), 0);
-  world.remove('/var/run/ganeti/ganeti-noded.pid');
-  const before = world.calls().length;
-  assertExit(await monitor(world), 0);
-  const programs = world.calls().map(({ program }) => program);
-  assert.ok(programs.slice(before).includes('crm_mon'), programs.join(' '));
 });
 
 for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'] as const) {

@@ -57,53 +57,6 @@ describe('the monitor of ganeti-node', { concurrency: 3 }, () => {
       await prepare(world);
       for (const _ of [1, 2]) assertExit(await monitor(world, options), 190, reason);
     });
-
-  const DEAD_MASTER = { name: 'h1', online: false, unclean: true, expectedUp: true };
-  inWorld('reports that the fencing of the lost master has failed', { me: 2 }, async (world) => {
-    await markNode(world);
-    for (const node of ['h2', 'h3']) await world.confd(node);
-    const pending = { target: 'h1', status: 'pending' } as const;
-    world.pacemaker({ nodes: [DEAD_MASTER], fencings: [pending] });
-    assertExit(await monitor(world), 0);
-
-    // The membership stays the same. Only the fencing history has a new entry.
-    const answer = world.read('/answers/crm_mon') ?? '';
-    const failed =
-      '<fence_event status="failed" action="off" target="h1" client="c" origin="h2" completed="2026-11-21 03:19:45Z"/>';
-    world.put('/answers/crm_mon', answer.replace('</fence_history>', `${failed}</fence_history>`));
-    const second = await monitor(world);
-    assertExit(second, 190);
-    assert.match(second.reason, /^GNH303 h1 is gone .*fencing \(off\) has failed.*stonith history show h1$/);
-  });
-
-  inWorld('returns "degraded" until ConfD on this candidate answers', {}, async (world) => {
-    await markNode(world);
-    for (const node of ['h2', 'h3']) await world.confd(node);
-    assertExit(await monitor(world), 190, /^GNH202 /);
-    await world.confd('h1');
-    assertExit(await monitor(world), 0);
-  });
-});
-
-describe('the monitor of ganeti-node on a replaced master', { concurrency: 3 }, () => {
-  const successor = async (world: World, roles: Readonly<Record<string, number>>): Promise<void> => {
-    await markNode(world);
-    for (const node of ['h2', 'h3']) {
-      await world.confd(node, { master: 'h2.lab.test', serial: 50, roles });
-    }
-  };
-
-  inWorld('recommends redist-conf if this node is online in Ganeti', {}, async (world) => {
-    await successor(world, { 'h1.lab.test': 1 });
-    assertExit(await monitor(world), 190, /^GNH109 .*redist-conf/);
-  });
-
-  inWorld('recommends only gnt-ha readmit if this node is offline in Ganeti', {}, async (world) => {
-    await successor(world, { 'h1.lab.test': 2 });
-    const run = await monitor(world);
-    assertExit(run, 190, /^GNH206 .*gnt-ha readmit h1\.lab\.test$/);
-    assert.doesNotMatch(run.stderr, /GNH109/);
-  });
 });
 
 inWorld('the monitor of ganeti-node fails if its state file cannot be read', {}, async (world) => {

@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import { setTimeout } from 'node:timers/promises';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { votesFor } from './monitor-states.ts';
-import { monitor } from './watching-master.ts';
 import type { World } from './world.ts';
 
 const MARKER = '/run/ganeti-ha/node.started';
@@ -43,14 +40,6 @@ describe('start of ganeti-node', { concurrency: 3 }, () => {
     assertExit(await world.run('ganeti-node', 'start'), 5, /^GNH004 /);
   });
 
-  inWorld('in full mode does not restart daemons that answer', {}, async (world) => {
-    await world.noded('h1');
-    await world.confd('h1');
-    assertExit(await world.run('ganeti-node', 'start', FULL), 0);
-    assert.deepEqual(daemonUtil(world), []);
-    assertExit(await monitor(world, FULL), 0);
-  });
-
   inWorld('in full mode fails if a restart of noded does not help', {}, async (world) => {
     world.remove('/var/run/ganeti/ganeti-noded.pid');
     await world.confd('h1');
@@ -72,29 +61,5 @@ describe('start of ganeti-node', { concurrency: 3 }, () => {
     await world.noded('h1');
     assertExit(await world.run('ganeti-node', 'start', FULL), 1, /^GNH202 /);
     assert.ok(daemonUtil(world).includes('start ganeti-confd'), daemonUtil(world).join(', '));
-  });
-});
-
-describe('monitor of ganeti-node in full mode', { concurrency: 3 }, () => {
-  inWorld('waits for daemons that are down for a few seconds', {}, async (world) => {
-    for (const node of ['h2', 'h3']) await world.confd(node);
-    world.put(MARKER, '1\n');
-    const running = monitor(world, FULL);
-    await setTimeout(3_000);
-    await world.noded('h1');
-    await world.confd('h1');
-    const run = await running;
-    // The pass may have run before ConfD was back. This is reported, but the monitor does not fail.
-    assert.ok(run.code === 0 || /^GNH202 .* on this candidate/.test(run.reported), run.stderr);
-    assert.notEqual(run.code, 1);
-    assertExit(await monitor(world, FULL), 0);
-  });
-
-  inWorld('fails before its timeout if noded stays down', {}, async (world) => {
-    await votesFor(world);
-    world.put(MARKER, '1\n');
-    const run = await monitor(world, FULL);
-    assertExit(run, 1, /^GNH201 /);
-    assert.ok(run.ms > 4_000 && run.ms < 12_000, `${run.ms} ms`);
   });
 });

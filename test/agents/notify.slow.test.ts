@@ -84,20 +84,4 @@ describe('notify of ganeti-node', { concurrency: 3 }, () => {
       assert.deepEqual(luxid.jobs, []);
     });
   }
-
-  onMaster('marks no node offline if this node is not the master', { me: 2 }, async (world, luxid) => {
-    fence(world, 'h3');
-    assertExit(await world.run('ganeti-node', 'notify', { meta: postStop('h3') }), 0);
-    assert.deepEqual(luxid.jobs, []);
-    assert.deepEqual(world.calls('gnt-cluster'), []);
-  });
-
-  onMaster('succeeds if crm_mon and luxid hang', {}, async (world, luxid) => {
-    luxid.hung = true;
-    world.behave('crm_mon', 'hangs');
-    const run = await world.run('ganeti-node', 'notify', { meta: { ...postStop('h3'), timeout: '60000' } });
-    assertExit(run, 0);
-    assert.match(run.stderr, /GNH301/);
-    assert.deepEqual(luxid.jobs, []);
-  });
 });

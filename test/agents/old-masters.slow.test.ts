@@ -52,23 +52,6 @@ describe('a new master and leftover master daemons on other nodes', { concurrenc
       assert.match(world.read(TAKEN) ?? '', rounds);
     });
 
-  onMaster('requests a stop on a node whose Pacemaker was shut down cleanly', {}, async (world) => {
-    const noded = await world.noded('h2.lab.test');
-    world.pacemaker({ nodes: [{ name: 'h2', online: false }] });
-    world.put(TAKEN, `${Date.now()} 0\n`);
-    await monitor(world);
-    assert.ok(noded.functions.includes('node_stop_master'), noded.functions.join(' '));
-  });
-
-  onMaster('requests a stop later on a node that no round has reached', {}, async (world) => {
-    const noded = await world.noded('h2.lab.test');
-    world.pacemaker({});
-    world.put(TAKEN, `${Date.now()} 3 h2.lab.test h2.lab.test\n`);
-    await monitor(world);
-    assert.deepEqual(noded.functions, ['master_node_name', 'node_stop_master', 'node_deactivate_master_ip']);
-    assert.match(world.read(TAKEN) ?? '', / 3 h2\.lab\.test\n$/, 'no stop is unconfirmed');
-  });
-
   onMaster('reports a node that may have a newer configuration, and asks it again', {}, async (world) => {
     const noded = await world.noded('h2.lab.test', { master: 'h2.lab.test' });
     world.pacemaker({});

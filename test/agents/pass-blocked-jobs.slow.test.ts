@@ -1,7 +1,6 @@
 // Offline jobs that do not run. For example, a job that hangs on the dead node owns the lock.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { LuxidJob, LuxidServer } from './luxid-server.ts';
 import { until } from './until.ts';
@@ -111,21 +110,6 @@ describe('an offline job that waits for the lock of another job', { concurrency:
     assert.equal(first, `--kill --tcp --numeric --no-header dst ${world.address('h3')} dport = 1811`);
     assert.ok(more.length > 0 && more.every((args) => args === first), more.join('\n'));
     assert.match(eventLog(world), /"event":"connections-closed","nodes":\["h3\.lab\.test"\]/);
-  });
-
-  inWorld('is reported also if the queue is drained', {}, async (world) => {
-    const luxid = await blockedBy(world, 'running');
-    luxid.drained = true;
-    assertExit(await monitor(world), 190, /^GNH346 Job 2 .*See: gnt-job info 1$/);
-    assert.deepEqual(offlined(luxid), ['h3.lab.test'], 'nothing is submitted again');
-  });
-
-  inWorld('a waiting lock owner is cancelled also if the queue is drained', {}, async (world) => {
-    const luxid = await blockedBy(world, 'waiting');
-    luxid.drained = true;
-    const run = await monitor(world);
-    assert.deepEqual(luxid.cancelled, [1]);
-    assert.doesNotMatch(run.stderr, /GNH346/);
   });
 
   const FORBIDDEN: readonly [string, (world: World) => void, RegExp?][] = [

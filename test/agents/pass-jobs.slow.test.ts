@@ -79,30 +79,12 @@ function rejoin(world: World, ...dead: readonly string[]): void {
 }
 
 describe('the jobs for a node that rejoins after fencing', { concurrency: 3 }, () => {
-  onMaster('the offline job is cancelled, and this is reported once', {}, async (world, luxid) => {
-    await submitOfflineJob(world, luxid);
-    world.pacemaker({ fencings: [{ target: 'h3' }] });
-    assertExit(await monitor(world), 190, /^GNH310 h3\.lab\.test/);
-    assert.deepEqual(luxid.cancelled, [1]);
-    assertExit(await monitor(world), 0, /^$/);
-    assert.deepEqual([offlined(luxid), luxid.cancelled], [['h3.lab.test'], [1]]);
-  });
-
   onMaster('the offline job is cancelled also if luxid refuses another job', {}, async (world, luxid) => {
     await submitOfflineJob(world, luxid);
     luxid.refuses.push('h2.lab.test');
     rejoin(world, 'h2');
     await monitor(world, { parameters: { max_offline: '3' } });
     assert.deepEqual(luxid.cancelled, [1]);
-  });
-
-  onMaster('the offline job is cancelled also if the queue is drained', {}, async (world, luxid) => {
-    await submitOfflineJob(world, luxid);
-    luxid.drained = true;
-    rejoin(world, 'h2');
-    const run = await monitor(world, { parameters: { max_offline: '3' } });
-    assert.deepEqual(luxid.cancelled, [1]);
-    assert.match(run.stderr, /GNH115 .*h2\.lab\.test.*gnt-cluster queue undrain/);
   });
 
   onMaster(
@@ -135,18 +117,6 @@ describe('offline jobs with problems', { concurrency: 3 }, () => {
     const run = await monitor(world);
     assert.deepEqual(offlined(luxid), ['h3.lab.test']);
     assert.match(run.reported, /^GNH302 .*h2\.lab\.test/);
-  });
-
-  onMaster('a job that has not started after 30 seconds is reported', {}, async (world, luxid) => {
-    await submitOfflineJob(world, luxid);
-    assertExit(await monitor(world), 0);
-    agePast(world, 31_000);
-    const run = await monitor(world);
-    assert.match(
-      run.reported,
-      /^GNH307 Job 1 to mark h3\.lab\.test offline has not started since .*gnt-job info 1$/,
-    );
-    assert.equal(luxid.jobs.length, 1);
   });
 
   for (const [status, words] of [

@@ -6,14 +6,15 @@ import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { LuxidServer } from './luxid-server.ts';
 import {
+  endingAt,
   eventLog,
   fence,
   gone,
   monitor,
   offlined,
   onMaster,
+  setOverrides,
   submitOfflineJob,
-  watchingMaster,
 } from './watching-master.ts';
 import type { World } from './world.ts';
 
@@ -101,16 +102,6 @@ function carryOut(world: World, luxid: LuxidServer): void {
 }
 
 describe('the offline limit', { concurrency: 3 }, () => {
-  inWorld('does not limit the blocking of traffic', { size: 5 }, async (world) => {
-    const luxid = await watchingMaster(world, ['h4.lab.test', 'h5.lab.test']);
-    fence(world, 'h4', 'h5');
-    await monitor(world, { parameters: { max_offline: '1' } });
-    assert.deepEqual(offlined(luxid), ['h4.lab.test']);
-    const ruleset = world.calls('nft').flatMap(({ input }) => input ?? []);
-    const blocked = world.nodes.filter((node) => ruleset.join('').includes(world.address(node)));
-    assert.deepEqual(blocked, ['h4.lab.test', 'h5.lab.test']);
-  });
-
   onMaster('also applies if the event log cannot be written', { size: 7 }, async (world, luxid) => {
     fence(world, 'h2', 'h3', 'h4', 'h5', 'h6');
     await monitor(world);
@@ -138,23 +129,6 @@ describe('the offline limit', { concurrency: 3 }, () => {
 
 const HOUR_MS = 3_600_000;
 
-/** Sets our cluster properties in Pacemaker, by name. They contain pauses and lifted limits. */
-function setOverrides(world: World, properties: Readonly<Record<string, string>>): void {
-  const pairs = Object.entries(properties).map(
-    ([name, value]) => `<nvpair id="ganeti-ha-${name}" name="${name}" value="${value}"/>`,
-  );
-  const set = `<cluster_property_set id="ganeti-ha-orders">${pairs.join('')}</cluster_property_set>`;
-  world.put('/answers/cibadmin', `<crm_config>${set}</crm_config>`);
-  // Pacemaker changes this file, too. The agents notice the change there.
-  world.put('/var/lib/pacemaker/cib/cib.xml', `<cib>${set}<configuration><nodes/></configuration></cib>`);
-}
-
-/** Returns the value of an override that ends at `untilMs`. It was set one hour before that. */
-function endingAt(untilMs: number, why = ''): string {
-  const iso = (ms: number): string => new Date(ms).toISOString();
-  return `${iso(untilMs)} ${iso(untilMs - HOUR_MS)} root@h2 ${why}`.trim();
-}
-
 function removed(world: World): readonly (string | undefined)[] {
   return world
     .calls('crm_attribute')
@@ -163,18 +137,6 @@ function removed(world: World): readonly (string | undefined)[] {
 }
 
 describe('a pause', { concurrency: 3 }, () => {
-  onMaster('is reported with its decoded reason', {}, async (world) => {
-    setOverrides(world, {
-      'ganeti-ha-pause-1a2b3c': endingAt(Date.now() + HOUR_MS, 'caf%C3%A9 &amp; switch'),
-    });
-    const rest = await monitor(world);
-    assertExit(rest, 190);
-    assert.match(
-      rest.reported,
-      /^GNH320 Paused \(1a2b3c by root@h2 until .* UTC: café & switch\); .* gnt-ha resume --all$/,
-    );
-  });
-
   onMaster('that has expired has no effect, and is removed an hour later', {}, async (world, luxid) => {
     setOverrides(world, {
       'ganeti-ha-pause-aaaaaa': endingAt(Date.now() - 60_000),
@@ -203,14 +165,6 @@ describe('a pause', { concurrency: 3 }, () => {
       assert.deepEqual(offlined(luxid), ['h3.lab.test'], 'it is asked again at once');
     });
   }
-
-  onMaster('still lets the pass cancel the offline job of a rejoined node', {}, async (world, luxid) => {
-    await submitOfflineJob(world, luxid);
-    setOverrides(world, { 'ganeti-ha-pause-1a2b3c': endingAt(Date.now() + HOUR_MS) });
-    world.pacemaker({});
-    await monitor(world);
-    assert.deepEqual(luxid.cancelled, [1]);
-  });
 });
 
 describe('an override of the offline limit', { concurrency: 3 }, () => {

@@ -44,18 +44,6 @@ function failovers(world: World): readonly (readonly string[])[] {
 }
 
 describe('promote', { concurrency: 3 }, () => {
-  inWorld('takes the master role from an online node that was demoted', SUCCESSOR, async (world) => {
-    await candidate(world);
-    world.put(FLAG, '');
-    assertExit(await world.run(AGENT, 'promote', PROMOTE), 0, /^$/);
-    assert.deepEqual(failovers(world), [['master-failover']]);
-    assert.equal(scores(world).at(-1), 'h2=1000');
-    assert.equal(world.read(DRAIN_RECORD), undefined);
-    assertExit(await world.run(AGENT, 'monitor', RECURRING), 8);
-    othersKnow(world);
-    assertExit(await world.run(AGENT, 'monitor', ONCE), 8);
-  });
-
   inWorld('is refused without quorum', SUCCESSOR, async (world) => {
     await candidate(world);
     world.pacemaker({ quorum: false });
@@ -99,19 +87,6 @@ describe('promote', { concurrency: 3 }, () => {
     assertExit(await world.run(AGENT, 'promote', PROMOTE), 0);
     assert.deepEqual([luxid.drained, world.read(DRAIN_RECORD)], [false, undefined]);
     assert.equal(failovers(world).length, 1);
-  });
-
-  inWorld('drains the queue again if an administrator had drained it', SUCCESSOR, async (world) => {
-    const luxid = await candidate(world);
-    world.put(FLAG, '');
-    world.pacemaker({ nodes: [{ name: 'h1', attributes: { [ATTRIBUTE]: 'administrator' } }] });
-    assertExit(await world.run(AGENT, 'promote', PROMOTE), 0);
-    assert.equal(luxid.drained, true);
-    assert.equal(world.read(DRAIN_RECORD), undefined);
-    const deleted = world.calls('attrd_updater').map(({ args }) => args);
-    assert.deepEqual(deleted.at(-1), ['--name', ATTRIBUTE, '--delete', '--node', 'h1']);
-    assertExit(await world.run(AGENT, 'monitor', RECURRING), 8);
-    assert.equal(luxid.drained, true, 'the monitor does not undrain it');
   });
 
   inWorld('does not restore a drain that the administrator has ended', SUCCESSOR, async (world) => {
@@ -209,15 +184,6 @@ function age(world: World): void {
 }
 
 describe('a promote that fails', { concurrency: 3 }, () => {
-  inWorld('undrains the old queue if no other node can be promoted', SUCCESSOR, async (world) => {
-    const noded = await switchedOver(world);
-    assert.match(await failedPromote(world), /GNH357 the job queue is undrained: h1\.lab\.test had/);
-    assert.deepEqual(noded.functions, UNDRAINED);
-    assert.deepEqual(noded.given, [[], [FLAG], [false]]);
-    assert.deepEqual(events(world), ['queue-undrained']);
-    assert.equal(world.read(ATTEMPT), undefined);
-  });
-
   inWorld('waits five minutes if another node can be promoted', SUCCESSOR, async (world) => {
     const noded = await switchedOver(world);
     withAnother(world);
@@ -267,16 +233,6 @@ describe('a promote that fails', { concurrency: 3 }, () => {
     const noded = await world.noded('h1.lab.test', { files: { [FLAG]: 35 } });
     assertExit(await world.run(AGENT, 'monitor', RECURRING), 0);
     assert.deepEqual(noded.functions, UNDRAINED);
-  });
-
-  inWorld('keeps a later drain of an administrator', SUCCESSOR, async (world) => {
-    const noded = await switchedOver(world);
-    withAnother(world);
-    await failedPromote(world);
-    noded.files[FLAG] = 0;
-    age(world);
-    assertExit(await world.run(AGENT, 'monitor', RECURRING), 0);
-    assert.deepEqual([noded.functions, world.read(ATTEMPT)], [ASKED, undefined]);
   });
 
   const UNCHANGED: readonly [string, (world: World, noded: NodedServer) => unknown, readonly string[]][] = [

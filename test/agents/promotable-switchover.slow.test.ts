@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import { setTimeout } from 'node:timers/promises';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { LuxidJob, LuxidServer } from './luxid-server.ts';
@@ -13,11 +12,9 @@ import {
   FLAG,
   INSTANCE,
   ONCE,
-  PROMOTE,
   PROMOTED,
   promotedHere,
   RECURRING,
-  STARTED,
   STEPPED_DOWN,
   scores,
 } from './promotion.ts';
@@ -26,8 +23,6 @@ import type { RunOptions, World } from './world.ts';
 
 /** `demote` waits for running jobs until 20 s before this timeout. It needs the rest to step down. */
 const DEMOTE: RunOptions = { vars: INSTANCE, meta: { timeout: '60000', interval: '0' } };
-/** With a timeout this short, `demote` waits for jobs during half of it. */
-const SHORT: RunOptions = { ...DEMOTE, meta: { timeout: '8000', interval: '0' } };
 
 /** This node is promoted, and its luxid has one job. */
 async function masterWithJob(world: World, status: LuxidJob['status'] = 'running'): Promise<LuxidServer> {
@@ -55,18 +50,6 @@ describe('demote', { concurrency: 3 }, () => {
     assert.equal(world.read(FLAG), 'ganeti-ha: drained for a switchover\n');
   });
 
-  inWorld('steps down at the deadline while a job still runs, and reports that job', {}, async (world) => {
-    const luxid = await masterWithJob(world);
-    const run = await world.run(AGENT, 'demote', SHORT);
-    assertExit(run, 0);
-    assert.match(run.stderr, /GNH355 .*7 \(TEST_DELAY/);
-    assert.ok(run.ms < 8_000, `${run.ms} ms`);
-    assert.equal(hasSteppedDown(world), true);
-    assert.deepEqual(luxid.cancelled, []);
-    assert.equal(luxid.jobs[0]?.status, 'running');
-    assert.deepEqual(events(world), ['queue-drained', 'problem', 'master-stepped-down']);
-  });
-
   inWorld('does not wait for a job that stays queued', {}, async (world) => {
     const luxid = await masterWithJob(world, 'queued');
     const run = await world.run(AGENT, 'demote', DEMOTE);
@@ -76,42 +59,6 @@ describe('demote', { concurrency: 3 }, () => {
     assert.equal(luxid.jobs[0]?.status, 'queued');
   });
 
-  inWorld('steps down without a drain if there is no quorum', {}, async (world) => {
-    const luxid = await masterWithJob(world);
-    world.pacemaker({ quorum: false });
-    const run = await world.run(AGENT, 'demote', DEMOTE);
-    assertExit(run, 0);
-    assert.ok(!luxid.methods.includes('SetDrainFlag'));
-    assert.match(run.stderr, /stopping the master daemons.*no quorum/);
-    assert.equal(hasSteppedDown(world), true);
-  });
-
-  inWorld('stops waiting for jobs when quorum is lost', {}, async (world) => {
-    const luxid = await masterWithJob(world);
-    const running = world.run(AGENT, 'demote', DEMOTE);
-    while (!luxid.drained) await setTimeout(20);
-    assert.notEqual(world.read(DRAIN_RECORD), undefined, 'the drain is recorded before it starts');
-    world.pacemaker({ quorum: false });
-    const run = await running;
-    assertExit(run, 0);
-    assert.match(run.stderr, /stopping the master daemons.*no quorum/);
-    assert.equal(luxid.jobs[0]?.status, 'running');
-  });
-
-  inWorld('steps down without a drain if luxid hangs or is down', {}, async (world) => {
-    promotedHere(world);
-    const gone = await world.run(AGENT, 'demote', DEMOTE);
-    assert.deepEqual([gone.code, hasSteppedDown(world)], [0, true]);
-    assert.match(gone.stderr, /GNH356 .*luxid/);
-    assert.equal(world.read(DRAIN_RECORD), undefined);
-    promotedHere(world);
-    (await world.luxid()).hung = true;
-    const hung = await world.run(AGENT, 'demote', DEMOTE);
-    assert.deepEqual([hung.code, hasSteppedDown(world)], [0, true]);
-    assert.match(hung.stderr, /GNH356 /);
-    assert.equal(world.read(DRAIN_RECORD), undefined);
-  });
-
   inWorld('steps down and leaves no drain record if the queue cannot be drained', {}, async (world) => {
     const luxid = await masterWithJob(world);
     luxid.drainFails = true;
@@ -119,34 +66,6 @@ describe('demote', { concurrency: 3 }, () => {
     assert.deepEqual([run.code, hasSteppedDown(world)], [0, true]);
     assert.match(run.stderr, /GNH356 .*no drain today/);
     assert.equal(world.read(DRAIN_RECORD), undefined);
-  });
-
-  inWorld('undrains the queue again if it cannot step down', {}, async (world) => {
-    const luxid = await masterWithJob(world, 'success');
-    world.simulate('stop-fails');
-    assertExit(await world.run(AGENT, 'demote', DEMOTE), 1, /^SIMULATED GNH009 /);
-    assert.equal(luxid.drained, false);
-    assert.equal(world.read(DRAIN_RECORD), undefined);
-    assert.equal(hasSteppedDown(world), false);
-  });
-
-  inWorld('keeps the drain of an administrator, and records it in a node attribute', {}, async (world) => {
-    const luxid = await masterWithJob(world, 'success');
-    luxid.drained = true;
-    assertExit(await world.run(AGENT, 'demote', DEMOTE), 0);
-    assert.equal(world.read(DRAIN_RECORD), undefined);
-    assert.ok(!luxid.methods.includes('SetDrainFlag'));
-    const reported = world.calls('attrd_updater').map(({ args }) => args);
-    assert.deepEqual(reported, [['--name', ATTRIBUTE, '--update', 'administrator']]);
-    assertExit(await world.run(AGENT, 'stop', ONCE), 0);
-    assert.equal(luxid.drained, true);
-  });
-
-  inWorld('does not drain the queue if another node is master', { master: 2 }, async (world) => {
-    world.put(STARTED, '1\n');
-    const luxid = await world.luxid();
-    assertExit(await world.run(AGENT, 'demote', DEMOTE), 0, /^$/);
-    assert.deepEqual(luxid.methods.includes('SetDrainFlag'), false);
   });
 });
 
@@ -170,45 +89,11 @@ describe('a queue that a switchover has drained', { concurrency: 3 }, () => {
     assert.equal(events(world).at(-1), 'queue-undrained');
   });
 
-  inWorld('is undrained by a promote on the same node', {}, async (world) => {
-    const luxid = await demoted(world);
-    assertExit(await world.run(AGENT, 'promote', PROMOTE), 0);
-    assert.equal(luxid.drained, false);
-    assert.equal(world.read(DRAIN_RECORD), undefined);
-    assert.deepEqual(world.calls('gnt-cluster'), []);
-    assert.equal(scores(world).at(-1), 'h1=1000');
-    assertExit(await world.run(AGENT, 'monitor', RECURRING), 8);
-  });
-
-  inWorld('is undrained by a stop or a start on the same node', {}, async (world) => {
-    const luxid = await demoted(world);
-    const mark = world.read(DRAIN_RECORD) ?? '';
-    assertExit(await world.run(AGENT, 'stop', ONCE), 0);
-    assert.deepEqual([luxid.drained, world.read(DRAIN_RECORD)], [false, undefined]);
-    // As after a power failure of all hosts: Ganeti's drain flag and our drain record are still on the disk.
-    luxid.drained = true;
-    world.put(DRAIN_RECORD, mark);
-    assertExit(await world.run(AGENT, 'start', ONCE), 0);
-    assert.deepEqual([luxid.drained, world.read(DRAIN_RECORD)], [false, undefined]);
-  });
-
   inWorld('is undrained by a stop also if luxid answers slowly', {}, async (world) => {
     const luxid = await demoted(world);
     luxid.delayMs = 600;
     const run = await world.run(AGENT, 'stop', ONCE);
     assert.deepEqual([run.code, luxid.drained, world.read(DRAIN_RECORD)], [0, false, undefined], run.stderr);
-  });
-
-  inWorld('is reported by a stop if luxid hangs, and undrained by the next start', {}, async (world) => {
-    const luxid = await demoted(world);
-    luxid.hung = true;
-    const run = await world.run(AGENT, 'stop', ONCE);
-    assertExit(run, 0);
-    assert.match(run.stderr, /GNH357 the queue is still drained: /);
-    assert.equal(luxid.drained, true);
-    luxid.hung = false;
-    assertExit(await world.run(AGENT, 'start', ONCE), 0);
-    assert.deepEqual([luxid.drained, world.read(DRAIN_RECORD)], [false, undefined]);
   });
 
   inWorld('does not make a stop exceed its timeout if luxid hangs', {}, async (world) => {

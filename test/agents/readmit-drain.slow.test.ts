@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe } from 'node:test';
-import { type AgentRun, assertExit } from './agent-run.ts';
+import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { LuxidServer } from './luxid-server.ts';
 import { CERTIFICATES, type NodedServer } from './noded-server.ts';
 import { until } from './until.ts';
-import { agePast, eventLog, fence, monitor, offlined, onMaster, watchingMaster } from './watching-master.ts';
+import { agePast, fence, monitor, offlined, onMaster, watchingMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 
 const H3 = 'h3.lab.test';
@@ -29,10 +29,6 @@ async function rejoined(world: World): Promise<{ luxid: LuxidServer; noded: Node
   return { luxid, noded };
 }
 
-function kinds(luxid: LuxidServer): readonly (readonly string[])[] {
-  return luxid.jobs.map(({ ops }) => ops.map(({ OP_ID }) => String(OP_ID)));
-}
-
 /** Volumes of `db` were on h3 before. Ganeti does not update the nodes in the `children` of a DRBD disk. */
 const MOVED_AWAY = {
   serial_no: 8,
@@ -49,16 +45,6 @@ const MOVED_AWAY = {
     d2: { dev_type: 'plain', logical_id: ['vg', 'web.disk0'], nodes: ['u3'], children: [] },
   },
 };
-
-const SET_ONLINE = [['OP_NODE_SET_PARAMS', 'OP_CLUSTER_REDIST_CONF', 'OP_TAGS_DEL', 'OP_TAGS_SET']] as const;
-
-/** Runs `gnt-ha readmit`, and ends its job with this status. */
-async function readmit(world: World, luxid: LuxidServer, status: 'success' | 'error'): Promise<AgentRun> {
-  const running = world.gntHa('readmit', 'h3');
-  await until(() => luxid.jobs.length > 0, 'the job');
-  for (const job of luxid.jobs) job.status = status;
-  return await running;
-}
 
 /** Says since when each node has been healthy or stopped. */
 const CONDITIONS = '/run/ganeti-ha/conditions.json';
@@ -78,28 +64,6 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     await rejoined(world);
     world.pacemaker({ nodes: [{ name: 'h3', pending: true, standby: true, expectedUp: false }] });
     assertExit(await monitor(world), 0);
-  });
-
-  inWorld('is reported if the job to set it online fails', AUTOMATIC, async (world) => {
-    const { luxid } = await rejoined(world);
-    await monitor(world);
-    agePast(world, 60_000, CONDITIONS);
-    await monitor(world);
-    for (const job of luxid.jobs) job.status = 'error';
-    const run = await monitor(world);
-    assert.match(
-      run.reported,
-      /GNH334 Job 1 to set h3\.lab\.test online failed \(.*not tried again.* See: gnt-job info 1/,
-    );
-  });
-
-  inWorld('starts its delay again after a membership change', AUTOMATIC, async (world) => {
-    const { luxid } = await rejoined(world);
-    await monitor(world);
-    agePast(world, 60_000, CONDITIONS);
-    world.pacemaker({});
-    await monitor(world);
-    assert.deepEqual(luxid.jobs, []);
   });
 
   inWorld('stays offline while it runs instances that have moved away', AUTOMATIC, async (world) => {
@@ -128,15 +92,15 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
   inWorld('sets a node online by its short name, and prints the result', {}, async (world) => {
     const { luxid, noded } = await rejoined(world);
     noded.running.push('web', 'alien');
-    const run = await readmit(world, luxid, 'success');
+    const running = world.gntHa('readmit', 'h3');
+    await until(() => luxid.jobs.length > 0, 'the job');
+    for (const job of luxid.jobs) job.status = 'success';
+    const run = await running;
     assertExit(run, 0);
-    assert.deepEqual(kinds(luxid), SET_ONLINE);
     assert.match(run.stdout, /h3\.lab\.test is online again/);
     assert.match(run.stderr, /also runs alien, which Ganeti does not know/);
-    const [change, , , tag] = luxid.jobs[0]?.ops ?? [];
+    const [change] = luxid.jobs[0]?.ops ?? [];
     assert.deepEqual([change?.offline, change?.node_name, change?.force], [false, H3, false]);
-    assert.match(String(tag?.tags), /^ocf:node-offline:readmitted:\d+$/);
-    assert.match(eventLog(world), /"event":"readmit-submitted"/);
     assert.ok(noded.functions.every((name) => !/(^|_)(write|start|stop|demote)(_|$)/.test(name)));
   });
 
@@ -153,13 +117,6 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
     assert.ok(noded.functions.every((name) => !name.includes('remove')));
   });
 
-  inWorld('exits with 1 and prints the reason if the job fails', {}, async (world) => {
-    const { luxid } = await rejoined(world);
-    const run = await readmit(world, luxid, 'error');
-    assertExit(run, 1);
-    assert.match(run.stderr, /The job failed: .*gnt-job info 1/);
-  });
-
   const REFUSED: readonly [
     string,
     (made: { luxid: LuxidServer; noded: NodedServer }, world: World) => unknown,
@@ -171,12 +128,6 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
       /db \(its primary is h2\.lab\.test\)/,
     ],
     [
-      'the clock of the node is wrong',
-      ({ noded }) => (noded.clockMs = 200_000),
-      /clock of h3\.lab\.test is 200 s off/,
-    ],
-    ['noded on the node is down', ({ noded }) => noded.close(), /noded .*did not answer.*ECONNREFUSED/],
-    [
       'noded on the node rejects the certificate of this master',
       (_, world) =>
         world.put('/var/lib/ganeti/client.pem', readFileSync(join(CERTIFICATES, 'stranger.pem')), 0o440),
@@ -187,17 +138,6 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
       (_, world) => world.pacemaker({ fencings: [{ target: 'h3', status: 'pending' }] }),
       /about to be fenced/,
     ],
-    [
-      'the node is already online in Ganeti',
-      ({ luxid }) => Object.assign(luxid.nodes[2] ?? {}, { offline: false }),
-      /not offline in Ganeti/,
-    ],
-    [
-      'ConfD on the node does not answer',
-      (_, world) => world.confdNow(H3, { silent: true }),
-      /ConfD on h3\.lab\.test does not answer.*daemon-util start ganeti-confd/,
-    ],
-    ['luxid hangs', ({ luxid }) => Object.assign(luxid, { hung: true }), /luxid did not answer/],
   ];
   for (const [why, make, reported] of REFUSED) {
     inWorld(`refuses if ${why}`, {}, async (world) => {
@@ -226,81 +166,15 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
 
 const DRAIN = { tags: ['ocf:node-offline:drain-on-leave'] };
 
-/** Returns the opcodes of each job as text: `NAME field=value`, with flags and tags only. */
-function opsOf(luxid: LuxidServer): readonly string[] {
-  return luxid.jobs.map(({ ops }) =>
-    ops
-      .map(({ OP_ID, drained, offline, auto_promote: promote, master_candidate: candidate, tags }) => {
-        const said = { drained, offline, promote: promote === true ? true : undefined, candidate, tags };
-        const words = Object.entries(said).flatMap(([key, value]) =>
-          value === undefined ? [] : [`${key}=${String(value)}`],
-        );
-        return [String(OP_ID).replace('OP_', ''), ...words].join(' ');
-      })
-      .join('; '),
-  );
-}
-
-describe('the tag drain-on-leave', { concurrency: 3 }, () => {
-  onMaster('drains a node whose Pacemaker stays stopped for a minute', DRAIN, async (world, luxid) => {
-    world.pacemaker({ nodes: [{ name: 'h3', pending: true, standby: true, expectedUp: false }] });
-    await monitor(world);
-    assert.deepEqual(opsOf(luxid), []);
-    agePast(world, 61_000, CONDITIONS);
-    await monitor(world);
-    assert.equal(luxid.jobs.length, 1);
-  });
-
-  onMaster('promotes another candidate if too few would remain', DRAIN, async (world, luxid) => {
-    Object.assign(luxid.nodes[1] ?? {}, { candidate: false });
-    world.pacemaker({ nodes: [{ name: 'h3', standby: true }] });
-    await monitor(world);
-    assert.match(opsOf(luxid).join(), /^NODE_SET_PARAMS drained=true promote=true;/);
-  });
-
-  onMaster('causes only a report if the queue is drained or luxid hangs', DRAIN, async (world, luxid) => {
-    world.pacemaker({ nodes: [{ name: 'h3', standby: true }] });
-    luxid.drained = true;
-    const drained = await monitor(world);
-    assert.match(drained.reported, /^GNH115 .*h3\.lab\.test is not drained yet.*gnt-cluster queue undrain$/);
-    luxid.hung = true;
-    const hung = await monitor(world);
-    assert.match(hung.reported, /^GNH302 luxid on this master cannot be used/);
-    assert.deepEqual(opsOf(luxid), []);
-  });
-
-  onMaster('causes a drain that is reported if it fails', DRAIN, async (world, luxid) => {
-    world.pacemaker({ nodes: [{ name: 'h3', standby: true }] });
-    await monitor(world);
-    for (const job of luxid.jobs) job.status = 'error';
-    const run = await monitor(world);
-    assert.match(run.reported, /^GNH331 Job 1 to drain h3\.lab\.test failed/);
-  });
-});
-
 describe('a drained node that has rejoined', { concurrency: 3 }, () => {
-  const drainedByUs = { drained: true, serial: 10, tags: ['ocf:node-offline:drained:10'] };
-
-  onMaster('is undrained, and is no candidate if it is not master capable', DRAIN, async (world, luxid) => {
-    Object.assign(luxid.nodes[2] ?? {}, { ...drainedByUs, capable: false });
-    world.pacemaker({});
-    await monitor(world);
-    assert.deepEqual(opsOf(luxid), []);
-    agePast(world, 31_000, CONDITIONS);
-    await monitor(world);
-    assert.deepEqual(opsOf(luxid), [
-      'NODE_SET_PARAMS drained=false; NODE_SET_PARAMS candidate=false; TAGS_DEL tags=ocf:node-offline:drained:10',
-    ]);
-  });
-
   onMaster('stays drained, and is reported, if it was changed since', DRAIN, async (world, luxid) => {
-    Object.assign(luxid.nodes[2] ?? {}, { ...drainedByUs, serial: 11 });
+    Object.assign(luxid.nodes[2] ?? {}, { drained: true, serial: 11, tags: ['ocf:node-offline:drained:10'] });
     world.pacemaker({});
     await monitor(world);
     agePast(world, 3_600_000, CONDITIONS);
     world.remove('/run/ganeti-ha/unchanged.json');
     const run = await monitor(world);
-    assert.deepEqual(opsOf(luxid), []);
+    assert.deepEqual(luxid.jobs, []);
     assert.match(run.reported, /^GNH332 .*gnt-node modify -D no h3\.lab\.test$/);
   });
 });

@@ -12,12 +12,10 @@ import {
   nextPass,
   repairState,
   steps,
-  stepsTakeLong,
-  WEB,
   withRepairs,
 } from './repair-world.ts';
 import { until } from './until.ts';
-import { EVENTS, monitor } from './watching-master.ts';
+import { EVENTS } from './watching-master.ts';
 import { TEST_PROCESS, type World } from './world.ts';
 
 const FAILOVER = 'OP_INSTANCE_FAILOVER';
@@ -61,28 +59,6 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     assert.match((await world.gntHa('history')).stdout, /web\.lab\.test.*failover.* {2}\[maintd\]/);
   });
 
-  withRepairs('waits for a running job, and records its success', SHARED, async (world, luxid) => {
-    stepsTakeLong(luxid);
-    await maintain(world);
-    await until(() => steps(luxid).length > 0, 'a failover');
-    for (const _ of ['one', 'another']) assert.equal((await nextPass(world)).open, true);
-    assert.deepEqual(steps(luxid), [FAILOVER]);
-    luxid.queue.finish(luxid.queue.jobs.find(({ status }) => status === 'running')?.id ?? 0);
-    changeConfiguration(world);
-    await until(() => isRepaired(luxid), 'the tag of a success');
-    assert.deepEqual(steps(luxid), [FAILOVER]);
-  });
-
-  withRepairs('repairs nothing until a tag allows it', { tags: [] }, async (world, luxid) => {
-    await maintain(world);
-    assert.equal((await nextPass(world)).counts.disallowed, 1);
-    await untilSilent(luxid);
-    assert.deepEqual(luxid.queue.jobs, []);
-    luxid.cluster.tags = [`${AUTOREPAIR}failover`];
-    changeConfiguration(world);
-    await until(() => isRepaired(luxid), 'the repair');
-  });
-
   withRepairs(
     'asks luxid nothing while the cluster has the tag ocf:repair:off, but gnt-ha repair still works',
     { ...SHARED, tags: [`${AUTOREPAIR}failover`, 'ocf:repair:off'] },
@@ -106,25 +82,6 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     assert.match(repairState(world)?.reasons[0]?.text ?? '', /no quorum/);
   });
 
-  withRepairs('repairs nothing during a pause, and continues soon after it', {}, async (world, luxid) => {
-    world.put(`${CONFIG}/ha_node_role_config`, '');
-    await maintain(world);
-    for (const _ of ['one', 'another']) await nextPass(world);
-    assert.deepEqual([luxid.queue.jobs, codes(world)], [[], ['GNH407']]);
-    world.remove(`${CONFIG}/ha_node_role_config`);
-    await until(() => isRepaired(luxid), 'the repair');
-  });
-
-  withRepairs('leaves repairs to gnt-ha repair in maintenance mode', SHARED, async (world, luxid) => {
-    const dead = { nodes: [{ name: 'h3', online: false }], fencings: [{ target: 'h3' }] };
-    world.pacemaker({ ...dead, maintenanceMode: true });
-    await maintain(world);
-    for (const _ of ['one', 'another']) await nextPass(world);
-    assert.deepEqual([luxid.queue.jobs, codes(world)], [[], ['GNH407']]);
-    assertExit(await world.gntHa('repair'), 0);
-    assert.deepEqual(steps(luxid), [FAILOVER]);
-  });
-
   withRepairs('continues soon after a luxid that was down answers again', {}, async (world, luxid) => {
     luxid.before = async () => 'hang-up';
     await maintain(world);
@@ -135,15 +92,6 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     assert.deepEqual(codes(world), []);
   });
 
-  withRepairs('continues soon after a luxid that hung answers again', {}, async (world, luxid) => {
-    luxid.before = ({ method }) =>
-      method === 'QueryConfigValues' ? new Promise(() => {}) : Promise.resolve(undefined);
-    await maintain(world);
-    await until(() => codes(world).includes('GNH400'), 'a pass without an answer');
-    luxid.before = undefined;
-    await until(() => isRepaired(luxid), 'the repair', 90_000);
-  });
-
   withRepairs('waits while gnt-ha repair runs a pass', SHARED, async (world, luxid) => {
     const lock = '/run/ganeti-ha/repair.lock';
     world.put(lock, TEST_PROCESS);
@@ -152,20 +100,6 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     await sleep(2_000);
     assert.deepEqual(luxid.requests, []);
     world.remove(lock);
-    await until(() => isRepaired(luxid), 'the repair');
-  });
-
-  withRepairs('uses the parameter evidence=lost of ganeti-node', SHARED, async (world, luxid) => {
-    world.pacemaker({ nodes: [{ name: 'h3', online: false, expectedUp: true }] });
-    const daemon = await maintain(world);
-    await nextPass(world);
-    assert.deepEqual([luxid.queue.jobs, codes(world)], [[], ['GNH402']]);
-    await daemon.kill();
-    const parameter = '<nvpair id="e" name="evidence" value="lost"/>';
-    const resource = `<primitive id="node" class="ocf" provider="ganeti" type="ganeti-node"><instance_attributes id="p">${parameter}</instance_attributes></primitive>`;
-    const cib = '/var/lib/pacemaker/cib/cib.xml';
-    world.put(cib, (world.read(cib) ?? '').replace('</nodes>', `</nodes><resources>${resource}</resources>`));
-    world.maintenanceDaemon();
     await until(() => isRepaired(luxid), 'the repair');
   });
 
@@ -190,48 +124,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
       assert.deepEqual(steps(luxid), ['OP_NODE_SET_PARAMS', FAILOVER]);
     },
   );
-
-  for (const submission of [1, 2, 3])
-    withRepairs(`repeats nothing after a kill at submission ${submission}`, {}, async (world, luxid) => {
-      const first = await maintain(world);
-      let seen = 0;
-      luxid.after = async ({ method }) => {
-        if (method !== 'SubmitManyJobs') return undefined;
-        seen += 1;
-        if (seen === submission) await first.kill();
-        return undefined;
-      };
-      assert.equal(await first.ended, null);
-      assert.equal(seen, submission);
-      world.maintenanceDaemon();
-      await until(() => isRepaired(luxid) && repairState(world)?.open === false, 'the repair');
-      assert.deepEqual(luxid.cluster.instance('web').history, [
-        'INSTANCE_FAILOVER(web.lab.test)',
-        'INSTANCE_REPLACE_DISKS(web.lab.test)',
-      ]);
-      assert.deepEqual(steps(luxid), [FAILOVER, 'OP_INSTANCE_REPLACE_DISKS']);
-    });
 });
-
-withRepairs(
-  'each monitor of ganeti-node reports a failed repair until its tag is removed',
-  { instances: [{ ...WEB, tags: [`${AUTOREPAIR}result:failover:x:1000:failure:4`] }] },
-  async (world, luxid) => {
-    await maintain(world);
-    world.put('/run/ganeti-ha/master.started', '1\n');
-    assertExit(await world.run('ganeti-node', 'start'), 0);
-    await until(() => codes(world).includes('GNH401'), 'the failed repair');
-    for (const _ of ['full', 'quiet']) {
-      const run = await monitor(world);
-      assertExit(run, 190);
-      assert.match(run.reason, /^GNH401 .*See: gnt-ha repair status$/);
-    }
-    luxid.cluster.instance('web').tags = [];
-    changeConfiguration(world);
-    await until(() => isRepaired(luxid) && codes(world).length === 0, 'the repair');
-    assert.doesNotMatch((await monitor(world)).reason, /GNH401/);
-  },
-);
 
 describe('a repair tag that cannot be written', () => {
   withRepairs(

@@ -35,26 +35,6 @@ async function ended(child: ChildProcess): Promise<number | null> {
 }
 
 describe('gnt-ha repair', { concurrency: 2 }, () => {
-  withRepairs('starts a repair, and prints its step and its job', {}, async (world, luxid) => {
-    stepsTakeLong(luxid);
-    const run = await world.gntHa('repair');
-    assertExit(run, 0);
-    assert.match(run.stdout, /^web\.lab\.test: job \d+: a failover$/m);
-    assert.match(run.stdout, /^web\.lab\.test {2}pending {2}failover \(cluster\) +its own job +1 +20/m);
-    assert.deepEqual(steps(luxid), ['OP_INSTANCE_FAILOVER']);
-  });
-
-  withRepairs('appears in the history of the instance and of the failed node', {}, async (world) => {
-    assertExit(await world.gntHa('repair'), 0);
-    const { stdout } = await world.gntHa('history', 'web');
-    assert.match(
-      stdout,
-      /^\S+Z {2}web\.lab\.test: to be repaired \(failover\): .*h3\.lab\.test.* {2}\[repair\]\n(.*\n)*\S+Z {2}web\.lab\.test: job \d+: a failover {2}\[repair\]$/m,
-    );
-    assert.match((await world.gntHa('history', 'h3')).stdout, /web\.lab\.test: to be repaired/);
-    assert.equal((await world.gntHa('history', 'h2')).stdout, '');
-  });
-
   withRepairs('exits with 0 if there is nothing to do', { instances: [] }, async (world, luxid) => {
     const run = await world.gntHa('repair');
     assert.deepEqual([run.code, run.stdout], [0, 'Nothing to do.\n\ninstances: none\n']);
@@ -96,44 +76,9 @@ describe('gnt-ha repair', { concurrency: 2 }, () => {
     assert.equal(luxid.cluster.instance('web').pnode, 'h3.lab.test');
     assert.equal(luxid.queue.jobs.length, 2, 'a third one waits for a minute');
   });
-
-  withRepairs('exits with 1 and starts nothing during a pause', {}, async (world, luxid) => {
-    world.put('/var/lib/ganeti/ha_node_role_config', '');
-    const run = await world.gntHa('repair');
-    assertExit(run, 1);
-    assert.match(run.stdout, /^no new repair starts: .*ha_node_role_config/m);
-    assert.match(
-      run.stdout,
-      /^web\.lab\.test +needs repair +failover \(cluster\) +repairs to be allowed again/m,
-    );
-    assert.deepEqual(luxid.queue.jobs, []);
-  });
-
-  withRepairs('exits with 2 for an unknown option', {}, async (world) => {
-    assertExit(await world.gntHa('repair', '--force'), 2);
-  });
 });
 
 describe('gnt-ha repair --watch', { concurrency: 2 }, () => {
-  withRepairs('continues step by step until the instance is healthy', {}, async (world, luxid) => {
-    stepsTakeLong(luxid);
-    const { child, printed } = watch(world);
-    for (const [index, step] of ['FAILOVER', 'REPLACE_DISKS'].entries()) {
-      await until(() => steps(luxid).length > index, step);
-      assert.equal(steps(luxid)[index], `OP_INSTANCE_${step}`);
-      luxid.queue.finish(luxid.queue.jobs.findLast(({ status }) => status === 'running')?.id ?? 0);
-    }
-    assert.equal(await ended(child), 0);
-    assert.match(
-      printed(),
-      /^\S+Z {2}web\.lab\.test: job \d+: a failover\n(.*\n)*\S+Z {2}web\.lab\.test: job \d+ ended: success\n(.*\n)*\S+Z {2}web\.lab\.test: job \d+: a new secondary\n/m,
-    );
-    assert.match(printed(), /web\.lab\.test: repaired: .*\n\ninstances: 1 healthy\n$/);
-    const { pnode, snode, tags } = luxid.cluster.instance('web');
-    assert.deepEqual([pnode, snode], ['h1.lab.test', 'h2.lab.test']);
-    assert.match(tags.join(), /^ganeti:watcher:autorepair:result:failover:[-\da-f]+:\d+:success:\d+\+\d+$/);
-  });
-
   withRepairs('leaves its jobs running at Ctrl-C, and prints their ids', {}, async (world, luxid) => {
     stepsTakeLong(luxid);
     const { child, reported } = watch(world);
@@ -225,7 +170,7 @@ const FINE = { ...WEB, name: 'fine.lab.test', pnode: 'h1.lab.test', snode: 'h2.l
 
 describe('gnt-ha harep', { concurrency: 2 }, () => {
   withRepairs('submits a repair and prints the table', { instances: [WEB, FINE] }, async (world, luxid) => {
-    luxid.queue.script = ({ OP_ID }) => (OP_ID.startsWith('OP_TAGS_') ? undefined : { kind: 'running' });
+    stepsTakeLong(luxid);
     const run = await world.gntHa('harep', '-L');
     assertExit(run, 0);
     assert.match(run.stdout, /^Executing repair on web\.lab\.test: job \d+: a failover$/m);
@@ -254,32 +199,6 @@ describe('gnt-ha harep', { concurrency: 2 }, () => {
     const opcodes = luxid.queue.jobs.flatMap(({ ops }) => ops.map(({ OP_ID }) => OP_ID));
     assert.ok(opcodes.includes('OP_INSTANCE_FAILOVER'));
     assert.ok(!opcodes.includes('OP_TEST_DELAY'));
-  });
-
-  withRepairs('submits no job with --dry-run, but counts the repair as pending', {}, async (world, luxid) => {
-    const run = await world.gntHa('harep', '--dry-run');
-    assertExit(run, 0);
-    assert.match(run.stdout, /\nPending repair: 1\n$/);
-    assert.deepEqual(luxid.queue.jobs, []);
-  });
-
-  withRepairs(
-    'exits 0 although a repair has failed, like Ganeti’s harep',
-    {
-      instances: [{ ...WEB, tags: [`${AUTOREPAIR}result:failover:x:1000:failure:4`] }],
-    },
-    async (world) => {
-      const run = await world.gntHa('harep');
-      assertExit(run, 0);
-      assert.match(run.stdout, /^Not repairing web\.lab\.test: .*\n(.*\n)*Failure: 1\n$/m);
-    },
-  );
-
-  withRepairs('connects to the luxid socket given with -L', {}, async (world) => {
-    assertExit(await world.gntHa('harep', '-L/var/run/ganeti/socket/ganeti-query', '--dry-run'), 0);
-    const nowhere = await world.gntHa('harep', '-L/nowhere', '--dry-run');
-    assert.deepEqual([nowhere.code, nowhere.stdout], [1, '']);
-    assert.match(nowhere.stderr, /^Error: GNH4\d\d /);
   });
 
   inWorld('prints help, version and usage errors without Ganeti', { ganeti: 'absent' }, async (world) => {

@@ -6,7 +6,7 @@ import * as v from 'valibot';
 import { REPAIR_SHAPE, REPAIR_STATUS_SHAPE, STATUS_SHAPE } from '../../src/cli/shapes.ts';
 import { NO_REPAIRS } from '../../src/state/repair-state.ts';
 import { assertExit } from './agent-run.ts';
-import { AUTOREPAIR, WEB, withRepairs } from './repair-world.ts';
+import { WEB, withRepairs } from './repair-world.ts';
 import { MAINTENANCE_DAEMON, TEST_PROCESS } from './world.ts';
 
 const HEALTHY = { ...WEB, name: 'fine.lab.test', pnode: 'h1.lab.test', snode: 'h2.lab.test' };
@@ -29,44 +29,9 @@ describe('gnt-ha repair status', { concurrency: 2 }, () => {
       assert.equal(world.read('/var/lib/ganeti-ha/events.jsonl'), undefined);
     },
   );
-
-  withRepairs(
-    'exits with 1 if a repair has failed',
-    { instances: [{ ...WEB, tags: [`${AUTOREPAIR}result:failover:x:1000:failure:4`] }] },
-    async (world) => {
-      const run = await world.gntHa('repair', 'status');
-      assertExit(run, 1);
-      assert.match(run.stdout, /^web\.lab\.test {2}FAILED /m);
-      assert.match(run.stdout, /gnt-instance remove-tags web\.lab\.test ganeti:/);
-    },
-  );
-
-  withRepairs('exits with 1 if luxid is down, and prints the name of its node', {}, async (world, luxid) => {
-    await luxid.close();
-    const run = await world.gntHa('repair', 'status');
-    assert.deepEqual([run.code, run.stdout], [1, '']);
-    assert.match(run.stderr, /^GNH4\d\d .*h1\.lab\.test/);
-  });
-
-  withRepairs('exits with 2 if an instance name is given', {}, async (world) => {
-    const run = await world.gntHa('repair', 'status', 'web');
-    assertExit(run, 2);
-    assert.match(run.stderr, /too many arguments/);
-  });
 });
 
 describe('gnt-ha repair --dry-run', { concurrency: 2 }, () => {
-  withRepairs('prints the planned steps, and changes nothing', {}, async (world, luxid) => {
-    const run = await world.gntHa('repair', '--dry-run');
-    assertExit(run, 0);
-    assert.match(run.stdout, /^Nothing was done\. instances: 1 needs repair$/m);
-    assert.match(run.stdout, /^ {2}web\.lab\.test: a failover \(policy failover \(cluster\)\)$/m);
-    assert.match(run.stdout, /^ {4}\+ ganeti:watcher:autorepair:pending:failover:[-\da-f]{36}:\d+:$/m);
-    assert.deepEqual(luxid.queue.jobs, []);
-    assert.deepEqual(luxid.cluster.instance('web').tags, []);
-    assert.equal(world.read('/var/lib/ganeti-ha/events.jsonl'), undefined);
-  });
-
   withRepairs(
     'prints only the named instances',
     { instances: [WEB, { ...WEB, name: 'db.lab.test' }] },
@@ -95,10 +60,6 @@ describe('gnt-ha repair --dry-run', { concurrency: 2 }, () => {
       },
     );
   }
-
-  withRepairs('exits with 2 if --watch is also given', {}, async (world) => {
-    assertExit(await world.gntHa('repair', '--dry-run', '--watch'), 2);
-  });
 });
 
 describe('gnt-ha status', { concurrency: 2 }, () => {

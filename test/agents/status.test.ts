@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
-import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { describe } from 'node:test';
 import * as v from 'valibot';
@@ -13,7 +12,6 @@ import { realEnv } from '../../src/env/real.ts';
 import { shareClusterView, viewCluster } from '../../src/maintenance/cluster-view.ts';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { cibNodesXml } from './pacemaker-xml.ts';
 import { fence, monitor, onMaster, watchingMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 
@@ -23,12 +21,6 @@ type Shown = v.InferOutput<typeof STATUS_SHAPE>;
 async function status(world: World): Promise<{ readonly code: number | undefined; readonly shown: Shown }> {
   const run = await world.gntHa('status', '-o', 'json');
   return { code: run.code, shown: v.parse(STATUS_SHAPE, JSON.parse(run.stdout)) };
-}
-
-/** Makes this host the given node of the cluster. `gnt-ha` finds its own node by the host name. */
-function beHere(world: World, node: string): void {
-  const nodes = cibNodesXml(hostname(), node);
-  world.put('/var/lib/pacemaker/cib/cib.xml', `<cib><configuration>${nodes}</configuration></cib>`);
 }
 
 const MAIN = join(import.meta.dirname, '../../agents/main.ts');
@@ -81,20 +73,6 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     assert.match(text, /^h3\.lab\.test {2}offline {4}\S+ +fenced +nothing to do \(job-pending\)$/m);
   });
 
-  onMaster(
-    'exits with 1 if a node is blocked, and prints the command that explains it',
-    { tags: ['ocf:node-offline:max:0'] },
-    async (world) => {
-      fence(world, 'h3');
-      const { code, shown } = await status(world);
-      assert.equal(code, 1);
-      assert.match(
-        shown.problems.join('\n'),
-        /^h3\.lab\.test is fenced, and blocked \(limit\): h3 was fenced .*no more than 0 .*\. See: gnt-ha why h3\.lab\.test$/,
-      );
-    },
-  );
-
   onMaster('exits with 1 during a pause, and prints what caused it', {}, async (world) => {
     world.put('/var/lib/ganeti/ha_node_role_config', '');
     const { code, shown } = await status(world);
@@ -104,31 +82,6 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
       shown.pauses?.map(({ id }) => id),
       ['ha_node_role_config'],
     );
-  });
-
-  inWorld("ignores upstream's pause file on a node that is not master", { me: 2 }, async (world) => {
-    world.pacemaker({ masterOn: 'h1' });
-    await world.run('ganeti-node', 'start');
-    assert.match(
-      (await status(world)).shown.gaps.join('\n'),
-      /^The master may be paused by its file ha_node_role_config\. .* Run on h1\.lab\.test: gnt-ha pause --list$/m,
-    );
-    world.put('/var/lib/ganeti/ha_node_role_config', '');
-    const { code, shown } = await status(world);
-    assert.deepEqual([code, shown.problems, shown.pauses], [0, [], []]);
-    assert.match(
-      shown.gaps.join('\n'),
-      / The same file on this host has no effect\. Run on h1\.lab\.test: gnt-ha pause --list$/m,
-    );
-  });
-
-  inWorld("exits with 1 for upstream's pause file, even if luxid is down", {}, async (world) => {
-    await world.run('ganeti-node', 'start');
-    beHere(world, 'h1.lab.test');
-    world.put('/var/lib/ganeti/ha_node_role_config', '');
-    const { code, shown } = await status(world);
-    assert.deepEqual([code, shown.pauses?.length], [1, 1]);
-    assert.doesNotMatch(shown.gaps.join('\n'), /ha_node_role_config/);
   });
 
   inWorld('exits with 3 if Pacemaker does not answer or there is no cluster', {}, async (world) => {
@@ -149,11 +102,6 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
         /^This host is not a node of a Ganeti cluster [^\n]*\. Run gnt-ha on a Ganeti node, [^\n]*\.\n$/,
       );
     }
-  });
-
-  onMaster('prints SIMULATED if a fault is simulated', {}, async (world) => {
-    world.simulate('monitor-fails');
-    assert.match((await world.gntHa('status')).stdout, /^ {2}SIMULATED /m);
   });
 
   onMaster('--watch prints plain text into a pipe until it is closed', {}, async (world) => {

@@ -65,3 +65,20 @@ export function agePast(world: World, ms: number, path = EVENTS): void {
   const aged = text.replace(/(?<="(?:at|sinceMs)":)\d+/g, (at) => String(Number(at) - ms));
   world.put(path, aged);
 }
+
+/** Sets our cluster properties in Pacemaker, by name. They contain pauses and lifted limits. */
+export function setOverrides(world: World, properties: Readonly<Record<string, string>>): void {
+  const pairs = Object.entries(properties).map(
+    ([name, value]) => `<nvpair id="ganeti-ha-${name}" name="${name}" value="${value}"/>`,
+  );
+  const set = `<cluster_property_set id="ganeti-ha-orders">${pairs.join('')}</cluster_property_set>`;
+  world.put('/answers/cibadmin', `<crm_config>${set}</crm_config>`);
+  // Pacemaker changes this file, too. The agents notice the change there.
+  world.put('/var/lib/pacemaker/cib/cib.xml', `<cib>${set}<configuration><nodes/></configuration></cib>`);
+}
+
+/** Returns the value of an override that ends at `untilMs`. It was set one hour before that. */
+export function endingAt(untilMs: number, why = ''): string {
+  const iso = (ms: number): string => new Date(ms).toISOString();
+  return `${iso(untilMs)} ${iso(untilMs - 3_600_000)} root@h2 ${why}`.trim();
+}

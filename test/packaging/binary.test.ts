@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import {
   chmodSync,
   copyFileSync,
@@ -35,9 +35,8 @@ describe('the standalone binary', () => {
   });
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  function metadataWith(env: Record<string, string>, user?: number): string {
-    const options = user === undefined ? {} : { uid: user, gid: user };
-    const ended = spawnSync(agent, ['meta-data'], { env, encoding: 'utf8', cwd: '/', ...options });
+  function metadataWith(env: Record<string, string>, options: SpawnSyncOptions = {}): string {
+    const ended = spawnSync(agent, ['meta-data'], { ...options, env, encoding: 'utf8', cwd: '/' });
     assert.deepEqual([ended.status, ended.signal, ended.stderr], [0, null, '']);
     return ended.stdout;
   }
@@ -46,9 +45,11 @@ describe('the standalone binary', () => {
     assert.equal(metadataWith({}), readFileSync(METADATA, 'utf8'));
   });
 
-  it('prints the metadata as the user nobody', { skip: root ? false : 'becoming nobody needs root' }, () => {
-    assert.equal(metadataWith({}, 65534), readFileSync(METADATA, 'utf8'));
-  });
+  for (const name of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'])
+    it(`prints the metadata of ${name} as the user nobody`, { skip: root ? false : 'needs root' }, () => {
+      const asNobody = { argv0: name, uid: 65534, gid: 65534 };
+      assert.equal(metadataWith({}, asNobody), readFileSync(join(METADATA, `../${name}.xml`), 'utf8'));
+    });
 
   it('needs no files except its shared libraries', {
     skip: root ? false : 'chroot needs root',
