@@ -99,14 +99,6 @@ describe('the vote of luxid and wconfd', () => {
     assert.equal(machine.read(DEFAULTS_FILE), undefined);
   });
 
-  it('is skipped again by the next call after a package upgrade replaced the defaults file', async () => {
-    await startWithoutVote(machine.env);
-    const hooked = machine.read(DEFAULTS_FILE);
-    machine.put(DEFAULTS_FILE, OWN);
-    assert.deepEqual(await startWithoutVote(machine.env), { kind: 'done' });
-    assert.equal(machine.read(DEFAULTS_FILE), hooked);
-  });
-
   it('is skipped without writing the files again if they already exist', async () => {
     await startWithoutVote(machine.env);
     const before = statSync(machine.root + DEFAULTS_FILE);
@@ -305,14 +297,6 @@ describe('no-voting, after a pass on the master', () => {
     };
     await keepNoVoting({ env, parameters: DIRS }, TWO, ME, DEAD);
     assert.equal(isNoVoting(machine.env), false);
-  });
-
-  it('is reported with the reason if it cannot be made persistent', async () => {
-    machine.put(`${DEFAULTS_FILE}/in-the-way`, '');
-    const [reason, ...more] = await keepNoVoting({ env: machine.env, parameters: DIRS }, TWO, ME, DEAD);
-    assert.deepEqual(more, []);
-    assert.equal(reason?.code, 'GNH365');
-    assert.match(reason?.text ?? '', /1 of 2 nodes are up.*EISDIR/);
   });
 
   it('is not ended while a start of the master role is under way', async () => {

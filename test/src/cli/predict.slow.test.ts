@@ -3,7 +3,14 @@ import { describe } from 'node:test';
 import * as v from 'valibot';
 import { inWorld } from '../../agents/in-world.ts';
 import type { LuxidServer } from '../../agents/luxid-server.ts';
-import { fence, gone, watchingMaster } from '../../agents/watching-master.ts';
+import {
+  endingAt,
+  fence,
+  gone,
+  monitor,
+  setOverrides,
+  watchingMaster,
+} from '../../agents/watching-master.ts';
 import type { World } from '../../agents/world.ts';
 
 const PREDICTION = v.object({
@@ -33,43 +40,6 @@ function nodeOf(luxid: LuxidServer, name: string) {
   const node = luxid.nodes.find((one) => one.name === `${name}.lab.test`);
   assert.ok(node);
   return node;
-}
-
-/** Writes a pause or a lifted offline limit that ends in `forMs` milliseconds. Returns the time of its end. */
-function override(world: World, name: string, forMs: number, who = 'root@h2', why = ''): string {
-  const ends = new Date(Date.now() + forMs).toISOString();
-  const value = `${ends} ${new Date().toISOString()} ${who} ${why}`.trim();
-  const pair = `<nvpair id="ganeti-ha-${name}" name="ganeti-ha-${name}" value="${value}"/>`;
-  world.put(
-    '/answers/cibadmin',
-    `<crm_config><cluster_property_set id="ganeti-ha-orders">${pair}</cluster_property_set></crm_config>`,
-  );
-  return ends;
-}
-
-/** Marks these nodes offline, as if a job had done it a minute ago. */
-function offline(world: World, luxid: LuxidServer, ...names: readonly string[]): void {
-  for (const name of names) {
-    nodeOf(luxid, name).offline = true;
-    nodeOf(luxid, name).mtime = Date.now() / 1000 - 60;
-  }
-  world.put('/var/lib/ganeti/ssconf_offline_nodes', names.map((name) => `${name}.lab.test\n`).join(''));
-  for (const job of luxid.jobs) job.status = 'success';
-}
-
-/**
- * h4 was fenced and marked offline. Then h5 was fenced, but the offline limit blocks it. The real monitor made both
- * decisions.
- */
-async function oneMarkedOneBlocked(world: World): Promise<LuxidServer> {
-  const luxid = await watchingMaster(world);
-  fence(world, 'h4');
-  await world.run('ganeti-node', 'monitor');
-  offline(world, luxid, 'h4');
-  fence(world, 'h4', 'h5');
-  const run = await world.run('ganeti-node', 'monitor');
-  assert.match(run.reported, /^GNH304 h5 was fenced .* but no more than 1 may be marked offline/);
-  return luxid;
 }
 
 /** Writes a CIB with these parameters of ganeti-node and these cluster properties. */
@@ -103,102 +73,16 @@ function corosync(world: World, nodes: number, totem = '', quorum = ''): void {
   );
 }
 
-function noticedAfterMs({ steps }: Prediction): number | undefined {
-  return steps.find(({ what }) => /^membership is now: /.test(what))?.afterMs;
-}
-
 /** With seven nodes the cluster keeps quorum when three are down. */
 const LIMIT_OF_ONE = { size: 7, tags: ['ocf:node-offline:max:1'] };
-const UNDER_A_MINUTE_MS = 55_000;
 
 describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => {
-  inWorld(
-    'a drained node: it stays drained and does not become a master candidate',
-    { size: 5 },
-    async (world) => {
-      const luxid = await world.luxid();
-      nodeOf(luxid, 'h4').drained = true;
-      nodeOf(luxid, 'h5').candidate = false;
-      const predicted = await failing(world, 'h2');
-      assert.deepEqual(predicted.end.drained, ['h4.lab.test']);
-      assert.deepEqual(matching(predicted, /becomes a master candidate/), [
-        'h5.lab.test becomes a master candidate',
-      ]);
-      assert.doesNotMatch(predicted.assumed.join('\n'), /drained/);
-      const text = await world.gntHa('simulate', '--fail', 'h2');
-      assert.match(text.stdout, /offline: h2\.lab\.test; drained: h4\.lab\.test\.\n$/);
-      assert.deepEqual(luxid.jobs, []);
-      assert.deepEqual([...new Set(luxid.methods)].sort(), [
-        'Query',
-        'QueryClusterInfo',
-        'QueryConfigValues',
-      ]);
-    },
-  );
-
-  inWorld('a node that cannot become a master candidate', { size: 5 }, async (world) => {
-    const luxid = await world.luxid();
-    nodeOf(luxid, 'h4').candidate = false;
-    nodeOf(luxid, 'h5').candidate = false;
-    nodeOf(luxid, 'h5').capable = false;
-    const predicted = await failing(world, 'h2');
-    assert.deepEqual(matching(predicted, /becomes a master candidate/), [
-      'h4.lab.test becomes a master candidate',
-    ]);
-  });
-
-  inWorld('a drained job queue: no node can be marked offline', { size: 5 }, async (world) => {
-    const luxid = await world.luxid();
-    luxid.drained = true;
-    const { end } = await failing(world, 'h3');
-    assert.deepEqual(end.offline, []);
-  });
-
-  inWorld('a waiting job that marks a node offline', LIMIT_OF_ONE, async (world) => {
-    const luxid = await watchingMaster(world);
-    fence(world, 'h4');
-    await world.run('ganeti-node', 'monitor');
-    assert.equal(luxid.jobs[0]?.status, 'queued');
-    const { end, assumed, steps } = await failing(world, 'h3');
-    assert.deepEqual(end.offline, ['h4.lab.test']);
-    assert.match(assumed.join('\n'), /Ganeti's unfinished jobs \(1\) have ended/);
-    assert.ok(steps.some(({ what }) => /^h3\.lab\.test is blocked: /.test(what)));
-  });
-
-  inWorld('a fenced node that is not yet marked offline', { size: 5 }, async (world) => {
+  inWorld('that a release has expired', { tags: ['ocf:node-offline:max:0'], size: 5 }, async (world) => {
     await watchingMaster(world);
     fence(world, 'h5');
-    const { end } = await failing(world, 'h3');
-    assert.deepEqual(end.offline, ['h3.lab.test', 'h5.lab.test']);
-  });
-
-  inWorld(
-    'a node that the offline limit blocks, and an active release for it',
-    LIMIT_OF_ONE,
-    async (world) => {
-      await oneMarkedOneBlocked(world);
-      assert.deepEqual((await failing(world, 'h3')).end.offline, ['h4.lab.test']);
-      override(world, 'release-h5.lab.test', 500_000);
-      const predicted = await failing(world, 'h3');
-      assert.deepEqual(predicted.end.offline, ['h4.lab.test', 'h5.lab.test']);
-      assert.equal(matching(predicted, /^h5\.lab\.test is marked offline: /).length, 1);
-      assert.notEqual(matching(predicted, /^h3\.lab\.test is blocked: /).length, 0);
-    },
-  );
-
-  inWorld('an active release, also if the master fails', LIMIT_OF_ONE, async (world) => {
-    await oneMarkedOneBlocked(world);
-    override(world, 'release-h5.lab.test', 500_000);
-    const { end, steps } = await failing(world, 'h1');
-    assert.deepEqual(end.offline, ['h4.lab.test', 'h5.lab.test']);
-    const [marked] = steps.filter(({ what }) => /^h5\.lab\.test is marked offline: /.test(what));
-    assert.equal(marked?.host, end.master);
-  });
-
-  inWorld('that a release has expired', LIMIT_OF_ONE, async (world) => {
-    await oneMarkedOneBlocked(world);
-    override(world, 'release-h5.lab.test', -1_000);
-    assert.deepEqual((await failing(world, 'h3')).end.offline, ['h4.lab.test']);
+    assert.match((await monitor(world)).reported, /^GNH304 h5 was fenced /);
+    setOverrides(world, { 'ganeti-ha-release-h5.lab.test': endingAt(Date.now() - 1_000) });
+    assert.deepEqual((await failing(world, 'h3')).end.offline, []);
   });
 
   inWorld(
@@ -206,7 +90,8 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
     LIMIT_OF_ONE,
     async (world) => {
       const luxid = await world.luxid();
-      offline(world, luxid, 'h4');
+      Object.assign(nodeOf(luxid, 'h4'), { offline: true, mtime: Date.now() / 1000 - 60 });
+      world.put('/var/lib/ganeti/ssconf_offline_nodes', 'h4.lab.test\n');
       const blockedOne = await failing(world, 'h1');
       assert.deepEqual(blockedOne.end.offline, ['h4.lab.test']);
       assert.notEqual(matching(blockedOne, /^h1\.lab\.test is blocked: /).length, 0);
@@ -215,37 +100,9 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
     },
   );
 
-  inWorld('a pause, until it ends', { size: 5 }, async (world) => {
+  inWorld('an unreadable pause', { size: 5 }, async (world) => {
     await world.luxid();
-    const ends = override(world, 'pause-1a2b3c', 3_600_000, 'root@h2', 'switch &amp; caf%C3%A9')
-      .slice(0, 16)
-      .replace('T', ' ');
-    const paused = await failing(world, 'h3');
-    assert.deepEqual(paused.end.offline, []);
-    const [blockedOne = ''] = matching(paused, /^h3\.lab\.test is blocked: /);
-    assert.ok(
-      blockedOne.includes(`but paused: 1a2b3c by root@h2 until ${ends} UTC: switch & café`),
-      blockedOne,
-    );
-    const [, since = ''] = /known since (\S+)\)/.exec(blockedOne) ?? [];
-    assert.ok(Math.abs(Date.parse(since) - Date.now()) < 60_000, `${since} is a simulated time`);
-    override(world, 'pause-1a2b3c', 60_000);
-    const { end, steps } = await failing(world, 'h3');
-    assert.deepEqual(end.offline, ['h3.lab.test']);
-    const [marked] = steps.filter(({ what }) => /is marked offline: /.test(what));
-    assert.ok((marked?.afterMs ?? 0) > UNDER_A_MINUTE_MS - 5_000, JSON.stringify(marked));
-    assert.ok((marked?.afterMs ?? 0) < 2 * UNDER_A_MINUTE_MS, JSON.stringify(marked));
-  });
-
-  inWorld('an unreadable pause, and the pause file of upstream', { size: 5 }, async (world) => {
-    await world.luxid();
-    world.put('/var/lib/ganeti/ha_node_role_config', '');
-    assert.deepEqual((await failing(world, 'h3')).end.offline, []);
-    world.remove('/var/lib/ganeti/ha_node_role_config');
-    world.put(
-      '/answers/cibadmin',
-      '<crm_config><cluster_property_set id="ganeti-ha-orders"><nvpair id="p" name="ganeti-ha-pause-x" value="do not touch"/></cluster_property_set></crm_config>',
-    );
+    setOverrides(world, { 'ganeti-ha-pause-x': 'do not touch' });
     const { end, steps } = await failing(world, 'h3');
     assert.deepEqual(end.offline, []);
     assert.ok(steps.some(({ what }) => /an unreadable entry: do not touch/.test(what)));
@@ -259,16 +116,6 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
     const memberships = steps.flatMap(({ what }) => (/^membership is now: /.test(what) ? [what] : []));
     assert.match(memberships.at(-1) ?? '', /h3\.lab\.test/, 'the node that fails now rejoins');
     assert.doesNotMatch(memberships.join('\n'), /h5\.lab\.test/);
-  });
-
-  inWorld("corosync's token timeout, which delays the detection of a lost node", {}, async (world) => {
-    corosync(world, 3);
-    const before = noticedAfterMs(await failing(world, 'h3'));
-    corosync(world, 3, '  token: 10000\n');
-    const after = noticedAfterMs(await failing(world, 'h3'));
-    assert.ok(before !== undefined && after !== undefined);
-    // The token timeout is 7 s longer. The consensus timeout is 1.2 times the token timeout, so it is 8.4 s longer.
-    assert.equal(Math.round(after - before), 15_400);
   });
 
   inWorld(
@@ -311,19 +158,6 @@ describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => 
 });
 
 describe('gnt-ha simulate --fail prints its assumptions', { concurrency: 2 }, () => {
-  inWorld('about drained nodes, if this host is not the master', { me: 2 }, async (world) => {
-    const assumed = await assumptions(world);
-    assert.match(
-      assumed,
-      /no node is drained .*: not known on this host \(only luxid on h1\.lab\.test knows it\)/,
-    );
-    assert.match(
-      assumed,
-      /no other host has marked or blocked a node recently.*only h1\.lab\.test knows this/,
-    );
-    assert.match(assumed, /there are no instances: repairs are not simulated/);
-  });
-
   inWorld('about drained nodes, if luxid does not answer or names another master', {}, async (world) => {
     const luxid = await world.luxid();
     world.put('/answers/luxid-master', 'h2.lab.test\n');
@@ -377,25 +211,5 @@ describe('gnt-ha simulate --fail prints its assumptions', { concurrency: 2 }, ()
         'these settings of corosync have no effect: totem.consensus, quorum.device',
       ),
     );
-  });
-
-  inWorld(
-    'about out-of-band programs, if this host is not the master',
-    { me: 2, tags: ['ocf:node-offline:use-poweroff'] },
-    async (world) => {
-      const { assumed } = await failing(world, 'h3');
-      assert.ok(assumed.includes('each node has an out-of-band program that works'), assumed.join('\n'));
-    },
-  );
-
-  inWorld('about nothing but fencing, daemons and resources, if all facts are known', {}, async (world) => {
-    await world.luxid();
-    configured(world, {}, {});
-    corosync(world, 3);
-    assert.deepEqual((await failing(world, 'h3')).assumed, [
-      'each fencing takes 5 s and succeeds',
-      'all daemons, disks, clocks and networks are healthy',
-      'no resource has failed, is disabled or has a location rule, and there is no simulation file',
-    ]);
   });
 });

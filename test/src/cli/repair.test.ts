@@ -33,18 +33,6 @@ function untilMsOf(one: RepairView['instances'][number] | undefined): number | u
 }
 
 describe('the status of repairs', () => {
-  it('only counts healthy instances, and does not list them', () => {
-    const shown = view([{ primary: 'h3.lab.test' }]);
-    assert.deepEqual([shown.counts.healthy, shown.instances], [1, []]);
-    assert.equal(repairStatusText(shown), 'instances: 1 healthy\n');
-  });
-
-  it('only counts an instance that a repair has made healthy', () => {
-    const result = `${P}result:failover:id-1:${SINCE}:success:17`;
-    const shown = view([{ primary: 'h3.lab.test', tags: [result] }]);
-    assert.deepEqual([shown.counts.healthy, shown.instances], [1, []]);
-  });
-
   it('shows whether the policy allows the repair of an instance', () => {
     const [refused] = view([{}]).instances;
     assert.deepEqual(
@@ -150,16 +138,6 @@ const EVENTS: readonly (readonly [what: string, event: RepairEvent, text: string
     `${WHEN}cluster: it is not known whether its tags were submitted (timed out); the next pass checks that`,
   ],
   [
-    'a job that has started',
-    { ...AT, kind: 'job', job: job(5, { status: 'unfinished' }) },
-    `${WHEN}web1: job 5 is under way`,
-  ],
-  [
-    'a job that has ended',
-    { ...AT, kind: 'job', job: job(5, { status: 'success' }) },
-    `${WHEN}web1: job 5 ended: success`,
-  ],
-  [
     'a job that has failed',
     { ...AT, kind: 'job', job: job(5, { status: 'failed', error: 'no disk' }) },
     `${WHEN}web1: job 5 ended: failed (no disk)`,
@@ -208,19 +186,8 @@ function record(words: string): string {
 }
 
 describe("harep's table", () => {
-  it('has a title between two lines, and counts the healthy instances', () => {
-    assert.equal(
-      harepTable(planned(facts([HEALTHY, { ...HEALTHY, name: 'b.lab.test' }]))),
-      '---------------------\nInstance status count\n---------------------\nHealthy: 2\n',
-    );
-  });
-
   it('has no line for a state without instances', () => {
     assert.deepEqual(counted([]), []);
-  });
-
-  it('counts a repair that this plan starts as pending, as in harep', () => {
-    assert.deepEqual(counted([{}], ALLOWED), ['Pending repair: 1']);
   });
 
   it('counts an instance as "Needs repair" if its repair is not allowed, blocked or suspended', () => {

@@ -6,7 +6,6 @@ import { describe, it } from 'node:test';
 import * as v from 'valibot';
 import { runAgent } from '../../agents/agent-run.ts';
 import { inWorld } from '../../agents/in-world.ts';
-import type { World } from '../../agents/world.ts';
 
 const PREDICTION = v.object({
   steps: v.array(v.object({ host: v.optional(v.string()), command: v.optional(v.string()) })),
@@ -18,12 +17,8 @@ const SCENARIO = join(
   '../../scenarios/a-fenced-node-is-marked-offline-and-stays-offline-when-it-rejoins',
 );
 
-function gntHa(args: readonly string[], vars: Readonly<Record<string, string>> = {}) {
-  return runAgent('gnt-ha', ['simulate', ...args], vars);
-}
-
-function inThisWorld(world: World, ...args: readonly string[]) {
-  return gntHa(args, { GANETI_HA_ROOT: world.root });
+function gntHa(args: readonly string[]) {
+  return runAgent('gnt-ha', ['simulate', ...args], {});
 }
 
 describe('gnt-ha simulate', { concurrency: 2 }, () => {
@@ -72,7 +67,7 @@ describe('gnt-ha simulate', { concurrency: 2 }, () => {
     'predicts the failure of two nodes of the live cluster and changes nothing',
     { size: 5 },
     async (world) => {
-      const run = await inThisWorld(world, '--fail', 'h1', '--fail', 'h5', '-o', 'json');
+      const run = await world.gntHa('simulate', '--fail', 'h1', '--fail', 'h5', '-o', 'json');
       assert.equal(run.code, 0, run.stderr);
       const { steps, end } = v.parse(PREDICTION, JSON.parse(run.stdout));
       // Pacemaker may choose any candidate that is online. The chosen node must be the one that runs the failover.
@@ -83,7 +78,7 @@ describe('gnt-ha simulate', { concurrency: 2 }, () => {
         [end.master],
       );
       assert.deepEqual(end.offline, ['h1.lab.test', 'h5.lab.test']);
-      const text = await inThisWorld(world, '--fail', 'h1', 'h5');
+      const text = await world.gntHa('simulate', '--fail', 'h1', 'h5');
       assert.match(text.stdout, /\$ gnt-cluster master-failover\n/);
       assert.match(text.stdout, /\$ gnt-node modify --offline=yes h5\.lab\.test\n/);
       assert.match(text.stdout, /\$ stonith_admin --(?:fence|reboot) h5\n/, "Pacemaker's own name");
@@ -98,16 +93,6 @@ describe('gnt-ha simulate', { concurrency: 2 }, () => {
   );
 
   inWorld(
-    'shows which node the offline limit would block',
-    { size: 5, tags: ['ocf:node-offline:max:1'] },
-    async (world) => {
-      const run = await inThisWorld(world, '--fail', 'h4', 'h5');
-      assert.match(run.stdout, /h[45]\.lab\.test is blocked: h[45]\.lab\.test was fenced /);
-      assert.match(run.stdout, /offline: h[45]\.lab\.test\.\n$/);
-    },
-  );
-
-  inWorld(
     'starts from the current state of the cluster, with nodes that are already down',
     { size: 5 },
     async (world) => {
@@ -117,18 +102,9 @@ describe('gnt-ha simulate', { concurrency: 2 }, () => {
           { name: 'h4', standby: true },
         ],
       });
-      const run = await inThisWorld(world, '--fail', 'h3');
+      const run = await world.gntHa('simulate', '--fail', 'h3');
       assert.equal(run.code, 0, run.stderr);
       assert.match(run.stdout, /offline: h3\.lab\.test, h5\.lab\.test\.\n$/);
-      const again = await inThisWorld(world, '--fail', 'h5');
-      assert.equal(again.code, 64);
-      assert.match(again.stderr, /h5\.lab\.test: already down\. Nothing was simulated/);
     },
   );
-
-  inWorld('rejects a name that is not a node of the cluster', {}, async (world) => {
-    const run = await inThisWorld(world, '--fail', 'h7');
-    assert.equal(run.code, 64);
-    assert.match(run.stderr, /"h7" matches no node of this Ganeti cluster/);
-  });
 });

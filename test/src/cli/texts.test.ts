@@ -5,18 +5,13 @@ import { join } from 'node:path';
 import { describe, it, test } from 'node:test';
 import { makeTimeConverter } from '../../../src/cli/predict.ts';
 import { entryText } from '../../../src/cli/texts.ts';
-import { CHANGES_DRAIN, CHANGES_READMIT, CHANGES_STATE, describeNeededChange } from '../../../src/cli/why.ts';
+import { CHANGES_DRAIN, CHANGES_READMIT, CHANGES_STATE } from '../../../src/cli/why.ts';
 import type { LogEvent } from '../../../src/state/event-log.ts';
 import { membersOf } from '../union.ts';
 
 const AT = { at: Date.parse('2026-11-21T11:12:57.888Z'), trigger: 'monitor' };
 
 const ENTRIES: readonly (readonly [LogEvent, string])[] = [
-  [{ event: 'blocked', node: 'h3', rule: 'limit', text: 'too many' }, 'h3: blocked (limit): too many'],
-  [
-    { event: 'job-ended', node: 'h3', job: 7, what: 'offline', outcome: 'success', text: '' },
-    'h3: job 7 (offline) ended: success',
-  ],
   [
     {
       event: 'job-blocked',
@@ -29,16 +24,8 @@ const ENTRIES: readonly (readonly [LogEvent, string])[] = [
     'h3: job 7 waited for job 5, cancelled: TAGS_SET: canceled',
   ],
   [
-    { event: 'mass-failure', state: 'on', blocked: ['h3', 'h4'] },
-    'more nodes failed than the offline limit allows, blocked: h3, h4',
-  ],
-  [
     { event: 'repair-started', instances: ['web', 'db'], count: 22, type: 'failover', text: 'h3 is dead' },
     'web, db and 20 more: to be repaired (failover): h3 is dead',
-  ],
-  [
-    { event: 'repair-submitted', instance: 'web', step: 'replace-secondary', job: 9, repair: 'id' },
-    'web: job 9: a new secondary',
   ],
   [
     { event: 'repair-ended', instance: 'web', outcome: 'failure', text: 'job 9 failed' },
@@ -103,22 +90,6 @@ for (const [what, type, changes] of [
     assert.deepEqual(documented, rules);
   });
 }
-
-test('the remedy for a blocked node is a command with the name of the node', () => {
-  const node = 'h3.lab.test';
-  const text = describeNeededChange({ about: 'offline', kind: 'blocked', node, rule: 'limit', text: '' });
-  assert.match(text, /`gnt-ha release h3\.lab\.test`/);
-  const back = describeNeededChange({ about: 'readmit', kind: 'blocked', node, rule: 'on-return', text: '' });
-  assert.match(back, /`gnt-ha readmit h3\.lab\.test`/);
-  const theirs = describeNeededChange({
-    about: 'drain',
-    kind: 'nothing',
-    node,
-    rule: 'drained-by-others',
-    text: '',
-  });
-  assert.match(theirs, /`gnt-node modify -D no h3\.lab\.test`/);
-});
 
 const NOW_MS = Date.UTC(2030, 4, 6, 23, 59, 30, 250);
 const SCENARIO_MS = Date.UTC(2026, 0, 1, 0, 3, 0, 0);

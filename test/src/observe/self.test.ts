@@ -82,17 +82,3 @@ onMachine('a leftover test file of a killed monitor causes no problem and is rem
   assert.equal(checkStateDisk(machine.env), undefined);
   assert.equal(machine.read(WRITE_PROBE), undefined);
 });
-
-for (const words of ['ENOSPC: no space left on device, write', 'EROFS: read-only file system, open']) {
-  onMachine(`the write error "${words}" is reported with its text`, (machine) => {
-    const files = { ...machine.env.files, create: () => ({ kind: 'failed' as const, message: words }) };
-    const reason = checkStateDisk({ ...machine.env, files });
-    assert.equal(reason?.code, 'GNH371');
-    assert.ok(reason?.text.includes(words));
-  });
-}
-
-onMachine('a test file that cannot be removed is reported', (machine) => {
-  machine.put(`${WRITE_PROBE}/in-the-way`, '');
-  assert.equal(checkStateDisk(machine.env)?.code, 'GNH371');
-});

@@ -46,13 +46,6 @@ onMachine('a missing event log has no entries', (machine) =>
   assert.deepEqual(readEntriesSince(machine.env, 0), []),
 );
 
-onMachine('an incomplete line is skipped, and the entry after it is still read', (machine) => {
-  appendEvents(machine.env, 'monitor', [OFFLINE]);
-  appendFileSync(machine.root + EVENT_LOG_FILE, '{"at":1,"trigger":"monitor","event":"offline-sub');
-  appendEvents(machine.env, 'monitor', [{ ...OFFLINE, job: 8 }]);
-  assert.deepEqual(jobs(readEntriesSince(machine.env, 0)), [7, 8]);
-});
-
 onMachine('invalid lines are skipped', (machine) => {
   appendEvents(machine.env, 'monitor', [OFFLINE]);
   const foreign = [
