@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
 
 const PROJECT = join(import.meta.dirname, '..', '..');
@@ -29,6 +30,29 @@ export function programCommand(program: string): readonly string[] {
     : [process.execPath, join(PROJECT, 'agents/main.ts'), program];
 }
 
+/** A child process that may still run. */
+export interface RunningProgram {
+  readonly child: ChildProcessWithoutNullStreams;
+  /** What it has printed so far. */
+  readonly output: { readonly stdout: string; readonly stderr: string };
+  /** The exit code. Null if the process was killed. */
+  readonly ended: Promise<number | null>;
+}
+
+/** Starts a command with only these environment variables. */
+export function startProgram(
+  [file = '', ...words]: readonly string[],
+  env: NodeJS.ProcessEnv,
+): RunningProgram {
+  const child = spawn(file, words, { env: { ...env }, cwd: '/' });
+  const output = { stdout: '', stderr: '' };
+  for (const stream of ['stdout', 'stderr'] as const)
+    child[stream].setEncoding('utf8').on('data', (text: string) => {
+      output[stream] += text;
+    });
+  return { child, output, ended: once(child, 'close').then(([code]) => code) };
+}
+
 /**
  * Runs an agent as a real child process with only these environment variables. Its standard input stays open without
  * data, like a terminal. So a child process that inherits it and reads from it hangs.
@@ -39,25 +63,14 @@ export async function runAgent(
   vars: Readonly<Record<string, string>>,
   wrapper: readonly string[] = [],
 ): Promise<AgentRun> {
-  const [file = '', ...words] = [...wrapper, ...programCommand(agent), ...args];
   const started = performance.now();
-  const child = spawn(file, words, { env: { ...vars }, cwd: '/', stdio: ['pipe', 'pipe', 'pipe'] });
-  const output = { stdout: '', stderr: '' };
-  child.stdout.setEncoding('utf8').on('data', (text: string) => {
-    output.stdout += text;
-  });
-  child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    output.stderr += text;
-  });
+  const { child, output, ended } = startProgram([...wrapper, ...programCommand(agent), ...args], vars);
   let killed = false;
   const limit = setTimeout(() => {
     killed = true;
     child.kill('SIGKILL');
   }, HARD_LIMIT_MS);
-  const code = await new Promise<number | undefined>((resolve, reject) => {
-    child.on('error', reject);
-    child.on('close', (status) => resolve(status ?? undefined));
-  });
+  const code = (await ended) ?? undefined;
   clearTimeout(limit);
   child.stdin.destroy();
   const reason = /(?:.*^ocf-exit-reason:)([^\n]*)/ms.exec(output.stderr)?.[1] ?? '';

@@ -41,10 +41,8 @@ export interface LuxidServer {
   slots: number;
   /** Job filters, as `gnt-filter` creates them. */
   readonly filters: Readonly<Record<string, unknown>>[];
-  /**
-   * How a query for locks ends, which wconfd has to answer. `dead`: wconfd does not run. `silent`: it is suspended.
-   */
-  wconfd: 'answers' | 'dead' | 'silent';
+  /** `silent`: wconfd is suspended, so a query for locks gets no answer. */
+  wconfd: 'answers' | 'silent';
   readonly instances: { readonly name: string; readonly pnode: string }[];
   /** The LUXI methods that were called, in order. */
   readonly methods: string[];
@@ -133,8 +131,6 @@ function asksLocks(method: string, args: unknown): boolean {
 }
 
 function answer(state: State, method: string, args: unknown, master: string): unknown {
-  if (state.wconfd === 'dead' && asksLocks(method, args))
-    return { success: false, result: ['GenericError', ['does not exist (Connection refused)']] };
   const ok = (result: unknown): unknown => ({ success: true, result });
   const [first, second, third] = args as readonly unknown[];
   switch (method) {

@@ -1,5 +1,4 @@
-import { spawn } from 'node:child_process';
-import { programCommand } from './agent-run.ts';
+import { programCommand, startProgram } from './agent-run.ts';
 
 /** There are no other nodes that could confirm who is master. */
 export const NO_VOTING = ['--no-voting', '--yes-do-it'];
@@ -19,22 +18,11 @@ export interface DaemonRun {
 const WITH_PARENT = ['--pdeathsig', 'KILL'];
 
 export function runDaemon(root: string): DaemonRun {
-  const child = spawn('setpriv', [...WITH_PARENT, ...programCommand('ganeti-maintd'), '-f', ...NO_VOTING], {
-    env: { GANETI_HA_ROOT: root, PATH: '/usr/bin:/bin' },
-    cwd: '/',
-    stdio: ['ignore', 'ignore', 'pipe'],
-  });
-  let log = '';
-  child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    log += text;
-  });
-  const ended = new Promise<number | null>((resolve, reject) => {
-    child.on('error', reject);
-    child.on('close', resolve);
-  });
+  const command = ['setpriv', ...WITH_PARENT, ...programCommand('ganeti-maintd'), '-f', ...NO_VOTING];
+  const { child, output, ended } = startProgram(command, { GANETI_HA_ROOT: root, PATH: '/usr/bin:/bin' });
   return {
     pid: child.pid,
-    log: () => log,
+    log: () => output.stderr,
     ended,
     kill: async () => {
       child.kill('SIGKILL');

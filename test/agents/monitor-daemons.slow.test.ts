@@ -6,7 +6,7 @@ import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { markMaster, markNode, votesFor } from './monitor-states.ts';
-import { monitor } from './watching-master.ts';
+import { monitor, postStop } from './watching-master.ts';
 import type { World } from './world.ts';
 
 /** Every program and daemon that a pass calls exceeds its own timeout. */
@@ -28,14 +28,7 @@ inWorld('the node monitor ends before its timeout if Pacemaker and luxid hang', 
 
 inWorld('notify ends before its timeout if Pacemaker and luxid hang', {}, async (world) => {
   await everythingSlow(world);
-  const meta = {
-    timeout: '5000',
-    interval: '0',
-    notify_type: 'post',
-    notify_operation: 'stop',
-    notify_stop_uname: 'h3',
-    notify_key_operation: 'stonith',
-  };
+  const meta = { ...postStop('h3'), timeout: '5000', interval: '0' };
   const run = await world.run('ganeti-node', 'notify', { meta });
   assertExit(run, 0);
   assert.match(run.stderr, /GNH370/);

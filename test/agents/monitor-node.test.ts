@@ -6,7 +6,7 @@ import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { DOUBT, FULL, markNode, type Preparation, votesFor } from './monitor-states.ts';
-import { fence, monitor, onMaster } from './watching-master.ts';
+import { fence, monitor, onMaster, postStop } from './watching-master.ts';
 import type { RunOptions, World } from './world.ts';
 
 /**
@@ -116,13 +116,6 @@ describe('full mode of ganeti-node never fails for an optional part', { concurre
     });
 });
 
-const FENCED_H3 = {
-  notify_type: 'post',
-  notify_operation: 'stop',
-  notify_key_operation: 'stonith',
-  notify_stop_uname: 'h3',
-};
-
 describe('both agents at the same time', () => {
   inWorld('submit only one job for a fenced node', {}, async (world) => {
     await votesFor(world);
@@ -132,7 +125,7 @@ describe('both agents at the same time', () => {
     await world.run('ganeti-node', 'start');
     fence(world, 'h3');
     const runs = await Promise.all([
-      world.run('ganeti-node', 'notify', { meta: FENCED_H3 }),
+      world.run('ganeti-node', 'notify', { meta: postStop('h3') }),
       world.run('ganeti-master', 'start', { meta: { timeout: '300000' } }),
       monitor(world),
     ]);

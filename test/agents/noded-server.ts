@@ -6,8 +6,6 @@ import type { TLSSocket } from 'node:tls';
 /** The answers of a simulated noded. A test may change them at any time. */
 export interface NodedScript {
   readonly running: string[];
-  /** How far the node's clock is ahead of the test's clock, in milliseconds. */
-  clockMs: number;
   /** The master in the ssconf of this node. */
   master: string;
   /** Sizes of the files on this node, by path. */
@@ -35,7 +33,7 @@ export async function nodedServer(address: string, script: Partial<NodedScript> 
   const pem = readFileSync(join(CERTIFICATES, 'server.pem'));
   const candidate = fingerprint(readFileSync(join(CERTIFICATES, 'client.pem'), 'utf8'));
   const state = {
-    ...{ running: [] as string[], clockMs: 0, master: 'h1.lab.test', files: {} as Record<string, number> },
+    ...{ running: [] as string[], master: 'h1.lab.test', files: {} as Record<string, number> },
     volumes: [] as string[],
     ...script,
     functions: [] as string[],
@@ -79,7 +77,7 @@ export async function nodedServer(address: string, script: Partial<NodedScript> 
 function answer(state: NodedScript, name: string, given: unknown): readonly [boolean, unknown] {
   switch (name) {
     case 'node_verify': {
-      const ms = Date.now() + state.clockMs;
+      const ms = Date.now();
       return [true, { time: [Math.floor(ms / 1000), (ms % 1000) * 1000] }];
     }
     case 'instance_list':

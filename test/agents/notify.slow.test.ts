@@ -2,26 +2,9 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
 import type { MonPicture } from './pacemaker-xml.ts';
-import { fence, monitor, offlined, onMaster } from './watching-master.ts';
+import { fence, monitor, offlined, onMaster, postStop } from './watching-master.ts';
 
 const H3_CLEANLY_GONE: Partial<MonPicture> = { nodes: [{ name: 'h3', online: false }] };
-
-/** Meta attributes of a post-stop notification, as Pacemaker sends them. An empty list is sent as one blank. */
-function postStop(stopped: string, key: string | null = 'stonith'): Record<string, string> {
-  return {
-    notify_type: 'post',
-    notify_operation: 'stop',
-    notify_key_type: 'confirmed-post',
-    ...(key === null ? {} : { notify_key_operation: key }),
-    notify_stop_uname: stopped,
-    notify_stop_resource: stopped.trim() === '' ? ' ' : 'ganeti-node:2',
-    notify_start_uname: ' ',
-    notify_start_resource: ' ',
-    notify_active_uname: 'h1 h2 h3',
-    notify_active_resource: 'ganeti-node:0 ganeti-node:1 ganeti-node:2',
-    notify_all_uname: 'h1 h2 h3',
-  };
-}
 
 describe('notify of ganeti-node', { concurrency: 3 }, () => {
   for (const [what, list] of [

@@ -23,8 +23,6 @@ export interface MonPicture {
   readonly fencings?: readonly MonFencing[];
   readonly quorum?: boolean;
   readonly stonith?: boolean;
-  /** Of the whole cluster. */
-  readonly maintenanceMode?: boolean;
   /** The node on which the resource ganeti-master runs. */
   readonly masterOn?: string;
 }
@@ -37,14 +35,13 @@ export function crmMonXml({
   fencings = [],
   quorum = true,
   stonith = true,
-  maintenanceMode = false,
   masterOn,
 }: MonPicture): string {
   return `<?xml version="1.0"?>
 <pacemaker-result api-version="2.25" request="crm_mon --output-as=xml">
   <summary>
     <current_dc present="true" version="2.1.5" name="${nodes[0]?.name}" id="1" with_quorum="${quorum}" mixed_version="false"/>
-    <cluster_options stonith-enabled="${stonith}" symmetric-cluster="true" no-quorum-policy="stop" maintenance-mode="${maintenanceMode}" stop-all-resources="false" stonith-timeout-ms="60000" priority-fencing-delay-ms="0"/>
+    <cluster_options stonith-enabled="${stonith}" symmetric-cluster="true" no-quorum-policy="stop" maintenance-mode="false" stop-all-resources="false" stonith-timeout-ms="60000" priority-fencing-delay-ms="0"/>
   </summary>
   <nodes>
 ${nodes.map(node).join('\n')}

@@ -1,11 +1,9 @@
 // Runs `gnt-ha repair` and `gnt-ha harep` as real processes, with a simulated Ganeti cluster.
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
-import { join } from 'node:path';
 import { describe } from 'node:test';
 import * as v from 'valibot';
 import { REPAIR_EVENT_SHAPE, REPAIR_SHAPE } from '../../src/cli/shapes.ts';
-import { assertExit } from './agent-run.ts';
+import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { AUTOREPAIR, steps, stepsTakeLong, WEB, withRepairs } from './repair-world.ts';
 import { until } from './until.ts';
@@ -13,25 +11,9 @@ import type { World } from './world.ts';
 
 const DB = { ...WEB, name: 'db.lab.test' };
 
-/** Starts `gnt-ha repair --watch`. `printed` and `reported` return its output and its error output so far. */
-function watch(
-  world: World,
-  ...words: readonly string[]
-): { child: ChildProcess; printed: () => string; reported: () => string } {
-  const main = join(import.meta.dirname, '../../agents/main.ts');
-  const args = [main, 'gnt-ha', 'repair', '--watch', ...words];
-  const child = spawn(process.execPath, args, { env: { GANETI_HA_ROOT: world.root } });
-  const text = { stdout: '', stderr: '' };
-  for (const stream of ['stdout', 'stderr'] as const)
-    child[stream].setEncoding('utf8').on('data', (chunk: string) => {
-      text[stream] += chunk;
-    });
-  return { child, printed: () => text.stdout, reported: () => text.stderr };
-}
-
-async function ended(child: ChildProcess): Promise<number | null> {
-  if (child.exitCode !== null) return child.exitCode;
-  return await new Promise((resolve) => child.on('close', (code) => resolve(code)));
+function watch(world: World, ...words: readonly string[]): RunningProgram {
+  const command = [...programCommand('gnt-ha'), 'repair', '--watch', ...words];
+  return startProgram(command, { GANETI_HA_ROOT: world.root });
 }
 
 describe('gnt-ha repair', { concurrency: 2 }, () => {
@@ -81,22 +63,22 @@ describe('gnt-ha repair', { concurrency: 2 }, () => {
 describe('gnt-ha repair --watch', { concurrency: 2 }, () => {
   withRepairs('leaves its jobs running at Ctrl-C, and prints their ids', {}, async (world, luxid) => {
     stepsTakeLong(luxid);
-    const { child, reported } = watch(world);
+    const { child, output, ended } = watch(world);
     await until(() => steps(luxid).length > 0 && luxid.cluster.instance('web').tags.length > 0, 'a failover');
     const job = luxid.queue.jobs.find(({ status }) => status === 'running');
     child.kill('SIGINT');
-    assert.equal(await ended(child), 1);
+    assert.equal(await ended, 1);
     assert.match(
-      reported(),
+      output.stderr,
       new RegExp(`^Ganeti continues jobs? .*\\b${job?.id}\\b.*See: gnt-ha repair status`),
     );
     assert.equal(job?.status, 'running');
   });
 
   withRepairs('with -o json prints a line for each event, and then the result', {}, async (world) => {
-    const { child, printed, reported } = watch(world, '-o', 'json');
-    assert.equal(await ended(child), 0, reported());
-    const lines = printed()
+    const { output, ended } = watch(world, '-o', 'json');
+    assert.equal(await ended, 0, output.stderr);
+    const lines = output.stdout
       .trimEnd()
       .split('\n')
       .map((line) => JSON.parse(line));
@@ -124,11 +106,11 @@ describe('gnt-ha repair --watch', { concurrency: 2 }, () => {
         OP_ID === 'OP_INSTANCE_RECREATE_DISKS' && dry !== true
           ? { kind: 'error', text: 'no volume group' }
           : undefined;
-      const { child, printed } = watch(world);
-      assert.equal(await ended(child), 1);
-      assert.match(printed(), /cache\.lab\.test: job \d+ ended: .*no volume group/);
-      assert.match(printed(), /cache\.lab\.test: FAILED: /);
-      assert.match(printed(), /^cache\.lab\.test {2}FAILED +reinstall \(cluster\) +an administrator/m);
+      const { output, ended } = watch(world);
+      assert.equal(await ended, 1);
+      assert.match(output.stdout, /cache\.lab\.test: job \d+ ended: .*no volume group/);
+      assert.match(output.stdout, /cache\.lab\.test: FAILED: /);
+      assert.match(output.stdout, /^cache\.lab\.test {2}FAILED +reinstall \(cluster\) +an administrator/m);
       assert.equal(steps(luxid).filter((id) => id === 'OP_INSTANCE_SHUTDOWN').length, 1);
     },
   );

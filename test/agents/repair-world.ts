@@ -20,7 +20,7 @@ export const WEB: InstanceDescription = {
  * Returns a cluster with the master h1. h3 was fenced and is marked offline. `change` replaces fields of this
  * description.
  */
-export function describedCluster(change: Partial<ClusterDescription> = {}): ClusterDescription {
+function describedCluster(change: Partial<ClusterDescription> = {}): ClusterDescription {
   return {
     tags: [`${AUTOREPAIR}failover`],
     defaultIallocator: 'hail',

@@ -1,6 +1,6 @@
 // Runs `gnt-ha status`, `gnt-ha snapshot` and `gnt-ha metrics` as real processes.
 import assert from 'node:assert/strict';
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,8 +10,9 @@ import project from '../../package.json' with { type: 'json' };
 import { STATUS_SHAPE } from '../../src/cli/shapes.ts';
 import { realEnv } from '../../src/env/real.ts';
 import { shareClusterView, viewCluster } from '../../src/maintenance/cluster-view.ts';
-import { assertExit } from './agent-run.ts';
+import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
+import { until } from './until.ts';
 import { fence, monitor, onMaster, watchingMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 
@@ -25,9 +26,9 @@ async function status(world: World): Promise<{ readonly code: number | undefined
 
 const MAIN = join(import.meta.dirname, '../../agents/main.ts');
 
-function watch(world: World, ...words: readonly string[]): ChildProcessWithoutNullStreams {
-  const args = [MAIN, 'gnt-ha', 'status', '--watch', ...words];
-  return spawn(process.execPath, args, { env: { GANETI_HA_ROOT: world.root } });
+function watch(world: World, ...words: readonly string[]): RunningProgram {
+  const command = [...programCommand('gnt-ha'), 'status', '--watch', ...words];
+  return startProgram(command, { GANETI_HA_ROOT: world.root });
 }
 
 describe('gnt-ha --version', () => {
@@ -105,15 +106,11 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
   });
 
   onMaster('--watch prints plain text into a pipe until it is closed', {}, async (world) => {
-    const child = watch(world);
-    const [text] = await once(child.stdout.setEncoding('utf8'), 'data');
-    assert.match(String(text), /^cluster /);
-    let warnings = '';
-    child.stderr.setEncoding('utf8').on('data', (words: string) => {
-      warnings += words;
-    });
+    const { child, output, ended } = watch(world);
+    await once(child.stdout, 'data');
+    assert.match(output.stdout, /^cluster /);
     child.stdout.destroy();
-    assert.deepEqual([await once(child, 'close'), warnings], [[141, null], '']);
+    assert.deepEqual([await ended, output.stderr], [141, '']);
   });
 
   onMaster('--watch redraws a terminal and ends with Ctrl-C', {}, async (world) => {
@@ -136,14 +133,10 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
   });
 
   onMaster('--watch with -o json prints one line for each update', {}, async (world) => {
-    const child = watch(world, '-o', 'json');
-    let reported = '';
-    for await (const text of child.stdout.setEncoding('utf8')) {
-      reported += text;
-      if (reported.split('\n').length > 2) break;
-    }
+    const { child, output } = watch(world, '-o', 'json');
+    await until(() => output.stdout.split('\n').length > 2, 'two lines');
     child.kill();
-    for (const line of reported.trim().split('\n').slice(0, 2)) v.parse(STATUS_SHAPE, JSON.parse(line));
+    for (const line of output.stdout.split('\n').slice(0, 2)) v.parse(STATUS_SHAPE, JSON.parse(line));
   });
 });
 

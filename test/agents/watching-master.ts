@@ -82,3 +82,20 @@ export function endingAt(untilMs: number, why = ''): string {
   const iso = (ms: number): string => new Date(ms).toISOString();
   return `${iso(untilMs)} ${iso(untilMs - 3_600_000)} root@h2 ${why}`.trim();
 }
+
+/** Meta attributes of a post-stop notification, as Pacemaker sends them. An empty list is sent as one blank. */
+export function postStop(stopped: string, key: string | null = 'stonith'): Record<string, string> {
+  return {
+    notify_type: 'post',
+    notify_operation: 'stop',
+    notify_key_type: 'confirmed-post',
+    ...(key === null ? {} : { notify_key_operation: key }),
+    notify_stop_uname: stopped,
+    notify_stop_resource: stopped.trim() === '' ? ' ' : 'ganeti-node:2',
+    notify_start_uname: ' ',
+    notify_start_resource: ' ',
+    notify_active_uname: 'h1 h2 h3',
+    notify_active_resource: 'ganeti-node:0 ganeti-node:1 ganeti-node:2',
+    notify_all_uname: 'h1 h2 h3',
+  };
+}

@@ -15,7 +15,14 @@ import type { World } from '../../agents/world.ts';
 
 const PREDICTION = v.object({
   assumed: v.array(v.string()),
-  steps: v.array(v.object({ afterMs: v.number(), host: v.optional(v.string()), what: v.string() })),
+  steps: v.array(
+    v.object({
+      afterMs: v.number(),
+      host: v.optional(v.string()),
+      what: v.string(),
+      command: v.optional(v.string()),
+    }),
+  ),
   end: v.object({ master: v.string(), offline: v.array(v.string()), drained: v.array(v.string()) }),
 });
 
@@ -76,7 +83,42 @@ function corosync(world: World, nodes: number, totem = '', quorum = ''): void {
 /** With seven nodes the cluster keeps quorum when three are down. */
 const LIMIT_OF_ONE = { size: 7, tags: ['ocf:node-offline:max:1'] };
 
+inWorld('the prediction for two nodes prints commands, and runs none', { size: 5 }, async (world) => {
+  const { steps, end } = await failing(world, 'h1', '--fail', 'h5');
+  // Pacemaker may choose any candidate that is online. The chosen node must be the one that runs the failover.
+  assert.ok(['h2.lab.test', 'h3.lab.test', 'h4.lab.test'].includes(end.master), end.master);
+  const takers = steps.filter(({ command }) => command === 'gnt-cluster master-failover');
+  assert.deepEqual(
+    takers.map(({ host }) => host),
+    [end.master],
+  );
+  assert.deepEqual(end.offline, ['h1.lab.test', 'h5.lab.test']);
+  const text = await world.gntHa('simulate', '--fail', 'h1', 'h5');
+  assert.match(text.stdout, /\$ gnt-cluster master-failover\n/);
+  assert.match(text.stdout, /\$ gnt-node modify --offline=yes h5\.lab\.test\n/);
+  assert.match(text.stdout, /\$ stonith_admin --(?:fence|reboot) h5\n/, "Pacemaker's own name");
+  assert.doesNotMatch(text.stdout, /\w=\S+ h5\.lab\.test was|autoPromote/, 'in words, not in fields');
+  const asking = ['crm_mon --one-shot', 'cibadmin --query'];
+  const changing = world.calls().map(({ program, args }) => `${program} ${args[0]}`);
+  assert.deepEqual(
+    changing.filter((call) => !asking.includes(call)),
+    [],
+  );
+});
+
 describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => {
+  inWorld('a lost node that is not yet fenced', { size: 5 }, async (world) => {
+    world.pacemaker({
+      nodes: [
+        { name: 'h5', online: false, unclean: true },
+        { name: 'h4', standby: true },
+      ],
+    });
+    const run = await world.gntHa('simulate', '--fail', 'h3');
+    assert.equal(run.code, 0, run.stderr);
+    assert.match(run.stdout, /offline: h3\.lab\.test, h5\.lab\.test\.\n$/);
+  });
+
   inWorld('that a release has expired', { tags: ['ocf:node-offline:max:0'], size: 5 }, async (world) => {
     await watchingMaster(world);
     fence(world, 'h5');

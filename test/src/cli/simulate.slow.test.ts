@@ -3,14 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import * as v from 'valibot';
 import { runAgent } from '../../agents/agent-run.ts';
-import { inWorld } from '../../agents/in-world.ts';
-
-const PREDICTION = v.object({
-  steps: v.array(v.object({ host: v.optional(v.string()), command: v.optional(v.string()) })),
-  end: v.object({ master: v.string(), offline: v.array(v.string()) }),
-});
 
 const SCENARIO = join(
   import.meta.dirname,
@@ -62,49 +55,4 @@ describe('gnt-ha simulate', { concurrency: 2 }, () => {
     assert.equal((await gntHa([])).code, 64);
     assert.equal((await gntHa([SCENARIO, '--fail', 'h2'])).code, 64);
   });
-
-  inWorld(
-    'predicts the failure of two nodes of the live cluster and changes nothing',
-    { size: 5 },
-    async (world) => {
-      const run = await world.gntHa('simulate', '--fail', 'h1', '--fail', 'h5', '-o', 'json');
-      assert.equal(run.code, 0, run.stderr);
-      const { steps, end } = v.parse(PREDICTION, JSON.parse(run.stdout));
-      // Pacemaker may choose any candidate that is online. The chosen node must be the one that runs the failover.
-      assert.ok(['h2.lab.test', 'h3.lab.test', 'h4.lab.test'].includes(end.master), end.master);
-      const takers = steps.filter(({ command }) => command === 'gnt-cluster master-failover');
-      assert.deepEqual(
-        takers.map(({ host }) => host),
-        [end.master],
-      );
-      assert.deepEqual(end.offline, ['h1.lab.test', 'h5.lab.test']);
-      const text = await world.gntHa('simulate', '--fail', 'h1', 'h5');
-      assert.match(text.stdout, /\$ gnt-cluster master-failover\n/);
-      assert.match(text.stdout, /\$ gnt-node modify --offline=yes h5\.lab\.test\n/);
-      assert.match(text.stdout, /\$ stonith_admin --(?:fence|reboot) h5\n/, "Pacemaker's own name");
-      assert.doesNotMatch(text.stdout, /\w=\S+ h5\.lab\.test was|autoPromote/, 'in words, not in fields');
-      const asking = ['crm_mon --one-shot', 'cibadmin --query'];
-      const changing = world.calls().map(({ program, args }) => `${program} ${args[0]}`);
-      assert.deepEqual(
-        changing.filter((call) => !asking.includes(call)),
-        [],
-      );
-    },
-  );
-
-  inWorld(
-    'starts from the current state of the cluster, with nodes that are already down',
-    { size: 5 },
-    async (world) => {
-      world.pacemaker({
-        nodes: [
-          { name: 'h5', online: false, unclean: true },
-          { name: 'h4', standby: true },
-        ],
-      });
-      const run = await world.gntHa('simulate', '--fail', 'h3');
-      assert.equal(run.code, 0, run.stderr);
-      assert.match(run.stdout, /offline: h3\.lab\.test, h5\.lab\.test\.\n$/);
-    },
-  );
 });
