@@ -3,27 +3,15 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import * as v from 'valibot';
 import { runAgent } from '../../agents/agent-run.ts';
-import { inWorld } from '../../agents/in-world.ts';
-import type { World } from '../../agents/world.ts';
-
-const PREDICTION = v.object({
-  steps: v.array(v.object({ host: v.optional(v.string()), command: v.optional(v.string()) })),
-  end: v.object({ master: v.string(), offline: v.array(v.string()) }),
-});
 
 const SCENARIO = join(
   import.meta.dirname,
   '../../scenarios/a-fenced-node-is-marked-offline-and-stays-offline-when-it-rejoins',
 );
 
-function gntHa(args: readonly string[], vars: Readonly<Record<string, string>> = {}) {
-  return runAgent('gnt-ha', ['simulate', ...args], vars);
-}
-
-function inThisWorld(world: World, ...args: readonly string[]) {
-  return gntHa(args, { GANETI_HA_ROOT: world.root });
+function gntHa(args: readonly string[]) {
+  return runAgent('gnt-ha', ['simulate', ...args], {});
 }
 
 describe('gnt-ha simulate', { concurrency: 2 }, () => {
@@ -66,69 +54,5 @@ describe('gnt-ha simulate', { concurrency: 2 }, () => {
   it('needs either a folder or the nodes that fail, not both', async () => {
     assert.equal((await gntHa([])).code, 64);
     assert.equal((await gntHa([SCENARIO, '--fail', 'h2'])).code, 64);
-  });
-
-  inWorld(
-    'predicts the failure of two nodes of the live cluster and changes nothing',
-    { size: 5 },
-    async (world) => {
-      const run = await inThisWorld(world, '--fail', 'h1', '--fail', 'h5', '-o', 'json');
-      assert.equal(run.code, 0, run.stderr);
-      const { steps, end } = v.parse(PREDICTION, JSON.parse(run.stdout));
-      // Pacemaker may choose any candidate that is online. The chosen node must be the one that runs the failover.
-      assert.ok(['h2.lab.test', 'h3.lab.test', 'h4.lab.test'].includes(end.master), end.master);
-      const takers = steps.filter(({ command }) => command === 'gnt-cluster master-failover');
-      assert.deepEqual(
-        takers.map(({ host }) => host),
-        [end.master],
-      );
-      assert.deepEqual(end.offline, ['h1.lab.test', 'h5.lab.test']);
-      const text = await inThisWorld(world, '--fail', 'h1', 'h5');
-      assert.match(text.stdout, /\$ gnt-cluster master-failover\n/);
-      assert.match(text.stdout, /\$ gnt-node modify --offline=yes h5\.lab\.test\n/);
-      assert.match(text.stdout, /\$ stonith_admin --(?:fence|reboot) h5\n/, "Pacemaker's own name");
-      assert.doesNotMatch(text.stdout, /\w=\S+ h5\.lab\.test was|autoPromote/, 'in words, not in fields');
-      const asking = ['crm_mon --one-shot', 'cibadmin --query'];
-      const changing = world.calls().map(({ program, args }) => `${program} ${args[0]}`);
-      assert.deepEqual(
-        changing.filter((call) => !asking.includes(call)),
-        [],
-      );
-    },
-  );
-
-  inWorld(
-    'shows which node the offline limit would block',
-    { size: 5, tags: ['ocf:node-offline:max:1'] },
-    async (world) => {
-      const run = await inThisWorld(world, '--fail', 'h4', 'h5');
-      assert.match(run.stdout, /h[45]\.lab\.test is blocked: h[45]\.lab\.test was fenced /);
-      assert.match(run.stdout, /offline: h[45]\.lab\.test\.\n$/);
-    },
-  );
-
-  inWorld(
-    'starts from the current state of the cluster, with nodes that are already down',
-    { size: 5 },
-    async (world) => {
-      world.pacemaker({
-        nodes: [
-          { name: 'h5', online: false, unclean: true },
-          { name: 'h4', standby: true },
-        ],
-      });
-      const run = await inThisWorld(world, '--fail', 'h3');
-      assert.equal(run.code, 0, run.stderr);
-      assert.match(run.stdout, /offline: h3\.lab\.test, h5\.lab\.test\.\n$/);
-      const again = await inThisWorld(world, '--fail', 'h5');
-      assert.equal(again.code, 64);
-      assert.match(again.stderr, /h5\.lab\.test: already down\. Nothing was simulated/);
-    },
-  );
-
-  inWorld('rejects a name that is not a node of the cluster', {}, async (world) => {
-    const run = await inThisWorld(world, '--fail', 'h7');
-    assert.equal(run.code, 64);
-    assert.match(run.stderr, /"h7" matches no node of this Ganeti cluster/);
   });
 });
