@@ -59,6 +59,15 @@ describe('demote', { concurrency: 3 }, () => {
     assert.equal(luxid.jobs[0]?.status, 'queued');
   });
 
+  inWorld('does not drain the queue before the drain record is written', {}, async (world) => {
+    const luxid = await masterWithJob(world, 'success');
+    world.put(`${DRAIN_RECORD}/in-the-way`, '');
+    const run = await world.run(AGENT, 'demote', DEMOTE);
+    assert.deepEqual([run.code, hasSteppedDown(world)], [0, true]);
+    assert.match(run.stderr, /GNH356 .*the drain cannot be recorded/);
+    assert.ok(!luxid.methods.includes('SetDrainFlag'));
+  });
+
   inWorld('steps down and leaves no drain record if the queue cannot be drained', {}, async (world) => {
     const luxid = await masterWithJob(world);
     luxid.drainFails = true;

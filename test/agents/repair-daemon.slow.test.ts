@@ -74,6 +74,15 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     },
   );
 
+  withRepairs('asks luxid no more while no tag allows the repair', { tags: [] }, async (world, luxid) => {
+    await maintain(world);
+    const { counts, open } = await nextPass(world);
+    // An open repair causes a pass every five seconds, which `untilSilent` would miss.
+    assert.deepEqual([counts.disallowed, open], [1, false]);
+    await untilSilent(luxid);
+    assert.deepEqual(luxid.queue.jobs, []);
+  });
+
   withRepairs('submits no job without quorum, not even for a tag', {}, async (world, luxid) => {
     world.pacemaker({ nodes: [{ name: 'h3', online: false }], fencings: [{ target: 'h3' }], quorum: false });
     await maintain(world);

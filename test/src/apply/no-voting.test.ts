@@ -99,6 +99,14 @@ describe('the vote of luxid and wconfd', () => {
     assert.equal(machine.read(DEFAULTS_FILE), undefined);
   });
 
+  it('is skipped again by the next call after a package upgrade replaced the defaults file', async () => {
+    await startWithoutVote(machine.env);
+    const hooked = machine.read(DEFAULTS_FILE);
+    machine.put(DEFAULTS_FILE, OWN);
+    assert.deepEqual(await startWithoutVote(machine.env), { kind: 'done' });
+    assert.equal(machine.read(DEFAULTS_FILE), hooked);
+  });
+
   it('is skipped without writing the files again if they already exist', async () => {
     await startWithoutVote(machine.env);
     const before = statSync(machine.root + DEFAULTS_FILE);

@@ -106,6 +106,12 @@ inWorld('the prediction for two nodes prints commands, and runs none', { size: 5
   );
 });
 
+inWorld('a prediction sends only queries to luxid', {}, async (world) => {
+  const luxid = await world.luxid();
+  assert.deepEqual((await failing(world, 'h3')).end.offline, ['h3.lab.test']);
+  assert.deepEqual([...new Set(luxid.methods)].sort(), ['Query', 'QueryClusterInfo', 'QueryConfigValues']);
+});
+
 describe('gnt-ha simulate --fail takes into account', { concurrency: 2 }, () => {
   inWorld('a lost node that is not yet fenced', { size: 5 }, async (world) => {
     world.pacemaker({
