@@ -19,14 +19,14 @@ import { decidePassRole, decideStop, decideWithoutQuorum } from '../../../src/co
 import type { PeerAnswer, PeerQuestion, Poll } from '../../../src/core/votes.ts';
 import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
 import { readParameters } from '../../../src/ocf/call.ts';
-import { snapshotOf, stateOf } from './small-snapshot.ts';
+import { type StateText, snapshotOf, stateOf } from './small-snapshot.ts';
 
 interface Case extends Partial<AskedFacts> {
   readonly local?: Partial<LocalFacts>;
   readonly set?: Record<string, string>;
   readonly ssconf?: Partial<Ssconf>;
   /** The other nodes. Default: `b` and `c` are members. */
-  readonly nodes?: Record<string, NodeStateName>;
+  readonly nodes?: Record<string, NodeStateName | StateText>;
   readonly hasQuorum?: boolean;
   /** Master and serial from each ConfD that answers. The serial on `a` is 10. */
   readonly confd?: Record<string, readonly [string, number]>;
@@ -150,6 +150,9 @@ table('a start on another node than the master', start, DEAD_MASTER, [
   ['needs quorum', { hasQuorum: false }, /^GNH102 /],
   ['first waits for quorum', { hasQuorum: false, limits: { preconditions: 2 } }, 'wait preconditions'],
   ['needs the fencing of a lost master', { nodes: { b: 'lost', c: 'member' } }, /^GNH105 .*without proof/],
+  ['needs it in maintenance mode too', { nodes: { b: 'unknown maintenance', c: 'member' } }, /^GNH105 /],
+  ['needs an answer of Corosync', { nodes: { b: 'unknown membership-not-known', c: 'member' } }, /^GNH105 /],
+  ['accepts an unobserved fencing', { nodes: { b: 'unknown fencing-not-observed', c: 'member' } }, FAILOVER],
   ['never accepts a newer configuration', { ...NEWER, ...ALLOW }, /^GNH103 c .*serial 11, here 10/],
   ['finds a newer one on a node without Pacemaker', { ...NEWER, ...LEFT }, /^GNH103 c /],
   ['skips the vote if that node has none', LEFT, NO_VOTING],
