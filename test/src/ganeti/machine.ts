@@ -159,15 +159,16 @@ export async function certificate(folder: string): Promise<{ key: string; cert: 
   return { key: readFileSync(key, 'utf8'), cert: readFileSync(cert, 'utf8') };
 }
 
-let networks = 0;
+let lastAddress = 0;
 
 /**
- * Returns a function that turns a number into a loopback address. Each process has its own range of addresses, so
- * test files can run at the same time.
+ * Returns a function that turns a number into a loopback address. No two callers get the same address. Each process
+ * has its own range of addresses, so test files can run at the same time.
  */
 export function loopback(): (number: number) => string {
-  networks += 1;
-  const block = networks;
-  return (number) =>
-    `127.${128 + ((process.pid >> 8) & 63)}.${process.pid & 255}.${(block * 8 + number) & 255}`;
+  const hosts: number[] = [];
+  return (number) => {
+    hosts[number] ??= ++lastAddress;
+    return `127.${128 + ((process.pid >> 8) & 63)}.${process.pid & 255}.${hosts[number]}`;
+  };
 }
