@@ -117,13 +117,26 @@ function listNames(path: string): readonly string[] {
   }
 }
 
-/** A requested `mode` is set with chmod, because the umask would change it. Pacemaker's umask is 026. */
-function replaceFile(path: string, text: string, mode?: number): void {
+/**
+ * Never follows a symbolic link: another user may have placed one under this name, to make root overwrite its target.
+ * A requested `mode` is set with chmod, because the umask would change it. Pacemaker's umask is 026.
+ */
+function writeNewFile(path: string, text: string, mode?: number): void {
   fs.mkdirSync(dirname(path), { recursive: true });
+  removeFile(path);
+  const descriptor = fs.openSync(path, 'wx', mode ?? 0o644);
+  try {
+    if (mode !== undefined) fs.fchmodSync(descriptor, mode);
+    fs.writeFileSync(descriptor, text, { flush: true });
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
+
+function replaceFile(path: string, text: string, mode?: number): void {
   const temporary = `${path}.${process.pid}.new`;
   try {
-    fs.writeFileSync(temporary, text, { mode: mode ?? 0o644, flush: true });
-    if (mode !== undefined) fs.chmodSync(temporary, mode);
+    writeNewFile(temporary, text, mode);
     fs.renameSync(temporary, path);
   } catch (error) {
     attempt(() => removeFile(temporary));
@@ -137,10 +150,7 @@ function replaceFile(path: string, text: string, mode?: number): void {
  */
 function createFile(path: string, text: string): WriteResult | { readonly kind: 'exists' } {
   const temporary = `${path}.${process.pid}.new`;
-  const written = attempt(() => {
-    fs.mkdirSync(dirname(path), { recursive: true });
-    fs.writeFileSync(temporary, text);
-  });
+  const written = attempt(() => writeNewFile(temporary, text));
   try {
     if (written.kind === 'done') fs.linkSync(temporary, path);
     return written;

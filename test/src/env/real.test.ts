@@ -81,6 +81,14 @@ test('a failed write changes nothing, returns the reason and leaves no temporary
   assert.equal(files.write('/etc/text/below/file', 'x').kind, 'failed');
 });
 
+for (const how of ['write', 'create'] as const)
+  test(`${how} does not follow a symbolic link at the name of its temporary file`, () => {
+    fs.writeFileSync(`${root}/precious`, 'kept');
+    fs.symlinkSync(`${root}/precious`, `${root}/${how}.${process.pid}.new`);
+    assert.equal(files[how](`/${how}`, 'new').kind, 'done');
+    assert.equal(fs.readFileSync(`${root}/precious`, 'utf8'), 'kept');
+  });
+
 test('create does not replace an existing file', () => {
   assert.deepEqual(files.create('/locks/one', 'me'), { kind: 'done' });
   assert.deepEqual(files.create('/locks/one', 'you'), { kind: 'exists' });
