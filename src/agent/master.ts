@@ -1,6 +1,6 @@
 import { blockFenced } from '../apply/firewall.ts';
 import { applyStop, startMaintenanceDaemon } from '../apply/master-daemons.ts';
-import { restoreMasterDaemons } from '../apply/master-start.ts';
+import { restoreMasterDaemons, waitUntilComplete } from '../apply/master-start.ts';
 import { persistNoVotingOrWarn } from '../apply/no-voting.ts';
 import { saveMasterIpState } from '../apply/old-masters.ts';
 import { decideRole } from '../core/master.ts';
@@ -269,8 +269,10 @@ async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promi
     const before = namedMaster;
     namedMaster = 'me' in master ? master.ssconf.masterNode : undefined;
     // Scenario: `a-waiting-start-does-not-interrupt-a-manual-failover`.
-    if (master.kind === 'other' && before !== undefined && before !== namedMaster) {
-      recordManualFailover(env);
+    // Scenario: `a-waiting-start-lets-a-manual-failover-to-its-own-node-end`.
+    if ('me' in master && before !== undefined && before !== namedMaster) {
+      if (master.kind === 'other') recordManualFailover(env);
+      else await waitUntilComplete(context, master.ssconf, deadline, WAIT_TIMEOUT_MS);
       begun = {};
       continue;
     }

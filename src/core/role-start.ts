@@ -172,6 +172,7 @@ function decideUnconfirmed(
  * the role back too early causes a split brain. The other node would start its master daemons after our failover has
  * stopped them.
  * Scenario: `a-manual-failover-against-a-pacemaker-rule-is-reversed-after-its-end`.
+ * Scenario: `a-start-waits-for-a-manual-failover-while-pacemaker-does-not-answer`.
  */
 function waitForManualFailover(
   { nowMs, cluster }: RoleSnapshot,
@@ -180,7 +181,8 @@ function waitForManualFailover(
 ): StartSteps | Missing | undefined {
   if (nowMs >= limits.manualFailover) return undefined;
   if (cluster === undefined) return { missing: 'cluster', ssconf };
-  if (!nodesWithState(cluster, 'member', 'left').has(ssconf.masterNode)) return undefined;
+  const isUp = nodesWithState(cluster, 'member', 'left').has(ssconf.masterNode);
+  if (!isUp && cluster.answer.kind === 'ok') return undefined;
   const text = `the master role has just moved to ${ssconf.masterNode}; waiting until that failover ends`;
   return { actions: [], wait: { for: 'manualFailover', text } };
 }
