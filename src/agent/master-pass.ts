@@ -1,13 +1,13 @@
-import { findDecisionsWithoutJob, type PassContext } from '../apply/jobs.ts';
+import type { PassContext } from '../apply/jobs.ts';
 import { type Decided, runLuxidSteps } from '../apply/luxid-steps.ts';
 import { reconcileMembers } from '../apply/members.ts';
 import { isMasterIpMissing, stopOldMasters } from '../apply/old-masters.ts';
-import { findWaitingRetries, pendingJobs } from '../core/jobs.ts';
+import { findWaitingRetries } from '../core/jobs.ts';
 import { findMassFailureEvent } from '../core/limits.ts';
 import { isFullMember } from '../core/members.ts';
 import { pacemakerNameOf } from '../core/names.ts';
-import { isLimitReached, type OfflineDecision } from '../core/offline.ts';
-import { decide, needsLuxidForMembers, needsMasterIp, toMark } from '../core/plan.ts';
+import { isLimitReached } from '../core/offline.ts';
+import { decide, needsLuxidForJobs, needsLuxidForMembers, needsMasterIp, toMark } from '../core/plan.ts';
 import { resolveSettings } from '../core/settings.ts';
 import { type ClusterSnapshot, hasQuorum, nodesWithState, type Snapshot } from '../core/snapshot.ts';
 import { luxiSocket, openLuxi } from '../ganeti/luxi.ts';
@@ -107,7 +107,7 @@ async function decideAndApply(
   // First the other nodes must drop the master IP. Only then can it be activated here.
   const reachable = nodesWithState(cluster, 'member', 'left');
   if (mayActAsMaster && needsMasterIp(observed)) await stopOldMasters(worker, reachable, true, eventLog);
-  const hasOfflineWork = hasWorkForLuxid(first);
+  const hasOfflineWork = needsLuxidForJobs(observed, first.plan);
   const decided =
     hasOfflineWork || (needsLuxidForMembers(observed) && !blocked)
       ? await runLuxidSteps(worker, first, eventLog)
@@ -150,24 +150,6 @@ async function takeSnapshot(
     peers: await askOnlineCandidates(env, parameters.dataDir, ssconf, nodesWithState(cluster, 'member')),
     isMasterIpMissing: isMasterIpMissing(env, ssconf),
   };
-}
-
-/** Whether jobs have to be submitted or followed, other than for living nodes. */
-function hasWorkForLuxid({ snapshot, plan }: Decided): boolean {
-  const { entries, nowMs, trigger } = snapshot;
-  // A new master cancels the offline jobs of its predecessor for nodes that have rejoined.
-  const hasEarlierWork =
-    pendingJobs(entries).length > 0 ||
-    findDecisionsWithoutJob(entries, nowMs).length > 0 ||
-    trigger === 'master-start';
-  const hasNewWork =
-    plan.master.outdated.length > 0 || needsMasterIp(snapshot) || plan.offline.some(needsLuxid);
-  return hasEarlierWork || (hasNewWork && !plan.master.isReplaced);
-}
-
-/** The cooldown after a mass failure also depends on the nodes that are already offline in Ganeti. */
-function needsLuxid(decision: OfflineDecision): boolean {
-  return decision.kind === 'offline' || (decision.kind === 'blocked' && decision.rule === 'cooldown');
 }
 
 /**

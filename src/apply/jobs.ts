@@ -1,4 +1,4 @@
-import { type PendingJob, pendingJobs } from '../core/jobs.ts';
+import { findDecisionsWithoutJob, type PendingJob, pendingJobs } from '../core/jobs.ts';
 import type { Env } from '../env/env.ts';
 import {
   cancelJob,
@@ -15,7 +15,7 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { Parameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { Simulations } from '../ocf/simulation.ts';
-import { type EventLog, LOG_DECISION_AGAIN_MS, type LogEntry } from '../state/event-log.ts';
+import type { EventLog } from '../state/event-log.ts';
 
 /** The message for the administrator: which filter stops the job, and how to delete the filter. */
 export function describeFilter(job: number, node: string, { uuid, action, why }: JobFilter): string {
@@ -185,34 +185,6 @@ function describeFailure({ job, node, what }: PendingJob, text: string): Reason 
     default:
       return what satisfies never;
   }
-}
-
-/**
- * How long to look for a job after the decision to submit it. A decision that still stands is logged again after half
- * of this time, so the search has no gap.
- */
-const SEARCH_WINDOW_MS = 2 * LOG_DECISION_AGAIN_MS;
-
-type Decided = Extract<LogEntry, { event: 'decided' }>;
-
-/**
- * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed before it
- * logged the job, or luxid did not answer in time. Decisions without evidence are left out: they wait for a job that
- * somebody else submitted. Pure.
- */
-export function findDecisionsWithoutJob(entries: readonly LogEntry[], nowMs: number): readonly Decided[] {
-  const last = new Map<string, LogEntry>();
-  for (const entry of entries)
-    if (
-      entry.event === 'decided' ||
-      entry.event === 'offline-submitted' ||
-      (entry.event === 'job-ended' && entry.what === 'offline')
-    )
-      last.set(entry.node, entry);
-  return [...last.values()].flatMap((entry) => {
-    if (entry.event !== 'decided' || entry.evidence === undefined) return [];
-    return Math.abs(nowMs - entry.at) < SEARCH_WINDOW_MS ? [entry] : [];
-  });
 }
 
 /**

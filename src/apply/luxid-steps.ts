@@ -1,6 +1,6 @@
 // The steps of a pass that need luxid, in their order.
 
-import { nodesBeingMarked, pendingJobs } from '../core/jobs.ts';
+import { findDecisionsWithoutJob, nodesBeingMarked, pendingJobs } from '../core/jobs.ts';
 import type { OfflineDecision } from '../core/offline.ts';
 import { pauseReason } from '../core/overrides.ts';
 import { actionsOf, decide, needsMasterIp, type PassAction, type Plan, toMark } from '../core/plan.ts';
@@ -23,7 +23,6 @@ import { freeBlockedJobs } from './blocked-jobs.ts';
 import { blockFenced } from './firewall.ts';
 import {
   cancelJobsOfOldMaster,
-  findDecisionsWithoutJob,
   findUnacknowledgedJobs,
   followJobs,
   type JobSource,

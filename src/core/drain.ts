@@ -66,15 +66,15 @@ export function decideDrain(state: ObservedNodeState, snapshot: Snapshot): Drain
   if (decision.rule === 'job-pending' || decision.rule === 'job-failed') return decision;
   if (!isDrainManaged(snapshot)) {
     const text = 'it was drained when it left; without the tag drain-on-leave it stays drained';
-    return decide(state, 'nothing', 'tag-gone', text);
+    return makeDecision(state, 'nothing', 'tag-gone', text);
   }
   const { kind, text } = decision;
   if ((kind !== 'drain' && kind !== 'undrain') || !ganeti.queueDrained) return decision;
   const blocked = `${text}, but ${state.node} is not ${kind}ed yet: the job queue accepts no new jobs`;
-  return decide(state, 'blocked', 'queue-drained', blocked);
+  return makeDecision(state, 'blocked', 'queue-drained', blocked);
 }
 
-function decide(
+function makeDecision(
   { node }: Pick<ObservedNodeState, 'node'>,
   kind: DrainDecision['kind'],
   rule: DrainRule,
@@ -89,21 +89,32 @@ function decideWithoutLuxid(state: ObservedNodeState, snapshot: Snapshot): Drain
   if (!snapshot.settings.drainOnLeave || departure.kind === 'none') return undefined;
   const { text } = departure;
   return snapshot.onMaster
-    ? decide(state, 'blocked', 'ganeti-not-known', `${text}; luxid does not report whether it is drained`)
-    : decide(state, 'nothing', 'decided-on-master', `${text}; the master decides whether it is drained`);
+    ? makeDecision(
+        state,
+        'blocked',
+        'ganeti-not-known',
+        `${text}; luxid does not report whether it is drained`,
+      )
+    : makeDecision(
+        state,
+        'nothing',
+        'decided-on-master',
+        `${text}; the master decides whether it is drained`,
+      );
 }
 
 function findBlocker({ name: node, role }: GanetiNode, snapshot: Snapshot): DrainDecision | undefined {
   if (!hasQuorum(snapshot.cluster)) {
     const text = 'neither drained nor undrained: this partition has no quorum';
-    return decide({ node }, 'blocked', 'no-quorum', text);
+    return makeDecision({ node }, 'blocked', 'no-quorum', text);
   }
-  if (role === 'master') return decide({ node }, 'blocked', 'master', 'not drained: it is the Ganeti master');
+  if (role === 'master')
+    return makeDecision({ node }, 'blocked', 'master', 'not drained: it is the Ganeti master');
   if (hasUnfinishedJob(node, snapshot))
-    return decide({ node }, 'nothing', 'job-pending', 'an unfinished job changes it');
+    return makeDecision({ node }, 'nothing', 'job-pending', 'an unfinished job changes it');
   if (hasDrainJustFailed(snapshot.entries, node, snapshot.nowMs)) {
     const text = 'the job to drain or undrain it has failed; it is tried again';
-    return decide({ node }, 'wait', 'job-failed', text);
+    return makeDecision({ node }, 'wait', 'job-failed', text);
   }
   return undefined;
 }
@@ -112,35 +123,40 @@ function drain(state: ObservedNodeState, snapshot: Snapshot): DrainDecision | un
   const departure = findDeparture(state, isInMaintenanceMode(snapshot.cluster));
   if (!snapshot.settings.drainOnLeave || departure.kind === 'none') return undefined;
   const paused = pauseReason(snapshot.overrides, snapshot.nowMs);
-  if (paused !== undefined) return decide(state, 'wait', 'pause', `not drained: ${paused}`);
-  if (departure.kind !== 'stopped') return decide(state, 'drain', 'left-cleanly', departure.text);
+  if (paused !== undefined) return makeDecision(state, 'wait', 'pause', `not drained: ${paused}`);
+  if (departure.kind !== 'stopped') return makeDecision(state, 'drain', 'left-cleanly', departure.text);
   return hasLasted(state.node, 'stopped', STOPPED_AFTER_MS, snapshot)
-    ? decide(state, 'drain', 'left-cleanly', `Pacemaker has been stopped on ${state.node} for a minute`)
-    : decide(state, 'wait', 'joining', 'it may be joining');
+    ? makeDecision(state, 'drain', 'left-cleanly', `Pacemaker has been stopped on ${state.node} for a minute`)
+    : makeDecision(state, 'wait', 'joining', 'it may be joining');
 }
 
 function undrain(node: GanetiNode, state: ObservedNodeState, snapshot: Snapshot): DrainDecision {
   const { drainedSerial } = node.ownershipTags;
   if (drainedSerial === undefined)
-    return decide(state, 'nothing', 'drained-by-others', 'an administrator drained it and has to undrain it');
+    return makeDecision(
+      state,
+      'nothing',
+      'drained-by-others',
+      'an administrator drained it and has to undrain it',
+    );
   if (!isHealthy(state)) {
     const seen = state.reasons.map(({ text }) => text).join('; ');
     const text = `it was drained when it left, and is not a healthy member yet: ${seen}`;
-    return decide(state, 'nothing', 'not-back', text);
+    return makeDecision(state, 'nothing', 'not-back', text);
   }
   if (isInMaintenanceMode(snapshot.cluster)) {
     const text = 'not undrained: the cluster is in maintenance mode';
-    return decide(state, 'blocked', 'maintenance-mode', text);
+    return makeDecision(state, 'blocked', 'maintenance-mode', text);
   }
   if (drainedSerial !== node.serial) {
     const text = `${node.name} was drained when it left, and was changed in Ganeti since; it stays drained`;
-    return decide(state, 'blocked', 'changed-since', text);
+    return makeDecision(state, 'blocked', 'changed-since', text);
   }
   const paused = pauseReason(snapshot.overrides, snapshot.nowMs);
-  if (paused !== undefined) return decide(state, 'wait', 'pause', `not undrained: ${paused}`);
+  if (paused !== undefined) return makeDecision(state, 'wait', 'pause', `not undrained: ${paused}`);
   return hasLasted(node.name, 'healthy', UNDRAIN_AFTER_MS, snapshot)
-    ? decide(state, 'undrain', 'back', `${node.name} is back, and was drained only because it had left`)
-    : decide(state, 'wait', 'settling', 'it is undrained once it has been back for half a minute');
+    ? makeDecision(state, 'undrain', 'back', `${node.name} is back, and was drained only because it had left`)
+    : makeDecision(state, 'wait', 'settling', 'it is undrained once it has been back for half a minute');
 }
 
 function hasLasted(

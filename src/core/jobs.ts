@@ -212,3 +212,37 @@ export function findBlockers(
   }
   return blockers;
 }
+
+/**
+ * A decision that is not carried out yet is logged again after this time. The search for its job needs a recent
+ * entry.
+ */
+export const LOG_DECISION_AGAIN_MS = 5 * 60 * 1000;
+
+/**
+ * How long to search for a job after the decision to submit it. A decision that still stands is logged again after half
+ * of this time, so the search has no gap.
+ */
+const SEARCH_WINDOW_MS = 2 * LOG_DECISION_AGAIN_MS;
+
+type Decided = Extract<LogEntry, { event: 'decided' }>;
+
+/**
+ * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed before it
+ * logged the job, or luxid did not answer in time. Decisions without evidence are left out: they wait for a job that
+ * somebody else submitted.
+ */
+export function findDecisionsWithoutJob(entries: readonly LogEntry[], nowMs: number): readonly Decided[] {
+  const last = new Map<string, LogEntry>();
+  for (const entry of entries)
+    if (
+      entry.event === 'decided' ||
+      entry.event === 'offline-submitted' ||
+      (entry.event === 'job-ended' && entry.what === 'offline')
+    )
+      last.set(entry.node, entry);
+  return [...last.values()].flatMap((entry) => {
+    if (entry.event !== 'decided' || entry.evidence === undefined) return [];
+    return Math.abs(nowMs - entry.at) < SEARCH_WINDOW_MS ? [entry] : [];
+  });
+}

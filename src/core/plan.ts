@@ -1,6 +1,6 @@
 import { type DrainDecision, decideDrain, isDrainManaged } from './drain.ts';
 import type { Evidence } from './evidence.ts';
-import { nodesBeingMarked } from './jobs.ts';
+import { findDecisionsWithoutJob, nodesBeingMarked, pendingJobs } from './jobs.ts';
 import { isFullMember } from './members.ts';
 import { applyNetworkAnswers, type ObservedNodeState } from './node-state.ts';
 import {
@@ -92,6 +92,24 @@ function decideNode(
 /** luxid is more up to date than ssconf. */
 function isOfflineInGaneti(node: string, { ganeti, ssconf }: Snapshot): boolean {
   return ganeti?.nodes.find(({ name }) => name === node)?.offline ?? ssconf.offlineNodes.includes(node);
+}
+
+/** Whether jobs have to be submitted or followed, other than for living nodes. */
+export function needsLuxidForJobs(snapshot: Snapshot, plan: Plan): boolean {
+  const { entries, nowMs, trigger } = snapshot;
+  // A new master cancels the offline jobs of its predecessor for nodes that have rejoined.
+  const hasEarlierWork =
+    pendingJobs(entries).length > 0 ||
+    findDecisionsWithoutJob(entries, nowMs).length > 0 ||
+    trigger === 'master-start';
+  const hasNewWork =
+    plan.master.outdated.length > 0 || needsMasterIp(snapshot) || plan.offline.some(dependsOnLuxid);
+  return hasEarlierWork || (hasNewWork && !plan.master.isReplaced);
+}
+
+/** The cooldown after a mass failure also depends on the nodes that are already offline in Ganeti. */
+function dependsOnLuxid(decision: OfflineDecision): boolean {
+  return decision.kind === 'offline' || (decision.kind === 'blocked' && decision.rule === 'cooldown');
 }
 
 /** Whether living nodes can only be drained, undrained or set online with luxid's answers. */

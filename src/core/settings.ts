@@ -253,7 +253,7 @@ export function resolveSettings(
   const tagged = settingsFromTags(tags, nodeCount);
   const limit = parameters.maxOffline === undefined ? tagged.maxOffline : parseLimit(parameters.maxOffline);
   return {
-    evidence: parameters.evidence ?? tagged.evidence ?? 'fenced',
+    evidence: requiredEvidence(parameters.evidence, tags),
     limit,
     cooldownMs: tagged.cooldown === undefined ? DEFAULT_COOLDOWN_MS : 1000 * tagged.cooldown,
     usePowercycle: tagged.usePowercycle,

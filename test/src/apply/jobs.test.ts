@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findDecisionsWithoutJob, findUnacknowledgedJobs } from '../../../src/apply/jobs.ts';
+import { findUnacknowledgedJobs } from '../../../src/apply/jobs.ts';
 import { describeExpiredSnapshot, describeLuxidFailure } from '../../../src/apply/offline.ts';
+import { findDecisionsWithoutJob } from '../../../src/core/jobs.ts';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import {
   appendEvents,
