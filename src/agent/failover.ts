@@ -9,12 +9,11 @@ import { masterFailover } from '../ganeti/master-start.ts';
 import { readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
 import { isStillValid, observeForAgent } from '../observe/cluster.ts';
 import { askLuxid } from '../observe/luxid.ts';
-import { forgetOffline } from '../observe/peers.ts';
 import type { Deadline } from '../ocf/deadline.ts';
 import { type ActionResult, failure } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { openEventLog } from '../state/event-log.ts';
-import { restoreVoting } from '../state/run-state.ts';
+import { forgetOffline, restoreVoting } from '../state/run-state.ts';
 import { runMasterPass } from './master-pass.ts';
 
 /** Ganeti's failover needs 3 to 6 s until luxid answers. */

@@ -1,6 +1,6 @@
 import { blockFenced } from '../apply/firewall.ts';
 import { applyStop, startMaintenanceDaemon } from '../apply/master-daemons.ts';
-import { restoreMasterDaemons, waitUntilComplete } from '../apply/master-start.ts';
+import { refuseIfRoleMoved, restoreMasterDaemons, waitUntilComplete } from '../apply/master-start.ts';
 import { persistNoVotingOrWarn } from '../apply/no-voting.ts';
 import { saveMasterIpState } from '../apply/old-masters.ts';
 import { decideRole } from '../core/master.ts';
@@ -18,7 +18,7 @@ import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
 import { probeMasterIp } from '../ganeti/probes.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { forgetUnchanged } from '../observe/changes.ts';
-import { askLuxid, refuseIfRoleMoved } from '../observe/luxid.ts';
+import { askLuxid } from '../observe/luxid.ts';
 import { observeAndDecide } from '../observe/master-role.ts';
 import { ganetiPresence, isOnRemoteNode } from '../observe/self.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';

@@ -1,20 +1,22 @@
 import { applyStop } from '../apply/master-daemons.ts';
 import { endNoVoting, keepNoVoting } from '../apply/no-voting.ts';
-import { resolveName } from '../core/names.ts';
+import { isSameNode, resolveName } from '../core/names.ts';
 import type { Self } from '../core/role.ts';
 import { decidePassRole, type PassRole, type PassRolePlan } from '../core/role-stop.ts';
 import { type ClusterSnapshot, findNodeState } from '../core/snapshot.ts';
+import type { Env } from '../env/env.ts';
 import { MASTER_IP_MISSING, MASTER_STARTED, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
 import { limitWaitFor } from '../env/process.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { forgetUnchanged, readChangeMarks, rememberUnchanged } from '../observe/changes.ts';
 import { observeForAgent } from '../observe/cluster.ts';
 import { observeAndDecide } from '../observe/master-role.ts';
-import { findOwnName, isOnRemoteNode, publishCandidateAttribute } from '../observe/self.ts';
+import { findOwnName, isOnRemoteNode } from '../observe/self.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { hasRemoteNodes } from '../pacemaker/crm-mon.ts';
+import { CANDIDATE_ATTRIBUTE, setNodeAttribute } from '../pacemaker/attributes.ts';
+import { type ClusterAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
 import { isRoleStarting } from '../state/run-state.ts';
 import { runMasterPass } from './master-pass.ts';
 import { stopMasterWithoutQuorum } from './master-stop.ts';
@@ -206,4 +208,27 @@ async function runNonMasterPass(
   const reasons = [...checkMasterFencing(ssconf, view), ...(await checkNextMaster(env, ssconf, view))];
   const masterLost = findNodeState(view, ssconf.masterNode) === 'lost';
   return { reasons, recheck: masterLost || reasons.length > 0 || role.recheck, view };
+}
+
+const ATTRIBUTE_TIMEOUT_MS = 5_000;
+
+/**
+ * Sets the node attribute if Pacemaker has another value. Pacemaker forgets transient attributes when a node leaves,
+ * so every pass compares it.
+ */
+async function publishCandidateAttribute(
+  env: Env,
+  candidate: boolean,
+  pacemakerName: string,
+  answer: ClusterAnswer | undefined,
+): Promise<void> {
+  const wanted = candidate && !isOnRemoteNode(env) ? 'true' : 'false';
+  const own =
+    answer?.kind === 'ok'
+      ? answer.state.nodes.find(({ name }) => isSameNode(name, pacemakerName))
+      : undefined;
+  if (own?.attributes[CANDIDATE_ATTRIBUTE] === wanted) return;
+  const set = await setNodeAttribute(env, CANDIDATE_ATTRIBUTE, wanted, ATTRIBUTE_TIMEOUT_MS);
+  if (set.kind === 'failed')
+    env.log('warning', `node attribute ${CANDIDATE_ATTRIBUTE}=${wanted} not set: ${set.message}`);
 }

@@ -10,12 +10,13 @@ import { without } from '../core/votes.ts';
 import type { Env } from '../env/env.ts';
 import { pingConfd } from '../ganeti/confd.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { askPeers, forgetOffline, readKnownOfflineSerial, rememberOffline } from '../observe/peers.ts';
+import { askPeers, readKnownOfflineSerial } from '../observe/peers.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
 import { type EventLog, lastEntryOn } from '../state/event-log.ts';
 import { UPSTREAM_PAUSE_FILE } from '../state/overrides.ts';
+import { forgetOffline, rememberOffline } from '../state/run-state.ts';
 
 type Blocked = Extract<OfflineDecision, { kind: 'blocked' }>;
 

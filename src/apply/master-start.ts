@@ -2,10 +2,11 @@ import type { MissingParts, Self } from '../core/role.ts';
 import { startMasterDaemons, startMissingMasterDaemons } from '../ganeti/master-start.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { findMissingParts } from '../observe/daemons.ts';
-import { askLuxid, refuseIfRoleMoved } from '../observe/luxid.ts';
+import { askLuxid, type LuxidAnswer } from '../observe/luxid.ts';
 import type { Deadline } from '../ocf/deadline.ts';
 import { type ActionResult, failure } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
+import { restoreVoting } from '../state/run-state.ts';
 
 const POLL_MS = 200;
 
@@ -102,4 +103,22 @@ export async function completeMasterRole(
   return missing.essentialParts.length === 0
     ? refuseIfRoleMoved(context, await askLuxid(env, parameters.runDir, FINAL_LUXID_TIMEOUT_MS), me)
     : incompleteStart(missing);
+}
+
+/**
+ * Returns a failure if luxid here names another master than this node: the role was moved while `start` was running.
+ * The daemons then vote again when they next start. If luxid does not answer, this is no failure.
+ * Scenario: `after-two-manual-failovers-at-the-same-time-there-is-one-master`.
+ */
+export function refuseIfRoleMoved(
+  { env }: ActionContext,
+  luxid: LuxidAnswer,
+  me: string,
+): ActionResult | undefined {
+  if (luxid.kind !== 'answers' || luxid.masterNode === me) return undefined;
+  restoreVoting(env);
+  return failure(
+    'GNH106',
+    `luxid here names ${luxid.masterNode} as master: somebody has just moved the role there; it was not taken. See: gnt-cluster getmaster`,
+  );
 }

@@ -3,7 +3,7 @@
 import { Command, Option } from 'commander';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
-import { findMaster } from '../maintenance/node-maintenance.ts';
+import { locateMaster } from '../observe/self.ts';
 import { withLock } from '../state/lock.ts';
 import { type Ending, MAX_COMMAND_MS, maintain, type Options, type Session } from './maintenance.ts';
 import { maintainAll } from './rolling.ts';
@@ -60,8 +60,8 @@ const LOG = '/var/log/ganeti/gnt-ha-maintenance.log';
  */
 async function goOnElsewhere(session: Session): Promise<number> {
   const { env, io, dataDir, runDir, options, words } = session;
-  const place = await findMaster(session);
-  if (place.kind !== 'elsewhere') return 1;
+  const place = await locateMaster(session);
+  if (place.kind !== 'other') return 1;
   const { ssconf } = place;
   const node = ssconf.masterNode;
   const flags = [

@@ -9,13 +9,13 @@ import { resolveName } from '../core/names.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   changeNode,
-  findMaster,
   isUnsynced,
   type MaintenanceCall,
   moveInstances,
   observeNode,
   withMaster,
 } from '../maintenance/node-maintenance.ts';
+import { locateMaster } from '../observe/self.ts';
 import type { CommandIo } from './shared.ts';
 
 export interface Options {
@@ -83,9 +83,9 @@ export async function maintain(
   const { io, options } = session;
   const settled = new Map<string, string | undefined>();
   const ending = await repeat<Ending>(session, async () => {
-    const place = await findMaster(session);
-    if (place.kind === 'unclear') return { wait: place.text };
-    if (place.kind === 'elsewhere') return { end: 'elsewhere' };
+    const place = await locateMaster(session);
+    if (place.kind === 'unknown') return { wait: place.text };
+    if (place.kind === 'other') return { end: 'elsewhere' };
     const { ssconf } = place;
     const node = resolveName(typed, ssconf.nodeList);
     if (node === undefined) {

@@ -1,9 +1,8 @@
 import { Command, Option } from 'commander';
 import { activePauses, DEFAULT_PAUSE_MS, MAX_PAUSE_MS, type Pause, pauseText } from '../core/overrides.ts';
 import type { Env } from '../env/env.ts';
-import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { overridesOffMaster } from '../observe/local.ts';
-import { findOwnName } from '../observe/self.ts';
+import { locateMaster } from '../observe/self.ts';
 import { endPause, readOverrides, UPSTREAM_PAUSE_FILE, writePause } from '../state/overrides.ts';
 import {
   type CommandIo,
@@ -17,20 +16,6 @@ import {
   USAGE_ERROR,
 } from './shared.ts';
 
-/** Where the master is, according to this host's ssconf. `unsure`: this host does not know its own name. */
-type MasterLocation =
-  | { readonly kind: 'here' | 'elsewhere' | 'unsure'; readonly ssconf: Ssconf }
-  | { readonly kind: 'unknown'; readonly text: string };
-
-async function locateMaster(env: Env, dataDir: string): Promise<MasterLocation> {
-  const read = readSsconf(env.files, dataDir);
-  if (read.kind !== 'ok') return { kind: 'unknown', text: noClusterText(read) };
-  const { ssconf } = read;
-  const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
-  if (me.kind !== 'known') return { kind: 'unsure', ssconf };
-  return { kind: me.name === ssconf.masterNode ? 'here' : 'elsewhere', ssconf };
-}
-
 /** The master's clock. It decides when a pause ends, because the master reads the pauses. */
 type MasterClock =
   | {
@@ -43,10 +28,11 @@ type MasterClock =
 
 /** Asks noded on the master, which answers only master candidates. On the master itself no query is needed. */
 async function readMasterClock(env: Env, dataDir: string): Promise<MasterClock> {
-  const place = await locateMaster(env, dataDir);
-  if (place.kind === 'unknown') return place;
-  const { masterNode: master, primaryIps } = place.ssconf;
-  if (place.kind === 'here') return { kind: 'known', master, skewMs: 0 };
+  const place = await locateMaster({ env, dataDir });
+  const read = place.kind === 'unknown' ? place.read : { kind: 'ok' as const, ssconf: place.ssconf };
+  if (read.kind !== 'ok') return { kind: 'unknown', text: noClusterText(read) };
+  const { masterNode: master, primaryIps } = read.ssconf;
+  if (place.kind === 'self') return { kind: 'known', master, skewMs: 0 };
   const address = primaryIps.get(master);
   if (address === undefined) return { kind: 'unknown', text: `ssconf has no address for ${master}` };
   const { askClock } = await import('../ganeti/noded.ts');
@@ -160,9 +146,8 @@ function computePauseEnd(options: Options, sinceMs: number): number | undefined 
 
 async function listPauses(env: Env, { dataDir, output }: Options, io: CommandIo): Promise<number> {
   const ordered = await readOverrides(env, dataDir);
-  const place = await locateMaster(env, dataDir);
-  const counting =
-    place.kind === 'elsewhere' ? overridesOffMaster(ordered, place.ssconf.masterNode) : undefined;
+  const place = await locateMaster({ env, dataDir });
+  const counting = place.kind === 'other' ? overridesOffMaster(ordered, place.ssconf.masterNode) : undefined;
   const overrides = counting?.overrides ?? ordered;
   if (overrides.kind === 'unknown') {
     io.warn(

@@ -7,14 +7,9 @@ import type { LuxiCall } from '../ganeti/luxi.ts';
 import { askClockAndInstances } from '../ganeti/noded.ts';
 import { queryHypervisors, queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import {
-  findMaster,
-  findNodeProblem,
-  markRehearsal,
-  observeNode,
-  withMaster,
-} from '../maintenance/node-maintenance.ts';
+import { findNodeProblem, markRehearsal, observeNode, withMaster } from '../maintenance/node-maintenance.ts';
 import { observeForCommand } from '../observe/cluster.ts';
+import { locateMaster } from '../observe/self.ts';
 import { switchPower } from '../pacemaker/fencing.ts';
 import { withLock } from '../state/lock.ts';
 import { maintain, repeat, type Session } from './maintenance.ts';
@@ -66,10 +61,10 @@ interface Rehearsal extends Session {
 /** Returns a text if the rehearsal must not begin. */
 async function prepare(session: Session): Promise<Rehearsal | string> {
   const [typed = ''] = session.words;
-  const place = await findMaster(session);
-  if (place.kind === 'unclear') return `The master is not known: ${place.text}.`;
+  const place = await locateMaster(session);
+  if (place.kind === 'unknown') return `The master is not known: ${place.text}.`;
   const { ssconf } = place;
-  if (place.kind === 'elsewhere') return `Run this on the Ganeti master, ${ssconf.masterNode}.`;
+  if (place.kind === 'other') return `Run this on the Ganeti master, ${ssconf.masterNode}.`;
   const node = resolveName(typed, ssconf.nodeList);
   if (node === undefined) return `The node name "${typed}" is unknown or ambiguous. See: gnt-node list`;
   if (node === ssconf.masterNode)

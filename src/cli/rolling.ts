@@ -3,13 +3,13 @@ import { luxiSocket } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import {
-  findMaster,
   findNodeProblem,
   forgetRun,
   queryRollingNodes,
   rememberBoot,
   withMaster,
 } from '../maintenance/node-maintenance.ts';
+import { locateMaster } from '../observe/self.ts';
 import { type Ending, MAX_COMMAND_MS, maintain, repeat, type Session } from './maintenance.ts';
 import { gatherStatus } from './status.ts';
 
@@ -24,11 +24,11 @@ export async function maintainAll(session: Session): Promise<Ending> {
   let order: readonly string[] | undefined;
   for (;;) {
     const place = await repeat(session, async () => {
-      const found = await findMaster(session);
-      return found.kind === 'unclear' ? { wait: found.text } : { end: found };
+      const found = await locateMaster(session);
+      return found.kind === 'unknown' ? { wait: found.text } : { end: found };
     });
     if (place === undefined) return 'failed';
-    if (place.kind === 'elsewhere') return 'elsewhere';
+    if (place.kind === 'other') return 'elsewhere';
     const { ssconf } = place;
     const nodes = await repeat(session, async () => {
       const answer = await withMaster(session, (call) => queryRollingNodes(call, ssconf));

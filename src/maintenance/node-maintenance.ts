@@ -37,10 +37,9 @@ import {
   startup,
 } from '../ganeti/opcodes.ts';
 import { queryConfigValues, queryNodes } from '../ganeti/queries.ts';
-import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
 import { observeForCommand } from '../observe/cluster.ts';
 import { queryGanetiFacts } from '../observe/luxid.ts';
-import { findOwnName } from '../observe/self.ts';
 import { isConnectionDisabled, setConnection, setStandby } from '../pacemaker/attributes.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { countTolerableFailures } from '../pacemaker/membership.ts';
@@ -55,20 +54,6 @@ export interface MaintenanceCall {
   readonly runDir: string;
   /** Who asked for it. It is in the reason of each job. */
   readonly operator: string;
-}
-
-/** Only the Ganeti master can do a maintenance. `unclear`: there is no master yet, or it does not answer. */
-export type MasterLocation =
-  | { readonly kind: 'here' | 'elsewhere'; readonly ssconf: Ssconf }
-  | { readonly kind: 'unclear'; readonly text: string };
-
-export async function findMaster({ env, dataDir }: MaintenanceCall): Promise<MasterLocation> {
-  const read = readSsconf(env.files, dataDir);
-  if (read.kind !== 'ok') return { kind: 'unclear', text: 'this host has no complete Ganeti configuration' };
-  const { ssconf } = read;
-  const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
-  if (me.kind !== 'known') return { kind: 'unclear', text: 'this host does not know its name in Ganeti' };
-  return { kind: me.name === ssconf.masterNode ? 'here' : 'elsewhere', ssconf };
 }
 
 const LUXI_TIMEOUT_MS = 30_000;

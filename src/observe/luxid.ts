@@ -13,9 +13,6 @@ import {
   queryPrimaries,
 } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { type ActionResult, failure } from '../ocf/result.ts';
-import type { ActionContext } from '../ocf/run-agent.ts';
-import { restoreVoting } from '../state/run-state.ts';
 
 /** Reads nodes and jobs from luxid, which does not contact the nodes for this. Throws LuxiError. */
 export async function queryGanetiFacts(
@@ -66,22 +63,4 @@ export async function askLuxid(env: Env, runDir: string, timeoutMs: number): Pro
     return { kind: 'silent', how: luxiProblemKind(failure), message };
   }
   return { kind: 'answers', ...answer.value };
-}
-
-/**
- * Returns a failure if luxid here names another master than this node: the role was moved while `start` was running.
- * The daemons then vote again when they next start. If luxid does not answer, this is no failure.
- * Scenario: `after-two-manual-failovers-at-the-same-time-there-is-one-master`.
- */
-export function refuseIfRoleMoved(
-  { env }: ActionContext,
-  luxid: LuxidAnswer,
-  me: string,
-): ActionResult | undefined {
-  if (luxid.kind !== 'answers' || luxid.masterNode === me) return undefined;
-  restoreVoting(env);
-  return failure(
-    'GNH106',
-    `luxid here names ${luxid.masterNode} as master: somebody has just moved the role there; it was not taken. See: gnt-cluster getmaster`,
-  );
 }

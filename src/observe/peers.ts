@@ -213,17 +213,6 @@ export function readKnownOfflineSerial(env: Env, dataDir: string): number | unde
   return own.kind === 'known' && own.serial >= serial ? undefined : serial;
 }
 
-/** Survives a reboot, because the outdated configuration does too. */
-export function rememberOffline({ files }: Env, serial: number): void {
-  const text = `${serial}\n`;
-  const known = files.read(KNOWN_OFFLINE);
-  if (known.kind !== 'text' || known.text !== text) files.write(KNOWN_OFFLINE, text);
-}
-
-export function forgetOffline({ files }: Env): void {
-  if (files.stat(KNOWN_OFFLINE).kind === 'file') files.remove(KNOWN_OFFLINE);
-}
-
 const NO_CANDIDATE: Candidacy = {
   candidate: false,
   wasMaster: false,

@@ -1,9 +1,7 @@
 import { isSameNode, mapNames } from '../core/names.ts';
 import type { Env, Files } from '../env/env.ts';
-import { readNodeList, ssconfPath } from '../ganeti/ssconf.ts';
+import { readNodeList, readSsconf, type Ssconf, type SsconfResult, ssconfPath } from '../ganeti/ssconf.ts';
 import type { OcfCall, Parameters } from '../ocf/call.ts';
-import { setNodeAttribute } from '../pacemaker/attributes.ts';
-import type { ClusterAnswer } from '../pacemaker/crm-mon.ts';
 
 type OwnName =
   | { readonly kind: 'known'; readonly name: string }
@@ -99,28 +97,25 @@ export function isOnRemoteNode({ vars }: Pick<Env, 'vars'>): boolean {
   return /^pacemaker[-_]remoted$/.test(vars.PCMK_service ?? '');
 }
 
-/** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
-export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
+/** Where the master is, according to the ssconf of this host. */
+export type MasterLocation =
+  | { readonly kind: 'self' | 'other'; readonly ssconf: Ssconf }
+  | { readonly kind: 'unknown'; readonly text: string; readonly read: SsconfResult };
 
-const TIMEOUT_MS = 5_000;
-
-/**
- * Sets the node attribute if Pacemaker has another value. Pacemaker forgets transient attributes when a node leaves,
- * so every pass compares it.
- */
-export async function publishCandidateAttribute(
-  env: Env,
-  candidate: boolean,
-  pacemakerName: string,
-  answer: ClusterAnswer | undefined,
-): Promise<void> {
-  const wanted = candidate && !isOnRemoteNode(env) ? 'true' : 'false';
-  const own =
-    answer?.kind === 'ok'
-      ? answer.state.nodes.find(({ name }) => isSameNode(name, pacemakerName))
-      : undefined;
-  if (own?.attributes[CANDIDATE_ATTRIBUTE] === wanted) return;
-  const set = await setNodeAttribute(env, CANDIDATE_ATTRIBUTE, wanted, TIMEOUT_MS);
-  if (set.kind === 'failed')
-    env.log('warning', `node attribute ${CANDIDATE_ATTRIBUTE}=${wanted} not set: ${set.message}`);
+/** For commands. The agents do not trust ssconf alone, see `decideMaster`. */
+export async function locateMaster({
+  env,
+  dataDir,
+}: {
+  readonly env: Env;
+  readonly dataDir: string;
+}): Promise<MasterLocation> {
+  const read = readSsconf(env.files, dataDir);
+  if (read.kind !== 'ok')
+    return { kind: 'unknown', text: 'this host has no complete Ganeti configuration', read };
+  const { ssconf } = read;
+  const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
+  if (me.kind !== 'known')
+    return { kind: 'unknown', text: 'this host does not know its name in Ganeti', read };
+  return { kind: me.name === ssconf.masterNode ? 'self' : 'other', ssconf };
 }

@@ -1,6 +1,9 @@
 import type { Env } from '../env/env.ts';
 import { describeOutcome } from './tools.ts';
 
+/** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
+export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
+
 export type AttributeResult =
   | { readonly kind: 'done' }
   | { readonly kind: 'failed'; readonly message: string };

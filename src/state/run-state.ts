@@ -1,6 +1,7 @@
 import type { Env, Files, WriteResult } from '../env/env.ts';
 import {
   DAEMONS_STAY_UP,
+  KNOWN_OFFLINE,
   MAINTENANCE_DAEMON,
   MASTER_STARTED,
   MASTER_STARTING,
@@ -144,4 +145,15 @@ export async function withStartMarker<T>(env: Env, start: () => Promise<T>): Pro
   } finally {
     env.files.remove(MASTER_STARTING);
   }
+}
+
+/** Records the serial in which this node is offline. It survives a reboot, because the outdated configuration does. */
+export function rememberOffline({ files }: Env, serial: number): void {
+  const text = `${serial}\n`;
+  const known = files.read(KNOWN_OFFLINE);
+  if (known.kind !== 'text' || known.text !== text) files.write(KNOWN_OFFLINE, text);
+}
+
+export function forgetOffline({ files }: Env): void {
+  if (files.stat(KNOWN_OFFLINE).kind === 'file') files.remove(KNOWN_OFFLINE);
 }
