@@ -109,7 +109,7 @@ function cell(template: Template, primary: Shown, secondary: Shown | undefined):
   const diagnosis = diagnose(instance, {
     primary: node('primary', primary),
     secondary: secondary && node('secondary', secondary),
-    elsewhere: true,
+    hasOtherNode: true,
   });
   switch (diagnosis.kind) {
     case 'healthy':

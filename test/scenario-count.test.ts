@@ -12,14 +12,11 @@ it(`there are at least ${SUITE_BUDGET.scenarios} scenarios, not counting twice w
     ['cluster.json', 'commands'].map((file) => readFileSync(join(FOLDER, name, file), 'utf8')).join(''),
   );
   const distinct = new Set(runs).size;
-  assert.ok(
-    distinct >= SUITE_BUDGET.scenarios,
-    `${distinct} of ${folders.length} play something of their own`,
-  );
+  assert.ok(distinct >= SUITE_BUDGET.scenarios, `${distinct} of ${folders.length} are distinct`);
 });
 
 /** So many comments name a scenario. Lower it only if a safety mechanism is removed on purpose. */
-const SAFETY_MECHANISMS = 30;
+const SAFETY_MECHANISMS = 37;
 
 it('the scenarios that the comments of safety mechanisms name exist', () => {
   const named = globSync(join(import.meta.dirname, '../src/*/*.ts')).flatMap((file) =>

@@ -54,7 +54,7 @@ async function checkChange(env: Env, call: LuxiCall, node: string): Promise<stri
   return findRefusal(node, change, { nodes, members, poolSize });
 }
 
-/** Whether the job is forced, or from ganeti-ha. A hook is not told its job, so every job for the node may be it. */
+/** Whether the job is forced, or from ganeti-ha. A hook gets no job id, so all jobs for the node are checked. */
 async function isExempt(call: LuxiCall, node: string, names: readonly string[]): Promise<boolean> {
   const jobs = (await queryUnfinishedJobs(call, names)).filter(({ about }) => about.includes(node));
   if (jobs.length === 0) return true;
@@ -63,7 +63,7 @@ async function isExempt(call: LuxiCall, node: string, names: readonly string[]):
   return (await queryJobReasons(call, ids)).includes(FORCE_REASON);
 }
 
-/** The master speaks for the node, because Ganeti runs no hook on a node that is offline. */
+/** The master sets the attribute of the node, because Ganeti runs no hook on a node that is offline. */
 async function notifyPacemaker(env: Env, call: LuxiCall, node: string): Promise<string | undefined> {
   const hook = env.vars.GANETI_HOOKS_PATH ?? '';
   const nodes = await queryNodes(call);

@@ -5,7 +5,7 @@ import { identifyNode } from '../observe/self.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, degraded, failure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { isMaintenanceDaemonAlive, isNoVoting, readRunState } from '../state/run-state.ts';
+import { isMaintenanceDaemonRunning, isNoVoting, readRunState } from '../state/run-state.ts';
 
 /** Time kept free for the check of full mode and for the end of this process. A luxid that hangs takes 5 s of it. */
 const FULL_CHECK_RESERVE_MS = 7_000;
@@ -38,7 +38,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const mode = resolveMode('masterMode', parameters, call.checkLevel, readTags);
   // A probe changes nothing. The next recurring monitor starts the daemon.
   const repairs =
-    call.probe || isMaintenanceDaemonAlive(env) ? SUCCESS : await restartMaintenanceDaemon(context);
+    call.probe || isMaintenanceDaemonRunning(env) ? SUCCESS : await restartMaintenanceDaemon(context);
   if (mode === 'partial') return repairs;
   const { checkMasterDaemons } = await import('../observe/daemons.ts');
   const daemons = await checkMasterDaemons(context);

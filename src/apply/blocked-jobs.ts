@@ -79,7 +79,7 @@ export async function freeBlockedJobs(
 }
 
 /**
- * Returns the fenced nodes that still do not answer. One that answers has started since its fencing: leave it alone.
+ * Returns the fenced nodes that still do not answer. A node that answers has booted again, and is skipped.
  */
 async function findStillDead(
   overdue: readonly OverdueJob[],

@@ -97,14 +97,14 @@ export function buildRuleset(nodes: readonly BlockedNode[]): string | undefined 
   ]);
   // A packet from the node proves that it is up again, and ends its block. `lo` is excluded: our own TCP resets
   // arrive there with the node's address.
-  const alive = families.map(
+  const unblocking = families.map(
     ({ family }) =>
       `iifname != "lo" ${family} saddr @${family}_down delete @${family}_down { ${family} saddr }`,
   );
   return `add table ${BLOCK_TABLE}
 delete table ${BLOCK_TABLE}
 table ${BLOCK_TABLE} {
-${sets.join('')}${vacant?.set ?? ''}${chain('output', [...refused, ...(vacant?.rules ?? [])])}${chain('input', alive)}}
+${sets.join('')}${vacant?.set ?? ''}${chain('output', [...refused, ...(vacant?.rules ?? [])])}${chain('input', unblocking)}}
 `;
 }
 
@@ -183,7 +183,7 @@ export async function closeConnections(env: Env, addresses: readonly string[]): 
 
 /**
  * Blocks traffic from this host to the fenced nodes, so that Ganeti does not wait for them. A node that answers is
- * not blocked: an old master must stay reachable to be stopped. `silent`: nodes that did not answer a moment ago;
+ * not blocked: an old master must stay reachable to be stopped. `unresponsive`: nodes that did not answer a moment ago;
  * they are not asked again. A failure is only reported, because nothing depends on the block.
  * Scenario: `a-fenced-master-is-replaced-and-marked-offline`.
  */
@@ -193,10 +193,10 @@ export async function blockFenced(
   states: readonly ObservedNodeState[],
   ssconf: Ssconf,
   eventLog: EventLog,
-  silent: readonly string[] = [],
+  unresponsive: readonly string[] = [],
 ): Promise<void> {
   const fenced = states.filter(({ state }) => state === 'fenced').map(({ node }) => node);
-  const unasked = fenced.filter((node) => !silent.includes(node));
+  const unasked = fenced.filter((node) => !unresponsive.includes(node));
   const answeringNodes = await findAnsweringNodes(env, dataDir, unasked, ssconf);
   const nodes = fenced.filter((node) => !answeringNodes.includes(node));
   if (nodes.length === 0) return;

@@ -47,7 +47,7 @@ export interface Decided {
 /**
  * After the dead nodes were asked for a sign of life, jobs are submitted only for this long. The first offline job is
  * the exception. luxid may need 10 s for one job. Meanwhile quorum may be lost, or a node may start again.
- * Scenario: `a-slow-luxid-gets-one-offline-job-per-pass-so-returned-nodes-stay-online`.
+ * Scenario: `a-slow-luxid-gets-one-offline-job-per-pass-so-rejoined-nodes-stay-online`.
  */
 const SUBMIT_WINDOW_MS = 3_000;
 

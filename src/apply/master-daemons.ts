@@ -10,7 +10,7 @@ import {
 } from '../ganeti/master-daemons.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
-import { isMaintenanceDaemonAlive } from '../state/run-state.ts';
+import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 
 /**
  * Longest wait for master daemons that are still starting. After they are stopped, Ganeti's init script still runs
@@ -78,7 +78,7 @@ export async function startMaintenanceDaemon({
   parameters,
   call,
 }: Pick<ActionContext, 'env' | 'parameters' | 'call'>): Promise<string | undefined> {
-  if (parameters.maintenanceDaemon === 'off' || isMaintenanceDaemonAlive(env)) return undefined;
+  if (parameters.maintenanceDaemon === 'off' || isMaintenanceDaemonRunning(env)) return undefined;
   // A full monitor needs the rest of its time for Ganeti's daemons.
   const timeoutMs = Math.min(START_TIMEOUT_MS, call.timeoutMs / 4);
   const outcome = await env.run({ program: 'ganeti-maintd', args: ARGS, timeoutMs });

@@ -48,7 +48,7 @@ export async function reconcileMembers(
       kind === 'readmit' ||
       kind === 'wait' ||
       rule === 'job-pending' ||
-      // No sign tells the next monitor that the queue is open again, or that the objection has ended.
+      // The check for changes does not notice an undrained queue, or the end of an objection.
       rule === 'queue-drained' ||
       rule === 'objection',
   );

@@ -184,8 +184,8 @@ export async function stopOldMasters(
 }
 
 /**
- * Returns the nodes that have stopped. Each node is asked by itself. Waiting for silent nodes would make its answer
- * old before its daemons are stopped.
+ * Returns the nodes that have stopped. Each node is handled separately. Otherwise its answer would be outdated after
+ * the wait for a dead node.
  */
 async function stopEach(
   worker: PassContext,

@@ -36,8 +36,8 @@ export function checkText(readiness: Readiness, master: string): string {
         ...(remedy === '' ? [] : [['', '', toOneLine(remedy)]]),
       ]),
   );
-  const elsewhere = onlyOnMaster.length === 0 ? [] : [onlyOnMaster.join(', ')];
-  const lines = [...formatTable(rows), ...formatSection(`only the master can answer (${master})`, elsewhere)];
+  const skipped = onlyOnMaster.length === 0 ? [] : [onlyOnMaster.join(', ')];
+  const lines = [...formatTable(rows), ...formatSection(`only the master can answer (${master})`, skipped)];
   return `${[summaryOf(readiness), '', ...lines].join('\n')}\n`;
 }
 

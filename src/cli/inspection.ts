@@ -128,10 +128,10 @@ export interface DecisionJson {
   /** Topic: marking the node offline, setting it online again (`readmit`), or draining it. */
   readonly about: NodeDecision['about'];
   readonly kind: NodeDecision['kind'];
-  /** Absent if the node is to be marked offline. */
+  /** Undefined if the node is to be marked offline. */
   readonly rule?: string;
   readonly text: string;
-  /** End of the wait, in milliseconds since the epoch. Absent if it is unknown. */
+  /** End of the wait, in milliseconds since the epoch. Undefined if it is unknown. */
   readonly untilMs?: number;
 }
 

@@ -38,7 +38,7 @@ export const maintenanceCommand: Subcommand = {
     }
     const ending = await withLock(env, MAINTENANCE_LOCK, 0, work, true);
     if (ending === undefined) io.warn('Nothing was done: another gnt-ha maintenance runs on this host.\n');
-    if (ending === 'elsewhere') return await goOnElsewhere(session);
+    if (ending === 'not-master') return await continueOnMaster(session);
     return ending === 'done' ? 0 : 1;
   },
 };
@@ -58,7 +58,7 @@ const LOG = '/var/log/ganeti/gnt-ha-maintenance.log';
  * Goes on with the same command on the Ganeti master. A rolling maintenance runs there in the background, because this
  * host may be rebooted by it.
  */
-async function goOnElsewhere(session: Session): Promise<number> {
+async function continueOnMaster(session: Session): Promise<number> {
   const { env, io, dataDir, runDir, options, words } = session;
   const place = await locateMaster(session);
   if (place.kind !== 'other') return 1;

@@ -36,8 +36,8 @@ export interface Session extends MaintenanceCall {
   readonly isRehearsal?: boolean;
 }
 
-/** How a maintenance ended here. `elsewhere`: this host is not the master, or not any more. */
-export type Ending = 'done' | 'failed' | 'elsewhere';
+/** How a maintenance ended here. `not-master`: this host is not the master, or not any more. */
+export type Ending = 'done' | 'failed' | 'not-master';
 
 /** A server can need this long to boot, and the master role to move while jobs run. */
 const MAX_WAIT_MS = 30 * 60_000;
@@ -85,7 +85,7 @@ export async function maintain(
   const ending = await repeat<Ending>(session, async () => {
     const place = await locateMaster(session);
     if (place.kind === 'unknown') return { wait: place.text };
-    if (place.kind === 'other') return { end: 'elsewhere' };
+    if (place.kind === 'other') return { end: 'not-master' };
     const { ssconf } = place;
     const node = resolveName(typed, ssconf.nodeList);
     if (node === undefined) {

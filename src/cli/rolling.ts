@@ -28,7 +28,7 @@ export async function maintainAll(session: Session): Promise<Ending> {
       return found.kind === 'unknown' ? { wait: found.text } : { end: found };
     });
     if (place === undefined) return 'failed';
-    if (place.kind === 'other') return 'elsewhere';
+    if (place.kind === 'other') return 'not-master';
     const { ssconf } = place;
     const nodes = await repeat(session, async () => {
       const answer = await withMaster(session, (call) => queryRollingNodes(call, ssconf));

@@ -61,7 +61,7 @@ export async function findWorkingDevices(
 const NODES_CHANGED =
   'The nodes have changed, and each needs a fence device. Give the same options for fencing as the first time.';
 
-const WITHOUT_FENCING = `Pacemaker has no fence devices. Without them no dead node is marked offline, and nothing starts elsewhere.
+const WITHOUT_FENCING = `Pacemaker has no fence devices. Without them no dead node is marked offline, and no instance fails over.
 Give a fence agent: --fence ipmilan --bmc NODE=ADDRESS,... --user NAME --password-file FILE
 Or agree to work without: --no-fencing`;
 

@@ -43,7 +43,6 @@ export const WHY_SHAPE = v.strictObject({
   last: v.array(ENTRY),
 });
 
-/** Null means unknown. */
 /** One of `gnt-ha incidents`. */
 export const INCIDENT_SHAPE = v.strictObject({
   uuid: v.string(),
@@ -56,6 +55,7 @@ export const INCIDENT_SHAPE = v.strictObject({
   text: v.string(),
 });
 
+/** Null means unknown. */
 export const STATUS_SHAPE = v.strictObject({
   health: v.picklist(['healthy', 'degraded', 'acting', 'unknown']),
   problems: v.array(v.string()),

@@ -325,7 +325,7 @@ const DEFAULT_LINES = 50;
 interface Options {
   readonly output: string;
   readonly lines: number;
-  readonly since?: { readonly kind: 'moment' | 'ago'; readonly ms: number };
+  readonly since?: { readonly kind: 'timestamp' | 'ago'; readonly ms: number };
 }
 
 export const historyCommand: Subcommand = {
@@ -357,7 +357,7 @@ export const historyCommand: Subcommand = {
     const sinceMs =
       since === undefined
         ? Number.NEGATIVE_INFINITY
-        : since.kind === 'moment'
+        : since.kind === 'timestamp'
           ? since.ms
           : env.clock.now() - since.ms;
     const entries = readEntriesSince(env, sinceMs).filter(
@@ -392,5 +392,5 @@ function parseSince(text: string): Options['since'] {
   if (ago !== undefined) return { kind: 'ago', ms: ago };
   const ms = parseTimestamp(text);
   if (ms === undefined) throw new InvalidArgumentError('Use 2h, 1d, or a time such as 2026-11-21T18:00Z.');
-  return { kind: 'moment', ms };
+  return { kind: 'timestamp', ms };
 }

@@ -114,8 +114,8 @@ function describeHistoryEvent(event: HistoryEvent, nowMs: number): [Evidence['so
   return ['fencing-history', what, completedMs ?? nowMs];
 }
 
-function describeKnownEvent({ action, wasObserved, doubt, absentSince, answeredMs }: KnownEvent): string {
-  const gone = absentSince ? ', and the node has been gone since' : '';
+function describeKnownEvent({ action, wasObserved, doubt, goneSince, answeredMs }: KnownEvent): string {
+  const gone = goneSince ? ', and the node has been gone since' : '';
   const up =
     answeredMs === undefined
       ? ''

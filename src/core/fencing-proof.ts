@@ -32,7 +32,7 @@ export interface KnownEvent {
   /** Why `wasObserved` is false. */
   readonly doubt?: string;
   /** The node was seen as a non-member after the event was first seen. */
-  readonly absentSince: boolean;
+  readonly goneSince: boolean;
   /**
    * When the node answered over the network after this fencing. The event then no longer proves that the node is
    * down.
@@ -139,7 +139,7 @@ const OLD_EVENT_MS = 300_000;
 /**
  * Returns why the node may have rejoined and left again unnoticed, or undefined if it cannot have. Membership changes
  * are counted, because monitors do not observe the cluster while nothing changes. Being fenced, rejoining and leaving
- * takes a member three changes, an absent node two. A reboot within Corosync's timeout (6.6 s by default) takes one
+ * takes a member three changes, another node two. A reboot within Corosync's timeout (6.6 s by default) takes one
  * less and is missed, but fencing stopped its instances.
  */
 function findUnobservedInterval(
@@ -218,13 +218,13 @@ export function addObservation(
 }
 
 /** `unclear` if Pacemaker does not list the node, or Corosync did not answer. */
-type Presence = 'member' | 'absent' | 'unclear';
+type Presence = 'member' | 'gone' | 'unclear';
 
 function presenceOf(name: string, snapshot: FencingSnapshot): Presence {
   const seen = snapshot.nodes.find((node) => node.name === name);
   const inCorosync = snapshot.corosyncMembers?.includes(name);
   if (seen?.online === true || seen?.pending === true || inCorosync === true) return 'member';
-  return seen === undefined || inCorosync === undefined ? 'unclear' : 'absent';
+  return seen === undefined || inCorosync === undefined ? 'unclear' : 'gone';
 }
 
 /**
@@ -270,19 +270,19 @@ function updateNode(
 }
 
 /**
- * If the node has rejoined, moves its known events to the older events. If it is absent, marks its events with
- * `absentSince`.
+ * If the node has rejoined, moves its known events to the older events. If it is gone, marks its events with
+ * `goneSince`.
  */
 function updateEvents(memory: NodeObservations, presence: Presence, nowMs: number): NodeObservations {
   switch (presence) {
     case 'unclear':
       return memory;
-    case 'absent':
-      return { ...memory, events: memory.events.map((event) => ({ ...event, absentSince: true })) };
+    case 'gone':
+      return { ...memory, events: memory.events.map((event) => ({ ...event, goneSince: true })) };
     case 'member': {
       // The distance to now is used: a clock that was set back must not keep an old event valid.
       const isOld = (event: KnownEvent): boolean =>
-        event.absentSince || Math.abs(nowMs - event.firstSeenMs) >= REJOINED_AFTER_MS;
+        event.goneSince || Math.abs(nowMs - event.firstSeenMs) >= REJOINED_AFTER_MS;
       const old = memory.events.filter(isOld).map(({ id }) => id);
       const last = memory.events.findLast(isOld)?.firstSeenMs;
       return {
@@ -302,7 +302,7 @@ function toKnownEvent(event: SeenEvent, doubt: string | undefined, nowMs: number
     firstSeenMs: nowMs,
     wasObserved: doubt === undefined,
     ...(doubt === undefined ? {} : { doubt }),
-    absentSince: false,
+    goneSince: false,
   };
 }
 
@@ -390,7 +390,7 @@ function isKnownEvent(value: unknown): boolean {
     isValidTime(value.firstSeenMs) &&
     typeof value.wasObserved === 'boolean' &&
     (value.doubt === undefined || typeof value.doubt === 'string') &&
-    typeof value.absentSince === 'boolean' &&
+    typeof value.goneSince === 'boolean' &&
     (value.answeredMs === undefined || isValidTime(value.answeredMs))
   );
 }

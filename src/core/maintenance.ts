@@ -97,7 +97,7 @@ export interface MaintenanceFacts {
   readonly isRehearsal?: boolean;
 }
 
-/** One job for one instance. Its tags change first, so that an interrupted maintenance knows where it belongs. */
+/** One job for one instance. Its tags change first, so an interrupted maintenance can find its original node. */
 export interface Move {
   readonly instance: string;
   readonly kind: 'migrate' | 'stop' | 'start' | 'connect' | 'forget';

@@ -77,8 +77,8 @@ export function decideMaster(snapshot: RoleSnapshot, self: Self, thorough: boole
   return { kind: 'doubtful', message: `${describeUndecided(agreement)}, and ${here}` };
 }
 
-function describeUndecided({ silent, confirming, contradicting }: PeerAgreement): string {
-  if (silent.length > 0) return `no answer from ${silent.join(', ')}`;
+function describeUndecided({ unresponsive, confirming, contradicting }: PeerAgreement): string {
+  if (unresponsive.length > 0) return `no answer from ${unresponsive.join(', ')}`;
   // This node votes for itself.
   return contradicting.length > confirming.length + 1
     ? 'most candidates name another master but have older configurations'
@@ -129,7 +129,7 @@ function checkRecentCandidates(
 
 /**
  * Other candidates name another master. If that master is the only one, it may be an old master that was isolated: its
- * changes raised its serial, but reached no other node. It is not believed if luxid works here and another candidate
+ * changes raised its serial, but reached no other node. It is ignored if luxid works here and another candidate
  * confirms this node, unless most nodes name it.
  * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
@@ -168,7 +168,7 @@ function checkLuxid(
   const against =
     findOtherMajority(agreement, allNodes, self.me) ??
     (majority === undefined ? undefined : { by: ['the vote of most nodes'], master: majority });
-  // The other master must name itself. If it has answered over ConfD, it is not believed either: a newer configuration
+  // The other master must name itself. If it has answered over ConfD, it is ignored too: a newer configuration
   // would have decided the vote.
   if (
     against === undefined ||
@@ -187,16 +187,18 @@ function checkLuxid(
  * counts, because noded reports no serial.
  */
 function findOtherMajority(
-  { silent, confirming, contradicting }: PeerAgreement,
+  { unresponsive, confirming, contradicting }: PeerAgreement,
   allNodes: Poll,
   masterNode: string,
 ): { readonly by: readonly string[]; readonly master: string } | undefined {
-  const against = silent.flatMap((node) => {
+  const against = unresponsive.flatMap((node) => {
     const master = masterByNoded(allNodes, node);
     return master === undefined || master === masterNode ? [] : [{ node, master }];
   });
   const agreeing =
-    silent.filter((node) => masterByNoded(allNodes, node) === masterNode).length + confirming.length + 1;
+    unresponsive.filter((node) => masterByNoded(allNodes, node) === masterNode).length +
+    confirming.length +
+    1;
   const [first] = against;
   if (first === undefined || against.length + contradicting.length <= agreeing) return undefined;
   return { by: against.map(({ node }) => node), master: first.master };

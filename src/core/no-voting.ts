@@ -30,11 +30,11 @@ export type NoVotingProposal =
  * master. For the old master, only fencing proves this.
  */
 export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string): NoVotingProposal {
-  const alive = view.states.filter(({ state }) => state === 'member').map(({ node }) => node);
-  const voters = filterVoters([me, ...alive], ssconf, me);
+  const members = view.states.filter(({ state }) => state === 'member').map(({ node }) => node);
+  const voters = filterVoters([me, ...members], ssconf, me);
   const all = ssconf.nodeList.length;
   if (canWinVote(all, voters.size)) return { kind: 'not-needed' };
-  const offlineMembers = alive.filter((node) => !voters.has(node));
+  const offlineMembers = members.filter((node) => !voters.has(node));
   const beside = offlineMembers.length === 0 ? '' : ` (${offlineMembers.join(', ')} offline in Ganeti)`;
   const counted = `${voters.size} of ${all} nodes are up${beside}, too few for Ganeti's vote`;
   if (!hasQuorum(view)) {
@@ -52,10 +52,10 @@ export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string
       `${names} may still be up, so luxid and wconfd do not start without Ganeti's vote; ${counted}. Bring them back, or run: stonith_admin --fence NODE`,
     );
   }
-  const absent = view.states.flatMap(({ node, state }) =>
+  const nonMembers = view.states.flatMap(({ node, state }) =>
     node === me || state === 'member' || state === 'fenced' ? [] : [node],
   );
-  return { kind: 'needed', because: counted, offlineMembers, living: new Set([me, ...alive]), absent };
+  return { kind: 'needed', because: counted, offlineMembers, living: new Set([me, ...members]), nonMembers };
 }
 
 function refuse(text: string): Extract<NoVoting, { kind: 'refused' }> {
@@ -86,7 +86,7 @@ export interface NodesWithoutVote {
   /** Members that are offline in this node's ssconf. If this ssconf is old, such a node may be the master now. */
   readonly offlineMembers: readonly string[];
   /** Not in the cluster, but not proven dead. After a clean shutdown of Pacemaker, master daemons still run there. */
-  readonly absent: readonly string[];
+  readonly nonMembers: readonly string[];
   /** All members, and this node. */
   readonly living: ReadonlySet<string>;
 }
@@ -112,7 +112,7 @@ const BRING_NEWEST = 'Bring the newest master back.';
 const VOTER_TIMEOUT_MS = 1_000;
 
 export function excludedVoters(proposal: NoVotingProposal): readonly string[] {
-  return proposal.kind === 'needed' ? [...proposal.offlineMembers, ...proposal.absent] : [];
+  return proposal.kind === 'needed' ? [...proposal.offlineMembers, ...proposal.nonMembers] : [];
 }
 
 /** Nodes without a vote are asked before the vote is skipped, because one of them may be the master. */
@@ -131,10 +131,10 @@ export function checkExcludedVoters(proposal: NoVotingProposal, poll: Poll, { me
     (peer): VoterReport => ({
       peer,
       report: poll.peerAnswers.find((one) => one.peer === peer)?.report ?? {
-        kind: 'silent',
+        kind: 'no-reply',
         reason: 'not asked',
       },
-      noded: poll.noded.get(peer) ?? { kind: 'silent' },
+      noded: poll.noded.get(peer) ?? { kind: 'no-reply' },
     }),
   );
   const objection = findObjection(reports, proposal, ssconf, me, poll.mySerial);
@@ -147,12 +147,12 @@ export function checkExcludedVoters(proposal: NoVotingProposal, poll: Poll, { me
 /** Undefined if nothing prevents a start without Ganeti's vote. */
 export function findObjection(
   peerReports: readonly VoterReport[],
-  { offlineMembers, absent, living }: NodesWithoutVote,
+  { offlineMembers, nonMembers, living }: NodesWithoutVote,
   { nodeList, offlineNodes }: Pick<Ssconf, 'nodeList' | 'offlineNodes'>,
   me: string,
   mySerial: number | undefined,
 ): NoVotingObjection | undefined {
-  const inService = absent.filter((node) => !offlineNodes.includes(node));
+  const inService = nonMembers.filter((node) => !offlineNodes.includes(node));
   const newest = findNewestConfiguration(mySerial, me, peerReports);
   if (newest !== undefined) {
     const { peer, what } = newest;
@@ -164,7 +164,7 @@ export function findObjection(
     const isOfflineMember = offlineMembers.includes(peerReport.peer);
     const what = isOfflineMember
       ? checkOfflineMember(peerReport, me, living)
-      : checkAbsentNode(peerReport, inService);
+      : checkNonMember(peerReport, inService);
     const remedy = inService.includes(peerReport.peer)
       ? `Start Pacemaker on ${peerReport.peer}.`
       : BRING_NEWEST;
@@ -198,7 +198,7 @@ function checkOfflineMember(
  * them as master, not even with an older configuration. This node may have a newer one only because it changed it
  * while isolated. The refusal of an offline node proves nothing: it knows only its old files.
  */
-function checkAbsentNode(peerReport: VoterReport, inService: readonly string[]): string | undefined {
+function checkNonMember(peerReport: VoterReport, inService: readonly string[]): string | undefined {
   const { peer, report, noded } = peerReport;
   const isInService = inService.includes(peer);
   const hasAnswered = report.kind === 'answered';
@@ -207,7 +207,7 @@ function checkAbsentNode(peerReport: VoterReport, inService: readonly string[]):
   if (master === peer) return `${peer} is not a member, and names itself as master`;
   if (master !== undefined && inService.includes(master))
     return `${peer} is not a member, and names ${master} as master`;
-  return noded.kind === 'refuses' && isInService && !hasAnswered
+  return noded.kind === 'rejects-certificate' && isInService && !hasAnswered
     ? `${peer} is not a member but answers, and does not accept this node as a candidate`
     : undefined;
 }

@@ -30,7 +30,7 @@ type MissingFact =
 /** Short, because most of the nodes that do not answer are switched off. */
 const NODED_TIMEOUT_MS = 1_000;
 
-/** Here silence means that a node's master daemons are stopped. So slow nodes get more time than elsewhere. */
+/** If too few nodes answer, master daemons may be stopped. So slow nodes get a longer timeout. */
 const MAJORITY_TIMEOUT_MS = 4_000;
 
 function askNoded(nodes: readonly string[], timeoutMs = NODED_TIMEOUT_MS): PeerQuestion {
@@ -38,8 +38,8 @@ function askNoded(nodes: readonly string[], timeoutMs = NODED_TIMEOUT_MS): PeerQ
 }
 
 /**
- * A node that names this master may run nothing of the role. An old master that was isolated during the failover still
- * names itself, and has the master IP. If it has left Pacemaker or is in standby, no agent stops it.
+ * A node that names this master must not run master daemons. An old master that was isolated during the failover
+ * still names itself, and has the master IP. If it has left Pacemaker or is in standby, no agent stops it.
  * Scenario: `an-isolated-old-master-is-stopped-as-soon-as-it-is-reachable-again`.
  */
 export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | MissingFact {
@@ -63,7 +63,7 @@ function decideWithoutNoded(
   { node, ssconf: { masterNode }, takenFrom = node, ownNoded }: OldMasterFacts,
   { peerAnswers }: Peers,
 ): OldMasterDecision | MissingFact {
-  if (takenFrom !== node || peerAnswers.every(({ report }) => report.kind === 'silent'))
+  if (takenFrom !== node || peerAnswers.every(({ report }) => report.kind === 'no-reply'))
     return { kind: 'wait' };
   if (ownNoded === undefined) return { missing: 'ownNoded', questions: [askNoded([masterNode])] };
   // The problem is on this host: a wrong certificate, or no time left.

@@ -8,7 +8,7 @@ import {
   type Finding,
   failed,
   ok,
-  pacemakerSilent,
+  pacemakerUnavailable,
   type Question,
   type ReadinessFacts,
   unknown,
@@ -19,7 +19,7 @@ import {
 export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
   'fencing-enabled': (facts) => {
     const { answer } = facts.snapshot.cluster;
-    if (answer.kind === 'unavailable') return pacemakerSilent(facts);
+    if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
     if (answer.state.stonithEnabled) return ok('fencing is on');
     const remedy = 'When each node has a fence device, run: pcs property set stonith-enabled=true';
     return facts.snapshot.settings.evidence === 'lost'
@@ -27,8 +27,8 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
       : failed('fencing is off, so no dead node is marked offline', remedy);
   },
   'fencing-device': (facts) => withFencing(facts, findDevices),
-  'fencing-elsewhere': (facts) => withFencing(facts, findOtherUsers),
-  'fencing-answer': (facts) => withFencing(facts, findSilentDevices),
+  'fencing-others': (facts) => withFencing(facts, findOtherUsers),
+  'fencing-answer': (facts) => withFencing(facts, findUnresponsiveDevices),
   'fencing-last': (facts) => withFencing(facts, assessLastFencing),
 };
 
@@ -44,7 +44,7 @@ interface FencingFacts {
 function withFencing(facts: ReadinessFacts, assess: (facts: FencingFacts) => Finding): Finding {
   const { fencing, setup, placement, snapshot } = facts;
   const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable' || placement === undefined) return pacemakerSilent(facts);
+  if (answer.kind === 'unavailable' || placement === undefined) return pacemakerUnavailable(facts);
   if (!answer.state.stonithEnabled) return ok('not asked, because fencing is off');
   if (setup === undefined) return CONFIGURATION_UNREADABLE;
   if (fencing.kind === 'unknown') return unknown(fencing.message, 'See: crm_mon -1');
@@ -104,7 +104,7 @@ function findOtherUsers(facts: FencingFacts): Finding {
       );
 }
 
-function findSilentDevices({ setup, report }: FencingFacts): Finding {
+function findUnresponsiveDevices({ setup, report }: FencingFacts): Finding {
   const { devices } = setup;
   const down = devices.filter(({ id }) => ['failed', 'stopped'].includes(report.devices.get(id) ?? ''));
   if (down.length > 0)

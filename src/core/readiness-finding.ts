@@ -84,7 +84,7 @@ export function unknown(text: string, remedy: string): Finding {
 }
 
 /** The answer to every question about Pacemaker while it does not answer. */
-export function pacemakerSilent({ snapshot: { cluster } }: ReadinessFacts): Finding {
+export function pacemakerUnavailable({ snapshot: { cluster } }: ReadinessFacts): Finding {
   const why = cluster.answer.kind === 'unavailable' ? cluster.answer.message : 'its answer was incomplete';
   return unknown(`Pacemaker does not say: ${why}`, 'See: systemctl status pacemaker');
 }

@@ -84,10 +84,10 @@ const MAX_SKEW_MS = 150_000;
 const SUSPICIOUS_SKEW_MS = 10_000;
 
 function assessClocks({ nodes }: MasterFacts): Finding {
-  const { known, silent } = splitAnswers(nodes);
+  const { known, unresponsive } = splitAnswers(nodes);
   const skewed = known.filter(([, { clockMs }]) => Math.abs(clockMs) > SUSPICIOUS_SKEW_MS);
   const [first] = skewed;
-  if (first === undefined) return silent ?? ok('the clocks of all nodes agree');
+  if (first === undefined) return unresponsive ?? ok('the clocks of all nodes agree');
   const each = skewed.map(([node, { clockMs }]) => `${node} ${Math.round(clockMs / 1000)} s`).join(', ');
   const remedy = `Check the time server on ${first[0]}: timedatectl`;
   return skewed.some(([, { clockMs }]) => Math.abs(clockMs) > MAX_SKEW_MS)
@@ -98,7 +98,7 @@ function assessClocks({ nodes }: MasterFacts): Finding {
 function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>>): {
   readonly known: readonly (readonly [node: string, value: T])[];
   /** Undefined if all nodes have answered. */
-  readonly silent: Finding | undefined;
+  readonly unresponsive: Finding | undefined;
 } {
   const known = [...answers].flatMap(([node, answer]) =>
     answer.kind === 'known' ? [[node, answer.value] as const] : [],
@@ -107,7 +107,7 @@ function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>>): {
     answer.kind === 'unknown' ? [`${node}: ${answer.message}`] : [],
   );
   const remedy = 'Run there: daemon-util start ganeti-noded';
-  return { known, silent: missing.length === 0 ? undefined : unknown(missing.join('; '), remedy) };
+  return { known, unresponsive: missing.length === 0 ? undefined : unknown(missing.join('; '), remedy) };
 }
 
 const DAY_MS = 86_400_000;
@@ -117,7 +117,7 @@ const WARN_DAYS = 30;
 const FAIL_DAYS = 7;
 
 function assessCertificates({ certificates, master, snapshot: { nowMs } }: ReadinessFacts): Finding {
-  const { known, silent } = splitAnswers(master?.nodes ?? new Map<string, Answer<NodeReport>>());
+  const { known, unresponsive } = splitAnswers(master?.nodes ?? new Map<string, Answer<NodeReport>>());
   const shared = certificates.flatMap(({ file, endsMs }) => {
     if (endsMs === undefined) return [];
     const days = Math.floor((endsMs - nowMs) / DAY_MS);
@@ -146,7 +146,7 @@ function assessCertificates({ certificates, master, snapshot: { nowMs } }: Readi
   }
   const unread = certificates.filter(({ endsMs }) => endsMs === undefined).map(({ file }) => file);
   if (unread.length > 0) return unknown(`${unread.join(', ')} cannot be read`, 'Run gnt-ha as root');
-  return silent ?? ok(`no certificate ends in the next ${WARN_DAYS} days`);
+  return unresponsive ?? ok(`no certificate ends in the next ${WARN_DAYS} days`);
 }
 
 const NODE_RENEWAL = ['--new-node-certificates'];
@@ -161,7 +161,7 @@ function renewalOf(file: string): readonly string[] {
 const OLDEST_GANETI = 3;
 
 function assessVersions({ nodes, programs }: MasterFacts, { fencing }: ReadinessFacts): Finding {
-  const { known, silent } = splitAnswers(nodes);
+  const { known, unresponsive } = splitAnswers(nodes);
   const releases = groupNodes(known.map(([node, { release }]) => [node, release]));
   const old = known.find(([, { release }]) => Number.parseInt(release, 10) < OLDEST_GANETI);
   if (old !== undefined)
@@ -184,7 +184,9 @@ function assessVersions({ nodes, programs }: MasterFacts, { fencing }: Readiness
       'Install the same version on all nodes',
     );
   return (
-    silent ?? sizes.silent ?? ok(`Ganeti ${[...releases.keys()].join()} and the same programs on all nodes`)
+    unresponsive ??
+    sizes.unresponsive ??
+    ok(`Ganeti ${[...releases.keys()].join()} and the same programs on all nodes`)
   );
 }
 
@@ -212,12 +214,12 @@ function assessDrbd({ drbdOptions }: MasterFacts): Finding {
     /--after-sb-1pri[ =](\S+)/.exec(options)?.[1]?.startsWith('consensus') === false;
   const risky = groups.filter(([, options]) => !isSafe(options));
   const [first] = risky;
-  if (first === undefined) return ok('a returning DRBD disk cannot replace newer data');
+  if (first === undefined) return ok('the DRBD disk of a rejoined node cannot replace newer data');
   const [, options] = first;
   // What others have written must not become a part of a command.
   const kept = /^[\w .=-]+$/.test(options) && !options.includes('after-sb-1pri') ? `${options} ` : '';
   return warning(
-    `a returning DRBD disk can replace newer data (node group ${risky.map(([name]) => name).join(', ')})`,
+    `the DRBD disk of a rejoined node can replace newer data (node group ${risky.map(([name]) => name).join(', ')})`,
     `Run: gnt-cluster modify --disk-parameters drbd:net-custom='${kept}--after-sb-1pri disconnect'`,
   );
 }

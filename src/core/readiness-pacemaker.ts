@@ -7,7 +7,7 @@ import {
   type Finding,
   failed,
   ok,
-  pacemakerSilent,
+  pacemakerUnavailable,
   type Question,
   type ReadinessFacts,
   unknown,
@@ -90,18 +90,18 @@ function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
       `Run: pcs resource update ${first.primitive} op ${first.operation} timeout=${first.neededSeconds}s`,
     );
   }
-  const silent = agents.find(({ short: some }) => some === undefined);
-  return silent === undefined
+  const unresponsive = agents.find(({ short: some }) => some === undefined);
+  return unresponsive === undefined
     ? ok('all operations have enough time')
     : unknown(
-        `${silent.type} does not say how much time it needs`,
-        `See: crm_resource --show-metadata ocf:ganeti:${silent.type}`,
+        `${unresponsive.type} does not say how much time it needs`,
+        `See: crm_resource --show-metadata ocf:ganeti:${unresponsive.type}`,
       );
 }
 
 function assessMonitors(facts: ReadinessFacts): Finding {
   const { lostMonitors } = facts;
-  if (lostMonitors === undefined) return pacemakerSilent(facts);
+  if (lostMonitors === undefined) return pacemakerUnavailable(facts);
   return lostMonitors.length === 0
     ? ok('Pacemaker has lost no monitor')
     : warning(`Pacemaker may no longer monitor ${lostMonitors.join(', ')}`, 'Run: pcs resource cleanup');
@@ -145,7 +145,7 @@ function assessConstraints({ setup }: ReadinessFacts): Finding {
 
 function assessQuorum(facts: ReadinessFacts): Finding {
   const { answer } = facts.snapshot.cluster;
-  if (answer.kind === 'unavailable') return pacemakerSilent(facts);
+  if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
   const down = answer.state.nodes
     .filter(({ type, online, pending }) => type === 'member' && !online && !pending)
     .map(({ name }) => name);
@@ -179,7 +179,7 @@ function assessTwoNodes({ corosync }: ReadinessFacts): Finding {
 
 function assessNames(facts: ReadinessFacts): Finding {
   const { answer, names } = facts.snapshot.cluster;
-  if (answer.kind === 'unavailable') return pacemakerSilent(facts);
+  if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
   const wrong = [...names.byGaneti.values()].flatMap((match) => (match.kind === 'mapped' ? [] : [match]));
   const [first] = wrong;
   return first === undefined
@@ -190,7 +190,7 @@ function assessNames(facts: ReadinessFacts): Finding {
 function assessMaster(facts: ReadinessFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
   const { roleHolders } = facts;
-  if (roleHolders === undefined) return pacemakerSilent(facts);
+  if (roleHolders === undefined) return pacemakerUnavailable(facts);
   const agree = areMastersSame(ssconf, cluster.names, roleHolders);
   if (agree === null) return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the line names');
   return agree
@@ -203,7 +203,8 @@ function assessMaster(facts: ReadinessFacts): Finding {
 
 function assessSuccessors(facts: ReadinessFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
-  if (cluster.answer.kind === 'unavailable' || facts.placement === undefined) return pacemakerSilent(facts);
+  if (cluster.answer.kind === 'unavailable' || facts.placement === undefined)
+    return pacemakerUnavailable(facts);
   const successors = successorsOf(ssconf, cluster, facts.placement);
   if (successors === undefined) return failed('there is no resource for the master role', SETUP);
   return successors.able.length > 0

@@ -21,7 +21,7 @@ export const READINESS_QUESTIONS: Readonly<Record<string, Question>> = {
   ...GANETI_QUESTIONS,
 };
 
-/** Answers every question. The worst answer counts for the whole, in the order that Nagios plugins use. */
+/** Answers every question. The worst answer is the overall status, in the order of Nagios plugins. */
 export function assessReadiness(facts: ReadinessFacts): Readiness {
   const answers = Object.entries(READINESS_QUESTIONS).map(([id, ask]) => ({ id, finding: ask(facts) }));
   const results = answers.flatMap(({ id, finding }) => (finding === undefined ? [] : [{ id, ...finding }]));

@@ -326,8 +326,8 @@ function describeUnknownSerials(
   { mySerial, peerAnswers }: Poll,
 ): string | undefined {
   if (mySerial === undefined) return 'the serial of the configuration here cannot be read';
-  const silent = peerAnswers
-    .flatMap(({ peer, report }) => (report.kind === 'silent' ? [peer] : []))
+  const unresponsive = peerAnswers
+    .flatMap(({ peer, report }) => (report.kind === 'no-reply' ? [peer] : []))
     .filter((peer) => ssconf.masterCandidates.includes(peer) && findNodeState(cluster, peer) === 'member');
-  return silent.length === 0 ? undefined : `no configuration serial from ${silent.join(', ')}`;
+  return unresponsive.length === 0 ? undefined : `no configuration serial from ${unresponsive.join(', ')}`;
 }

@@ -80,7 +80,7 @@ function describeLostQuorum(answer: QuorumAnswer): string | undefined {
 /**
  * Stops the master daemons on a node without quorum if Pacemaker will not stop the master role here. This happens if
  * the node stepped down, and was isolated before a successor started. It also happens right after a manual failover
- * to this node. No failover can stop these daemons, so a second master could start elsewhere.
+ * to this node. No failover can stop these daemons, so a second master could start on another node.
  * Scenario: `a-master-that-stepped-down-is-stopped-when-quorum-is-lost`.
  */
 export function decideWithoutQuorum(snapshot: RoleSnapshot): readonly StopAction[] | Missing {

@@ -92,9 +92,9 @@ const TOO_MANY_NEW =
 function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string | undefined {
   const { self } = facts;
   const own = online.find(({ name }) => name === self)?.report;
-  const silent = online.filter(({ report }) => report === undefined).map(({ name }) => name);
-  if (own === undefined || silent.length > 0)
-    return `gnt-ha does not run on ${silent.join(', ')}. Install the package ganeti-ha there`;
+  const unresponsive = online.filter(({ report }) => report === undefined).map(({ name }) => name);
+  if (own === undefined || unresponsive.length > 0)
+    return `gnt-ha does not run on ${unresponsive.join(', ')}. Install the package ganeti-ha there`;
   const other = online.find(({ report }) => report?.version !== own.version);
   if (other !== undefined)
     return `${other.name} has ganeti-ha ${other.report?.version}, and ${self} has ${own.version}. Install the same version on all nodes`;

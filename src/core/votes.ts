@@ -54,7 +54,7 @@ export interface PeerAgreementInput {
 interface Votes {
   readonly confirming: readonly string[];
   readonly contradicting: readonly string[];
-  readonly silent: readonly string[];
+  readonly unresponsive: readonly string[];
   /** All answers agree, and the master itself is among them. */
   readonly isUnanimous: boolean;
   /** They contradict, without a newer configuration: they were down when the role moved. They need the current one. */
@@ -98,8 +98,8 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   );
   const agreeing = answers.filter(({ master }) => master === input.ssconfMaster);
   const objecting = answers.filter(({ master }) => master !== input.ssconfMaster);
-  const silent = others.filter(({ report }) => report.kind !== 'answered').map(({ peer }) => peer);
-  const votes = { ...countVotes(agreeing, objecting, input), silent };
+  const unresponsive = others.filter(({ report }) => report.kind !== 'answered').map(({ peer }) => peer);
+  const votes = { ...countVotes(agreeing, objecting, input), unresponsive };
   // This node counts too, unless it cannot read its configuration. Otherwise an old master that rejoins a cluster of
   // two candidates would win against the real one.
   const supporting = agreeing.length + (input.mySerial === undefined ? 0 : 1);
@@ -134,7 +134,7 @@ function countVotes(
   agreeing: readonly MasterReport[],
   objecting: readonly MasterReport[],
   { ssconfMaster, mySerial }: PeerAgreementInput,
-): Omit<Votes, 'silent'> {
+): Omit<Votes, 'unresponsive'> {
   const confirming = candidatesOf(agreeing);
   const newer = objecting.filter(({ serial }) => mySerial === undefined || serial > mySerial);
   const isSelfProclaimed = newer.length === 1 && newer.every(({ peer, master }) => peer === master);

@@ -8,7 +8,7 @@ export function ownerLine({ host }: Env, pid = host.pid): string {
 }
 
 /** Whether the process that wrote this line still runs. Does not use the wall clock, which may be wrong. */
-export function isOwnerAlive({ host }: Env, line: string): boolean {
+export function isOwnerRunning({ host }: Env, line: string): boolean {
   const [pid, start] = line.trim().split(' ');
   return start !== undefined && host.processStart(Number(pid)) === start;
 }

@@ -118,7 +118,7 @@ async function askConfd(
 
 type ConfdPing =
   | { readonly kind: 'answered' }
-  | { readonly kind: 'silent'; readonly reason: string }
+  | { readonly kind: 'no-reply'; readonly reason: string }
   /** Nothing was sent, because hmac.key cannot be read. */
   | { readonly kind: 'no-key'; readonly reason: string };
 
@@ -127,7 +127,7 @@ export type CandidateReport =
   | { readonly kind: 'answered'; readonly master: string; readonly serial: number }
   /** The node has no usable configuration, so it is not a master candidate. */
   | { readonly kind: 'no-config' }
-  | { readonly kind: 'silent'; readonly reason: string };
+  | { readonly kind: 'no-reply'; readonly reason: string };
 
 interface CandidateAnswer {
   readonly address: string;
@@ -163,7 +163,7 @@ export async function pingConfd(
   const asked = await askConfd(env, dataDir, [{ address, type: CONFD_REQUEST.ping, query: null }], timeoutMs);
   if (asked.kind === 'no-key') return { kind: 'no-key', reason: asked.message };
   return asked.replies[0] === undefined
-    ? { kind: 'silent', reason: noAnswerText(timeoutMs) }
+    ? { kind: 'no-reply', reason: noAnswerText(timeoutMs) }
     : { kind: 'answered' };
 }
 
@@ -186,7 +186,7 @@ export async function askConfigurations(
     address,
     report:
       asked.kind === 'no-key'
-        ? { kind: 'silent', reason: asked.message }
+        ? { kind: 'no-reply', reason: asked.message }
         : readCandidateReport(asked.replies[2 * index], asked.replies[2 * index + 1], timeoutMs),
   }));
 }
@@ -229,12 +229,12 @@ function readCandidateReport(
 ): CandidateReport {
   if (masterReply?.status === 'error' || serialReply?.status === 'error') return { kind: 'no-config' };
   if (masterReply === undefined || serialReply === undefined) {
-    return { kind: 'silent', reason: noAnswerText(timeoutMs) };
+    return { kind: 'no-reply', reason: noAnswerText(timeoutMs) };
   }
   const master = masterReply.answer;
   const serial = serialOf(serialReply);
   if (typeof master !== 'string' || master === '' || serial === undefined) {
-    return { kind: 'silent', reason: 'its ConfD answered without a valid master name and serial number' };
+    return { kind: 'no-reply', reason: 'its ConfD answered without a valid master name and serial number' };
   }
   return { kind: 'answered', master, serial };
 }

@@ -180,7 +180,7 @@ export type FailoverRun =
 interface FailoverOptions {
   /**
    * Takes the role without Ganeti's vote. Use this only with quorum and with proof that the old master is down.
-   * Otherwise two masters can run.
+   * Otherwise there can be a split brain.
    */
   readonly noVoting: boolean;
   /**

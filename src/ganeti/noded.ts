@@ -156,13 +156,13 @@ export async function askNodeReport(
 }
 
 /**
- * `refuses`: noded runs, but rejects the call. The usual reason is that this node is not a master candidate in the
+ * `rejects-certificate`: noded runs, but rejects the call. The usual reason is that this node is not a master candidate in the
  * configuration there.
  */
 export type MasterAnswer =
   | { readonly kind: 'names'; readonly master: string }
-  | { readonly kind: 'refuses' }
-  | { readonly kind: 'silent' };
+  | { readonly kind: 'rejects-certificate' }
+  | { readonly kind: 'no-reply' };
 
 /** Asks the noded at this address which master is in its ssconf. */
 export async function askNodedForMaster(
@@ -173,7 +173,7 @@ export async function askNodedForMaster(
 ): Promise<MasterAnswer> {
   const result = await callFunction(env, dataDir, address, 'master_node_name', [], v.string(), timeoutMs);
   if (result.kind === 'ok') return { kind: 'names', master: result.value };
-  return { kind: result.isRefused === true ? 'refuses' : 'silent' };
+  return { kind: result.isRefused === true ? 'rejects-certificate' : 'no-reply' };
 }
 
 /**

@@ -295,7 +295,7 @@ export async function probeConfd(
       return OK;
     case 'no-key':
       return { kind: 'refusing', message: ping.reason };
-    case 'silent':
+    case 'no-reply':
       // If datagrams were lost during the ping, the ping may be one of them.
       return countDroppedDatagrams(env, CONFD_PORT) > dropped &&
         !isDaemonSuspended(env, runDir, 'ganeti-confd')

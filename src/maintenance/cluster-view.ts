@@ -49,7 +49,7 @@ export async function viewCluster(env: Env): Promise<ClusterView | Exclude<Sscon
   }
 }
 
-/** Anybody can ask the daemon for metrics, and each look starts some processes. So they are shared for this time. */
+/** Anybody can ask the daemon for metrics, and each snapshot starts some processes. So they are shared for this time. */
 const SHARED_MS = 10_000;
 
 /** Returns a function that gives the current view, however often it is called. Undefined if there is none. */

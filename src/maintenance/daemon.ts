@@ -18,7 +18,7 @@ import { nextPassIn, summarizePass } from '../repair/summary.ts';
 import { REPAIR_OFF } from '../repair/tags.ts';
 import { appendEvents, readEntriesForPass } from '../state/event-log.ts';
 import { NO_REPAIRS, type RepairState, writeRepairState } from '../state/repair-state.ts';
-import { isMaintenanceDaemonAlive } from '../state/run-state.ts';
+import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 import { balance, balanceSettings } from './balance.ts';
 import { type IncidentJobs, reactToFaults } from './incident-jobs.ts';
 import { type NodeWatch, watchNodes } from './node-watch.ts';
@@ -29,7 +29,7 @@ export const EXIT_NOT_MASTER = 11;
 
 export const EXIT_FAILURE = 1;
 
-/** How often the daemon looks for changes. Each look costs about a millisecond. */
+/** How often the daemon checks for changes. Each check costs about a millisecond. */
 const POLL_MS = { busy: 500, idle: 1_000 } as const;
 
 /** The rest after a pass, compared with its duration. Jobs run meanwhile, and a pass takes CPU time from them. */
@@ -58,7 +58,7 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
     env.log('error', text);
     return EXIT_FAILURE;
   };
-  if (isMaintenanceDaemonAlive(env))
+  if (isMaintenanceDaemonRunning(env))
     return fail('the maintenance daemon already runs here. Nothing was done.');
   const parameters = await configuredParameters(env);
   if (!(await isMaster(env, parameters))) {

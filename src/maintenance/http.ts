@@ -14,7 +14,7 @@ export interface Shown extends MaintenanceView {
   readonly seen?: ClusterView | undefined;
 }
 
-/** Only these requests need a new look at the cluster. */
+/** Only these requests need a new snapshot of the cluster. */
 export function isForMetrics(path: string): boolean {
   return resourceOf(path) === '/metrics';
 }

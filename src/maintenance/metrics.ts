@@ -316,7 +316,7 @@ function failedFencings(view: ClusterView): readonly Sample[] {
   });
 }
 
-/** Who asks, and what is known there. What is undefined is left out. */
+/** The facts for the metrics. Metrics without facts are left out. */
 export interface MetricsInput {
   /** Name of the Ganeti cluster. */
   readonly cluster: string;

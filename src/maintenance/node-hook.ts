@@ -1,7 +1,7 @@
 import { INCIDENT_ACTIONS } from '../core/incidents.ts';
 import type { Command, Env, Log, Outcome } from '../env/env.ts';
 import { NODE_DIAGNOSE_LOCK, NODE_REPAIR_LOCK, NODE_REPAIRS_DIR, UNKILLABLE_DIR } from '../env/paths.ts';
-import { faultOf, isOwnerAlive, ownerLine } from '../env/process.ts';
+import { faultOf, isOwnerRunning, ownerLine } from '../env/process.ts';
 import { asciiJson, parseJson } from '../ganeti/json.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isOptional, isText, readStateFile } from '../state/state-file.ts';
@@ -85,7 +85,7 @@ async function runScript(env: Env, script: string): Promise<Report | string | un
   const fault = faultOf(env, path, 'file');
   if (fault !== undefined) return `${script} was not run: ${fault}`;
   const unkillable = `${UNKILLABLE_DIR}/${script}`;
-  if (isAnyAlive(env, unkillable))
+  if (isAnyRunning(env, unkillable))
     return `${script} was not run: an earlier run cannot be killed, probably because a disk does not answer. Check the disks of that node, then reboot it.`;
   const command = commandIn(DIAGNOSE_COMMANDS, script, DIAGNOSE_TIMEOUT_MS);
   const outcome = await env.run({ ...command, maxOutputBytes: MAX_DIAGNOSE_OUTPUT_BYTES });
@@ -98,13 +98,13 @@ async function runScript(env: Env, script: string): Promise<Report | string | un
 
 /** A script that waits for a broken disk ignores SIGKILL. Without this record, each diagnosis would leave one more. */
 function recordSurvivors(env: Env, file: string, killed: readonly number[]): void {
-  const alive = killed.filter((pid) => env.host.processStart(pid) !== undefined);
-  if (alive.length > 0) env.files.write(file, alive.map((pid) => ownerLine(env, pid)).join(''));
+  const running = killed.filter((pid) => env.host.processStart(pid) !== undefined);
+  if (running.length > 0) env.files.write(file, running.map((pid) => ownerLine(env, pid)).join(''));
 }
 
-function isAnyAlive(env: Env, file: string): boolean {
+function isAnyRunning(env: Env, file: string): boolean {
   const read = env.files.read(file);
-  return read.kind === 'text' && read.text.split('\n').some((line) => isOwnerAlive(env, line));
+  return read.kind === 'text' && read.text.split('\n').some((line) => isOwnerRunning(env, line));
 }
 
 /** Everything but a complete and valid report is a problem. It never makes Ganeti move instances. */

@@ -79,7 +79,7 @@ export async function observeNode(
 ): Promise<Omit<MaintenanceFacts, 'settled' | 'mayStop'>> {
   const { env } = maintenance;
   const cluster = await observeForCommand(env, ssconf.nodeList);
-  // The jobs first: one that ends in between counts as running, so its effect is in the configuration.
+  // Jobs are read first. So each job either counts as running, or its effect is in the configuration.
   const { jobs, queueDrained } = await queryGanetiFacts(call, await queryConfigValues(call), ssconf);
   const configured = await queryConfiguredCluster(call);
   const entry = configured.nodes.find((one) => one.name === name);
@@ -207,7 +207,7 @@ export async function changeNode(
     case 'mark': {
       const ops = step.drain ? [await drain(call, node, why)] : [];
       const rolling = run === undefined ? [] : [rollingTag('rolling', run)];
-      // The tag first: a drained node without it is emptied by the maintenance daemon, with new mirrors elsewhere.
+      // The tag first: a drained node without it is emptied by the maintenance daemon, with new mirrors.
       return await runJob(call, env, [setTags(on, [maintenanceTag, ...rolling], why), ...ops]);
     }
     case 'undrain': {

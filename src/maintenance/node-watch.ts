@@ -19,7 +19,7 @@ const COMMAND_TIMEOUT_MS = 5_000;
  */
 export interface NodeWatch extends Pick<IncidentFacts, 'commands' | 'problems'> {
   readonly reports: Map<string, readonly NodeReport[]>;
-  /** Rises with each answer that changed something. */
+  /** Increases with each answer that differs from the last one. */
   readonly changes: number;
   /** Asks these nodes for their faults. What others reported before is forgotten. */
   diagnose(ssconf: Ssconf, nodes: readonly RepairNode[]): void;

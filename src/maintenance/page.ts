@@ -40,7 +40,7 @@ ${eventSection(view, nowMs)}
 
 const RELOAD_SECONDS = 10;
 
-/** The policy forbids scripts and everything from elsewhere, in case something is not escaped after all. */
+/** The policy forbids scripts and all external content, in case something is not escaped after all. */
 function wholePage(title: string, body: Html): string {
   const page = html`<!doctype html>
 <html lang="en">

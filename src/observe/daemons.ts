@@ -223,7 +223,7 @@ export async function findMissingParts(
   const address = probeMasterIp(env, masterIp);
   return {
     essentialParts: [
-      ...(luxid.kind === 'silent' ? [`luxid is ${luxid.how} (${luxid.message})`] : []),
+      ...(luxid.kind === 'no-reply' ? [`luxid is ${luxid.how} (${luxid.message})`] : []),
       ...(wconfd.kind === 'ok' ? [] : [`wconfd is ${wconfd.kind} (${wconfd.message})`]),
     ],
     optional: [
@@ -273,7 +273,7 @@ export async function checkMasterDaemons({
     parts = await probeParts(env, parameters.runDir, masterIp);
   }
   const { luxid, wconfd, address } = parts;
-  if (luxid.kind === 'silent')
+  if (luxid.kind === 'no-reply')
     return failure('GNH111', `luxid is ${luxid.how} (${luxid.message}); ${RECOVERY}`);
   if (wconfd.kind !== 'ok')
     return failure('GNH112', `wconfd is ${wconfd.kind} (${wconfd.message}); ${RECOVERY}`);
@@ -308,7 +308,7 @@ async function probeParts(env: Env, runDir: string, masterIp: string): Promise<P
  */
 function isBeingRestarted({ luxid, wconfd, address }: Parts, withoutIp: boolean): boolean {
   const failures = [
-    ...(luxid.kind === 'silent' ? [luxid.how] : []),
+    ...(luxid.kind === 'no-reply' ? [luxid.how] : []),
     ...(wconfd.kind === 'ok' ? [] : [wconfd.kind]),
     ...(address.kind === 'ok' || withoutIp ? [] : [address.kind]),
   ];

@@ -46,7 +46,7 @@ export async function takeLocalSnapshot(
     queryLocalLuxid(luxid, ssconf),
   ]);
   // The master is the master even if luxid is down, or if this user may not ask it.
-  const onMaster = own.kind === 'known' ? own.name === ssconf.masterNode : !local.isElsewhere;
+  const onMaster = own.kind === 'known' ? own.name === ssconf.masterNode : !local.isNotRunning;
   const here = onMaster ? undefined : overridesOffMaster(overrides, ssconf.masterNode);
   const snapshot: Snapshot = {
     ...{ trigger: undefined, onMaster, ssconf, cluster, ganeti: local.ganeti },
@@ -58,7 +58,7 @@ export async function takeLocalSnapshot(
     conditions: computeHealthySince(env, cluster.states),
     ...{ network: [], checks: [] },
   };
-  const gap = local.isElsewhere ? describeMissingLuxid(onMaster, ssconf.masterNode) : local.gap;
+  const gap = local.isNotRunning ? describeMissingLuxid(onMaster, ssconf.masterNode) : local.gap;
   return { snapshot, gaps: [gap, here?.gap].filter((one) => one !== undefined) };
 }
 
@@ -72,7 +72,7 @@ interface LocalLuxidResult {
   /** Undefined if luxid did not answer, or if it names another master than ssconf. */
   readonly ganeti: GanetiFacts | undefined;
   /** No luxid runs here, as on every host but the master. */
-  readonly isElsewhere: boolean;
+  readonly isNotRunning: boolean;
   /** What this host cannot know because of that, in one sentence. */
   readonly gap: string | undefined;
 }
@@ -86,13 +86,13 @@ async function queryLocalLuxid(luxid: LuxiSession, ssconf: Ssconf): Promise<Loca
   });
   if (asked.kind === 'failed') {
     const { kind } = asked.error.failure;
-    const isElsewhere = kind === 'no-socket' || kind === 'refused';
+    const isNotRunning = kind === 'no-socket' || kind === 'refused';
     const gap = `Ganeti's jobs and the flags of its nodes are not known: ${asked.error.message}`;
-    return { ganeti: undefined, isElsewhere, gap };
+    return { ganeti: undefined, isNotRunning, gap };
   }
-  if (typeof asked.value !== 'string') return { ganeti: asked.value, isElsewhere: false, gap: undefined };
+  if (typeof asked.value !== 'string') return { ganeti: asked.value, isNotRunning: false, gap: undefined };
   const gap = `luxid names ${asked.value} as master, but ssconf names ${master}. Until they agree, no jobs are submitted.`;
-  return { ganeti: undefined, isElsewhere: false, gap };
+  return { ganeti: undefined, isNotRunning: false, gap };
 }
 
 /**

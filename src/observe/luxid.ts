@@ -45,10 +45,10 @@ export async function checkNode(
   return { node, daemons, confd: confd.kind === 'answered', primaries };
 }
 
-/** The answer of luxid on this node. `silent`: luxid is dead, hangs, or sends an invalid answer. */
+/** The answer of luxid on this node. `no-reply`: luxid is dead, hangs, or sends an invalid answer. */
 export type LuxidAnswer =
   | { readonly kind: 'answers'; readonly masterNode: string; readonly queueDrained: boolean }
-  | { readonly kind: 'silent'; readonly how: Problem['kind']; readonly message: string };
+  | { readonly kind: 'no-reply'; readonly how: Problem['kind']; readonly message: string };
 
 /** Asks luxid which node is master and whether the job queue is drained. A healthy luxid answers at once. */
 export async function askLuxid(env: Env, runDir: string, timeoutMs: number): Promise<LuxidAnswer> {
@@ -60,7 +60,7 @@ export async function askLuxid(env: Env, runDir: string, timeoutMs: number): Pro
   const answer = await withLuxi(env, options, queryConfigValues);
   if (answer.kind === 'failed') {
     const { failure, message } = answer.error;
-    return { kind: 'silent', how: luxiProblemKind(failure), message };
+    return { kind: 'no-reply', how: luxiProblemKind(failure), message };
   }
   return { kind: 'answers', ...answer.value };
 }

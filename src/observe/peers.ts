@@ -177,7 +177,7 @@ async function askAddress(
       const what = `a program answers at ${address}, without the certificate of this cluster`;
       return { answers: 'stranger', what };
     }
-    case 'silent':
+    case 'no-reply':
       return { answers: false, what: `${address}: ${ping.reason}` };
     case 'not-asked':
       return { answers: undefined, what: 'not asked: no time was left' };
@@ -191,9 +191,9 @@ async function probeNodedAt(
   env: Env,
   dataDir: string,
   address: string,
-): Promise<'answers' | 'stranger' | 'silent' | 'not-asked'> {
+): Promise<'answers' | 'stranger' | 'no-reply' | 'not-asked'> {
   const connected = await env.net.probeTcp(address, NODED_PORT, PING_TIMEOUT_MS);
-  if (connected.kind === 'failed') return connected.code === NOT_BEGUN ? 'not-asked' : 'silent';
+  if (connected.kind === 'failed') return connected.code === NOT_BEGUN ? 'not-asked' : 'no-reply';
   const answer = await callNoded(env, dataDir, address, 'version', [], PROOF_TIMEOUT_MS);
   if (answer.kind === 'ok' || isFromNoded(answer)) return 'answers';
   return answer.code === NOT_BEGUN ? 'not-asked' : 'stranger';

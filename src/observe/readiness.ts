@@ -10,7 +10,7 @@ import { countTolerableFailures, readCorosyncConf } from '../pacemaker/membershi
 import { queryLostMonitors, readSetup } from '../pacemaker/setup.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 import { readRepairState } from '../state/repair-state.ts';
-import { isMaintenanceDaemonAlive } from '../state/run-state.ts';
+import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 
 /** For each question. All are asked at once, so this is also the time of the whole. */
 const TIMEOUT_MS = 8_000;
@@ -110,7 +110,7 @@ function toUnknown({ message }: { readonly message: string }): Answer<never> {
 
 /** Finds out whether the maintenance daemon runs on this master, and whether it should. */
 export async function maintenanceDaemonState(env: Env): Promise<MasterFacts['maintenanceDaemon']> {
-  if (isMaintenanceDaemonAlive(env)) return 'runs';
+  if (isMaintenanceDaemonRunning(env)) return 'runs';
   const parameters = (await roleConfiguration(env))?.masterParameters;
   return parameters?.maintenance_daemon === 'off' ? 'off' : 'missing';
 }

@@ -91,7 +91,7 @@ export async function identifyNode(
 
 /**
  * Whether Pacemaker Remote has called this agent. Such a node must never be master: it has no quorum of its own, and
- * nobody stops its resources when it is cut off.
+ * nobody stops its resources when it is isolated.
  */
 export function isOnRemoteNode({ vars }: Pick<Env, 'vars'>): boolean {
   return /^pacemaker[-_]remoted$/.test(vars.PCMK_service ?? '');

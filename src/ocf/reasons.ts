@@ -17,7 +17,7 @@ export const REASONS = {
 
   GNH101: 'not a master candidate',
   GNH102: 'no quorum',
-  GNH103: 'newer configuration elsewhere',
+  GNH103: 'newer configuration on another node',
   GNH104: 'configuration of another candidate unknown',
   GNH105: 'old master may still be up',
   GNH106: 'master failover failed',

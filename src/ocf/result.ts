@@ -110,9 +110,9 @@ function shortenReason(line: string): string {
   const also = / \(also: [A-Z0-9, ]+\)\. $/.exec(line.slice(0, start))?.index ?? start;
   for (const from of [also, start]) {
     const tail = line.slice(from).trim();
-    const room = MAX_EXIT_REASON_BYTES - Buffer.byteLength(tail) - 4;
-    if (room >= MIN_SHOWN_BYTES)
-      return `${cut(line.slice(0, from), room)}... ${tail}`.replace(/\.{4,}/, '...');
+    const freeBytes = MAX_EXIT_REASON_BYTES - Buffer.byteLength(tail) - 4;
+    if (freeBytes >= MIN_SHOWN_BYTES)
+      return `${cut(line.slice(0, from), freeBytes)}... ${tail}`.replace(/\.{4,}/, '...');
   }
   return cut(line, MAX_EXIT_REASON_BYTES);
 }

@@ -185,7 +185,7 @@ async function addRemoteStatus(env: Env, state: ClusterState, timeoutMs: number)
   const nodes = state.nodes.map((node) => {
     if (node.type !== 'remote') return node;
     const { in_ccm: connected, node_fenced: fenced } = entries.get(node.name) ?? {};
-    // Since Pacemaker 2.1.7 `in_ccm` is a time. But 3.0.0 leaves it 0 for a connected node, so `node_fenced` must tell.
+    // Since Pacemaker 2.1.7 `in_ccm` is a time. But 3.0.0 leaves it 0 for a connected node, so `node_fenced` decides.
     const isConnected = connected === '0' ? fenced === '0' : connected === 'true' || Number(connected) > 0;
     const online = node.online && isConnected;
     return { ...node, online, pending: node.pending && online, fencedSinceConnected: Number(fenced) > 0 };

@@ -51,7 +51,7 @@ interface InstanceNodes {
   readonly primary: RepairNode | undefined;
   readonly secondary: RepairNode | undefined;
   /** Whether its group has another online node. */
-  readonly elsewhere: boolean;
+  readonly hasOtherNode: boolean;
 }
 
 const STATE_TEXTS: Readonly<Record<RepairNodeState, string>> = {
@@ -88,7 +88,7 @@ export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagno
       'its admin state is offline, so it is not repaired. To allow repairs: gnt-instance modify --online INSTANCE';
     return { kind: 'blocked', rule: 'admin-offline', because: `${found}: ${why}` };
   }
-  if (outcome.step === 'move' && !nodes.elsewhere) {
+  if (outcome.step === 'move' && !nodes.hasOtherNode) {
     const why = 'its only copy is on that node, and its group has no other online node';
     return { kind: 'blocked', rule: 'no-target', because: `${found}: ${why}` };
   }

@@ -39,21 +39,21 @@ import {
 import { keepFreeSlots, limitsFromTags, readRepairTagState } from './tags.ts';
 
 /**
- * `down`: fencing is confirmed. `running`: a member in Pacemaker, or it answers on the network. `silent`: it does not
+ * `down`: fencing is confirmed. `running`: a member in Pacemaker, or it answers on the network. `no-reply`: it does not
  * answer, or Pacemaker lost it. `not-asked`: nothing is known.
  */
-type Liveness = 'running' | 'down' | 'silent' | 'not-asked';
+type Liveness = 'running' | 'down' | 'no-reply' | 'not-asked';
 
 /**
  * The offline flag alone does not prove that a node is down. It counts only if the node is fenced or does not answer.
- * Without the flag, a node that is not alive is `unknown`: it may still be marked offline.
+ * Without the flag, a node that is not running is `unknown`: it may still be marked offline.
  */
 export function deriveNodeState(
   { offline, drained, vmCapable }: Pick<ConfiguredNode, 'offline' | 'drained' | 'vmCapable'>,
   life: Liveness,
 ): RepairNodeState {
   if (offline) return life === 'running' ? 'offline-running' : life === 'not-asked' ? 'unknown' : 'offline';
-  if (life === 'down' || life === 'silent') return 'unknown';
+  if (life === 'down' || life === 'no-reply') return 'unknown';
   if (drained) return 'drained';
   return vmCapable ? 'online' : 'not-vm-capable';
 }
@@ -222,7 +222,7 @@ function findLiveness(
     return answer?.answers === true
       ? { life: 'running', because: answer.what }
       : { life: 'down', because: stateText };
-  if (!offline) return { life: isMemberMissing(state) ? 'silent' : 'not-asked', because: stateText };
+  if (!offline) return { life: isMemberMissing(state) ? 'no-reply' : 'not-asked', because: stateText };
   if (answer === undefined) return { life: 'not-asked', because: 'it was not asked over the network' };
   if (answer.answers === undefined) return { life: 'not-asked', because: answer.what };
   // An answer without the cluster's certificate counts too. Without proof that the node is down, it may be the node
@@ -232,7 +232,7 @@ function findLiveness(
   // rejoin at any time.
   if (fencing && state !== undefined && isUnproven(state))
     return { life: 'not-asked', because: `${stateText}; ${CONFIRM}` };
-  return { life: 'silent', because: answer.what };
+  return { life: 'no-reply', because: answer.what };
 }
 
 export interface Loaded {
@@ -404,7 +404,7 @@ const RESOURCES_TIMEOUT_MS = 3_000;
 
 /**
  * Queries free resources in the groups whose instances need a repair. Returns undefined if luxid does not answer in
- * time. Uses its own connection: luxid answers in order, so one silent node would delay all later queries.
+ * time. Uses its own connection: luxid answers in order, so one unresponsive node would delay all later queries.
  */
 export async function loadFreeResources(
   env: Env,

@@ -124,8 +124,8 @@ function formatUnreadable(what: string): string {
 }
 
 function refuseWithoutLuxid({ kind }: LuxiFailure, message: string, { masterNode }: Ssconf): Refusal {
-  const elsewhere = kind === 'no-socket' || kind === 'refused';
-  return elsewhere
+  const isNotRunning = kind === 'no-socket' || kind === 'refused';
+  return isNotRunning
     ? refusal('GNH410', `${message} Nothing was done. Run this on the Ganeti master: ${masterNode}.`)
     : refusal('GNH400', `${message} No instance was repaired. Check: gnt-cluster master-ping`);
 }
@@ -229,7 +229,7 @@ function blockedEvents({ instances }: RepairPlan): readonly BlockedEvent[] {
   return groupByText(blocked, (rule, named, text) => ({ event: 'repair-blocked', rule, ...named, text }));
 }
 
-/** Makes one event for all instances of which the same is to be said. */
+/** Makes one event for all instances with the same message. */
 function groupByText<What extends string, Event>(
   lines: readonly { readonly instance: string; readonly what: What; readonly text: string }[],
   toEvent: (what: What, named: Pick<BlockedEvent, 'instances' | 'count'>, text: string) => Event,

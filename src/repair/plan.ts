@@ -118,7 +118,8 @@ class ResourcePool {
     const chosen: FreeNode[] = [];
     for (const required of requirements) {
       const node = this.#find(group, required, chosen, known);
-      if (node === undefined) return { kind: 'no-resources', because: this.#lack(group, required, known) };
+      if (node === undefined)
+        return { kind: 'no-resources', because: this.#describeShortage(group, required, known) };
       chosen.push(node);
     }
     for (const [index, { left }] of chosen.entries()) {
@@ -154,7 +155,7 @@ class ResourcePool {
     );
   }
 
-  #lack(group: string, required: RequiredResources, known: boolean): string {
+  #describeShortage(group: string, required: RequiredResources, known: boolean): string {
     const nodes = this.#candidates(group, required);
     if (nodes.length === 0) return 'its group has too few other online nodes';
     const needs = [
@@ -332,8 +333,8 @@ function diagnoseInstance(
 ): Diagnosis {
   const primary = nodes.get(instance.primary);
   const secondary = instance.secondary === undefined ? undefined : nodes.get(instance.secondary);
-  const elsewhere = primary !== undefined && hasOtherOnlineNode(onlineNodes, primary);
-  return diagnose(instance, { primary, secondary, elsewhere });
+  const hasOtherNode = primary !== undefined && hasOtherOnlineNode(onlineNodes, primary);
+  return diagnose(instance, { primary, secondary, hasOtherNode });
 }
 
 /**

@@ -60,7 +60,7 @@ export async function cancelObsoleteJobs(
     if (instance === undefined) continue;
     const primary = nodes.get(instance.primary);
     const secondary = nodes.get(instance.secondary ?? '');
-    const diagnosis = diagnose(instance, { primary, secondary, elsewhere: true });
+    const diagnosis = diagnose(instance, { primary, secondary, hasOtherNode: true });
     if (!isObsolete(job, diagnosis)) continue;
     const { name } = instance;
     const { because: text } = diagnosis;
@@ -237,9 +237,9 @@ function opcodesOf(
 ): readonly Opcode[] {
   const { name, adminState, template } = instance;
   const shared = STORAGE[template] === 'shared';
-  const elsewhere: Destination =
+  const otherNode: Destination =
     target === undefined ? { kind: 'allocated', by: iallocator } : { kind: 'node', name: target };
-  const to: Destination = shared ? elsewhere : { kind: 'secondary' };
+  const to: Destination = shared ? otherNode : { kind: 'secondary' };
   switch (step) {
     case 'replace-secondary':
       return [replaceSecondary(name, iallocator, why)];

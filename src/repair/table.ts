@@ -51,7 +51,7 @@ const HEALTHY: TableOutcome = { kind: 'healthy' };
 
 const UNKNOWN = block('node-unknown', 'it is not repaired until it is known whether that node is up');
 
-const ALIVE = block(
+const RUNS = block(
   'node-running',
   'it may still run on a node that is up, or its newest data may be there; it is not repaired',
 );
@@ -109,8 +109,8 @@ const MOVE = repair(
 export const ON_ONE_NODE: Readonly<
   Record<Exclude<Storage, 'mirrored'>, Readonly<Record<HostStatus, TableOutcome>>>
 > = {
-  shared: { stays: HEALTHY, leaves: MIGRATE, dead: FAILOVER, lives: ALIVE, unknown: UNKNOWN },
-  local: { stays: HEALTHY, leaves: MOVE, dead: REINSTALL, lives: ALIVE, unknown: UNKNOWN },
+  shared: { stays: HEALTHY, leaves: MIGRATE, dead: FAILOVER, lives: RUNS, unknown: UNKNOWN },
+  local: { stays: HEALTHY, leaves: MOVE, dead: REINSTALL, lives: RUNS, unknown: UNKNOWN },
 };
 
 /** By the state of the primary, then of the secondary. */
@@ -120,11 +120,11 @@ export const MIRRORED: Readonly<Record<HostStatus, Readonly<Record<HostStatus, T
     stays: MIGRATE_TO_SECONDARY,
     leaves: REPLACE_THEN_MIGRATE,
     dead: REPLACE_THEN_MIGRATE,
-    lives: ALIVE,
+    lives: RUNS,
     unknown: UNKNOWN,
   },
-  dead: { stays: FAILOVER_TO_SECONDARY, leaves: LAST_COPY, dead: REINSTALL, lives: ALIVE, unknown: UNKNOWN },
-  lives: { stays: ALIVE, leaves: ALIVE, dead: ALIVE, lives: ALIVE, unknown: UNKNOWN },
+  dead: { stays: FAILOVER_TO_SECONDARY, leaves: LAST_COPY, dead: REINSTALL, lives: RUNS, unknown: UNKNOWN },
+  lives: { stays: RUNS, leaves: RUNS, dead: RUNS, lives: RUNS, unknown: UNKNOWN },
   unknown: { stays: UNKNOWN, leaves: UNKNOWN, dead: UNKNOWN, lives: UNKNOWN, unknown: UNKNOWN },
 };
 

@@ -189,10 +189,10 @@ export function readStartTag(tag: string): string | undefined {
 /** `jobs`: oldest first. If not all of them fit, the newest are kept, because they show how far the repair is. */
 function appendJobs(start: string, jobs: readonly number[]): string {
   const kept: number[] = [];
-  let room = MAX_TAG_LENGTH - start.length + '+'.length;
+  let freeBytes = MAX_TAG_LENGTH - start.length + '+'.length;
   for (const job of jobs.toReversed()) {
-    room -= String(job).length + '+'.length;
-    if (room < 0) break;
+    freeBytes -= String(job).length + '+'.length;
+    if (freeBytes < 0) break;
     kept.unshift(job);
   }
   return start + kept.join('+');

@@ -72,7 +72,7 @@ export function defaultTokenMs(hosts: number): number {
   return 3_000 + 650 * Math.max(0, hosts - 2);
 }
 
-/** Hosts that join or stop cleanly change the membership this fast. Only a silent host costs the two timeouts. */
+/** Hosts that join or stop cleanly change the membership this fast. Only an unreachable host costs the two timeouts. */
 const AGREEMENT_MS = 150;
 
 /** The default of `last_man_standing_window` in votequorum(5). */
@@ -139,18 +139,18 @@ export class SimCorosync implements Corosync {
   }
 
   /**
-   * When these hosts form a new membership. If a host is silent, they wait for the token timeout and then the
+   * When these hosts form a new membership. If a host is unreachable, they wait for the token timeout and then the
    * consensus timeout. A host that joins meanwhile ends the first wait.
    */
   #dueOf(component: readonly Daemon[]): number | undefined {
     if (isSettled(component)) return undefined;
     const now = this.#world.clock.now();
-    const silent = component.some(({ membership }) =>
+    const unresponsive = component.some(({ membership }) =>
       membership?.hosts.some(
         (host) => !this.#cleanlyStopped.has(host) && !component.some((one) => one.host === host),
       ),
     );
-    if (!silent) return now + AGREEMENT_MS;
+    if (!unresponsive) return now + AGREEMENT_MS;
     const known = component.flatMap(({ due }) => due ?? []);
     if (known.length === 0) return now + Math.round(2.2 * this.#options.tokenMs);
     const news = component.some(({ due }) => due === undefined);

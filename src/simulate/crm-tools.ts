@@ -63,7 +63,7 @@ function setProperty(members: readonly Member[], set: string, name: string, valu
   for (const member of members) member.properties = properties;
 }
 
-/** When members meet, all of them take over the newest configuration. */
+/** When members meet, all of them copy the newest configuration. */
 export function shareProperties(members: readonly Member[]): void {
   const properties = newestProperties(members);
   for (const member of members) member.properties = properties;

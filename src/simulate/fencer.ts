@@ -22,7 +22,7 @@ const REBOOT_MS = 1_000;
 export interface FencingWatcher {
   changed(partition: Partition): void;
   /** The member still runs although its fencing was reported as successful. Pacemaker then stops itself there. */
-  fencedButAlive(member: Member): void;
+  fencedButRunning(member: Member): void;
 }
 
 interface FencingOrder {
@@ -117,7 +117,7 @@ export function confirmFenced(
   reportResult(cluster, event, true, observers, watcher);
 }
 
-/** A member that joins takes over the fencing events that the others know. */
+/** A member that joins copies the fencing events that the others know. */
 export function shareHistory(members: readonly Member[]): void {
   const all = [...new Set(members.flatMap(({ fencings }) => fencings))];
   all.sort((a, b) => (a.completedMs ?? Number.MAX_VALUE) - (b.completedMs ?? Number.MAX_VALUE));
@@ -151,7 +151,7 @@ function reportResult(
   }
   if (fenced && target !== undefined && living.includes(target)) {
     cluster.world.log(target.host, 'pacemaker: allegedly just fenced');
-    watcher.fencedButAlive(target);
+    watcher.fencedButRunning(target);
   }
 }
 

@@ -61,7 +61,7 @@ export async function pollNodes(ganeti: Ganeti, task: Task, names: readonly stri
   const answers = await Promise.all(
     names.map((name) => callNode(ganeti, task, ganeti.findHost(name), readSsconfMaster)),
   );
-  if (!task.alive()) throw new TaskEndedError();
+  if (!task.isRunning()) throw new TaskEndedError();
   const counts = new Map<string, number>();
   let answered = 0;
   for (const answer of answers) {
@@ -168,13 +168,13 @@ async function holdVote(ganeti: Ganeti, task: Task, daemon: Daemon): Promise<Pro
   const { ganetiHost } = task;
   const pid = addStartingProcess(ganetiHost, daemon, `/usr/sbin/${daemon}\0`);
   const process = ganetiHost.starting.get(pid);
-  const alive = (): boolean => task.alive() && process?.alive === true;
+  const isRunning = (): boolean => task.isRunning() && process?.isRunning === true;
   const peer: Task = {
     ganetiHost,
-    alive,
+    isRunning,
     sleep: async (ms) => {
       await task.sleep(ms);
-      if (!alive()) throw new TaskEndedError();
+      if (!isRunning()) throw new TaskEndedError();
     },
   };
   const voted = isVoteWon(ganeti, peer);
@@ -221,12 +221,12 @@ export async function stopDaemon(ganeti: Ganeti, task: Task, daemon: Daemon): Pr
   }
   if (!isResponding(process)) {
     await task.sleep(KILL_AFTER_MS);
-    if (process.alive) endDaemon(ganeti, ganetiHost, daemon, 'killed');
+    if (process.isRunning) endDaemon(ganeti, ganetiHost, daemon, 'killed');
     ganetiHost.host.disk.remove(`${RUN_DIR}/${daemon}.pid`);
     return OK;
   }
   await task.sleep(DAEMON_STOP_MS);
-  if (process.alive) endDaemon(ganeti, ganetiHost, daemon, 'terminated');
+  if (process.isRunning) endDaemon(ganeti, ganetiHost, daemon, 'terminated');
   return OK;
 }
 

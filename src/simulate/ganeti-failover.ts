@@ -168,7 +168,7 @@ async function moveRole(
       );
     }
   } finally {
-    if (task.alive()) await stopDaemon(ganeti, task, 'ganeti-wconfd');
+    if (task.isRunning()) await stopDaemon(ganeti, task, 'ganeti-wconfd');
   }
   return undefined;
 }

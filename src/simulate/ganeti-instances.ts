@@ -324,13 +324,13 @@ export async function allocate(
     usable.push(nodeAnswer.value);
   }
   const needed = { memory: entry.memory, disk: hasLocalDisks(entry) ? entry.disk : 0 };
-  const elsewhere = usable.filter(({ node }) => !without.includes(node.name));
-  const fitting = elsewhere
+  const others = usable.filter(({ node }) => !without.includes(node.name));
+  const fitting = others
     .filter(({ memory, disk }) => memory >= needed.memory && disk >= needed.disk)
     .toSorted((one, other) => other.memory - one.memory || other.disk - one.disk);
   if (fitting.length >= count) return fitting.slice(0, count).map(({ node }) => node.name);
   const why = (memory: number): string => (memory < needed.memory ? 'FailMem' : 'FailDisk');
-  const failures = elsewhere.map(({ node, memory }) => `Node ${node.name} failed: ${why(memory)};`);
+  const failures = others.map(({ node, memory }) => `Node ${node.name} failed: ${why(memory)};`);
   throw new OpcodeError(
     'OpPrereqError',
     `Can't compute nodes using iallocator '${allocator}': Request failed: Can't find any good node: ${failures.join(' ')}`,

@@ -293,7 +293,7 @@ class DaemonStream implements Stream {
     const ganeti = this.#ganeti;
     const ganetiHost = this.#ganetiHost;
     const { clock } = this.#ganeti.world;
-    if (!process.alive) {
+    if (!process.isRunning) {
       this.#notifyReaders();
       return;
     }
@@ -313,13 +313,13 @@ class DaemonStream implements Stream {
       return;
     }
     clock.after(answerDelayMs(ganeti, ganetiHost, process.daemon, frame), () => {
-      if (!process.alive || process.state !== 'working') {
+      if (!process.isRunning || process.state !== 'working') {
         this.#handle(frame);
         return;
       }
       const answer = `${JSON.stringify(answerTo(ganeti, ganetiHost, process.daemon, frame))}${END_OF_MESSAGE}`;
       clock.after(replicationDelayMs(ganeti, ganetiHost, process.daemon, frame), () => {
-        if (process.alive) this.#chunks.push(answer);
+        if (process.isRunning) this.#chunks.push(answer);
         this.#notifyReaders();
       });
     });
@@ -335,7 +335,7 @@ class DaemonStream implements Stream {
     const process = this.#process;
     const next = this.#chunks.shift();
     if (next !== undefined) return Promise.resolve({ kind: 'ok', value: next });
-    if (!process.alive) return Promise.resolve(connectionClosed());
+    if (!process.isRunning) return Promise.resolve(connectionClosed());
     return new Promise((resolve) => {
       const forget = (): void => {
         this.#waiting.delete(onChange);
@@ -348,7 +348,7 @@ class DaemonStream implements Stream {
       });
       const onChange = (): void => {
         const chunk = this.#chunks.shift();
-        if (chunk === undefined && process.alive) return;
+        if (chunk === undefined && process.isRunning) return;
         limit.cancel();
         forget();
         resolve(chunk === undefined ? connectionClosed() : { kind: 'ok', value: chunk });

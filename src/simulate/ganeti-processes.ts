@@ -24,7 +24,7 @@ export function addStartingProcess(ganetiHost: GanetiHost, comm: string, cmdline
   const killed = new Promise<'killed'>((resolve) => {
     onChange = resolve;
   });
-  const process: StartingProcess = { killed, alive: true };
+  const process: StartingProcess = { killed, isRunning: true };
   ganetiHost.starting.set(pid, process);
   host.pids.set(pid, {
     signal: () => {
@@ -42,7 +42,7 @@ export function addStartingProcess(ganetiHost: GanetiHost, comm: string, cmdline
 export function removeStartingProcess(ganetiHost: GanetiHost, pid: number): void {
   const process = ganetiHost.starting.get(pid);
   if (process === undefined) return;
-  process.alive = false;
+  process.isRunning = false;
   ganetiHost.starting.delete(pid);
   ganetiHost.host.pids.delete(pid);
   for (const file of ['comm', 'cmdline', 'stat', 'status'])
@@ -67,7 +67,7 @@ export function addDaemonProcess(ganeti: Ganeti, ganetiHost: GanetiHost, daemon:
   const { world } = ganeti;
   const { host } = ganetiHost;
   const pid = host.nextPid();
-  const running: DaemonProcess = { daemon, pid, state: 'working', alive: true, listeners: new Set() };
+  const running: DaemonProcess = { daemon, pid, state: 'working', isRunning: true, listeners: new Set() };
   ganetiHost.daemons.set(daemon, running);
   ganetiHost.staleSockets.delete(daemon);
   host.pids.set(pid, {
@@ -76,7 +76,7 @@ export function addDaemonProcess(ganeti: Ganeti, ganetiHost: GanetiHost, daemon:
       else if (isResponding(running))
         world.clock.after(
           SIGTERM_MS,
-          () => running.alive && endDaemon(ganeti, ganetiHost, daemon, 'terminated'),
+          () => running.isRunning && endDaemon(ganeti, ganetiHost, daemon, 'terminated'),
         );
     },
   });
@@ -98,7 +98,7 @@ export function endDaemon(
   const running = ganetiHost.daemons.get(daemon);
   if (running === undefined) return;
   const { host } = ganetiHost;
-  running.alive = false;
+  running.isRunning = false;
   ganetiHost.daemons.delete(daemon);
   host.pids.delete(running.pid);
   for (const file of ['comm', 'cmdline', 'stat']) host.disk.remove(`/proc/${running.pid}/${file}`);
@@ -136,7 +136,7 @@ export function endAllDaemons(ganetiHost: GanetiHost): void {
   ganetiHost.distributing = undefined;
   for (const pid of [...ganetiHost.starting.keys()]) removeStartingProcess(ganetiHost, pid);
   for (const running of gone) {
-    running.alive = false;
+    running.isRunning = false;
     for (const file of ['comm', 'cmdline', 'stat'])
       ganetiHost.host.disk.remove(`/proc/${running.pid}/${file}`);
     for (const onChange of [...running.listeners]) onChange();

@@ -182,7 +182,7 @@ export function resumeQueue(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   for (const job of ganetiHost.jobs.values())
     if (job.status === 'queued' && !ganetiHost.running.has(job.id)) startJob(ganeti, ganetiHost, job.id);
   ganeti.world.clock.after(DEAD_JOBS_POLL_MS, () => {
-    if (luxid?.alive !== true) return;
+    if (luxid?.isRunning !== true) return;
     for (const job of ganetiHost.jobs.values())
       if (isUnfinished(job) && !ganetiHost.running.has(job.id))
         finishJob(ganeti, ganetiHost, job, 'error', 'Job process died');

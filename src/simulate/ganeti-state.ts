@@ -13,7 +13,7 @@ export interface DaemonProcess {
   readonly pid: number;
   /** `refusing`: answers with errors. `stuck`: runs but does not answer. `suspended`: stopped by SIGSTOP. */
   state: 'working' | 'refusing' | 'stuck' | 'suspended';
-  alive: boolean;
+  isRunning: boolean;
   /** Callbacks, called when the daemon works again and when it ends. Each callback removes itself. */
   readonly listeners: Set<() => void>;
 }
@@ -22,7 +22,7 @@ export interface DaemonProcess {
 export interface StartingProcess {
   /** Resolves when a signal has ended the process. */
   readonly killed: Promise<'killed'>;
-  alive: boolean;
+  isRunning: boolean;
 }
 
 export type JobStatus = 'queued' | 'waiting' | 'canceling' | 'running' | 'canceled' | 'success' | 'error';
@@ -145,7 +145,7 @@ export interface Ganeti {
 /** Work that ends when its host goes down: a program, a job process or a starting daemon. */
 export interface Task {
   readonly ganetiHost: GanetiHost;
-  alive(): boolean;
+  isRunning(): boolean;
   /** Throws TaskEndedError if the work has ended in the meantime. */
   sleep(ms: number): Promise<void>;
 }
@@ -163,13 +163,13 @@ export function createTask(
   canContinue: () => boolean = () => true,
 ): Task {
   const { boot } = ganetiHost.host;
-  const alive = (): boolean => ganetiHost.host.on && ganetiHost.host.boot === boot && canContinue();
+  const isRunning = (): boolean => ganetiHost.host.on && ganetiHost.host.boot === boot && canContinue();
   return {
     ganetiHost,
-    alive,
+    isRunning,
     sleep: async (ms) => {
       await world.clock.sleep(ms);
-      if (!alive()) throw new TaskEndedError();
+      if (!isRunning()) throw new TaskEndedError();
     },
   };
 }

@@ -53,10 +53,10 @@ async function askMaster(env: Env, runDir: string, ssconf: Ssconf): Promise<Mast
   });
   if (asked.kind === 'ok') return asked.value;
   const { kind } = asked.error.failure;
-  const elsewhere = kind === 'no-socket' || kind === 'refused';
+  const isNotRunning = kind === 'no-socket' || kind === 'refused';
   return {
     kind: 'unknown',
-    why: elsewhere ? `only luxid on ${master} knows it` : asked.error.message,
+    why: isNotRunning ? `only luxid on ${master} knows it` : asked.error.message,
   };
 }
 

@@ -155,7 +155,7 @@ function nodeCommands(
   daemons: Daemons,
   changed: (partition: Partition) => void,
 ): NodeCommands {
-  const watcher = { changed, fencedButAlive: (member: Member) => daemons.kill(member) };
+  const watcher = { changed, fencedButRunning: (member: Member) => daemons.kill(member) };
   return {
     stop: (node, { corosync: both = true } = {}) => {
       const member = findMember(cluster, node);

@@ -43,7 +43,7 @@ export interface NodeStatus {
   shutdown: boolean;
   history: History;
   /** The rest is for remote nodes. The last connection: to which start of the daemon, and when it last answered. */
-  connection?: { readonly run: number; readonly heardMs: number };
+  connection?: { readonly run: number; readonly answeredMs: number };
   /** A member tries to connect. crm_mon shows the node as online meanwhile. */
   connecting?: boolean;
   /** Fenced since the last connection. */

@@ -9,8 +9,8 @@ import {
 } from './pacemaker-model.ts';
 import { update } from './world.ts';
 
-/** The times of the connections that `gnt-ha setup` configures. Silence is noticed after 20 to 30 s. */
-const SILENCE_MS = 25_000;
+/** The times of the connections that `gnt-ha setup` configures. A dead node is noticed after 20 to 30 s. */
+const DETECTION_MS = 25_000;
 
 const ATTEMPT_MS = 15_000;
 
@@ -52,11 +52,11 @@ function keepConnection(
   const now = world.clock.now();
   if (via !== undefined && connection?.run === member.run) {
     member.partition = partition;
-    update(status, { history: member.history, connection: { run: member.run, heardMs: now } });
+    update(status, { history: member.history, connection: { run: member.run, answeredMs: now } });
     return false;
   }
   if (member.partition === partition) member.partition = undefined;
-  if (status.crmd && now - (connection?.heardMs ?? 0) < SILENCE_MS) return false;
+  if (status.crmd && now - (connection?.answeredMs ?? 0) < DETECTION_MS) return false;
   update(status, { inCcm: false, crmd: false, join: 'down', history: copyHistory(status.history) });
   world.log(partition.dc?.host, `pacemaker: connection to ${member.name} ended`);
   return true;
@@ -71,7 +71,7 @@ function tryConnection(
 ): boolean {
   const { member, connection } = status;
   const now = world.clock.now();
-  const isDue = (now - (connection?.heardMs ?? 0)) % (RECONNECT_MS + ATTEMPT_MS) >= RECONNECT_MS;
+  const isDue = (now - (connection?.answeredMs ?? 0)) % (RECONNECT_MS + ATTEMPT_MS) >= RECONNECT_MS;
   const connecting =
     partition.quorate && (!status.seen || (isDue && !flagsOf(status, configuration).unclean));
   if (connecting !== status.connecting) markChanged(partition);
@@ -80,7 +80,7 @@ function tryConnection(
   update(member, { partition, fencings: [...via.fencings], properties: via.properties });
   update(status, { seen: true, inCcm: true, crmd: true, join: 'member', expected: 'member' });
   update(status, { fenced: false, connecting: false, history: member.history });
-  status.connection = { run: member.run, heardMs: now };
+  status.connection = { run: member.run, answeredMs: now };
   world.log(via.host, `pacemaker: connected to ${member.name}`);
   return true;
 }

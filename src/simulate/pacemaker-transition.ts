@@ -109,7 +109,7 @@ export class Transition {
       changed: (other) => {
         if (other !== partition) this.#watcher.changed(other);
       },
-      fencedButAlive: this.#watcher.fencedButAlive,
+      fencedButRunning: this.#watcher.fencedButRunning,
     });
     partition.fencingNow.set(name, done);
     const ok = await done;

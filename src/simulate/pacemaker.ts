@@ -32,7 +32,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
   // Daemons, membership and the scheduler call each other. So these callbacks use `daemons`, which is created below.
   const { changed } = new Controller(cluster, {
     mayLeave: (member) => daemons.mayLeave(member),
-    fencedButAlive: (member) => daemons.kill(member),
+    fencedButRunning: (member) => daemons.kill(member),
   });
   const membership = new Membership(cluster, changed);
   const corosync = addCorosync(cluster, hosts, options, membership);
@@ -45,7 +45,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
   });
   const pacemaker = makeSimPacemaker(cluster, daemons, changed);
   addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute);
-  addStonithAdmin(cluster, { changed, fencedButAlive: (member: Member) => daemons.kill(member) });
+  addStonithAdmin(cluster, { changed, fencedButRunning: (member: Member) => daemons.kill(member) });
   for (const member of members) writeCib(cluster, member);
   watchRemoteNodes(cluster, changed);
 

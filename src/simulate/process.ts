@@ -33,7 +33,7 @@ export function startProcess(world: World, host: SimHost, spec: ProcessSpec): Tr
   };
   const limit = world.clock.after(spec.timeoutMs, () => finish('timed-out'));
   const kill = (): void => finish('killed');
-  const life = trackCalls({ host, pid, alive: () => end === undefined }, kill, spec.dieAtStep);
+  const life = trackCalls({ host, pid, isRunning: () => end === undefined }, kill, spec.dieAtStep);
   host.pids.set(pid, { signal: kill });
   const env: Env = simulatedEnv(world, life, spec);
   spec.run(env).then(
@@ -47,7 +47,7 @@ export function startProcess(world: World, host: SimHost, spec: ProcessSpec): Tr
   );
   const handle: SimProcess = {
     host,
-    get alive() {
+    get isRunning() {
       return end === undefined;
     },
     kill,
@@ -58,7 +58,7 @@ export function startProcess(world: World, host: SimHost, spec: ProcessSpec): Tr
 
 /** Counts the calls that leave a process, and those for which it waits. Kills it at call number `dieAtStep`. */
 function trackCalls(
-  { host, pid, alive }: Pick<ProcessLife, 'host' | 'pid' | 'alive'>,
+  { host, pid, isRunning }: Pick<ProcessLife, 'host' | 'pid' | 'isRunning'>,
   kill: () => void,
   dieAtStep: number | undefined,
 ): ProcessLife & Pick<TrackedProcess, 'busy'> {
@@ -67,10 +67,10 @@ function trackCalls(
   return {
     host,
     pid,
-    alive,
-    busy: () => alive() && waiting === 0,
+    isRunning,
+    busy: () => isRunning() && waiting === 0,
     step: () => {
-      if (!alive()) throw new ProcessDiedError();
+      if (!isRunning()) throw new ProcessDiedError();
       if (++steps !== dieAtStep) return;
       kill();
       throw new ProcessDiedError();
@@ -80,7 +80,7 @@ function trackCalls(
         waiting++;
         const done = (): boolean => {
           waiting--;
-          return alive();
+          return isRunning();
         };
         promise.then(
           (value) => done() && resolve(value),
@@ -117,7 +117,7 @@ function simulatedEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
   const sendLog = async (): Promise<void> => {
     const messages = lines.splice(0);
     // A process that has ended sends no log.
-    if (!life.alive()) return;
+    if (!life.isRunning()) return;
     for (const line of messages) world.log(host, line);
   };
   return {

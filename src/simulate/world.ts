@@ -128,7 +128,7 @@ export interface ProcessSpec {
 
 export interface SimProcess {
   readonly host: SimHost;
-  readonly alive: boolean;
+  readonly isRunning: boolean;
   kill(): void;
   /** How the process ended; `killed` also if the host was switched off. Never rejects. */
   readonly ended: Promise<'finished' | 'killed' | 'timed-out'>;
@@ -138,7 +138,7 @@ export interface SimProcess {
 export interface ProcessLife {
   readonly host: SimHost;
   readonly pid: number;
-  alive(): boolean;
+  isRunning(): boolean;
   /**
    * Counts one call that leaves the process. Throws ProcessDiedError if the process has ended, or dies at this step.
    */

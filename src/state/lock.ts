@@ -1,6 +1,6 @@
 import type { Env } from '../env/env.ts';
 import { PASS_LOCK } from '../env/paths.ts';
-import { isOwnerAlive, ownerLine } from '../env/process.ts';
+import { isOwnerRunning, ownerLine } from '../env/process.ts';
 
 /** How often to check whether the lock is free. */
 const POLL_MS = 50;
@@ -81,5 +81,5 @@ function removeAbandonedLock(env: Env, file: string): boolean {
 /** A lock is never removed while its process runs, however old it is, because the clock may have been changed. */
 function isAbandoned(env: Env, file: string): boolean {
   const lock = env.files.read(file);
-  return lock.kind === 'text' && !isOwnerAlive(env, lock.text);
+  return lock.kind === 'text' && !isOwnerRunning(env, lock.text);
 }

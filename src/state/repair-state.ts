@@ -1,7 +1,7 @@
 import type { Incident } from '../core/incidents.ts';
 import type { Env } from '../env/env.ts';
 import { REPAIR_STATE } from '../env/paths.ts';
-import { isOwnerAlive } from '../env/process.ts';
+import { isOwnerRunning } from '../env/process.ts';
 import type { Reason } from '../ocf/result.ts';
 import { isFlag, isNumber, isObject, isOptional, isText, readStateFile } from './state-file.ts';
 
@@ -63,7 +63,7 @@ export function readRepairState(env: Env): RepairState | undefined {
     ...{ owner: isText, off: isOptional(isFlag), atMs: isNumber },
     ...{ open: isFlag, counts: isObject, reasons: Array.isArray, incidents: Array.isArray },
   });
-  if (state === undefined || !isOwnerAlive(env, state.owner)) return undefined;
+  if (state === undefined || !isOwnerRunning(env, state.owner)) return undefined;
   const nowMs = env.clock.now();
   const lasts = ({ code, sinceMs }: UnresolvedProblem): boolean =>
     Math.abs(nowMs - sinceMs) >= (REPORT_AFTER_MS[code] ?? 0);

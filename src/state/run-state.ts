@@ -11,7 +11,7 @@ import {
   NODE_STARTED,
   PROMOTABLE_STARTED,
 } from '../env/paths.ts';
-import { isOwnerAlive, ownerLine } from '../env/process.ts';
+import { isOwnerRunning, ownerLine } from '../env/process.ts';
 
 /**
  * Whether luxid and wconfd start without Ganeti's vote, however they are started. Only checks two files, because
@@ -77,15 +77,15 @@ export function markSteppedDown(env: Env, keepDaemons = false): WriteResult {
 }
 
 /** Whether the maintenance daemon runs here. Reads two small files, because each monitor of a master calls this. */
-export function isMaintenanceDaemonAlive(env: Env): boolean {
+export function isMaintenanceDaemonRunning(env: Env): boolean {
   const owner = env.files.read(MAINTENANCE_DAEMON);
-  return owner.kind === 'text' && isOwnerAlive(env, owner.text);
+  return owner.kind === 'text' && isOwnerRunning(env, owner.text);
 }
 
 /** Whether a `start` of the master role is running on this host. */
 export function isRoleStarting(env: Env): boolean {
   const starting = env.files.read(MASTER_STARTING);
-  return starting.kind === 'text' && isOwnerAlive(env, starting.text);
+  return starting.kind === 'text' && isOwnerRunning(env, starting.text);
 }
 
 /**

@@ -17,7 +17,7 @@ import type { World } from './world.ts';
 const DAEMONS = ['luxid', 'wconfd', 'rapi', 'noded', 'confd'];
 
 /** Accepts connections to the port of noded and never answers, like the kernel does for a busy daemon. */
-function silentServer(world: World, node: string): Promise<void> {
+function unresponsiveServer(world: World, node: string): Promise<void> {
   return world.listen(createServer(), node, 1811);
 }
 
@@ -49,7 +49,7 @@ describe('attacks by local users and other machines', { concurrency: 3 }, () => 
 
   inWorld('idle connections that keep noded busy make neither monitor nor start fail', {}, async (world) => {
     await healthyNode(world);
-    await silentServer(world, 'h1');
+    await unresponsiveServer(world, 'h1');
     // The agent has to see the idle connections, so it reads the kernel's real table.
     rmSync(`${world.root}/proc/net`, { recursive: true, force: true });
     symlinkSync('/proc/net', `${world.root}/proc/net`);
@@ -71,7 +71,7 @@ describe('attacks by local users and other machines', { concurrency: 3 }, () => 
   });
 
   onMaster('another machine at its address does not keep a fenced node online', {}, async (world, luxid) => {
-    await silentServer(world, 'h3');
+    await unresponsiveServer(world, 'h3');
     fence(world, 'h3');
     const run = await monitor(world);
     assert.deepEqual(offlined(luxid), ['h3.lab.test'], run.stderr);
@@ -82,7 +82,7 @@ describe('attacks by local users and other machines', { concurrency: 3 }, () => 
     'a node without confirmed fencing is not marked offline while its address accepts connections',
     { tags: ['ocf:node-offline:evidence:lost'] },
     async (world, luxid) => {
-      await silentServer(world, 'h3');
+      await unresponsiveServer(world, 'h3');
       world.pacemaker({
         nodes: [{ name: 'h3', online: false, unclean: true, expectedUp: true }],
         stonith: false,

@@ -41,8 +41,8 @@ export interface LuxidServer {
   slots: number;
   /** Job filters, as `gnt-filter` creates them. */
   readonly filters: Readonly<Record<string, unknown>>[];
-  /** `silent`: wconfd is suspended, so a query for locks gets no answer. */
-  wconfd: 'answers' | 'silent';
+  /** `no-reply`: wconfd is suspended, so a query for locks gets no answer. */
+  wconfd: 'answers' | 'no-reply';
   readonly instances: { readonly name: string; readonly pnode: string }[];
   /** The LUXI methods that were called, in order. */
   readonly methods: string[];
@@ -105,7 +105,7 @@ export async function luxidServer(
       for (const frame of frames) {
         const { method, args } = JSON.parse(frame);
         state.methods.push(method);
-        if (state.hung || (state.wconfd === 'silent' && asksLocks(method, args))) continue;
+        if (state.hung || (state.wconfd === 'no-reply' && asksLocks(method, args))) continue;
         const text = `${JSON.stringify(answer(state, method, args, master()))}\x03`;
         const delayMs = state.delayMs + (method.startsWith('Submit') ? state.submitDelayMs : 0);
         if (method !== state.swallows) setTimeout(() => socket.write(text), delayMs);

@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { describe } from 'node:test';
 import { monitor } from '../../src/agent/master-monitor.ts';
 import type { Env } from '../../src/env/env.ts';
-import { isOwnerAlive } from '../../src/env/process.ts';
+import { isOwnerRunning } from '../../src/env/process.ts';
 import { realEnv } from '../../src/env/real.ts';
 import { EXIT_FAILURE, runMaintenanceDaemon } from '../../src/maintenance/daemon.ts';
 import { readCall, readParameters } from '../../src/ocf/call.ts';
@@ -156,7 +156,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
       assertExit(await world.run('ganeti-master', 'stop'), 0);
       assert.equal(world.read(MAINTENANCE_DAEMON), undefined);
       const env = realEnv({}, () => {});
-      await until(() => !isOwnerAlive(env, owner), 'the end of the daemon');
+      await until(() => !isOwnerRunning(env, owner), 'the end of the daemon');
       assert.match(world.read('/var/log/ganeti/maintenance-daemon.log') ?? '', /the maintenance daemon ends/);
     },
   );

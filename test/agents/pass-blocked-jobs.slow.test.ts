@@ -114,7 +114,7 @@ describe('an offline job that waits for the lock of another job', { concurrency:
 
   const FORBIDDEN: readonly [string, (world: World) => void, RegExp?][] = [
     ['during a pause', (world) => world.put('/var/lib/ganeti/ha_node_role_config', ''), /GNH346 Job 2 /],
-    ['if the node answers again', (world) => world.confdNow('h3', { silent: false }), /GNH346 Job 2 /],
+    ['if the node answers again', (world) => world.confdNow('h3', { unresponsive: false }), /GNH346 Job 2 /],
     [
       'without quorum',
       (world) => world.pacemaker({ nodes: gone('h3'), fencings: [{ target: 'h3' }], quorum: false }),
@@ -165,7 +165,7 @@ describe('an offline job that waits for the lock of another job', { concurrency:
 
   inWorld('is reported if luxid does not answer the query for locks', {}, async (world) => {
     const luxid = await blockedBy(world, 'waiting');
-    luxid.wconfd = 'silent';
+    luxid.wconfd = 'no-reply';
     const run = await monitor(world);
     assert.match(run.reported, /^GNH307 Job 2 .*GNH302/);
     assert.match(run.stderr, /GNH302 .* did not answer Query .*; not all jobs were checked/);

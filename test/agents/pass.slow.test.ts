@@ -44,9 +44,9 @@ describe('the pass', { concurrency: 3 }, () => {
 describe('a fenced node that still answers on the network', { concurrency: 3 }, () => {
   onMaster('is marked offline, with all evidence, when it stops answering', {}, async (world, luxid) => {
     fence(world, 'h3');
-    world.confdNow('h3', { silent: false });
+    world.confdNow('h3', { unresponsive: false });
     await monitor(world);
-    world.confdNow('h3', { silent: true });
+    world.confdNow('h3', { unresponsive: true });
     await monitor(world);
     assert.deepEqual(offlined(luxid), ['h3.lab.test']);
     const lines = eventLog(world)
@@ -119,8 +119,8 @@ describe('the offline limit', { concurrency: 3 }, () => {
 
   onMaster('gives no slot to a fenced node that answers again', { size: 5 }, async (world, luxid) => {
     fence(world, 'h4', 'h5');
-    world.confdNow('h4', { silent: false });
-    world.confdNow('h5', { silent: false });
+    world.confdNow('h4', { unresponsive: false });
+    world.confdNow('h5', { unresponsive: false });
     await monitor(world, { parameters: { max_offline: '1' } });
     assert.deepEqual(offlined(luxid), [], 'both have booted again');
     assert.deepEqual(world.calls('ss'), []);

@@ -33,7 +33,7 @@ function isRepaired(luxid: LuxiCluster): boolean {
 }
 
 /** Waits until luxid has got no request for two seconds. A daemon that always asks never gets there. */
-async function untilSilent(luxid: LuxiCluster): Promise<void> {
+async function untilUnresponsive(luxid: LuxiCluster): Promise<void> {
   let last = -1;
   for (let rounds = 0; last !== luxid.requests.length; rounds += 1) {
     assert.ok(rounds < 20, 'the daemon still asks luxid');
@@ -55,7 +55,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     assert.deepEqual(steps(luxid), [FAILOVER, 'OP_INSTANCE_REPLACE_DISKS']);
     const { pnode, snode } = luxid.cluster.instance('web');
     assert.deepEqual([pnode, snode, codes(world)], ['h1.lab.test', 'h2.lab.test', []]);
-    await untilSilent(luxid);
+    await untilUnresponsive(luxid);
     assert.match((await world.gntHa('history')).stdout, /web\.lab\.test.*failover.* {2}\[maintd\]/);
   });
 
@@ -77,9 +77,9 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
   withRepairs('asks luxid no more while no tag allows the repair', { tags: [] }, async (world, luxid) => {
     await maintain(world);
     const { counts, open } = await nextPass(world);
-    // An open repair causes a pass every five seconds, which `untilSilent` would miss.
+    // An open repair causes a pass every five seconds, which `untilUnresponsive` would miss.
     assert.deepEqual([counts.disallowed, open], [1, false]);
-    await untilSilent(luxid);
+    await untilUnresponsive(luxid);
     assert.deepEqual(luxid.queue.jobs, []);
   });
 

@@ -150,8 +150,11 @@ async function saveSnapshot(world: World): Promise<void> {
 }
 
 describe('gnt-ha snapshot', { concurrency: 3 }, () => {
-  inWorld('saves all that gnt-ha why needs on a host without a cluster', {}, async (world) => {
+  inWorld('saves what gnt-ha why needs on another host, but no secret', {}, async (world) => {
     await saveSnapshot(world);
+    const read = (path: string): string => readFileSync(join(world.root, path), 'utf8');
+    for (const secret of [read('var/lib/ganeti/hmac.key').trim(), 'BEGIN'])
+      assert.ok(!read(SNAPSHOT).includes(secret), 'the snapshot has a secret');
     const there = await world.gntHa('why', 'h3', '--from', SNAPSHOT);
     rmSync(join(world.root, 'var/lib/ganeti'), { recursive: true });
     const elsewhere = await world.gntHa('why', 'h3', '--from', SNAPSHOT);

@@ -6,11 +6,14 @@ import type { MonNode } from './pacemaker-xml.ts';
 import type { RunOptions, World, WorldOptions } from './world.ts';
 
 /**
- * Starts `ganeti-node` on the master of a healthy cluster. The nodes in `silent` have no ConfD, as if they were
+ * Starts `ganeti-node` on the master of a healthy cluster. The nodes in `unresponsive` have no ConfD, as if they were
  * already dead.
  */
-export async function watchingMaster(world: World, silent: readonly string[] = []): Promise<LuxidServer> {
-  for (const node of world.nodes) if (!silent.includes(node)) await world.confd(node);
+export async function watchingMaster(
+  world: World,
+  unresponsive: readonly string[] = [],
+): Promise<LuxidServer> {
+  for (const node of world.nodes) if (!unresponsive.includes(node)) await world.confd(node);
   world.put('/run/ganeti-ha/master.started', '1\n');
   const luxid = await world.luxid();
   assert.equal((await world.run('ganeti-node', 'start')).code, 0);

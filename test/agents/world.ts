@@ -156,7 +156,7 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
       );
       const shown = [...all, ...given.filter(({ name }) => all.every((one) => one.name !== name))];
       world.put('/answers/crm_mon', crmMonXml({ ...picture, nodes: shown }));
-      for (const { name, online = true } of shown) world.confdNow(name, { silent: !online });
+      for (const { name, online = true } of shown) world.confdNow(name, { unresponsive: !online });
       world.put('/answers/quorum', picture.quorum === false ? '0\n' : '1\n');
       const member = ({ online = true }: MonNode): string => (online ? 'member' : 'lost');
       world.put(

@@ -42,7 +42,7 @@ describe('the traffic block for a fenced node', { skip: needsRoot }, () => {
   });
 
   it('ends with the first packet that the node sends', () => {
-    assert.deepEqual(seen.silentAgain, { connect: 'ECONNREFUSED', blocked: BLOCKED });
+    assert.deepEqual(seen.unresponsiveAgain, { connect: 'ECONNREFUSED', blocked: BLOCKED });
     assert.deepEqual(seen.alive?.blocked, []);
   });
 });

@@ -114,7 +114,7 @@ export const DANGERS: readonly HarepCase[] = [
     title: 'repairs nothing if a node does not answer and is not marked offline',
     cluster: clusterWith([drbd('web1', 'h1', 'h3')]),
     prepare: ({ cluster }) => {
-      cluster.node('h7').silent = true;
+      cluster.node('h7').unresponsive = true;
     },
     harep: { exits: [1, 1, 1], instances: ['web1 on h1+h3: nothing; no tag'] },
     ours: { instances: ['web1 on h1+h2: REPLACE_DISKS; result fix-storage success (1)'] },

@@ -40,6 +40,9 @@ const OLD_WORDS: Readonly<Record<string, string>> = {
   'witness\\w*': 'seen by this host',
 };
 
+/** The pages and the code of the program do not use these either. Tests do, for example for a process. */
+const ALSO_OLD = /\b(?:absent|alive|believe[sd]|elsewhere|silent|silence|takes? over|two masters)\b/i;
+
 /** Splits a page into sentences, without code blocks. Code inside a sentence counts as one word. */
 function sentencesOf(text: string): readonly string[] {
   const prose = text
@@ -82,6 +85,7 @@ for (const document of DOCUMENTS) {
 
     it("uses the field's words", () => {
       assert.deepEqual(sentences.flatMap(better), []);
+      assert.doesNotMatch(sentences.join(' '), ALSO_OLD);
     });
   });
 }
@@ -106,6 +110,7 @@ describe('the code', () => {
       const source = readText(file);
       const comments = commentsOf(source);
       const texts = [file, ...comments, ...namesOf(source)];
+      assert.doesNotMatch(texts.join(' '), ALSO_OLD);
       assert.deepEqual(
         texts.flatMap((text) => better(text.replaceAll(/\s+/g, ' '))),
         [],

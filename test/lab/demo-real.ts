@@ -168,14 +168,14 @@ export function timelineTable(plain: Killing, master: Killing): readonly string[
       since(plain.detected, plain.fenced),
       since(master.detected, master.fenced),
     ),
-    row('fencing confirmed -> master up elsewhere', '', since(master.fenced, master.masterUp)),
+    row('fencing confirmed -> new master up', '', since(master.fenced, master.masterUp)),
     row(
       'fencing confirmed -> marked offline',
       since(plain.fenced, plain.offline),
       since(master.fenced, master.offline),
     ),
     row(
-      'fencing confirmed -> instances run elsewhere',
+      'fencing confirmed -> instances run again',
       since(plain.fenced, plain.running),
       since(master.fenced, master.running),
     ),

@@ -36,7 +36,7 @@ export interface ClusterNode {
   drained: boolean;
   vmCapable: boolean;
   /** The node does not answer queries, whatever its flags are. */
-  silent: boolean;
+  unresponsive: boolean;
   tags: string[];
   readonly memory: number;
   readonly disk: number;
@@ -49,7 +49,7 @@ export interface ClusterInstance {
   pnode: string;
   snode: string | undefined;
   adminState: 'up' | 'down' | 'offline';
-  /** Whether the instance runs on its primary node. This does not change when that node becomes silent or offline. */
+  /** Whether the instance runs on its primary node. This does not change when that node becomes unresponsive or offline. */
   running: boolean;
   tags: string[];
   readonly disks: readonly number[];
@@ -95,7 +95,7 @@ function makeNode(one: NodeDescription, at: number, groups: readonly ClusterGrou
   const group = one.group === undefined ? groups[0] : groups.find((group) => group.name === one.group);
   if (group === undefined) throw new Error(`${name} is in group ${one.group}, which does not exist`);
   return {
-    ...{ uuid: uuid('b', at), name, group, offline, drained, vmCapable, silent: false },
+    ...{ uuid: uuid('b', at), name, group, offline, drained, vmCapable, unresponsive: false },
     tags: [...(one.tags ?? [])],
     memory: one.memory ?? NODE_MEMORY_MIB,
     disk: one.disk ?? NODE_DISK_MIB,

@@ -229,7 +229,9 @@ function place(
     (role === 'secondary' || free(node) >= instance.memory) &&
     (!onNode(instance.template) || node.disk - diskInUse(cluster, node) >= diskUsage(instance));
   const [best] = cluster.nodes
-    .filter((node) => node.group === group && isUsable(node) && !node.silent && !not.includes(node.name))
+    .filter(
+      (node) => node.group === group && isUsable(node) && !node.unresponsive && !not.includes(node.name),
+    )
     .filter(fits)
     .sort((a, b) => free(b) - free(a));
   if (best === undefined)

@@ -105,7 +105,7 @@ function nodeRow(node: ClusterNode, cluster: Cluster): Row {
     if (live === undefined) return field === 'powered' ? UNAVAILABLE : configured(field);
     if (offline) return OFFLINE;
     if (!node.vmCapable) return UNAVAILABLE;
-    return node.silent ? NO_DATA : [0, live(node, cluster)];
+    return node.unresponsive ? NO_DATA : [0, live(node, cluster)];
   };
 }
 
@@ -132,7 +132,7 @@ function instanceRow(instance: ClusterInstance, cluster: Cluster): Row {
 /** Same rules as determineInstanceStatus in Query/Instance.hs. */
 function instanceStatus({ adminState, running }: ClusterInstance, primary: ClusterNode): string {
   if (primary.offline) return 'ERROR_nodeoffline';
-  if (primary.silent) return 'ERROR_nodedown';
+  if (primary.unresponsive) return 'ERROR_nodedown';
   if (adminState === 'up') return running ? 'running' : 'ERROR_down';
   return running ? 'ERROR_up' : `ADMIN_${adminState}`;
 }

@@ -329,8 +329,8 @@ describe('the diagnose script sensors', () => {
   });
 
   it('reports Ok without a management controller, and without ipmitool', () => {
-    const silent = { status: 'Ok', details: 'event log: no answer; sensors: no answer', code: 0 };
-    assert.deepEqual(makeBoard({}).diagnose('sensors'), silent);
+    const unresponsive = { status: 'Ok', details: 'event log: no answer; sensors: no answer', code: 0 };
+    assert.deepEqual(makeBoard({}).diagnose('sensors'), unresponsive);
     const missing = { status: 'Ok', details: 'ipmitool is missing: install the package ipmitool', code: 0 };
     assert.deepEqual(makeHost({}).diagnose('sensors'), missing);
   });

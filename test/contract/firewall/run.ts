@@ -74,7 +74,7 @@ block();
 run('nsenter', [...node, 'ip', 'address', 'add', `${NODE}/24`, 'dev', 'v1']);
 run('nsenter', [...node, 'ip', 'link', 'set', 'v1', 'up']);
 run('ip', ['neigh', 'del', NODE, 'dev', 'v0']);
-seen.silentAgain = await observePort(1811);
+seen.unresponsiveAgain = await observePort(1811);
 run('nsenter', [...node, 'ping', '-c', '1', '-W', '2', '10.9.9.1']);
 seen.alive = await observePort(8080);
 holder.kill();

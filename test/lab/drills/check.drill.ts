@@ -57,7 +57,7 @@ const FAULTS: readonly Fault[] = [
     mend: 'pcs stonith enable fence-h3',
   },
   {
-    id: 'fencing-elsewhere',
+    id: 'fencing-others',
     status: 'failed',
     make: 'pcs constraint location fence-h3 avoids h1 h2',
     mend: 'pcs constraint remove location-fence-h3-h1--INFINITY location-fence-h3-h2--INFINITY',

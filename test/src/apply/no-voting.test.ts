@@ -318,10 +318,10 @@ describe('no-voting, after a pass on the master', () => {
   });
 
   it('does not change if Pacemaker does not answer', async () => {
-    const silent = { ...DEAD, answer: { kind: 'unavailable', message: 'timeout' } } as const;
-    assert.equal(await keep(silent), false);
+    const unresponsive = { ...DEAD, answer: { kind: 'unavailable', message: 'timeout' } } as const;
+    assert.equal(await keep(unresponsive), false);
     await keep(DEAD);
-    assert.equal(await keep(silent), true);
+    assert.equal(await keep(unresponsive), true);
     assert.equal(await keep(undefined), true);
   });
 });

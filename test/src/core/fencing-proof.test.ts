@@ -166,7 +166,7 @@ describe('the saved observations', () => {
     '{"version":1,"atMs":"now","nodes":{}}',
     '{"version":1,"atMs":1e20,"nodes":{}}',
     '{"version":1,"atMs":1,"ring":-1,"nodes":{}}',
-    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e","action":"off","firstSeenMs":1e20,"wasObserved":true,"absentSince":true}]}}}',
+    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e","action":"off","firstSeenMs":1e20,"wasObserved":true,"goneSince":true}]}}}',
     '{"version":1,"atMs":1,"nodes":{"x":{"member":true}}}',
     '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e"}]}}}',
   ]) {
@@ -186,7 +186,7 @@ it('unobserved changes of the ring do not matter for a remote node, which is not
 });
 
 const off = (id: string, firstSeenMs: number): KnownEvent => ({
-  ...{ id, action: 'off', firstSeenMs, wasObserved: true, absentSince: true },
+  ...{ id, action: 'off', firstSeenMs, wasObserved: true, goneSince: true },
 });
 const memory = (...events: readonly KnownEvent[]): Observations => ({
   ...{ version: 1, atMs: 90 },

@@ -11,7 +11,7 @@ function peers(named: Record<string, string>, serial?: number): Peers {
     peerAnswers: [
       {
         peer: 'b',
-        report: serial ? { kind: 'answered', master: 'b', serial } : { kind: 'silent', reason: '' },
+        report: serial ? { kind: 'answered', master: 'b', serial } : { kind: 'no-reply', reason: '' },
       },
     ],
     role: { kind: 'unknown', reason: '' },

@@ -117,7 +117,12 @@ describe('an objection against setting a node online', () => {
     ['the node is not offline', { node: {} }, {}, /not offline/],
     ['the job queue is drained', { queueDrained: true }, {}, /drained/],
     ['a pause is active', PAUSED, {}, /^paused: x by root@a/],
-    ['its noded is silent', {}, { daemons: { kind: 'failed', message: 'no answer' } }, /noded .*no answer/],
+    [
+      'its noded is unresponsive',
+      {},
+      { daemons: { kind: 'failed', message: 'no answer' } },
+      /noded .*no answer/,
+    ],
     ['its ConfD does not answer', {}, { confd: false }, /ConfD/],
     ['its clock is more than 150 seconds behind', {}, noded(-150_001), /-150 s off/],
     ['its clock is unreadable', {}, noded(Number.NaN), /clock/],

@@ -120,7 +120,7 @@ function withRemote(online: boolean, masterCandidates = ['a', 'b']): Changes {
   return { snapshot: { ...snapshot, ssconf: { ...snapshot.ssconf, masterCandidates } } };
 }
 
-const SILENT = { kind: 'unknown', message: 'no answer in time' } as const;
+const NO_REPLY = { kind: 'unknown', message: 'no answer in time' } as const;
 
 const pacemaker = (changes: Partial<State>): Changes => ({ snapshot: withState(changes) });
 const nodeAgent = (changes: Partial<AgentSetup>) =>
@@ -160,17 +160,17 @@ const CASES: readonly [string, Changes, ReadinessStatus, string?][] = [
   ['a remote node that is a candidate', withRemote(true, NODES), 'warning', 'successor'],
   ['a remote node as the only other candidate', withRemote(true, ['a', 'c']), 'failed', 'successor'],
   ['a remote node without a device', { ...REMOTE, ...withoutDevice('c') }, 'failed', 'fencing-device'],
-  ['a device that only a remote node may use', { ...REMOTE, ...banned('a') }, 'failed', 'fencing-elsewhere'],
+  ['a device that only a remote node may use', { ...REMOTE, ...banned('a') }, 'failed', 'fencing-others'],
   ['fencing off', pacemaker({ stonithEnabled: false }), 'failed', 'fencing-enabled'],
   [
     'no answer of the fencer',
-    { fencing: SILENT },
+    { fencing: NO_REPLY },
     'unknown',
-    'fencing-device fencing-elsewhere fencing-answer fencing-last',
+    'fencing-device fencing-others fencing-answer fencing-last',
   ],
   ['a node without a device', withoutDevice('a'), 'failed', 'fencing-device'],
   ['devices that only this node may not use', fencing({ usableHere: new Map() }), 'ok'],
-  ['a device that only its own node may use', banned('a', 'c'), 'failed', 'fencing-elsewhere'],
+  ['a device that only its own node may use', banned('a', 'c'), 'failed', 'fencing-others'],
   [
     'a stopped device',
     fencing({ devices: new Map([['fence-a', 'stopped' as never]]) }),
@@ -200,7 +200,7 @@ const CASES: readonly [string, Changes, ReadinessStatus, string?][] = [
   ['maintenance mode', pacemaker({ maintenanceMode: true }), 'failed', 'successor pause'],
   [
     'no answer of noded',
-    master({ nodes: new Map([['b', SILENT]]) }),
+    master({ nodes: new Map([['b', NO_REPLY]]) }),
     'unknown',
     'clocks certificates versions',
   ],
@@ -220,7 +220,7 @@ const CASES: readonly [string, Changes, ReadinessStatus, string?][] = [
   ['no DRBD', master({ drbdOptions: known(new Map()) }), 'ok'],
   [
     'no answer of luxid',
-    master({ maxRunningJobs: SILENT, drbdOptions: SILENT }),
+    master({ maxRunningJobs: NO_REPLY, drbdOptions: NO_REPLY }),
     'unknown',
     'job-queue drbd-split-brain',
   ],
@@ -239,7 +239,7 @@ describe('the readiness of a cluster', () => {
     const answer = { kind: 'unavailable', message: 'no answer in time' } as const;
     const { status, results } = assessReadiness({
       ...HEALTHY,
-      ...{ placement: undefined, roleHolders: undefined, setup: undefined, fencing: SILENT },
+      ...{ placement: undefined, roleHolders: undefined, setup: undefined, fencing: NO_REPLY },
       snapshot: { ...snapshot, cluster: { ...snapshot.cluster, answer } },
     });
     assert.equal(status, 'unknown');

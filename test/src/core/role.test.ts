@@ -43,7 +43,7 @@ function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {} }: 
   };
   const peerAnswers = asked('confd').map((peer): PeerAnswer => {
     const [master, serial = 0] = confd[peer] ?? [];
-    return { peer, report: master ? { kind: 'answered', master, serial } : { kind: 'silent', reason: '' } };
+    return { peer, report: master ? { kind: 'answered', master, serial } : { kind: 'no-reply', reason: '' } };
   });
   const named = Object.entries(noded).filter(([node]) => asked('noded').includes(node));
   return {
@@ -123,7 +123,7 @@ table('a master with a working luxid, while no ConfD answers,', role, FIVE, [
 ]);
 
 table('an unconfirmed master without luxid reports', role, NO_LUXID, [
-  ['silent candidates', {}, /^no answer from b, c/],
+  ['unresponsive candidates', {}, /^no answer from b, c/],
   ['a tie', { nodes: { b: 'member' }, confd: { b: ['b', 9] } }, /^the votes are equal/],
   ['an outdated majority', { confd: { b: ['b', 9], c: ['b', 9] } }, /^most candidates name another/],
 ]);

@@ -18,8 +18,8 @@ function vote(peer: string, master: string, serial: number): PeerAnswer {
   return { peer, report: { kind: 'answered', master, serial } };
 }
 
-function silence(peer: string): PeerAnswer {
-  return { peer, report: { kind: 'silent', reason: 'no answer' } };
+function noReply(peer: string): PeerAnswer {
+  return { peer, report: { kind: 'no-reply', reason: 'no answer' } };
 }
 
 /** Returns the result for h1. By default its ssconf names h1 as master, and its configuration has serial 10. */
@@ -36,7 +36,7 @@ describe('the master that ssconf names', () => {
     ['contradicted', 'one of them has the same serial', [vote('h2', 'h3', 9), vote('h3', 'h3', 10)]],
     ['undecided', 'the only peer is a stale master', [vote('h2', 'h2', 9)]],
     ['confirmed', 'only a stale master disagrees', [vote('h2', 'h2', 9), vote('h3', ME, 10)]],
-    ['undecided', 'only this node answers', [vote(ME, ME, 10), silence('h2')]],
+    ['undecided', 'only this node answers', [vote(ME, ME, 10), noReply('h2')]],
     ['contradicted', 'its own serial is unknown', [vote('h2', 'h2', 9)], NO_SERIAL],
     ['contradicted', 'only an older peer agrees then', [vote('h2', 'h2', 9), vote('h3', ME, 8)], NO_SERIAL],
     ['confirmed', 'it is another node that agrees', [vote('h2', 'h2', 10)], { ssconfMaster: 'h2' }],
@@ -48,7 +48,7 @@ describe('the master that ssconf names', () => {
 
 describe('the answers of the other candidates', () => {
   it('contradict an old master with an older configuration, even if only one of them answers', () => {
-    const reported = state([vote('h2', 'h2', 11), silence('h3')]);
+    const reported = state([vote('h2', 'h2', 11), noReply('h3')]);
     assert.partialDeepStrictEqual(reported, {
       kind: 'contradicted',
       why: 'newer-configuration',
@@ -58,11 +58,11 @@ describe('the answers of the other candidates', () => {
   });
 
   it('decide nothing if none answers, as in a cluster of two with one failed node', () => {
-    assert.deepEqual(state([silence('h2')]), {
+    assert.deepEqual(state([noReply('h2')]), {
       kind: 'undecided',
       confirming: [],
       contradicting: [],
-      silent: ['h2'],
+      unresponsive: ['h2'],
       isUnanimous: false,
       outdated: [],
       newer: [],
@@ -84,7 +84,7 @@ const REPORT: fc.Arbitrary<CandidateReport> = fc.oneof(
     serial: SERIAL,
   }),
   fc.constant<CandidateReport>({ kind: 'no-config' }),
-  fc.constant<CandidateReport>({ kind: 'silent', reason: 'no answer' }),
+  fc.constant<CandidateReport>({ kind: 'no-reply', reason: 'no answer' }),
 );
 const VOTES = fc
   .array(REPORT, { maxLength: 7 })
@@ -115,11 +115,14 @@ describe('for all answers, the check', () => {
       assert.notEqual(state(agreeing, { mySerial: serial }).kind, 'contradicted');
   });
 
-  always('gives the same result in any order, and with one more silent candidate', (votes, mySerial) => {
-    const kind = state(votes, { mySerial }).kind;
-    assert.equal(state([...votes].reverse(), { mySerial }).kind, kind);
-    assert.equal(state([...votes, silence('h99')], { mySerial }).kind, kind);
-  });
+  always(
+    'gives the same result in any order, and with one more unresponsive candidate',
+    (votes, mySerial) => {
+      const kind = state(votes, { mySerial }).kind;
+      assert.equal(state([...votes].reverse(), { mySerial }).kind, kind);
+      assert.equal(state([...votes, noReply('h99')], { mySerial }).kind, kind);
+    },
+  );
 
   always('never confirms two nodes that both name themselves as master', (votes, first, second) => {
     const others = votes.filter(({ peer }) => peer !== 'h2');
@@ -132,7 +135,7 @@ describe('for all answers, the check', () => {
 
 describe('newer configurations', () => {
   it('are those of other candidates with a higher serial', () => {
-    const peerAnswers = [vote('h2', ME, 11), vote('h3', ME, 10), vote(ME, ME, 99), silence('h4')];
+    const peerAnswers = [vote('h2', ME, 11), vote('h3', ME, 10), vote(ME, ME, 99), noReply('h4')];
     assert.deepEqual(findNewerConfigurations(10, ME, peerAnswers), [{ peer: 'h2', master: ME, serial: 11 }]);
   });
 });
@@ -146,14 +149,14 @@ type Report = Omit<VoterReport, 'peer'>;
 type Excluded = Partial<NodesWithoutVote> & { readonly offline?: readonly string[] };
 type Case = readonly [string, Readonly<Record<string, Report>>, RegExp, Excluded?];
 
-const SILENT: Report = { report: { kind: 'silent', reason: 'no answer' }, noded: { kind: 'silent' } };
-const REJECTS: Report = { ...SILENT, noded: { kind: 'refuses' } };
-const ALONE = { offline: [], offlineMembers: [], absent: [], living: new Set(['h1']) };
+const NO_REPLY: Report = { report: { kind: 'no-reply', reason: 'no answer' }, noded: { kind: 'no-reply' } };
+const REJECTS: Report = { ...NO_REPLY, noded: { kind: 'rejects-certificate' } };
+const ALONE = { offline: [], offlineMembers: [], nonMembers: [], living: new Set(['h1']) };
 const ALLOWED = /^allowed$/;
 
 /** A node that names this master. Without a serial only its noded answers. */
 function names(master: string, serial?: number): Report {
-  const report = serial === undefined ? SILENT.report : ({ kind: 'answered', master, serial } as const);
+  const report = serial === undefined ? NO_REPLY.report : ({ kind: 'answered', master, serial } as const);
   return { report, noded: { kind: 'names', master } };
 }
 
@@ -172,31 +175,31 @@ function objections(title: string, base: Excluded, cases: readonly Case[]): void
 }
 
 const ITSELF = /^GNH105 h2 .* names itself as.*; Start Pacemaker on h2\.$/;
-objections('--no-voting beside a node that is neither a member nor fenced', { absent: ['h2'] }, [
-  ['it does not answer', { h2: SILENT }, ALLOWED],
+objections('--no-voting beside a node that is neither a member nor fenced', { nonMembers: ['h2'] }, [
+  ['it does not answer', { h2: NO_REPLY }, ALLOWED],
   ['it names this node', { h2: names('h1', 12) }, ALLOWED],
   ['it names a fenced node', { h2: names('h4', 12) }, ALLOWED],
   ['it is newer', { h2: names('h1', 13) }, /^GNH103 h2 .* \(serial 13, here 12\); Let h2 take the role\.$/],
   ['it names itself', { h2: names('h2', 12) }, ITSELF],
   ['it names itself with an older serial', { h2: names('h2', 11) }, ITSELF],
   ['only its noded names itself', { h2: names('h2') }, ITSELF],
-  ['only its ConfD names itself', { h2: { ...names('h2', 12), noded: SILENT.noded } }, ITSELF],
+  ['only its ConfD names itself', { h2: { ...names('h2', 12), noded: NO_REPLY.noded } }, ITSELF],
   ['it rejects the certificate', { h2: REJECTS }, /^GNH105 h2 .* answers, and does not accept this node/],
   [
     'it names another such node',
-    { h2: names('h3'), h3: SILENT },
+    { h2: names('h3'), h3: NO_REPLY },
     /^GNH105 h2 .* names h3 as master;/,
-    { absent: ['h2', 'h3'] },
+    { nonMembers: ['h2', 'h3'] },
   ],
   [
     'several are newer, and the message names the newest',
     { h2: names('h2'), h3: names('h3', 13), h4: names('h3', 14) },
     /^GNH103 h4 .*Let h4 take/,
-    { absent: ['h2', 'h3', 'h4'] },
+    { nonMembers: ['h2', 'h3', 'h4'] },
   ],
 ]);
 
-objections('--no-voting beside an offline node that is no member', { absent: ['h2'], offline: ['h2'] }, [
+objections('--no-voting beside an offline node that is no member', { nonMembers: ['h2'], offline: ['h2'] }, [
   ['its serial is older', { h2: names('h2', 11) }, ALLOWED],
   ['it rejects the certificate', { h2: REJECTS }, ALLOWED],
   [
@@ -210,13 +213,13 @@ objections('--no-voting beside an offline node that is no member', { absent: ['h
     "it would help a fenced master to win Ganeti's vote",
     { h2: names('h4'), h3: names('h4') },
     /^GNH105 h4 would win Ganeti's vote .*: h2, h3 name h4 as master;/,
-    { absent: ['h2', 'h3'], offline: ['h2', 'h3'] },
+    { nonMembers: ['h2', 'h3'], offline: ['h2', 'h3'] },
   ],
 ]);
 
 const OFFLINE_MEMBER = { offlineMembers: ['h2'], offline: ['h2'], living: new Set(['h1', 'h2']) };
 objections('--no-voting beside a member that is offline in this ssconf', OFFLINE_MEMBER, [
-  ['it does not answer', { h2: SILENT }, /does not report which node is master/],
+  ['it does not answer', { h2: NO_REPLY }, /does not report which node is master/],
   ['it rejects the certificate', { h2: REJECTS }, /does not report which node is master/],
   ['its serial is older', { h2: names('h2', 11) }, ALLOWED],
   ['it names a fenced master', { h2: names('h4') }, ALLOWED],

@@ -75,8 +75,8 @@ it('an HTTP request returns status and body, and times out if the server does no
     kind: 'ok',
     value: { status: 404, body: '[1,"ü"]' },
   });
-  const silent = await net.httpGet(`http://127.0.0.1:${await listen(createServer())}/`, 200);
-  assert.equal(codeOf(silent), 'ETIMEDOUT');
+  const unresponsive = await net.httpGet(`http://127.0.0.1:${await listen(createServer())}/`, 200);
+  assert.equal(codeOf(unresponsive), 'ETIMEDOUT');
 });
 
 it('an endless HTTP answer is aborted after 4 MiB', async () => {
@@ -107,9 +107,9 @@ it('a POST sends our certificate and accepts only a server of the same authority
   assert.equal(other.kind, 'failed', 'a server that another authority has signed');
   const garbage = await net.httpsPost({ ...good, identity: 'no certificate' });
   assert.equal(garbage.kind, 'failed');
-  const silent = await net.httpsPost({ ...good, port: await listen(createServer()), timeoutMs: 200 });
-  assert.equal(codeOf(silent), 'ETIMEDOUT');
-  for (const unproven of [other, silent])
+  const unresponsive = await net.httpsPost({ ...good, port: await listen(createServer()), timeoutMs: 200 });
+  assert.equal(codeOf(unresponsive), 'ETIMEDOUT');
+  for (const unproven of [other, unresponsive])
     assert.notEqual(unproven.kind === 'failed' && unproven.isAuthentic, true);
   // noded rejects the certificate of a node that is not a master candidate in the same way.
   const strict = createHttpsServer({ cert: own, key: own, ca: pem('stranger.pem'), requestCert: true });

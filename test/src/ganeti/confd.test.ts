@@ -115,7 +115,7 @@ describe('a ConfD query', () => {
     const ms = performance.now() - started;
     const after = process.memoryUsage();
     child.kill('SIGKILL');
-    assert.equal(ping.kind, 'silent');
+    assert.equal(ping.kind, 'no-reply');
     const grownMiB = (after.rss - before.rss) / 2 ** 20;
     assert.ok(ms < 3000 && grownMiB < 40, `${ms} ms, ${grownMiB} MiB`);
   });
@@ -169,7 +169,7 @@ describe('a ConfD query', () => {
   };
   for (const [what, script] of Object.entries(strangers)) {
     it(`ignores ${what}, and accepts a valid reply after it`, async () => {
-      assert.equal((await reportOf(script, SHORT_MS))?.kind, 'silent');
+      assert.equal((await reportOf(script, SHORT_MS))?.kind, 'no-reply');
       const report = await reportOf((request) => [...script(request), ...candidate('h1', 5)(request)]);
       assert.deepEqual(report, { kind: 'answered', master: 'h1', serial: 5 });
     });
@@ -181,7 +181,7 @@ describe('a ConfD query', () => {
     const answers = await askConfigurations(machine.env, DATA, [eager, unresponsive], SHORT_MS);
     assert.deepEqual(
       answers.map(({ report }) => report.kind),
-      ['answered', 'silent'],
+      ['answered', 'no-reply'],
     );
   });
 
@@ -195,12 +195,12 @@ describe('a ConfD query', () => {
 
   it('reports no answer when ConfD answers only one of the questions', async () => {
     const report = await reportOf((request) => (request.type === 3 ? [{ answer: 'h1' }] : []), SHORT_MS);
-    assert.equal(report?.kind, 'silent');
+    assert.equal(report?.kind, 'no-reply');
   });
 
   it('reports no answer when the answer has the wrong type', async () => {
     const report = await reportOf(() => [{ answer: { name: 'h1' } }], SHORT_MS);
-    assert.equal(report?.kind, 'silent');
+    assert.equal(report?.kind, 'no-reply');
   });
 
   it('reports no answer when ConfD answers too late, and waits for all nodes in parallel', async () => {
@@ -212,7 +212,7 @@ describe('a ConfD query', () => {
     );
     assert.deepEqual(
       answers.map(({ report }) => report.kind),
-      ['silent', 'answered', 'silent', 'silent'],
+      ['no-reply', 'answered', 'no-reply', 'no-reply'],
     );
   });
 
@@ -234,7 +234,7 @@ describe('a ConfD query', () => {
     const ping = await pingConfd(bare.env, DATA, address(7));
     assert.ok(ping.kind === 'no-key' && ping.reason.includes('/var/lib/ganeti/hmac.key'));
     const [answer] = await askConfigurations(bare.env, DATA, [address(7)]);
-    assert.ok(answer?.report.kind === 'silent' && answer.report.reason.includes('hmac.key'));
+    assert.ok(answer?.report.kind === 'no-reply' && answer.report.reason.includes('hmac.key'));
   });
 
   it('returns at once when there are no nodes to ask', async () => {
@@ -244,7 +244,7 @@ describe('a ConfD query', () => {
 
 describe('the ConfD of a candidate', () => {
   const at = (serial: number): Script => candidate('h1', serial);
-  const SILENT: Script = () => [];
+  const NO_REPLY: Script = () => [];
   const NO_CONFIG: Script = () => [{ status: 1, answer: 0 }];
   const OTHER = candidate('h3', 10);
   const OK = /^ok$/;
@@ -260,8 +260,8 @@ describe('the ConfD of a candidate', () => {
       [OK, at(20), at(21)],
     ],
     ['is stale when it serves no configuration', [/^stale: it serves no configuration/, NO_CONFIG, at(10)]],
-    ['is not stale when the master does not answer', [OK, at(10), SILENT], [OK, at(10), SILENT]],
-    ['is not stale when it does not answer, which another probe reports', [OK, SILENT, at(10)]],
+    ['is not stale when the master does not answer', [OK, at(10), NO_REPLY], [OK, at(10), NO_REPLY]],
+    ['is not stale when it does not answer, which another probe reports', [OK, NO_REPLY, at(10)]],
     [
       'is stale on the master when it has named another master for a minute',
       [OK, OTHER],

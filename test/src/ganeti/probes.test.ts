@@ -150,7 +150,7 @@ describe('a probe', () => {
     assert.equal(probe().kind, 'hung');
   });
 
-  it('reports a silent ConfD as hung, but as busy when more datagrams arrive than it can read', async () => {
+  it('reports an unresponsive ConfD as hung, but as busy when more datagrams arrive than it can read', async () => {
     machine.put(`${DATA}/hmac.key`, 'key');
     const program = `
       const socket = require('node:dgram').createSocket('udp4');

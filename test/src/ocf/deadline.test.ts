@@ -55,7 +55,7 @@ describe('within a deadline', () => {
     await fasterThan(3000, async () => {
       for (let step = 0; step < 4; step += 1) {
         const answer = await env.net.httpGet(`http://${address(1)}:1811/`, LONG_MS);
-        // The first request ends at the deadline. The others never start, which must not look like a silent server.
+        // The first request ends at the deadline. The others never start, which must not look like an unresponsive server.
         assert.equal(answer.kind === 'failed' && answer.code, step === 0 ? 'ETIMEDOUT' : NOT_BEGUN);
         assert.equal((await env.run({ program: 'crm_mon', args: [], timeoutMs: LONG_MS })).kind, 'timed-out');
         await env.net.askUdp({

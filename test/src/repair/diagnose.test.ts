@@ -9,7 +9,7 @@ function found(
   given: Partial<RepairInstance>,
   primary?: RepairNodeState,
   secondary?: RepairNodeState,
-  elsewhere = true,
+  hasOtherNode = true,
 ) {
   const node = (name: string, state: RepairNodeState | undefined) =>
     state && { name, group: 'uuid', state, because: 'so reported' };
@@ -17,7 +17,7 @@ function found(
   return diagnose(its, {
     primary: node('h1.lab.test', primary),
     secondary: node('h2.lab.test', secondary),
-    elsewhere,
+    hasOtherNode,
   });
 }
 
@@ -35,7 +35,7 @@ describe('the diagnosis of an instance', () => {
         diagnose(instance('web1', { template: 'sharedfile', adminState }), {
           primary,
           secondary: undefined,
-          elsewhere: true,
+          hasOtherNode: true,
         }).kind,
     );
     assert.deepEqual(kinds, ['blocked', 'broken']);

@@ -79,8 +79,8 @@ describe('a node without the offline flag', () => {
 describe('a node with the offline flag', () => {
   it('counts as offline after its fencing, and as running if it answers', () => {
     const fenced = observed('fenced', 'fencing-proven');
-    for (const silent of [undefined, answer(false), answer(undefined)])
-      assert.equal(stateOf(OFFLINE, fenced, silent), 'offline');
+    for (const unresponsive of [undefined, answer(false), answer(undefined)])
+      assert.equal(stateOf(OFFLINE, fenced, unresponsive), 'offline');
     assert.equal(isNodeQueryNeeded(OFFLINE, fenced), true);
     assert.equal(stateOf(OFFLINE, fenced, answer(true)), 'offline-running');
   });

@@ -102,7 +102,7 @@ it('a job that luxid did not confirm is a problem of its own, because it may exi
 });
 
 const BEFORE_MS = NOW_MS - 20_000;
-const SILENT: Refusal = { kind: 'refused', code: 'GNH400', text: 'luxid does not answer' };
+const NO_REPLY: Refusal = { kind: 'refused', code: 'GNH400', text: 'luxid does not answer' };
 
 /** The state after an earlier pass, in which the repair of an instance had failed. */
 const LAST: RepairState = {
@@ -116,28 +116,31 @@ function codesOf({ reasons }: RepairState): readonly (readonly [code: string, si
 }
 
 describe('a pass that luxid does not answer', () => {
-  const silent = summarizePass(LAST, SILENT, NOW_MS);
+  const unresponsive = summarizePass(LAST, NO_REPLY, NOW_MS);
 
   it('keeps the known counts and problems, and leaves the repairs open', () => {
-    assert.deepEqual([silent.atMs, silent.open, silent.counts], [NOW_MS, true, LAST.counts]);
-    assert.deepEqual(codesOf(silent), [
+    assert.deepEqual(
+      [unresponsive.atMs, unresponsive.open, unresponsive.counts],
+      [NOW_MS, true, LAST.counts],
+    );
+    assert.deepEqual(codesOf(unresponsive), [
       ['GNH400', NOW_MS],
       ['GNH401', BEFORE_MS],
     ]);
   });
 
   it('is one problem that began with the first of these passes', () => {
-    const later = summarizePass(silent, SILENT, NOW_MS + 60_000);
-    assert.deepEqual(codesOf(later), codesOf(silent));
+    const later = summarizePass(unresponsive, NO_REPLY, NOW_MS + 60_000);
+    assert.deepEqual(codesOf(later), codesOf(unresponsive));
   });
 
   it('is forgotten after the next complete pass', () => {
-    assert.deepEqual(codesOf(summarizePass(silent, passOver(), NOW_MS)), []);
+    assert.deepEqual(codesOf(summarizePass(unresponsive, passOver(), NOW_MS)), []);
   });
 
   it('names luxid as the problem if luxid serves another master', () => {
     const moved = summarizePass(LAST, { kind: 'refused', code: 'GNH410', text: 'not here' }, NOW_MS);
-    assert.deepEqual(codesOf(moved), codesOf(silent));
+    assert.deepEqual(codesOf(moved), codesOf(unresponsive));
     assert.match(moved.reasons[0]?.text ?? '', /^luxid does not serve this master/);
   });
 });
@@ -182,5 +185,5 @@ describe('after a complete pass', () => {
 });
 
 it('after a refused pass the next one is due after 5 s', () => {
-  assert.equal(nextPassIn(summarizePass(LAST, SILENT, NOW_MS), undefined), 5_000);
+  assert.equal(nextPassIn(summarizePass(LAST, NO_REPLY, NOW_MS), undefined), 5_000);
 });

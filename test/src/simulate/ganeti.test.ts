@@ -23,7 +23,7 @@ it('the simulated ConfD answers, unless the clocks differ by more than five minu
   assert.deepEqual(role, { kind: 'known', role: 'regular', serial: 13 });
   host('h2').skewMs = 301_000;
   const ping = await on('h1', (env) => pingConfd(env, DATA, '192.0.2.12'));
-  assert.equal(ping.kind, 'silent');
+  assert.equal(ping.kind, 'no-reply');
 });
 
 describe('a simulated daemon', () => {

@@ -27,7 +27,7 @@ export function makeHosts(size: number): Hosts {
     const results: T[] = [];
     const keepResult = async (env: Env) => void results.push(await code(env));
     const process = world.start(host(name), { vars: {}, timeoutMs: 600_000, run: keepResult });
-    while (process.alive) await run(50);
+    while (process.isRunning) await run(50);
     return results[0] ?? assert.fail(`the process ended: ${await process.ended}`);
   }
   return { world, host, run, on };
