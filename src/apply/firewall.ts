@@ -1,9 +1,8 @@
-import { LOG_DECISION_AGAIN_MS } from '../core/jobs.ts';
 import type { ObservedNodeState } from '../core/node-state.ts';
 import type { Env } from '../env/env.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { findAnsweringNodes } from '../observe/peers.ts';
-import type { EventLog } from '../state/event-log.ts';
+import { type EventLog, LOG_DECISION_AGAIN_MS } from '../state/event-log.ts';
 
 /** A fenced node. This host rejects TCP to it. */
 export interface BlockedNode {

@@ -214,16 +214,10 @@ export function findBlockers(
 }
 
 /**
- * A decision that is not carried out yet is logged again after this time. The search for its job needs a recent
- * entry.
+ * How long to search for a job after the decision to submit it. A decision that still stands is logged again after
+ * half of this time (`LOG_DECISION_AGAIN_MS`), so the search goes on.
  */
-export const LOG_DECISION_AGAIN_MS = 5 * 60 * 1000;
-
-/**
- * How long to search for a job after the decision to submit it. A decision that still stands is logged again after half
- * of this time, so the search has no gap.
- */
-const SEARCH_WINDOW_MS = 2 * LOG_DECISION_AGAIN_MS;
+const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 
 type Decided = Extract<LogEntry, { event: 'decided' }>;
 

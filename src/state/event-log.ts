@@ -1,5 +1,4 @@
 import type { Evidence } from '../core/evidence.ts';
-import { LOG_DECISION_AGAIN_MS } from '../core/jobs.ts';
 import type { Env } from '../env/env.ts';
 import { EVENT_LOG_FILE, OLD_EVENT_LOG_FILE } from '../env/paths.ts';
 import type { JobFilter } from '../ganeti/queries.ts';
@@ -240,6 +239,12 @@ const READ_BACK_MS = 6 * 60 * 60 * 1000;
  * everything else.
  */
 const REPORT_AGAIN_MS = 60 * 60 * 1000;
+
+/**
+ * A decision that is not carried out yet is logged again after this time. The search for its job needs a recent
+ * entry.
+ */
+export const LOG_DECISION_AGAIN_MS = 5 * 60 * 1000;
 
 /**
  * The event log as one pass uses it, and the problems that this pass reports. Each entry is written at once, so a
