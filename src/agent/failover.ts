@@ -106,7 +106,7 @@ async function runPassOnceMaster(
       if (luxid.kind === 'answers' && luxid.masterNode === me) {
         saveFailoverRunning(env, ssconf.masterNode);
         await runPassAsMaster(context, 0, cluster);
-        // Only now: on a busy host its start would delay the offline job.
+        // After the pass: on a busy host the start of the daemon would delay the offline job.
         await startMaintenanceDaemon(context);
         return;
       }

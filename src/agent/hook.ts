@@ -22,7 +22,7 @@ import { deviceFor, hasFenceDevices, readOwnDevices } from '../pacemaker/role-co
 const TIMEOUT_MS = 4_000;
 
 /**
- * Runs before or after a job changes a node. Returns a refusal before the change, or an advice after
+ * Runs before or after a job changes a node. Returns a refusal before the change, or advice after
  * it. Returns nothing if luxid or Pacemaker does not answer.
  */
 export async function runHook(unbounded: Env): Promise<string | undefined> {

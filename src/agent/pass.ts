@@ -127,21 +127,21 @@ async function runFullPass(
     call.onNode ?? env.host.nodename,
     outcome.view?.answer,
   );
-  const unresponsive = candidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
+  const confdProblems = candidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
   const reasons = [
     ...describeStaleMaster(status, offline),
     ...(await updateNoVoting(context, ssconf, status, outcome.view)),
     ...outcome.reasons,
     ...offline,
     ...checkFencingEnabled(context, ssconf, outcome.view),
-    ...unresponsive,
+    ...confdProblems,
     // Not in a notification: its arrival proves `notify=true`, and every command here delays the jobs.
     ...(options.trigger === 'notify' ? [] : await checkNotifyEnabled(context)),
   ];
   // These problems can end without a change that this node notices. The next monitor must check again, or it would
   // report them for too long.
   const recheck =
-    outcome.recheck || offline.length > 0 || unresponsive.length > 0 || hasRemoteNodes(outcome.view?.answer);
+    outcome.recheck || offline.length > 0 || confdProblems.length > 0 || hasRemoteNodes(outcome.view?.answer);
   return { reasons, recheck };
 }
 

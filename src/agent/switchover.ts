@@ -112,7 +112,7 @@ async function undrainCurrentMaster(context: ActionContext): Promise<void> {
 }
 
 type RemoteUndrainResult =
-  | { readonly kind: 'opened' | 'not-ours' }
+  | { readonly kind: 'undrained' | 'not-ours' }
   | { readonly kind: 'failed'; readonly message: string };
 
 async function undrainRemotely(
@@ -135,7 +135,7 @@ async function undrainRemotely(
   if (size === 'missing' || size === 0) return { kind: 'not-ours' };
   if (typeof size !== 'number') return size;
   const failed = await undrainQueueOn(env, dataDir, address, NODED_TIMEOUT_MS);
-  return failed === undefined ? { kind: 'opened' } : { kind: 'failed', message: failed };
+  return failed === undefined ? { kind: 'undrained' } : { kind: 'failed', message: failed };
 }
 
 /** How the wait for running jobs ended. */

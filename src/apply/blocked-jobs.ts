@@ -85,8 +85,8 @@ async function findStillDead(
   overdue: readonly OverdueJob[],
   { env, dataDir, ssconf, cluster }: BlockedJobsRequest,
 ): Promise<readonly string[]> {
-  const isFenced = nodesWithState(cluster, 'fenced');
-  const fenced = [...new Set(overdue.map(({ node }) => node))].filter((node) => isFenced.has(node));
+  const fencedNodes = nodesWithState(cluster, 'fenced');
+  const fenced = [...new Set(overdue.map(({ node }) => node))].filter((node) => fencedNodes.has(node));
   const up = await findAnsweringNodes(env, dataDir, fenced, ssconf);
   return fenced.filter((node) => !up.includes(node));
 }

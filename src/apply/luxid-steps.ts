@@ -167,9 +167,9 @@ async function submitJobs(
     await blockFenced(env, parameters.dataDir, states, ssconf, eventLog, wanted);
   const offlined = await submitOffline(call, plan, ganeti, from, eventLog, isExpired);
   const powered = await submitPowerJobs(call, plan, offlined, from, eventLog, isExpired);
-  const marked = await submitOwnershipTags(call, plan, offlined, from, eventLog, isExpired);
+  const tagged = await submitOwnershipTags(call, plan, offlined, from, eventLog, isExpired);
   if (isExpired()) {
-    const done = { offlined: nodesOf(offlined), powered, marked };
+    const done = { offlined: nodesOf(offlined), powered, tagged };
     const text = describeExpiredSnapshot(wanted, done, settings);
     if (text !== undefined) eventLog.report('GNH302', text);
   } else {

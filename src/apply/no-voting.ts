@@ -50,7 +50,7 @@ async function writeDropIns(env: Env): Promise<WriteResult> {
     const written = env.files.write(dropInPath(unit), DROP_IN);
     if (written.kind === 'failed') return written;
   }
-  // No reload needed: systemd already uses the drop-ins. Otherwise their writer may have died before its reload.
+  // Reload unless systemd already uses the drop-ins. An earlier call may have died before its reload.
   if (before.kind === 'done') return before;
   const reloaded = await systemctl(env, ['daemon-reload'], RELOAD_TIMEOUT_MS);
   const result = reloaded.kind === 'failed' ? reloaded : await checkUnits(env);

@@ -141,7 +141,7 @@ export function describeLuxidFailure(
 interface SubmittedNodes {
   readonly offlined: readonly string[];
   readonly powered: readonly string[];
-  readonly marked: readonly string[];
+  readonly tagged: readonly string[];
 }
 
 /**
@@ -150,16 +150,16 @@ interface SubmittedNodes {
  */
 export function describeExpiredSnapshot(
   wanted: readonly string[],
-  { offlined, powered, marked }: SubmittedNodes,
+  { offlined, powered, tagged }: SubmittedNodes,
   { usePoweroff, usePowercycle, onReturn }: Pick<Settings, 'usePoweroff' | 'usePowercycle' | 'onReturn'>,
 ): string | undefined {
   const left = wanted.filter((node) => !offlined.includes(node));
   const unpowered = usePoweroff || usePowercycle ? offlined.filter((node) => !powered.includes(node)) : [];
-  const unmarked = onReturn === 'readmit' ? offlined.filter((node) => !marked.includes(node)) : [];
+  const untagged = onReturn === 'readmit' ? offlined.filter((node) => !tagged.includes(node)) : [];
   const undone = [
     ...(left.length === 0 ? [] : [`the next passes mark ${left.join(', ')} offline`]),
     ...(unpowered.length === 0 ? [] : [`no power job for ${unpowered.join(', ')}`]),
-    ...(unmarked.length === 0 ? [] : [`${unmarked.join(', ')} is not set online automatically`]),
+    ...(untagged.length === 0 ? [] : [`${untagged.join(', ')} is not set online automatically`]),
   ];
   if (undone.length === 0) return undefined;
   return `luxid on this master took too long for a job, so this pass submits no more jobs: ${undone.join('; ')}. ${CHECK}`;

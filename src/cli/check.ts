@@ -5,7 +5,7 @@ import { observeReadiness } from '../observe/readiness.ts';
 import { inspect } from './inspection.ts';
 import { formatSection, formatTable, outputOption, resourceDirs, type Subcommand } from './shared.ts';
 
-/** As Nagios plugins have them. */
+/** The exit codes of Nagios plugins. */
 export const CHECK_EXIT_CODES: Readonly<Record<ReadinessStatus, number>> = {
   ok: 0,
   warning: 1,

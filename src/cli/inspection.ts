@@ -280,7 +280,7 @@ export function readSnapshotFile<T>(
     return unusable(read.kind === 'missing' ? 'does not exist' : `cannot be read (${read.message})`);
   try {
     const { gaps, snapshot, role } = v.parse(FILE, JSON.parse(read.text, fromJson));
-    // Only the frame was checked. What does not fit makes `decide` or `use` throw, and they can do nothing else.
+    // Only the outer structure was checked. Wrong content can only make `decide` or `use` throw.
     const known = snapshot as unknown as Snapshot;
     const replayed = role && { role: replayRole(role as unknown as RoleSnapshot) };
     return use({ snapshot: known, plan: decide(known), gaps, ...replayed });

@@ -47,7 +47,7 @@ const POLL_MS = 2_000;
 /** `wait` says what has to happen first. An empty text: go on at once. */
 export type Progress<T> = { readonly wait: string } | { readonly end: T };
 
-/** Repeats until there is a result. Prints what it waits for. Undefined if the same lasts for half an hour. */
+/** Repeats until there is a result. Prints what it waits for. Undefined if the same wait lasts for half an hour. */
 export async function repeat<T>(
   { env, io }: Session,
   next: () => Promise<Progress<T>>,

@@ -184,7 +184,7 @@ function writeOverrides(world: World, host: SimHost, properties: readonly Cluste
 interface PredictionFacts {
   readonly nowMs: number;
   /** Scenario time of the failure, in milliseconds after the start. It corresponds to the present. */
-  readonly isAtMs: number;
+  readonly failsAtMs: number;
   /** The node that gets the event log and the pause file. Undefined if unknown: then the master gets them. */
   readonly me: string | undefined;
   readonly entries: readonly LogEntry[];
@@ -202,8 +202,8 @@ const DATA_DIR = '/var/lib/ganeti';
  * limits end when they would end in reality. Returns the shift: scenario time minus real time, in milliseconds.
  */
 function copyFactsToScenario({ world, ganeti }: SimCluster, facts: PredictionFacts): number {
-  const { nowMs, isAtMs, down, failing } = facts;
-  const shiftMs = SCENARIO_START_MS + world.clock.now() + isAtMs - nowMs;
+  const { nowMs, failsAtMs, down, failing } = facts;
+  const shiftMs = SCENARIO_START_MS + world.clock.now() + failsAtMs - nowMs;
   const overrides = shiftOverrides(facts.overrides, nowMs, shiftMs);
   const me = world.host(facts.me ?? ganeti.masterByConfig());
   me?.disk.put(EVENT_LOG_FILE, shiftedLogText(facts.entries, nowMs, shiftMs));
@@ -216,7 +216,7 @@ function copyFactsToScenario({ world, ganeti }: SimCluster, facts: PredictionFac
   if (living[0] !== undefined) writeOverrides(world, survivor ?? living[0], overrides.pauses);
   // Releases are written only when the nodes fail. The agents remove a release if its node is online.
   if (survivor !== undefined)
-    world.clock.after(isAtMs, () => writeOverrides(world, survivor, overrides.releases));
+    world.clock.after(failsAtMs, () => writeOverrides(world, survivor, overrides.releases));
   return shiftMs;
 }
 
@@ -303,14 +303,14 @@ export async function predict(
   const here = live.offlinings !== undefined ? cluster.master : undefined;
   const me = own.kind === 'known' ? own.name : here;
   const happened = [...state.happened, ...(live.queueDrained ? [['drain-queue', 'on']] : [])];
-  const isAtMs = happened.length === 0 ? FAILS_AFTER_MS : SETTLED_AFTER_MS;
+  const failsAtMs = happened.length === 0 ? FAILS_AFTER_MS : SETTLED_AFTER_MS;
   const commands = [
     ...happened.map((words) => commandAt(0, words)),
-    commandAt(isAtMs, ['power-off', ...failing]),
-    commandAt(isAtMs + RUN_AFTER_FAILURE_MS, ['end']),
+    commandAt(failsAtMs, ['power-off', ...failing]),
+    commandAt(failsAtMs + RUN_AFTER_FAILURE_MS, ['end']),
   ];
   const offlinings = live.offlinings ?? findOwnOfflinings(entries, cluster.offline);
-  const facts = { nowMs: env.clock.now(), isAtMs, me, entries, overrides, offlinings, failing };
+  const facts = { nowMs: env.clock.now(), failsAtMs, me, entries, overrides, offlinings, failing };
   const unknown = listUnknownFacts(overrides, me === cluster.master, cluster.master);
   const assumed = [...live.assumed, ...state.assumed, ...unknown];
   return await runPrediction(
@@ -326,7 +326,7 @@ async function runPrediction(
   facts: PredictionFacts,
   { pacemakerNames, assumed }: LiveState,
 ): Promise<PredictionResult> {
-  const { overrides, failing, isAtMs } = facts;
+  const { overrides, failing, failsAtMs } = facts;
   let shiftMs = 0;
   const { simCluster, beganMs, text } = await runScenario(scenario, (simulated) => {
     shiftMs = copyFactsToScenario(simulated, facts);
@@ -341,7 +341,7 @@ async function runPrediction(
   const ended = Object.values(simCluster.ganeti.newestConfig().nodes);
   const steps = predictSteps(
     simCluster.world.lines,
-    beganMs + isAtMs,
+    beganMs + failsAtMs,
     (host) => pacemakerNames.get(host) ?? host,
   ).map((step) => ({ ...step, what: inRealTime(step.what) }));
   const end = {

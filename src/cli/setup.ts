@@ -61,7 +61,7 @@ interface SetupPlan {
   readonly parts: readonly Part[];
   /** Pacemaker's names of the remote nodes. */
   readonly remote: readonly string[];
-  /** These come when the agents run. */
+  /** Steps that are done after the agents have started. */
   readonly last: readonly MembershipStep[];
 }
 

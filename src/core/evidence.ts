@@ -33,8 +33,8 @@ export interface Evidence {
 }
 
 /**
- * How long a fencing is a fact after the node has rejoined. Equal to the offline limit's window, because nodes that
- * the previous master marked offline still use a slot.
+ * How long a fencing stays in the evidence after the node has rejoined. Equal to the offline limit's window, because
+ * nodes that the previous master marked offline still use a slot.
  */
 const REJOIN_EVIDENCE_MS = 600_000;
 
@@ -51,13 +51,13 @@ export function collectEvidence(input: EvidenceInput): ReadonlyMap<string, reado
 function evidenceAbout(node: string, input: EvidenceInput): readonly Evidence[] {
   const { nowMs, cluster } = input;
   const facts = collectNodeFacts(node, input);
-  const links: Evidence[] = [];
+  const evidence: Evidence[] = [];
   const addFact = (source: Evidence['source'], what: string, atMs = nowMs): void => {
-    links.push({ source, what, atMs });
+    evidence.push({ source, what, atMs });
   };
   if (facts.mapping.kind !== 'mapped') {
     addFact('names', facts.mapping.text);
-    return links;
+    return evidence;
   }
   const name = facts.mapping.pacemaker;
   const rejoinedAfterFencingMs = observationsOf(input.observations, name)?.rejoinedAfterFencingMs;
@@ -80,7 +80,7 @@ function evidenceAbout(node: string, input: EvidenceInput): readonly Evidence[] 
   const corosync = describeMembership(name, facts);
   if (corosync !== undefined) addFact('corosync', corosync);
   if (facts.simulatedUnproven) addFact('simulation', 'SIMULATED fencing-unproven: no proof counts');
-  return links.sort((a, b) => a.atMs - b.atMs);
+  return evidence.sort((a, b) => a.atMs - b.atMs);
 }
 
 function knownEventsOf({ fencing }: NodeFacts): readonly KnownEvent[] {

@@ -68,7 +68,7 @@ export function cooldownEnd(
   return Math.abs(nowMs - massFailure.atMs) < cooldownMs ? massFailure.atMs + cooldownMs : undefined;
 }
 
-/** What counts here of the decision about a node. */
+/** The part of a decision about a node that matters here. */
 type Decision =
   | { readonly kind: 'blocked'; readonly node: string; readonly rule: string }
   | { readonly kind: 'offline' | 'nothing' };

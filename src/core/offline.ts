@@ -392,7 +392,7 @@ export function slotsOf({ limit, knownNodes }: OfflineInput): number {
   return offlineSlots(limit, new Set(knownNodes).size);
 }
 
-/** Returns the nodes that are offline, and those with an offline job that has not succeeded yet. */
+/** Returns the nodes that use a slot: marked within the window, and still offline or about to be. */
 export function takenSlots(input: OfflineInput): readonly string[] {
   const onTheWay = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
   return usedSlots(input.recentOfflinings, onTheWay, input.nowMs);

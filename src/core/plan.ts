@@ -94,7 +94,7 @@ function isOfflineInGaneti(node: string, { ganeti, ssconf }: Snapshot): boolean 
   return ganeti?.nodes.find(({ name }) => name === node)?.offline ?? ssconf.offlineNodes.includes(node);
 }
 
-/** Whether jobs have to be submitted or followed, other than for living nodes. */
+/** Whether luxid must be asked to submit or follow jobs. `needsLuxidForMembers` covers the jobs for living nodes. */
 export function needsLuxidForJobs(snapshot: Snapshot, plan: Plan): boolean {
   const { entries, nowMs, trigger } = snapshot;
   // A new master cancels the offline jobs of its predecessor for nodes that have rejoined.
@@ -112,7 +112,7 @@ function dependsOnLuxid(decision: OfflineDecision): boolean {
   return decision.kind === 'offline' || (decision.kind === 'blocked' && decision.rule === 'cooldown');
 }
 
-/** Whether living nodes can only be drained, undrained or set online with luxid's answers. */
+/** Whether luxid must be asked, because a living node may have to be drained, undrained or set online. */
 export function needsLuxidForMembers(snapshot: Snapshot): boolean {
   const { cluster, settings, ssconf } = snapshot;
   if (!hasQuorum(cluster)) return false;

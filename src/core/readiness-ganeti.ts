@@ -80,7 +80,7 @@ function assessFreeResources({ withoutResources }: MasterFacts): Finding {
 /** Ganeti refuses nodes beyond this (constants.NODE_MAX_CLOCK_SKEW). */
 const MAX_SKEW_MS = 150_000;
 
-/** No time server leaves so much, so it does not work. */
+/** A larger difference means that time synchronisation does not work. */
 const SUSPICIOUS_SKEW_MS = 10_000;
 
 function assessClocks({ nodes }: MasterFacts): Finding {

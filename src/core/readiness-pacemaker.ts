@@ -90,12 +90,12 @@ function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
       `Run: pcs resource update ${first.primitive} op ${first.operation} timeout=${first.neededSeconds}s`,
     );
   }
-  const unresponsive = agents.find(({ short: some }) => some === undefined);
-  return unresponsive === undefined
+  const withoutTimeouts = agents.find(({ short: some }) => some === undefined);
+  return withoutTimeouts === undefined
     ? ok('all operations have enough time')
     : unknown(
-        `${unresponsive.type} does not say how much time it needs`,
-        `See: crm_resource --show-metadata ocf:ganeti:${unresponsive.type}`,
+        `${withoutTimeouts.type} does not say how much time it needs`,
+        `See: crm_resource --show-metadata ocf:ganeti:${withoutTimeouts.type}`,
       );
 }
 

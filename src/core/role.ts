@@ -63,7 +63,7 @@ export interface AskedFacts {
   readonly luxidAgeMs: number;
   /** The serial of a newer configuration in which this node is offline, if there is one. */
   readonly knownOffline: { readonly serial: number | undefined };
-  /** Master daemons with something else than a file in place of their pid file. */
+  /** Master daemons with something other than a file in place of their pid file. */
   readonly invalidPidFiles: readonly MasterDaemon[];
   /** Pacemaker has a resource for the master role. */
   readonly isConfigured: boolean;

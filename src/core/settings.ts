@@ -155,11 +155,11 @@ function chooseSafer<T extends string>(
     warnings.push(describeUnusedTag(prefix + value, `; only ${safer} and ${riskier} are valid`));
   }
   const hasSafer = values.includes(safer);
-  const hasBolder = values.includes(riskier);
-  if (hasSafer && hasBolder) {
+  const hasRiskier = values.includes(riskier);
+  if (hasSafer && hasRiskier) {
     warnings.push(describeUnusedTag(prefix + riskier, `, because ${prefix}${safer} is set`));
   }
-  return hasSafer ? safer : hasBolder ? riskier : undefined;
+  return hasSafer ? safer : hasRiskier ? riskier : undefined;
 }
 
 function limitFromTags(

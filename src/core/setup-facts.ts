@@ -29,7 +29,7 @@ export interface SetupNode {
   readonly addresses: readonly string[];
   readonly isCandidate: boolean;
   readonly isMasterCapable: boolean;
-  /** `gnt-ha setup` has taken this flag from the node. */
+  /** `gnt-ha setup` has switched `master_capable` off for this node. */
   readonly wasMasterCapable: boolean;
   /** Undefined: the node is offline in Ganeti, or `gnt-ha` could not be run there. */
   readonly report: HostReport | undefined;

@@ -62,7 +62,7 @@ export function findRemoteObstacle(
   return noRemotes.length > 0 ? install(noRemotes, 'pacemaker-remote') : undefined;
 }
 
-/** The first remote nodes bring the key. A member without it would fail to connect, and a healthy node be fenced. */
+/** The key is made with the first remote nodes. A member without it cannot connect, and fences a healthy node. */
 export function findMemberWithoutKey(
   facts: SetupFacts,
   memberNames: readonly string[],

@@ -190,7 +190,7 @@ async function findUntrueAnswer(env: Env, { ssconf }: Cluster, program: string):
   return `${program} is no fencing: it says that ${untrue} is off, which ${fact}. It must fail if the BMC does not answer.`;
 }
 
-/** How long a reboot waits for the node to be on again. That it was off is proven before. */
+/** How long a reboot waits for the node to be on again. By then it is proven that the node was off. */
 const ON_TIMEOUT_MS = 10_000;
 
 async function switchOff(

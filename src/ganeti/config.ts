@@ -64,7 +64,7 @@ function readTagNumber(tag: string, kind: TagKind): number | undefined {
   return /^\d{1,12}$/.test(digits) ? Number(digits) : undefined;
 }
 
-/** The fields of a node that `needsAutoPromote` reads. A `LuxiNode` has them. */
+/** The fields of a node that `needsAutoPromote` reads. A `GanetiNode` has them. */
 export interface PoolNode {
   readonly name: string;
   readonly offline: boolean;

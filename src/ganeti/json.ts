@@ -8,9 +8,9 @@ export function parseJson(text: string): unknown {
 }
 
 /**
- * Returns JSON in printable ASCII. noded counts the characters of a request instead of its bytes. With another
- * character it would wait for more data and never answer (tried, 3.0.2). In the output of a hook it would escape it,
- * which damages the JSON.
+ * Returns JSON in printable ASCII. noded counts the characters of a request instead of its bytes. With a non-ASCII
+ * character it would wait for more data and never answer (tried, 3.0.2). In the output of a hook noded would escape
+ * such a character, which damages the JSON.
  */
 export function asciiJson(value: unknown): string {
   const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;

@@ -129,7 +129,7 @@ const NODE_REPORT = v.object({
   'client-cert': v.tuple([v.nullable(v.string()), v.string()]),
 });
 
-/** Asks noded for the facts that one call can have without any work on the node. */
+/** Asks noded for the facts that one call can return without any work on the node. */
 export async function askNodeReport(
   env: Env,
   dataDir: string,

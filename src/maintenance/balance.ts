@@ -193,7 +193,7 @@ function listArguments(
 ): readonly string[] {
   return [
     ...['-L', '-X', '--first-job-group', '-G', group],
-    // Each move uses two nodes, so the first set has no more moves. Without this, hbal plans all sets.
+    // Each move uses two nodes, so the first set has at most this many moves. Without this, hbal plans all sets.
     ...['-l', String(Math.floor(nodes / 2))],
     ...['-g', String(threshold), '--min-gain-limit', String(MAX_SCORE)],
     // So repairs overtake the moves in Ganeti's queue.

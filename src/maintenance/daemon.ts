@@ -24,7 +24,7 @@ import { type IncidentJobs, reactToFaults } from './incident-jobs.ts';
 import { type NodeWatch, watchNodes } from './node-watch.ts';
 import { type MaintenanceView, viewOf } from './view.ts';
 
-/** Exit codes as of Ganeti's own master daemons. */
+/** The same exit codes as Ganeti's own master daemons. */
 export const EXIT_NOT_MASTER = 11;
 
 export const EXIT_FAILURE = 1;
@@ -127,7 +127,7 @@ async function workWhileMaster(
     ...{ balancedMs: clock.now(), isBalancing: false },
   };
   for (;;) {
-    // Read before all that depends on them, so that no change is missed.
+    // Read the marks first, so that no change is missed.
     const marks = readMarks(env, parameters, watch);
     if (!isWanted(env, owner)) return 0;
     if (!(await isMaster(env, parameters))) return EXIT_NOT_MASTER;

@@ -11,6 +11,7 @@ import {
   type OpenIncident,
   readIncidentTags,
 } from '../core/incidents.ts';
+import { offlineSlots } from '../core/limits.ts';
 import type { InstancePlan, RepairNode } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 
@@ -196,7 +197,7 @@ function findEvacuationBlock(
   const away = [...nodes.values()].filter(
     (one) => one.name !== name && one.state !== 'online' && one.state !== 'not-vm-capable',
   );
-  if (state === 'drained' || away.length < Math.max(1, Math.ceil(nodes.size / 2) - 1)) return undefined;
+  if (state === 'drained' || away.length < offlineSlots(undefined, nodes.size)) return undefined;
   const others = away.map((one) => one.name).join(', ');
   const text = `${fault}, but too many nodes are not online: ${others}. Set one online, or drain ${name} yourself`;
   return { kind: 'blocked', text };

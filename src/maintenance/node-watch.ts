@@ -21,7 +21,7 @@ export interface NodeWatch extends Pick<IncidentFacts, 'commands' | 'problems'> 
   readonly reports: Map<string, readonly NodeReport[]>;
   /** Increases with each answer that differs from the last one. */
   readonly changes: number;
-  /** Asks these nodes for their faults. What others reported before is forgotten. */
+  /** Asks these nodes for their faults. Earlier reports of all other nodes are forgotten. */
   diagnose(ssconf: Ssconf, nodes: readonly RepairNode[]): void;
   /** Starts a repair command, or asks how far it is. */
   command(ssconf: Ssconf, node: string, step: Extract<IncidentStep, { kind: 'command' }>): void;

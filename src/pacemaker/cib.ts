@@ -8,8 +8,8 @@ export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
 
 /**
  * Whether Pacemaker manages Ganeti: one of our agents is configured. True also if Pacemaker does not run now or the
- * file cannot be read. Debian starts a Pacemaker cluster of one node as soon as the package is installed. It knows
- * nothing.
+ * file cannot be read. Debian starts a Pacemaker cluster of one node as soon as the package is installed. That
+ * cluster does not count.
  */
 export function isInPacemaker(env: Pick<Env, 'files'>): boolean {
   const read = env.files.read(CIB_FILE);

@@ -261,7 +261,7 @@ export interface RepairRequest {
   readonly dataDir: string;
   /** Path of luxid's socket, see `luxiSocket`. */
   readonly socket: string;
-  /** What started the pass, for the event log: `repair`, `monitor` … */
+  /** What started the pass, for the event log: `repair` or `maintd`. */
   readonly trigger: string;
   /**
    * Selects the instances of the pass from the names of all instances. If it returns a string, that is an error

@@ -300,7 +300,7 @@ export async function loadFacts(
   };
 }
 
-/** The event log may not contain yet that a job has ended. A failed job must not start any repair. */
+/** The event log may not show yet that a job has ended. A failed job must not start any repair. */
 async function onlyUnfinished(
   call: LuxiCall,
   jobs: ReadonlyMap<string, number>,

@@ -133,7 +133,7 @@ const TAG_JOBS_WAIT = { until: 'all', pollMs: 250, timeoutMs: 30_000 } as const;
 /** With `--watch`. Another repair may wait for any of these jobs, so the first one that ends is enough. */
 const WATCH_WAIT = { until: 'any', pollMs: 1_000, timeoutMs: 60_000 } as const;
 
-/** A round without any change ends after this time. The agent or the next round does the remaining retries. */
+/** A round without any change ends after this time. The daemon or the next round does the remaining retries. */
 const MAX_IDLE_MS = 600_000;
 
 const RETRY_POLL_MS = 10_000;

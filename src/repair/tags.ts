@@ -10,7 +10,7 @@ import {
   type Wait,
 } from './facts.ts';
 
-/** With this cluster tag, the agents repair nothing. `gnt-ha repair` still does. */
+/** With this cluster tag, the maintenance daemon repairs nothing. `gnt-ha repair` still does. */
 export const REPAIR_OFF = 'ocf:repair:off';
 
 export const LIMIT_TAGS = { cluster: 'ocf:repair:max:', node: 'ocf:repair:max-node:' } as const;

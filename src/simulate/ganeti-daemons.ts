@@ -169,7 +169,7 @@ async function holdVote(ganeti: Ganeti, task: Task, daemon: Daemon): Promise<Pro
   const pid = addStartingProcess(ganetiHost, daemon, `/usr/sbin/${daemon}\0`);
   const process = ganetiHost.starting.get(pid);
   const isRunning = (): boolean => task.isRunning() && process?.isRunning === true;
-  const peer: Task = {
+  const voting: Task = {
     ganetiHost,
     isRunning,
     sleep: async (ms) => {
@@ -177,7 +177,7 @@ async function holdVote(ganeti: Ganeti, task: Task, daemon: Daemon): Promise<Pro
       if (!isRunning()) throw new TaskEndedError();
     },
   };
-  const voted = isVoteWon(ganeti, peer);
+  const voted = isVoteWon(ganeti, voting);
   runInBackground(voted);
   try {
     const won = await Promise.race([voted, process?.killed ?? voted]);

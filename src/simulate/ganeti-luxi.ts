@@ -131,13 +131,12 @@ function changeQueue(
 
 function queryPlain(
   what: 'node' | 'instance',
-  pendingLocks: readonly string[],
+  names: readonly string[],
   fields: readonly string[],
   config: Configuration,
   ganetiHost: GanetiHost,
 ): readonly unknown[] {
-  const filter =
-    pendingLocks.length === 0 ? null : ['|', ...pendingLocks.map((name) => ['==', 'name', name])];
+  const filter = names.length === 0 ? null : ['|', ...names.map((name) => ['==', 'name', name])];
   return plainRows(queryRows(what, fields, filter, config, ganetiHost.jobs.values()));
 }
 

@@ -192,7 +192,7 @@ function answerConfdQuery(config: Configuration | undefined, type: number, query
     case CONFD_REQUEST.clusterMaster:
       return masterOf(config)?.name;
     case CONFD_REQUEST.configQuery:
-      return ganetiHost(config, query ?? '');
+      return valueAt(config, query ?? '');
     default:
       return undefined;
   }
@@ -209,7 +209,7 @@ function roleNumber(config: Configuration, name: string | null): number | undefi
 }
 
 /** Reads the value at a JSON pointer (RFC 6901). */
-function ganetiHost(config: Configuration, pointer: string): unknown {
+function valueAt(config: Configuration, pointer: string): unknown {
   let value: unknown = config;
   for (const key of pointer.split('/').slice(1)) {
     value =

@@ -20,16 +20,16 @@ const FIRST_STARTING_PID = 50_001;
 export function addStartingProcess(ganetiHost: GanetiHost, comm: string, cmdline: string): number {
   const { host } = ganetiHost;
   const pid = FIRST_STARTING_PID + ganetiHost.startingCount++;
-  let onChange: (how: 'killed') => void = () => {};
+  let resolveKilled: (how: 'killed') => void = () => {};
   const killed = new Promise<'killed'>((resolve) => {
-    onChange = resolve;
+    resolveKilled = resolve;
   });
   const process: StartingProcess = { killed, isRunning: true };
   ganetiHost.starting.set(pid, process);
   host.pids.set(pid, {
     signal: () => {
       removeStartingProcess(ganetiHost, pid);
-      onChange('killed');
+      resolveKilled('killed');
     },
   });
   host.disk.put(`/proc/${pid}/comm`, `${comm}\n`);

@@ -175,7 +175,10 @@ async function nft({ world }: Ganeti, { ganetiHost }: Task, { input = '' }: Comm
   return { code: 0, text: '' };
 }
 
-/** From these differences on, the simulated hbal moves an instance. The real one compares memory, disks and load. */
+/**
+ * The simulated hbal moves an instance if two nodes differ by this much. The real one compares memory, disks and
+ * load.
+ */
 const MIN_DIFFERENCE = 2;
 
 /**

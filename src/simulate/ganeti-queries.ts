@@ -127,9 +127,9 @@ export function queryRows(
   const table = all.filter((row) => matches(row, filter));
   return table.map((row) =>
     fields.map((field) => {
-      const living = LIVE_FIELDS.find((one) => one === field);
-      if (living !== undefined && what === 'node' && live !== undefined) {
-        const liveValue = live(String(row.name), living);
+      const liveField = LIVE_FIELDS.find((one) => one === field);
+      if (liveField !== undefined && what === 'node' && live !== undefined) {
+        const liveValue = live(String(row.name), liveField);
         return typeof liveValue === 'number'
           ? [RS_NORMAL, liveValue]
           : [liveValue === 'offline' ? RS_OFFLINE : RS_NODATA, null];

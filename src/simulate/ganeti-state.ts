@@ -153,7 +153,7 @@ export interface Task {
 export class TaskEndedError extends Error {
   constructor() {
     super('what was under way here has ended');
-    this.name = 'ErrandOver';
+    this.name = 'TaskEndedError';
   }
 }
 

@@ -98,7 +98,7 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
   });
 }
 
-/** The daemon has no time limit, and virtual time never gets that far. */
+/** The daemon has no time limit, and virtual time never reaches this value. */
 const FOREVER_MS = 1e12;
 
 /** Runs the real daemon in the background. */

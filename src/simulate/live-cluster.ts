@@ -168,13 +168,13 @@ export async function copyLiveCluster(env: Env, dataDir: string): Promise<LiveCl
   const master = await askMaster(env, runDir, ssconf);
   const masterFacts = master.kind === 'known' ? master.masterFacts : undefined;
   const corosync = readCorosyncConf(env);
-  const without = readSsconfLines(env.files, dataDir, 'node_vm_capable');
+  const vmCapable = readSsconfLines(env.files, dataDir, 'node_vm_capable');
   const cluster = {
     ...clusterOf(ssconf, roles),
     ...nodesOf(ssconf, masterFacts),
     ...membershipOptions(ssconf, corosync),
     not_vm_capable: ssconf.nodeList.filter(
-      (node) => without.kind === 'lines' && without.lines.includes(`${node}=False`),
+      (node) => vmCapable.kind === 'lines' && vmCapable.lines.includes(`${node}=False`),
     ),
   };
   return {

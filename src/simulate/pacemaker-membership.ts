@@ -272,8 +272,6 @@ const PACEMAKER_STARTS_MS = 1_500;
 /** Time from the last stopped resource to the end of Pacemaker. */
 const STOPPING_MS = 50;
 
-/** Starts and stops corosync and Pacemaker on a host. */
-
 /** Starts and ends corosync and Pacemaker on the hosts. */
 export class Daemons {
   readonly #cluster: Cluster;

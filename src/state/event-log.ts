@@ -79,8 +79,8 @@ export type LogEvent =
       readonly because: string;
     }
   /**
-   * An offline job that does not start. `did` and `text`: what was done about the job that blocks it (`holder`), and
-   * luxid's answer.
+   * An offline job that does not start. `did` and `text`: what was done about the job that blocks it (`blockingJob`),
+   * and luxid's answer.
    */
   | {
       readonly event: 'job-blocked';
@@ -95,7 +95,7 @@ export type LogEvent =
   | { readonly event: 'master-taken'; readonly from: string; readonly to: string; readonly text: string }
   | { readonly event: 'queue-drained' | 'queue-undrained'; readonly text: string }
   | { readonly event: 'master-stepped-down'; readonly text: string }
-  /** A massFailure: more nodes failed than the offline limit allows. `over`: there are enough free slots again. */
+  /** A mass failure: more nodes failed than the offline limit allows. `over`: there are enough free slots again. */
   | { readonly event: 'mass-failure'; readonly state: 'on' | 'over'; readonly blocked: readonly string[] }
   /** Repairs for which a pending tag was set. If there are many instances, only the first are listed. */
   | {

@@ -112,7 +112,7 @@ test('the message names what the next pass will do, and what will not be done at
   const none = { usePoweroff: false, usePowercycle: false, onReturn: 'offline' } as const;
   const power = { ...none, usePoweroff: true };
   const readmit = { ...none, onReturn: 'readmit' } as const;
-  const done = { offlined: ['h3'], powered: [], marked: [] };
+  const done = { offlined: ['h3'], powered: [], tagged: [] };
   assert.match(describeExpiredSnapshot(['h3', 'h4'], done, none) ?? '', /the next passes mark h4 offline\. /);
   assert.match(describeExpiredSnapshot(['h3'], done, power) ?? '', /: no power job for h3\. /);
   assert.match(
@@ -120,6 +120,6 @@ test('the message names what the next pass will do, and what will not be done at
     /: h3 is not set online automatically\. /,
   );
   assert.equal(describeExpiredSnapshot(['h3'], { ...done, powered: ['h3'] }, power), undefined);
-  assert.equal(describeExpiredSnapshot(['h3'], { ...done, marked: ['h3'] }, readmit), undefined);
+  assert.equal(describeExpiredSnapshot(['h3'], { ...done, tagged: ['h3'] }, readmit), undefined);
   assert.equal(describeExpiredSnapshot(['h3'], done, none), undefined);
 });
