@@ -77,7 +77,7 @@ async function runDrill(
     const check = (expected: Expected = {}) => checkInvariants(lab, mark, expected);
     const expected = await steps({ lab, t, mark, check });
     await check(expected);
-    await agreesWithScenario(title, master, outcomeSince(lab, mark), expected?.decided);
+    await agreesWithScenario(expected?.scenario ?? title, master, outcomeSince(lab, mark), expected?.decided);
   } catch (error) {
     const saved = error instanceof Error && error.message.includes('; evidence in ');
     if (!saved) t.diagnostic(`evidence in ${await lab.collect(title)}`);

@@ -14,10 +14,22 @@ const { drill } = drillsOn({ hosts: 3, configure: { stonithAction: 'reboot', upd
 
 /** Longer than the monitor interval of ganeti-node, so that every agent has seen the rebooted host. */
 const OBSERVE_MS = 12_000;
+const ROLE_KEPT = 'a master that is back before its failover begins keeps the role';
 
 drill('with stonith-action=reboot a failed master is fenced once and rejoins', async (scene) => {
   const victim = (await scene.lab.ganetiMaster()) ?? assert.fail('no master');
   return await rebootedByFencing(scene, victim);
+});
+
+drill('a master that is back before its failover begins keeps the role', async (scene) => {
+  const { lab } = scene;
+  const victim = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  for (const host of lab.hosts.filter((other) => other !== victim))
+    await lab.exec(victim, ['pcs', 'resource', 'ban', 'ganeti-master', host]);
+  const expected = await rebootedByFencing(scene, victim);
+  await lab.exec(victim, ['pcs', 'resource', 'clear', 'ganeti-master']);
+  assert.equal(await lab.ganetiMaster(), victim, 'the master role did not move');
+  return expected;
 });
 
 drill('with stonith-action=reboot a failed node is fenced once and rejoins', async (scene) => {
@@ -53,6 +65,8 @@ async function rebootedByFencing({ lab, t, mark, check }: Scene, victim: string)
   assert.deepEqual(fencings(lab, mark), [`off ${victim}`], 'fenced once, and nobody else');
   await check({ fenced: [victim], offlined, offlineNow: victims });
   if (offline) await readmit(lab, victim);
+  // Pacemaker cancels the start on another host if the old master rejoins first. A delay of 3 s is enough for that.
+  if (master === victim) return { fenced: [victim], scenario: ROLE_KEPT };
   return { fenced: [victim], offlined, decided: waysOf(victim, old === victim ? master : undefined) };
 }
 
