@@ -16,7 +16,7 @@ it(`there are at least ${SUITE_BUDGET.scenarios} scenarios, not counting twice w
 });
 
 /** So many comments name a scenario. Lower it only if a safety mechanism is removed on purpose. */
-const SAFETY_MECHANISMS = 37;
+const SAFETY_MECHANISMS = 38;
 
 it('the scenarios that the comments of safety mechanisms name exist', () => {
   const named = globSync(join(import.meta.dirname, '../src/*/*.ts')).flatMap((file) =>

@@ -51,6 +51,11 @@ type Examination =
   | { readonly kind: 'answer'; readonly result: ActionResult }
   | { readonly kind: 'confirmed' };
 
+const LUXID_LEFT_RUNNING = failure(
+  'GNH110',
+  'This node has stepped down and has no quorum, but luxid still runs; the role does not count as stopped. Pacemaker stops it. Bring the other nodes back.',
+);
+
 /** The slow path of the monitor: for a probe, a manual failover, an unreadable ssconf or a rejoined old master. */
 export async function examineMasterRole(context: ActionContext, state: RunState): Promise<Examination> {
   // A probe also asks noded. luxid here may have won its vote just before the role moved to another node. ConfD does
@@ -59,6 +64,8 @@ export async function examineMasterRole(context: ActionContext, state: RunState)
   if (state === 'started' && (role.kind === 'not-installed' || role.kind === 'no-cluster')) {
     return answer(failMissingCluster(context.parameters.dataDir));
   }
+  const isLeftRunning = state === 'stepped-down' && (await isIsolated(context));
+  if (isLeftRunning && role.kind !== 'confirmed') return answer(LUXID_LEFT_RUNNING);
   switch (role.kind) {
     case 'not-installed':
       return answer(notInstalled('the master role cannot run here'));
@@ -86,7 +93,7 @@ export async function examineMasterRole(context: ActionContext, state: RunState)
         ),
       );
     case 'confirmed':
-      if (state === 'stepped-down' && !(await isIsolated(context))) return answer(NOT_RUNNING);
+      if (state === 'stepped-down' && !isLeftRunning) return answer(NOT_RUNNING);
       recordRunningRole(context, role.ssconf);
       return { kind: 'confirmed' };
     default:
@@ -124,7 +131,9 @@ function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
 
 /**
  * Whether luxid still runs here without quorum, after this node stepped down. Then no other node can take the role
- * and stop luxid. The probe of a restarted Pacemaker must find the role running, so that Pacemaker stops it.
+ * and stop luxid. The probe of a restarted Pacemaker must not answer "not running", whoever is master. Otherwise
+ * Pacemaker does not stop the role.
+ * Scenario: `a-master-whose-successor-died-is-stopped-when-pacemaker-restarts-without-quorum`.
  */
 async function isIsolated({ env, parameters }: ActionContext): Promise<boolean> {
   if (readDaemonState(env, parameters.runDir, 'ganeti-luxid').kind !== 'running') return false;
