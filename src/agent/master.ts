@@ -53,7 +53,7 @@ type Examination =
 
 const LUXID_LEFT_RUNNING = failure(
   'GNH110',
-  'This node has stepped down and has no quorum, but luxid still runs; the role does not count as stopped. Pacemaker stops it. Bring the other nodes back.',
+  'This node has stepped down and has no quorum, but luxid still runs; the role does not count as stopped. Bring the other nodes back.',
 );
 
 /** The slow path of the monitor: for a probe, a manual failover, an unreadable ssconf or a rejoined old master. */

@@ -28,7 +28,8 @@ drill('a master that is back before its failover begins keeps the role', async (
     await lab.exec(victim, ['pcs', 'resource', 'ban', 'ganeti-master', host]);
   const expected = await rebootedByFencing(scene, victim);
   await lab.exec(victim, ['pcs', 'resource', 'clear', 'ganeti-master']);
-  assert.equal(await lab.ganetiMaster(), victim, 'the master role did not move');
+  await sleep(OBSERVE_MS);
+  assert.equal(await lab.ganetiMaster(), victim, 'the master role stays without the bans, too');
   return expected;
 });
 
