@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress } from '../network.ts';
+import { firstEvent, type LabEvent, readTimeline } from '../timeline.ts';
 import { MASTER_MOVES } from './decisions.ts';
 import { drillsOn, readmit, type Scene } from './drill-lab.ts';
 import { type Expected, fencingsSince, loggedSince, type Mark } from './invariants.ts';
@@ -17,8 +18,11 @@ const OBSERVE_MS = 12_000;
 const ROLE_KEPT = 'a master that is back before its failover begins keeps the role';
 
 drill('with stonith-action=reboot a failed master is fenced once and rejoins', async (scene) => {
-  const victim = (await scene.lab.ganetiMaster()) ?? assert.fail('no master');
-  return await rebootedByFencing(scene, victim);
+  const { lab } = scene;
+  const victim = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  const expected = await rebootedByFencing(scene, victim, () => delayBootUntilFailover(scene, victim));
+  assert.notEqual(await lab.ganetiMaster(), victim, 'the master role moved');
+  return expected;
 });
 
 drill('a master that is back before its failover begins keeps the role', async (scene) => {
@@ -42,15 +46,31 @@ drill('with stonith-action=reboot a failed node is fenced once and rejoins', asy
   return expected;
 });
 
+/** A host of the lab boots in 3 s. On a busy machine it would rejoin first and keep the role. */
+async function delayBootUntilFailover({ lab, mark }: Scene, victim: string): Promise<void> {
+  const other = lab.hosts.find((host) => host !== victim);
+  const isBoot = ({ host, event }: LabEvent) => host === victim && event === 'boot';
+  await lab.waitFor(`the boot of ${victim}`, () => firstEvent(readTimeline(lab), mark.since, isBoot), 60_000);
+  await lab.freeze(victim);
+  const starting = /<resource id="ganeti-master" [^>]*"Starting"/;
+  await lab.waitFor('the start of a new master', async () => starting.test(await lab.crmMon(other)), 60_000);
+  await lab.thaw(victim);
+}
+
 /**
  * The result depends on timing, and three results are allowed. The host was not marked offline, or the job was
  * cancelled in time. Or it was marked offline with evidence while it was away. Then it stays offline, the agent
  * reports it, and an administrator sets it online.
  */
-async function rebootedByFencing({ lab, t, mark, check }: Scene, victim: string): Promise<Expected> {
+async function rebootedByFencing(
+  { lab, t, mark, check }: Scene,
+  victim: string,
+  duringBoot?: () => Promise<void>,
+): Promise<Expected> {
   const old = await lab.ganetiMaster();
   await lab.kill(victim);
   await lab.waitFor('the reboot by fencing', () => fencings(lab, mark).length > 0, 60_000);
+  await duringBoot?.();
   // Until Pacemaker learns of the fencing, crm_mon still shows the victim's resources as started.
   const started = ['test', '-e', '/run/ganeti-ha/node.started'];
   await lab.waitFor(`ganeti-node on ${victim} after its boot`, () => lab.exec(victim, started), 180_000);
@@ -66,7 +86,7 @@ async function rebootedByFencing({ lab, t, mark, check }: Scene, victim: string)
   assert.deepEqual(fencings(lab, mark), [`off ${victim}`], 'fenced once, and nobody else');
   await check({ fenced: [victim], offlined, offlineNow: victims });
   if (offline) await readmit(lab, victim);
-  // Pacemaker cancels the start on another host if the old master rejoins first. A delay of 3 s is enough for that.
+  // Pacemaker cancels the start on another host if the old master rejoins first.
   if (master === victim) return { fenced: [victim], scenario: ROLE_KEPT };
   return { fenced: [victim], offlined, decided: waysOf(victim, old === victim ? master : undefined) };
 }
