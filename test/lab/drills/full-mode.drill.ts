@@ -205,16 +205,14 @@ async function harm(lab: Lab, host: string, { daemons, command, code }: Damage):
     (await lab.exec(host, ['cat', ...files])).stdout.split('\n').filter((pid) => pid !== '');
   const before = await pids();
   await lab.exec(host, command);
-  await lab.waitFor(
-    `Pacemaker notices ${code} on ${host}, recovers, and finds all well`,
-    () =>
-      hasResults(lab, mark, host, [
-        { ...FINE_NODE, code: 1, reason: code },
-        { ...FINE_NODE, action: 'start' },
-        FINE_NODE,
-      ]),
-    60_000,
-  );
+  const restart = [
+    { ...FINE_NODE, code: 1, reason: code },
+    { ...FINE_NODE, action: 'start' },
+  ];
+  await lab.waitFor(`a restart for ${code} on ${host}`, () => hasResults(lab, mark, host, restart), 60_000);
+  // The maintenance daemon may have asked the dead noded. Then GNH421 stays until it asks again, a minute later.
+  const isHealthy = () => hasResults(lab, mark, host, [...restart, FINE_NODE]);
+  await lab.waitFor(`a monitor without a warning on ${host}`, isHealthy, 90_000);
   const kept = (await pids()).filter((pid) => before.includes(pid));
   assert.deepEqual(kept, [], 'processes that are the same as before');
   await lab.waitFor(
