@@ -1,5 +1,5 @@
-import { runHook } from '../src/agent/hook.ts';
 import { realEnv } from '../src/env/real.ts';
+import { runHook } from '../src/setup/hook.ts';
 
 /** The script packaging/ganeti-hook fails only for this code. Node.js itself never ends with it. */
 const EXIT_MESSAGE = 65;

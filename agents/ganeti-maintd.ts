@@ -6,9 +6,9 @@ import project from '../package.json' with { type: 'json' };
 import type { LogLevel } from '../src/env/env.ts';
 import { MAINTENANCE_DAEMON, MAINTENANCE_LOG } from '../src/env/paths.ts';
 import { realEnv, testRoot } from '../src/env/real.ts';
-import type { ClusterView } from '../src/maintenance/cluster-view.ts';
-import { describeMaintenanceDaemon, type MaintenanceOptions } from '../src/maintenance/options.ts';
-import type { MaintenanceView } from '../src/maintenance/view.ts';
+import { describeMaintenanceDaemon, type MaintenanceOptions } from '../src/maintd/options.ts';
+import type { ClusterView } from '../src/monitoring/cluster-view.ts';
+import type { MaintenanceView } from '../src/monitoring/daemon-view.ts';
 
 /** The daemon mostly waits. So it does without V8's compilers and without a growing young heap, which cost memory. */
 const SMALL_V8 = '--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1';
@@ -32,14 +32,14 @@ export async function main(args: readonly string[]): Promise<void> {
     if (file === undefined) process.stderr.write(line);
     else appendFileSync(file, line);
   };
-  const { runMaintenanceDaemon } = await import('../src/maintenance/daemon.ts');
+  const { runMaintenanceDaemon } = await import('../src/maintd/daemon.ts');
   const { serveHttp } = await import('../src/env/http-server.ts');
-  const { answerRequest, isForMetrics } = await import('../src/maintenance/http.ts');
+  const { answerRequest, isForMetrics } = await import('../src/monitoring/http.ts');
   const env = realEnv(process.env, log);
   let sharedView: (() => Promise<ClusterView | undefined>) | undefined;
   // Loaded at the first request, because many daemons are never asked for metrics.
   const observe = async (): Promise<ClusterView | undefined> => {
-    const { shareClusterView } = await import('../src/maintenance/cluster-view.ts');
+    const { shareClusterView } = await import('../src/monitoring/cluster-view.ts');
     sharedView ??= shareClusterView(env);
     return sharedView();
   };

@@ -1,6 +1,6 @@
 import { realEnv } from '../src/env/real.ts';
 import { asciiJson } from '../src/ganeti/json.ts';
-import { diagnoseNode, repairNode } from '../src/maintenance/node-hook.ts';
+import { diagnoseNode, repairNode } from '../src/incidents/node-hook.ts';
 
 /** Answers the maintenance daemon of the master, which calls this program through noded on each node. */
 export async function main([task = '']: readonly string[]): Promise<void> {

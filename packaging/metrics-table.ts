@@ -1,7 +1,7 @@
 // Generates the table of metrics in docs/monitoring.md.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { METRICS } from '../src/maintenance/metrics.ts';
+import { METRICS } from '../src/monitoring/metrics.ts';
 
 export const MONITORING_PAGE = 'docs/monitoring.md';
 

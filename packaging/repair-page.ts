@@ -1,6 +1,5 @@
 // Generates docs/repair-decisions.md: how an instance is repaired, by disk template and node states.
 
-import { diagnose, STORAGE } from '../src/repair/diagnose.ts';
 import {
   type BlockReason,
   type RepairInstance,
@@ -9,7 +8,8 @@ import {
   TEMPLATES,
   type Template,
 } from '../src/repair/facts.ts';
-import type { Storage } from '../src/repair/table.ts';
+import { diagnose, STORAGE } from '../src/repair/rules/diagnose.ts';
+import type { Storage } from '../src/repair/rules/table.ts';
 
 const HEAD = `# What is done for each kind of disk
 

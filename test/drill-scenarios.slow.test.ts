@@ -4,7 +4,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { realFiles } from '../src/env/real.ts';
-import { readScenarioFolder } from '../src/simulate/scenario.ts';
+import { readScenarioFolder } from '../src/simulate/scenario/scenario.ts';
 import { outcomeInScenario, scenarioOf } from './lab/drills/agreement.ts';
 import { agree, decisionLines } from './lab/drills/decisions.ts';
 

@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { runScenario, type Scenario } from '../src/simulate/scenario.ts';
-import { parseCluster, parseCommands } from '../src/simulate/scenario-cluster.ts';
+import { parseCluster, parseCommands } from '../src/simulate/scenario/cluster.ts';
+import { runScenario, type Scenario } from '../src/simulate/scenario/scenario.ts';
 import { settleLog, type Went } from './golden-log.ts';
 
 const FOLDER = mkdtempSync(join(tmpdir(), 'gha-log-'));

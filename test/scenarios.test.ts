@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { runGntHaInScenario } from '../src/cli/main.ts';
 import { realFiles } from '../src/env/real.ts';
-import { readScenarioFolder, runScenario } from '../src/simulate/scenario.ts';
+import { readScenarioFolder, runScenario } from '../src/simulate/scenario/scenario.ts';
 import { settleLog } from './golden-log.ts';
 
 const FOLDER = join(import.meta.dirname, 'scenarios');

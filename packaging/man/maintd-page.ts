@@ -1,6 +1,6 @@
 import { EVENT_LOG_FILE, MAINTENANCE_LOG } from '../../src/env/paths.ts';
-import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../src/maintenance/daemon.ts';
-import { describeMaintenanceDaemon } from '../../src/maintenance/options.ts';
+import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../src/maintd/daemon.ts';
+import { describeMaintenanceDaemon } from '../../src/maintd/options.ts';
 import { REPAIR_OFF } from '../../src/repair/tags.ts';
 import type { Edition } from './agent-page.ts';
 import { optionEntry } from './gnt-ha-page.ts';

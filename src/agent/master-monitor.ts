@@ -1,7 +1,7 @@
-import { resolveMode } from '../core/settings.ts';
+import { resolveMode } from '../cluster/rules/settings.ts';
+import { identifyNode } from '../cluster/self.ts';
 import { MAINTENANCE_LOG } from '../env/paths.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
-import { identifyNode } from '../observe/self.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, degraded, failure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
@@ -33,14 +33,14 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
     const found = await examine({ ...context, env: boundedEnv(env, deadline) }, state);
     if (found.kind === 'answer') return found.result;
   }
-  if (isNoVoting(env)) await (await import('../apply/no-voting.ts')).watchNoVoting(context);
+  if (isNoVoting(env)) await (await import('../master/no-voting.ts')).watchNoVoting(context);
   const readTags = (): readonly string[] => readClusterTags(env.files, parameters.dataDir);
   const mode = resolveMode('masterMode', parameters, call.checkLevel, readTags);
   // A probe changes nothing. The next recurring monitor starts the daemon.
   const repairs =
     call.probe || isMaintenanceDaemonRunning(env) ? SUCCESS : await restartMaintenanceDaemon(context);
   if (mode === 'partial') return repairs;
-  const { checkMasterDaemons } = await import('../observe/daemons.ts');
+  const { checkMasterDaemons } = await import('../cluster/own-daemons.ts');
   const daemons = await checkMasterDaemons(context);
   return daemons === SUCCESS ? repairs : daemons;
 }
@@ -48,7 +48,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
 /** Without this daemon no instance is repaired. But it never moves the master role. */
 async function restartMaintenanceDaemon(context: ActionContext): Promise<ActionResult> {
   if (context.parameters.maintenanceDaemon === 'off') return SUCCESS;
-  const { startMaintenanceDaemon } = await import('../apply/master-daemons.ts');
+  const { startMaintenanceDaemon } = await import('../master/stop-daemons.ts');
   const failed = await startMaintenanceDaemon(context);
   if (failed === undefined) return SUCCESS;
   const text = `ganeti-maintd does not start (${failed}); no instance is repaired. See ${MAINTENANCE_LOG}`;

@@ -1,7 +1,7 @@
-import { applyStop, stopMaintenanceDaemon } from '../apply/master-daemons.ts';
-import { decideStop, decideWithoutQuorum } from '../core/role-stop.ts';
-import { forgetUnchanged } from '../observe/changes.ts';
-import { observeAndDecide } from '../observe/master-role.ts';
+import { forgetUnchanged } from '../cluster/changes.ts';
+import { observeAndDecide } from '../master/observe.ts';
+import { decideStop, decideWithoutQuorum } from '../master/rules/stop.ts';
+import { applyStop, stopMaintenanceDaemon } from '../master/stop-daemons.ts';
 import { deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, failure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';

@@ -1,10 +1,21 @@
-import { blockFenced } from '../apply/firewall.ts';
-import { applyStop, startMaintenanceDaemon } from '../apply/master-daemons.ts';
-import { refuseIfRoleMoved, restoreMasterDaemons, waitUntilComplete } from '../apply/master-start.ts';
-import { persistNoVotingOrWarn } from '../apply/no-voting.ts';
-import { saveMasterIpState } from '../apply/old-masters.ts';
-import { decideRole } from '../core/master.ts';
-import type { Role, Self } from '../core/role.ts';
+import { forgetUnchanged } from '../cluster/changes.ts';
+import { askLuxid } from '../cluster/luxid.ts';
+import { masterReportText } from '../cluster/rules/votes.ts';
+import { ganetiPresence, isOnRemoteNode } from '../cluster/self.ts';
+import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
+import { probeMasterIp } from '../ganeti/probes.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { runPassAsMaster, takeMasterRole } from '../master/failover.ts';
+import {
+  clearMovedAttribute,
+  forgetManualFailover,
+  recordManualFailover,
+  remainingManualFailoverMs,
+  setMovedAttribute,
+} from '../master/manual-failover.ts';
+import { persistNoVotingOrWarn } from '../master/no-voting.ts';
+import { observeAndDecide } from '../master/observe.ts';
+import type { Role, Self } from '../master/rules/role.ts';
 import {
   decideRestart,
   decideStart,
@@ -12,15 +23,12 @@ import {
   type StartPlan,
   type StartSteps,
   type WaitLimits,
-} from '../core/role-start.ts';
-import { masterReportText } from '../core/votes.ts';
-import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
-import { probeMasterIp } from '../ganeti/probes.ts';
-import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { forgetUnchanged } from '../observe/changes.ts';
-import { askLuxid } from '../observe/luxid.ts';
-import { observeAndDecide } from '../observe/master-role.ts';
-import { ganetiPresence, isOnRemoteNode } from '../observe/self.ts';
+} from '../master/rules/start.ts';
+import { decideRole } from '../master/rules/status.ts';
+import { refuseIfRoleMoved, restoreMasterDaemons, waitUntilComplete } from '../master/start-daemons.ts';
+import { applyStop, startMaintenanceDaemon } from '../master/stop-daemons.ts';
+import { blockFenced } from '../nodes/firewall.ts';
+import { saveMasterIpState } from '../nodes/old-masters.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import {
   type ActionResult,
@@ -35,14 +43,6 @@ import {
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { markMasterStarted, type RunState, withStartMarker } from '../state/run-state.ts';
-import { runPassAsMaster, takeMasterRole } from './failover.ts';
-import {
-  clearMovedAttribute,
-  forgetManualFailover,
-  recordManualFailover,
-  remainingManualFailoverMs,
-  setMovedAttribute,
-} from './manual-failover.ts';
 
 const QUORUM_TIMEOUT_MS = 1_500;
 

@@ -1,9 +1,9 @@
-import { resolveMode } from '../core/settings.ts';
+import { unresolvedProblems } from '../cluster/changes.ts';
+import type { DaemonProblems } from '../cluster/own-daemons.ts';
+import { resolveMode } from '../cluster/rules/settings.ts';
+import { findOwnName, ganetiPresence } from '../cluster/self.ts';
 import { isDaemonActive } from '../ganeti/daemons.ts';
 import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
-import { unresolvedProblems } from '../observe/changes.ts';
-import type { DaemonProblems } from '../observe/daemons.ts';
-import { findOwnName, ganetiPresence } from '../observe/self.ts';
 import { type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import {
   type ActionResult,
@@ -33,7 +33,7 @@ async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Prom
   const me = await findOwnName(env, call, ssconf.nodeList);
   const address = me.kind === 'known' ? ssconf.primaryIps.get(me.name) : undefined;
   if (me.kind !== 'known' || address === undefined) return NO_PROBLEMS;
-  const { checkDaemons, findOptionalProblems } = await import('../observe/daemons.ts');
+  const { checkDaemons, findOptionalProblems } = await import('../cluster/own-daemons.ts');
   const [essential, optional] = await Promise.all([
     checkDaemons(env, parameters, address, deadline),
     findOptionalProblems(env, parameters, ssconf, me.name, address),
@@ -81,7 +81,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
 }
 
 async function runMonitorPass(context: ActionContext): Promise<readonly Reason[]> {
-  const { runPass } = await import('./pass.ts');
+  const { runPass } = await import('./node-pass.ts');
   return await runPass(context, { trigger: 'monitor', notifiedFenced: [], passWaitMs: 0 });
 }
 

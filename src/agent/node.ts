@@ -1,9 +1,9 @@
-import { resolveMode } from '../core/settings.ts';
+import { forgetUnchanged } from '../cluster/changes.ts';
+import { resolveMode } from '../cluster/rules/settings.ts';
+import { findOwnName, ganetiPresence } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { EVENT_LOG_FILE, NODE_STARTED } from '../env/paths.ts';
 import { readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
-import { forgetUnchanged } from '../observe/changes.ts';
-import { findOwnName, ganetiPresence } from '../observe/self.ts';
 import { fencedByNotification, readNotification } from '../ocf/call.ts';
 import { deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, ExitCode, failure, notInstalled, SUCCESS } from '../ocf/result.ts';
@@ -25,7 +25,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
     const mode = resolveMode('nodeMode', parameters, call.checkLevel, () => ssconf.clusterTags);
     if (mode === 'full') {
       const me = await findOwnName(env, call, ssconf.nodeList);
-      const { restartBrokenDaemons } = await import('../observe/daemons.ts');
+      const { restartBrokenDaemons } = await import('../cluster/own-daemons.ts');
       const failed =
         me.kind === 'known'
           ? await restartBrokenDaemons(env, parameters, ssconf.primaryIps.get(me.name), deadline)
@@ -42,7 +42,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   }
   removeTemporaryFiles(env);
   forgetUnchanged(env);
-  const { runPass } = await import('./pass.ts');
+  const { runPass } = await import('./node-pass.ts');
   await runPass(context, { trigger: 'start', notifiedFenced: [], passWaitMs: 0, deadline });
   return SUCCESS;
 }
@@ -103,7 +103,7 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
   if (readMasterNode(env.files, parameters.dataDir).kind !== 'ok') return SUCCESS;
   forgetUnchanged(env);
   const notifiedFenced = fencedByNotification(notification);
-  const { runPass } = await import('./pass.ts');
+  const { runPass } = await import('./node-pass.ts');
   const reasons = await runPass(context, { trigger: 'notify', notifiedFenced, passWaitMs: PASS_WAIT_MS });
   for (const { code, text } of reasons)
     env.log('info', `after ${notification.type}/${notification.operation}: ${code} ${text}`);

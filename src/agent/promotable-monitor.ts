@@ -1,12 +1,12 @@
+import { identifyNode } from '../cluster/self.ts';
 import { QUEUE_DRAINED, SWITCHOVER_BEGUN } from '../env/paths.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
-import { identifyNode } from '../observe/self.ts';
+import type { UndrainResult } from '../master/queue-drain.ts';
+import { publishPromotedScore, updatePromotionScore } from '../master/score.ts';
 import { type ActionResult, ExitCode } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { isPromotableStarted, markPromotableStarted, readRunState } from '../state/run-state.ts';
 import { monitor as monitorMaster } from './master-monitor.ts';
-import type { UndrainResult } from './queue-drain.ts';
-import { publishPromotedScore, updatePromotionScore } from './score.ts';
 
 /**
  * Reports whether this instance is promoted, unpromoted or stopped. It is promoted if this node has the master role,
@@ -26,7 +26,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
     if (isUnpromoted) return await answerUnpromoted(context, owner === 'another');
   }
   if (recurring && !simulated && state === 'started' && owner === 'another') {
-    const { followManualFailover } = await import('./manual-failover.ts');
+    const { followManualFailover } = await import('../master/manual-failover.ts');
     return await followManualFailover(context);
   }
   // Decide this before the check below: it also records a role as started that it only found running.
@@ -36,11 +36,11 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
 
 async function answerUnpromoted(context: ActionContext, hasOtherMaster: boolean): Promise<ActionResult> {
   if (hasDrainRecord(context)) {
-    const { endDrain } = await import('./queue-drain.ts');
+    const { endDrain } = await import('../master/queue-drain.ts');
     await endDrain(context, hasOtherMaster);
   }
   if (context.env.files.stat(SWITCHOVER_BEGUN).kind === 'file') {
-    const { endSwitchover } = await import('./switchover.ts');
+    const { endSwitchover } = await import('../master/switchover.ts');
     await endSwitchover(context);
   }
   await updatePromotionScore(context);
@@ -99,7 +99,7 @@ async function undrainThenAnswer(context: ActionContext, found: ActionResult): P
 
 async function endOwnDrain(context: ActionContext): Promise<UndrainResult | undefined> {
   if (context.call.probe || !hasDrainRecord(context)) return undefined;
-  const { undrainQueue } = await import('./queue-drain.ts');
+  const { undrainQueue } = await import('../master/queue-drain.ts');
   return await undrainQueue(context);
 }
 

@@ -1,8 +1,31 @@
-import { decideRole } from '../core/master.ts';
-import { describeUnidentified } from '../core/role-start.ts';
+import { ganetiPresence, identifyNode, type NodeIdentity } from '../cluster/self.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
-import { observeAndDecide } from '../observe/master-role.ts';
-import { ganetiPresence, identifyNode, type NodeIdentity } from '../observe/self.ts';
+import { observeAndDecide } from '../master/observe.ts';
+import {
+  deleteDrainRecord,
+  drainFlagPath,
+  findAdminDrains,
+  readDrainRecord,
+  restoreAdminDrain,
+  undrainQueue,
+  writeDrainRecord,
+} from '../master/queue-drain.ts';
+import { describeUnidentified } from '../master/rules/start.ts';
+import { decideRole } from '../master/rules/status.ts';
+import {
+  publishPromotedScore,
+  readPublishedScore,
+  refreshPromotionScore,
+  removeOwnScore,
+} from '../master/score.ts';
+import {
+  afterFailedPromote,
+  drainAndAwaitJobs,
+  endSwitchover,
+  forgetSwitchover,
+  hasBegunSwitchover,
+  recordSwitchover,
+} from '../master/switchover.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, failure, failureFor, notInstalled, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
@@ -13,24 +36,6 @@ import {
   markSteppedDown,
 } from '../state/run-state.ts';
 import { stop as stopOfMaster } from './master-stop.ts';
-import {
-  deleteDrainRecord,
-  drainFlagPath,
-  findAdminDrains,
-  readDrainRecord,
-  restoreAdminDrain,
-  undrainQueue,
-  writeDrainRecord,
-} from './queue-drain.ts';
-import { publishPromotedScore, readPublishedScore, refreshPromotionScore, removeOwnScore } from './score.ts';
-import {
-  afterFailedPromote,
-  drainAndAwaitJobs,
-  endSwitchover,
-  forgetSwitchover,
-  hasBegunSwitchover,
-  recordSwitchover,
-} from './switchover.ts';
 
 /**
  * Starts this instance as unpromoted, with a promotion score if the node is a master candidate. If ssconf names this

@@ -1,7 +1,7 @@
 import { Command } from 'commander';
-import { assessReadiness, type Readiness } from '../core/readiness.ts';
-import type { ReadinessStatus } from '../core/readiness-finding.ts';
-import { observeReadiness } from '../observe/readiness.ts';
+import { observeReadiness } from '../check/observe.ts';
+import { assessReadiness, type Readiness } from '../check/rules/all.ts';
+import type { ReadinessStatus } from '../check/rules/finding.ts';
 import { inspect } from './inspection.ts';
 import { formatSection, formatTable, outputOption, resourceDirs, type Subcommand } from './shared.ts';
 

@@ -1,10 +1,10 @@
 import { Command } from 'commander';
-import { formatFinalTag, type Incident, readIncidentTags } from '../core/incidents.ts';
 import type { Env } from '../env/env.ts';
 import { submitJob } from '../ganeti/jobs.ts';
 import { luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { queryTable } from '../ganeti/luxi-table.ts';
 import { removeTags, setTags } from '../ganeti/opcodes.ts';
+import { formatFinalTag, type Incident, readIncidentTags } from '../state/incident-tags.ts';
 import { readRepairState } from '../state/repair-state.ts';
 import {
   type CommandIo,

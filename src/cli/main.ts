@@ -1,6 +1,6 @@
 import { Command, CommanderError } from 'commander';
 import type { Env, LogLevel } from '../env/env.ts';
-import type { GntHa } from '../simulate/scenario.ts';
+import type { GntHa } from '../simulate/scenario/scenario.ts';
 import { checkCommand } from './check.ts';
 import { harepCommand } from './harep.ts';
 import { incidentsCommand } from './incidents.ts';

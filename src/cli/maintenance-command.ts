@@ -1,9 +1,9 @@
 // The command line of `gnt-ha maintenance`, and how it continues on the next master.
 
 import { Command, Option } from 'commander';
+import { locateMaster } from '../cluster/self.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
-import { locateMaster } from '../observe/self.ts';
 import { withLock } from '../state/lock.ts';
 import { type Ending, MAX_COMMAND_MS, maintain, type Options, type Session } from './maintenance.ts';
 import { maintainAll } from './rolling.ts';

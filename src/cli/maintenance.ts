@@ -1,12 +1,13 @@
+import { locateMaster } from '../cluster/self.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { resolveName } from '../ganeti/names.ts';
 import {
   decideOff,
   decideOn,
   type MaintenanceFacts,
   type MaintenanceStep,
   predictStep,
-} from '../core/maintenance.ts';
-import { resolveName } from '../core/names.ts';
-import type { LuxiCall } from '../ganeti/luxi.ts';
+} from '../maintenance/rules.ts';
 import {
   changeNode,
   isUnsynced,
@@ -14,8 +15,7 @@ import {
   moveInstances,
   observeNode,
   withMaster,
-} from '../maintenance/node-maintenance.ts';
-import { locateMaster } from '../observe/self.ts';
+} from '../maintenance/steps.ts';
 import type { CommandIo } from './shared.ts';
 
 export interface Options {

@@ -1,6 +1,6 @@
 import { Command } from 'commander';
-import { viewCluster } from '../maintenance/cluster-view.ts';
-import { metricsText } from '../maintenance/metrics.ts';
+import { viewCluster } from '../monitoring/cluster-view.ts';
+import { metricsText } from '../monitoring/metrics.ts';
 import { readRepairState } from '../state/repair-state.ts';
 import { noClusterText, type Subcommand } from './shared.ts';
 

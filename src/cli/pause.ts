@@ -1,9 +1,15 @@
 import { Command, Option } from 'commander';
-import { activePauses, DEFAULT_PAUSE_MS, MAX_PAUSE_MS, type Pause, pauseText } from '../core/overrides.ts';
+import { overridesOffMaster } from '../cluster/local.ts';
+import {
+  activePauses,
+  DEFAULT_PAUSE_MS,
+  MAX_PAUSE_MS,
+  type Pause,
+  pauseText,
+} from '../cluster/rules/overrides.ts';
+import { locateMaster } from '../cluster/self.ts';
+import { endPause, readOverrides, UPSTREAM_PAUSE_FILE, writePause } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
-import { overridesOffMaster } from '../observe/local.ts';
-import { locateMaster } from '../observe/self.ts';
-import { endPause, readOverrides, UPSTREAM_PAUSE_FILE, writePause } from '../state/overrides.ts';
 import {
   type CommandIo,
   dataDirOption,

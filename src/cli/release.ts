@@ -1,12 +1,12 @@
 import { Command } from 'commander';
-import { resolveName } from '../core/names.ts';
-import { waitsForSlot } from '../core/offline.ts';
-import { activePauses, LIFTED_LIMIT_MS, pauseText } from '../core/overrides.ts';
-import type { Plan } from '../core/plan.ts';
-import type { Snapshot } from '../core/snapshot.ts';
+import { activePauses, LIFTED_LIMIT_MS, pauseText } from '../cluster/rules/overrides.ts';
+import type { Snapshot } from '../cluster/rules/snapshot.ts';
+import { writeLiftedLimit } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
+import { resolveName } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { writeLiftedLimit } from '../state/overrides.ts';
+import { waitsForSlot } from '../nodes/rules/offline.ts';
+import type { Plan } from '../nodes/rules/plan.ts';
 import { type Inspection, inspect } from './inspection.ts';
 import { type CommandIo, dataDirOption, operatorName, type Subcommand, USAGE_ERROR } from './shared.ts';
 

@@ -1,15 +1,15 @@
-import { chooseNext, type RollingNode, rollingTag } from '../core/maintenance.ts';
+import { locateMaster } from '../cluster/self.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
+import { chooseNext, type RollingNode, rollingTag } from '../maintenance/rules.ts';
 import {
   findNodeProblem,
   forgetRun,
   queryRollingNodes,
   rememberBoot,
   withMaster,
-} from '../maintenance/node-maintenance.ts';
-import { locateMaster } from '../observe/self.ts';
+} from '../maintenance/steps.ts';
 import { type Ending, MAX_COMMAND_MS, maintain, repeat, type Session } from './maintenance.ts';
 import { gatherStatus } from './status.ts';
 

@@ -1,16 +1,11 @@
 // Where `gnt-ha setup` gets its fence devices from, and how it tries them.
 
-import { tryFenceDevice } from '../apply/setup.ts';
-import { resolveName } from '../core/names.ts';
-import type { MembershipStep, SetupFacts } from '../core/setup-facts.ts';
 import type { Env } from '../env/env.ts';
-import {
-  deviceFor,
-  type FenceDevice,
-  hasFenceDevices,
-  readOwnDevices,
-} from '../pacemaker/role-configuration.ts';
+import { resolveName } from '../ganeti/names.ts';
 import { describeOutcome, type XmlElement } from '../pacemaker/tools.ts';
+import { tryFenceDevice } from '../setup/apply.ts';
+import { deviceFor, type FenceDevice, hasFenceDevices, readOwnDevices } from '../setup/cib.ts';
+import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import { type CommandIo, USAGE_ERROR } from './shared.ts';
 
 export interface FencingOptions {

@@ -1,4 +1,11 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
+import type { Env } from '../env/env.ts';
+import { SETUP_LOCK } from '../env/paths.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { configuredConnections } from '../pacemaker/cib.ts';
+import { parseXml, type XmlElement } from '../pacemaker/tools.ts';
+import { REPAIR_TYPES } from '../repair/facts.ts';
+import { AUTOREPAIR_PREFIX, readTag } from '../repair/tags.ts';
 import {
   configurePacemaker,
   dissolveCluster,
@@ -8,21 +15,7 @@ import {
   waitForConnections,
   waitForMembers,
   waitForRoles,
-} from '../apply/setup.ts';
-import {
-  describeStep,
-  isOwnCluster,
-  isOwnClusterRunning,
-  planMembership,
-  planNodesOnly,
-} from '../core/setup.ts';
-import type { Membership, MembershipStep, SetupFacts } from '../core/setup-facts.ts';
-import { DEFAULT_MEMBERS, isRemoteNow, planRemoteUndo, REMOTE_PORT } from '../core/setup-remote.ts';
-import type { Env } from '../env/env.ts';
-import { SETUP_LOCK } from '../env/paths.ts';
-import { readSsconf } from '../ganeti/ssconf.ts';
-import { observeForSetup, queryConfiguration, reportHost } from '../observe/setup.ts';
-import { configuredConnections } from '../pacemaker/cib.ts';
+} from '../setup/apply.ts';
 import {
   type FenceDevice,
   fencingConfiguration,
@@ -31,10 +24,17 @@ import {
   keepProperties,
   MEMBERS_ONLY_CONFIGURATION,
   remoteConfiguration,
-} from '../pacemaker/role-configuration.ts';
-import { parseXml, type XmlElement } from '../pacemaker/tools.ts';
-import { REPAIR_TYPES } from '../repair/facts.ts';
-import { AUTOREPAIR_PREFIX, readTag } from '../repair/tags.ts';
+} from '../setup/cib.ts';
+import { observeForSetup, queryConfiguration, reportHost } from '../setup/observe.ts';
+import type { Membership, MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
+import {
+  describeStep,
+  isOwnCluster,
+  isOwnClusterRunning,
+  planMembership,
+  planNodesOnly,
+} from '../setup/rules/plan.ts';
+import { DEFAULT_MEMBERS, isRemoteNow, planRemoteUndo, REMOTE_PORT } from '../setup/rules/remote.ts';
 import { withLock } from '../state/lock.ts';
 import { type FencingOptions, findWorkingDevices } from './setup-fencing.ts';
 import { type CommandIo, dataDirOption, noClusterText, type Subcommand } from './shared.ts';

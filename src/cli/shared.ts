@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
-import { resolveName } from '../core/names.ts';
 import type { Env } from '../env/env.ts';
+import { resolveName } from '../ganeti/names.ts';
 import type { SsconfResult } from '../ganeti/ssconf.ts';
 
 /** A subcommand of `gnt-ha`. */

@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import type { Env } from '../env/env.ts';
-import type { GntHa } from '../simulate/scenario.ts';
-import type { Prediction } from './predict.ts';
+import type { Prediction } from '../simulate/predict/predict.ts';
+import type { GntHa } from '../simulate/scenario/scenario.ts';
 import { type CommandIo, dataDirOption, outputOption, type Subcommand, USAGE_ERROR } from './shared.ts';
 
 /** Formats the prediction: assumptions, steps with their times and commands, and the final state. */
@@ -50,7 +50,7 @@ export const simulateCommand = (gntHa: GntHa): Subcommand => ({
       io.warn('Nothing was simulated. Give either a scenario folder or --fail NODE.\n');
       return USAGE_ERROR;
     }
-    const { ScenarioError } = await import('../simulate/scenario-cluster.ts');
+    const { ScenarioError } = await import('../simulate/scenario/cluster.ts');
     try {
       return folder === undefined
         ? await predictFailure(env, options, io, gntHa)
@@ -70,7 +70,7 @@ async function runScenarioFolder(
   { print, warn }: CommandIo,
   gntHa: GntHa,
 ): Promise<number> {
-  const { readScenarioFolder, runScenario } = await import('../simulate/scenario.ts');
+  const { readScenarioFolder, runScenario } = await import('../simulate/scenario/scenario.ts');
   const { scenario, prose, golden } = readScenarioFolder(env.files, folder);
   const { text } = await runScenario({ ...scenario, gntHa });
   print(`${prose.trim()}\n\n${text}`);
@@ -85,7 +85,7 @@ async function predictFailure(
   io: CommandIo,
   gntHa: GntHa,
 ): Promise<number> {
-  const { predict } = await import('./predict.ts');
+  const { predict } = await import('../simulate/predict/predict.ts');
   const result = await predict(env, dataDir, fail, gntHa);
   if (result.kind === 'refused') {
     io.warn(`${result.message} Nothing was simulated.\n`);

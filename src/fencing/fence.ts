@@ -1,8 +1,8 @@
 import { dirname } from 'node:path';
-import { resolveName } from '../core/names.ts';
 import type { Env } from '../env/env.ts';
 import { faultOf } from '../env/process.ts';
 import { readOobPrograms } from '../ganeti/config.ts';
+import { resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { askPower, callOob, rejectNodes } from './oob-program.ts';
 import type { FenceSettings } from './parameters.ts';

@@ -1,9 +1,9 @@
 import * as v from 'valibot';
-import { resolveName } from '../core/names.ts';
 import type { Files } from '../env/env.ts';
 import { parseJson } from './json.ts';
 import { describeException, type LuxiCall, parseAnswer } from './luxi.ts';
 import { CELL_STATUS, type CellStatus, query, rowValues } from './luxi-table.ts';
+import { resolveName } from './names.ts';
 import type { Opcode } from './opcodes.ts';
 
 /** The states of a job before its end, in their order (Types.hs:680). */

@@ -1,5 +1,5 @@
-import { GANETI_NAME_ATTRIBUTE, isSameNode } from '../core/names.ts';
 import type { Env, Outcome } from '../env/env.ts';
+import { GANETI_NAME_ATTRIBUTE, isSameNode } from '../ganeti/names.ts';
 import type { AttributeResult } from './attributes.ts';
 import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
 

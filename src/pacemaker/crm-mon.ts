@@ -1,5 +1,5 @@
-import { GANETI_NAME_ATTRIBUTE, toListedSpelling } from '../core/names.ts';
 import type { Env } from '../env/env.ts';
+import { GANETI_NAME_ATTRIBUTE, toListedSpelling } from '../ganeti/names.ts';
 import { permanentGanetiNames } from './cib.ts';
 import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
 

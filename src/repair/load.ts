@@ -1,10 +1,12 @@
-import { resolveName } from '../core/names.ts';
-import type { ObservedNodeState, StateRule } from '../core/node-state.ts';
-import { isUnproven } from '../core/node-state.ts';
-import { pauseReason } from '../core/overrides.ts';
-import { requiredEvidence } from '../core/settings.ts';
-import { type ClusterSnapshot, isInMaintenanceMode, type NetworkAnswer } from '../core/snapshot.ts';
-import { checkPeerAgreement } from '../core/votes.ts';
+import { observeForCommand } from '../cluster/observe.ts';
+import { askNetwork, askOnlineCandidates } from '../cluster/peers.ts';
+import type { ObservedNodeState, StateRule } from '../cluster/rules/node-state.ts';
+import { isUnproven } from '../cluster/rules/node-state.ts';
+import { pauseReason } from '../cluster/rules/overrides.ts';
+import { requiredEvidence } from '../cluster/rules/settings.ts';
+import { type ClusterSnapshot, isInMaintenanceMode, type NetworkAnswer } from '../cluster/rules/snapshot.ts';
+import { checkPeerAgreement } from '../cluster/rules/votes.ts';
+import { readOverrides, readUpstreamPause } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
 import {
   type ConfiguredCluster,
@@ -19,11 +21,9 @@ import {
 } from '../ganeti/instances.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
+import { resolveName } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { observeForCommand } from '../observe/cluster.ts';
-import { askNetwork, askOnlineCandidates } from '../observe/peers.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
-import { readOverrides, readUpstreamPause } from '../state/overrides.ts';
 import {
   type FreeResources,
   type RepairFacts,

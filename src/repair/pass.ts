@@ -16,7 +16,7 @@ import type {
   WaitReason,
 } from './facts.ts';
 import { checkPreconditions, loadFacts, loadFreeResources, type RepairSnapshot } from './load.ts';
-import { needsFreeResources, planAhead } from './plan.ts';
+import { needsFreeResources, planAhead } from './rules/plan.ts';
 import { cancelObsoleteJobs, findTagFailures, type PassAttempt, submitPlan } from './submit.ts';
 import { readTag } from './tags.ts';
 import { isRepairRequested, selectReason } from './texts.ts';

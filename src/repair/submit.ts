@@ -1,5 +1,4 @@
-import { openEvacuations } from '../core/incidents.ts';
-import { timeOfDay } from '../core/overrides.ts';
+import { timeOfDay } from '../cluster/rules/overrides.ts';
 import type { Env } from '../env/env.ts';
 import type { InstanceJob } from '../ganeti/instances.ts';
 import { cancelJob, submitManyJobs } from '../ganeti/jobs.ts';
@@ -23,7 +22,7 @@ import {
   withReasonElement,
 } from '../ganeti/opcodes.ts';
 import type { LogEvent } from '../state/event-log.ts';
-import { diagnose, STORAGE } from './diagnose.ts';
+import { openEvacuations } from '../state/incident-tags.ts';
 import type {
   Action,
   Diagnosis,
@@ -38,7 +37,8 @@ import type {
   TagChange,
 } from './facts.ts';
 import { formatJobSource, type RepairSnapshot, readRepairId } from './load.ts';
-import { permits } from './policy.ts';
+import { diagnose, STORAGE } from './rules/diagnose.ts';
+import { permits } from './rules/policy.ts';
 import { readStartTag, readTag } from './tags.ts';
 
 type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;

@@ -1,4 +1,4 @@
-import { describeUnusedTag } from '../core/settings.ts';
+import { describeUnusedTag } from '../cluster/rules/settings.ts';
 import {
   type PendingRepair,
   type PolicySource,

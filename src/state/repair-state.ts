@@ -1,8 +1,8 @@
-import type { Incident } from '../core/incidents.ts';
 import type { Env } from '../env/env.ts';
 import { REPAIR_STATE } from '../env/paths.ts';
 import { isOwnerRunning } from '../env/process.ts';
 import type { Reason } from '../ocf/result.ts';
+import type { Incident } from './incident-tags.ts';
 import { isFlag, isNumber, isObject, isOptional, isText, readStateFile } from './state-file.ts';
 
 /** What the last repair pass of the maintenance daemon left. The agents and `gnt-ha status` show it. */

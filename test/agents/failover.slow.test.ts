@@ -1,4 +1,4 @@
-// The start of ganeti-master with real processes and files. Its decisions are in test/src/core/role.test.ts.
+// The start of ganeti-master with real processes and files. Its decisions are in test/src/master/rules/role.test.ts.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { setTimeout } from 'node:timers/promises';

@@ -6,7 +6,7 @@ import { monitor } from '../../src/agent/master-monitor.ts';
 import type { Env } from '../../src/env/env.ts';
 import { isOwnerRunning } from '../../src/env/process.ts';
 import { realEnv } from '../../src/env/real.ts';
-import { EXIT_FAILURE, runMaintenanceDaemon } from '../../src/maintenance/daemon.ts';
+import { EXIT_FAILURE, runMaintenanceDaemon } from '../../src/maintd/daemon.ts';
 import { readCall, readParameters } from '../../src/ocf/call.ts';
 import { SUCCESS } from '../../src/ocf/result.ts';
 import { NO_SIMULATIONS } from '../../src/ocf/simulation.ts';

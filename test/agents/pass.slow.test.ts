@@ -1,4 +1,4 @@
-// The pass on the master, in cases that the simulator cannot run. Its decisions are in test/src/core/plan.test.ts.
+// The pass on the master, in cases that the simulator cannot run. Its decisions are in test/src/nodes/rules/plan.test.ts.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { LogEntry } from '../../src/state/event-log.ts';

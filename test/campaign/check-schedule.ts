@@ -1,9 +1,9 @@
 // Runs one random schedule and checks the invariants.
 
 import { runGntHaInScenario } from '../../src/cli/main.ts';
-import { settingsFromTags } from '../../src/core/settings.ts';
-import { runScenario } from '../../src/simulate/scenario.ts';
-import { internalErrorIn } from '../../src/simulate/world.ts';
+import { settingsFromTags } from '../../src/cluster/rules/settings.ts';
+import { runScenario } from '../../src/simulate/scenario/scenario.ts';
+import { internalErrorIn } from '../../src/simulate/world/world.ts';
 import { parseSchedule, type Schedule } from './schedule.ts';
 import type { Violation } from './violation.ts';
 import { type Watch, watch } from './watch.ts';

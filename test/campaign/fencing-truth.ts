@@ -1,7 +1,7 @@
 // When each host was fenced and when it was a member. This comes from the simulated world, not from the agents.
-import { defaultTokenMs } from '../../src/simulate/corosync.ts';
-import type { SimCluster } from '../../src/simulate/scenario-cluster.ts';
-import type { LogLine } from '../../src/simulate/world.ts';
+import { defaultTokenMs } from '../../src/simulate/pacemaker/corosync.ts';
+import type { SimCluster } from '../../src/simulate/scenario/cluster.ts';
+import type { LogLine } from '../../src/simulate/world/world.ts';
 
 /** Interval of the samples. It is short enough to notice a short membership, and the gap before it. */
 const SAMPLE_MS = 500;
@@ -20,7 +20,7 @@ export interface FencingTruth {
    * Whether the host was fenced and has not been a member again for more than `graceMs`. An agent that observed the
    * cluster before that could not know better. Also true if the host rejoined before Corosync missed it, and left
    * before the next monitor. No agent can notice that: a simulated host boots within a second (see
-   * src/core/fencing-proof.ts).
+   * src/cluster/rules/fencing-proof.ts).
    */
   isProvenDead(name: string, graceMs: number): boolean;
   /** How long the host has been a member, in milliseconds. 0 if it is not a member. */

@@ -1,5 +1,5 @@
-import type { OfflineLimit } from '../../src/core/settings.ts';
-import type { SimCluster } from '../../src/simulate/scenario-cluster.ts';
+import type { OfflineLimit } from '../../src/cluster/rules/settings.ts';
+import type { SimCluster } from '../../src/simulate/scenario/cluster.ts';
 
 export interface Violation {
   /**

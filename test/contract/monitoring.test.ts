@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { METRICS } from '../../src/maintenance/metrics.ts';
+import { METRICS } from '../../src/monitoring/metrics.ts';
 import { REASONS } from '../../src/ocf/reasons.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');

@@ -1,8 +1,8 @@
 // Runs the documented pcs commands on an empty configuration. Checks the warnings of pcs and the new configuration.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findDifferences, ROLE_CONFIGURATION } from '../../src/pacemaker/role-configuration.ts';
 import { childOf, parseXml } from '../../src/pacemaker/tools.ts';
+import { findDifferences, ROLE_CONFIGURATION } from '../../src/setup/cib.ts';
 import { inLayer } from '../lab/layer/in-layer.ts';
 import { commandsOf, snippetText, withoutFencing } from '../lab/snippet.ts';
 import { needsRoot } from './needs-root.ts';

@@ -3,8 +3,11 @@ import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { READINESS_QUESTIONS } from '../../src/check/rules/all.ts';
 import { CHECK_EXIT_CODES } from '../../src/cli/check.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
+import { EXIT_CODES } from '../../src/cli/status.ts';
+import { HEALTH_STATES } from '../../src/repair/texts.ts';
 import {
   CHECK_SHAPE,
   DECISION_SHAPE,
@@ -15,10 +18,7 @@ import {
   REPAIR_STATUS_SHAPE,
   STATUS_SHAPE,
   WHY_SHAPE,
-} from '../../src/cli/shapes.ts';
-import { EXIT_CODES } from '../../src/cli/status.ts';
-import { READINESS_QUESTIONS } from '../../src/core/readiness.ts';
-import { HEALTH_STATES } from '../../src/repair/texts.ts';
+} from '../json-shapes.ts';
 import { membersOf } from '../src/union.ts';
 import { PROJECT, readText } from './project.ts';
 

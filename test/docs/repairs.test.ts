@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
-import { settingsFromTags } from '../../src/core/settings.ts';
+import { settingsFromTags } from '../../src/cluster/rules/settings.ts';
 import { REPAIR_TYPES } from '../../src/repair/facts.ts';
-import { DEFAULT_PRIORITY, tagWarnings } from '../../src/repair/policy.ts';
+import { DEFAULT_PRIORITY, tagWarnings } from '../../src/repair/rules/policy.ts';
 import {
   AUTOREPAIR_PREFIX,
   DEFAULT_LIMITS,

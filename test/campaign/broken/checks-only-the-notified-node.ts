@@ -1,4 +1,4 @@
-import type * as real from '../../../src/observe/cluster.ts';
+import type * as real from '../../../src/cluster/observe.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const observeForAgent: Broken<typeof real.observeForAgent> =

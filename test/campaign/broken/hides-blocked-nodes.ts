@@ -1,4 +1,4 @@
-import type * as real from '../../../src/agent/report.ts';
+import type * as real from '../../../src/nodes/report.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const reportBlockedNodes: Broken<typeof real.reportBlockedNodes> =

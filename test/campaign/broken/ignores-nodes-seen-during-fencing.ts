@@ -1,4 +1,4 @@
-import type * as real from '../../../src/core/offline.ts';
+import type * as real from '../../../src/nodes/rules/offline.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 const seen = new Set<string>();

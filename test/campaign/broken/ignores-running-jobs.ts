@@ -1,4 +1,4 @@
-import type * as real from '../../../src/repair/decide.ts';
+import type * as real from '../../../src/repair/rules/decide.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const findRunningWork: Broken<typeof real.findRunningWork> = () => () => undefined;

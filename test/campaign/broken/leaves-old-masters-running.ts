@@ -1,5 +1,5 @@
-import type * as oldMasters from '../../../src/apply/old-masters.ts';
-import type * as real from '../../../src/core/role-stop.ts';
+import type * as real from '../../../src/master/rules/stop.ts';
+import type * as oldMasters from '../../../src/nodes/old-masters.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const decidePassRole: Broken<typeof real.decidePassRole> = (decidePassRole) => (snapshot, self) =>

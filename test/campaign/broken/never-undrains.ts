@@ -1,4 +1,4 @@
-import type * as real from '../../../src/agent/queue-drain.ts';
+import type * as real from '../../../src/master/queue-drain.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const undrainQueue: Broken<typeof real.undrainQueue> = () => async () => ({ kind: 'nothing' });

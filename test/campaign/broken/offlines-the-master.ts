@@ -1,5 +1,5 @@
-import type * as real from '../../../src/core/offline.ts';
-import type * as realPlan from '../../../src/core/plan.ts';
+import type * as real from '../../../src/nodes/rules/offline.ts';
+import type * as realPlan from '../../../src/nodes/rules/plan.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>

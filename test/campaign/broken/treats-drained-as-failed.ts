@@ -1,4 +1,4 @@
-import type * as real from '../../../src/repair/table.ts';
+import type * as real from '../../../src/repair/rules/table.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const HOST_STATUS: Broken<typeof real.HOST_STATUS> = (HOST_STATUS) => ({

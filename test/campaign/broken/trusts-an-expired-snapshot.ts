@@ -1,6 +1,6 @@
-import type { ClusterSnapshot } from '../../../src/core/snapshot.ts';
-import type * as real from '../../../src/observe/cluster.ts';
-import type * as peers from '../../../src/observe/peers.ts';
+import type * as real from '../../../src/cluster/observe.ts';
+import type * as peers from '../../../src/cluster/peers.ts';
+import type { ClusterSnapshot } from '../../../src/cluster/rules/snapshot.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 let old: ClusterSnapshot | undefined;

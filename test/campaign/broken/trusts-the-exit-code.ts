@@ -1,4 +1,4 @@
-import type * as real from '../../../src/agent/failover.ts';
+import type * as real from '../../../src/master/failover.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const takeMasterRole: Broken<typeof real.takeMasterRole> =

@@ -17,7 +17,7 @@ export interface Variant {
   readonly schedule?: Schedule;
 }
 
-const DECIDE = 'src/core/offline.ts';
+const DECIDE = 'src/nodes/rules/offline.ts';
 
 export const VARIANTS: readonly Variant[] = [
   {
@@ -29,7 +29,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'ignores-quorum',
-    replaces: [DECIDE, 'src/apply/luxid-steps.ts'],
+    replaces: [DECIDE, 'src/nodes/luxid-steps.ts'],
     invariant: 1,
     message: 'without quorum|has not been fenced',
     sentence: 'a partition without quorum marks the other nodes offline',
@@ -41,7 +41,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'ignores-quorum',
-    replaces: [DECIDE, 'src/apply/luxid-steps.ts'],
+    replaces: [DECIDE, 'src/nodes/luxid-steps.ts'],
     invariant: 1,
     message: 'without quorum',
     sentence: 'a new master without quorum marks nodes offline that were fenced before',
@@ -67,7 +67,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'offlines-the-master',
-    replaces: [DECIDE, 'src/core/plan.ts'],
+    replaces: [DECIDE, 'src/nodes/rules/plan.ts'],
     invariant: 1,
     message: "while it is Ganeti's master",
     sentence: 'the master marks itself offline',
@@ -88,7 +88,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'checks-only-the-notified-node',
-    replaces: ['src/observe/cluster.ts'],
+    replaces: ['src/cluster/observe.ts'],
     invariant: 2,
     message: 'reports no reason',
     sentence: 'a pass handles only the node that the notification names',
@@ -110,7 +110,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'hides-blocked-nodes',
-    replaces: ['src/agent/report.ts'],
+    replaces: ['src/nodes/report.ts'],
     invariant: 2,
     message: 'reports no reason',
     sentence: 'a node that the offline limit blocks is in the event log, but no monitor reports it',
@@ -142,7 +142,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'leaves-old-masters-running',
-    replaces: ['src/core/role-stop.ts', 'src/apply/old-masters.ts'],
+    replaces: ['src/master/rules/stop.ts', 'src/nodes/old-masters.ts'],
     invariant: 3,
     message: 'at the same time',
     sentence: 'no node stops an old master that keeps running',
@@ -191,7 +191,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'trusts-the-exit-code',
-    replaces: ['src/agent/failover.ts'],
+    replaces: ['src/master/failover.ts'],
     invariant: 5,
     message: 'start on .* succeeded',
     sentence: 'a start trusts the exit code of the failover and does not check the result',
@@ -219,7 +219,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'treats-drained-as-failed',
-    replaces: ['src/repair/table.ts'],
+    replaces: ['src/repair/rules/table.ts'],
     invariant: 8,
     message: 'gets empty disks while',
     sentence: 'instances on a drained node are repaired as if the node had failed',
@@ -235,7 +235,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'ignores-running-jobs',
-    replaces: ['src/repair/decide.ts'],
+    replaces: ['src/repair/rules/decide.ts'],
     invariant: 10,
     message: 'is repaired by several jobs at the same time',
     sentence: 'a repair starts although a job for the same instance is running',
@@ -248,7 +248,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'trusts-an-expired-snapshot',
-    replaces: ['src/observe/cluster.ts', 'src/observe/peers.ts'],
+    replaces: ['src/cluster/observe.ts', 'src/cluster/peers.ts'],
     invariant: 8,
     message: 'gets empty disks while h3 has a good copy',
     sentence: 'a reinstallation uses a snapshot from before the node rejoined',
@@ -269,7 +269,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'never-undrains',
-    replaces: ['src/agent/queue-drain.ts'],
+    replaces: ['src/master/queue-drain.ts'],
     invariant: 11,
     message: 'is still drained',
     sentence: 'the job queue stays drained after a switchover that no other node completed',

@@ -2,7 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { buildRuleset } from '../../../src/apply/firewall.ts';
+import { buildRuleset } from '../../../src/nodes/firewall.ts';
 
 /** The result of a connection attempt, and the addresses that are still blocked after it. */
 export interface Observation {

@@ -1,4 +1,4 @@
-import { DEFAULTS_BLOCK } from '../../../src/apply/no-voting.ts';
+import { DEFAULTS_BLOCK } from '../../../src/master/no-voting.ts';
 
 /** Possible contents of /etc/default/ganeti that ganeti-ha must read in the same way as systemd. */
 export const UNDERSTOOD: readonly string[] = [

@@ -1,12 +1,12 @@
 // Runs next to the real systemd, with real files and processes. Prints the results as JSON.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DEFAULTS_FILE, startWithoutVote } from '../../../src/apply/no-voting.ts';
 import type { WriteResult } from '../../../src/env/env.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import type { DaemonResult } from '../../../src/ganeti/daemons.ts';
 import { stopLeftoverMasterDaemons } from '../../../src/ganeti/master-daemons.ts';
 import { startMasterDaemons } from '../../../src/ganeti/master-start.ts';
+import { DEFAULTS_FILE, startWithoutVote } from '../../../src/master/no-voting.ts';
 import { restoreVoting } from '../../../src/state/run-state.ts';
 import { REFUSED, UNDERSTOOD } from './files-of-defaults.ts';
 import {

@@ -4,10 +4,10 @@ import { describe, it } from 'node:test';
 import * as v from 'valibot';
 import { harepTable, notRepairedText } from '../../../src/cli/harep.ts';
 import { type RepairView, repairStatusText, repairView } from '../../../src/cli/repair.ts';
-import { REPAIR_EVENT_SHAPE, REPAIR_STATUS_SHAPE } from '../../../src/cli/shapes.ts';
 import { eventJson, eventText } from '../../../src/cli/texts.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import type { RepairEvent } from '../../../src/repair/round.ts';
+import { REPAIR_EVENT_SHAPE, REPAIR_STATUS_SHAPE } from '../../json-shapes.ts';
 import { clusterOf, instance, job, NOW, NOW_MS, P, planned, withNode } from '../repair/small-cluster.ts';
 
 const FAILOVER = `${P}failover`;

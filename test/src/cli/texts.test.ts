@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it, test } from 'node:test';
-import { makeTimeConverter } from '../../../src/cli/predict.ts';
 import { entryText } from '../../../src/cli/texts.ts';
 import { CHANGES_DRAIN, CHANGES_READMIT, CHANGES_STATE } from '../../../src/cli/why.ts';
+import { makeTimeConverter } from '../../../src/simulate/predict/predict.ts';
 import type { LogEvent } from '../../../src/state/event-log.ts';
 import { membersOf } from '../union.ts';
 

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { waitUntilComplete } from '../../../src/apply/master-start.ts';
 import type { Env } from '../../../src/env/env.ts';
 import {
   describeException,
@@ -11,9 +10,10 @@ import {
   type LuxiFailure,
   withLuxi,
 } from '../../../src/ganeti/luxi.ts';
+import { waitUntilComplete } from '../../../src/master/start-daemons.ts';
 import { readCall, readParameters } from '../../../src/ocf/call.ts';
 import { deadlineIn } from '../../../src/ocf/deadline.ts';
-import { snapshotOf } from '../core/small-snapshot.ts';
+import { snapshotOf } from '../cluster/rules/small-snapshot.ts';
 import { fasterThan } from '../env/results.ts';
 import { scopedMachine } from './on-machine.ts';
 import { answerFrame, env, type Script, scriptedLuxid } from './scripted-luxid.ts';

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findBlockers } from '../../../src/core/jobs.ts';
 import { readOwnershipTags } from '../../../src/ganeti/config.ts';
 import { query } from '../../../src/ganeti/luxi-table.ts';
 import {
@@ -9,6 +8,7 @@ import {
   queryLocks,
   queryNodes,
 } from '../../../src/ganeti/queries.ts';
+import { findBlockers } from '../../../src/nodes/rules/jobs.ts';
 import { isProtocolError, replayed, tableOf } from './scripted-luxid.ts';
 
 const H3 = {

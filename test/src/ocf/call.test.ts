@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { resolveMode } from '../../../src/core/settings.ts';
+import { resolveMode } from '../../../src/cluster/rules/settings.ts';
 import { fencedByNotification, readCall, readNotification, readParameters } from '../../../src/ocf/call.ts';
 
 const META = 'OCF_RESKEY_CRM_meta_';

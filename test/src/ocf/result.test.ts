@@ -3,9 +3,9 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
-import { reportBlockedNodes } from '../../../src/agent/report.ts';
-import { mapNames } from '../../../src/core/names.ts';
-import type { OfflineBlocker } from '../../../src/core/offline.ts';
+import { mapNames } from '../../../src/ganeti/names.ts';
+import { reportBlockedNodes } from '../../../src/nodes/report.ts';
+import type { OfflineBlocker } from '../../../src/nodes/rules/offline.ts';
 import { REASONS, type ReasonCode } from '../../../src/ocf/reasons.ts';
 import {
   addFurtherCodes,

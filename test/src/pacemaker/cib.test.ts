@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { queryLostMonitors, readSetup } from '../../../src/check/read-cib.ts';
 import type { Command, Outcome } from '../../../src/env/env.ts';
 import { deleteAttributeOf } from '../../../src/pacemaker/attributes.ts';
 import {
@@ -10,7 +11,6 @@ import {
   roleConfiguration,
 } from '../../../src/pacemaker/cib.ts';
 import { queryFencing } from '../../../src/pacemaker/fencing.ts';
-import { queryLostMonitors, readSetup } from '../../../src/pacemaker/setup.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, placementIn, printed } from './fixtures.ts';
 

@@ -13,7 +13,7 @@ import {
   TEMPLATES,
   type Template,
 } from '../../../src/repair/facts.ts';
-import { planPass } from '../../../src/repair/plan.ts';
+import { planPass } from '../../../src/repair/rules/plan.ts';
 import { clusterOf, job, P } from './small-cluster.ts';
 
 /** The time of every case, in seconds since the epoch. */

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { NodeStateName, ObservedNodeState } from '../../../src/core/node-state.ts';
+import type { NodeStateName, ObservedNodeState } from '../../../src/cluster/rules/node-state.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import { withLuxi } from '../../../src/ganeti/luxi.ts';
 import { readSsconf } from '../../../src/ganeti/ssconf.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { NodeStateName, ObservedNodeState, StateRule } from '../../../src/core/node-state.ts';
-import type { NetworkAnswer } from '../../../src/core/snapshot.ts';
+import type { NodeStateName, ObservedNodeState, StateRule } from '../../../src/cluster/rules/node-state.ts';
+import type { NetworkAnswer } from '../../../src/cluster/rules/snapshot.ts';
 import type { RepairNodeState } from '../../../src/repair/facts.ts';
 import { isNodeQueryNeeded, toRepairNode } from '../../../src/repair/load.ts';
 

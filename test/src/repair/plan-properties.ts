@@ -8,7 +8,7 @@ import {
   type RepairInstance,
   type RepairPlan,
 } from '../../../src/repair/facts.ts';
-import { planAhead, planPass } from '../../../src/repair/plan.ts';
+import { planAhead, planPass } from '../../../src/repair/rules/plan.ts';
 import { checkLimits, checkPlan } from './invariants.ts';
 import { anyTag, randomCluster } from './random-cluster.ts';
 import { planned } from './small-cluster.ts';

@@ -9,7 +9,7 @@ import {
   moreImportantFirst,
   readPolicy,
   tagWarnings,
-} from '../../../src/repair/policy.ts';
+} from '../../../src/repair/rules/policy.ts';
 import { anyTag, forAll, policyTag } from './random-cluster.ts';
 import { NOW, NOW_MS, P, taggedCluster, withNode } from './small-cluster.ts';
 

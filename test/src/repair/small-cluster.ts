@@ -9,7 +9,7 @@ import type {
   RepairPlan,
 } from '../../../src/repair/facts.ts';
 import type { RepairPassReport } from '../../../src/repair/pass.ts';
-import { planPass } from '../../../src/repair/plan.ts';
+import { planPass } from '../../../src/repair/rules/plan.ts';
 
 export const P = 'ganeti:watcher:autorepair:';
 /** The time of the pass, in seconds since the epoch. */

@@ -5,7 +5,7 @@ import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import { failover } from '../../../src/ganeti/opcodes.ts';
 import type { RepairFacts, RepairInstance, RepairType, StepKind } from '../../../src/repair/facts.ts';
 import { toRepairJob } from '../../../src/repair/load.ts';
-import { planAhead } from '../../../src/repair/plan.ts';
+import { planAhead } from '../../../src/repair/rules/plan.ts';
 import {
   buildStepOpcodes,
   findTagFailures,

@@ -9,7 +9,7 @@ import type {
   Submitted,
 } from '../../../src/repair/facts.ts';
 import type { Refusal, RepairPassReport } from '../../../src/repair/pass.ts';
-import { planPass } from '../../../src/repair/plan.ts';
+import { planPass } from '../../../src/repair/rules/plan.ts';
 import {
   collectReasons,
   findUnconfirmedJob,

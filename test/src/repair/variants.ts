@@ -1,10 +1,11 @@
 // Wrong versions of the repair code. The properties of plans must catch each of them. This module may import only
 // types, because it is loaded before the code that it changes.
-import type * as decide from '../../../src/repair/decide.ts';
-import type * as diagnose from '../../../src/repair/diagnose.ts';
+
 import type { RepairFacts } from '../../../src/repair/facts.ts';
-import type * as policy from '../../../src/repair/policy.ts';
-import type * as table from '../../../src/repair/table.ts';
+import type * as decide from '../../../src/repair/rules/decide.ts';
+import type * as diagnose from '../../../src/repair/rules/diagnose.ts';
+import type * as policy from '../../../src/repair/rules/policy.ts';
+import type * as table from '../../../src/repair/rules/table.ts';
 import type * as tags from '../../../src/repair/tags.ts';
 import type { Broken } from '../../broken/replace.ts';
 import type { PROPERTIES } from './plan-properties.ts';

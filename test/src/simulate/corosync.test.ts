@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type CorosyncMembership, hasQuorum, SimCorosync } from '../../../src/simulate/corosync.ts';
+import { type CorosyncMembership, hasQuorum, SimCorosync } from '../../../src/simulate/pacemaker/corosync.ts';
 import { makeHosts } from './hosts.ts';
 
 type Event = readonly [second: number, what: 'fails' | 'boots' | 'is cut off' | 'is back', host: string];

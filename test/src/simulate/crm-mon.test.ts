@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { ClusterState, PacemakerNode } from '../../../src/pacemaker/crm-mon.ts';
 import { parseClusterState } from '../../../src/pacemaker/crm-mon.ts';
-import type { PacemakerOptions } from '../../../src/simulate/pacemaker-model.ts';
+import type { PacemakerOptions } from '../../../src/simulate/pacemaker/model.ts';
 import { type ScriptedCluster, scriptedCluster } from './scripted-cluster.ts';
 
 const FIXTURES = join(import.meta.dirname, '..', '..', 'fixtures', 'crm_mon');

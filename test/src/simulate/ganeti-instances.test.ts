@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { SimGaneti } from '../../../src/simulate/ganeti-administrator.ts';
-import type { GanetiOptions, InitialInstance } from '../../../src/simulate/ganeti-initial.ts';
-import { instanceLines } from '../../../src/simulate/scenario-verbs.ts';
+import type { SimGaneti } from '../../../src/simulate/ganeti/administrator.ts';
+import type { GanetiOptions, InitialInstance } from '../../../src/simulate/ganeti/initial.ts';
+import { instanceLines } from '../../../src/simulate/scenario/verbs.ts';
 import { type GanetiWorld, ganetiWorld } from './ganeti-world.ts';
 
 type Some = Partial<InitialInstance> & Pick<InitialInstance, 'template' | 'primary'>;

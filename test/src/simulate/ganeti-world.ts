@@ -1,6 +1,6 @@
-import { addGaneti } from '../../../src/simulate/ganeti.ts';
-import type { SimGaneti } from '../../../src/simulate/ganeti-administrator.ts';
-import type { GanetiOptions } from '../../../src/simulate/ganeti-initial.ts';
+import type { SimGaneti } from '../../../src/simulate/ganeti/administrator.ts';
+import { addGaneti } from '../../../src/simulate/ganeti/ganeti.ts';
+import type { GanetiOptions } from '../../../src/simulate/ganeti/initial.ts';
 import { type Hosts, makeHosts } from './hosts.ts';
 
 export interface GanetiWorld extends Hosts {

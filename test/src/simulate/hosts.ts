@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Env } from '../../../src/env/env.ts';
-import { makeWorld } from '../../../src/simulate/make-world.ts';
-import type { SimHost, World } from '../../../src/simulate/world.ts';
+import { makeWorld } from '../../../src/simulate/world/make-world.ts';
+import type { SimHost, World } from '../../../src/simulate/world/world.ts';
 
 export interface Hosts {
   readonly world: World;

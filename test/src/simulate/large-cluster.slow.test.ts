@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { runScenario } from '../../../src/simulate/scenario.ts';
-import { parseCluster, parseCommands } from '../../../src/simulate/scenario-cluster.ts';
+import { parseCluster, parseCommands } from '../../../src/simulate/scenario/cluster.ts';
+import { runScenario } from '../../../src/simulate/scenario/scenario.ts';
 
 /** The master, another member and two remote nodes. */
 const DEAD = ['h1', 'h12', 'h40', 'h137'];

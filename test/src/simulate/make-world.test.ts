@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
-import type { SimHost, World } from '../../../src/simulate/world.ts';
+import type { SimHost, World } from '../../../src/simulate/world/world.ts';
 import { makeHosts } from './hosts.ts';
 
 function twoHosts() {

@@ -1,7 +1,7 @@
 // Behaviour of the simulated Pacemaker that no scenario shows.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { countDevices, placeDevices } from '../../../src/simulate/pacemaker-scheduler.ts';
+import { countDevices, placeDevices } from '../../../src/simulate/pacemaker/scheduler.ts';
 import { type ScriptedCluster, scriptedCluster } from './scripted-cluster.ts';
 
 describe('the master role in the simulated Pacemaker', () => {

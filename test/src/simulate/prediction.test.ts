@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { runGntHaInScenario } from '../../../src/cli/main.ts';
 import { realFiles } from '../../../src/env/real.ts';
-import { describeEntry, type PredictedStep, predictSteps } from '../../../src/simulate/prediction.ts';
-import { readScenarioFolder, runScenario } from '../../../src/simulate/scenario.ts';
-import type { LogLine } from '../../../src/simulate/world.ts';
+import { describeEntry, type PredictedStep, predictSteps } from '../../../src/simulate/predict/steps.ts';
+import { readScenarioFolder, runScenario } from '../../../src/simulate/scenario/scenario.ts';
+import type { LogLine } from '../../../src/simulate/world/world.ts';
 
 const SCENARIOS = join(import.meta.dirname, '../../scenarios');
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { startCluster } from '../../../src/simulate/scenario.ts';
 import {
   parseCluster,
   parseCommands,
   parseDuration,
   ScenarioError,
-} from '../../../src/simulate/scenario-cluster.ts';
+} from '../../../src/simulate/scenario/cluster.ts';
+import { startCluster } from '../../../src/simulate/scenario/scenario.ts';
 
 function parsed(json: unknown) {
   return parseCluster(JSON.stringify(json), 'cluster.json');

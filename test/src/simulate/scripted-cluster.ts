@@ -1,9 +1,9 @@
 import type { Env } from '../../../src/env/env.ts';
 import { ExitCode, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
 import type { Agent } from '../../../src/ocf/run-agent.ts';
-import { addPacemaker } from '../../../src/simulate/pacemaker.ts';
-import type { SimPacemaker } from '../../../src/simulate/pacemaker-administrator.ts';
-import type { PacemakerOptions } from '../../../src/simulate/pacemaker-model.ts';
+import type { SimPacemaker } from '../../../src/simulate/pacemaker/administrator.ts';
+import type { PacemakerOptions } from '../../../src/simulate/pacemaker/model.ts';
+import { addPacemaker } from '../../../src/simulate/pacemaker/pacemaker.ts';
 import { type Hosts, makeHosts } from './hosts.ts';
 
 /** One call of an agent, with the environment variables that it received. */

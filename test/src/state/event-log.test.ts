@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import fc from 'fast-check';
-import { pendingJobs } from '../../../src/core/jobs.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
+import { pendingJobs } from '../../../src/nodes/rules/jobs.ts';
 import {
   appendEvents,
   type LogEntry,

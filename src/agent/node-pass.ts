@@ -1,0 +1,234 @@
+import { forgetUnchanged, readChangeMarks, rememberUnchanged } from '../cluster/changes.ts';
+import { observeForAgent } from '../cluster/observe.ts';
+import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
+import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
+import type { Env } from '../env/env.ts';
+import { MASTER_IP_MISSING, MASTER_STARTED, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
+import { limitWaitFor } from '../env/process.ts';
+import { isSameNode, resolveName } from '../ganeti/names.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { endNoVoting, keepNoVoting } from '../master/no-voting.ts';
+import { observeAndDecide } from '../master/observe.ts';
+import type { Self } from '../master/rules/role.ts';
+import { decidePassRole, type PassRole, type PassRolePlan } from '../master/rules/stop.ts';
+import { applyStop } from '../master/stop-daemons.ts';
+import { runMasterPass } from '../nodes/pass.ts';
+import {
+  checkFencingEnabled,
+  checkMasterFencing,
+  checkNextMaster,
+  checkNotifyEnabled,
+  checkOwnConfd,
+  checkOwnOffline,
+} from '../nodes/report.ts';
+import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
+import type { Reason } from '../ocf/result.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import { CANDIDATE_ATTRIBUTE, setNodeAttribute } from '../pacemaker/attributes.ts';
+import { type ClusterAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
+import { isRoleStarting } from '../state/run-state.ts';
+import { stopMasterWithoutQuorum } from './master-stop.ts';
+
+interface PassOptions {
+  readonly trigger: string;
+  readonly notifiedFenced: readonly string[];
+  /** How long to wait for another pass on this host, in milliseconds. */
+  readonly passWaitMs: number;
+  /** When the pass must end. Default: shortly before the timeout of this call. */
+  readonly deadline?: Deadline;
+}
+
+/**
+ * Checks this node and the cluster, and on the master reacts to failed nodes. Returns the problems, most urgent
+ * first. Never lets the node role fail, not even after an internal error. Such an error would occur on all nodes, and
+ * `on-fail=fence` would fence them all.
+ */
+export async function runPass(context: ActionContext, options: PassOptions): Promise<readonly Reason[]> {
+  const { env, call } = context;
+  const deadline = options.deadline ?? deadlineIn(env.clock, call.timeoutMs);
+  const passWaitMs = Math.min(options.passWaitMs, deadline.left() / 2);
+  try {
+    const within = { ...context, env: boundedEnv(env, deadline) };
+    const reasons = await passWithin(within, { ...options, passWaitMs, deadline });
+    if (deadline.left() > 0) return reasons;
+    forgetUnchanged(env);
+    return [describeTimeout(call.timeoutMs), ...reasons];
+  } catch (error) {
+    const { message, stack = message } = error instanceof Error ? error : new Error(String(error));
+    env.log('error', `GNH011 internal error in the pass of ${options.trigger}: ${stack}`);
+    forgetUnchanged(env);
+    const text = `Internal error while checking the cluster (${message}); this node makes no decisions. Please report it with the log.`;
+    return [{ code: 'GNH011', text }];
+  }
+}
+
+/** Only a warning: nothing is done to nodes in an unknown state, and the next monitor tries again. */
+function describeTimeout(timeoutMs: number): Reason {
+  const text = `The check of the cluster did not end within the ${timeoutMs / 1000} s of this call; the next call does the rest. Check the load: uptime`;
+  return { code: 'GNH370', text };
+}
+
+async function passWithin(
+  within: ActionContext,
+  options: PassOptions & { readonly deadline: Deadline },
+): Promise<readonly Reason[]> {
+  const { call, parameters } = within;
+  const changeMarks = readChangeMarks(within.env);
+  const read = readSsconf(within.env.files, parameters.dataDir);
+  if (read.kind !== 'ok') {
+    const what = read.kind === 'missing' ? 'is missing' : `cannot be used (${read.message})`;
+    return [
+      {
+        code: read.kind === 'missing' ? 'GNH005' : 'GNH006',
+        text: `${read.file} ${what}; this node makes no decisions. Run on the master: gnt-cluster redist-conf`,
+      },
+    ];
+  }
+  const { ssconf } = read;
+  const fenced = options.notifiedFenced.flatMap(
+    (name) => ssconf.primaryIps.get(resolveName(name, ssconf.nodeList) ?? '') ?? [],
+  );
+  const env = limitWaitFor(within.env, fenced);
+  const context = { ...within, env };
+  const me = await findOwnName(env, call, ssconf.nodeList);
+  if (me.kind === 'unknown') return [{ code: 'GNH007', text: me.text }];
+  if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.name))
+    return options.trigger === 'notify' ? [] : await runRemotePass(context, ssconf, me.name);
+  const { reasons, recheck } = await runFullPass(context, ssconf, me.name, options);
+  if (recheck) forgetUnchanged(env);
+  else rememberUnchanged(env, changeMarks, reasons);
+  return reasons;
+}
+
+/** Runs the pass that fits the role of this node, and checks the node itself. */
+async function runFullPass(
+  context: ActionContext,
+  ssconf: Ssconf,
+  me: string,
+  options: PassOptions,
+): Promise<{ readonly reasons: readonly Reason[]; readonly recheck: boolean }> {
+  const { env, call } = context;
+  const takeSnapshot = (): Promise<ClusterSnapshot> =>
+    observeForAgent(context, ssconf, options.notifiedFenced);
+  const role = await reconcileRole(context, { me, ssconf });
+  const status = role.master;
+  const outcome =
+    status.kind === 'master'
+      ? await runMasterPass(context, {
+          ...{ ssconf, source: 'ocf:ganeti:ganeti-node' },
+          ...{ trigger: options.trigger, lockWaitMs: options.passWaitMs, observe: takeSnapshot },
+        })
+      : await runNonMasterPass(context, ssconf, role, await takeSnapshot());
+  const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me);
+  const candidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
+  await publishCandidateAttribute(
+    env,
+    candidate && context.simulations.active('not-candidate') === undefined,
+    call.onNode ?? env.host.nodename,
+    outcome.view?.answer,
+  );
+  const confdProblems = candidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
+  const reasons = [
+    ...describeStaleMaster(status, offline),
+    ...(await updateNoVoting(context, ssconf, status, outcome.view)),
+    ...outcome.reasons,
+    ...offline,
+    ...checkFencingEnabled(context, ssconf, outcome.view),
+    ...confdProblems,
+    // Not in a notification: its arrival proves `notify=true`, and every command here delays the jobs.
+    ...(options.trigger === 'notify' ? [] : await checkNotifyEnabled(context)),
+  ];
+  // These problems can end without a change that this node notices. The next monitor must check again, or it would
+  // report them for too long.
+  const recheck =
+    outcome.recheck || offline.length > 0 || confdProblems.length > 0 || hasRemoteNodes(outcome.view?.answer);
+  return { reasons, recheck };
+}
+
+/**
+ * A remote node never decides, so it does not observe the cluster. Otherwise a hundred nodes would fetch Pacemaker's
+ * whole state from the members for each monitor. A master candidate needs the full pass: it may run master daemons.
+ */
+async function runRemotePass(context: ActionContext, ssconf: Ssconf, me: string): Promise<readonly Reason[]> {
+  const { env, call } = context;
+  await publishCandidateAttribute(env, false, call.onNode ?? env.host.nodename, undefined);
+  return await checkOwnOffline(context, ssconf, me);
+}
+
+/**
+ * A fenced old master is offline in Ganeti when it rejoins. Its ssconf is stale for that reason, and `redist-conf`
+ * does not reach it. So only the offline flag is reported. A split brain is always reported.
+ */
+function describeStaleMaster(status: PassRole, offline: readonly Reason[]): readonly Reason[] {
+  return status.kind === 'stale' && (status.contradiction?.luxidWorks || offline.length === 0)
+    ? [status.reason]
+    : [];
+}
+
+/**
+ * Starts or ends the use of `--no-voting` on this node. Only a master may start its daemons without Ganeti's vote.
+ */
+async function updateNoVoting(
+  context: ActionContext,
+  ssconf: Ssconf,
+  status: PassRole,
+  view: ClusterSnapshot | undefined,
+): Promise<readonly Reason[]> {
+  if (status.kind === 'master') return await keepNoVoting(context, ssconf, ssconf.masterNode, view);
+  if (status.kind !== 'switchover') endNoVoting(context.env, 'this node is not master');
+  return [];
+}
+
+/** Finds the role of this node. If it is not master, deletes outdated records of that role and stops leftovers. */
+async function reconcileRole(context: ActionContext, self: Self): Promise<PassRolePlan> {
+  const { files } = context.env;
+  // Before any node is asked: meanwhile a failover to this node could write new records.
+  if (self.ssconf.masterNode !== self.me)
+    for (const file of [MASTER_STEPPED_DOWN, MASTER_IP_MISSING, MASTER_TAKEN]) files.remove(file);
+  const plan = await observeAndDecide(context, (snapshot) => decidePassRole(snapshot, self));
+  // The role has moved while this node was isolated or frozen. Without this file, the next monitor of the master
+  // role asks the other nodes too.
+  if (plan.master.kind === 'stale' && plan.master.contradiction !== undefined) files.remove(MASTER_STARTED);
+  for (const action of plan.actions) await applyStop(context, action);
+  return plan;
+}
+
+/** The pass of a node that does not act as master. It reports problems of a lost master, because no master can. */
+async function runNonMasterPass(
+  context: ActionContext,
+  ssconf: Ssconf,
+  role: PassRolePlan,
+  view: ClusterSnapshot,
+): Promise<{ reasons: readonly Reason[]; recheck: boolean; view: ClusterSnapshot }> {
+  const { env } = context;
+  // For Pacemaker the master role is already stopped, and it may stop the node role only minutes later.
+  const hasSteppedDown = role.master.kind === 'switchover' && !isRoleStarting(env);
+  if (hasSteppedDown && view.answer.kind === 'ok' && !view.answer.state.quorum)
+    await stopMasterWithoutQuorum(context);
+  const reasons = [...checkMasterFencing(ssconf, view), ...(await checkNextMaster(env, ssconf, view))];
+  const masterLost = findNodeState(view, ssconf.masterNode) === 'lost';
+  return { reasons, recheck: masterLost || reasons.length > 0 || role.recheck, view };
+}
+
+const ATTRIBUTE_TIMEOUT_MS = 5_000;
+
+/**
+ * Sets the node attribute if Pacemaker has another value. Pacemaker forgets transient attributes when a node leaves,
+ * so every pass compares it.
+ */
+async function publishCandidateAttribute(
+  env: Env,
+  candidate: boolean,
+  pacemakerName: string,
+  answer: ClusterAnswer | undefined,
+): Promise<void> {
+  const wanted = candidate && !isOnRemoteNode(env) ? 'true' : 'false';
+  const own =
+    answer?.kind === 'ok'
+      ? answer.state.nodes.find(({ name }) => isSameNode(name, pacemakerName))
+      : undefined;
+  if (own?.attributes[CANDIDATE_ATTRIBUTE] === wanted) return;
+  const set = await setNodeAttribute(env, CANDIDATE_ATTRIBUTE, wanted, ATTRIBUTE_TIMEOUT_MS);
+  if (set.kind === 'failed')
+    env.log('warning', `node attribute ${CANDIDATE_ATTRIBUTE}=${wanted} not set: ${set.message}`);
+}

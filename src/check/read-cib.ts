@@ -1,0 +1,232 @@
+import type { Env } from '../env/env.ts';
+import {
+  CIB_FILE,
+  type ConfiguredResource,
+  configuredAgents,
+  configuredResources,
+  INFINITY,
+  isTrue,
+  pairsOf,
+  parseSeconds,
+  scoreOf,
+} from '../pacemaker/cib.ts';
+import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/tools.ts';
+
+/** The parts of Pacemaker's configuration that `gnt-ha check` compares with the documentation. */
+export interface PacemakerSetup {
+  readonly agents: readonly AgentSetup[];
+  readonly constraints: ConstraintSetup;
+  readonly devices: readonly DeviceSetup[];
+}
+
+/** A resource of one of our agents. */
+export interface AgentSetup {
+  /** The name for constraints: the id of the clone, if there is one. */
+  readonly id: string;
+  /** The name for `pcs resource update`. */
+  readonly primitive: string;
+  /** `ganeti-node`, `ganeti-master` or `ganeti-master-promotable`. */
+  readonly type: string;
+  readonly cloned: boolean;
+  readonly notify: boolean;
+  /** Operations that have less time than the agent asks for. Undefined if the agent does not say what it needs. */
+  readonly short: readonly ShortTimeout[] | undefined;
+  readonly monitored: boolean;
+}
+
+export interface ShortTimeout {
+  readonly operation: string;
+  readonly seconds: number;
+  readonly neededSeconds: number;
+}
+
+/** Whether the constraints between the master role and the node role are there. */
+export interface ConstraintSetup {
+  readonly colocation: boolean;
+  readonly order: 'optional' | 'mandatory' | 'none';
+  /** The rule that keeps the role off nodes that are no master candidates. */
+  readonly candidates: boolean;
+  /** The rule that makes Pacemaker follow a manual failover. */
+  readonly manualFailover: boolean;
+}
+
+/** A fence device. */
+export interface DeviceSetup {
+  readonly id: string;
+  /** Pacemaker's names of the nodes that it fences. Undefined if only the device itself knows them. */
+  readonly hosts: readonly string[] | undefined;
+  /** Pacemaker asks the device regularly whether it answers. */
+  readonly monitored: boolean;
+}
+
+/** Reads the configuration on disk, and asks the agents how much time they need. Undefined if it cannot be read. */
+export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerSetup | undefined> {
+  const file = env.files.read(CIB_FILE);
+  const configuration =
+    file.kind === 'text' ? childOf(await parseXml(file.text), 'configuration') : undefined;
+  if (configuration === undefined) return undefined;
+  const defaults = pairsOf(childOf(configuration, 'op_defaults'), 'meta_attributes');
+  const fallback = parseSeconds(defaults.timeout) ?? DEFAULT_TIMEOUT_SECONDS;
+  const agents = configuredAgents(configuration);
+  const devices = configuredResources(configuration).filter(
+    ({ settings }) => settings.attributes.class === 'stonith',
+  );
+  return {
+    agents: await Promise.all(
+      agents.map(async (one) =>
+        agentSetup(one, await advertisedTimeouts(env, one.type, timeoutMs), fallback),
+      ),
+    ),
+    constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
+    devices: devices.map(deviceSetup),
+  };
+}
+
+/** Pacemaker's timeout for operations without one. */
+const DEFAULT_TIMEOUT_SECONDS = 20;
+
+function agentSetup(
+  agent: ConfiguredResource,
+  needed: ReadonlyMap<string, number> | undefined,
+  fallback: number,
+): AgentSetup {
+  const clone = agent.containers.find(({ name }) => name === 'clone' || name === 'master');
+  const notify = agent.containers.some((one) => isTrue(pairsOf(one, 'meta_attributes').notify));
+  const operations = operationsOf(agent);
+  const shortestOf = (name: string): number => {
+    const own = operations.filter(({ attributes }) => attributes.name === name);
+    const seconds = own.map(({ attributes }) => parseSeconds(attributes.timeout) ?? fallback);
+    return seconds.length === 0 ? fallback : Math.min(...seconds);
+  };
+  const used = [...(needed ?? [])].filter(([operation]) => notify || operation !== 'notify');
+  return {
+    id: clone?.attributes.id ?? agent.id,
+    primitive: agent.id,
+    type: agent.type,
+    cloned: clone !== undefined,
+    notify,
+    short:
+      needed === undefined
+        ? undefined
+        : used.flatMap(([operation, neededSeconds]) => {
+            const seconds = shortestOf(operation);
+            return seconds < neededSeconds ? [{ operation, seconds, neededSeconds }] : [];
+          }),
+    monitored: hasMonitor(agent),
+  };
+}
+
+function operationsOf({ settings }: ConfiguredResource): readonly XmlElement[] {
+  return childrenOf(settings, 'operations').flatMap((operations) => childrenOf(operations, 'op'));
+}
+
+function hasMonitor(resource: ConfiguredResource): boolean {
+  return operationsOf(resource).some(
+    ({ attributes }) => attributes.name === 'monitor' && !/^0+\D*$/.test(attributes.interval ?? '0'),
+  );
+}
+
+/** Operations that Pacemaker runs without a person asking for them. */
+const OPERATIONS: readonly string[] = ['start', 'stop', 'monitor', 'notify', 'promote', 'demote'];
+
+/** Asks the installed agent, because another version may need other times. */
+async function advertisedTimeouts(
+  env: Env,
+  type: string,
+  timeoutMs: number,
+): Promise<ReadonlyMap<string, number> | undefined> {
+  const args = ['--show-metadata', `ocf:ganeti:${type}`];
+  const outcome = await env.run({ program: 'crm_resource', args, timeoutMs });
+  if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
+  const actions = childrenOf(childOf(await parseXml(outcome.stdout), 'actions'), 'action');
+  if (actions.length === 0) return undefined;
+  return new Map(
+    actions.flatMap(({ attributes: { name = '', timeout } }) => {
+      const seconds = parseSeconds(timeout);
+      return seconds === undefined || !OPERATIONS.includes(name) ? [] : [[name, seconds] as const];
+    }),
+  );
+}
+
+function constraintSetup(
+  constraints: XmlElement | undefined,
+  agents: readonly ConfiguredResource[],
+): ConstraintSetup {
+  const namesOf = (isType: (type: string) => boolean): readonly string[] =>
+    agents
+      .filter(({ type }) => isType(type))
+      .flatMap(({ id, containers }) => [id, ...containers.flatMap(({ attributes }) => attributes.id ?? [])]);
+  const masters = namesOf((type) => type.startsWith('ganeti-master'));
+  const nodes = namesOf((type) => type === 'ganeti-node');
+  const joins = (constraint: XmlElement): boolean => {
+    const named = resourcesNamedIn(constraint);
+    return [masters, nodes].every((names) => named.some((name) => names.includes(name)));
+  };
+  const order = childrenOf(constraints, 'rsc_order').filter(joins);
+  const rules = childrenOf(constraints, 'rsc_location')
+    .filter((location) => resourcesNamedIn(location).some((name) => masters.includes(name)))
+    .flatMap((location) => childrenOf(location, 'rule'));
+  return {
+    colocation: childrenOf(constraints, 'rsc_colocation')
+      .filter(joins)
+      .some(({ attributes }) => scoreOf(attributes.score) >= INFINITY),
+    order: order.length === 0 ? 'none' : order.some(isMandatory) ? 'mandatory' : 'optional',
+    candidates: rules.some(
+      (rule) =>
+        scoreOf(rule.attributes.score) <= -INFINITY && tests(rule, 'ganeti-master-candidate', 'false'),
+    ),
+    manualFailover: rules.some((rule) => tests(rule, 'ganeti-master-moved', 'true')),
+  };
+}
+
+/** Constraints name two resources, or have sets of references. */
+function resourcesNamedIn({ name, attributes, children }: XmlElement): readonly string[] {
+  const { rsc, 'with-rsc': other, first, then, id } = attributes;
+  const named = name === 'resource_ref' ? [id] : [rsc, other, first, then];
+  return [...named.filter((one) => one !== undefined), ...children.flatMap(resourcesNamedIn)];
+}
+
+function isMandatory({ attributes: { kind, score } }: XmlElement): boolean {
+  return kind === undefined ? score === undefined || scoreOf(score) > 0 : kind !== 'Optional';
+}
+
+function tests(rule: XmlElement, attribute: string, value: string): boolean {
+  return childrenOf(rule, 'expression').some(
+    ({ attributes }) =>
+      attributes.attribute === attribute && attributes.operation === 'eq' && attributes.value === value,
+  );
+}
+
+function deviceSetup(device: ConfiguredResource): DeviceSetup {
+  const { pcmk_host_list: list, pcmk_host_map: map } = pairsOf(device.settings, 'instance_attributes');
+  const mapped = (map ?? '').split(/[\s;,]+/).flatMap((pair) => pair.split(/[:=]/)[0] ?? []);
+  const hosts = [...(list ?? '').split(/[\s;,]+/), ...mapped].filter((host) => host !== '');
+  return { id: device.id, hosts: hosts.length === 0 ? undefined : hosts, monitored: hasMonitor(device) };
+}
+
+const HISTORY_ARGS = ['--query', '--xpath', '/cib/status//lrm_resource[@provider="ganeti"]'] as const;
+
+/** cibadmin found nothing. */
+const NO_SUCH_OBJECT = 105;
+
+/**
+ * Returns monitors that may no longer run, as "RESOURCE on NODE". Undefined if Pacemaker does not answer. Maintenance
+ * mode cancels a monitor and deletes its record, but keeps the record of a degraded result. The scheduler takes that
+ * for a running monitor, and never starts a new one.
+ */
+export async function queryLostMonitors(env: Env, timeoutMs: number): Promise<readonly string[] | undefined> {
+  const outcome = await env.run({ program: 'cibadmin', args: HISTORY_ARGS, timeoutMs });
+  if (outcome.kind === 'exited' && outcome.code === NO_SUCH_OBJECT) return [];
+  const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
+  return root && [root, ...root.children].flatMap(findLostMonitor);
+}
+
+function findLostMonitor(resource: XmlElement): readonly string[] {
+  const records = childrenOf(resource, 'lrm_rsc_op').map(({ attributes }) => attributes);
+  const degraded = records.find((one) => one.interval !== '0' && /^19[01]$/.test(one['rc-code'] ?? ''));
+  if (degraded === undefined) return [];
+  const isReplaced = records.some(
+    (one) => one.id === degraded.operation_key || Number(one['call-id']) > Number(degraded['call-id']),
+  );
+  return isReplaced ? [] : [`${resource.attributes.id} on ${degraded.on_node}`];
+}

@@ -1,0 +1,230 @@
+import type { NodeReport } from '../../ganeti/noded.ts';
+import {
+  type Answer,
+  type Finding,
+  failed,
+  type MasterFacts,
+  ok,
+  type Question,
+  type ReadinessFacts,
+  unknown,
+  warning,
+} from './finding.ts';
+
+/** Would Ganeti accept the jobs after a failure, and have free resources for the instances? */
+export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
+  'job-queue': (facts) => onMaster(facts, assessQueue),
+  'maintenance-daemon': (facts) => onMaster(facts, assessDaemon),
+  resources: (facts) => onMaster(facts, assessFreeResources),
+  clocks: (facts) => onMaster(facts, assessClocks),
+  certificates: assessCertificates,
+  versions: (facts) => onMaster(facts, assessVersions),
+  'drbd-split-brain': (facts) => onMaster(facts, assessDrbd),
+  tags: assessTags,
+};
+
+function onMaster(
+  facts: ReadinessFacts,
+  assess: (master: MasterFacts, facts: ReadinessFacts) => Finding,
+): Finding | undefined {
+  return facts.master === undefined ? undefined : assess(facts.master, facts);
+}
+
+const ASK_LUXID = 'See: gnt-cluster master-ping';
+
+/** One slot for the job that marks the node offline, one for a job that already waits for that node. */
+const MIN_FREE_SLOTS = 2;
+
+function assessQueue({ maxRunningJobs }: MasterFacts, { snapshot: { ganeti } }: ReadinessFacts): Finding {
+  if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, ASK_LUXID);
+  if (ganeti === undefined) return unknown('luxid does not list its jobs', ASK_LUXID);
+  if (ganeti.queueDrained)
+    return failed('the job queue is drained, so Ganeti refuses all jobs', 'Run: gnt-cluster queue undrain');
+  const running = ganeti.jobs.filter(({ status }) => status !== 'queued').length;
+  const free = maxRunningJobs.value - running;
+  return free < MIN_FREE_SLOTS
+    ? warning(
+        `only ${free} of ${maxRunningJobs.value} job slots are free, so a failover may have to wait`,
+        'See: gnt-job list --running. To have more slots: gnt-cluster modify --max-running-jobs=N',
+      )
+    : ok(`${free} of ${maxRunningJobs.value} job slots are free`);
+}
+
+function assessDaemon({ maintenanceDaemon }: MasterFacts): Finding {
+  switch (maintenanceDaemon) {
+    case 'runs':
+      return ok('ganeti-maintd runs');
+    case 'off':
+      return ok('you have switched ganeti-maintd off');
+    case 'missing':
+      return failed(
+        'ganeti-maintd does not run, so no instance is repaired',
+        'The monitor of ganeti-master starts it. If not, see: /var/log/ganeti/maintenance-daemon.log',
+      );
+    default:
+      return maintenanceDaemon satisfies never;
+  }
+}
+
+function assessFreeResources({ withoutResources }: MasterFacts): Finding {
+  if (withoutResources.kind === 'unknown')
+    return unknown(withoutResources.message, 'Try it: hcheck -L --no-simulation');
+  return withoutResources.value === 0
+    ? ok('if a node fails, its instances fit on the other nodes')
+    : warning(
+        `instances of ${withoutResources.value} nodes would fit on no other node`,
+        'See: gnt-cluster verify. Free some memory, or balance the cluster: hbal -L -C',
+      );
+}
+
+/** Ganeti refuses nodes beyond this (constants.NODE_MAX_CLOCK_SKEW). */
+const MAX_SKEW_MS = 150_000;
+
+/** A larger difference means that time synchronisation does not work. */
+const SUSPICIOUS_SKEW_MS = 10_000;
+
+function assessClocks({ nodes }: MasterFacts): Finding {
+  const { known, unresponsive } = splitAnswers(nodes);
+  const skewed = known.filter(([, { clockMs }]) => Math.abs(clockMs) > SUSPICIOUS_SKEW_MS);
+  const [first] = skewed;
+  if (first === undefined) return unresponsive ?? ok('the clocks of all nodes agree');
+  const each = skewed.map(([node, { clockMs }]) => `${node} ${Math.round(clockMs / 1000)} s`).join(', ');
+  const remedy = `Check the time server on ${first[0]}: timedatectl`;
+  return skewed.some(([, { clockMs }]) => Math.abs(clockMs) > MAX_SKEW_MS)
+    ? failed(`clocks differ from the master's by more than Ganeti accepts: ${each}`, remedy)
+    : warning(`clocks differ from the master's: ${each}`, remedy);
+}
+
+function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>>): {
+  readonly known: readonly (readonly [node: string, value: T])[];
+  /** Undefined if all nodes have answered. */
+  readonly unresponsive: Finding | undefined;
+} {
+  const known = [...answers].flatMap(([node, answer]) =>
+    answer.kind === 'known' ? [[node, answer.value] as const] : [],
+  );
+  const missing = [...answers].flatMap(([node, answer]) =>
+    answer.kind === 'unknown' ? [`${node}: ${answer.message}`] : [],
+  );
+  const remedy = 'Run there: daemon-util start ganeti-noded';
+  return { known, unresponsive: missing.length === 0 ? undefined : unknown(missing.join('; '), remedy) };
+}
+
+const DAY_MS = 86_400_000;
+
+/** The limits of `gnt-cluster verify`. */
+const WARN_DAYS = 30;
+const FAIL_DAYS = 7;
+
+function assessCertificates({ certificates, master, snapshot: { nowMs } }: ReadinessFacts): Finding {
+  const { known, unresponsive } = splitAnswers(master?.nodes ?? new Map<string, Answer<NodeReport>>());
+  const shared = certificates.flatMap(({ file, endsMs }) => {
+    if (endsMs === undefined) return [];
+    const days = Math.floor((endsMs - nowMs) / DAY_MS);
+    const text = days < 0 ? `${file} has ended` : `${file} ends in ${days} days`;
+    return days < WARN_DAYS ? [{ isUrgent: days < FAIL_DAYS, text, renew: renewalOf(file) }] : [];
+  });
+  const own = known.flatMap(([node, { certificate }]) =>
+    certificate === undefined
+      ? []
+      : [
+          {
+            isUrgent: certificate.level === 'error',
+            text: `${node}: ${certificate.text}`,
+            renew: NODE_RENEWAL,
+          },
+        ],
+  );
+  const bad = [...shared, ...own];
+  if (bad.length > 0) {
+    const assess = bad.some(({ isUrgent }) => isUrgent) ? failed : warning;
+    const options = new Set(bad.flatMap(({ renew }) => renew));
+    return assess(
+      bad.map(({ text }) => text).join('; '),
+      `Run: gnt-cluster renew-crypto ${[...options].join(' ')}`,
+    );
+  }
+  const unread = certificates.filter(({ endsMs }) => endsMs === undefined).map(({ file }) => file);
+  if (unread.length > 0) return unknown(`${unread.join(', ')} cannot be read`, 'Run gnt-ha as root');
+  return unresponsive ?? ok(`no certificate ends in the next ${WARN_DAYS} days`);
+}
+
+const NODE_RENEWAL = ['--new-node-certificates'];
+
+/** The certificate of the cluster signs those of the nodes. */
+function renewalOf(file: string): readonly string[] {
+  return file.endsWith('rapi.pem')
+    ? ['--new-rapi-certificate']
+    : ['--new-cluster-certificate', ...NODE_RENEWAL];
+}
+
+const OLDEST_GANETI = 3;
+
+function assessVersions({ nodes, programs }: MasterFacts, { fencing }: ReadinessFacts): Finding {
+  const { known, unresponsive } = splitAnswers(nodes);
+  const releases = groupNodes(known.map(([node, { release }]) => [node, release]));
+  const old = known.find(([, { release }]) => Number.parseInt(release, 10) < OLDEST_GANETI);
+  if (old !== undefined)
+    return failed(`Ganeti ${old[1].release} on ${old[0]} is too old`, 'Upgrade Ganeti to 3.0 or later');
+  if (releases.size > 1)
+    return warning(`Ganeti differs: ${describeGroups(releases)}`, 'Install the same version on all nodes');
+  const sizes = splitAnswers(programs);
+  const bare = sizes.known.flatMap(([node, size]) => (size === 'missing' ? [node] : []));
+  if (bare.length > 0)
+    return failed(`ganeti-ha is not installed on ${bare.join(', ')}`, 'Install the package ganeti-ha there');
+  const builds = groupNodes(sizes.known.map(([node, size]) => [node, String(size)]));
+  if (builds.size > 1) {
+    const sides = [...builds.values()].map((some) => some.join(', ')).join(' and on ');
+    return warning(`ganeti-ha differs on ${sides}`, 'Install the same package on all nodes');
+  }
+  const features = groupNodes(fencing.kind === 'known' ? [...fencing.report.featureSets] : []);
+  if (features.size > 1)
+    return warning(
+      `Pacemaker differs (feature set): ${describeGroups(features)}`,
+      'Install the same version on all nodes',
+    );
+  return (
+    unresponsive ??
+    sizes.unresponsive ??
+    ok(`Ganeti ${[...releases.keys()].join()} and the same programs on all nodes`)
+  );
+}
+
+/** Returns the nodes that have each value. */
+function groupNodes(
+  values: readonly (readonly [node: string, value: string])[],
+): ReadonlyMap<string, readonly string[]> {
+  const groups = Map.groupBy(values, ([, value]) => value);
+  return new Map([...groups].map(([value, some]) => [value, some.map(([node]) => node)]));
+}
+
+function describeGroups(groups: ReadonlyMap<string, readonly string[]>): string {
+  return [...groups].map(([value, nodes]) => `${value} on ${nodes.join(', ')}`).join('; ');
+}
+
+/**
+ * Ganeti connects DRBD disks with `--after-sb-1pri consensus`. When an old primary comes back, this can throw away the
+ * newer data (Ganeti issue 846).
+ */
+function assessDrbd({ drbdOptions }: MasterFacts): Finding {
+  if (drbdOptions.kind === 'unknown') return unknown(drbdOptions.message, ASK_LUXID);
+  const groups = [...drbdOptions.value];
+  if (groups.length === 0) return ok('DRBD is not used');
+  const isSafe = (options: string): boolean =>
+    /--after-sb-1pri[ =](\S+)/.exec(options)?.[1]?.startsWith('consensus') === false;
+  const risky = groups.filter(([, options]) => !isSafe(options));
+  const [first] = risky;
+  if (first === undefined) return ok('the DRBD disk of a rejoined node cannot replace newer data');
+  const [, options] = first;
+  // What others have written must not become a part of a command.
+  const kept = /^[\w .=-]+$/.test(options) && !options.includes('after-sb-1pri') ? `${options} ` : '';
+  return warning(
+    `the DRBD disk of a rejoined node can replace newer data (node group ${risky.map(([name]) => name).join(', ')})`,
+    `Run: gnt-cluster modify --disk-parameters drbd:net-custom='${kept}--after-sb-1pri disconnect'`,
+  );
+}
+
+function assessTags({ snapshot: { settings }, master }: ReadinessFacts): Finding {
+  const warnings = [...new Set([...settings.warnings, ...(master?.tagWarnings ?? [])])];
+  return warnings.length === 0 ? ok('all tags have an effect') : warning(warnings.join('; '), '');
+}

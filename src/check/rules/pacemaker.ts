@@ -1,0 +1,258 @@
+import { pauseReason } from '../../cluster/rules/overrides.ts';
+import { areMastersSame, obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import type { AgentSetup } from '../read-cib.ts';
+import {
+  CONFIGURATION_UNREADABLE,
+  type Finding,
+  failed,
+  ok,
+  pacemakerUnavailable,
+  type Question,
+  type ReadinessFacts,
+  unknown,
+  warning,
+} from './finding.ts';
+
+/** Is Pacemaker configured as documented, and would it have quorum and a next master? */
+export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
+  agents: (facts) => withSetup(facts, findWrongAgents),
+  notify: (facts) => withSetup(facts, assessNotify),
+  timeouts: (facts) => withSetup(facts, findShortTimeouts),
+  monitors: assessMonitors,
+  constraints: assessConstraints,
+  quorum: assessQuorum,
+  'two-nodes': assessTwoNodes,
+  names: assessNames,
+  master: assessMaster,
+  successor: assessSuccessors,
+  pause: assessPause,
+};
+
+function withSetup({ setup }: ReadinessFacts, assess: (agents: readonly AgentSetup[]) => Finding): Finding {
+  return setup === undefined ? CONFIGURATION_UNREADABLE : assess(setup.agents);
+}
+
+const SETUP = 'Run: gnt-ha setup';
+
+function findWrongAgents(agents: readonly AgentSetup[]): Finding {
+  const nodes = agents.filter(({ type }) => type === 'ganeti-node');
+  const masters = agents.filter(({ type }) => type.startsWith('ganeti-master'));
+  const [node] = nodes;
+  if (node === undefined) return failed('there is no resource ganeti-node', SETUP);
+  if (masters.length === 0) return failed('there is no resource ganeti-master, so no new master', SETUP);
+  for (const same of [nodes, masters])
+    if (same.length > 1) {
+      const ids = same.map(({ id }) => id);
+      return failed(
+        `${ids.join(' and ')} do the same, and disturb each other`,
+        `Delete all but one: pcs resource delete ${ids.at(-1)}`,
+      );
+    }
+  if (!node.cloned)
+    return failed(
+      `${node.id} is no clone, so it runs on one node only`,
+      `Run: pcs resource clone ${node.id} meta notify=true interleave=true`,
+    );
+  return ok('ganeti-node and the master role are configured');
+}
+
+function assessNotify(agents: readonly AgentSetup[]): Finding {
+  const nodes = agents.filter(({ type }) => type === 'ganeti-node');
+  const [first] = nodes;
+  return first === undefined || nodes.some(({ notify }) => notify)
+    ? ok('Pacemaker reports fenced nodes at once')
+    : warning(
+        `${first.id} has no notify=true, so a dead node is marked offline up to 20 s later`,
+        `Run: pcs resource meta ${first.id} notify=true`,
+      );
+}
+
+function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
+  const unwatched = agents.find(({ monitored }) => !monitored);
+  if (unwatched !== undefined)
+    return failed(
+      `${unwatched.primitive} has no monitor`,
+      `Run: pcs resource update ${unwatched.primitive} op monitor interval=20s timeout=30s`,
+    );
+  const short = agents.flatMap(({ primitive, short: some }) =>
+    (some ?? []).map((one) => ({ primitive, ...one })),
+  );
+  const [first] = short;
+  if (first !== undefined) {
+    const each = short.map(
+      ({ primitive, operation, seconds, neededSeconds }) =>
+        `${primitive} ${operation} ${seconds} s instead of ${neededSeconds} s`,
+    );
+    return warning(
+      `too short: ${each.join(', ')}`,
+      `Run: pcs resource update ${first.primitive} op ${first.operation} timeout=${first.neededSeconds}s`,
+    );
+  }
+  const withoutTimeouts = agents.find(({ short: some }) => some === undefined);
+  return withoutTimeouts === undefined
+    ? ok('all operations have enough time')
+    : unknown(
+        `${withoutTimeouts.type} does not say how much time it needs`,
+        `See: crm_resource --show-metadata ocf:ganeti:${withoutTimeouts.type}`,
+      );
+}
+
+function assessMonitors(facts: ReadinessFacts): Finding {
+  const { lostMonitors } = facts;
+  if (lostMonitors === undefined) return pacemakerUnavailable(facts);
+  return lostMonitors.length === 0
+    ? ok('Pacemaker has lost no monitor')
+    : warning(`Pacemaker may no longer monitor ${lostMonitors.join(', ')}`, 'Run: pcs resource cleanup');
+}
+
+/** The promotable form needs no constraints: its scores do the same. */
+function assessConstraints({ setup }: ReadinessFacts): Finding {
+  if (setup === undefined) return CONFIGURATION_UNREADABLE;
+  const { colocation, order, candidates, manualFailover } = setup.constraints;
+  const master = setup.agents.find(({ type }) => type === 'ganeti-master');
+  const node = setup.agents.find(({ type }) => type === 'ganeti-node');
+  if (master === undefined || node === undefined) return ok('none are needed');
+  const run = 'Run: pcs constraint';
+  if (!colocation)
+    return warning(
+      `${master.id} may run where ${node.id} does not`,
+      `${run} colocation add ${master.id} with ${node.id}`,
+    );
+  if (!candidates)
+    return warning(
+      'Pacemaker may try the master role on nodes that are no master candidates',
+      `${run} location ${master.id} rule score=-INFINITY ganeti-master-candidate eq false`,
+    );
+  if (order === 'mandatory')
+    return warning(
+      `the order is mandatory, so a failed monitor of ${node.id} restarts the master role`,
+      `Delete the order: pcs constraint order remove ${master.id}. Then add it with kind=Optional`,
+    );
+  if (order === 'none')
+    return warning(
+      `${master.id} may start before ${node.id}`,
+      `${run} order start ${node.id} then start ${master.id} kind=Optional`,
+    );
+  if (!manualFailover)
+    return warning(
+      'Pacemaker does not follow a manual gnt-cluster master-failover',
+      `${run} location ${master.id} rule score=5000 ganeti-master-moved eq true`,
+    );
+  return ok('order, colocation and rules are as documented');
+}
+
+function assessQuorum(facts: ReadinessFacts): Finding {
+  const { answer } = facts.snapshot.cluster;
+  if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+  const down = answer.state.nodes
+    .filter(({ type, online, pending }) => type === 'member' && !online && !pending)
+    .map(({ name }) => name);
+  const remedy =
+    down.length === 0 ? 'See the line two-nodes, or add a node' : `Bring back ${down.join(', ')}`;
+  if (!answer.state.quorum) return failed('this partition has no quorum', remedy);
+  if (facts.mayFail === 0) return failed('if one more node fails, quorum is lost', remedy);
+  return ok(
+    facts.mayFail === null
+      ? 'there is quorum; how many nodes may fail is not known here'
+      : `there is quorum, also after the loss of ${facts.mayFail} more`,
+  );
+}
+
+const COROSYNC_CONF = '/etc/corosync/corosync.conf';
+
+function assessTwoNodes({ corosync }: ReadinessFacts): Finding {
+  if (corosync.kind === 'unknown') return unknown(corosync.message, 'Run gnt-ha as root on a cluster node');
+  const { nodes, twoNode, others } = corosync.conf;
+  const edit = (setting: string): string =>
+    `Set ${setting} in the section quorum of ${COROSYNC_CONF} on all nodes. Then run: corosync-cfgtool -R`;
+  if (nodes > 2 && twoNode)
+    return failed(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
+  if (nodes !== 2) return ok('not a cluster of two nodes');
+  if (!twoNode && !others.includes('quorum.device'))
+    return failed('if one of the two nodes fails, the other one has no quorum', edit('two_node: 1'));
+  return twoNode && others.includes('quorum.wait_for_all')
+    ? warning('after a start, both nodes may fence each other', edit('wait_for_all: 1'))
+    : ok('one node keeps its quorum without the other one');
+}
+
+function assessNames(facts: ReadinessFacts): Finding {
+  const { answer, names } = facts.snapshot.cluster;
+  if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+  const wrong = [...names.byGaneti.values()].flatMap((match) => (match.kind === 'mapped' ? [] : [match]));
+  const [first] = wrong;
+  return first === undefined
+    ? (findDisconnected(facts) ?? ok('each Ganeti node is one node in Pacemaker'))
+    : failed(wrong.map(({ text }) => text).join('; '), first.remedy);
+}
+
+function assessMaster(facts: ReadinessFacts): Finding {
+  const { ssconf, cluster } = facts.snapshot;
+  const { roleHolders } = facts;
+  if (roleHolders === undefined) return pacemakerUnavailable(facts);
+  const agree = areMastersSame(ssconf, cluster.names, roleHolders);
+  if (agree === null) return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the line names');
+  return agree
+    ? ok(`${ssconf.masterNode} is the master in Ganeti and in Pacemaker`)
+    : failed(
+        `Ganeti's master is ${ssconf.masterNode}, Pacemaker's is ${roleHolders.join(' and ') || 'none'}`,
+        'See: gnt-ha status',
+      );
+}
+
+function assessSuccessors(facts: ReadinessFacts): Finding {
+  const { ssconf, cluster } = facts.snapshot;
+  if (cluster.answer.kind === 'unavailable' || facts.placement === undefined)
+    return pacemakerUnavailable(facts);
+  const successors = successorsOf(ssconf, cluster, facts.placement);
+  if (successors === undefined) return failed('there is no resource for the master role', SETUP);
+  return successors.able.length > 0
+    ? (findRemoteCandidates(facts) ?? ok(`the master role could move to ${successors.able.join(', ')}`))
+    : failed(
+        `no other node could take the master role: ${obstaclesText(successors)}`,
+        successors.remedy ?? SETUP,
+      );
+}
+
+/** Returns those of these Ganeti nodes that are remote nodes, as Pacemaker sees them. */
+function remoteNodesAmong({ snapshot }: ReadinessFacts, nodes: readonly string[]): readonly PacemakerNode[] {
+  const { answer, names } = snapshot.cluster;
+  const wanted = nodes.map((node) => pacemakerNameOf(names, node));
+  const known = answer.kind === 'ok' ? answer.state.nodes : [];
+  return known.filter(({ name, type }) => type === 'remote' && wanted.includes(name));
+}
+
+/** A missing member shows in the quorum. A missing remote node would show nowhere. */
+function findDisconnected(facts: ReadinessFacts): Finding | undefined {
+  const { nodeList, offlineNodes } = facts.snapshot.ssconf;
+  const inService = nodeList.filter((node) => !offlineNodes.includes(node));
+  const down = remoteNodesAmong(facts, inService).flatMap(({ name, online }) => (online ? [] : [name]));
+  if (down.length === 0) return undefined;
+  return failed(
+    `no member is connected to ${down.join(', ')}, so a failure there is not noticed`,
+    `End its maintenance. Or start pacemaker_remote there, and run: crm_resource --cleanup --resource ${down[0]}`,
+  );
+}
+
+function findRemoteCandidates(facts: ReadinessFacts): Finding | undefined {
+  const names = remoteNodesAmong(facts, facts.snapshot.ssconf.masterCandidates).map(({ name }) => name);
+  if (names.length === 0) return undefined;
+  return warning(
+    `remote nodes are master candidates, but never take the role: ${names.join(', ')}`,
+    'Run for each: gnt-node modify --master-capable=no --auto-promote NODE',
+  );
+}
+
+function assessPause({ snapshot: { cluster, overrides, nowMs } }: ReadinessFacts): Finding {
+  if (cluster.answer.kind === 'ok' && cluster.answer.state.maintenanceMode)
+    return failed(
+      'the cluster is in maintenance mode, so no node is fenced',
+      'To end it: pcs property set maintenance-mode=false',
+    );
+  if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha pause --list');
+  const reason = pauseReason(overrides, nowMs);
+  return reason === undefined
+    ? ok('no pause, no maintenance mode')
+    : failed(reason, 'To end it: gnt-ha resume --all');
+}

@@ -1,0 +1,113 @@
+import type { Env } from '../env/env.ts';
+import { type LuxiSession, luxiSocket, openLuxi } from '../ganeti/luxi.ts';
+import { queryConfigValues } from '../ganeti/queries.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { Parameters } from '../ocf/call.ts';
+import { readEntriesForPass } from '../state/event-log.ts';
+import { queryGanetiFacts } from './luxid.ts';
+import { clockSetForward, computeHealthySince, observeForCommand } from './observe.ts';
+import type { Overrides } from './rules/overrides.ts';
+import { resolveSettings } from './rules/settings.ts';
+import type { GanetiFacts, Snapshot } from './rules/snapshot.ts';
+import { findOwnName } from './self.ts';
+import { readOverrides, UPSTREAM_PAUSE_FILE } from './stored-overrides.ts';
+
+/** What this host knows of the cluster by itself. */
+export interface LocalSnapshot {
+  readonly snapshot: Snapshot;
+  /** What this host cannot know, in sentences. */
+  readonly gaps: readonly string[];
+}
+
+const CONNECT_TIMEOUT_MS = 1_000;
+
+const REQUEST_TIMEOUT_MS = 5_000;
+
+/** For commands: nobody waits long for a luxid that hangs. */
+export function openLocalLuxid(env: Env, { runDir }: Parameters): LuxiSession {
+  return openLuxi(env, {
+    socket: luxiSocket(runDir),
+    connectTimeoutMs: CONNECT_TIMEOUT_MS,
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+  });
+}
+
+/** Returns the snapshot of a pass, without any question to another node. Changes and stores nothing. */
+export async function takeLocalSnapshot(
+  env: Env,
+  parameters: Parameters,
+  ssconf: Ssconf,
+  luxid: LuxiSession,
+): Promise<LocalSnapshot> {
+  const [cluster, overrides, own, local] = await Promise.all([
+    observeForCommand(env, ssconf.nodeList),
+    readOverrides(env, parameters.dataDir),
+    findOwnName(env, { onNode: undefined }, ssconf.nodeList),
+    queryLocalLuxid(luxid, ssconf),
+  ]);
+  // The master is the master even if luxid is down, or if this user may not ask it.
+  const onMaster = own.kind === 'known' ? own.name === ssconf.masterNode : !local.isNotRunning;
+  const here = onMaster ? undefined : overridesOffMaster(overrides, ssconf.masterNode);
+  const snapshot: Snapshot = {
+    ...{ trigger: undefined, onMaster, ssconf, cluster, ganeti: local.ganeti },
+    settings: resolveSettings(parameters, ssconf.clusterTags, ssconf.nodeList.length),
+    overrides: here?.overrides ?? overrides,
+    nowMs: env.clock.now(),
+    setForwardMs: clockSetForward(env).ms,
+    entries: readEntriesForPass(env),
+    conditions: computeHealthySince(env, cluster.states),
+    ...{ network: [], checks: [] },
+  };
+  const gap = local.isNotRunning ? describeMissingLuxid(onMaster, ssconf.masterNode) : local.gap;
+  return { snapshot, gaps: [gap, here?.gap].filter((one) => one !== undefined) };
+}
+
+function describeMissingLuxid(onMaster: boolean, master: string): string {
+  return onMaster
+    ? "luxid is down on this master, so Ganeti's jobs and recent changes of nodes are not known. Check: gnt-cluster master-ping"
+    : `This host is not the Ganeti master. So Ganeti's jobs, recent changes of nodes and the master's event log are not known. Run this on the master: ${master}.`;
+}
+
+interface LocalLuxidResult {
+  /** Undefined if luxid did not answer, or if it names another master than ssconf. */
+  readonly ganeti: GanetiFacts | undefined;
+  /** No luxid runs here, as on every host but the master. */
+  readonly isNotRunning: boolean;
+  /** What this host cannot know because of that, in one sentence. */
+  readonly gap: string | undefined;
+}
+
+/** Queries configuration and jobs. Changes nothing. */
+async function queryLocalLuxid(luxid: LuxiSession, ssconf: Ssconf): Promise<LocalLuxidResult> {
+  const { masterNode: master } = ssconf;
+  const asked = await luxid.use(async (call): Promise<GanetiFacts | string> => {
+    const config = await queryConfigValues(call);
+    return config.masterNode === master ? await queryGanetiFacts(call, config, ssconf) : config.masterNode;
+  });
+  if (asked.kind === 'failed') {
+    const { kind } = asked.error.failure;
+    const isNotRunning = kind === 'no-socket' || kind === 'refused';
+    const gap = `Ganeti's jobs and the flags of its nodes are not known: ${asked.error.message}`;
+    return { ganeti: undefined, isNotRunning, gap };
+  }
+  if (typeof asked.value !== 'string') return { ganeti: asked.value, isNotRunning: false, gap: undefined };
+  const gap = `luxid names ${asked.value} as master, but ssconf names ${master}. Until they agree, no jobs are submitted.`;
+  return { ganeti: undefined, isNotRunning: false, gap };
+}
+
+/**
+ * Pauses and releases, for a host that is not the master. Upstream's pause file counts only on the master, so the
+ * local file is ignored.
+ */
+export function overridesOffMaster(
+  overrides: Overrides,
+  master: string,
+): { readonly overrides: Overrides; readonly gap: string } {
+  const pauses = overrides.kind === 'known' ? overrides.pauses : [];
+  const ours = pauses.filter(({ id }) => id !== UPSTREAM_PAUSE_FILE);
+  const idle = ours.length < pauses.length ? ' The same file on this host has no effect.' : '';
+  return {
+    overrides: overrides.kind === 'known' ? { ...overrides, pauses: ours } : overrides,
+    gap: `The master may be paused by its file ${UPSTREAM_PAUSE_FILE}. This host cannot see that file.${idle} Run on ${master}: gnt-ha pause --list`,
+  };
+}

@@ -1,0 +1,66 @@
+import type { Env } from '../env/env.ts';
+import { pingConfd } from '../ganeti/confd.ts';
+import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
+import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { askClockAndInstances } from '../ganeti/noded.ts';
+import { luxiProblemKind, type Problem } from '../ganeti/probes.ts';
+import {
+  type ConfigValues,
+  queryConfigValues,
+  queryHypervisors,
+  queryNodes,
+  queryPrimaries,
+} from '../ganeti/queries.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { GanetiFacts, NodeCheck } from './rules/snapshot.ts';
+
+/** Reads nodes and jobs from luxid, which does not contact the nodes for this. Throws LuxiError. */
+export async function queryGanetiFacts(
+  call: LuxiCall,
+  config: ConfigValues,
+  { nodeList }: Pick<Ssconf, 'nodeList'>,
+): Promise<GanetiFacts> {
+  const [nodes, jobs] = await Promise.all([queryNodes(call), queryUnfinishedJobs(call, nodeList)]);
+  return { ...config, nodes, jobs };
+}
+
+/** Asks a rejoined node, and Ganeti about its instances, before the node is set online. Throws LuxiError. */
+export async function checkNode(
+  call: LuxiCall,
+  env: Env,
+  dataDir: string,
+  { primaryIps }: Pick<Ssconf, 'primaryIps'>,
+  node: string,
+): Promise<NodeCheck> {
+  const address = primaryIps.get(node);
+  const [primaries, hypervisors] = await Promise.all([queryPrimaries(call), queryHypervisors(call)]);
+  if (address === undefined) {
+    const daemons = { kind: 'failed', message: 'ssconf has no address of it' } as const;
+    return { node, daemons, confd: false, primaries };
+  }
+  const [daemons, confd] = await Promise.all([
+    askClockAndInstances(env, dataDir, address, hypervisors),
+    pingConfd(env, dataDir, address),
+  ]);
+  return { node, daemons, confd: confd.kind === 'answered', primaries };
+}
+
+/** The answer of luxid on this node. `no-reply`: luxid is dead, hangs, or sends an invalid answer. */
+export type LuxidAnswer =
+  | { readonly kind: 'answers'; readonly masterNode: string; readonly queueDrained: boolean }
+  | { readonly kind: 'no-reply'; readonly how: Problem['kind']; readonly message: string };
+
+/** Asks luxid which node is master and whether the job queue is drained. A healthy luxid answers at once. */
+export async function askLuxid(env: Env, runDir: string, timeoutMs: number): Promise<LuxidAnswer> {
+  const options = {
+    socket: luxiSocket(runDir),
+    connectTimeoutMs: timeoutMs,
+    requestTimeoutMs: timeoutMs,
+  };
+  const answer = await withLuxi(env, options, queryConfigValues);
+  if (answer.kind === 'failed') {
+    const { failure, message } = answer.error;
+    return { kind: 'no-reply', how: luxiProblemKind(failure), message };
+  }
+  return { kind: 'answers', ...answer.value };
+}

@@ -1,0 +1,253 @@
+import type { Env } from '../env/env.ts';
+import { CLOCK_FILE, HEALTHY_SINCE_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK } from '../env/paths.ts';
+import { mapNames, type NameMap, toListedSpelling } from '../ganeti/names.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { readSimulations, type Simulations } from '../ocf/simulation.ts';
+import { type ClusterAnswer, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { corosyncMembers, ringSequence } from '../pacemaker/membership.ts';
+import { withLock } from '../state/lock.ts';
+import { hasFields, isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
+import { collectEvidence } from './rules/evidence.ts';
+import { addObservation, markAnswered, type Observations, parseObservations } from './rules/fencing-proof.ts';
+import {
+  type ConditionRecord,
+  findDeparture,
+  isHealthy,
+  type NodeCondition,
+  updateConditions,
+} from './rules/members.ts';
+import { determineNodeStates, type ObservedNodeState } from './rules/node-state.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from './rules/settings.ts';
+import type { ClusterSnapshot } from './rules/snapshot.ts';
+
+/** How long to wait for the lock. The work under it takes a few milliseconds. */
+const OBSERVATIONS_LOCK_TIMEOUT_MS = 1_000;
+
+interface ObserveRequest {
+  readonly ganetiNodes: readonly string[];
+  /** Pacemaker's names of the nodes that were fenced according to the notification of this call. */
+  readonly notifiedFenced: readonly string[];
+  readonly simulatedUnproven: boolean;
+  readonly timeoutMs: number;
+  /** False for a command of an administrator: it must not change what the agents remember. */
+  readonly remember: boolean;
+}
+
+/**
+ * Observes the cluster and remembers the result. All nodes do this, not only the master. The next master needs its
+ * own records to distinguish a new fencing event from an old one.
+ */
+export async function observeCluster(env: Env, request: ObserveRequest): Promise<ClusterSnapshot> {
+  // Read this first. If the membership changes while Pacemaker answers, that change does not count as observed.
+  const ring = ringSequence(env);
+  const observedMs = env.clock.monotonic();
+  const answer = await queryClusterState(env, request.timeoutMs);
+  if (answer.kind === 'unavailable') {
+    const names = mapNames([], request.ganetiNodes);
+    const derived = deriveNodeStates(answer, names, undefined, undefined, request, env.clock.now());
+    return { observedMs, ring, answer, names, ...derived };
+  }
+  const names = mapNames(answer.state.nodes, request.ganetiNodes);
+  const allOnline = answer.state.nodes.every(({ online, pending }) => online && !pending);
+  const members = allOnline ? undefined : await corosyncMembers(env, request.timeoutMs);
+  const listed = answer.state.nodes.map(({ name }) => name);
+  const spelled = (some: readonly string[]): readonly string[] =>
+    some.map((name) => toListedSpelling(listed, name));
+  const corosync = members?.kind === 'ok' ? spelled(members.members) : undefined;
+  const notifiedFenced = spelled(request.notifiedFenced);
+  const observeNow = (): Observations =>
+    addObservation(
+      storedObservations(env),
+      {
+        nodes: answer.state.nodes,
+        fenceEvents: answer.state.fenceEvents,
+        fenceHistoryKnown: answer.state.fenceHistoryKnown,
+        ...(ring === undefined ? {} : { ring }),
+        ...(corosync === undefined ? {} : { corosyncMembers: corosync }),
+        notifiedFenced,
+      },
+      env.clock.now(),
+    );
+  const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
+  const asked = { ...request, notifiedFenced };
+  const derived = deriveNodeStates(answer, names, corosync, observations, asked, env.clock.now());
+  return { observedMs, ring, answer, names, ...derived };
+}
+
+/**
+ * Updates the stored observations under a lock. Without it, a notify and a monitor at the same time could overwrite
+ * each other's observations. If the lock is not free after 1 s, the update continues without it.
+ */
+async function updateObservations(env: Env, observeNow: () => Observations): Promise<Observations> {
+  const step = (): Observations => {
+    const observations = observeNow();
+    writeObservations(env, observations);
+    return observations;
+  };
+  return (await withLock(env, OBSERVATIONS_LOCK, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => step())) ?? step();
+}
+
+/**
+ * Records that these nodes (Pacemaker's names) still answered after they had been fenced. Their fencing then no
+ * longer proves that they are down.
+ */
+export async function rememberAnswered(env: Env, names: readonly string[], askedMs: number): Promise<void> {
+  await withLock(env, OBSERVATIONS_LOCK, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => {
+    const known = storedObservations(env);
+    if (known === undefined) return;
+    const marked = markAnswered(known, names, askedMs);
+    if (marked !== known) writeObservations(env, marked);
+  });
+}
+
+function writeObservations(env: Env, observations: Observations): void {
+  const stored = env.files.write(OBSERVATIONS_FILE, JSON.stringify(observations));
+  if (stored.kind === 'failed') env.log('warning', `the observations could not be saved: ${stored.message}`);
+}
+
+function deriveNodeStates(
+  cluster: ClusterAnswer,
+  names: NameMap,
+  corosyncMembers: readonly string[] | undefined,
+  observations: Observations | undefined,
+  request: ObserveRequest,
+  nowMs: number,
+): Pick<ClusterSnapshot, 'states' | 'evidence'> {
+  const { ganetiNodes, notifiedFenced, simulatedUnproven } = request;
+  const known = { ganetiNodes, names: names.byGaneti, cluster, corosyncMembers, observations };
+  const input = { ...known, notifiedFenced, simulatedUnproven };
+  return { states: determineNodeStates(input), evidence: collectEvidence({ ...input, nowMs }) };
+}
+
+function storedObservations(env: Env): Observations | undefined {
+  const read = env.files.read(OBSERVATIONS_FILE);
+  return read.kind === 'text' ? parseObservations(read.text) : undefined;
+}
+
+/** How far the wall clock was ahead of the uptime, and the last uptime at which this was so. */
+interface ClockOffset {
+  readonly offsetMs: number;
+  readonly lastUpMs: number;
+}
+
+/** A time server that adjusts the clock slowly causes smaller differences. */
+const MIN_CLOCK_STEP_MS = 1_000;
+
+/** An unchanged offset is written again only after this time, not in every pass. */
+const REWRITE_AFTER_MS = 60_000;
+
+/**
+ * Returns by how many milliseconds this host's clock was set forward within the window of the offline limit. Older
+ * entries in the event log and in Ganeti look too old by this amount. 0 if unknown. A clock that was set back is
+ * harmless: entries look newer, so slots become free later.
+ * Scenario: `a-master-clock-set-forward-does-not-lift-the-offline-limit`.
+ */
+export function clockSetForward(env: Env): { readonly ms: number; remember(): void } {
+  const upMs = uptimeMs(env);
+  if (upMs === undefined) return { ms: 0, remember: () => {} };
+  const offsetMs = env.clock.now() - upMs;
+  const recent = readClockOffsets(env).filter(
+    ({ lastUpMs }) => upMs - lastUpMs < OFFLINE_LIMIT_WINDOW_MS + REWRITE_AFTER_MS,
+  );
+  const same = recent.filter((one) => Math.abs(one.offsetMs - offsetMs) < MIN_CLOCK_STEP_MS);
+  const now = { offsetMs: Math.min(offsetMs, ...same.map((one) => one.offsetMs)), lastUpMs: upMs };
+  const kept = [...recent.filter((one) => !same.includes(one)), now];
+  return {
+    ms: offsetMs - Math.min(...kept.map((one) => one.offsetMs)),
+    remember: () => {
+      if (same.some(({ lastUpMs }) => upMs - lastUpMs < REWRITE_AFTER_MS)) return;
+      env.files.write(CLOCK_FILE, JSON.stringify({ offsets: kept }));
+    },
+  };
+}
+
+function uptimeMs({ files }: Env): number | undefined {
+  const uptime = files.read('/proc/uptime');
+  const seconds = uptime.kind === 'text' ? Number.parseFloat(uptime.text) : Number.NaN;
+  return Number.isFinite(seconds) ? 1000 * seconds : undefined;
+}
+
+/** Damaged entries are ignored. */
+function readClockOffsets(env: Env): readonly ClockOffset[] {
+  const stored = readStateFile<{ offsets: readonly unknown[] }>(env, CLOCK_FILE, { offsets: Array.isArray });
+  return (stored?.offsets ?? []).filter((one) =>
+    hasFields<ClockOffset>(one, { offsetMs: isNumber, lastUpMs: isNumber }),
+  );
+}
+
+const CRM_MON_TIMEOUT_MS = 5_000;
+
+/**
+ * Observes the cluster for an agent. `start`, `monitor` and every pass use this function, so they share the same
+ * records. `notifiedFenced` contains Pacemaker's names of nodes that were fenced according to the notification of
+ * this call.
+ */
+export function observeForAgent(
+  { env, simulations }: { readonly env: Env; readonly simulations: Simulations },
+  ssconf: Ssconf,
+  notifiedFenced: readonly string[] = [],
+): Promise<ClusterSnapshot> {
+  clockSetForward(env).remember();
+  return observeCluster(env, {
+    ganetiNodes: ssconf.nodeList,
+    notifiedFenced,
+    simulatedUnproven: simulations.active('fencing-unproven') !== undefined,
+    timeoutMs: CRM_MON_TIMEOUT_MS,
+    remember: true,
+  });
+}
+
+/** Observes the cluster for a command. It must not change what the agents remember. */
+export function observeForCommand(env: Env, ganetiNodes: readonly string[]): Promise<ClusterSnapshot> {
+  return observeCluster(env, {
+    ganetiNodes,
+    notifiedFenced: [],
+    simulatedUnproven: readSimulations(env, 'ganeti-node').active('fencing-unproven') !== undefined,
+    timeoutMs: CRM_MON_TIMEOUT_MS,
+    remember: false,
+  });
+}
+
+/** Whether the snapshot is at most `maxAgeMs` old, and no node has joined or left since. */
+export function isStillValid(
+  env: Env,
+  { observedMs, ring, answer }: ClusterSnapshot,
+  maxAgeMs: number,
+): boolean {
+  if (hasRemoteNodes(answer)) return false;
+  return env.clock.monotonic() - observedMs < maxAgeMs && ring !== undefined && ring === ringSequence(env);
+}
+
+/** Updates and stores since when each node has been healthy or stopped. */
+export function recordHealthySince(env: Env, states: readonly ObservedNodeState[]): ConditionRecord {
+  const kept = computeHealthySince(env, states);
+  const written = env.files.write(HEALTHY_SINCE_FILE, JSON.stringify(kept));
+  if (written.kind === 'failed') {
+    env.log('warning', `how long nodes have been healthy could not be saved: ${written.message}`);
+  }
+  return kept;
+}
+
+/** Like `recordHealthySince`, but stores nothing. For commands of administrators. */
+export function computeHealthySince(env: Env, states: readonly ObservedNodeState[]): ConditionRecord {
+  const conditions = new Map<string, NodeCondition>();
+  for (const state of states) {
+    if (isHealthy(state)) conditions.set(state.node, 'healthy');
+    else if (findDeparture(state, false).kind === 'stopped') conditions.set(state.node, 'stopped');
+  }
+  return updateConditions(readConditions(env), conditions, ringSequence(env), env.clock.now());
+}
+
+/** The file may be damaged or written by an older version. Then the time starts again. */
+function readConditions(env: Env): ConditionRecord | undefined {
+  return readStateFile<ConditionRecord>(env, HEALTHY_SINCE_FILE, {
+    atMs: isNumber,
+    ring: isOptional(isNumber),
+    nodes: (nodes) => isObject(nodes) && Object.values({ ...(nodes as object) }).every(isConditionEntry),
+  });
+}
+
+function isConditionEntry(entry: unknown): boolean {
+  const isCondition = (value: unknown): boolean => value === 'healthy' || value === 'stopped';
+  return hasFields(entry, { sinceMs: isNumber, condition: isCondition });
+}

@@ -1,0 +1,188 @@
+import type { Env } from '../env/env.ts';
+import { KNOWN_OFFLINE } from '../env/paths.ts';
+import { askConfigurations, askNodeRole, pingConfd } from '../ganeti/confd.ts';
+import { readOwnConfiguration } from '../ganeti/config.ts';
+import { askNodedForMaster, callNoded, isFromNoded, NODED_PORT } from '../ganeti/noded.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { NOT_BEGUN } from '../ocf/deadline.ts';
+import type { NetworkAnswer } from './rules/snapshot.ts';
+import {
+  type Configurations,
+  masterByNoded,
+  otherOnlineCandidates,
+  type PeerQuestion,
+  type Peers,
+  type Poll,
+} from './rules/votes.ts';
+
+/**
+ * Asks nodes about the master and the configuration. All questions go out at once, so a round takes as long as its
+ * longest timeout. A node without a known address is not asked, and is missing in the answers.
+ */
+export async function askPeers(
+  env: Env,
+  dataDir: string,
+  { primaryIps }: Pick<Ssconf, 'primaryIps'>,
+  questions: readonly PeerQuestion[],
+): Promise<Peers> {
+  const answers = await Promise.all(
+    questions.map(async (question): Promise<Partial<Peers>> => {
+      const { timeoutMs } = question;
+      const nodes = question.nodes.filter((node) => primaryIps.has(node));
+      const addresses = nodes.flatMap((node) => primaryIps.get(node) ?? []);
+      if (nodes.length === 0) return {};
+      if (question.ask === 'role')
+        return { role: await askNodeRole(env, dataDir, addresses, question.of, timeoutMs) };
+      if (question.ask === 'confd') {
+        const reports = await askConfigurations(env, dataDir, addresses, timeoutMs);
+        return { peerAnswers: reports.map(({ report }, index) => ({ peer: nodes[index] ?? '', report })) };
+      }
+      const named = await Promise.all(addresses.map((to) => askNodedForMaster(env, dataDir, to, timeoutMs)));
+      return { noded: new Map(named.map((answer, index) => [nodes[index] ?? '', answer])) };
+    }),
+  );
+  return {
+    peerAnswers: answers.flatMap(({ peerAnswers = [] }) => peerAnswers),
+    noded: new Map(answers.flatMap(({ noded = [] }) => [...noded])),
+    role: answers.find(({ role }) => role !== undefined)?.role ?? { kind: 'unknown', reason: 'not asked' },
+  };
+}
+
+/** Adds the serial of this node to the answers, if ConfD is asked. */
+export async function pollPeers(
+  env: Env,
+  dataDir: string,
+  ssconf: Ssconf,
+  questions: readonly PeerQuestion[],
+): Promise<Poll> {
+  const mySerial = questions.some(({ ask }) => ask === 'confd') ? readOwnSerial(env, dataDir) : undefined;
+  return { ...(await askPeers(env, dataDir, ssconf, questions)), mySerial };
+}
+
+/** Returns the master that noded on one node names, just before or after something is done to that node. */
+export async function askMasterOf(
+  env: Env,
+  dataDir: string,
+  ssconf: Pick<Ssconf, 'primaryIps'>,
+  { node, ...limit }: { readonly node: string; readonly timeoutMs?: number },
+): Promise<string | undefined> {
+  return masterByNoded(
+    await askPeers(env, dataDir, ssconf, [{ ask: 'noded', nodes: [node], ...limit }]),
+    node,
+  );
+}
+
+/** Asks the candidates that are members, before the master submits jobs. */
+export async function askOnlineCandidates(
+  env: Env,
+  dataDir: string,
+  ssconf: Ssconf,
+  members: ReadonlySet<string>,
+): Promise<Configurations> {
+  const nodes = otherOnlineCandidates(ssconf).filter((node) => members.has(node));
+  const { peerAnswers } = await askPeers(env, dataDir, ssconf, [{ ask: 'confd', nodes }]);
+  // config.data may have 10 MB. So it is read only if a candidate contradicts.
+  const isNeeded = peerAnswers.some(
+    ({ report }) => report.kind === 'answered' && report.master !== ssconf.masterNode,
+  );
+  return { peerAnswers, mySerial: isNeeded ? readOwnSerial(env, dataDir) : undefined };
+}
+
+/** Undefined if the configuration is missing or unreadable. */
+export function readOwnSerial(env: Env, dataDir: string): number | undefined {
+  const own = readOwnConfiguration(env, dataDir);
+  return own.kind === 'known' ? own.serial : undefined;
+}
+
+/** A running ConfD answers within a few milliseconds. Dead nodes must not delay the caller. */
+const PING_TIMEOUT_MS = 200;
+
+/** For a noded that has accepted the connection. It starts a process per call, which is slow while a host boots. */
+const PROOF_TIMEOUT_MS = 2_000;
+
+/**
+ * Returns the nodes that answer over the network. They are running, even if they were fenced: after a reboot Ganeti's
+ * daemons start seconds before Pacemaker. ConfD uses UDP, which our firewall rules do not block, but it may run only
+ * on candidates. All nodes run noded.
+ */
+export async function findAnsweringNodes(
+  env: Env,
+  dataDir: string,
+  nodes: readonly string[],
+  ssconf: Ssconf,
+): Promise<readonly string[]> {
+  const asked = await askNetwork(env, dataDir, nodes, ssconf);
+  return asked.filter(({ answers }) => answers === true).map(({ node }) => node);
+}
+
+/**
+ * Asks ConfD and noded of each node. Only an answer with the key or certificate of this cluster counts. Otherwise any
+ * host could take the address of a dead node, and that node would never be marked offline.
+ */
+export function askNetwork(
+  env: Env,
+  dataDir: string,
+  nodes: readonly string[],
+  { primaryIps }: Pick<Ssconf, 'primaryIps'>,
+): Promise<readonly NetworkAnswer[]> {
+  return Promise.all(
+    nodes.map(async (node) => {
+      const answer = await askAddress(env, dataDir, primaryIps.get(node));
+      return { node, ...answer, atMs: env.clock.now() };
+    }),
+  );
+}
+
+async function askAddress(
+  env: Env,
+  dataDir: string,
+  address: string | undefined,
+): Promise<Pick<NetworkAnswer, 'answers' | 'what'>> {
+  if (address === undefined) return { answers: false, what: 'not asked: no address is known' };
+  const [ping, noded] = await Promise.all([
+    pingConfd(env, dataDir, address, PING_TIMEOUT_MS),
+    probeNodedAt(env, dataDir, address),
+  ]);
+  if (ping.kind === 'answered') return { answers: true, what: `ConfD answers at ${address}` };
+  switch (noded) {
+    case 'answers':
+      return { answers: true, what: `noded answers at ${address}` };
+    case 'stranger': {
+      const what = `a program answers at ${address}, without the certificate of this cluster`;
+      return { answers: 'stranger', what };
+    }
+    case 'no-reply':
+      return { answers: false, what: `${address}: ${ping.reason}` };
+    case 'not-asked':
+      return { answers: undefined, what: 'not asked: no time was left' };
+    default:
+      return noded satisfies never;
+  }
+}
+
+/** A refused connection proves nothing about the node: our own firewall rules refuse connections too. */
+async function probeNodedAt(
+  env: Env,
+  dataDir: string,
+  address: string,
+): Promise<'answers' | 'stranger' | 'no-reply' | 'not-asked'> {
+  const connected = await env.net.probeTcp(address, NODED_PORT, PING_TIMEOUT_MS);
+  if (connected.kind === 'failed') return connected.code === NOT_BEGUN ? 'not-asked' : 'no-reply';
+  const answer = await callNoded(env, dataDir, address, 'version', [], PROOF_TIMEOUT_MS);
+  if (answer.kind === 'ok' || isFromNoded(answer)) return 'answers';
+  return answer.code === NOT_BEGUN ? 'not-asked' : 'stranger';
+}
+
+/**
+ * Returns the serial of the newer configuration in which this node is offline, or undefined. Ganeti sends no updates
+ * to offline nodes, so the own configuration does not show this. The serial is stored, because after the death of the
+ * master no other node may be able to report it.
+ * Scenario: `an-offline-node-does-not-take-the-role-when-the-master-fails`.
+ */
+export function readKnownOfflineSerial(env: Env, dataDir: string): number | undefined {
+  const file = env.files.read(KNOWN_OFFLINE);
+  if (file.kind !== 'text') return undefined;
+  const serial = Number(file.text.trim());
+  const own = readOwnConfiguration(env, dataDir);
+  return own.kind === 'known' && own.serial >= serial ? undefined : serial;
+}

@@ -1,0 +1,126 @@
+import type { Evidence } from '../../state/event-log.ts';
+import { type KnownEvent, observationsOf } from './fencing-proof.ts';
+import {
+  type CrmMonNode,
+  collectNodeFacts,
+  type HistoryEvent,
+  type NodeFacts,
+  type NodeStateInput,
+} from './node-state.ts';
+
+/**
+ * How long a fencing stays in the evidence after the node has rejoined. Equal to the offline limit's window, because
+ * nodes that the previous master marked offline still use a slot.
+ */
+const REJOIN_EVIDENCE_MS = 600_000;
+
+interface EvidenceInput extends NodeStateInput {
+  /** When the cluster was asked, by this host's clock. */
+  readonly nowMs: number;
+}
+
+/** Returns the facts about each Ganeti node, oldest first. */
+export function collectEvidence(input: EvidenceInput): ReadonlyMap<string, readonly Evidence[]> {
+  return new Map(input.ganetiNodes.map((node) => [node, evidenceAbout(node, input)]));
+}
+
+function evidenceAbout(node: string, input: EvidenceInput): readonly Evidence[] {
+  const { nowMs, cluster } = input;
+  const facts = collectNodeFacts(node, input);
+  const evidence: Evidence[] = [];
+  const addFact = (source: Evidence['source'], what: string, atMs = nowMs): void => {
+    evidence.push({ source, what, atMs });
+  };
+  if (facts.mapping.kind !== 'mapped') {
+    addFact('names', facts.mapping.text);
+    return evidence;
+  }
+  const name = facts.mapping.pacemaker;
+  const rejoinedAfterFencingMs = observationsOf(input.observations, name)?.rejoinedAfterFencingMs;
+  if (rejoinedAfterFencingMs !== undefined && Math.abs(nowMs - rejoinedAfterFencingMs) < REJOIN_EVIDENCE_MS)
+    addFact(
+      'own-memory',
+      'this host knows of a fencing, and the node has rejoined since',
+      rejoinedAfterFencingMs,
+    );
+  for (const event of knownEventsOf(facts))
+    addFact('own-memory', describeKnownEvent(event), event.firstSeenMs);
+  if (cluster.kind === 'unavailable') addFact('pacemaker', `no answer: ${cluster.message}`);
+  else {
+    for (const event of relevantEvents(name, cluster.state.fenceEvents, facts))
+      addFact(...describeHistoryEvent(event, nowMs));
+    if (!cluster.state.fenceHistoryKnown) addFact('fencing-history', 'no answer from the fencer');
+    addFact('pacemaker', describePacemakerState(name, facts.seen));
+  }
+  if (facts.notifiedFenced) addFact('notification', `this transition has fenced ${name}`);
+  const corosync = describeMembership(name, facts);
+  if (corosync !== undefined) addFact('corosync', corosync);
+  if (facts.simulatedUnproven) addFact('simulation', 'SIMULATED fencing-unproven: no proof counts');
+  return evidence.sort((a, b) => a.atMs - b.atMs);
+}
+
+function knownEventsOf({ fencing }: NodeFacts): readonly KnownEvent[] {
+  return fencing.kind === 'none' ? [] : fencing.events;
+}
+
+/**
+ * Returns the fencing events that count now: those that this host remembers, and all attempts since the last success.
+ */
+function relevantEvents(
+  name: string,
+  events: readonly HistoryEvent[],
+  facts: NodeFacts,
+): readonly HistoryEvent[] {
+  const known = new Set(knownEventsOf(facts).map(({ id }) => id));
+  const own = events.filter(({ target }) => target === name);
+  const success = own.findIndex(({ status }) => status === 'success');
+  const open = own.slice(0, success < 0 ? own.length : success);
+  return own.filter((event) => known.has(event.id) || open.includes(event));
+}
+
+function describeHistoryEvent(event: HistoryEvent, nowMs: number): [Evidence['source'], string, number] {
+  const { action, target, status, client, origin, delegate, exitReason, completedMs } = event;
+  const ended = { success: 'succeeded', failed: 'failed', pending: 'is under way' }[status] ?? status;
+  const by = delegate === undefined ? '' : `, done by ${delegate}`;
+  const asked = client === undefined || client === '' ? '' : `, asked for by ${client}`;
+  const on = origin === undefined || origin === '' || asked === '' ? '' : ` on ${origin}`;
+  const why = exitReason === undefined ? '' : `: ${exitReason}`;
+  const when = completedMs === undefined ? '' : " (time of the fencer's clock)";
+  const what = `${action} of ${target} ${ended}${by}${asked}${on}${why}${when}`;
+  return ['fencing-history', what, completedMs ?? nowMs];
+}
+
+function describeKnownEvent({ action, wasObserved, doubt, goneSince, answeredMs }: KnownEvent): string {
+  const gone = goneSince ? ', and the node has been gone since' : '';
+  const up =
+    answeredMs === undefined
+      ? ''
+      : `; the node has answered over the network since (${new Date(answeredMs).toISOString()})`;
+  return wasObserved
+    ? `this host observed the fencing (${action})${gone}${up}`
+    : `this host knows of the fencing (${action}), but: ${doubt ?? 'it did not observe it'}${gone}${up}`;
+}
+
+function describePacemakerState(name: string, seen: CrmMonNode | undefined): string {
+  if (seen === undefined) return `does not list ${name}`;
+  const flags = [
+    seen.online ? 'online' : 'offline',
+    ...(seen.type === 'member' ? [] : [`a ${seen.type} node`]),
+    ...(seen.pending ? ['joining'] : []),
+    seen.unclean ? 'unclean' : 'not unclean',
+    ...(seen.fencedSinceConnected === true ? ['fenced since its last connection'] : []),
+    seen.expectedUp ? 'expected up' : 'not expected up',
+    ...(seen.standby ? ['standby'] : []),
+    ...(seen.maintenance ? ['maintenance'] : []),
+    ...(seen.shutdown ? ['shutting down'] : []),
+  ];
+  return `${name} is ${flags.join(', ')}`;
+}
+
+function describeMembership(name: string, { corosyncMember, seen }: NodeFacts): string | undefined {
+  if (seen?.type === 'remote') return undefined;
+  if (corosyncMember === undefined) {
+    return seen === undefined || seen.online ? undefined : 'its membership could not be read';
+  }
+  return corosyncMember ? `${name} is in its membership` : `${name} is not in its membership`;
+}

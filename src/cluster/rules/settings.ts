@@ -1,0 +1,288 @@
+import type { Parameters } from '../../ocf/call.ts';
+
+/** As long as the window of the offline limit, so that an administrator can look at the mass failure first. */
+const DEFAULT_COOLDOWN_MS = 600_000;
+
+/**
+ * Reads `2` or `1/3`. Returns undefined for anything else, also for fractions above 1 and numbers with more than four
+ * digits.
+ */
+export function parseLimit(text: string): OfflineLimit | undefined {
+  const match = /^(\d{1,4})(?:\/(\d{1,4}))?$/.exec(text);
+  if (match === null) return undefined;
+  const first = Number(match[1]);
+  if (match[2] === undefined) return { kind: 'count', count: first };
+  const denominator = Number(match[2]);
+  if (denominator === 0 || first > denominator) return undefined;
+  return { kind: 'fraction', numerator: first, denominator };
+}
+
+/** Returns the limit that allows fewer nodes in a cluster of this size; `left` if both allow the same. */
+function stricterLimit(left: OfflineLimit, right: OfflineLimit, nodeCount: number): OfflineLimit {
+  return allowedNodes(right, nodeCount) < allowedNodes(left, nodeCount) ? right : left;
+}
+
+function allowedNodes(limit: OfflineLimit, nodeCount: number): number {
+  switch (limit.kind) {
+    case 'count':
+      return limit.count;
+    case 'fraction':
+      return (nodeCount * limit.numerator) / limit.denominator;
+  }
+}
+
+/** What the cluster tags set. Undefined: no valid tag sets it, so the parameter or the default counts. */
+interface TagSettings {
+  readonly masterMode: 'partial' | 'full' | undefined;
+  readonly nodeMode: 'partial' | 'full' | undefined;
+  readonly usePowercycle: boolean;
+  readonly usePoweroff: boolean;
+  readonly evidence: 'fenced' | 'lost' | undefined;
+  readonly maxOffline: OfflineLimit | undefined;
+  /** Seconds. */
+  readonly cooldown: number | undefined;
+  readonly drainOnLeave: boolean;
+  readonly onReturn: 'offline' | 'readmit' | undefined;
+  /** Seconds. */
+  readonly readmitAfter: number | undefined;
+  /** One sentence for each tag that is ignored. */
+  readonly warnings: readonly string[];
+}
+
+const MASTER_MODE = 'ocf:ganeti-master:mode:';
+
+const NODE_MODE = 'ocf:ganeti-node:mode:';
+
+const EVIDENCE = 'ocf:node-offline:evidence:';
+
+const MAX_OFFLINE = 'ocf:node-offline:max:';
+
+const COOLDOWN = 'ocf:node-offline:cooldown:';
+
+const ON_RETURN = 'ocf:node-offline:on-return:';
+
+const READMIT_AFTER = 'ocf:node-offline:readmit-after:';
+
+const DRAIN_ON_LEAVE = 'ocf:node-offline:drain-on-leave';
+
+const POWERCYCLE = 'ocf:node-offline:use-powercycle';
+
+const POWEROFF = 'ocf:node-offline:use-poweroff';
+
+const OWN_PREFIXES = ['ocf:ganeti-master:', 'ocf:ganeti-node:', 'ocf:node-offline:'];
+
+/**
+ * Reads the settings from the cluster tags; never throws. Ganeti accepts tags that contradict each other. Then the
+ * safer value counts (`partial`, `fenced`, the smaller limit), and there is a warning. `nodeCount` is only used to
+ * compare a count with a fraction.
+ */
+export function settingsFromTags(tags: readonly string[], nodeCount: number): TagSettings {
+  const warnings: string[] = [];
+  const choose = <T extends string>(prefix: string, safer: T, riskier: T): T | undefined =>
+    chooseSafer(tags, prefix, safer, riskier, warnings);
+  const masterMode = choose(MASTER_MODE, 'partial', 'full');
+  const nodeMode = choose(NODE_MODE, 'partial', 'full');
+  const evidence = choose(EVIDENCE, 'fenced', 'lost');
+  const maxOffline = limitFromTags(tags, nodeCount, warnings);
+  const onReturn = choose(ON_RETURN, 'offline', 'readmit');
+  const readmitAfter = longestTime(
+    tags,
+    READMIT_AFTER,
+    { parse: parseReadmitAfter, needs: '60 to 86400' },
+    warnings,
+  );
+  const cooldown = longestTime(tags, COOLDOWN, { parse: parseCooldown, needs: '0 to 21600' }, warnings);
+  warnings.push(
+    ...tags
+      .filter(isUnknownTag)
+      .map((tag) => `The cluster tag ${tag} is not known and has no effect. ${removalAdvice(tag)}`),
+  );
+  return {
+    masterMode,
+    nodeMode,
+    usePowercycle: tags.includes(POWERCYCLE),
+    usePoweroff: tags.includes(POWEROFF),
+    evidence,
+    maxOffline,
+    cooldown,
+    drainOnLeave: tags.includes(DRAIN_ON_LEAVE),
+    onReturn,
+    readmitAfter,
+    warnings,
+  };
+}
+
+/** One minute to one day. A shorter time does not show that the node is healthy. For a longer one, use `offline`. */
+function parseReadmitAfter(text: string): number | undefined {
+  const seconds = /^\d{1,5}$/.test(text) ? Number(text) : 0;
+  return seconds >= 60 && seconds <= 86_400 ? seconds : undefined;
+}
+
+/** Up to six hours. A pass does not read older entries of the event log, so it would not find the mass failure. */
+function parseCooldown(text: string): number | undefined {
+  const seconds = /^\d{1,5}$/.test(text) ? Number(text) : -1;
+  return seconds >= 0 && seconds <= 21_600 ? seconds : undefined;
+}
+
+function longestTime(
+  tags: readonly string[],
+  prefix: string,
+  { parse, needs }: { readonly parse: (text: string) => number | undefined; readonly needs: string },
+  warnings: string[],
+): number | undefined {
+  const values = valuesOf(tags, prefix);
+  const best = Math.max(...values.flatMap((value) => parse(value) ?? []));
+  for (const value of values) {
+    const seconds = parse(value);
+    if (seconds === best) continue;
+    const why =
+      seconds === undefined ? `; it needs ${needs} seconds` : `, because ${prefix}${best} is longer`;
+    warnings.push(describeUnusedTag(prefix + value, why));
+  }
+  return Number.isFinite(best) ? best : undefined;
+}
+
+function chooseSafer<T extends string>(
+  tags: readonly string[],
+  prefix: string,
+  safer: T,
+  riskier: T,
+  warnings: string[],
+): T | undefined {
+  const values = valuesOf(tags, prefix);
+  for (const value of values) {
+    if (value === safer || value === riskier) continue;
+    warnings.push(describeUnusedTag(prefix + value, `; only ${safer} and ${riskier} are valid`));
+  }
+  const hasSafer = values.includes(safer);
+  const hasRiskier = values.includes(riskier);
+  if (hasSafer && hasRiskier) {
+    warnings.push(describeUnusedTag(prefix + riskier, `, because ${prefix}${safer} is set`));
+  }
+  return hasSafer ? safer : hasRiskier ? riskier : undefined;
+}
+
+function limitFromTags(
+  tags: readonly string[],
+  nodeCount: number,
+  warnings: string[],
+): OfflineLimit | undefined {
+  const found: { readonly value: string; readonly limit: OfflineLimit }[] = [];
+  for (const value of valuesOf(tags, MAX_OFFLINE)) {
+    const limit = parseLimit(value);
+    if (limit === undefined) {
+      const why = '; it needs a count such as 2 or a fraction such as 1/3';
+      warnings.push(describeUnusedTag(MAX_OFFLINE + value, why));
+    } else {
+      found.push({ value, limit });
+    }
+  }
+  const [first, ...others] = found;
+  if (first === undefined) return undefined;
+  let best = first;
+  for (const other of others)
+    best = stricterLimit(best.limit, other.limit, nodeCount) === best.limit ? best : other;
+  for (const { value } of found.filter((one) => one !== best)) {
+    warnings.push(describeUnusedTag(MAX_OFFLINE + value, `, because ${MAX_OFFLINE}${best.value} is smaller`));
+  }
+  return best.limit;
+}
+
+function valuesOf(tags: readonly string[], prefix: string): readonly string[] {
+  const values = tags.filter((tag) => tag.startsWith(prefix)).map((tag) => tag.slice(prefix.length));
+  return [...new Set(values)].sort();
+}
+
+/** An unknown tag with one of our prefixes is probably misspelled, and the administrator relies on it. */
+function isUnknownTag(tag: string): boolean {
+  const known =
+    [MASTER_MODE, NODE_MODE, EVIDENCE, MAX_OFFLINE, COOLDOWN, ON_RETURN, READMIT_AFTER].some((prefix) =>
+      tag.startsWith(prefix),
+    ) || [POWERCYCLE, POWEROFF, DRAIN_ON_LEAVE].includes(tag);
+  return OWN_PREFIXES.some((prefix) => tag.startsWith(prefix)) && !known;
+}
+
+/** `why` continues the sentence, so it starts with its punctuation. */
+export function describeUnusedTag(tag: string, why: string): string {
+  return `The cluster tag ${tag} has no effect${why}. ${removalAdvice(tag)}`;
+}
+
+function removalAdvice(tag: string): string {
+  return `Remove it: gnt-cluster remove-tags ${tag}`;
+}
+
+/** How many nodes may be marked offline within `OFFLINE_LIMIT_WINDOW_MS`: a number, or a fraction of all nodes. */
+export type OfflineLimit =
+  | { readonly kind: 'count'; readonly count: number }
+  | { readonly kind: 'fraction'; readonly numerator: number; readonly denominator: number };
+
+/** The settings of a pass. Parameters override tags, and tags override defaults. */
+export interface Settings {
+  readonly evidence: 'fenced' | 'lost';
+  readonly limit: OfflineLimit | undefined;
+  /** How long no further node is marked offline after a mass failure, in milliseconds. */
+  readonly cooldownMs: number;
+  readonly usePowercycle: boolean;
+  readonly usePoweroff: boolean;
+  readonly drainOnLeave: boolean;
+  readonly onReturn: 'offline' | 'readmit';
+  /** How long a node that has rejoined must be healthy before it is set online, in milliseconds. */
+  readonly readmitAfterMs: number;
+  /** One sentence for each tag that is ignored. */
+  readonly warnings: readonly string[];
+}
+
+/** A machine that fails because of its load or temperature will do so again within this time. */
+const DEFAULT_READMIT_AFTER_SECONDS = 600;
+
+/**
+ * Returns what must be known before a node is marked offline: the parameter, otherwise the tag, otherwise `fenced`.
+ */
+export function requiredEvidence(
+  parameter: Settings['evidence'] | undefined,
+  tags: readonly string[],
+): Settings['evidence'] {
+  return parameter ?? settingsFromTags(tags, 1).evidence ?? 'fenced';
+}
+
+export function resolveSettings(
+  parameters: Parameters,
+  tags: readonly string[],
+  nodeCount: number,
+): Settings {
+  const tagged = settingsFromTags(tags, nodeCount);
+  const limit = parameters.maxOffline === undefined ? tagged.maxOffline : parseLimit(parameters.maxOffline);
+  return {
+    evidence: requiredEvidence(parameters.evidence, tags),
+    limit,
+    cooldownMs: tagged.cooldown === undefined ? DEFAULT_COOLDOWN_MS : 1000 * tagged.cooldown,
+    usePowercycle: tagged.usePowercycle,
+    usePoweroff: tagged.usePoweroff,
+    drainOnLeave: tagged.drainOnLeave,
+    onReturn: parameters.onReturn ?? tagged.onReturn ?? 'offline',
+    readmitAfterMs: 1000 * (parameters.readmitAfter ?? tagged.readmitAfter ?? DEFAULT_READMIT_AFTER_SECONDS),
+    warnings: tagged.warnings,
+  };
+}
+
+type Mode = 'partial' | 'full';
+
+/**
+ * Returns full mode at level 10 of `OCF_CHECK_LEVEL`, otherwise the parameter, the tag, or `partial`. `readTags` is
+ * called only if it is needed, because `monitor` must be quick.
+ */
+export function resolveMode(
+  role: 'masterMode' | 'nodeMode',
+  parameters: Parameters,
+  checkLevel: number,
+  readTags: () => readonly string[],
+): Mode {
+  if (checkLevel >= 10) return 'full';
+  return parameters.mode ?? settingsFromTags(readTags(), 1)[role] ?? 'partial';
+}
+
+/**
+ * A sliding window. Failures further apart are separate events, because an administrator had time to look at the
+ * first one.
+ */
+export const OFFLINE_LIMIT_WINDOW_MS = 600_000;

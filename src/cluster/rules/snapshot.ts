@@ -1,0 +1,114 @@
+import type { UnfinishedJob } from '../../ganeti/jobs.ts';
+import type { NameMap } from '../../ganeti/names.ts';
+import type { ConfigValues, GanetiNode } from '../../ganeti/queries.ts';
+import type { Ssconf } from '../../ganeti/ssconf.ts';
+import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
+import type { Evidence, LogEntry } from '../../state/event-log.ts';
+import type { ConditionRecord } from './members.ts';
+import type { NodeStateName, ObservedNodeState } from './node-state.ts';
+import type { Overrides } from './overrides.ts';
+import type { Settings } from './settings.ts';
+import type { Configurations } from './votes.ts';
+
+/** The cluster at one moment: Pacemaker's answer, and the resulting state of each Ganeti node. */
+export interface ClusterSnapshot {
+  /** When observing began, by the monotonic clock. */
+  readonly observedMs: number;
+  /** Corosync's ring sequence number at that time. It changes with every change of the membership. */
+  readonly ring: number | undefined;
+  readonly answer: ClusterAnswer;
+  readonly names: NameMap;
+  readonly states: readonly ObservedNodeState[];
+  /** By Ganeti's node name: what each source reported, and when. */
+  readonly evidence: ReadonlyMap<string, readonly Evidence[]>;
+}
+
+/** What luxid on the master knows. Every master gets the same answer, while the event log exists only on this host. */
+export interface GanetiFacts extends ConfigValues {
+  readonly nodes: readonly GanetiNode[];
+  /** The jobs of all users. */
+  readonly jobs: readonly UnfinishedJob[];
+}
+
+/** The answer of a node that was asked over the network. */
+export interface NetworkAnswer {
+  readonly node: string;
+  /**
+   * `stranger`: a program accepts connections at this address, but cannot prove that it is the node. Undefined: there
+   * was no time to ask, so nothing is known.
+   */
+  readonly answers: boolean | 'stranger' | undefined;
+  /** How this is known, as text for the evidence. */
+  readonly what: string;
+  /** Milliseconds since the epoch. */
+  readonly atMs: number;
+}
+
+/** What a rejoined node and Ganeti answered before the node is set online. */
+export interface NodeCheck {
+  /** Ganeti's name. */
+  readonly node: string;
+  /** What noded on the node answered. */
+  readonly daemons:
+    | {
+        readonly kind: 'answered';
+        /** How far the node's clock differs from this host's clock, in milliseconds. */
+        readonly clockMs: number;
+        /** Instances that run on the node. */
+        readonly running: readonly string[];
+      }
+    | { readonly kind: 'failed'; readonly message: string };
+  readonly confd: boolean;
+  /** The primary node of each instance. Instances that Ganeti does not know are not included. */
+  readonly primaries: ReadonlyMap<string, string>;
+}
+
+/**
+ * Everything on which a pass decides. Plain data, so that it can be saved to a file and decided on again. What is
+ * undefined or missing here was not asked yet, or nobody answered.
+ */
+export interface Snapshot {
+  /** What started the pass; undefined for a command that only shows what a pass would do. */
+  readonly trigger: string | undefined;
+  /** Milliseconds since the epoch. */
+  readonly nowMs: number;
+  /** How far the clock was set forward, see `clockSetForward`. */
+  readonly setForwardMs: number;
+  /** False on any other host than the master: its event log and luxid are not known there. */
+  readonly onMaster: boolean;
+  readonly ssconf: Ssconf;
+  readonly settings: Settings;
+  readonly cluster: ClusterSnapshot;
+  readonly overrides: Overrides;
+  /** The event log of this host, as far back as a pass reads it. */
+  readonly entries: readonly LogEntry[];
+  /** Since when each node has been healthy or stopped. */
+  readonly conditions: ConditionRecord | undefined;
+  readonly ganeti: GanetiFacts | undefined;
+  /** What ConfD on the other candidates answered. Only the master asks them. */
+  readonly peers?: Configurations;
+  /** The master IP has been missing here since the role was taken. Only a pass checks this. */
+  readonly isMasterIpMissing?: boolean;
+  readonly network: readonly NetworkAnswer[];
+  /** What rejoined nodes answered before they were to be set online. */
+  readonly checks: readonly NodeCheck[];
+}
+
+export function hasQuorum({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean {
+  return answer.kind === 'ok' && answer.state.quorum;
+}
+
+export function isInMaintenanceMode({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean {
+  return answer.kind === 'ok' && answer.state.maintenanceMode;
+}
+
+export function findNodeState({ states }: Pick<ClusterSnapshot, 'states'>, node: string): NodeStateName {
+  return states.find((one) => one.node === node)?.state ?? 'unknown';
+}
+
+export function nodesWithState(
+  { states }: Pick<ClusterSnapshot, 'states'>,
+  ...wanted: readonly NodeStateName[]
+): ReadonlySet<string> {
+  return new Set(states.flatMap(({ node, state }) => (wanted.includes(state) ? [node] : [])));
+}

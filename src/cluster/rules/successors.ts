@@ -1,0 +1,134 @@
+import { isSameNode, type NameMap, pacemakerNameOf } from '../../ganeti/names.ts';
+import type { Ssconf } from '../../ganeti/ssconf.ts';
+import type { AgentInstance, Placement } from '../../pacemaker/cib.ts';
+import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import type { ClusterSnapshot } from './snapshot.ts';
+
+/** The nodes to which Pacemaker could move the master role if the master failed. Names are Ganeti's. */
+export interface Successors {
+  readonly able: readonly string[];
+  readonly unable: readonly Obstacle[];
+  /** Why the role can run on no node at all; null if nothing prevents it. */
+  readonly stopped: string | null;
+  /** What to do if no node can take the role; otherwise null. */
+  readonly remedy: string | null;
+}
+
+/** Why a node cannot take the role. */
+interface Obstacle {
+  readonly node: string;
+  readonly kind: 'not-in-service' | 'no-candidate' | 'banned' | 'failed';
+  readonly why: string;
+}
+
+type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' | 'offlineNodes'>;
+
+/** Returns undefined if Pacemaker did not answer, or has no resource for the master role. */
+export function successorsOf(
+  ssconf: SsconfFacts,
+  { answer, names, states }: Pick<ClusterSnapshot, 'answer' | 'names' | 'states'>,
+  placement: Placement | undefined,
+): Successors | undefined {
+  const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
+  if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
+  const { maintenanceMode, nodes } = answer.state;
+  // A remote node never takes the role, and no remedy changes that.
+  const remote = new Set<string | undefined>(
+    nodes.flatMap(({ name, type }) => (type === 'remote' ? [name] : [])),
+  );
+  const others = ssconf.nodeList.filter(
+    (node) => node !== ssconf.masterNode && !remote.has(pacemakerNameOf(names, node)),
+  );
+  const unable = others.flatMap((node): readonly Obstacle[] => {
+    const name = pacemakerNameOf(names, node);
+    const seen = nodes.find((one) => one.name === name);
+    const found = findNodeObstacle(seen, node, ssconf) ?? findPlacementObstacle(seen, role, placement);
+    return found === undefined ? [] : [{ node, ...found }];
+  });
+  const inMaintenance = maintenanceMode ? 'the cluster is in maintenance mode' : null;
+  const stopped = role.disabled ? 'the role is disabled' : inMaintenance;
+  const free = others.filter((node) => !unable.some((obstacle) => obstacle.node === node));
+  const able = stopped === null ? free : [];
+  const remedy = (): string => {
+    if (role.disabled) return `Run: pcs resource enable ${role.id}`;
+    if (maintenanceMode) return 'To end it: pcs property set maintenance-mode=false';
+    const isUp = states.some(({ node, state }) => node === ssconf.masterNode && state === 'member');
+    return remedyFor(unable, role.id, isUp ? undefined : ssconf.masterNode);
+  };
+  return { able, unable, stopped, remedy: able.length > 0 ? null : remedy() };
+}
+
+/**
+ * Whether Ganeti and Pacemaker have the same master. Null if one of them is not known. `roleHolders`: the nodes that
+ * have the role according to Pacemaker.
+ */
+export function areMastersSame(
+  { masterNode }: Pick<Ssconf, 'masterNode'>,
+  names: Pick<NameMap, 'byGaneti'>,
+  roleHolders: readonly string[] | undefined,
+): boolean | null {
+  const name = pacemakerNameOf(names, masterNode);
+  if (roleHolders === undefined || name === undefined) return null;
+  const [holder, ...more] = roleHolders;
+  return holder !== undefined && more.length === 0 && isSameNode(holder, name);
+}
+
+/** For example: `h3 (h2 banned by cli-ban-ganeti-master-on-h2)`. */
+export function successorsText(successors: Successors): string {
+  const { able, unable } = successors;
+  const why = able.length > 0 && unable.length === 0 ? '' : ` (${obstaclesText(successors)})`;
+  return `${able.join(', ') || 'no node'}${why}`;
+}
+
+/** Why the other nodes cannot take the role. */
+export function obstaclesText({ unable, stopped }: Successors): string {
+  const each = unable.map(({ node, why }) => `${node} ${why}`).join('; ');
+  return stopped ?? (each || 'there is no other node');
+}
+
+type FoundObstacle = Omit<Obstacle, 'node'> | undefined;
+
+function findNodeObstacle(
+  seen: PacemakerNode | undefined,
+  node: string,
+  { offlineNodes, masterCandidates }: SsconfFacts,
+): FoundObstacle {
+  const out = (why: string): FoundObstacle => ({ kind: 'not-in-service', why });
+  if (seen === undefined) return out('without exactly one Pacemaker node');
+  if (!seen.online || seen.pending) return out('down');
+  if (seen.shutdown) return out('shutting down');
+  if (seen.standby) return out('in standby');
+  if (seen.maintenance) return out('in maintenance');
+  if (offlineNodes.includes(node)) return out('offline in Ganeti');
+  return masterCandidates.includes(node) ? undefined : { kind: 'no-candidate', why: 'no master candidate' };
+}
+
+function findPlacementObstacle(
+  seen: PacemakerNode | undefined,
+  { id, containers: around }: AgentInstance,
+  { bans, instances }: Placement,
+): FoundObstacle {
+  const name = seen?.name ?? '';
+  const ban = bans.find(({ node, resource }) => node === name && [id, ...around].includes(resource));
+  if (ban !== undefined) return { kind: ban.kind, why: ban.why };
+  // Our documentation asks for this colocation: the master role runs only on nodes with the node role.
+  const roles = instances.filter(({ type }) => type === 'ganeti-node');
+  const started = roles.length === 0 || roles.some(({ nodes }) => nodes.includes(name));
+  return started ? undefined : { kind: 'not-in-service', why: 'not running ganeti-node' };
+}
+
+/** Returns the remedy for the first obstacle that can be removed at once. */
+function remedyFor(unable: readonly Obstacle[], id: string, deadMaster: string | undefined): string {
+  const first = (wanted: Obstacle['kind']): Obstacle | undefined =>
+    unable.find(({ kind }) => kind === wanted);
+  const ban = first('banned');
+  if (ban !== undefined)
+    return ban.why.includes(' cli-') ? `Run: pcs resource clear ${id}` : 'See: pcs constraint';
+  if (first('failed') !== undefined) return `Run: pcs resource cleanup ${id}`;
+  const other = first('no-candidate');
+  if (other === undefined) return 'See: crm_mon -1';
+  // Only master candidates have Ganeti's configuration, and only a running master can add candidates.
+  return deadMaster === undefined
+    ? `Run: gnt-node modify -C yes ${other.node}`
+    : `Only ${deadMaster} has Ganeti's configuration: bring it back`;
+}

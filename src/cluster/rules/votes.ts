@@ -1,0 +1,229 @@
+import type { CandidateReport, RoleAnswer } from '../../ganeti/confd.ts';
+import type { MasterAnswer } from '../../ganeti/noded.ts';
+import type { Ssconf } from '../../ganeti/ssconf.ts';
+
+/** What another master candidate answered. */
+export interface PeerAnswer {
+  /** Node name of the candidate. */
+  readonly peer: string;
+  readonly report: CandidateReport;
+}
+
+/** A question to several nodes. Without `timeoutMs`, ConfD has 1 s and noded has 4 s. */
+export type PeerQuestion = {
+  readonly nodes: readonly string[];
+  readonly timeoutMs?: number;
+} /** `confd`: the master and the serial in their configuration. `noded`: the master in their ssconf. */ & (
+  | { readonly ask: 'confd' | 'noded' }
+  /** Their ConfD: the role of one node. */
+  | { readonly ask: 'role'; readonly of: string }
+);
+
+/** The answers of one round of questions. */
+export interface Peers {
+  readonly peerAnswers: readonly PeerAnswer[];
+  readonly noded: ReadonlyMap<string, MasterAnswer>;
+  readonly role: RoleAnswer;
+}
+
+/** The answers of ConfD, and the serial to compare them with. */
+export type Configurations = Pick<PeerAgreementInput, 'peerAnswers' | 'mySerial'>;
+
+export type Poll = Configurations & Pick<Peers, 'noded'>;
+
+/** The master that noded on `node` names. Undefined if it did not answer, or rejected our certificate. */
+export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): string | undefined {
+  const answer = noded.get(node);
+  return answer?.kind === 'names' ? answer.master : undefined;
+}
+
+export function without(nodes: readonly string[], ...left: readonly string[]): readonly string[] {
+  return nodes.filter((node) => !left.includes(node));
+}
+
+/** What this node knows about the master, and the answers to compare it with. */
+export interface PeerAgreementInput {
+  readonly me: string;
+  /** Content of this node's ssconf_master_node. */
+  readonly ssconfMaster: string;
+  /** Serial of this node's own configuration; undefined if it is missing or unreadable. */
+  readonly mySerial: number | undefined;
+  /** An answer of this node itself is ignored. */
+  readonly peerAnswers: readonly PeerAnswer[];
+}
+
+interface Votes {
+  readonly confirming: readonly string[];
+  readonly contradicting: readonly string[];
+  readonly unresponsive: readonly string[];
+  /** All answers agree, and the master itself is among them. */
+  readonly isUnanimous: boolean;
+  /** They contradict, without a newer configuration: they were down when the role moved. They need the current one. */
+  readonly outdated: readonly MasterReport[];
+  /** They contradict, and their configuration is newer than here, or may be. */
+  readonly newer: readonly MasterReport[];
+  /** The role has moved. Jobs from this node would undo the changes of the new master. */
+  readonly isReplaced: boolean;
+}
+
+/** Whether the candidates agree with the master in this node's ssconf. */
+export type PeerAgreement = Votes &
+  (
+    | { readonly kind: 'confirmed' | 'undecided' }
+    | {
+        readonly kind: 'contradicted';
+        readonly why: 'majority' | 'newer-configuration';
+        /** The candidates that led to this result. */
+        readonly by: readonly string[];
+        /** The master in the newest configuration that contradicts. */
+        readonly master: string;
+      }
+  );
+
+export interface MasterReport {
+  readonly peer: string;
+  readonly master: string;
+  readonly serial: number;
+}
+
+/**
+ * Checks whether the other candidates agree with this node's ssconf, which is outdated if the node missed a failover.
+ * A newer configuration outweighs any number of older ones, because the master sends every change to all candidates.
+ * Otherwise the majority decides. The result is `undecided` for a tie, missing answers, or a majority that has only
+ * older configurations.
+ */
+export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
+  const others = input.peerAnswers.filter(({ peer }) => peer !== input.me);
+  const answers = others.flatMap(({ peer, report }) =>
+    report.kind === 'answered' ? [{ peer, master: report.master, serial: report.serial }] : [],
+  );
+  const agreeing = answers.filter(({ master }) => master === input.ssconfMaster);
+  const objecting = answers.filter(({ master }) => master !== input.ssconfMaster);
+  const unresponsive = others.filter(({ report }) => report.kind !== 'answered').map(({ peer }) => peer);
+  const votes = { ...countVotes(agreeing, objecting, input), unresponsive };
+  // This node counts too, unless it cannot read its configuration. Otherwise an old master that rejoins a cluster of
+  // two candidates would win against the real one.
+  const supporting = agreeing.length + (input.mySerial === undefined ? 0 : 1);
+  const newestSupporting = Math.max(input.mySerial ?? -1, ...agreeing.map(({ serial }) => serial));
+
+  const newest = newestOf(objecting);
+  const newer = objecting.filter(({ serial }) => serial > newestSupporting);
+  if (newest !== undefined && newer.length > 0 && supporting > 0) {
+    const by = candidatesOf(newer);
+    return { ...votes, kind: 'contradicted', why: 'newer-configuration', by, master: newest.master };
+  }
+  // True if all contradicting configurations are older than this node's. Their nodes may not know yet about a
+  // failover to this node.
+  const lagging = newest !== undefined && input.mySerial !== undefined && newest.serial < input.mySerial;
+  if (newest !== undefined && objecting.length > supporting && !lagging)
+    return {
+      ...votes,
+      kind: 'contradicted',
+      why: 'majority',
+      by: votes.contradicting,
+      master: newest.master,
+    };
+  return { ...votes, kind: agreeing.length > 0 && supporting > objecting.length ? 'confirmed' : 'undecided' };
+}
+
+/**
+ * One candidate that only names itself does not replace a master that another candidate confirms. It may have been
+ * isolated, or its failover may still run. So it is not outdated either.
+ * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
+ */
+function countVotes(
+  agreeing: readonly MasterReport[],
+  objecting: readonly MasterReport[],
+  { ssconfMaster, mySerial }: PeerAgreementInput,
+): Omit<Votes, 'unresponsive'> {
+  const confirming = candidatesOf(agreeing);
+  const newer = objecting.filter(({ serial }) => mySerial === undefined || serial > mySerial);
+  const isSelfProclaimed = newer.length === 1 && newer.every(({ peer, master }) => peer === master);
+  const isIgnored = isSelfProclaimed && mySerial !== undefined && agreeing.length > 0;
+  return {
+    confirming,
+    contradicting: candidatesOf(objecting),
+    isUnanimous: objecting.length === 0 && confirming.includes(ssconfMaster),
+    outdated: objecting.filter((one) => !newer.includes(one)),
+    newer,
+    isReplaced: newer.length > 0 && !isIgnored,
+  };
+}
+
+/**
+ * Returns the candidates with a newer configuration than this node. If this node became master, their changes would
+ * be lost.
+ */
+export function findNewerConfigurations(
+  mySerial: number,
+  me: string,
+  peerAnswers: readonly PeerAnswer[],
+): readonly MasterReport[] {
+  return peerAnswers.flatMap(({ peer, report }) =>
+    peer !== me && report.kind === 'answered' && report.serial > mySerial
+      ? [{ peer, master: report.master, serial: report.serial }]
+      : [],
+  );
+}
+
+/**
+ * Returns the candidate with the newest configuration, if that is newer than this node's. If this node's
+ * configuration is unreadable, any other one counts as newer.
+ */
+export function findNewestConfiguration(
+  mySerial: number | undefined,
+  me: string,
+  peerAnswers: readonly PeerAnswer[],
+): { readonly peer: string; readonly what: string } | undefined {
+  const newest = newestOf(findNewerConfigurations(mySerial ?? Number.NEGATIVE_INFINITY, me, peerAnswers));
+  if (newest === undefined) return undefined;
+  const { peer, serial } = newest;
+  const what = `${peer} has a newer configuration (serial ${serial}, here ${mySerial ?? 'unreadable'})`;
+  return { peer, what };
+}
+
+/**
+ * Whether enough nodes are up to win Ganeti's own vote. It takes place at each start of luxid and wconfd, and before
+ * a `gnt-cluster master-failover`. More than half of all nodes must name the new master, and offline nodes count too
+ * (3.0.2, src/Ganeti/Daemon/Utils.hs:57-117). If this is impossible, `--no-voting` is the only way.
+ */
+export function canWinVote(allNodes: number, livingNodes: number): boolean {
+  return 2 * livingNodes > allNodes;
+}
+
+/**
+ * Returns the master that more than half of all nodes name in their ssconf, or undefined. This is Ganeti's own vote
+ * (src/Ganeti/Daemon/Utils.hs). This node has a vote only if its noded was asked too.
+ */
+export function majorityMaster(peers: Pick<Peers, 'noded'>, nodeList: readonly string[]): string | undefined {
+  const names = nodeList.flatMap((node) => masterByNoded(peers, node) ?? []);
+  return names.find((name) => canWinVote(nodeList.length, names.filter((other) => other === name).length));
+}
+
+export function newestOf(answers: readonly MasterReport[]): MasterReport | undefined {
+  return answers.toSorted((one, other) => other.serial - one.serial)[0];
+}
+
+export function candidatesOf(answers: readonly MasterReport[]): readonly string[] {
+  return answers.map(({ peer }) => peer);
+}
+
+/** For example: "h1, h2 name h3". */
+export function masterReportText({
+  by,
+  master,
+}: {
+  readonly by: readonly string[];
+  readonly master: string;
+}): string {
+  return `${by.join(', ')} ${by.length === 1 ? 'names' : 'name'} ${master}`;
+}
+
+/** Leaves out offline nodes, but not lost ones: a lost node may come back in standby, where no agent runs. */
+export function otherOnlineCandidates({
+  masterCandidates,
+  masterNode,
+  offlineNodes,
+}: Ssconf): readonly string[] {
+  return without(masterCandidates, masterNode, ...offlineNodes);
+}

@@ -1,0 +1,68 @@
+import type { Env } from '../env/env.ts';
+import type { AttributeResult } from '../pacemaker/attributes.ts';
+import { deleteProperty, readProperties, setProperty } from '../pacemaker/cib.ts';
+import {
+  formatOverride,
+  LIFTED_LIMIT_MS,
+  liftedLimitProperty,
+  type Overrides,
+  type Pause,
+  parseLiftedLimit,
+  parsePause,
+  pauseProperty,
+} from './rules/overrides.ts';
+
+const READ_TIMEOUT_MS = 5_000;
+
+/** This file in Ganeti's data directory pauses upstream's node agent. */
+export const UPSTREAM_PAUSE_FILE = 'ha_node_role_config';
+
+/**
+ * Reads all pauses and lifted limits, with one process. Never throws. If they cannot be read, the result is
+ * `unknown`, because there may be a pause.
+ */
+export async function readOverrides(env: Env, dataDir: string): Promise<Overrides> {
+  const read = await readProperties(env, READ_TIMEOUT_MS);
+  if (read.kind === 'unavailable') return { kind: 'unknown', message: read.message };
+  const entries = Object.entries(read.properties);
+  return {
+    kind: 'known',
+    pauses: [
+      ...entries.flatMap(([name, value]) => parsePause(name, value) ?? []),
+      ...readUpstreamPause(env, dataDir),
+    ],
+    releases: entries.flatMap(([name, value]) => parseLiftedLimit(name, value) ?? []),
+  };
+}
+
+/** The file has no user, no reason and no end time. It counts only on the master, as it does for upstream's agent. */
+export function readUpstreamPause(env: Env, dataDir: string): readonly Pause[] {
+  const file = `${dataDir}/${UPSTREAM_PAUSE_FILE}`;
+  if (env.files.stat(file).kind === 'missing') return [];
+  return [{ id: UPSTREAM_PAUSE_FILE, who: file, why: '', untilMs: undefined }];
+}
+
+export const WRITE_TIMEOUT_MS = 10_000;
+
+interface PauseRequest {
+  readonly id: string;
+  readonly who: string;
+  readonly why: string;
+  /** Both times are by the master's clock, because the master checks whether the pause is active. */
+  readonly sinceMs: number;
+  readonly untilMs: number;
+}
+
+export async function writePause(env: Env, { id, ...order }: PauseRequest): Promise<AttributeResult> {
+  return await setProperty(env, pauseProperty(id), formatOverride(order), WRITE_TIMEOUT_MS);
+}
+
+export async function endPause(env: Env, id: string): Promise<AttributeResult> {
+  return await deleteProperty(env, pauseProperty(id), WRITE_TIMEOUT_MS);
+}
+
+export async function writeLiftedLimit(env: Env, node: string, who: string): Promise<AttributeResult> {
+  const sinceMs = env.clock.now();
+  const value = formatOverride({ untilMs: sinceMs + LIFTED_LIMIT_MS, sinceMs, who, why: '' });
+  return await setProperty(env, liftedLimitProperty(node), value, WRITE_TIMEOUT_MS);
+}

@@ -1,0 +1,236 @@
+import type { Command, Env, Log, Outcome } from '../env/env.ts';
+import { NODE_DIAGNOSE_LOCK, NODE_REPAIR_LOCK, NODE_REPAIRS_DIR, UNKILLABLE_DIR } from '../env/paths.ts';
+import { faultOf, isOwnerRunning, ownerLine } from '../env/process.ts';
+import { asciiJson, parseJson } from '../ganeti/json.ts';
+import { INCIDENT_ACTIONS } from '../state/incident-tags.ts';
+import { withLock } from '../state/lock.ts';
+import { hasFields, isNumber, isOptional, isText, readStateFile } from '../state/state-file.ts';
+
+/** The administrator's commands. The directories are those of Ganeti's doc/design-repaird.rst. */
+const DIAGNOSE_COMMANDS = '/etc/ganeti/node-diagnose-commands';
+
+const REPAIR_COMMANDS = '/etc/ganeti/node-repair-commands';
+
+/** With the time to kill the scripts, a diagnosis takes at most 20 s. */
+const DIAGNOSE_TIMEOUT_MS = 18_000;
+
+const REPAIR_TIMEOUT_MS = 600_000;
+
+const RECORD_LIFETIME_MS = 30 * 24 * 3_600_000;
+
+/** `Env.run` needs seconds to process a long output, and the other scripts would have to wait for that. */
+const MAX_DIAGNOSE_OUTPUT_BYTES = 1_000_000;
+
+/** In characters of JSON. One script with a long report must not displace the reports of the others. */
+const MAX_REPORT_LENGTH = 16_000;
+
+const MAX_ANSWER_LENGTH = 64_000;
+
+const MAX_OUTPUT_LENGTH = 1_000;
+
+/** As noded does, this ignores files with a dot in their name, such as backups. */
+const COMMAND_NAME = /^[\w-]+$/;
+
+const EVENT_ID = /^[A-Za-z0-9.-]{1,80}$/;
+
+type Report = Readonly<Record<string, unknown>>;
+
+/**
+ * What a node knows about its own faults. If `problems` is empty, every script has reported. Otherwise a fault that is
+ * not in `reports` may still exist, so the master must not end its incident.
+ */
+export interface Diagnosis {
+  /** The JSON objects that the scripts printed. Contains none with the status `Ok`. */
+  readonly reports: readonly { readonly script: string; readonly original: Report }[];
+  /** Says for each script without a valid report what happened and what to do. */
+  readonly problems: readonly string[];
+}
+
+/**
+ * Runs the diagnose scripts of this node, all at the same time. Ends after 20 s at most: noded waits for it without a
+ * time limit, and 20 such calls would block the node for all of Ganeti.
+ */
+export async function diagnoseNode(env: Env): Promise<Diagnosis> {
+  const warnings: string[] = [];
+  const log: Log = (_, text) => void warnings.push(text);
+  const diagnosis = await withLock({ ...env, log }, NODE_DIAGNOSE_LOCK, 0, () => runScripts(env), true);
+  if (diagnosis === undefined) {
+    const busy = 'No script was run, because an earlier diagnosis still runs on this node.';
+    return { reports: [], problems: warnings.length > 0 ? warnings : [busy] };
+  }
+  if (asciiJson(diagnosis).length <= MAX_ANSWER_LENGTH) return diagnosis;
+  const problem = `The answers of all scripts are longer than ${MAX_ANSWER_LENGTH} characters and were not used. Shorten them.`;
+  return { reports: [], problems: [problem] };
+}
+
+async function runScripts(env: Env): Promise<Diagnosis> {
+  if (env.files.stat(DIAGNOSE_COMMANDS).kind === 'missing') return { reports: [], problems: [] };
+  const fault = faultOf(env, DIAGNOSE_COMMANDS, 'directory');
+  if (fault !== undefined) return { reports: [], problems: [`No script was run: ${fault}`] };
+  const scripts = env.files.list(DIAGNOSE_COMMANDS).filter((name) => COMMAND_NAME.test(name));
+  const results = await Promise.all(
+    scripts.map(async (script) => ({ script, original: await runScript(env, script) })),
+  );
+  return {
+    reports: results.flatMap(({ script, original }) =>
+      typeof original === 'object' ? [{ script, original }] : [],
+    ),
+    problems: results.flatMap(({ original }) => (typeof original === 'string' ? [original] : [])),
+  };
+}
+
+/** Returns the reported fault, or the text of a problem. Undefined if the script reports `Ok`. */
+async function runScript(env: Env, script: string): Promise<Report | string | undefined> {
+  const path = `${DIAGNOSE_COMMANDS}/${script}`;
+  const fault = faultOf(env, path, 'file');
+  if (fault !== undefined) return `${script} was not run: ${fault}`;
+  const unkillable = `${UNKILLABLE_DIR}/${script}`;
+  if (isAnyRunning(env, unkillable))
+    return `${script} was not run: an earlier run cannot be killed, probably because a disk does not answer. Check the disks of that node, then reboot it.`;
+  const command = commandIn(DIAGNOSE_COMMANDS, script, DIAGNOSE_TIMEOUT_MS);
+  const outcome = await env.run({ ...command, maxOutputBytes: MAX_DIAGNOSE_OUTPUT_BYTES });
+  if (outcome.kind === 'timed-out') recordSurvivors(env, unkillable, outcome.killed ?? []);
+  const read = readReport(outcome);
+  return typeof read === 'string'
+    ? `${script} ${read}; its report was not used. Run on that node: ${path}`
+    : read;
+}
+
+/** A script that waits for a broken disk ignores SIGKILL. Without this record, each diagnosis would leave one more. */
+function recordSurvivors(env: Env, file: string, killed: readonly number[]): void {
+  const running = killed.filter((pid) => env.host.processStart(pid) !== undefined);
+  if (running.length > 0) env.files.write(file, running.map((pid) => ownerLine(env, pid)).join(''));
+}
+
+function isAnyRunning(env: Env, file: string): boolean {
+  const read = env.files.read(file);
+  return read.kind === 'text' && read.text.split('\n').some((line) => isOwnerRunning(env, line));
+}
+
+/** Everything but a complete and valid report is a problem. It never makes Ganeti move instances. */
+function readReport(outcome: Outcome): Report | string | undefined {
+  if (outcome.kind !== 'exited') return describeFailure(outcome);
+  if (outcome.code !== 0) return `ended with code ${outcome.code}`;
+  const report = parseJson(outcome.stdout);
+  if (!hasFields<{ status: string }>(report, { status: isText }))
+    return 'printed no JSON object with a status';
+  if (report.status === 'Ok') return undefined;
+  if (!INCIDENT_ACTIONS.some((action) => action === report.status))
+    return `reported the unknown status "${report.status.slice(0, 40)}"`;
+  if (asciiJson(report).length > MAX_REPORT_LENGTH)
+    return `reported more than ${MAX_REPORT_LENGTH} characters`;
+  return report;
+}
+
+/** The repair command ran. */
+interface EndedRepair {
+  readonly state: 'ended';
+  /** Undefined if the command was killed or could not be started. Then `problem` says why. */
+  readonly code?: number | undefined;
+  /** The end of its output. */
+  readonly output: string;
+  readonly problem?: string | undefined;
+}
+
+/** How far the repair command of one event is. */
+export type RepairAnswer =
+  | EndedRepair
+  /** It runs, or waits for the command of another event. Only another call can start it then. */
+  | { readonly state: 'running' }
+  /** It was started, and there is no result. It is never started again. */
+  | { readonly state: 'interrupted' }
+  /** It was not started. Another call may start it. */
+  | { readonly state: 'refused'; readonly problem: string }
+  /** It was never started, and the call names no command. */
+  | { readonly state: 'unknown' };
+
+/**
+ * Runs the repair command of an event, or says what became of it. A command runs only once for an event, also if
+ * another master calls or the node was rebooted. Only one command runs at a time, because each occupies one of noded's
+ * 20 slots for up to 10 minutes.
+ */
+export async function repairNode(env: Env): Promise<RepairAnswer> {
+  const { GANETI_MAINTD_EVENT: event = '', GANETI_MAINTD_COMMAND: command = '' } = env.vars;
+  if (!EVENT_ID.test(event))
+    return { state: 'refused', problem: 'Nothing was run: GANETI_MAINTD_EVENT is not the ID of an event.' };
+  const file = `${NODE_REPAIRS_DIR}/${event}.json`;
+  const known = readRepair(env, file);
+  if (known?.state === 'ended') return known;
+  if (known === undefined && command === '') return { state: 'unknown' };
+  // Read again, because the command may have run until now.
+  const repair = async (): Promise<RepairAnswer> =>
+    readRepair(env, file) ?? (await startRepair(env, file, command));
+  return (await withLock(env, NODE_REPAIR_LOCK, 0, repair)) ?? { state: 'running' };
+}
+
+/** Returns undefined only if the command was certainly never started. */
+function readRepair(env: Env, file: string): RepairAnswer | undefined {
+  if (env.files.lstat(file).kind === 'missing') return undefined;
+  const ended = readStateFile<EndedRepair>(env, file, {
+    state: (value) => value === 'ended',
+    code: isOptional(isNumber),
+    output: isText,
+    problem: isOptional(isText),
+  });
+  return ended ?? { state: 'interrupted' };
+}
+
+async function startRepair(env: Env, file: string, command: string): Promise<RepairAnswer> {
+  const refuse = (problem: string): RepairAnswer => ({
+    state: 'refused',
+    problem: `${command.slice(0, 80)} was not run: ${problem}`,
+  });
+  if (!COMMAND_NAME.test(command)) return refuse(`this cannot be the name of a file in ${REPAIR_COMMANDS}.`);
+  const fault =
+    faultOf(env, REPAIR_COMMANDS, 'directory') ?? faultOf(env, `${REPAIR_COMMANDS}/${command}`, 'file');
+  if (fault !== undefined) return refuse(fault);
+  removeOldRepairs(env);
+  const created = env.files.create(file, asciiJson({ state: 'interrupted' }));
+  // Only possible without the lock, if /run is full.
+  if (created.kind === 'exists') return { state: 'running' };
+  // `append` waits for the disk, `create` does not. Without this, a command that reboots the node would run again after
+  // each reboot.
+  const saved = created.kind === 'done' ? env.files.append(file, '\n') : created;
+  if (saved.kind === 'failed') {
+    env.files.remove(file);
+    return refuse(`${saved.message}. Make ${NODE_REPAIRS_DIR} writable.`);
+  }
+  const { GANETI_MAINTD_INPUT: input = '' } = env.vars;
+  const outcome = await env.run({ ...commandIn(REPAIR_COMMANDS, command, REPAIR_TIMEOUT_MS), input });
+  const ended = describeEnd(command, outcome);
+  env.files.write(file, asciiJson(ended));
+  return ended;
+}
+
+function describeEnd(command: string, outcome: Outcome): EndedRepair {
+  const output = 'stdout' in outcome ? (outcome.stdout + outcome.stderr).slice(-MAX_OUTPUT_LENGTH) : '';
+  if (outcome.kind === 'exited') return { state: 'ended', code: outcome.code, output };
+  const problem = `${command} ${describeFailure(outcome)}. It does not run again for this incident. Check that node.`;
+  return { state: 'ended', output, problem };
+}
+
+function removeOldRepairs({ files, clock }: Env): void {
+  for (const path of files.list(NODE_REPAIRS_DIR).map((name) => `${NODE_REPAIRS_DIR}/${name}`)) {
+    const found = files.lstat(path);
+    if (found.kind === 'file' && clock.now() - found.mtimeMs > RECORD_LIFETIME_MS) files.remove(path);
+  }
+}
+
+function commandIn(directory: string, program: string, timeoutMs: number): Command {
+  return { directory, program, args: [], timeoutMs, env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' } };
+}
+
+function describeFailure(outcome: Exclude<Outcome, { readonly kind: 'exited' }>): string {
+  switch (outcome.kind) {
+    case 'timed-out':
+      return `was stopped after ${Math.round(outcome.durationMs / 1000)} s`;
+    case 'killed':
+      return `was killed by ${outcome.signal}`;
+    case 'not-found':
+      return 'has just been removed';
+    case 'not-started':
+      return `could not be started (${outcome.message})`;
+    default:
+      return outcome satisfies never;
+  }
+}

@@ -1,0 +1,291 @@
+import { offlineSlots } from '../nodes/rules/limits.ts';
+import type { InstancePlan, RepairNode } from '../repair/facts.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
+import {
+  findEvacuation,
+  findObsoleteTags,
+  formatFinalTag,
+  formatOpenTag,
+  INCIDENT_ACTIONS,
+  type Incident,
+  type IncidentAction,
+  type IncidentTag,
+  type NodeReport,
+  type OpenIncident,
+  readIncidentTags,
+} from '../state/incident-tags.ts';
+
+/** The answer of a node about the repair command of an incident. */
+export type CommandState =
+  | { readonly kind: 'running' }
+  | { readonly kind: 'ended'; readonly success: boolean; readonly text: string }
+  /** The node never started it. */
+  | { readonly kind: 'unknown' };
+
+/** What the nodes themselves reported. Everything else comes from the last repair pass. */
+export interface IncidentFacts {
+  readonly master: string;
+  /** Key: name of the node. A node that has not answered yet is missing. */
+  readonly reports: ReadonlyMap<string, readonly NodeReport[]>;
+  /** Key: `commandKey`. */
+  readonly commands: ReadonlyMap<string, CommandState>;
+  /** What is wrong with the diagnose scripts of a node. Then a fault that it does not report may still exist. */
+  readonly problems: ReadonlyMap<string, readonly string[]>;
+  /** A node that a job has just begun to empty. Ganeti may not show its tag yet. */
+  readonly starting: string | undefined;
+}
+
+/** The next step for a node. `text` says why. */
+export type IncidentStep =
+  | {
+      readonly kind: 'tag';
+      readonly text: string;
+      readonly uuids: readonly string[];
+      readonly outcome: 'started' | 'completed' | 'failed' | 'canceled' | 'forgotten';
+      readonly set: readonly string[];
+      readonly remove: readonly string[];
+      /** The same job changes this flag of the node. */
+      readonly flag?: 'drained' | 'offline';
+    }
+  /** Starts the repair command on the node, or asks how far it is. */
+  | {
+      readonly kind: 'command';
+      readonly text: string;
+      readonly incident: OpenIncident;
+      readonly report: NodeReport | undefined;
+    }
+  /** An administrator has to do something first. */
+  | { readonly kind: 'blocked'; readonly text: string };
+
+/** What is known about the faults of one node, and what is done next. */
+export interface NodeDecision {
+  readonly node: string;
+  readonly incidents: readonly Omit<Incident, 'jobs'>[];
+  readonly step: IncidentStep | undefined;
+}
+
+/** The same fault may come back after its tag was removed. Its command must then run again. */
+export function commandKey({ uuid, since }: Pick<OpenIncident, 'uuid' | 'since'>): string {
+  return `${uuid}.${since}`;
+}
+
+/**
+ * Decides how to react to the faults that nodes report. Pure. It only drains such a node, and decides when it is
+ * done: the repair pass moves the instances, because the node's tag allows that.
+ */
+export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts): readonly NodeDecision[] {
+  const nodes = [...snapshot.facts.nodes.values()];
+  let emptied =
+    nodes.find(({ name, tags }) => findEvacuation(tags) !== undefined || snapshot.tagging.has(`node ${name}`))
+      ?.name ?? facts.starting;
+  return nodes.flatMap((node): readonly NodeDecision[] => {
+    const tags = readIncidentTags(node.tags);
+    // Nobody asks an offline node any more.
+    const isOffline = node.state === 'offline' || node.state === 'offline-running';
+    const reports = isOffline ? [] : (facts.reports.get(node.name) ?? []);
+    const noted = reports.filter(({ uuid }) => !tags.some((tag) => tag.uuid === uuid));
+    if (tags.length + noted.length === 0) return [];
+    const next = findBlock(node, snapshot) ?? decideStep({ node, tags, noted, emptied }, snapshot, facts);
+    if (typeof next === 'object' && next.kind === 'tag' && findEvacuation(next.set) !== undefined)
+      emptied = node.name;
+    const [step, text] = typeof next === 'string' ? [undefined, next] : [next, next.text];
+    const originalOf = (uuid: string): Incident['original'] =>
+      reports.find((report) => report.uuid === uuid)?.original;
+    const incidents = [
+      ...tags.map((tag) => ({ ...describeTag(tag, node.name, text), original: originalOf(tag.uuid) })),
+      ...noted.map(({ uuid, action, original }) => {
+        const tag = formatFinalTag('repairready', uuid);
+        return { uuid, node: node.name, action, status: 'noted' as const, original, tag, text };
+      }),
+    ];
+    return [{ node: node.name, incidents, step }];
+  });
+}
+
+/** Returns why nothing can be done now for the node. */
+function findBlock(
+  { name, state, because }: RepairNode,
+  { facts, tagging }: RepairSnapshot,
+): string | undefined {
+  if (facts.stopped !== undefined) return `nothing new starts: ${facts.stopped}`;
+  if (tagging.has(`node ${name}`)) return `a job changes ${name}`;
+  return state === 'unknown' ? `the state of ${name} is not known: ${because}` : undefined;
+}
+
+function describeTag(tag: IncidentTag, node: string, text: string): Omit<Incident, 'jobs' | 'original'> {
+  const { uuid, status } = tag;
+  const remove = `gnt-node remove-tags ${node} ${tag.tag}`;
+  switch (status) {
+    case 'pending':
+      return { uuid, node, action: tag.action, status, tag: formatFinalTag('repairready', uuid), text };
+    case 'completed':
+      return {
+        uuid,
+        node,
+        action: undefined,
+        status,
+        tag: tag.tag,
+        text: `done. When ${node} is healthy: ${remove}`,
+      };
+    case 'failed': {
+      const reported = `failed. Why: gnt-ha history ${node}. When ${node} is healthy: ${remove}`;
+      return { uuid, node, action: undefined, status, tag: tag.tag, text: reported };
+    }
+    case 'canceled': {
+      const reported = `ignored as long as ${node} reports it. To react to it again: ${remove}`;
+      return { uuid, node, action: undefined, status, tag: tag.tag, text: reported };
+    }
+    default:
+      return tag satisfies never;
+  }
+}
+
+interface NodeCase {
+  readonly node: RepairNode;
+  readonly tags: readonly IncidentTag[];
+  /** Reports without a tag. Nothing was done about them yet. */
+  readonly noted: readonly NodeReport[];
+  /** The node that is emptied now. */
+  readonly emptied: string | undefined;
+}
+
+/** Returns the next step, or what is waited for. */
+function decideStep(its: NodeCase, snapshot: RepairSnapshot, facts: IncidentFacts): IncidentStep | string {
+  const { node, tags, noted } = its;
+  const obsolete = findObsoleteTags(node.tags);
+  if (obsolete.length > 0) return endIncidents(obsolete, 'forgotten', 'it was cancelled');
+  const open = tags.filter((tag) => tag.status === 'pending');
+  const [worst] = noted.toSorted((one, other) => severityOf(other.action) - severityOf(one.action));
+  // A more severe fault must not wait for the end of the first reaction.
+  if (worst !== undefined && open.every(({ action }) => severityOf(action) < severityOf(worst.action))) {
+    if (!worst.isConfirmed) return `${node.name} is asked again before anything is done`;
+    return findEvacuationBlock(its, worst, snapshot, facts.master) ?? startIncident(node, worst, snapshot);
+  }
+  if (findEvacuation(node.tags) !== undefined) return continueEvacuation(node, open, snapshot);
+  const [incident] = open;
+  if (incident !== undefined) return continueLiveRepair(node, incident, facts);
+  const reports = facts.reports.get(node.name);
+  const old = tags.find(
+    ({ status, uuid }) => status === 'canceled' && reports?.every((report) => report.uuid !== uuid) === true,
+  );
+  if (old === undefined || facts.problems.get(node.name)?.length !== 0) return '';
+  return endIncidents([old], 'forgotten', `${node.name} does not report this fault any more`);
+}
+
+function severityOf(action: IncidentAction): number {
+  return INCIDENT_ACTIONS.indexOf(action);
+}
+
+/**
+ * Returns why the node must not be emptied now. A fault of the cooling or of a script may concern all nodes at once.
+ * So one node after the other is emptied. Their number stays within the default offline limit:
+ * fewer than half of all nodes, but at least one.
+ */
+function findEvacuationBlock(
+  { node: { name, state }, emptied = name }: NodeCase,
+  { action }: NodeReport,
+  { facts: { nodes } }: RepairSnapshot,
+  master: string,
+): IncidentStep | string | undefined {
+  if (action === 'live-repair') return undefined;
+  const fault = `${name} reports a fault (${action})`;
+  if (name === master) {
+    const text = `${fault}, but is the Ganeti master, which cannot be drained. Nothing was moved. First move the master role: pcs resource move ganeti-master`;
+    return { kind: 'blocked', text };
+  }
+  if (emptied !== name) return `it waits until ${emptied} is empty`;
+  const away = [...nodes.values()].filter(
+    (one) => one.name !== name && one.state !== 'online' && one.state !== 'not-vm-capable',
+  );
+  if (state === 'drained' || away.length < offlineSlots(undefined, nodes.size)) return undefined;
+  const others = away.map((one) => one.name).join(', ');
+  const text = `${fault}, but too many nodes are not online: ${others}. Set one online, or drain ${name} yourself`;
+  return { kind: 'blocked', text };
+}
+
+function startIncident(
+  { name, state }: RepairNode,
+  { uuid, action, command }: NodeReport,
+  { facts: { nowMs } }: RepairSnapshot,
+): IncidentStep {
+  const isEvacuation = action !== 'live-repair';
+  if (!isEvacuation && command === undefined) {
+    const set = [formatFinalTag('repairfailed', uuid)];
+    const text = `the report of ${name} names no repair command, so nothing was run. Correct its diagnose script`;
+    return { kind: 'tag', outcome: 'failed', uuids: [uuid], set, remove: [], text };
+  }
+  return {
+    ...{ kind: 'tag', outcome: 'started', uuids: [uuid], remove: [] },
+    set: [formatOpenTag({ uuid, action, since: Math.floor(nowMs / 1_000) })],
+    text: isEvacuation
+      ? `${name} reports a fault (${action}): its instances leave it`
+      : `${name} reports a fault: the command ${command} repairs it`,
+    ...(isEvacuation && state !== 'drained' ? { flag: 'drained' } : {}),
+  };
+}
+
+/** Replaces the tags of incidents by their final tags. `forgotten`: without a new tag. */
+function endIncidents(
+  tags: readonly IncidentTag[],
+  outcome: 'completed' | 'failed' | 'canceled' | 'forgotten',
+  text: string,
+): Extract<IncidentStep, { kind: 'tag' }> {
+  const words = { completed: 'repairready', failed: 'repairfailed', canceled: 'repaircanceled' } as const;
+  const uuids = tags.map(({ uuid }) => uuid);
+  const set = outcome === 'forgotten' ? [] : uuids.map((uuid) => formatFinalTag(words[outcome], uuid));
+  return { kind: 'tag', outcome, uuids, set, remove: tags.map(({ tag }) => tag), text };
+}
+
+/** How many instances a sentence names. */
+const MAX_NAMED = 5;
+
+function continueEvacuation(
+  { name, state }: RepairNode,
+  open: readonly OpenIncident[],
+  { facts: { instances }, plan, isComplete }: RepairSnapshot,
+): IncidentStep | string {
+  if (state === 'online' || state === 'not-vm-capable')
+    return endIncidents(open, 'canceled', `somebody undrained ${name}, so its instances stay`);
+  const left = new Set(
+    instances.flatMap(({ name: instance, primary, secondary }) =>
+      primary === name || secondary === name ? [instance] : [],
+    ),
+  );
+  if (left.size === 0 && !isComplete) return 'luxid described an instance incompletely, which may be there';
+  if (left.size === 0) {
+    const step = endIncidents(open, 'completed', `${name} is empty`);
+    return state === 'drained' ? { ...step, flag: 'offline' } : step;
+  }
+  const lines = plan.instances.filter(({ instance }) => left.has(instance));
+  const blocked = lines.filter(isBlocked);
+  const names = [...left].slice(0, MAX_NAMED).join(', ') + (left.size > MAX_NAMED ? ' …' : '');
+  if (blocked.length < left.size)
+    return `instances that still have to leave ${name}: ${left.size} (${names})`;
+  const why = blocked.slice(0, MAX_NAMED).map(({ instance, because }) => `${instance} (${because})`);
+  return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${why.join('; ')}`);
+}
+
+/** Nothing moves this instance until an administrator does something. */
+function isBlocked({ state, diagnosis, policy }: InstancePlan): boolean {
+  if (policy.kind === 'suspended') return policy.untilMs === undefined;
+  if (diagnosis.kind === 'blocked') return diagnosis.rule !== 'node-unknown';
+  return state === 'failed' || state === 'unclear' || state === 'needs-repair-disallowed';
+}
+
+function continueLiveRepair(
+  { name }: RepairNode,
+  incident: OpenIncident,
+  { reports, commands }: IncidentFacts,
+): IncidentStep | string {
+  const report = reports.get(name)?.find(({ uuid }) => uuid === incident.uuid);
+  const command = commands.get(commandKey(incident));
+  if (command?.kind === 'ended') {
+    const { success, text } = command;
+    return endIncidents([incident], success ? 'completed' : 'failed', text);
+  }
+  // Without its report, nobody knows the command. The node may not have answered this master yet.
+  if (!reports.has(name)) return `${name} has not answered yet`;
+  if (command?.kind === 'unknown' && report === undefined)
+    return endIncidents([incident], 'forgotten', `${name} does not report this fault any more`);
+  return { kind: 'command', incident, report, text: `the repair command runs on ${name}` };
+}

@@ -1,0 +1,266 @@
+import { askPeers } from '../cluster/peers.ts';
+import { majorityMaster } from '../cluster/rules/votes.ts';
+import { identifyNode } from '../cluster/self.ts';
+import type { Env } from '../env/env.ts';
+import { EVENT_LOG_FILE, MAINTENANCE_DAEMON } from '../env/paths.ts';
+import { ownerLine } from '../env/process.ts';
+import { luxiSocket } from '../ganeti/luxi.ts';
+import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
+import { type NodeWatch, watchNodes } from '../incidents/ask-nodes.ts';
+import { type IncidentJobs, reactToFaults } from '../incidents/jobs.ts';
+import { type MaintenanceView, viewOf } from '../monitoring/daemon-view.ts';
+import { pendingJobs } from '../nodes/rules/jobs.ts';
+import { type Parameters, readParameters } from '../ocf/call.ts';
+import type { Reason } from '../ocf/result.ts';
+import { roleConfiguration } from '../pacemaker/cib.ts';
+import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
+import type { RepairNode } from '../repair/facts.ts';
+import { type RepairPassReport, repairPass } from '../repair/pass.ts';
+import { nextPassIn, summarizePass } from '../repair/summary.ts';
+import { REPAIR_OFF } from '../repair/tags.ts';
+import { appendEvents, readEntriesForPass } from '../state/event-log.ts';
+import { findEvacuation, readIncidentTags } from '../state/incident-tags.ts';
+import { NO_REPAIRS, type RepairState, writeRepairState } from '../state/repair-state.ts';
+import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
+import { balance, balanceSettings } from './balance.ts';
+
+/** The same exit codes as Ganeti's own master daemons. */
+export const EXIT_NOT_MASTER = 11;
+
+export const EXIT_FAILURE = 1;
+
+/** How often the daemon checks for changes. Each check costs about a millisecond. */
+const POLL_MS = { busy: 500, idle: 1_000 } as const;
+
+/** The rest after a pass, compared with its duration. Jobs run meanwhile, and a pass takes CPU time from them. */
+const REST_FACTOR = 3;
+
+/** A luxid that hangs makes a pass long. The repairs must go on soon after it answers again. */
+const MAX_REST_MS = 20_000;
+
+/** How often the nodes diagnose themselves. A node with a new fault is asked again sooner. */
+const DIAGNOSE_MS = { normal: 60_000, newFault: 10_000 } as const;
+
+export interface DaemonOptions {
+  /** The caller has made sure that this node is the master. So the other nodes need not confirm it. */
+  readonly noVoting?: boolean;
+  /** Receives what the daemon shows over HTTP, after each pass. */
+  readonly publish?: (view: MaintenanceView) => void;
+}
+
+/**
+ * Repairs instances and reacts to faults of nodes, as long as this node is the Ganeti master. Waits for no job: each
+ * pass submits what is possible, and the next change starts the next pass. Everything that must last is in Ganeti's
+ * tags and in the reasons of the jobs. So the daemon may be killed at any time. Returns the exit code.
+ */
+export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}): Promise<number> {
+  const fail = (text: string): number => {
+    env.log('error', text);
+    return EXIT_FAILURE;
+  };
+  if (isMaintenanceDaemonRunning(env))
+    return fail('the maintenance daemon already runs here. Nothing was done.');
+  const parameters = await configuredParameters(env);
+  if (!(await isMaster(env, parameters))) {
+    env.log('info', 'this node is not the Ganeti master, so the maintenance daemon ends');
+    return EXIT_NOT_MASTER;
+  }
+  if (options.noVoting !== true && !(await isConfirmed(env, parameters.dataDir))) {
+    const text =
+      'most nodes do not confirm that this node is the master. The maintenance daemon does not start';
+    return fail(`${text}. If you are sure, add: --no-voting --yes-do-it`);
+  }
+  const owner = ownerLine(env);
+  // Two daemons would do no harm: only one pass runs at a time. So this file needs no lock.
+  const written = env.files.write(MAINTENANCE_DAEMON, owner);
+  if (written.kind === 'failed')
+    return fail(`${written.message}. The maintenance daemon does not start. Free space under /run.`);
+  const code = await workWhileMaster(env, owner, parameters, options);
+  const why = code === 0 ? 'it was stopped' : 'this node is not master';
+  env.log('info', `the maintenance daemon ends: ${why}`);
+  return code;
+}
+
+/** As Ganeti's own master daemons do it (Daemon/Utils.hs). */
+const VOTES = { rounds: 6, pauseMs: 10_000 } as const;
+
+/** Asks all nodes which master they know. More than half of them must name this one. */
+async function isConfirmed(env: Env, dataDir: string): Promise<boolean> {
+  for (let round = 0; round < VOTES.rounds; round++) {
+    if (round > 0) await env.clock.sleep(VOTES.pauseMs);
+    const read = readSsconf(env.files, dataDir);
+    if (read.kind !== 'ok') continue;
+    const { masterNode, nodeList } = read.ssconf;
+    const peers = await askPeers(env, dataDir, read.ssconf, [{ ask: 'noded', nodes: nodeList }]);
+    if (majorityMaster(peers, nodeList) === masterNode) return true;
+  }
+  return false;
+}
+
+/** What the daemon remembers between two passes. It can be lost: the nodes and luxid report it again. */
+interface Memory {
+  readonly watch: NodeWatch;
+  readonly jobs: IncidentJobs;
+  /** Nodes that can be asked, by the last pass. */
+  nodes: readonly RepairNode[];
+  /** When the nodes were asked last. */
+  askedMs: number;
+  /** When the last balancing ended, or when the daemon started. Wall clock. */
+  balancedMs: number;
+  isBalancing: boolean;
+}
+
+/** Returns the exit code. */
+async function workWhileMaster(
+  env: Env,
+  owner: string,
+  configured: Parameters,
+  { publish }: DaemonOptions,
+): Promise<number> {
+  const { clock } = env;
+  let parameters = configured;
+  let state: RepairState = { ...NO_REPAIRS, atMs: clock.now() };
+  let cib = cibIdentity(env);
+  const watch = watchNodes(env, parameters.dataDir);
+  const memory: Memory = {
+    ...{ watch, jobs: new Map(), nodes: [], askedMs: Number.NEGATIVE_INFINITY },
+    ...{ balancedMs: clock.now(), isBalancing: false },
+  };
+  for (;;) {
+    // Read the marks first, so that no change is missed.
+    const marks = readMarks(env, parameters, watch);
+    if (!isWanted(env, owner)) return 0;
+    if (!(await isMaster(env, parameters))) return EXIT_NOT_MASTER;
+    const beganMs = clock.monotonic();
+    const { pass, ...done } = await runPass(env, parameters, state, memory);
+    logNewReasons(env, state, done.state);
+    state = done.state;
+    writeRepairState(env, owner, state);
+    publish?.(viewOf(env, parameters.dataDir, state, pass));
+    const tookMs = clock.monotonic() - beganMs;
+    env.log('debug', `pass of ${Math.round(tookMs)} ms: ${JSON.stringify(state)}`);
+    const restEndMs = clock.monotonic() + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
+    const endMs = restEndMs + nextPassIn(state, pass?.plan);
+    const isUnchanged = (): boolean =>
+      clock.monotonic() < endMs && readMarks(env, parameters, watch) === marks;
+    do {
+      diagnoseNodes(env, parameters, memory);
+      await clock.sleep(POLL_MS[state.open ? 'busy' : 'idle']);
+    } while (isWanted(env, owner) && (clock.monotonic() < restEndMs || isUnchanged()));
+    const newCib = cibIdentity(env);
+    if (newCib !== cib) parameters = await configuredParameters(env);
+    cib = newCib;
+  }
+}
+
+function diagnoseNodes({ clock, files }: Env, { dataDir }: Parameters, memory: Memory): void {
+  const isNew = memory.nodes.some(({ name, tags }) => {
+    const known = readIncidentTags(tags).map(({ uuid }) => uuid);
+    const reports = memory.watch.reports.get(name) ?? [];
+    return reports.some(({ uuid, isConfirmed }) => !isConfirmed && !known.includes(uuid));
+  });
+  if (clock.monotonic() - memory.askedMs < DIAGNOSE_MS[isNew ? 'newFault' : 'normal']) return;
+  memory.askedMs = clock.monotonic();
+  const read = readSsconf(files, dataDir);
+  if (read.kind === 'ok') memory.watch.diagnose(read.ssconf, memory.nodes);
+}
+
+/** The agent deletes the file to stop the daemon. */
+function isWanted({ files }: Env, owner: string): boolean {
+  const read = files.read(MAINTENANCE_DAEMON);
+  return read.kind === 'text' && read.text === owner;
+}
+
+/** The parameters of `ganeti-node` in Pacemaker. No agent passes them to this program. */
+async function configuredParameters(env: Env): Promise<Parameters> {
+  return readParameters((await roleConfiguration(env))?.nodeParameters ?? {}).parameters;
+}
+
+async function isMaster(env: Env, parameters: Parameters): Promise<boolean> {
+  const master = readMasterNode(env.files, parameters.dataDir);
+  return (
+    master.kind === 'ok' &&
+    (await identifyNode({ env, call: { onNode: undefined }, parameters }, master.name)) === 'ours'
+  );
+}
+
+/** Repairs instances, then reacts to faults. An error in one part does not stop the other, or the daemon. */
+async function runPass(
+  env: Env,
+  { dataDir, runDir, evidence }: Parameters,
+  last: RepairState,
+  memory: Memory,
+): Promise<{ readonly state: RepairState; readonly pass?: RepairPassReport }> {
+  const atMs = env.clock.now();
+  if (readClusterTags(env.files, dataDir).includes(REPAIR_OFF))
+    return { state: { ...NO_REPAIRS, atMs, off: true } };
+  const socket = luxiSocket(runDir);
+  try {
+    const pass = await repairPass({
+      ...{ env, dataDir, evidence, trigger: 'maintd', socket },
+      unattended: true,
+      offlining: offliningJobs(env),
+    });
+    if (pass.kind === 'refused') return { state: summarizePass(last, pass, atMs) };
+    memory.nodes = [...pass.facts.nodes.values()].filter(({ name }) => pass.living.includes(name));
+    const { watch, jobs: submitted } = memory;
+    const faults = await reactToFaults(env, { socket, dataDir }, pass, {
+      ...{ watch, submitted, before: last.incidents },
+    });
+    const reasons = [...faults.reasons, ...balanceInBackground(env, socket, pass, memory)];
+    return { state: summarizePass(last, pass, atMs, { ...faults, reasons }), pass };
+  } catch (error) {
+    const text = error instanceof Error ? error.stack : String(error);
+    env.log('error', `GNH011 the repair pass failed: ${text}`);
+    return { state: { ...last, atMs, open: true } };
+  }
+}
+
+/** hbal waits for its jobs, so nobody waits for hbal. Returns the tags that have no effect. */
+function balanceInBackground(
+  env: Env,
+  socket: string,
+  { facts, plan }: RepairPassReport,
+  memory: Memory,
+): readonly Reason[] {
+  const { settings, warnings } = balanceSettings(facts.clusterTags);
+  const isEmptying = [...facts.nodes.values()].some(({ tags }) => findEvacuation(tags) !== undefined);
+  if (settings !== undefined && !memory.isBalancing && !isEmptying) {
+    memory.isBalancing = true;
+    const done = balance(env, socket, { settings, facts, plan, lastMs: memory.balancedMs }).then((result) => {
+      if (result.kind === 'wait') return env.log('debug', `no balancing: ${result.because}`);
+      memory.balancedMs = env.clock.now();
+      for (const failure of result.failures) env.log('warning', failure);
+      if (result.jobs.length > 0) appendEvents(env, 'maintd', [{ event: 'balanced', jobs: result.jobs }]);
+    });
+    void done
+      .catch((error: unknown) => env.log('error', `GNH011 the balancing failed: ${String(error)}`))
+      .finally(() => {
+        memory.isBalancing = false;
+      });
+  }
+  return warnings.map((text) => ({ code: 'GNH405', text }));
+}
+
+function logNewReasons(env: Env, last: RepairState, state: RepairState): void {
+  for (const { code, text } of state.reasons)
+    if (!last.reasons.some((one) => one.text === text)) env.log('warning', `${code} ${text}`);
+}
+
+/** Returns the offline jobs of this host that have not ended, by node. */
+function offliningJobs(env: Env): ReadonlyMap<string, number> {
+  const pending = pendingJobs(readEntriesForPass(env));
+  return new Map(pending.flatMap(({ what, node, job }) => (what === 'offline' ? [[node, job]] : [])));
+}
+
+/**
+ * Changes when there may be work: with Ganeti's configuration, with Corosync's membership, with each decision of the
+ * agents, and with each answer of a node.
+ */
+function readMarks(env: Env, { dataDir }: Parameters, { changes }: NodeWatch): string {
+  // Ganeti writes ssconf after config.data. So a new master may be missing when config.data has changed.
+  const ssconf = ['master_node', 'cluster_tags'].map((key) => `${dataDir}/ssconf_${key}`);
+  const files = [`${dataDir}/config.data`, ...ssconf, EVENT_LOG_FILE].map((file) => env.files.stat(file));
+  const marks = files.map((stat) => (stat.kind === 'file' ? `${stat.size}:${stat.mtimeMs}` : stat.kind));
+  return [...marks, ringIdentity(env), changes].join(' ');
+}

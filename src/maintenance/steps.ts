@@ -1,0 +1,396 @@
+import { queryGanetiFacts } from '../cluster/luxid.ts';
+import { observeForCommand } from '../cluster/observe.ts';
+import { isFullMember } from '../cluster/rules/members.ts';
+import { type ClusterSnapshot, isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
+import type { Env } from '../env/env.ts';
+import {
+  type ConfiguredCluster,
+  type ConfiguredInstance,
+  queryConfiguredCluster,
+  queryFreeResources,
+} from '../ganeti/instances.ts';
+import { type JobOutcome, queryJobOutcomes, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
+import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import { askClock } from '../ganeti/noded.ts';
+import {
+  activateDisks,
+  type JobReason,
+  migrate,
+  type Opcode,
+  removeTags,
+  setTags,
+  shutdown,
+  startup,
+} from '../ganeti/opcodes.ts';
+import { queryConfigValues, queryNodes } from '../ganeti/queries.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { drain } from '../incidents/jobs.ts';
+import { undrainOps } from '../nodes/members.ts';
+import { isConnectionDisabled, setConnection, setStandby } from '../pacemaker/attributes.ts';
+import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
+import { countTolerableFailures } from '../pacemaker/membership.ts';
+import { TEMPLATES } from '../repair/facts.ts';
+import { STORAGE } from '../repair/rules/diagnose.ts';
+import { REMOTE_PORT } from '../setup/rules/remote.ts';
+import { isInMaintenance, maintenanceTag, rehearsalTag } from '../state/maintenance-tags.ts';
+import {
+  findNodeTags,
+  type MaintainedInstance,
+  type MaintainedNode,
+  type MaintenanceFacts,
+  type MaintenanceStep,
+  type Move,
+  type RollingNode,
+  rollingTag,
+} from './rules.ts';
+
+/** Ganeti on this host, and the administrator who asked for the maintenance. */
+export interface MaintenanceCall {
+  readonly env: Env;
+  readonly dataDir: string;
+  readonly runDir: string;
+  /** Who asked for it. It is in the reason of each job. */
+  readonly operator: string;
+}
+
+const LUXI_TIMEOUT_MS = 30_000;
+
+/** Uses luxid on this host. Returns a text if it does not answer. */
+export async function withMaster<T>(
+  { env, runDir }: MaintenanceCall,
+  use: (call: LuxiCall) => Promise<T>,
+): Promise<T | string> {
+  const options = {
+    ...{ socket: luxiSocket(runDir), connectTimeoutMs: 2_000, requestTimeoutMs: LUXI_TIMEOUT_MS },
+  };
+  const done = await withLuxi(env, options, use);
+  return done.kind === 'ok' ? done.value : done.error.message;
+}
+
+/** Observes one node for `decideOn` and `decideOff`. Throws LuxiError. */
+export async function observeNode(
+  call: LuxiCall,
+  maintenance: MaintenanceCall,
+  ssconf: Ssconf,
+  name: string,
+): Promise<Omit<MaintenanceFacts, 'settled' | 'mayStop'>> {
+  const { env } = maintenance;
+  const cluster = await observeForCommand(env, ssconf.nodeList);
+  // Jobs are read first. So each job either counts as running, or its effect is in the configuration.
+  const { jobs, queueDrained } = await queryGanetiFacts(call, await queryConfigValues(call), ssconf);
+  const configured = await queryConfiguredCluster(call);
+  const entry = configured.nodes.find((one) => one.name === name);
+  const instances = configured.instances.map(toMaintainedInstance);
+  const own = instances.filter(({ primary, secondary }) => primary === name || secondary === name);
+  const problem = await findNodeProblem(maintenance, ssconf, name, cluster);
+  const seen = findInPacemaker(cluster, name);
+  const candidates = ssconf.masterCandidates.flatMap((one) => findInPacemaker(cluster, one) ?? []);
+  const node: MaintainedNode = {
+    ...{ name, tags: entry?.tags ?? [], isMaster: name === ssconf.masterNode },
+    ...{ offline: entry?.offline === true, drained: entry?.drained === true },
+    ...{ standby: seen?.standby === true, problem, connection: await readConnection(env, seen) },
+  };
+  return {
+    ...{ node, instances },
+    others: await queryOthers(call, configured, cluster, name),
+    busy: findBusy([name, ...own.map((one) => one.name)], jobs, queueDrained),
+    hasSuccessor: candidates.some((one) => one !== seen && one.online && !one.standby),
+    // The node counts among those that may fail. A remote node has no vote.
+    isNeeded:
+      problem === undefined && seen?.type === 'member' && countTolerableFailures(env, cluster.answer) === 0,
+  };
+}
+
+function toMaintainedInstance(instance: ConfiguredInstance): MaintainedInstance {
+  const { name, template, adminState, primary, secondaries, memory, tags } = instance;
+  const known = TEMPLATES.find((one) => one === template);
+  return {
+    ...{ name, primary, memory, tags, secondary: secondaries[0], isUp: adminState === 'up' },
+    // Ganeti cannot move an instance whose disks are unknown here.
+    storage: known === undefined ? 'local' : STORAGE[known],
+  };
+}
+
+function findInPacemaker({ answer, names }: ClusterSnapshot, node: string): PacemakerNode | undefined {
+  const name = pacemakerNameOf(names, node);
+  return answer.kind === 'ok' ? answer.state.nodes.find((one) => one.name === name) : undefined;
+}
+
+async function readConnection(
+  env: Env,
+  seen: PacemakerNode | undefined,
+): Promise<MaintainedNode['connection']> {
+  if (seen?.type !== 'remote') return undefined;
+  if (!(await isConnectionDisabled(env, seen.name, PACEMAKER_TIMEOUT_MS))) return 'open';
+  return seen.online ? 'closing' : 'closed';
+}
+
+/**
+ * Returns why the node does not work. Undefined: its noded answers, and it is a member of the cluster. For a remote node
+ * that was disconnected on purpose, it is enough that Pacemaker could connect.
+ */
+export async function findNodeProblem(
+  { env, dataDir }: MaintenanceCall,
+  { nodeList, primaryIps }: Ssconf,
+  name: string,
+  observed?: ClusterSnapshot,
+): Promise<string | undefined> {
+  const cluster = observed ?? (await observeForCommand(env, nodeList));
+  const state = cluster.states.find(({ node }) => node === name);
+  const reasons = state?.reasons.map(({ text }) => text).join('; ') ?? 'Pacemaker reports nothing about it';
+  if (isInMaintenanceMode(cluster)) return 'the cluster is in maintenance mode, so Pacemaker moves nothing';
+  const address = primaryIps.get(name) ?? '';
+  const connection = await readConnection(env, findInPacemaker(cluster, name));
+  if (
+    connection === 'closed' &&
+    (await env.net.probeTcp(address, REMOTE_PORT, PACEMAKER_TIMEOUT_MS)).kind !== 'ok'
+  )
+    return `pacemaker_remote on ${name} does not answer`;
+  if ((connection ?? 'open') === 'open' && (state === undefined || !isFullMember(state)))
+    return `${name} is not a member of the cluster: ${reasons}`;
+  const clock = await askClock(env, dataDir, address);
+  return clock.kind === 'failed' ? `noded on ${name} does not answer: ${clock.message}` : undefined;
+}
+
+/** Only members are asked for their memory, because luxid waits long for a node that is down. */
+async function queryOthers(
+  call: LuxiCall,
+  { nodes }: ConfiguredCluster,
+  { states }: ClusterSnapshot,
+  name: string,
+): Promise<MaintenanceFacts['others']> {
+  const group = nodes.find((one) => one.name === name)?.group;
+  const usable = nodes.filter(
+    (one) =>
+      one.name !== name &&
+      one.group === group &&
+      !(one.offline || one.drained || !one.vmCapable || isInMaintenance(one.tags)) &&
+      states.some(({ node, state }) => node === one.name && state === 'member'),
+  );
+  const free = await queryFreeResources(
+    call,
+    usable.map((one) => one.name),
+  );
+  return new Map([...free].map(([other, { memory }]) => [other, memory]));
+}
+
+function findBusy(
+  names: readonly string[],
+  jobs: readonly UnfinishedJob[],
+  queueDrained: boolean,
+): string | undefined {
+  if (queueDrained)
+    return 'the job queue is drained. Unless the master role moves now: gnt-cluster queue undrain';
+  const job = jobs.find(({ about }) => about.some((one) => names.includes(one)));
+  return job === undefined ? undefined : `job ${job.id} (${job.summary.join(', ')}) has to end first`;
+}
+
+export type ChangeStep = Exclude<MaintenanceStep, { readonly kind: 'wait' | 'refuse' | 'done' | 'move' }>;
+
+const PACEMAKER_TIMEOUT_MS = 10_000;
+
+/** Does a step that concerns the node itself. Returns what failed. Throws LuxiError. */
+export async function changeNode(
+  call: LuxiCall,
+  maintenance: MaintenanceCall,
+  node: string,
+  step: ChangeStep,
+  run: string | undefined,
+): Promise<string | undefined> {
+  const { env } = maintenance;
+  const why = reasonOf(maintenance, node);
+  const on = { kind: 'node', name: node } as const;
+  switch (step.kind) {
+    case 'mark': {
+      const ops = step.drain ? [await drain(call, node, why)] : [];
+      const rolling = run === undefined ? [] : [rollingTag('rolling', run)];
+      // The tag first: a drained node without it is emptied by the maintenance daemon, with new mirrors.
+      return await runJob(call, env, [setTags(on, [maintenanceTag, ...rolling], why), ...ops]);
+    }
+    case 'undrain': {
+      const entry = (await queryNodes(call)).find(({ name }) => name === node);
+      return entry === undefined ? `luxid does not know ${node}` : runJob(call, env, undrainOps(entry, why));
+    }
+    case 'end-rehearsal':
+      return await runJob(call, env, [removeTags(on, [rehearsalTag], why)]);
+    case 'unmark':
+      return await runJob(call, env, await endingOps(call, node, run, why));
+    case 'connect':
+    case 'disconnect':
+    case 'standby':
+    case 'unstandby': {
+      const read = await observeForCommand(env, [node]);
+      const name = pacemakerNameOf(read.names, node) ?? '';
+      const done =
+        step.kind === 'connect' || step.kind === 'disconnect'
+          ? await setConnection(env, name, step.kind === 'connect', PACEMAKER_TIMEOUT_MS)
+          : await setStandby(env, name, step.kind === 'standby', PACEMAKER_TIMEOUT_MS);
+      return done.kind === 'failed' ? done.message : undefined;
+    }
+    default:
+      return step satisfies never;
+  }
+}
+
+async function endingOps(
+  call: LuxiCall,
+  node: string,
+  run: string | undefined,
+  why: JobReason,
+): Promise<readonly Opcode[]> {
+  const on = { kind: 'node', name: node } as const;
+  const tags = (await queryNodes(call)).find(({ name }) => name === node)?.tags ?? [];
+  const done = run === undefined ? [] : [setTags(on, [rollingTag('done', run)], why)];
+  return [...done, removeTags(on, findNodeTags(tags), why)];
+}
+
+/**
+ * Tells the repairs that the node is fenced only for a rehearsal. Before that, Ganeti must find each mirror there in
+ * sync: the node may have the only good copy. Returns what failed. Throws LuxiError.
+ */
+export async function markRehearsal(
+  call: LuxiCall,
+  maintenance: MaintenanceCall,
+  node: string,
+): Promise<string | undefined> {
+  const why = reasonOf(maintenance, node);
+  const { instances } = await queryConfiguredCluster(call);
+  const mirrored = instances.filter(
+    ({ adminState, secondaries }) => adminState === 'up' && secondaries.includes(node),
+  );
+  return await runJob(call, maintenance.env, [
+    ...mirrored.map(({ name }) => activateDisks(name, why, true)),
+    setTags({ kind: 'node', name: node }, [rehearsalTag], why),
+  ]);
+}
+
+/** Remembers that the command of a rolling maintenance begins on the node. Throws LuxiError. */
+export async function rememberBoot(
+  call: LuxiCall,
+  maintenance: MaintenanceCall,
+  node: string,
+  boot: string,
+): Promise<string | undefined> {
+  const why = reasonOf(maintenance, node);
+  const on = { kind: 'node', name: node } as const;
+  const tags = (await queryNodes(call)).find(({ name }) => name === node)?.tags ?? [];
+  const old = tags.filter((tag) => tag.startsWith(rollingTag('boot', '')));
+  return await runJob(call, maintenance.env, [
+    ...(old.length === 0 ? [] : [removeTags(on, old, why)]),
+    setTags(on, [rollingTag('boot', boot)], why),
+  ]);
+}
+
+/** Returns the nodes that a rolling maintenance visits, in Ganeti's order. Throws LuxiError. */
+export async function queryRollingNodes(
+  call: LuxiCall,
+  { masterNode }: Ssconf,
+): Promise<readonly RollingNode[]> {
+  const nodes = await queryNodes(call);
+  return nodes.map(({ name, tags = [] }) => ({ name, tags, isMaster: name === masterNode }));
+}
+
+/** All nodes are done: the next rolling maintenance begins with the first node again. Throws LuxiError. */
+export async function forgetRun(
+  call: LuxiCall,
+  maintenance: MaintenanceCall,
+  nodes: readonly RollingNode[],
+  run: string,
+): Promise<string | undefined> {
+  const tag = rollingTag('done', run);
+  const ops = nodes.flatMap(({ name, tags }) =>
+    tags.includes(tag) ? [removeTags({ kind: 'node', name }, [tag], reasonOf(maintenance, 'all nodes'))] : [],
+  );
+  return ops.length === 0 ? undefined : await runJob(call, maintenance.env, ops);
+}
+
+function reasonOf({ env, operator }: MaintenanceCall, node: string): JobReason {
+  return { source: 'gnt-ha', text: `maintenance of ${node} by ${operator}`, nowMs: env.clock.now() };
+}
+
+const POLL_MS = 500;
+
+/** luxid shows the result of a job up to half a second after its end. */
+const SETTLE_MS = 1_000;
+
+async function runJob(call: LuxiCall, env: Env, ops: readonly Opcode[]): Promise<string | undefined> {
+  const job = await submitJob(call, ops);
+  let failed: string | undefined;
+  await followJobs(call, env, new Map([[job, '']]), (_, error) => {
+    failed = error === undefined ? undefined : `job ${job} failed: ${error}`;
+  });
+  return failed;
+}
+
+/** Waits for all jobs, however long they take. Calls `ended` for each with its error, or undefined. */
+async function followJobs(
+  call: LuxiCall,
+  env: Env,
+  jobs: ReadonlyMap<number, string>,
+  ended: (name: string, error: string | undefined) => void,
+): Promise<void> {
+  const open = new Map(jobs);
+  while (open.size > 0) {
+    for (const [job, outcome] of await queryJobOutcomes(call, [...open.keys()])) {
+      if (outcome.kind === 'unfinished') continue;
+      ended(open.get(job) ?? '', errorOf(outcome));
+      open.delete(job);
+    }
+    await env.clock.sleep(open.size > 0 ? POLL_MS : SETTLE_MS);
+  }
+}
+
+function errorOf(outcome: Exclude<JobOutcome, { kind: 'unfinished' }>): string | undefined {
+  if (outcome.kind === 'success') return undefined;
+  return outcome.kind === 'failed' ? outcome.error : 'Ganeti no longer knows its job';
+}
+
+/**
+ * Submits one job for each instance, and waits for all. Returns the error of each instance, or undefined if its job
+ * succeeded. Throws LuxiError.
+ */
+export async function moveInstances(
+  call: LuxiCall,
+  maintenance: MaintenanceCall,
+  { node, mayStop }: { readonly node: string; readonly mayStop: boolean },
+  moves: readonly Move[],
+  onProgress: (line: string) => void,
+): Promise<ReadonlyMap<string, string | undefined>> {
+  const why = reasonOf(maintenance, node);
+  const jobs = new Map<number, string>();
+  for (const move of moves) {
+    const job = await submitJob(call, buildMove(move, mayStop, why));
+    jobs.set(job, move.instance);
+    onProgress(`${move.instance} ${move.text} (job ${job})`);
+  }
+  const errors = new Map<string, string | undefined>();
+  await followJobs(call, maintenance.env, jobs, (name, error) => {
+    errors.set(name, error);
+    onProgress(
+      `${name}: ${error === undefined ? 'done' : isUnsynced(error) ? 'its mirror is not in sync yet' : error}`,
+    );
+  });
+  return errors;
+}
+
+/** Ganeti migrates only an instance with two good copies (instance_migration.py, _ExecMigration). */
+export function isUnsynced(error: string | undefined): boolean {
+  return error?.includes('not fully synchronized') === true;
+}
+
+function buildMove(move: Move, allowFailover: boolean, why: JobReason): readonly Opcode[] {
+  const { instance, kind, target, connects, set, remove } = move;
+  const on = { kind: 'instance', name: instance } as const;
+  const to =
+    target === undefined ? ({ kind: 'secondary' } as const) : ({ kind: 'node', name: target } as const);
+  const untag = remove.length === 0 ? [] : [removeTags(on, remove, why)];
+  return [
+    ...(set.length === 0 ? [] : [setTags(on, set, why), ...untag]),
+    ...(connects ? [activateDisks(instance, why)] : []),
+    ...(kind === 'migrate' ? [migrate(instance, to, { allowFailover }, why)] : []),
+    ...(kind === 'stop' ? [shutdown(instance, why)] : []),
+    ...(kind === 'start' ? [startup(instance, why)] : []),
+    ...(set.length === 0 ? untag : []),
+  ];
+}

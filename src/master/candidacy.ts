@@ -1,0 +1,56 @@
+import { askPeers } from '../cluster/peers.ts';
+import { without } from '../cluster/rules/votes.ts';
+import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
+import { isDown, probeNoded } from '../ganeti/probes.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import type { Candidacy } from './rules/role.ts';
+
+const NO_CANDIDATE: Candidacy = {
+  candidate: false,
+  wasMaster: false,
+  mySerial: undefined,
+  newestOther: undefined,
+  healthy: false,
+};
+
+/**
+ * Returns how suitable this node is as the next master. ConfD reports all serials, also that of this node: this is
+ * faster than reading config.data, and it tests ConfD. A node without a readable ssconf or a known name cannot take
+ * the role, so it is no candidate.
+ */
+export async function assessCandidacy(context: ActionContext): Promise<Candidacy> {
+  const { env, call, parameters, simulations } = context;
+  if (simulations.active('not-candidate') !== undefined || isOnRemoteNode(env)) return NO_CANDIDATE;
+  const read = readSsconf(env.files, parameters.dataDir);
+  if (read.kind !== 'ok') return NO_CANDIDATE;
+  const { ssconf } = read;
+  const own = await findOwnName(env, call, ssconf.nodeList);
+  if (own.kind === 'unknown') return NO_CANDIDATE;
+  const me = own.name;
+  const address = ssconf.primaryIps.get(me);
+  const others = without(ssconf.masterCandidates, me);
+  const [{ role, peerAnswers }, noded] = await Promise.all([
+    askPeers(env, parameters.dataDir, ssconf, [
+      // An offline node gets no new ssconf, so its own copy may be wrong.
+      { ask: 'role', nodes: others, of: me },
+      { ask: 'confd', nodes: [me, ...others] },
+    ]),
+    address === undefined ? { kind: 'ok' as const } : probeNoded(env, parameters, address),
+  ]);
+  const candidate =
+    role.kind === 'known'
+      ? role.role === 'master' || role.role === 'candidate'
+      : ssconf.masterCandidates.includes(me) && !ssconf.offlineNodes.includes(me);
+  const serials = peerAnswers.flatMap(({ peer, report }) =>
+    peer !== me && report.kind === 'answered' ? [report.serial] : [],
+  );
+  const report = peerAnswers.find(({ peer }) => peer === me)?.report;
+  return {
+    candidate,
+    wasMaster: ssconf.masterNode === me,
+    mySerial: report?.kind === 'answered' ? report.serial : undefined,
+    newestOther: serials.length === 0 ? undefined : Math.max(...serials),
+    healthy: !isDown(noded),
+  };
+}

@@ -1,0 +1,189 @@
+import { askLuxid } from '../cluster/luxid.ts';
+import { isStillValid, observeForAgent } from '../cluster/observe.ts';
+import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
+import { readDaemonState } from '../ganeti/daemons.ts';
+import { masterFailover } from '../ganeti/master-start.ts';
+import { readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
+import { saveFailoverDone, saveFailoverRunning } from '../nodes/old-masters.ts';
+import { runMasterPass } from '../nodes/pass.ts';
+import type { Deadline } from '../ocf/deadline.ts';
+import { type ActionResult, failure } from '../ocf/result.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import { openEventLog } from '../state/event-log.ts';
+import { forgetOffline, restoreVoting } from '../state/run-state.ts';
+import type { Self } from './rules/role.ts';
+import type { StartAction } from './rules/start.ts';
+import { completeMasterRole } from './start-daemons.ts';
+import { startMaintenanceDaemon } from './stop-daemons.ts';
+
+/** Ganeti's failover needs 3 to 6 s until luxid answers. */
+const MAX_KNOWN_AGE_MS = 8_000;
+
+/**
+ * Runs the first pass of a new master. It handles the old master and all nodes that died
+ * while there was no master to notify. A problem here never makes the start fail. The next monitor continues. Returns
+ * what the pass observed. `known`: the last snapshot, which is used again if it has not expired.
+ */
+export async function runPassAsMaster(
+  context: ActionContext,
+  lockWaitMs: number,
+  known?: ClusterSnapshot,
+): Promise<ClusterSnapshot | undefined> {
+  const { env, parameters } = context;
+  const read = readSsconf(env.files, parameters.dataDir);
+  if (read.kind !== 'ok') return undefined;
+  const { ssconf } = read;
+  try {
+    const { view } = await runMasterPass(context, {
+      ...{ ssconf, source: 'ocf:ganeti:ganeti-master', trigger: 'master-start', lockWaitMs },
+      observe: async () =>
+        known !== undefined && isStillValid(env, known, MAX_KNOWN_AGE_MS)
+          ? known
+          : await observeForAgent(context, ssconf),
+    });
+    return view;
+  } catch (error) {
+    const text = error instanceof Error ? error.message : String(error);
+    env.log('error', `GNH011 the pass after the start failed: ${text}`);
+    return undefined;
+  }
+}
+
+const EARLY_PASS_POLL_MS = 100;
+
+const ENDED_POLL_MS = 20;
+
+const LUXID_TIMEOUT_MS = 1_000;
+
+/** How long start waits for the early pass after the failover. The pass at the end of start does the rest. */
+const EARLY_PASS_TIMEOUT_MS = 10_000;
+
+/**
+ * Runs `failover`, and in parallel a pass as soon as luxid answers here as master. `gnt-cluster master-failover` then
+ * still waits some seconds for the master IP. Dead nodes are marked offline without that delay.
+ * Scenario: `a-fenced-master-is-replaced-and-marked-offline`.
+ */
+async function withEarlyPass<T>(
+  context: ActionContext,
+  request: FailoverRequest,
+  deadline: Deadline,
+  failover: () => Promise<T>,
+): Promise<T> {
+  let failoverEnded = false;
+  let passEnded = false;
+  // Catch errors here. An unhandled rejection would end this process during the failover.
+  runPassOnceMaster(context, request, () => failoverEnded)
+    .catch((error: unknown) => {
+      const text = error instanceof Error ? error.message : String(error);
+      context.env.log('error', `GNH011 the pass during the failover failed: ${text}`);
+    })
+    .finally(() => {
+      passEnded = true;
+    });
+  try {
+    return await failover();
+  } finally {
+    failoverEnded = true;
+    // The pass may be left unfinished, because each of its steps is in the event log.
+    const { clock } = context.env;
+    const end = clock.monotonic() + deadline.cap(EARLY_PASS_TIMEOUT_MS);
+    while (!passEnded && clock.monotonic() < end) await clock.sleep(ENDED_POLL_MS);
+  }
+}
+
+async function runPassOnceMaster(
+  context: ActionContext,
+  { me, ssconf, cluster }: FailoverRequest,
+  hasFailoverEnded: () => boolean,
+): Promise<void> {
+  const { env, parameters } = context;
+  while (!hasFailoverEnded()) {
+    const master = readMasterNode(env.files, parameters.dataDir);
+    // luxid has no pid file before it has won its vote.
+    const isUp = readDaemonState(env, parameters.runDir, 'ganeti-luxid').kind === 'running';
+    if (master.kind === 'ok' && master.name === me && isUp) {
+      const luxid = await askLuxid(env, parameters.runDir, LUXID_TIMEOUT_MS);
+      if (luxid.kind === 'answers' && luxid.masterNode === me) {
+        saveFailoverRunning(env, ssconf.masterNode);
+        await runPassAsMaster(context, 0, cluster);
+        // After the pass: on a busy host the start of the daemon would delay the offline job.
+        await startMaintenanceDaemon(context);
+        return;
+      }
+    }
+    await env.clock.sleep(EARLY_PASS_POLL_MS);
+  }
+}
+
+type FailoverRequest = Self & Extract<StartAction, { do: 'take-master-role' }>;
+
+/** Time kept free after the failover, to start daemons that it did not start. */
+const RESERVE_MS = 20_000;
+
+/**
+ * Takes the master role from another node with Ganeti's own failover. The resulting
+ * state decides, not the exit code. The command returns 1 after a successful failover if the master IP is slow
+ * (lib/bootstrap.py). Returns undefined if this node is master at the end.
+ */
+export async function takeMasterRole(
+  context: ActionContext,
+  request: FailoverRequest,
+  deadline: Deadline,
+): Promise<ActionResult | undefined> {
+  const { env } = context;
+  const { me, ssconf, noVoting, cluster } = request;
+  const oldMaster = ssconf.masterNode;
+  const how = noVoting ? " without Ganeti's vote" : '';
+  env.log('info', `taking the master role from ${oldMaster} (${findNodeState(cluster, oldMaster)})${how}`);
+  const timeoutMs = Math.max(deadline.left() - RESERVE_MS, deadline.left() / 2);
+  const run = await withEarlyPass(context, request, deadline, () =>
+    masterFailover(env, { noVoting, timeoutMs }),
+  );
+  const outcome = run.kind === 'exited' ? `exit ${run.code}` : run.kind;
+  const notMoved = checkFailover(
+    context,
+    request,
+    outcome,
+    'output' in run ? run.output.trim() : run.message,
+  );
+  if (notMoved !== undefined) return notMoved;
+  const incomplete = await completeMasterRole(context, request, noVoting, deadline);
+  if (incomplete !== undefined) return incomplete;
+  saveFailoverDone(env, oldMaster);
+  // `stale_config=allow` may have permitted this failover although the node was offline in Ganeti. From now on the
+  // configuration here is the valid one.
+  forgetOffline(env);
+  const text = noVoting ? `${outcome},${how}` : outcome;
+  openEventLog(env, 'master-start').add({ event: 'master-taken', from: oldMaster, to: me, text });
+  return undefined;
+}
+
+/** Logs the output of Ganeti's failover. Returns an error if the role has not moved here. */
+function checkFailover(
+  { env, parameters }: ActionContext,
+  { me, ssconf }: Self,
+  outcome: string,
+  output: string,
+): ActionResult | undefined {
+  if (output !== '') env.log('info', `gnt-cluster master-failover, ${outcome}: ${output}`);
+  const now = readMasterNode(env.files, parameters.dataDir);
+  if (now.kind !== 'ok' || now.name !== me) {
+    restoreVoting(env);
+    return failure(
+      'GNH106',
+      `${lastMessage(output)} (gnt-cluster master-failover, ${outcome}); ${ssconf.masterNode} is still master. Correct this, then run: pcs resource cleanup ganeti-master`,
+    );
+  }
+  return undefined;
+}
+
+/** The last message of the command, because it contains the reason. */
+function lastMessage(output: string): string {
+  const reasonText =
+    output
+      .replace(/^"|"$/g, '')
+      .split(' | ')
+      .at(-1)
+      ?.replace(/[.;]+$/, '') ?? '';
+  return reasonText === '' ? 'No reason given' : reasonText;
+}

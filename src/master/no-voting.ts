@@ -1,0 +1,323 @@
+import { observeForAgent } from '../cluster/observe.ts';
+import { pollPeers } from '../cluster/peers.ts';
+import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
+import { canWinVote, type Poll } from '../cluster/rules/votes.ts';
+import type { Env, WriteResult } from '../env/env.ts';
+import { MASTER_STARTED, MASTER_STEPPED_DOWN, NO_VOTING, NO_VOTING_ENV } from '../env/paths.ts';
+import { isManagedBySystemd } from '../ganeti/daemons.ts';
+import { NO_VOTING_ARGS } from '../ganeti/master-daemons.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import type { Parameters } from '../ocf/call.ts';
+import type { Reason } from '../ocf/result.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import { isNoVoting, isRoleStarting, restoreVoting } from '../state/run-state.ts';
+import {
+  checkExcludedVoters,
+  countReachableVoters,
+  decideNoVoting,
+  voterQuestions,
+} from './rules/no-voting.ts';
+
+/** The systemd units, and the variable in `/etc/default/ganeti` that has the arguments of each daemon. */
+const UNIT_VARIABLES = {
+  'ganeti-wconfd.service': 'WCONFD_ARGS',
+  'ganeti-luxid.service': 'LUXID_ARGS',
+} as const;
+
+/**
+ * Upstream's units start with `$LUXID_ARGS $ONETIME_ARGS` (doc/examples/systemd, 3.0). ONETIME_ARGS is not used here:
+ * daemon-util needs it for `--force-node` during a failover. The `-` allows the file to be missing. So removing the
+ * file is enough to vote again, without a daemon-reload, for which a stop has no time.
+ */
+const DROP_IN = `# Written by ocf:ganeti:ganeti-master; without the file it does nothing.
+[Service]
+EnvironmentFile=-${NO_VOTING_ENV}
+`;
+
+const RELOAD_TIMEOUT_MS = 10_000;
+
+const SHOW_TIMEOUT_MS = 5000;
+
+function hasAllDropIns(env: Env): boolean {
+  return Object.keys(UNIT_VARIABLES).every((unit) => hasDropIn(env, unit));
+}
+
+/** Writes the drop-ins and checks that systemd uses them. Running daemons are not restarted. */
+async function writeDropIns(env: Env): Promise<WriteResult> {
+  const before = await checkUnits(env);
+  if (before.kind === 'failed') return before;
+  for (const unit of Object.keys(UNIT_VARIABLES).filter((unit) => !hasDropIn(env, unit))) {
+    const written = env.files.write(dropInPath(unit), DROP_IN);
+    if (written.kind === 'failed') return written;
+  }
+  // Reload unless systemd already uses the drop-ins. An earlier call may have died before its reload.
+  if (before.kind === 'done') return before;
+  const reloaded = await systemctl(env, ['daemon-reload'], RELOAD_TIMEOUT_MS);
+  const result = reloaded.kind === 'failed' ? reloaded : await checkUnits(env);
+  if (result.kind === 'done') return { kind: 'done' };
+  for (const unit of Object.keys(UNIT_VARIABLES)) env.files.remove(dropInPath(unit));
+  return { kind: 'failed', message: result.message };
+}
+
+type UnitCheck = WriteResult | { readonly kind: 'not-read'; readonly message: string };
+
+/** Checks what systemd has loaded, not the files: a drop-in may be masked, or replaced by a later one. */
+async function checkUnits(env: Env): Promise<UnitCheck> {
+  let check: UnitCheck = { kind: 'done' };
+  for (const [unit, variable] of Object.entries(UNIT_VARIABLES)) {
+    const shown = await systemctl(
+      env,
+      ['show', '--property=EnvironmentFiles,ExecStart', unit],
+      SHOW_TIMEOUT_MS,
+    );
+    if (shown.kind === 'failed') return shown;
+    const lines = shown.stdout.split('\n');
+    // systemd splits the variable into several arguments only if it stands alone. In braces or inside another word it
+    // stays one argument.
+    if (!lines.some((line) => line.startsWith('ExecStart=') && line.includes(` $${variable} `))) {
+      return {
+        kind: 'failed',
+        message: `${unit} does not start with $${variable}, see systemctl cat ${unit}`,
+      };
+    }
+    // If several files set the same variable, systemd uses the last one.
+    const last = lines.findLast((line) => line.startsWith('EnvironmentFiles='));
+    if (!last?.startsWith(`EnvironmentFiles=${NO_VOTING_ENV} `)) {
+      check = { kind: 'not-read', message: `${unit} does not read ${NO_VOTING_ENV} last` };
+    }
+  }
+  return check;
+}
+
+async function systemctl(
+  env: Env,
+  args: readonly string[],
+  timeoutMs: number,
+): Promise<{ readonly kind: 'done'; readonly stdout: string } | Extract<WriteResult, { kind: 'failed' }>> {
+  const outcome = await env.run({ program: 'systemctl', args, timeoutMs });
+  if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done', stdout: outcome.stdout };
+  const how = outcome.kind === 'exited' ? `exit ${outcome.code}: ${outcome.stderr.trim()}` : outcome.kind;
+  return { kind: 'failed', message: `systemctl ${args.join(' ')}, ${how}` };
+}
+
+function hasDropIn(env: Env, unit: string): boolean {
+  const found = env.files.read(dropInPath(unit));
+  return found.kind === 'text' && found.text === DROP_IN;
+}
+
+/**
+ * systemd sorts drop-ins by name, so this one comes after the `override.conf` of `systemctl edit`. It is below /run,
+ * so a reboot removes it.
+ */
+function dropInPath(unit: string): string {
+  return `/run/systemd/system/${unit}.d/zz-ganeti-ha.conf`;
+}
+
+/** The daemons that vote at every start, named as in the variables of `/etc/default/ganeti`. */
+const VOTING_DAEMONS = ['WCONFD', 'LUXID'] as const;
+
+/**
+ * Every call of `daemon-util` reads this file: from ganeti-watcher, the init script, a failover or a package upgrade.
+ */
+export const DEFAULTS_FILE = '/etc/default/ganeti';
+
+/**
+ * Makes daemon-util read NO_VOTING, so that luxid and wconfd skip the vote at every restart. daemon-util takes
+ * arguments only from DEFAULTS_FILE. The block has no `=`, because systemd reads the same file as a list of
+ * assignments. It ends with status 0, because daemon-util runs under `set -e`.
+ */
+export const DEFAULTS_BLOCK = `# BEGIN ganeti-ha: does nothing unless this file exists, which no reboot survives
+if [ -r ${NO_VOTING} ]; then . ${NO_VOTING}; fi
+# END ganeti-ha
+`;
+
+/**
+ * The content of NO_VOTING. That file is below /run: a reboot removes it, and it can be deleted even while /etc is
+ * read-only.
+ */
+const SCRIPT = `# Too few nodes are up to win Ganeti's vote, so luxid and wconfd start without it.
+# Written and removed by ocf:ganeti:ganeti-master.
+${VOTING_DAEMONS.map((name) => `EXTRA_${name}_ARGS="$EXTRA_${name}_ARGS ${NO_VOTING_ARGS.join(' ')}"\n`).join('')}`;
+
+/**
+ * Lets luxid and wconfd start without Ganeti's vote until the next reboot. Call it only with quorum and with proof
+ * that no other node can be master. Restores files that a package or an administrator has overwritten. `failed`: the
+ * files may exist, but some way of starting the daemons ignores them.
+ */
+export async function startWithoutVote(env: Env): Promise<WriteResult> {
+  const systemd = isManagedBySystemd(env);
+  const configured = systemd ? await configureSystemd(env) : addDefaultsBlock(env);
+  if (configured.kind === 'failed') return configured;
+  return hasContent(env, NO_VOTING, SCRIPT) ? configured : env.files.write(NO_VOTING, SCRIPT);
+}
+
+/** Removes the block from the administrator's file. If this fails, the block stays there but does nothing. */
+export function removeDefaultsBlock(env: Pick<Env, 'files'>): WriteResult {
+  const found = env.files.read(DEFAULTS_FILE);
+  if (found.kind !== 'text' || !found.text.includes(DEFAULTS_BLOCK)) return { kind: 'done' };
+  const text = found.text.replaceAll(DEFAULTS_BLOCK, '');
+  if (text === '') return env.files.remove(DEFAULTS_FILE);
+  const stat = env.files.lstat(DEFAULTS_FILE);
+  return stat.kind === 'file' ? env.files.write(DEFAULTS_FILE, text, stat.mode) : { kind: 'done' };
+}
+
+function addDefaultsBlock(env: Env): WriteResult {
+  const found = env.files.read(DEFAULTS_FILE);
+  if (found.kind === 'unreadable') return { kind: 'failed', message: found.message };
+  const before = found.kind === 'missing' ? '' : found.text;
+  if (before.includes(DEFAULTS_BLOCK)) return { kind: 'done' };
+  const stat = env.files.lstat(DEFAULTS_FILE);
+  // Do not touch a link or a file of another owner. Writing would replace it with a plain file of root.
+  if (stat.kind !== 'missing' && (stat.kind !== 'file' || stat.uid !== env.host.uid)) {
+    return { kind: 'failed', message: `${DEFAULTS_FILE} is not a regular file owned by root` };
+  }
+  const end = before === '' || before.endsWith('\n') ? '' : '\n';
+  return env.files.write(
+    DEFAULTS_FILE,
+    before + end + DEFAULTS_BLOCK,
+    stat.kind === 'file' ? stat.mode : 0o644,
+  );
+}
+
+async function configureSystemd(env: Env): Promise<WriteResult> {
+  const found = env.files.read(DEFAULTS_FILE);
+  if (found.kind === 'unreadable') return { kind: 'failed', message: found.message };
+  const assigned = buildAssignments(found.kind === 'missing' ? '' : found.text);
+  if (assigned.kind === 'failed') return assigned;
+  // NO_VOTING is written last. If it is there, systemd already uses the drop-ins.
+  const isLoaded = hasContent(env, NO_VOTING, SCRIPT) && hasAllDropIns(env);
+  const configured: WriteResult = isLoaded ? { kind: 'done' } : await writeDropIns(env);
+  if (configured.kind === 'failed') {
+    // A unit that still reads this file could skip the vote, or fail because it gets only one argument.
+    env.files.remove(NO_VOTING_ENV);
+    return configured;
+  }
+  return hasContent(env, NO_VOTING_ENV, assigned.text)
+    ? configured
+    : env.files.write(NO_VOTING_ENV, assigned.text);
+}
+
+/** Only arguments with these characters are copied. Quotes inside them would need systemd's own rules. */
+const COPYABLE_ARGS = /^[\w ./:=,@+-]*$/;
+
+/** A later `EnvironmentFile` replaces variables of an earlier one, so the administrator's arguments are copied. */
+function buildAssignments(
+  text: string,
+): { readonly kind: 'text'; readonly text: string } | Extract<WriteResult, { kind: 'failed' }> {
+  if (text.split('\n').some(continuesOnNextLine)) {
+    return { kind: 'failed', message: `${DEFAULTS_FILE}: line continuation is not supported` };
+  }
+  const lines: string[] = [];
+  for (const name of VOTING_DAEMONS) {
+    const last = [...text.matchAll(new RegExp(`^\\s*${name}_ARGS\\s*=(.*)$`, 'gm'))].at(-1)?.[1] ?? '';
+    const own = last.trim().replace(/^(["'])(.*)\1$/, '$2');
+    if (!COPYABLE_ARGS.test(own))
+      return { kind: 'failed', message: `${DEFAULTS_FILE}: ${name}_ARGS is not supported` };
+    lines.push(`${name}_ARGS="${[own.trim(), ...NO_VOTING_ARGS].join(' ').trim()}"\n`);
+  }
+  return { kind: 'text', text: lines.join('') };
+}
+
+/** Whether systemd continues this line on the next one. It does so even for a comment that ends in a backslash. */
+function continuesOnNextLine(line: string): boolean {
+  if (/\\\r?$/.test(line)) return true;
+  return !/^\s*[#;]/.test(line) && (line.match(/["']/g) ?? []).length % 2 === 1;
+}
+
+function hasContent(env: Env, file: string, text: string): boolean {
+  const found = env.files.read(file);
+  return found.kind === 'text' && found.text === text;
+}
+
+interface NoVotingContext {
+  readonly env: Env;
+  readonly parameters: Pick<Parameters, 'dataDir'>;
+}
+
+/**
+ * Called on the master after each pass. Keeps no-voting active while it is needed, because a restart by
+ * ganeti-watcher or a package upgrade would lose the vote. Ends it when the vote can be won again, or must not be
+ * skipped any more. Works only while our agent holds the role here, because only then does a stop end no-voting.
+ */
+export async function keepNoVoting(
+  { env, parameters }: NoVotingContext,
+  ssconf: Ssconf,
+  me: string,
+  view: ClusterSnapshot | undefined,
+): Promise<readonly Reason[]> {
+  // An unknown state changes nothing. If the master has lost quorum, Pacemaker stops it anyway.
+  if (view === undefined || view.answer.kind === 'unavailable') return [];
+  const proposal = decideNoVoting(view, ssconf, me);
+  const enough = canWinVote(ssconf.nodeList.length, countReachableVoters(view, ssconf, me));
+  const wanted = proposal.kind === 'needed' && !enough && hasMasterRole(env);
+  const askVoters = (): Promise<Poll> => pollPeers(env, parameters.dataDir, ssconf, voterQuestions(proposal));
+  // If no-voting is already active, the other nodes were asked when it began.
+  const decision =
+    wanted && !isNoVoting(env) ? checkExcludedVoters(proposal, await askVoters(), { me, ssconf }) : proposal;
+  // Asking the other nodes took time, so the role may be gone by now.
+  if (decision.kind !== 'needed' || !wanted || !hasMasterRole(env)) {
+    endNoVoting(env, decision.kind === 'refused' ? decision.reason.text : 'the vote can be won again');
+    return [];
+  }
+  const reasons = await persistNoVoting(env, decision.because);
+  // A stop may have ended no-voting while it was being renewed here. So end it again.
+  if (!hasMasterRole(env)) restoreVoting(env);
+  return reasons;
+}
+
+/**
+ * Makes every later start of luxid and wconfd skip the vote. Also used before the role is taken; if that fails, the
+ * caller has to end no-voting.
+ * Scenario: `on-the-survivor-of-two-nodes-luxid-and-wconfd-can-be-restarted-by-hand`.
+ */
+async function persistNoVoting(env: Env, because: string): Promise<readonly Reason[]> {
+  const before = isNoVoting(env);
+  const done = await startWithoutVote(env);
+  if (done.kind === 'failed') {
+    const text = `${because}, and later starts without it are not possible (${done.message}); luxid fails if another program restarts it. Check ${DEFAULTS_FILE}`;
+    return [{ code: 'GNH365', text }];
+  }
+  if (!before) env.log('warning', `${because}: luxid and wconfd skip it until enough nodes are back`);
+  return [];
+}
+
+/**
+ * Makes luxid and wconfd vote again at their next start. Running daemons are not touched. Does nothing while a start
+ * of the master role is under way, because that start may need no-voting.
+ */
+export function endNoVoting(env: Env, why: string): void {
+  if (isRoleStarting(env)) return;
+  if (isNoVoting(env)) {
+    const ended = restoreVoting(env);
+    if (ended.kind === 'done') env.log('warning', `luxid and wconfd vote again at their next start: ${why}`);
+    else env.log('error', `GNH365 luxid and wconfd still start without Ganeti's vote: ${ended.message}`);
+  }
+  const tidied = removeDefaultsBlock(env);
+  if (tidied.kind === 'failed')
+    env.log('warning', `the unused ganeti-ha block stays in ${DEFAULTS_FILE}: ${tidied.message}`);
+}
+
+function hasMasterRole(env: Env): boolean {
+  return (
+    [MASTER_STARTED, MASTER_STEPPED_DOWN].map((file) => env.files.stat(file).kind).join() === 'file,missing'
+  );
+}
+
+/** Makes later restarts skip the vote. A failure is only logged: the current start passes the arguments itself. */
+export async function persistNoVotingOrWarn({ env }: ActionContext, because: string): Promise<void> {
+  for (const { code, text } of await persistNoVoting(env, because)) env.log('warning', `${code} ${text}`);
+}
+
+/**
+ * Called at every monitor of the master while no-voting is active. Ends it when enough nodes are back, and restores
+ * files that a package upgrade has overwritten. A pass of the node role does the same.
+ */
+export async function watchNoVoting(context: ActionContext): Promise<void> {
+  const { env, parameters } = context;
+  const read = readSsconf(env.files, parameters.dataDir);
+  if (read.kind !== 'ok') return;
+  const { ssconf } = read;
+  const view = await observeForAgent(context, ssconf);
+  for (const { code, text } of await keepNoVoting(context, ssconf, ssconf.masterNode, view))
+    env.log('warning', `${code} ${text}`);
+}

@@ -1,0 +1,268 @@
+import type { Env, WriteResult } from '../env/env.ts';
+import { QUEUE_DRAINED } from '../env/paths.ts';
+import { type LuxiCall, type LuxiResult, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { isSameNode } from '../ganeti/names.ts';
+import { queryConfigValues, setQueueDrained } from '../ganeti/queries.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import { deleteAttributeOf, setNodeAttribute } from '../pacemaker/attributes.ts';
+import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { appendEvents } from '../state/event-log.ts';
+import { isFlag, isNumber, readStateFile } from '../state/state-file.ts';
+
+/**
+ * A record that our agent on this node drained the job queue. Only then may it undrain the queue: a drain by an
+ * administrator has no record. The record is written before the drain and deleted after the undrain. Like Ganeti's
+ * own flag, it survives a reboot.
+ */
+interface DrainRecord {
+  /** Milliseconds since the epoch. After a long wait for running jobs, this is the end of the wait. */
+  readonly at: number;
+  /**
+   * `switchover`: demote drained the queue. `failover`: a failover started here while the queue was drained. It
+   * undrains the queue itself, unless it is interrupted.
+   */
+  readonly why: 'switchover' | 'failover';
+  /** This node was going to standby or shutting down, and another node could take the role. */
+  readonly leaving: boolean;
+}
+
+export function readDrainRecord(env: Env): DrainRecord | undefined {
+  // If the record cannot be read, only an administrator may undrain the queue.
+  if (env.files.stat(QUEUE_DRAINED).kind !== 'file') return undefined;
+  const drainRecord = readStateFile<DrainRecord>(env, QUEUE_DRAINED, {
+    ...{ at: isNumber, leaving: isFlag, why: (why) => why === 'switchover' || why === 'failover' },
+  });
+  // The record exists, so our agent drained the queue, even if the content is damaged.
+  return drainRecord ?? { at: 0, why: 'switchover', leaving: false };
+}
+
+/**
+ * Longest time from our record to the last write of Ganeti's drain flag. luxid writes the flag first. Then noded
+ * writes it again on every candidate, also on this host.
+ */
+const MAX_DRAIN_WRITE_MS = 60_000;
+
+/**
+ * Whether the drain flag is much newer than our record. Then our drain was ended from another node, and an
+ * administrator has drained the queue since.
+ */
+function isSuperseded({ files }: Env, dataDir: string, { at }: DrainRecord): boolean {
+  const flag = files.stat(drainFlagPath(dataDir));
+  return at > 0 && flag.kind === 'file' && flag.mtimeMs > at + MAX_DRAIN_WRITE_MS;
+}
+
+/**
+ * Our agent writes this text into Ganeti's drain flag. Ganeti leaves the flag empty and only checks whether it
+ * exists. Other nodes can read only its size, through noded, and so recognize a drain by our agent. Every new drain
+ * empties the flag.
+ */
+const SIGNATURE = 'ganeti-ha: drained for a switchover\n';
+
+function signDrainFlag({ files, log }: Env, dataDir: string): void {
+  const path = drainFlagPath(dataDir);
+  const flag = files.stat(path);
+  if (flag.kind !== 'file' || flag.size > 0) return;
+  const signed = files.append(path, SIGNATURE);
+  if (signed.kind === 'failed') log('warning', `GNH357 could not write to ${path}: ${signed.message}`);
+}
+
+export function drainFlagPath(dataDir: string): string {
+  return `${dataDir}/queue/drain`;
+}
+
+export function writeDrainRecord(env: Env, drainRecord: Omit<DrainRecord, 'at'>): WriteResult {
+  return env.files.write(QUEUE_DRAINED, `${JSON.stringify({ at: env.clock.now(), ...drainRecord })}\n`);
+}
+
+export function deleteDrainRecord(env: Env): void {
+  const removed = env.files.remove(QUEUE_DRAINED);
+  if (removed.kind === 'failed') env.log('warning', `GNH357 ${QUEUE_DRAINED}: ${removed.message}`);
+}
+
+const CONNECT_TIMEOUT_MS = 2_000;
+
+const QUERY_TIMEOUT_MS = 3_000;
+
+/** luxid updates the other candidates before it answers, and waits 5 s for a dead one. */
+const SET_TIMEOUT_MS = 10_000;
+
+type DrainResult =
+  /** Drained by our agent, now or in an earlier attempt. */
+  | { readonly kind: 'ours' }
+  /** Drained by an administrator. Only an administrator may undrain it. */
+  | { readonly kind: 'administrators' }
+  | { readonly kind: 'not-drained'; readonly message: string };
+
+export type UndrainResult =
+  /** Our agent has not drained the queue. */
+  | { readonly kind: 'nothing' }
+  | { readonly kind: 'undrained' }
+  | { readonly kind: 'failed'; readonly message: string };
+
+/** Drains the job queue for a switchover, and records that our agent did it. `leaving`: see DrainRecord. */
+export async function drainQueue(context: ActionContext, leaving: boolean): Promise<DrainResult> {
+  const { env, parameters } = context;
+  const before = await callLuxid(context, QUERY_TIMEOUT_MS, queryConfigValues);
+  if (before.kind === 'failed') return { kind: 'not-drained', message: before.error.message };
+  const drainRecord = readDrainRecord(env);
+  const ours = drainRecord !== undefined && !isSuperseded(env, parameters.dataDir, drainRecord);
+  if (before.value.queueDrained && !ours) {
+    deleteDrainRecord(env);
+    return { kind: 'administrators' };
+  }
+  const marked = writeDrainRecord(env, { why: 'switchover', leaving });
+  // Without the record the queue would stay drained after a crash.
+  if (marked.kind === 'failed')
+    return { kind: 'not-drained', message: `the drain cannot be recorded: ${marked.message}` };
+  if (before.value.queueDrained) {
+    signDrainFlag(env, parameters.dataDir);
+    return { kind: 'ours' };
+  }
+  const set = await setDrainFlag(context, true, SET_TIMEOUT_MS);
+  if (set.kind === 'failed') {
+    await undrainQueue(context);
+    return { kind: 'not-drained', message: set.message };
+  }
+  signDrainFlag(env, parameters.dataDir);
+  appendEvents(env, 'demote', [{ event: 'queue-drained', text: 'for a switchover of the master role' }]);
+  return { kind: 'ours' };
+}
+
+/** Undrains the queue if our agent drained it. If that fails, the record stays and the next call tries again. */
+export async function undrainQueue(
+  context: ActionContext,
+  timeoutMs = SET_TIMEOUT_MS,
+): Promise<UndrainResult> {
+  const { env, call, parameters } = context;
+  const drainRecord = readDrainRecord(env);
+  if (drainRecord === undefined) return { kind: 'nothing' };
+  const now = await callLuxid(context, Math.min(timeoutMs, QUERY_TIMEOUT_MS), queryConfigValues);
+  if (now.kind === 'failed') return { kind: 'failed', message: now.error.message };
+  if (now.value.queueDrained && isSuperseded(env, parameters.dataDir, drainRecord)) {
+    deleteDrainRecord(env);
+    return { kind: 'nothing' };
+  }
+  if (now.value.queueDrained) {
+    const set = await setDrainFlag(context, false, timeoutMs);
+    if (set.kind === 'failed') return set;
+    const text = `it was drained by the ${drainRecord.why} of ${new Date(drainRecord.at).toISOString()}`;
+    env.log('info', `GNH357 the job queue is undrained: ${text}`);
+    appendEvents(env, call.action, [{ event: 'queue-undrained', text }]);
+  }
+  deleteDrainRecord(env);
+  return { kind: 'undrained' };
+}
+
+/**
+ * Sets or clears the drain flag. If luxid does not confirm this, the flag itself is checked. luxid sets it first, and
+ * then waits for the other candidates.
+ */
+async function setDrainFlag(
+  context: ActionContext,
+  wanted: boolean,
+  timeoutMs: number,
+): Promise<{ readonly kind: 'done' } | { readonly kind: 'failed'; readonly message: string }> {
+  const set = await callLuxid(context, timeoutMs, (call) => setQueueDrained(call, wanted));
+  if (set.kind === 'ok') return { kind: 'done' };
+  const now = await callLuxid(context, Math.min(timeoutMs, QUERY_TIMEOUT_MS), queryConfigValues);
+  if (now.kind === 'ok' && now.value.queueDrained === wanted) return { kind: 'done' };
+  return { kind: 'failed', message: set.error.message };
+}
+
+function callLuxid<T>(
+  { env, parameters }: ActionContext,
+  timeoutMs: number,
+  use: (call: LuxiCall) => Promise<T>,
+): Promise<LuxiResult<T>> {
+  const options = {
+    socket: luxiSocket(parameters.runDir),
+    connectTimeoutMs: Math.min(CONNECT_TIMEOUT_MS, timeoutMs),
+    requestTimeoutMs: timeoutMs,
+  };
+  return withLuxi(env, options, use);
+}
+
+/** The recommended timeout of promote. Until it is over, another node may still take the role. */
+export const SWITCHOVER_TIMEOUT_MS = 300_000;
+
+/**
+ * Called on an unpromoted node with a queue that our agent drained. If another node is master, its failover has
+ * undrained the queue, and only our record is deleted. A later drain then belongs to an administrator. If no node
+ * took the role in time, the queue is undrained here.
+ */
+export async function endDrain(context: ActionContext, hasOtherMaster: boolean): Promise<void> {
+  const { env } = context;
+  if (hasOtherMaster) return deleteDrainRecord(env);
+  const ageMs = env.clock.now() - (readDrainRecord(env)?.at ?? 0);
+  if (ageMs >= 0 && ageMs < SWITCHOVER_TIMEOUT_MS) return;
+  const undrained = await undrainQueue(context);
+  // Only a debug message: a rebooted old master has this record but no luxid, until its ssconf is updated.
+  if (undrained.kind === 'failed')
+    env.log('debug', `GNH357 the queue may still be drained: ${undrained.message}`);
+}
+
+/**
+ * Node attribute of a previous master. It means that an administrator had drained the queue before the switchover.
+ */
+const ADMIN_DRAIN_ATTRIBUTE = 'ganeti-queue-drained';
+
+const TIMEOUT_MS = 5_000;
+
+/**
+ * Publishes whether an administrator drained the queue. Ganeti's failover always undrains the queue, and only the
+ * next master can drain it again.
+ */
+export async function publishAdminDrain(
+  context: ActionContext,
+  isAdminDrain: boolean,
+  { nodes }: ClusterState,
+  me: string,
+): Promise<void> {
+  const { env } = context;
+  const published =
+    nodes.find(({ name }) => isSameNode(name, me))?.attributes[ADMIN_DRAIN_ATTRIBUTE] !== undefined;
+  if (published === isAdminDrain) return;
+  const done = isAdminDrain
+    ? await setNodeAttribute(env, ADMIN_DRAIN_ATTRIBUTE, 'administrator', TIMEOUT_MS)
+    : await deleteAttributeOf(env, me, ADMIN_DRAIN_ATTRIBUTE, TIMEOUT_MS);
+  if (done.kind === 'failed') env.log('warning', done.message);
+}
+
+/**
+ * Called before a failover. Returns the previous masters with a queue that an administrator had drained. Every
+ * candidate has a copy of the drain flag, so without the flag here Pacemaker is not asked. The flag alone proves
+ * nothing, because it may be old.
+ */
+export async function findAdminDrains({ env, parameters }: ActionContext): Promise<readonly string[]> {
+  if (env.files.stat(`${parameters.dataDir}/queue/drain`).kind !== 'file') return [];
+  const answer = await queryClusterState(env, TIMEOUT_MS);
+  if (answer.kind === 'unavailable') return [];
+  return answer.state.nodes
+    .filter(({ attributes }) => attributes[ADMIN_DRAIN_ATTRIBUTE])
+    .map(({ name }) => name);
+}
+
+/** Called after a failover. Drains the queue again for the administrator, then deletes the node attributes. */
+export async function restoreAdminDrain(context: ActionContext, published: readonly string[]): Promise<void> {
+  if (published.length === 0) return;
+  const { env, parameters } = context;
+  const options = {
+    socket: luxiSocket(parameters.runDir),
+    connectTimeoutMs: TIMEOUT_MS,
+    requestTimeoutMs: TIMEOUT_MS,
+  };
+  const done = await withLuxi(env, options, async (call) => {
+    const { queueDrained } = await queryConfigValues(call);
+    if (!queueDrained) await setQueueDrained(call, true);
+  });
+  const text = `an administrator had drained it on ${published.join(', ')} before the role moved`;
+  if (done.kind === 'failed') {
+    env.log('warning', `GNH356 the queue was not drained again: ${done.error.message}; ${text}`);
+    return;
+  }
+  appendEvents(env, 'promote', [{ event: 'queue-drained', text }]);
+  for (const node of published) {
+    const deleted = await deleteAttributeOf(env, node, ADMIN_DRAIN_ATTRIBUTE, TIMEOUT_MS);
+    if (deleted.kind === 'failed') env.log('warning', deleted.message);
+  }
+}

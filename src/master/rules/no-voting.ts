@@ -1,0 +1,238 @@
+import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
+import {
+  canWinVote,
+  findNewestConfiguration,
+  masterReportText,
+  type PeerAnswer,
+  type PeerQuestion,
+  type Poll,
+} from '../../cluster/rules/votes.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import type { MasterAnswer } from '../../ganeti/noded.ts';
+import type { Ssconf } from '../../ganeti/ssconf.ts';
+import type { Reason } from '../../ocf/result.ts';
+import type { Self } from './role.ts';
+
+/** Whether luxid and wconfd need to start without Ganeti's vote (`--no-voting --yes-do-it`), and whether they may. */
+export type NoVoting =
+  | { readonly kind: 'not-needed' }
+  | { readonly kind: 'needed'; readonly because: string }
+  | { readonly kind: 'refused'; readonly reason: Reason };
+
+/** The decision by Pacemaker's state and this node's ssconf alone. No other node has been asked yet. */
+export type NoVotingProposal =
+  | Exclude<NoVoting, { kind: 'needed' }>
+  | (Extract<NoVoting, { kind: 'needed' }> & NodesWithoutVote);
+
+/**
+ * Ganeti's daemons vote at every start, and offline nodes still count in the total. If half of all nodes are dead,
+ * nobody can win that vote (Daemon/Utils.hs:57). It may be skipped only with quorum, and only if no other node can be
+ * master. For the old master, only fencing proves this.
+ */
+export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string): NoVotingProposal {
+  const members = view.states.filter(({ state }) => state === 'member').map(({ node }) => node);
+  const voters = filterVoters([me, ...members], ssconf, me);
+  const all = ssconf.nodeList.length;
+  if (canWinVote(all, voters.size)) return { kind: 'not-needed' };
+  const offlineMembers = members.filter((node) => !voters.has(node));
+  const beside = offlineMembers.length === 0 ? '' : ` (${offlineMembers.join(', ')} offline in Ganeti)`;
+  const counted = `${voters.size} of ${all} nodes are up${beside}, too few for Ganeti's vote`;
+  if (!hasQuorum(view)) {
+    return refuse(`${counted}, and there is no quorum; luxid and wconfd do not start. Bring nodes back.`);
+  }
+  // A node that is offline in Ganeti cannot be master. Pacemaker may not know it any more, so nobody could fence it.
+  const unproven = view.states.filter(({ node, state }) => {
+    if (node === me || state === 'fenced') return false;
+    if (node === ssconf.masterNode) return true;
+    return state !== 'member' && state !== 'left' && !ssconf.offlineNodes.includes(node);
+  });
+  if (unproven.length > 0) {
+    const names = unproven.map(({ node, state }) => `${node} (${state})`).join(', ');
+    return refuse(
+      `${names} may still be up, so luxid and wconfd do not start without Ganeti's vote; ${counted}. Bring them back, or run: stonith_admin --fence NODE`,
+    );
+  }
+  const nonMembers = view.states.flatMap(({ node, state }) =>
+    node === me || state === 'member' || state === 'fenced' ? [] : [node],
+  );
+  return { kind: 'needed', because: counted, offlineMembers, living: new Set([me, ...members]), nonMembers };
+}
+
+function refuse(text: string): Extract<NoVoting, { kind: 'refused' }> {
+  return { kind: 'refused', reason: { code: 'GNH105', text } };
+}
+
+/**
+ * Ganeti sends no updates to offline nodes. They still name the master of the time when they went offline, and an old
+ * master names itself. So they count in the total, but not as votes for this node.
+ */
+function filterVoters(nodes: readonly string[], { offlineNodes }: Ssconf, me: string): ReadonlySet<string> {
+  return new Set(nodes.filter((node) => node === me || !offlineNodes.includes(node)));
+}
+
+/** Counts the nodes that can vote for this one, also in standby or maintenance, because noded answers there, too. */
+export function countReachableVoters(view: ClusterSnapshot, ssconf: Ssconf, me: string): number {
+  const online = view.answer.kind === 'ok' ? view.answer.state.nodes.filter((node) => node.online) : [];
+  const names = new Set(online.map(({ name }) => name));
+  const there = ssconf.nodeList.filter((node) => {
+    const name = pacemakerNameOf(view.names, node);
+    return node === me || (name !== undefined && names.has(name));
+  });
+  return filterVoters(there, ssconf, me).size;
+}
+
+/** Nodes that have no vote, but may still run Ganeti's master daemons. */
+export interface NodesWithoutVote {
+  /** Members that are offline in this node's ssconf. If this ssconf is old, such a node may be the master now. */
+  readonly offlineMembers: readonly string[];
+  /** Not in the cluster, but not proven dead. After a clean shutdown of Pacemaker, master daemons still run there. */
+  readonly nonMembers: readonly string[];
+  /** All members, and this node. */
+  readonly living: ReadonlySet<string>;
+}
+
+/** The answers of one node. */
+export interface VoterReport {
+  readonly peer: string;
+  readonly report: PeerAnswer['report'];
+  /** The master that its noded names. */
+  readonly noded: MasterAnswer;
+}
+
+/** Why luxid and wconfd must not start without Ganeti's vote. */
+interface NoVotingObjection {
+  readonly code: 'GNH103' | 'GNH105';
+  readonly what: string;
+  /** A complete sentence. */
+  readonly remedy: string;
+}
+
+const BRING_NEWEST = 'Bring the newest master back.';
+
+const VOTER_TIMEOUT_MS = 1_000;
+
+export function excludedVoters(proposal: NoVotingProposal): readonly string[] {
+  return proposal.kind === 'needed' ? [...proposal.offlineMembers, ...proposal.nonMembers] : [];
+}
+
+/** Nodes without a vote are asked before the vote is skipped, because one of them may be the master. */
+export function voterQuestions(proposal: NoVotingProposal): readonly PeerQuestion[] {
+  const nodes = excludedVoters(proposal);
+  return (['confd', 'noded'] as const).map((ask) => ({ ask, nodes, timeoutMs: VOTER_TIMEOUT_MS }));
+}
+
+/**
+ * Changes the proposal to `refused` if one of the excluded voters objects.
+ * Scenario: `a-candidate-that-missed-a-readmit-does-not-start-without-ganetis-vote`.
+ */
+export function checkExcludedVoters(proposal: NoVotingProposal, poll: Poll, { me, ssconf }: Self): NoVoting {
+  if (proposal.kind !== 'needed') return proposal;
+  const reports = excludedVoters(proposal).map(
+    (peer): VoterReport => ({
+      peer,
+      report: poll.peerAnswers.find((one) => one.peer === peer)?.report ?? {
+        kind: 'no-reply',
+        reason: 'not asked',
+      },
+      noded: poll.noded.get(peer) ?? { kind: 'no-reply' },
+    }),
+  );
+  const objection = findObjection(reports, proposal, ssconf, me, poll.mySerial);
+  if (objection === undefined) return proposal;
+  const { code, what, remedy } = objection;
+  const text = `${what}, so luxid and wconfd do not start without Ganeti's vote; ${proposal.because}. ${remedy}`;
+  return { kind: 'refused', reason: { code, text } };
+}
+
+/** Undefined if nothing prevents a start without Ganeti's vote. */
+export function findObjection(
+  peerReports: readonly VoterReport[],
+  { offlineMembers, nonMembers, living }: NodesWithoutVote,
+  { nodeList, offlineNodes }: Pick<Ssconf, 'nodeList' | 'offlineNodes'>,
+  me: string,
+  mySerial: number | undefined,
+): NoVotingObjection | undefined {
+  const inService = nonMembers.filter((node) => !offlineNodes.includes(node));
+  const newest = findNewestConfiguration(mySerial, me, peerReports);
+  if (newest !== undefined) {
+    const { peer, what } = newest;
+    // An offline node must not take the role. It may be an old master, with changes that reached no other node.
+    const remedy = inService.includes(peer) ? `Let ${peer} take the role.` : BRING_NEWEST;
+    return { code: 'GNH103', what, remedy };
+  }
+  for (const peerReport of peerReports) {
+    const isOfflineMember = offlineMembers.includes(peerReport.peer);
+    const what = isOfflineMember
+      ? checkOfflineMember(peerReport, me, living)
+      : checkNonMember(peerReport, inService);
+    const remedy = inService.includes(peerReport.peer)
+      ? `Start Pacemaker on ${peerReport.peer}.`
+      : BRING_NEWEST;
+    if (what !== undefined) return { code: 'GNH105', what, remedy };
+  }
+  const offlineReports = peerReports.filter(({ peer }) => !inService.includes(peer));
+  const what = findPossibleWinner(offlineReports, nodeList.length, me);
+  return what === undefined ? undefined : { code: 'GNH105', what, remedy: BRING_NEWEST };
+}
+
+/**
+ * An offline member must show that it is not the master. Either its configuration is not newer than here, or its
+ * noded names this node or a dead node.
+ */
+function checkOfflineMember(
+  { peer, report, noded }: VoterReport,
+  me: string,
+  living: ReadonlySet<string>,
+): string | undefined {
+  if (report.kind === 'answered') return undefined;
+  if (noded.kind !== 'names') return `${peer} does not report which node is master`;
+  const { master } = noded;
+  const works = master === peer || living.has(master);
+  return master !== me && works
+    ? `${peer} names ${master} as master, but does not report its serial`
+    : undefined;
+}
+
+/**
+ * Nodes outside the cluster need not answer, because most of them are switched off. But no answer may name one of
+ * them as master, not even with an older configuration. This node may have a newer one only because it changed it
+ * while isolated. The refusal of an offline node proves nothing: it knows only its old files.
+ */
+function checkNonMember(peerReport: VoterReport, inService: readonly string[]): string | undefined {
+  const { peer, report, noded } = peerReport;
+  const isInService = inService.includes(peer);
+  const hasAnswered = report.kind === 'answered';
+  if (hasAnswered && !isInService) return undefined;
+  const master = masterNamedIn(peerReport);
+  if (master === peer) return `${peer} is not a member, and names itself as master`;
+  if (master !== undefined && inService.includes(master))
+    return `${peer} is not a member, and names ${master} as master`;
+  return noded.kind === 'rejects-certificate' && isInService && !hasAnswered
+    ? `${peer} is not a member but answers, and does not accept this node as a candidate`
+    : undefined;
+}
+
+function masterNamedIn({ report, noded }: VoterReport): string | undefined {
+  if (noded.kind === 'names') return noded.master;
+  return report.kind === 'answered' ? report.master : undefined;
+}
+
+/**
+ * Finds a dead node that would win Ganeti's vote when it boots again. Offline nodes get no updates, so they may still
+ * vote for an old master.
+ */
+function findPossibleWinner(
+  peerReports: readonly VoterReport[],
+  all: number,
+  me: string,
+): string | undefined {
+  for (const other of new Set(peerReports.map(masterNamedIn))) {
+    if (other === undefined || other === me) continue;
+    const voters = peerReports
+      .filter((peerReport) => masterNamedIn(peerReport) === other && peerReport.peer !== other)
+      .map(({ peer }) => peer);
+    if (canWinVote(all, voters.length + 1))
+      return `${other} would win Ganeti's vote when it boots: ${masterReportText({ by: voters, master: other })} as master`;
+  }
+  return undefined;
+}

@@ -1,0 +1,153 @@
+// What is known about the master role on this node, and what can be done with it.
+
+import type { MissingParts } from '../../cluster/own-daemons.ts';
+import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
+import type { PeerQuestion, Poll } from '../../cluster/rules/votes.ts';
+import type { MasterDaemon } from '../../ganeti/daemons.ts';
+import type { Ssconf } from '../../ganeti/ssconf.ts';
+import type { Parameters } from '../../ocf/call.ts';
+import type { QuorumAnswer } from '../../pacemaker/membership.ts';
+import type { RunState } from '../../state/run-state.ts';
+
+/** This node in its Ganeti cluster. */
+export interface Self {
+  readonly me: string;
+  readonly ssconf: Ssconf;
+}
+
+/** Why this node does not know its cluster, or its own name in it. */
+export type Unidentified =
+  /** `no-cluster`: Ganeti is installed, but this node belongs to no cluster. */
+  | { readonly kind: 'not-installed' | 'no-cluster' }
+  /** `unreadable`: ssconf cannot be read. */
+  | { readonly kind: 'unreadable' | 'name-unknown'; readonly message: string };
+
+/** Facts from small files of this host. They are read again before each decision. */
+export interface LocalFacts {
+  /** By the monotonic clock. */
+  readonly nowMs: number;
+  readonly parameters: Parameters;
+  /** The texts of the simulation files that are active. */
+  readonly simulated: {
+    readonly [Name in 'votesUnreachable' | 'notCandidate' | 'fencingUnproven']?: string | undefined;
+  };
+  readonly runState: RunState;
+  /** A start of the master role runs on this host. */
+  readonly isStarting: boolean;
+  /** This node stepped down with `stop_mode=release`: only the next master may stop the daemons. */
+  readonly keepsDaemons: boolean;
+  /** The master daemons that run here. */
+  readonly daemons: readonly MasterDaemon[];
+  /** `down`: it is stopped or suspended. */
+  readonly ownNoded: 'active' | 'down' | 'unknown';
+}
+
+/** Facts that are observed only if a decision needs them, and then only once. */
+export interface AskedFacts {
+  readonly identity: ({ readonly kind: 'known' } & Self) | Unidentified;
+  /** The master in ssconf. This is known even if the rest of ssconf is damaged. */
+  readonly owner:
+    | { readonly kind: 'none' | 'maybe-self' }
+    | { readonly kind: 'another'; readonly master: string };
+  /** The master that luxid here names; undefined if it does not answer. */
+  readonly luxid: { readonly masterNode: string | undefined };
+  /** 0 if it is not known, or if luxid does not run. */
+  readonly luxidAgeMs: number;
+  /** The serial of a newer configuration in which this node is offline, if there is one. */
+  readonly knownOffline: { readonly serial: number | undefined };
+  /** Master daemons with something other than a file in place of their pid file. */
+  readonly invalidPidFiles: readonly MasterDaemon[];
+  /** Pacemaker has a resource for the master role. */
+  readonly isConfigured: boolean;
+  /** The IP addresses of this host. */
+  readonly addresses: readonly string[];
+  readonly quorum: QuorumAnswer;
+  readonly cluster: ClusterSnapshot;
+  readonly parts: MissingParts;
+  /** ConfD of the other candidates. */
+  readonly candidates: Poll;
+  /** ConfD of nodes that may have become candidates since. */
+  readonly recentCandidates: Poll;
+  /** noded of all other nodes. */
+  readonly allNodes: Poll;
+  /** The nodes that could object to a start here. */
+  readonly objectors: Poll;
+}
+
+/** Everything on which start, stop, monitor and a pass decide about the master role. Plain data. */
+export type RoleSnapshot = LocalFacts & Partial<AskedFacts>;
+
+/** A decision needs this fact first. */
+export type Missing =
+  | {
+      readonly missing:
+        | 'identity'
+        | 'owner'
+        | 'luxid'
+        | 'luxidAgeMs'
+        | 'knownOffline'
+        | 'invalidPidFiles'
+        | 'isConfigured'
+        | 'addresses';
+    }
+  | { readonly missing: 'quorum'; readonly timeoutMs: number }
+  | { readonly missing: 'cluster' | 'parts'; readonly ssconf: Ssconf }
+  | {
+      readonly missing: 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors';
+      readonly ssconf: Ssconf;
+      readonly questions: readonly PeerQuestion[];
+    };
+
+export function isMissing(decision: unknown): decision is Missing {
+  return typeof decision === 'object' && decision !== null && 'missing' in decision;
+}
+
+/** Whether this node is the master. In all cases but `other`, its ssconf says so. */
+export type MasterStatus =
+  | { readonly kind: 'other' }
+  | { readonly kind: 'confirmed' }
+  | StaleMaster
+  /** It is neither confirmed nor contradicted. */
+  | { readonly kind: 'doubtful'; readonly message: string };
+
+/** Other nodes name another master. */
+export interface StaleMaster {
+  readonly kind: 'stale';
+  readonly by: readonly string[];
+  readonly master: string;
+  /** True if luxid works on this node. It has won Ganeti's vote, so there is a split brain. */
+  readonly luxidWorks: boolean;
+  /** Only the other master itself contradicts this node. */
+  readonly isSingleObjector: boolean;
+  /** This node has an older configuration than the nodes that contradict it. */
+  readonly hasOlderConfiguration: boolean;
+}
+
+/** The role of this node in Ganeti, as far as it is known. */
+export type Role = (MasterStatus & Self) | Unidentified;
+
+/** Stops parts of the master role on this node. */
+export interface StopAction {
+  readonly do: 'stop-master-daemons';
+  /** `all`: the daemons and the master IP. `starting`: only daemons that are still voting. */
+  readonly parts: 'all' | 'daemons' | 'starting' | 'rapi' | 'ip';
+  readonly because: string;
+}
+
+export function stopAction(parts: StopAction['parts'], because: string): StopAction {
+  return { do: 'stop-master-daemons', parts, because };
+}
+
+/** The facts behind the promotion score. */
+export interface Candidacy {
+  /** False for a regular, drained or offline node. */
+  readonly candidate: boolean;
+  /** ssconf still names this node as master, so no other node has taken the role since. */
+  readonly wasMaster: boolean;
+  /** Configuration serial of this node. Undefined if it is unknown. */
+  readonly mySerial: number | undefined;
+  /** Highest serial of the other candidates. Undefined if none of them answered. */
+  readonly newestOther: number | undefined;
+  /** noded works on this node. Ganeti's failover needs it. */
+  readonly healthy: boolean;
+}

@@ -1,0 +1,344 @@
+// What a start or a promote does to make this node the master.
+
+import type { MissingParts } from '../../cluster/own-daemons.ts';
+import { isUnproven } from '../../cluster/rules/node-state.ts';
+import {
+  type ClusterSnapshot,
+  findNodeState,
+  hasQuorum,
+  nodesWithState,
+} from '../../cluster/rules/snapshot.ts';
+import {
+  findNewestConfiguration,
+  masterReportText,
+  type PeerQuestion,
+  type Poll,
+  without,
+} from '../../cluster/rules/votes.ts';
+import type { Reason } from '../../ocf/result.ts';
+import {
+  checkExcludedVoters,
+  decideNoVoting,
+  excludedVoters,
+  type NoVoting,
+  type NoVotingProposal,
+  voterQuestions,
+} from './no-voting.ts';
+import {
+  isMissing,
+  type MasterStatus,
+  type Missing,
+  type Role,
+  type RoleSnapshot,
+  type Self,
+  type StopAction,
+  stopAction,
+  type Unidentified,
+} from './role.ts';
+import { decideRole, findPossibleCandidates } from './status.ts';
+
+export type StartAction =
+  | StopAction
+  | { readonly do: 'block-traffic'; readonly cluster: ClusterSnapshot }
+  /** Later restarts of luxid and wconfd skip Ganeti's vote too. */
+  | { readonly do: 'skip-vote'; readonly because: string }
+  | { readonly do: 'take-master-role'; readonly noVoting: boolean; readonly cluster: ClusterSnapshot }
+  | { readonly do: 'start-master-daemons'; readonly noVoting: boolean };
+
+/** Until when a start may wait for each of these, by the monotonic clock. */
+export type WaitLimits = Readonly<Record<'confirmation' | 'manualFailover' | 'preconditions', number>>;
+
+/** A start either refuses, or carries out the actions in their order. */
+export interface StartSteps {
+  readonly actions: readonly StartAction[];
+  readonly refusal?: Reason;
+  readonly warning?: string;
+  /** The start waits, and then observes and decides again. */
+  readonly wait?: { readonly for: keyof WaitLimits; readonly text?: string };
+}
+
+export type StartPlan = StartSteps & { readonly master: Role };
+
+function refuse(code: Reason['code'], text: string): StartSteps {
+  return { actions: [], refusal: { code, text } };
+}
+
+/** Takes the master role. If this node is already master, confirms the role and starts missing master daemons. */
+export function decideStart(snapshot: RoleSnapshot, limits: WaitLimits): StartPlan | Missing {
+  const master = decideRole(snapshot, true);
+  if (isMissing(master)) return master;
+  if (!('me' in master)) return { master, actions: [] };
+  const steps = decideSteps(snapshot, master, limits);
+  return isMissing(steps) ? steps : { ...steps, master };
+}
+
+function decideSteps(
+  snapshot: RoleSnapshot,
+  role: MasterStatus & Self,
+  limits: WaitLimits,
+): StartSteps | Missing {
+  switch (role.kind) {
+    case 'confirmed':
+      return decideRestart(snapshot, role);
+    case 'doubtful':
+      // After a power failure of all hosts, ConfD starts later than Pacemaker.
+      if (snapshot.nowMs < limits.confirmation && snapshot.simulated.votesUnreachable === undefined)
+        return { actions: [], wait: { for: 'confirmation' } };
+      return decideUnconfirmed(snapshot, role);
+    case 'other':
+      return (
+        waitForManualFailover(snapshot, role, limits) ??
+        refuseNonCandidate(snapshot, role) ??
+        waitIfRefused(decideFailover(snapshot, role), snapshot, limits)
+      );
+    case 'stale':
+      // Ganeti's failover refuses to run while ssconf here names this node. The real master must update it first.
+      return refuse(
+        'GNH109',
+        `ssconf here names this node, but ${masterReportText(role)} as master; the role was not taken. Run on ${role.master}: gnt-cluster redist-conf`,
+      );
+    default:
+      return role satisfies never;
+  }
+}
+
+/** `consequence`: what was not done. */
+export function describeUnidentified(role: Unidentified, dataDir: string, consequence: string): Reason {
+  if (role.kind === 'name-unknown') return { code: 'GNH007', text: role.message };
+  if (role.kind === 'unreadable')
+    return {
+      code: 'GNH006',
+      text: `${role.message}; ${consequence}. Run on the master: gnt-cluster redist-conf`,
+    };
+  return {
+    code: 'GNH005',
+    text: `No Ganeti cluster below ${dataDir}; ${consequence}. Add this node to a cluster, or set data_dir.`,
+  };
+}
+
+/**
+ * Restarts what is missing on the master: luxid, wconfd, rapi or the master IP. Without this, Pacemaker's recovery
+ * after a failed monitor would change nothing.
+ */
+export function decideRestart(snapshot: RoleSnapshot, self: Self): StartSteps | Missing {
+  const { parts } = snapshot;
+  if (parts === undefined) return { missing: 'parts', ssconf: self.ssconf };
+  if (parts.essentialParts.length === 0) return planRestart(parts, { kind: 'not-needed' });
+  const vote = decideVote(snapshot, self);
+  return isMissing(vote) ? vote : planRestart(parts, vote);
+}
+
+function planRestart({ essentialParts, optional }: MissingParts, vote: NoVoting): StartSteps {
+  const all = [...essentialParts, ...optional];
+  if (all.length === 0) return { actions: skipVote(vote) };
+  const warning = `this node is master, but parts are missing: ${all.join('; ')}`;
+  if (vote.kind === 'refused') return { actions: [], refusal: vote.reason, warning };
+  const noVoting = vote.kind === 'needed' && essentialParts.length > 0;
+  return { actions: [...skipVote(vote), { do: 'start-master-daemons', noVoting }], warning };
+}
+
+function skipVote(vote: NoVoting): readonly StartAction[] {
+  return vote.kind === 'needed' ? [{ do: 'skip-vote', because: vote.because }] : [];
+}
+
+function decideVote({ cluster, objectors }: RoleSnapshot, self: Self): NoVoting | Missing {
+  const { me, ssconf } = self;
+  if (cluster === undefined) return { missing: 'cluster', ssconf };
+  const proposal = decideNoVoting(cluster, ssconf, me);
+  if (excludedVoters(proposal).length === 0) return proposal;
+  if (objectors === undefined) return { missing: 'objectors', ssconf, questions: voterQuestions(proposal) };
+  return checkExcludedVoters(proposal, objectors, self);
+}
+
+/**
+ * Decides whether this node may stay master although no other node confirms it. That needs quorum, and proof that
+ * every node without an answer is dead: then no other node can be master. Example: a two-node cluster after the death
+ * of the other node.
+ */
+function decideUnconfirmed(
+  snapshot: RoleSnapshot,
+  role: Extract<Role, { kind: 'doubtful' }>,
+): StartSteps | Missing {
+  const { knownOffline, parts, parameters } = snapshot;
+  if (knownOffline === undefined) return { missing: 'knownOffline' };
+  if (knownOffline.serial !== undefined && parameters.staleConfig !== 'allow')
+    return refuse(
+      'GNH103',
+      `${role.me} was marked offline in Ganeti (serial ${knownOffline.serial}, newer than here), and no node with that configuration answers; the role was not taken, because changes would be lost. Bring the newest master back.`,
+    );
+  // The probes can take seconds. They come first, so that the proof is new when the vote is skipped.
+  if (parts === undefined) return { missing: 'parts', ssconf: role.ssconf };
+  const vote = decideVote(snapshot, role);
+  if (isMissing(vote)) return vote;
+  if (vote.kind === 'refused') return { actions: [], refusal: vote.reason };
+  if (vote.kind === 'needed') return planRestart(parts, vote);
+  return refuse(
+    'GNH110',
+    `No node confirms that this node is master (${role.message}); the role was not taken. Run on the other candidates: daemon-util start ganeti-confd`,
+  );
+}
+
+/**
+ * Waits for the end of a manual failover that this node noticed recently, unless the new master has failed. Taking
+ * the role back too early causes a split brain. The other node would start its master daemons after our failover has
+ * stopped them.
+ * Scenario: `a-manual-failover-against-a-pacemaker-rule-is-reversed-after-its-end`.
+ * Scenario: `a-start-waits-for-a-manual-failover-while-pacemaker-does-not-answer`.
+ */
+function waitForManualFailover(
+  { nowMs, cluster }: RoleSnapshot,
+  { ssconf }: Self,
+  limits: WaitLimits,
+): StartSteps | Missing | undefined {
+  if (nowMs >= limits.manualFailover) return undefined;
+  if (cluster === undefined) return { missing: 'cluster', ssconf };
+  const isUp = nodesWithState(cluster, 'member', 'left').has(ssconf.masterNode);
+  if (!isUp && cluster.answer.kind === 'ok') return undefined;
+  const text = `the master role has just moved to ${ssconf.masterNode}; waiting until that failover ends`;
+  return { actions: [], wait: { for: 'manualFailover', text } };
+}
+
+function refuseNonCandidate({ simulated }: RoleSnapshot, { me, ssconf }: Self): StartSteps | undefined {
+  if (simulated.notCandidate !== undefined) return refuse('GNH101', simulated.notCandidate);
+  if (ssconf.masterCandidates.includes(me)) return undefined;
+  return refuse(
+    'GNH101',
+    `${me} is not a master candidate; the role was not taken. Run on the master: gnt-node modify -C yes NODE`,
+  );
+}
+
+/**
+ * Many obstacles end quickly: a running fencing, a DC election, a configuration update, a ConfD that still starts. A
+ * failed start, however, keeps the role off this node until `failure-timeout`.
+ */
+function waitIfRefused(
+  steps: StartSteps | Missing,
+  { nowMs, simulated }: RoleSnapshot,
+  limits: WaitLimits,
+): StartSteps | Missing {
+  if (isMissing(steps) || steps.refusal === undefined) return steps;
+  if (nowMs > limits.preconditions || simulated.fencingUnproven !== undefined) return steps;
+  const text = `cannot take the master role yet: ${steps.refusal.text}`;
+  return { actions: [], wait: { for: 'preconditions', text } };
+}
+
+/** Decides whether this node may take the role from another node now. */
+function decideFailover(snapshot: RoleSnapshot, self: Self): StartSteps | Missing {
+  const { cluster, objectors } = snapshot;
+  const { me, ssconf } = self;
+  if (cluster === undefined) return { missing: 'cluster', ssconf };
+  if (!hasQuorum(cluster)) return refuseWithoutQuorum(cluster, ssconf.masterNode);
+  const proposal = decideNoVoting(cluster, ssconf, me);
+  if (proposal.kind === 'refused') return { actions: [], refusal: proposal.reason };
+  const unfenced = refuseUnfenced(cluster, ssconf.masterNode);
+  if (unfenced !== undefined) return unfenced;
+  if (objectors === undefined)
+    return { missing: 'objectors', ssconf, questions: failoverQuestions(cluster, self, proposal) };
+  const vote = checkExcludedVoters(proposal, objectors, self);
+  if (vote.kind === 'refused') return { actions: [], refusal: vote.reason };
+  const older = refuseOlderConfiguration(snapshot, self, objectors);
+  if (older !== undefined) return older;
+  const actions: readonly StartAction[] = [
+    { do: 'block-traffic', cluster },
+    // A leftover rapi makes Debian's start-master fail, and then luxid is never started.
+    stopAction('daemons', `ssconf names ${ssconf.masterNode} as master`),
+    // Before the failover: under systemd its `start-master` does not pass on the arguments for the daemons.
+    ...skipVote(vote),
+    { do: 'take-master-role', noVoting: vote.kind === 'needed', cluster },
+  ];
+  const unknown = describeUnknownSerials(cluster, self, objectors);
+  if (unknown === undefined) return { actions };
+  if (snapshot.parameters.staleConfig === 'allow')
+    return { actions, warning: `GNH104 ${unknown}; continuing, because stale_config=allow` };
+  return refuse(
+    'GNH104',
+    `${unknown}, so a newer configuration may exist; the role was not taken. Run there: daemon-util start ganeti-confd`,
+  );
+}
+
+function refuseWithoutQuorum({ answer }: ClusterSnapshot, oldMaster: string): StartSteps {
+  const why =
+    answer.kind === 'unavailable'
+      ? `Pacemaker did not answer: ${answer.message}`
+      : 'this partition has no quorum';
+  return refuse(
+    'GNH102',
+    `${why}; the master role was not taken from ${oldMaster}. Bring nodes back; check: crm_mon -1`,
+  );
+}
+
+/**
+ * Refuses to take the role from a lost master that is not fenced yet. Pacemaker fences first, but it may have ordered
+ * this start just before that master was lost. In a network partition both nodes would then be master. With fencing
+ * disabled the role moves by Ganeti's vote alone.
+ * Scenario: `a-master-isolated-during-a-switchover-is-not-replaced-without-fencing`.
+ * Scenario: `an-isolated-master-is-not-replaced-in-maintenance-mode`.
+ */
+function refuseUnfenced({ answer, states }: ClusterSnapshot, oldMaster: string): StartSteps | undefined {
+  const state = states.find(({ node }) => node === oldMaster);
+  if (answer.kind !== 'ok' || !answer.state.stonithEnabled) return undefined;
+  if (state === undefined || !isUnproven(state)) return undefined;
+  const why = state.reasons.map(({ text }) => text).join('; ');
+  return refuse(
+    'GNH105',
+    `${why}; the master role was not taken from ${oldMaster} without proof that it was fenced. Check its fencing: pcs stonith history show`,
+  );
+}
+
+/** Enough to repeat a question once. Most of these nodes are down and do not answer. */
+const AWAY_TIMEOUT_MS = 400;
+
+/** Each daemon is asked once. Fenced nodes are not asked, because that would delay the failover. */
+function failoverQuestions(
+  cluster: ClusterSnapshot,
+  { me, ssconf }: Self,
+  proposal: NoVotingProposal,
+): readonly PeerQuestion[] {
+  const members = nodesWithState(cluster, 'member');
+  const skipped = [me, ...nodesWithState(cluster, 'fenced'), ...excludedVoters(proposal)];
+  const candidates = without(ssconf.masterCandidates, ...skipped);
+  const recent = without(findPossibleCandidates(ssconf), ...skipped).filter((node) => members.has(node));
+  return [
+    ...voterQuestions(proposal),
+    { ask: 'confd', nodes: candidates.filter((node) => members.has(node)) },
+    { ask: 'confd', nodes: [...without(candidates, ...members), ...recent], timeoutMs: AWAY_TIMEOUT_MS },
+  ];
+}
+
+/**
+ * Refuses a failover if another node has a newer configuration. `gnt-cluster master-failover` does not compare
+ * serials, so changes would be lost (Ganeti issue 1242). `stale_config=allow` accepts candidates that do not answer,
+ * but never a newer serial.
+ * Scenario: `a-candidate-with-older-configuration-does-not-take-the-role`.
+ */
+function refuseOlderConfiguration(
+  { knownOffline, parameters }: RoleSnapshot,
+  { me, ssconf }: Self,
+  { mySerial, peerAnswers }: Poll,
+): StartSteps | Missing | undefined {
+  const newest = findNewestConfiguration(mySerial, me, peerAnswers);
+  if (newest !== undefined)
+    return refuse(
+      'GNH103',
+      `${newest.what}; the role was not taken here, because changes would be lost. Let ${newest.peer} take it.`,
+    );
+  if (knownOffline === undefined) return { missing: 'knownOffline' };
+  if (knownOffline.serial === undefined || parameters.staleConfig === 'allow') return undefined;
+  return refuse(
+    'GNH103',
+    `${me} was marked offline in Ganeti (serial ${knownOffline.serial}, here ${mySerial ?? 'unreadable'}), and the master that did this is down; the role was not taken here, because changes would be lost. Bring ${ssconf.masterNode} back.`,
+  );
+}
+
+/** Undefined if the serial is known here, and on all candidates that are members. */
+function describeUnknownSerials(
+  cluster: ClusterSnapshot,
+  { ssconf }: Self,
+  { mySerial, peerAnswers }: Poll,
+): string | undefined {
+  if (mySerial === undefined) return 'the serial of the configuration here cannot be read';
+  const unresponsive = peerAnswers
+    .flatMap(({ peer, report }) => (report.kind === 'no-reply' ? [peer] : []))
+    .filter((peer) => ssconf.masterCandidates.includes(peer) && findNodeState(cluster, peer) === 'member');
+  return unresponsive.length === 0 ? undefined : `no configuration serial from ${unresponsive.join(', ')}`;
+}

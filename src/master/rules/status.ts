@@ -1,0 +1,205 @@
+import {
+  candidatesOf,
+  checkPeerAgreement,
+  findNewerConfigurations,
+  majorityMaster,
+  masterByNoded,
+  newestOf,
+  type PeerAgreement,
+  type Poll,
+  without,
+} from '../../cluster/rules/votes.ts';
+import type { Ssconf } from '../../ganeti/ssconf.ts';
+import {
+  isMissing,
+  type MasterStatus,
+  type Missing,
+  type Role,
+  type RoleSnapshot,
+  type Self,
+  type StaleMaster,
+} from './role.ts';
+
+const CONFIRMED: MasterStatus = { kind: 'confirmed' };
+
+/** Short, because most of these nodes are really no candidates and do not answer. */
+const RECENT_CANDIDATES_TIMEOUT_MS = 400;
+
+/** noded starts a process for each call, which is slow on a busy node. */
+const NODED_TIMEOUT_MS = 2_000;
+
+export function askCandidates({ me, ssconf }: Self): Missing {
+  const nodes = without(ssconf.masterCandidates, me);
+  return { missing: 'candidates', ssconf, questions: [{ ask: 'confd', nodes }] };
+}
+
+export function askAllNodes({ me, ssconf }: Self): Missing {
+  const nodes = without(ssconf.nodeList, me);
+  return { missing: 'allNodes', ssconf, questions: [{ ask: 'noded', nodes, timeoutMs: NODED_TIMEOUT_MS }] };
+}
+
+/** Like `decideMaster`, for a caller that has not read ssconf yet. */
+export function decideRole(snapshot: RoleSnapshot, thorough: boolean): Role | Missing {
+  const { identity } = snapshot;
+  if (identity === undefined) return { missing: 'identity' };
+  if (identity.kind !== 'known') return identity;
+  const status = decideMaster(snapshot, identity, thorough);
+  return isMissing(status) ? status : { ...identity, ...status };
+}
+
+/**
+ * Decides whether this node is really the master. ssconf is not enough: after a failover in its absence, it still
+ * names this node (Ganeti issue 1018). The other candidates decide, or else a working luxid, because it has won
+ * Ganeti's vote. `thorough`: luxid alone is not enough, noded of all nodes is asked too.
+ */
+export function decideMaster(snapshot: RoleSnapshot, self: Self, thorough: boolean): MasterStatus | Missing {
+  const { me, ssconf } = self;
+  const { candidates, luxid, daemons, simulated } = snapshot;
+  if (ssconf.masterNode !== me) return { kind: 'other' };
+  if (simulated.votesUnreachable !== undefined)
+    return { kind: 'doubtful', message: simulated.votesUnreachable };
+  if (candidates === undefined) return askCandidates(self);
+  const agreement = checkPeerAgreement({ me, ssconfMaster: me, ...candidates });
+  // Their answers still count if a luxid has come up while they were asked.
+  const isVoteEnough = daemons.includes('ganeti-luxid') && snapshot.recentCandidates === undefined;
+  const recent =
+    agreement.kind === 'contradicted' || isVoteEnough
+      ? undefined
+      : checkRecentCandidates(snapshot, self, candidates);
+  if (recent !== undefined) return recent;
+  if (agreement.kind === 'confirmed' || ssconf.masterCandidates.length <= 1) return CONFIRMED;
+  if (luxid === undefined) return { missing: 'luxid' };
+  const luxidWorks = luxid.masterNode === me;
+  if (agreement.kind === 'contradicted') return checkContradiction(snapshot, self, agreement, luxidWorks);
+  if (luxidWorks) return thorough ? checkLuxid(snapshot, self, agreement) : CONFIRMED;
+  const here =
+    luxid.masterNode === undefined ? 'no luxid answers here' : `luxid here names ${luxid.masterNode}`;
+  return { kind: 'doubtful', message: `${describeUndecided(agreement)}, and ${here}` };
+}
+
+function describeUndecided({ unresponsive, confirming, contradicting }: PeerAgreement): string {
+  if (unresponsive.length > 0) return `no answer from ${unresponsive.join(', ')}`;
+  // This node votes for itself.
+  return contradicting.length > confirming.length + 1
+    ? 'most candidates name another master but have older configurations'
+    : 'the votes are equal';
+}
+
+/**
+ * Nodes that are no candidates in the ssconf of this node, but may have become candidates since. Offline nodes are
+ * left out: such a node may be an old master with changes that reached no other node.
+ */
+export function findPossibleCandidates({
+  nodeList,
+  masterCandidates,
+  offlineNodes,
+}: Ssconf): readonly string[] {
+  return nodeList.filter((node) => !masterCandidates.includes(node) && !offlineNodes.includes(node));
+}
+
+/**
+ * Checks nodes that may have become candidates while this node was down. Two old candidates that boot together confirm
+ * each other, and only these nodes know that the role has moved. A node is ignored if its noded names this node:
+ * former candidates keep an old copy of the configuration.
+ * Scenario: `two-old-candidates-that-rejoin-together-do-not-make-each-other-master`.
+ */
+function checkRecentCandidates(
+  { recentCandidates, allNodes }: RoleSnapshot,
+  self: Self,
+  { mySerial }: Poll,
+): StaleMaster | Missing | undefined {
+  const { me, ssconf } = self;
+  const nodes = without(findPossibleCandidates(ssconf), me);
+  if (mySerial === undefined || nodes.length === 0) return undefined;
+  const questions = [{ ask: 'confd', nodes, timeoutMs: RECENT_CANDIDATES_TIMEOUT_MS }] as const;
+  if (recentCandidates === undefined) return { missing: 'recentCandidates', ssconf, questions };
+  const newer = findNewerConfigurations(mySerial, me, recentCandidates.peerAnswers).filter(
+    ({ master }) => master !== me,
+  );
+  if (newer.length === 0) return undefined;
+  if (allNodes === undefined) return askAllNodes(self);
+  const against = newer.filter(({ peer }) => masterByNoded(allNodes, peer) !== me);
+  const newest = newestOf(against);
+  if (newest === undefined) return undefined;
+  return {
+    ...{ kind: 'stale', by: candidatesOf(against), master: newest.master },
+    ...{ luxidWorks: false, isSingleObjector: false, hasOlderConfiguration: true },
+  };
+}
+
+/**
+ * Other candidates name another master. If that master is the only one, it may be an old master that was isolated: its
+ * changes raised its serial, but reached no other node. It is ignored if luxid works here and another candidate
+ * confirms this node, unless most nodes name it.
+ * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
+ */
+function checkContradiction(
+  { allNodes }: RoleSnapshot,
+  self: Self,
+  agreement: Extract<PeerAgreement, { kind: 'contradicted' }>,
+  luxidWorks: boolean,
+): MasterStatus | Missing {
+  const { by, master } = agreement;
+  const isSelfProclaimed = by.length === 1 && by[0] === master;
+  if (isSelfProclaimed && allNodes === undefined) return askAllNodes(self);
+  const isSingleObjector =
+    isSelfProclaimed && allNodes !== undefined && majorityMaster(allNodes, self.ssconf.nodeList) !== master;
+  if (luxidWorks && isSingleObjector && agreement.confirming.length > 0) return CONFIRMED;
+  const hasOlderConfiguration = agreement.why === 'newer-configuration';
+  return {
+    ...{ kind: 'stale', by, master },
+    ...{ luxidWorks, isSingleObjector, hasOlderConfiguration },
+  };
+}
+
+/**
+ * luxid works here, and the votes are undecided. It won Ganeti's vote when it started, but the role may have moved
+ * since. ConfD does not show this if the clocks differ by more than 300 s (CONFD_MAX_CLOCK_SKEW), but noded does.
+ * Scenario: `an-old-master-does-not-stop-a-new-master-whose-confd-is-down`.
+ */
+function checkLuxid(
+  { allNodes }: RoleSnapshot,
+  self: Self,
+  agreement: PeerAgreement,
+): MasterStatus | Missing {
+  if (allNodes === undefined) return askAllNodes(self);
+  const majority = majorityMaster(allNodes, self.ssconf.nodeList);
+  if (majority === self.me) return CONFIRMED;
+  const against =
+    findOtherMajority(agreement, allNodes, self.me) ??
+    (majority === undefined ? undefined : { by: ['the vote of most nodes'], master: majority });
+  // The other master must name itself. If it has answered over ConfD, it is ignored too: a newer configuration
+  // would have decided the vote.
+  if (
+    against === undefined ||
+    agreement.contradicting.includes(against.master) ||
+    masterByNoded(allNodes, against.master) !== against.master
+  )
+    return CONFIRMED;
+  return {
+    ...{ kind: 'stale', ...against },
+    ...{ luxidWorks: true, isSingleObjector: false, hasOlderConfiguration: false },
+  };
+}
+
+/**
+ * Returns the other master if more candidates name it than this node, which votes for itself. Only the number of votes
+ * counts, because noded reports no serial.
+ */
+function findOtherMajority(
+  { unresponsive, confirming, contradicting }: PeerAgreement,
+  allNodes: Poll,
+  masterNode: string,
+): { readonly by: readonly string[]; readonly master: string } | undefined {
+  const against = unresponsive.flatMap((node) => {
+    const master = masterByNoded(allNodes, node);
+    return master === undefined || master === masterNode ? [] : [{ node, master }];
+  });
+  const agreeing =
+    unresponsive.filter((node) => masterByNoded(allNodes, node) === masterNode).length +
+    confirming.length +
+    1;
+  const [first] = against;
+  if (first === undefined || against.length + contradicting.length <= agreeing) return undefined;
+  return { by: against.map(({ node }) => node), master: first.master };
+}

@@ -1,0 +1,171 @@
+import type { Env } from '../env/env.ts';
+import { PROMOTION_SCORE } from '../env/paths.ts';
+import { readMasterNode } from '../ganeti/ssconf.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import { type AttributeResult, deletePromotionScore, setPromotionScore } from '../pacemaker/attributes.ts';
+import { ringIdentity } from '../pacemaker/membership.ts';
+import { isNumber, isOptional, isText, readStateFile } from '../state/state-file.ts';
+import type { Candidacy } from './rules/role.ts';
+
+/** The promotion score that this node last sent to Pacemaker. */
+interface PublishedScore {
+  readonly score: number | undefined;
+  /** The newest configuration serial of the other candidates at that time. */
+  readonly newestOther: number | undefined;
+  /** The master in ssconf at that time. */
+  readonly master: string;
+}
+
+/** How long the answers of the candidates stay valid while the membership is unchanged. */
+const SCORE_VALID_MS = 60_000;
+
+interface StoredScore {
+  readonly at: number;
+  readonly ring: string;
+  readonly score: number | null;
+  readonly newestOther: number | null;
+  readonly master: string;
+}
+
+/**
+ * Returns the last published score, or undefined if Pacemaker may have forgotten it. Pacemaker forgets the score of a
+ * node that leaves the cluster, and that changes the Corosync ring. Before Pacemaker itself stops, it stops this
+ * instance, which deletes our record.
+ */
+export function readPublishedScore(env: Env): (PublishedScore & { readonly recent: boolean }) | undefined {
+  const stored = readStateFile<StoredScore>(env, PROMOTION_SCORE, {
+    ...{ at: isNumber, ring: isText, master: isText },
+    ...{ score: isOptional(isNumber), newestOther: isOptional(isNumber) },
+  });
+  if (stored === undefined || stored.ring !== currentRing(env)) return undefined;
+  const ageMs = env.clock.now() - stored.at;
+  return {
+    score: stored.score ?? undefined,
+    newestOther: stored.newestOther ?? undefined,
+    master: stored.master,
+    recent: ageMs >= 0 && ageMs < SCORE_VALID_MS,
+  };
+}
+
+function writeScoreRecord(env: Env, { score, newestOther, master }: PublishedScore): void {
+  const stored: StoredScore = {
+    at: env.clock.now(),
+    ring: currentRing(env),
+    score: score ?? null,
+    newestOther: newestOther ?? null,
+    master,
+  };
+  env.files.write(PROMOTION_SCORE, `${JSON.stringify(stored)}\n`);
+}
+
+function deleteScoreRecord(env: Env): void {
+  env.files.remove(PROMOTION_SCORE);
+}
+
+function currentRing(env: Env): string {
+  return ringIdentity(env) ?? '';
+}
+
+/** Higher than the score of every candidate, so that the role stays on its node. */
+export const PROMOTED_SCORE = 1000;
+
+const CURRENT_CONFIG_SCORE = 100;
+
+const OLDER_CONFIG_SCORE = 10;
+
+const UNKNOWN_SERIAL_SCORE = 1;
+
+/**
+ * Added for the previous master. After a failed monitor the role should restart on the same node, because that needs
+ * no failover.
+ */
+const PREVIOUS_MASTER_BONUS = 10;
+
+/**
+ * Returns the promotion score of this node. Undefined means no score: Pacemaker then does not promote it. A node with
+ * an older configuration or an unknown serial gets a small score, as a last resort. Its promote still fails as long
+ * as a newer configuration can be reached.
+ */
+export function promotionScore(candidacy: Candidacy): number | undefined {
+  const { candidate, wasMaster, mySerial, newestOther, healthy } = candidacy;
+  if (!candidate) return undefined;
+  if (mySerial === undefined) return UNKNOWN_SERIAL_SCORE;
+  const fresh = newestOther === undefined || mySerial >= newestOther;
+  const base = fresh ? CURRENT_CONFIG_SCORE + (wasMaster ? PREVIOUS_MASTER_BONUS : 0) : OLDER_CONFIG_SCORE;
+  return healthy ? base : base / 2;
+}
+
+const TIMEOUT_MS = 5_000;
+
+/** Pacemaker's name of the resource, without the instance number of a unique clone. */
+export function resourceOf({ call }: ActionContext): string {
+  return call.instance.replace(/:\d+$/, '');
+}
+
+export function nodeOf({ call, env }: ActionContext): string {
+  return call.onNode ?? env.host.nodename;
+}
+
+/**
+ * Calculates the promotion score and publishes it if it has changed. Every change makes Pacemaker calculate the
+ * cluster again. While membership and master are unchanged, this is done once a minute.
+ */
+export async function updatePromotionScore(context: ActionContext): Promise<void> {
+  const before = readPublishedScore(context.env);
+  if (before?.recent === true && before.master === masterOf(context)) return;
+  const { assessCandidacy } = await import('./candidacy.ts');
+  const candidacy = await assessCandidacy(context);
+  // Compare with the serials of the previous check. The newest change may still be on its way to this node.
+  const newestOther = before === undefined ? candidacy.newestOther : before.newestOther;
+  await publishScore(context, promotionScore({ ...candidacy, newestOther }), candidacy.newestOther);
+}
+
+/**
+ * Publishes the promotion score without waiting for the next minute. For a node with a role that has just changed.
+ */
+export async function refreshPromotionScore(context: ActionContext): Promise<void> {
+  deleteScoreRecord(context.env);
+  await updatePromotionScore(context);
+}
+
+export async function publishPromotedScore(context: ActionContext): Promise<void> {
+  if (readPublishedScore(context.env)?.score === PROMOTED_SCORE) return;
+  await publishScore(context, PROMOTED_SCORE, undefined);
+}
+
+/** Deletes the promotion score: a stopped instance must not have one. */
+export async function removeOwnScore(context: ActionContext, timeoutMs: number): Promise<void> {
+  const { env } = context;
+  deleteScoreRecord(env);
+  logFailure(context, await deletePromotionScore(env, resourceOf(context), nodeOf(context), timeoutMs));
+}
+
+async function publishScore(
+  context: ActionContext,
+  score: number | undefined,
+  newestOther: number | undefined,
+): Promise<void> {
+  const { env } = context;
+  const before = readPublishedScore(env);
+  if (before === undefined || before.score !== score) {
+    const [resource, node] = [resourceOf(context), nodeOf(context)];
+    const done =
+      score === undefined
+        ? await deletePromotionScore(env, resource, node, TIMEOUT_MS)
+        : await setPromotionScore(env, resource, node, score, TIMEOUT_MS);
+    if (!logFailure(context, done)) return deleteScoreRecord(env);
+    env.log('info', `promotion score: ${score ?? 'none'}`);
+  }
+  writeScoreRecord(env, { score, newestOther, master: masterOf(context) });
+}
+
+function masterOf({ env, parameters }: ActionContext): string {
+  const master = readMasterNode(env.files, parameters.dataDir);
+  return master.kind === 'ok' ? master.name : '';
+}
+
+/** Logs a failure. Returns true if the change succeeded; otherwise the next monitor tries again. */
+function logFailure({ env }: ActionContext, result: AttributeResult): boolean {
+  if (result.kind === 'failed') env.log('warning', `GNH358 ${result.message}`);
+  return result.kind === 'done';
+}

@@ -1,0 +1,125 @@
+import { askLuxid, type LuxidAnswer } from '../cluster/luxid.ts';
+import type { MissingParts } from '../cluster/own-daemons.ts';
+import { findMissingParts } from '../cluster/own-daemons.ts';
+import { startMasterDaemons, startMissingMasterDaemons } from '../ganeti/master-start.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { Deadline } from '../ocf/deadline.ts';
+import { type ActionResult, failure } from '../ocf/result.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import { restoreVoting } from '../state/run-state.ts';
+import type { Self } from './rules/role.ts';
+
+const POLL_MS = 200;
+
+const PROBE_TIMEOUT_MS = 2_000;
+
+/** luxid normally answers about 3 s after its start, if it can win the vote at once. */
+const START_TIMEOUT_MS = 60_000;
+
+/** How long to wait for optional parts once the essential ones work. The master IP needs 3 s, rapi 1 s. */
+const OPTIONAL_START_TIMEOUT_MS = 5_000;
+
+/**
+ * Starts what is missing of the master role on this node. Returns undefined if luxid and wconfd work at the end. A
+ * missing rapi or master IP does not fail the start.
+ */
+export async function restoreMasterDaemons(
+  context: ActionContext,
+  ssconf: Ssconf,
+  noVoting: boolean,
+  deadline: Deadline,
+): Promise<ActionResult | undefined> {
+  const { env, parameters } = context;
+  const end = env.clock.monotonic() + START_TIMEOUT_MS;
+  const budgetMs = deadline.cap(START_TIMEOUT_MS);
+  const started = await startMissingMasterDaemons(env, parameters, { noVoting, budgetMs });
+  if (started.kind === 'failed') env.log('warning', started.message);
+  // Do not wait for the full time again: without quorum, Pacemaker stops the daemons only after this start.
+  const startTimeoutMs = Math.max(OPTIONAL_START_TIMEOUT_MS, end - env.clock.monotonic());
+  const left = await waitUntilComplete(context, ssconf, deadline, startTimeoutMs);
+  return left.essentialParts.length === 0 ? undefined : incompleteStart(left);
+}
+
+/**
+ * Waits until all parts of the master role work, and returns what is still missing at the end. Checks the daemons
+ * themselves, because a command's exit code does not prove that they work.
+ */
+export async function waitUntilComplete(
+  { env, parameters }: ActionContext,
+  ssconf: Ssconf,
+  deadline: Deadline,
+  startTimeoutMs = START_TIMEOUT_MS,
+): Promise<MissingParts> {
+  const end = env.clock.monotonic() + deadline.cap(startTimeoutMs);
+  let optionalEnd: number | undefined;
+  for (;;) {
+    const missing = await findMissingParts(env, parameters, ssconf.masterIp, PROBE_TIMEOUT_MS);
+    const now = env.clock.monotonic();
+    if (missing.essentialParts.length === 0) {
+      optionalEnd ??= Math.min(end, now + OPTIONAL_START_TIMEOUT_MS);
+      if (missing.optional.length === 0 || now >= optionalEnd) return missing;
+    }
+    if (now >= end) return missing;
+    await env.clock.sleep(POLL_MS);
+  }
+}
+
+/** The result of a start after which luxid or wconfd does not work. */
+function incompleteStart({ essentialParts }: MissingParts): ActionResult {
+  const log = essentialParts[0]?.startsWith('luxid') === true ? 'luxi-daemon.log' : 'wconf-daemon.log';
+  return failure(
+    'GNH107',
+    `This node is master, but ${essentialParts.join('; ')}. See /var/log/ganeti/${log}`,
+  );
+}
+
+/** With less time left, the master daemons are not restarted: luxid may only be waiting for the master IP. */
+const MIN_RESTART_MS = 15_000;
+
+const FINAL_LUXID_TIMEOUT_MS = 2_000;
+
+/**
+ * Starts the master daemons if the failover moved the role here but luxid does not answer. Returns an error if luxid
+ * or wconfd is still missing at the end, or if luxid names another master.
+ */
+export async function completeMasterRole(
+  context: ActionContext,
+  { ssconf, me }: Self,
+  noVoting: boolean,
+  deadline: Deadline,
+): Promise<ActionResult | undefined> {
+  const { env, parameters } = context;
+  const luxid = await askLuxid(env, parameters.runDir, FINAL_LUXID_TIMEOUT_MS);
+  if (luxid.kind === 'answers') return refuseIfRoleMoved(context, luxid, me);
+  if (deadline.left() >= MIN_RESTART_MS) {
+    env.log(
+      'warning',
+      `the master role has moved here, but luxid does not answer (${luxid.message}); starting the master daemons`,
+    );
+    const budgetMs = deadline.cap(60_000);
+    const started = await startMasterDaemons(env, parameters, { noVoting, budgetMs });
+    if (started.kind === 'failed') env.log('warning', started.message);
+  }
+  const missing = await waitUntilComplete(context, ssconf, deadline);
+  return missing.essentialParts.length === 0
+    ? refuseIfRoleMoved(context, await askLuxid(env, parameters.runDir, FINAL_LUXID_TIMEOUT_MS), me)
+    : incompleteStart(missing);
+}
+
+/**
+ * Returns a failure if luxid here names another master than this node: the role was moved while `start` was running.
+ * The daemons then vote again when they next start. If luxid does not answer, this is no failure.
+ * Scenario: `after-two-manual-failovers-at-the-same-time-there-is-one-master`.
+ */
+export function refuseIfRoleMoved(
+  { env }: ActionContext,
+  luxid: LuxidAnswer,
+  me: string,
+): ActionResult | undefined {
+  if (luxid.kind !== 'answers' || luxid.masterNode === me) return undefined;
+  restoreVoting(env);
+  return failure(
+    'GNH106',
+    `luxid here names ${luxid.masterNode} as master: somebody has just moved the role there; it was not taken. See: gnt-cluster getmaster`,
+  );
+}

@@ -1,0 +1,273 @@
+import { askMasterOf } from '../cluster/peers.ts';
+import { identifyNode } from '../cluster/self.ts';
+import type { Env } from '../env/env.ts';
+import { SWITCHOVER_BEGUN } from '../env/paths.ts';
+import { queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
+import { luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { isSameNode } from '../ganeti/names.ts';
+import { fileSizeOn, undrainQueueOn } from '../ganeti/noded.ts';
+import { probeWconfd } from '../ganeti/probes.ts';
+import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import type { Deadline } from '../ocf/deadline.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { queryQuorum, ringIdentity } from '../pacemaker/membership.ts';
+import { appendEvents } from '../state/event-log.ts';
+import { readRunState } from '../state/run-state.ts';
+import {
+  drainFlagPath,
+  drainQueue,
+  publishAdminDrain,
+  readDrainRecord,
+  SWITCHOVER_TIMEOUT_MS,
+  writeDrainRecord,
+} from './queue-drain.ts';
+import { nodeOf, resourceOf } from './score.ts';
+
+/**
+ * Whether Pacemaker can promote another node. The score alone does not prove that: if all nodes shut down together,
+ * they still have their scores.
+ */
+function hasOtherCandidate(context: ActionContext, { nodes }: ClusterState): boolean {
+  const score = `master-${resourceOf(context)}`;
+  return nodes.some(
+    ({ name, online, standby, shutdown, maintenance, attributes }) =>
+      !isSameNode(name, nodeOf(context)) &&
+      online &&
+      !(standby || shutdown || maintenance) &&
+      Number(attributes[score]) > 0,
+  );
+}
+
+const CRM_MON_TIMEOUT_MS = 2_000;
+
+/** For each of the three calls to noded. */
+const NODED_TIMEOUT_MS = 1_000;
+
+export function hasBegunSwitchover({ files }: Env): boolean {
+  return files.stat(SWITCHOVER_BEGUN).kind === 'file';
+}
+
+export function forgetSwitchover({ files }: Env): void {
+  files.remove(SWITCHOVER_BEGUN);
+}
+
+/** Records when this node began to take the role from another node. Further attempts do not change the time. */
+export function recordSwitchover(env: Env): void {
+  if (hasBegunSwitchover(env)) return;
+  const written = env.files.write(SWITCHOVER_BEGUN, `${env.clock.now()}\n`);
+  if (written.kind === 'failed')
+    env.log('warning', `GNH357 the start of the switchover could not be recorded: ${written.message}`);
+}
+
+/**
+ * Called after a failed promote. The previous master's queue may still be drained, and in standby no agent runs there
+ * to undrain it. If another node can still take the role, the queue stays drained for up to 5 minutes. Otherwise new
+ * jobs could start, and the next failover would interrupt them.
+ */
+export async function afterFailedPromote(context: ActionContext): Promise<void> {
+  if (!hasBegunSwitchover(context.env)) return;
+  if (isOverdue(context.env) || (await isLastCandidate(context))) await undrainCurrentMaster(context);
+}
+
+/** Called on an unpromoted instance: undrains the previous master's queue if the switchover has taken too long. */
+export async function endSwitchover(context: ActionContext): Promise<void> {
+  if (isOverdue(context.env)) await undrainCurrentMaster(context);
+}
+
+/** A damaged record counts as old. */
+function isOverdue({ files, clock }: Env): boolean {
+  const read = files.read(SWITCHOVER_BEGUN);
+  const ageMs = clock.now() - (read.kind === 'text' ? Number(read.text) || 0 : 0);
+  return ageMs < 0 || ageMs >= SWITCHOVER_TIMEOUT_MS;
+}
+
+async function isLastCandidate(context: ActionContext): Promise<boolean> {
+  const answer = await queryClusterState(context.env, CRM_MON_TIMEOUT_MS);
+  return answer.kind === 'ok' && answer.state.quorum && !hasOtherCandidate(context, answer.state);
+}
+
+/**
+ * Undrains the queue of the current master through its noded, like Ganeti's failover does on the new master. Does so
+ * only if our agent drained the queue: it writes a text into the drain flag. The flag of an administrator is empty.
+ */
+async function undrainCurrentMaster(context: ActionContext): Promise<void> {
+  const { env, call, parameters } = context;
+  const read = readSsconf(env.files, parameters.dataDir);
+  if (read.kind !== 'ok') return;
+  const { masterNode } = read.ssconf;
+  if ((await identifyNode(context, masterNode)) === 'ours') return forgetSwitchover(env);
+  const done = await undrainRemotely(env, parameters.dataDir, read.ssconf);
+  if (done.kind === 'failed') {
+    // If the master is dead, every monitor tries this again. Only promote logs a warning.
+    const level = call.action === 'promote' ? 'warning' : 'debug';
+    env.log(level, `GNH357 the queue of ${masterNode} may still be drained: ${done.message}`);
+    return;
+  }
+  forgetSwitchover(env);
+  if (done.kind === 'not-ours') return;
+  const text = `${masterNode} had drained it for a switchover to this node, which failed`;
+  env.log('info', `GNH357 the job queue is undrained: ${text}`);
+  appendEvents(env, call.action, [{ event: 'queue-undrained', text }]);
+}
+
+type RemoteUndrainResult =
+  | { readonly kind: 'undrained' | 'not-ours' }
+  | { readonly kind: 'failed'; readonly message: string };
+
+async function undrainRemotely(
+  env: Env,
+  dataDir: string,
+  { masterNode, primaryIps }: Ssconf,
+): Promise<RemoteUndrainResult> {
+  const address = primaryIps.get(masterNode);
+  if (address === undefined) return { kind: 'failed', message: 'ssconf has no address of it' };
+  const named = await askMasterOf(
+    env,
+    dataDir,
+    { primaryIps },
+    { node: masterNode, timeoutMs: NODED_TIMEOUT_MS },
+  );
+  if (named === undefined) return { kind: 'failed', message: 'its noded does not report the master' };
+  // The role has moved again, and that failover has undrained the queue.
+  if (named !== masterNode) return { kind: 'not-ours' };
+  const size = await fileSizeOn(env, dataDir, address, drainFlagPath(dataDir), NODED_TIMEOUT_MS);
+  if (size === 'missing' || size === 0) return { kind: 'not-ours' };
+  if (typeof size !== 'number') return size;
+  const failed = await undrainQueueOn(env, dataDir, address, NODED_TIMEOUT_MS);
+  return failed === undefined ? { kind: 'undrained' } : { kind: 'failed', message: failed };
+}
+
+/** How the wait for running jobs ended. */
+type JobWaitResult =
+  | { readonly kind: 'none-running' }
+  | { readonly kind: 'still-running'; readonly jobs: readonly UnfinishedJob[] }
+  /** Without quorum the master daemons must stop now, even if jobs still run. */
+  | { readonly kind: 'quorum-lost' }
+  | { readonly kind: 'unknown'; readonly message: string };
+
+const POLL_MS = 500;
+
+const LUXI_TIMEOUT_MS = 5_000;
+
+const QUORUM_TIMEOUT_MS = 1_500;
+
+/** luxid starts a queued job within this time, unless it waits for a filter, a start time or another job. */
+const MAX_JOB_START_MS = 3_000;
+
+/**
+ * Waits until no job runs any more. A job that waits for locks counts as running. Queued jobs are not waited for,
+ * unless luxid is about to start them. Every candidate has a copy of them, and luxid on the next master runs them.
+ */
+async function awaitRunningJobs(context: ActionContext, deadline: Deadline): Promise<JobWaitResult> {
+  const { env, parameters } = context;
+  const options = {
+    socket: luxiSocket(parameters.runDir),
+    connectTimeoutMs: LUXI_TIMEOUT_MS,
+    requestTimeoutMs: LUXI_TIMEOUT_MS,
+  };
+  const ring = ringIdentity(env);
+  let idleSince: number | undefined;
+  for (;;) {
+    const jobs = await withLuxi(env, options, (call) => queryUnfinishedJobs(call, []));
+    if (jobs.kind === 'failed') return { kind: 'unknown', message: jobs.error.message };
+    // A dead wconfd may be the reason for this demote.
+    const wconfd = await probeWconfd(env, parameters.runDir, LUXI_TIMEOUT_MS);
+    if (wconfd.kind === 'dead')
+      return { kind: 'unknown', message: `${wconfd.message}; no job ends without wconfd` };
+    const begun = jobs.value.filter(({ status }) => status !== 'queued');
+    const now = env.clock.monotonic();
+    idleSince = begun.length > 0 ? undefined : (idleSince ?? now);
+    const settled =
+      jobs.value.length === 0 || (idleSince !== undefined && now - idleSince >= MAX_JOB_START_MS);
+    if (settled) return { kind: 'none-running' };
+    if (deadline.left() <= 0)
+      return begun.length === 0 ? { kind: 'none-running' } : { kind: 'still-running', jobs: begun };
+    // A loss of quorum changes the Corosync ring. While the ring is unchanged, start no process to check quorum.
+    if (ringIdentity(env) !== ring) {
+      const quorum = await queryQuorum(env, QUORUM_TIMEOUT_MS);
+      if (quorum.kind !== 'ok' || !quorum.quorum) return { kind: 'quorum-lost' };
+    }
+    await env.clock.sleep(deadline.cap(POLL_MS));
+  }
+}
+
+const SWITCHOVER_CRM_MON_TIMEOUT_MS = 5_000;
+
+/**
+ * After a wait of at least this length, the time in the drain record is renewed. A shorter wait takes only a small
+ * part of the time that the next master has.
+ */
+const LONG_WAIT_MS = 20_000;
+
+/**
+ * Prepares a switchover in a healthy cluster: drains the job queue and waits for running jobs. Problems are only
+ * logged. They never keep this node from stepping down.
+ */
+export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadline): Promise<void> {
+  const { env } = context;
+  if (!(await isMasterHere(context))) return;
+  const cluster = await queryClusterState(env, Math.min(SWITCHOVER_CRM_MON_TIMEOUT_MS, deadline.left()));
+  // If quorum is lost or unknown, the master daemons must stop at once, without waiting for jobs.
+  if (cluster.kind === 'unavailable' || !cluster.state.quorum) return;
+  const drained = await drainQueue(context, isLeaving(context, cluster.state));
+  await publishAdminDrain(context, drained.kind === 'administrators', cluster.state, nodeOf(context));
+  if (drained.kind === 'not-drained') {
+    env.log('warning', `GNH356 the job queue was not drained for the switchover: ${drained.message}`);
+    return;
+  }
+  const before = env.clock.monotonic();
+  const awaited = await awaitRunningJobs(context, deadline);
+  logJobWait(context, awaited);
+  const long = env.clock.monotonic() - before >= LONG_WAIT_MS;
+  if (long && drained.kind === 'ours' && awaited.kind !== 'quorum-lost') await renewDrainRecord(context);
+}
+
+function logJobWait({ env }: ActionContext, awaited: JobWaitResult): void {
+  switch (awaited.kind) {
+    case 'none-running':
+    case 'quorum-lost':
+      return;
+    case 'unknown':
+      env.log('warning', `GNH356 could not wait for running jobs: ${awaited.message}`);
+      return;
+    case 'still-running': {
+      const jobs = awaited.jobs.map(({ id, summary }) => `${id} (${summary.join(', ')})`).join(', ');
+      const text = `jobs still running at the deadline of the switchover: ${jobs}; they fail when they next need the daemons of this node`;
+      env.log('warning', `GNH355 ${text}`);
+      appendEvents(env, 'demote', [{ event: 'problem', code: 'GNH355', text }]);
+      return;
+    }
+    default:
+      awaited satisfies never;
+  }
+}
+
+/**
+ * Called after a long wait for jobs. The next master gets its full time from now on. Another node may no longer be
+ * available, so this is checked again.
+ */
+async function renewDrainRecord(context: ActionContext): Promise<void> {
+  const { env } = context;
+  const drainRecord = readDrainRecord(env);
+  if (drainRecord === undefined) return;
+  const now = drainRecord.leaving ? await queryClusterState(env, SWITCHOVER_CRM_MON_TIMEOUT_MS) : undefined;
+  const leaving = now?.kind === 'ok' ? isLeaving(context, now.state) : drainRecord.leaving;
+  const marked = writeDrainRecord(env, { why: 'switchover', leaving });
+  if (marked.kind === 'failed')
+    env.log('warning', `GNH357 the time of the drain could not be updated: ${marked.message}`);
+}
+
+async function isMasterHere(context: ActionContext): Promise<boolean> {
+  const { env, parameters } = context;
+  if (readRunState(env) !== 'started') return false;
+  const master = readMasterNode(env.files, parameters.dataDir);
+  return master.kind === 'ok' && (await identifyNode(context, master.name)) === 'ours';
+}
+
+/** Whether this node is going to standby or shutting down, and Pacemaker can promote another node. */
+function isLeaving(context: ActionContext, state: ClusterState): boolean {
+  const here = state.nodes.find(({ name }) => isSameNode(name, nodeOf(context)));
+  const leaving = here !== undefined && (here.standby || here.shutdown);
+  return leaving && hasOtherCandidate(context, state);
+}

@@ -1,0 +1,353 @@
+import { findLastFencing } from '../check/rules/fencing.ts';
+import { activePauses, type Pause } from '../cluster/rules/overrides.ts';
+import { areMastersSame, successorsOf } from '../cluster/rules/successors.ts';
+import { isAgentSource } from '../ganeti/jobs.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import { cooldownEnd } from '../nodes/rules/limits.ts';
+import { codeOfBlocker, slotsOf, takenSlots } from '../nodes/rules/offline.ts';
+import { REASONS, type ReasonCode } from '../ocf/reasons.ts';
+import { findPacemakerMasters } from '../pacemaker/cib.ts';
+import type { ClusterState } from '../pacemaker/crm-mon.ts';
+import { REPAIR_OFF } from '../repair/tags.ts';
+import type { IncidentStatus } from '../state/incident-tags.ts';
+import type { RepairState } from '../state/repair-state.ts';
+import type { ClusterView } from './cluster-view.ts';
+
+/** One number of a metric. All numbers also get the label `cluster`. */
+interface Sample {
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly value: number;
+}
+
+/** What the maintenance daemon knows about instances and faults. */
+export interface RepairsView {
+  readonly repairs: RepairState;
+  /** Only the daemon itself knows these numbers. */
+  readonly instances?: { readonly healthy: number; readonly problems: number };
+}
+
+interface MetricHead {
+  readonly name: string;
+  /** One sentence, without backslashes and line breaks: it is not escaped. */
+  readonly help: string;
+  readonly type: 'gauge';
+  /** In addition to `cluster`. */
+  readonly labels: readonly string[];
+}
+
+/** `samples` returns nothing if the numbers are not known. Zero would look healthy. */
+interface ClusterMetric extends MetricHead {
+  /** `node`: every node knows it. `master`: only the Ganeti master. */
+  readonly knownBy: 'node' | 'master';
+  samples(view: ClusterView): readonly Sample[];
+}
+
+interface RepairMetric extends MetricHead {
+  readonly knownBy: 'daemon';
+  samples(view: RepairsView): readonly Sample[];
+}
+
+export type Metric = ClusterMetric | RepairMetric;
+
+const toNumber = (flag: boolean): number => (flag ? 1 : 0);
+
+/** Nothing for an unknown number. */
+function one(value: number | boolean | null | undefined): readonly Sample[] {
+  return value === null || value === undefined ? [] : [{ value: Number(value) }];
+}
+
+function pacemakerState({ snapshot }: ClusterView): ClusterState | undefined {
+  const { answer } = snapshot.cluster;
+  return answer.kind === 'ok' ? answer.state : undefined;
+}
+
+const CLUSTER_METRICS: readonly ClusterMetric[] = [
+  {
+    name: 'ganeti_ha_observed_timestamp_seconds',
+    help: 'When these numbers were measured, in seconds since 1970.',
+    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    samples: ({ snapshot }) => one(snapshot.nowMs / 1_000),
+  },
+  {
+    name: 'ganeti_ha_quorum',
+    help: '1 if Pacemaker has quorum on this node, otherwise 0.',
+    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    samples: (view) => one(pacemakerState(view)?.quorum),
+  },
+  {
+    name: 'ganeti_ha_tolerable_failures',
+    help: 'How many more nodes may fail before quorum is lost.',
+    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    samples: ({ mayFail }) => one(mayFail),
+  },
+  {
+    name: 'ganeti_ha_maintenance_mode',
+    help: '1 if the cluster is in the maintenance mode of Pacemaker, otherwise 0.',
+    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    samples: (view) => one(pacemakerState(view)?.maintenanceMode),
+  },
+  {
+    name: 'ganeti_ha_master_role_nodes',
+    help: 'Number of nodes on which Pacemaker runs the master role. It should be 1.',
+    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    samples: ({ placement }) =>
+      placement?.instances.some(({ type }) => type.startsWith('ganeti-master')) === true
+        ? one(findPacemakerMasters(placement).length)
+        : [],
+  },
+  {
+    name: 'ganeti_ha_masters_agree',
+    help: '1 if Ganeti and Pacemaker have the same master, otherwise 0.',
+    ...{ type: 'gauge', labels: [], knownBy: 'master' },
+    samples: ({ snapshot: { ssconf, cluster }, placement }) =>
+      one(placement && areMastersSame(ssconf, cluster.names, findPacemakerMasters(placement))),
+  },
+  {
+    name: 'ganeti_ha_master',
+    help: 'Always 1: the node that is the Ganeti master.',
+    ...{ type: 'gauge', labels: ['node'], knownBy: 'master' },
+    samples: ({ snapshot }) => [{ labels: { node: snapshot.ssconf.masterNode }, value: 1 }],
+  },
+  {
+    name: 'ganeti_ha_successors',
+    help: 'Number of nodes that could take the master role now.',
+    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    samples: ({ snapshot: { ssconf, cluster }, placement }) =>
+      one(successorsOf(ssconf, cluster, placement)?.able.length),
+  },
+  {
+    name: 'ganeti_ha_pauses',
+    help: 'Number of active pauses.',
+    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    samples: (view) => one(pausesOf(view)?.length),
+  },
+  {
+    name: 'ganeti_ha_pause_end_timestamp_seconds',
+    help: 'When each active pause ends, in seconds since 1970. Missing for a pause without an end.',
+    ...{ type: 'gauge', labels: ['pause'], knownBy: 'node' },
+    samples: (view) =>
+      (pausesOf(view) ?? []).flatMap(({ id, untilMs }) =>
+        untilMs === undefined ? [] : [{ labels: { pause: id }, value: untilMs / 1_000 }],
+      ),
+  },
+  {
+    name: 'ganeti_ha_unfinished_jobs',
+    help: 'Number of unfinished Ganeti jobs of ganeti-ha.',
+    ...{ type: 'gauge', labels: [], knownBy: 'master' },
+    samples: ({ snapshot: { ganeti } }) =>
+      one(
+        ganeti?.jobs.filter(({ source }) => isAgentSource(source) || source?.startsWith('gnt-ha:') === true)
+          .length,
+      ),
+  },
+  {
+    name: 'ganeti_ha_last_event_timestamp_seconds',
+    help: 'When each kind of event was last in the event log of this node, in seconds since 1970.',
+    ...{ type: 'gauge', labels: ['event', 'node', 'code'], knownBy: 'node' },
+    samples: lastEvents,
+  },
+];
+
+const NODE_METRICS: readonly ClusterMetric[] = [
+  {
+    name: 'ganeti_ha_node_state',
+    help: 'Always 1: the state of each node: member, left, fenced, lost or unknown.',
+    ...{ type: 'gauge', labels: ['node', 'state'], knownBy: 'node' },
+    samples: (view) =>
+      pacemakerState(view) === undefined
+        ? []
+        : view.plan.states.map(({ node, state }) => ({ labels: { node, state }, value: 1 })),
+  },
+  {
+    name: 'ganeti_ha_node_offline',
+    help: '1 if the node is offline in Ganeti, otherwise 0.',
+    ...{ type: 'gauge', labels: ['node'], knownBy: 'master' },
+    samples: ({ plan }) =>
+      plan.states.map(({ node }) => ({
+        labels: { node },
+        value: toNumber(plan.input.offlineInGaneti.includes(node)),
+      })),
+  },
+  {
+    name: 'ganeti_ha_node_drained',
+    help: '1 if the node is drained in Ganeti, otherwise 0.',
+    ...{ type: 'gauge', labels: ['node'], knownBy: 'master' },
+    samples: ({ snapshot: { ganeti } }) =>
+      (ganeti?.nodes ?? []).map(({ name, role }) => ({
+        labels: { node: name },
+        value: toNumber(role === 'drained'),
+      })),
+  },
+  {
+    name: 'ganeti_ha_node_blocked',
+    help: 'Always 1: a failed node that is not marked offline, with the reason code.',
+    ...{ type: 'gauge', labels: ['node', 'code', 'reason'], knownBy: 'master' },
+    samples: (view) =>
+      pacemakerState(view) === undefined
+        ? []
+        : view.plan.offline.flatMap((decision) =>
+            decision.kind === 'blocked'
+              ? [{ labels: { node: decision.node, ...reasonLabels(codeOfBlocker(decision.rule)) }, value: 1 }]
+              : [],
+          ),
+  },
+  {
+    name: 'ganeti_ha_node_fencing_failed',
+    help: '1 if the node is down and its last fencing failed, otherwise 0.',
+    ...{ type: 'gauge', labels: ['node'], knownBy: 'node' },
+    samples: failedFencings,
+  },
+  {
+    name: 'ganeti_ha_offline_limit',
+    help: 'How many nodes may be marked offline within ten minutes.',
+    ...{ type: 'gauge', labels: [], knownBy: 'master' },
+    samples: ({ plan }) => one(slotsOf(plan.input)),
+  },
+  {
+    name: 'ganeti_ha_offline_remaining',
+    help: 'How many more nodes the offline limit allows now.',
+    ...{ type: 'gauge', labels: [], knownBy: 'master' },
+    samples: ({ plan: { input } }) => {
+      const isBlocked = cooldownEnd(input.massFailure, input.cooldownMs, input.nowMs) !== undefined;
+      return one(isBlocked ? 0 : Math.max(0, slotsOf(input) - takenSlots(input).length));
+    },
+  },
+];
+
+/** A record, so that the compiler finds a missing status. */
+const NO_INCIDENTS: Readonly<Record<IncidentStatus, 0>> = {
+  noted: 0,
+  pending: 0,
+  canceled: 0,
+  failed: 0,
+  completed: 0,
+};
+
+const REPAIR_METRICS: readonly RepairMetric[] = [
+  {
+    name: 'ganeti_ha_last_pass_timestamp_seconds',
+    help: 'When the maintenance daemon last checked the instances, in seconds since 1970.',
+    ...{ type: 'gauge', labels: [], knownBy: 'daemon' },
+    samples: ({ repairs }) => one(repairs.atMs / 1_000),
+  },
+  {
+    name: 'ganeti_ha_repairs_off',
+    help: `1 if the cluster tag ${REPAIR_OFF} switches repairs off, otherwise 0.`,
+    ...{ type: 'gauge', labels: [], knownBy: 'daemon' },
+    samples: ({ repairs }) => one(repairs.off === true),
+  },
+  {
+    name: 'ganeti_ha_instances',
+    help: 'Number of instances that are healthy, and of those with a problem.',
+    ...{ type: 'gauge', labels: ['state'], knownBy: 'daemon' },
+    samples: ({ repairs, instances }) =>
+      repairs.off === true || instances === undefined
+        ? []
+        : [
+            { labels: { state: 'healthy' }, value: instances.healthy },
+            { labels: { state: 'problem' }, value: instances.problems },
+          ],
+  },
+  {
+    name: 'ganeti_ha_repairs',
+    help: 'Number of instances by the state of their repair. A blocked repair may have a second state.',
+    ...{ type: 'gauge', labels: ['state'], knownBy: 'daemon' },
+    samples: ({ repairs }) =>
+      repairs.off === true
+        ? []
+        : Object.entries(repairs.counts).map(([state, value]) => ({ labels: { state }, value })),
+  },
+  {
+    name: 'ganeti_ha_problem',
+    help: 'Always 1: an unresolved problem of instances or faults, with its reason code.',
+    ...{ type: 'gauge', labels: ['code', 'reason'], knownBy: 'daemon' },
+    // Two problems may have the same code, but Prometheus refuses all metrics if one appears twice.
+    samples: ({ repairs }) =>
+      [...new Set(repairs.reasons.map(({ code }) => code))].map((code) => ({
+        labels: reasonLabels(code),
+        value: 1,
+      })),
+  },
+  {
+    name: 'ganeti_ha_incidents',
+    help: 'Number of faults that nodes reported, by the status of the reaction.',
+    ...{ type: 'gauge', labels: ['status'], knownBy: 'daemon' },
+    samples: ({ repairs: { incidents } }) =>
+      Object.keys(NO_INCIDENTS).map((status) => ({
+        labels: { status },
+        value: incidents.filter((incident) => incident.status === status).length,
+      })),
+  },
+];
+
+/** All metrics, for the output and for the documentation. */
+export const METRICS: readonly Metric[] = [...CLUSTER_METRICS, ...NODE_METRICS, ...REPAIR_METRICS];
+
+function reasonLabels(code: ReasonCode): Readonly<Record<string, string>> {
+  return { code, reason: REASONS[code] };
+}
+
+/** Undefined if the pauses cannot be read. */
+function pausesOf({ snapshot: { overrides, nowMs } }: ClusterView): readonly Pause[] | undefined {
+  return overrides.kind === 'known' ? activePauses(overrides.pauses, nowMs) : undefined;
+}
+
+function lastEvents({ events }: ClusterView): readonly Sample[] {
+  const last = new Map<string, Sample>();
+  for (const entry of events) {
+    const labels = {
+      event: entry.event,
+      ...('node' in entry ? { node: entry.node } : {}),
+      ...(entry.event === 'master-taken' ? { node: entry.to } : {}),
+      ...('code' in entry ? { code: entry.code } : {}),
+    };
+    last.set(JSON.stringify(labels), { labels, value: entry.at / 1_000 });
+  }
+  return [...last.values()];
+}
+
+function failedFencings(view: ClusterView): readonly Sample[] {
+  const state = pacemakerState(view);
+  if (state?.fenceHistoryKnown !== true) return [];
+  return view.plan.states.map(({ node, state: nodeState }) => {
+    const name = pacemakerNameOf(view.snapshot.cluster.names, node);
+    const last = findLastFencing(state, name);
+    return { labels: { node }, value: toNumber(nodeState !== 'member' && last?.status === 'failed') };
+  });
+}
+
+/** The facts for the metrics. Metrics without facts are left out. */
+export interface MetricsInput {
+  /** Name of the Ganeti cluster. */
+  readonly cluster: string;
+  readonly view: ClusterView | undefined;
+  /** Undefined where the maintenance daemon does not run. */
+  readonly daemon: RepairsView | undefined;
+}
+
+/** Formats all known metrics in Prometheus' text format 0.0.4. */
+export function metricsText(input: MetricsInput): string {
+  return METRICS.map((metric) => {
+    const { name, help, type } = metric;
+    const lines = samplesOf(metric, input).map(
+      ({ labels, value }) => `${name}{${formatLabels({ cluster: input.cluster, ...labels })}} ${value}\n`,
+    );
+    return lines.length === 0 ? '' : `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join('')}`;
+  }).join('');
+}
+
+function samplesOf(metric: Metric, { view, daemon }: MetricsInput): readonly Sample[] {
+  if (metric.knownBy === 'daemon') return daemon === undefined ? [] : metric.samples(daemon);
+  if (view === undefined || (metric.knownBy === 'master' && !view.snapshot.onMaster)) return [];
+  return metric.samples(view);
+}
+
+function formatLabels(labels: Readonly<Record<string, string>>): string {
+  return Object.entries(labels)
+    .map(([name, value]) => `${name}="${escapeLabel(value)}"`)
+    .join(',');
+}
+
+function escapeLabel(value: string): string {
+  return value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n');
+}

@@ -1,0 +1,209 @@
+// Offline jobs that do not start: what blocks them, and what may be cancelled.
+
+import { findAnsweringNodes } from '../cluster/peers.ts';
+import { timeOfDay } from '../cluster/rules/overrides.ts';
+import { type ClusterSnapshot, type GanetiFacts, nodesWithState } from '../cluster/rules/snapshot.ts';
+import type { Env } from '../env/env.ts';
+import { cancelJob, isAgentSource, queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
+import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
+import {
+  findBlockingFilter,
+  type GanetiLock,
+  type GanetiNode,
+  queryJobSlots,
+  queryLocks,
+} from '../ganeti/queries.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { Reason } from '../ocf/result.ts';
+import type { EventLog } from '../state/event-log.ts';
+import { closeDeadConnections } from './firewall.ts';
+import { describeFilter, submitOrReport } from './jobs.ts';
+import { findBlockers, type OverdueJob, overdueJobs } from './rules/jobs.ts';
+
+interface BlockedJobsRequest {
+  readonly env: Env;
+  readonly dataDir: string;
+  readonly ssconf: Ssconf;
+  readonly cluster: ClusterSnapshot;
+  /** The unfinished jobs when this pass began. */
+  readonly ganeti: GanetiFacts;
+  /**
+   * Asked before connections are closed and before each cancellation. False if the snapshot is too old, or if a pause
+   * is active or may be active. Blocked jobs are reported even then. Otherwise a slow luxid, which makes every
+   * snapshot too old, would hide them.
+   */
+  mayAct(): boolean;
+}
+
+/**
+ * Handles offline jobs that do not start. Cancels the jobs that block them where this does no harm, and reports the
+ * rest. Never submits an offline job twice: the waiting one runs as soon as its lock is free. Throws LuxiError.
+ * Scenario: `a-waiting-job-that-blocks-an-offline-job-is-cancelled`.
+ */
+export async function freeBlockedJobs(
+  call: LuxiCall,
+  request: BlockedJobsRequest,
+  eventLog: EventLog,
+): Promise<void> {
+  const { env, ganeti } = request;
+  const members = nodesWithState(request.cluster, 'member');
+  const overdueOf = (some: readonly UnfinishedJob[]): readonly OverdueJob[] =>
+    overdueJobs(some, eventLog.entries(), members, env.clock.now());
+  let unreported = overdueOf(ganeti.jobs);
+  if (unreported.length === 0) return;
+  const dead = request.mayAct() ? await findStillDead(unreported, request) : [];
+  await closeDeadConnections(env, dead, request.ssconf, eventLog);
+  const freed = new Set<number>();
+  try {
+    // luxid may have needed ten seconds for a submission since this pass began. Some jobs have ended since then.
+    const jobs = await queryUnfinishedJobs(call, request.ssconf.nodeList);
+    const overdue = overdueOf(jobs);
+    unreported = overdue;
+    const locks = await queryLocks(call);
+    for (const one of overdue) {
+      const ids = findBlockers(one.job, locks);
+      const blockers = jobs.filter(({ id }) => ids.has(id));
+      if (dead.includes(one.node)) await cancelWaitingJobs(call, one, blockers, { request, freed }, eventLog);
+      const queued =
+        one.status === 'queued' ? await explainQueued(call, one, jobs, locks, ganeti.nodes) : undefined;
+      if (queued === undefined) reportBlockers(one, blockers, freed, eventLog);
+      else eventLog.report(queued.code, queued.text);
+      unreported = unreported.filter((other) => other !== one);
+    }
+  } catch (error) {
+    if (!(error instanceof LuxiError)) throw error;
+    for (const one of unreported) reportUnknownBlocker(one, error, eventLog);
+    // luxid rejected only this question, because it does not know the lock owners without wconfd. So go on.
+    if (error.failure.kind !== 'rejected') throw error;
+  }
+}
+
+/**
+ * Returns the fenced nodes that still do not answer. A node that answers has booted again, and is skipped.
+ */
+async function findStillDead(
+  overdue: readonly OverdueJob[],
+  { env, dataDir, ssconf, cluster }: BlockedJobsRequest,
+): Promise<readonly string[]> {
+  const fencedNodes = nodesWithState(cluster, 'fenced');
+  const fenced = [...new Set(overdue.map(({ node }) => node))].filter((node) => fencedNodes.has(node));
+  const up = await findAnsweringNodes(env, dataDir, fenced, ssconf);
+  return fenced.filter((node) => !up.includes(node));
+}
+
+/**
+ * Cancels blocking jobs that have not started. They would fail on the dead node anyway. Our own jobs are kept.
+ * Running jobs are never killed, because that may leave their work half done.
+ */
+async function cancelWaitingJobs(
+  call: LuxiCall,
+  { job, node }: OverdueJob,
+  blockers: readonly UnfinishedJob[],
+  { request, freed }: { readonly request: BlockedJobsRequest; readonly freed: Set<number> },
+  eventLog: EventLog,
+): Promise<void> {
+  for (const { id, status, source, summary } of blockers) {
+    if (status !== 'waiting' && status !== 'queued') continue;
+    if (isAgentSource(source) || freed.has(id) || !request.mayAct()) continue;
+    await submitOrReport(`job ${id} cancelled`, eventLog, async () => {
+      const { done, message } = await cancelJob(call, id);
+      const text = `${summary.join(', ')}: ${message}`;
+      const did = done ? 'cancelled' : 'nothing';
+      const isLogged = eventLog
+        .entries()
+        .some(
+          (entry) =>
+            entry.event === 'job-blocked' &&
+            entry.job === job &&
+            entry.blockingJob === id &&
+            entry.did === did,
+        );
+      if (!isLogged) eventLog.add({ event: 'job-blocked', node, job, blockingJob: id, did, text });
+      if (done) freed.add(id);
+    });
+  }
+}
+
+/** Reports which jobs block this one. The text has the start time, not a duration, so that it is logged only once. */
+function reportBlockers(
+  one: OverdueJob,
+  blockers: readonly UnfinishedJob[],
+  freed: ReadonlySet<number>,
+  eventLog: EventLog,
+): void {
+  const { job, node } = one;
+  const left = blockers.filter(({ id }) => !freed.has(id));
+  const [first] = left;
+  if (first !== undefined) {
+    const blockingJobs = left.map(({ id, status, summary }) => `${id} (${summary.join(', ')}, ${status})`);
+    eventLog.report(
+      'GNH346',
+      `Job ${job} to mark ${node} offline has waited since ${timeOfDay(one.since)} for the locks of job ${blockingJobs.join(', job ')}. See: gnt-job info ${first.id}`,
+    );
+  } else if (blockers.length === 0) {
+    const why = one.status === 'queued' ? 'it is still in the job queue' : 'no known job owns its lock';
+    eventLog.report('GNH307', describeBlockedJob(one, why));
+  }
+}
+
+function reportUnknownBlocker(one: OverdueJob, { failure, message }: LuxiError, eventLog: EventLog): void {
+  const what =
+    failure.kind === 'rejected'
+      ? 'wconfd does not report which job owns its lock'
+      : 'the job that blocks it could not be found or cancelled';
+  eventLog.report('GNH307', describeBlockedJob(one, `${what} (${message})`));
+}
+
+/** `why` is not used for a running job: it already has its locks. */
+function describeBlockedJob(one: OverdueJob, why: string): string {
+  const { job, node, status } = one;
+  const what =
+    status === 'running'
+      ? `is still running, since ${timeOfDay(one.since)}`
+      : `has not started since ${timeOfDay(one.since)}; ${why}`;
+  return `Job ${job} to mark ${node} offline ${what}. See: gnt-job info ${job}`;
+}
+
+/** Returns why luxid does not start an offline job: no free job slot, or a job filter. Throws LuxiError. */
+async function explainQueued(
+  call: LuxiCall,
+  { job, node }: OverdueJob,
+  jobs: readonly UnfinishedJob[],
+  locks: readonly GanetiLock[],
+  nodes: readonly GanetiNode[],
+): Promise<Reason | undefined> {
+  const slots = await queryJobSlots(call);
+  const begun = jobs.filter(({ status }) => status !== 'queued');
+  if (begun.length >= slots) {
+    const uuid = nodes.find(({ name }) => name === node)?.uuid;
+    return explainFullSlots({ job, node }, slots, begun, findJobsOnNode(uuid, locks));
+  }
+  const source = jobs.find(({ id }) => id === job)?.source;
+  const filter = await findBlockingFilter(call, { id: job, opcode: 'OP_NODE_SET_PARAMS', source });
+  return filter && { code: 'GNH349', text: describeFilter(job, node, filter) };
+}
+
+/** Ids of the jobs that own a lock of this node or wait for one. */
+function findJobsOnNode(uuid: string | undefined, locks: readonly GanetiLock[]): ReadonlySet<number> {
+  const own = locks.filter(({ name }) => uuid !== undefined && name.endsWith(`/${uuid}`));
+  return new Set(own.flatMap(({ owners, waiting }) => [...owners, ...waiting]));
+}
+
+function explainFullSlots(
+  { job, node }: Pick<OverdueJob, 'job' | 'node'>,
+  slots: number,
+  begun: readonly UnfinishedJob[],
+  atNode: ReadonlySet<number>,
+): Reason {
+  const all = begun.map(({ id, summary, status }) => `${id} (${summary.join(', ')}, ${status})`);
+  const blocked = begun.flatMap(({ id }) => (atNode.has(id) ? [id] : []));
+  const those = blocked.length === 0 ? '' : `; of these ${blocked.join(', ')} wait for ${node}`;
+  // Ganeti cancels a waiting job at once, but a running job has to finish. So the message suggests a waiting one.
+  const waiting = begun.filter(({ status, source }) => status === 'waiting' && !isAgentSource(source));
+  const free = waiting.findLast(({ id }) => atNode.has(id)) ?? waiting.at(-1);
+  const remedy = free === undefined ? 'See: gnt-job list --running' : `Run: gnt-job cancel ${free.id}`;
+  return {
+    code: 'GNH348',
+    text: `All ${slots} job slots are taken, so job ${job} does not mark ${node} offline; they are taken by job ${all.join(', job ')}${those}. ${remedy}`,
+  };
+}

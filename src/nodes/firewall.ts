@@ -1,0 +1,260 @@
+import { findAnsweringNodes } from '../cluster/peers.ts';
+import type { ObservedNodeState } from '../cluster/rules/node-state.ts';
+import type { Env } from '../env/env.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { type EventLog, LOG_DECISION_AGAIN_MS } from '../state/event-log.ts';
+
+/** A fenced node. This host rejects TCP to it. */
+export interface BlockedNode {
+  /** Primary and secondary IP, IPv4 or IPv6. */
+  readonly addresses: readonly string[];
+  readonly sshPort: number;
+  /** The master IP. Set only if this node was the master. */
+  readonly masterIp?: string;
+}
+
+type BlockResult =
+  | { readonly kind: 'blocked' }
+  /** Nothing was changed. Ganeti still works, but waits 5 s each time it calls a dead node. */
+  | { readonly kind: 'failed'; readonly reason: string; readonly remedy: string };
+
+/** ganeti-ha's own nftables table. ganeti-ha changes no other table, and no other program changes this one. */
+export const BLOCK_TABLE = 'inet ganeti_ha';
+
+const NODED_PORT = 1811;
+
+/** Ports of noded and mond. Ganeti's tools connect to these on other nodes, and to ssh. */
+const GANETI_PORTS = [NODED_PORT, 1815] as const;
+
+/** The kernel removes a block after this time if Ganeti never calls the node. The next monitor renews it earlier. */
+const UNUSED_SECONDS = 25;
+
+/** The kernel removes a block this long after the last call to the node. Ganeti does not call offline nodes. */
+const IDLE_SECONDS = 5;
+
+const NFT_TIMEOUT_MS = 5_000;
+
+/**
+ * Rejects TCP from this host to the Ganeti and ssh ports of these nodes. Without it, Ganeti's tools wait 5 s for each
+ * answer. Call it only for nodes that are proven to be down. The new list replaces the previous one.
+ */
+export async function blockTraffic(env: Env, nodes: readonly BlockedNode[]): Promise<BlockResult> {
+  const own = new Set(env.host.addresses());
+  // A node with an address of this host is a configuration error. Never block traffic to this host itself.
+  const others = nodes.filter(({ addresses }) => !addresses.some((address) => own.has(address)));
+  const ruleset = buildRuleset(others);
+  if (ruleset === undefined) {
+    return {
+      kind: 'failed',
+      reason: 'no address of another node is known',
+      remedy: 'Run on the master: gnt-cluster redist-conf',
+    };
+  }
+  const outcome = await env.run({
+    program: 'nft',
+    args: ['-f', '-'],
+    input: ruleset,
+    timeoutMs: NFT_TIMEOUT_MS,
+  });
+  if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'blocked' };
+  if (outcome.kind === 'not-found')
+    return { kind: 'failed', reason: 'nft is not installed', remedy: 'Run: apt-get install nftables' };
+  const message = 'stderr' in outcome ? outcome.stderr.trim().split('\n')[0] : outcome.message;
+  return {
+    kind: 'failed',
+    reason: `nft ${outcome.kind}: ${message}`,
+    remedy: 'See: nft list table inet ganeti_ha',
+  };
+}
+
+/**
+ * Returns the input for `nft -f -`: one transaction that replaces the whole table. Undefined if there is no valid
+ * address. Only ports are blocked, never whole addresses: corosync must see a node that comes back.
+ */
+export function buildRuleset(nodes: readonly BlockedNode[]): string | undefined {
+  const addresses = nodes.flatMap((node) => node.addresses);
+  const sshPorts = [...new Set(nodes.map(({ sshPort }) => sshPort))].filter(isPort).join(', ');
+  const families = (['ip', 'ip6'] as const).flatMap((family) => {
+    const own = [...new Set(addresses.filter((address) => addressFamily(address) === family))];
+    return own.length === 0 ? [] : [{ family, elements: own.join(', ') }];
+  });
+  if (families.length === 0) return undefined;
+  const masterIp = nodes.flatMap((node) => node.masterIp ?? []).find(addressFamily);
+  const vacant = masterIp === undefined ? undefined : rejectMasterIp(masterIp);
+  const sets = families.map(
+    ({ family, elements }) =>
+      `  set ${family}_down {
+    type ${family === 'ip' ? 'ipv4_addr' : 'ipv6_addr'}; flags dynamic, timeout; timeout ${UNUSED_SECONDS}s
+    elements = { ${elements} }
+  }\n`,
+  );
+  const refused = families.flatMap(({ family }) => [
+    `${family} daddr @${family}_down tcp dport { ${GANETI_PORTS.join(', ')} } update @${family}_down { ${family} daddr timeout ${IDLE_SECONDS}s } reject with tcp reset`,
+    ...(sshPorts === ''
+      ? []
+      : [`${family} daddr @${family}_down tcp dport { ${sshPorts} } reject with tcp reset`]),
+  ]);
+  // A packet from the node proves that it is up again, and ends its block. `lo` is excluded: our own TCP resets
+  // arrive there with the node's address.
+  const unblocking = families.map(
+    ({ family }) =>
+      `iifname != "lo" ${family} saddr @${family}_down delete @${family}_down { ${family} saddr }`,
+  );
+  return `add table ${BLOCK_TABLE}
+delete table ${BLOCK_TABLE}
+table ${BLOCK_TABLE} {
+${sets.join('')}${vacant?.set ?? ''}${chain('output', [...refused, ...(vacant?.rules ?? [])])}${chain('input', unblocking)}}
+`;
+}
+
+/**
+ * `gnt-cluster master-failover` checks whether the master IP still answers (lib/bootstrap.py). On a dead node that
+ * check takes 3 s; this rule answers "host unreachable" at once. `lo` is excluded, so that this host can still reach
+ * its own addresses.
+ */
+function rejectMasterIp(address: string): { readonly set: string; readonly rules: readonly string[] } {
+  const family = addressFamily(address);
+  return {
+    set: `  set vacant {
+    type ${family === 'ip' ? 'ipv4_addr' : 'ipv6_addr'}; flags timeout; timeout ${UNUSED_SECONDS}s
+    elements = { ${address} }
+  }\n`,
+    rules: [
+      `oifname != "lo" ${family} daddr @vacant tcp dport ${NODED_PORT} reject with icmpx type host-unreachable`,
+    ],
+  };
+}
+
+function chain(hook: 'output' | 'input', rules: readonly string[]): string {
+  return `  chain ${hook} {
+    type filter hook ${hook} priority filter; policy accept;
+${rules.map((rule) => `    ${rule}\n`).join('')}  }
+`;
+}
+
+/** Returns the address family as nft names it. Undefined unless the text is one single IP address. */
+export function addressFamily(address: string): 'ip' | 'ip6' | undefined {
+  const octets = address.split('.');
+  if (octets.length === 4 && octets.every((octet) => /^\d{1,3}$/.test(octet) && Number(octet) <= 255)) {
+    return 'ip';
+  }
+  return /^[0-9a-f:]{2,39}$/i.test(address) && address.split(':').length > 2 ? 'ip6' : undefined;
+}
+
+function isPort(port: number): boolean {
+  return Number.isInteger(port) && port > 0 && port < 65_536;
+}
+
+export type CloseResult =
+  /** Number of closed connections. */
+  | { readonly kind: 'ended'; readonly count: number }
+  /** ss is not installed or not permitted. Jobs that hang on a dead node keep hanging. */
+  | { readonly kind: 'failed'; readonly message: string };
+
+const SS_TIMEOUT_MS = 3_000;
+
+/**
+ * Closes this host's connections to noded at these addresses. Call it only for nodes that are proven dead. A job that
+ * waits for a dead node would hang for up to an hour and keep its locks. `blockTraffic` does not help here, because a
+ * waiting job sends nothing.
+ */
+export async function closeConnections(env: Env, addresses: readonly string[]): Promise<CloseResult> {
+  const own = new Set(env.host.addresses());
+  let count = 0;
+  for (const address of addresses) {
+    // Without an address, ss would close all connections of this host.
+    if (addressFamily(address) === undefined || own.has(address)) continue;
+    const outcome = await env.run({
+      program: 'ss',
+      args: ['--kill', '--tcp', '--numeric', '--no-header', 'dst', address, 'dport', '=', `${NODED_PORT}`],
+      timeoutMs: SS_TIMEOUT_MS,
+    });
+    if (outcome.kind !== 'exited') return { kind: 'failed', message: `ss: ${outcome.kind}` };
+    // If the kernel does not support this, ss prints an error but exits with 0.
+    if (outcome.code !== 0 || outcome.stderr.trim() !== '') {
+      return { kind: 'failed', message: `ss: ${outcome.stderr.trim() || `exit ${outcome.code}`}` };
+    }
+    // The job now fails at once with "Software caused connection abort" and cleans up (run, 3.0.2).
+    count += outcome.stdout.split('\n').filter((line) => line.trim() !== '').length;
+  }
+  return { kind: 'ended', count };
+}
+
+/**
+ * Blocks traffic from this host to the fenced nodes, so that Ganeti does not wait for them. A node that answers is
+ * not blocked: an old master must stay reachable to be stopped. `unresponsive`: nodes that did not answer a moment ago;
+ * they are not asked again. A failure is only reported, because nothing depends on the block.
+ * Scenario: `a-fenced-master-is-replaced-and-marked-offline`.
+ */
+export async function blockFenced(
+  env: Env,
+  dataDir: string,
+  states: readonly ObservedNodeState[],
+  ssconf: Ssconf,
+  eventLog: EventLog,
+  unresponsive: readonly string[] = [],
+): Promise<void> {
+  const fenced = states.filter(({ state }) => state === 'fenced').map(({ node }) => node);
+  const unasked = fenced.filter((node) => !unresponsive.includes(node));
+  const answeringNodes = await findAnsweringNodes(env, dataDir, unasked, ssconf);
+  const nodes = fenced.filter((node) => !answeringNodes.includes(node));
+  if (nodes.length === 0) return;
+  const result = await blockTraffic(
+    env,
+    nodes.map((node) => ({
+      addresses: addressesOf(node, ssconf),
+      sshPort: ssconf.sshPorts.get(node) ?? SSH_PORT,
+      ...(node === ssconf.masterNode ? { masterIp: ssconf.masterIp } : {}),
+    })),
+  );
+  if (result.kind === 'blocked') logBlocked(nodes, env.clock.now(), eventLog);
+  else {
+    eventLog.report(
+      'GNH312',
+      `Traffic to ${nodes.join(', ')} is not blocked (${result.reason}); Ganeti waits 5 s for each answer. ${result.remedy}`,
+    );
+  }
+  await closeDeadConnections(env, nodes, ssconf, eventLog);
+}
+
+const SSH_PORT = 22;
+
+/** Each pass renews the block while Ganeti still calls the node. It is logged only once. */
+function logBlocked(nodes: readonly string[], nowMs: number, eventLog: EventLog): void {
+  const isLogged = eventLog
+    .entries()
+    .some(
+      (entry) =>
+        entry.event === 'traffic-blocked' &&
+        entry.nodes.join() === nodes.join() &&
+        Math.abs(nowMs - entry.at) < LOG_DECISION_AGAIN_MS,
+    );
+  if (!isLogged) eventLog.add({ event: 'traffic-blocked', nodes });
+}
+
+/** Closes connections to noded on these dead nodes, so that no job waits there for up to an hour. */
+export async function closeDeadConnections(
+  env: Env,
+  nodes: readonly string[],
+  ssconf: Ssconf,
+  eventLog: EventLog,
+): Promise<void> {
+  if (nodes.length === 0) return;
+  const ended = await closeConnections(
+    env,
+    nodes.flatMap((node) => addressesOf(node, ssconf)),
+  );
+  if (ended.kind === 'failed')
+    env.log('warning', `connections to ${nodes.join(', ')} not closed: ${ended.message}`);
+  else if (ended.count > 0)
+    eventLog.add({
+      event: 'connections-closed',
+      nodes,
+      result: `${ended.count} closed, so that no job waits for a fenced node`,
+    });
+}
+
+function addressesOf(node: string, ssconf: Ssconf): readonly string[] {
+  const all = [ssconf.primaryIps.get(node), ssconf.secondaryIps.get(node)];
+  return [...new Set(all.filter((address) => address !== undefined))];
+}

@@ -1,0 +1,247 @@
+// The steps of a pass that need luxid, in their order.
+
+import { queryGanetiFacts } from '../cluster/luxid.ts';
+import { askNetwork } from '../cluster/peers.ts';
+import { pauseReason } from '../cluster/rules/overrides.ts';
+import {
+  type GanetiFacts,
+  hasQuorum,
+  type NetworkAnswer,
+  nodesWithState,
+  type Snapshot,
+} from '../cluster/rules/snapshot.ts';
+import { submitJob } from '../ganeti/jobs.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { redistributeConfig } from '../ganeti/opcodes.ts';
+import { type ConfigValues, queryConfigValues } from '../ganeti/queries.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { EventLog } from '../state/event-log.ts';
+import { freeBlockedJobs } from './blocked-jobs.ts';
+import { blockFenced } from './firewall.ts';
+import {
+  cancelJobsOfOldMaster,
+  findUnacknowledgedJobs,
+  followJobs,
+  type JobSource,
+  type PassContext,
+  submitOrReport,
+} from './jobs.ts';
+import {
+  describeExpiredSnapshot,
+  describeLuxidFailure,
+  submitOffline,
+  submitOwnershipTags,
+  submitPowerJobs,
+} from './offline.ts';
+import { failJobsOfDeadMaster, requestMasterIp } from './old-masters.ts';
+import { findDecisionsWithoutJob, nodesBeingMarked, pendingJobs } from './rules/jobs.ts';
+import type { OfflineDecision } from './rules/offline.ts';
+import { actionsOf, decide, needsMasterIp, type PassAction, type Plan, toMark } from './rules/plan.ts';
+
+/** A snapshot, and what a pass does with it. */
+export interface Decided {
+  readonly snapshot: Snapshot;
+  readonly plan: Plan;
+}
+
+/**
+ * After the dead nodes were asked for a sign of life, jobs are submitted only for this long. The first offline job is
+ * the exception. luxid may need 10 s for one job. Meanwhile quorum may be lost, or a node may start again.
+ * Scenario: `a-slow-luxid-gets-one-offline-job-per-pass-so-rejoined-nodes-stay-online`.
+ */
+const SUBMIT_WINDOW_MS = 3_000;
+
+function nodesOf(some: readonly { readonly node: string }[]): readonly string[] {
+  return some.map(({ node }) => node);
+}
+
+/**
+ * Does everything in a pass that needs luxid, except for living nodes. Earlier jobs come first: whatever else fails, a
+ * node that is back must not be marked offline. Returns the last plan, even if it could not be carried out.
+ */
+export async function runLuxidSteps(
+  worker: PassContext,
+  first: Decided,
+  eventLog: EventLog,
+): Promise<Decided> {
+  const { env, simulations } = worker;
+  let decided = first;
+  const hangs = simulations.active('luxi-hangs');
+  if (hangs !== undefined) {
+    eventLog.report('GNH302', `${hangs} luxid is not asked; nothing was submitted.`);
+    return decided;
+  }
+  const decideAgain = (known: Partial<Snapshot>): Decided => {
+    const now = { entries: [...eventLog.entries()], nowMs: env.clock.now() };
+    const snapshot = { ...decided.snapshot, ...known, ...now };
+    decided = { snapshot, plan: decide(snapshot) };
+    return decided;
+  };
+  const done = await worker.luxid.use(async (call) => {
+    const ganeti = await followThenQuery(call, worker, first, eventLog);
+    if (ganeti === undefined) return;
+    logForeignJobs(toMark(decideAgain({}).plan), ganeti, eventLog);
+    decideAgain({ ganeti });
+    if (await askBeforeMarking(worker, () => decided, decideAgain))
+      await submitJobs(call, worker, decided, ganeti, eventLog);
+  });
+  if (done.kind === 'failed') {
+    const pending = pendingJobs(eventLog.entries()).map(({ node }) => node);
+    const waiting = nodesOf(toMark(decided.plan)).filter((node) => !pending.includes(node));
+    const tried = findDecisionsWithoutJob(eventLog.entries(), env.clock.now()).map(({ node }) => node);
+    eventLog.report('GNH302', describeLuxidFailure(done.error, waiting, tried));
+  }
+  return decided;
+}
+
+/** Handles earlier jobs, then returns what luxid knows. Undefined if nothing may be submitted. Throws LuxiError. */
+async function followThenQuery(
+  call: LuxiCall,
+  worker: PassContext,
+  { snapshot: { cluster }, plan }: Decided,
+  eventLog: EventLog,
+): Promise<GanetiFacts | undefined> {
+  const { env, ssconf } = worker;
+  const members = nodesWithState(cluster, 'member');
+  const config = await queryConfigValues(call);
+  if (!agreesOnMaster(config, ssconf.masterNode, eventLog)) return undefined;
+  await followJobs(call, members, eventLog);
+  if (plan.master.isReplaced) return undefined;
+  const queried = await queryGanetiFacts(call, config, ssconf);
+  const ganeti = { ...queried, jobs: await failJobsOfDeadMaster(call, worker, cluster, queried.jobs) };
+  await cancelJobsOfOldMaster(call, ganeti.jobs, members, env.clock.now(), eventLog);
+  await findUnacknowledgedJobs(call, env.clock.now(), eventLog);
+  return ganeti;
+}
+
+/**
+ * Asks each node over the network before it is marked offline. A node that answers is not marked. Its slot goes to
+ * another node, which has to be asked first. Returns false if there was no time to ask: the next pass does it.
+ */
+async function askBeforeMarking(
+  { env, parameters, ssconf }: PassContext,
+  decided: () => Decided,
+  decideAgain: (known: Partial<Snapshot>) => Decided,
+): Promise<boolean> {
+  while (decided().plan.unasked.length > 0) {
+    const { snapshot, plan } = decided();
+    const answers = await askNetwork(env, parameters.dataDir, plan.unasked, ssconf);
+    decideAgain({ network: [...snapshot.network, ...answers] });
+    if (answers.some((one) => one.answers === undefined)) return false;
+  }
+  return true;
+}
+
+/** Submits all jobs of the plan that concern failed nodes, and then the other work. Throws LuxiError. */
+async function submitJobs(
+  call: LuxiCall,
+  worker: PassContext,
+  { snapshot, plan }: Decided,
+  ganeti: GanetiFacts,
+  eventLog: EventLog,
+): Promise<void> {
+  const { env, parameters, ssconf } = worker;
+  const { settings, network, overrides, cluster } = snapshot;
+  reportStrangers(network, ssconf, eventLog);
+  if (!hasQuorum(cluster)) return;
+  const from = { source: worker.source, nowMs: env.clock.now() };
+  const askedMs = env.clock.monotonic();
+  const isExpired = (): boolean => env.clock.monotonic() - askedMs >= SUBMIT_WINDOW_MS;
+  const wanted = nodesOf(toMark(plan));
+  const free = async (): Promise<void> => {
+    const mayAct = (): boolean => !isExpired() && pauseReason(overrides, env.clock.now()) === undefined;
+    await freeBlockedJobs(
+      call,
+      { env, dataDir: parameters.dataDir, ssconf, cluster, ganeti, mayAct },
+      eventLog,
+    );
+  };
+  if (ganeti.queueDrained) {
+    reportDrainedQueue({ snapshot, plan }, eventLog);
+    // Freeing blocked jobs submits nothing. Administrators often drain the queue just because jobs hang in it.
+    await free();
+    return;
+  }
+  // Not earlier: a stale master must still be able to reach the nodes that know the new master.
+  for (const { states } of actionsOf(plan, 'block-traffic'))
+    await blockFenced(env, parameters.dataDir, states, ssconf, eventLog, wanted);
+  const offlined = await submitOffline(call, plan, ganeti, from, eventLog, isExpired);
+  const powered = await submitPowerJobs(call, plan, offlined, from, eventLog, isExpired);
+  const tagged = await submitOwnershipTags(call, plan, offlined, from, eventLog, isExpired);
+  if (isExpired()) {
+    const done = { offlined: nodesOf(offlined), powered, tagged };
+    const text = describeExpiredSnapshot(wanted, done, settings);
+    if (text !== undefined) eventLog.report('GNH302', text);
+  } else {
+    for (const action of actionsOf(plan, 'push-config')) await refreshStale(call, action, from, eventLog);
+    if (actionsOf(plan, 'activate-master-ip').length > 0)
+      await submitOrReport('the master IP', eventLog, () => requestMasterIp(call, ssconf, from, eventLog));
+  }
+  await free();
+}
+
+/** Reports a machine outside the cluster that answers at a dead node's address. The node needs that address later. */
+function reportStrangers(
+  network: readonly NetworkAnswer[],
+  { primaryIps }: Ssconf,
+  eventLog: EventLog,
+): void {
+  for (const { node, answers } of network)
+    if (answers === 'stranger')
+      eventLog.report(
+        'GNH209',
+        `Another machine answers at the address of ${node}, which is down. Find it: ip neigh show ${primaryIps.get(node)}`,
+      );
+}
+
+/** ssconf may be stale, but luxid runs only after it has won the vote. So both must name the same master. */
+function agreesOnMaster({ masterNode }: ConfigValues, expected: string, eventLog: EventLog): boolean {
+  if (masterNode === expected) return true;
+  eventLog.report(
+    'GNH302',
+    `ssconf names ${expected} as master, luxid ${masterNode}; nothing was submitted. Run on the master: gnt-cluster redist-conf`,
+  );
+  return false;
+}
+
+/** A drained queue rejects every job. It is only reported, because an administrator drained it on purpose. */
+function reportDrainedQueue({ snapshot, plan }: Decided, eventLog: EventLog): void {
+  const waiting = nodesOf(toMark(plan)).join(', ');
+  const what = waiting === '' ? 'nothing is submitted' : `not marked offline: ${waiting}`;
+  if (waiting !== '' || plan.master.outdated.length > 0 || needsMasterIp(snapshot))
+    eventLog.report('GNH115', `The job queue is drained; ${what}. Run: gnt-cluster queue undrain`);
+}
+
+/** Logs since when this master waits for an offline job that an administrator submitted. */
+function logForeignJobs(requests: readonly OfflineDecision[], ganeti: GanetiFacts, eventLog: EventLog): void {
+  const beingMarked = nodesBeingMarked(ganeti);
+  for (const { node, text } of requests)
+    if (beingMarked.includes(node)) eventLog.addOnce({ event: 'decided', node, decision: 'offline', text });
+}
+
+/** Minimum time between two jobs that send out the configuration for the same problem. */
+const REPEAT_MS = 60_000;
+
+/**
+ * Makes Ganeti send its configuration again to nodes with a stale one, at most once a minute. Throws LuxiError.
+ * Scenario: `an-old-master-with-stale-files-is-updated-and-can-take-the-role-again`.
+ */
+async function refreshStale(
+  call: LuxiCall,
+  { nodes, because: text }: Extract<PassAction, { do: 'push-config' }>,
+  from: JobSource,
+  eventLog: EventLog,
+): Promise<void> {
+  eventLog.report(
+    'GNH314',
+    `${text}; its configuration is being refreshed (redist-conf). Nothing to do unless the problem stays.`,
+  );
+  const pending = pendingJobs(eventLog.entries()).some(({ what }) => what === 'redist');
+  const last = eventLog.entries().findLast(({ event }) => event === 'redist-submitted');
+  if (pending || (last !== undefined && Math.abs(from.nowMs - last.at) < REPEAT_MS)) return;
+  await submitOrReport('refresh of the configuration', eventLog, async () => {
+    const why = { source: from.source, text, nowMs: from.nowMs };
+    const job = await submitJob(call, [redistributeConfig(why)]);
+    eventLog.add({ event: 'redist-submitted', nodes, job, text });
+  });
+}

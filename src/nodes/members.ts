@@ -1,0 +1,198 @@
+import { checkNode } from '../cluster/luxid.ts';
+import { hasQuorum, type Snapshot } from '../cluster/rules/snapshot.ts';
+import { needsAutoPromote, readmittedTag, roleTag } from '../ganeti/config.ts';
+import { submitJob } from '../ganeti/jobs.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import {
+  type JobReason,
+  type Opcode,
+  redistributeConfig,
+  removeTags,
+  setNodeFlags,
+  setTags,
+} from '../ganeti/opcodes.ts';
+import { type GanetiNode, queryCandidatePoolSize } from '../ganeti/queries.ts';
+import type { EventLog } from '../state/event-log.ts';
+import { type JobSource, type PassContext, submitOrReport } from './jobs.ts';
+import type { Decided } from './luxid-steps.ts';
+import type { DrainDecision } from './rules/drain.ts';
+import { actionsOf, needsLuxidForMembers } from './rules/plan.ts';
+import { decideReadmit, type ReadmitDecision } from './rules/readmit.ts';
+
+/**
+ * Carries out the plan for living nodes: drains nodes that leave, undrains nodes that are back, and sets rejoined
+ * nodes online or reports why they stay offline. Returns whether the next monitor has to check again even if nothing
+ * changes.
+ */
+export async function reconcileMembers(
+  worker: PassContext,
+  { snapshot, plan }: Decided,
+  eventLog: EventLog,
+): Promise<boolean> {
+  if (!hasQuorum(snapshot.cluster)) return false;
+  const needsLuxid = needsLuxidForMembers(snapshot);
+  if (needsLuxid && (plan.master.isReplaced || worker.simulations.active('luxi-hangs') !== undefined))
+    return true;
+  const drains = plan.nodes.filter((one) => one.about === 'drain');
+  const readmits = plan.nodes.filter((one) => one.about === 'readmit');
+  for (const decision of drains) reportDrain(decision, eventLog);
+  await submitDrains(worker, { snapshot, plan }, eventLog);
+  for (const decision of readmits)
+    if (actionsOf(plan, 'readmit').some(({ node }) => node === decision.node))
+      await checkAndSetOnline(worker, snapshot, decision.node, eventLog);
+    else reportReadmit(decision, eventLog);
+  const isUnderWay = [...drains, ...readmits].some(
+    ({ kind, rule }) =>
+      kind === 'drain' ||
+      kind === 'undrain' ||
+      kind === 'readmit' ||
+      kind === 'wait' ||
+      rule === 'job-pending' ||
+      // The check for changes does not notice an undrained queue, or the end of an objection.
+      rule === 'queue-drained' ||
+      rule === 'objection',
+  );
+  return isUnderWay || (needsLuxid && snapshot.ganeti === undefined);
+}
+
+function reportDrain({ node, rule, text }: DrainDecision, eventLog: EventLog): void {
+  if (rule === 'changed-since')
+    eventLog.report('GNH332', `${text}. To use it again: gnt-node modify -D no ${node}`);
+  if (rule === 'queue-drained') eventLog.report('GNH115', `${text}. Run: gnt-cluster queue undrain`);
+}
+
+function reportReadmit({ node, kind, rule, text }: ReadmitDecision, eventLog: EventLog): void {
+  if (rule === 'objection') eventLog.report('GNH333', text);
+  else if (kind === 'blocked')
+    eventLog.report('GNH330', `${text}. When it is healthy: gnt-ha readmit ${node}`);
+  else if (kind === 'wait') eventLog.report('GNH330', `${text}. Set it online now: gnt-ha readmit ${node}`);
+}
+
+/**
+ * Submits jobs that drain nodes which leave the cluster, and undrain nodes which are back. Does not wait for them.
+ * Each job also sets or removes an ownership tag, which tells later masters who drained the node.
+ */
+async function submitDrains(
+  { luxid, env, source }: PassContext,
+  { snapshot: { ganeti }, plan }: Decided,
+  eventLog: EventLog,
+): Promise<void> {
+  const wanted = actionsOf(plan, 'drain', 'undrain');
+  if (wanted.length === 0 || ganeti === undefined) return;
+  let pool = ganeti.nodes;
+  const done = await luxid.use(async (call) => {
+    const poolSize = await queryCandidatePoolSize(call);
+    for (const { do: kind, node: name, because: text } of wanted) {
+      const node = pool.find((one) => one.name === name);
+      if (node === undefined) continue;
+      const why = { source, text, nowMs: env.clock.now() };
+      const isDrain = kind === 'drain';
+      const ops = isDrain
+        ? drainOps(node, needsAutoPromote(name, pool, poolSize), why)
+        : undrainOps(node, why);
+      await submitOrReport(`${name} ${kind}ed`, eventLog, async () => {
+        const job = await submitJob(call, ops);
+        eventLog.add({
+          event: isDrain ? 'drain-submitted' : 'undrain-submitted',
+          node: name,
+          job,
+          because: text,
+        });
+        if (isDrain)
+          pool = pool.map((one) => (one === node ? { ...one, drained: true, masterCandidate: false } : one));
+      });
+    }
+  });
+  if (done.kind === 'failed') {
+    const what = wanted.map(({ do: kind, node }) => `it is unknown whether ${node} was ${kind}ed`).join(', ');
+    reportNotDone(what, done.error.message, eventLog);
+  }
+}
+
+function reportNotDone(what: string, message: string, eventLog: EventLog): void {
+  eventLog.report(
+    'GNH302',
+    `luxid on this master cannot be used (${message}); ${what}. Check: gnt-cluster master-ping`,
+  );
+}
+
+function drainOps({ name, serial }: GanetiNode, autoPromote: boolean, why: JobReason): readonly Opcode[] {
+  return [
+    setNodeFlags(name, { drained: true, auto_promote: autoPromote }, why),
+    setTags({ kind: 'node', name }, [roleTag('drained', serial)], why),
+  ];
+}
+
+/** Also removes the tags that say why the node was drained. */
+export function undrainOps(
+  { name, ownershipTags, masterCapable }: GanetiNode,
+  why: JobReason,
+): readonly Opcode[] {
+  const { roleTags } = ownershipTags;
+  return [
+    setNodeFlags(name, { drained: false }, why),
+    // Ganeti has just made the node a master candidate, even if it is not master capable (Ganeti issue 1682).
+    ...(masterCapable ? [] : [setNodeFlags(name, { master_candidate: false }, why)]),
+    ...(roleTags.length === 0 ? [] : [removeTags({ kind: 'node', name }, roleTags, why)]),
+  ];
+}
+
+/** Asks the rejoined node itself, and sets it online if there is still no objection. */
+async function checkAndSetOnline(
+  worker: PassContext,
+  snapshot: Snapshot,
+  name: string,
+  eventLog: EventLog,
+): Promise<void> {
+  const { luxid, env, source, ssconf, parameters } = worker;
+  const state = snapshot.cluster.states.find((one) => one.node === name);
+  const node = snapshot.ganeti?.nodes.find((one) => one.name === name);
+  if (state === undefined || node === undefined) return;
+  const done = await luxid.use(async (call) => {
+    const check = await checkNode(call, env, parameters.dataDir, ssconf, name);
+    const decision = decideReadmit(state, { ...snapshot, checks: [check] });
+    if (decision.kind !== 'readmit') return reportReadmit(decision, eventLog);
+    const from = { source, nowMs: env.clock.now() };
+    await submitOrReport(`${name} set online`, eventLog, async () => {
+      await submitReadmit(call, node, decision.text, from, eventLog);
+    });
+  });
+  if (done.kind === 'failed')
+    reportNotDone(`it is unknown whether ${name} was set online`, done.error.message, eventLog);
+}
+
+/**
+ * Submits the job that sets a node online again, and returns its id. Does not use `gnt-node add --readd`, which locks
+ * the cluster, makes new keys, drops node parameters and leaves ConfD stopped. If that command fails half-way, the
+ * node is online all the same (lib/cmdlib/node.py, LUNodeAdd.Exec). Throws LuxiError.
+ */
+export async function submitReadmit(
+  call: LuxiCall,
+  node: GanetiNode,
+  because: string,
+  from: JobSource,
+  eventLog: EventLog,
+): Promise<number> {
+  const why = { source: from.source, text: because, nowMs: from.nowMs };
+  // This job first asks noded on the node. If noded does not answer, nothing changes. Daemons, disks and instances
+  // are not touched.
+  const job = await submitJob(call, readmitOps(node, why));
+  eventLog.add({ event: 'readmit-submitted', node: node.name, job, because });
+  return job;
+}
+
+function readmitOps(
+  { name, ownershipTags, masterCapable, powered }: GanetiNode,
+  why: JobReason,
+): readonly Opcode[] {
+  return [
+    // Ganeti refuses a node that it has recorded as powered off. This node has just answered, so it is on.
+    setNodeFlags(name, { offline: false, ...(powered === false ? { powered: true } : {}) }, why),
+    // Ganeti has just made the node a master candidate, even if it is not master capable (Ganeti issue 1682).
+    ...(masterCapable ? [] : [setNodeFlags(name, { master_candidate: false }, why)]),
+    // Also sends the other files of Ganeti, which may have changed while the node was away.
+    redistributeConfig(why),
+    ...(ownershipTags.tags.length === 0 ? [] : [removeTags({ kind: 'node', name }, ownershipTags.tags, why)]),
+    setTags({ kind: 'node', name }, [readmittedTag(why.nowMs)], why),
+  ];
+}

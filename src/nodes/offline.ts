@@ -1,0 +1,166 @@
+import type { Settings } from '../cluster/rules/settings.ts';
+import type { GanetiFacts } from '../cluster/rules/snapshot.ts';
+import { needsAutoPromote, type PoolNode, roleTag } from '../ganeti/config.ts';
+import { submitJob } from '../ganeti/jobs.ts';
+import type { LuxiCall, LuxiError } from '../ganeti/luxi.ts';
+import { offlineNode, onlyAfter, powercycleNode, powerOffNode, setTags } from '../ganeti/opcodes.ts';
+import { queryCandidatePoolSize } from '../ganeti/queries.ts';
+import type { EventLog } from '../state/event-log.ts';
+import { type JobSource, submitOrReport } from './jobs.ts';
+import { actionsOf, type Plan } from './rules/plan.ts';
+
+/** A node whose offline job was submitted in this pass. */
+interface SubmittedOffline {
+  readonly node: string;
+  readonly job: number;
+}
+
+/**
+ * Submits the offline jobs and does not wait for them. If the snapshot gets too old (`isExpired`), the next pass does
+ * the rest. Throws LuxiError; jobs submitted before that are in the event log.
+ */
+export async function submitOffline(
+  call: LuxiCall,
+  plan: Plan,
+  ganeti: GanetiFacts,
+  from: JobSource,
+  eventLog: EventLog,
+  isExpired: () => boolean,
+): Promise<readonly SubmittedOffline[]> {
+  const submitted: SubmittedOffline[] = [];
+  const inOrder = actionsOf(plan, 'mark-offline');
+  if (inOrder.length === 0) return [];
+  let pool: readonly PoolNode[] = ganeti.nodes;
+  const poolSize = await queryCandidatePoolSize(call);
+  for (const [index, { node, because, evidence }] of inOrder.entries()) {
+    // The first job is always submitted. Otherwise a luxid that is always slow would never get any.
+    if (index > 0 && isExpired()) break;
+    // Logged before the submission. If luxid's answer is lost, the next pass knows that it has to look for the job.
+    eventLog.addOnce({ event: 'decided', node, decision: 'offline', text: because, evidence });
+    await submitOrReport(`${node} marked offline`, eventLog, async () => {
+      const autoPromote = needsAutoPromote(node, pool, poolSize);
+      const why = { source: from.source, text: because, nowMs: from.nowMs };
+      const job = await submitJob(call, [offlineNode(node, { autoPromote }, why)]);
+      eventLog.add({ event: 'offline-submitted', node, job, because, autoPromote, evidence });
+      submitted.push({ node, job });
+      pool = pool.map((entry) =>
+        entry.name === node ? { ...entry, offline: true, masterCandidate: false } : entry,
+      );
+    });
+  }
+  return submitted;
+}
+
+/**
+ * Submits power jobs if the cluster has the tag `use-poweroff` or `use-powercycle`. The offline job never depends on
+ * them. Returns the nodes that got a job.
+ */
+export async function submitPowerJobs(
+  call: LuxiCall,
+  plan: Plan,
+  offlined: readonly SubmittedOffline[],
+  from: JobSource,
+  eventLog: EventLog,
+  isExpired: () => boolean,
+): Promise<readonly string[]> {
+  const done: string[] = [];
+  // No power job with an old snapshot (`isExpired`): the node may be starting again.
+  for (const { node, power } of actionsOf(plan, 'power')) {
+    const offlineJob = offlined.find((one) => one.node === node)?.job;
+    if (offlineJob === undefined) continue;
+    if (isExpired()) break;
+    const why = { source: from.source, text: `tag ocf:node-offline:use-${power}`, nowMs: from.nowMs };
+    // Ganeti refuses to power off a node that is not offline yet. So this job waits for the offline job.
+    const opcode =
+      power === 'poweroff' ? onlyAfter(powerOffNode(node, why), offlineJob) : powercycleNode(node, why);
+    await submitOrReport(`${power} of ${node}`, eventLog, async () => {
+      const job = await submitJob(call, [opcode]);
+      eventLog.add({ event: 'power-submitted', node, job, power });
+      done.push(node);
+    });
+  }
+  return done;
+}
+
+/**
+ * Sets an ownership tag, so that a later master knows that these agents marked the node offline. The tag has a job of
+ * its own, because the offline job must not depend on it. Returns the nodes that got one. Throws LuxiError.
+ */
+export async function submitOwnershipTags(
+  call: LuxiCall,
+  plan: Plan,
+  offlined: readonly SubmittedOffline[],
+  from: JobSource,
+  eventLog: EventLog,
+  isExpired: () => boolean,
+): Promise<readonly string[]> {
+  const done: string[] = [];
+  for (const { node, serial } of actionsOf(plan, 'tag-offline')) {
+    const job = offlined.find((one) => one.node === node)?.job;
+    if (job === undefined) continue;
+    // luxid is slow, maybe because it waits for a dead node. Pacemaker may fence that node only after this call.
+    if (isExpired()) break;
+    const why = { source: from.source, text: `marked offline by job ${job}`, nowMs: from.nowMs };
+    const tag = setTags({ kind: 'node', name: node }, [roleTag('offlined', serial)], why);
+    await submitOrReport(`ownership tag of ${node}`, eventLog, async () => {
+      await submitJob(call, [onlyAfter(tag, job)]);
+      done.push(node);
+    });
+  }
+  return done;
+}
+
+const CHECK = 'Check: gnt-cluster master-ping';
+
+/**
+ * The text of GNH302 if the connection to luxid failed. `waiting`: nodes without a known offline job. `tried`: nodes
+ * for which a job was being submitted. luxid may have accepted it, and the next pass looks for it.
+ */
+export function describeLuxidFailure(
+  { failure, message }: LuxiError,
+  waiting: readonly string[],
+  tried: readonly string[],
+): string {
+  const isLost =
+    (failure.kind === 'timeout' || failure.kind === 'closed') &&
+    failure.method?.startsWith('Submit') === true;
+  const lost = isLost ? waiting.filter((node) => tried.includes(node)) : [];
+  const rest = waiting.filter((node) => !lost.includes(node));
+  const what = [
+    ...(lost.length === 0 ? [] : [`it is not known yet whether ${lost.join(', ')} is being marked offline`]),
+    ...(rest.length === 0 ? [] : [`not marked offline: ${rest.join(', ')}`]),
+  ];
+  const isMidway = 'method' in failure && failure.method !== undefined;
+  const followed = isMidway ? 'not all jobs were checked' : 'jobs were not checked';
+  const nothing = isLost ? 'luxid may still have accepted the job' : followed;
+  const problem = isLost ? 'took too long' : 'cannot be used';
+  return `luxid on this master ${problem} (${message}); ${what.join('; ') || nothing}. ${CHECK}`;
+}
+
+/** The nodes for which each kind of job was submitted. */
+interface SubmittedNodes {
+  readonly offlined: readonly string[];
+  readonly powered: readonly string[];
+  readonly tagged: readonly string[];
+}
+
+/**
+ * The text of GNH302 if luxid was so slow that the snapshot is too old for more jobs. Undefined if nothing was left
+ * undone. Refused jobs are reported separately.
+ */
+export function describeExpiredSnapshot(
+  wanted: readonly string[],
+  { offlined, powered, tagged }: SubmittedNodes,
+  { usePoweroff, usePowercycle, onReturn }: Pick<Settings, 'usePoweroff' | 'usePowercycle' | 'onReturn'>,
+): string | undefined {
+  const left = wanted.filter((node) => !offlined.includes(node));
+  const unpowered = usePoweroff || usePowercycle ? offlined.filter((node) => !powered.includes(node)) : [];
+  const untagged = onReturn === 'readmit' ? offlined.filter((node) => !tagged.includes(node)) : [];
+  const undone = [
+    ...(left.length === 0 ? [] : [`the next passes mark ${left.join(', ')} offline`]),
+    ...(unpowered.length === 0 ? [] : [`no power job for ${unpowered.join(', ')}`]),
+    ...(untagged.length === 0 ? [] : [`${untagged.join(', ')} is not set online automatically`]),
+  ];
+  if (undone.length === 0) return undefined;
+  return `luxid on this master took too long for a job, so this pass submits no more jobs: ${undone.join('; ')}. ${CHECK}`;
+}

@@ -1,0 +1,256 @@
+import { askPeers, readOwnSerial } from '../cluster/peers.ts';
+import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
+import { otherOnlineCandidates, without } from '../cluster/rules/votes.ts';
+import type { Env } from '../env/env.ts';
+import { MASTER_IP_MISSING, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
+import { failDeadJob, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
+import type { LuxiCall, LuxiResult } from '../ganeti/luxi.ts';
+import { type MasterNetwork, removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
+import { activateMasterIpAddress } from '../ganeti/opcodes.ts';
+import { queryConfigValues, queryMasterNetwork } from '../ganeti/queries.ts';
+import { readMasterNode, type Ssconf } from '../ganeti/ssconf.ts';
+import type { EventLog } from '../state/event-log.ts';
+import type { JobSource, PassContext } from './jobs.ts';
+import { pendingJobs } from './rules/jobs.ts';
+import { decideOldMaster, type OldMasterDecision, type OldMasterFacts } from './rules/old-masters.ts';
+
+/** The master IP is requested at most this often. The job fails as long as the old master still has the address. */
+const MASTER_IP_RETRY_MS = 15_000;
+
+/**
+ * After the role was taken or found here, saves whether the master IP is still missing. If another host still has the
+ * address after 30 s, Ganeti's failover goes on without it. luxid at boot does not wait for it at all.
+ */
+export function saveMasterIpState(env: Env, ssconf: Ssconf): void {
+  if (hasMasterIp(env, ssconf)) env.files.remove(MASTER_IP_MISSING);
+  else env.files.write(MASTER_IP_MISSING, `${env.clock.now()}\n`);
+}
+
+/** Whether the master IP is still missing since the role was taken. Normally this checks only one file. */
+export function isMasterIpMissing(env: Env, ssconf: Ssconf): boolean {
+  if (env.files.stat(MASTER_IP_MISSING).kind !== 'file') return false;
+  if (!hasMasterIp(env, ssconf)) return true;
+  env.files.remove(MASTER_IP_MISSING);
+  return false;
+}
+
+/** Makes Ganeti activate the master IP here. Ganeti's script checks that no other host has it. Throws LuxiError. */
+export async function requestMasterIp(
+  call: LuxiCall,
+  ssconf: Ssconf,
+  from: JobSource,
+  eventLog: EventLog,
+): Promise<void> {
+  const text = `this node is master, but does not have the master IP ${ssconf.masterIp}`;
+  eventLog.report(
+    'GNH114',
+    `${text}; its activation is tried again. If it stays missing, find its host: arping -D -c 3 ${ssconf.masterIp}`,
+  );
+  const pending = pendingJobs(eventLog.entries()).some(({ what }) => what === 'master-ip');
+  const last = eventLog.entries().findLast(({ event }) => event === 'master-ip-submitted');
+  if (pending || (last !== undefined && Math.abs(from.nowMs - last.at) < MASTER_IP_RETRY_MS)) return;
+  const job = await submitJob(call, [
+    activateMasterIpAddress({ source: from.source, text, nowMs: from.nowMs }),
+  ]);
+  eventLog.add({ event: 'master-ip-submitted', node: ssconf.masterNode, job, text });
+}
+
+function hasMasterIp(env: Env, ssconf: Ssconf): boolean {
+  return ssconf.masterIp === '' || env.host.addresses().includes(ssconf.masterIp);
+}
+
+/**
+ * When the other candidates are asked to stop their master daemons, in milliseconds after the role was taken. A luxid
+ * that was voting at that time comes up some seconds later. If its vote waits for a dead node, it takes even longer.
+ */
+const STOP_ROUNDS_MS: readonly number[] = [0, 20_000, 60_000];
+
+/** Stored instead of the old master's name if that name is not known. */
+const UNKNOWN_MASTER = '-';
+
+/** The rounds in which a new master asks the other candidates to stop their master daemons. */
+export interface StopRounds {
+  readonly due: boolean;
+  /** True if the role was taken here: then the next round must come soon. Otherwise the next pass is soon enough. */
+  readonly urgent: boolean;
+  /** The old master from which Ganeti's failover on this node took the role. Undefined if the role was found here. */
+  readonly takenFrom: string | undefined;
+  /** After the last round: the candidates that no round has reached. */
+  readonly unconfirmed: readonly string[];
+  /** Saves which candidates a round or a retry did not reach. Returns whether another round follows. */
+  save(unreached: readonly string[]): boolean;
+}
+
+/**
+ * Ganeti's failover still runs, but luxid already answers here, so a pass may begin. The first round counts as done,
+ * because the failover itself stops the old master.
+ */
+export function saveFailoverRunning({ files, clock }: Env, from: string): void {
+  files.write(MASTER_TAKEN, `${clock.now()} 1 ${from}\n`);
+}
+
+/** Ganeti's failover on this node has taken the role from another node. */
+export function saveFailoverDone({ files, clock }: Env, from: string): void {
+  files.write(MASTER_TAKEN, `${clock.now()} 0 ${from}\n`);
+}
+
+/**
+ * Returns undefined if no round is left and every candidate was reached. Without a file, the role was found here
+ * after a boot or a manual failover. One round is due then, because that failover may have died before it stopped the
+ * old master. If the saved time is in the future, the clock was set back, and the round is due at once.
+ */
+export function readStopRounds({ files, clock }: Env): StopRounds | undefined {
+  const file = files.read(MASTER_TAKEN);
+  if (file.kind === 'unreadable') return undefined;
+  const text = file.kind === 'text' ? file.text : `0 ${STOP_ROUNDS_MS.length - 1} ${UNKNOWN_MASTER}`;
+  const [taken, made, from = UNKNOWN_MASTER, ...unconfirmed] = text.trim().split(' ');
+  const at = Number(taken);
+  const atMs = Number.isFinite(at) && at <= clock.now() ? at : 0;
+  const before = Number.isSafeInteger(Number(made)) ? Number(made) : 0;
+  const save = (unreached: readonly string[]): boolean => {
+    const count = Math.min(before + 1, STOP_ROUNDS_MS.length);
+    const more = count < STOP_ROUNDS_MS.length;
+    files.write(MASTER_TAKEN, `${[atMs, count, from, ...(more ? [] : unreached)].join(' ')}\n`);
+    return more;
+  };
+  const next = STOP_ROUNDS_MS[before];
+  if (next === undefined && unconfirmed.length === 0) return undefined;
+  return {
+    due: next !== undefined && clock.now() - atMs >= next,
+    urgent: next !== undefined && file.kind === 'text',
+    takenFrom: from === UNKNOWN_MASTER ? undefined : from,
+    unconfirmed: next === undefined ? unconfirmed : [],
+    save,
+  };
+}
+
+/**
+ * Ends the jobs that ran on the old master when it died. Otherwise they would block repairs for five minutes. Returns
+ * the other jobs. If the old master may still run, its jobs may, too, and are not ended. Throws LuxiError.
+ */
+export async function failJobsOfDeadMaster(
+  call: LuxiCall,
+  { env, parameters: { dataDir } }: PassContext,
+  cluster: ClusterSnapshot,
+  jobs: readonly UnfinishedJob[],
+): Promise<readonly UnfinishedJob[]> {
+  const oldMaster = readStopRounds(env)?.takenFrom;
+  if (oldMaster === undefined || findNodeState(cluster, oldMaster) !== 'fenced') return jobs;
+  const left: UnfinishedJob[] = [];
+  for (const job of jobs) {
+    if (await failDeadJob(call, env.files, dataDir, job.id))
+      env.log('info', `job ${job.id} (${job.summary.join(', ')}) ended when ${oldMaster} failed`);
+    else left.push(job);
+  }
+  return left;
+}
+
+/**
+ * Stops master daemons that still run on other master candidates. `gnt-cluster master-failover` does this only once
+ * and only for the previous master, so it misses a luxid that starts later. Candidates that do not answer are
+ * retried. Returns whether the next monitor has to check again.
+ * Scenario: `a-successor-that-reboots-as-master-stops-the-old-master`.
+ */
+export async function stopOldMasters(
+  worker: PassContext,
+  reachable: ReadonlySet<string>,
+  masterIpMissing: boolean,
+  eventLog: EventLog,
+): Promise<boolean> {
+  const { env, ssconf } = worker;
+  const rounds = readStopRounds(env);
+  const { due = false, urgent = false, unconfirmed = [], takenFrom } = rounds ?? {};
+  // No retry in the call for the master IP: it comes first, and must not delay marking dead nodes offline.
+  const isRetry = !due && !masterIpMissing;
+  if (isRetry && unconfirmed.length === 0) return urgent;
+  const luxid = await worker.luxid.use(queryConfigValues);
+  // ssconf may be stale. A luxid that answers has won its vote.
+  if (luxid.kind === 'failed' || luxid.value.masterNode !== ssconf.masterNode) return urgent;
+  const open = otherOnlineCandidates(ssconf).filter(
+    (node) => !isRetry || (unconfirmed.includes(node) && ssconf.primaryIps.has(node)),
+  );
+  // Also nodes in standby or maintenance, or without Pacemaker: no agent there stops the daemons.
+  const nodes = isRetry
+    ? open
+    : without(ssconf.masterCandidates, ssconf.masterNode).filter((node) => reachable.has(node));
+  const targets = nodes.map((node) => ({ node, ssconf, isRetry, takenFrom }));
+  const stopped = await stopEach(worker, targets, isRetry || masterIpMissing, eventLog);
+  if (masterIpMissing && stopped.length > 0)
+    env.log(
+      'info',
+      `asked again to stop their master daemons and to remove the master IP: ${stopped.join(', ')}`,
+    );
+  return due || isRetry ? rounds?.save(without(open, ...stopped)) === true : urgent;
+}
+
+/**
+ * Returns the nodes that have stopped. Each node is handled separately. Otherwise its answer would be outdated after
+ * the wait for a dead node.
+ */
+async function stopEach(
+  worker: PassContext,
+  targets: readonly OldMasterFacts[],
+  withMasterIp: boolean,
+  eventLog: EventLog,
+): Promise<readonly string[]> {
+  const { env, parameters, luxid } = worker;
+  let asked: Promise<LuxiResult<MasterNetwork>> | undefined;
+  const stopOne = async (target: OldMasterFacts): Promise<readonly string[]> => {
+    const { node, isRetry } = target;
+    const decision = await observeOldMaster(env, parameters.dataDir, worker.ssconf, target);
+    if (decision.kind === 'wait') {
+      if (decision.problem !== undefined) eventLog.report('GNH109', decision.problem);
+      return [];
+    }
+    if (withMasterIp) asked ??= luxid.use(queryMasterNetwork);
+    const network = await asked;
+    // The role may be moving to this very node at the moment.
+    if (!isStillMaster(worker)) return [];
+    const failed = await stopOn(worker, node, network);
+    if (failed !== undefined)
+      env.log('warning', `${node} may still have the master daemons or IP: ${failed}`);
+    else if (isRetry)
+      env.log('info', `${node} is back; its master daemons were stopped and its master IP removed`);
+    return failed === undefined ? [node] : [];
+  };
+  return (await Promise.all(targets.map(stopOne))).flat();
+}
+
+function isStillMaster({ env, ssconf, parameters }: PassContext): boolean {
+  if (env.files.stat(MASTER_STEPPED_DOWN).kind !== 'missing') return false;
+  const master = readMasterNode(env.files, parameters.dataDir);
+  return master.kind === 'ok' && master.name === ssconf.masterNode;
+}
+
+/** With `network`, the master IP is removed too. Returns what failed, or undefined. */
+async function stopOn(
+  { env, ssconf, parameters: { dataDir } }: PassContext,
+  node: string,
+  network: LuxiResult<MasterNetwork> | undefined,
+): Promise<string | undefined> {
+  const address = ssconf.primaryIps.get(node);
+  if (address === undefined) return 'its address is not known';
+  const failed = await stopMasterDaemonsOn(env, dataDir, address);
+  if (network === undefined) return failed;
+  const kept =
+    network.kind === 'ok'
+      ? await removeMasterIpOn(env, dataDir, address, ssconf.masterIp, network.value)
+      : 'luxid here does not report the network of the master IP';
+  return failed ?? kept;
+}
+
+/** Observes each fact that `decideOldMaster` names as missing, until it can decide. */
+export async function observeOldMaster(
+  env: Env,
+  dataDir: string,
+  ssconf: Ssconf,
+  known: OldMasterFacts,
+): Promise<OldMasterDecision> {
+  const decision = decideOldMaster(known);
+  if (!('missing' in decision)) return decision;
+  const fact =
+    decision.missing === 'own'
+      ? { serial: readOwnSerial(env, dataDir) }
+      : await askPeers(env, dataDir, ssconf, decision.questions);
+  return observeOldMaster(env, dataDir, ssconf, { ...known, [decision.missing]: fact });
+}

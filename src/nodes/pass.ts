@@ -1,0 +1,245 @@
+import { clockSetForward, recordHealthySince, rememberAnswered } from '../cluster/observe.ts';
+import { askOnlineCandidates } from '../cluster/peers.ts';
+import { isFullMember } from '../cluster/rules/members.ts';
+import { liftedLimitProperty, type Overrides, pauseProperty } from '../cluster/rules/overrides.ts';
+import { resolveSettings } from '../cluster/rules/settings.ts';
+import { type ClusterSnapshot, hasQuorum, nodesWithState, type Snapshot } from '../cluster/rules/snapshot.ts';
+import { readOverrides, WRITE_TIMEOUT_MS } from '../cluster/stored-overrides.ts';
+import type { Env } from '../env/env.ts';
+import { luxiSocket, openLuxi } from '../ganeti/luxi.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { Reason } from '../ocf/result.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import { deleteProperty } from '../pacemaker/cib.ts';
+import { type EventLog, openEventLog, rotateEventLog } from '../state/event-log.ts';
+import { withPassLock } from '../state/lock.ts';
+import type { PassContext } from './jobs.ts';
+import { type Decided, runLuxidSteps } from './luxid-steps.ts';
+import { reconcileMembers } from './members.ts';
+import { isMasterIpMissing, stopOldMasters } from './old-masters.ts';
+import { isTemporaryBlock, reportBlockedNodes, reportFailedOfflines, reportPauses } from './report.ts';
+import { findWaitingRetries } from './rules/jobs.ts';
+import { findMassFailureEvent } from './rules/limits.ts';
+import type { OfflineDecision } from './rules/offline.ts';
+import { isLimitReached } from './rules/offline.ts';
+import { decide, needsLuxidForJobs, needsLuxidForMembers, needsMasterIp, toMark } from './rules/plan.ts';
+
+/** A snapshot of this age has expired. Even if crm_mon needs its full timeout, the snapshot is newer than this. */
+const MAX_SNAPSHOT_AGE_MS = 10_000;
+
+interface MasterPassRequest {
+  readonly ssconf: Ssconf;
+  /** The agent's name in Ganeti's reason trail. */
+  readonly source: string;
+  /** What started the pass, for the event log: `monitor`, `notify`, `start` or `master-start`. */
+  readonly trigger: string;
+  /** How long to wait for another pass on this host, in milliseconds. */
+  readonly lockWaitMs: number;
+  /** Observes the cluster. Called under the lock, because another pass would make an earlier snapshot outdated. */
+  observe(): Promise<ClusterSnapshot>;
+}
+
+interface MasterPassReport {
+  readonly view: ClusterSnapshot | undefined;
+  readonly reasons: readonly Reason[];
+  /** The next monitor must run a pass even if nothing has changed. */
+  readonly recheck: boolean;
+}
+
+const NOTHING_DONE: MasterPassReport = { reasons: [], recheck: true, view: undefined };
+
+const CONNECT_TIMEOUT_MS = 2_000;
+
+const REQUEST_TIMEOUT_MS = 5_000;
+
+/**
+ * Reacts to failed nodes: observes, decides, submits jobs, and writes the event log. Every trigger runs this same pass
+ * over all nodes. Call it only if ssconf names this node as master. luxid has to confirm that: it does not run on a
+ * node that lost Ganeti's vote. The maintenance daemon sees the event log change, and repairs the instances.
+ */
+export async function runMasterPass(
+  { env, parameters, simulations }: ActionContext,
+  request: MasterPassRequest,
+): Promise<MasterPassReport> {
+  const { ssconf, source, lockWaitMs } = request;
+  const luxid = openLuxi(env, {
+    socket: luxiSocket(parameters.runDir),
+    connectTimeoutMs: CONNECT_TIMEOUT_MS,
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+  });
+  const worker = { env, source, parameters, simulations, ssconf, luxid };
+  try {
+    return (await withPassLock(env, lockWaitMs, () => lockedMasterPass(worker, request))) ?? NOTHING_DONE;
+  } finally {
+    luxid.close();
+  }
+}
+
+async function lockedMasterPass(worker: PassContext, request: MasterPassRequest): Promise<MasterPassReport> {
+  const { env } = worker;
+  rotateEventLog(env);
+  const eventLog = openEventLog(env, request.trigger);
+  const beganMs = env.clock.now();
+  const observed = await takeSnapshot(worker, request, eventLog);
+  const { cluster, settings } = observed;
+  let recheck = true;
+  if (cluster.answer.kind === 'ok') recheck = await decideAndApply(worker, observed, beganMs, eventLog);
+  else
+    eventLog.report(
+      'GNH301',
+      `Pacemaker did not report the state of the cluster (${cluster.answer.message}); nothing was decided. Check: crm_mon -1`,
+    );
+  // Last, so that warnings do not hide urgent problems.
+  for (const warning of settings.warnings) eventLog.report('GNH311', warning);
+  return { reasons: eventLog.reasons(), recheck, view: cluster };
+}
+
+/** Returns whether the next monitor must run a pass even if nothing has changed. */
+async function decideAndApply(
+  worker: PassContext,
+  observed: Snapshot,
+  beganMs: number,
+  eventLog: EventLog,
+): Promise<boolean> {
+  const { env } = worker;
+  const { cluster } = observed;
+  const first = { snapshot: observed, plan: decide(observed) };
+  const blocked = first.plan.master.isReplaced;
+  if (blocked) reportNewerConfigurations(first, eventLog);
+  const mayActAsMaster = hasQuorum(cluster) && !blocked;
+  // First the other nodes must drop the master IP. Only then can it be activated here.
+  const reachable = nodesWithState(cluster, 'member', 'left');
+  if (mayActAsMaster && needsMasterIp(observed)) await stopOldMasters(worker, reachable, true, eventLog);
+  const hasOfflineWork = needsLuxidForJobs(observed, first.plan);
+  const decided =
+    hasOfflineWork || (needsLuxidForMembers(observed) && !blocked)
+      ? await runLuxidSteps(worker, first, eventLog)
+      : first;
+  const isBlocked = await recordDecisions(worker, decided, { hasOfflineWork, beganMs }, eventLog);
+  // In two cases the next pass handles nodes that left or rejoined. After a slow luxid, the snapshot has expired.
+  // After an offline job, Ganeti may have made one of them a master candidate.
+  const isExpired = env.clock.monotonic() - cluster.observedMs >= MAX_SNAPSHOT_AGE_MS;
+  const isOutdated = isExpired || toMark(decided.plan).length > 0;
+  const membersPending = isOutdated || (await reconcileMembers(worker, decided, eventLog));
+  // This step comes last, because a node that has just died delays it by some seconds.
+  const stopsPending = mayActAsMaster && (await stopOldMasters(worker, reachable, false, eventLog));
+  // Pacemaker accepts a node some seconds after Corosync does. The check for changes does not notice this, so the
+  // next monitor must check again.
+  const isJoining = cluster.states.some((one) => one.state === 'member' && !isFullMember(one));
+  const isIpMissing = observed.isMasterIpMissing === true;
+  return isIpMissing || isJoining || stopsPending || membersPending || hasOfflineWork || blocked || isBlocked;
+}
+
+/** Observes what costs little. luxid and failed nodes are asked later, and only if a decision needs their answers. */
+async function takeSnapshot(
+  { env, parameters, ssconf }: PassContext,
+  { trigger, observe }: MasterPassRequest,
+  eventLog: EventLog,
+): Promise<Snapshot> {
+  const [cluster, overrides] = await Promise.all([observe(), readOverrides(env, parameters.dataDir)]);
+  const snapshot: Snapshot = {
+    ...{ trigger, onMaster: true, ssconf, cluster, overrides },
+    settings: resolveSettings(parameters, ssconf.clusterTags, ssconf.nodeList.length),
+    nowMs: env.clock.now(),
+    setForwardMs: clockSetForward(env).ms,
+    entries: [...eventLog.entries()],
+    ...{ conditions: undefined, ganeti: undefined, network: [], checks: [] },
+  };
+  if (cluster.answer.kind !== 'ok') return snapshot;
+  return {
+    ...snapshot,
+    conditions: needsLuxidForMembers(snapshot) ? recordHealthySince(env, cluster.states) : undefined,
+    // The role was checked before the wait for the lock. It may have moved since.
+    peers: await askOnlineCandidates(env, parameters.dataDir, ssconf, nodesWithState(cluster, 'member')),
+    isMasterIpMissing: isMasterIpMissing(env, ssconf),
+  };
+}
+
+/**
+ * Logs and reports what is decided about failed nodes, and removes overrides that have expired. Returns whether this
+ * can change without a sign that the next monitor notices.
+ */
+async function recordDecisions(
+  { env, ssconf }: PassContext,
+  { snapshot, plan }: Decided,
+  pass: { readonly hasOfflineWork: boolean; readonly beganMs: number },
+  eventLog: EventLog,
+): Promise<boolean> {
+  const { cluster, overrides, ganeti } = snapshot;
+  const nowMs = env.clock.now();
+  // luxid did not list the offline nodes. Nodes that the previous master marked offline use slots too.
+  const areSlotsUnknown = pass.hasOfflineWork && ganeti === undefined;
+  const answering = reportBlockedNodes(plan.offline, cluster, eventLog, nowMs, areSlotsUnknown);
+  if (answering.length > 0)
+    await rememberAnswered(
+      env,
+      answering.flatMap((node) => pacemakerNameOf(cluster.names, node) ?? []),
+      pass.beganMs,
+    );
+  const massFailure = findMassFailureEvent(
+    plan.offline,
+    isLimitReached(plan.input),
+    nowMs,
+    eventLog.entries(),
+  );
+  if (massFailure !== undefined && !areSlotsUnknown) eventLog.add(massFailure);
+  reportPauses(overrides, nowMs, eventLog);
+  const failed = findWaitingRetries(eventLog.entries(), ssconf.nodeList, nowMs);
+  reportFailedOfflines(failed, plan.offline, eventLog);
+  if (!plan.master.isReplaced) await removeExpiredOverrides(env, overrides, plan.offline);
+  return failed.length > 0 || overrides.kind === 'unknown' || plan.offline.some(isTemporaryBlock);
+}
+
+/**
+ * Reports candidates with a newer configuration that names another master. This node must then send no configuration
+ * and submit no job. Both would undo changes that the real master has made since.
+ */
+function reportNewerConfigurations({ snapshot: { ssconf, peers }, plan }: Decided, eventLog: EventLog): void {
+  const { newer } = plan.master;
+  const nodesText = newer.map(
+    ({ peer, master, serial }) => `${peer} names ${master} as master (serial ${serial})`,
+  );
+  const [first] = newer;
+  eventLog.report(
+    'GNH109',
+    `${nodesText.join(', ')}; ${ssconf.masterNode} has an older configuration (serial ${peers?.mySerial ?? 'unknown'}) and submits no jobs. If the role has moved, run on ${first?.master ?? 'the master'}: gnt-cluster redist-conf`,
+  );
+}
+
+/**
+ * An expired pause is kept for this time. Otherwise a master with a fast clock could delete a pause that is still
+ * active.
+ */
+const KEEP_PAUSE_MS = 3_600_000;
+
+/**
+ * Removes pauses and lifted limits that have expired. A lifted limit is also removed once its node is offline or
+ * a member again. It is for one failure only. Errors are only logged: what stays has no effect or expires by
+ * itself.
+ */
+export async function removeExpiredOverrides(
+  env: Env,
+  overrides: Overrides,
+  decisions: readonly OfflineDecision[],
+): Promise<void> {
+  if (overrides.kind === 'unknown') return;
+  const nowMs = env.clock.now();
+  const settled = new Set(decisions.flatMap((one) => (isDone(one) ? [one.node] : [])));
+  const expired = [
+    ...overrides.pauses
+      .filter(({ untilMs }) => untilMs !== undefined && untilMs + KEEP_PAUSE_MS < nowMs)
+      .map(({ id }) => pauseProperty(id)),
+    ...overrides.releases
+      .filter(({ node, untilMs }) => untilMs <= nowMs || settled.has(node))
+      .map(({ node }) => liftedLimitProperty(node)),
+  ];
+  for (const name of expired) {
+    const removed = await deleteProperty(env, name, WRITE_TIMEOUT_MS);
+    if (removed.kind === 'failed') env.log('warning', removed.message);
+  }
+}
+
+function isDone(decision: OfflineDecision): boolean {
+  return decision.kind === 'nothing' && decision.rule !== 'job-pending';
+}

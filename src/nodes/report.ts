@@ -1,0 +1,283 @@
+import { askPeers, readKnownOfflineSerial } from '../cluster/peers.ts';
+import { activePauses, type Overrides, pauseText, timeOfDay } from '../cluster/rules/overrides.ts';
+import { requiredEvidence } from '../cluster/rules/settings.ts';
+import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
+import { obstaclesText, successorsOf } from '../cluster/rules/successors.ts';
+import { without } from '../cluster/rules/votes.ts';
+import { UPSTREAM_PAUSE_FILE } from '../cluster/stored-overrides.ts';
+import type { Env } from '../env/env.ts';
+import { pingConfd } from '../ganeti/confd.ts';
+import { type NameMap, nameRemedy, pacemakerNameOf } from '../ganeti/names.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { Reason } from '../ocf/result.ts';
+import type { ActionContext } from '../ocf/run-agent.ts';
+import { queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
+import { type EventLog, lastEntryOn } from '../state/event-log.ts';
+import { forgetOffline, rememberOffline } from '../state/run-state.ts';
+import { describeFilter } from './jobs.ts';
+import type { WaitingRetry } from './rules/jobs.ts';
+import { codeOfBlocker, type OfflineBlocker, type OfflineDecision, waitsForSlot } from './rules/offline.ts';
+
+type Blocked = Extract<OfflineDecision, { kind: 'blocked' }>;
+
+/** A working fence device needs less time. This is also the default of Pacemaker's stonith-timeout. */
+const FENCING_GRACE_MS = 60_000;
+
+/**
+ * Reports and logs nodes that have a problem but are not marked offline. Returns the nodes that are reported because
+ * they still answer. `slotsUnknown`: luxid did not list the offline nodes, so the free slots are unknown. Then a node
+ * that already waits for a slot is skipped.
+ */
+export function reportBlockedNodes(
+  decisions: readonly OfflineDecision[],
+  { names, evidence }: Pick<ClusterSnapshot, 'names' | 'evidence'>,
+  eventLog: EventLog,
+  nowMs: number,
+  slotsUnknown = false,
+): readonly string[] {
+  const answering: string[] = [];
+  for (const decision of decisions) {
+    if (decision.kind !== 'blocked') continue;
+    const { rule, node, text } = decision;
+    const chain = evidence.get(node);
+    if (slotsUnknown && waitsForSlot(rule) && isWaitingForSlot(eventLog, node)) continue;
+    eventLog.addOnce({
+      event: 'blocked',
+      node,
+      rule,
+      text,
+      ...(chain === undefined ? {} : { evidence: chain }),
+    });
+    // During the first minute a running fencing, or a fenced node that boots again, is only logged. Pacemaker shows a
+    // degraded monitor long after the problem has ended. If the fencing fails, Pacemaker would keep showing the first
+    // message, because it records an unchanged result only once.
+    if (
+      (rule === 'fencing' || rule === 'answers') &&
+      nowMs - blockedSinceMs(eventLog, decision, nowMs) < FENCING_GRACE_MS
+    )
+      continue;
+    eventLog.report(codeOfBlocker(rule), `${text}. ${remedyOf(rule, node, names)}`);
+    if (rule === 'answers') answering.push(node);
+  }
+  return answering;
+}
+
+/** Reports nodes with an offline job that has just failed and is not due again yet. */
+export function reportFailedOfflines(
+  failed: readonly WaitingRetry[],
+  decisions: readonly OfflineDecision[],
+  eventLog: EventLog,
+): void {
+  for (const { node, job, text, filter, againMs } of failed) {
+    if (!decisions.some((one) => one.node === node && one.kind === 'nothing' && one.rule === 'job-pending'))
+      continue;
+    if (filter !== undefined) {
+      const rejected = describeFilter(job, node, filter);
+      if (!eventLog.reasons().some((shown) => shown.text === rejected)) eventLog.report('GNH349', rejected);
+      continue;
+    }
+    // This pass has already reported the failure itself.
+    const messageStart = `Job ${job} to mark ${node} offline failed`;
+    if (eventLog.reasons().some(({ text: shown }) => shown.startsWith(messageStart))) continue;
+    eventLog.report(
+      'GNH307',
+      `${messageStart} (${text}); it is tried again at ${timeOfDay(againMs)}. See: gnt-job info ${job}`,
+    );
+  }
+}
+
+/**
+ * Whether a blocked node can become free without a change that this node notices. A wrong name stays wrong until an
+ * administrator corrects it.
+ */
+export function isTemporaryBlock(decision: OfflineDecision): boolean {
+  return decision.kind === 'blocked' && decision.rule !== 'name';
+}
+
+function isWaitingForSlot(eventLog: EventLog, node: string): boolean {
+  const last = lastEntryOn(node, eventLog.entries());
+  return last?.event === 'blocked' && waitsForSlot(last.rule);
+}
+
+/**
+ * Since when the node has been blocked by this rule, in milliseconds since the epoch. An unchanged block is logged
+ * again every hour, so its first entry counts.
+ */
+function blockedSinceMs(eventLog: EventLog, { node, rule }: Blocked, nowMs: number): number {
+  const own = eventLog.entries().filter((entry) => 'node' in entry && entry.node === node);
+  const before = own.findLastIndex((entry) => entry.event !== 'blocked' || entry.rule !== rule);
+  return own[before + 1]?.at ?? nowMs;
+}
+
+/** What the administrator should do. One short sentence, because Pacemaker cuts off longer texts. */
+function remedyOf(rule: OfflineBlocker, node: string, names: NameMap): string {
+  switch (rule) {
+    case 'evidence':
+    case 'fencing':
+      return `Check its fencing: pcs stonith history show ${pacemakerNameOf(names, node) ?? node}`;
+    case 'limit':
+    case 'cooldown':
+    case 'candidates':
+      return `If it is really down: gnt-ha release ${node}`;
+    case 'pause':
+      return 'To end the pause: gnt-ha resume --all';
+    case 'pause-unknown':
+      return 'Check: gnt-ha status';
+    case 'no-quorum':
+      return 'Bring nodes back; see: crm_mon -1';
+    case 'name':
+      return nameRemedy(names, node);
+    case 'answers':
+    case 'master':
+    case 'unknown':
+      return `See: gnt-ha why ${node}`;
+    default:
+      return rule satisfies never;
+  }
+}
+
+/** Reports every pause in each pass, even if there is nothing to do, so that it is not forgotten. */
+export function reportPauses(overrides: Overrides, nowMs: number, eventLog: EventLog): void {
+  if (overrides.kind === 'unknown') {
+    eventLog.report(
+      'GNH321',
+      `It is not known whether a pause is active (${overrides.message}); nothing new is done to any node. Check: gnt-ha status`,
+    );
+    return;
+  }
+  const active = activePauses(overrides.pauses, nowMs);
+  const ours = active.filter(({ id }) => id !== UPSTREAM_PAUSE_FILE);
+  if (ours.length > 0)
+    eventLog.report(
+      'GNH320',
+      `Paused (${pauseText(ours)}); nothing new is done to any node. To end it: gnt-ha resume --all`,
+    );
+  for (const { who } of active.filter(({ id }) => id === UPSTREAM_PAUSE_FILE))
+    eventLog.report(
+      'GNH322',
+      `Paused by upstream's file, without an end time; nothing new is done to any node. Use gnt-ha pause instead, and: rm ${who}`,
+    );
+}
+
+/**
+ * Reports that this node is offline in Ganeti. Offline nodes get no updates, so its own ssconf does not show that.
+ * ConfD on the candidates does. If none of them answers, their last answer counts.
+ */
+export async function checkOwnOffline(
+  context: ActionContext,
+  ssconf: Ssconf,
+  me: string,
+): Promise<readonly Reason[]> {
+  const { env, parameters } = context;
+  const nodes = without(ssconf.masterCandidates, me);
+  const { role: answer } = await askPeers(env, parameters.dataDir, ssconf, [{ ask: 'role', nodes, of: me }]);
+  if (answer.kind === 'known' && answer.role === 'offline') rememberOffline(env, answer.serial);
+  else if (answer.kind === 'known') forgetOffline(env);
+  const offline =
+    answer.kind === 'known'
+      ? answer.role === 'offline'
+      : ssconf.offlineNodes.includes(me) || readKnownOfflineSerial(env, parameters.dataDir) !== undefined;
+  if (!offline) return [];
+  return [
+    {
+      code: 'GNH206',
+      text: `${me} is marked offline in Ganeti. When it is healthy, run on the master: gnt-ha readmit ${me}`,
+    },
+  ];
+}
+
+/**
+ * Reports that ConfD on this candidate does not answer. Then no other node can take the master role (GNH104), and
+ * nobody would notice before the next failover. `gnt-node add` leaves ConfD stopped on the new node.
+ */
+export async function checkOwnConfd(
+  context: ActionContext,
+  address: string | undefined,
+): Promise<readonly Reason[]> {
+  const { env, parameters } = context;
+  if (address === undefined) return [];
+  const answer = await pingConfd(env, parameters.dataDir, address);
+  if (answer.kind === 'answered') return [];
+  return [
+    {
+      code: 'GNH202',
+      text: `ganeti-confd on this candidate does not answer (${answer.reason}); no other node can become master. Run: /usr/lib/ganeti/daemon-util start ganeti-confd`,
+    },
+  ];
+}
+
+/**
+ * Reports a lost master that could not be fenced. The master role waits for the fencing, and there is no master that
+ * could report this. With fencing disabled the role moves by Ganeti's vote alone, so there is nothing to report.
+ */
+export function checkMasterFencing(ssconf: Ssconf, view: ClusterSnapshot | undefined): readonly Reason[] {
+  if (view?.answer.kind !== 'ok' || !view.answer.state.stonithEnabled) return [];
+  const { masterNode } = ssconf;
+  const state = view.states.find(({ node }) => node === masterNode);
+  if (state?.state !== 'lost') return [];
+  if (state.reasons.some(({ rule }) => rule === 'fencing-under-way')) return [];
+  const why = state.reasons.map(({ text }) => text).join('; ');
+  const name = pacemakerNameOf(view.names, masterNode) ?? masterNode;
+  return [
+    {
+      code: 'GNH303',
+      text: `${why}; the master role is not taken from it without proof that it was fenced. Check its fencing: pcs stonith history show ${name}`,
+    },
+  ];
+}
+
+const PLACEMENT_TIMEOUT_MS = 5_000;
+
+/**
+ * Reports that the master is gone and that Pacemaker has no other node for its role. The cause is a forgotten ban, or
+ * that there is no other master candidate. Pacemaker itself shows only a stopped resource. After a failed start it
+ * shows the reason, so that case is not reported here.
+ */
+export async function checkNextMaster(
+  env: Env,
+  ssconf: Ssconf,
+  view: ClusterSnapshot,
+): Promise<readonly Reason[]> {
+  const state = view.states.find(({ node }) => node === ssconf.masterNode)?.state;
+  const quorum = view.answer.kind === 'ok' && view.answer.state.quorum;
+  if (!quorum || (state !== 'fenced' && state !== 'left')) return [];
+  const successors = successorsOf(ssconf, view, await queryPlacement(env, PLACEMENT_TIMEOUT_MS));
+  if (successors === undefined || successors.able.length > 0) return [];
+  if (successors.unable.some(({ kind }) => kind === 'failed')) return [];
+  const text = `No node can take the master role: ${obstaclesText(successors)}. ${successors.remedy}`;
+  return [{ code: 'GNH347', text }];
+}
+
+/**
+ * Reports disabled fencing while the cluster is still healthy. Without fencing no node is ever marked offline, unless
+ * `evidence=lost` is set.
+ */
+export function checkFencingEnabled(
+  context: ActionContext,
+  ssconf: Ssconf,
+  view: ClusterSnapshot | undefined,
+): readonly Reason[] {
+  if (view?.answer.kind !== 'ok' || view.answer.state.stonithEnabled) return [];
+  if (requiredEvidence(context.parameters.evidence, ssconf.clusterTags) !== 'fenced') return [];
+  return [
+    {
+      code: 'GNH205',
+      text: 'Fencing is off; no failed node will be marked offline. Configure it, then: pcs property set stonith-enabled=true',
+    },
+  ];
+}
+
+/**
+ * Reports a clone without `notify=true`: only the next monitor then finds a failed node. Reads the configuration and
+ * not the environment. A recurring monitor keeps the environment of its first call, even after the setting was
+ * corrected.
+ */
+export async function checkNotifyEnabled({ env, call }: ActionContext): Promise<readonly Reason[]> {
+  if (!call.clone || (await roleConfiguration(env))?.notify !== false) return [];
+  return [
+    {
+      code: 'GNH204',
+      text: `The clone of ${call.instance} lacks notify=true; only the next monitor notices a failed node. Run: pcs resource meta ${call.instance}-clone notify=true`,
+    },
+  ];
+}

@@ -1,0 +1,175 @@
+import {
+  conditionSinceMs,
+  findDeparture,
+  isHealthy,
+  type NodeCondition,
+} from '../../cluster/rules/members.ts';
+import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { pauseReason } from '../../cluster/rules/overrides.ts';
+import { hasQuorum, isInMaintenanceMode, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import type { GanetiNode } from '../../ganeti/queries.ts';
+import { hasDrainJustFailed, hasUnfinishedJob } from './jobs.ts';
+
+/** The rule that decides about a node that left cleanly, is in standby, or is drained. */
+export type DrainRule =
+  | 'no-quorum'
+  | 'master'
+  | 'drained-by-others'
+  | 'maintenance-mode'
+  | 'not-back'
+  | 'pause'
+  | 'joining'
+  | 'settling'
+  | 'changed-since'
+  | 'tag-gone'
+  | 'queue-drained'
+  | 'ganeti-not-known'
+  | 'decided-on-master'
+  | 'job-pending'
+  | 'job-failed'
+  | 'left-cleanly'
+  | 'back';
+
+/** Whether a node is drained because it left, or undrained because it is back. */
+export interface DrainDecision {
+  readonly about: 'drain';
+  readonly node: string;
+  readonly kind: 'drain' | 'undrain' | 'wait' | 'blocked' | 'nothing';
+  readonly rule: DrainRule;
+  readonly text: string;
+}
+
+/** Pacemaker is stopped while Corosync runs. A node that joins looks the same, but only for a shorter time. */
+const STOPPED_AFTER_MS = 60_000;
+
+/**
+ * Long enough to avoid two useless jobs for a node that stops again at once. Short enough to use a working node soon.
+ */
+const UNDRAIN_AFTER_MS = 30_000;
+
+/**
+ * Whether this host drains and undrains nodes. Without the tag `drain-on-leave`, it does so only after it has drained
+ * a node itself, to undrain it again.
+ */
+export function isDrainManaged({ settings, entries }: Pick<Snapshot, 'settings' | 'entries'>): boolean {
+  return settings.drainOnLeave || entries.some(({ event }) => event === 'drain-submitted');
+}
+
+/**
+ * Decides whether a node is drained or undrained. The master is never changed, and a drain by an administrator stays.
+ * Undefined if there is nothing to say: the node works, or it is dead or offline.
+ */
+export function decideDrain(state: ObservedNodeState, snapshot: Snapshot): DrainDecision | undefined {
+  const { ganeti } = snapshot;
+  if (ganeti === undefined) return decideWithoutLuxid(state, snapshot);
+  const node = ganeti.nodes.find(({ name }) => name === state.node);
+  if (node === undefined || node.offline) return undefined;
+  const wanted = node.drained ? undrain(node, state, snapshot) : drain(state, snapshot);
+  // A drain by an administrator is the reason to show, whatever else would forbid a change.
+  if (wanted === undefined || wanted.rule === 'drained-by-others') return wanted;
+  const decision = findBlocker(node, snapshot) ?? wanted;
+  if (decision.rule === 'job-pending' || decision.rule === 'job-failed') return decision;
+  if (!isDrainManaged(snapshot)) {
+    const text = 'it was drained when it left; without the tag drain-on-leave it stays drained';
+    return makeDecision(state, 'nothing', 'tag-gone', text);
+  }
+  const { kind, text } = decision;
+  if ((kind !== 'drain' && kind !== 'undrain') || !ganeti.queueDrained) return decision;
+  const blocked = `${text}, but ${state.node} is not ${kind}ed yet: the job queue accepts no new jobs`;
+  return makeDecision(state, 'blocked', 'queue-drained', blocked);
+}
+
+function makeDecision(
+  { node }: Pick<ObservedNodeState, 'node'>,
+  kind: DrainDecision['kind'],
+  rule: DrainRule,
+  text: string,
+): DrainDecision {
+  return { about: 'drain', node, kind, rule, text };
+}
+
+/** Without luxid it is unknown whether a node is drained: ssconf does not contain this flag. */
+function decideWithoutLuxid(state: ObservedNodeState, snapshot: Snapshot): DrainDecision | undefined {
+  const departure = findDeparture(state, isInMaintenanceMode(snapshot.cluster));
+  if (!snapshot.settings.drainOnLeave || departure.kind === 'none') return undefined;
+  const { text } = departure;
+  return snapshot.onMaster
+    ? makeDecision(
+        state,
+        'blocked',
+        'ganeti-not-known',
+        `${text}; luxid does not report whether it is drained`,
+      )
+    : makeDecision(
+        state,
+        'nothing',
+        'decided-on-master',
+        `${text}; the master decides whether it is drained`,
+      );
+}
+
+function findBlocker({ name: node, role }: GanetiNode, snapshot: Snapshot): DrainDecision | undefined {
+  if (!hasQuorum(snapshot.cluster)) {
+    const text = 'neither drained nor undrained: this partition has no quorum';
+    return makeDecision({ node }, 'blocked', 'no-quorum', text);
+  }
+  if (role === 'master')
+    return makeDecision({ node }, 'blocked', 'master', 'not drained: it is the Ganeti master');
+  if (hasUnfinishedJob(node, snapshot))
+    return makeDecision({ node }, 'nothing', 'job-pending', 'an unfinished job changes it');
+  if (hasDrainJustFailed(snapshot.entries, node, snapshot.nowMs)) {
+    const text = 'the job to drain or undrain it has failed; it is tried again';
+    return makeDecision({ node }, 'wait', 'job-failed', text);
+  }
+  return undefined;
+}
+
+function drain(state: ObservedNodeState, snapshot: Snapshot): DrainDecision | undefined {
+  const departure = findDeparture(state, isInMaintenanceMode(snapshot.cluster));
+  if (!snapshot.settings.drainOnLeave || departure.kind === 'none') return undefined;
+  const paused = pauseReason(snapshot.overrides, snapshot.nowMs);
+  if (paused !== undefined) return makeDecision(state, 'wait', 'pause', `not drained: ${paused}`);
+  if (departure.kind !== 'stopped') return makeDecision(state, 'drain', 'left-cleanly', departure.text);
+  return hasLasted(state.node, 'stopped', STOPPED_AFTER_MS, snapshot)
+    ? makeDecision(state, 'drain', 'left-cleanly', `Pacemaker has been stopped on ${state.node} for a minute`)
+    : makeDecision(state, 'wait', 'joining', 'it may be joining');
+}
+
+function undrain(node: GanetiNode, state: ObservedNodeState, snapshot: Snapshot): DrainDecision {
+  const { drainedSerial } = node.ownershipTags;
+  if (drainedSerial === undefined)
+    return makeDecision(
+      state,
+      'nothing',
+      'drained-by-others',
+      'an administrator drained it and has to undrain it',
+    );
+  if (!isHealthy(state)) {
+    const seen = state.reasons.map(({ text }) => text).join('; ');
+    const text = `it was drained when it left, and is not a healthy member yet: ${seen}`;
+    return makeDecision(state, 'nothing', 'not-back', text);
+  }
+  if (isInMaintenanceMode(snapshot.cluster)) {
+    const text = 'not undrained: the cluster is in maintenance mode';
+    return makeDecision(state, 'blocked', 'maintenance-mode', text);
+  }
+  if (drainedSerial !== node.serial) {
+    const text = `${node.name} was drained when it left, and was changed in Ganeti since; it stays drained`;
+    return makeDecision(state, 'blocked', 'changed-since', text);
+  }
+  const paused = pauseReason(snapshot.overrides, snapshot.nowMs);
+  if (paused !== undefined) return makeDecision(state, 'wait', 'pause', `not undrained: ${paused}`);
+  return hasLasted(node.name, 'healthy', UNDRAIN_AFTER_MS, snapshot)
+    ? makeDecision(state, 'undrain', 'back', `${node.name} is back, and was drained only because it had left`)
+    : makeDecision(state, 'wait', 'settling', 'it is undrained once it has been back for half a minute');
+}
+
+function hasLasted(
+  node: string,
+  condition: NodeCondition,
+  ms: number,
+  { conditions, nowMs }: Snapshot,
+): boolean {
+  const since = conditionSinceMs(conditions, node, condition);
+  return since !== undefined && nowMs - since >= ms;
+}

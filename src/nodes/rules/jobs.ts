@@ -1,0 +1,242 @@
+import type { GanetiFacts, Snapshot } from '../../cluster/rules/snapshot.ts';
+import type { UnfinishedJob } from '../../ganeti/jobs.ts';
+import type { GanetiLock, JobFilter } from '../../ganeti/queries.ts';
+import type { JobPurpose, LogEntry } from '../../state/event-log.ts';
+
+/** A job of ganeti-ha that has not ended according to the event log. */
+export interface PendingJob {
+  readonly job: number;
+  readonly what: JobPurpose;
+  readonly node: string;
+  /** Milliseconds since the epoch. */
+  readonly since: number;
+}
+
+const PURPOSES = {
+  'drain-submitted': 'drain',
+  'undrain-submitted': 'undrain',
+  'readmit-submitted': 'readmit',
+} as const;
+
+/** Returns the jobs that were submitted and have not ended according to the event log, oldest first. */
+export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[] {
+  const pending = new Map<number, PendingJob>();
+  for (const entry of entries) {
+    switch (entry.event) {
+      case 'offline-submitted':
+        pending.set(entry.job, { job: entry.job, what: 'offline', node: entry.node, since: entry.at });
+        break;
+      case 'power-submitted':
+        pending.set(entry.job, { job: entry.job, what: entry.power, node: entry.node, since: entry.at });
+        break;
+      case 'redist-submitted':
+        pending.set(entry.job, {
+          job: entry.job,
+          what: 'redist',
+          node: entry.nodes.join(','),
+          since: entry.at,
+        });
+        break;
+      case 'master-ip-submitted':
+        pending.set(entry.job, { job: entry.job, what: 'master-ip', node: entry.node, since: entry.at });
+        break;
+      case 'drain-submitted':
+      case 'undrain-submitted':
+      case 'readmit-submitted':
+        pending.set(entry.job, {
+          job: entry.job,
+          what: PURPOSES[entry.event],
+          node: entry.node,
+          since: entry.at,
+        });
+        break;
+      case 'job-ended':
+        pending.delete(entry.job);
+        break;
+      default:
+        break;
+    }
+  }
+  return [...pending.values()];
+}
+
+/** Returns when the offline jobs of this host were submitted. The offline limit counts them. */
+export function submittedOfflineJobs(
+  entries: readonly LogEntry[],
+): readonly { readonly node: string; readonly atMs: number }[] {
+  return entries.flatMap((entry) =>
+    entry.event === 'offline-submitted' ? [{ node: entry.node, atMs: entry.at }] : [],
+  );
+}
+
+/** The wait after the first failed offline job. It doubles with each further failure, up to `MAX_RETRY_MS`. */
+const FIRST_RETRY_MS = 30_000;
+
+const MAX_RETRY_MS = 15 * 60_000;
+
+/** A node whose offline job failed, and that waits for the next attempt. */
+export interface WaitingRetry {
+  readonly node: string;
+  readonly job: number;
+  readonly text: string;
+  readonly filter: JobFilter | undefined;
+  /** When the next attempt is due, in milliseconds since the epoch. */
+  readonly againMs: number;
+}
+
+/**
+ * Returns the nodes that wait for another attempt to mark them offline. If the clock was set back, entries may lie in
+ * the future. Their distance to now is used, otherwise nothing would be tried until that time.
+ */
+export function findWaitingRetries(
+  entries: readonly LogEntry[],
+  nodes: readonly string[],
+  nowMs: number,
+): readonly WaitingRetry[] {
+  return nodes.flatMap((node) => {
+    const failed = lastOfflineFailure(entries, node);
+    if (failed === undefined) return [];
+    const waitMs = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** (countFailures(entries, node) - 1));
+    if (Math.abs(nowMs - failed.at) >= waitMs) return [];
+    const { job, text, filter } = failed;
+    return [{ node, job, text, filter, againMs: failed.at + waitMs }];
+  });
+}
+
+/** Returns how many offline jobs of this node failed in a row. */
+function countFailures(entries: readonly LogEntry[], node: string): number {
+  let count = 0;
+  for (const entry of entries)
+    if (entry.event === 'job-ended' && entry.node === node && entry.what === 'offline')
+      count = entry.outcome === 'failed' ? count + 1 : 0;
+  return count;
+}
+
+/** Returns the last failed offline job of the node; undefined if another one was submitted since. */
+export function lastOfflineFailure(
+  entries: readonly LogEntry[],
+  node: string,
+): Extract<LogEntry, { event: 'job-ended' }> | undefined {
+  let failed: Extract<LogEntry, { event: 'job-ended' }> | undefined;
+  for (const entry of entries) {
+    if (entry.event === 'offline-submitted' && entry.node === node) failed = undefined;
+    if (
+      entry.event === 'job-ended' &&
+      entry.node === node &&
+      entry.what === 'offline' &&
+      entry.outcome === 'failed'
+    ) {
+      failed = entry;
+    }
+  }
+  return failed;
+}
+
+/** Returns the nodes that unfinished jobs will mark offline, including jobs of administrators. */
+export function nodesBeingMarked(ganeti: GanetiFacts | undefined): readonly string[] {
+  return [...new Set(ganeti?.jobs.flatMap(({ offlines }) => offlines))];
+}
+
+/** A failed drain is not urgent. */
+const DRAIN_RETRY_MS = 5 * 60_000;
+
+/** Whether the last job that drained or undrained this node failed a short time ago. */
+export function hasDrainJustFailed(entries: readonly LogEntry[], node: string, nowMs: number): boolean {
+  return entries.some(
+    (entry) =>
+      entry.event === 'job-ended' &&
+      entry.node === node &&
+      (entry.what === 'drain' || entry.what === 'undrain') &&
+      entry.outcome === 'failed' &&
+      Math.abs(nowMs - entry.at) < DRAIN_RETRY_MS,
+  );
+}
+
+/**
+ * Whether an unfinished job changes this node. luxid knows the jobs of all users. The event log adds the jobs that
+ * this host has just submitted.
+ */
+export function hasUnfinishedJob(
+  node: string,
+  { onMaster, entries, ganeti }: Pick<Snapshot, 'onMaster' | 'entries' | 'ganeti'>,
+): boolean {
+  return (
+    (onMaster && pendingJobs(entries).some((job) => job.node === node)) ||
+    ganeti?.jobs.some(({ about }) => about.includes(node)) === true
+  );
+}
+
+/** An offline job normally starts within two seconds. If it takes longer, another job has a lock that it needs. */
+const OVERDUE_MS = 30_000;
+
+export interface OverdueJob {
+  readonly job: number;
+  readonly node: string;
+  readonly status: UnfinishedJob['status'];
+  /**
+   * When the job was submitted. For a job of another user: when this host decided to mark the node offline.
+   * Milliseconds since the epoch.
+   */
+  readonly since: number;
+}
+
+/** Returns the offline jobs that are not done after `OVERDUE_MS`, except for nodes that are members again. */
+export function overdueJobs(
+  jobs: readonly UnfinishedJob[],
+  entries: readonly LogEntry[],
+  members: ReadonlySet<string>,
+  nowMs: number,
+): readonly OverdueJob[] {
+  const submitted = new Map(pendingJobs(entries).map(({ job, since }) => [job, since]));
+  return jobs.flatMap(({ id, status, offlines }) =>
+    offlines.flatMap((node) => {
+      const decided = entries.findLast((entry) => entry.event === 'decided' && entry.node === node)?.at;
+      const since = submitted.get(id) ?? decided;
+      // The distance to now is used: after the clock was set back, the job must still become overdue.
+      const overdue = since !== undefined && Math.abs(nowMs - since) > OVERDUE_MS;
+      return overdue && !members.has(node) ? [{ job: id, node, status, since }] : [];
+    }),
+  );
+}
+
+/** Returns the jobs that own a lock for which this job waits, with the names of these locks. */
+export function findBlockers(
+  job: number,
+  locks: readonly GanetiLock[],
+): ReadonlyMap<number, readonly string[]> {
+  const blockers = new Map<number, readonly string[]>();
+  for (const { name, owners, waiting } of locks) {
+    if (!waiting.includes(job)) continue;
+    for (const owner of owners)
+      if (owner !== job) blockers.set(owner, [...(blockers.get(owner) ?? []), name]);
+  }
+  return blockers;
+}
+
+/**
+ * How long to search for a job after the decision to submit it. A decision that still stands is logged again after
+ * half of this time (`LOG_DECISION_AGAIN_MS`), so the search goes on.
+ */
+const SEARCH_WINDOW_MS = 10 * 60 * 1000;
+
+type Decided = Extract<LogEntry, { event: 'decided' }>;
+
+/**
+ * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed before it
+ * logged the job, or luxid did not answer in time. Decisions without evidence are left out: they wait for a job that
+ * somebody else submitted.
+ */
+export function findDecisionsWithoutJob(entries: readonly LogEntry[], nowMs: number): readonly Decided[] {
+  const last = new Map<string, LogEntry>();
+  for (const entry of entries)
+    if (
+      entry.event === 'decided' ||
+      entry.event === 'offline-submitted' ||
+      (entry.event === 'job-ended' && entry.what === 'offline')
+    )
+      last.set(entry.node, entry);
+  return [...last.values()].flatMap((entry) => {
+    if (entry.event !== 'decided' || entry.evidence === undefined) return [];
+    return Math.abs(nowMs - entry.at) < SEARCH_WINDOW_MS ? [entry] : [];
+  });
+}

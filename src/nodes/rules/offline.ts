@@ -1,0 +1,405 @@
+import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import {
+  activePauses,
+  nodesWithLiftedLimit,
+  type Overrides,
+  pauseText,
+  timeOfDay,
+} from '../../cluster/rules/overrides.ts';
+import type { OfflineLimit } from '../../cluster/rules/settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../../cluster/rules/settings.ts';
+import { hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import type { ReasonCode } from '../../ocf/reasons.ts';
+import { readIncidentTags } from '../../state/incident-tags.ts';
+import {
+  findWaitingRetries,
+  lastOfflineFailure,
+  nodesBeingMarked,
+  pendingJobs,
+  submittedOfflineJobs,
+} from './jobs.ts';
+import {
+  cooldownEnd,
+  type MassFailure,
+  massFailureIn,
+  type OfflineEvent,
+  offlineSlots,
+  usedSlots,
+} from './limits.ts';
+
+/**
+ * Whether a master candidate may be marked offline while offline jobs of other candidates run (`unfinished`). More
+ * than half of the candidates must stay, because Ganeti needs their copies of the configuration to promote others. If
+ * no other candidate is affected, it is always allowed, because the node is dead anyway.
+ * Scenario: `two-of-three-candidates-that-fail-are-marked-offline-one-after-the-other`.
+ */
+function hasEnoughCandidatesWithout(
+  node: string,
+  candidates: readonly string[],
+  unfinished: readonly string[],
+): boolean {
+  if (!candidates.includes(node)) return true;
+  const others = candidatesAmong(unfinished, candidates).filter((other) => other !== node);
+  return others.length === 0 || 2 * (candidates.length - others.length - 1) > candidates.length;
+}
+
+function candidatesAmong(nodes: readonly string[], candidates: readonly string[]): readonly string[] {
+  return candidates.filter((candidate) => nodes.includes(candidate));
+}
+
+type Wanted = Extract<OfflineDecision, { kind: 'offline' }>;
+
+/**
+ * Selects the nodes that are marked offline now. During a pause there are none. Nodes with a lifted limit are always
+ * included, then as many others as there are free slots. Nodes with a failed job come before new ones, because they
+ * already have a slot.
+ */
+function applyLimits(decisions: readonly OfflineDecision[], input: OfflineInput): readonly OfflineDecision[] {
+  const wanted = decisions.filter((one) => one.kind === 'offline');
+  const selected = new Map(selectWithinLimits(wanted, input).map((one) => [one.node, one]));
+  return decisions.map((one) => selected.get(one.node) ?? one);
+}
+
+function selectWithinLimits(wanted: readonly Wanted[], input: OfflineInput): readonly OfflineDecision[] {
+  const forbidden = blockedByPause(input);
+  if (forbidden !== undefined) return wanted.map((one) => blockOffline(one, forbidden.rule, forbidden.text));
+  const exempt = nodesWithLiftedLimit(input.overrides, input.nowMs);
+  const rank = ({ node }: Wanted): number => (exempt.has(node) ? 0 : input.retries.includes(node) ? 1 : 2);
+  const taken = takenSlots(input);
+  const slots = slotsOf(input);
+  const unfinished = [...input.beingMarked];
+  return wanted
+    .toSorted((a, b) => rank(a) - rank(b))
+    .map((one, index) => {
+      const decision =
+        rank(one) === 0
+          ? { ...one, text: `${one.text}; an administrator overrode the offline limit for it` }
+          : taken.length + index >= slots
+            ? overLimit(one, slots, taken)
+            : (blockedByCooldown(one, rank(one) === 1, input) ??
+              blockedByCandidates(one, unfinished, input) ??
+              one);
+      if (decision.kind === 'offline') unfinished.push(one.node);
+      return decision;
+    });
+}
+
+function blockedByPause({
+  overrides,
+  nowMs,
+}: OfflineInput): { readonly rule: OfflineBlocker; readonly text: string } | undefined {
+  if (overrides.kind === 'unknown') {
+    return {
+      rule: 'pause-unknown',
+      text: `but it is not known whether a pause is active (${overrides.message})`,
+    };
+  }
+  const pauses = activePauses(overrides.pauses, nowMs);
+  return pauses.length === 0 ? undefined : { rule: 'pause', text: `but paused: ${pauseText(pauses)}` };
+}
+
+function overLimit(one: Wanted, slots: number, taken: readonly string[]): OfflineDecision {
+  const used = taken.length === 0 ? '' : ` (${taken.join(', ')})`;
+  const minutes = OFFLINE_LIMIT_WINDOW_MS / 60_000;
+  return blockOffline(
+    one,
+    'limit',
+    `but no more than ${slots} may be marked offline within ${minutes} minutes${used}`,
+  );
+}
+
+function blockedByCooldown(
+  one: Wanted,
+  again: boolean,
+  { massFailure, cooldownMs, nowMs }: OfflineInput,
+): OfflineDecision | undefined {
+  const until = again ? undefined : cooldownEnd(massFailure, cooldownMs, nowMs);
+  if (until === undefined) return undefined;
+  const end =
+    until === 'unknown'
+      ? `until all failed nodes have a slot, and ${Math.round(cooldownMs / 1000)} s after that`
+      : `before ${timeOfDay(until)}`;
+  return blockOffline(
+    one,
+    'cooldown',
+    `but more nodes failed than the offline limit allows; no more are marked offline ${end}`,
+  );
+}
+
+function blockedByCandidates(
+  one: Wanted,
+  unfinished: readonly string[],
+  { candidates }: OfflineInput,
+): OfflineDecision | undefined {
+  if (hasEnoughCandidatesWithout(one.node, candidates, unfinished)) return undefined;
+  const others = candidatesAmong(unfinished, candidates).filter((node) => node !== one.node);
+  return blockOffline(
+    one,
+    'candidates',
+    `but a majority of the ${candidates.length} master candidates must stay; it is marked offline after the job for ${others.join(', ')} has ended`,
+  );
+}
+
+function blockOffline({ node, text: why }: Wanted, rule: OfflineBlocker, text: string): OfflineDecision {
+  return blocked(node, rule, `${why}; ${text}`);
+}
+
+export interface OfflineInput {
+  readonly states: readonly ObservedNodeState[];
+  /** Whether this partition has quorum in Pacemaker. */
+  readonly quorum: boolean;
+  /** `lost` marks nodes offline without proof that they are down. Only an administrator can choose this. */
+  readonly evidenceWanted: 'fenced' | 'lost';
+  /** Ganeti's name of the current master. If it is not known, no node is marked offline. */
+  readonly master: string | undefined;
+  readonly offlineInGaneti: readonly string[];
+  /** Nodes with an offline job that has not ended, or that failed and is tried again later. */
+  readonly pendingJobs: readonly string[];
+  /** Only the nodes with an offline job that has not ended. */
+  readonly beingMarked: readonly string[];
+  /** Nodes with an offline job that failed. They are tried again and keep their slot. */
+  readonly retries: readonly string[];
+  readonly recentOfflinings: readonly OfflineEvent[];
+  readonly limit: OfflineLimit | undefined;
+  readonly massFailure: MassFailure;
+  /** How long no further node is marked offline after a mass failure. With 0, free slots are used at once. */
+  readonly cooldownMs: number;
+  /** Ganeti's master candidates that are not offline, including the master. */
+  readonly candidates: readonly string[];
+  readonly overrides: Overrides;
+  readonly nowMs: number;
+  /** All Ganeti nodes. A limit as a fraction refers to them, and nothing is done to any other node. */
+  readonly knownNodes: readonly string[];
+}
+
+/**
+ * Why a failed node is not marked offline. All of these are problems to report, except `fencing`: its proof normally
+ * follows within seconds.
+ */
+export type OfflineBlocker =
+  | 'name'
+  | 'unknown'
+  | 'answers'
+  | 'evidence'
+  | 'fencing'
+  | 'no-quorum'
+  | 'master'
+  | 'pause'
+  | 'pause-unknown'
+  | 'limit'
+  | 'cooldown'
+  | 'candidates';
+
+/** Whether the node is blocked only because other nodes failed at the same time. `gnt-ha release` lifts this. */
+export function waitsForSlot(rule: string): boolean {
+  return rule === 'limit' || rule === 'cooldown' || rule === 'candidates';
+}
+
+/** The code of the page that explains this reason. */
+export function codeOfBlocker(rule: OfflineBlocker): ReasonCode {
+  switch (rule) {
+    case 'evidence':
+    case 'fencing':
+      return 'GNH303';
+    case 'limit':
+      return 'GNH304';
+    case 'pause':
+      return 'GNH320';
+    case 'pause-unknown':
+      return 'GNH321';
+    case 'cooldown':
+      return 'GNH323';
+    case 'candidates':
+      return 'GNH324';
+    case 'no-quorum':
+      return 'GNH305';
+    case 'name':
+      return 'GNH306';
+    case 'answers':
+      return 'GNH345';
+    case 'master':
+    case 'unknown':
+      return 'GNH309';
+    default:
+      return rule satisfies never;
+  }
+}
+
+/** Whether a node is marked offline. */
+export type OfflineDecision = {
+  readonly about: 'offline';
+  readonly node: string;
+  /** Why, in sentences without the last full stop. */
+  readonly text: string;
+} & (
+  | { readonly kind: 'offline' }
+  | { readonly kind: 'blocked'; readonly rule: OfflineBlocker }
+  | { readonly kind: 'nothing'; readonly rule: 'member' | 'left' | 'already-offline' | 'job-pending' }
+);
+
+/**
+ * Returns exactly one decision for each node, sorted by name, so that the offline limit always selects the same
+ * nodes.
+ */
+export function decideOffline(input: OfflineInput): readonly OfflineDecision[] {
+  const names = [...new Set(input.states.map(({ node }) => node))].sort();
+  return applyLimits(
+    names.map((node) => decideNode(node, input)),
+    input,
+  );
+}
+
+/** Decides on one node, without pauses and limits. */
+function decideNode(node: string, input: OfflineInput): OfflineDecision {
+  const [state, ...more] = input.states.filter((candidate) => candidate.node === node);
+  if (state === undefined || more.length > 0 || node === '' || !input.knownNodes.includes(node)) {
+    return blocked(node, 'name', `"${node}" is not exactly one Ganeti node; nothing is done to it`);
+  }
+  const because = state.reasons.map(({ text }) => text).join('; ');
+  if (state.state === 'member') return nothing(node, 'member', because);
+  if (input.offlineInGaneti.includes(node)) {
+    return nothing(node, 'already-offline', 'it is marked offline in Ganeti');
+  }
+  switch (state.state) {
+    case 'left':
+      return nothing(node, 'left', because);
+    case 'unknown':
+      return blocked(node, blockerOfUnknown(state), because);
+    case 'lost':
+      // The proof follows within seconds, so even `evidence=lost` waits for it.
+      if (state.reasons.some(({ rule }) => rule === 'fencing-under-way')) {
+        return blocked(node, 'fencing', `${because}; it is marked offline once that has succeeded`);
+      }
+      return input.evidenceWanted === 'lost'
+        ? decideFailedNode(node, because, input)
+        : blocked(node, 'evidence', `${because}; marking it offline needs proof that it was fenced`);
+    case 'fenced':
+      return decideFailedNode(node, because, input);
+  }
+}
+
+function blockerOfUnknown(state: ObservedNodeState): OfflineBlocker {
+  if (isNotInPacemaker(state)) return 'name';
+  return state.reasons.some(({ rule }) => rule === 'gone-but-answers') ? 'answers' : 'unknown';
+}
+
+/** Without a Pacemaker node nothing is known about this node, and only an administrator can change that. */
+function isNotInPacemaker({ reasons }: OfflineInput['states'][number]): boolean {
+  return reasons.some(({ rule }) => rule === 'not-mapped' || rule === 'ambiguous-name');
+}
+
+/** The evidence is sufficient. Checks whether anything else forbids marking the node offline. */
+function decideFailedNode(node: string, because: string, input: OfflineInput): OfflineDecision {
+  if (!input.quorum) return blocked(node, 'no-quorum', `${because}; but this partition has no quorum`);
+  if (input.master === undefined) {
+    return blocked(node, 'master', `${because}; but it is not known which node is Ganeti's master`);
+  }
+  if (input.master === node) {
+    return blocked(node, 'master', `${because}; but Ganeti still calls it the master`);
+  }
+  if (input.pendingJobs.includes(node)) {
+    return nothing(node, 'job-pending', 'a job to mark it offline is under way');
+  }
+  return { about: 'offline', node, kind: 'offline', text: because };
+}
+
+function blocked(node: string, rule: OfflineBlocker, text: string): OfflineDecision {
+  return { about: 'offline', node, kind: 'blocked', rule, text };
+}
+
+function nothing(
+  node: string,
+  rule: Extract<OfflineDecision, { kind: 'nothing' }>['rule'],
+  text: string,
+): OfflineDecision {
+  return { about: 'offline', node, kind: 'nothing', rule, text };
+}
+
+/** Combines what luxid, ssconf and the event log know. `states`: the node states after the check over the network. */
+export function buildOfflineInput(snapshot: Snapshot, states: readonly ObservedNodeState[]): OfflineInput {
+  const { ssconf, settings, cluster, entries, ganeti, nowMs } = snapshot;
+  const justFailed = findWaitingRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
+  const pending = pendingJobs(entries)
+    .filter(({ what }) => what === 'offline')
+    .map(({ node }) => node);
+  const beingMarked = [...pending, ...nodesBeingMarked(ganeti)];
+  const offline = ganeti?.nodes.filter((node) => node.offline).map(({ name }) => name) ?? [];
+  const candidates = ganeti?.nodes.filter((node) => node.masterCandidate).map(({ name }) => name);
+  return {
+    states,
+    quorum: hasQuorum(cluster),
+    evidenceWanted: settings.evidence,
+    master: ssconf.masterNode,
+    offlineInGaneti: [...ssconf.offlineNodes, ...offline],
+    pendingJobs: [...beingMarked, ...justFailed],
+    beingMarked,
+    retries: ssconf.nodeList.filter((node) => lastOfflineFailure(entries, node) !== undefined),
+    recentOfflinings: [
+      ...submittedOfflineJobs(entries),
+      ...offlineEvents(snapshot),
+      ...offlinedByPreviousMaster(snapshot),
+    ].map(({ node, atMs }) => ({ node, atMs: atMs + snapshot.setForwardMs })),
+    limit: settings.limit,
+    massFailure: massFailureIn(entries),
+    cooldownMs: settings.cooldownMs,
+    candidates: candidates ?? ssconf.masterCandidates,
+    overrides: snapshot.overrides,
+    nowMs,
+    knownNodes: ssconf.nodeList,
+  };
+}
+
+/**
+ * Returns the nodes that luxid lists as offline or about to be, and since when. A node without a known time counts as
+ * changed now. So the offline limit may allow too few nodes, but never too many.
+ */
+export function offlineEvents({
+  ganeti,
+  nowMs,
+}: Pick<Snapshot, 'ganeti' | 'nowMs'>): readonly OfflineEvent[] {
+  const nodes = ganeti?.nodes ?? [];
+  // The maintenance daemon emptied these nodes. They are no failures, and must not delay the next failover.
+  const emptied = nodes.flatMap(({ name, tags }) => (readIncidentTags(tags).length > 0 ? [name] : []));
+  return [
+    ...nodes.flatMap(({ name, offline, changedMs }) =>
+      offline ? [{ node: name, atMs: changedMs ?? nowMs }] : [],
+    ),
+    ...nodesBeingMarked(ganeti).map((node) => ({ node, atMs: nowMs })),
+  ].filter(({ node }) => !emptied.includes(node));
+}
+
+/**
+ * Returns the nodes that the previous master marked offline, with the time at which this host saw their fencing.
+ * Ganeti's own time comes from the clock of that master, and a wrong clock could hide them from the limit. Only a new
+ * master needs this; later its own event log has them. An old offline node may be fenced again, and must not use a
+ * slot then.
+ * Scenario: `a-wrong-clock-on-the-old-master-does-not-reset-the-offline-limit`.
+ */
+function offlinedByPreviousMaster(snapshot: Snapshot): readonly OfflineEvent[] {
+  const { cluster, entries, trigger, nowMs } = snapshot;
+  const isNew =
+    trigger === 'master-start' ||
+    entries.some(({ event, at }) => event === 'master-taken' && nowMs - at < OFFLINE_LIMIT_WINDOW_MS);
+  if (!isNew) return [];
+  return offlineEvents(snapshot).flatMap(({ node }) =>
+    (cluster.evidence.get(node) ?? []).flatMap(({ source, atMs }) =>
+      source === 'own-memory' ? [{ node, atMs }] : [],
+    ),
+  );
+}
+
+/** Whether all slots are in use. False if the administrator allows no slots at all. */
+export function isLimitReached(input: OfflineInput): boolean {
+  const slots = slotsOf(input);
+  return slots > 0 && takenSlots(input).length >= slots;
+}
+
+export function slotsOf({ limit, knownNodes }: OfflineInput): number {
+  return offlineSlots(limit, new Set(knownNodes).size);
+}
+
+/** Returns the nodes that use a slot: marked within the window, and still offline or about to be. */
+export function takenSlots(input: OfflineInput): readonly string[] {
+  const onTheWay = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
+  return usedSlots(input.recentOfflinings, onTheWay, input.nowMs);
+}

@@ -1,0 +1,214 @@
+import { isFullMember } from '../../cluster/rules/members.ts';
+import { applyNetworkAnswers, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { type GanetiFacts, hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { candidatesOf, checkPeerAgreement, type PeerAgreement } from '../../cluster/rules/votes.ts';
+import type { Evidence } from '../../state/event-log.ts';
+import { type DrainDecision, decideDrain, isDrainManaged } from './drain.ts';
+import { findDecisionsWithoutJob, nodesBeingMarked, pendingJobs } from './jobs.ts';
+import {
+  buildOfflineInput,
+  decideOffline,
+  type OfflineDecision,
+  type OfflineInput,
+  waitsForSlot,
+} from './offline.ts';
+import { decideReadmit, type ReadmitDecision } from './readmit.ts';
+
+/** What happens to a node: it is marked offline, set online again, drained or undrained, or nothing changes. */
+export type NodeDecision = OfflineDecision | ReadmitDecision | DrainDecision;
+
+/** Something that the master does. All but `block-traffic` are jobs of Ganeti. */
+export type PassAction =
+  | { readonly do: 'block-traffic'; readonly states: readonly ObservedNodeState[] }
+  | {
+      readonly do: 'mark-offline';
+      readonly node: string;
+      readonly because: string;
+      readonly evidence: readonly Evidence[];
+    }
+  | { readonly do: 'power'; readonly node: string; readonly power: 'poweroff' | 'powercycle' }
+  /** `serial`: of the node, before its offline job. */
+  | { readonly do: 'tag-offline'; readonly node: string; readonly serial: number }
+  | { readonly do: 'push-config'; readonly nodes: readonly string[]; readonly because: string }
+  | { readonly do: 'activate-master-ip' }
+  | { readonly do: 'drain' | 'undrain' | 'readmit'; readonly node: string; readonly because: string };
+
+/** What a pass does with this snapshot, and why. The agents carry it out, and the commands print it. */
+export interface Plan {
+  /** Whether the other candidates still agree with this master. */
+  readonly master: PeerAgreement;
+  /** In their order. Empty until luxid has answered, and all nodes to mark offline were asked. */
+  readonly actions: readonly PassAction[];
+  /** The node states after the check over the network. */
+  readonly states: readonly ObservedNodeState[];
+  /** One for each node: whether it is marked offline. */
+  readonly offline: readonly OfflineDecision[];
+  /** One for each node: the decision that applies to it. */
+  readonly nodes: readonly NodeDecision[];
+  /** The facts behind the offline limit. */
+  readonly input: OfflineInput;
+  /** Nodes to mark offline that were not asked over the network yet. Nothing is done to them before. */
+  readonly unasked: readonly string[];
+  /** Nodes to set online that were not checked yet. Nothing is done to them before. */
+  readonly unchecked: readonly string[];
+}
+
+/** Decides on every node. Pure: the same snapshot always gives the same plan. */
+export function decide(snapshot: Snapshot): Plan {
+  const states = applyNetworkAnswers(snapshot.cluster.states, snapshot.network);
+  const input = buildOfflineInput(snapshot, states);
+  const offline = decideOffline(input);
+  const nodes = states.map((state) => decideNode(state, offline, snapshot));
+  const wanted = (
+    kind: NodeDecision['kind'],
+    asked: readonly { readonly node: string }[],
+  ): readonly string[] =>
+    nodes.flatMap((one) =>
+      one.kind === kind && !asked.some(({ node }) => node === one.node) ? [one.node] : [],
+    );
+  const { ssconf, peers = { peerAnswers: [], mySerial: undefined } } = snapshot;
+  const master = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
+  const decisions = {
+    ...{ master, states, offline, nodes, input },
+    unasked: wanted('offline', snapshot.network),
+    unchecked: wanted('readmit', snapshot.checks),
+  };
+  return { ...decisions, actions: planActions(decisions, snapshot) };
+}
+
+function decideNode(
+  state: ObservedNodeState,
+  offline: readonly OfflineDecision[],
+  snapshot: Snapshot,
+): NodeDecision {
+  const decision = offline.find(({ node }) => node === state.node);
+  if (decision === undefined) throw new Error(`no decision about ${state.node}`);
+  if (state.state !== 'member' && state.state !== 'left') return decision;
+  if (isOfflineInGaneti(state.node, snapshot))
+    return state.state === 'member' ? decideReadmit(state, snapshot) : decision;
+  return decideDrain(state, snapshot) ?? decision;
+}
+
+/** luxid is more up to date than ssconf. */
+function isOfflineInGaneti(node: string, { ganeti, ssconf }: Snapshot): boolean {
+  return ganeti?.nodes.find(({ name }) => name === node)?.offline ?? ssconf.offlineNodes.includes(node);
+}
+
+/** Whether luxid must be asked to submit or follow jobs. `needsLuxidForMembers` covers the jobs for living nodes. */
+export function needsLuxidForJobs(snapshot: Snapshot, plan: Plan): boolean {
+  const { entries, nowMs, trigger } = snapshot;
+  // A new master cancels the offline jobs of its predecessor for nodes that have rejoined.
+  const hasEarlierWork =
+    pendingJobs(entries).length > 0 ||
+    findDecisionsWithoutJob(entries, nowMs).length > 0 ||
+    trigger === 'master-start';
+  const hasNewWork =
+    plan.master.outdated.length > 0 || needsMasterIp(snapshot) || plan.offline.some(dependsOnLuxid);
+  return hasEarlierWork || (hasNewWork && !plan.master.isReplaced);
+}
+
+/** The cooldown after a mass failure also depends on the nodes that are already offline in Ganeti. */
+function dependsOnLuxid(decision: OfflineDecision): boolean {
+  return decision.kind === 'offline' || (decision.kind === 'blocked' && decision.rule === 'cooldown');
+}
+
+/** Whether luxid must be asked, because a living node may have to be drained, undrained or set online. */
+export function needsLuxidForMembers(snapshot: Snapshot): boolean {
+  const { cluster, settings, ssconf } = snapshot;
+  if (!hasQuorum(cluster)) return false;
+  const hasRejoined = cluster.states.some(
+    (state) => ssconf.offlineNodes.includes(state.node) && isFullMember(state),
+  );
+  return isDrainManaged(snapshot) || (hasRejoined && settings.onReturn === 'readmit');
+}
+
+type Decisions = Omit<Plan, 'actions'>;
+
+export function actionsOf<Kind extends PassAction['do']>(
+  { actions }: Plan,
+  ...kinds: readonly Kind[]
+): readonly (PassAction & { readonly do: Kind })[] {
+  return actions.filter((action): action is PassAction & { readonly do: Kind } =>
+    kinds.some((kind) => kind === action.do),
+  );
+}
+
+export function toMark({ offline }: Decisions): readonly OfflineDecision[] {
+  return offline.filter(({ kind }) => kind === 'offline');
+}
+
+/** Right after a failover or a boot, Ganeti may still be activating the master IP. That is no problem yet. */
+export function needsMasterIp({ isMasterIpMissing, trigger }: Snapshot): boolean {
+  return isMasterIpMissing === true && trigger !== 'master-start' && trigger !== 'start';
+}
+
+function planActions(plan: Decisions, snapshot: Snapshot): readonly PassAction[] {
+  const { ganeti, cluster } = snapshot;
+  const { isReplaced, outdated } = plan.master;
+  const wereAllAsked =
+    plan.unasked.length === 0 && snapshot.network.every(({ answers }) => answers !== undefined);
+  if (ganeti === undefined || !hasQuorum(cluster) || isReplaced || !wereAllAsked) return [];
+  // After an offline job, Ganeti may make a living node a master candidate. So the next pass handles these nodes.
+  const living = (toMark(plan).length > 0 ? [] : plan.nodes).flatMap(({ kind, node, text }) =>
+    kind === 'drain' || kind === 'undrain' || kind === 'readmit' ? [{ do: kind, node, because: text }] : [],
+  );
+  // No node is drained or undrained then. The check before a readmit reports the drained queue.
+  if (ganeti.queueDrained) return living;
+  const actions = [...planTrafficBlock(plan, snapshot, ganeti), ...planOfflineJobs(plan, snapshot, ganeti)];
+  const because = outdated.map(({ peer, master }) => `${peer} still names ${master} as master`).join(', ');
+  if (outdated.length > 0) actions.push({ do: 'push-config', nodes: candidatesOf(outdated), because });
+  if (needsMasterIp(snapshot)) actions.push({ do: 'activate-master-ip' });
+  return [...actions, ...living];
+}
+
+/**
+ * Fenced nodes delay the offline jobs. luxid copies each job and each configuration change to all candidates, and
+ * waits for dead ones. A node that only waits for a slot under the offline limit delays them, too.
+ */
+function planTrafficBlock(
+  plan: Decisions,
+  { cluster }: Snapshot,
+  ganeti: GanetiFacts,
+): readonly PassAction[] {
+  if (toMark(plan).length === 0 && nodesBeingMarked(ganeti).length === 0) return [];
+  const delaying = plan.offline.flatMap((one) =>
+    one.kind === 'offline' || (one.kind === 'blocked' && waitsForSlot(one.rule)) ? [one.node] : [],
+  );
+  const states = cluster.states.filter(({ node, state }) => state === 'fenced' && delaying.includes(node));
+  return states.length === 0 ? [] : [{ do: 'block-traffic', states }];
+}
+
+/** Skips nodes that are already offline, or that any unfinished job marks offline. */
+function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFacts): readonly PassAction[] {
+  const { usePoweroff, usePowercycle, onReturn } = snapshot.settings;
+  const beingMarked = nodesBeingMarked(ganeti);
+  const nodes = toMark(plan)
+    .flatMap(({ node, text }) =>
+      ganeti.nodes.flatMap((one) => (one.name === node ? [{ ...one, node, text }] : [])),
+    )
+    .filter(({ node, offline, role }) => !offline && role !== 'master' && !beingMarked.includes(node))
+    // Master candidates last: Ganeti replaces each of them with an online node, which must not be a dead one.
+    .toSorted((one, other) => Number(one.masterCandidate) - Number(other.masterCandidate));
+  const actions = nodes.map(
+    ({ node, text }): PassAction => ({
+      do: 'mark-offline',
+      node,
+      because: text,
+      evidence: evidenceOf(node, snapshot),
+    }),
+  );
+  // If both tags are set, power off wins, so that a dead node stays off.
+  const power = usePoweroff ? 'poweroff' : 'powercycle';
+  if (usePoweroff || usePowercycle) for (const { node } of nodes) actions.push({ do: 'power', node, power });
+  if (onReturn === 'readmit')
+    for (const { node, serial } of nodes) actions.push({ do: 'tag-offline', node, serial });
+  return actions;
+}
+
+function evidenceOf(node: string, { cluster, network }: Snapshot): readonly Evidence[] {
+  const answers = network.filter((one) => one.node === node);
+  return [
+    ...(cluster.evidence.get(node) ?? []),
+    ...answers.map(({ what, atMs }): Evidence => ({ source: 'network', what, atMs })),
+  ];
+}

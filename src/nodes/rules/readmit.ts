@@ -1,0 +1,209 @@
+import { conditionSinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
+import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { pauseReason } from '../../cluster/rules/overrides.ts';
+import {
+  hasQuorum,
+  isInMaintenanceMode,
+  type NodeCheck,
+  type Snapshot,
+} from '../../cluster/rules/snapshot.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import type { GanetiNode } from '../../ganeti/queries.ts';
+import { readIncidentTags } from '../../state/incident-tags.ts';
+import { hasUnfinishedJob, nodesBeingMarked } from './jobs.ts';
+
+/** The rule that decides whether a node that has rejoined stays offline in Ganeti. */
+export type ReadmitRule =
+  | 'on-return'
+  | 'no-quorum'
+  | 'maintenance-mode'
+  | 'pause'
+  | 'ganeti-not-known'
+  | 'not-ours'
+  | 'changed-since'
+  | 'readmitted-before'
+  | 'not-healthy'
+  | 'job-failed'
+  | 'joining'
+  | 'objection'
+  | 'decided-on-master'
+  | 'job-pending'
+  | 'delay'
+  | 'healthy-long-enough';
+
+/** Whether a member that is offline in Ganeti is set online again. */
+export type ReadmitDecision = {
+  readonly about: 'readmit';
+  readonly node: string;
+  readonly rule: ReadmitRule;
+  readonly text: string;
+} & (
+  | { readonly kind: 'blocked' | 'nothing' | 'readmit' }
+  | { readonly kind: 'wait'; readonly untilMs: number }
+);
+
+/** A node that fails more than once a day needs an administrator before it gets instances again. */
+export const MIN_READMIT_INTERVAL_MS = 24 * 60 * 60 * 1000;
+
+/** Decides whether a node that has rejoined is set online. If any fact is missing, it stays offline. */
+export function decideReadmit(state: ObservedNodeState, snapshot: Snapshot): ReadmitDecision {
+  const { node } = state;
+  const decide = (kind: 'blocked' | 'nothing', rule: ReadmitRule, text: string): ReadmitDecision => ({
+    ...{ about: 'readmit', node, kind, rule, text },
+  });
+  if (!isFullMember(state))
+    return decide('nothing', 'joining', `${node} is offline in Ganeti, and has not finished joining`);
+  if (hasUnfinishedJob(node, snapshot))
+    return decide('nothing', 'job-pending', `${node} is back, and an unfinished job changes it`);
+  const stays = (rule: ReadmitRule, why: string): ReadmitDecision =>
+    decide('blocked', rule, `${node} is back, but stays offline in Ganeti: ${why}`);
+  const found = findBlocker(state, snapshot);
+  if (found?.rule === 'ganeti-not-known' && !snapshot.onMaster)
+    return decide(
+      'nothing',
+      'decided-on-master',
+      `${node} is back; the master decides whether it is set online`,
+    );
+  if (found !== undefined) return stays(found.rule, found.why);
+  const { settings, conditions, nowMs } = snapshot;
+  const since = conditionSinceMs(conditions, node, 'healthy') ?? nowMs;
+  const untilMs = since + settings.readmitAfterMs;
+  if (nowMs < untilMs) {
+    const text = `${node} is back, but offline in Ganeti; it is set online at ${new Date(untilMs).toISOString()} if it stays healthy`;
+    return { about: 'readmit', node, kind: 'wait', rule: 'delay', text, untilMs };
+  }
+  const [objection] = findReadmitObjections(node, snapshot);
+  if (objection !== undefined) return stays('objection', `${objection.text}. ${objection.remedy}`);
+  const text = `${node} is set online: in Pacemaker it has been healthy since ${new Date(since).toISOString()}`;
+  return { about: 'readmit', node, kind: 'readmit', rule: 'healthy-long-enough', text };
+}
+
+function findBlocker(
+  state: ObservedNodeState,
+  snapshot: Snapshot,
+): { readonly rule: ReadmitRule; readonly why: string } | undefined {
+  const { settings, cluster, ganeti, nowMs } = snapshot;
+  if (snapshot.onMaster && hasFailedReadmit(snapshot, state.node))
+    return { rule: 'job-failed', why: 'the job to set it online has failed' };
+  if (settings.onReturn === 'offline') return { rule: 'on-return', why: 'on_return=offline' };
+  if (!hasQuorum(cluster)) return { rule: 'no-quorum', why: 'this partition has no quorum' };
+  if (isInMaintenanceMode(cluster))
+    return { rule: 'maintenance-mode', why: 'the cluster is in maintenance mode' };
+  const paused = pauseReason(snapshot.overrides, nowMs);
+  if (paused !== undefined) return { rule: 'pause', why: paused };
+  const node = ganeti?.nodes.find(({ name }) => name === state.node);
+  if (node === undefined) return { rule: 'ganeti-not-known', why: 'luxid did not report its state' };
+  return findNodeBlocker(node, nowMs) ?? (isHealthy(state) ? undefined : unhealthy(state));
+}
+
+function findNodeBlocker(
+  { serial, ownershipTags }: GanetiNode,
+  nowMs: number,
+): { readonly rule: ReadmitRule; readonly why: string } | undefined {
+  const { offlinedSerial, readmittedMs } = ownershipTags;
+  if (offlinedSerial === undefined)
+    return { rule: 'not-ours', why: 'no tag says that ganeti-ha marked it offline' };
+  if (offlinedSerial !== serial)
+    return { rule: 'changed-since', why: 'it was changed in Ganeti since it was marked offline' };
+  if (readmittedMs === undefined || nowMs - readmittedMs >= MIN_READMIT_INTERVAL_MS) return undefined;
+  const at = new Date(readmittedMs).toISOString();
+  return { rule: 'readmitted-before', why: `it was set online before, at ${at}` };
+}
+
+function unhealthy({ reasons }: ObservedNodeState): { readonly rule: ReadmitRule; readonly why: string } {
+  return { rule: 'not-healthy', why: reasons.map(({ text }) => text).join('; ') };
+}
+
+/** Whether a job to set this node online has failed, as far back as the event log is read. */
+function hasFailedReadmit({ entries }: Snapshot, node: string): boolean {
+  return entries.some(
+    (entry) =>
+      entry.event === 'job-ended' &&
+      entry.node === node &&
+      entry.what === 'readmit' &&
+      entry.outcome === 'failed',
+  );
+}
+
+/** Why the node cannot be set online now, and what to do about it. */
+export interface ReadmitObjection {
+  readonly text: string;
+  readonly remedy: string;
+}
+
+/** Ganeti does not accept a larger clock difference (constants.NODE_MAX_CLOCK_SKEW). */
+const MAX_CLOCK_SKEW_MS = 150_000;
+
+/** Returns all known reasons against setting the node online, the most serious first. */
+export function findReadmitObjections(node: string, snapshot: Snapshot): readonly ReadmitObjection[] {
+  const check = snapshot.checks.find((one) => one.node === node);
+  return [
+    ...pacemakerObjections(node, snapshot),
+    ...ganetiObjections(node, snapshot),
+    ...(check === undefined ? [] : nodeObjections(check)),
+  ];
+}
+
+function pacemakerObjections(node: string, { cluster }: Snapshot): readonly ReadmitObjection[] {
+  const found: ReadmitObjection[] = [];
+  const state = cluster.states.find((one) => one.node === node);
+  const because = state?.reasons.map(({ text }) => text).join('; ') ?? 'nothing is known about it';
+  if (state === undefined || !isFullMember(state))
+    found.push({ text: `${node} is not a member of the cluster: ${because}`, remedy: 'See: crm_mon -1' });
+  const name = pacemakerNameOf(cluster.names, node);
+  const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
+  const isBeingFenced = events.some(({ target, status }) => target === name && status === 'pending');
+  if (isBeingFenced || state?.reasons.some(({ rule }) => rule === 'unclean-online') === true)
+    found.push({ text: `${node} is about to be fenced`, remedy: 'See: pcs stonith history' });
+  if (!hasQuorum(cluster)) found.push({ text: 'this partition has no quorum', remedy: 'See: crm_mon -1' });
+  return found;
+}
+
+function ganetiObjections(node: string, { ganeti, overrides, nowMs }: Snapshot): readonly ReadmitObjection[] {
+  const found: ReadmitObjection[] = [];
+  const entry = ganeti?.nodes.find(({ name }) => name === node);
+  if (entry?.offline !== true)
+    found.push({ text: `${node} is not offline in Ganeti`, remedy: 'Nothing to do' });
+  for (const { tag } of readIncidentTags(entry?.tags)) {
+    const remedy = `When it is healthy: gnt-node remove-tags ${node} ${tag}`;
+    found.push({ text: `${node} reported a fault (${tag})`, remedy });
+  }
+  if (nodesBeingMarked(ganeti).includes(node))
+    found.push({ text: `a job is about to mark ${node} offline`, remedy: 'See: gnt-job list' });
+  if (ganeti?.queueDrained === true)
+    found.push({ text: 'the job queue is drained', remedy: 'Run: gnt-cluster queue undrain' });
+  const paused = pauseReason(overrides, nowMs);
+  if (paused !== undefined) found.push({ text: paused, remedy: 'Run: gnt-ha resume' });
+  return found;
+}
+
+function nodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonly ReadmitObjection[] {
+  if (daemons.kind === 'failed') {
+    return [
+      {
+        text: `noded on ${node} did not answer this master: ${daemons.message}`,
+        remedy: `If it runs but rejects this master: gnt-node add --readd ${node}`,
+      },
+    ];
+  }
+  const found: ReadmitObjection[] = [];
+  const twice = daemons.running.filter((name) => primaries.has(name) && primaries.get(name) !== node);
+  if (twice.length > 0) {
+    const where = twice.map((name) => `${name} (its primary is ${primaries.get(name)})`).join(', ');
+    found.push({
+      text: `${node} runs instances that belong to other nodes: ${where}`,
+      remedy: `Stop them on ${node} without Ganeti, or reboot it`,
+    });
+  }
+  if (!(Math.abs(daemons.clockMs) <= MAX_CLOCK_SKEW_MS)) {
+    const seconds = Math.round(daemons.clockMs / 1000);
+    found.push({ text: `the clock of ${node} is ${seconds} s off`, remedy: 'Set the clock' });
+  }
+  if (!confd) {
+    found.push({
+      text: `ConfD on ${node} does not answer`,
+      remedy: `Run there: /usr/lib/ganeti/daemon-util start ganeti-confd`,
+    });
+  }
+  return found;
+}

@@ -1,0 +1,449 @@
+import type {
+  Diagnosis,
+  HealthState,
+  InstancePlan,
+  PendingRepair,
+  Policy,
+  PolicySource,
+  RepairFacts,
+  RepairInstance,
+  RepairJob,
+  RepairType,
+  StepKind,
+  TagChange,
+  Wait,
+} from '../facts.ts';
+import {
+  formatPending,
+  formatResult,
+  formatStartTag,
+  type RepairOutcome,
+  type RepairTagState,
+} from '../tags.ts';
+import { mayStart, permits, stepType } from './policy.ts';
+
+/** The jobs of a pass, indexed once. Otherwise every instance would search the complete list. */
+interface JobIndex {
+  readonly byId: ReadonlyMap<number, RepairJob>;
+  /** Key: ID of the repair. Without jobs that only change tags. */
+  readonly byRepair: ReadonlyMap<string | undefined, readonly RepairJob[]>;
+  /** Key: name of the instance. */
+  readonly unfinished: ReadonlyMap<string, readonly { readonly job: RepairJob }[]>;
+}
+
+export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
+  // By job ID, because Ganeti's answer may have any order.
+  const sorted = jobs.toSorted((one, other) => one.id - other.id);
+  const unfinished = sorted.filter(({ status }) => status === 'unfinished');
+  return {
+    byId: new Map(sorted.map((job) => [job.id, job])),
+    byRepair: Map.groupBy(
+      sorted.filter(({ tagsOnly }) => !tagsOnly),
+      ({ repair }) => repair,
+    ),
+    unfinished: Map.groupBy(
+      unfinished.flatMap((job) => job.instances.map((name) => ({ name, job }))),
+      ({ name }) => name,
+    ),
+  };
+}
+
+/** Everything that is known about one instance before the decision. */
+export interface InstanceCase extends Pick<RepairFacts, 'nowMs' | 'stopped' | 'reinstallDelayMs'> {
+  readonly instance: RepairInstance;
+  readonly diagnosis: Diagnosis;
+  readonly policy: Policy;
+  readonly records: RepairTagState;
+  readonly jobs: JobIndex;
+}
+
+/** The pending repairs of an instance, oldest first. Only the first one is worked on. */
+export function listPendingRepairs({ active, later }: RepairTagState): readonly PendingRepair[] {
+  return active === undefined ? [] : [active, ...later];
+}
+
+/** The decision for one instance, without regard to other instances. */
+export type InstanceDecision = Pick<InstancePlan, 'state' | 'action' | 'because' | 'ended'>;
+
+/** The state that follows from tags, diagnosis and policy, before any change. */
+function deriveHealthState({ records, diagnosis, policy }: InstanceCase): HealthState {
+  if (records.active !== undefined) return 'pending';
+  if (diagnosis.kind === 'healthy') return 'healthy';
+  return mayStart(policy, diagnosis) ? 'needs-repair-allowed' : 'needs-repair-disallowed';
+}
+
+export function doNothing(state: HealthState, because: string): InstanceDecision {
+  return { state, action: { kind: 'none' }, because, ended: undefined };
+}
+
+export function waitFor(state: HealthState, { wait, because }: Wait): InstanceDecision {
+  return { state, action: { kind: 'wait', wait }, because, ended: undefined };
+}
+
+function changeTags(
+  state: HealthState,
+  { set, remove }: TagChange,
+  because: string,
+  ended?: RepairOutcome,
+): InstanceDecision {
+  return { state, action: { kind: 'tag', set, remove }, because, ended };
+}
+
+/** Instances that are skipped completely. Even their tags are not changed. */
+function decideSkipped({ instance, policy, records }: InstanceCase): InstanceDecision | undefined {
+  const [failure] = records.failures;
+  if (failure !== undefined) {
+    const tags = records.failures.map(({ tag }) => tag).join(' ');
+    const remedy = `gnt-instance remove-tags ${instance.name} ${tags}`;
+    const because = `its repair ${failure.id} failed; no new repair starts. To allow one: ${remedy}`;
+    return doNothing('failed', because);
+  }
+  if (policy.kind === 'suspended') {
+    const until =
+      policy.untilMs === undefined ? 'that tag is removed' : new Date(policy.untilMs).toISOString();
+    const on = describeSource(policy.from);
+    return doNothing('suspended', `repairs are suspended by ${policy.tag} on ${on}, until ${until}`);
+  }
+  const [unread] = records.unclear;
+  const unclear =
+    policy.kind === 'unclear'
+      ? `${policy.tag} on ${describeSource(policy.from)}`
+      : unread && `${unread.tag} on ${instance.name}`;
+  if (unclear === undefined) return undefined;
+  return doNothing('unclear', `the tag ${unclear} is not understood, so this instance is not repaired`);
+}
+
+function describeSource({ object, name }: PolicySource): string {
+  if (object === 'cluster') return 'the cluster';
+  return object === 'group' ? `group ${name}` : name;
+}
+
+/** The jobs of one repair, found by its tag and by the reasons of the jobs. */
+interface RepairJobs {
+  /** Oldest first. Includes jobs that did not fit into the tag. */
+  readonly known: readonly RepairJob[];
+  /**
+   * Jobs that are newer than the tag. A job writes the tag before its repair step, so the tag cannot name that job.
+   */
+  readonly unlisted: readonly number[];
+  /** Jobs in the tag whose outcome is not known. */
+  readonly unaccounted: readonly number[];
+}
+
+export function findRepairJobs(
+  { id, jobs: listed }: PendingRepair,
+  { instance, jobs }: InstanceCase,
+): RepairJobs {
+  const { byId, byRepair } = jobs;
+  // Somebody who sets `pending` tags by hand may use the same ID for several instances.
+  const ours = (byRepair.get(id) ?? []).filter(({ instances }) => instances.includes(instance.name));
+  const named = listed.flatMap((number) => byId.get(number) ?? []);
+  const known = [...new Set([...ours, ...named])].sort((one, other) => one.id - other.id);
+  const newest = Math.max(-1, ...listed);
+  return {
+    known,
+    // Older jobs may be missing in the tag only because the length of a tag is limited.
+    unlisted: known.map((job) => job.id).filter((number) => number > newest),
+    unaccounted: listed.filter((number) => !byId.has(number)),
+  };
+}
+
+/** Finds a job that works on the instance, or whose outcome is not known. Nothing new starts before it has ended. */
+export function findRunningWork(its: InstanceCase): Wait | undefined {
+  const jobs = (its.jobs.unfinished.get(its.instance.name) ?? []).map(({ job }) => job);
+  // Until such a job ends, the tags seen here are outdated.
+  const writing = jobs.find(({ tagsOnly, repair }) => tagsOnly && repair !== undefined);
+  if (writing !== undefined) return waitForJobs(`job ${writing.id} still has to write its tags`);
+  const [pending] = listPendingRepairs(its.records).flatMap((one) => findPendingJob(one, its) ?? []);
+  const [job] = jobs;
+  if (pending !== undefined || job === undefined) return pending;
+  return job.repair === undefined
+    ? { wait: 'other-job', because: `job ${job.id} works on it, and ganeti-ha did not submit that job` }
+    : waitForJobs(`job ${job.id} of its repair runs`);
+}
+
+function findPendingJob(pending: PendingRepair, its: InstanceCase): Wait | undefined {
+  const { known, unaccounted } = findRepairJobs(pending, its);
+  const unfinished = known.filter(({ status }) => status === 'unfinished').map(({ id }) => id);
+  if (unfinished.length > 0) return waitForJobs(`job ${unfinished.join(', ')} of its repair runs`);
+  if (unaccounted.length === 0) return undefined;
+  return waitForJobs(`the result of job ${unaccounted.join(', ')} of its repair is not known yet`);
+}
+
+function waitForJobs(because: string): Wait {
+  return { wait: 'jobs-running', because };
+}
+
+/** Replaces `pending` tags by `result` tags in one job. It sets the new tags before it removes the old ones. */
+export function endRepairs(
+  its: InstanceCase,
+  pendings: readonly PendingRepair[],
+  outcome: RepairOutcome,
+): TagChange {
+  const { instance, records, nowMs } = its;
+  const at = Math.floor(nowMs / 1_000);
+  const set = pendings.map((pending) => {
+    const jobs = [...pending.jobs, ...findRepairJobs(pending, its).unlisted];
+    return formatResult({ type: pending.type, id: pending.id, at, outcome, jobs });
+  });
+  const over = pendings.flatMap(({ tag, id }) => [tag, formatStartTag(id)]);
+  return { set, remove: [...over, ...records.finished].filter((tag) => instance.tags.includes(tag)) };
+}
+
+function failRepair(its: InstanceCase, pending: PendingRepair, why: string): InstanceDecision {
+  const because = `the repair ${pending.id} failed: ${why}. No new repair starts until you remove its result tag`;
+  return changeTags('failed', endRepairs(its, [pending], 'failure'), because, 'failure');
+}
+
+/** What the earlier jobs of a repair mean for its next step. */
+type RetryDecision =
+  /** No job was tried yet, the last one succeeded, or it is time to try again. */
+  | { readonly kind: 'go' }
+  | ({ readonly kind: 'wait' } & Wait)
+  /** No safe step is left. */
+  | { readonly kind: 'failure'; readonly because: string };
+
+/** Delay after the first and after the second failure. The third failure ends the repair. */
+const RETRY_AFTER_MS = [60_000, 300_000] as const;
+
+/**
+ * Waiting for free resources never ends a repair. The first retries come soon. While a DRBD secondary is offline,
+ * Ganeti's allocator finds no free resources for any instance (GlobalN1.hs). Other repairs solve that.
+ */
+const RESOURCES_RETRY_MS = { soon: 60_000, later: 300_000 } as const;
+
+/** After more refusals in a row than this, the shortage is not temporary. Then retries become less frequent. */
+const MAX_SOON_RETRIES = 3;
+
+/**
+ * A repair ends if the same step succeeded this often in a row without making the instance healthy. Otherwise jobs
+ * that change nothing would repeat forever. A repair would need so many only if each new secondary failed at once.
+ */
+const MAX_SAME_STEPS = 4;
+
+/** luxid shows a changed configuration after some tenths of a second. A large configuration takes longer. */
+const CONFIG_VISIBLE_AFTER_MS = 5_000;
+
+/**
+ * Decides whether a repair continues, waits or has failed. `jobs`: all jobs of this repair, oldest first. All ended.
+ */
+export function decideRetry(
+  jobs: readonly RepairJob[],
+  type: RepairType,
+  step: StepKind,
+  nowMs: number,
+): RetryDecision {
+  const last = jobs.at(-1);
+  if (last === undefined) return { kind: 'go' };
+  // An administrator who cancels a reinstallation wants to keep the data.
+  if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeOutcome(last));
+  if (last.status !== 'success') return afterFailure(jobs, last, type, nowMs);
+  const same = countTrailing(jobs, (job) => job.status === 'success' && isSameStep(job, step));
+  if (same >= MAX_SAME_STEPS)
+    return giveUp(`its last ${MAX_SAME_STEPS} jobs succeeded, but it is still not healthy`);
+  if (last.step === undefined || same === 0 || !hasEndedWithin(last, CONFIG_VISIBLE_AFTER_MS, nowMs))
+    return { kind: 'go' };
+  const because = `job ${last.id} has just done this, and Ganeti may not show the result yet`;
+  return { kind: 'wait', wait: 'retry-later', because };
+}
+
+/** An instance that is down is migrated with the failover opcode, so both count as the same step. */
+function isSameStep({ step: done }: RepairJob, step: StepKind): boolean {
+  if (done === undefined || done === step) return true;
+  return (done === 'failover' || done === 'migrate') && (step === 'failover' || step === 'migrate');
+}
+
+function afterFailure(
+  jobs: readonly RepairJob[],
+  last: RepairJob,
+  type: RepairType,
+  nowMs: number,
+): RetryDecision {
+  const what = describeOutcome(last);
+  const retryAfter = (ms: number, wait: Wait['wait']): RetryDecision =>
+    hasEndedWithin(last, ms, nowMs)
+      ? { kind: 'wait', wait, because: `${what}; the next attempt starts ${ms / 1_000} s after that` }
+      : { kind: 'go' };
+  if (last.noResources) {
+    const refusals = countTrailing(jobs, ({ noResources }) => noResources);
+    const { soon, later } = RESOURCES_RETRY_MS;
+    return retryAfter(refusals <= MAX_SOON_RETRIES ? soon : later, 'no-resources');
+  }
+  if (mayHaveEmptyDisks(last, type)) return giveUp(`${what}, and its disks may be empty`);
+  // A lack of free resources does not show whether the step itself works.
+  const tried = jobs.filter(({ noResources }) => !noResources);
+  const failures = countTrailing(tried, ({ status }) => status !== 'success');
+  const delay = RETRY_AFTER_MS[failures - 1];
+  if (delay === undefined) return giveUp(`${what}, after ${failures - 1} other failures`);
+  return retryAfter(delay, 'retry-later');
+}
+
+/** If it is not known what a job did, assume the worst that its repair allows. */
+function mayReinstall({ reinstalls }: RepairJob, type: RepairType): boolean {
+  return reinstalls ?? type === 'reinstall';
+}
+
+/** Whether a job may have left empty disks, because it did not succeed. */
+function mayHaveEmptyDisks(job: RepairJob, type: RepairType): boolean {
+  return job.status !== 'success' && mayReinstall(job, type) && job.untouched !== true;
+}
+
+function describeOutcome({ id, status, error, noResources }: RepairJob): string {
+  if (status === 'gone') return `job ${id} is no longer in Ganeti's queue`;
+  if (status === 'canceled') return `job ${id} was cancelled`;
+  return `job ${id} ${noResources ? 'found no node with enough free resources' : 'failed'}${error === undefined ? '' : ` (${error})`}`;
+}
+
+/** Also true if the job ended slightly in the future. The clock was set, or another node's clock is ahead. */
+function hasEndedWithin({ endedMs }: RepairJob, ms: number, nowMs: number): boolean {
+  return endedMs !== undefined && Math.abs(nowMs - endedMs) < ms;
+}
+
+export function countTrailing(jobs: readonly RepairJob[], matches: (job: RepairJob) => boolean): number {
+  const other = jobs.findLastIndex((job) => !matches(job));
+  return jobs.length - 1 - other;
+}
+
+function giveUp(because: string): RetryDecision {
+  return { kind: 'failure', because };
+}
+
+/** The instance is healthy and no job works on it. Its pending repairs are over, no matter who repaired it. */
+export function decideHealthy(its: InstanceCase): InstanceDecision {
+  const { diagnosis, records } = its;
+  const pendings = listPendingRepairs(records);
+  if (pendings.length === 0) return doNothing('healthy', diagnosis.because);
+  for (const pending of pendings) {
+    const doubt = findDoubt(pending, its);
+    if (doubt !== undefined) return failRepair(its, pending, doubt);
+  }
+  const because = `${diagnosis.because}; ${pendings.length === 1 ? 'its repair is' : 'its repairs are'} done`;
+  return changeTags('healthy', endRepairs(its, pendings, 'success'), because, 'success');
+}
+
+/**
+ * Returns why the instance may not be healthy although its nodes are online. An unfinished reinstallation leaves
+ * empty disks.
+ */
+function findDoubt(pending: PendingRepair, its: InstanceCase): string | undefined {
+  const { instance, records } = its;
+  const { known } = findRepairJobs(pending, its);
+  const last = known.at(-1);
+  if (last !== undefined && mayHaveEmptyDisks(last, pending.type))
+    return `${describeOutcome(last)}, and its disks may be empty`;
+  // Without a reinstallation, the instance is down because the administrator stopped it.
+  const tried = known.some((job) => mayReinstall(job, pending.type));
+  const isStopped = tried && instance.adminState !== 'up' && records.starts.has(pending.id);
+  return isStopped ? 'it was up before its reinstallation, but it is down now' : undefined;
+}
+
+/** Decides about an instance that is not healthy and has no pending repair. */
+function decideNewRepair(its: InstanceCase, newId: () => string): InstanceDecision {
+  const { diagnosis, instance, policy, records, nowMs, stopped } = its;
+  const allowed = policy.kind === 'allowed' ? policy.type : undefined;
+  if (diagnosis.kind !== 'broken') return doNothing(deriveHealthState(its), diagnosis.because);
+  const { step, type, because } = diagnosis;
+  if (allowed === undefined) {
+    const why = `that needs the tag ganeti:watcher:autorepair:${type} on the instance, its group or the cluster`;
+    return doNothing('needs-repair-disallowed', `${because}; ${why}`);
+  }
+  if (!permits(allowed, stepType(diagnosis))) {
+    const why = `${because}; that needs the policy ${type}, but its policy is ${allowed}`;
+    if (records.enoperm.some((result) => result.type === type))
+      return doNothing('needs-repair-disallowed', why);
+    const at = Math.floor(nowMs / 1_000);
+    const result = formatResult({ type, id: newId(), at, outcome: 'enoperm', jobs: [] });
+    return changeTags('needs-repair-disallowed', { set: [result], remove: records.finished }, why, 'enoperm');
+  }
+  if (stopped !== undefined) return waitUntilAllowed('needs-repair-allowed', because, stopped);
+  const id = newId();
+  // Policy may allow the first step but not the last. Then the repair ends early, but the data is safer than before.
+  const highest = permits(allowed, type) ? type : allowed;
+  const pending = formatPending({ type: highest, id, since: Math.floor(nowMs / 1_000), jobs: [] });
+  // A reinstallation stops the instance first. So a tag records now that the instance was up.
+  const mark = step === 'reinstall' && instance.adminState === 'up' ? [formatStartTag(id)] : [];
+  const rest = highest === type ? '' : `; its policy does not allow the step after that (${type})`;
+  const change = { set: [pending, ...mark], remove: records.finished };
+  return changeTags('needs-repair-allowed', change, because + rest);
+}
+
+function waitUntilAllowed(state: HealthState, because: string, stopped: string): InstanceDecision {
+  return waitFor(state, { wait: 'stopped', because: `${because}; no new repair starts: ${stopped}` });
+}
+
+/** Decides about an instance that is not healthy and has a pending repair, but no running job. */
+function decidePendingRepair(its: InstanceCase, pending: PendingRepair): InstanceDecision {
+  const { diagnosis, instance, records, nowMs, stopped, reinstallDelayMs = 0 } = its;
+  if (diagnosis.kind !== 'broken') return doNothing('pending', diagnosis.because);
+  const { known } = findRepairJobs(pending, its);
+  const next = decideRetry(known, pending.type, diagnosis.step, nowMs);
+  if (next.kind === 'failure') return failRepair(its, pending, next.because);
+  if (!permits(pending.type, stepType(diagnosis))) {
+    const why = `that needs ${stepType(diagnosis)}, but the repair ${pending.id} only allows ${pending.type}`;
+    const state = deriveHealthState({ ...its, records: { ...records, active: records.later[0] } });
+    const change = endRepairs(its, [pending], 'enoperm');
+    return changeTags(state, change, `${diagnosis.because}; ${why}`, 'enoperm');
+  }
+  if (next.kind === 'wait') return waitFor('pending', next);
+  const { step, because } = diagnosis;
+  if (step === 'reinstall' && known.length === 0 && nowMs - pending.since * 1_000 < reinstallDelayMs) {
+    const until = `it starts ${reinstallDelayMs / 1_000} s after the repair began, because the node may come back with the data`;
+    return waitFor('pending', { wait: 'retry-later', because: `${because}; ${until}` });
+  }
+  if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
+  const marked = records.starts.has(pending.id);
+  const up = instance.adminState === 'up';
+  const tried = known.some((job) => mayReinstall(job, pending.type));
+  if (step === 'reinstall' && up !== marked && (up || !tried)) return saveAdminState(pending, up, because);
+  const action = { kind: 'repair', step, pending, start: up || marked, target: undefined } as const;
+  return { state: 'pending', action, because, ended: undefined };
+}
+
+/**
+ * Saves in a tag whether the instance is up. A reinstallation stops it first. After that, the admin state no longer
+ * shows what the administrator wants.
+ */
+function saveAdminState({ id }: PendingRepair, up: boolean, because: string): InstanceDecision {
+  const mark = [formatStartTag(id)];
+  const change = up ? { set: mark, remove: [] } : { set: [], remove: mark };
+  const what = up ? 'up' : 'down';
+  return changeTags('pending', change, `${because}; first its tags record that it is ${what} now`);
+}
+
+/**
+ * The state machine: decides what this pass does with one instance. The plan checks free resources and limits later.
+ */
+export function decideInstance(its: InstanceCase, newId: () => string): InstanceDecision {
+  const settled = decideSkipped(its);
+  if (settled !== undefined) return settled;
+  const busy = findRunningWork(its);
+  const bookkeeping = busy === undefined ? correctTags(its) : undefined;
+  if (bookkeeping !== undefined) return bookkeeping;
+  const { active } = its.records;
+  if (busy !== undefined && active !== undefined) return waitFor('pending', busy);
+  const wanted =
+    its.diagnosis.kind === 'healthy'
+      ? decideHealthy(its)
+      : active === undefined
+        ? decideNewRepair(its, newId)
+        : decidePendingRepair(its, active);
+  if (busy === undefined || wanted.action.kind === 'none') return wanted;
+  return waitFor(wanted.state, busy);
+}
+
+/**
+ * Cleans up outdated tags. Adds ended jobs of the oldest pending repair to its tag. A job cannot do that itself,
+ * because the tag is written before its ID is known.
+ */
+function correctTags(its: InstanceCase): InstanceDecision | undefined {
+  const { active, tidy } = its.records;
+  if (tidy !== undefined)
+    return changeTags(deriveHealthState(its), tidy, 'first its outdated tags are cleaned up');
+  // For a healthy instance, the `result` tag lists the jobs anyway.
+  if (active === undefined || its.diagnosis.kind === 'healthy') return undefined;
+  const { unlisted } = findRepairJobs(active, its);
+  const tag = formatPending({ ...active, jobs: [...active.jobs, ...unlisted] });
+  if (unlisted.length === 0 || tag === active.tag) return undefined;
+  const because = `job ${unlisted.join(', ')} belongs to its repair ${active.id}, and is added to its tag`;
+  return changeTags('pending', { set: [tag], remove: [active.tag] }, because);
+}

@@ -1,0 +1,168 @@
+import { findEvacuation } from '../../state/incident-tags.ts';
+import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
+import type {
+  BlockReason,
+  Diagnosis,
+  RepairFacts,
+  RepairInstance,
+  RepairNode,
+  RepairNodeState,
+  Template,
+} from '../facts.ts';
+import {
+  HOST_STATUS,
+  type HostStatus,
+  MIRRORED,
+  ON_ONE_NODE,
+  type Storage,
+  type TableOutcome,
+  UNKNOWN_TEMPLATE,
+} from './table.ts';
+
+/** Nodes that can take instances: the sorted names of the online nodes. Key: UUID of the node group. */
+export type OnlineNodes = ReadonlyMap<string, readonly string[]>;
+
+export function groupOnlineNodes(nodes: RepairFacts['nodes']): OnlineNodes {
+  const online = [...nodes.values()].filter(({ state }) => state === 'online');
+  const groups = Map.groupBy(online, ({ group }) => group);
+  return new Map([...groups].map(([group, members]) => [group, members.map(({ name }) => name).sort()]));
+}
+
+/** Whether the node's group has another online node. */
+export function hasOtherOnlineNode(onlineNodes: OnlineNodes, { name, group }: RepairNode): boolean {
+  return onlineNodes.get(group)?.some((other) => other !== name) ?? false;
+}
+
+export const STORAGE = {
+  drbd: 'mirrored',
+  plain: 'local',
+  file: 'local',
+  sharedfile: 'shared',
+  gluster: 'shared',
+  rbd: 'shared',
+  ext: 'shared',
+  blockdev: 'shared',
+  diskless: 'shared',
+  unknown: undefined,
+} as const satisfies Readonly<Record<Template | 'unknown', Storage | undefined>>;
+
+/** The nodes of an instance. Undefined if Ganeti names none, or names a node that it does not list. */
+interface InstanceNodes {
+  readonly primary: RepairNode | undefined;
+  readonly secondary: RepairNode | undefined;
+  /** Whether its group has another online node. */
+  readonly hasOtherNode: boolean;
+}
+
+const STATE_TEXTS: Readonly<Record<RepairNodeState, string>> = {
+  online: 'online',
+  drained: 'drained',
+  offline: 'offline',
+  'not-vm-capable': 'not vm_capable',
+  'offline-running': 'marked offline, but still up',
+  unknown: 'in an unknown state',
+};
+
+/** Finds out what is wrong with an instance and how to repair it. Policy is not considered here. */
+export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagnosis {
+  const { primary, secondary } = nodes;
+  if (primary === undefined) return blockUnlistedNode('primary', instance.primary);
+  const mirrored = instance.template === 'drbd';
+  if (secondary === undefined && (mirrored || (instance.template === 'unknown' && instance.secondary))) {
+    return blockUnlistedNode('secondary', instance.secondary ?? '');
+  }
+  const outcome = findOutcome(instance, primary, secondary);
+  if (outcome.kind === 'healthy') return { kind: 'healthy', because: 'all its nodes are online' };
+  const rehearsed = findRehearsal(instance, nodes);
+  if (rehearsed !== undefined) return rehearsed;
+  const parts = [describeNode('primary', primary)];
+  // Other disk templates do not use a secondary.
+  if (mirrored || instance.template === 'unknown') parts.push(describeNode('secondary', secondary));
+  const found = parts.filter((part) => part !== '').join(', ');
+  if (outcome.kind === 'blocked') {
+    const because = `${found}: ${outcome.sentence}${describeRemedy(outcome.rule, primary, secondary)}`;
+    return { kind: 'blocked', rule: outcome.rule, because };
+  }
+  if (instance.adminState === 'offline') {
+    const why =
+      'its admin state is offline, so it is not repaired. To allow repairs: gnt-instance modify --online INSTANCE';
+    return { kind: 'blocked', rule: 'admin-offline', because: `${found}: ${why}` };
+  }
+  if (outcome.step === 'move' && !nodes.hasOtherNode) {
+    const why = 'its only copy is on that node, and its group has no other online node';
+    return { kind: 'blocked', rule: 'no-target', because: `${found}: ${why}` };
+  }
+  const { step, type, sentence } = outcome;
+  const isMigrationUnsafe = findEvacuation(primary.tags) === 'evacuate-failover';
+  if (isMigrationUnsafe && step === 'migrate') {
+    const why = 'that node reports a fault, so it is shut down and started on another node';
+    return { kind: 'broken', step: 'failover', type: 'failover', because: `${found}: ${why}` };
+  }
+  // Moving the disks stops an instance that runs. One that is down is not affected, so `migrate` is enough.
+  const isMovedWhileDown = step === 'move' && instance.adminState === 'down';
+  const needed = isMovedWhileDown ? 'migrate' : isMigrationUnsafe && type === 'migrate' ? 'failover' : type;
+  return { kind: 'broken', step, type: needed, because: `${found}: ${sentence}` };
+}
+
+/**
+ * A rehearsal must not replace mirrors, or reinstall a stopped instance. It leaves no running instance on its node. So
+ * such an instance has a real failure.
+ */
+function findRehearsal(
+  { adminState }: RepairInstance,
+  { primary, secondary }: InstanceNodes,
+): Diagnosis | undefined {
+  const node = [secondary, adminState === 'up' ? undefined : primary].find(
+    (one) => one?.tags?.includes(rehearsalTag) === true && findHostStatus(one) !== 'stays',
+  );
+  if (node === undefined) return undefined;
+  const because = `${node.name} was fenced for a rehearsal. If it does not come back: gnt-node remove-tags ${node.name} ${rehearsalTag}`;
+  return { kind: 'blocked', rule: 'rehearsal', because };
+}
+
+function findOutcome(
+  { template }: RepairInstance,
+  primary: RepairNode,
+  secondary: RepairNode | undefined,
+): TableOutcome {
+  const first = findHostStatus(primary);
+  const second = secondary === undefined ? 'stays' : findHostStatus(secondary);
+  if (template !== 'drbd' && template !== 'unknown') return ON_ONE_NODE[STORAGE[template]][first];
+  const outcome = MIRRORED[first][second];
+  const isRepairable =
+    outcome.kind === 'broken' || (outcome.kind === 'blocked' && outcome.rule === 'last-copy');
+  return template === 'unknown' && isRepairable ? UNKNOWN_TEMPLATE : outcome;
+}
+
+/**
+ * `gnt-ha maintenance` drains a node only for a short time, and moves its instances itself. New mirrors would be copied
+ * for nothing.
+ */
+function findHostStatus({ state, tags }: RepairNode): HostStatus {
+  const isKept = state === 'drained' && isInMaintenance(tags) && findEvacuation(tags) === undefined;
+  return isKept ? 'stays' : HOST_STATUS[state];
+}
+
+function describeNode(role: 'primary' | 'secondary', node: RepairNode | undefined): string {
+  if (node === undefined || node.state === 'online') return '';
+  return `its ${role} node ${node.name} is ${STATE_TEXTS[node.state]} (${node.because})`;
+}
+
+function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnosis {
+  const which = name === '' ? 'Ganeti names none' : `Ganeti does not list ${name}`;
+  const because = `its ${role} node is unknown (${which}): it is not repaired`;
+  return { kind: 'blocked', rule: 'node-unknown', because };
+}
+
+/** What an administrator can do about a blocked repair. Empty if only waiting helps. */
+function describeRemedy(rule: BlockReason, primary: RepairNode, secondary: RepairNode | undefined): string {
+  if (rule === 'node-running') {
+    const name = primary.state === 'offline-running' ? primary.name : (secondary?.name ?? primary.name);
+    return `. Fence ${name}, or set it online: gnt-ha readmit ${name}`;
+  }
+  if (rule === 'last-copy' && secondary !== undefined) {
+    const flag = secondary.state === 'drained' ? '--drained=no' : '--vm-capable=yes';
+    return `. To start it there: gnt-node modify ${flag} ${secondary.name}`;
+  }
+  return '';
+}

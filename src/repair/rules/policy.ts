@@ -1,0 +1,262 @@
+import { findEvacuation } from '../../state/incident-tags.ts';
+import {
+  type BrokenDiagnosis,
+  type Diagnosis,
+  type Policy,
+  type PolicySource,
+  REPAIR_TYPES,
+  type RepairFacts,
+  type RepairInstance,
+  type RepairPlan,
+  type RepairType,
+} from '../facts.ts';
+import {
+  CLUSTER,
+  LIMIT_TAGS,
+  limitsFromTags,
+  listTaggedObjects,
+  PRIORITY,
+  REPAIR_OFF,
+  readPriorities,
+  readRepairTagState,
+  readStartTag,
+  readTag,
+} from '../tags.ts';
+
+/** Whether a permission covers the needed kind of repair. Each kind also allows those with less risk. */
+export function permits(allowed: RepairType, needed: RepairType): boolean {
+  return REPAIR_TYPES.indexOf(needed) <= REPAIR_TYPES.indexOf(allowed);
+}
+
+/**
+ * The permission that the next step alone needs. A repair goes as far as it is allowed, because even half a repair
+ * may save the data.
+ */
+export function stepType({ step, type }: BrokenDiagnosis): RepairType {
+  return step === 'replace-secondary' ? 'fix-storage' : type;
+}
+
+/** Whether policy allows at least the first step, as far as that step is known. */
+export function mayStart(policy: Policy, diagnosis: Diagnosis): boolean {
+  if (policy.kind !== 'allowed') return false;
+  return diagnosis.kind !== 'broken' || permits(policy.type, stepType(diagnosis));
+}
+
+/**
+ * Finds expired suspensions, even if the object has another one that is still valid. Ganeti's
+ * doc/design-autorepair.rst wants their tags removed, but harep never did that.
+ */
+export function findExpiredSuspensions(
+  facts: Pick<RepairFacts, 'nowMs' | 'clusterTags' | 'groups' | 'instances'>,
+): RepairPlan['expired'] {
+  const expired: { readonly on: PolicySource; readonly tag: string }[] = [];
+  for (const { on, tags } of listTaggedObjects(facts)) {
+    for (const tag of tags) {
+      const read = readTag(tag);
+      if (read?.kind !== 'suspend' || read.untilMs === undefined) continue;
+      if (read.untilMs <= facts.nowMs) expired.push({ on, tag });
+    }
+  }
+  return expired;
+}
+
+/** Prefix of ganeti-ha's own tags. harep does not know them. */
+const OWN_PREFIX = 'ocf:repair:';
+
+/**
+ * One sentence for each tag that cannot be read or has no effect. It names the consequence and the command that
+ * removes the tag.
+ */
+export function tagWarnings(
+  facts: Pick<RepairFacts, 'clusterTags' | 'groups' | 'instances'>,
+): readonly string[] {
+  const warnings: string[] = [];
+  for (const { on, tags } of listTaggedObjects(facts)) {
+    warnings.push(...tags.flatMap((tag) => checkHarepTag(on, tag) ?? checkOwnTag(on, tag) ?? []));
+    if (on.object === 'instance') warnings.push(...checkRecords(on, tags));
+    warnings.push(...checkPriorities(on, tags));
+  }
+  return [...warnings, ...limitsFromTags(facts.clusterTags).warnings];
+}
+
+function checkHarepTag(on: PolicySource, tag: string): string | undefined {
+  const read = readTag(tag);
+  if (read?.kind === 'unreadable-suspend')
+    return formatWarning(on, tag, `suspends repairs forever: ${read.because}`);
+  if (read?.kind === 'unclear' && read.about === 'policy')
+    return formatWarning(on, tag, `blocks repairs: ${read.because}`);
+  const isRecord = read?.kind === 'unclear' || read?.kind === 'pending' || read?.kind === 'result';
+  return isRecord && on.object !== 'instance' ? formatMisplaced(on, tag) : undefined;
+}
+
+function checkRecords(on: PolicySource, tags: readonly string[]): readonly string[] {
+  return readRepairTagState(tags).unclear.map(({ tag, because }) =>
+    formatWarning(on, tag, `blocks the repairs of this instance: ${because}`),
+  );
+}
+
+function checkPriorities(on: PolicySource, tags: readonly string[]): readonly string[] {
+  const found = readPriorities(tags);
+  const best = Math.max(...found.flatMap(({ priority }) => priority ?? []));
+  return found
+    .filter(({ priority }) => priority !== best)
+    .map(({ tag, priority }) => {
+      const higher = `, because ${PRIORITY}${best} is higher`;
+      const why = priority === undefined ? ': it needs a whole number from 0 to 100' : higher;
+      return formatWarning(on, tag, `has no effect${why}`);
+    });
+}
+
+/** An unknown tag with our prefix is probably misspelled, and somebody relies on it. */
+function checkOwnTag(on: PolicySource, tag: string): string | undefined {
+  if (!tag.startsWith(OWN_PREFIX) || tag.startsWith(PRIORITY)) return undefined;
+  const ofCluster = tag === REPAIR_OFF || Object.values(LIMIT_TAGS).some((prefix) => tag.startsWith(prefix));
+  const known = ofCluster || readStartTag(tag) !== undefined;
+  if (!known) return formatWarning(on, tag, 'is not known and has no effect');
+  return on.object === (ofCluster ? 'cluster' : 'instance') ? undefined : formatMisplaced(on, tag);
+}
+
+function formatMisplaced(on: PolicySource, tag: string): string {
+  return formatWarning(on, tag, `has no effect on ${on.object === 'instance' ? 'an' : 'a'} ${on.object}`);
+}
+
+function formatWarning({ object, name }: PolicySource, tag: string, what: string): string {
+  const owner = object === 'cluster' ? '' : ` of ${object} ${name}`;
+  const arguments_ = object === 'cluster' ? tag : `${name} ${tag}`;
+  const subject = object === 'cluster' ? 'The cluster tag' : 'The tag';
+  return `${subject} ${tag}${owner} ${what}. Remove it: gnt-${object} remove-tags ${arguments_}`;
+}
+
+type TaggedInstance = Pick<RepairInstance, 'name' | 'primary' | 'tags'>;
+
+/**
+ * Returns a function that reads the tags of an instance. If they say nothing, those of its group count, then those of
+ * the cluster. The tags of groups and cluster are read only once.
+ */
+function createTagLookup<Value>(
+  { clusterTags, groups, nodes }: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
+  read: (tags: readonly string[], from: PolicySource) => Value | undefined,
+): (instance: TaggedInstance) => Value | undefined {
+  const ofCluster = read(clusterTags, CLUSTER);
+  const ofGroups = new Map(
+    [...groups.values()].map(({ uuid, name, tags }) => [uuid, read(tags, { object: 'group', name })]),
+  );
+  return ({ name, primary, tags }) =>
+    read(tags, { object: 'instance', name }) ?? ofGroups.get(nodes.get(primary)?.group ?? '') ?? ofCluster;
+}
+
+/** Returns a function that finds the policy of an instance. */
+export function createPolicyLookup(
+  facts: Pick<RepairFacts, 'nowMs' | 'clusterTags' | 'groups' | 'nodes'>,
+): (instance: TaggedInstance & { readonly secondary?: string | undefined }) => Policy {
+  const evacuations = findEvacuations(facts.nodes);
+  const byTags = createTagLookup(facts, (tags, from) => {
+    const policy = readPolicy(tags, from, facts.nowMs);
+    return policy.kind === 'none' ? undefined : policy;
+  });
+  return (instance) => {
+    const policy = byTags(instance) ?? { kind: 'none' };
+    const evacuation = evacuations.get(instance.primary) ?? evacuations.get(instance.secondary ?? '');
+    return evacuation === undefined ? policy : allowMore(policy, evacuation);
+  };
+}
+
+type Allowed = Extract<Policy, { kind: 'allowed' }>;
+
+/** Nodes that reported a fault, and what their instances may do to leave them. */
+function findEvacuations(nodes: RepairFacts['nodes']): ReadonlyMap<string, Allowed> {
+  return new Map(
+    [...nodes.values()].flatMap(({ name, tags }) => {
+      const evacuation = findEvacuation(tags);
+      if (evacuation === undefined) return [];
+      const type = evacuation === 'evacuate' ? 'migrate' : 'failover';
+      return [[name, { kind: 'allowed', type, from: { object: 'node', name } }]];
+    }),
+  );
+}
+
+/** Such a node must become empty, whatever the tags of its instances allow. But a suspension still counts. */
+function allowMore(policy: Policy, evacuation: Allowed): Policy {
+  if (policy.kind === 'none') return evacuation;
+  return policy.kind === 'allowed' && !permits(policy.type, evacuation.type) ? evacuation : policy;
+}
+
+/** The policy that the tags of one object set. `none`: the next object decides. The most restrictive tag wins. */
+export function readPolicy(tags: readonly string[], from: PolicySource, nowMs: number): Policy {
+  let suspended: Extract<Policy, { kind: 'suspended' }> | undefined;
+  let unclear: Policy | undefined;
+  let allowed: RepairType | undefined;
+  // Ganeti does not order tags. Sorting makes every pass name the same tag.
+  for (const text of tags.toSorted()) {
+    const tag = readTag(text);
+    switch (tag?.kind) {
+      case 'suspend':
+      case 'unreadable-suspend': {
+        const untilMs = tag.kind === 'suspend' ? tag.untilMs : undefined;
+        if (untilMs !== undefined && untilMs <= nowMs) break;
+        if (suspended === undefined || isLonger(untilMs, suspended.untilMs)) {
+          suspended = { kind: 'suspended', untilMs, from, tag: tag.tag };
+        }
+        break;
+      }
+      case 'policy':
+        if (allowed === undefined || permits(allowed, tag.type)) allowed = tag.type;
+        break;
+      case 'unclear':
+        if (tag.about === 'policy') unclear ??= { kind: 'unclear', tag: tag.tag, from };
+        break;
+      default:
+    }
+  }
+  if (suspended !== undefined) return suspended;
+  if (unclear !== undefined) return unclear;
+  return allowed === undefined ? { kind: 'none' } : { kind: 'allowed', type: allowed, from };
+}
+
+/** Undefined means forever. */
+function isLonger(one: number | undefined, other: number | undefined): boolean {
+  return other !== undefined && (one === undefined || one > other);
+}
+
+/** Decides which instance comes first if not all can be repaired at once. */
+export interface Importance {
+  /** 0 to 100. Higher comes first. */
+  readonly priority: number;
+  /** Whether the administrator wants the instance to run. */
+  readonly up: boolean;
+  /** When the pending repair was requested, in seconds since the epoch. `MAX_SAFE_INTEGER` if none is pending. */
+  readonly since: number;
+  readonly name: string;
+}
+
+export const DEFAULT_PRIORITY = 50;
+
+/**
+ * Returns a function that rates an instance. The priority tag of the nearest object counts: instance, group, cluster.
+ */
+export function createImportanceLookup(
+  facts: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
+): (instance: TaggedInstance & Pick<RepairInstance, 'adminState'>, since: number | undefined) => Importance {
+  const priorityOf = createTagLookup(facts, findHighestPriority);
+  return (instance, since = Number.MAX_SAFE_INTEGER) => ({
+    priority: priorityOf(instance) ?? DEFAULT_PRIORITY,
+    up: instance.adminState === 'up',
+    since,
+    name: instance.name,
+  });
+}
+
+/** For `sort`. At the same priority, instances that should run come first, then the oldest pending repair. */
+export function moreImportantFirst(one: Importance, other: Importance): number {
+  return (
+    other.priority - one.priority ||
+    Number(other.up) - Number(one.up) ||
+    one.since - other.since ||
+    (one.name < other.name ? -1 : one.name > other.name ? 1 : 0)
+  );
+}
+
+function findHighestPriority(tags: readonly string[]): number | undefined {
+  const found = readPriorities(tags).flatMap(({ priority }) => priority ?? []);
+  return found.length === 0 ? undefined : Math.max(...found);
+}

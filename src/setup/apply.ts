@@ -1,0 +1,184 @@
+import type { Env, Outcome } from '../env/env.ts';
+import { queryPlacement } from '../pacemaker/cib.ts';
+import { queryClusterState } from '../pacemaker/crm-mon.ts';
+import { describeOutcome } from '../pacemaker/tools.ts';
+import type { FenceDevice } from './cib.ts';
+import type { MembershipStep, SetupFacts } from './rules/facts.ts';
+import { leaveCommand } from './rules/plan.ts';
+import { isRemoteNow, planRemoteUndo, REMOTE_PORT } from './rules/remote.ts';
+
+/** Undefined: it is done. Otherwise: what went wrong. */
+type Problem = string | undefined;
+
+const STEP_TIMEOUT_MS = 300_000;
+
+/** Does one step after the other. Every step may be done again after an interruption. */
+export async function formCluster(
+  env: Env,
+  steps: readonly MembershipStep[],
+  print: (text: string) => void,
+): Promise<Problem> {
+  for (const step of steps) {
+    print(`${step.text}\n`);
+    const problem = await runStep(env, step);
+    if (problem !== undefined) return `${step.text}: ${problem}`;
+  }
+  return undefined;
+}
+
+async function runStep(env: Env, step: MembershipStep): Promise<Problem> {
+  if ('leaving' in step) return await waitUntilLeft(env, step.leaving);
+  if ('file' in step) {
+    const written = env.files.write(step.file, step.content, 0o644);
+    return written.kind === 'failed' ? written.message : undefined;
+  }
+  const { program, args } = step;
+  const outcome = await env.run({ program, args, timeoutMs: STEP_TIMEOUT_MS });
+  if (outcome.kind !== 'exited' || outcome.code !== 0) return describeOutcome(outcome);
+  // `gnt-cluster command` always exits with 0, and prints the code of each node.
+  const failed = /^return code = [1-9]/m.test(outcome.stdout);
+  return failed ? outcome.stdout.trim() : undefined;
+}
+
+const MEMBERS_TIMEOUT_MS = 120_000;
+
+const ROLES_TIMEOUT_MS = 180_000;
+
+const POLL_MS = 1_000;
+
+async function waitUntil(env: Env, timeoutMs: number, isDone: () => Promise<boolean>): Promise<boolean> {
+  const end = env.clock.monotonic() + timeoutMs;
+  while (env.clock.monotonic() < end) {
+    if (await isDone()) return true;
+    await env.clock.sleep(POLL_MS);
+  }
+  return false;
+}
+
+/** Not with `crm_resource --wait`: in Pacemaker 3.0 a degraded monitor can keep it from ending. */
+async function waitUntilLeft(env: Env, names: readonly string[]): Promise<Problem> {
+  const haveLeft = await waitUntil(env, MEMBERS_TIMEOUT_MS, async () => {
+    const answer = await queryClusterState(env, POLL_MS * 5);
+    return (
+      answer.kind === 'ok' &&
+      !answer.state.nodes.some(
+        ({ name, online, pending, unclean }) => names.includes(name) && (online || pending || unclean),
+      )
+    );
+  });
+  return haveLeft
+    ? undefined
+    : `${names.join(', ')} has not left, and was not fenced. If it is off: stonith_admin --confirm ${names[0]}`;
+}
+
+/** Returns false if not all nodes became members in time. `remote`: Pacemaker's names of nodes that do not count. */
+export async function waitForMembers(
+  env: Env,
+  { nodes, offline }: SetupFacts,
+  remote: readonly string[],
+): Promise<boolean> {
+  return await waitUntil(env, MEMBERS_TIMEOUT_MS, async () => {
+    const answer = await queryClusterState(env, POLL_MS * 5);
+    if (answer.kind !== 'ok' || !answer.state.quorum) return false;
+    const members = answer.state.nodes.filter(({ name, online }) => online && !remote.includes(name));
+    return members.length >= nodes.length - offline.length - remote.length;
+  });
+}
+
+/**
+ * Returns a new remote node whose daemon cannot be reached. Pacemaker would want to fence it. After its start the daemon
+ * computes parameters for TLS, and listens only then.
+ */
+export async function findClosedPort(
+  env: Env,
+  facts: SetupFacts,
+  remote: readonly string[],
+): Promise<string | undefined> {
+  const fresh = facts.nodes.filter(
+    (node) => remote.includes(node.report?.hostname ?? '') && !isRemoteNow(facts, node),
+  );
+  for (const { name, addresses } of fresh) {
+    const isOpen = async (): Promise<boolean> =>
+      (await env.net.probeTcp(addresses[0] ?? name, REMOTE_PORT, POLL_MS)).kind === 'ok';
+    if (!(await waitUntil(env, MEMBERS_TIMEOUT_MS, isOpen))) return name;
+  }
+  return undefined;
+}
+
+/** Returns the remote nodes that were not connected in time. Waits longer than their `reconnect_interval`. */
+export async function waitForConnections(env: Env, remote: readonly string[]): Promise<readonly string[]> {
+  let missing = remote;
+  await waitUntil(env, ROLES_TIMEOUT_MS, async () => {
+    const answer = await queryClusterState(env, POLL_MS * 5);
+    const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
+    missing = remote.filter((name) => !nodes.some((one) => one.name === name && one.online));
+    return missing.length === 0;
+  });
+  return missing;
+}
+
+/** Returns false if the roles did not start in time: ganeti-node on all nodes in service, and ganeti-master on one. */
+export async function waitForRoles(env: Env, { nodes, offline }: SetupFacts): Promise<boolean> {
+  const answer = await queryClusterState(env, POLL_MS * 5);
+  const resting = answer.kind === 'ok' ? answer.state.nodes.filter(({ standby }) => standby).length : 0;
+  return await waitUntil(env, ROLES_TIMEOUT_MS, async () => {
+    const instances = (await queryPlacement(env, POLL_MS * 5))?.instances ?? [];
+    const count = (type: string): number =>
+      instances.filter((one) => one.type === type && one.role === 'Started').flatMap((one) => one.nodes)
+        .length;
+    return count('ganeti-node') >= nodes.length - offline.length - resting && count('ganeti-master') === 1;
+  });
+}
+
+/** Adds this to Pacemaker's configuration in one step. Everything else in it stays. */
+export async function configurePacemaker(env: Env, xml: string): Promise<Problem> {
+  const args = ['--modify', '--allow-create', '--xml-pipe'];
+  // Not as an argument: every user of this host could read the passwords of the fence devices in it.
+  const outcome = await env.run({ program: 'cibadmin', args, input: xml, timeoutMs: STEP_TIMEOUT_MS });
+  return outcome.kind === 'exited' && outcome.code === 0 ? undefined : describeOutcome(outcome);
+}
+
+const DEVICE_TIMEOUT_MS = 60_000;
+
+/** Asks the device for the power status of its node, as Pacemaker does. */
+export async function tryFenceDevice(env: Env, { node, agent, options }: FenceDevice): Promise<Outcome> {
+  const input = Object.entries({ action: 'status', nodename: node, plug: node, ...options })
+    .map(([name, value]) => `${name}=${value}\n`)
+    .join('');
+  return await env.run({ program: agent, args: [], input, timeoutMs: DEVICE_TIMEOUT_MS });
+}
+
+/** The parts of the configuration that `gnt-ha setup` makes, in the order in which they can be deleted. */
+const ELEMENTS: readonly string[] = [
+  '<rsc_order id="order-ganeti-node-clone-ganeti-master-Optional"/>',
+  '<rsc_colocation id="colocation-ganeti-master-ganeti-node-clone-INFINITY"/>',
+  '<rsc_location id="location-ganeti-master"/>',
+  '<rsc_location id="location-ganeti-master-1"/>',
+  '<rsc_location id="location-ganeti-master-members"/>',
+  '<primitive id="ganeti-master"/>',
+  '<clone id="ganeti-node-clone"/>',
+];
+
+/** Removes the resources. Ganeti's daemons and instances go on. */
+export async function removeRoles(env: Env): Promise<Problem> {
+  for (const element of ELEMENTS) {
+    const args = ['--delete', '--xml-text', element];
+    const outcome = await env.run({ program: 'cibadmin', args, timeoutMs: STEP_TIMEOUT_MS });
+    if (outcome.kind !== 'exited' || outcome.code !== 0) return describeOutcome(outcome);
+  }
+  // Pacemaker still stops the resources. Only then may it be stopped itself, or the master role would move.
+  const waited = await env.run({ program: 'crm_resource', args: ['--wait'], timeoutMs: STEP_TIMEOUT_MS });
+  return waited.kind === 'exited' && waited.code === 0 ? undefined : describeOutcome(waited);
+}
+
+/** Ends the Pacemaker cluster on all nodes, and deletes its files. */
+export async function dissolveCluster(env: Env, facts: SetupFacts): Promise<Problem> {
+  // The remote nodes leave first. Otherwise they would be fenced when their members stop.
+  const problem = await formCluster(env, planRemoteUndo(facts), () => {});
+  if (problem !== undefined) return problem;
+  return await runStep(env, {
+    text: '',
+    program: 'gnt-cluster',
+    args: ['command', leaveCommand(facts.hasSystemd)],
+  });
+}

@@ -1,0 +1,234 @@
+import { escapeXml } from '../ocf/metadata.ts';
+import { configuredResources, isTrue, pairsOf } from '../pacemaker/cib.ts';
+import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
+
+/**
+ * Pacemaker's configuration of our agents, as the documented `pcs` commands make it: the same ids, so that it makes no
+ * difference who configured them. docs/configure.md explains each line.
+ */
+export const ROLE_CONFIGURATION = `<configuration>
+  <crm_config>
+    <cluster_property_set id="cib-bootstrap-options">
+      <nvpair id="cib-bootstrap-options-stonith-action" name="stonith-action" value="off"/>
+      <nvpair id="cib-bootstrap-options-concurrent-fencing" name="concurrent-fencing" value="true"/>
+      <nvpair id="cib-bootstrap-options-no-quorum-policy" name="no-quorum-policy" value="stop"/>
+    </cluster_property_set>
+  </crm_config>
+  <resources>
+    <clone id="ganeti-node-clone">
+      <primitive id="ganeti-node" class="ocf" provider="ganeti" type="ganeti-node">
+        <operations>
+          <op id="ganeti-node-monitor-interval-20s" name="monitor" interval="20s" timeout="30s"/>
+          <op id="ganeti-node-notify-interval-0s" name="notify" interval="0s" timeout="60s"/>
+          <op id="ganeti-node-start-interval-0s" name="start" interval="0s" timeout="60s"/>
+          <op id="ganeti-node-stop-interval-0s" name="stop" interval="0s" timeout="60s"/>
+        </operations>
+      </primitive>
+      <meta_attributes id="ganeti-node-clone-meta_attributes">
+        <nvpair id="ganeti-node-clone-meta_attributes-interleave" name="interleave" value="true"/>
+        <nvpair id="ganeti-node-clone-meta_attributes-notify" name="notify" value="true"/>
+      </meta_attributes>
+    </clone>
+    <primitive id="ganeti-master" class="ocf" provider="ganeti" type="ganeti-master">
+      <meta_attributes id="ganeti-master-meta_attributes">
+        <nvpair id="ganeti-master-meta_attributes-failure-timeout" name="failure-timeout" value="10min"/>
+        <nvpair id="ganeti-master-meta_attributes-migration-threshold" name="migration-threshold" value="3"/>
+        <nvpair id="ganeti-master-meta_attributes-resource-stickiness" name="resource-stickiness" value="1000"/>
+      </meta_attributes>
+      <operations>
+        <op id="ganeti-master-monitor-interval-20s" name="monitor" interval="20s" timeout="30s"/>
+        <op id="ganeti-master-start-interval-0s" name="start" interval="0s" timeout="300s"/>
+        <op id="ganeti-master-stop-interval-0s" name="stop" interval="0s" timeout="60s"/>
+      </operations>
+    </primitive>
+  </resources>
+  <constraints>
+    <rsc_order id="order-ganeti-node-clone-ganeti-master-Optional" kind="Optional"
+      first="ganeti-node-clone" first-action="start" then="ganeti-master" then-action="start"/>
+    <rsc_colocation id="colocation-ganeti-master-ganeti-node-clone-INFINITY" score="INFINITY"
+      rsc="ganeti-master" with-rsc="ganeti-node-clone"/>
+    <rsc_location id="location-ganeti-master" rsc="ganeti-master">
+      <rule id="location-ganeti-master-rule" score="-INFINITY">
+        <expression id="location-ganeti-master-rule-expr"
+          attribute="ganeti-master-candidate" operation="eq" value="false"/>
+      </rule>
+    </rsc_location>
+    <rsc_location id="location-ganeti-master-1" rsc="ganeti-master">
+      <rule id="location-ganeti-master-1-rule" score="5000">
+        <expression id="location-ganeti-master-1-rule-expr"
+          attribute="ganeti-master-moved" operation="eq" value="true"/>
+      </rule>
+    </rsc_location>
+  </constraints>
+</configuration>
+`;
+
+/**
+ * Returns `ROLE_CONFIGURATION` without the cluster properties that are set already: other resources may need them.
+ * `conflicts` has a message for each that has another value than ours.
+ */
+export function keepProperties(present: XmlElement | undefined): { xml: string; conflicts: string[] } {
+  const sets = childrenOf(childOf(present, 'crm_config'), 'cluster_property_set');
+  const conflicts: string[] = [];
+  const property = /^ *<nvpair id="cib-bootstrap-options-.*" name="(.*)" value="(.*)"\/>\n/gm;
+  const xml = ROLE_CONFIGURATION.replace(property, (line: string, name: string, wanted: string) => {
+    const pair = sets.flatMap(({ children }) => children).find(({ attributes }) => attributes.name === name);
+    if (pair === undefined) return line;
+    if (pair.attributes.value !== wanted)
+      conflicts.push(
+        `Your property ${name}=${pair.attributes.value} stays. For ganeti-ha this is better: crm_attribute -n ${name} -v ${wanted}`,
+      );
+    return '';
+  });
+  return { xml, conflicts };
+}
+
+/**
+ * Keeps the master role from remote nodes. It is not even probed there, so that a dead one does not delay its start.
+ */
+export const MEMBERS_ONLY_CONFIGURATION = `<configuration>
+  <constraints>
+    <rsc_location id="location-ganeti-master-members" rsc="ganeti-master" resource-discovery="never">
+      <rule id="location-ganeti-master-members-rule" score="-INFINITY">
+        <expression id="location-ganeti-master-members-rule-expr" attribute="#kind" operation="ne" value="cluster"/>
+      </rule>
+    </rsc_location>
+  </constraints>
+</configuration>
+`;
+
+/** The description of a connection that `gnt-ha setup` made. Only such a connection is removed later. */
+export const OWN_CONNECTION = 'Made by gnt-ha setup';
+
+/**
+ * The connections to these remote nodes. While Pacemaker tries to connect to a dead node, the master role cannot start.
+ * So an attempt is short and rare, and with `on-fail=stop` the other members do not repeat it.
+ */
+export function remoteConfiguration(
+  nodes: readonly { readonly name: string; readonly address: string }[],
+): string {
+  const connections = nodes.map(
+    ({
+      name,
+      address,
+    }) => `    <primitive id="${name}" class="ocf" provider="pacemaker" type="remote" description="${OWN_CONNECTION}">
+      <instance_attributes id="${name}-instance_attributes">
+        <nvpair id="${name}-instance_attributes-server" name="server" value="${escapeXml(address)}"/>
+        <nvpair id="${name}-instance_attributes-reconnect_interval" name="reconnect_interval" value="120s"/>
+      </instance_attributes>
+      <meta_attributes id="${name}-meta_attributes">
+        <nvpair id="${name}-meta_attributes-resource-stickiness" name="resource-stickiness" value="1"/>
+      </meta_attributes>
+      <operations>
+        <op id="${name}-monitor-interval-10s" name="monitor" interval="10s" timeout="20s"/>
+        <op id="${name}-start-interval-0s" name="start" interval="0s" timeout="15s" on-fail="stop"/>
+      </operations>
+    </primitive>
+`,
+  );
+  return `<configuration>\n  <resources>\n${connections.join('')}  </resources>\n</configuration>\n`;
+}
+
+/** Returns the ids of our agents that are configured under another name. A second one of them would do harm. */
+export function findOtherAgents({ name, attributes, children }: XmlElement): readonly string[] {
+  const { id = '', provider } = attributes;
+  const isOther =
+    name === 'primitive' && provider === 'ganeti' && !['ganeti-node', 'ganeti-master'].includes(id);
+  return [...(isOther ? [id] : []), ...children.flatMap(findOtherAgents)];
+}
+
+/** A fence device that switches one node off. */
+export interface FenceDevice {
+  /** Pacemaker's name of the node. */
+  readonly node: string;
+  /** For example `fence_ipmilan`. */
+  readonly agent: string;
+  readonly options: Readonly<Record<string, string>>;
+}
+
+export function hasFenceDevices(configuration: XmlElement | undefined): boolean {
+  return configuredResources(configuration).some(({ settings }) => settings.attributes.class === 'stonith');
+}
+
+/** Setup puts no device into a group or a clone. So those are not its own, and it copies none of them. */
+function listTopDevices(configuration: XmlElement | undefined): readonly XmlElement[] {
+  return childrenOf(childOf(configuration, 'resources'), 'primitive').filter(
+    ({ attributes }) => attributes.class === 'stonith',
+  );
+}
+
+/** Reads what `fencingConfiguration` wrote. Empty while fencing is off, so that no hook switches it on again. */
+export function readOwnDevices(configuration: XmlElement | undefined): readonly FenceDevice[] {
+  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
+  if (!isTrue(properties['stonith-enabled'] ?? 'true')) return [];
+  return listTopDevices(configuration).flatMap((device) => {
+    const { id, type: agent = '' } = device.attributes;
+    const { pcmk_host_list: node = '', ...options } = pairsOf(device, 'instance_attributes');
+    return id === `fence-${node}` ? [{ node, agent, options }] : [];
+  });
+}
+
+/**
+ * Returns the device of a node. A new node gets a copy, but only if several devices exist and all are alike. A copy of
+ * the address of a BMC would switch off the wrong machine.
+ */
+export function deviceFor(known: readonly FenceDevice[], node: string): FenceDevice | undefined {
+  const copies = known.map(({ agent, options: { pcmk_delay_base: _, ...options } }) => ({
+    node,
+    agent,
+    options,
+  }));
+  const areAlike = copies.length > 1 && new Set(copies.map((copy) => JSON.stringify(copy))).size === 1;
+  return known.find((device) => device.node === node) ?? (areAlike ? copies[0] : undefined);
+}
+
+/** The configuration of these fence devices. Without any, fencing is switched off. */
+export function fencingConfiguration(devices: readonly FenceDevice[]): string {
+  const enabled = `<nvpair id="cib-bootstrap-options-stonith-enabled" name="stonith-enabled" value="${devices.length > 0}"/>`;
+  return `<configuration>
+  <crm_config>
+    <cluster_property_set id="cib-bootstrap-options">
+      ${enabled}
+    </cluster_property_set>
+  </crm_config>
+  <resources>
+${devices.map(deviceXml).join('')}  </resources>
+</configuration>
+`;
+}
+
+function deviceXml({ node, agent, options }: FenceDevice): string {
+  const id = `fence-${node}`;
+  const pairs = Object.entries({ pcmk_host_list: node, ...options }).map(
+    ([name, value]) =>
+      `        <nvpair id="${escapeXml(`${id}-instance_attributes-${name}`)}" name="${escapeXml(name)}" value="${escapeXml(value)}"/>\n`,
+  );
+  return `    <primitive id="${id}" class="stonith" type="${escapeXml(agent)}">
+      <instance_attributes id="${id}-instance_attributes">
+${pairs.join('')}      </instance_attributes>
+      <operations>
+        <op id="${id}-monitor-interval-60s" name="monitor" interval="60s"/>
+      </operations>
+    </primitive>
+`;
+}
+
+/**
+ * Returns the ids of the elements of `wanted` that `present` does not have, or has with another value. Only the
+ * outermost new element is named. Empty: nothing has to be changed.
+ */
+export function findDifferences(wanted: XmlElement, present: XmlElement | undefined): readonly string[] {
+  const { id = wanted.name } = wanted.attributes;
+  const isEqual =
+    present !== undefined &&
+    Object.entries(wanted.attributes).every(([name, value]) => present.attributes[name] === value);
+  if (!isEqual) return [id];
+  return wanted.children.flatMap((child) =>
+    findDifferences(
+      child,
+      present.children.find(
+        ({ name, attributes }) => name === child.name && attributes.id === child.attributes.id,
+      ),
+    ),
+  );
+}

@@ -1,0 +1,114 @@
+import { observeForCommand } from '../cluster/observe.ts';
+import { nodesWithState } from '../cluster/rules/snapshot.ts';
+import { findOwnName } from '../cluster/self.ts';
+import type { Env } from '../env/env.ts';
+import { MASTER_STARTED, SETUP_LOG } from '../env/paths.ts';
+import { hasSystemd } from '../ganeti/daemons.ts';
+import { isAgentSource, queryJobReasons, queryUnfinishedJobs } from '../ganeti/jobs.ts';
+import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import { queryCandidatePoolSize, queryNodes } from '../ganeti/queries.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
+import { CANDIDATE_ATTRIBUTE, setAttributeOf } from '../pacemaker/attributes.ts';
+import { queryClusterState } from '../pacemaker/crm-mon.ts';
+import { COROSYNC_CONF } from '../pacemaker/membership.ts';
+import { deviceFor, hasFenceDevices, readOwnDevices } from './cib.ts';
+import { queryConfiguration } from './observe.ts';
+import { FORCE_REASON, findAdvice, findRefusal, mayLeave, readNodeChange } from './rules/hook.ts';
+import { isUnedited, leaveCommand } from './rules/plan.ts';
+
+/** For the whole hook. The job holds its locks meanwhile. */
+const TIMEOUT_MS = 4_000;
+
+/**
+ * Runs before or after a job changes a node. Returns a refusal before the change, or advice after
+ * it. Returns nothing if luxid or Pacemaker does not answer.
+ */
+export async function runHook(unbounded: Env): Promise<string | undefined> {
+  const env = boundedEnv(unbounded, deadlineIn(unbounded.clock, TIMEOUT_MS, 0));
+  const { GANETI_HOOKS_PHASE: phase, GANETI_OBJECT_TYPE: type, GANETI_OP_TARGET: node } = env.vars;
+  if (type !== 'NODE' || node === undefined) return undefined;
+  const isRemoved = phase === 'post' && env.vars.GANETI_HOOKS_PATH === 'node-remove';
+  if (isRemoved && env.files.stat(MASTER_STARTED).kind !== 'file') {
+    await leaveIfRemoved(env, node);
+    return undefined;
+  }
+  const socket = luxiSocket('/var/run/ganeti');
+  const done = await withLuxi(
+    env,
+    { socket, connectTimeoutMs: TIMEOUT_MS, requestTimeoutMs: TIMEOUT_MS },
+    (call) => (phase === 'pre' ? checkChange(env, call, node) : notifyPacemaker(env, call, node)),
+  );
+  return done.kind === 'ok' ? done.value : undefined;
+}
+
+async function checkChange(env: Env, call: LuxiCall, node: string): Promise<string | undefined> {
+  const change = readNodeChange(env.vars);
+  if (change === undefined) return undefined;
+  const nodes = await queryNodes(call);
+  const names = nodes.map(({ name }) => name);
+  if (await isExempt(call, node, names)) return undefined;
+  const poolSize = await queryCandidatePoolSize(call);
+  const members = nodesWithState(await observeForCommand(env, names), 'member');
+  return findRefusal(node, change, { nodes, members, poolSize });
+}
+
+/** Whether the job is forced, or from ganeti-ha. A hook gets no job id, so all jobs for the node are checked. */
+async function isExempt(call: LuxiCall, node: string, names: readonly string[]): Promise<boolean> {
+  const jobs = (await queryUnfinishedJobs(call, names)).filter(({ about }) => about.includes(node));
+  if (jobs.length === 0) return true;
+  if (jobs.some(({ source }) => isAgentSource(source) || source?.startsWith('gnt-ha'))) return true;
+  const ids = jobs.map(({ id }) => id);
+  return (await queryJobReasons(call, ids)).includes(FORCE_REASON);
+}
+
+/** The master sets the attribute of the node, because Ganeti runs no hook on a node that is offline. */
+async function notifyPacemaker(env: Env, call: LuxiCall, node: string): Promise<string | undefined> {
+  const hook = env.vars.GANETI_HOOKS_PATH ?? '';
+  const nodes = await queryNodes(call);
+  const { answer, names } = await observeForCommand(env, [
+    ...new Set([...nodes.map(({ name }) => name), node]),
+  ]);
+  if (answer.kind === 'unavailable') return undefined;
+  const name = pacemakerNameOf(names, node);
+  const seen = answer.state.nodes.find((one) => one.name === name);
+  const wanted = String(nodes.some((one) => one.name === node && one.masterCandidate));
+  // If this fails, the next monitor on the node sets it.
+  if (seen?.online === true && seen.attributes[CANDIDATE_ATTRIBUTE] !== wanted)
+    await setAttributeOf(env, seen.name, CANDIDATE_ATTRIBUTE, wanted, TIMEOUT_MS);
+  const advice = findAdvice(hook, node, name);
+  if (advice === undefined || !(await mayFollow(env, name ?? node))) return advice;
+  const isStarted = await runInBackground(env, ['/usr/sbin/gnt-ha', 'setup', '--nodes-only', '--yes']);
+  return isStarted ? `Pacemaker follows in the background. For the result, see ${SETUP_LOG}` : advice;
+}
+
+/** No hook changes what an administrator has made, or guesses a fence device. `name`: of the node in Pacemaker. */
+async function mayFollow(env: Env, name: string): Promise<boolean> {
+  const conf = env.files.read(COROSYNC_CONF);
+  if (conf.kind !== 'text' || !isUnedited(conf.text)) return false;
+  const present = await queryConfiguration(env);
+  return (
+    present !== undefined &&
+    (!hasFenceDevices(present) || deviceFor(readOwnDevices(present), name) !== undefined)
+  );
+}
+
+/** A removed node must stop its own Pacemaker, because the master has no ssh to it any more. */
+async function leaveIfRemoved(env: Env, removed: string): Promise<void> {
+  const read = readSsconf(env.files, env.vars.GANETI_DATA_DIR ?? '');
+  if (read.kind !== 'ok') return;
+  const nodes = [...new Set([...read.ssconf.nodeList, removed])];
+  const me = await findOwnName(env, { onNode: undefined }, nodes);
+  if (me.kind !== 'known' || me.name !== removed || !(await mayFollow(env, env.host.nodename))) return;
+  const answer = await queryClusterState(env, TIMEOUT_MS);
+  if (answer.kind === 'ok' && mayLeave(answer.state, nodes.length - read.ssconf.offlineNodes.length))
+    await runInBackground(env, ['sh', '-c', leaveCommand(hasSystemd(env))]);
+}
+
+/** The job of the hook holds Ganeti's big lock. A failover must not wait for it. */
+async function runInBackground(env: Env, command: readonly string[]): Promise<boolean> {
+  const args = ['-c', `exec >>${SETUP_LOG} 2>&1 </dev/null; date; setsid -f "$@"`, 'sh', ...command];
+  const outcome = await env.run({ program: 'sh', args, timeoutMs: TIMEOUT_MS });
+  return outcome.kind === 'exited' && outcome.code === 0;
+}

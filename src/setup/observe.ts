@@ -1,0 +1,117 @@
+import { createHash } from 'node:crypto';
+import * as v from 'valibot';
+import type { Env } from '../env/env.ts';
+import { hasSystemd } from '../ganeti/daemons.ts';
+import { parseJson } from '../ganeti/json.ts';
+import { readClusterName, type Ssconf } from '../ganeti/ssconf.ts';
+import { CIB_FILE, configuredConnections } from '../pacemaker/cib.ts';
+import { COROSYNC_CONF, corosyncMembers } from '../pacemaker/membership.ts';
+import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/tools.ts';
+import { OWN_CONNECTION } from './cib.ts';
+import type { HostReport, SetupFacts, SetupNode } from './rules/facts.ts';
+import { REMOTE_KEY, WAS_CAPABLE_TAG } from './rules/remote.ts';
+
+const REPORT = v.object({
+  version: v.string(),
+  // The name becomes a part of corosync.conf and of Pacemaker's configuration.
+  hostname: v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9_.-]*$/)),
+  corosyncConf: v.string(),
+  resources: v.number(),
+  isRunning: v.boolean(),
+  canBeMember: v.boolean(),
+  canBeRemote: v.boolean(),
+  remoteKeyHash: v.string(),
+  members: v.array(v.string()),
+  connections: v.array(v.object({ name: v.string(), isOwn: v.boolean() })),
+});
+
+/** What this host reports about itself to `gnt-ha setup` on the master. */
+export async function reportHost(env: Env, version: string): Promise<HostReport> {
+  const conf = env.files.read(COROSYNC_CONF);
+  const cib = env.files.read(CIB_FILE);
+  const configuration = cib.kind === 'text' ? childOf(await parseXml(cib.text), 'configuration') : undefined;
+  const key = env.files.readBase64(REMOTE_KEY);
+  return {
+    ...{ version, hostname: env.host.nodename },
+    corosyncConf: conf.kind === 'text' ? conf.text : '',
+    resources: childOf(configuration, 'resources')?.children.length ?? 0,
+    isRunning:
+      (await isRemoteDaemonRunning(env)) || (await corosyncMembers(env, QUERY_TIMEOUT_MS)).kind === 'ok',
+    canBeMember: env.files.stat('/usr/sbin/pacemakerd').kind === 'file',
+    canBeRemote: env.files.stat('/usr/sbin/pacemaker-remoted').kind === 'file',
+    remoteKeyHash: key.kind === 'text' ? createHash('sha256').update(key.text).digest('hex') : '',
+    members: childrenOf(childOf(configuration, 'nodes'), 'node').flatMap(({ attributes: { type, uname } }) =>
+      type === 'remote' || !uname ? [] : [uname],
+    ),
+    connections: configuredConnections(configuration).map(({ id, settings }) => ({
+      name: id,
+      isOwn: settings.attributes.description === OWN_CONNECTION,
+    })),
+  };
+}
+
+/** `crm_node --list` gives no list on a remote node. */
+async function isRemoteDaemonRunning(env: Env): Promise<boolean> {
+  const outcome = await env.run({
+    program: 'pidof',
+    args: ['pacemaker-remoted'],
+    timeoutMs: QUERY_TIMEOUT_MS,
+  });
+  return outcome.kind === 'exited' && outcome.code === 0;
+}
+
+/** `gnt-cluster command` asks one node after the other by ssh. */
+const NODE_TIMEOUT_MS = 15_000;
+
+/** Asks all nodes that are not offline, with root's ssh, as Ganeti itself does. */
+export async function observeForSetup(
+  env: Env,
+  dataDir: string,
+  ssconf: Ssconf,
+  maxMembers: number,
+): Promise<SetupFacts> {
+  const args = ['command', '-M', '/usr/sbin/gnt-ha setup --report'];
+  const timeoutMs = ssconf.nodeList.length * NODE_TIMEOUT_MS;
+  const outcome = await env.run({ program: 'gnt-cluster', args, timeoutMs });
+  const lines = outcome.kind === 'exited' ? outcome.stdout.split('\n') : [];
+  const flags = await listNodeFlags(env);
+  const nodes = ssconf.nodeList.map((name): SetupNode => {
+    const prefix = `${name}: {`;
+    const line = lines.find((one) => one.startsWith(prefix)) ?? '';
+    const parsed = v.safeParse(REPORT, parseJson(line.slice(prefix.length - 1)));
+    const addresses = [ssconf.primaryIps, ssconf.secondaryIps].flatMap((ips) => ips.get(name) ?? []);
+    const [, capable, tags = ''] = flags.find(([node]) => node === name) ?? [];
+    return {
+      name,
+      isCandidate: ssconf.masterCandidates.includes(name),
+      isMasterCapable: capable !== 'N',
+      wasMasterCapable: tags.split(',').includes(WAS_CAPABLE_TAG),
+      addresses: [...new Set(addresses)],
+      report: parsed.success ? parsed.output : undefined,
+    };
+  });
+  return {
+    clusterName: readClusterName(env.files, dataDir) ?? 'ganeti',
+    self: ssconf.masterNode,
+    nodes,
+    offline: ssconf.offlineNodes,
+    hasSystemd: hasSystemd(env),
+    maxMembers,
+  };
+}
+
+/** Returns name, master capability and tags of each node. ssconf does not have them. */
+async function listNodeFlags(env: Env): Promise<readonly (readonly string[])[]> {
+  const args = ['list', '--no-headers', '--separator=|', '-o', 'name,master_capable,tags'];
+  const outcome = await env.run({ program: 'gnt-node', args, timeoutMs: NODE_TIMEOUT_MS });
+  return outcome.kind === 'exited' ? outcome.stdout.split('\n').map((line) => line.split('|')) : [];
+}
+
+const QUERY_TIMEOUT_MS = 10_000;
+
+/** Returns the running Pacemaker's configuration. Undefined if Pacemaker does not answer. */
+export async function queryConfiguration(env: Env): Promise<XmlElement | undefined> {
+  const outcome = await env.run({ program: 'cibadmin', args: ['--query'], timeoutMs: QUERY_TIMEOUT_MS });
+  if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
+  return childOf(await parseXml(outcome.stdout), 'configuration');
+}

@@ -1,0 +1,79 @@
+import type { GanetiNode } from '../../ganeti/queries.ts';
+import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+
+/** With this text as its `--reason`, a command of Ganeti is never refused. */
+export const FORCE_REASON = 'ha-force';
+
+/** What a job does to a node. `demote`: the node is no master candidate afterwards. */
+export type NodeChange = 'offline' | 'demote' | 'remove';
+
+/** Reads the variables of a hook. Undefined: the job takes nothing away from the cluster. */
+export function readNodeChange(vars: Readonly<Record<string, string | undefined>>): NodeChange | undefined {
+  if (vars.GANETI_HOOKS_PATH === 'node-remove') return 'remove';
+  if (vars.GANETI_OFFLINE === 'True') return 'offline';
+  const isDemoted = [vars.GANETI_MASTER_CANDIDATE, vars.GANETI_MASTER_CAPABLE].includes('False');
+  return isDemoted || vars.GANETI_DRAINED === 'True' ? 'demote' : undefined;
+}
+
+export interface HookFacts {
+  readonly nodes: readonly Pick<GanetiNode, 'name' | 'role' | 'masterCapable'>[];
+  /** By Ganeti's names. Empty if Pacemaker does not answer, and then nothing is refused. */
+  readonly members: ReadonlySet<string>;
+  /** How many master candidates Ganeti wants, with the master. */
+  readonly poolSize: number;
+}
+
+/** Returns why an administrator should not make this change, and the ways around. */
+export function findRefusal(node: string, change: NodeChange, facts: HookFacts): string | undefined {
+  const role = facts.nodes.find(({ name }) => name === node)?.role;
+  if (!facts.members.has(node) || role === 'offline') return undefined;
+  const force = `To do it all the same, add: --reason=${FORCE_REASON}`;
+  if (role === 'candidate' && !hasSuccessorWithout(node, facts))
+    return `Not done: only ${node} could take the master role. First make another candidate: gnt-node modify -C yes NODE. ${force}`;
+  if (change === 'offline')
+    return `Not done: ${node} is up. If it is offline, a failover starts its instances a second time. To switch it off: gnt-ha maintenance ${node} on. ${force}`;
+  return undefined;
+}
+
+/** Ganeti promotes a regular node if too few candidates remain. Candidates that are down count there, too. */
+function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFacts): boolean {
+  const others = nodes.filter(({ name }) => name !== node);
+  const isRefilled = others.filter(({ role }) => role === 'candidate' || role === 'master').length < poolSize;
+  return others.some(
+    ({ name, role, masterCapable }) =>
+      members.has(name) && (role === 'candidate' || (role === 'regular' && masterCapable && isRefilled)),
+  );
+}
+
+/**
+ * Returns what is left to do if Pacemaker's nodes differ from Ganeti's after a hook.
+ * `name`: of the node in Pacemaker, if it is there.
+ */
+export function findAdvice(hook: string, node: string, name: string | undefined): string | undefined {
+  if (hook === 'node-add' && name === undefined)
+    return `${node} was added, but Pacemaker does not watch it yet. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node add NODE`;
+  if (hook === 'node-remove' && name !== undefined)
+    return `${node} was removed, but Pacemaker still has it. Run your gnt-ha setup command again. If pcs made the cluster: pcs cluster node remove ${name}`;
+  return undefined;
+}
+
+/**
+ * Whether a removed member may stop its Pacemaker. All nodes must be up, and no other one about to leave. So the
+ * quorum stays. `inService`: how many nodes are online in Ganeti, with this one.
+ */
+export function mayLeave(
+  {
+    nodes,
+    maintenanceMode,
+  }: {
+    readonly maintenanceMode: boolean;
+    readonly nodes: readonly Pick<PacemakerNode, 'online' | 'shutdown'>[];
+  },
+  inService: number,
+): boolean {
+  return (
+    !maintenanceMode &&
+    nodes.length === inService &&
+    nodes.every(({ online, shutdown }) => online && !shutdown)
+  );
+}

@@ -1,0 +1,274 @@
+import { isSameNode } from '../../ganeti/names.ts';
+import type { HostReport, Membership, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
+import {
+  chooseRemoteNodes,
+  deleteDevice,
+  findMemberWithoutKey,
+  findRemoteObstacle,
+  forgetNode,
+  isCalled,
+  isRemoteNow,
+  onNodes,
+  planRemoteNodes,
+  planRemoteRemovals,
+  reportOfMaster,
+  runOn,
+} from './remote.ts';
+
+/** The first line of a corosync.conf that `gnt-ha setup` wrote. Only such a file is changed later. */
+const HEADER = '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
+
+/** Returns the step as an administrator would do it. */
+export function describeStep(step: MembershipStep): string {
+  if ('leaving' in step) return `read -p '${step.text}, then press Enter'`;
+  if ('file' in step) return `${step.file}:\n${step.content.trimEnd().replace(/^/gm, '  ')}`;
+  return [step.program, ...step.args.map((word) => (/^[\w./:-]+$/.test(word) ? word : `'${word}'`))].join(
+    ' ',
+  );
+}
+
+/** Like `planMembership`, for a hook. Nobody reads that plan, so it changes only one member of a healthy cluster. */
+export function planNodesOnly(facts: SetupFacts): Membership {
+  if (!isOwnClusterRunning(facts)) return { kind: 'refused', text: 'No cluster from gnt-ha setup runs here' };
+  const own = reportOfMaster(facts);
+  const before = memberNames(own?.corosyncConf ?? '');
+  // A cluster with remote nodes has as many members as its administrator wants.
+  const maxMembers = own?.connections.length === 0 ? facts.maxMembers : before.length;
+  const plan = planMembership({ ...facts, maxMembers });
+  if (plan.kind === 'refused') return plan;
+  const members = facts.nodes.filter((node) => !plan.remote.includes(node));
+  const kept = members.filter((node) => before.some((name) => isCalled(name, node)));
+  const doubts = facts.nodes.flatMap((node) => findDoubt(facts, node) ?? []);
+  if (members.length + before.length - 2 * kept.length > 1) doubts.push('More than one member would change');
+  return doubts.length === 0
+    ? plan
+    : { kind: 'refused', text: `${doubts[0]}. Run your whole gnt-ha setup command, and read its plan` };
+}
+
+function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
+  const { name, report, addresses } = node;
+  if (report === undefined) return `${name} is offline`;
+  if (!report.isRunning && (isOwnCluster(report) || isRemoteNow(facts, node)))
+    return `Pacemaker is stopped on ${name}`;
+  const entry = readEntries(report.corosyncConf).find((one) => isCalled(one.name, node));
+  const isAsWritten = isUnedited(report.corosyncConf) && entry?.addresses.join() === addresses.join();
+  return isOwnCluster(report) && !isAsWritten ? `Somebody has edited ${CONF} on ${name}` : undefined;
+}
+
+/**
+ * Decides how to make one Pacemaker cluster of all nodes. A cluster that an administrator made is used as it is. Debian
+ * starts a cluster of one node with the packages; such a cluster without resources is replaced.
+ */
+export function planMembership(facts: SetupFacts): Membership {
+  const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
+  const refused = findObstacle(facts, online);
+  if (refused !== undefined) return { kind: 'refused', text: refused };
+  if (online.some(({ report }) => report !== undefined && !isReplaceable(report)))
+    return { kind: 'planned', steps: [], remote: [] };
+  const own = online.find(({ name }) => name === facts.self)?.report;
+  const known = isOwnCluster(own) ? memberNames(own?.corosyncConf ?? '') : [];
+  const remote = chooseRemoteNodes(facts, known);
+  const members = online.filter((node) => !remote.includes(node));
+  const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, known, remote);
+  if (missing !== undefined) return { kind: 'refused', text: missing };
+  const conf = corosyncConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
+  const votes = memberNames(conf).length;
+  const running = members.filter(({ report }) => isOwnCluster(report) && report?.isRunning === true).length;
+  if (running > 0 && votes > Math.max(2, known.length) && running * 2 <= votes)
+    return { kind: 'refused', text: TOO_MANY_NEW };
+  // A new member needs the key before it starts, because it may get a connection at once.
+  const steps = [
+    ...planRemoteNodes(facts, remote),
+    ...stepsFor(facts, members, conf),
+    ...planRemoteRemovals(facts),
+  ];
+  return { kind: 'planned', steps, remote };
+}
+
+/** New members count for the quorum before they run. */
+const TOO_MANY_NEW =
+  'With so many new members at once the cluster would lose quorum. Leave some for the next run: gnt-node modify --offline=yes NODE';
+
+function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string | undefined {
+  const { self } = facts;
+  const own = online.find(({ name }) => name === self)?.report;
+  const unresponsive = online.filter(({ report }) => report === undefined).map(({ name }) => name);
+  if (own === undefined || unresponsive.length > 0)
+    return `gnt-ha does not run on ${unresponsive.join(', ')}. Install the package ganeti-ha there`;
+  const other = online.find(({ report }) => report?.version !== own.version);
+  if (other !== undefined)
+    return `${other.name} has ganeti-ha ${other.report?.version}, and ${self} has ${own.version}. Install the same version on all nodes`;
+  const member = online.find(({ report }) => isOwnCluster(report));
+  if (member !== undefined && !isOwnCluster(own))
+    return `${member.name} is in a Pacemaker cluster without ${self}. First move the master role there. Run on ${member.name}: gnt-cluster master-failover`;
+  const foreign = online.find(({ report }) => report !== undefined && !isReplaceable(report));
+  if (foreign?.report === undefined) return undefined;
+  const members = memberNames(foreign.report.corosyncConf);
+  const missing = online.filter(
+    (node) => !members.some((name) => isCalled(name, node)) && !isRemoteNow(facts, node),
+  );
+  const names = missing.map(({ name }) => name).join(', ');
+  return missing.length === 0
+    ? undefined
+    : `${foreign.name} is in a Pacemaker cluster without ${names}. Add the missing nodes: pcs cluster node add NODE`;
+}
+
+/** Our own file may be changed. So may the cluster of one node that has no resources. */
+function isReplaceable(report: HostReport): boolean {
+  return isOwnCluster(report) || (report.resources === 0 && memberNames(report.corosyncConf).length < 2);
+}
+
+export function isOwnClusterRunning(facts: SetupFacts): boolean {
+  const own = reportOfMaster(facts);
+  return isOwnCluster(own) && own?.isRunning === true;
+}
+
+/** Whether `gnt-ha setup` made the cluster of this node. */
+export function isOwnCluster(report: HostReport | undefined): boolean {
+  return report?.corosyncConf.startsWith(HEADER) === true;
+}
+
+function memberNames(text: string): readonly string[] {
+  const [, list = ''] = /^\s*nodelist\s*\{([\s\S]*)/m.exec(text) ?? [];
+  return [...list.matchAll(/^\s*name:\s*(\S+)/gm)].map(([, name = '']) => name);
+}
+
+/**
+ * Nodes keep their ids when others are added or removed: Corosync must not mix up two members. An offline node stays in
+ * the list, because it may come back. If it never was in it, it is added when it is online.
+ */
+function corosyncConf({ clusterName, nodes, self, offline }: SetupFacts): string {
+  const before = nodes.find(({ name }) => name === self)?.report?.corosyncConf ?? '';
+  const known = readEntries(before);
+  let last = Math.max(0, ...known.map(({ id }) => id));
+  const entries = nodes.flatMap((node) => {
+    const { name, addresses, report } = node;
+    const old = known.find((one) => isCalled(one.name, node));
+    if (old === undefined && offline.includes(name)) return [];
+    const { id } = old ?? { id: ++last };
+    return { name: report?.hostname ?? old?.name ?? name, id, addresses };
+  });
+  // Running members reject another name, so `gnt-cluster rename` must not change it.
+  return formatConf((known.length > 0 ? readClusterName(before) : undefined) ?? clusterName, entries);
+}
+
+interface Entry {
+  readonly name: string;
+  readonly id: number;
+  readonly addresses: readonly string[];
+}
+
+/** Reads the members from a file that `gnt-ha setup` wrote. */
+function readEntries(conf: string): readonly Entry[] {
+  if (!conf.startsWith(HEADER)) return [];
+  return [...conf.matchAll(/name: (\S+)\n\s*nodeid: (\d+)([^}]*)/g)].map(([, name = '', id, rest = '']) => ({
+    name,
+    id: Number(id),
+    addresses: rest.match(/(?<=_addr: )\S+/g) ?? [],
+  }));
+}
+
+function readClusterName(conf: string): string | undefined {
+  return /cluster_name: (\S+)/.exec(conf)?.[1];
+}
+
+/** Whether corosync.conf has only what `gnt-ha setup` writes. A new file would lose a longer token, for example. */
+export function isUnedited(conf: string): boolean {
+  return conf === formatConf(readClusterName(conf) ?? '', readEntries(conf));
+}
+
+function formatConf(clusterName: string, members: readonly Entry[]): string {
+  const entries = members.map(({ name, id, addresses }) => {
+    const links = addresses.map((address, link) => `    ring${link}_addr: ${address}\n`);
+    return `  node {\n    name: ${name}\n    nodeid: ${id}\n${links.join('')}  }\n`;
+  });
+  return `${HEADER}
+totem {
+  version: 2
+  cluster_name: ${clusterName}
+  transport: knet
+  crypto_cipher: aes256
+  crypto_hash: sha256
+}
+nodelist {
+${entries.join('')}}
+quorum {
+  provider: corosync_votequorum
+${entries.length === 2 ? '  two_node: 1\n' : ''}}
+logging {
+  to_syslog: yes
+  to_stderr: no
+}
+`;
+}
+
+const COROSYNC_KEY = '/etc/corosync/authkey';
+
+const CONF = '/etc/corosync/corosync.conf';
+
+/** Returns the shell line that ends the cluster on one node, and deletes its files. */
+export function leaveCommand(hasSystemd: boolean): string {
+  const stop = hasSystemd
+    ? 'systemctl disable --now pacemaker corosync'
+    : 'service pacemaker stop; service corosync stop';
+  return `${stop} && rm -f ${CONF} ${COROSYNC_KEY} /var/lib/pacemaker/cib/cib*`;
+}
+
+/**
+ * The new corosync.conf is written after the old cluster of one node has ended. So an interrupted setup does all of
+ * this again.
+ */
+function stepsFor(
+  { self, hasSystemd }: SetupFacts,
+  online: readonly SetupNode[],
+  conf: string,
+): readonly MembershipStep[] {
+  const start = hasSystemd
+    ? 'systemctl enable --now corosync pacemaker'
+    : 'service corosync start && service pacemaker start';
+  const stop = hasSystemd
+    ? 'systemctl stop pacemaker corosync'
+    : 'service pacemaker stop; service corosync stop';
+  const stale = online.filter(({ report }) => report?.corosyncConf !== conf);
+  const alone = stale.filter(({ report }) => !isOwnCluster(report));
+  const others = stale.filter(({ name }) => name !== self);
+  const isNew = alone.some(({ name }) => name === self);
+  const copies = [COROSYNC_KEY, CONF].map((path) => ({
+    ...{ text: `copy ${path}`, program: 'gnt-cluster', args: ['copyfile', ...onNodes(others), path] },
+  }));
+  const own = online.find(({ name }) => name === self)?.report;
+  const { removed, isChanged } = compareMembers(isNew ? undefined : own, conf);
+  return [
+    // A running member that is dropped from the list looks like a failed one, and is fenced.
+    ...removed.map((name) => ({
+      text: `wait until Pacemaker and Corosync are stopped on ${name}`,
+      leaving: [name],
+    })),
+    ...(isNew ? [{ text: 'make the key of the cluster', program: 'corosync-keygen', args: [] }] : []),
+    ...runOn('end the clusters of one node', alone, `${stop}; rm -f /var/lib/pacemaker/cib/cib*`),
+    ...(stale.length > others.length ? [{ text: `write ${CONF}`, file: CONF, content: conf }] : []),
+    ...(others.length === 0 ? [] : copies),
+    ...(isChanged ? [{ text: 'use the new list of nodes', program: 'corosync-cfgtool', args: ['-R'] }] : []),
+    ...removed.flatMap((name) => [deleteDevice(name), forgetNode(name)]),
+    ...runOn(
+      'start the cluster',
+      online.filter((node) => alone.includes(node) || node.report?.isRunning !== true),
+      start,
+    ),
+  ];
+}
+
+/** Compares with Pacemaker's nodes, too. After an interruption only they show what is left to do. */
+function compareMembers(
+  own: HostReport | undefined,
+  conf: string,
+): { readonly removed: readonly string[]; readonly isChanged: boolean } {
+  if (own === undefined) return { removed: [], isChanged: false };
+  const wanted = memberNames(conf);
+  const known = own.isRunning ? own.members : [];
+  const removed = [...new Set([...memberNames(own.corosyncConf), ...known])].filter(
+    (name) => !wanted.some((one) => isSameNode(one, name)),
+  );
+  const isBehind = known.length > 0 && known.length < wanted.length;
+  return { removed, isChanged: own.corosyncConf !== conf || removed.length > 0 || isBehind };
+}

@@ -1,0 +1,215 @@
+import { SCENARIO_START_MS } from '../world/process.ts';
+import { findNode, withCluster } from './config.ts';
+import {
+  type ProgramResult,
+  pollNodes,
+  startDaemon,
+  startMaster,
+  stopDaemon,
+  stopMaster,
+} from './daemons.ts';
+import { callNode, commit, findAddressOwner, masterIpOf, readConfig, removeAddress } from './network.ts';
+import { isQueueDrained, setQueueDrained } from './queue.ts';
+import {
+  createTask,
+  DATA_DIR,
+  type Ganeti,
+  type GanetiHost,
+  runInBackground,
+  type Task,
+  wallClockSeconds,
+} from './state.ts';
+
+/** Time that Python needs to start. */
+const FAILOVER_START_MS = 400;
+
+/** If no host has the master IP, each check lasts until ARP gives up. */
+const ARP_TIMEOUT_MS = 3_000;
+
+const MASTER_IP_TIMEOUT_MS = 30_000;
+
+/** The pause between two checks of the master IP grows by half each time (lib/bootstrap.py, utils.Retry). */
+const FIRST_PAUSE_MS = 1_000;
+
+const MAX_PAUSE_MS = 5_000;
+
+const STOP_MASTER_TIMEOUT_MS = 60_000;
+
+const START_MASTER_TIMEOUT_MS = 300_000;
+
+/** `gnt-cluster master-failover` on this host, with the same steps as in lib/bootstrap.py. */
+export async function masterFailover(ganeti: Ganeti, task: Task, noVoting: boolean): Promise<ProgramResult> {
+  const { world } = ganeti;
+  const { host } = task.ganetiHost;
+  const begun = world.clock.now();
+  world.log(host, `master-failover started${noVoting ? ' without a vote' : ''}`);
+  const ended = await failover(ganeti, task, noVoting);
+  const seconds = ((world.clock.now() - begun) / 1000).toFixed(1);
+  const [why] = ended.text.split('\n');
+  world.log(host, `master-failover: exit ${ended.code} after ${seconds} s${why === '' ? '' : `: ${why}`}`);
+  return ended;
+}
+
+async function failover(ganeti: Ganeti, task: Task, noVoting: boolean): Promise<ProgramResult> {
+  const { ganetiHost } = task;
+  const me = ganetiHost.host.ganetiName;
+  const fault = ganeti.faults.failover?.(ganetiHost.host);
+  await task.sleep(FAILOVER_START_MS);
+  const list = (key: string): readonly string[] => {
+    const read = ganetiHost.host.disk.read(`${DATA_DIR}/ssconf_${key}`);
+    return read.kind === 'text' ? read.text.split('\n').filter((line) => line !== '') : [];
+  };
+  const [oldMaster] = list('master_node');
+  if (oldMaster === undefined) return { code: 2, text: 'Failure: configuration error: no master node' };
+  if (!noVoting) {
+    const poll = await pollNodes(ganeti, task, list('online_nodes'));
+    // Ganeti also counts offline nodes in the total (run on a real cluster).
+    if (2 * poll.answered <= list('node_list').length) return failed(NO_MAJORITY);
+  }
+  if (oldMaster === me)
+    return failed(
+      `This commands must be run on the node where you want the new master to be. ${me} is already the master`,
+    );
+  if (!list('master_candidates').includes(me))
+    return failed('This node is not among the nodes marked as master candidates.');
+  if (!noVoting) {
+    const { winner } = await pollNodes(ganeti, task, list('node_list'));
+    if (winner !== undefined && winner !== oldMaster) {
+      return failed(
+        `I have a wrong configuration, I believe the master is ${oldMaster} but the other nodes voted ${winner}. Please resync the configuration of this node.`,
+      );
+    }
+  }
+  if (fault === 'refused') return failed('Could not start the configuration daemon');
+  const warnings: string[] = [];
+  const moved = await moveRole(ganeti, task, oldMaster, warnings);
+  if (moved !== undefined) return moved;
+  if (fault === 'dies') return { code: 1, text: 'Killed' };
+  const isComplete = await startNewMaster(ganeti, task, noVoting, warnings);
+  return { code: isComplete && fault !== 'exit-1-after' ? 0 : 1, text: warnings.join('\n') };
+}
+
+/** The second half of the failover: the master daemons and the master IP. Returns false if it added a warning. */
+async function startNewMaster(
+  ganeti: Ganeti,
+  task: Task,
+  noVoting: boolean,
+  warnings: string[],
+): Promise<boolean> {
+  const { ganetiHost } = task;
+  const me = ganetiHost.host.ganetiName;
+  const before = warnings.length;
+  if (!(await waitForMasterIp(ganeti, task, false))) {
+    warnings.push(
+      'The master IP is still reachable after 30 seconds, continuing but activating the master IP on the current node will probably fail',
+    );
+  }
+  if (isQueueDrained(ganetiHost)) setQueueDrained(ganeti, ganetiHost, false);
+  const started = await runThroughNoded(ganeti, task, ganetiHost, START_MASTER_TIMEOUT_MS, (there) =>
+    startMaster(ganeti, there, { noVoting, forceNode: false }),
+  );
+  if (started.code !== 0) {
+    warnings.push(`Could not start the master role on the new master ${me}, please check: ${started.text}`);
+  }
+  if (!(await waitForMasterIp(ganeti, task, true))) {
+    warnings.push(
+      `The master IP did not come up within 30 seconds; the cluster should still be working and reachable via ${me}, but not via the master IP address`,
+    );
+  }
+  return warnings.length === before;
+}
+
+/**
+ * Starts a temporary wconfd, makes this node the master in the configuration, and stops the old master's daemons.
+ * Returns undefined on success.
+ */
+async function moveRole(
+  ganeti: Ganeti,
+  task: Task,
+  oldMaster: string,
+  warnings: string[],
+): Promise<ProgramResult | undefined> {
+  const { ganetiHost } = task;
+  const begun = await startDaemon(ganeti, task, 'ganeti-wconfd', { noVoting: true, forceNode: true });
+  const config = ganetiHost.memory ?? readConfig(ganetiHost);
+  if (begun.code !== 0 || config === undefined) {
+    return failed(`Could not start the configuration daemon: ${begun.text}`);
+  }
+  const mine = findNode(config, ganetiHost.host.ganetiName);
+  const old = ganeti.findHost(oldMaster);
+  try {
+    if (mine === undefined) return failed('Could not find new master node in cluster configuration.');
+    const now = wallClockSeconds(ganetiHost.host, ganeti.world.clock.now(), SCENARIO_START_MS);
+    const saved = commit(ganeti, ganetiHost, withCluster(config, { master_node: mine.uuid }, now));
+    if (saved.kind === 'failed') return failed(`Error while trying to set the new master: ${saved.message}`);
+    await ganetiHost.distributing?.catch(() => {});
+    await task.sleep(0);
+    const ip = masterIpOf(ganetiHost);
+    const dropped = await callNode(ganeti, task, old, (there) => {
+      if (ip !== undefined) removeAddress(ganeti, there, ip);
+    });
+    if (dropped.kind === 'failed') warnings.push(`Could not disable the master IP: ${dropped.message}`);
+    const stopped =
+      old === undefined
+        ? failed('unknown')
+        : await runThroughNoded(ganeti, task, old, STOP_MASTER_TIMEOUT_MS, (there) =>
+            stopMaster(ganeti, there),
+          );
+    if (stopped.code !== 0) {
+      warnings.push(
+        `Could not disable the master role on the old master ${oldMaster}, please disable manually: ${stopped.text}`,
+      );
+    }
+  } finally {
+    if (task.isRunning()) await stopDaemon(ganeti, task, 'ganeti-wconfd');
+  }
+  return undefined;
+}
+
+/** Lets noded on `to` do longer work. The work continues there even if the caller ends or reaches its time limit. */
+async function runThroughNoded(
+  ganeti: Ganeti,
+  task: Task,
+  to: GanetiHost,
+  limitMs: number,
+  act: (there: Task) => Promise<ProgramResult>,
+): Promise<ProgramResult> {
+  let ended: ProgramResult | undefined;
+  const asked = await callNode(ganeti, task, to, (there) => {
+    const work = act(createTask(ganeti, there)).then((result) => {
+      ended = result;
+    });
+    runInBackground(work);
+  });
+  if (asked.kind === 'failed') return { code: 1, text: asked.message };
+  const end = ganeti.world.clock.now() + limitMs;
+  while (ended === undefined) {
+    if (ganeti.world.clock.now() >= end) return { code: 1, text: 'Error while executing the RPC: timed out' };
+    await task.sleep(50);
+  }
+  return ended;
+}
+
+/**
+ * Waits until the master IP is reachable from here, or no longer reachable if `wanted` is false. Returns false after
+ * the time limit.
+ */
+async function waitForMasterIp(ganeti: Ganeti, task: Task, wanted: boolean): Promise<boolean> {
+  const { clock } = ganeti.world;
+  const end = clock.now() + MASTER_IP_TIMEOUT_MS;
+  const ip = masterIpOf(task.ganetiHost);
+  for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 1.5, MAX_PAUSE_MS)) {
+    const owner = ip === undefined ? undefined : findAddressOwner(ganeti, task.ganetiHost, ip);
+    if (owner === undefined) await task.sleep(ARP_TIMEOUT_MS);
+    if ((owner !== undefined) === wanted) return true;
+    if (clock.now() + pause >= end) return false;
+    await task.sleep(pause);
+  }
+}
+
+const NO_MAJORITY =
+  'Master-failover with voting is only possible if the majority of nodes are still healthy; use the --no-voting option after ensuring by other means that you have sufficiently exclusive access to the cluster.';
+
+function failed(text: string): ProgramResult {
+  return { code: 1, text };
+}

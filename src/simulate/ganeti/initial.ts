@@ -1,0 +1,143 @@
+// The Ganeti cluster with which a scenario begins.
+
+import { SCENARIO_START_MS } from '../world/process.ts';
+import type { SimHost, World } from '../world/world.ts';
+import type { Configuration, InstanceEntry, NodeEntry } from './config.ts';
+import { uuidOf } from './network.ts';
+import { mustExist } from './state.ts';
+
+/** Hosts can be given by their Pacemaker name or their Ganeti name. */
+export interface GanetiOptions {
+  /** Default: the first host that is neither offline nor drained. */
+  readonly master?: string;
+  /** Default: the first hosts that can be candidates, up to `candidatePoolSize`. */
+  readonly candidates?: readonly string[];
+  readonly offline?: readonly string[];
+  readonly drained?: readonly string[];
+  readonly notVmCapable?: readonly string[];
+  readonly notMasterCapable?: readonly string[];
+  readonly clusterTags?: readonly string[];
+  readonly nodeTags?: Readonly<Record<string, readonly string[]>>;
+  /** Whether the nodes have an out-of-band program. Default: false. */
+  readonly oob?: boolean;
+  /** Whether MonD is installed. Default: true. */
+  readonly mond?: boolean;
+  /** Default: 192.0.2.200. */
+  readonly masterIp?: string;
+  /** Default: 10. */
+  readonly candidatePoolSize?: number;
+  readonly instances?: readonly InitialInstance[];
+  readonly groupTags?: readonly string[];
+  /** Empty for none. Default: hail. */
+  readonly iallocator?: string;
+  /** For each node, in MiB. Default: 16384. */
+  readonly nodeMemory?: number;
+  /** For each node, in MiB. Default: 1048576. */
+  readonly nodeDisk?: number;
+  /** Whether Debian's init script starts Ganeti at boot. Default: true. */
+  readonly startAtBoot?: boolean;
+  /** How long a host is off when Ganeti power-cycles it, in milliseconds. Default: 10000. */
+  readonly rebootMs?: number;
+}
+
+/** An instance that exists from the beginning. It runs if `admin` is `up` and its primary node is not offline. */
+export interface InitialInstance {
+  /** Full name. */
+  readonly name: string;
+  readonly template: string;
+  readonly primary: string;
+  readonly secondary?: string | undefined;
+  readonly admin: InstanceEntry['admin_state'];
+  /** In MiB. */
+  readonly memory: number;
+  /** In MiB. */
+  readonly disk: number;
+  readonly tags: readonly string[];
+}
+
+const POOL_SIZE = 10;
+
+/** The same uuid as in ssconf_nodegroups. */
+const GROUP_UUID = 'uuid-default';
+
+const MASTER_IP = '192.0.2.200';
+
+const OOB_PROGRAM = '/etc/ganeti/oob';
+
+const INITIAL_MTIME_SECONDS = SCENARIO_START_MS / 1000 - 86_400;
+
+/** Returns the configuration with which a scenario begins. */
+export function createInitialConfiguration(world: World, options: GanetiOptions): Configuration {
+  const poolSize = options.candidatePoolSize ?? POOL_SIZE;
+  const { master, nodes } = createNodeEntries(world, options, poolSize);
+  const instances = (options.instances ?? []).map((first) => createInstanceEntry(world, first));
+  return {
+    serial_no: 10 + nodes.length,
+    mtime: INITIAL_MTIME_SECONDS,
+    cluster: {
+      serial_no: 1 + nodes.length,
+      cluster_name: 'gcluster.lab.test',
+      master_node: uuidOf({ host: master }),
+      master_ip: options.masterIp ?? MASTER_IP,
+      master_netdev: 'eth0',
+      candidate_pool_size: poolSize,
+      default_iallocator: options.iallocator ?? 'hail',
+      tags: options.clusterTags ?? [],
+    },
+    nodes: Object.fromEntries(nodes.map((node) => [node.uuid, node])),
+    instances: Object.fromEntries(instances.map((entry) => [entry.name, entry])),
+    nodegroups: {
+      [GROUP_UUID]: { uuid: GROUP_UUID, name: 'default', tags: options.groupTags ?? [] },
+    },
+  };
+}
+
+function createNodeEntries(
+  world: World,
+  options: GanetiOptions,
+  poolSize: number,
+): { readonly master: SimHost; readonly nodes: readonly NodeEntry[] } {
+  const is = (names: readonly string[] | undefined, host: SimHost): boolean =>
+    names?.some((name) => name === host.name || name === host.ganetiName) ?? false;
+  const isUnavailable = (host: SimHost): boolean => is(options.offline, host) || is(options.drained, host);
+  const able = world.hosts.filter((host) => !isUnavailable(host) && !is(options.notMasterCapable, host));
+  const candidates = options.candidates ?? able.slice(0, poolSize).map(({ ganetiName }) => ganetiName);
+  const master = mustExist(
+    world.hosts.find((host) =>
+      options.master === undefined ? !isUnavailable(host) : is([options.master], host),
+    ),
+    options.master ?? 'master',
+  );
+  const nodes = world.hosts.map((host): NodeEntry => {
+    const tags = options.nodeTags?.[host.name] ?? options.nodeTags?.[host.ganetiName] ?? [];
+    return {
+      uuid: uuidOf({ host }),
+      name: host.ganetiName,
+      primary_ip: host.address,
+      serial_no: 1,
+      mtime: INITIAL_MTIME_SECONDS,
+      master_candidate: host === master || (is(candidates, host) && !isUnavailable(host)),
+      master_capable: !is(options.notMasterCapable, host),
+      vm_capable: !is(options.notVmCapable, host),
+      offline: is(options.offline, host),
+      drained: is(options.drained, host),
+      powered: true,
+      oob_program: options.oob === true ? OOB_PROGRAM : '',
+      tags,
+    };
+  });
+  return { master, nodes };
+}
+
+function createInstanceEntry(world: World, first: InitialInstance): InstanceEntry {
+  const node = (name: string): string => mustExist(world.host(name), name).ganetiName;
+  return {
+    name: first.name,
+    uuid: `uuid-${first.name}`,
+    primary_node: node(first.primary),
+    secondary_node: first.secondary === undefined ? undefined : node(first.secondary),
+    disk_template: first.template,
+    admin_state: first.admin,
+    ...{ memory: first.memory, disk: first.disk, tags: first.tags },
+  };
+}

@@ -1,0 +1,404 @@
+import {
+  type Configuration,
+  findNode,
+  type GroupEntry,
+  type InstanceEntry,
+  type NodeEntry,
+  withInstance,
+} from './config.ts';
+import { callNode, LIMIT_MS, type NodedAnswer } from './network.ts';
+import {
+  type DiskCopy,
+  type Ganeti,
+  type GanetiHost,
+  mustExist,
+  OpcodeError,
+  type Operation,
+} from './state.ts';
+
+const LOCAL_TEMPLATES: readonly string[] = ['plain', 'file', 'drbd'];
+
+/** Returns whether the instance's data is on the disks of its nodes. */
+export function hasLocalDisks({ disk_template: template }: InstanceEntry): boolean {
+  return LOCAL_TEMPLATES.includes(template);
+}
+
+/** An instance as it really is. Ganeti's configuration may say something else. */
+export interface RealInstance {
+  readonly entry: InstanceEntry;
+  /** Pacemaker names. An instance that runs on more than one host damages its data. */
+  readonly runsOn: readonly string[];
+  /** Pacemaker name, or `shared` for shared storage. */
+  readonly copies: readonly { readonly on: string; readonly copy: DiskCopy }[];
+}
+
+/** Returns the real state of all instances in the configuration. */
+export function listRealInstances({ hosts, shared }: Ganeti, config: Configuration): readonly RealInstance[] {
+  return Object.values(config.instances).map((entry) => {
+    const common = shared.get(entry.name);
+    const own = hosts.flatMap(({ host, copies }) => {
+      const copy = copies.get(entry.name);
+      return copy === undefined ? [] : [{ on: host.name, copy }];
+    });
+    return {
+      entry,
+      runsOn: hosts.filter(({ instances }) => instances.has(entry.name)).map(({ host }) => host.name),
+      copies: common === undefined ? own : [{ on: 'shared', copy: common }, ...own],
+    };
+  });
+}
+
+/** Creates the data of all instances when a scenario begins. All copies are good. */
+export function createCopies(ganeti: Ganeti, config: Configuration): void {
+  for (const entry of Object.values(config.instances)) {
+    const copy: DiskCopy = { installation: 1, state: 'good', disk: entry.disk };
+    if (!hasLocalDisks(entry)) ganeti.shared.set(entry.name, copy);
+    else for (const ganetiHost of nodesOf(ganeti, entry)) ganetiHost.copies.set(entry.name, copy);
+    ganeti.mirrors.set(
+      entry.name,
+      nodesOf(ganeti, entry).map(({ host }) => host.ganetiName),
+    );
+  }
+}
+
+function nodesOf(ganeti: Ganeti, entry: InstanceEntry): readonly GanetiHost[] {
+  const names = [entry.primary_node, ...(entry.secondary_node === undefined ? [] : [entry.secondary_node])];
+  return names.flatMap((name) => ganeti.findHost(name) ?? []);
+}
+
+/** Starts the instances after the first boot of their host. Later, Ganeti or an administrator must start them. */
+export function startInitialInstances(ganetiHost: GanetiHost, config: Configuration): void {
+  for (const entry of Object.values(config.instances)) {
+    if (entry.admin_state !== 'up' || entry.primary_node !== ganetiHost.host.ganetiName) continue;
+    const node = Object.values(config.nodes).find(({ name }) => name === entry.primary_node);
+    if (node?.offline !== true) ganetiHost.instances.add(entry.name);
+  }
+}
+
+/** Starts the instance here, if it does not run here yet. Copies that it cannot reach are outdated from now on. */
+export function startOnHost(ganeti: Ganeti, ganetiHost: GanetiHost, entry: InstanceEntry): void {
+  if (ganetiHost.instances.has(entry.name)) return;
+  ganetiHost.instances.add(entry.name);
+  const state = copyOf(ganeti, ganetiHost, entry)?.state ?? 'good';
+  const on = state === 'good' ? '' : ` on disks that are ${state}`;
+  ganeti.world.log(ganetiHost.host, `${entry.name} runs here${on}`);
+  markOutdatedCopies(ganeti);
+}
+
+export function stopOnHost(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
+  if (ganetiHost.instances.delete(name)) ganeti.world.log(ganetiHost.host, `${name} is stopped here`);
+}
+
+/** Ends all instances of a host that has lost its power. */
+export function endInstances({ world }: Ganeti, ganetiHost: GanetiHost): void {
+  for (const name of ganetiHost.instances) world.log(ganetiHost.host, `${name} dies with its host`);
+  ganetiHost.instances.clear();
+}
+
+/** Returns the data that the instance uses when it runs on this host. */
+export function copyOf(
+  { shared }: Ganeti,
+  ganetiHost: GanetiHost,
+  entry: InstanceEntry,
+): DiskCopy | undefined {
+  return hasLocalDisks(entry) ? ganetiHost.copies.get(entry.name) : shared.get(entry.name);
+}
+
+/**
+ * Marks copies as `behind` that miss the writes of a running instance. The instance cannot reach them, or its mirror
+ * no longer includes them.
+ */
+export function markOutdatedCopies(ganeti: Ganeti): void {
+  const { world, hosts, mirrors } = ganeti;
+  for (const ganetiHost of hosts) {
+    for (const name of ganetiHost.instances) {
+      const mirror = mirrors.get(name) ?? [];
+      const own = ganetiHost.copies.get(name);
+      for (const other of hosts) {
+        const copy = other === ganetiHost ? undefined : other.copies.get(name);
+        // A copy from before a reinstallation is no longer written, so it cannot fall behind.
+        if (copy?.state !== 'good' || copy.installation !== own?.installation) continue;
+        if (mirror.includes(other.host.ganetiName) && world.connected(ganetiHost.host, other.host)) continue;
+        other.copies.set(name, { ...copy, state: 'behind' });
+        world.log(other.host, `${name}: the copy here falls behind`);
+      }
+    }
+  }
+}
+
+/** Sets the nodes between which DRBD replicates the instance from now on. */
+export function setMirror(ganeti: Ganeti, name: string, nodes: readonly string[]): void {
+  ganeti.mirrors.set(name, nodes);
+  markOutdatedCopies(ganeti);
+}
+
+/** Makes the copy on `to` equal to the copy on `from`. */
+export function synchroniseCopy({ world }: Ganeti, from: GanetiHost, to: GanetiHost, name: string): void {
+  const copy = from.copies.get(name);
+  if (copy === undefined) return;
+  to.copies.set(name, copy);
+  world.log(to.host, `${name}: the copy here is in sync`);
+}
+
+export function removeCopy({ world }: Ganeti, ganetiHost: GanetiHost, name: string): void {
+  if (ganetiHost.copies.delete(name)) world.log(ganetiHost.host, `${name}: the copy here is removed`);
+}
+
+/** Returns the memory that is free at this moment, in MiB. */
+export function freeMemory({ nodeMemory }: Ganeti, config: Configuration, ganetiHost: GanetiHost): number {
+  const running = [...ganetiHost.instances].flatMap((name) => config.instances[name] ?? []);
+  return running.reduce((rest, { memory }) => rest - memory, nodeMemory);
+}
+
+/**
+ * Returns the memory of all instances that run or should run on this host, in MiB. Ganeti gives this number to an
+ * iallocator (lib/masterd/iallocator.py:688).
+ */
+function reservedMemory(config: Configuration, ganetiHost: GanetiHost): number {
+  const mine = Object.values(config.instances).filter(
+    (entry) =>
+      ganetiHost.instances.has(entry.name) ||
+      (entry.admin_state === 'up' && entry.primary_node === ganetiHost.host.ganetiName),
+  );
+  return mine.reduce((sum, { memory }) => sum + memory, 0);
+}
+
+/** Returns the free disk space in MiB. */
+export function freeDisk({ nodeDisk }: Ganeti, ganetiHost: GanetiHost): number {
+  return [...ganetiHost.copies.values()].reduce((rest, { disk }) => rest - disk, nodeDisk);
+}
+
+export function prerequisiteError(
+  text: string,
+  code: 'wrong_input' | 'wrong_state' | 'environment_error',
+): OpcodeError {
+  return new OpcodeError('OpPrereqError', text, code);
+}
+
+/** Throws OpcodeError if the instance does not exist. */
+export function instanceOf({ op, config }: Operation, name: unknown = op.instance_name): InstanceEntry {
+  const found = config().instances[String(name)];
+  if (found !== undefined) return found;
+  throw new OpcodeError('OpPrereqError', `Instance '${String(name)}' not known`, 'unknown_entity');
+}
+
+/** Returns a node's entry in the configuration. Throws OpcodeError if it does not exist. */
+export function nodeEntryOf({ config }: Operation, name: string): NodeEntry {
+  const node = findNode(config(), name);
+  if (node === undefined)
+    throw new OpcodeError('OpPrereqError', `Node '${name}' not known`, 'unknown_entity');
+  return node;
+}
+
+export function checkOnline(operation: Operation, name: string, detail = "Can't use offline node"): void {
+  if (nodeEntryOf(operation, name).offline) throw prerequisiteError(`${detail}: ${name}`, 'wrong_state');
+}
+
+export function checkNotDrained(operation: Operation, name: string): void {
+  if (nodeEntryOf(operation, name).drained)
+    throw prerequisiteError(`Can't use drained node ${name}`, 'wrong_state');
+}
+
+export function checkVmCapable(operation: Operation, name: string): void {
+  if (!nodeEntryOf(operation, name).vm_capable) {
+    throw prerequisiteError(`Can't use non-vm_capable node ${name}`, 'wrong_state');
+  }
+}
+
+/**
+ * Ganeti's CheckInstanceState for an instance that must not run. If the primary node is offline, Ganeti does not
+ * check whether the instance runs. Throws OpcodeError.
+ */
+export async function checkDown(
+  operation: Operation,
+  entry: InstanceEntry,
+  states: readonly InstanceEntry['admin_state'][],
+  detail: string,
+): Promise<void> {
+  if (!states.includes(entry.admin_state)) {
+    throw prerequisiteError(
+      `Instance '${entry.name}' is marked to be ${entry.admin_state}, ${detail}`,
+      'wrong_state',
+    );
+  }
+  if (nodeEntryOf(operation, entry.primary_node).offline) return;
+  const nodeAnswer = await callInstanceNode(operation, entry.primary_node, (ganetiHost) =>
+    ganetiHost.instances.has(entry.name),
+  );
+  if (nodeAnswer.kind === 'failed') {
+    throw prerequisiteError(
+      `Can't contact node '${entry.primary_node}': ${nodeAnswer.message}`,
+      'environment_error',
+    );
+  }
+  if (nodeAnswer.value)
+    throw prerequisiteError(`Instance ${entry.name} is running, ${detail}`, 'wrong_state');
+}
+
+export async function checkMemory(
+  operation: Operation,
+  on: string,
+  { name, memory }: InstanceEntry,
+  doing: string,
+): Promise<void> {
+  const nodeAnswer = await callInstanceNode(operation, on, (ganetiHost) =>
+    freeMemory(operation.ganeti, operation.config(), ganetiHost),
+  );
+  if (nodeAnswer.kind === 'failed') {
+    throw prerequisiteError(`Can't get data from node ${on}: ${nodeAnswer.message}`, 'environment_error');
+  }
+  if (nodeAnswer.value >= memory) return;
+  throw new OpcodeError(
+    'OpPrereqError',
+    `Not enough memory on node ${on} for ${doing} ${name}: needed ${memory} MiB, available ${nodeAnswer.value} MiB`,
+    'insufficient_resources',
+  );
+}
+
+/** Calls noded for an instance. Like Ganeti, it does not call a node that is marked offline. */
+export async function callInstanceNode<T>(
+  operation: Operation,
+  name: string,
+  act: (ganetiHost: GanetiHost) => T,
+): Promise<NodedAnswer<T>> {
+  const { ganeti, task } = operation;
+  if (nodeEntryOf(operation, name).offline) return { kind: 'failed', message: 'Node is marked offline' };
+  return await callNode(ganeti, task, ganeti.findHost(name), act, LIMIT_MS.normal);
+}
+
+/** Like `callInstanceNode`, but throws OpcodeError if the call fails. The error message begins with `detail`. */
+export async function callOrFail<T>(
+  operation: Operation,
+  name: string,
+  detail: string,
+  act: (ganetiHost: GanetiHost) => T,
+): Promise<T> {
+  const nodeAnswer = await callInstanceNode(operation, name, act);
+  if (nodeAnswer.kind === 'failed') throw new OpcodeError('OpExecError', `${detail}: ${nodeAnswer.message}`);
+  return nodeAnswer.value;
+}
+
+/**
+ * Returns the opcode's iallocator or the cluster's default. Returns undefined if the opcode names a node. Throws
+ * OpcodeError if it names both, or if there is neither.
+ */
+export function allocatorOf(
+  operation: Operation,
+  nodeSlot: 'target_node' | 'remote_node',
+): string | undefined {
+  const { op, config } = operation;
+  const named = typeof op.iallocator === 'string' && op.iallocator !== '';
+  const node = typeof op[nodeSlot] === 'string';
+  if (named && node) throw prerequisiteError('Do not specify both, iallocator and node', 'wrong_input');
+  if (node) return undefined;
+  const name = named ? String(op.iallocator) : config().cluster.default_iallocator;
+  if (name !== '') return name;
+  throw prerequisiteError(
+    'No iallocator or node given and no cluster-wide default iallocator found; please specify either an iallocator or a node, or set a cluster-wide default iallocator',
+    'wrong_input',
+  );
+}
+
+/**
+ * Chooses `count` nodes as hail does. Ganeti first asks all nodes that are neither offline nor drained. If one of
+ * them does not answer, the request fails (lib/masterd/iallocator.py:732). Throws OpcodeError.
+ */
+export async function allocate(
+  operation: Operation,
+  allocator: string,
+  entry: InstanceEntry,
+  { count, without }: { readonly count: number; readonly without: readonly string[] },
+): Promise<readonly string[]> {
+  const { ganeti, config } = operation;
+  const usable: { readonly node: NodeEntry; readonly memory: number; readonly disk: number }[] = [];
+  for (const node of Object.values(config().nodes)) {
+    if (node.offline || node.drained || !node.vm_capable) continue;
+    const nodeAnswer = await callInstanceNode(operation, node.name, (ganetiHost) => ({
+      node,
+      memory: ganeti.nodeMemory - reservedMemory(config(), ganetiHost),
+      disk: freeDisk(ganeti, ganetiHost),
+    }));
+    if (nodeAnswer.kind === 'failed') {
+      throw new OpcodeError('OpExecError', `Can't get data for node ${node.name}: ${nodeAnswer.message}`);
+    }
+    usable.push(nodeAnswer.value);
+  }
+  const needed = { memory: entry.memory, disk: hasLocalDisks(entry) ? entry.disk : 0 };
+  const others = usable.filter(({ node }) => !without.includes(node.name));
+  const fitting = others
+    .filter(({ memory, disk }) => memory >= needed.memory && disk >= needed.disk)
+    .toSorted((one, other) => other.memory - one.memory || other.disk - one.disk);
+  if (fitting.length >= count) return fitting.slice(0, count).map(({ node }) => node.name);
+  const why = (memory: number): string => (memory < needed.memory ? 'FailMem' : 'FailDisk');
+  const failures = others.map(({ node, memory }) => `Node ${node.name} failed: ${why(memory)};`);
+  throw new OpcodeError(
+    'OpPrereqError',
+    `Can't compute nodes using iallocator '${allocator}': Request failed: Can't find any good node: ${failures.join(' ')}`,
+    'insufficient_resources',
+  );
+}
+
+export async function startInstance(operation: Operation): Promise<null> {
+  const { op, config, now } = operation;
+  const entry = instanceOf(operation);
+  if (entry.admin_state === 'offline') throw markedOfflineError(entry.name);
+  const isPrimaryOffline = nodeEntryOf(operation, entry.primary_node).offline;
+  const up = { ...entry, admin_state: 'up' as const };
+  if (!isPrimaryOffline || op.ignore_offline_nodes !== true) {
+    checkOnline(operation, entry.primary_node);
+    const running = await callOrFail(
+      operation,
+      entry.primary_node,
+      `Error checking node ${entry.primary_node}`,
+      (ganetiHost) => ganetiHost.instances.has(entry.name),
+    );
+    if (!running) await checkMemory(operation, entry.primary_node, entry, 'starting instance');
+  }
+  if (entry.admin_state !== 'up') await operation.save(withInstance(config(), up, now()));
+  if (!isPrimaryOffline) await startOnPrimary(operation, up);
+  return null;
+}
+
+function markedOfflineError(name: string): OpcodeError {
+  return prerequisiteError(
+    `Instance '${name}' is marked to be offline, can't use instance from outside down, up states`,
+    'wrong_state',
+  );
+}
+
+export async function stopInstance(operation: Operation): Promise<null> {
+  const { op, ganeti, config, now } = operation;
+  const entry = instanceOf(operation);
+  const { name, primary_node: on } = entry;
+  if (entry.admin_state === 'offline') throw markedOfflineError(name);
+  const isPrimaryOffline = nodeEntryOf(operation, on).offline;
+  if (!isPrimaryOffline || op.ignore_offline_nodes !== true) checkOnline(operation, on);
+  if (entry.admin_state === 'up') {
+    await operation.save(withInstance(config(), { ...entry, admin_state: 'down' }, now()));
+  }
+  if (!isPrimaryOffline) {
+    await callOrFail(operation, on, `Could not shutdown instance '${name}'`, (ganetiHost) =>
+      stopOnHost(ganeti, ganetiHost, name),
+    );
+  }
+  return null;
+}
+
+/** Starts the instance on its primary node. Throws OpcodeError. */
+export async function startOnPrimary(operation: Operation, entry: InstanceEntry): Promise<void> {
+  const { ganeti } = operation;
+  const { name, primary_node: on } = entry;
+  const copy = await callOrFail(operation, on, "Can't activate the instance's disks", (ganetiHost) =>
+    ganetiHost.copies.get(name),
+  );
+  if (copy?.state === 'incomplete')
+    throw new OpcodeError('OpExecError', "Can't activate the instance's disks");
+  await callOrFail(operation, on, `Could not start instance ${name} on node ${on}`, (ganetiHost) =>
+    startOnHost(ganeti, ganetiHost, entry),
+  );
+}
+
+/** Returns the only node group of the simulated cluster. */
+export function groupOf({ nodegroups }: Configuration): GroupEntry {
+  return mustExist(Object.values(nodegroups)[0], 'node group');
+}

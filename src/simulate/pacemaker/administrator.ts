@@ -1,0 +1,236 @@
+import { resetFailures } from './controller.ts';
+import { crmMonText, writeCib } from './crm-tools.ts';
+import { updateMonitors } from './executor.ts';
+import { confirmFenced, fence } from './fencer.ts';
+import type { Daemons } from './membership.ts';
+import {
+  type Cluster,
+  type Configuration,
+  type Faults,
+  getRecord,
+  type Member,
+  markChanged,
+  type Partition,
+  type ResourceId,
+  runningMembers,
+} from './model.ts';
+
+/** Controls the simulated Pacemaker and shows its state. Node names are Pacemaker's. */
+export interface SimPacemaker extends ConfigurationCommands, NodeCommands, StatusCommands, PacemakerViews {
+  readonly faults: Faults;
+}
+
+interface ConfigurationCommands {
+  setStandby(node: string, on: boolean): void;
+  setNodeMaintenance(node: string, on: boolean): void;
+  setMaintenanceMode(on: boolean): void;
+  setStonithEnabled(on: boolean): void;
+  setNoQuorumPolicy(policy: Configuration['noQuorumPolicy']): void;
+  /** Adds the resources, if `configured` was false. */
+  configure(): void;
+  disable(resource: ResourceId): void;
+  enable(resource: ResourceId): void;
+  move(resource: ResourceId, node: string): void;
+  ban(resource: ResourceId, node: string): void;
+  /** Removes the constraints that `move` and `ban` have added. */
+  clear(resource: ResourceId): void;
+  updateParameters(resource: ResourceId, parameters: Readonly<Record<string, string>>): void;
+  setPermanentAttribute(node: string, name: string, value: string | undefined): void;
+}
+
+/** Commands that start, stop or fence a node. */
+interface NodeCommands {
+  /** Shuts Pacemaker down cleanly, and then corosync, unless `corosync` is false. */
+  stop(node: string, options?: { readonly corosync?: boolean }): void;
+  start(node: string): void;
+  /** Kills all daemons of Pacemaker. Corosync continues to run. */
+  kill(node: string): void;
+  /** Kills corosync, and Pacemaker ends with it. The host continues to run. */
+  killWithCorosync(node: string): void;
+  /** Shuts down Pacemaker, then corosync, then the host. */
+  shutdownHost(node: string): void;
+  /** Runs `stonith_admin --fence` or `--reboot` on the member `by`. */
+  fence(node: string, by: string, action?: 'off' | 'reboot' | 'on'): void;
+  /** Runs `stonith_admin --confirm TYPED` on the member `by`. */
+  confirm(node: string, by: string, typed?: string): void;
+}
+
+/** Commands that change the status section of the CIB. */
+interface StatusCommands {
+  /** Forgets failures on all nodes and probes failed resources again. Default: all resources. */
+  cleanup(resource?: ResourceId): void;
+  /** Like `cleanup`, but probes all resources again, also healthy ones. */
+  refresh(resource?: ResourceId): void;
+  setAttribute(node: string, name: string, value: string | undefined): void;
+}
+
+interface PacemakerViews {
+  /** Where the master role and the clone run, according to the nodes that run them. */
+  masterOn(): readonly string[];
+  cloneOn(): readonly string[];
+  /** Whether `node` is in the same partition as `seenBy`. */
+  isMember(node: string, seenBy: string): boolean;
+  hasQuorum(node: string): boolean;
+  dcOf(node: string): string | undefined;
+  crmMon(node: string): string | undefined;
+}
+
+/** Simulates what administrators do with `pcs`, `crm` and `stonith_admin`, and shows the cluster's state. */
+export function makeSimPacemaker(
+  cluster: Cluster,
+  daemons: Daemons,
+  changed: (partition: Partition) => void,
+): SimPacemaker {
+  return {
+    faults: cluster.faults,
+    ...configurationCommands(cluster, changed),
+    ...nodeCommands(cluster, daemons, changed),
+    ...statusCommands(cluster, changed),
+    ...views(cluster),
+  };
+}
+
+function findMember({ members }: Cluster, node: string): Member {
+  const member = members.find(({ name }) => name === node);
+  if (member === undefined) throw new Error(`no node ${node} in this cluster`);
+  return member;
+}
+
+function partitionsOf({ members }: Cluster): readonly Partition[] {
+  return [...new Set(members.flatMap(({ partition }) => partition ?? []))];
+}
+
+function configurationCommands(
+  cluster: Cluster,
+  changed: (partition: Partition) => void,
+): ConfigurationCommands {
+  const { configuration } = cluster;
+  const edit = (change: () => void): void => {
+    change();
+    publishConfiguration(cluster, changed);
+  };
+  const set = (values: Partial<Configuration>): void => edit(() => Object.assign(configuration, values));
+  const setPermanent = (node: string, name: string, value: string | undefined): void => {
+    const attributes = configuration.permanent.get(findMember(cluster, node).name);
+    edit(() => (value === undefined ? attributes?.delete(name) : attributes?.set(name, value)));
+  };
+  const addRule = (resource: ResourceId, node: string, score: 'prefer' | 'ban'): void =>
+    set({ rules: [...configuration.rules, { resource, node: findMember(cluster, node).name, score }] });
+  return {
+    setStandby: (node, on) => setPermanent(node, 'standby', on ? 'on' : undefined),
+    setNodeMaintenance: (node, on) => setPermanent(node, 'maintenance', on ? 'on' : undefined),
+    setPermanentAttribute: setPermanent,
+    setMaintenanceMode: (maintenanceMode) => set({ maintenanceMode }),
+    setStonithEnabled: (stonithEnabled) => set({ stonithEnabled }),
+    setNoQuorumPolicy: (noQuorumPolicy) => set({ noQuorumPolicy }),
+    configure: () => set({ configured: true }),
+    disable: (resource) => edit(() => configuration.disabled.add(resource)),
+    enable: (resource) => edit(() => configuration.disabled.delete(resource)),
+    move: (resource, node) => addRule(resource, node, 'prefer'),
+    ban: (resource, node) => addRule(resource, node, 'ban'),
+    clear: (resource) => set({ rules: configuration.rules.filter((rule) => rule.resource !== resource) }),
+    updateParameters: (resource, parameters) =>
+      edit(() => {
+        configuration.parameters[resource] = parameters;
+      }),
+  };
+}
+
+function publishConfiguration(cluster: Cluster, changed: (partition: Partition) => void): void {
+  const { configuration, members } = cluster;
+  configuration.epoch++;
+  for (const member of members) {
+    if (member.pacemaker === 'running' && member.host.on) writeCib(cluster, member);
+  }
+  for (const partition of partitionsOf(cluster)) {
+    markChanged(partition);
+    // If resources become managed or unmanaged, their monitors start or end at once.
+    for (const one of runningMembers(partition, members)) updateMonitors(cluster, one, changed);
+  }
+  for (const partition of partitionsOf(cluster)) changed(partition);
+}
+
+function nodeCommands(
+  cluster: Cluster,
+  daemons: Daemons,
+  changed: (partition: Partition) => void,
+): NodeCommands {
+  const watcher = { changed, fencedButRunning: (member: Member) => daemons.kill(member) };
+  return {
+    stop: (node, { corosync: both = true } = {}) => {
+      const member = findMember(cluster, node);
+      daemons.stop(member, () => {
+        if (both) daemons.leaveCorosync(member);
+      });
+    },
+    start: (node) => daemons.start(findMember(cluster, node)),
+    kill: (node) => daemons.kill(findMember(cluster, node)),
+    killWithCorosync: (node) => daemons.killWithCorosync(findMember(cluster, node)),
+    shutdownHost: (node) => {
+      const member = findMember(cluster, node);
+      daemons.stop(member, () => {
+        daemons.leaveCorosync(member);
+        cluster.world.powerOff(member.host);
+      });
+    },
+    fence: (node, by, action = 'off') => {
+      const origin = findMember(cluster, by);
+      const client = `stonith_admin.${origin.host.nextPid()}`;
+      // `stonith_admin` finds no daemon to talk to.
+      if (origin.partition === undefined)
+        return cluster.world.log(origin.host, `fencing: ${action} ${node} not requested: no Pacemaker here`);
+      void fence(cluster, { origin, target: findMember(cluster, node), action, client }, watcher);
+    },
+    confirm: (node, by, typed = node) =>
+      confirmFenced(cluster, findMember(cluster, by), findMember(cluster, node), typed, watcher),
+  };
+}
+
+function statusCommands(cluster: Cluster, changed: (partition: Partition) => void): StatusCommands {
+  return {
+    cleanup: (resource) => {
+      for (const partition of partitionsOf(cluster)) resetFailures(partition, resource, false);
+      for (const partition of partitionsOf(cluster)) changed(partition);
+    },
+    refresh: (resource) => {
+      for (const partition of partitionsOf(cluster)) resetFailures(partition, resource, true);
+      for (const partition of partitionsOf(cluster)) changed(partition);
+    },
+    setAttribute: (node, name, value) => {
+      const member = findMember(cluster, node);
+      if (value === undefined) member.attributes.delete(name);
+      else member.attributes.set(name, value);
+      if (member.partition !== undefined) changed(member.partition);
+    },
+  };
+}
+
+function views(cluster: Cluster): PacemakerViews {
+  const { configuration, members } = cluster;
+  const activeOn = (resource: ResourceId): readonly string[] =>
+    members
+      .filter(({ host, history, pacemaker }) => {
+        const { active, promoted } = getRecord(history, resource);
+        const counts =
+          resource === 'ganeti-master' && configuration.masterForm === 'promotable' ? promoted : active;
+        return host.on && pacemaker === 'running' && counts;
+      })
+      .map(({ name }) => name);
+
+  return {
+    masterOn: () => activeOn('ganeti-master'),
+    cloneOn: () => activeOn('ganeti-node'),
+    isMember: (node, seenBy) => {
+      const { partition } = findMember(cluster, seenBy);
+      return partition?.hosts.includes(findMember(cluster, node).host) === true;
+    },
+    hasQuorum: (node) => findMember(cluster, node).partition?.quorate === true,
+    dcOf: (node) => findMember(cluster, node).partition?.dc?.name,
+    crmMon: (node) => {
+      const member = findMember(cluster, node);
+      const { partition, pacemaker } = member;
+      if (partition === undefined || pacemaker !== 'running') return undefined;
+      return crmMonText(cluster, partition, member);
+    },
+  };
+}

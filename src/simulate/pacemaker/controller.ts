@@ -1,0 +1,159 @@
+import { update } from '../world/world.ts';
+import { updateMonitors } from './executor.ts';
+import {
+  type Cluster,
+  getRecord,
+  hasLivingDc,
+  markChanged,
+  type Partition,
+  RESOURCES,
+  type ResourceId,
+  runningMembers,
+} from './model.ts';
+import { computePlan, FAILURE_TIMEOUT_MS, isEmpty } from './scheduler.ts';
+import { LOSS_CHECK_MS, Transition, type TransitionWatcher } from './transition.ts';
+
+/** Time from a change to the first action of the new transition. */
+const SCHEDULE_MS = 100;
+
+/** Pause after a failed fencing (measured: one attempt every 2.2 s with a device that takes 1 s). */
+const RETRY_MS = 1_200;
+
+/** Default of stonith-max-attempts. After so many failures Pacemaker does not retry on its own. */
+const MAX_FENCING_ATTEMPTS = 10;
+
+/** Default of cluster-recheck-interval. */
+const RECHECK_MS = 900_000;
+
+/**
+ * Simulates the controller on the DC: it computes a plan, executes it, and starts again.
+ * `daemons`: what the controller can do to Pacemaker on a host.
+ */
+export class Controller {
+  readonly #cluster: Cluster;
+  readonly #daemons: Omit<TransitionWatcher, 'changed'>;
+
+  constructor(cluster: Cluster, daemons: Omit<TransitionWatcher, 'changed'>) {
+    this.#cluster = cluster;
+    this.#daemons = daemons;
+  }
+
+  /** Call this after each change of a partition. */
+  readonly changed = (partition: Partition): void => {
+    if (partition.over) return;
+    markChanged(partition);
+    partition.stale = true;
+    if (!partition.planning) this.#plan(partition, SCHEDULE_MS);
+  };
+
+  #plan(partition: Partition, ms: number): void {
+    partition.timer?.cancel();
+    partition.timer = this.#cluster.world.clock.after(ms, () => {
+      if (partition.planning || partition.over) return;
+      partition.planning = true;
+      void this.#runTransition(partition).then((nextMs) => {
+        partition.planning = false;
+        if (nextMs !== undefined && !partition.over) this.#plan(partition, nextMs);
+      });
+    });
+  }
+
+  /** Returns the delay until the next transition, in milliseconds. Undefined: wait for a change. */
+  async #runTransition(partition: Partition): Promise<number | undefined> {
+    const changed = this.changed;
+    if (!hasLivingDc(partition) || isJoining(partition)) return undefined;
+    await this.#underWay(partition);
+    if (partition.over || !hasLivingDc(partition) || isJoining(partition)) return undefined;
+    partition.stale = false;
+    this.#forgetOldFailures(partition);
+    const attempts = new Map(partition.attempts);
+    const wanted = computePlan(partition, this.#cluster.configuration);
+    partition.devices = wanted.devices;
+    if (isEmpty(wanted)) {
+      this.#startMonitoring(partition);
+      return undefined;
+    }
+    await new Transition(this.#cluster, partition, wanted, { changed, ...this.#daemons }).execute();
+    if (partition.over) return undefined;
+    this.#startMonitoring(partition);
+    const failed = [...partition.attempts].filter(([name, count]) => count > (attempts.get(name) ?? 0));
+    if (failed.length === 0) return SCHEDULE_MS;
+    const givenUp = failed.filter(([, count]) => count >= MAX_FENCING_ATTEMPTS);
+    for (const [name, count] of givenUp)
+      this.#cluster.world.log(partition.dc?.host, `fencing: ${name} given up after ${count} attempts`);
+    if (givenUp.length < failed.length || partition.stale) return RETRY_MS;
+    // The next change starts a new attempt, or the periodic recheck if nothing changes.
+    this.#scheduleRecheck(partition, RECHECK_MS);
+    return undefined;
+  }
+
+  /** A transition starts only after the actions of earlier transitions have ended. */
+  async #underWay(partition: Partition): Promise<void> {
+    for (;;) {
+      const calls = runningMembers(partition, this.#cluster.members).flatMap((one) => [...one.calls]);
+      const waits = [...calls, ...partition.fencingNow.values()];
+      if (waits.length === 0 || partition.over) return;
+      // Actions on a node that has left meanwhile are not waited for.
+      const left = new Promise<void>((resolve) => this.#cluster.world.clock.after(LOSS_CHECK_MS, resolve));
+      await Promise.race([Promise.all(waits), left]);
+    }
+  }
+
+  #startMonitoring(partition: Partition): void {
+    for (const one of runningMembers(partition, this.#cluster.members))
+      updateMonitors(this.#cluster, one, this.changed);
+    this.#scheduleRecheck(partition);
+  }
+
+  #forgetOldFailures(partition: Partition): void {
+    const now = this.#cluster.world.clock.now();
+    for (const { history } of partition.nodes.values()) {
+      const recorded = getRecord(history, 'ganeti-master');
+      if (recorded.failCount === 0 || now - recorded.lastFailureMs < FAILURE_TIMEOUT_MS) continue;
+      recorded.failCount = 0;
+    }
+  }
+
+  /** Computes a new transition when the next failure expires (failure-timeout). */
+  #scheduleRecheck(partition: Partition, withinMs?: number): void {
+    const { world } = this.#cluster;
+    partition.recheck?.cancel();
+    const now = world.clock.now();
+    const dues = [...partition.nodes.values()]
+      .map(({ history }) => getRecord(history, 'ganeti-master'))
+      .filter(({ failCount }) => failCount > 0)
+      .map(({ lastFailureMs }) => lastFailureMs + FAILURE_TIMEOUT_MS);
+    if (withinMs !== undefined) dues.push(now + withinMs);
+    if (dues.length === 0) return;
+    partition.recheck = world.clock.after(Math.min(...dues) - now, () => this.changed(partition));
+  }
+}
+
+/**
+ * Simulates `crm_resource --cleanup`: forgets failures, and probes failed resources again. With `all` it simulates
+ * `--refresh`, which probes all resources again.
+ */
+export function resetFailures(partition: Partition, only: ResourceId | undefined, all: boolean): void {
+  for (const { history } of partition.nodes.values()) {
+    for (const resource of only === undefined ? RESOURCES : [only]) {
+      const recorded = getRecord(history, resource);
+      const { failed, failCount, banned, fatal, stopFailed } = recorded;
+      if (!all && !failed && failCount === 0 && !banned && !fatal && !stopFailed) continue;
+      const noFailures = {
+        probed: false,
+        failCount: 0,
+        banned: false,
+        fatal: false,
+        failed: false,
+        stopFailed: false,
+      };
+      update(recorded, noFailures);
+    }
+  }
+  partition.attempts.clear();
+}
+
+/** The DC computes no transition while a node is joining. The end of the join is a change, and triggers one. */
+function isJoining({ nodes }: Partition): boolean {
+  return [...nodes.values()].some(({ join, crmd }) => join === 'pending' && crmd);
+}

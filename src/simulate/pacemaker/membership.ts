@@ -1,0 +1,389 @@
+import { update } from '../world/world.ts';
+import type { Corosync, CorosyncMembership } from './corosync.ts';
+import { shareProperties, writeCib } from './crm-tools.ts';
+import { stopMonitors } from './executor.ts';
+import { shareHistory } from './fencer.ts';
+import {
+  type Cluster,
+  copyHistory,
+  downStatus,
+  fullMembers,
+  type Member,
+  markChanged,
+  type NodeStatus,
+  newHistory,
+  type Partition,
+  type PartitionSnapshot,
+  runningMembers,
+} from './model.ts';
+
+/** Time to elect a new DC that has answers from all nodes. */
+const ELECTION_MS = 1_000;
+
+/** Time from the join offer to the confirmed membership. */
+const JOIN_MS = 1_000;
+
+/** After quorum is gained the controller waits. Nodes that boot at the same time can join and are not fenced. */
+const QUORUM_GAINED_MS = 5_000;
+
+/** Maintains the members and the DC of each partition. `changed`: called when a new transition has to be computed. */
+export class Membership {
+  readonly #cluster: Cluster;
+  readonly #changed: (partition: Partition) => void;
+
+  constructor(cluster: Cluster, changed: (partition: Partition) => void) {
+    this.#cluster = cluster;
+    this.#changed = changed;
+  }
+
+  ringFormed(ring: CorosyncMembership, restarted: readonly Member[]): void {
+    const { members, world } = this.#cluster;
+    const inRing = members.filter(({ host }) => ring.hosts.includes(host));
+    const before = [...new Set(inRing.flatMap(({ partition }) => partition ?? []))];
+    const base = selectPartition(before, inRing);
+    const known = new Set(inRing.filter((one) => one.partition === base && base !== undefined));
+    const seen = base === undefined ? undefined : previousSnapshot(base, inRing);
+    const hostsBefore = seen?.hosts ?? [];
+    const gained = ring.quorate && base?.quorate === false;
+    const partition =
+      base === undefined || seen === undefined
+        ? this.#newPartition()
+        : this.#continuePartition(base, seen, inRing);
+    for (const old of before) if (old !== partition && !this.#hasOtherSide(old, inRing)) end(old);
+    update(partition, { sequence: ring.sequence, hosts: ring.hosts, quorate: ring.quorate });
+    world.log(
+      undefined,
+      `corosync: ring ${ring.sequence}: ${inRing.map(({ name }) => name).join(' ')}${ring.quorate ? '' : ' (no quorum)'}`,
+    );
+    const lost = [...partition.nodes.values()].filter(
+      ({ member }) => !inRing.includes(member) && hostsBefore.includes(member.host),
+    );
+    for (const one of inRing) one.partition = partition;
+    for (const status of lost) markLost(partition, status);
+    for (const one of restarted) {
+      const status = partition.nodes.get(one.name);
+      if (status?.inCcm === true) markLost(partition, status);
+    }
+    const fresh = inRing.filter((one) => !known.has(one) || restarted.includes(one));
+    this.#synchronize(runningMembers(partition, members));
+    if (!hasDc(partition, inRing)) this.#electDc(partition);
+    else for (const one of fresh) if (one.pacemaker === 'running') this.#join(partition, one);
+    markChanged(partition);
+    // If a join ends earlier, it triggers a transition itself.
+    if (gained && lost.length === 0) world.clock.after(QUORUM_GAINED_MS, () => this.#changed(partition));
+    else this.#changed(partition);
+  }
+
+  /** Continues the old partition if its DC is in the membership. Otherwise creates a copy of it. */
+  #continuePartition(base: Partition, seen: PartitionSnapshot, inRing: readonly Member[]): Partition {
+    if (hasDc(base, inRing)) {
+      const nodes = new Map([...base.nodes].map(([name, status]) => [name, { ...status }]));
+      base.split = { hosts: base.hosts, nodes };
+      return base;
+    }
+    const successor = this.#newPartition();
+    successor.hosts = seen.hosts;
+    successor.devices = base.devices;
+    for (const [name, status] of seen.nodes) {
+      const here = inRing.includes(status.member) && status.history === status.member.history;
+      successor.nodes.set(name, {
+        ...status,
+        history: here ? status.history : copyHistory(status.history),
+      });
+    }
+    for (const [name, count] of base.attempts) successor.attempts.set(name, count);
+    return successor;
+  }
+
+  /** Hosts on the other side of a split continue to use the old partition. */
+  #hasOtherSide(old: Partition, inRing: readonly Member[]): boolean {
+    return this.#cluster.members.some(
+      (one) => one.partition === old && !one.isRemote && !inRing.includes(one) && one.host.on,
+    );
+  }
+
+  #electDc(partition: Partition): void {
+    const { members, world } = this.#cluster;
+    partition.dc = undefined;
+    markChanged(partition);
+    const voters = fullMembers(partition, members);
+    if (voters.length === 0) return;
+    const established = [...partition.nodes.values()].some(({ join: joinState }) => joinState === 'member');
+    const begun = Math.min(...voters.map(({ startedMs }) => startedMs)) + this.#cluster.dcDeadtimeMs;
+    const waitMs = established ? ELECTION_MS : Math.max(ELECTION_MS, begun - world.clock.now());
+    world.clock.after(waitMs, () => {
+      if (partition.over || partition.dc !== undefined) return;
+      const [winner] = fullMembers(partition, members).toSorted(
+        (a, b) => a.startedMs - b.startedMs || a.id - b.id,
+      );
+      if (winner === undefined) return;
+      partition.dc = winner;
+      world.log(winner.host, 'pacemaker: DC');
+      for (const one of fullMembers(partition, members)) {
+        const status = partition.nodes.get(one.name);
+        const stays = status?.join === 'member' && status.crmd && status.history === one.history;
+        if (!stays) this.#join(partition, one);
+      }
+      markChanged(partition);
+      this.#changed(partition);
+    });
+  }
+
+  #join(partition: Partition, member: Member): void {
+    const { world } = this.#cluster;
+    const status = partition.nodes.get(member.name);
+    if (status === undefined) return;
+    const { run } = member;
+    update(status, { seen: true, inCcm: true, crmd: true, join: 'pending' });
+    markChanged(partition);
+    world.clock.after(JOIN_MS, () => {
+      const { dc } = partition;
+      if (partition.over || dc === undefined || member.partition !== partition) return;
+      if (member.run !== run || member.pacemaker !== 'running' || status.join !== 'pending') return;
+      // The node itself reports which resources it runs.
+      update(status, {
+        seen: true,
+        crmd: true,
+        inCcm: true,
+        join: 'member',
+        expected: 'member',
+        shutdown: false,
+        history: member.history,
+      });
+      partition.attempts.delete(member.name);
+      this.#synchronize(runningMembers(partition, this.#cluster.members));
+      world.log(dc.host, `pacemaker: ${member.name} member`);
+      markChanged(partition);
+      this.#changed(partition);
+    });
+  }
+
+  /** When members meet, they get the same fencing history and the same configuration. */
+  #synchronize(all: readonly Member[]): void {
+    shareHistory(all);
+    shareProperties(all);
+    for (const one of all) writeCib(this.#cluster, one);
+  }
+
+  /** Pacemaker has started on a host that is in a corosync membership. */
+  pacemakerStarted(member: Member): void {
+    const { partition } = member;
+    if (partition === undefined || member.isRemote) return;
+    this.#synchronize(runningMembers(partition, this.#cluster.members));
+    markChanged(partition);
+    if (partition.dc === undefined) this.#electDc(partition);
+    else this.#join(partition, member);
+  }
+
+  /** Pacemaker has ended on a host. `isClean`: it was shut down cleanly. */
+  pacemakerEnded(member: Member, isClean: boolean): void {
+    const { partition } = member;
+    if (partition === undefined) return;
+    const status = partition.nodes.get(member.name);
+    if (status !== undefined) {
+      if (status.history === member.history) status.history = copyHistory(status.history);
+      update(status, { crmd: false, join: 'down', shutdown: false });
+      if (isClean) update(status, { expected: 'down', history: newHistory() });
+    }
+    markChanged(partition);
+    if (fullMembers(partition, this.#cluster.members).length === 0) this.#resetStatus(partition);
+    else if (partition.dc === member) this.#electDc(partition);
+    // A clean shutdown was part of the current plan, which simply continues.
+    if (!isClean || !partition.planning) this.#changed(partition);
+  }
+
+  /** When the last Pacemaker ends, the status section is lost. */
+  #resetStatus(partition: Partition): void {
+    partition.dc = undefined;
+    partition.devices = new Map();
+    for (const status of partition.nodes.values()) {
+      update(status, unseenStatus(status.member));
+    }
+  }
+
+  #newPartition(): Partition {
+    return {
+      sequence: 0,
+      hosts: [],
+      quorate: false,
+      dc: undefined,
+      nodes: new Map(this.#cluster.members.map((member) => [member.name, unseenStatus(member)])),
+      over: false,
+      version: 0,
+      planning: false,
+      stale: false,
+      timer: undefined,
+      recheck: undefined,
+      attempts: new Map(),
+      fencingNow: new Map(),
+      devices: new Map(),
+      split: undefined,
+      crmMon: undefined,
+    };
+  }
+}
+
+/** Returns what these hosts knew in their old partition. After a split, the other side may have changed it. */
+function previousSnapshot(base: Partition, inRing: readonly Member[]): PartitionSnapshot {
+  const stayed = inRing.some((one) => one.partition === base && base.hosts.includes(one.host));
+  return stayed || base.split === undefined ? base : base.split;
+}
+
+function end(old: Partition): void {
+  old.over = true;
+  old.timer?.cancel();
+  old.recheck?.cancel();
+}
+
+function markLost(partition: Partition, status: NodeStatus): void {
+  const { member } = status;
+  // Keep a copy of the last known state. This side cannot see what the lost node does from now on.
+  if (status.history === member.history) status.history = copyHistory(status.history);
+  update(status, { inCcm: false, crmd: false, join: 'down', shutdown: false });
+  if (partition.dc === member) partition.dc = undefined;
+}
+
+function unseenStatus(member: Member): NodeStatus {
+  return { member, seen: false, fenced: false, ...downStatus() };
+}
+
+/** If several partitions merge, the one with a DC, quorum and most hosts continues. The others join it. */
+function selectPartition(before: readonly Partition[], inRing: readonly Member[]): Partition | undefined {
+  const weight = (partition: Partition): number => {
+    const dcHere = hasDc(partition, inRing);
+    const here = inRing.filter((one) => one.partition === partition && one.pacemaker === 'running').length;
+    return (dcHere ? 10_000 : 0) + (partition.quorate ? 1_000 : 0) + here;
+  };
+  const [best] = before.filter(({ over }) => !over).toSorted((a, b) => weight(b) - weight(a));
+  return best;
+}
+
+/** A DC that has died no longer counts, even if its host is already back. */
+function hasDc(partition: Partition, inRing: readonly Member[]): boolean {
+  const { dc } = partition;
+  return dc !== undefined && inRing.includes(dc) && dc.partition === partition && dc.pacemaker === 'running';
+}
+
+/** Time from power-on to corosync, and from corosync to Pacemaker (measured: online after 3.4 to 4.9 s). */
+const COROSYNC_STARTS_MS = 1_000;
+
+const PACEMAKER_STARTS_MS = 1_500;
+
+/** Time from the last stopped resource to the end of Pacemaker. */
+const STOPPING_MS = 50;
+
+/** Starts and ends corosync and Pacemaker on the hosts. */
+export class Daemons {
+  readonly #cluster: Cluster;
+  readonly #corosync: Corosync;
+  readonly #membership: Membership;
+  readonly #changed: (partition: Partition) => void;
+  /** What to call after a clean shutdown, by member. */
+  readonly #afterStop = new Map<Member, () => void>();
+
+  constructor(
+    cluster: Cluster,
+    corosync: Corosync,
+    membership: Membership,
+    changed: (partition: Partition) => void,
+  ) {
+    this.#cluster = cluster;
+    this.#corosync = corosync;
+    this.#membership = membership;
+    this.#changed = changed;
+  }
+
+  start(member: Member): void {
+    const { world } = this.#cluster;
+    const { boot, on } = member.host;
+    if (!on) return;
+    const later = (ms: number, call: () => void): void => {
+      world.clock.after(ms, () => {
+        if (member.host.on && member.host.boot === boot) call();
+      });
+    };
+    later(COROSYNC_STARTS_MS, () => this.#corosync.start(member.host));
+    if (member.pacemaker !== 'stopped') return;
+    member.pacemaker = 'starting';
+    later(COROSYNC_STARTS_MS + PACEMAKER_STARTS_MS, () => {
+      if (member.pacemaker !== 'starting') return;
+      update(member, { pacemaker: 'running', history: newHistory(), fencings: [] });
+      member.run++;
+      member.startedMs = world.clock.now();
+      writeCib(this.#cluster, member);
+      this.#membership.pacemakerStarted(member);
+    });
+  }
+
+  /** Everything that Pacemaker keeps only in memory is lost. */
+  #endPacemaker(member: Member): void {
+    stopMonitors(member);
+    member.run++;
+    member.pacemaker = 'stopped';
+    member.calls.clear();
+    member.attributes.clear();
+    member.fencings = [];
+    this.#afterStop.delete(member);
+  }
+
+  /** The host has lost its power. */
+  dies(member: Member): void {
+    const { partition } = member;
+    this.#endPacemaker(member);
+    member.history = newHistory();
+    // The other members still list this host, until corosync reports its loss.
+    member.partition = undefined;
+    if (partition !== undefined && !partition.hosts.some((host) => host.on)) partition.over = true;
+  }
+
+  /** The DC has seen that all resources are stopped on a node that shuts down. */
+  mayLeave(member: Member): void {
+    const { world } = this.#cluster;
+    const { run } = member;
+    world.clock.after(STOPPING_MS, () => {
+      if (member.run !== run || member.pacemaker !== 'running') return;
+      const then = this.#afterStop.get(member);
+      this.#endMembership(member, true);
+      world.log(member.host, 'pacemaker: stopped cleanly');
+      then?.();
+    });
+  }
+
+  #endMembership(member: Member, isClean: boolean): void {
+    this.#endPacemaker(member);
+    this.#membership.pacemakerEnded(member, isClean);
+  }
+
+  /** Clean shutdown: stops the resources, then Pacemaker, then calls `then`. */
+  stop(member: Member, then: () => void): void {
+    if (member.pacemaker !== 'running') {
+      this.#endPacemaker(member);
+      then();
+      return;
+    }
+    this.#afterStop.set(member, then);
+    const status = member.partition?.nodes.get(member.name);
+    if (status?.join === 'member' && member.partition !== undefined) {
+      status.shutdown = true;
+      this.#changed(member.partition);
+    } else this.mayLeave(member);
+  }
+
+  leaveCorosync(member: Member): void {
+    this.#corosync.stop(member.host);
+    member.partition = undefined;
+  }
+
+  /** Kills all daemons of Pacemaker. What they have started continues to run. */
+  kill(member: Member): void {
+    if (member.pacemaker === 'stopped') return;
+    this.#endMembership(member, false);
+    this.#cluster.world.log(member.host, 'pacemaker: killed');
+  }
+
+  /** Kills corosync, and Pacemaker ends with it. The host continues to run. */
+  killWithCorosync(member: Member): void {
+    this.dies(member);
+    this.#corosync.kill(member.host);
+  }
+}

@@ -1,0 +1,98 @@
+import type { SimHost, World } from '../world/world.ts';
+import { makeSimPacemaker, type SimPacemaker } from './administrator.ts';
+import { Controller } from './controller.ts';
+import { defaultTokenMs, SimCorosync } from './corosync.ts';
+import { addCrmPrograms, writeCib } from './crm-tools.ts';
+import { realAgents } from './executor.ts';
+import { addStonithAdmin } from './fencer.ts';
+import { Daemons, Membership } from './membership.ts';
+import { type Cluster, type Member, makeConfiguration, newHistory, type PacemakerOptions } from './model.ts';
+import { watchRemoteNodes } from './remote.ts';
+
+/** Adds corosync, Pacemaker and its tools to every host of the world. Call it before any host is powered on. */
+export function addPacemaker(world: World, options: PacemakerOptions = {}): SimPacemaker {
+  const hosts = world.hosts.filter(({ name }) => options.remote?.includes(name) !== true);
+  const members = world.hosts.map((host, index) => newMember(host, index, !hosts.includes(host)));
+  const configuration = makeConfiguration(options, world.hosts);
+  const cluster: Cluster = {
+    world,
+    members,
+    configuration,
+    agents: { ...realAgents(configuration.masterForm), ...options.agents },
+    faults: options.faults ?? {},
+    fenceMs: options.fenceMs ?? 100,
+    dcDeadtimeMs: options.dcDeadtimeMs ?? 4_000,
+  };
+  // Daemons, membership and the scheduler call each other. So these callbacks use `daemons`, which is created below.
+  const { changed } = new Controller(cluster, {
+    mayLeave: (member) => daemons.mayLeave(member),
+    fencedButRunning: (member) => daemons.kill(member),
+  });
+  const membership = new Membership(cluster, changed);
+  const corosync = addCorosync(cluster, hosts, options, membership);
+  const daemons: Daemons = new Daemons(cluster, corosync, membership, changed);
+  world.hooks.push({
+    poweredOff: (host) => daemons.dies(memberOf(cluster, host)),
+    booted: (host) => {
+      if (options.startAtBoot !== false) daemons.start(memberOf(cluster, host));
+    },
+  });
+  const pacemaker = makeSimPacemaker(cluster, daemons, changed);
+  addCrmPrograms(cluster, changed, pacemaker.setPermanentAttribute);
+  addStonithAdmin(cluster, { changed, fencedButRunning: (member: Member) => daemons.kill(member) });
+  for (const member of members) writeCib(cluster, member);
+  watchRemoteNodes(cluster, changed);
+
+  return pacemaker;
+}
+
+function addCorosync(
+  { world, members }: Cluster,
+  hosts: readonly SimHost[],
+  options: PacemakerOptions,
+  membership: Membership,
+): SimCorosync {
+  const twoNode = options.twoNode ?? hosts.length === 2;
+  return new SimCorosync(
+    world,
+    {
+      hosts,
+      twoNode,
+      waitForAll: options.waitForAll ?? (twoNode || options.lastManStanding === true),
+      lastManStanding: options.lastManStanding ?? false,
+      tokenMs: options.tokenMs ?? defaultTokenMs(hosts.length),
+    },
+    {
+      formed: (ring, restarted) =>
+        membership.ringFormed(
+          ring,
+          members.filter(({ host }) => restarted.includes(host)),
+        ),
+    },
+  );
+}
+
+function memberOf({ members }: Cluster, host: SimHost): Member {
+  const member = members.find((one) => one.host === host);
+  if (member === undefined) throw new Error(`${host.name} is no host of this cluster`);
+  return member;
+}
+
+function newMember(host: SimHost, index: number, isRemote: boolean): Member {
+  return {
+    host,
+    name: host.name,
+    id: index + 1,
+    isRemote,
+    pacemaker: 'stopped',
+    run: 0,
+    startedMs: 0,
+    partition: undefined,
+    history: newHistory(),
+    monitors: new Map(),
+    calls: new Set(),
+    attributes: new Map(),
+    fencings: [],
+    properties: { version: 0, sets: new Map() },
+  };
+}

@@ -1,0 +1,343 @@
+import * as v from 'valibot';
+import type { SimGaneti } from '../ganeti/administrator.ts';
+import { ADMIN_STATES, DISK_TEMPLATES } from '../ganeti/config.ts';
+import type { SimPacemaker } from '../pacemaker/administrator.ts';
+import type { SimHost, World } from '../world/world.ts';
+
+/** One line of the file `commands`: what happens, and when. */
+export interface ScenarioCommand {
+  readonly atMs: number;
+  readonly verb: string;
+  readonly words: readonly string[];
+  /** Line number and text, for messages. */
+  readonly line: number;
+  readonly text: string;
+}
+
+/** An error in a file of a scenario. */
+export class ScenarioError extends Error {
+  readonly file: string;
+  readonly line: number | undefined;
+
+  constructor(file: string, line: number | undefined, what: string) {
+    super(`${file}${line === undefined ? '' : `, line ${line}`}: ${what}; nothing was simulated`);
+    this.name = 'ScenarioError';
+    this.file = file;
+    this.line = line;
+  }
+}
+
+const UNITS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const;
+
+/** Returns a duration such as `90s`, `1m30s`, `250ms` or `2h` in milliseconds. Undefined if the text is wrong. */
+export function parseDuration(text: string): number | undefined {
+  if (!/^(\d+(\.\d+)?(ms|s|m|h))+$/.test(text)) return undefined;
+  const parts = text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g);
+  return [...parts].reduce((sum, [, number, unit]) => sum + Number(number) * unitOf(unit), 0);
+}
+
+function unitOf(unit: string | undefined): number {
+  return unit === 'ms' || unit === 's' || unit === 'm' || unit === 'h' ? UNITS[unit] : Number.NaN;
+}
+
+/**
+ * Parses lines of the form `TIME VERB WORD…`, sorted by time. TIME counts from the start of the scenario, `+TIME`
+ * from the previous line. Ignores blank lines and text after `#`. Throws ScenarioError.
+ */
+export function parseCommands(text: string, file: string): readonly ScenarioCommand[] {
+  const commands: ScenarioCommand[] = [];
+  for (const [index, whole] of text.split('\n').entries()) {
+    const line = index + 1;
+    const [when = '', verb, ...words] = whole
+      .replace(/(^|\s)#.*$/, '')
+      .split(/\s+/)
+      .filter((word) => word !== '');
+    if (when === '') continue;
+    const before = commands.at(-1)?.atMs ?? 0;
+    const duration = parseDuration(when.replace(/^\+/, ''));
+    if (duration === undefined) {
+      throw new ScenarioError(file, line, `"${when}" is not a time such as 90s, 1m30s or +10s`);
+    }
+    const atMs = when.startsWith('+') ? before + duration : duration;
+    if (atMs < before) throw new ScenarioError(file, line, `${when} is before the line above it`);
+    if (verb === undefined) throw new ScenarioError(file, line, 'a time without a command');
+    commands.push({ atMs, verb, words, line, text: [verb, ...words].join(' ') });
+  }
+  return commands;
+}
+
+const parameters = v.optional(v.record(v.string(), v.string()), {});
+
+const hostName = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]*$/i, 'a host needs a name such as h1'));
+
+const mebibytes = v.pipe(v.number(), v.integer(), v.minValue(1));
+
+const INSTANCE = v.strictObject({
+  name: hostName,
+  template: v.picklist(DISK_TEMPLATES),
+  primary: hostName,
+  /** Required for DRBD, not allowed otherwise. */
+  secondary: v.optional(hostName),
+  admin: v.optional(v.picklist(ADMIN_STATES), 'up'),
+  memory: v.optional(mebibytes, 1_024),
+  disk: v.optional(mebibytes, 10_240),
+  tags: v.optional(v.array(v.string()), []),
+});
+
+/** The fields of `cluster.json`. Only `hosts` is required, so a file shows only what matters for its scenario. */
+export const CLUSTER_JSON = v.strictObject({
+  /** Names, or a number: 3 means h1, h2 and h3. */
+  hosts: v.union([v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(180)), v.array(hostName)]),
+  /** These hosts are Pacemaker Remote nodes. */
+  remote: v.optional(v.array(hostName), []),
+  /** Domain of the Ganeti node names. If empty, they are the same as the Pacemaker names. */
+  domain: v.optional(v.string(), 'lab.test'),
+  /** The Ganeti master. Default: the first host. */
+  master: v.optional(hostName),
+  /** Default: the first hosts that can be candidates, up to `candidate_pool_size`. */
+  candidates: v.optional(v.array(hostName)),
+  drained: v.optional(v.array(hostName), []),
+  offline: v.optional(v.array(hostName), []),
+  /** These nodes cannot be master candidates. */
+  not_master_capable: v.optional(v.array(hostName), []),
+  /** These nodes cannot run instances. */
+  not_vm_capable: v.optional(v.array(hostName), []),
+  /** How many master candidates Ganeti wants. */
+  candidate_pool_size: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1)), 10),
+  /** Tags of the Ganeti cluster. */
+  tags: v.optional(v.array(v.string()), []),
+  /** Tags of the only node group, `default`. */
+  group_tags: v.optional(v.array(v.string()), []),
+  instances: v.optional(v.array(INSTANCE), []),
+  /** Memory and disk space of each node, in MiB. */
+  node_memory: v.optional(mebibytes, 16_384),
+  node_disk: v.optional(mebibytes, 1_048_576),
+  /** Ganeti's default iallocator. Empty for none. */
+  iallocator: v.optional(v.string(), 'hail'),
+  /** How the master role is configured in Pacemaker. */
+  master_form: v.optional(v.picklist(['primitive', 'promotable']), 'primitive'),
+  /** The clone's meta attribute `notify`. */
+  notify: v.optional(v.boolean(), true),
+  /** `migration-threshold` of the master role. */
+  migration_threshold: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1)), 3),
+  /** Whether the nodes have an out-of-band program. */
+  oob: v.optional(v.boolean(), false),
+  monitor_seconds: v.optional(v.pipe(v.number(), v.minValue(1)), 20),
+  stonith_enabled: v.optional(v.boolean(), true),
+  stonith_action: v.optional(v.picklist(['off', 'reboot']), 'off'),
+  concurrent_fencing: v.optional(v.boolean(), true),
+  /** How long a fence device needs. */
+  fencing_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 1),
+  /** Corosync's token timeout. Default: Corosync's own value for this number of hosts. */
+  token_seconds: v.optional(v.pipe(v.number(), v.minValue(0.1))),
+  /** Corosync's `two_node` and `wait_for_all`. Default: true for two hosts. */
+  two_node: v.optional(v.boolean()),
+  node_parameters: parameters,
+  master_parameters: parameters,
+});
+
+export type ScenarioCluster = Omit<
+  v.InferOutput<typeof CLUSTER_JSON>,
+  'hosts' | 'master' | 'candidates' | 'two_node'
+> & {
+  readonly hosts: readonly string[];
+  readonly master: string;
+  readonly candidates: readonly string[];
+  readonly two_node: boolean;
+};
+
+/** Parses `cluster.json`. Throws ScenarioError with the name of the wrong field. */
+export function parseCluster(text: string, file: string): ScenarioCluster {
+  let json: unknown;
+  try {
+    json = JSON.parse(text);
+  } catch (error) {
+    throw new ScenarioError(
+      file,
+      undefined,
+      `not JSON (${error instanceof Error ? error.message : String(error)})`,
+    );
+  }
+  const parsed = v.safeParse(CLUSTER_JSON, json);
+  if (!parsed.success) {
+    const [issue] = parsed.issues;
+    throw new ScenarioError(file, undefined, `${v.getDotPath(issue) ?? 'the file'}: ${issue.message}`);
+  }
+  const given = parsed.output;
+  const hosts =
+    typeof given.hosts === 'number'
+      ? Array.from({ length: given.hosts }, (_, index) => `h${index + 1}`)
+      : given.hosts;
+  const [first] = hosts;
+  if (first === undefined) throw new ScenarioError(file, undefined, 'hosts: a cluster needs at least one');
+  const cluster = {
+    ...given,
+    hosts,
+    master: given.master ?? first,
+    candidates:
+      given.candidates ??
+      hosts
+        .filter((host) => ![...given.offline, ...given.not_master_capable, ...given.remote].includes(host))
+        .slice(0, given.candidate_pool_size),
+    two_node: given.two_node ?? hosts.length - given.remote.length === 2,
+  };
+  const problem = findContradiction(cluster);
+  if (problem !== undefined) throw new ScenarioError(file, undefined, problem);
+  return cluster;
+}
+
+/** Returns the first field that does not fit the hosts or another field, and why. */
+function findContradiction(cluster: ScenarioCluster): string | undefined {
+  const { hosts } = cluster;
+  const named = {
+    master: [cluster.master],
+    candidates: cluster.candidates,
+    remote: cluster.remote,
+    drained: cluster.drained,
+    offline: cluster.offline,
+    not_master_capable: cluster.not_master_capable,
+    not_vm_capable: cluster.not_vm_capable,
+  };
+  for (const [field, names] of Object.entries(named)) {
+    const unknownHost = names.find((name) => !hosts.includes(name));
+    if (unknownHost !== undefined) return `${field}: ${unknownHost} is not one of the hosts`;
+  }
+  const wrong = cluster.instances
+    .map((one) => findInstanceProblem(one, hosts))
+    .find((why) => why !== undefined);
+  if (wrong !== undefined) return `instances: ${wrong}`;
+  const unable = cluster.candidates.find((host) => cluster.not_master_capable.includes(host));
+  if (unable !== undefined) return `candidates: ${unable} is not master capable`;
+  if (!cluster.candidates.includes(cluster.master)) {
+    return `master: ${cluster.master} is not one of the candidates`;
+  }
+  return undefined;
+}
+
+function findInstanceProblem(
+  { name, template, primary, secondary }: v.InferOutput<typeof INSTANCE>,
+  hosts: readonly string[],
+): string | undefined {
+  const nodes = secondary === undefined ? [primary] : [primary, secondary];
+  const unknownHost = nodes.find((node) => !hosts.includes(node));
+  if (unknownHost !== undefined) return `${name}: ${unknownHost} is not one of the hosts`;
+  if (primary === secondary) return `${name}: both copies are on ${primary}`;
+  if ((template === 'drbd') !== (secondary !== undefined)) {
+    return `${name}: drbd needs a secondary, and no other template can have one`;
+  }
+  return undefined;
+}
+
+interface Crash {
+  readonly step: number;
+  /** The action that crashes, for example `start`. Undefined: any action. */
+  readonly action: string | undefined;
+}
+
+/** The faults that a scenario has caused. Except for `crash`, each fault lasts until another command ends it. */
+export interface ScenarioFaults {
+  /** Hosts whose fence device reports a failure. */
+  readonly fencingFails: Set<string>;
+  /** Hosts whose fence device reports success but has not switched the power. */
+  readonly fencingLies: Set<string>;
+  /** How long a host's fence device needs, in milliseconds. For other hosts `fencing_seconds` applies. */
+  readonly fencingTakes: Map<string, number>;
+  notifies: 'delivered' | 'lost' | 'twice';
+  /** On these hosts, the next action of an agent crashes at the given step. */
+  readonly crash: Map<string, Crash>;
+  /** Hosts on which crm_mon and the other Pacemaker commands hang. */
+  readonly hangingPacemaker: Set<string>;
+  /** Hosts on which only cibadmin hangs. */
+  readonly hangingCibadmin: Set<string>;
+  /** What happens to jobs that start from now on. */
+  jobs: 'normal' | 'slow' | 'failing' | 'stuck';
+  /** What happens to instance jobs that start from now on. Jobs that only change tags succeed. */
+  instanceJobs: 'normal' | 'slow' | 'failing' | 'stuck' | 'waiting' | 'without-resources';
+  /**
+   * How `gnt-cluster master-failover` ends. `exit-1-after`: with exit code 1, although the role has moved. `dies`:
+   * after the configuration has changed, before the daemons start.
+   */
+  failover: 'normal' | 'exit-1-after' | 'dies';
+}
+
+/** The simulated cluster in which a scenario runs. */
+export interface SimCluster {
+  readonly world: World;
+  readonly pacemaker: SimPacemaker;
+  readonly ganeti: SimGaneti;
+  readonly faults: ScenarioFaults;
+  /** Runs `gnt-ha` on a host. Its output goes to the scenario log. */
+  readonly gntHa: (host: SimHost, args: readonly string[]) => void;
+}
+
+/** Wrong words after the name of a command. The caller adds the correct usage. */
+export class VerbError extends Error {
+  constructor(what: string) {
+    super(what);
+    this.name = 'VerbError';
+  }
+}
+
+export interface Verb {
+  readonly usage: string;
+  readonly does: string;
+  readonly act: (simCluster: SimCluster, words: readonly string[]) => void;
+}
+
+export type Verbs = Readonly<Record<string, Verb>>;
+
+export function forEachHost(
+  usage: string,
+  does: string,
+  act: (simCluster: SimCluster, host: SimHost) => void,
+): Verb {
+  return forHosts(usage, does, (simCluster, hosts) => {
+    for (const host of hosts) act(simCluster, host);
+  });
+}
+
+export function forHosts(
+  usage: string,
+  does: string,
+  act: (simCluster: SimCluster, hosts: readonly SimHost[]) => void,
+): Verb {
+  return {
+    usage,
+    does,
+    act: (simCluster, words) => {
+      if (words.length === 0) throw new VerbError('no host was given');
+      act(
+        simCluster,
+        words.map((word) => hostOf(simCluster.world, word)),
+      );
+    },
+  };
+}
+
+export function onOff(does: string, act: (simCluster: SimCluster, on: boolean) => void): Verb {
+  return {
+    usage: 'on|off',
+    does,
+    act: (simCluster, [word]) => {
+      if (word !== 'on' && word !== 'off') throw new VerbError(`"${word ?? ''}" is neither on nor off`);
+      act(simCluster, word === 'on');
+    },
+  };
+}
+
+export function hostOf(world: World, name: string | undefined): SimHost {
+  const host = world.hosts.find((one) => one.name === name);
+  if (host === undefined) throw new VerbError(`"${name ?? ''}" is not one of the hosts`);
+  return host;
+}
+
+export function durationOf(text: string): number {
+  const ms = parseDuration(text);
+  if (ms === undefined) throw new VerbError(`"${text}" is not a duration such as 90s`);
+  return ms;
+}
+
+export function checkName(word: string): string {
+  if (!/^[\w.-]+$/.test(word)) throw new VerbError(`"${word}" is not a valid name`);
+  return word;
+}

@@ -1,0 +1,137 @@
+// Faults that a scenario injects into Pacemaker, Ganeti and the agents.
+
+import type { SimGaneti } from '../ganeti/administrator.ts';
+import type { SimPacemaker } from '../pacemaker/administrator.ts';
+import { durationOf, forEachHost, hostOf, type ScenarioFaults, VerbError, type Verbs } from './cluster.ts';
+
+const DELIVERY = { delivered: 'deliver', lost: 'lose', twice: 'twice' } as const;
+
+const JOB_FAULTS = {
+  normal: undefined,
+  slow: { slowMs: 60_000 },
+  failing: { error: ['OpExecError', ['simulated failure']] },
+  stuck: { stuck: true },
+  waiting: undefined,
+  'without-resources': {
+    error: [
+      'OpPrereqError',
+      ["Can't compute nodes using iallocator 'hail': simulated", 'insufficient_resources'],
+    ],
+  },
+} as const;
+
+const FENCING_FAILURE_MS = 1_000;
+
+/** Connects the faults to the simulated Pacemaker and Ganeti. `fenceMs`: how long a working fence device needs. */
+export function connectFaults(pacemaker: SimPacemaker, ganeti: SimGaneti, fenceMs: number): ScenarioFaults {
+  const scenario: ScenarioFaults = {
+    fencingFails: new Set(),
+    fencingLies: new Set(),
+    fencingTakes: new Map(),
+    notifies: 'delivered',
+    crash: new Map(),
+    hangingPacemaker: new Set(),
+    hangingCibadmin: new Set(),
+    jobs: 'normal',
+    instanceJobs: 'normal',
+    failover: 'normal',
+  };
+  const { faults } = pacemaker;
+  faults.notify = () => DELIVERY[scenario.notifies];
+  faults.dieAtStep = ({ node, action }) => {
+    const crash = scenario.crash.get(node);
+    if (crash === undefined || (crash.action ?? action) !== action) return undefined;
+    scenario.crash.delete(node);
+    return crash.step;
+  };
+  faults.program = ({ name }, program) => {
+    const hangs =
+      scenario.hangingPacemaker.has(name) || (program === 'cibadmin' && scenario.hangingCibadmin.has(name));
+    return hangs ? 'hang' : undefined;
+  };
+  faults.fence = (target) => {
+    const ms = scenario.fencingTakes.get(target);
+    if (scenario.fencingFails.has(target)) return { ok: false, ms: ms ?? FENCING_FAILURE_MS };
+    const effect = !scenario.fencingLies.has(target);
+    return { ok: true, effect, ms: Math.max(ms ?? fenceMs, fenceMs) };
+  };
+  ganeti.faults.job = ({ OP_ID: opId }) =>
+    JOB_FAULTS[
+      opId.startsWith('OP_INSTANCE_') && scenario.jobs === 'normal' ? scenario.instanceJobs : scenario.jobs
+    ];
+  ganeti.faults.waitsForLock = ({ OP_ID: opId }) =>
+    opId.startsWith('OP_INSTANCE_') && scenario.instanceJobs === 'waiting';
+  ganeti.faults.failover = () => (scenario.failover === 'normal' ? undefined : scenario.failover);
+  return scenario;
+}
+
+/** Commands that cause faults or end them. */
+export const faultVerbs: Verbs = {
+  'fencing-fails': forEachHost('HOST…', 'its fence device fails', ({ faults }, { name }) =>
+    faults.fencingFails.add(name),
+  ),
+  'fencing-lies': forEachHost(
+    'HOST…',
+    'its fence device reports success, but does nothing',
+    ({ faults }, { name }) => faults.fencingLies.add(name),
+  ),
+  'fencing-works': forEachHost('HOST…', 'its fence device works again', ({ faults }, { name }) => {
+    faults.fencingFails.delete(name);
+    faults.fencingLies.delete(name);
+    faults.fencingTakes.delete(name);
+  }),
+  'fencing-takes': {
+    usage: 'HOST DURATION',
+    does: 'its fence device needs this time',
+    act: ({ world, faults }, [name, by = '']) => {
+      faults.fencingTakes.set(hostOf(world, name).name, durationOf(by));
+    },
+  },
+  notifies: {
+    usage: 'delivered|lost|twice',
+    does: 'what happens to notifications of the clone',
+    act: ({ faults }, [how]) => {
+      if (how !== 'delivered' && how !== 'lost' && how !== 'twice')
+        throw new VerbError(`"${how ?? ''}" is not an allowed value`);
+      faults.notifies = how;
+    },
+  },
+  'crash-agent': {
+    usage: 'HOST STEP [ACTION]',
+    does: 'the next action there (such as start) is killed at this step; each write, program and request is a step',
+    act: ({ world, faults }, [name, step, action]) => {
+      if (!/^[1-9]\d*$/.test(step ?? '')) throw new VerbError(`"${step ?? ''}" is not a step`);
+      faults.crash.set(hostOf(world, name).name, { step: Number(step), action });
+    },
+  },
+  'hang-pacemaker': forEachHost('HOST…', 'crm_mon and similar programs hang there', ({ faults }, { name }) =>
+    faults.hangingPacemaker.add(name),
+  ),
+  'hang-cibadmin': forEachHost(
+    'HOST…',
+    "only cibadmin hangs there, which reads Pacemaker's configuration",
+    ({ faults }, { name }) => faults.hangingCibadmin.add(name),
+  ),
+  'wake-pacemaker': forEachHost('HOST…', 'these programs answer again', ({ faults }, { name }) => {
+    faults.hangingPacemaker.delete(name);
+    faults.hangingCibadmin.delete(name);
+  }),
+  jobs: {
+    usage: 'normal|slow|failing|stuck',
+    does: 'how jobs end from now on',
+    act: ({ faults }, [how]) => {
+      if (how !== 'normal' && how !== 'slow' && how !== 'failing' && how !== 'stuck')
+        throw new VerbError(`"${how ?? ''}" is not an allowed value`);
+      faults.jobs = how;
+    },
+  },
+  failovers: {
+    usage: 'normal|exit-1-after|dies',
+    does: 'how gnt-cluster master-failover ends from now on',
+    act: ({ faults }, [how]) => {
+      if (how !== 'normal' && how !== 'exit-1-after' && how !== 'dies')
+        throw new VerbError(`"${how ?? ''}" is not an allowed value`);
+      faults.failover = how;
+    },
+  },
+};

@@ -1,0 +1,212 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  addObservation,
+  type FencingEvidence,
+  type FencingSnapshot,
+  findFencingEvidence,
+  type KnownEvent,
+  markAnswered,
+  type Observations,
+  parseObservations,
+} from '../../../../src/cluster/rules/fencing-proof.ts';
+
+const T0 = Date.parse('2026-05-01T10:00:00Z');
+
+/**
+ * What this host observes about the node x: seconds since T0, the ring number, the state of x, and the times of its
+ * successful fencings.
+ */
+type Seen = readonly [
+  number,
+  number | undefined,
+  'online' | 'pending' | 'offline',
+  number[]?,
+  Partial<FencingSnapshot>?,
+];
+
+function snapshotOf([, ring, x, events = [], changes]: Seen): FencingSnapshot {
+  return {
+    nodes: [
+      { name: 'me', online: true, pending: false },
+      { name: 'x', online: x === 'online', pending: x === 'pending' },
+    ],
+    fenceEvents: events.map((second) => ({
+      id: `x|off|${second}`,
+      target: 'x',
+      action: 'off',
+      status: 'success',
+      completedMs: T0 + second * 1000,
+    })),
+    fenceHistoryKnown: true,
+    ring,
+    corosyncMembers: x === 'offline' ? ['me'] : ['me', 'x'],
+    notifiedFenced: [],
+    ...changes,
+  };
+}
+
+function observe(previous: Observations | undefined, seen: Seen): Observations {
+  return addObservation(previous, snapshotOf(seen), T0 + seen[0] * 1000);
+}
+
+function evidenceAfter(...history: readonly Seen[]): FencingEvidence {
+  let saved: Observations | undefined;
+  // Between two calls of an agent, the observations are stored as JSON.
+  for (const seen of history) saved = parseObservations(JSON.stringify(observe(saved, seen)));
+  return findFencingEvidence(saved, 'x');
+}
+
+function table(title: string, kind: FencingEvidence['kind'], cases: readonly [string, ...Seen[]][]): void {
+  describe(title, () => {
+    for (const [what, ...history] of cases)
+      it(what, () => assert.equal(evidenceAfter(...history).kind, kind));
+  });
+}
+
+const MEMBER: Seen = [0, 9, 'online'];
+const FENCED: Seen = [20, 13, 'offline', [18]];
+const NOTIFIED = { notifiedFenced: ['x'] };
+const NO_HISTORY = { fenceHistoryKnown: false };
+
+table('a fencing event proves that the node is fenced', 'proof', [
+  ['if it appears after the node was seen as a member', MEMBER, FENCED],
+  ['even a day later, if the membership changed only once', MEMBER, [86_400, 13, 'offline', [86_390]]],
+  ['even after several membership changes within seconds', MEMBER, [4, 29, 'offline', [3]]],
+  [
+    'even after several membership changes, if a notification names the node',
+    MEMBER,
+    [40, 29, 'offline', [30], NOTIFIED],
+    [60, 33, 'offline', [30]],
+  ],
+  ['even if another node failed at the same time', MEMBER, [3_600, 17, 'offline', [3_590]]],
+  [
+    'if the node still looks like a member at first',
+    MEMBER,
+    [10, 9, 'online', [9]],
+    [20, 13, 'offline', [9]],
+  ],
+  ['even after the history was cleared', MEMBER, FENCED, [40, 13, 'offline'], [4_000, 17, 'offline']],
+  ['if the node had already left cleanly', MEMBER, [10, 13, 'offline'], [900, 13, 'offline', [890]]],
+  ['if a notification names the node at the first observation', [0, 9, 'offline', [-5], NOTIFIED]],
+]);
+
+table('a fencing event proves nothing any more', 'none', [
+  ['if the node has rejoined and left', MEMBER, FENCED, [90, 18, 'online', [18]], [120, 22, 'offline', [18]]],
+  ['if the node is joining', MEMBER, FENCED, [60, 18, 'pending', [18]]],
+  ['if only its Corosync is up', MEMBER, FENCED, [60, 18, 'offline', [18], { corosyncMembers: ['me', 'x'] }]],
+  [
+    'if the node was still a member a minute after the event was first seen',
+    [0, 9, 'online', [-4_000]],
+    [61, 9, 'online', [-4_000]],
+    [80, 13, 'offline', [-4_000]],
+  ],
+  [
+    'even if the fencer lost old events and reported them again',
+    [0, 9, 'online', [-10]],
+    [61, 9, 'online', [-10]],
+    [70, 9, 'online'],
+    [80, 9, 'online', [-10]],
+    [90, 13, 'offline', [-10]],
+  ],
+  [
+    'if the node rejoined while the fencer did not answer',
+    MEMBER,
+    FENCED,
+    [60, 18, 'online', [], NO_HISTORY],
+    [70, 22, 'offline', [18]],
+  ],
+]);
+
+const AT_START: Seen = [0, 9, 'offline', [-5]];
+const AFTER_INTERVAL: Seen = [200, 22, 'offline', [30]];
+table('it is unknown whether a fencing event proves anything', 'not-observed', [
+  ['if this host has just started to observe the cluster', AT_START],
+  ['if the fencer did not answer at first', [0, 9, 'online', [], NO_HISTORY], [10, 13, 'offline', [-50]]],
+  ['if the node may have rejoined and left during an unobserved interval', MEMBER, AFTER_INTERVAL],
+  ['if the membership changed three times in 8 unobserved seconds', MEMBER, [8, 22, 'offline', [1]]],
+  ['if unobserved membership changes follow a known proof', MEMBER, FENCED, [900, 22, 'offline', [18]]],
+  ['after minutes without a ring number', [0, undefined, 'online'], [300, undefined, 'offline', [290]]],
+  ['if the event is new to this host, but old by its own time', MEMBER, [20, 13, 'offline', [-400]]],
+  // A node can rejoin Corosync's membership in the same second in which its fencing ended.
+  ['if the node rebooted unobserved', [0, 18, 'online'], [5, 27, 'online', [5]], [30, 31, 'offline', [5]]],
+]);
+
+it('the text says why a fencing was not observed', () => {
+  assert.match(JSON.stringify(evidenceAfter(AT_START)), /when this host started to observe/);
+  const afterInterval = JSON.stringify(evidenceAfter(MEMBER, AFTER_INTERVAL));
+  assert.match(afterInterval, /did not observe the cluster for 200 s.*up to 3 times/);
+});
+
+describe('these events do not prove a fencing', () => {
+  for (const [what, event] of [
+    ['a failed fencing', { status: 'failed' }],
+    ['a running fencing', { status: 'pending' }],
+    ['power-on', { action: 'on' }],
+    ['the fencing of another node', { target: 'me' }],
+  ] as const) {
+    it(what, () => {
+      const fenceEvents = snapshotOf(FENCED).fenceEvents.map((each) => ({ ...each, ...event }));
+      assert.equal(evidenceAfter(MEMBER, [20, 13, 'offline', [], { fenceEvents }]).kind, 'none');
+    });
+  }
+});
+
+describe('the saved observations', () => {
+  it('keep the events of a node that Pacemaker no longer lists', () => {
+    const memory = observe(undefined, [0, 9, 'online', [-9_000]]);
+    const gone = observe(memory, [9, 9, 'online', [], { nodes: [] }]);
+    assert.deepEqual(gone.nodes.x?.events, memory.nodes.x?.events);
+  });
+
+  for (const text of [
+    '',
+    'null',
+    '{"version":2,"atMs":1,"nodes":{}}',
+    '{"version":1,"atMs":"now","nodes":{}}',
+    '{"version":1,"atMs":1e20,"nodes":{}}',
+    '{"version":1,"atMs":1,"ring":-1,"nodes":{}}',
+    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e","action":"off","firstSeenMs":1e20,"wasObserved":true,"goneSince":true}]}}}',
+    '{"version":1,"atMs":1,"nodes":{"x":{"member":true}}}',
+    '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e"}]}}}',
+  ]) {
+    it(`are not read from ${text === '' ? 'an empty file' : text}`, () => {
+      assert.equal(parseObservations(text), undefined);
+    });
+  }
+});
+
+it('unobserved changes of the ring do not matter for a remote node, which is not in the ring', () => {
+  const remote = (online: boolean) => ({
+    nodes: [{ name: 'x', type: 'remote', online, pending: false }],
+    corosyncMembers: [],
+  });
+  const member: Seen = [0, 9, 'online', [], remote(true)];
+  assert.equal(evidenceAfter(member, [200, 22, 'offline', [30], remote(false)]).kind, 'proof');
+});
+
+const off = (id: string, firstSeenMs: number): KnownEvent => ({
+  ...{ id, action: 'off', firstSeenMs, wasObserved: true, goneSince: true },
+});
+const memory = (...events: readonly KnownEvent[]): Observations => ({
+  ...{ version: 1, atMs: 90 },
+  nodes: { h2: { member: false, olderEvents: [], events }, h3: { member: false, olderEvents: [], events } },
+});
+
+describe('a fenced node that answers over the network', () => {
+  it('does not change the fencing proof of another node', () => {
+    assert.equal(findFencingEvidence(markAnswered(memory(off('a', 10)), ['h3'], 80), 'h2').kind, 'proof');
+  });
+
+  it('is proven fenced again by a newer fencing, and only that one is listed', () => {
+    const marked = markAnswered(memory(off('a', 10), off('b', 85)), ['h3'], 80);
+    const evidence = findFencingEvidence(marked, 'h3');
+    assert.equal(evidence.kind, 'proof');
+    assert.deepEqual(evidence.kind === 'proof' && evidence.events.map(({ id }) => id), ['b']);
+  });
+
+  it('keeps the time of its first answer', () => {
+    const marked = markAnswered(memory(off('a', 10)), ['h3'], 80);
+    assert.equal(markAnswered(marked, ['h3'], 99), marked);
+  });
+});

@@ -1,0 +1,232 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { collectEvidence } from '../../../../src/cluster/rules/evidence.ts';
+import { addObservation } from '../../../../src/cluster/rules/fencing-proof.ts';
+import {
+  applyNetworkAnswers,
+  type ClusterFacts,
+  determineNodeState,
+  determineNodeStates,
+  type NodeFacts,
+  type NodeStateInput,
+  type ObservedNodeState,
+} from '../../../../src/cluster/rules/node-state.ts';
+import { mapNames } from '../../../../src/ganeti/names.ts';
+import { parseNodeList } from '../../../../src/pacemaker/membership.ts';
+import { capture, recordedState } from '../../pacemaker/fixtures.ts';
+import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
+import { stateOf } from './small-snapshot.ts';
+
+const GANETI = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'];
+const RING_BEFORE = 9;
+const RING_AFTER = 13;
+
+interface Scene {
+  /** Members in Corosync. Default: the nodes that are online in crm_mon. */
+  readonly members?: readonly string[];
+  /** The newest successful fencing is new, or known for two minutes, or was there at the first observation. */
+  readonly fencing?: 'new' | 'old' | 'unobserved';
+  readonly notifiedFenced?: readonly string[];
+  readonly simulatedUnproven?: boolean;
+}
+
+/** Returns what a host knows soon after the last fencing in a recorded state of the cluster. */
+async function inputFrom(recording: string, scene: Scene = {}): Promise<NodeStateInput & { nowMs: number }> {
+  const state = await recordedState(recording);
+  const { fencing = 'new', notifiedFenced = [], simulatedUnproven = false } = scene;
+  const corosyncMembers = scene.members ?? state.nodes.filter(({ online }) => online).map(({ name }) => name);
+  const times = state.fenceEvents.map(({ completedMs = 0 }) => completedMs);
+  const nowMs = Math.max(Date.parse('2026-11-21T02:00:00Z'), ...times) + 5_000;
+  const snapshot = { ...state, ring: RING_AFTER, corosyncMembers };
+  const newest = state.fenceEvents.find(({ status }) => status === 'success');
+  const healthy = {
+    nodes: state.nodes.map(({ name }) => ({ name, online: true, pending: false })),
+    fenceEvents: state.fenceEvents.filter((event) => fencing === 'old' || event !== newest),
+    fenceHistoryKnown: true,
+    ring: RING_BEFORE,
+  };
+  const before =
+    fencing === 'unobserved'
+      ? addObservation(undefined, snapshot, nowMs)
+      : addObservation(addObservation(undefined, healthy, nowMs - 120_000), healthy, nowMs - 10_000);
+  return {
+    nowMs: nowMs + 1_000,
+    ganetiNodes: GANETI,
+    names: mapNames(state.nodes, GANETI).byGaneti,
+    cluster: { kind: 'ok', state },
+    corosyncMembers,
+    observations: addObservation(before, { ...snapshot, notifiedFenced }, nowMs),
+    notifiedFenced,
+    simulatedUnproven,
+  };
+}
+
+const NO_ANSWER = {
+  cluster: { kind: 'unavailable', message: 'exit 102' },
+  corosyncMembers: undefined,
+} as const;
+
+describe('the node state from recorded output of a real cluster', () => {
+  const OLD: Scene = { fencing: 'old' };
+  /** The recording, the state of h3 with its first rule, and a text of its reasons. */
+  const cases: readonly [string, Scene, string, RegExp?][] = [
+    ['fenced', {}, 'fenced fencing-proven'],
+    ['fenced', { fencing: 'unobserved' }, 'unknown fencing-not-observed'],
+    ['fenced', { fencing: 'unobserved', notifiedFenced: ['h3'] }, 'fenced fencing-proven'],
+    ['fenced', { simulatedUnproven: true }, 'lost simulated-unproven', /^SIMULATED/],
+    ['confirmed-by-hand', {}, 'fenced fencing-proven'],
+    ['clean-shutdown', OLD, 'left clean-stop'],
+    ['fencing-pending', OLD, 'lost fencing-under-way', /^.*its fencing \(off\) is under way/],
+    ['fencing-failed', OLD, 'lost gone-unfenced', /^.*its fencing \(off\) has failed and is tried again/],
+    ['lost-no-fencing', {}, 'lost gone-unfenced', /^.*fencing is off/],
+    ['no-quorum', OLD, 'unknown gone-without-quorum'],
+    ['healthy', {}, 'member online'],
+    ['standby', {}, 'member online', /^h3 is in standby$/m],
+    ['maintenance', {}, 'member online', /^h3 is in maintenance mode$/m],
+    ['rebooted', {}, 'member online'],
+    ['pacemaker-stopped', {}, 'member online'],
+    ['pacemaker-killed', {}, 'member online', /^h3 is unclean: Pacemaker wants to fence it$/m],
+    ['joining', { members: parseNodeList(capture('crm_node/joining.txt')) ?? [] }, 'member corosync-member'],
+  ];
+  for (const [recording, scene, expected, text = /./] of cases)
+    it(`is ${expected} in ${recording}.xml with ${JSON.stringify(scene)}`, async () => {
+      const states = determineNodeStates(await inputFrom(recording, scene));
+      const { state, reasons } = states[2] ?? assert.fail('h3 has no state');
+      assert.equal(`${state} ${reasons[0]?.rule}`, expected);
+      assert.match(reasons.map((reason) => reason.text).join('\n'), text);
+    });
+
+  it('is known only for members if there is no quorum', async () => {
+    const states = determineNodeStates(await inputFrom('no-quorum', OLD)).map(({ state }) => state);
+    assert.deepEqual(states, ['unknown', 'member', 'unknown']);
+  });
+
+  it('is unknown for all nodes if Pacemaker does not answer', async () => {
+    const input = await inputFrom('fenced', { notifiedFenced: ['h3'] });
+    const states = determineNodeStates({ ...input, ...NO_ANSWER, names: mapNames([], GANETI).byGaneti });
+    const shown = states.map(({ state, reasons }) => `${state} ${reasons[0]?.rule}`);
+    assert.deepEqual(shown, Array(3).fill('unknown no-cluster-state'));
+  });
+});
+
+const SEEN = goneNode('x');
+const FACTS: NodeFacts = {
+  node: 'x.example.com',
+  mapping: { kind: 'mapped', pacemaker: 'x', how: 'short' },
+  seen: SEEN,
+  corosyncMember: false,
+  fencing: { kind: 'none' },
+  openFencing: undefined,
+  notifiedFenced: false,
+  simulatedUnproven: false,
+};
+const PROOF: Partial<NodeFacts> = { fencing: { kind: 'proof', events: [], text: 'x was fenced' } };
+
+type Case = readonly [string, Partial<NodeFacts>, string, Partial<ClusterFacts & { kind: 'ok' }>?];
+
+function table(title: string, base: Partial<NodeFacts>, cases: readonly Case[]): void {
+  describe(title, () => {
+    for (const [what, facts, expected, cluster] of cases)
+      it(`${what} is ${expected}`, () => {
+        const found = determineNodeState({ ...FACTS, ...base, ...facts }, { ...HEALTHY_CLUSTER, ...cluster });
+        assert.equal(`${found.state} ${found.reasons[0]?.rule}`, expected);
+        assert.ok(found.reasons.every(({ text }) => text !== ''));
+      });
+  });
+}
+
+const shown = (flags: Partial<typeof SEEN>): Partial<NodeFacts> => ({ seen: { ...SEEN, ...flags } });
+
+table('a node with a confirmed fencing', PROOF, [
+  ['that is still unclean', shown({ unclean: true }), 'unknown fenced-but-unclean'],
+  ['that is expected up', shown({ expectedUp: true }), 'unknown fenced-but-unclean'],
+  ['and an unknown membership', { corosyncMember: undefined }, 'unknown membership-not-known'],
+  ['that is a member in Corosync', { corosyncMember: true }, 'member corosync-member'],
+  ['that is joining', shown({ pending: true }), 'member pending'],
+  ['that Pacemaker does not list', { seen: undefined }, 'unknown not-in-pacemaker'],
+  ['that is a guest node', shown({ type: 'guest' }), 'unknown not-a-cluster-node'],
+  ['in maintenance', shown({ maintenance: true }), 'fenced fencing-proven'],
+  [
+    'that a simulation hides, without quorum,',
+    { simulatedUnproven: true },
+    'unknown simulated-unproven',
+    { quorum: false },
+  ],
+]);
+
+const FAILING = { openFencing: { kind: 'failing', text: 'its fencing (off) failed' } } as const;
+table('a node that is gone without a confirmed fencing', {}, [
+  ['after a notification', { notifiedFenced: true }, 'unknown notified-without-event'],
+  [
+    'after a notification and a failure',
+    { ...FAILING, notifiedFenced: true },
+    'unknown notified-without-event',
+  ],
+  ['without a fencing history', {}, 'unknown fence-history-not-known', { fenceHistoryKnown: false }],
+  ['without a Pacemaker name', { mapping: { kind: 'none', text: 'nobody' } }, 'unknown not-mapped'],
+  ['with an ambiguous name', { mapping: { kind: 'ambiguous', text: 'two' } }, 'unknown ambiguous-name'],
+  ['in maintenance mode', shown({ unclean: true }), 'unknown maintenance', { maintenanceMode: true }],
+  [
+    'in its own maintenance',
+    shown({ unclean: true, maintenance: true }),
+    'unknown maintenance',
+    { stonithEnabled: false },
+  ],
+]);
+
+// The scenarios gnt-ha-why-* have the texts and times for a member and for a fenced node.
+describe('the evidence for a node', () => {
+  /** Returns the evidence for h3, as lines of `SOURCE: TEXT`. */
+  async function evidenceIn(recording: string, scene: Scene, change: Partial<NodeStateInput> = {}) {
+    const chain = collectEvidence({ ...(await inputFrom(recording, scene)), ...change }).get('h3.lab.test');
+    return (chain ?? []).map(({ source, what }) => `${source}: ${what}`).join('\n');
+  }
+
+  it('lists each source, oldest first', async () => {
+    const evidence = await evidenceIn('fenced', { notifiedFenced: ['h3'] });
+    const [olderFencing, ...sources] = evidence.match(/^[^:]+/gm) ?? [];
+    assert.equal(olderFencing, 'own-memory');
+    assert.deepEqual(sources, ['fencing-history', 'own-memory', 'pacemaker', 'notification', 'corosync']);
+  });
+
+  it('names the doubt if the fencing was already in the history at the first observation', async () => {
+    const doubt = /^own-memory: .*but: it was already in the history when this host started to observe/m;
+    assert.match(await evidenceIn('fenced', { fencing: 'unobserved' }), doubt);
+  });
+
+  it('contains a fencing that failed', async () => {
+    assert.match(await evidenceIn('fencing-failed', { fencing: 'old' }), /^fencing-history: .*failed/m);
+  });
+
+  it('is only the missing name if Pacemaker has no such node', async () => {
+    assert.match(await evidenceIn('healthy', {}, { names: new Map() }), /^names: .*$/);
+  });
+
+  it('is only the error message if Pacemaker does not answer', async () => {
+    const evidence = await evidenceIn('healthy', {}, { ...NO_ANSWER, observations: undefined });
+    assert.equal(evidence, 'pacemaker: no answer: exit 102');
+  });
+});
+
+describe('an answer over the network', () => {
+  const state = (kind: ObservedNodeState['state']) => stateOf('h3', `${kind} fencing-proven`);
+
+  for (const [kind, expected, besideStranger] of [
+    ['fenced', 'unknown', 'fenced'],
+    ['lost', 'unknown', 'unknown'],
+    ['member', 'member', 'member'],
+    ['left', 'left', 'left'],
+    ['unknown', 'unknown', 'unknown'],
+  ] as const) {
+    it(`from a ${kind} node gives ${expected}, or ${besideStranger} if it is not authenticated`, () => {
+      const after = (answers: true | 'stranger'): ObservedNodeState['state'] | undefined =>
+        applyNetworkAnswers([state(kind)], [{ node: 'h3', answers }])[0]?.state;
+      assert.deepEqual([after(true), after('stranger')], [expected, besideStranger]);
+    });
+  }
+
+  it('does not change other nodes', () => {
+    const states = applyNetworkAnswers([state('fenced')], [{ node: 'h2', answers: true }]);
+    assert.deepEqual(states, [state('fenced')]);
+  });
+});

@@ -1,0 +1,111 @@
+import type { NodeCondition } from '../../../../src/cluster/rules/members.ts';
+import type {
+  NodeStateName,
+  ObservedNodeState,
+  StateRule,
+} from '../../../../src/cluster/rules/node-state.ts';
+import { NO_OVERRIDES } from '../../../../src/cluster/rules/overrides.ts';
+import { resolveSettings, type Settings } from '../../../../src/cluster/rules/settings.ts';
+import type { Snapshot } from '../../../../src/cluster/rules/snapshot.ts';
+import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
+import { readParameters } from '../../../../src/ocf/call.ts';
+import type { Evidence } from '../../../../src/state/event-log.ts';
+
+export const NOW = 1_800_000_000_000;
+
+/** A state as `alive online standby`: its name, then its rules. */
+export type StateText = `${NodeStateName} ${string}`;
+
+export interface SnapshotChanges extends Partial<Snapshot> {
+  /** State of the node `b`. `a` is the master and `c` a healthy member. */
+  readonly state?: StateText;
+  /** Changes of `b` in Ganeti. Undefined: luxid was not asked. */
+  readonly node?: Partial<GanetiNode> | undefined;
+  readonly tags?: Partial<GanetiNode['ownershipTags']>;
+  readonly set?: Partial<Settings>;
+  readonly quorum?: boolean;
+  readonly maintenanceMode?: boolean;
+  readonly queueDrained?: boolean;
+  /** Summaries of unfinished jobs that change `b`. */
+  readonly jobs?: readonly string[];
+  /** Whether these jobs mark `b` offline. */
+  readonly areOfflineJobs?: boolean;
+  /** Since when `b` has been healthy or stopped. */
+  readonly since?: readonly [NodeCondition, number];
+  readonly evidence?: readonly Evidence[];
+}
+
+export function stateOf(node: string, text: StateText): ObservedNodeState {
+  const [state = 'unknown', ...rules] = text.split(' ') as [NodeStateName, ...StateRule[]];
+  return { node, state, reasons: rules.map((rule) => ({ rule, text: `${node}: ${rule}` })) };
+}
+
+function ganetiNode(name: string, changes: Partial<GanetiNode> = {}): GanetiNode {
+  return {
+    ...{ name, uuid: `uuid-${name}`, role: name === 'a' ? 'master' : 'candidate', offline: false },
+    ...{ drained: false, masterCandidate: true, masterCapable: true, powered: undefined },
+    ...{ serial: 7, changedMs: undefined },
+    ownershipTags: {
+      ...{ drainedSerial: undefined, offlinedSerial: undefined, readmittedMs: undefined },
+      ...{ tags: [], roleTags: [] },
+    },
+    ...changes,
+  };
+}
+
+/** A healthy cluster of three nodes, asked by its master `a`, with some changes that concern the node `b`. */
+export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
+  const { state = 'member online', node = {}, tags = {}, set = {}, quorum = true, jobs = [] } = changes;
+  const b = ganetiNode('b', node);
+  const nodes = [ganetiNode('a'), { ...b, ownershipTags: { ...b.ownershipTags, ...tags } }, ganetiNode('c')];
+  const wasAsked = !('node' in changes) || changes.node !== undefined;
+  const [condition, sinceMs] = changes.since ?? ['healthy', NOW];
+  return {
+    ...{ trigger: undefined, nowMs: NOW, setForwardMs: 0, onMaster: true },
+    ssconf: {
+      ...{ masterNode: 'a', nodeList: ['a', 'b', 'c'], masterCandidates: ['a', 'b', 'c'] },
+      offlineNodes: b.offline ? ['b'] : [],
+      ...{ clusterTags: [], masterIp: '192.0.2.200' },
+      ...{ primaryIps: new Map(), secondaryIps: new Map(), sshPorts: new Map() },
+    },
+    settings: { ...resolveSettings(readParameters({}).parameters, [], 3), ...set },
+    cluster: {
+      ...{ observedMs: 0, ring: 8 },
+      answer: {
+        kind: 'ok',
+        state: {
+          ...{ quorum, dc: 'a', stonithEnabled: true, maintenanceMode: changes.maintenanceMode === true },
+          ...{ fenceHistoryKnown: true, nodes: [], fenceEvents: [] },
+        },
+      },
+      names: { byGaneti: new Map(), notGanetis: [] },
+      states: [stateOf('a', 'member online'), stateOf('b', state), stateOf('c', 'member online')],
+      evidence: new Map([['b', changes.evidence ?? []]]),
+    },
+    overrides: NO_OVERRIDES,
+    entries: [],
+    conditions: { atMs: NOW, ring: 8, nodes: { b: { condition, sinceMs } } },
+    ganeti: wasAsked
+      ? {
+          ...{ masterNode: 'a', queueDrained: changes.queueDrained === true, nodes },
+          jobs: jobs.map((summary, id) => ({
+            ...{ id, status: 'queued', summary: [summary], about: ['b'], powers: [] },
+            offlines: changes.areOfflineJobs === true ? ['b'] : [],
+            source: undefined,
+          })),
+        }
+      : undefined,
+    ...{ network: [], checks: [] },
+    ...ownFields(changes),
+  };
+}
+
+/** Returns the changes that are fields of a snapshot. */
+function ownFields(changes: SnapshotChanges): Partial<Snapshot> {
+  const { trigger, onMaster, overrides, entries, checks, network, ssconf, conditions } = changes;
+  const { peers, isMasterIpMissing } = changes;
+  const given = { trigger, onMaster, overrides, entries, checks, network, ssconf, conditions };
+  return Object.fromEntries(
+    Object.entries({ ...given, peers, isMasterIpMissing }).filter(([, value]) => value !== undefined),
+  );
+}

@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { successorsOf, successorsText } from '../../../../src/cluster/rules/successors.ts';
+import { mapNames } from '../../../../src/ganeti/names.ts';
+import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
+import { capture, placementIn, recordedState } from '../../pacemaker/fixtures.ts';
+
+const BANNED = capture('crm_mon/banned.xml');
+const HEALTHY = BANNED.replace(/<ban .*\/>/, '');
+
+/** Returns where the role of h1 could move. `placement` is the output of crm_mon, `h3` changes the state of h3. */
+async function targets(
+  placement: string,
+  h3: Partial<PacemakerNode> = {},
+  masterCandidates = ['h1', 'h2', 'h3'],
+) {
+  const found = await placementIn(placement);
+  const state = await recordedState('standby');
+  const nodes = state.nodes.map((node) =>
+    node.name === 'h3' ? { ...node, standby: false, ...h3 } : { ...node, attributes: {} },
+  );
+  const nodeList = ['h1', 'h2', 'h3'];
+  const answer = { kind: 'ok', state: { ...state, nodes } } as const;
+  const states = [{ node: 'h1', state: 'member', reasons: [] }] as const;
+  const view = { answer, names: mapNames(nodes, nodeList), states: states };
+  const ssconf = { nodeList, masterNode: 'h1', masterCandidates, offlineNodes: [] as string[] };
+  const successors = successorsOf(ssconf, view, found);
+  return successors && [successorsText(successors), successors.remedy];
+}
+
+describe('the nodes to which the master role can move', () => {
+  it('exclude a node that a constraint bans', async () => {
+    assert.deepEqual(await targets(BANNED), ['h3 (h2 banned by cli-ban-ganeti-master-on-h2)', null]);
+  });
+
+  const NOBODY: readonly [string, Partial<PacemakerNode>, string[], string][] = [
+    ['is down', { online: false }, ['h1', 'h2', 'h3'], 'h3 down'],
+    ['is in standby', { standby: true }, ['h1', 'h2', 'h3'], 'h3 in standby'],
+    ['is not a master candidate', {}, ['h1', 'h2'], 'h3 no master candidate'],
+  ];
+  for (const [what, h3, candidates, why] of NOBODY)
+    it(`are none if one is banned and the other ${what}`, async () => {
+      assert.deepEqual(await targets(BANNED, h3, candidates), [
+        `no node (h2 banned by cli-ban-ganeti-master-on-h2; ${why})`,
+        'Run: pcs resource clear ganeti-master',
+      ]);
+    });
+
+  it('exclude a node where the role failed too often, and the remedy is a cleanup', async () => {
+    const failed = HEALTHY.replace(
+      /<resource_history .*\/>/,
+      '<resource_history id="ganeti-master" migration-threshold="3" fail-count="3"/>',
+    );
+    assert.deepEqual(await targets(failed, { online: false }), [
+      'no node (h2 failed there 3 times; h3 down)',
+      'Run: pcs resource cleanup ganeti-master',
+    ]);
+    const never = failed.replace('threshold="3"', 'threshold="0"');
+    assert.deepEqual(await targets(never), ['h2, h3', null], 'a threshold of 0 moves nothing away');
+  });
+
+  it('are none while the role is disabled', async () => {
+    const disabled = HEALTHY.replace(
+      'ocf:ganeti:ganeti-master"',
+      'ocf:ganeti:ganeti-master" target_role="Stopped"',
+    );
+    assert.deepEqual(await targets(disabled), [
+      'no node (the role is disabled)',
+      'Run: pcs resource enable ganeti-master',
+    ]);
+  });
+
+  it('are unknown if Pacemaker does not manage the role or does not answer', async () => {
+    assert.equal(await targets(HEALTHY.replaceAll('ganeti-master', 'other')), undefined);
+    assert.equal(await targets(''), undefined);
+  });
+});

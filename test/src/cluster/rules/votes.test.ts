@@ -1,0 +1,231 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import fc from 'fast-check';
+import {
+  canWinVote,
+  checkPeerAgreement,
+  findNewerConfigurations,
+  type PeerAgreement,
+  type PeerAgreementInput,
+  type PeerAnswer,
+} from '../../../../src/cluster/rules/votes.ts';
+import type { CandidateReport } from '../../../../src/ganeti/confd.ts';
+import {
+  findObjection,
+  type NodesWithoutVote,
+  type VoterReport,
+} from '../../../../src/master/rules/no-voting.ts';
+
+const ME = 'h1';
+
+function vote(peer: string, master: string, serial: number): PeerAnswer {
+  return { peer, report: { kind: 'answered', master, serial } };
+}
+
+function noReply(peer: string): PeerAnswer {
+  return { peer, report: { kind: 'no-reply', reason: 'no answer' } };
+}
+
+/** Returns the result for h1. By default its ssconf names h1 as master, and its configuration has serial 10. */
+function state(peerAnswers: readonly PeerAnswer[], other: Partial<PeerAgreementInput> = {}): PeerAgreement {
+  return checkPeerAgreement({ me: ME, ssconfMaster: ME, mySerial: 10, peerAnswers, ...other });
+}
+
+describe('the master that ssconf names', () => {
+  const NO_SERIAL = { mySerial: undefined };
+  const cases: readonly [PeerAgreement['kind'], string, PeerAnswer[], Partial<PeerAgreementInput>?][] = [
+    ['confirmed', 'all candidates name it', [vote('h2', ME, 10), vote('h3', ME, 10)]],
+    ['contradicted', 'one serial is newer', [vote('h2', 'h2', 11), vote('h3', ME, 10), vote('h4', ME, 10)]],
+    ['undecided', 'a majority with older serials disagrees', [vote('h2', 'h3', 9), vote('h3', 'h3', 9)]],
+    ['contradicted', 'one of them has the same serial', [vote('h2', 'h3', 9), vote('h3', 'h3', 10)]],
+    ['undecided', 'the only peer is a stale master', [vote('h2', 'h2', 9)]],
+    ['confirmed', 'only a stale master disagrees', [vote('h2', 'h2', 9), vote('h3', ME, 10)]],
+    ['undecided', 'only this node answers', [vote(ME, ME, 10), noReply('h2')]],
+    ['contradicted', 'its own serial is unknown', [vote('h2', 'h2', 9)], NO_SERIAL],
+    ['contradicted', 'only an older peer agrees then', [vote('h2', 'h2', 9), vote('h3', ME, 8)], NO_SERIAL],
+    ['confirmed', 'it is another node that agrees', [vote('h2', 'h2', 10)], { ssconfMaster: 'h2' }],
+    ['contradicted', 'it is another node that disagrees', [vote('h2', 'h3', 11)], { ssconfMaster: 'h2' }],
+  ];
+  for (const [kind, what, peerAnswers, other] of cases)
+    it(`is ${kind} if ${what}`, () => assert.equal(state(peerAnswers, other).kind, kind));
+});
+
+describe('the answers of the other candidates', () => {
+  it('contradict an old master with an older configuration, even if only one of them answers', () => {
+    const reported = state([vote('h2', 'h2', 11), noReply('h3')]);
+    assert.partialDeepStrictEqual(reported, {
+      kind: 'contradicted',
+      why: 'newer-configuration',
+      by: ['h2'],
+      master: 'h2',
+    });
+  });
+
+  it('decide nothing if none answers, as in a cluster of two with one failed node', () => {
+    assert.deepEqual(state([noReply('h2')]), {
+      kind: 'undecided',
+      confirming: [],
+      contradicting: [],
+      unresponsive: ['h2'],
+      isUnanimous: false,
+      outdated: [],
+      newer: [],
+      isReplaced: false,
+    });
+  });
+
+  it('contradict by majority if all configurations have the same serial', () => {
+    const reported = state([vote('h2', 'h2', 10), vote('h3', 'h2', 10)]);
+    assert.ok(reported.kind === 'contradicted' && reported.why === 'majority');
+  });
+});
+
+const SERIAL = fc.integer({ min: 0, max: 5 });
+const REPORT: fc.Arbitrary<CandidateReport> = fc.oneof(
+  fc.record({
+    kind: fc.constant('answered' as const),
+    master: fc.constantFrom('h1', 'h2', 'h3'),
+    serial: SERIAL,
+  }),
+  fc.constant<CandidateReport>({ kind: 'no-config' }),
+  fc.constant<CandidateReport>({ kind: 'no-reply', reason: 'no answer' }),
+);
+const VOTES = fc
+  .array(REPORT, { maxLength: 7 })
+  .map((all) => all.map((report, index): PeerAnswer => ({ peer: `h${index + 2}`, report })));
+
+/** Defines a test with random answers and two random serials. */
+function always(title: string, check: (votes: PeerAnswer[], first: number, second: number) => void): void {
+  it(title, () => fc.assert(fc.property(VOTES, SERIAL, SERIAL, check)));
+}
+
+describe('for all answers, the check', () => {
+  always('never confirms a master that no other candidate names', (votes, mySerial) => {
+    const disagreeing = votes.filter(({ report }) => report.kind !== 'answered' || report.master !== ME);
+    assert.notEqual(state(disagreeing, { mySerial }).kind, 'confirmed');
+  });
+
+  always('never confirms a master if the newest configuration names another one', (votes, mySerial) => {
+    if (state(votes, { mySerial }).kind !== 'confirmed') return;
+    const heard = votes.flatMap(({ report }) => (report.kind === 'answered' ? [report] : []));
+    const agreeing = heard.filter(({ master }) => master === ME);
+    const newest = Math.max(mySerial, ...agreeing.map(({ serial }) => serial));
+    assert.ok(heard.every(({ master, serial }) => master === ME || serial <= newest));
+  });
+
+  always('never contradicts a master if no candidate names another one', (votes, mySerial) => {
+    const agreeing = votes.filter(({ report }) => report.kind !== 'answered' || report.master === ME);
+    for (const serial of [mySerial, undefined])
+      assert.notEqual(state(agreeing, { mySerial: serial }).kind, 'contradicted');
+  });
+
+  always(
+    'gives the same result in any order, and with one more unresponsive candidate',
+    (votes, mySerial) => {
+      const kind = state(votes, { mySerial }).kind;
+      assert.equal(state([...votes].reverse(), { mySerial }).kind, kind);
+      assert.equal(state([...votes, noReply('h99')], { mySerial }).kind, kind);
+    },
+  );
+
+  always('never confirms two nodes that both name themselves as master', (votes, first, second) => {
+    const others = votes.filter(({ peer }) => peer !== 'h2');
+    const atFirst = state([...others, vote('h2', 'h2', second)], { mySerial: first });
+    const h2 = { me: 'h2', ssconfMaster: 'h2', mySerial: second };
+    const atSecond = state([...others, vote('h1', 'h1', first)], h2);
+    assert.ok(atFirst.kind !== 'confirmed' || atSecond.kind !== 'confirmed');
+  });
+});
+
+describe('newer configurations', () => {
+  it('are those of other candidates with a higher serial', () => {
+    const peerAnswers = [vote('h2', ME, 11), vote('h3', ME, 10), vote(ME, ME, 99), noReply('h4')];
+    assert.deepEqual(findNewerConfigurations(10, ME, peerAnswers), [{ peer: 'h2', master: ME, serial: 11 }]);
+  });
+});
+
+it("Ganeti's own vote can be won only by more than half of all nodes", () => {
+  const needed = (all: number) => [1, 2, 3, 4, 5].find((living) => canWinVote(all, living));
+  assert.deepEqual([1, 2, 3, 4, 5].map(needed), [1, 2, 2, 3, 3]);
+});
+
+type Report = Omit<VoterReport, 'peer'>;
+type Excluded = Partial<NodesWithoutVote> & { readonly offline?: readonly string[] };
+type Case = readonly [string, Readonly<Record<string, Report>>, RegExp, Excluded?];
+
+const NO_REPLY: Report = { report: { kind: 'no-reply', reason: 'no answer' }, noded: { kind: 'no-reply' } };
+const REJECTS: Report = { ...NO_REPLY, noded: { kind: 'rejects-certificate' } };
+const ALONE = { offline: [], offlineMembers: [], nonMembers: [], living: new Set(['h1']) };
+const ALLOWED = /^allowed$/;
+
+/** A node that names this master. Without a serial only its noded answers. */
+function names(master: string, serial?: number): Report {
+  const report = serial === undefined ? NO_REPLY.report : ({ kind: 'answered', master, serial } as const);
+  return { report, noded: { kind: 'names', master } };
+}
+
+/** Each row says why h1, with serial 12, must not start without the vote. By default all other nodes are fenced. */
+function objections(title: string, base: Excluded, cases: readonly Case[]): void {
+  describe(title, () => {
+    for (const [what, reports, expected, more] of cases)
+      it(`is ${expected === ALLOWED ? 'allowed' : 'refused'} if ${what}`, () => {
+        const all = { ...ALONE, ...base, ...more };
+        const voters = Object.entries(reports).map(([peer, report]) => ({ peer, ...report }));
+        const ssconf = { nodeList: ['h1', 'h2', 'h3', 'h4'], offlineNodes: all.offline };
+        const reason = findObjection(voters, all, ssconf, 'h1', 12);
+        assert.match(reason ? `${reason.code} ${reason.what}; ${reason.remedy}` : 'allowed', expected);
+      });
+  });
+}
+
+const ITSELF = /^GNH105 h2 .* names itself as.*; Start Pacemaker on h2\.$/;
+objections('--no-voting beside a node that is neither a member nor fenced', { nonMembers: ['h2'] }, [
+  ['it does not answer', { h2: NO_REPLY }, ALLOWED],
+  ['it names this node', { h2: names('h1', 12) }, ALLOWED],
+  ['it names a fenced node', { h2: names('h4', 12) }, ALLOWED],
+  ['it is newer', { h2: names('h1', 13) }, /^GNH103 h2 .* \(serial 13, here 12\); Let h2 take the role\.$/],
+  ['it names itself', { h2: names('h2', 12) }, ITSELF],
+  ['it names itself with an older serial', { h2: names('h2', 11) }, ITSELF],
+  ['only its noded names itself', { h2: names('h2') }, ITSELF],
+  ['only its ConfD names itself', { h2: { ...names('h2', 12), noded: NO_REPLY.noded } }, ITSELF],
+  ['it rejects the certificate', { h2: REJECTS }, /^GNH105 h2 .* answers, and does not accept this node/],
+  [
+    'it names another such node',
+    { h2: names('h3'), h3: NO_REPLY },
+    /^GNH105 h2 .* names h3 as master;/,
+    { nonMembers: ['h2', 'h3'] },
+  ],
+  [
+    'several are newer, and the message names the newest',
+    { h2: names('h2'), h3: names('h3', 13), h4: names('h3', 14) },
+    /^GNH103 h4 .*Let h4 take/,
+    { nonMembers: ['h2', 'h3', 'h4'] },
+  ],
+]);
+
+objections('--no-voting beside an offline node that is no member', { nonMembers: ['h2'], offline: ['h2'] }, [
+  ['its serial is older', { h2: names('h2', 11) }, ALLOWED],
+  ['it rejects the certificate', { h2: REJECTS }, ALLOWED],
+  [
+    'it names an old master that is a member',
+    { h2: names('h3') },
+    ALLOWED,
+    { living: new Set(['h1', 'h3']) },
+  ],
+  ['it names itself and its serial is unknown', { h2: names('h2') }, /names itself/],
+  [
+    "it would help a fenced master to win Ganeti's vote",
+    { h2: names('h4'), h3: names('h4') },
+    /^GNH105 h4 would win Ganeti's vote .*: h2, h3 name h4 as master;/,
+    { nonMembers: ['h2', 'h3'], offline: ['h2', 'h3'] },
+  ],
+]);
+
+const OFFLINE_MEMBER = { offlineMembers: ['h2'], offline: ['h2'], living: new Set(['h1', 'h2']) };
+objections('--no-voting beside a member that is offline in this ssconf', OFFLINE_MEMBER, [
+  ['it does not answer', { h2: NO_REPLY }, /does not report which node is master/],
+  ['it rejects the certificate', { h2: REJECTS }, /does not report which node is master/],
+  ['its serial is older', { h2: names('h2', 11) }, ALLOWED],
+  ['it names a fenced master', { h2: names('h4') }, ALLOWED],
+  ['its serial is newer', { h2: names('h2', 13) }, /^GNH103 h2 .*; Bring the newest master back\.$/],
+]);

@@ -1,0 +1,210 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  chooseNext,
+  decideOff,
+  decideOn,
+  findFencingObstacle,
+  type MaintainedInstance,
+  type MaintenanceFacts,
+  type MaintenanceStep,
+  predictStep,
+  rollingTag,
+} from '../../../src/maintenance/rules.ts';
+import {
+  findEvacuation,
+  formatFinalTag,
+  formatOpenTag,
+  readIncidentTags,
+} from '../../../src/state/incident-tags.ts';
+import { maintenanceTag, rehearsalTag } from '../../../src/state/maintenance-tags.ts';
+
+const NODE: MaintenanceFacts['node'] = {
+  ...{ name: 'h1', tags: [], isMaster: false, offline: false, drained: false, standby: false },
+  problem: undefined,
+};
+
+const REMOTE = { ...NODE, connection: 'open' } as const;
+
+const FACTS: MaintenanceFacts = {
+  ...{ node: NODE, others: new Map([['h2', 1000]]), instances: [], busy: undefined, isNeeded: false },
+  ...{ settled: new Map(), mayStop: false, hasSuccessor: true },
+};
+
+function instance(change: Partial<MaintainedInstance>): MaintainedInstance {
+  const place = { storage: 'shared', primary: 'h1', secondary: undefined } as const;
+  return { ...{ name: 'web', isUp: true, memory: 128, tags: [] }, ...place, ...change };
+}
+
+/** Returns what all steps say, until the last one. */
+function stepsOf(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: MaintenanceFacts): string[] {
+  const reported: string[] = [];
+  let facts = first;
+  for (;;) {
+    const step = decide(facts);
+    if (step.kind === 'move') reported.push(...step.moves.map((move) => `${move.instance} ${move.text}`));
+    else reported.push(step.kind === 'done' ? ['done', ...step.left].join(' ') : step.kind);
+    if (step.kind === 'wait' || step.kind === 'refuse' || step.kind === 'done') return reported;
+    facts = predictStep(facts, step);
+  }
+}
+
+describe('the maintenance of a node', () => {
+  const local = { instances: [instance({ storage: 'local' })] };
+  const master = { node: { ...NODE, isMaster: true } };
+  const closing = { node: { ...NODE, connection: 'closing' } } as const;
+  const cases: readonly [string, Partial<MaintenanceFacts>, readonly string[]][] = [
+    [
+      'drains it before its instances leave',
+      { instances: [instance({})] },
+      ['mark', 'web migrates to h2', 'standby', 'done'],
+    ],
+    ['disconnects a remote node at the end', { node: REMOTE }, ['mark', 'standby', 'disconnect', 'done']],
+    ['waits until that connection has ended', closing, ['mark', 'standby', 'wait']],
+    ['keeps it for a rehearsal', { node: REMOTE, isRehearsal: true }, ['mark', 'standby', 'done']],
+    [
+      'keeps it while an instance runs there',
+      { ...local, node: REMOTE },
+      ['mark', 'standby', 'done web (its disks are only there)'],
+    ],
+    ['moves the master role first', master, ['mark', 'standby', 'mark', 'done']],
+    ['refuses a master without a successor', { ...master, hasSuccessor: false }, ['refuse']],
+    ['leaves stopped instances', { instances: [instance({ isUp: false })] }, ['mark', 'standby', 'done']],
+    [
+      'stops an instance with local disks only with --failover',
+      { ...local, mayStop: true },
+      ['mark', 'web stops (its disks are only there)', 'standby', 'done'],
+    ],
+    [
+      'does not plan more memory than there is',
+      { instances: [instance({ memory: 600 }), instance({ name: 'wiki', memory: 600 })] },
+      ['mark', 'web migrates to h2', 'standby', 'done wiki (no other node has enough free memory)'],
+    ],
+    ['is refused if the quorum needs it', { isNeeded: true }, ['refuse']],
+    ['is refused while it is down', { node: { ...NODE, problem: 'down' } }, ['refuse']],
+    ['waits for other jobs', { busy: 'job 7' }, ['wait']],
+  ];
+  for (const [title, change, expected] of cases)
+    it(title, () => {
+      assert.deepEqual(stepsOf(decideOn, { ...FACTS, ...change }), expected);
+    });
+});
+
+describe('the end of a maintenance', () => {
+  const node = { ...NODE, tags: [maintenanceTag], drained: true, standby: true };
+  const away = ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h2'];
+  const before = ['unstandby', 'undrain'];
+  const after = ['unmark', 'done'];
+  const cases: readonly [string, MaintainedInstance, string[]][] = [
+    ['brings an instance back', instance({ primary: 'h2', tags: away }), ['web migrates back to h1']],
+    ['leaves one that was moved since', instance({ primary: 'h3', tags: away }), ['web stays where it is']],
+    ['leaves one that never was there', instance({ primary: 'h2' }), []],
+    [
+      'leaves one whose mirror is elsewhere now',
+      instance({ storage: 'mirrored', primary: 'h2', secondary: 'h3', tags: away }),
+      ['web stays where it is'],
+    ],
+    [
+      'starts an instance that was stopped for it',
+      instance({ storage: 'local', isUp: false, tags: ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h1'] }),
+      ['web starts again'],
+    ],
+  ];
+  for (const [title, one, expected] of cases)
+    it(title, () => {
+      const reported = stepsOf(decideOff, { ...FACTS, node, instances: [one] });
+      assert.deepEqual(reported, [...before, ...expected, ...after]);
+    });
+
+  it('waits until the node is back', () => {
+    assert.deepEqual(stepsOf(decideOff, { ...FACTS, node: { ...node, problem: 'down' } }), ['wait']);
+  });
+
+  it('stays open if an instance could not come back', () => {
+    const facts = { ...FACTS, node, settled: new Map([['web', 'no room']]) };
+    assert.deepEqual(stepsOf(decideOff, facts), [...before, 'done web (no room)']);
+  });
+});
+
+describe('a rolling maintenance', () => {
+  const done = rollingTag('done', 'run');
+  const master = { name: 'h1', tags: [], isMaster: true };
+  const other = { name: 'h2', tags: [], isMaster: false };
+
+  it('visits the master last', () => {
+    assert.equal(chooseNext([master, other], 'run'), other);
+    assert.equal(chooseNext([master, { ...other, tags: [done] }], 'run'), master);
+  });
+
+  it('ends when all nodes are done', () => {
+    const nodes = [master, other].map((node) => ({ ...node, tags: [done] }));
+    assert.equal(chooseNext(nodes, 'run'), undefined);
+    assert.equal(typeof chooseNext(nodes, 'another command'), 'object');
+  });
+
+  it('goes on with the node that it has begun', () => {
+    const begun = { ...master, tags: [maintenanceTag, rollingTag('rolling', 'run')] };
+    assert.equal(chooseNext([other, begun], 'run'), begun);
+  });
+
+  it('does not begin while another node is in maintenance', () => {
+    assert.match(String(chooseNext([master, { ...other, tags: [maintenanceTag] }], 'run')), /^h2 is in/);
+  });
+});
+
+it('a rehearsal ends even if an instance cannot come home', () => {
+  const node = { ...NODE, standby: true, tags: [maintenanceTag, rehearsalTag] };
+  const facts = { ...FACTS, node, settled: new Map([['web', 'no memory']]) };
+  assert.deepEqual(stepsOf(decideOff, facts), ['end-rehearsal', 'unstandby', 'done web (no memory)']);
+});
+
+it('a rehearsal fences only a drained and empty node that the cluster does not need', () => {
+  const empty = { ...FACTS, node: { ...NODE, drained: true }, instances: [instance({ isUp: false })] };
+  const changes = [{}, { instances: [instance({})] }, { node: NODE }, { isNeeded: true }, { busy: 'a job' }];
+  assert.deepEqual(
+    changes.map((change) => findFencingObstacle({ ...empty, ...change })),
+    [undefined, 'web runs on h1', 'h1 is no longer drained', 'without h1 the cluster has no quorum', 'a job'],
+  );
+});
+
+it('a rolling maintenance takes the order of hroller, but the master last', () => {
+  const nodes = ['h1', 'h2', 'h3'].map((name) => ({ name, tags: [], isMaster: name === 'h1' }));
+  assert.equal(chooseNext(nodes, 'run', ['h1', 'h3', 'h2']), nodes[2]);
+});
+
+const ID = '0f9c6a52-1111-8222-8333-444455556666';
+const OPEN = formatOpenTag({ uuid: ID, action: 'evacuate-failover', since: 1_700_000_000 });
+
+describe('the tags of an incident', () => {
+  it('are read as they were written', () => {
+    const [open] = readIncidentTags([OPEN]);
+    assert.deepEqual(open, {
+      ...{ status: 'pending', uuid: ID, action: 'evacuate-failover', since: 1_700_000_000, tag: OPEN },
+    });
+    const final = readIncidentTags([formatFinalTag('repairready', ID), formatFinalTag('repairfailed', ID)]);
+    assert.deepEqual(
+      final.map(({ status }) => status),
+      ['failed', 'completed'],
+    );
+  });
+
+  it("fit into Ganeti's 128 characters", () => {
+    assert.ok(OPEN.length <= 128, `${OPEN.length}`);
+  });
+
+  for (const tag of [
+    'green',
+    'maintd:',
+    `maintd:event:${ID}:reboot:1`,
+    'maintd:repairready:abc',
+    `maintd:other:${ID}`,
+  ])
+    it(`do not include ${tag}`, () => assert.deepEqual(readIncidentTags([tag]), []));
+});
+
+it('the most severe open incident decides how instances leave the node', () => {
+  const other = formatOpenTag({ uuid: ID.replace('0', '1'), action: 'evacuate', since: 1 });
+  assert.equal(findEvacuation([other]), 'evacuate');
+  assert.equal(findEvacuation([other, OPEN]), 'evacuate-failover');
+  assert.equal(findEvacuation([formatFinalTag('repairready', ID)]), undefined);
+});

@@ -1,0 +1,248 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
+import { mapNames } from '../../../src/ganeti/names.ts';
+import type { ClusterView } from '../../../src/monitoring/cluster-view.ts';
+import { answerRequest, type Shown } from '../../../src/monitoring/http.ts';
+import { METRICS, metricsText } from '../../../src/monitoring/metrics.ts';
+import { decide } from '../../../src/nodes/rules/plan.ts';
+import type { Placement } from '../../../src/pacemaker/cib.ts';
+import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
+import { goneNode } from '../cluster/rules/gone.ts';
+import { NOW, type SnapshotChanges, snapshotOf } from '../cluster/rules/small-snapshot.ts';
+import { NOW_MS } from '../repair/small-cluster.ts';
+import { healthyView, viewOf } from './views.ts';
+
+const SAMPLE = /^([a-z_]+)\{((?:[a-z_]+="(?:[^"\\\n]|\\[\\"n])*",?)+)\} (-?[\d.]+)$/;
+
+/** Reads the text as Prometheus does. Returns the values by series, without the label of the cluster. */
+function parse(text: string): Readonly<Record<string, number>> {
+  assert.ok(text.endsWith('\n'));
+  const series: Record<string, number> = {};
+  let family = '';
+  for (const line of text.slice(0, -1).split('\n')) {
+    const [, head = '', name = ''] = /^# (HELP|TYPE) (\S+) ./.exec(line) ?? [];
+    if (head === 'HELP') family = name;
+    if (head !== '') {
+      assert.equal(name, family, line);
+      continue;
+    }
+    const [, of = '', labels = '', value = ''] = SAMPLE.exec(line) ?? assert.fail(`not valid: ${line}`);
+    assert.equal(of, family, 'the samples of a metric follow its type');
+    const used = [...labels.matchAll(/([a-z_]+)="/g)].map(([, label = '']) => label);
+    const allowed = ['cluster', ...(METRICS.find((metric) => metric.name === of)?.labels ?? [])];
+    assert.deepEqual(
+      used.filter((label) => !allowed.includes(label)),
+      [],
+      'the table names each label',
+    );
+    const key = `${of} ${labels.replace(/^cluster="(?:[^"\\]|\\.)*",?/, '')}`.trim();
+    assert.ok(!(key in series), `twice: ${line}`);
+    series[key] = Number(value);
+  }
+  return series;
+}
+
+/** What the daemon answers. */
+function read(shown: Shown): Readonly<Record<string, number>> {
+  return parse(answerRequest('GET', '/metrics', shown, NOW_MS).body);
+}
+
+const PLACEMENT: Placement = {
+  bans: [],
+  instances: [
+    {
+      ...{ id: 'ganeti-master', type: 'ganeti-master', role: 'Started', disabled: false, containers: [] },
+      nodes: ['a'],
+    },
+  ],
+};
+
+/** A cluster of the nodes a, b and c, as its master `a` sees it. */
+function seen(changes: SnapshotChanges = {}, rest: Partial<ClusterView> = {}): ClusterView {
+  const snapshot = snapshotOf(changes);
+  const { answer } = snapshot.cluster;
+  assert.ok(answer.kind === 'ok');
+  const isUp = changes.state === undefined;
+  const nodes = ['a', 'b', 'c'].map((name) => ({
+    ...{ ...goneNode(name), id: name, attributes: {} },
+    online: isUp || name !== 'b',
+  }));
+  const fencing = { id: 'x', target: 'b', action: 'off', client: '', origin: '' };
+  const full: Snapshot = {
+    ...snapshot,
+    cluster: {
+      ...snapshot.cluster,
+      answer: {
+        kind: 'ok',
+        state: {
+          ...{ ...answer.state, nodes },
+          fenceEvents: [
+            { ...fencing, status: 'success', completedMs: NOW - 90_000 },
+            { ...fencing, status: 'failed', completedMs: NOW - 60_000 },
+            { ...fencing, status: 'pending' },
+          ],
+        },
+      },
+      names: mapNames(nodes, ['a', 'b', 'c']),
+    },
+  };
+  return {
+    ...{ kind: 'seen', cluster: 'small', snapshot: full, plan: decide(full), placement: PLACEMENT },
+    ...{ mayFail: 1, events: [], ...rest },
+  };
+}
+
+/** What `gnt-ha metrics` prints where no maintenance daemon runs. */
+function print(view: ClusterView): Readonly<Record<string, number>> {
+  return parse(metricsText({ cluster: view.cluster, view, daemon: undefined }));
+}
+
+/** Asserts that these series have these values. Undefined: the series must be missing. */
+function assertHas(
+  found: Readonly<Record<string, number>>,
+  expected: Readonly<Record<string, number | undefined>>,
+): void {
+  assert.deepEqual(Object.fromEntries(Object.keys(expected).map((key) => [key, found[key]])), expected);
+}
+
+describe('the metrics of the cluster', () => {
+  it('say that all is well', () => {
+    assertHas(print(seen()), {
+      ganeti_ha_observed_timestamp_seconds: NOW / 1_000,
+      ganeti_ha_quorum: 1,
+      ganeti_ha_tolerable_failures: 1,
+      ganeti_ha_master_role_nodes: 1,
+      ganeti_ha_masters_agree: 1,
+      'ganeti_ha_master node="a"': 1,
+      ganeti_ha_successors: 2,
+      ganeti_ha_pauses: 0,
+      'ganeti_ha_node_state node="b",state="member"': 1,
+      'ganeti_ha_node_offline node="b"': 0,
+      // The last fencing of b failed, but b is up again.
+      'ganeti_ha_node_fencing_failed node="b"': 0,
+      ganeti_ha_offline_remaining: 1,
+    });
+  });
+
+  it('say which node waits to be marked offline, and why', () => {
+    assertHas(print(seen({ state: 'lost unfenced' })), {
+      'ganeti_ha_node_state node="b",state="lost"': 1,
+      'ganeti_ha_node_state node="b",state="member"': undefined,
+      'ganeti_ha_node_blocked node="b",code="GNH303",reason="node lost but not fenced"': 1,
+      'ganeti_ha_node_fencing_failed node="b"': 1,
+      ganeti_ha_successors: 1,
+    });
+  });
+
+  it('say when each pause ends', () => {
+    const pause = { who: 'root@a', why: '' };
+    const pauses = [
+      { id: 'short', ...pause, untilMs: NOW + 60_000 },
+      { id: 'endless', ...pause, untilMs: undefined },
+      { id: 'old', ...pause, untilMs: NOW - 60_000 },
+    ];
+    assertHas(print(seen({ overrides: { kind: 'known', pauses, releases: [] } })), {
+      ganeti_ha_pauses: 2,
+      'ganeti_ha_pause_end_timestamp_seconds pause="short"': (NOW + 60_000) / 1_000,
+      'ganeti_ha_pause_end_timestamp_seconds pause="endless"': undefined,
+    });
+  });
+
+  it('count no slot while a mass failure lasts', () => {
+    const entries = [
+      { at: NOW - 1_000, trigger: 'monitor', event: 'mass-failure', state: 'on', blocked: ['b'] } as const,
+    ];
+    assertHas(print(seen({ entries })), { ganeti_ha_offline_limit: 1, ganeti_ha_offline_remaining: 0 });
+  });
+
+  it('have the newest event of each kind', () => {
+    const event = { trigger: 'monitor', event: 'problem', code: 'GNH303', text: '' } as const;
+    const taken = { trigger: 'start', event: 'master-taken', from: 'b', to: 'a', text: '', at: NOW } as const;
+    const events = [...[5_000, 1_000].map((ago) => ({ ...event, at: NOW - ago })), taken];
+    assertHas(print(seen({}, { events })), {
+      'ganeti_ha_last_event_timestamp_seconds event="problem",code="GNH303"': NOW / 1_000 - 1,
+      'ganeti_ha_last_event_timestamp_seconds event="master-taken",node="a"': NOW / 1_000,
+    });
+  });
+
+  it('are missing on other nodes if only the master knows them', () => {
+    const found = Object.keys(print(seen({ onMaster: false, state: 'lost unfenced' })));
+    const masters = METRICS.filter(({ knownBy }) => knownBy !== 'node').map(({ name }) => name);
+    assert.deepEqual(
+      found.filter((key) => masters.includes(key.split(' ')[0] ?? '')),
+      [],
+    );
+    assert.ok(found.includes('ganeti_ha_quorum'));
+  });
+
+  it('are missing, not zero, if Pacemaker does not answer', () => {
+    const view = seen();
+    const answer = { kind: 'unavailable', message: 'crm_mon hangs' } as const;
+    const snapshot = { ...view.snapshot, cluster: { ...view.snapshot.cluster, answer } };
+    const overrides = { kind: 'unknown', message: 'cibadmin hangs' } as const;
+    const blind = { ...view, snapshot: { ...snapshot, overrides }, placement: undefined, mayFail: null };
+    const names = Object.keys(print(blind)).map((key) => key.split(' ')[0]);
+    assert.deepEqual(
+      [...new Set(names)],
+      [
+        ...['observed_timestamp_seconds', 'master', 'unfinished_jobs', 'node_offline', 'node_drained'],
+        ...['offline_limit', 'offline_remaining'],
+      ].map((name) => `ganeti_ha_${name}`),
+    );
+  });
+});
+
+describe('the metrics of the maintenance daemon', () => {
+  it('contain what an alert needs', () => {
+    assertHas(read(viewOf()), {
+      ganeti_ha_last_pass_timestamp_seconds: NOW_MS / 1_000,
+      ganeti_ha_repairs_off: 0,
+      'ganeti_ha_problem code="GNH401",reason="repair failed"': 1,
+      'ganeti_ha_instances state="healthy"': 1,
+      'ganeti_ha_instances state="problem"': 2,
+      'ganeti_ha_repairs state="failed"': 1,
+      'ganeti_ha_repairs state="pending"': 1,
+      'ganeti_ha_repairs state="suspended"': 0,
+      'ganeti_ha_incidents status="pending"': 1,
+      'ganeti_ha_incidents status="failed"': 0,
+    });
+  });
+
+  it('lack what is not known while repairs are switched off', () => {
+    const names = Object.keys(read(healthyView({ repairs: { ...NO_REPAIRS, atMs: NOW_MS, off: true } })));
+    assert.ok(names.includes('ganeti_ha_repairs_off'));
+    assert.deepEqual(
+      names.filter((name) => /^ganeti_ha_(instances|repairs) /.test(name)),
+      [],
+    );
+  });
+
+  it('have one series for two problems with the same code', () => {
+    const reasons = ['one', 'two'].map((text) => ({ code: 'GNH406', text, sinceMs: NOW_MS }) as const);
+    const repairs = { ...NO_REPAIRS, atMs: NOW_MS, reasons };
+    assert.equal(
+      read(healthyView({ repairs }))['ganeti_ha_problem code="GNH406",reason="repair not submitted"'],
+      1,
+    );
+  });
+
+  it('escape the names of clusters and nodes', () => {
+    const { body: text } = answerRequest('GET', '/metrics', viewOf({ cluster: 'a"b\\c\nd' }), NOW_MS);
+    assert.ok(text.includes('ganeti_ha_repairs_off{cluster="a\\"b\\\\c\\nd"} 0\n'), text);
+    read(viewOf({ cluster: 'a"b\\c\nd' }));
+  });
+});
+
+describe('each metric follows the rules of promtool:', () => {
+  for (const { name, help, type } of METRICS)
+    it(name, () => {
+      assert.match(name, /^ganeti_ha(_[a-z]+)+$/);
+      assert.equal(type, 'gauge');
+      assert.doesNotMatch(name, /_(total|count|sum|bucket|info|gauge)$/, 'this ending is for another type');
+      assert.match(help, /^[^\\\n]+\.$/);
+    });
+  it('no name is used twice', () => {
+    assert.equal(new Set(METRICS.map(({ name }) => name)).size, METRICS.length);
+  });
+});

@@ -1,0 +1,221 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import fc from 'fast-check';
+import {
+  activePauses,
+  NO_OVERRIDES,
+  nodesWithLiftedLimit,
+  type Overrides,
+} from '../../../../src/cluster/rules/overrides.ts';
+import type { OfflineLimit } from '../../../../src/cluster/rules/settings.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/settings.ts';
+import {
+  cooldownEnd,
+  type MassFailure,
+  NO_MASS_FAILURE,
+  offlineSlots,
+} from '../../../../src/nodes/rules/limits.ts';
+import { decideOffline, type OfflineInput } from '../../../../src/nodes/rules/offline.ts';
+
+type Decide = typeof decideOffline;
+
+const NOW = 50_000_000;
+const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
+const name = fc.constantFrom(...NAMES, '', 'stranger');
+const some = fc.uniqueArray(fc.constantFrom(...NAMES), { maxLength: 4 });
+const limit: fc.Arbitrary<OfflineLimit | undefined> = fc.oneof(
+  fc.constant(undefined),
+  fc.record({ kind: fc.constant('count' as const), count: fc.nat({ max: 4 }) }),
+  fc.constant<OfflineLimit>({ kind: 'fraction', numerator: 1, denominator: 3 }),
+);
+const state = fc.record({
+  node: name,
+  state: fc.constantFrom('fenced', 'fenced', 'lost', 'member', 'left', 'unknown'),
+  reasons: fc.constant([{ rule: 'fencing-proven' as const, text: 'as drawn' }]),
+});
+
+const around = fc.integer({ min: NOW - 900_000, max: NOW + 900_000 });
+const known: fc.Arbitrary<Overrides> = fc.record({
+  kind: fc.constant('known' as const),
+  pauses: fc.array(
+    fc.record({
+      id: fc.constant('1a2b3c'),
+      who: fc.constant('root@a'),
+      why: fc.constant('as drawn'),
+      untilMs: fc.option(around, { nil: undefined }),
+    }),
+    { maxLength: 2 },
+  ),
+  releases: fc.array(
+    fc.record({ node: fc.constantFrom(...NAMES), who: fc.constant('root@a'), untilMs: around }),
+    { maxLength: 2 },
+  ),
+});
+const overrides = fc.oneof(
+  { weight: 4, arbitrary: fc.constant(NO_OVERRIDES) },
+  { weight: 3, arbitrary: known },
+  { weight: 1, arbitrary: fc.constant<Overrides>({ kind: 'unknown', message: 'as drawn' }) },
+);
+const massFailure: fc.Arbitrary<MassFailure> = fc.oneof(
+  { weight: 3, arbitrary: fc.constant(NO_MASS_FAILURE) },
+  { weight: 1, arbitrary: fc.constant<MassFailure>({ kind: 'on' }) },
+  { weight: 1, arbitrary: around.map((atMs): MassFailure => ({ kind: 'over', atMs })) },
+);
+
+const input: fc.Arbitrary<OfflineInput> = fc.record({
+  states: fc.array(state, { maxLength: 8 }),
+  quorum: fc.oneof({ weight: 4, arbitrary: fc.constant(true) }, { weight: 1, arbitrary: fc.constant(false) }),
+  evidenceWanted: fc.constantFrom('fenced' as const, 'lost' as const),
+  master: fc.option(name, { nil: undefined }),
+  offlineInGaneti: some,
+  pendingJobs: some,
+  beingMarked: some,
+  retries: fc.uniqueArray(fc.constantFrom(...NAMES), { maxLength: 2 }),
+  recentOfflinings: fc.array(
+    fc.record({
+      node: fc.constantFrom(...NAMES),
+      atMs: fc.integer({ min: NOW - 2 * OFFLINE_LIMIT_WINDOW_MS, max: NOW }),
+    }),
+    { maxLength: 4 },
+  ),
+  limit,
+  massFailure: massFailure,
+  cooldownMs: fc.constantFrom(0, 600_000),
+  candidates: fc.uniqueArray(fc.constantFrom(...NAMES)),
+  overrides,
+  nowMs: fc.constant(NOW),
+  knownNodes: fc.uniqueArray(fc.constantFrom(...NAMES), { minLength: 3 }),
+});
+
+/** Invariants 1 and 6: a node is marked offline only if every rule allows it. */
+function safe(candidate: Decide, drawn: OfflineInput): void {
+  const offlined = candidate(drawn).flatMap((each) => (each.kind === 'offline' ? [each.node] : []));
+  for (const node of offlined) {
+    const states = drawn.states.filter((each) => each.node === node).map((each) => each.state);
+    const enough = drawn.evidenceWanted === 'lost' ? ['fenced', 'lost'] : ['fenced'];
+    assert.ok(states.length === 1 && enough.includes(states[0] ?? ''), 'evidence');
+    assert.ok(drawn.quorum, 'quorum');
+    assert.ok(drawn.master !== undefined && node !== drawn.master, 'master');
+    assert.ok(drawn.knownNodes.includes(node), 'name');
+    assert.ok(![...drawn.offlineInGaneti, ...drawn.pendingJobs].includes(node), 'idempotent');
+  }
+  const counting = drawn.recentOfflinings.filter(
+    (each) =>
+      NOW - each.atMs < OFFLINE_LIMIT_WINDOW_MS &&
+      [...drawn.offlineInGaneti, ...drawn.pendingJobs].includes(each.node),
+  );
+  const total = new Set([...counting.map((each) => each.node), ...offlined]).size;
+  const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
+  const released = nodesWithLiftedLimit(drawn.overrides, NOW);
+  const unasked = offlined.filter((node) => !released.has(node));
+  assert.ok(unasked.length === 0 || total <= capacity, 'limit');
+  if (offlined.length > 0) {
+    assert.ok(drawn.overrides.kind === 'known', 'overrides');
+    assert.deepEqual(activePauses(drawn.overrides.pauses, NOW), [], 'pause');
+  }
+  const anew = unasked.filter((node) => !drawn.retries.includes(node));
+  const isCooldown = cooldownEnd(drawn.massFailure, drawn.cooldownMs, NOW) !== undefined;
+  assert.ok(!isCooldown || anew.length === 0, 'cooldown');
+  const going = new Set([...drawn.beingMarked, ...offlined]);
+  const leaving = drawn.candidates.filter((node) => going.has(node));
+  const left = drawn.candidates.length - leaving.length;
+  const alone = leaving.length <= 1;
+  const chosen = unasked.some((node) => drawn.candidates.includes(node));
+  const freely = ![...released].some((node) => leaving.includes(node));
+  assert.ok(!chosen || !freely || alone || 2 * left > drawn.candidates.length, 'candidates');
+}
+
+/** Invariant 2, as far as decisions go: a fenced node is marked offline, or the decision says why not. */
+function complete(candidate: Decide, drawn: OfflineInput): void {
+  const decisions = candidate(drawn);
+  const observed = [...new Set(drawn.states.map(({ node }) => node))].sort();
+  assert.deepEqual(
+    decisions.map(({ node }) => node),
+    observed,
+  );
+  const waiting = ['cooldown', 'candidates'];
+  const placed = decisions.filter(
+    (each) => each.kind === 'offline' || (each.kind === 'blocked' && waiting.includes(each.rule)),
+  ).length;
+  for (const decision of decisions) {
+    assert.notEqual(decision.text, '');
+    const states = drawn.states.filter((each) => each.node === decision.node);
+    if (decision.kind === 'nothing' && states.some((each) => each.state === 'fenced')) {
+      const [list, why] = [[...drawn.offlineInGaneti, ...drawn.pendingJobs], decision.rule];
+      assert.ok(list.includes(decision.node) && ['already-offline', 'job-pending'].includes(why));
+    }
+    if (decision.kind === 'blocked' && decision.rule === 'limit') {
+      const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
+      const before = new Set(drawn.recentOfflinings.map((each) => each.node)).size;
+      assert.ok(before + placed >= capacity, 'blocked although a slot was free');
+    }
+  }
+}
+
+/** If all decisions of a pass have been carried out, the next pass marks no further node offline. */
+function settles(candidate: Decide, drawn: OfflineInput): void {
+  const offlined = candidate(drawn).flatMap((each) => (each.kind === 'offline' ? [each.node] : []));
+  const next = candidate({
+    ...drawn,
+    pendingJobs: [...drawn.pendingJobs, ...offlined],
+    beingMarked: [...drawn.beingMarked, ...offlined],
+    recentOfflinings: [...drawn.recentOfflinings, ...offlined.map((node) => ({ node, atMs: NOW }))],
+  });
+  assert.deepEqual(
+    next.filter(({ kind }) => kind === 'offline'),
+    [],
+  );
+}
+
+function check(invariant: typeof safe, candidate: Decide): fc.RunDetails<[OfflineInput]> {
+  const property = fc.property(input, (drawn) => invariant(candidate, drawn));
+  return fc.check(property, { numRuns: 3_000, seed: 7 });
+}
+
+describe('for all clusters and node states', () => {
+  for (const [what, property] of [
+    ['a node is marked offline only if every rule allows it', safe],
+    ['every node gets one decision with a reason, and the limit blocks it only if no slot is free', complete],
+    ['after all decisions were carried out, no further node is marked offline', settles],
+  ] as const) {
+    it(what, () => {
+      const details = check(property, decideOffline);
+      assert.ok(!details.failed, fc.defaultReportMessage(details) ?? '');
+    });
+  }
+});
+
+describe('these properties fail for a decision', () => {
+  const broken: readonly [string, typeof safe, (drawn: OfflineInput) => Partial<OfflineInput>][] = [
+    ['ignores missing quorum', safe, () => ({ quorum: true })],
+    ['accepts less evidence than required', safe, () => ({ evidenceWanted: 'lost' })],
+    ['does not recognise the master', safe, () => ({ master: 'nobody' })],
+    ['ignores the offline limit', safe, () => ({ limit: { kind: 'count', count: 99 } })],
+    ['ignores pauses', safe, (drawn) => ({ overrides: withoutPauses(drawn.overrides) })],
+    [
+      'treats unknown overrides as none',
+      safe,
+      (drawn) => (drawn.overrides.kind === 'unknown' ? { overrides: NO_OVERRIDES } : {}),
+    ],
+    ['ignores the cooldown', safe, () => ({ massFailure: NO_MASS_FAILURE })],
+    ['marks all candidates offline at once', safe, () => ({ candidates: [] })],
+    ['forgets which nodes were marked offline before', safe, () => ({ recentOfflinings: [] })],
+    [
+      'accepts unknown names',
+      safe,
+      (drawn) => ({ knownNodes: [...drawn.knownNodes, '', 'stranger', ...NAMES] }),
+    ],
+    ['ignores which nodes are already offline', safe, () => ({ offlineInGaneti: [] })],
+    ['considers only one node', complete, (drawn) => ({ states: drawn.states.slice(0, 1) })],
+    ['never marks a node offline', complete, () => ({ limit: { kind: 'count', count: 0 } })],
+    ['forgets its own jobs', settles, () => ({ pendingJobs: [] })],
+  ];
+  for (const [what, property, mistake] of broken)
+    it(`that ${what}`, () => {
+      assert.ok(check(property, (drawn) => decideOffline({ ...drawn, ...mistake(drawn) })).failed);
+    });
+});
+
+function withoutPauses(overrides: Overrides): Overrides {
+  return overrides.kind === 'known' ? { ...overrides, pauses: [] } : overrides;
+}

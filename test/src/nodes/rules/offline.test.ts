@@ -1,0 +1,280 @@
+// Which nodes are marked offline. Each row is a change of the facts, and the decisions that follow.
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type {
+  NodeStateName,
+  ObservedNodeState,
+  StateRule,
+} from '../../../../src/cluster/rules/node-state.ts';
+import { NO_OVERRIDES } from '../../../../src/cluster/rules/overrides.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/settings.ts';
+import {
+  cooldownEnd,
+  NO_MASS_FAILURE,
+  nextMassFailure,
+  offlineSlots,
+  usedSlots,
+} from '../../../../src/nodes/rules/limits.ts';
+import { decideOffline, isLimitReached, type OfflineInput } from '../../../../src/nodes/rules/offline.ts';
+
+type Changes = Partial<OfflineInput>;
+
+const NOW = Date.UTC(2026, 0, 1, 12);
+const FIVE = ['a', 'b', 'c', 'd', 'e'];
+const ZERO: Changes = { limit: { kind: 'count', count: 0 } };
+const ONE: Changes = { limit: { kind: 'count', count: 1 } };
+const MASS_FAILURE: Changes = { massFailure: { kind: 'on' } };
+
+function stateOf(node: string, state: NodeStateName, rule: StateRule = 'online'): ObservedNodeState {
+  return { node, state, reasons: [{ rule, text: `${node} is ${state}` }] };
+}
+
+const fenced = (...nodes: readonly string[]) =>
+  nodes.map((node) => stateOf(node, 'fenced', 'fencing-proven'));
+const cIs = (state: NodeStateName, rule?: StateRule): Changes => ({ states: [stateOf('c', state, rule)] });
+
+/** `c` is fenced. `a` is the master and the only candidate. */
+const BASE: OfflineInput = {
+  states: fenced('c'),
+  nowMs: NOW,
+  knownNodes: FIVE,
+  quorum: true,
+  evidenceWanted: 'fenced',
+  master: 'a',
+  offlineInGaneti: [],
+  pendingJobs: [],
+  beingMarked: [],
+  retries: [],
+  recentOfflinings: [],
+  limit: undefined,
+  massFailure: NO_MASS_FAILURE,
+  cooldownMs: 600_000,
+  candidates: ['a'],
+  overrides: NO_OVERRIDES,
+};
+
+/** A pattern in a row must match the texts of the decisions, one in each line. */
+function table(title: string, base: Changes, cases: readonly [string, Changes, string | RegExp][]): void {
+  describe(title, () => {
+    for (const [what, changes, expected] of cases)
+      it(what, () => {
+        const decisions = decideOffline({ ...BASE, ...base, ...changes });
+        const shown = decisions.map((one) => `${one.node} ${one.kind}${'rule' in one ? ` ${one.rule}` : ''}`);
+        if (typeof expected === 'string') assert.equal(shown.join(', '), expected);
+        else assert.match(decisions.map(({ text }) => text).join('\n'), expected);
+      });
+  });
+}
+
+table('a fenced node', {}, [
+  ['is marked offline', {}, 'c offline'],
+  ['has its evidence as the reason', {}, /^c is fenced$/],
+  ['is blocked without quorum', { quorum: false }, 'c blocked no-quorum'],
+  ['is blocked if it is the master', { master: 'c' }, 'c blocked master'],
+  ['is blocked while the master is unknown', { master: undefined }, 'c blocked master'],
+  ['is skipped if it is already offline', { offlineInGaneti: ['c'] }, 'c nothing already-offline'],
+  ['is skipped if it has an unfinished job', { pendingJobs: ['c'] }, 'c nothing job-pending'],
+  ['is blocked if Ganeti does not know it', { knownNodes: ['a', 'b'] }, 'c blocked name'],
+  ['is blocked by an offline limit of 0', ZERO, 'c blocked limit'],
+  ['is blocked if it has two states', { states: [...fenced('c'), stateOf('c', 'member')] }, 'c blocked name'],
+  ['is blocked if its name is empty', { states: fenced(''), knownNodes: ['', 'a'] }, ' blocked name'],
+]);
+
+table('without a confirmed fencing', {}, [
+  ['a member is skipped', cIs('member'), 'c nothing member'],
+  ['a node that has left is skipped', cIs('left'), 'c nothing left'],
+  ['an unknown node is blocked', cIs('unknown'), 'c blocked unknown'],
+  ['a lost node is blocked', cIs('lost'), 'c blocked evidence'],
+  ['a node waits for its running fencing', cIs('lost', 'fencing-under-way'), 'c blocked fencing'],
+]);
+
+table('with evidence=lost', { evidenceWanted: 'lost' }, [
+  ['a lost node is marked offline', cIs('lost'), 'c offline'],
+  ['quorum is still needed', { ...cIs('lost'), quorum: false }, 'c blocked no-quorum'],
+  ['an unknown node is blocked', cIs('unknown'), 'c blocked unknown'],
+  ['a node waits for its running fencing', cIs('lost', 'fencing-under-way'), 'c blocked fencing'],
+]);
+
+table('a node that is already offline is skipped', { offlineInGaneti: ['c'] }, [
+  ['as a member', cIs('member'), 'c nothing member'],
+  ['if it is lost', cIs('lost'), 'c nothing already-offline'],
+  ['if its state is unknown', cIs('unknown'), 'c nothing already-offline'],
+]);
+
+function justMarked(...nodes: readonly string[]): Changes {
+  return { recentOfflinings: nodes.map((node) => ({ node, atMs: NOW - 60_000 })) };
+}
+
+const THREE: Changes = { states: fenced('c', 'd', 'e') };
+const AFTER_C: Changes = { ...justMarked('c'), offlineInGaneti: ['c'], states: fenced('e') };
+table('the offline limit', {}, [
+  ['allows two of five nodes', THREE, 'c offline, d offline, e blocked limit'],
+  [
+    'does not depend on their order',
+    { states: fenced('e', 'c', 'd') },
+    'c offline, d offline, e blocked limit',
+  ],
+  [
+    'counts offline nodes and unfinished jobs',
+    { ...AFTER_C, ...justMarked('c', 'd'), pendingJobs: ['d'] },
+    'e blocked limit',
+  ],
+  ['does not block the retry after a failed job', { ...ONE, ...justMarked('c') }, 'c offline'],
+  [
+    'counts a node with an unfinished job only once',
+    { ...THREE, ...justMarked('c'), pendingJobs: ['c'] },
+    'c nothing job-pending, d offline, e blocked limit',
+  ],
+  ['names its size and the used slots', { ...AFTER_C, ...ONE }, /no more than 1 .* within 10 minutes \(c\)$/],
+]);
+
+const PAUSE = { id: '1a2b3c', who: 'root@a', why: 'upgrade', untilMs: undefined };
+
+function paused(...ends: readonly (number | undefined)[]): Changes {
+  const pauses = ends.map((untilMs) => ({ ...PAUSE, untilMs }));
+  return { overrides: { kind: 'known', pauses, releases: [] } };
+}
+
+function overridden(node: string, untilMs = NOW + 1, pauses: (typeof PAUSE)[] = []): Changes {
+  return { overrides: { kind: 'known', pauses, releases: [{ node, who: 'root@a', untilMs }] } };
+}
+
+table('a pause', paused(NOW + 1), [
+  ['blocks every fenced node', { states: fenced('c', 'd') }, 'c blocked pause, d blocked pause'],
+  ['is explained', {}, /^c is fenced; but paused: 1a2b3c by root@a until 2026-01-01 12:00 UTC: upgrade$/],
+  ['ends at its end time', paused(NOW), 'c offline'],
+  ['blocks after the end of another one', paused(NOW - 1, NOW + 1), 'c blocked pause'],
+  ['blocks if it has no end', paused(undefined), 'c blocked pause'],
+  [
+    'is assumed without an answer',
+    { overrides: { kind: 'unknown', message: '' } },
+    'c blocked pause-unknown',
+  ],
+  [
+    'has priority over an override of the offline limit',
+    overridden('c', NOW + 1, [PAUSE]),
+    'c blocked pause',
+  ],
+  ['is not the reason for an offline node', { offlineInGaneti: ['c'] }, 'c nothing already-offline'],
+  ['is not the reason without quorum', { quorum: false }, 'c blocked no-quorum'],
+]);
+
+table('of three fenced nodes with a limit of one', { ...THREE, ...ONE }, [
+  ['the first gets the slot', {}, 'c offline, d blocked limit, e blocked limit'],
+  ['a node with an override gets the slot', overridden('e'), 'c blocked limit, d blocked limit, e offline'],
+  ['its reason names the override', overridden('e'), /an administrator overrode the offline limit for it$/],
+]);
+
+table('an override of the offline limit', overridden('c'), [
+  ['works with a limit of 0', ZERO, 'c offline'],
+  ['works in a mass failure', MASS_FAILURE, 'c offline'],
+  ['does not wait for another candidate', { candidates: ['a', 'b', 'c'], beingMarked: ['b'] }, 'c offline'],
+  ['ends at its end time', { ...ZERO, ...overridden('c', NOW) }, 'c blocked limit'],
+  ['does not replace evidence', cIs('lost'), 'c blocked evidence'],
+  ['does not replace quorum', { quorum: false }, 'c blocked no-quorum'],
+  ['does not apply to the master', { master: 'c' }, 'c blocked master'],
+]);
+
+const overFor = (ms: number): Changes => ({ massFailure: { kind: 'over', atMs: NOW - ms } });
+table('the cooldown after a mass failure', {}, [
+  ['blocks a node although a slot is free', overFor(599_999), 'c blocked cooldown'],
+  ['names its end', overFor(599_999), /before 12:00:00 UTC$/],
+  ['ends after ten minutes', overFor(600_000), 'c offline'],
+  ['blocks nothing if it is 0 seconds', { ...MASS_FAILURE, cooldownMs: 0 }, 'c offline'],
+]);
+
+table('during a mass failure', { ...MASS_FAILURE, ...ONE, states: fenced('c', 'd') }, [
+  ['a slot that becomes free is not used', {}, 'c blocked cooldown, d blocked limit'],
+  ['the cooldown does not start', {}, /^c .*until all failed nodes have a slot, and 600 s after that$/m],
+  ['a node with a slot gets its retry', { retries: ['d'] }, 'c blocked limit, d offline'],
+]);
+
+it('the cooldown does not last longer if the clock was set back by a day', () => {
+  assert.equal(cooldownEnd({ kind: 'over', atMs: NOW + 86_400_000 }, 600_000, NOW), undefined);
+  assert.equal(cooldownEnd({ kind: 'over', atMs: NOW + 60_000 }, 600_000, NOW), NOW + 660_000);
+});
+
+const TWO_OF_FOUR: Changes = { states: fenced('c', 'd'), candidates: ['a', 'b', 'c', 'd'] };
+const RUNNING: Changes = { pendingJobs: ['c'], beingMarked: ['c'] };
+const DONE: Changes = { offlineInGaneti: ['c'], candidates: ['a', 'b', 'd'] };
+table('master candidates', { ...TWO_OF_FOUR, limit: { kind: 'count', count: 4 } }, [
+  ['are marked offline together if a majority remains', { candidates: FIVE }, 'c offline, d offline'],
+  ['are marked offline one by one otherwise', {}, 'c offline, d blocked candidates'],
+  ['wait for the job of another candidate', RUNNING, 'c nothing job-pending, d blocked candidates'],
+  ['name that candidate', RUNNING, /it is marked offline after the job for c has ended$/],
+  ['do not wait after that job has failed', { pendingJobs: ['c'] }, 'c nothing job-pending, d offline'],
+  ['do not wait after it has succeeded', DONE, 'c nothing already-offline, d offline'],
+  ['are marked offline if only one remains', { states: fenced('c'), candidates: ['a', 'c'] }, 'c offline'],
+  ['are marked offline if none remains', { states: fenced('c'), candidates: ['c'] }, 'c offline'],
+  ['are independent of other nodes', { candidates: ['a', 'c'] }, 'c offline, d offline'],
+]);
+
+describe('a mass failure', () => {
+  const state = { ...BASE, ...ONE, states: fenced('c', 'd') };
+  const after = (changes: Partial<OfflineInput>): string => {
+    const input = { ...state, ...changes };
+    return nextMassFailure(input.massFailure, decideOffline(input), isLimitReached(input), NOW).kind;
+  };
+  const taken = { offlineInGaneti: ['c'], recentOfflinings: [{ node: 'c', atMs: NOW - 1 }] };
+
+  it('starts when all slots are in use and another node needs one', () => {
+    assert.equal(after({}), 'none', 'the first has not been marked yet: luxid may not answer');
+    assert.equal(after(taken), 'on');
+  });
+
+  it('does not start if the administrator allows no slots', () => {
+    assert.equal(after({ limit: { kind: 'count', count: 0 } }), 'none');
+  });
+
+  it('continues while the offline limit blocks a node, and is over when it blocks none', () => {
+    const massFailure = { kind: 'on' } as const;
+    assert.equal(after({ massFailure }), 'on');
+    assert.equal(after({ massFailure, states: fenced('d') }), 'over');
+    assert.equal(after({ massFailure, states: [] }), 'over');
+  });
+
+  it('is not over because of a pause or missing quorum', () => {
+    const massFailure = { kind: 'on' } as const;
+    assert.equal(after({ massFailure, ...paused(NOW + 1) }), 'on');
+    assert.equal(after({ massFailure, quorum: false }), 'on');
+  });
+
+  it('keeps the time at which it was over', () => {
+    const over = { kind: 'over', atMs: NOW - 5 } as const;
+    assert.deepEqual(nextMassFailure(over, [], false, NOW), over);
+  });
+});
+
+describe('the number of offline slots', () => {
+  it('is by default fewer than half of the nodes, but at least one', () => {
+    const capacities = [1, 2, 3, 4, 5, 6, 7, 20].map((count) => offlineSlots(undefined, count));
+    assert.deepEqual(capacities, [1, 1, 1, 1, 2, 2, 3, 9]);
+  });
+
+  it('is a fraction of the nodes, rounded down, but at least one', () => {
+    const third = { kind: 'fraction', numerator: 1, denominator: 3 } as const;
+    assert.deepEqual(
+      [2, 3, 5, 6, 20].map((count) => offlineSlots(third, count)),
+      [1, 1, 1, 2, 6],
+    );
+  });
+
+  it('is 0 if the limit is 0 or 0/3', () => {
+    assert.equal(offlineSlots({ kind: 'count', count: 0 }, 5), 0);
+    assert.equal(offlineSlots({ kind: 'fraction', numerator: 0, denominator: 3 }, 5), 0);
+  });
+});
+
+describe('an offline slot', () => {
+  for (const [what, node, agesMs, used] of [
+    ['is used for ten minutes', 'a', [OFFLINE_LIMIT_WINDOW_MS - 1], ['a']],
+    ['is free after that', 'a', [OFFLINE_LIMIT_WINDOW_MS], []],
+    ['is free again if an administrator has set the node online', 'c', [1_000], []],
+    ['is used only once by a node that was marked offline twice', 'b', [5, 9], ['b']],
+    ['stays in use if the clock was set back', 'a', [-86_400_000], ['a']],
+  ] as const)
+    it(what, () => {
+      const events = agesMs.map((ageMs) => ({ node, atMs: NOW - ageMs }));
+      assert.deepEqual(usedSlots(events, new Set(['a', 'b']), NOW), used);
+    });
+});

@@ -1,0 +1,337 @@
+// The decisions of a pass, as tables of what was observed and what follows.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import fc from 'fast-check';
+import type { Pause } from '../../../../src/cluster/rules/overrides.ts';
+import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/settings.ts';
+import type { NodeCheck } from '../../../../src/cluster/rules/snapshot.ts';
+import type { PeerAnswer } from '../../../../src/cluster/rules/votes.ts';
+import { takenSlots } from '../../../../src/nodes/rules/offline.ts';
+import { decide } from '../../../../src/nodes/rules/plan.ts';
+import { findReadmitObjections, MIN_READMIT_INTERVAL_MS } from '../../../../src/nodes/rules/readmit.ts';
+import type { LogEntry } from '../../../../src/state/event-log.ts';
+import { NOW, type SnapshotChanges, type StateText, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
+
+const PAUSE: Pause = { id: 'x', who: 'root@a', why: 'upgrade', untilMs: undefined };
+const PAUSED = { overrides: { kind: 'known', pauses: [PAUSE], releases: [] } } as const;
+
+/** Returns the decision about the node `b`, as `ABOUT KIND RULE`. */
+function decided(changes: SnapshotChanges): string {
+  const { nodes } = decide(snapshotOf(changes));
+  assert.equal(nodes.length, 3);
+  const decision = nodes.find(({ node }) => node === 'b') ?? assert.fail('no decision');
+  const { about, kind, text } = decision;
+  assert.notEqual(text, '');
+  return [about, kind, 'rule' in decision ? decision.rule : '-'].join(' ');
+}
+
+function runCases(
+  base: SnapshotChanges,
+  cases: readonly (readonly [string, SnapshotChanges, string])[],
+): void {
+  for (const [what, changes, expected] of cases)
+    it(`${what}: ${expected}`, () => assert.equal(decided({ ...base, ...changes }), expected));
+}
+
+/** An event log with one failed job for each of these ages. */
+function jobFailed(what: 'readmit' | 'drain' | 'offline', ...agesMs: readonly number[]): SnapshotChanges {
+  const entries = agesMs.map(
+    (ageMs, job): LogEntry => ({
+      ...{ at: NOW - ageMs, trigger: 'monitor', event: 'job-ended', node: 'b', job, what },
+      ...{ outcome: 'failed', text: 'no reason' },
+    }),
+  );
+  return { entries };
+}
+
+describe('a member that is offline in Ganeti', () => {
+  const base: SnapshotChanges = {
+    node: { offline: true },
+    tags: { offlinedSerial: 7 },
+    set: { onReturn: 'readmit', readmitAfterMs: 60_000 },
+    since: ['healthy', NOW - 60_000],
+  };
+  const DAY = MIN_READMIT_INTERVAL_MS;
+  const readmitted = (ageMs: number) => ({ tags: { offlinedSerial: 7, readmittedMs: NOW - ageMs } });
+  runCases(base, [
+    ['is set online when it was healthy long enough', {}, 'readmit readmit healthy-long-enough'],
+    ['waits until it was healthy long enough', { since: ['healthy', NOW - 59_999] }, 'readmit wait delay'],
+    ['waits if it was stopped until now', { since: ['stopped', NOW - 60_000] }, 'readmit wait delay'],
+    ['stays offline by default', { set: {} }, 'readmit blocked on-return'],
+    ['stays offline without quorum', { quorum: false }, 'readmit blocked no-quorum'],
+    ['stays offline in maintenance mode', { maintenanceMode: true }, 'readmit blocked maintenance-mode'],
+    ['stays offline during a pause', PAUSED, 'readmit blocked pause'],
+    ['stays offline if an administrator marked it', { tags: {} }, 'readmit blocked not-ours'],
+    ['stays offline after a later change', { tags: { offlinedSerial: 6 } }, 'readmit blocked changed-since'],
+    ['is not set online twice in a day', readmitted(DAY - 1), 'readmit blocked readmitted-before'],
+    ['is set online again after a day', readmitted(DAY), 'readmit readmit healthy-long-enough'],
+    ['stays offline in standby', { state: 'member online standby' }, 'readmit blocked not-healthy'],
+    ['is still joining', { state: 'member pending' }, 'readmit nothing joining'],
+    ['has an unfinished job', { jobs: ['NODE_SET_PARAMS(b)'] }, 'readmit nothing job-pending'],
+    ['had a job that failed', jobFailed('readmit', 600_000), 'readmit blocked job-failed'],
+    ['has been fenced again', { state: 'fenced fencing-proven' }, 'offline nothing already-offline'],
+  ]);
+  runCases({ ...base, node: undefined, ssconf: snapshotOf(base).ssconf }, [
+    ['stays offline if luxid does not answer', {}, 'readmit blocked ganeti-not-known'],
+    ['is set online only by the master', { onMaster: false }, 'readmit nothing decided-on-master'],
+  ]);
+
+  it('is checked before it is set online, and stays offline if there is an objection', () => {
+    assert.deepEqual(decide(snapshotOf(base)).unchecked, ['b']);
+    const check = { ...HEALTHY_CHECK, confd: false };
+    assert.deepEqual(decide(snapshotOf({ ...base, checks: [HEALTHY_CHECK] })).unchecked, []);
+    assert.equal(decided({ ...base, checks: [check] }), 'readmit blocked objection');
+  });
+});
+
+const HEALTHY_CHECK: NodeCheck = {
+  node: 'b',
+  daemons: { kind: 'answered', clockMs: 120, running: ['own', 'unknown'] },
+  confd: true,
+  primaries: new Map([
+    ['own', 'b'],
+    ['moved', 'c'],
+  ]),
+};
+
+it('a node that was changed in Ganeti stays offline, and the reason says so', () => {
+  const { nodes } = decide(
+    snapshotOf({ node: { offline: true }, tags: { offlinedSerial: 6 }, set: { onReturn: 'readmit' } }),
+  );
+  assert.match(nodes[1]?.text ?? '', /changed in Ganeti since/);
+});
+
+describe('an objection against setting a node online', () => {
+  const base: SnapshotChanges = { node: { offline: true } };
+  const noded = (clockMs: number, ...running: string[]): Partial<NodeCheck> => ({
+    daemons: { kind: 'answered', clockMs, running },
+  });
+  const cases: readonly [string, SnapshotChanges, Partial<NodeCheck>, RegExp | undefined][] = [
+    ['is not raised if all is well', {}, {}, undefined],
+    ['is not raised in standby, which may be wanted', { state: 'member online standby' }, {}, undefined],
+    ['the node was shut down', { state: 'left clean-stop' }, {}, /not a member/],
+    ['the node is joining', { state: 'member online pending' }, {}, /not a member/],
+    ['the node is about to be fenced', { state: 'member online unclean-online' }, {}, /about to be fenced/],
+    ['there is no quorum', { quorum: false }, {}, /quorum/],
+    ['the node is not offline', { node: {} }, {}, /not offline/],
+    ['the job queue is drained', { queueDrained: true }, {}, /drained/],
+    ['a pause is active', PAUSED, {}, /^paused: x by root@a/],
+    [
+      'its noded is unresponsive',
+      {},
+      { daemons: { kind: 'failed', message: 'no answer' } },
+      /noded .*no answer/,
+    ],
+    ['its ConfD does not answer', {}, { confd: false }, /ConfD/],
+    ['its clock is more than 150 seconds behind', {}, noded(-150_001), /-150 s off/],
+    ['its clock is unreadable', {}, noded(Number.NaN), /clock/],
+    [
+      'it runs an instance of another node',
+      {},
+      noded(0, 'own', 'moved'),
+      /^b runs instances that belong to other nodes: moved \(its primary is c\)$/,
+    ],
+  ];
+  for (const [what, changes, check, text] of cases) {
+    it(what, () => {
+      const checks = [{ ...HEALTHY_CHECK, ...check }];
+      const [first, ...more] = findReadmitObjections('b', snapshotOf({ ...base, ...changes, checks }));
+      assert.deepEqual(more, []);
+      if (text === undefined) assert.equal(first, undefined);
+      else assert.match(first?.text ?? '', text);
+      assert.ok(first === undefined || first.remedy !== '');
+    });
+  }
+});
+
+describe('a node that leaves the cluster', () => {
+  const stoppedFor = (ms: number): SnapshotChanges => ({
+    state: 'member online pending',
+    since: ['stopped', NOW - ms],
+  });
+  runCases({ state: 'member online standby', set: { drainOnLeave: true } }, [
+    ['is drained in standby', {}, 'drain drain left-cleanly'],
+    ['is drained when it was shut down', { state: 'left clean-stop' }, 'drain drain left-cleanly'],
+    ['is not drained without the tag', { set: {} }, 'offline nothing member'],
+    ['is not drained without quorum', { quorum: false }, 'drain blocked no-quorum'],
+    ['is not drained in maintenance mode', { maintenanceMode: true }, 'offline nothing member'],
+    ['is not drained during a pause', PAUSED, 'drain wait pause'],
+    ['is not drained while it has a job', { jobs: ['x(b)'] }, 'drain nothing job-pending'],
+    ['is not drained as the master', { node: { role: 'master' } }, 'drain blocked master'],
+    ['is not drained if the job queue is drained', { queueDrained: true }, 'drain blocked queue-drained'],
+    ['waits after a failed job', jobFailed('drain', 299_999), 'drain wait job-failed'],
+    ['gets a new job later', jobFailed('drain', 300_000), 'drain drain left-cleanly'],
+    ['is skipped in maintenance', { state: 'member online standby maintenance' }, 'offline nothing member'],
+    ['is skipped during its shutdown', { state: 'member online shutting-down' }, 'offline nothing member'],
+    ['is not drained if it is lost', { state: 'lost gone-unfenced' }, 'offline blocked evidence'],
+    ['is not changed by default', { state: 'left clean-stop', set: {} }, 'offline nothing left'],
+    ['is not drained while it may still be joining', stoppedFor(59_999), 'drain wait joining'],
+    ['is drained if its Pacemaker is stopped for a minute', stoppedFor(60_000), 'drain drain left-cleanly'],
+    ['is marked offline if it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
+    ['is not drained if luxid does not answer', { node: undefined }, 'drain blocked ganeti-not-known'],
+    ['is left to the master', { node: undefined, onMaster: false }, 'drain nothing decided-on-master'],
+  ]);
+});
+
+describe('a drained node', () => {
+  const since = ['healthy', NOW - 30_000] as const;
+  const byUs: LogEntry = {
+    ...{ at: NOW, trigger: 'notify', event: 'drain-submitted', node: 'c', job: 1, because: '' },
+  };
+  runCases({ node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true }, since }, [
+    ['is undrained when it was healthy for half a minute', {}, 'drain undrain back'],
+    ['waits until then', { since: ['healthy', NOW - 29_999] }, 'drain wait settling'],
+    ['waits during a pause', PAUSED, 'drain wait pause'],
+    ['stays drained without quorum', { quorum: false }, 'drain blocked no-quorum'],
+    ['stays drained in standby', { state: 'member online standby' }, 'drain nothing not-back'],
+    ['stays drained while it is gone', { state: 'left clean-stop' }, 'drain nothing not-back'],
+    ['stays drained in maintenance mode', { maintenanceMode: true }, 'drain blocked maintenance-mode'],
+    ['stays drained if an administrator drained it', { tags: {} }, 'drain nothing drained-by-others'],
+    ['keeps that reason without quorum', { tags: {}, quorum: false }, 'drain nothing drained-by-others'],
+    ['stays drained after a later change', { tags: { drainedSerial: 6 } }, 'drain blocked changed-since'],
+    ['stays drained without the tag', { set: {} }, 'drain nothing tag-gone'],
+    [
+      'is undrained without the tag if this host has drained a node before',
+      { set: {}, entries: [byUs] },
+      'drain undrain back',
+    ],
+    ['is marked offline when it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
+  ]);
+});
+
+describe('a node to mark offline', () => {
+  const dead = { state: 'fenced fencing-proven' } as const;
+  const answer = { node: 'b', what: 'asked', atMs: NOW } as const;
+
+  it('is asked over the network first', () => {
+    assert.deepEqual(decide(snapshotOf(dead)).unasked, ['b']);
+    const asked = decide(snapshotOf({ ...dead, network: [{ ...answer, answers: false }] }));
+    assert.deepEqual(asked.unasked, []);
+  });
+
+  const answering = (answers: true | 'stranger') => ({ network: [{ ...answer, answers }] });
+  runCases(dead, [
+    ['is blocked if it answers', answering(true), 'offline blocked answers'],
+    ['is marked offline if the answer is not authenticated', answering('stranger'), 'offline offline -'],
+  ]);
+});
+
+describe('the actions of a pass', () => {
+  const answer = { node: 'b', what: 'asked', atMs: NOW, answers: false };
+  const dead = { state: 'fenced fencing-proven', network: [answer] } as const;
+  const lost = { ...dead, state: 'lost gone-unfenced', set: { evidence: 'lost' } } as const;
+  const answering = { network: [{ ...answer, answers: true }] };
+  const marked = 'block-traffic mark-offline';
+  const names = (peer: string, master: string, serial: number): PeerAnswer => ({
+    peer,
+    report: { kind: 'answered', master, serial },
+  });
+  const otherMaster = (serial: number, ...more: readonly PeerAnswer[]): SnapshotChanges => ({
+    peers: { mySerial: 10, peerAnswers: [names('c', 'c', serial), ...more] },
+  });
+  const cases: readonly [string, SnapshotChanges, string][] = [
+    ['in a healthy cluster', {}, ''],
+    ['for a fenced node', dead, marked],
+    ['if it answers again', { ...dead, ...answering }, ''],
+    [
+      'if only luxid knows that it is offline',
+      { ...dead, node: { offline: true }, ssconf: snapshotOf().ssconf },
+      '',
+    ],
+    ['if another client marks it offline', { ...dead, jobs: ['x(b)'], areOfflineJobs: true }, ''],
+    ['29 s after its job failed', { ...dead, ...jobFailed('offline', 29_000) }, ''],
+    ['31 s after its job failed', { ...dead, ...jobFailed('offline', 31_000) }, marked],
+    ['31 s after its second job failed', { ...dead, ...jobFailed('offline', 62_000, 31_000) }, ''],
+    ['62 s after its second job failed', { ...dead, ...jobFailed('offline', 93_000, 62_000) }, marked],
+    ['if the clock was set back after that', { ...dead, ...jobFailed('offline', -7_200_000) }, marked],
+    ['for a lost node with evidence=lost', lost, 'mark-offline'],
+    ['if that lost node answers', { ...lost, ...answering }, ''],
+    ['for an unclean member', { state: 'member online unclean-online' }, ''],
+    ['for a joining node', { state: 'member pending' }, ''],
+    ['before a fenced node is asked', { ...dead, network: [] }, ''],
+    ['if there was no time to ask it', { ...dead, network: [{ ...answer, answers: undefined }] }, ''],
+    ['before luxid has answered', { ...dead, node: undefined }, ''],
+    ['with a drained queue', { ...dead, queueDrained: true }, ''],
+    ['with use-poweroff', { ...dead, set: { usePoweroff: true } }, `${marked} power`],
+    ['with on_return=readmit', { ...dead, set: { onReturn: 'readmit' } }, `${marked} tag-offline`],
+    ['if a newer configuration names another master', { ...dead, ...otherMaster(11) }, ''],
+    ['if it does so against a majority', { ...dead, ...otherMaster(11, names('d', 'a', 10)) }, marked],
+    ['if an older one does', { ...dead, ...otherMaster(9) }, `${marked} push-config`],
+    ['without quorum', { ...dead, ...otherMaster(9), quorum: false }, ''],
+    ['without the master IP', { isMasterIpMissing: true }, 'activate-master-ip'],
+    ['while Ganeti may still activate it', { isMasterIpMissing: true, trigger: 'master-start' }, ''],
+    ['for a node that has left', { state: 'left clean-stop', set: { drainOnLeave: true } }, 'drain'],
+  ];
+  for (const [what, changes, expected] of cases)
+    it(`${what} are: ${expected || 'none'}`, () => {
+      const { actions } = decide(snapshotOf(changes));
+      assert.equal(actions.map((action) => action.do).join(' '), expected);
+    });
+});
+
+describe('the slots of offline nodes', () => {
+  const old = NOW - OFFLINE_LIMIT_WINDOW_MS;
+  const seen = (atMs: number, source: 'own-memory' | 'fencing-history' = 'own-memory'): SnapshotChanges => ({
+    evidence: [{ source, what: 'off of b', atMs }],
+  });
+  const taken = (at: number): SnapshotChanges => ({
+    trigger: 'monitor',
+    entries: [{ at, trigger: 'master-start', event: 'master-taken', from: 'c', to: 'a', text: '' }],
+  });
+  const job = { node: 'b', job: 1, because: '', autoPromote: false };
+  const submitted: LogEntry = { at: NOW - 1_000, trigger: 'monitor', event: 'offline-submitted', ...job };
+  const cases: readonly [string, number | undefined, SnapshotChanges, readonly string[]][] = [
+    ['count if this host submitted the job within the window', old, { entries: [submitted] }, ['b']],
+    ['count if Ganeti dates them within the window', NOW - 1_000, {}, ['b']],
+    ['do not count before that', old, {}, []],
+    ['count if this host saw the fencing within the window', old, seen(NOW - 1_000), ['b']],
+    ['do not count if it saw the fencing before', old, seen(old), []],
+    ['do not depend on the clock of the fencing host', old, seen(NOW - 1_000, 'fencing-history'), []],
+    ['count soon after a failover', old, { ...seen(NOW - 1_000), ...taken(NOW - 60_000) }, ['b']],
+    ['do not count long after a failover', old, { ...seen(NOW - 1_000), ...taken(old) }, []],
+    ['do not count for a node that is not offline', undefined, seen(NOW - 1_000), []],
+  ];
+  for (const [what, changedMs, changes, expected] of cases)
+    it(what, () => {
+      const node = { offline: changedMs !== undefined, changedMs };
+      const { input } = decide(snapshotOf({ trigger: 'master-start', node, ...changes }));
+      assert.deepEqual(takenSlots(input), expected);
+    });
+});
+
+it('in all snapshots, only nodes that ganeti-ha drained or marked offline are changed back', () => {
+  const rules = ['online', 'pending', 'standby', 'maintenance', 'clean-stop', 'unclean-online'];
+  const state = fc
+    .tuple(
+      fc.constantFrom('member', 'left', 'fenced', 'lost', 'unknown'),
+      fc.uniqueArray(fc.constantFrom(...rules), { minLength: 1, maxLength: 3 }),
+    )
+    .map(([name, list]) => [name, ...list].join(' ') as StateText);
+  const serial = fc.option(fc.integer({ min: 6, max: 8 }), { nil: undefined });
+  const drawn = fc.record({
+    state,
+    node: fc.record({ offline: fc.boolean(), drained: fc.boolean() }),
+    tags: fc.record({ drainedSerial: serial, offlinedSerial: serial }),
+    set: fc.record({
+      drainOnLeave: fc.boolean(),
+      onReturn: fc.constantFrom('offline' as const, 'readmit' as const),
+    }),
+    quorum: fc.boolean(),
+    maintenanceMode: fc.boolean(),
+    since: fc.constantFrom(['healthy', 0] as const, ['stopped', 0] as const),
+  });
+  fc.assert(
+    fc.property(drawn, (changes) => {
+      const [, kind] = decided(changes).split(' ');
+      const { node, tags, state: seen, set, quorum, maintenanceMode } = changes;
+      if (kind === 'drain' || kind === 'undrain' || kind === 'readmit')
+        assert.ok(quorum && !maintenanceMode && /^(member|left) /.test(seen));
+      if (kind === 'drain') assert.ok(set.drainOnLeave && !node.drained && !node.offline);
+      if (kind === 'undrain') assert.ok(node.drained && tags.drainedSerial === 7);
+      if (kind === 'readmit')
+        assert.ok(node.offline && tags.offlinedSerial === 7 && set.onReturn === 'readmit');
+    }),
+    { numRuns: 3_000, seed: 7 },
+  );
+});

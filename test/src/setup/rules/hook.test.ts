@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
+import {
+  findAdvice,
+  findRefusal,
+  mayLeave,
+  type NodeChange,
+  readNodeChange,
+} from '../../../../src/setup/rules/hook.ts';
+
+interface Cluster {
+  readonly h2?: GanetiNode['role'];
+  readonly h3?: GanetiNode['role'];
+  readonly down?: string;
+  readonly poolSize?: number;
+  readonly masterCapable?: boolean;
+}
+
+const ALLOWED = /^allowed$/;
+const LAST = /only h2 could take the master role.*--reason=ha-force$/;
+
+const CASES: readonly (readonly [string, NodeChange, Cluster, RegExp])[] = [
+  ['a member is not set offline', 'offline', {}, /h2 is up.*--reason=ha-force$/],
+  ['a node that is down may be set offline', 'offline', { down: 'h2', h3: 'drained' }, ALLOWED],
+  ['a node that is offline may be set offline again', 'offline', { h2: 'offline' }, ALLOWED],
+  ['one of two other candidates may be removed', 'remove', {}, ALLOWED],
+  ['the only other candidate is not removed', 'remove', { h3: 'drained' }, LAST],
+  ['a candidate that is down is no replacement', 'demote', { down: 'h3' }, LAST],
+  ['a node that Ganeti promotes is a replacement', 'demote', { h3: 'regular' }, ALLOWED],
+  ['a full pool gets no replacement', 'demote', { h3: 'regular', poolSize: 1 }, LAST],
+  ['a replacement must be master capable', 'demote', { h3: 'regular', masterCapable: false }, LAST],
+  ['a node that is no candidate may be removed', 'remove', { h2: 'drained', h3: 'drained' }, ALLOWED],
+];
+
+for (const [title, change, cluster, expected] of CASES)
+  it(title, () => {
+    const { h2 = 'candidate', h3 = 'candidate', down, poolSize = 2, masterCapable = true } = cluster;
+    const roles = Object.entries({ h1: 'master', h2, h3 } as const);
+    const nodes = roles.map(([name, role]) => ({ name, role, masterCapable }));
+    const members = new Set(['h1', 'h2', 'h3'].filter((name) => name !== down));
+    assert.match(findRefusal('h2', change, { nodes, members, poolSize }) ?? 'allowed', expected);
+  });
+
+it('each flag that ends a candidacy is a change, and its opposite is none', () => {
+  const flags = ['OFFLINE', 'DRAINED', 'MASTER_CANDIDATE', 'MASTER_CAPABLE'];
+  const read = (value: string) => flags.map((flag) => readNodeChange({ [`GANETI_${flag}`]: value }));
+  assert.deepEqual(read('True'), ['offline', 'demote', undefined, undefined]);
+  assert.deepEqual(read('False'), [undefined, undefined, 'demote', 'demote']);
+});
+
+it('there is an advice only if Ganeti and Pacemaker have different nodes', () => {
+  assert.match(findAdvice('node-add', 'h4.test', undefined) ?? '', /gnt-ha setup/);
+  assert.match(findAdvice('node-remove', 'h4.test', 'h4') ?? '', /node remove h4$/);
+  assert.equal(findAdvice('node-add', 'h4.test', 'h4'), undefined);
+  assert.equal(findAdvice('node-remove', 'h4.test', undefined), undefined);
+});
+
+const UP = { online: true, shutdown: false };
+
+for (const [what, other, inService, maintenanceMode, expected] of [
+  ['leaves a healthy cluster', UP, 3, false, true],
+  ['stays while another node is down', { ...UP, online: false }, 3, false, false],
+  ['stays while another node shuts down', { ...UP, shutdown: true }, 3, false, false],
+  ['stays while Pacemaker has another removed node', UP, 2, false, false],
+  ['stays in maintenance mode', UP, 3, true, false],
+] as const)
+  it(`a removed member ${what}`, () =>
+    assert.equal(mayLeave({ nodes: [UP, UP, other], maintenanceMode }, inService), expected));

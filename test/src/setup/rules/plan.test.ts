@@ -1,0 +1,304 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { parseXml, type XmlElement } from '../../../../src/pacemaker/tools.ts';
+import {
+  deviceFor,
+  fencingConfiguration,
+  findDifferences,
+  findOtherAgents,
+  hasFenceDevices,
+  keepProperties,
+  ROLE_CONFIGURATION,
+  readOwnDevices,
+} from '../../../../src/setup/cib.ts';
+import type { HostReport, SetupFacts } from '../../../../src/setup/rules/facts.ts';
+import { describeStep, planMembership, planNodesOnly } from '../../../../src/setup/rules/plan.ts';
+import { planRemoteUndo } from '../../../../src/setup/rules/remote.ts';
+
+/** What Debian starts when the package corosync is installed. */
+const DEBIAN_DEFAULT = 'totem {\n}\nnodelist {\n  node {\n    name: node1\n    nodeid: 1\n  }\n}\n';
+
+const PACKAGES = { canBeMember: true, canBeRemote: false, remoteKeyHash: 'a', members: [], connections: [] };
+
+function facts(
+  reports: Readonly<Record<string, Partial<HostReport> | undefined>>,
+  offline: readonly string[] = [],
+): SetupFacts {
+  const nodes = Object.entries(reports).map(([hostname, report], index) => ({
+    name: `${hostname}.lab.test`,
+    addresses: [`192.0.2.${index + 1}`, `198.51.100.${index + 1}`],
+    ...{ isCandidate: index < 2, isMasterCapable: true, wasMasterCapable: false },
+    report: report && {
+      ...PACKAGES,
+      version: '1',
+      hostname,
+      corosyncConf: '',
+      resources: 0,
+      isRunning: true,
+      ...report,
+    },
+  }));
+  return { clusterName: 'gnt', self: 'h1.lab.test', nodes, offline, hasSystemd: true, maxMembers: 16 };
+}
+
+/** Returns the new corosync.conf and the commands. */
+function planned(given: SetupFacts): { readonly conf: string; readonly commands: readonly string[] } {
+  const plan = planMembership(given);
+  if (plan.kind !== 'planned') return assert.fail(plan.text);
+  const conf = plan.steps.map((step) => ('file' in step ? step.content : '')).join('');
+  const commands = plan.steps.map((step) =>
+    'file' in step ? `write ${step.file}` : describeStep(step).replaceAll("'", ''),
+  );
+  return { conf, commands };
+}
+
+function refusal(given: SetupFacts): string {
+  const plan = planMembership(given);
+  return plan.kind === 'refused' ? plan.text : '';
+}
+
+/** A member of a running cluster of h1 and h2. */
+const up = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
+const upOfThree = { ...up, corosyncConf: planned(facts({ h1: {}, h2: {}, h3: {} })).conf };
+const COMPLETE = { conf: '', commands: [] };
+
+describe('the Pacemaker cluster of a Ganeti cluster', () => {
+  it('is formed from hosts that have only the packages', () => {
+    const { conf, commands } = planned(facts({ h1: { corosyncConf: DEBIAN_DEFAULT }, h2: {}, h3: {} }));
+    assert.match(conf, /name: h3\n {4}nodeid: 3\n {4}ring0_addr: 192.0.2.3\n {4}ring1_addr: 198.51.100.3/);
+    assert.doesNotMatch(conf, /two_node/);
+    assert.deepEqual(commands, [
+      'corosync-keygen',
+      'gnt-cluster command -n h1.lab.test -n h2.lab.test -n h3.lab.test systemctl stop pacemaker corosync; rm -f /var/lib/pacemaker/cib/cib*',
+      'write /etc/corosync/corosync.conf',
+      'gnt-cluster copyfile -n h2.lab.test -n h3.lab.test /etc/corosync/authkey',
+      'gnt-cluster copyfile -n h2.lab.test -n h3.lab.test /etc/corosync/corosync.conf',
+      'gnt-cluster command -n h1.lab.test -n h2.lab.test -n h3.lab.test systemctl enable --now corosync pacemaker',
+    ]);
+  });
+
+  it('gets the settings for two nodes', () => {
+    assert.match(up.corosyncConf, /two_node: 1/);
+  });
+
+  it('keeps its name when the Ganeti cluster is renamed', () => {
+    const report = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf };
+    assert.deepEqual(planned({ ...facts({ h1: report, h2: report }), clusterName: 'new' }), COMPLETE);
+  });
+
+  it('keeps a node that is offline in Ganeti, and adds no other one', () => {
+    const offline = ['h2.lab.test', 'h3.lab.test'];
+    assert.deepEqual(planned(facts({ h1: up, h2: undefined, h3: undefined }, offline)), COMPLETE);
+  });
+
+  it('forgets a node that was removed from Ganeti', () => {
+    const { commands } = planned(facts({ h1: upOfThree, h2: upOfThree }));
+    assert.match(commands[0] ?? '', /wait until Pacemaker and Corosync are stopped on h3/);
+    assert.deepEqual(commands.slice(-3), [
+      'corosync-cfgtool -R',
+      'cibadmin --delete --xml-text <primitive id="fence-h3"/>',
+      'crm_node --force --remove h3',
+    ]);
+  });
+
+  it('finishes a change that was interrupted after the new file was written', () => {
+    const rest = (...members: string[]) => planned(facts({ h1: { ...up, members }, h2: up })).commands.join();
+    assert.match(rest('h1', 'h2', 'h3'), /corosync-cfgtool -R,.*fence-h3.*--remove h3$/);
+    assert.equal(rest('h1'), 'corosync-cfgtool -R');
+    assert.equal(rest('h1', 'h2'), '');
+  });
+
+  it('does not get so many new members that it loses quorum', () => {
+    assert.throws(() => planned(facts({ h1: up, h2: up, h3: {}, h4: {} })), /would lose quorum/);
+  });
+
+  it('is started again where it does not run', () => {
+    const { commands } = planned(facts({ h1: up, h2: { ...up, isRunning: false } }));
+    assert.deepEqual(commands, [
+      'gnt-cluster command -n h2.lab.test systemctl enable --now corosync pacemaker',
+    ]);
+  });
+
+  it('is not made again by a master that is not in it', () => {
+    const { conf: corosyncConf } = planned(facts({ h1: {}, h2: {} }));
+    assert.match(refusal(facts({ h1: {}, h2: { corosyncConf } })), /without h1\.lab\.test/);
+  });
+
+  it('gets a new node, and the others keep their ids and go on', () => {
+    const { conf: corosyncConf } = planned(facts({ h2: {}, h1: {} }));
+    const report = { corosyncConf, resources: 5 };
+    const { conf, commands } = planned(facts({ h1: report, h15: {}, h2: report }));
+    const ids = [...conf.matchAll(/name: (\S+)\n\s+nodeid: (\d)/g)].map(([, name, id]) => `${name} ${id}`);
+    assert.deepEqual(ids, ['h1 2', 'h15 3', 'h2 1']);
+    const stopped = commands.filter((command) => command.includes('stop'));
+    assert.deepEqual(stopped, [
+      'gnt-cluster command -n h15.lab.test systemctl stop pacemaker corosync; rm -f /var/lib/pacemaker/cib/cib*',
+    ]);
+  });
+
+  it('is used as it is if an administrator made it', () => {
+    const corosyncConf = 'nodelist {\n node {\n name: h1\n }\n node {\n name: h2\n }\n}\n';
+    const report = { corosyncConf, resources: 3 };
+    assert.deepEqual(planned(facts({ h1: report, h2: report })), COMPLETE);
+    assert.match(refusal(facts({ h1: report, h2: report, h3: {} })), /without h3\.lab\.test/);
+  });
+
+  it('is not formed while a node has no package, or another version', () => {
+    assert.match(refusal(facts({ h1: {}, h2: undefined })), /does not run on h2\.lab\.test/);
+    assert.match(refusal(facts({ h1: {}, h2: { version: '0' } })), /h2\.lab\.test has ganeti-ha 0/);
+  });
+});
+
+describe('the configuration of Pacemaker', () => {
+  const parse = async (text: string): Promise<XmlElement> =>
+    (await parseXml(text)) ?? assert.fail('not well-formed');
+
+  it('differs only in what is missing or has another value', async () => {
+    const wanted = await parse(ROLE_CONFIGURATION);
+    assert.deepEqual(findDifferences(wanted, wanted), []);
+    const withoutNotify = ROLE_CONFIGURATION.replace('"notify" value="true"', '"notify" value="false"');
+    const changed = await parse(withoutNotify.replace(/<rsc_order[^>]*>/, ''));
+    assert.deepEqual(findDifferences(wanted, changed), [
+      'ganeti-node-clone-meta_attributes-notify',
+      'order-ganeti-node-clone-ganeti-master-Optional',
+    ]);
+  });
+
+  it("keeps the administrator's properties, and names those that differ", async () => {
+    assert.deepEqual(keepProperties(undefined), { xml: ROLE_CONFIGURATION, conflicts: [] });
+    const { xml, conflicts } = keepProperties(
+      await parse(ROLE_CONFIGURATION.replace('value="stop"', 'value="freeze"')),
+    );
+    assert.doesNotMatch(xml, /no-quorum-policy/);
+    assert.match(conflicts.join('\n'), /^Your property no-quorum-policy=freeze stays.* -v stop$/);
+  });
+
+  it('names our agents that have other ids', async () => {
+    assert.deepEqual(findOtherAgents(await parse(ROLE_CONFIGURATION)), []);
+    const renamed = await parse(ROLE_CONFIGURATION.replace('id="ganeti-master"', 'id="boss"'));
+    assert.deepEqual(findOtherAgents(renamed), ['boss']);
+  });
+
+  it('keeps every character of a password', async () => {
+    const password = `a"b<c>&'d`;
+    const device = { node: 'h1', agent: 'fence_ipmilan', options: { password } };
+    const text = fencingConfiguration([device]);
+    const values = JSON.stringify(await parse(text));
+    assert.ok(values.includes(JSON.stringify(password)), values);
+    assert.match(text, /name="stonith-enabled" value="true"/);
+    assert.match(fencingConfiguration([]), /name="stonith-enabled" value="false"/);
+  });
+});
+
+describe('a cluster with more nodes than members', () => {
+  const REMOTE = { canBeMember: false, canBeRemote: true };
+  const small = (reports: Parameters<typeof facts>[0]): SetupFacts => ({ ...facts(reports), maxMembers: 3 });
+  const fresh = small({ h1: {}, h2: {}, h3: { ...REMOTE, remoteKeyHash: 'b' }, h4: {} });
+  const member = { corosyncConf: upOfThree.corosyncConf, connections: [{ name: 'h4', isOwn: true }] };
+  const members = { h1: member, h2: member, h3: member };
+  const incapable = (given: SetupFacts): SetupFacts => ({
+    ...given,
+    nodes: given.nodes.map((node) => ({ ...node, isMasterCapable: node.isCandidate })),
+  });
+
+  it('has 16 members, with all candidates among them', () => {
+    const all = facts(
+      Object.fromEntries(Array.from({ length: 137 }, (_, index) => [`h${index + 1}`, { canBeRemote: true }])),
+    );
+    const { conf } = planned({ ...all, nodes: all.nodes.toReversed() });
+    assert.equal(conf.match(/nodeid/g)?.length, 16);
+    assert.match(conf, /name: h2\n.*name: h1\n/s);
+  });
+
+  it('makes a remote node of the node that has the package for it', () => {
+    const { conf, commands } = planned(fresh);
+    assert.deepEqual(conf.match(/h\d/g), ['h1', 'h2', 'h4']);
+    assert.ok(commands.includes('gnt-node modify --master-capable=no h3.lab.test'));
+    assert.ok(commands.includes('gnt-cluster copyfile -n h3.lab.test /etc/pacemaker/authkey'));
+  });
+
+  it('names the package that is missing', () => {
+    assert.match(
+      refusal(small({ h1: {}, h2: {}, h3: {}, h4: {} })),
+      /command -n h4.lab.test 'apt-get install -y pacemaker-remote'/,
+    );
+  });
+
+  it('never makes a remote node of a master candidate', () => {
+    const nodes = fresh.nodes.map((node) => ({ ...node, isCandidate: true }));
+    assert.match(refusal({ ...fresh, nodes }), /candidate cannot be a remote node: h4/);
+  });
+
+  it('gets no first remote node while a member cannot get the key', () => {
+    const report = { ...member, connections: [] };
+    const given = small({ h1: report, h2: report, h3: undefined, h4: REMOTE });
+    assert.match(refusal({ ...given, offline: ['h3.lab.test'] }), /^h3.lab.test is offline/);
+  });
+
+  it('keeps a remote node although there is room for more members', () => {
+    assert.deepEqual(planned(incapable(facts({ ...members, h4: REMOTE }))), COMPLETE);
+  });
+
+  it('never restarts the daemon of a known remote node, and disconnects before it stops the daemon', () => {
+    const given = incapable(facts({ ...members, h4: { ...REMOTE, isRunning: false } }));
+    assert.match(planned(given).commands.join(), /^[^,]* systemctl start pacemaker_remote$/);
+    assert.deepEqual(
+      planRemoteUndo(given).map(({ text }) => text),
+      ['disconnect h4', 'wait until the connections have ended', 'stop Pacemaker Remote'],
+    );
+  });
+
+  it('forgets a remote node that is not in Ganeti, but only its own', () => {
+    assert.deepEqual(planned(facts(members)).commands.slice(-3), [
+      'cibadmin --delete --xml-text <primitive id="fence-h4"/>',
+      'crm_resource --delete -r h4 -t primitive',
+      'crm_node --force --remove h4',
+    ]);
+    const h1 = { ...member, connections: [{ name: 'h4', isOwn: false }] };
+    assert.deepEqual(planned(facts({ ...members, h1 })), COMPLETE);
+  });
+});
+
+describe('the setup that a hook starts', () => {
+  const edited = (old: string, text: string): SetupFacts =>
+    facts({ h1: up, h2: { ...up, corosyncConf: up.corosyncConf.replace(old, text) }, h3: {} });
+
+  it('adds a node', () => {
+    assert.equal(planNodesOnly(facts({ h1: up, h2: up, h3: { isRunning: false } })).kind, 'planned');
+  });
+
+  for (const [what, given] of [
+    ['keeps a longer token', edited('totem {', 'totem {\n  token: 9000')],
+    ['keeps another address of a link', edited('198.51.100.2', '203.0.113.2')],
+    ['changes only one member', facts({ h1: up, h3: {} })],
+    ['forms no cluster', facts({ h1: {}, h2: {} })],
+    ['starts no Pacemaker that was stopped', facts({ h1: up, h2: { ...up, isRunning: false }, h3: {} })],
+    ['changes nothing while a node is offline', facts({ h1: up, h2: undefined, h3: {} }, ['h2.lab.test'])],
+  ] as const)
+    it(what, () => assert.equal(planNodesOnly(given).kind, 'refused'));
+
+  const configured = (...all: readonly Record<string, string>[]): string =>
+    fencingConfiguration(all.map((options, index) => ({ node: `h${index}`, agent: 'fence_x', options })));
+
+  for (const [what, xml, options] of [
+    [
+      'copies fence devices that are alike',
+      configured({ a: '1', pcmk_delay_base: '5s' }, { a: '1' }),
+      { a: '1' },
+    ],
+    ['copies no address of a BMC', configured({ ip: '1' }, { ip: '2' }), undefined],
+    ['copies no single device', configured({ ip: '1' }), undefined],
+    ['copies nothing while fencing is off', configured({}, {}).replace('"true"', '"false"'), undefined],
+  ] as const)
+    it(what, async () =>
+      assert.deepEqual(deviceFor(readOwnDevices(await parseXml(xml)), 'new')?.options, options),
+    );
+
+  it('sees fence devices in a group, and copies none of them', async () => {
+    const grouped = await parseXml(
+      configured({}, {}).replace(/<primitive.*<\/primitive>/s, '<group id="g">$&</group>'),
+    );
+    assert.equal(hasFenceDevices(grouped), true);
+    assert.deepEqual(readOwnDevices(grouped), []);
+  });
+});
