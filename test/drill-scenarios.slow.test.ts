@@ -4,9 +4,9 @@ import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { realFiles } from '../src/env/real.ts';
-import { readScenarioFolder } from '../src/simulate/scenario/scenario.ts';
 import { outcomeInScenario, scenarioOf } from './lab/drills/agreement.ts';
 import { agree, decisionLines } from './lab/drills/decisions.ts';
+import { readScenarioFolder } from './simulator/scenario/scenario.ts';
 
 const FOLDER = join(import.meta.dirname, 'lab/drills');
 

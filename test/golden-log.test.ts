@@ -3,9 +3,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { parseCluster, parseCommands } from '../src/simulate/scenario/cluster.ts';
-import { runScenario, type Scenario } from '../src/simulate/scenario/scenario.ts';
 import { settleLog, type Went } from './golden-log.ts';
+import { parseCluster, parseCommands } from './simulator/scenario/cluster.ts';
+import { runScenario, type Scenario } from './simulator/scenario/scenario.ts';
 
 const FOLDER = mkdtempSync(join(tmpdir(), 'gha-log-'));
 const LOG = join(FOLDER, 'log');

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatLog } from '../src/simulate/scenario/scenario.ts';
-import type { LogLine } from '../src/simulate/world/world.ts';
-import { internalErrorIn } from '../src/simulate/world/world.ts';
+import { formatLog } from './simulator/scenario/scenario.ts';
+import type { LogLine } from './simulator/world/world.ts';
+import { internalErrorIn } from './simulator/world/world.ts';
 
 /** The result of one run of a scenario. */
 export interface Went {

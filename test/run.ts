@@ -21,7 +21,12 @@ interface Stage extends RunOptions {
 const STAGES: readonly Stage[] = [
   { name: 'unit', patterns: [], concurrency: 2, needsRoot: false, bundled: true },
   // These tests mostly wait, so more of them can run than there are CPU cores.
-  { name: 'agents', patterns: ['test/{packaging,agents}/**/*.test.ts'], concurrency: 4, needsRoot: false },
+  {
+    name: 'programs',
+    patterns: ['test/{packaging,programs}/**/*.test.ts'],
+    concurrency: 4,
+    needsRoot: false,
+  },
   { name: 'contract', patterns: ['test/contract/**/*.test.ts'], concurrency: 3, needsRoot: true },
   { name: 'lab', patterns: ['test/lab/**/*.test.ts'], concurrency: 1, needsRoot: true },
   {
@@ -75,7 +80,7 @@ async function prepareLab(): Promise<void> {
 async function runStage(stage: Stage): Promise<Counts> {
   const { name, patterns } = stage;
   // These stages test the compiled binary that is shipped. Without this variable the agents run from source.
-  if (name === 'agents' || name === 'slow') process.env.GANETI_HA_TEST_BINARY = '1';
+  if (name === 'programs' || name === 'slow') process.env.GANETI_HA_TEST_BINARY = '1';
   const files = patterns.length === 0 ? filesOfNoStage() : filesOf(...patterns).filter(isOf(name));
   return await runFiles(files, stage);
 }

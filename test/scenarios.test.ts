@@ -4,10 +4,9 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { runGntHaInScenario } from '../src/cli/main.ts';
 import { realFiles } from '../src/env/real.ts';
-import { readScenarioFolder, runScenario } from '../src/simulate/scenario/scenario.ts';
 import { settleLog } from './golden-log.ts';
+import { readScenarioFolder, runScenario } from './simulator/scenario/scenario.ts';
 
 const FOLDER = join(import.meta.dirname, 'scenarios');
 const HOW = process.env.UPDATE_GOLDEN === '1' ? 'write' : 'compare';
@@ -20,7 +19,7 @@ describe('scenarios', () => {
   for (const name of scenarios) {
     it(name.replaceAll('-', ' '), async () => {
       const { scenario, golden } = readScenarioFolder(realFiles(''), join(FOLDER, name));
-      const { text, simCluster } = await runScenario({ ...scenario, gntHa: runGntHaInScenario });
+      const { text, simCluster } = await runScenario(scenario);
       settleLog(join(FOLDER, name), golden, { text, lines: simCluster.world.lines }, HOW);
     });
   }

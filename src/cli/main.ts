@@ -1,6 +1,5 @@
 import { Command, CommanderError } from 'commander';
 import type { Env, LogLevel } from '../env/env.ts';
-import type { GntHa } from '../simulate/scenario/scenario.ts';
 import { checkCommand } from './check.ts';
 import { harepCommand } from './harep.ts';
 import { incidentsCommand } from './incidents.ts';
@@ -14,7 +13,6 @@ import { releaseCommand } from './release.ts';
 import { repairCommand } from './repair.ts';
 import { setupCommand } from './setup.ts';
 import { type CommandIo, type Subcommand, USAGE_ERROR } from './shared.ts';
-import { simulateCommand } from './simulate.ts';
 import { overwriteText, statusCommand, type Terminal } from './status.ts';
 import { historyCommand, whyCommand } from './why.ts';
 
@@ -42,7 +40,6 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
   repairCommand,
   incidentsCommand,
   harepCommand,
-  simulateCommand(runGntHaInScenario),
 ];
 
 /** The user and the terminal. */
@@ -131,10 +128,4 @@ async function runSubcommand(
 /** Names, tags and reasons were written by other users. Control characters in them must not reach the terminal. */
 function replaceControlCharacters(text: string): string {
   return text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f]/g, '?');
-}
-
-/** Runs the real command line, for scenarios in which an administrator uses `gnt-ha`. */
-export async function runGntHaInScenario(env: Env, args: readonly string[]): ReturnType<GntHa> {
-  const { code, stdout, stderr } = await runCommandLine(env, args);
-  return { code, output: stdout + stderr };
 }

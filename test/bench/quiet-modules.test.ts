@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { inWorld } from '../agents/in-world.ts';
-import { markMaster, votesFor } from '../agents/monitor-states.ts';
-import type { AgentName, World } from '../agents/world.ts';
+import { inWorld } from '../programs/in-world.ts';
+import { markMaster, votesFor } from '../programs/monitor-states.ts';
+import type { AgentName, World } from '../programs/world.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const HOOK = join(import.meta.dirname, 'record-modules.mjs');

@@ -1,7 +1,7 @@
 import { realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeWorld, type World } from '../agents/world.ts';
 import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
+import { makeWorld, type World } from '../programs/world.ts';
 import { clusterThatLost, LOST, nodeName } from './repair-cluster.ts';
 
 /** The test harness has addresses only for this many nodes. */

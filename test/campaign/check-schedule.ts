@@ -1,9 +1,8 @@
 // Runs one random schedule and checks the invariants.
 
-import { runGntHaInScenario } from '../../src/cli/main.ts';
 import { settingsFromTags } from '../../src/cluster/rules/settings.ts';
-import { runScenario } from '../../src/simulate/scenario/scenario.ts';
-import { internalErrorIn } from '../../src/simulate/world/world.ts';
+import { runScenario } from '../simulator/scenario/scenario.ts';
+import { internalErrorIn } from '../simulator/world/world.ts';
 import { parseSchedule, type Schedule } from './schedule.ts';
 import type { Violation } from './violation.ts';
 import { type Watch, watch } from './watch.ts';
@@ -20,7 +19,6 @@ export interface Checked {
 export async function checkSchedule({ cluster, commands }: Schedule): Promise<Checked> {
   const scenario = {
     ...parseSchedule({ cluster, commands: commands + QUIET_END }),
-    gntHa: runGntHaInScenario,
   };
   const { maxOffline, evidence } = settingsFromTags(scenario.cluster.tags, scenario.cluster.hosts.length);
   let watching: Watch | undefined;

@@ -1,9 +1,9 @@
 // Reports each entry that a host writes to its event log. The time is the scenario's, because the clock of the host
 // may be wrong.
 import { EVENT_LOG_FILE } from '../../src/env/paths.ts';
-import type { SimCluster } from '../../src/simulate/scenario/cluster.ts';
-import type { SimHost } from '../../src/simulate/world/world.ts';
 import type { LogEntry } from '../../src/state/event-log.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import type { SimHost } from '../simulator/world/world.ts';
 
 export interface EventLine {
   readonly ms: number;

@@ -1,7 +1,7 @@
 // When each host was fenced and when it was a member. This comes from the simulated world, not from the agents.
-import { defaultTokenMs } from '../../src/simulate/pacemaker/corosync.ts';
-import type { SimCluster } from '../../src/simulate/scenario/cluster.ts';
-import type { LogLine } from '../../src/simulate/world/world.ts';
+import { defaultTokenMs } from '../simulator/pacemaker/corosync.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import type { LogLine } from '../simulator/world/world.ts';
 
 /** Interval of the samples. It is short enough to notice a short membership, and the gap before it. */
 const SAMPLE_MS = 500;

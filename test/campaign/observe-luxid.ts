@@ -1,6 +1,6 @@
 // Reports what luxid is asked to do, and when it accepts the jobs. That may be seconds later.
-import type { SimCluster } from '../../src/simulate/scenario/cluster.ts';
-import type { SimHost } from '../../src/simulate/world/world.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import type { SimHost } from '../simulator/world/world.ts';
 
 export type Ops = readonly Readonly<Record<string, unknown>>[];
 

@@ -1,7 +1,7 @@
 // What an administrator has configured in Pacemaker, read from the CIB file on a host's own disk.
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
-import { SCENARIO_START_MS } from '../../src/simulate/world/process.ts';
-import type { SimHost } from '../../src/simulate/world/world.ts';
+import { SCENARIO_START_MS } from '../simulator/world/process.ts';
+import type { SimHost } from '../simulator/world/world.ts';
 
 /**
  * Whether a pause is active that is older than `graceMs`. An action may be based on a snapshot from before a newer

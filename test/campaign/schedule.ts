@@ -5,7 +5,7 @@ import {
   parseCommands,
   type ScenarioCluster,
   type ScenarioCommand,
-} from '../../src/simulate/scenario/cluster.ts';
+} from '../simulator/scenario/cluster.ts';
 
 /**
  * A random scenario, as the contents of the two files of a scenario folder. So a failure can be kept as a scenario.

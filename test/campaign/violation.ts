@@ -1,5 +1,5 @@
 import type { OfflineLimit } from '../../src/cluster/rules/settings.ts';
-import type { SimCluster } from '../../src/simulate/scenario/cluster.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
 
 export interface Violation {
   /**

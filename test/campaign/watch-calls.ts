@@ -1,7 +1,7 @@
 // Invariants 3, 4, 5 and 7, checked when an action of an agent ends.
 import { MASTER_STEPPED_DOWN } from '../../src/env/paths.ts';
-import type { CallFacts, EndedCall } from '../../src/simulate/pacemaker/model.ts';
-import type { SimHost } from '../../src/simulate/world/world.ts';
+import type { CallFacts, EndedCall } from '../simulator/pacemaker/model.ts';
+import type { SimHost } from '../simulator/world/world.ts';
 import type { Watched } from './violation.ts';
 import { UNCHANGED_MS } from './watch-masters.ts';
 

@@ -1,8 +1,8 @@
 // Invariant 2: each fenced node is marked offline, or the master shows why not.
-import { isUnfinished } from '../../src/simulate/ganeti/queue.ts';
-import { DATA_DIR } from '../../src/simulate/ganeti/state.ts';
-import type { SimCluster } from '../../src/simulate/scenario/cluster.ts';
-import type { SimHost } from '../../src/simulate/world/world.ts';
+import { isUnfinished } from '../simulator/ganeti/queue.ts';
+import { DATA_DIR } from '../simulator/ganeti/state.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import type { SimHost } from '../simulator/world/world.ts';
 import type { EventLine } from './event-lines.ts';
 import { type FencingTruth, isFencingFailing, isGivenUp } from './fencing-truth.ts';
 import { isInMaintenance } from './overrides-truth.ts';

@@ -1,9 +1,9 @@
 // Invariant 8: no data is lost, and no instance runs twice. The checks use the simulated world, not what Ganeti
 // reports.
 
-import type { SimGaneti } from '../../src/simulate/ganeti/administrator.ts';
-import type { SimCluster } from '../../src/simulate/scenario/cluster.ts';
-import type { SimHost } from '../../src/simulate/world/world.ts';
+import type { SimGaneti } from '../simulator/ganeti/administrator.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import type { SimHost } from '../simulator/world/world.ts';
 import { observeLuxid } from './observe-luxid.ts';
 import { DATA, type Watched } from './violation.ts';
 

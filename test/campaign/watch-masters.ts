@@ -1,5 +1,5 @@
 // Invariant 3: there is no split brain, and a master that lost quorum stops.
-import type { SimHost } from '../../src/simulate/world/world.ts';
+import type { SimHost } from '../simulator/world/world.ts';
 import { isGivenUp } from './fencing-truth.ts';
 import { isInMaintenance } from './overrides-truth.ts';
 import type { Watched } from './violation.ts';

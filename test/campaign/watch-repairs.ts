@@ -1,9 +1,9 @@
 // Invariant 10: each repair is done once, and no instance that may be repaired is forgotten.
 
-import type { SimGaneti } from '../../src/simulate/ganeti/administrator.ts';
-import { isUnfinished } from '../../src/simulate/ganeti/queue.ts';
-import type { SimJob } from '../../src/simulate/ganeti/state.ts';
-import type { SimHost } from '../../src/simulate/world/world.ts';
+import type { SimGaneti } from '../simulator/ganeti/administrator.ts';
+import { isUnfinished } from '../simulator/ganeti/queue.ts';
+import type { SimJob } from '../simulator/ganeti/state.ts';
+import type { SimHost } from '../simulator/world/world.ts';
 import { isInMaintenance } from './overrides-truth.ts';
 import { REPAIR, type Violation, type Watched } from './violation.ts';
 import { BLOCKS_ALL_NODES, isOfflineByFiles, servesSince } from './watch-forgotten.ts';

@@ -1,6 +1,6 @@
 // Checks the invariants while a scenario runs. The checks use the state of the simulated world, not what the agents
 // believe.
-import type { SimCluster } from '../../src/simulate/scenario/cluster.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import { type EventLine, watchEventLogs } from './event-lines.ts';
 import { fencingTruth } from './fencing-truth.ts';
 import { observeLuxid } from './observe-luxid.ts';

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
-import type { AgentRun } from '../agents/agent-run.ts';
-import { makeWorld, type World } from '../agents/world.ts';
+import type { AgentRun } from '../programs/agent-run.ts';
+import { makeWorld, type World } from '../programs/world.ts';
 import { NODES } from './harep-cluster.ts';
 
 const SOCKET = '/var/run/ganeti/socket/ganeti-query';

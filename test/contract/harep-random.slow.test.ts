@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import type { World } from '../agents/world.ts';
 import type { Cluster, ClusterInstance } from '../luxi-cluster/cluster.ts';
 import { luxiCluster } from '../luxi-cluster/server.ts';
+import type { World } from '../programs/world.ts';
 import { PREFIX } from './harep-cluster.ts';
 import { type Decision, decisionsOfHarep, ourDecisions } from './harep-decisions.ts';
 import { masterOf, socketOf, useBinary } from './harep-ours.ts';

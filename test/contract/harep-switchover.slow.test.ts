@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import type { World } from '../agents/world.ts';
 import type { InstanceDescription } from '../luxi-cluster/description.ts';
 import { fails, runsLong } from '../luxi-cluster/queue.ts';
 import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
+import type { World } from '../programs/world.ts';
 import { clusterWith, drbd } from './harep-cluster.ts';
 import { masterOf, ourHarep, socketOf, useBinary } from './harep-ours.ts';
 import { outcomeOf } from './harep-outcome.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import type { World } from '../agents/world.ts';
 import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
+import type { World } from '../programs/world.ts';
 import { drbd, NODES, PREFIX } from './harep-cluster.ts';
 import { masterOf, ourHarep, socketOf, useBinary } from './harep-ours.ts';
 import { numbersFrom, randomCluster } from './harep-random.ts';

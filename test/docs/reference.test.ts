@@ -11,8 +11,8 @@ import { BLOCK_TABLE } from '../../src/nodes/firewall.ts';
 import { offlineSlots } from '../../src/nodes/rules/limits.ts';
 import { ExitCode } from '../../src/ocf/result.ts';
 import { CONDITIONS } from '../../src/ocf/simulation.ts';
-import { CLUSTER_JSON, parseCluster } from '../../src/simulate/scenario/cluster.ts';
-import { VERBS } from '../../src/simulate/scenario/verbs.ts';
+import { CLUSTER_JSON, parseCluster } from '../simulator/scenario/cluster.ts';
+import { VERBS } from '../simulator/scenario/verbs.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/gone.ts';
 import { PROJECT, readText } from './project.ts';
 

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { AgentRun } from '../agents/agent-run.ts';
-import type { LuxidServer } from '../agents/luxid-server.ts';
-import { makeWorld, type World } from '../agents/world.ts';
+import type { AgentRun } from '../programs/agent-run.ts';
+import type { LuxidServer } from '../programs/luxid-server.ts';
+import { makeWorld, type World } from '../programs/world.ts';
 
 type Print = (line: string) => void;
 

@@ -1,4 +1,4 @@
-import { OpcodeError } from '../../src/simulate/ganeti/state.ts';
+import { OpcodeError } from '../simulator/ganeti/state.ts';
 import {
   type Cluster,
   type ClusterInstance,

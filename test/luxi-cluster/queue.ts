@@ -1,4 +1,4 @@
-import { OpcodeError } from '../../src/simulate/ganeti/state.ts';
+import { OpcodeError } from '../simulator/ganeti/state.ts';
 import type { Cluster } from './cluster.ts';
 import { type ClusterOpcode, instanceOf } from './opcode.ts';
 import { perform } from './opcode-effects.ts';

@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { dirname } from 'node:path';
-import { OpcodeError } from '../../src/simulate/ganeti/state.ts';
+import { OpcodeError } from '../simulator/ganeti/state.ts';
 import { type Cluster, makeCluster } from './cluster.ts';
 import type { ClusterDescription } from './description.ts';
 import { parseOpcodes } from './opcode.ts';

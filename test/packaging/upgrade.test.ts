@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { buildRoot, ROOT } from '../../packaging/binary/build.ts';
 import { BINARY } from '../../packaging/binary/programs.ts';
-import { startProgram } from '../agents/agent-run.ts';
-import { until } from '../agents/until.ts';
-import { onMaster } from '../agents/watching-master.ts';
+import { startProgram } from '../programs/agent-run.ts';
+import { until } from '../programs/until.ts';
+import { onMaster } from '../programs/watching-master.ts';
 
 onMaster('a running monitor succeeds although an upgrade replaces its binary', {}, async (world, luxid) => {
   await buildRoot();

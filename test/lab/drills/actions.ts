@@ -1,5 +1,5 @@
 // Reads what Pacemaker did with our resources, from the pacemaker.log of a drill or from the log of a scenario.
-import type { LogLine } from '../../../src/simulate/world/world.ts';
+import type { LogLine } from '../../simulator/world/world.ts';
 
 export interface Action {
   readonly at: number;

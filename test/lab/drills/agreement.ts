@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import type { Scenario } from '../../../src/simulate/scenario/scenario.ts';
+import type { Scenario } from '../../simulator/scenario/scenario.ts';
 import { actedOn } from './acted.ts';
 import { actionsInScenario, powerCutsInScenario } from './actions.ts';
 import { agree, type Decision, decisionLines, decisionsOf, type EventLine } from './decisions.ts';
@@ -69,9 +69,9 @@ export async function outcomeInScenario(title: string, master?: string): Promise
   const { runGntHaInScenario } = await import('../../../src/cli/main.ts');
   const { realFiles } = await import('../../../src/env/real.ts');
   const { EVENT_LOG_FILE } = await import('../../../src/env/paths.ts');
-  const { SCENARIO_START_MS } = await import('../../../src/simulate/world/process.ts');
-  const { runScenario } = await import('../../../src/simulate/scenario/scenario.ts');
-  const { readScenarioFolder } = await import('../../../src/simulate/scenario/scenario.ts');
+  const { SCENARIO_START_MS } = await import('../../simulator/world/process.ts');
+  const { runScenario } = await import('../../simulator/scenario/scenario.ts');
+  const { readScenarioFolder } = await import('../../simulator/scenario/scenario.ts');
   const { scenario } = readScenarioFolder(realFiles(''), scenarioOf(title));
   const { simCluster, beganMs } = await runScenario({
     ...withMaster(scenario, master),

@@ -25,7 +25,7 @@ drill('a failed node is not marked offline until its fencing works', async (scen
   const { lab, mark, check } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
   const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
-  const predicted = await predict(lab, master, victim);
+  await assertQuestionsChangeNothing(lab, master, victim);
   const jobs = (await lab.gntJobs(master)).length;
   await lab.bmc(REFUSING);
   await lab.kill(victim);
@@ -39,7 +39,7 @@ drill('a failed node is not marked offline until its fencing works', async (scen
 
   await lab.bmc(WORKING);
   await waitForOffline(lab, victim, mark.since, 60_000);
-  await assertDoneAs(lab, master, victim, predicted);
+  await assertOfflineIsReported(lab, master, victim);
   await waitForMetric(lab, master, { name: 'node_offline', victim });
   await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
   await bringBack(lab, victim);
@@ -105,25 +105,16 @@ async function waitForMetric(
   );
 }
 
-/**
- * Returns the command that `gnt-ha simulate --fail` predicts for the victim. Checks that `simulate`, `why` and
- * `history` change nothing.
- */
-async function predict(lab: Lab, master: string, victim: string): Promise<string> {
+/** Checks that `why`, `snapshot` and `history` answer about a healthy node, and change nothing. */
+async function assertQuestionsChangeNothing(lab: Lab, master: string, victim: string): Promise<void> {
   const before = await traces(lab, master, victim);
   const ask = async (...words: readonly string[]): Promise<string> =>
     (await lab.exec(master, ['gnt-ha', ...words], { timeoutMs: 60_000 })).stdout;
-  const prediction = await ask('simulate', '--fail', victim);
   assert.match(await ask('why', victim), new RegExp(`^${fullName(victim)}: member, nothing to do`));
   await ask('snapshot', '/root/cluster.json');
   assert.match(await ask('why', '--from', '/root/cluster.json', master), /^master role: confirmed$/m);
   await ask('history', victim);
   assert.deepEqual(await traces(lab, master, victim), before, 'nothing was done or noted');
-  assert.match(prediction, /^Simulation: .* loses its power now\. Nothing was changed\.\n/);
-  assert.match(prediction, new RegExp(`\\$ stonith_admin --fence ${victim}\n`));
-  assert.doesNotMatch(prediction, /corosync/, 'its configuration is read, nothing is assumed of it');
-  const [, command = assert.fail(prediction)] = /\$ (gnt-node modify .*)\n/.exec(prediction) ?? [];
-  return command;
 }
 
 /**
@@ -138,20 +129,12 @@ async function traces(lab: Lab, master: string, victim: string): Promise<unknown
   };
 }
 
-/**
- * Checks that Ganeti's job did exactly what the command says, and that `gnt-ha history` and `gnt-ha why` report it.
- */
-async function assertDoneAs(lab: Lab, master: string, victim: string, command: string): Promise<void> {
+/** Checks that Ganeti's job marked the victim offline, and that `gnt-ha history` and `gnt-ha why` report it. */
+async function assertOfflineIsReported(lab: Lab, master: string, victim: string): Promise<void> {
   const name = fullName(victim);
   const job = (await lab.gntJobs(master)).findLast(({ summary }) => summary === `NODE_SET_PARAMS(${name})`);
   const { stdout } = await lab.exec(master, ['gnt-job', 'info', job?.id ?? assert.fail('no job')]);
-  const [, offline] = /^ +offline: (\w+)$/m.exec(stdout) ?? [];
-  const [, promote] = /^ +auto_promote: (\w+)$/m.exec(stdout) ?? [];
-  const typed =
-    offline === 'True'
-      ? `gnt-node modify --offline=yes ${promote === 'True' ? '--auto-promote ' : ''}${name}`
-      : '';
-  assert.equal(command, typed, 'what was predicted is what was done');
+  assert.match(stdout, /^ +offline: True$/m);
   const history = await lab.exec(master, ['gnt-ha', 'history', victim]);
   assert.match(
     history.stdout,

@@ -6,10 +6,10 @@ import { realEnv } from '../../../src/env/real.ts';
 import { CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import { isTemporaryBlock, reportBlockedNodes } from '../../../src/nodes/report.ts';
 import { readCall, readParameters } from '../../../src/ocf/call.ts';
-import { parseCluster, parseCommands } from '../../../src/simulate/scenario/cluster.ts';
-import { runScenario } from '../../../src/simulate/scenario/scenario.ts';
-import type { World } from '../../../src/simulate/world/world.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
+import { parseCluster, parseCommands } from '../../simulator/scenario/cluster.ts';
+import { runScenario } from '../../simulator/scenario/scenario.ts';
+import type { World } from '../../simulator/world/world.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 
 it('an internal error in a pass is returned as a reason and logged, not thrown', async () => {

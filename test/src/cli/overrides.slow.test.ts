@@ -1,8 +1,8 @@
 // Pauses in cases that the simulator cannot run. The others are scenarios.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import { runAgent } from '../../agents/agent-run.ts';
-import { inWorld } from '../../agents/in-world.ts';
+import { runAgent } from '../../programs/agent-run.ts';
+import { inWorld } from '../../programs/in-world.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -12,7 +12,7 @@ import type { Env, Files } from '../../../src/env/env.ts';
 import { CLOCK_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK, UNCHANGED_FILE } from '../../../src/env/paths.ts';
 import { ownerLine } from '../../../src/env/process.ts';
 import type { Reason } from '../../../src/ocf/result.ts';
-import { crmMonXml } from '../../agents/pacemaker-xml.ts';
+import { crmMonXml } from '../../programs/pacemaker-xml.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 import { printed } from '../pacemaker/fixtures.ts';

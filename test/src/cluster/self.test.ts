@@ -4,7 +4,7 @@ import { findOwnName, ganetiPresence } from '../../../src/cluster/self.ts';
 import { WRITE_PROBE } from '../../../src/env/paths.ts';
 import { realFiles } from '../../../src/env/real.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
-import { cibNodesXml } from '../../agents/pacemaker-xml.ts';
+import { cibNodesXml } from '../../programs/pacemaker-xml.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 
 const NODES = ['h1.lab.test', 'h2.lab.test', 'h2.other.test', 'short'];

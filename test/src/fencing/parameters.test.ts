@@ -9,7 +9,7 @@ import {
   readOptions,
   toSettings,
 } from '../../../src/fencing/parameters.ts';
-import { programCommand } from '../../agents/agent-run.ts';
+import { programCommand } from '../../programs/agent-run.ts';
 
 /** What pacemaker-fenced 2.1.5 writes, for a device with the parameter `delay`. */
 const FROM_PACEMAKER = 'delay=3\nnodename=h2\naction=off\nport=h2\n';

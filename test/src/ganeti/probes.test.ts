@@ -24,7 +24,7 @@ import {
   probeRapi,
   probeWconfd,
 } from '../../../src/ganeti/probes.ts';
-import { CERTIFICATES, nodedServer } from '../../agents/noded-server.ts';
+import { CERTIFICATES, nodedServer } from '../../programs/noded-server.ts';
 import { summary } from '../env/results.ts';
 import { certificate, DATA, DIRS, loopback, RUN } from './machine.ts';
 import { scopedMachine } from './on-machine.ts';

@@ -5,7 +5,7 @@ import { chmodSync, chownSync, mkdirSync, rmSync, symlinkSync, utimesSync } from
 import { dirname } from 'node:path';
 import type { Env } from '../../../src/env/env.ts';
 import { diagnoseNode, type RepairAnswer, repairNode } from '../../../src/incidents/node-hook.ts';
-import { programCommand, runAgent } from '../../agents/agent-run.ts';
+import { programCommand, runAgent } from '../../programs/agent-run.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 

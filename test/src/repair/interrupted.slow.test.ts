@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { repairRound } from '../../../src/repair/round.ts';
-import type { World } from '../../agents/world.ts';
 import type { LuxiCluster } from '../../luxi-cluster/server.ts';
+import type { World } from '../../programs/world.ts';
 import { DeadError, mortal, onMaster, REQUEST } from './on-master.ts';
 
 const POLICY = 'ganeti:watcher:autorepair:reinstall';

@@ -10,9 +10,9 @@ import { readSsconf } from '../../../src/ganeti/ssconf.ts';
 import type { RepairJob } from '../../../src/repair/facts.ts';
 import { type Loaded, loadFacts, type RepairSnapshot } from '../../../src/repair/load.ts';
 import { observeRepairs } from '../../../src/repair/pass.ts';
-import type { World } from '../../agents/world.ts';
 import { runsLong } from '../../luxi-cluster/queue.ts';
 import type { LuxiCluster } from '../../luxi-cluster/server.ts';
+import type { World } from '../../programs/world.ts';
 import { mortal, onMaster, REQUEST } from './on-master.ts';
 
 const PENDING = 'ganeti:watcher:autorepair:pending:failover:once:1600000000:';

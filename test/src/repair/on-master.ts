@@ -1,9 +1,9 @@
 import type { Env } from '../../../src/env/env.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import { luxiSocket } from '../../../src/ganeti/luxi.ts';
-import { makeWorld, type World } from '../../agents/world.ts';
 import type { ClusterDescription } from '../../luxi-cluster/description.ts';
 import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
+import { makeWorld, type World } from '../../programs/world.ts';
 
 /** A simulated process on the machine below `root`. It can die at any time, and then has no effect any more. */
 export interface Mortal {

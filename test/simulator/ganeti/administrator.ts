@@ -1,0 +1,377 @@
+import type { Daemon } from '../../../src/ganeti/daemons.ts';
+import type { Opcode } from '../../../src/ganeti/opcodes.ts';
+import { SCENARIO_START_MS } from '../world/process.ts';
+import type { SimHost } from '../world/world.ts';
+import {
+  type Configuration,
+  candidateStats,
+  findNode,
+  masterOf,
+  type NodeEntry,
+  withNode,
+} from './config.ts';
+import { type ProgramResult, startDaemon, stopDaemon } from './daemons.ts';
+import { masterFailover } from './failover.ts';
+import { listRealInstances, type RealInstance } from './instances.ts';
+import { answerLuxi } from './luxi.ts';
+import {
+  commit,
+  masterIpOf,
+  readConfig,
+  readSsconfMaster,
+  removeAddress,
+  replaceConfigEverywhere,
+  uuidOf,
+  writeConfigFiles,
+} from './network.ts';
+import { endDaemon, setDaemonState } from './processes.ts';
+import { findDaemon } from './programs.ts';
+import {
+  createTask,
+  DATA_DIR,
+  type Ganeti,
+  type GanetiFaults,
+  type GanetiHost,
+  isWorking,
+  mustExist,
+  RUN_DIR,
+  runInBackground,
+  type SimJob,
+  type Task,
+  wallClockSeconds,
+} from './state.ts';
+
+/** What an administrator can do and see. Actions return at once. Their effects follow in simulated time. */
+export interface SimGaneti extends GanetiCommands, HostActions, GanetiViews {
+  readonly faults: GanetiFaults;
+}
+
+/** Ganeti's own commands. */
+interface GanetiCommands {
+  /** Submits a job on the master. Returns the job id, or undefined if no luxid accepts the job. */
+  submit(ops: readonly Opcode[]): number | undefined;
+  cancel(job: number): void;
+  setOffline(node: string, on: boolean): number | undefined;
+  setDrained(node: string, on: boolean): number | undefined;
+  setCandidate(node: string, on: boolean): number | undefined;
+  addClusterTag(tag: string): number | undefined;
+  removeClusterTag(tag: string): number | undefined;
+  addNodeTag(node: string, tag: string): number | undefined;
+  /** `name`: the full name of an instance or a node, or the name of a node group. */
+  changeTags(
+    kind: 'instance' | 'node' | 'nodegroup',
+    name: string,
+    change: 'OP_TAGS_SET' | 'OP_TAGS_DEL',
+    tags: readonly string[],
+  ): number | undefined;
+  /** Submits a job that holds the locks of these nodes. If one of them dies, the job waits for an hour. */
+  delayJob(seconds: number, nodes?: readonly string[]): number | undefined;
+  redistribute(): number | undefined;
+  drainQueue(on: boolean): void;
+  readd(node: string): void;
+  /** Runs `gnt-cluster master-failover` on this host. */
+  masterFailover(host: string, options?: { readonly noVoting?: boolean }): void;
+}
+
+/** Changes to the daemons, files and addresses of a host. */
+interface HostActions {
+  /** Daemon names can be short or full: `luxid` or `ganeti-luxid`. */
+  startDaemon(host: string, daemon: string): void;
+  stopDaemon(host: string, daemon: string): void;
+  killDaemon(host: string, daemon: string): void;
+  hangDaemon(host: string, daemon: string, how?: 'refusing' | 'stuck' | 'suspended'): void;
+  wakeDaemon(host: string, daemon: string): void;
+  removePidFile(host: string, daemon: string): void;
+  corruptSsconf(host: string, key: string, text: string): void;
+  removeSsconf(host: string, key: string): void;
+  corruptConfig(host: string, text: string): void;
+  /** Sets the time of the node's last change in the newest configuration, in milliseconds since the epoch. */
+  setChanged(node: string, atMs: number): void;
+  removeMasterIp(host: string): void;
+  addMasterIp(host: string): void;
+  runWatcher(host: string): void;
+}
+
+interface GanetiViews {
+  /** The configuration on this host's disk. */
+  configOf(host: string): Configuration | undefined;
+  /** The configuration with the highest serial number on any disk. */
+  newestConfig(): Configuration;
+  /** From the newest configuration. */
+  nodes(): readonly NodeEntry[];
+  isOffline(node: string): boolean;
+  offlineNodes(): readonly string[];
+  /** The master in the newest configuration, by its Ganeti name. */
+  masterByConfig(): string;
+  /** Hosts on which luxid runs. */
+  hostsWithLuxid(): readonly SimHost[];
+  daemonState(host: string, daemon: string): 'running' | 'hung' | 'stopped';
+  /** Whether a daemon on this host still waits for the vote, or the init script still runs. */
+  isStarting(host: string): boolean;
+  /** The jobs of the queue with the highest job id. */
+  jobs(): readonly SimJob[];
+  /** The queue on this host's disk. A luxid on this host knows only these jobs. */
+  jobsOn(host: string): readonly SimJob[];
+  /** The instances of the newest configuration, and where they really run. */
+  instances(): readonly RealInstance[];
+}
+
+export function administrator(ganeti: Ganeti): SimGaneti {
+  return { faults: ganeti.faults, ...commands(ganeti), ...hostActions(ganeti), ...views(ganeti) };
+}
+
+function hostOf(ganeti: Ganeti, name: string): GanetiHost {
+  return ganeti.hostState(mustExist(ganeti.world.host(name), name));
+}
+
+function newestConfig(ganeti: Ganeti): Configuration {
+  const [first] = ganeti.hosts
+    .map(readConfig)
+    .sort((one, other) => (other?.serial_no ?? -1) - (one?.serial_no ?? -1));
+  return mustExist(first, 'a configuration');
+}
+
+function commands(ganeti: Ganeti): GanetiCommands {
+  const full = (name: string): string => hostOf(ganeti, name).host.ganetiName;
+  const modify = (node: string, change: Readonly<Record<string, unknown>>): number | undefined =>
+    submitAsAdministrator(ganeti, [{ OP_ID: 'OP_NODE_SET_PARAMS', node_name: full(node), ...change }]);
+  const tag = (
+    opId: 'OP_TAGS_SET' | 'OP_TAGS_DEL',
+    kind: 'cluster' | 'node',
+    name: string,
+    text: string,
+  ): number | undefined => submitAsAdministrator(ganeti, [{ OP_ID: opId, kind, name, tags: [text] }]);
+  return {
+    submit: (ops) => submitAsAdministrator(ganeti, ops),
+    cancel: (job) => void callMasterLuxid(ganeti, 'CancelJob', [job, false]),
+    setOffline: (name, on) => modify(name, { offline: on }),
+    setDrained: (name, on) => modify(name, { drained: on }),
+    setCandidate: (name, on) => modify(name, { master_candidate: on }),
+    addClusterTag: (text) => tag('OP_TAGS_SET', 'cluster', '', text),
+    removeClusterTag: (text) => tag('OP_TAGS_DEL', 'cluster', '', text),
+    addNodeTag: (name, text) => tag('OP_TAGS_SET', 'node', full(name), text),
+    changeTags: (kind, name, opId, tags) =>
+      submitAsAdministrator(ganeti, [{ OP_ID: opId, kind, name, tags }]),
+    delayJob: (duration, nodes = []) =>
+      submitAsAdministrator(ganeti, [
+        { OP_ID: 'OP_TEST_DELAY', duration, on_master: false, on_nodes: nodes.map(full), no_locks: false },
+      ]),
+    redistribute: () => submitAsAdministrator(ganeti, [{ OP_ID: 'OP_CLUSTER_REDIST_CONF' }]),
+    drainQueue: (on) => void callMasterLuxid(ganeti, 'SetDrainFlag', [on]),
+    readd: (name) => readd(ganeti, full(name)),
+    masterFailover: (name, { noVoting = false } = {}) =>
+      runInBackground(masterFailover(ganeti, createTask(ganeti, hostOf(ganeti, name)), noVoting)),
+  };
+}
+
+function hostActions(ganeti: Ganeti): HostActions {
+  const ssconf = (key: string): string => `${DATA_DIR}/ssconf_${key}`;
+  const plain = { noVoting: false, forceNode: false };
+  return {
+    startDaemon: (name, daemon) =>
+      runInBackground(startDaemon(ganeti, createTask(ganeti, hostOf(ganeti, name)), daemonOf(daemon), plain)),
+    stopDaemon: (name, daemon) =>
+      runInBackground(stopDaemon(ganeti, createTask(ganeti, hostOf(ganeti, name)), daemonOf(daemon))),
+    killDaemon: (name, daemon) => endDaemon(ganeti, hostOf(ganeti, name), daemonOf(daemon), 'killed'),
+    hangDaemon: (name, daemon, how = 'suspended') =>
+      setDaemonState(ganeti, hostOf(ganeti, name), daemonOf(daemon), how),
+    wakeDaemon: (name, daemon) => setDaemonState(ganeti, hostOf(ganeti, name), daemonOf(daemon), 'working'),
+    removePidFile: (name, daemon) =>
+      void hostOf(ganeti, name).host.disk.remove(`${RUN_DIR}/${daemonOf(daemon)}.pid`),
+    corruptSsconf: (name, key, text) =>
+      hostOf(ganeti, name).host.disk.put(ssconf(key), text, { mode: 0o444 }),
+    removeSsconf: (name, key) => void hostOf(ganeti, name).host.disk.remove(ssconf(key)),
+    corruptConfig: (name, text) => hostOf(ganeti, name).host.disk.put(`${DATA_DIR}/config.data`, text),
+    setChanged: (name, atMs) => {
+      const old = newestConfig(ganeti);
+      const entry = mustExist(old.nodes[uuidOf(hostOf(ganeti, name))], name);
+      const nodes = { ...old.nodes, [entry.uuid]: { ...entry, mtime: atMs / 1000 } };
+      replaceConfigEverywhere(ganeti, old, { ...old, nodes });
+    },
+    removeMasterIp: (name) => {
+      const ganetiHost = hostOf(ganeti, name);
+      removeAddress(ganeti, ganetiHost, masterIpOf(ganetiHost) ?? '');
+    },
+    addMasterIp: (name) => {
+      const ganetiHost = hostOf(ganeti, name);
+      ganetiHost.host.addresses.add(masterIpOf(ganetiHost) ?? '');
+    },
+    runWatcher: (name) => runInBackground(runWatcher(ganeti, hostOf(ganeti, name))),
+  };
+}
+
+function views(ganeti: Ganeti): GanetiViews {
+  const node = (name: string): NodeEntry | undefined =>
+    newestConfig(ganeti).nodes[uuidOf(hostOf(ganeti, name))];
+  return {
+    configOf: (name) => readConfig(hostOf(ganeti, name)),
+    newestConfig: () => newestConfig(ganeti),
+    nodes: () => Object.values(newestConfig(ganeti).nodes),
+    isOffline: (name) => node(name)?.offline === true,
+    offlineNodes: () =>
+      Object.values(newestConfig(ganeti).nodes)
+        .filter(({ offline }) => offline)
+        .map(({ name }) => name),
+    masterByConfig: () => masterOf(newestConfig(ganeti))?.name ?? '',
+    hostsWithLuxid: () =>
+      ganeti.hosts.filter(({ daemons }) => daemons.has('ganeti-luxid')).map(({ host }) => host),
+    daemonState: (name, daemon) => {
+      const process = hostOf(ganeti, name).daemons.get(daemonOf(daemon));
+      return process === undefined ? 'stopped' : process.state === 'working' ? 'running' : 'hung';
+    },
+    isStarting: (name) => hostOf(ganeti, name).starting.size > 0,
+    jobs: () => {
+      const [first] = ganeti.hosts.toSorted(
+        (one, other) => other.lastJob - one.lastJob || configSerial(other) - configSerial(one),
+      );
+      return [...(first?.jobs.values() ?? [])];
+    },
+    jobsOn: (name) => [...hostOf(ganeti, name).jobs.values()],
+    instances: () => listRealInstances(ganeti, newestConfig(ganeti)),
+  };
+}
+
+function daemonOf(name: string): Daemon {
+  return mustExist(findDaemon(name), name);
+}
+
+/**
+ * Returns whether luxid works on this host and the configuration here names this host as master. Several hosts may do
+ * this at once.
+ */
+function isActingAsMaster(ganetiHost: GanetiHost): boolean {
+  const config = readConfig(ganetiHost);
+  return (
+    isWorking(ganetiHost, 'ganeti-luxid') &&
+    config !== undefined &&
+    masterOf(config)?.name === ganetiHost.host.ganetiName
+  );
+}
+
+/** Time for ssh, keys and Python, before the node is asked anything. */
+const READD_MS = 4_000;
+
+const ROLE_CHANGE_SAVES = 2;
+
+/**
+ * Finds the host on which an administrator would type commands. If several hosts act as master, it is the one with
+ * the newest configuration.
+ */
+function findActingMaster(ganeti: Ganeti): GanetiHost | undefined {
+  const [first] = ganeti.hosts
+    .filter((ganetiHost) => ganetiHost.host.on && isActingAsMaster(ganetiHost))
+    .sort((one, other) => configSerial(other) - configSerial(one));
+  return first;
+}
+
+function configSerial(ganetiHost: GanetiHost): number {
+  return readConfig(ganetiHost)?.serial_no ?? -1;
+}
+
+/**
+ * Sends a request to the master's luxid, as a client does. If this fails, it logs the reason and returns undefined.
+ */
+function callMasterLuxid(ganeti: Ganeti, method: string, args: readonly unknown[]): unknown {
+  const ganetiHost = findActingMaster(ganeti);
+  if (ganetiHost === undefined) {
+    ganeti.world.log(undefined, `${method}: no luxid answers`);
+    return undefined;
+  }
+  const answer = answerLuxi(ganeti, ganetiHost, { method, args });
+  const { success, result }: Readonly<Record<string, unknown>> =
+    typeof answer === 'object' && answer !== null ? { ...answer } : {};
+  if (success === true) return result;
+  ganeti.world.log(ganetiHost.host, `${method} refused: ${JSON.stringify(result)}`);
+  return undefined;
+}
+
+function submitAsAdministrator(ganeti: Ganeti, ops: readonly Opcode[]): number | undefined {
+  const reason = [['gnt:client:gnt-node', '', 0]];
+  const id = callMasterLuxid(ganeti, 'SubmitJob', [ops.map((op) => ({ reason, depends: null, ...op }))]);
+  return typeof id === 'number' ? id : undefined;
+}
+
+/** `gnt-node add --readd`: writes new ssconf files, resets the node's flags and starts noded. */
+function readd(ganeti: Ganeti, name: string): void {
+  const ganetiHost = findActingMaster(ganeti);
+  const target = ganeti.findHost(name);
+  if (ganetiHost === undefined || target === undefined) {
+    ganeti.world.log(undefined, `readd ${name}: no luxid answers`);
+    return;
+  }
+  runInBackground(
+    readdFrom(ganeti, createTask(ganeti, ganetiHost), target).then(({ code, text }) =>
+      ganeti.world.log(ganetiHost.host, `readd ${name}: exit ${code}${text === '' ? '' : `: ${text}`}`),
+    ),
+  );
+}
+
+async function readdFrom(ganeti: Ganeti, task: Task, target: GanetiHost): Promise<ProgramResult> {
+  const { world } = ganeti;
+  const { ganetiHost } = task;
+  await task.sleep(READD_MS);
+  if (!world.connected(ganetiHost.host, target.host)) return { code: 1, text: 'ssh: no route to host' };
+  const { memory } = ganetiHost;
+  const node = memory === undefined ? undefined : findNode(memory, target.host.ganetiName);
+  if (memory === undefined || node === undefined) return { code: 1, text: 'wconfd does not answer' };
+  const now = wallClockSeconds(ganetiHost.host, world.clock.now(), SCENARIO_START_MS);
+  const reset = withNode(
+    memory,
+    node,
+    { offline: false, drained: false, powered: true },
+    now,
+    ROLE_CHANGE_SAVES,
+  );
+  const stats = candidateStats(reset);
+  const promoted = node.master_candidate || stats.now < stats.desired;
+  const next = withNode(reset, node, { master_candidate: promoted }, now, 1);
+  writeConfigFiles(target, next);
+  await startDaemon(ganeti, createTask(ganeti, target), 'ganeti-noded', {
+    noVoting: false,
+    forceNode: false,
+  });
+  await task.sleep(0);
+  const saved = commit(ganeti, ganetiHost, next);
+  if (saved.kind === 'failed') return { code: 1, text: saved.message };
+  await ganetiHost.distributing?.catch(() => {});
+  return { code: 0, text: '' };
+}
+
+/** ganeti-watcher starts daemons that do not run. It treats a daemon that hangs as running. */
+async function runWatcher(ganeti: Ganeti, ganetiHost: GanetiHost): Promise<void> {
+  const task = createTask(ganeti, ganetiHost);
+  const master: readonly Daemon[] = ['ganeti-luxid', 'ganeti-rapi', 'ganeti-wconfd'];
+  const wanted: readonly Daemon[] = ['ganeti-noded', 'ganeti-confd', 'ganeti-mond'];
+  const mine = readSsconfMaster(ganetiHost) === ganetiHost.host.ganetiName;
+  // rapi is the only daemon that it asks for an answer (lib/watcher/__init__.py, IsRapiResponding).
+  const rapi = ganetiHost.daemons.get('ganeti-rapi');
+  if (mine && rapi !== undefined && rapi.state !== 'working')
+    endDaemon(ganeti, ganetiHost, 'ganeti-rapi', rapi.state === 'refusing' ? 'terminated' : 'killed');
+  for (const daemon of mine ? [...wanted, ...master] : wanted) {
+    if (ganetiHost.daemons.has(daemon)) continue;
+    const started = await startDaemon(ganeti, task, daemon, { noVoting: false, forceNode: false });
+    ganeti.world.log(ganetiHost.host, `watcher: start ${daemon}: exit ${started.code}`);
+  }
+  if (mine) watchInstances(ganeti, ganetiHost);
+}
+
+/** Starts instances that should run but run nowhere. Reconnects DRBD mirrors that a reboot has separated. */
+function watchInstances(ganeti: Ganeti, ganetiHost: GanetiHost): void {
+  const config = ganetiHost.memory;
+  if (config === undefined) return;
+  const answers = (name: string): boolean => {
+    const to = findNode(config, name)?.offline === true ? undefined : ganeti.findHost(name);
+    return (
+      to !== undefined && isWorking(to, 'ganeti-noded') && ganeti.world.connected(ganetiHost.host, to.host)
+    );
+  };
+  const todo = listRealInstances(ganeti, config).flatMap(({ entry, runsOn, copies }): readonly Opcode[] => {
+    const { name, primary_node: primary, secondary_node: secondary } = entry;
+    if (entry.admin_state !== 'up' || !answers(primary)) return [];
+    if (runsOn.length === 0) return [{ OP_ID: 'OP_INSTANCE_STARTUP', instance_name: name }];
+    const behind = copies.some(({ copy: { state } }) => state === 'behind' || state === 'incomplete');
+    if (!behind || secondary === undefined || !answers(secondary)) return [];
+    return [{ OP_ID: 'OP_INSTANCE_ACTIVATE_DISKS', instance_name: name }];
+  });
+  for (const op of todo) submitAsAdministrator(ganeti, [op]);
+}

@@ -1,0 +1,270 @@
+import { NO_VOTING } from '../../../src/env/paths.ts';
+import type { Daemon } from '../../../src/ganeti/daemons.ts';
+import { bringUpMasterIp, callNode, LIMIT_MS, readConfig, readSsconfMaster } from './network.ts';
+import { addDaemonProcess, addStartingProcess, endDaemon, removeStartingProcess } from './processes.ts';
+import { resumeQueue } from './queue.ts';
+import {
+  createTask,
+  type Ganeti,
+  type GanetiHost,
+  isResponding,
+  RUN_DIR,
+  runInBackground,
+  type Task,
+  TaskEndedError,
+} from './state.ts';
+
+/**
+ * If the vote is undecided, the daemon asks again. After this number of attempts it gives up
+ * (src/Ganeti/Daemon/Utils.hs:57-117).
+ */
+const MAX_VOTE_ATTEMPTS = 6;
+
+const VOTE_PAUSE_MS = 10_000;
+
+/**
+ * The vote that wconfd and luxid hold at each start. They ask all nodes, even offline nodes. A noded that hangs
+ * blocks the start for up to an hour.
+ */
+async function isVoteWon(ganeti: Ganeti, task: Task): Promise<boolean> {
+  const config = readConfig(task.ganetiHost);
+  if (config === undefined) return false;
+  const me = task.ganetiHost.host.ganetiName;
+  const names = Object.values(config.nodes).map(({ name }) => name);
+  for (let asked = 1; ; asked++) {
+    const answers = await Promise.all(
+      names.map((name) => callNode(ganeti, task, ganeti.findHost(name), readSsconfMaster, LIMIT_MS.slow)),
+    );
+    const given = answers.flatMap((answer) => (answer.kind === 'ok' ? [answer.value] : []));
+    const mine = given.filter((name) => name === me).length;
+    if (2 * mine > names.length) return true;
+    if (2 * (mine + names.length - given.length) <= names.length || asked >= MAX_VOTE_ATTEMPTS) return false;
+    await task.sleep(VOTE_PAUSE_MS);
+  }
+}
+
+interface Poll {
+  /** How many nodes were asked, and how many of them answered. */
+  readonly asked: number;
+  readonly answered: number;
+  /** The node that most answers name as master. */
+  readonly winner: string | undefined;
+}
+
+/** The vote of `gnt-cluster master-failover` (lib/bootstrap.py, _GatherMasterVotes). */
+export async function pollNodes(ganeti: Ganeti, task: Task, names: readonly string[]): Promise<Poll> {
+  const answers = await Promise.all(
+    names.map((name) => callNode(ganeti, task, ganeti.findHost(name), readSsconfMaster)),
+  );
+  if (!task.isRunning()) throw new TaskEndedError();
+  const counts = new Map<string, number>();
+  let answered = 0;
+  for (const answer of answers) {
+    if (answer.kind !== 'ok' || answer.value === undefined) continue;
+    answered++;
+    counts.set(answer.value, (counts.get(answer.value) ?? 0) + 1);
+  }
+  const [first] = [...counts].sort(([, one], [, other]) => other - one);
+  return { asked: names.length, answered, winner: first?.[0] };
+}
+
+interface StartArgs {
+  readonly noVoting: boolean;
+  /** `--force-node`: starts the daemon even if ssconf names another master. */
+  readonly forceNode: boolean;
+}
+
+export interface ProgramResult {
+  readonly code: number;
+  readonly text: string;
+}
+
+const OK: ProgramResult = { code: 0, text: '' };
+
+/**
+ * These daemons run as their own users. Debian's start-stop-daemon refuses to start them if their pid file exists.
+ */
+const NON_ROOT_DAEMONS: readonly Daemon[] = [
+  'ganeti-confd',
+  'ganeti-wconfd',
+  'ganeti-luxid',
+  'ganeti-rapi',
+  'ganeti-metad',
+];
+
+/** Time from the command until the daemon answers, measured on an idle machine. */
+const DAEMON_START_MS: Readonly<Record<Daemon, number>> = {
+  'ganeti-noded': 400,
+  'ganeti-confd': 150,
+  'ganeti-mond': 150,
+  'ganeti-wconfd': 300,
+  'ganeti-luxid': 300,
+  'ganeti-rapi': 600,
+  'ganeti-metad': 150,
+  'ganeti-kvmd': 150,
+};
+
+const NOTHING_DONE_MS = 60;
+
+const DAEMON_STOP_MS = 200;
+
+/** After this time `start-stop-daemon --retry 30` sends SIGKILL. */
+const KILL_AFTER_MS = 30_000;
+
+/** `daemon-util start DAEMON`. Returns when the daemon answers or has failed to start. */
+export async function startDaemon(
+  ganeti: Ganeti,
+  task: Task,
+  daemon: Daemon,
+  args: StartArgs,
+): Promise<ProgramResult> {
+  const { ganetiHost } = task;
+  const { disk } = ganetiHost.host;
+  const pidFile = `${RUN_DIR}/${daemon}.pid`;
+  const running = ganetiHost.daemons.has(daemon);
+  if (disk.stat(pidFile).kind !== 'missing' && NON_ROOT_DAEMONS.includes(daemon)) {
+    await task.sleep(NOTHING_DONE_MS);
+    return {
+      code: 2,
+      text: `start-stop-daemon: matching only on non-root pidfile /var${pidFile} is insecure`,
+    };
+  }
+  if (running) return OK;
+  if (
+    isMasterDaemon(daemon) &&
+    !args.forceNode &&
+    readSsconfMaster(ganetiHost) !== ganetiHost.host.ganetiName
+  ) {
+    await task.sleep(NOTHING_DONE_MS);
+    return { code: 11, text: 'Not master, exiting.' };
+  }
+  if (daemon === 'ganeti-wconfd' || daemon === 'ganeti-luxid') {
+    if (readConfig(ganetiHost) === undefined)
+      return { code: 1, text: `${daemon}: cannot load the configuration` };
+    if (!args.noVoting && !isNoVotingConfigured(ganetiHost)) {
+      const lost = await holdVote(ganeti, task, daemon);
+      if (lost !== undefined) return lost;
+    }
+  }
+  await task.sleep(DAEMON_START_MS[daemon]);
+  if (ganetiHost.daemons.has(daemon)) return OK;
+  addDaemonProcess(ganeti, ganetiHost, daemon);
+  if (daemon === 'ganeti-wconfd') loadWconfdState(ganetiHost);
+  if (daemon === 'ganeti-luxid') {
+    resumeQueue(ganeti, ganetiHost);
+    // The script that adds the master IP runs in noded. It continues even if this luxid ends.
+    runInBackground(bringUpMasterIp(ganeti, createTask(ganeti, ganetiHost)));
+  }
+  return OK;
+}
+
+/** Holds the vote in a process without a pid file, which any signal ends. Returns undefined if the vote is won. */
+async function holdVote(ganeti: Ganeti, task: Task, daemon: Daemon): Promise<ProgramResult | undefined> {
+  const { ganetiHost } = task;
+  const pid = addStartingProcess(ganetiHost, daemon, `/usr/sbin/${daemon}\0`);
+  const process = ganetiHost.starting.get(pid);
+  const isRunning = (): boolean => task.isRunning() && process?.isRunning === true;
+  const voting: Task = {
+    ganetiHost,
+    isRunning,
+    sleep: async (ms) => {
+      await task.sleep(ms);
+      if (!isRunning()) throw new TaskEndedError();
+    },
+  };
+  const voted = isVoteWon(ganeti, voting);
+  runInBackground(voted);
+  try {
+    const won = await Promise.race([voted, process?.killed ?? voted]);
+    if (won === true) return undefined;
+    const why = won === 'killed' ? 'it was terminated' : 'the vote is not won';
+    ganeti.world.log(ganetiHost.host, `${shortName(daemon)} not started: ${why}`);
+    return { code: 1, text: `Voting cannot be won by ${ganetiHost.host.ganetiName}` };
+  } finally {
+    removeStartingProcess(ganetiHost, pid);
+  }
+}
+
+function isMasterDaemon(daemon: Daemon): boolean {
+  return daemon === 'ganeti-wconfd' || daemon === 'ganeti-luxid' || daemon === 'ganeti-rapi';
+}
+
+function loadWconfdState(ganetiHost: GanetiHost): void {
+  ganetiHost.memory = readConfig(ganetiHost);
+  ganetiHost.distributedSsconf = undefined;
+  for (const [node, job] of ganetiHost.locks) if (!ganetiHost.running.has(job)) ganetiHost.locks.delete(node);
+}
+
+/**
+ * Returns whether `/etc/default/ganeti` makes daemons start without Ganeti's vote (`--no-voting`). daemon-util reads
+ * this file at each start. The agents add their own lines to it.
+ */
+function isNoVotingConfigured({ host: { disk } }: GanetiHost): boolean {
+  const defaults = disk.read('/etc/default/ganeti');
+  if (defaults.kind !== 'text') return false;
+  if (defaults.text.includes(NO_VOTING) && disk.stat(NO_VOTING).kind === 'file') return true;
+  return /^(LUXID|WCONFD)_ARGS=.*--no-voting/m.test(defaults.text);
+}
+
+/** `daemon-util stop DAEMON`. A daemon that does not react is killed after 30 seconds. */
+export async function stopDaemon(ganeti: Ganeti, task: Task, daemon: Daemon): Promise<ProgramResult> {
+  const { ganetiHost } = task;
+  const process = ganetiHost.daemons.get(daemon);
+  if (process === undefined) {
+    await task.sleep(NOTHING_DONE_MS);
+    return OK;
+  }
+  if (!isResponding(process)) {
+    await task.sleep(KILL_AFTER_MS);
+    if (process.isRunning) endDaemon(ganeti, ganetiHost, daemon, 'killed');
+    ganetiHost.host.disk.remove(`${RUN_DIR}/${daemon}.pid`);
+    return OK;
+  }
+  await task.sleep(DAEMON_STOP_MS);
+  if (process.isRunning) endDaemon(ganeti, ganetiHost, daemon, 'terminated');
+  return OK;
+}
+
+/** `daemon-util start-master`. It runs under `set -e`, so it stops at the first daemon that is already running. */
+export async function startMaster(ganeti: Ganeti, task: Task, args: StartArgs): Promise<ProgramResult> {
+  for (const daemon of ['ganeti-wconfd', 'ganeti-rapi', 'ganeti-luxid'] as const) {
+    const started = await startDaemon(ganeti, task, daemon, args);
+    if (started.code !== 0) return started;
+  }
+  return OK;
+}
+
+export async function stopMaster(ganeti: Ganeti, task: Task): Promise<ProgramResult> {
+  for (const daemon of ['ganeti-rapi', 'ganeti-luxid', 'ganeti-wconfd'] as const) {
+    await stopDaemon(ganeti, task, daemon);
+  }
+  return OK;
+}
+
+const BOOT_MS = 1_500;
+
+const BOOT_DAEMONS: readonly Daemon[] = [
+  'ganeti-noded',
+  'ganeti-confd',
+  'ganeti-wconfd',
+  'ganeti-rapi',
+  'ganeti-luxid',
+  'ganeti-mond',
+];
+
+/** Debian's init script. It starts one daemon after the other, even if one of them fails. */
+export async function startAtBoot(ganeti: Ganeti, ganetiHost: GanetiHost): Promise<void> {
+  const task = createTask(ganeti, ganetiHost);
+  await task.sleep(BOOT_MS);
+  const script = addStartingProcess(ganetiHost, 'ganeti', '/bin/sh\0/etc/init.d/ganeti\0start\0');
+  const mond = ganetiHost.host.disk.stat('/usr/sbin/ganeti-mond').kind === 'file';
+  for (const daemon of BOOT_DAEMONS) {
+    if (daemon === 'ganeti-mond' && !mond) continue;
+    await startDaemon(ganeti, task, daemon, { noVoting: false, forceNode: false });
+  }
+  removeStartingProcess(ganetiHost, script);
+}
+
+function shortName(daemon: Daemon): string {
+  return daemon.replace('ganeti-', '');
+}

@@ -1,0 +1,147 @@
+import type { Env, Outcome } from '../../../src/env/env.ts';
+import { runMaintenanceDaemon } from '../../../src/maintd/daemon.ts';
+import type { SimHost, World } from '../world/world.ts';
+import { administrator, type SimGaneti } from './administrator.ts';
+import type { Configuration } from './config.ts';
+import { startAtBoot } from './daemons.ts';
+import { createInitialConfiguration, type GanetiOptions } from './initial.ts';
+import { createCopies, endInstances, markOutdatedCopies, startInitialInstances } from './instances.ts';
+import { openSocket } from './luxi.ts';
+import { writeConfigFiles } from './network.ts';
+import { answerConfdPacket, answerTcp } from './ports.ts';
+import { addComputedProcFiles, endAllDaemons } from './processes.ts';
+import { ganetiPrograms } from './programs.ts';
+import { handleDaemonEnd } from './queue.ts';
+import {
+  DATA_DIR,
+  type Ganeti,
+  type GanetiFaults,
+  type GanetiHost,
+  mustExist,
+  runInBackground,
+} from './state.ts';
+
+const REBOOT_MS = 10_000;
+
+/**
+ * Instances start when all hosts of the scenario are on. Otherwise their copies on hosts that are still off would be
+ * outdated at once.
+ */
+const FIRST_RUN_MS = 1_000;
+
+/** Default memory of a node in MiB. `NODE_DISK` is also in MiB. */
+const NODE_MEMORY = 16_384;
+
+const NODE_DISK = 1_048_576;
+
+/** Content of `hmac.key`, in base64. */
+const KEY = 'c2ltdWxhdGVk';
+
+/**
+ * Adds a Ganeti cluster to a simulated world whose hosts are all off. All hosts get the same configuration. Returns
+ * what an administrator can do with this cluster.
+ */
+export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti {
+  const faults: GanetiFaults = {};
+  const hosts = world.hosts.map(makeHost);
+  const byHost = new Map(hosts.map((ganetiHost) => [ganetiHost.host, ganetiHost]));
+  const byName = new Map(hosts.map((ganetiHost) => [ganetiHost.host.ganetiName, ganetiHost]));
+  const ganeti: Ganeti = {
+    ...{ world, hosts, faults, shared: new Map(), mirrors: new Map() },
+    nodeMemory: options.nodeMemory ?? NODE_MEMORY,
+    nodeDisk: options.nodeDisk ?? NODE_DISK,
+    startAtBoot: options.startAtBoot ?? true,
+    rebootMs: options.rebootMs ?? REBOOT_MS,
+    hostState: (host) => mustExist(byHost.get(host), host.name),
+    findHost: (name) => byName.get(name),
+  };
+  const config = createInitialConfiguration(world, options);
+  for (const ganetiHost of hosts) {
+    install(ganeti, ganetiHost, config, options.mond ?? true);
+    ganetiHost.daemonEnded = (daemon) => handleDaemonEnd(ganeti, ganetiHost, daemon);
+  }
+  createCopies(ganeti, config);
+  for (const [name, program] of ganetiPrograms(ganeti)) world.programs.set(name, program);
+  world.programs.set('ganeti-maintd', (host) => startMaintenanceDaemon(world, host));
+  world.services.push({
+    unix: (host, path) => openSocket(ganeti, ganeti.hostState(host), path),
+    udp: (to, port, payload) => answerConfdPacket(ganeti, ganeti.hostState(to), port, payload),
+    tcp: (to, port, from) => answerTcp(ganeti, ganeti.hostState(to), port, ganeti.hostState(from)),
+  });
+  followPowerAndNetwork(ganeti, config);
+  return administrator(ganeti);
+}
+
+function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
+  const { world } = ganeti;
+  world.hooks.push({
+    booted: (host) => {
+      const ganetiHost = ganeti.hostState(host);
+      ganetiHost.bootedMs = world.clock.now();
+      if (host.boot === 1) world.clock.after(FIRST_RUN_MS, () => startInitialInstances(ganetiHost, config));
+      if (ganeti.startAtBoot) runInBackground(startAtBoot(ganeti, ganetiHost));
+    },
+    poweredOff: (host) => {
+      const ganetiHost = ganeti.hostState(host);
+      endAllDaemons(ganetiHost);
+      endInstances(ganeti, ganetiHost);
+      for (const gone of [
+        ganetiHost.running,
+        ganetiHost.locks,
+        ganetiHost.pendingLocks,
+        ganetiHost.blocked,
+        ganetiHost.calls,
+      ])
+        gone.clear();
+    },
+    networkChanged: () => markOutdatedCopies(ganeti),
+  });
+}
+
+/** The daemon has no time limit, and virtual time never reaches this value. */
+const FOREVER_MS = 1e12;
+
+/** Runs the real daemon in the background. */
+function startMaintenanceDaemon(world: World, host: SimHost): Outcome {
+  const run = async (env: Env): Promise<void> => {
+    await runMaintenanceDaemon(env, { noVoting: true });
+  };
+  world.start(host, { vars: {}, timeoutMs: FOREVER_MS, run });
+  return { kind: 'exited', code: 0, stdout: '', stderr: '', durationMs: 0 };
+}
+
+function makeHost(host: SimHost): GanetiHost {
+  return {
+    host,
+    daemons: new Map(),
+    starting: new Map(),
+    startingCount: 0,
+    staleSockets: new Set(),
+    memory: undefined,
+    distributedSsconf: undefined,
+    distributing: undefined,
+    locks: new Map(),
+    pendingLocks: new Map(),
+    jobs: new Map(),
+    lastJob: 0,
+    running: new Map(),
+    instances: new Set(),
+    copies: new Map(),
+    calls: new Set(),
+    blocked: new Map(),
+    bootedMs: 0,
+    daemonEnded: () => {},
+  };
+}
+
+function install(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configuration, mond: boolean): void {
+  const { disk, ganetiName } = ganetiHost.host;
+  for (const program of ['gnt-cluster', 'ganeti-noded', ...(mond ? ['ganeti-mond'] : [])]) {
+    disk.put(`/usr/sbin/${program}`, '', { mode: 0o755 });
+  }
+  disk.put(`${DATA_DIR}/hmac.key`, KEY, { base64: true, mode: 0o440 });
+  disk.put(`${DATA_DIR}/server.pem`, 'server certificate\n', { mode: 0o440 });
+  disk.put(`${DATA_DIR}/client.pem`, `certificate of ${ganetiName}\n`, { mode: 0o440 });
+  writeConfigFiles(ganetiHost, config);
+  addComputedProcFiles(ganeti, ganetiHost);
+}

@@ -1,0 +1,394 @@
+import type { Opcode } from '../../../src/ganeti/opcodes.ts';
+import { SCENARIO_START_MS } from '../world/process.ts';
+import {
+  type Configuration,
+  candidateStats,
+  findNode,
+  masterOf,
+  type NodeEntry,
+  type NodeFlags,
+  withCluster,
+  withGroup,
+  withInstance,
+  withNode,
+} from './config.ts';
+import { instanceOpcode } from './instance-jobs.ts';
+import { instanceOf } from './instances.ts';
+import { bringUpMasterIp, callNode, commit, LIMIT_MS, takeDownMasterIp, waitForAnswer } from './network.ts';
+import {
+  DATA_DIR,
+  type Ganeti,
+  type GanetiHost,
+  OpcodeError,
+  type Operation,
+  type Task,
+  wallClockSeconds,
+} from './state.ts';
+
+/** Ganeti saves the node twice if its role changes (run, 3.0.2). */
+const ROLE_CHANGE_SAVES = 2;
+
+const FLAGS = ['offline', 'drained', 'master_candidate'] as const;
+
+/** OP_NODE_SET_PARAMS, in the same order as lib/cmdlib/node.py:484-893. */
+async function setNodeParams(operation: Operation): Promise<readonly (readonly [string, string])[]> {
+  const { ganeti, task, op, config } = operation;
+  const node = nodeOf(config(), op.node_name);
+  const target = ganeti.findHost(node.name);
+  checkRequest(operation, node);
+  const wanted = await resolveFlags(operation, node);
+  // Hooks also run on the node itself. If the node does not answer, the job continues after the time limit. Offline
+  // nodes are not called.
+  if (!node.offline) await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
+  const changes = Object.entries(wanted).filter(([flag, value]) => Reflect.get(node, flag) !== value);
+  if (changes.length > 0) {
+    let next = withNode(config(), node, wanted, operation.now(), ROLE_CHANGE_SAVES);
+    if (op.auto_promote === true) next = promoteCandidates(next, operation.now());
+    await operation.save(next);
+    if (node.master_candidate && wanted.master_candidate === false && wanted.offline !== true) {
+      await callNode(ganeti, task, target, ({ host }) => host.disk.remove(`${DATA_DIR}/config.data`));
+    }
+    // Ganeti removes the node's ssh keys or adds them again.
+    await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
+  }
+  if (!node.offline) await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
+  return changes.map(([flag, value]) => [flag, value === true ? 'True' : 'False']);
+}
+
+function checkRequest({ op, config }: Operation, node: NodeEntry): void {
+  const roles = FLAGS.filter((flag) => typeof op[flag] === 'boolean');
+  if (roles.filter((flag) => op[flag] === true).length > 1) {
+    throw new OpcodeError(
+      'OpPrereqError',
+      "Can't set the node into more than one state at the same time",
+      'wrong_input',
+    );
+  }
+  if (roles.length > 0 && node.uuid === masterOf(config())?.uuid) {
+    throw new OpcodeError(
+      'OpPrereqError',
+      'The master role can be changed only via master-failover',
+      'wrong_input',
+    );
+  }
+  if (typeof op.powered === 'boolean' && node.oob_program === '') {
+    throw new OpcodeError(
+      'OpPrereqError',
+      `Cannot change the powered state of ${node.name}: it has no out-of-band program`,
+      'wrong_state',
+    );
+  }
+  const leavesPool =
+    node.master_candidate && (op.offline === true || op.drained === true || op.master_candidate === false);
+  if (!leavesPool || op.auto_promote === true) return;
+  const { now, desired } = candidateStats(config(), node);
+  if (now < desired) {
+    throw new OpcodeError(
+      'OpPrereqError',
+      `Not enough master candidates, please pass auto promote option to allow promotion (current ${now}, desired ${desired})`,
+      'wrong_state',
+    );
+  }
+}
+
+async function resolveFlags({ ganeti, task, op, config }: Operation, node: NodeEntry): Promise<NodeFlags> {
+  const powered: NodeFlags = typeof op.powered === 'boolean' ? { powered: op.powered } : {};
+  if (op.offline === true) {
+    if (node.offline) return powered;
+    return { ...powered, offline: true, drained: false, master_candidate: false };
+  }
+  if (op.drained === true) return { ...powered, drained: true, offline: false, master_candidate: false };
+  const flags: NodeFlags = {
+    ...powered,
+    ...(op.offline === false ? { offline: false } : {}),
+    ...(op.drained === false ? { drained: false } : {}),
+    ...(typeof op.master_candidate === 'boolean' ? { master_candidate: op.master_candidate } : {}),
+  };
+  if (node.offline && flags.offline === false) {
+    if (node.oob_program !== '' && !(flags.powered ?? node.powered)) {
+      throw new OpcodeError(
+        'OpPrereqError',
+        `Node ${node.name} needs to be turned on before its offline status can be reset`,
+        'wrong_state',
+      );
+    }
+    const nodeAnswer = await callNode(ganeti, task, ganeti.findHost(node.name), () => {});
+    if (nodeAnswer.kind === 'failed') {
+      throw new OpcodeError(
+        'OpPrereqError',
+        `Node ${node.name} can't be reached: ${nodeAnswer.message}`,
+        'wrong_state',
+      );
+    }
+  }
+  // Ganeti promotes the node even if it is not master capable (Ganeti issue 1682).
+  const returns = (node.offline && flags.offline === false) || (node.drained && flags.drained === false);
+  const { now, desired } = candidateStats({
+    ...config(),
+    nodes: { ...config().nodes, [node.uuid]: { ...node, ...flags } },
+  });
+  return returns && now < desired ? { ...flags, master_candidate: true } : flags;
+}
+
+/** Promotes nodes to master candidates until there are enough, in the order of the configuration. */
+function promoteCandidates(config: Configuration, now: number): Configuration {
+  let next = config;
+  for (const node of Object.values(config.nodes)) {
+    const stats = candidateStats(next);
+    if (stats.now >= stats.desired) break;
+    if (node.master_candidate || node.offline || node.drained || !node.master_capable) continue;
+    next = withNode(next, node, { master_candidate: true }, now);
+  }
+  return next;
+}
+
+/** Ganeti's rule for tags (Constants.hs:1288). */
+const TAG = /^[\w.+*/:@-]{1,128}$/;
+
+/** An object that has tags. `with` returns the configuration in which the object has other tags. */
+interface Tagged {
+  readonly tags: readonly string[];
+  with(tags: readonly string[]): Configuration;
+}
+
+/** OP_TAGS_SET and OP_TAGS_DEL. If one tag to remove is missing, Ganeti removes none (lib/cmdlib/tags.py:213). */
+async function changeTags(operation: Operation): Promise<null> {
+  const { op, save } = operation;
+  const given: readonly unknown[] = Array.isArray(op.tags) ? op.tags : [];
+  const tags = given.map(String);
+  const tagged = findTagged(operation);
+  const removes = op.OP_ID === 'OP_TAGS_DEL';
+  const missing = tags.filter((tag) => !tagged.tags.includes(tag));
+  if (removes && missing.length > 0) {
+    throw new OpcodeError('OpPrereqError', `Tag(s) ${missing.join(', ')} not found`, 'unknown_entity');
+  }
+  const wrong = tags.find((tag) => !TAG.test(tag));
+  if (wrong !== undefined)
+    throw new OpcodeError('OpPrereqError', `Tag '${wrong}' is not valid`, 'wrong_input');
+  const left = tagged.tags.filter((tag) => !tags.includes(tag));
+  await save(tagged.with(removes ? left : [...tagged.tags, ...new Set(missing)]));
+  return null;
+}
+
+function findTagged(operation: Operation): Tagged {
+  const { op, config, now } = operation;
+  switch (op.kind) {
+    case 'node': {
+      const node = nodeOf(config(), op.name);
+      return { tags: node.tags, with: (tags) => withNode(config(), node, { tags }, now()) };
+    }
+    case 'instance': {
+      const entry = instanceOf(operation, op.name);
+      return { tags: entry.tags, with: (tags) => withInstance(config(), { ...entry, tags }, now()) };
+    }
+    case 'nodegroup': {
+      const group = Object.values(config().nodegroups).find(({ name }) => name === op.name);
+      if (group === undefined) {
+        throw new OpcodeError('OpPrereqError', `Node group '${String(op.name)}' not found`, 'unknown_entity');
+      }
+      return { tags: group.tags, with: (tags) => withGroup(config(), { ...group, tags }, now()) };
+    }
+    default:
+      return {
+        tags: config().cluster.tags,
+        with: (tags) => withCluster(config(), { tags }, now()),
+      };
+  }
+}
+
+/** Time for Python, hooks on the master and the queue files. Waiting for other nodes is not included. */
+const OPCODE_MS = 600;
+
+const POWERCYCLE_MS = 5_000;
+
+const OOB_MS = 800;
+
+/** Executes one opcode and returns its result. The caller must hold the locks until then. Throws OpcodeError. */
+export async function runOpcode(ganeti: Ganeti, task: Task, op: Opcode, job: number): Promise<unknown> {
+  const fault = ganeti.faults.job?.(op, job);
+  if (fault !== undefined && 'stuck' in fault) await task.sleep(LIMIT_MS.slow);
+  if (fault !== undefined && 'slowMs' in fault) await task.sleep(fault.slowMs);
+  await task.sleep(OPCODE_MS / 2);
+  if (fault !== undefined && 'error' in fault) throw new OpcodeError(fault.error[0], ...fault.error[1]);
+  const result = await executeOpcode(operation(ganeti, task, op));
+  await task.sleep(OPCODE_MS / 2);
+  return result;
+}
+
+function operation(ganeti: Ganeti, task: Task, op: Opcode): Operation {
+  const { ganetiHost } = task;
+  return {
+    ...{ ganeti, task, op },
+    now: () => wallClockSeconds(ganetiHost.host, ganeti.world.clock.now(), SCENARIO_START_MS),
+    config: () => configOfWconfd(ganetiHost),
+    save: async (config) => {
+      if (config === ganetiHost.memory) return;
+      const saved = commit(ganeti, ganetiHost, config);
+      if (saved.kind === 'failed') throw new OpcodeError('ConfigurationError', saved.message);
+      await ganetiHost.distributing?.catch(() => {});
+      // This throws if wconfd or the host has gone down in the meantime.
+      await task.sleep(0);
+    },
+  };
+}
+
+function configOfWconfd({ memory, host }: GanetiHost): Configuration {
+  if (memory === undefined) throw new OpcodeError('OpExecError', `wconfd on ${host.ganetiName} is gone`);
+  return memory;
+}
+
+async function executeOpcode(operation: Operation): Promise<unknown> {
+  const { ganeti, task, op } = operation;
+  switch (op.OP_ID) {
+    case 'OP_NODE_SET_PARAMS':
+      return await setNodeParams(operation);
+    case 'OP_NODE_POWERCYCLE':
+      return await schedulePowerCycle(operation);
+    case 'OP_OOB_COMMAND':
+      return await runOobCommand(operation);
+    case 'OP_CLUSTER_REDIST_CONF': {
+      task.ganetiHost.distributedSsconf = undefined;
+      await operation.save(withCluster(operation.config(), {}, operation.now()));
+      return null;
+    }
+    case 'OP_CLUSTER_ACTIVATE_MASTER_IP': {
+      const problem = await bringUpMasterIp(ganeti, task);
+      if (problem !== undefined)
+        throw new OpcodeError('OpExecError', `Could not activate the master IP: ${problem}`);
+      return null;
+    }
+    case 'OP_CLUSTER_DEACTIVATE_MASTER_IP':
+      await takeDownMasterIp(ganeti, task);
+      return null;
+    case 'OP_TAGS_SET':
+    case 'OP_TAGS_DEL':
+      return await changeTags(operation);
+    case 'OP_TEST_DELAY':
+      return await runTestDelay(operation);
+    default:
+      // Other opcodes take some time and succeed without any effect.
+      return (await instanceOpcode(op.OP_ID)?.(operation)) ?? null;
+  }
+}
+
+/** Throws OpcodeError if the node does not exist. */
+function nodeOf(config: Configuration, name: unknown): NodeEntry {
+  const node = typeof name === 'string' ? findNode(config, name) : undefined;
+  if (node === undefined)
+    throw new OpcodeError('OpPrereqError', `Node ${String(name)} not found`, 'unknown_entity');
+  return node;
+}
+
+/**
+ * The node's own noded schedules the reboot. This is best effort: success does not prove that the node was ever down.
+ */
+async function schedulePowerCycle({ ganeti, task, op, config }: Operation): Promise<string> {
+  const node = nodeOf(config(), op.node_name);
+  if (node.uuid === masterOf(config())?.uuid && op.force !== true) {
+    throw new OpcodeError(
+      'OpPrereqError',
+      'The node is the master and the force parameter was not set',
+      'wrong_input',
+    );
+  }
+  const nodeAnswer = await callNode(ganeti, task, ganeti.findHost(node.name), (target) => {
+    const { boot } = target.host;
+    ganeti.world.clock.after(POWERCYCLE_MS, () => {
+      if (target.host.boot === boot) powerCycleHost(ganeti, target);
+    });
+  });
+  if (nodeAnswer.kind === 'failed')
+    throw new OpcodeError('OpExecError', `Failed to schedule the reboot: ${nodeAnswer.message}`);
+  return 'Reboot scheduled in 5 seconds';
+}
+
+function powerCycleHost({ world, rebootMs }: Ganeti, { host }: GanetiHost): void {
+  world.log(host, 'power-cycled by Ganeti');
+  world.powerOff(host);
+  world.clock.after(rebootMs, () => world.powerOn(host));
+}
+
+/**
+ * The job succeeds even if the out-of-band program fails or does not exist. The result has a status for each node.
+ */
+async function runOobCommand(operation: Operation): Promise<unknown> {
+  const { ganeti, task, op, config } = operation;
+  const names: readonly unknown[] = Array.isArray(op.node_names) ? op.node_names : [];
+  const nodes = names.map((name) => nodeOf(config(), name));
+  const down = op.command === 'power-off' || op.command === 'power-cycle';
+  for (const node of nodes) {
+    if (down && node.uuid === masterOf(config())?.uuid) {
+      throw new OpcodeError(
+        'OpPrereqError',
+        `${String(op.command)} is not allowed on the master node`,
+        'wrong_input',
+      );
+    }
+    if (op.command === 'power-off' && !node.offline && op.ignore_status !== true) {
+      throw new OpcodeError(
+        'OpPrereqError',
+        `Cannot power off node ${node.name} because it is not marked offline`,
+        'wrong_state',
+      );
+    }
+  }
+  const results: unknown[] = [];
+  for (const node of nodes) {
+    const target = ganeti.findHost(node.name);
+    if (node.oob_program === '' || target === undefined) {
+      results.push([
+        [0, node.name],
+        [3, null],
+      ]);
+      continue;
+    }
+    await task.sleep(OOB_MS);
+    const done = ganeti.faults.oob?.(target.host) !== false;
+    if (done) await switchPower(operation, target, node);
+    results.push([[0, node.name], done ? [0, null] : [2, null]]);
+  }
+  return results;
+}
+
+async function switchPower(operation: Operation, target: GanetiHost, node: NodeEntry): Promise<void> {
+  const { ganeti, op } = operation;
+  const { world } = ganeti;
+  switch (op.command) {
+    case 'power-off':
+      if (target.host.on) world.log(target.host, 'powered off by Ganeti');
+      world.powerOff(target.host);
+      break;
+    case 'power-on':
+      world.powerOn(target.host);
+      break;
+    case 'power-cycle':
+      powerCycleHost(ganeti, target);
+      return;
+    default:
+      return;
+  }
+  const powered = op.command === 'power-on';
+  if (node.powered !== powered) {
+    await operation.save(withNode(operation.config(), node, { powered }, operation.now()));
+  }
+}
+
+/** OP_TEST_DELAY on the given nodes. If one of them dies, the job waits for its answer until the time limit. */
+async function runTestDelay({ ganeti, task, op, config }: Operation): Promise<null> {
+  const names: readonly unknown[] = Array.isArray(op.on_nodes) ? op.on_nodes : [];
+  const nodes = names.map((name) => nodeOf(config(), name));
+  const targets = nodes.flatMap(({ name }) => ganeti.findHost(name) ?? []);
+  const afterMs = Number(op.duration ?? 0) * 1_000;
+  if (targets.length === 0) await task.sleep(afterMs);
+  const ends = await Promise.all(
+    targets.map((target) => {
+      const { host } = target;
+      const { boot } = host;
+      const given = (): boolean => host.boot === boot && ganeti.world.connected(task.ganetiHost.host, host);
+      return waitForAnswer(ganeti, task, target, LIMIT_MS.slow, { afterMs, given });
+    }),
+  );
+  const bad = ends.find((how) => how !== 'answered');
+  if (bad !== undefined) throw new OpcodeError('OpExecError', `Error during test delay: ${bad}`);
+  return null;
+}

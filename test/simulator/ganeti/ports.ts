@@ -1,0 +1,221 @@
+// What Ganeti's daemons answer over the network.
+
+import { NODE_REPAIRS_DIR } from '../../../src/env/paths.ts';
+import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
+import type { Daemon } from '../../../src/ganeti/daemons.ts';
+import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
+import type { TcpAnswer } from '../world/world.ts';
+import { type Configuration, masterOf } from './config.ts';
+import { stopMaster } from './daemons.ts';
+import { readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
+import { setLocalDrainFlag } from './queue.ts';
+import {
+  createTask,
+  DATA_DIR,
+  type Ganeti,
+  type GanetiHost,
+  isResponding,
+  runInBackground,
+} from './state.ts';
+
+/** Every ConfD packet begins with this text. */
+const CONFD_MAGIC = 'plj0';
+
+const CONFD_ANSWER_MS = 2;
+
+/** If the clocks differ by more than this, ConfD ignores the packet and sends no answer (Confd/Utils.hs:81). */
+const MAX_CLOCK_SKEW_SECONDS = 300;
+
+const SSH_PORT = 22;
+
+/** The answer of an HTTP server that has an internal error. */
+const HTTP_ERROR = { status: 500, body: '' } as const;
+
+const DAEMON_AT_TCP_PORT: Readonly<Record<number, Daemon>> = {
+  1811: 'ganeti-noded',
+  1815: 'ganeti-mond',
+  5080: 'ganeti-rapi',
+};
+
+/** Returns how a TCP port of this host reacts. Undefined if neither Ganeti nor SSH uses this port. */
+export function answerTcp(
+  ganeti: Ganeti,
+  to: GanetiHost,
+  port: number,
+  from: GanetiHost,
+): TcpAnswer | undefined {
+  const daemon = DAEMON_AT_TCP_PORT[port];
+  if (daemon === undefined && port !== SSH_PORT) return undefined;
+  if (daemon === undefined) return { kind: 'accepts', tls: false };
+  // On Debian, rapi listens only on the loopback address.
+  if (daemon === 'ganeti-rapi' && from !== to) return { kind: 'refuses' };
+  const process = to.daemons.get(daemon);
+  if (process === undefined) return { kind: 'refuses' };
+  if (!isResponding(process)) return { kind: 'hangs' };
+  const refuses = process.state === 'refusing';
+  switch (daemon) {
+    case 'ganeti-mond':
+      return { kind: 'accepts', tls: false, http: refuses ? HTTP_ERROR : { status: 200, body: '[1]' } };
+    case 'ganeti-rapi':
+      return { kind: 'accepts', tls: true, http: refuses ? HTTP_ERROR : { status: 401, body: '' } };
+    default:
+      return {
+        ...{ kind: 'accepts', tls: true },
+        post: (path, body) => (refuses ? HTTP_ERROR : answerNoded(ganeti, to, from, path, body)),
+      };
+  }
+}
+
+/** Answers the noded calls that the agents make themselves. Only master candidates may call. */
+function answerNoded(
+  ganeti: Ganeti,
+  to: GanetiHost,
+  from: GanetiHost,
+  path: string,
+  body: string,
+): { readonly status: number; readonly body: string } {
+  const known = to.host.disk.read(`${DATA_DIR}/ssconf_master_candidates`);
+  if (known.kind !== 'text' || !known.text.split('\n').includes(from.host.ganetiName)) {
+    return { status: 401, body: '' };
+  }
+  const payload = executeNodedCall(ganeti, path, to, JSON.parse(body));
+  return {
+    status: 200,
+    body: JSON.stringify(payload === undefined ? [false, `no ${path} here`] : [true, payload]),
+  };
+}
+
+function executeNodedCall(
+  ganeti: Ganeti,
+  path: string,
+  to: GanetiHost,
+  [argument, , vars]: readonly unknown[],
+): unknown {
+  const wallMs = SCENARIO_START_MS + ganeti.world.clock.now() + to.host.skewMs;
+  switch (path) {
+    // Answers at once, then does the work. The real noded also finishes it if the caller has timed out.
+    case '/node_stop_master':
+      runInBackground(stopMaster(ganeti, createTask(ganeti, to)));
+      return null;
+    case '/node_deactivate_master_ip':
+      runInBackground(takeDownMasterIp(ganeti, createTask(ganeti, to)));
+      return null;
+    case '/get_file_info': {
+      const file = to.host.disk.stat(String(argument));
+      return file.kind === 'file' ? [true, { size: file.size }] : [false, {}];
+    }
+    case '/jobqueue_set_drain_flag':
+      setLocalDrainFlag(ganeti, to, argument === true);
+      return null;
+    case '/master_node_name':
+      return readSsconfMaster(to);
+    case '/node_verify':
+      return { time: [Math.floor(wallMs / 1000), (wallMs % 1000) * 1000] };
+    case '/instance_list':
+      return [...to.instances];
+    case '/hooks_runner': {
+      const output = runHook(ganeti, to, String(argument), vars);
+      return output === undefined
+        ? []
+        : [[`${String(argument)}-post.d/ganeti-ha`, 2, JSON.stringify(output)]];
+    }
+    default:
+      return undefined;
+  }
+}
+
+/** A simulated script is a file with the JSON object that it prints. */
+export const DIAGNOSE_DIR = '/etc/ganeti/node-diagnose-commands';
+
+const REPAIR_COMMAND_MS = 30_000;
+
+/** The hooks of ganeti-ha on a node, see src/incidents/node-hook.ts. */
+function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: unknown): unknown {
+  const { disk } = host;
+  if (name === 'maintd-diagnose') {
+    const reports = disk.list(DIAGNOSE_DIR).flatMap((script) => {
+      const read = disk.read(`${DIAGNOSE_DIR}/${script}`);
+      return read.kind === 'text' ? [{ script, original: JSON.parse(read.text) }] : [];
+    });
+    return { reports, problems: [] };
+  }
+  const { GANETI_MAINTD_EVENT: event, GANETI_MAINTD_COMMAND: command } = Object(vars);
+  const file = `${NODE_REPAIRS_DIR}/${event}`;
+  const begun = disk.read(file);
+  if (begun.kind !== 'text') {
+    if (command === undefined) return { state: 'unknown' };
+    disk.put(file, String(world.clock.now()));
+    world.log(host, `repair command ${command} started`);
+    return { state: 'running' };
+  }
+  const isOver = world.clock.now() - Number(begun.text) >= REPAIR_COMMAND_MS;
+  return isOver ? { state: 'ended', code: 0, output: 'simulated' } : { state: 'running' };
+}
+
+/** Returns ConfD's reply to a signed packet. Undefined if ConfD does not reply. */
+export function answerConfdPacket(
+  { world }: Ganeti,
+  to: GanetiHost,
+  port: number,
+  payload: string,
+): { readonly afterMs: number; readonly payload: string } | undefined {
+  if (port !== CONFD_PORT || to.daemons.get('ganeti-confd')?.state !== 'working') return undefined;
+  const key = to.host.disk.readBase64(`${DATA_DIR}/hmac.key`);
+  if (key.kind !== 'text' || !payload.startsWith(CONFD_MAGIC)) return undefined;
+  const { msg, salt, hmac }: { msg: string; salt: string; hmac: string } = JSON.parse(
+    payload.slice(CONFD_MAGIC.length),
+  );
+  if (simulatedHmac(key.text, salt + msg) !== hmac) return undefined;
+  const now = (SCENARIO_START_MS + world.clock.now() + to.host.skewMs) / 1000;
+  if (Math.abs(now - Number(salt)) > MAX_CLOCK_SKEW_SECONDS) return undefined;
+  const { type, query, rsalt }: { type: number; query: string | null; rsalt: string } = JSON.parse(msg);
+  const config = readConfig(to);
+  const answer = answerConfdQuery(config, type, query);
+  const reply = JSON.stringify({
+    protocol: 1,
+    status: answer === undefined ? 1 : 0,
+    answer: answer ?? 0,
+    serial: config?.cluster.serial_no ?? 0,
+  });
+  const signed = { msg: reply, salt: rsalt, hmac: simulatedHmac(key.text, rsalt + reply) };
+  return { afterMs: CONFD_ANSWER_MS, payload: CONFD_MAGIC + JSON.stringify(signed) };
+}
+
+/** Returns undefined for an error, for example if this node has no configuration. */
+function answerConfdQuery(config: Configuration | undefined, type: number, query: string | null): unknown {
+  if (config === undefined) return undefined;
+  switch (type) {
+    case CONFD_REQUEST.ping:
+      return 'ok';
+    case CONFD_REQUEST.nodeRoleByName:
+      return roleNumber(config, query);
+    case CONFD_REQUEST.clusterMaster:
+      return masterOf(config)?.name;
+    case CONFD_REQUEST.configQuery:
+      return valueAt(config, query ?? '');
+    default:
+      return undefined;
+  }
+}
+
+/** Returns ConfD's number for a role: 0 master, 1 candidate, 2 offline, 3 drained, 4 regular. */
+function roleNumber(config: Configuration, name: string | null): number | undefined {
+  const node = Object.values(config.nodes).find((one) => one.name === name);
+  if (node === undefined) return undefined;
+  if (masterOf(config)?.uuid === node.uuid) return 0;
+  if (node.master_candidate) return 1;
+  if (node.offline) return 2;
+  return node.drained ? 3 : 4;
+}
+
+/** Reads the value at a JSON pointer (RFC 6901). */
+function valueAt(config: Configuration, pointer: string): unknown {
+  let value: unknown = config;
+  for (const key of pointer.split('/').slice(1)) {
+    value =
+      typeof value === 'object' && value !== null
+        ? Reflect.get(value, key.replaceAll('~1', '/').replaceAll('~0', '~'))
+        : undefined;
+  }
+  return value;
+}

@@ -1,0 +1,377 @@
+import type { Daemon } from '../../../src/ganeti/daemons.ts';
+import { describeException } from '../../../src/ganeti/luxi.ts';
+import type { Opcode } from '../../../src/ganeti/opcodes.ts';
+import { SCENARIO_START_MS } from '../world/process.ts';
+import { type Configuration, findNode } from './config.ts';
+import { hasLocalDisks } from './instances.ts';
+import { readConfig } from './network.ts';
+import { runOpcode } from './opcodes.ts';
+import {
+  createTask,
+  DATA_DIR,
+  type Ganeti,
+  type GanetiHost,
+  type JobStatus,
+  OpcodeError,
+  RUN_DIR,
+  runInBackground,
+  type SimJob,
+  type Task,
+  TaskEndedError,
+} from './state.ts';
+
+/** The name of an instance lock is this prefix and the instance name. */
+export const INSTANCE_LOCK = 'instance/';
+
+/** Returns the locks that an opcode needs: node names and `instance/NAME`. All locks are exclusive. */
+function locksOf(op: Opcode, config: Configuration): readonly string[] {
+  const all = Object.values(config.nodes).map(({ name }) => name);
+  const full = (names: readonly unknown[]): readonly string[] =>
+    names.flatMap((name) => (typeof name === 'string' ? [findNode(config, name)?.name ?? name] : []));
+  switch (op.OP_ID) {
+    case 'OP_NODE_SET_PARAMS':
+      // auto_promote may change any node (lib/cmdlib/node.py:533).
+      return op.auto_promote === true ? all : full([op.node_name]);
+    case 'OP_OOB_COMMAND':
+      return Array.isArray(op.node_names) && op.node_names.length > 0 ? full(op.node_names) : all;
+    case 'OP_TAGS_SET':
+    case 'OP_TAGS_DEL':
+      if (op.kind === 'instance') return [instanceLock(op.name)];
+      return op.kind === 'node' ? full([op.name]) : [];
+    case 'OP_TEST_DELAY':
+      return op.no_locks === false && Array.isArray(op.on_nodes) ? full(op.on_nodes) : [];
+    default:
+      if (!op.OP_ID.startsWith('OP_INSTANCE_')) return [];
+      return [instanceLock(op.instance_name), ...full(nodesOf(op, config) ?? all)];
+  }
+}
+
+function instanceLock(name: unknown): string {
+  return `${INSTANCE_LOCK}${String(name)}`;
+}
+
+/** Returns the nodes to lock. Undefined means all nodes, because the iallocator may choose any of them. */
+function nodesOf(op: Opcode, config: Configuration): readonly unknown[] | undefined {
+  const entry = config.instances[String(op.instance_name)];
+  if (entry === undefined) return [];
+  const own = [entry.primary_node, entry.secondary_node];
+  const allocated = typeof op.iallocator === 'string' && op.iallocator !== '';
+  switch (op.OP_ID) {
+    case 'OP_INSTANCE_FAILOVER':
+    case 'OP_INSTANCE_MIGRATE':
+      // Without a target node, an instance on shared storage may move to any node (instance_migration.py:86).
+      if (entry.disk_template === 'drbd' || hasLocalDisks(entry)) return own;
+      return typeof op.target_node === 'string' ? [entry.primary_node, op.target_node] : undefined;
+    case 'OP_INSTANCE_MOVE':
+      return [entry.primary_node, op.target_node];
+    case 'OP_INSTANCE_REPLACE_DISKS':
+      return allocated ? undefined : [...own, op.remote_node];
+    case 'OP_INSTANCE_RECREATE_DISKS':
+      return allocated ? undefined : Array.isArray(op.nodes) && op.nodes.length > 0 ? op.nodes : own;
+    default:
+      return [];
+  }
+}
+
+/** luxid starts a process for each job. */
+const JOB_START_MS = 300;
+
+/** How often a job checks its locks and the jobs on which it depends. */
+const LOCK_POLL_MS = 250;
+
+const UNFINISHED: readonly JobStatus[] = ['queued', 'waiting', 'canceling', 'running'];
+
+const DRAIN_FILE = `${DATA_DIR}/queue/drain`;
+
+export function isUnfinished({ status }: SimJob): boolean {
+  return UNFINISHED.includes(status);
+}
+
+export function isQueueDrained({ host: { disk } }: GanetiHost): boolean {
+  return disk.stat(DRAIN_FILE).kind !== 'missing';
+}
+
+/**
+ * Drains or undrains the job queue. The flag is a file on the master and on the other master candidates. Returns
+ * false if the file on this host could not be created or removed.
+ */
+export function setQueueDrained(ganeti: Ganeti, ganetiHost: GanetiHost, drained: boolean): boolean {
+  const already = drained === isQueueDrained(ganetiHost);
+  if (already && !drained) return false;
+  for (const { host } of [ganetiHost, ...otherCandidates(ganeti, ganetiHost)]) {
+    const done = drained ? host.disk.write(DRAIN_FILE, '') : host.disk.remove(DRAIN_FILE);
+    if (done.kind === 'failed' && host === ganetiHost.host) return false;
+  }
+  if (!already) ganeti.world.log(ganetiHost.host, drained ? 'queue drained' : 'queue undrained');
+  return true;
+}
+
+/** Changes the flag on this host only, as noded does. luxid reads only the flag of its own host. */
+export function setLocalDrainFlag(ganeti: Ganeti, { host }: GanetiHost, drained: boolean): void {
+  const done = drained ? host.disk.write(DRAIN_FILE, '') : host.disk.remove(DRAIN_FILE);
+  if (done.kind === 'done') ganeti.world.log(host, drained ? 'queue drained' : 'queue undrained');
+}
+
+/** Adds a job to the queue and starts it. Returns the job id. */
+export function addJob(ganeti: Ganeti, ganetiHost: GanetiHost, ops: readonly Opcode[]): number {
+  const id = ++ganetiHost.lastJob;
+  const status = 'queued';
+  const job: SimJob = {
+    ...{ id, ops, status, opstatus: ops.map(() => status), opresult: ops.map(() => null) },
+    receivedMs: wallMs(ganeti, ganetiHost),
+    endedMs: undefined,
+  };
+  storeJob(ganeti, ganetiHost, job);
+  ganeti.world.log(ganetiHost.host, `job ${id} submitted: ${ops.map(describeOpcode).join(', ')}`);
+  ganeti.faults.onJobAccepted?.(ganetiHost.host, ops, id);
+  startJob(ganeti, ganetiHost, id);
+  return id;
+}
+
+/** Returns Ganeti's one-line summary of an opcode. */
+export function summaryOf({ OP_ID: opId, ...op }: Opcode): string {
+  const { node_name: node, node_names: nodes, instance_name: instance, name } = op;
+  const of = [node, nodes, instance, name].find((one) => one !== undefined && one !== null);
+  const object = of === undefined ? '' : `(${Array.isArray(of) ? of.join(',') : String(of)})`;
+  return `${opId.replace('OP_', '')}${object}`;
+}
+
+/** Returns the summary and what the opcode changes. */
+function describeOpcode(op: Opcode): string {
+  const { tags, command, on_nodes: onNodes } = op;
+  const on = Array.isArray(onNodes) ? `(${onNodes.join(',')})` : '';
+  const flags = ['offline', 'drained', 'master_candidate']
+    .filter((flag) => typeof op[flag] === 'boolean')
+    .map((flag) => ` ${flag}=${String(op[flag])}`);
+  const detail = typeof command === 'string' ? ` ${command}` : '';
+  const what = Array.isArray(tags) ? ` ${tags.join(' ')}` : '';
+  return `${summaryOf(op)}${on}${flags.join('')}${detail}${what}`;
+}
+
+/** Cancels a job. Returns the answer of luxid's CancelJob. */
+export function cancelJob(
+  ganeti: Ganeti,
+  ganetiHost: GanetiHost,
+  id: number,
+  kill: boolean,
+): readonly [boolean, string] {
+  const job = ganetiHost.jobs.get(id);
+  if (job === undefined) return [false, `Job ${id} not found`];
+  const process = ganetiHost.running.get(id);
+  if (kill && process === undefined && isUnfinished(job)) {
+    finishJob(ganeti, ganetiHost, job, 'error', 'Job process died');
+    return [true, `Job ${id} has been already dead`];
+  }
+  if (job.status === 'queued' || job.status === 'waiting' || (kill && job.status === 'running')) {
+    if (process !== undefined) process.cancelled = true;
+    releaseLocks(ganetiHost, id);
+    finishJob(ganeti, ganetiHost, job, 'canceled', 'Job canceled by request');
+    return [true, `Job ${id} canceled`];
+  }
+  return [false, `Job ${id} is no longer waiting in the queue`];
+}
+
+/** luxid looks only this often for jobs that have lost their process (luxidJobqueuePollInterval). */
+const DEAD_JOBS_POLL_MS = 307_000;
+
+/**
+ * Handles the queue on disk when luxid starts. Queued jobs start. Jobs without a process are marked as failed later.
+ */
+export function resumeQueue(ganeti: Ganeti, ganetiHost: GanetiHost): void {
+  const luxid = ganetiHost.daemons.get('ganeti-luxid');
+  for (const job of ganetiHost.jobs.values())
+    if (job.status === 'queued' && !ganetiHost.running.has(job.id)) startJob(ganeti, ganetiHost, job.id);
+  ganeti.world.clock.after(DEAD_JOBS_POLL_MS, () => {
+    if (luxid?.isRunning !== true) return;
+    for (const job of ganetiHost.jobs.values())
+      if (isUnfinished(job) && !ganetiHost.running.has(job.id))
+        finishJob(ganeti, ganetiHost, job, 'error', 'Job process died');
+  });
+}
+
+/**
+ * Handles this host's jobs when a daemon has ended. Without luxid no queued job starts. The next luxid will start it.
+ * Without wconfd the running jobs fail.
+ */
+export function handleDaemonEnd(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon): void {
+  for (const [id, process] of [...ganetiHost.running]) {
+    const job = ganetiHost.jobs.get(id);
+    const queued = job?.status === 'queued';
+    if (daemon !== (queued ? 'ganeti-luxid' : 'ganeti-wconfd')) continue;
+    process.cancelled = true;
+    ganetiHost.running.delete(id);
+    releaseLocks(ganetiHost, id);
+    if (job !== undefined && !queued)
+      finishJob(ganeti, ganetiHost, job, 'error', 'wconfd does not answer any more');
+  }
+}
+
+/** The process of a job keeps this file locked. */
+function livelockOf(id: number): string {
+  return `${RUN_DIR}/livelocks/job_${id}`;
+}
+
+function startJob(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
+  const process = { cancelled: false };
+  ganetiHost.running.set(id, process);
+  ganetiHost.host.disk.write(livelockOf(id), '');
+  const task = createTask(ganeti, ganetiHost, () => !process.cancelled);
+  const over = runJob(ganeti, task, id).finally(() => {
+    if (ganetiHost.running.get(id) === process) ganetiHost.running.delete(id);
+    ganetiHost.host.disk.remove(livelockOf(id));
+    releaseLocks(ganetiHost, id);
+  });
+  runInBackground(over);
+}
+
+async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
+  const { ganetiHost } = task;
+  await task.sleep(JOB_START_MS);
+  if (!(await waitForDependencies(ganeti, task, id))) return;
+  const ops = ganetiHost.jobs.get(id)?.ops ?? [];
+  for (const [index, op] of ops.entries()) {
+    setOpcodeStatus(ganeti, ganetiHost, id, index, 'waiting', null);
+    try {
+      await acquireLocks(task, id, op);
+      while (ganeti.faults.waitsForLock?.(op) === true) await task.sleep(LOCK_POLL_MS);
+      setOpcodeStatus(ganeti, ganetiHost, id, index, 'running', null);
+      const result = await runOpcode(ganeti, task, op, id);
+      setOpcodeStatus(ganeti, ganetiHost, id, index, 'success', result);
+    } catch (error) {
+      if (error instanceof TaskEndedError) throw error;
+      const encoded = error instanceof OpcodeError ? error.encoded : ['OpExecError', [String(error)]];
+      setOpcodeStatus(ganeti, ganetiHost, id, index, 'error', encoded);
+      failRemainingOpcodes(ganeti, ganetiHost, id, index);
+      const job = ganetiHost.jobs.get(id);
+      const text = error instanceof OpcodeError ? describeException(...error.encoded) : String(error);
+      if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'error', text);
+      return;
+    } finally {
+      releaseLocks(ganetiHost, id);
+    }
+  }
+  const job = ganetiHost.jobs.get(id);
+  if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'success');
+}
+
+/** Ganeti does not execute the opcodes after a failed opcode (run, 3.0.2). */
+function failRemainingOpcodes(ganeti: Ganeti, ganetiHost: GanetiHost, id: number, failed: number): void {
+  const count = ganetiHost.jobs.get(id)?.ops.length ?? 0;
+  for (let index = failed + 1; index < count; index++) {
+    setOpcodeStatus(ganeti, ganetiHost, id, index, 'error', ['OpExecError', ['Preceding opcode failed']]);
+  }
+}
+
+async function waitForDependencies(ganeti: Ganeti, task: Task, id: number): Promise<boolean> {
+  const { ganetiHost } = task;
+  for (const op of ganetiHost.jobs.get(id)?.ops ?? []) {
+    for (const dependency of Array.isArray(op.depends) ? op.depends : []) {
+      const [on, wanted]: readonly unknown[] = Array.isArray(dependency) ? dependency : [];
+      const other = (): SimJob | undefined => ganetiHost.jobs.get(Number(on));
+      for (let job = other(); job !== undefined && isUnfinished(job); job = other())
+        await task.sleep(LOCK_POLL_MS);
+      const ended = other()?.status;
+      const accepted: readonly unknown[] = Array.isArray(wanted) ? wanted : [];
+      if (ended !== undefined && !accepted.includes(ended)) {
+        const job = ganetiHost.jobs.get(id);
+        const wants = accepted.map((one) => `'${String(one)}'`).join(', ');
+        const detail = `Dependency job ${String(on)} finished with status '${ended}', not one of ${wants} as required`;
+        if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'error', detail);
+        return false;
+      }
+    }
+  }
+  return true;
+}
+
+/**
+ * Takes the locks level by level, as Ganeti does. The job holds the instance lock while it waits for the node locks.
+ */
+async function acquireLocks(task: Task, id: number, op: Opcode): Promise<void> {
+  const isInstance = (name: string): boolean => name.startsWith(INSTANCE_LOCK);
+  await acquireLevel(task, id, (config) => locksOf(op, config).filter(isInstance));
+  // The instance may have moved while the job waited for its lock. So the nodes are read again.
+  await acquireLevel(task, id, (config) => locksOf(op, config).filter((name) => !isInstance(name)));
+}
+
+/** Waits until wconfd works and all these locks are free. Then takes all of them at once. */
+async function acquireLevel(
+  { ganetiHost, sleep }: Task,
+  id: number,
+  locks: (config: Configuration) => readonly string[],
+): Promise<void> {
+  for (;;) {
+    const config =
+      ganetiHost.daemons.get('ganeti-wconfd')?.state === 'working' ? ganetiHost.memory : undefined;
+    const wanted = config === undefined ? undefined : locks(config);
+    if (wanted?.every((name) => (ganetiHost.locks.get(name) ?? id) === id) === true) {
+      ganetiHost.pendingLocks.delete(id);
+      for (const name of wanted) ganetiHost.locks.set(name, id);
+      return;
+    }
+    if (wanted !== undefined) ganetiHost.pendingLocks.set(id, wanted);
+    await sleep(LOCK_POLL_MS);
+  }
+}
+
+function releaseLocks(ganetiHost: GanetiHost, id: number): void {
+  ganetiHost.pendingLocks.delete(id);
+  for (const [name, owner] of ganetiHost.locks) if (owner === id) ganetiHost.locks.delete(name);
+}
+
+function setOpcodeStatus(
+  ganeti: Ganeti,
+  ganetiHost: GanetiHost,
+  id: number,
+  index: number,
+  status: JobStatus,
+  result: unknown,
+): void {
+  const job = ganetiHost.jobs.get(id);
+  if (job === undefined) return;
+  const opstatus = job.opstatus.with(index, status);
+  const opresult = job.opresult.with(index, result);
+  const jobStatus = status === 'waiting' || status === 'running' ? status : job.status;
+  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult });
+}
+
+function finishJob(
+  ganeti: Ganeti,
+  ganetiHost: GanetiHost,
+  job: SimJob,
+  status: JobStatus,
+  text?: string,
+): void {
+  const open = (one: JobStatus): boolean => UNFINISHED.includes(one);
+  const opstatus = job.opstatus.map((one) => (open(one) ? status : one));
+  const opresult = job.opresult.map((one, index) =>
+    text !== undefined && open(job.opstatus[index] ?? 'success') ? ['OpExecError', [text]] : one,
+  );
+  storeJob(ganeti, ganetiHost, { ...job, status, opstatus, opresult, endedMs: wallMs(ganeti, ganetiHost) });
+  ganeti.world.log(ganetiHost.host, `job ${job.id} ${status}${text === undefined ? '' : `: ${text}`}`);
+}
+
+function wallMs({ world }: Ganeti, { host }: GanetiHost): number {
+  return SCENARIO_START_MS + world.clock.now() + host.skewMs;
+}
+
+/** Stores the job on this host and on the other master candidates that are reachable. */
+function storeJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
+  const ops = job.opstatus.map((status) => ({ status }));
+  const text = JSON.stringify({ id: job.id, ops, livelock: livelockOf(job.id) });
+  for (const other of [ganetiHost, ...otherCandidates(ganeti, ganetiHost)]) {
+    other.jobs.set(job.id, job);
+    other.host.disk.write(`${DATA_DIR}/queue/job-${job.id}`, text);
+    other.lastJob = Math.max(other.lastJob, job.id);
+  }
+}
+
+function otherCandidates(ganeti: Ganeti, ganetiHost: GanetiHost): readonly GanetiHost[] {
+  const config = ganetiHost.memory ?? readConfig(ganetiHost);
+  return Object.values(config?.nodes ?? {}).flatMap((node) => {
+    const other = node.master_candidate && !node.offline ? ganeti.findHost(node.name) : undefined;
+    if (other === undefined || other === ganetiHost || !ganeti.world.connected(ganetiHost.host, other.host))
+      return [];
+    return other.daemons.get('ganeti-noded')?.state === 'working' ? [other] : [];
+  });
+}

@@ -1,0 +1,229 @@
+import type { Daemon } from '../../../src/ganeti/daemons.ts';
+import type { Opcode } from '../../../src/ganeti/opcodes.ts';
+import type { SimHost, World } from '../world/world.ts';
+import type { Configuration } from './config.ts';
+
+export const DATA_DIR = '/var/lib/ganeti';
+
+/** Ganeti itself uses `/var/run/ganeti`. On Debian `/var/run` is a link to `/run`. */
+export const RUN_DIR = '/run/ganeti';
+
+export interface DaemonProcess {
+  readonly daemon: Daemon;
+  readonly pid: number;
+  /** `refusing`: answers with errors. `stuck`: runs but does not answer. `suspended`: stopped by SIGSTOP. */
+  state: 'working' | 'refusing' | 'stuck' | 'suspended';
+  isRunning: boolean;
+  /** Callbacks, called when the daemon works again and when it ends. Each callback removes itself. */
+  readonly listeners: Set<() => void>;
+}
+
+/** A daemon that waits for the result of Ganeti's vote, or the init script. */
+export interface StartingProcess {
+  /** Resolves when a signal has ended the process. */
+  readonly killed: Promise<'killed'>;
+  isRunning: boolean;
+}
+
+export type JobStatus = 'queued' | 'waiting' | 'canceling' | 'running' | 'canceled' | 'success' | 'error';
+
+/** A job as it is stored in the queue directory. Each change replaces the whole object. */
+export interface SimJob {
+  readonly id: number;
+  readonly ops: readonly Opcode[];
+  readonly status: JobStatus;
+  readonly opstatus: readonly JobStatus[];
+  readonly opresult: readonly unknown[];
+  /** In milliseconds since the epoch, by the clock of the master at that time. */
+  readonly receivedMs: number;
+  readonly endedMs: number | undefined;
+}
+
+/** The data of an instance in one place: on the disks of one node, or on shared storage. */
+export interface DiskCopy {
+  /** Increases by one when the instance is reinstalled, because this deletes the old data. */
+  readonly installation: number;
+  /**
+   * `behind`: outdated, because the instance ran without this copy. `incomplete`: a new mirror that is not
+   * synchronised yet. DRBD starts no instance on it. `blank`: empty.
+   */
+  readonly state: 'good' | 'behind' | 'incomplete' | 'blank';
+  /** In MiB. */
+  readonly disk: number;
+}
+
+/** The state of Ganeti on one host. */
+export interface GanetiHost {
+  readonly host: SimHost;
+  readonly daemons: Map<Daemon, DaemonProcess>;
+  /** Daemons that are still starting, and the init script. Key: process id. None of them has a pid file. */
+  readonly starting: Map<number, StartingProcess>;
+  /** How many starting processes there have been. New process ids are made from this number. */
+  startingCount: number;
+  /** Sockets that killed daemons left behind. Connections to them are refused. */
+  readonly staleSockets: Set<Daemon>;
+  /** The configuration in wconfd's memory. Undefined if wconfd does not run. */
+  memory: Configuration | undefined;
+  /** The ssconf files that last reached all nodes. If undefined, wconfd sends them with the next change. */
+  distributedSsconf: string | undefined;
+  /** Settles when wconfd has finished the current distribution of the configuration. */
+  distributing: Promise<void> | undefined;
+  /** Key: a node name or `instance/NAME`. Value: the job that holds the lock. */
+  readonly locks: Map<string, number>;
+  /** Key: a job that waits for locks. Value: these locks. */
+  readonly pendingLocks: Map<number, readonly string[]>;
+  /**
+   * The job queue on this host's disk. On the master it is the original. On other master candidates it is the copy
+   * that they received.
+   */
+  readonly jobs: Map<number, SimJob>;
+  lastJob: number;
+  /** Jobs that have a running process on this host. */
+  readonly running: Map<number, { cancelled: boolean }>;
+  /** Names of the instances that run here. */
+  readonly instances: Set<string>;
+  /** Instance data on the disks of this host, by instance name. It survives a power failure. */
+  readonly copies: Map<string, DiskCopy>;
+  /** Calls to noded on other hosts that have no answer yet. */
+  readonly calls: Set<OpenCall>;
+  /** Addresses to which nftables rejects TCP. Value: when the kernel removes the address, in simulated ms. */
+  readonly blocked: Map<string, number>;
+  bootedMs: number;
+  /** Called when a daemon has ended but the host is still on. */
+  daemonEnded: (daemon: Daemon) => void;
+}
+
+/** An open connection to a noded that does not answer. `ss --kill` closes it. */
+export interface OpenCall {
+  readonly address: string;
+  end(): void;
+}
+
+/** Faults that a scenario or a test can cause. Each function is called when the fault would take effect. */
+export interface GanetiFaults {
+  job?: (
+    op: Opcode,
+    job: number,
+  ) =>
+    | { readonly error: readonly [className: string, args: readonly string[]] }
+    | { readonly slowMs: number }
+    | { readonly stuck: true }
+    | undefined;
+  /** While this is true, the job keeps its node locks and waits for one more lock. */
+  waitsForLock?: (op: Opcode) => boolean;
+  /** These two cause no fault. They are called when luxid receives a submission, and when it accepts a job. */
+  onSubmission?: (host: SimHost, request: unknown) => void;
+  onJobAccepted?: (host: SimHost, ops: readonly Opcode[], job: number) => void;
+  /** Returns the error with which luxid rejects the job. Undefined: luxid accepts it. */
+  submissionError?: (ops: readonly Opcode[]) => string | undefined;
+  failover?: (host: SimHost) => 'exit-1-after' | 'dies' | 'refused' | undefined;
+  /** How long luxid needs for each answer, in milliseconds. */
+  luxiDelayMs?: (host: SimHost) => number | undefined;
+  /** If false, the out-of-band program fails. */
+  oob?: (target: SimHost) => boolean;
+}
+
+export interface Ganeti {
+  readonly world: World;
+  readonly hosts: readonly GanetiHost[];
+  readonly faults: GanetiFaults;
+  /** Instance data on shared storage, by instance name. */
+  readonly shared: Map<string, DiskCopy>;
+  /** The nodes between which DRBD replicates an instance, as last configured. Key: instance name. */
+  readonly mirrors: Map<string, readonly string[]>;
+  /** Memory and disk space of each node, in MiB. */
+  readonly nodeMemory: number;
+  readonly nodeDisk: number;
+  readonly startAtBoot: boolean;
+  /** How long a host is off during a power cycle, in milliseconds. */
+  readonly rebootMs: number;
+  hostState(host: SimHost): GanetiHost;
+  /** Finds a host by its Ganeti name. */
+  findHost(name: string): GanetiHost | undefined;
+}
+
+/** Work that ends when its host goes down: a program, a job process or a starting daemon. */
+export interface Task {
+  readonly ganetiHost: GanetiHost;
+  isRunning(): boolean;
+  /** Throws TaskEndedError if the work has ended in the meantime. */
+  sleep(ms: number): Promise<void>;
+}
+
+export class TaskEndedError extends Error {
+  constructor() {
+    super('what was under way here has ended');
+    this.name = 'TaskEndedError';
+  }
+}
+
+export function createTask(
+  { world }: Ganeti,
+  ganetiHost: GanetiHost,
+  canContinue: () => boolean = () => true,
+): Task {
+  const { boot } = ganetiHost.host;
+  const isRunning = (): boolean => ganetiHost.host.on && ganetiHost.host.boot === boot && canContinue();
+  return {
+    ganetiHost,
+    isRunning,
+    sleep: async (ms) => {
+      await world.clock.sleep(ms);
+      if (!isRunning()) throw new TaskEndedError();
+    },
+  };
+}
+
+/** Runs work in the background until it finishes or its host goes down. */
+export function runInBackground(work: Promise<unknown>): void {
+  work.catch((error: unknown) => {
+    if (!(error instanceof TaskEndedError)) throw error;
+  });
+}
+
+/** Returns a host's clock in whole seconds since the epoch, as Ganeti stores it. */
+export function wallClockSeconds(host: SimHost, nowMs: number, beganMs: number): number {
+  return Math.floor((beganMs + nowMs + host.skewMs) / 1000);
+}
+
+/** Returns whether the daemon reacts to signals and connections. It may still answer with errors. */
+export function isResponding({ state }: DaemonProcess): boolean {
+  return state === 'working' || state === 'refusing';
+}
+
+export function isWorking(ganetiHost: GanetiHost, daemon: Daemon): boolean {
+  return ganetiHost.daemons.get(daemon)?.state === 'working';
+}
+
+/**
+ * Returns the object, or throws an Error if it does not exist. A scenario with a wrong name must stop, because its
+ * result would be useless.
+ */
+export function mustExist<T>(thing: T | undefined, name: string): T {
+  if (thing === undefined) throw new Error(`there is no ${name} in the simulated world`);
+  return thing;
+}
+
+/** The error of a failed opcode. `encoded` is the form in which Ganeti stores it with the job. */
+export class OpcodeError extends Error {
+  readonly encoded: readonly [className: string, args: readonly string[]];
+
+  constructor(className: string, ...args: readonly string[]) {
+    super(args[0] ?? className);
+    this.name = 'OpcodeError';
+    this.encoded = [className, args];
+  }
+}
+
+/** An opcode that is being executed. */
+export interface Operation {
+  readonly ganeti: Ganeti;
+  readonly task: Task;
+  readonly op: Opcode;
+  /** Returns the master's clock in seconds since the epoch. */
+  now(): number;
+  /** Returns wconfd's current configuration. Throws OpcodeError if wconfd does not run. */
+  config(): Configuration;
+  /** Saves the configuration and waits until the other nodes have it or have timed out. Throws OpcodeError. */
+  save(config: Configuration): Promise<void>;
+}

@@ -1,0 +1,280 @@
+import { COROSYNC_CONF } from '../../../src/pacemaker/membership.ts';
+import type { SimHost, Timer, World } from '../world/world.ts';
+import { update } from '../world/world.ts';
+
+/** The quorum section of corosync.conf, see votequorum(5). */
+interface VoteOptions {
+  readonly twoNode: boolean;
+  readonly waitForAll: boolean;
+  readonly lastManStanding: boolean;
+}
+
+/** Whether these votes are a quorum. `allSeen`: `wait_for_all` is satisfied, all nodes were members together once. */
+export function hasQuorum(
+  options: VoteOptions,
+  votes: number,
+  expectedVotes: number,
+  allSeen: boolean,
+): boolean {
+  if (options.waitForAll && !allSeen) return false;
+  const needed = options.twoNode && expectedVotes === 2 ? 1 : Math.floor(expectedVotes / 2) + 1;
+  return votes >= needed;
+}
+
+/** Returns corosync.conf with these options. `gnt-ha status` reads it. */
+function buildCorosyncConf(
+  { twoNode, waitForAll, lastManStanding }: VoteOptions,
+  tokenMs: number,
+  names: readonly string[],
+): string {
+  const flag = (name: string, on: boolean): readonly string[] => (on ? [`  ${name}: 1`] : []);
+  return [
+    ...['totem {', `  token: ${tokenMs}`, '  token_coefficient: 0', '}', 'quorum {'],
+    ...flag('two_node', twoNode),
+    // `two_node` switches on `wait_for_all` by itself.
+    ...(waitForAll === twoNode ? [] : [`  wait_for_all: ${waitForAll ? 1 : 0}`]),
+    ...flag('last_man_standing', lastManStanding),
+    ...['}', 'nodelist {', ...names.flatMap((name) => ['  node {', `    name: ${name}`, '  }']), '}', ''],
+  ].join('\n');
+}
+
+/** One corosync membership. A new one is formed whenever a host joins or leaves. */
+export interface CorosyncMembership {
+  readonly sequence: number;
+  readonly hosts: readonly SimHost[];
+  readonly quorate: boolean;
+}
+
+export interface Corosync {
+  start(host: SimHost): void;
+  /** A clean stop: the other hosts know of it at once. */
+  stop(host: SimHost): void;
+  /** A sudden death: the other hosts notice it only after the token timeout. */
+  kill(host: SimHost): void;
+  /** The membership of this host. Undefined if corosync does not run there. */
+  membershipOfHost(host: SimHost): CorosyncMembership | undefined;
+}
+
+interface CorosyncOptions extends VoteOptions {
+  /** The token timeout. The consensus timeout is 1.2 times as long. */
+  readonly tokenMs: number;
+  /** The hosts that run corosync. Default: all. */
+  readonly hosts?: readonly SimHost[];
+}
+
+interface MembershipListener {
+  /** `restarted`: hosts whose corosync was restarted since the previous membership was formed. */
+  formed(membership: CorosyncMembership, restarted: readonly SimHost[]): void;
+}
+
+/** The default of corosync.conf(5): 3000 ms, and 650 ms more (`token_coefficient`) for each node beyond two. */
+export function defaultTokenMs(hosts: number): number {
+  return 3_000 + 650 * Math.max(0, hosts - 2);
+}
+
+/** Hosts that join or stop cleanly change the membership this fast. Only an unreachable host costs the two timeouts. */
+const AGREEMENT_MS = 150;
+
+/** The default of `last_man_standing_window` in votequorum(5). */
+const LAST_MAN_STANDING_MS = 10_000;
+
+interface Daemon {
+  readonly host: SimHost;
+  running: boolean;
+  /** How often corosync was started on this host. */
+  run: number;
+  membership: CorosyncMembership | undefined;
+  /** The `run` of each member when the membership was formed. */
+  runs: ReadonlyMap<SimHost, number>;
+  due: number | undefined;
+  allSeen: boolean;
+  expectedVotes: number;
+  lastSequence: number;
+}
+
+/** Simulates corosync on all hosts: their memberships and their quorum. */
+export class SimCorosync implements Corosync {
+  readonly #world: World;
+  readonly #options: CorosyncOptions;
+  readonly #listener: MembershipListener;
+  readonly #daemons: readonly Daemon[];
+  readonly #byHost: ReadonlyMap<SimHost, Daemon>;
+  /** Hosts that were stopped cleanly. The other hosts do not wait for them. */
+  readonly #cleanlyStopped = new Set<SimHost>();
+  #timer: Timer | undefined;
+
+  constructor(world: World, options: CorosyncOptions, listener: MembershipListener) {
+    this.#world = world;
+    this.#options = options;
+    this.#listener = listener;
+    const listed = options.hosts ?? world.hosts;
+    this.#daemons = listed.map((host) => newDaemon(host, listed.length));
+    this.#byHost = new Map(this.#daemons.map((daemon) => [daemon.host, daemon]));
+    const conf = buildCorosyncConf(
+      options,
+      options.tokenMs,
+      listed.map(({ name }) => name),
+    );
+    for (const { disk } of listed) disk.write(COROSYNC_CONF, conf);
+
+    world.hooks.push({
+      poweredOff: (host) => this.#stopDaemon(host),
+      networkChanged: () => this.#updateDueTimes(),
+    });
+  }
+
+  #runningOf(hosts: readonly SimHost[]): readonly Daemon[] {
+    return hosts.flatMap((host) => this.#byHost.get(host) ?? []).filter(isUp);
+  }
+
+  #components(): readonly (readonly Daemon[])[] {
+    const open = new Set(this.#daemons.filter(isUp));
+    const found: Daemon[][] = [];
+    for (const first of open) {
+      const component = [...open].filter((other) => this.#world.connected(first.host, other.host));
+      for (const one of component) open.delete(one);
+      found.push(component);
+    }
+    return found;
+  }
+
+  /**
+   * When these hosts form a new membership. If a host is unreachable, they wait for the token timeout and then the
+   * consensus timeout. A host that joins meanwhile ends the first wait.
+   */
+  #dueOf(component: readonly Daemon[]): number | undefined {
+    if (isSettled(component)) return undefined;
+    const now = this.#world.clock.now();
+    const unresponsive = component.some(({ membership }) =>
+      membership?.hosts.some(
+        (host) => !this.#cleanlyStopped.has(host) && !component.some((one) => one.host === host),
+      ),
+    );
+    if (!unresponsive) return now + AGREEMENT_MS;
+    const known = component.flatMap(({ due }) => due ?? []);
+    if (known.length === 0) return now + Math.round(2.2 * this.#options.tokenMs);
+    const news = component.some(({ due }) => due === undefined);
+    return Math.min(...known, ...(news ? [now + Math.round(1.2 * this.#options.tokenMs)] : []));
+  }
+
+  #updateDueTimes(): void {
+    for (const component of this.#components()) {
+      const due = this.#dueOf(component);
+      for (const one of component) one.due = due;
+    }
+    this.#setTimer();
+  }
+
+  #setTimer(): void {
+    this.#timer?.cancel();
+    const dues = this.#daemons.filter(isUp).flatMap(({ due }) => due ?? []);
+    if (dues.length === 0) return;
+    this.#timer = this.#world.clock.after(Math.min(...dues) - this.#world.clock.now(), () =>
+      this.#formDueMemberships(),
+    );
+  }
+
+  #formDueMemberships(): void {
+    const now = this.#world.clock.now();
+    for (const component of this.#components()) {
+      if (component.some(({ due }) => due !== undefined && due <= now)) this.#form(component);
+    }
+    this.#setTimer();
+  }
+
+  #form(component: readonly Daemon[]): void {
+    const restarted = component
+      .filter(({ host, run }) => component.some(({ runs }) => runs.has(host) && runs.get(host) !== run))
+      .map(({ host }) => host);
+    const sequence = Math.max(...component.map(({ lastSequence }) => lastSequence)) + 4;
+    const runs = new Map(component.map(({ host, run }) => [host, run]));
+    const allSeen = component.length === this.#daemons.length || component.some((one) => one.allSeen);
+    const expectedVotes = Math.max(component.length, ...component.map((one) => one.expectedVotes));
+    const quorate = hasQuorum(this.#options, component.length, expectedVotes, allSeen);
+    const membership: CorosyncMembership = { sequence, hosts: component.map(({ host }) => host), quorate };
+    for (const one of component) {
+      update(one, {
+        membership,
+        runs,
+        due: undefined,
+        allSeen,
+        expectedVotes,
+        lastSequence: sequence,
+      });
+      storeSequence(one, this.#world.hosts.indexOf(one.host) + 1);
+    }
+    this.#listener.formed(membership, restarted);
+    if (this.#options.lastManStanding)
+      this.#world.clock.after(LAST_MAN_STANDING_MS, () => this.#lowerExpectedVotes(membership));
+  }
+
+  #lowerExpectedVotes(membership: CorosyncMembership): void {
+    const still = this.#runningOf(membership.hosts).filter((one) => one.membership === membership);
+    if (!membership.quorate || still.length !== membership.hosts.length || still.length < 2) return;
+    for (const one of still) one.expectedVotes = still.length;
+  }
+
+  #stopDaemon(host: SimHost): void {
+    const daemon = this.#byHost.get(host);
+    if (daemon === undefined) return;
+    // `lastSequence` stays, because corosync keeps it on disk: each new ring id must be higher than all earlier ones.
+    update(daemon, { running: false, membership: undefined, runs: new Map(), due: undefined });
+  }
+
+  start(host: SimHost): void {
+    const daemon = this.#byHost.get(host);
+    if (daemon === undefined || daemon.running || !host.on) return;
+    const expectedVotes = this.#daemons.length;
+    update(daemon, { running: true, run: daemon.run + 1, allSeen: false, expectedVotes });
+    this.#cleanlyStopped.delete(host);
+    this.#updateDueTimes();
+  }
+
+  stop(host: SimHost): void {
+    this.#stopDaemon(host);
+    this.#cleanlyStopped.add(host);
+    this.#updateDueTimes();
+  }
+
+  kill(host: SimHost): void {
+    this.#stopDaemon(host);
+    this.#updateDueTimes();
+  }
+
+  membershipOfHost(host: SimHost): CorosyncMembership | undefined {
+    const daemon = this.#byHost.get(host);
+    return daemon !== undefined && isUp(daemon) ? daemon.membership : undefined;
+  }
+}
+
+function newDaemon(host: SimHost, expectedVotes: number): Daemon {
+  return {
+    host,
+    running: false,
+    run: 0,
+    membership: undefined,
+    runs: new Map(),
+    due: undefined,
+    allSeen: false,
+    expectedVotes,
+    lastSequence: 0,
+  };
+}
+
+function isUp({ running, host }: Daemon): boolean {
+  return running && host.on;
+}
+
+/** Whether exactly these hosts form one membership, and none of them was restarted since. */
+function isSettled(component: readonly Daemon[]): boolean {
+  const membership = component[0]?.membership;
+  if (membership === undefined || membership.hosts.length !== component.length) return false;
+  return component.every((one) => one.membership === membership && one.runs.get(one.host) === one.run);
+}
+
+/** Stores the ring id as corosync does (exec/main.c): a uint64 in the machine's byte order. */
+function storeSequence({ host, lastSequence }: Daemon, id: number): void {
+  const bytes = Buffer.alloc(8);
+  bytes.writeBigUInt64LE(BigInt(lastSequence));
+  host.disk.put(`/var/lib/corosync/ringid_${id}`, bytes.toString('base64'), { base64: true });
+}

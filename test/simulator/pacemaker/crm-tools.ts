@@ -1,0 +1,425 @@
+import type { Outcome } from '../../../src/env/env.ts';
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
+import { SCENARIO_START_MS } from '../world/process.ts';
+import type { SimHost } from '../world/world.ts';
+import {
+  type Cluster,
+  type Configuration,
+  type FencingEvent,
+  flagsOf,
+  getRecord,
+  type Member,
+  type NodeStatus,
+  type Partition,
+  RESOURCES,
+  type ResourceId,
+  runningMembers,
+} from './model.ts';
+import { nodeStatesXml } from './remote.ts';
+import { countDevices } from './scheduler.ts';
+
+/** Writes the configuration to a member's disk, as Pacemaker does after each change. */
+export function writeCib({ configuration, members }: Cluster, member: Member): void {
+  if (member.isRemote) return;
+  const nodes = members.map(({ name, id }) => {
+    const pairs = [...(configuration.permanent.get(name) ?? [])];
+    return `<node id="${id}" uname="${name}"><instance_attributes id="nodes-${id}">${nvpairs(`nodes-${id}`, pairs)}</instance_attributes></node>`;
+  });
+  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="0"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration)}</configuration></cib>\n`;
+  const before = member.host.disk.read(CIB_FILE);
+  if (before.kind !== 'text' || before.text !== text) member.host.disk.put(CIB_FILE, text, { mode: 0o600 });
+}
+
+/** Only shows that the resources exist, and whether the clone has `notify`. */
+function resourcesXml({ configured, cloneNotify }: Configuration): string {
+  if (!configured) return '<resources/>';
+  const [node, master] = ['ganeti-node', 'ganeti-master'].map(
+    (type) => `<primitive id="${type}" class="ocf" provider="ganeti" type="${type}"/>`,
+  );
+  const notify = nvpairs('ganeti-node-clone', [['notify', String(cloneNotify)]]);
+  const meta = `<meta_attributes id="ganeti-node-clone-meta">${notify}</meta_attributes>`;
+  return `<resources><clone id="ganeti-node-clone">${meta}${node}</clone>${master}</resources>`;
+}
+
+/** The cluster options, and the property sets that other programs keep in Pacemaker's configuration. */
+function crmConfigXml(configuration: Configuration, { properties }: Member): string {
+  const options = {
+    'stonith-enabled': String(configuration.stonithEnabled),
+    'stonith-action': configuration.stonithAction,
+    'no-quorum-policy': configuration.noQuorumPolicy,
+    'maintenance-mode': String(configuration.maintenanceMode),
+  };
+  const sets = [...properties.sets].map(([id, set]) => propertySet(id, [...set]));
+  return `<crm_config>${propertySet('cib-bootstrap-options', Object.entries(options))}${sets.join('')}</crm_config>`;
+}
+
+/** Sets a property on all members of a partition, because they share one configuration. Undefined deletes it. */
+function setProperty(members: readonly Member[], set: string, name: string, value: string | undefined): void {
+  const { version, sets } = newestProperties(members);
+  const pairs = new Map(sets.get(set));
+  if (value === undefined) pairs.delete(name);
+  else pairs.set(name, value);
+  const properties = { version: version + 1, sets: new Map([...sets, [set, pairs]]) };
+  for (const member of members) member.properties = properties;
+}
+
+/** When members meet, all of them copy the newest configuration. */
+export function shareProperties(members: readonly Member[]): void {
+  const properties = newestProperties(members);
+  for (const member of members) member.properties = properties;
+}
+
+function newestProperties(members: readonly Member[]): Member['properties'] {
+  const [newest] = members.map(({ properties }) => properties).toSorted((a, b) => b.version - a.version);
+  return newest ?? { version: 0, sets: new Map() };
+}
+
+function propertySet(id: string, pairs: readonly (readonly [string, string])[]): string {
+  return `<cluster_property_set id="${id}">${nvpairs(id, pairs)}</cluster_property_set>`;
+}
+
+function nvpairs(id: string, pairs: readonly (readonly [string, string])[]): string {
+  return pairs
+    .map(([name, value]) => `<nvpair id="${id}-${name}" name="${name}" value="${escapeXml(value)}"/>`)
+    .join('');
+}
+
+function escapeXml(text: string): string {
+  return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('"', '&quot;');
+}
+
+const FLAGS =
+  'orphaned="false" blocked="false" managed="true" failed="false" failure_ignored="false" nodes_running_on';
+
+/** The output of `crm_mon --exclude=all --include=resources,bans,failcounts` (2.1.5) in this partition. */
+function crmMonResourcesXml({ nodes }: Partition, configuration: Configuration): string {
+  const promotable = configuration.masterForm === 'promotable';
+  const active = (resource: ResourceId): readonly NodeStatus[] =>
+    [...nodes.values()].filter(({ history }) => getRecord(history, resource).active);
+  const roleOf = ({ history }: NodeStatus): string => {
+    if (!promotable) return 'Started';
+    return getRecord(history, 'ganeti-master').promoted ? 'Promoted' : 'Unpromoted';
+  };
+  const clones = active('ganeti-node').map((one) => instance('ganeti-node', 'ganeti-node', 'Started', one));
+  const agent = promotable ? 'ganeti-master-promotable' : 'ganeti-master';
+  const disabled = configuration.disabled.has('ganeti-master') ? '" target_role="Stopped' : '';
+  const stopped = instance('ganeti-master', agent, `Stopped${disabled}`, undefined);
+  const found = active('ganeti-master').map((one) => instance('ganeti-master', agent, roleOf(one), one));
+  const masters = found.length === 0 ? [stopped] : found;
+  return `<pacemaker-result api-version="2.25" request="crm_mon --one-shot --output-as=xml --exclude=all --include=resources,bans,failcounts">
+  <resources>
+${clone('ganeti-node-clone', false, clones)}
+${promotable ? clone('ganeti-master-clone', true, masters) : masters.join('\n')}
+  </resources>
+${failuresXml([...nodes.values()], configuration)}${bansXml(configuration)}  <status code="0" message="OK"/>
+</pacemaker-result>
+`;
+}
+
+/** The location rule on `ganeti-master-candidate` is left out, because that attribute tells the same. */
+function bansXml({ rules }: Configuration): string {
+  const lines = rules
+    .filter(({ score }) => score === 'ban')
+    .map(
+      ({ resource, node }) =>
+        `    <ban id="cli-ban-${resource}-on-${node}" resource="${resource}" node="${node}" weight="-1000000" promoted-only="false"/>\n`,
+    );
+  return `  <bans>\n${lines.join('')}  </bans>\n`;
+}
+
+function failuresXml(nodes: readonly NodeStatus[], { migrationThreshold }: Configuration): string {
+  const lines = nodes.map(({ member, history }) => {
+    const { failCount } = getRecord(history, 'ganeti-master');
+    const failed = `<resource_history id="ganeti-master" migration-threshold="${migrationThreshold}" fail-count="${failCount}"/>`;
+    return failCount === 0 ? '' : `    <node name="${member.name}">${failed}</node>\n`;
+  });
+  return `  <node_history>\n${lines.join('')}  </node_history>\n`;
+}
+
+function clone(id: string, multiState: boolean, instances: readonly string[]): string {
+  return `    <clone id="${id}" multi_state="${multiState}" unique="false" managed="true" disabled="false" failed="false" failure_ignored="false">
+${instances.join('\n')}
+    </clone>`;
+}
+
+function instance(id: ResourceId, agent: string, role: string, on: NodeStatus | undefined): string {
+  const head = `<resource id="${id}" resource_agent="ocf:ganeti:${agent}" role="${role}" active="${on !== undefined}"`;
+  if (on === undefined) return `    ${head} ${FLAGS}="0"/>`;
+  const { name, id: number } = on.member;
+  return `    ${head} ${FLAGS}="1">
+      <node name="${name}" id="${number}" cached="true"/>
+    </resource>`;
+}
+
+const REQUEST =
+  'crm_mon --one-shot --output-as=xml --exclude=all --include=dc,options,nodes,attributes,fencing --fence-history=3';
+
+const VERSION = '2.1.5-a3f44794f94';
+
+const DISCONNECTED = `<pacemaker-result api-version="2.25" request="${REQUEST}">
+  <status code="102" message="Not connected">
+    <errors>
+      <error>error: Could not connect to launcher: Connection refused</error>
+      <error>crm_mon: Connection to cluster failed: Connection refused</error>
+    </errors>
+  </status>
+</pacemaker-result>
+`;
+
+/**
+ * The output of crm_mon on this member (2.1.5). Nodes come from the partition's status section, fencing events from
+ * the member's own history.
+ */
+function crmMonXml(
+  partition: Partition,
+  configuration: Configuration,
+  member: Member,
+  nowMs: number,
+): string {
+  const { dc, quorate } = partition;
+  const nodes = [...partition.nodes.values()];
+  const currentDc =
+    dc === undefined
+      ? '<current_dc present="false"/>'
+      : `<current_dc present="true" version="${VERSION}" name="${dc.name}" id="${dc.id}" with_quorum="${quorate}" mixed_version="false"/>`;
+  return `<pacemaker-result api-version="2.25" request="${REQUEST}">
+  <pacemakerd sys_from="pacemakerd" state="running" last_updated="${timeText(SCENARIO_START_MS + nowMs)}"/>
+  <summary>
+    ${currentDc}
+    <cluster_options stonith-enabled="${configuration.stonithEnabled}" symmetric-cluster="true" no-quorum-policy="${configuration.noQuorumPolicy}" maintenance-mode="${configuration.maintenanceMode}" stop-all-resources="false" stonith-timeout-ms="60000" priority-fencing-delay-ms="0"/>
+  </summary>
+  <nodes>
+${nodes.map((status) => nodeLine(status, configuration, partition)).join('\n')}
+  </nodes>
+${attributesXml(nodes, configuration)}${historyXml(member.fencings)}  <status code="0" message="OK"/>
+</pacemaker-result>
+`;
+}
+
+function nodeLine(status: NodeStatus, configuration: Configuration, { dc, devices }: Partition): string {
+  const { member, history, crmd, inCcm } = status;
+  const flags = flagsOf(status, configuration);
+  const agents = RESOURCES.filter((resource) => getRecord(history, resource).active).length;
+  const active = flags.counts ? agents + countDevices(devices, member.name) : 0;
+  const featureSet = crmd ? ' feature_set="3.16.1"' : inCcm ? ' feature_set="&lt;3.15.1"' : '';
+  return `    <node name="${member.name}" id="${member.id}" online="${flags.online || status.connecting === true}" standby="${flags.standby}" standby_onfail="false" maintenance="${flags.maintenance}" pending="${flags.pending}" unclean="${flags.unclean}" health="green"${featureSet} shutdown="${flags.shutdown}" expected_up="${flags.expectedUp}" is_dc="${member === dc}" resources_running="${active}" type="${member.isRemote ? 'remote' : 'member'}"/>`;
+}
+
+/** crm_mon lists attributes of online nodes only, and never `standby` (pe_output.c, node_attribute_list). */
+function attributesXml(nodes: readonly NodeStatus[], configuration: Configuration): string {
+  const shown = nodes.flatMap((status) => {
+    if (!flagsOf(status, configuration).online || !status.crmd) return [];
+    const { member } = status;
+    const permanent = configuration.permanent.get(member.name) ?? new Map<string, string>();
+    const all = [...permanent, ...member.attributes].filter(([name]) => name !== 'standby').toSorted();
+    if (all.length === 0) return [];
+    const lines = all.map(
+      ([name, value]) => `      <attribute name="${escapeXml(name)}" value="${escapeXml(value)}"/>`,
+    );
+    return [`    <node name="${member.name}">\n${lines.join('\n')}\n    </node>`];
+  });
+  return shown.length === 0 ? '' : `  <node_attributes>\n${shown.join('\n')}\n  </node_attributes>\n`;
+}
+
+/** Pending fencing events come first, then the newest. */
+function historyXml(fencings: readonly FencingEvent[]): string {
+  if (fencings.length === 0) return '';
+  const sorted = fencings.toReversed();
+  const ordered = [
+    ...sorted.filter(({ status }) => status === 'pending'),
+    ...sorted.filter(({ status }) => status !== 'pending'),
+  ];
+  return `  <fence_history>\n${ordered.map(eventLine).join('\n')}\n  </fence_history>\n`;
+}
+
+function eventLine(event: FencingEvent): string {
+  const { action, target, client, origin, status, delegate, completedMs } = event;
+  const end =
+    completedMs === undefined
+      ? ' extended-status="0"'
+      : ` delegate="${delegate}" completed="${timeText(completedMs)}"`;
+  return `    <fence_event action="${action}" target="${target}" client="${client}" origin="${origin}" status="${status}"${end}/>`;
+}
+
+function timeText(ms: number): string {
+  return `${new Date(ms).toISOString().slice(0, 19).replace('T', ' ')}Z`;
+}
+
+/** Pacemaker's exit codes CRM_EX_DISCONNECT, CRM_EX_QUORUM and CRM_EX_USAGE. */
+const EXIT_DISCONNECTED = 102;
+
+const EXIT_NO_QUORUM = 106;
+
+const EXIT_USAGE = 64;
+
+/** How long these programs take on an idle machine. */
+const CRM_MON_MS = 25;
+
+const SMALL_PROGRAM_MS = 10;
+
+/** Adds Pacemaker's command line programs, with the options that ganeti-ha uses. */
+export function addCrmPrograms(
+  cluster: Cluster,
+  changed: (partition: Partition) => void,
+  setPermanent: (node: string, name: string, value: string | undefined) => void,
+): void {
+  const { world, members, faults } = cluster;
+  const memberOf = (host: SimHost): Member | undefined =>
+    members.find((one) => one.host === host && one.pacemaker === 'running');
+
+  const program = (
+    name: string,
+    takesMs: number,
+    answer: (call: ProgramCall) => Outcome,
+    disconnected = '',
+  ): void => {
+    world.programs.set(name, async (host, { args }) => {
+      const fault = faults.program?.(host, name);
+      if (fault === 'hang') return await new Promise<never>(() => {});
+      await world.clock.sleep(takesMs);
+      if (fault === 'fail') return exited(1, '', `${name}: Connection timed out`);
+      const member = memberOf(host);
+      if (member?.partition === undefined)
+        return exited(EXIT_DISCONNECTED, disconnected, `error: ${name}: Not connected`);
+      return answer({ cluster, changed, setPermanent, member, partition: member.partition, args });
+    });
+  };
+
+  program('crm_mon', CRM_MON_MS, runCrmMon, DISCONNECTED);
+  program('crm_node', SMALL_PROGRAM_MS, runCrmNode);
+  program('attrd_updater', SMALL_PROGRAM_MS, runAttrdUpdater);
+  program('crm_attribute', SMALL_PROGRAM_MS, runCrmAttribute);
+  program('cibadmin', SMALL_PROGRAM_MS, runCibadmin);
+  program('crm_resource', SMALL_PROGRAM_MS, runCrmResource);
+}
+
+/** One run of a program on a member. */
+interface ProgramCall {
+  readonly cluster: Cluster;
+  readonly member: Member;
+  readonly partition: Partition;
+  readonly args: readonly string[];
+  changed(partition: Partition): void;
+  setPermanent(node: string, name: string, value: string | undefined): void;
+}
+
+function runCrmMon({ cluster, member, partition, args }: ProgramCall): Outcome {
+  return args.some((word) => word.startsWith('--include=resources'))
+    ? exited(0, crmMonResourcesXml(partition, cluster.configuration))
+    : exited(0, crmMonText(cluster, partition, member));
+}
+
+function runCrmNode({ cluster, member, partition, args }: ProgramCall): Outcome {
+  switch (args[0]) {
+    case '--list':
+    case '-l':
+      return exited(
+        0,
+        cluster.members.map((one) => (one.isRemote ? '' : crmNodeLine(partition, one))).join(''),
+      );
+    case '--quorum':
+    case '-q':
+      return exited(partition.quorate ? 0 : EXIT_NO_QUORUM, partition.quorate ? '1\n' : '0\n');
+    case '--name':
+    case '-n':
+      return exited(0, `${member.name}\n`);
+    default:
+      return exited(EXIT_USAGE, '', `crm_node: unknown option ${args[0] ?? ''}`);
+  }
+}
+
+function runAttrdUpdater(call: ProgramCall): Outcome {
+  const { member, args } = call;
+  const options = optionsOf(args);
+  const name = options.get('--name') ?? options.get('-n');
+  const node = options.get('--node') ?? options.get('-N') ?? member.name;
+  const value = options.get('--update') ?? options.get('-U');
+  const deleting = args.includes('--delete') || args.includes('-D');
+  if (name === undefined || (value === undefined && !deleting)) return exited(EXIT_USAGE, '', 'usage');
+  setAttribute(call, node, name, deleting ? undefined : value);
+  return exited(0, '');
+}
+
+function runCrmAttribute(call: ProgramCall): Outcome {
+  const { cluster, member, partition, args, changed, setPermanent } = call;
+  const options = optionsOf(args);
+  const promotion = options.get('--promotion');
+  const name = promotion === undefined ? options.get('--name') : `master-${promotion}`;
+  const value = options.get('--update');
+  const deleting = args.includes('--delete');
+  if (name === undefined || (value === undefined && !deleting)) return exited(EXIT_USAGE, '', 'usage');
+  if (options.get('--type') === 'crm_config') {
+    const set = options.get('--set-name') ?? 'cib-bootstrap-options';
+    const now = member.partition ?? partition;
+    const sharing = runningMembers(now, cluster.members);
+    setProperty(sharing, set, name, value);
+    for (const one of sharing) writeCib(cluster, one);
+    changed(now);
+  } else if (name === 'standby') setPermanent(options.get('--node') ?? member.name, name, value);
+  else setAttribute(call, options.get('--node') ?? member.name, name, value);
+  return exited(0, '');
+}
+
+function runCibadmin({ cluster, member, partition, args }: ProgramCall): Outcome {
+  return args.includes('--query')
+    ? exited(
+        0,
+        args.includes('--xpath') ? nodeStatesXml(partition) : crmConfigXml(cluster.configuration, member),
+      )
+    : exited(EXIT_USAGE, '', 'usage');
+}
+
+function runCrmResource({ cluster, args }: ProgramCall): Outcome {
+  const resource = RESOURCES.find((one) => one === optionsOf(args).get('--resource'));
+  if (!args.includes('--digests') || resource === undefined) return exited(EXIT_USAGE, '', 'usage');
+  const given = Object.entries(cluster.configuration.parameters[resource]);
+  const parameters = given.map(([name, value]) => ` ${name}="${escapeXml(value)}"`).join('');
+  const digest = `<digest type="all"><parameters${parameters}/></digest>`;
+  return exited(0, `<pacemaker-result><digests>${digest}</digests></pacemaker-result>`);
+}
+
+/** attrd keeps no attributes of a node outside this partition. */
+function setAttribute(
+  { cluster, partition, changed }: ProgramCall,
+  node: string,
+  name: string,
+  value: string | undefined,
+): void {
+  const target = cluster.members.find((one) => one.name === node);
+  if (target?.partition !== partition || target.attributes.get(name) === value) return;
+  if (value === undefined) target.attributes.delete(name);
+  else target.attributes.set(name, value);
+  changed(partition);
+}
+
+/** Returns the output of crm_mon on this member. It is computed only once for each state of the cluster. */
+export function crmMonText(cluster: Cluster, partition: Partition, member: Member): string {
+  const { configuration, world } = cluster;
+  const newest = member.fencings.at(-1);
+  const key = `${partition.version} ${configuration.epoch} ${member.fencings.length} ${newest?.status} ${newest?.completedMs}`;
+  if (partition.crmMon?.key !== key) {
+    const text = crmMonXml(partition, configuration, member, world.clock.now());
+    partition.crmMon = { key, text };
+  }
+  return partition.crmMon.text;
+}
+
+function crmNodeLine(partition: Partition, { id, name, host }: Member): string {
+  return `${id} ${name} ${partition.hosts.includes(host) ? 'member' : 'lost'}\n`;
+}
+
+/** Reads `--name value` and `--name=value`. */
+function optionsOf(args: readonly string[]): ReadonlyMap<string, string> {
+  const found = new Map<string, string>();
+  args.forEach((word, index) => {
+    const equals = word.indexOf('=');
+    const next = args[index + 1];
+    if (word.startsWith('--') && equals > 0) found.set(word.slice(0, equals), word.slice(equals + 1));
+    else if (word.startsWith('-') && next?.startsWith('-') === false) found.set(word, next);
+  });
+  return found;
+}
+
+export function exited(code: number, stdout: string, stderr = ''): Outcome {
+  return { kind: 'exited', code, stdout, stderr, durationMs: 0 };
+}

@@ -1,0 +1,313 @@
+// Calls the agents on a member: actions, notifications and recurring monitors.
+
+import { masterActions, nodeActions, promotableActions } from '../../../src/agent/actions.ts';
+import { runAgent } from '../../../src/ocf/run-agent.ts';
+import { type SimProcess, update } from '../world/world.ts';
+import {
+  agentName,
+  type CallFacts,
+  type CallResult,
+  type Cluster,
+  type Configuration,
+  getRecord,
+  isAttributeOn,
+  type Member,
+  type NotifyLists,
+  type Partition,
+  RESOURCES,
+  type RecurringMonitor,
+  type ResourceId,
+  runningMembers,
+} from './model.ts';
+import { isAsExpected, recordResult } from './results.ts';
+
+export function realAgents(masterForm: Cluster['configuration']['masterForm']): Cluster['agents'] {
+  return {
+    'ganeti-node': nodeActions,
+    'ganeti-master': masterForm === 'promotable' ? promotableActions : masterActions,
+  };
+}
+
+const metadata = (): Promise<string> => Promise.resolve('');
+
+/** Timeouts of the documented configuration. */
+const NODE_TIMEOUTS_MS: Timeouts = { start: 60_000, stop: 60_000, monitor: 30_000, notify: 60_000 };
+
+const MASTER_TIMEOUTS_MS = {
+  primitive: { start: 300_000, stop: 60_000, monitor: 30_000 },
+  promotable: { start: 60_000, stop: 60_000, promote: 300_000, demote: 300_000, monitor: 30_000 },
+} as const satisfies Readonly<Record<string, Timeouts>>;
+
+type Timeouts = Readonly<Record<string, number>>;
+
+const DEFAULT_TIMEOUT_MS = 20_000;
+
+/** Time from the DC's request to the start of the agent's process. */
+const DISPATCH_MS = 10;
+
+const GENERIC_ERROR = 1;
+
+interface CallOptions {
+  readonly intervalMs?: number;
+  readonly lists?: NotifyLists;
+  /** Called with the new process, so that the caller can kill it. */
+  readonly began?: (process: SimProcess) => void;
+}
+
+/** Runs one action of a real agent on a host, with the environment variables that Pacemaker would set. */
+export async function callAgent(
+  cluster: Cluster,
+  member: Member,
+  resource: ResourceId,
+  action: string,
+  { intervalMs = 0, lists, began }: CallOptions = {},
+): Promise<CallResult> {
+  const { world, configuration, faults, agents } = cluster;
+  const { run } = member;
+  await world.clock.sleep(DISPATCH_MS);
+  if (!member.host.on || member.run !== run) return { code: GENERIC_ERROR, reason: 'Pacemaker is gone here' };
+  const { masterForm } = configuration;
+  const timeouts: Timeouts = resource === 'ganeti-node' ? NODE_TIMEOUTS_MS : MASTER_TIMEOUTS_MS[masterForm];
+  const timeoutMs = timeouts[action] ?? DEFAULT_TIMEOUT_MS;
+  const facts: CallFacts = { node: member.name, resource, action, intervalMs };
+  const dieAtStep = faults.dieAtStep?.(facts);
+  const name = agentName(resource, masterForm);
+  let result: CallResult | undefined;
+  const beganMs = world.clock.now();
+  faults.began?.(facts);
+  const handle = world.start(member.host, {
+    vars: {
+      ...callVariables(member, resource, configuration, { action, intervalMs, timeoutMs }),
+      ...(lists === undefined ? {} : notifyVariables(lists, (node) => instanceName(cluster, resource, node))),
+    },
+    timeoutMs,
+    ...(dieAtStep === undefined ? {} : { dieAtStep }),
+    run: async (env) => {
+      const answer = await runAgent({ name, metadata, ...agents[resource] }, env, [action]);
+      await env.sendLog();
+      const reason = /(?:.*^ocf-exit-reason:)([^\n]*)/ms.exec(answer.stderr)?.[1] ?? '';
+      result = { code: answer.code, reason };
+    },
+  });
+  began?.(handle);
+  const how = await handle.ended;
+  const reason = how === 'timed-out' ? 'timed out' : 'the agent died';
+  const ended = how === 'finished' && result !== undefined ? result : { code: GENERIC_ERROR, reason };
+  faults.ended?.({ ...facts, ...ended, how, beganMs });
+  return ended;
+}
+
+/** Instances of an anonymous clone have numbers only in the lists of notifications. */
+function instanceName({ members }: Cluster, resource: ResourceId, node: string): string {
+  const id = members.find(({ name }) => name === node)?.id ?? 0;
+  return `${resource}:${id - 1}`;
+}
+
+/** Notifications of the clone about one operation. The transition waits until all of them have ended. */
+export interface NotificationBatch
+  extends Pick<NotifyLists, 'type' | 'operation' | 'key' | 'start' | 'stop' | 'active'> {
+  readonly to: readonly string[];
+}
+
+/** As in Pacemaker, results of notifications are not recorded, and a lost notification is never repeated. */
+export async function notifyAll(
+  cluster: Cluster,
+  partition: Partition,
+  round: NotificationBatch,
+): Promise<void> {
+  const here = runningMembers(partition, cluster.members);
+  const { to, ...lists } = round;
+  const all = [...partition.nodes.values()].map(({ member }) => member.name);
+  const inactive = [...partition.nodes.values()]
+    .filter(({ history }) => !getRecord(history, 'ganeti-node').active)
+    .map(({ member }) => member.name);
+  const available = here.map(({ name }) => name);
+  const allLists: NotifyLists = { ...lists, inactive, available, all };
+  await Promise.all(
+    here.filter(({ name }) => to.includes(name)).map((member) => notifyMember(cluster, member, allLists)),
+  );
+}
+
+async function notifyMember(cluster: Cluster, member: Member, lists: NotifyLists): Promise<void> {
+  const { type, operation, key } = lists;
+  const names = operation === 'stop' ? lists.stop : lists.start;
+  const delivery = cluster.faults.notify?.({ node: member.name, type, operation, key, names }) ?? 'deliver';
+  const text = `pacemaker: notify ${type}/${operation} ${names.join(' ')} (${key})`;
+  if (delivery === 'lose') {
+    cluster.world.log(member.host, `${text} lost`);
+    return;
+  }
+  if (delivery === 'twice') cluster.world.log(member.host, `${text} delivered twice`);
+  for (let times = delivery === 'twice' ? 2 : 1; times > 0; times--) {
+    const call = callAgent(cluster, member, 'ganeti-node', 'notify', { lists });
+    member.calls.add(call);
+    await call;
+    member.calls.delete(call);
+  }
+}
+
+/** Reports a change, so that a new transition is computed for the partition. */
+type ChangeCallback = (partition: Partition) => void;
+
+/**
+ * Starts the recurring monitors of active, managed resources, and stops all others. The interval begins when the
+ * previous monitor has ended. A failed monitor triggers a new transition in the member's current partition.
+ */
+export function updateMonitors(cluster: Cluster, member: Member, changed: ChangeCallback): void {
+  const { configuration } = cluster;
+  const unmanaged = configuration.maintenanceMode || isAttributeOn(configuration, member.name, 'maintenance');
+  for (const resource of RESOURCES) {
+    const { active, failed: broken } = getRecord(member.history, resource);
+    const wanted = active && !broken && !unmanaged && configuration.configured;
+    if (!wanted) stopMonitor(member, resource);
+    else if (!member.monitors.has(resource)) scheduleMonitor(cluster, member, resource, changed);
+  }
+}
+
+export function stopMonitors(member: Member): void {
+  for (const resource of RESOURCES) stopMonitor(member, resource);
+}
+
+/** Also kills a monitor that is running, as Pacemaker's executor does with cancelled operations. */
+export function stopMonitor(member: Member, resource: ResourceId): void {
+  const monitor = member.monitors.get(resource);
+  member.monitors.delete(resource);
+  monitor?.timer?.cancel();
+  monitor?.call?.kill();
+}
+
+function scheduleMonitor(
+  cluster: Cluster,
+  member: Member,
+  resource: ResourceId,
+  changed: ChangeCallback,
+): void {
+  const { run, history } = member;
+  const intervalMs = monitorInterval(cluster, member, resource);
+  const monitor: RecurringMonitor = { timer: undefined, call: undefined };
+  const isCurrent = (): boolean =>
+    member.monitors.get(resource) === monitor && member.run === run && member.history === history;
+  monitor.timer = cluster.world.clock.after(intervalMs, async () => {
+    if (!isCurrent() || !member.host.on) return;
+    const result = await callAgent(cluster, member, resource, 'monitor', {
+      intervalMs,
+      began: (call) => {
+        monitor.call = call;
+        if (!isCurrent()) call.kill();
+      },
+    });
+    // The monitor was cancelled meanwhile, so its result is ignored.
+    if (!isCurrent()) return;
+    if (isAsExpected(result, getRecord(history, resource))) {
+      logDegraded(cluster, member, resource, result.reason);
+      scheduleMonitor(cluster, member, resource, changed);
+      return;
+    }
+    stopMonitor(member, resource);
+    recordResult(cluster, member, resource, 'monitor', result);
+    requestTransition(member, changed);
+  });
+  member.monitors.set(resource, monitor);
+}
+
+function requestTransition({ partition }: Member, changed: ChangeCallback): void {
+  if (partition !== undefined) changed(partition);
+}
+
+/** The two roles of a promotable clone must have different monitor intervals (documented: 20 s and 25 s). */
+function monitorInterval({ configuration }: Cluster, { history }: Member, resource: ResourceId): number {
+  const { monitorMs, masterForm } = configuration;
+  const unpromoted =
+    resource === 'ganeti-master' && masterForm === 'promotable' && !getRecord(history, resource).promoted;
+  return unpromoted ? monitorMs * 1.25 : monitorMs;
+}
+
+/** Logs a degraded state only when its reason changes. */
+function logDegraded(
+  cluster: Cluster,
+  { host, history }: Member,
+  resource: ResourceId,
+  reason: string,
+): void {
+  const map = lastReasons.get(history) ?? new Map<ResourceId, string>();
+  lastReasons.set(history, map);
+  const last = map.get(resource) ?? '';
+  map.set(resource, reason);
+  if (reason === last) return;
+  cluster.world.log(host, `pacemaker: ${resource} ${reason === '' ? 'fine again' : `degraded: ${reason}`}`);
+}
+
+/** The last logged reason of each resource, by the history of its node. */
+const lastReasons = new WeakMap<object, Map<ResourceId, string>>();
+
+/** Environment variables of one agent call, as Pacemaker 2.1.5 sets them. */
+function callVariables(
+  { name, id, isRemote }: Member,
+  resource: ResourceId,
+  configuration: Configuration,
+  call: { readonly action: string; readonly intervalMs: number; readonly timeoutMs: number },
+): Record<string, string> {
+  const meta: Record<string, string> = {
+    name: call.action,
+    timeout: String(call.timeoutMs),
+    on_node: name,
+    on_node_uuid: String(id),
+    ...(call.intervalMs > 0 || call.action === 'monitor' ? { interval: String(call.intervalMs) } : {}),
+  };
+  const promotable = resource === 'ganeti-master' && configuration.masterForm === 'promotable';
+  if (resource === 'ganeti-node' || promotable) {
+    update(meta, {
+      clone: String(id - 1),
+      clone_max: String(configuration.permanent.size),
+      clone_node_max: '1',
+      notify: String(configuration.cloneNotify && !promotable),
+      globally_unique: 'false',
+      ...(promotable ? { promotable: 'true', promoted_max: '1', promoted_node_max: '1' } : {}),
+    });
+  }
+  const parameters = Object.entries(configuration.parameters[resource]);
+  return {
+    OCF_ROOT: '/usr/lib/ocf',
+    OCF_RA_VERSION_MAJOR: '1',
+    OCF_RA_VERSION_MINOR: '1',
+    OCF_RESOURCE_INSTANCE: resource,
+    OCF_RESOURCE_TYPE: agentName(resource, configuration.masterForm),
+    OCF_RESOURCE_PROVIDER: 'ganeti',
+    OCF_RESKEY_crm_feature_set: '3.16.1',
+    HA_LOGFACILITY: 'daemon',
+    PCMK_service: isRemote ? 'pacemaker-remoted' : 'pacemaker-execd',
+    ...Object.fromEntries(parameters.map(([key, value]) => [`OCF_RESKEY_${key}`, value])),
+    ...prefixed('', meta),
+  };
+}
+
+/** Pacemaker passes an empty list as one blank. The n-th node name belongs to the n-th resource. */
+function notifyVariables(lists: NotifyLists, instanceOf: (node: string) => string): Record<string, string> {
+  const { type, operation, key } = lists;
+  const variables: Record<string, string> = {
+    type,
+    operation,
+    key_type: type === 'pre' ? 'pre' : 'confirmed-post',
+    key_operation: key,
+    inactive_resource: joinNames(lists.inactive.map(instanceOf)),
+    available_uname: joinNames(lists.available),
+    all_uname: joinNames(lists.all),
+  };
+  const pairs = { start: lists.start, stop: lists.stop, active: lists.active, promote: [], demote: [] };
+  const roles = { promoted: [], master: [], unpromoted: lists.active, slave: lists.active };
+  for (const [list, nodes] of Object.entries({ ...pairs, ...roles })) {
+    variables[`${list}_resource`] = joinNames(nodes.map(instanceOf));
+    variables[`${list}_uname`] = joinNames(nodes);
+  }
+  return prefixed('notify_', variables);
+}
+
+function prefixed(what: string, values: Readonly<Record<string, string>>): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(values).map(([key, value]) => [`OCF_RESKEY_CRM_meta_${what}${key}`, value]),
+  );
+}
+
+function joinNames(words: readonly string[]): string {
+  return words.length === 0 ? ' ' : words.join(' ');
+}

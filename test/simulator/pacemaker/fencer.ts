@@ -1,0 +1,181 @@
+import { isSameNode } from '../../../src/ganeti/names.ts';
+import { SCENARIO_START_MS } from '../world/process.ts';
+import { update } from '../world/world.ts';
+import { exited } from './crm-tools.ts';
+import {
+  type Cluster,
+  downStatus,
+  type FencingEvent,
+  fullMembers,
+  type Member,
+  markChanged,
+  type Partition,
+  runningMembers,
+} from './model.ts';
+
+/** pacemaker-fenced keeps at most this many events in its history. */
+const MAX_EVENTS = 500;
+
+/** A BMC needs about this long to switch a host off and on. */
+const REBOOT_MS = 1_000;
+
+export interface FencingWatcher {
+  changed(partition: Partition): void;
+  /** The member still runs although its fencing was reported as successful. Pacemaker then stops itself there. */
+  fencedButRunning(member: Member): void;
+}
+
+interface FencingOrder {
+  readonly origin: Member;
+  readonly target: Member;
+  readonly action: string;
+  /** The program that asked for the fencing, as it appears in the history. */
+  readonly client: string;
+}
+
+/**
+ * Fences a node for a member: switches its power, and updates every member's fencing history and the status section.
+ * Returns whether the fencing succeeded.
+ */
+export async function fence(
+  cluster: Cluster,
+  order: FencingOrder,
+  watcher: FencingWatcher,
+): Promise<boolean> {
+  const { world, faults, fenceMs } = cluster;
+  const { origin, target, action, client } = order;
+  const partitionBefore = origin.partition;
+  const attempt = (partitionBefore?.attempts.get(target.name) ?? 0) + 1;
+  const delegate = delegateOf(cluster, order);
+  const event: FencingEvent = {
+    target: target.name,
+    action,
+    client,
+    origin: origin.name,
+    delegate: delegate.name,
+    status: 'pending',
+    completedMs: undefined,
+  };
+  const { run } = origin;
+  const observers =
+    partitionBefore === undefined ? [origin] : runningMembers(partitionBefore, cluster.members);
+  for (const one of observers) addEvent(one, event);
+  world.log(origin.host, `fencing: ${action} ${target.name} requested`);
+  const outcome = faults.fence?.(target.name, attempt) ?? { ok: true };
+  await world.clock.sleep(outcome.ms ?? (outcome.ok ? fenceMs : Math.max(fenceMs, 1_000)));
+  // If the member that asked has died or restarted, its fencing operation is lost.
+  const lost = (origin.run !== run || !origin.host.on) && origin !== target;
+  if (lost) {
+    for (const one of cluster.members) one.fencings = one.fencings.filter((other) => other !== event);
+    return false;
+  }
+  event.status = outcome.ok ? 'success' : 'failed';
+  event.completedMs = SCENARIO_START_MS + world.clock.now() + origin.host.skewMs;
+  if (outcome.effect ?? outcome.ok) switchPower(cluster, target, action);
+  world.log(
+    origin.host.on ? origin.host : delegate.host,
+    `fencing: ${action} ${target.name} ${outcome.ok ? 'done' : `failed (attempt ${attempt})`}`,
+  );
+  reportResult(cluster, event, outcome.ok, observers, watcher);
+  return outcome.ok;
+}
+
+/** Adds `stonith_admin --fence NODE` and `--unfence NODE` to the programs of the hosts. */
+export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void {
+  cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node] }) => {
+    const origin = cluster.members.find((one) => one.host === host);
+    const target = cluster.members.find(({ name }) => name === node);
+    const action = { '--fence': 'off', '--unfence': 'on' }[option];
+    if (origin === undefined || target === undefined || action === undefined)
+      return exited(64, '', 'not simulated');
+    const client = `stonith_admin.${host.nextPid()}`;
+    return exited((await fence(cluster, { origin, target, action, client }, watcher)) ? 0 : 1, '');
+  });
+}
+
+/** `stonith_admin --confirm TYPED`: an administrator confirms that the node is down. The history keeps TYPED. */
+export function confirmFenced(
+  cluster: Cluster,
+  origin: Member,
+  target: Member,
+  typed: string,
+  watcher: FencingWatcher,
+): void {
+  const event: FencingEvent = {
+    target: typed,
+    action: 'off',
+    client: `stonith_admin.${origin.host.nextPid()}`,
+    origin: origin.name,
+    delegate: 'a human',
+    status: 'success',
+    completedMs: SCENARIO_START_MS + cluster.world.clock.now() + origin.host.skewMs,
+  };
+  const { partition } = origin;
+  const observers = partition === undefined ? [origin] : runningMembers(partition, cluster.members);
+  for (const one of observers) addEvent(one, event);
+  cluster.world.log(origin.host, `fencing: off ${target.name} confirmed by an administrator`);
+  reportResult(cluster, event, true, observers, watcher);
+}
+
+/** A member that joins copies the fencing events that the others know. */
+export function shareHistory(members: readonly Member[]): void {
+  const all = [...new Set(members.flatMap(({ fencings }) => fencings))];
+  all.sort((a, b) => (a.completedMs ?? Number.MAX_VALUE) - (b.completedMs ?? Number.MAX_VALUE));
+  for (const one of members) one.fencings = [...all];
+}
+
+/** After a successful fencing, the status section looks the same as after a clean shutdown. */
+function markFenced(partition: Partition, target: Member): void {
+  const status = partition.nodes.get(target.name);
+  if (status === undefined) return;
+  update(status, { seen: true, fenced: true, ...downStatus() });
+  partition.attempts.delete(target.name);
+  markChanged(partition);
+}
+
+function reportResult(
+  cluster: Cluster,
+  event: FencingEvent,
+  ok: boolean,
+  observers: readonly Member[],
+  watcher: FencingWatcher,
+): void {
+  const target = cluster.members.find(({ name }) => isSameNode(name, event.target));
+  const fenced = ok && event.action !== 'on';
+  const living = observers.filter(({ host, pacemaker }) => host.on && pacemaker === 'running');
+  for (const partition of new Set(living.flatMap((one) => one.partition ?? []))) {
+    if (fenced && target !== undefined) markFenced(partition, target);
+    else if (!ok) partition.attempts.set(event.target, (partition.attempts.get(event.target) ?? 0) + 1);
+    markChanged(partition);
+    watcher.changed(partition);
+  }
+  if (fenced && target !== undefined && living.includes(target)) {
+    cluster.world.log(target.host, 'pacemaker: allegedly just fenced');
+    watcher.fencedButRunning(target);
+  }
+}
+
+function switchPower(cluster: Cluster, target: Member, action: string): void {
+  const { world } = cluster;
+  if (action === 'on') {
+    world.powerOn(target.host);
+    return;
+  }
+  world.powerOff(target.host);
+  if (action === 'reboot') world.clock.after(REBOOT_MS, () => world.powerOn(target.host));
+}
+
+/** Chooses the member that does the fencing. The member that asked does it only if nobody else can. */
+function delegateOf(cluster: Cluster, { origin, target }: FencingOrder): Member {
+  const { partition } = origin;
+  const others = partition === undefined ? [] : fullMembers(partition, cluster.members);
+  return (
+    others.find((one) => one !== target && one !== origin) ??
+    (origin === target ? (others[0] ?? origin) : origin)
+  );
+}
+
+function addEvent(member: Member, event: FencingEvent): void {
+  member.fencings.push(event);
+  if (member.fencings.length > MAX_EVENTS) member.fencings.shift();
+}

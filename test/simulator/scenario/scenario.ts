@@ -1,0 +1,338 @@
+import { runCommandLine } from '../../../src/cli/main.ts';
+import type { Env, Files } from '../../../src/env/env.ts';
+import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
+import { parseEntry } from '../../../src/state/event-log.ts';
+import { addGaneti } from '../ganeti/ganeti.ts';
+import type { GanetiOptions } from '../ganeti/initial.ts';
+import type { PacemakerOptions } from '../pacemaker/model.ts';
+import { addPacemaker } from '../pacemaker/pacemaker.ts';
+import { makeWorld } from '../world/make-world.ts';
+import type { LogLine, World } from '../world/world.ts';
+import {
+  parseCluster,
+  parseCommands,
+  type ScenarioCluster,
+  type ScenarioCommand,
+  ScenarioError,
+  type SimCluster,
+  VerbError,
+} from './cluster.ts';
+import { connectFaults } from './faults.ts';
+import { instanceLines, VERBS } from './verbs.ts';
+
+/** Copies the event logs to the scenario log. They say what was decided and done, or why nothing was done. */
+function logEventLogs(world: World): void {
+  for (const host of world.hosts) {
+    host.disk.appended = (path, text) => {
+      if (path !== EVENT_LOG_FILE) return;
+      for (const line of text.split('\n'))
+        if (line !== '') world.log(host, `event: ${formatEntry(line)}`, parseEntry(line));
+    };
+  }
+}
+
+/** Formats an entry as `trigger event node: other facts`. A line that is not an entry stays as it is. */
+function formatEntry(line: string): string {
+  let entry: unknown;
+  try {
+    entry = JSON.parse(line);
+  } catch {
+    return line;
+  }
+  if (typeof entry !== 'object' || entry === null) return line;
+  const {
+    at: _at,
+    trigger,
+    event,
+    node,
+    evidence: _evidence,
+    ...facts
+  } = entry as Readonly<Record<string, unknown>>;
+  const details = Object.entries(facts).map(([key, value]) =>
+    key === 'text' || key === 'because'
+      ? String(value)
+      : `${key}=${Array.isArray(value) ? value.join(',') : String(value)}`,
+  );
+  const head = [trigger, event, node].filter((word) => word !== undefined).join(' ');
+  return details.length === 0 ? head : `${head}: ${details.join(' ')}`;
+}
+
+/** Returns the log as text, with seconds since the scenario began. Tests compare it with the golden log. */
+export function formatLog(lines: readonly LogLine[], beganMs: number): string {
+  const lastTexts = new Map<string, string>();
+  const isNew = ({ host = '', text }: LogLine): boolean => {
+    // Agents log some messages at every monitor. Repeated messages are shown only once.
+    if (!/^(?:info|warning|error): /.test(text)) return true;
+    if (lastTexts.get(host) === text) return false;
+    lastTexts.set(host, text);
+    return true;
+  };
+  return lines
+    .filter(({ ms }) => ms >= beganMs)
+    .filter(isNew)
+    .map(
+      ({ ms, host, text }) =>
+        `${((ms - beganMs) / 1000).toFixed(1).padStart(7)}  ${(host ?? '-').padEnd(4)}  ${text}\n`,
+    )
+    .join('');
+}
+
+/**
+ * Repair ids are long and random. The log shows them as `id-1`, `id-2` and so on, in the order in which they appear.
+ */
+function withShortIds(text: string): string {
+  const short = new Map<string, string>();
+  return text.replace(/[0-9a-f]{8}-0000-4000-8000-[0-9a-f]{12}/g, (id) => {
+    const known = short.get(id) ?? `id-${short.size + 1}`;
+    short.set(id, known);
+    return known;
+  });
+}
+
+export interface Scenario {
+  /** The scenario folder, for messages. Undefined if the scenario does not come from files. */
+  readonly folder?: string;
+  readonly cluster: ScenarioCluster;
+  readonly commands: readonly ScenarioCommand[];
+  /** Runs in place of the real `gnt-ha`, in tests of the simulator itself. */
+  readonly gntHa?: GntHa;
+}
+
+type GntHa = (
+  env: Env,
+  args: readonly string[],
+) => Promise<{ readonly code: number; readonly output: string }>;
+
+const realGntHa: GntHa = async (env, args) => {
+  const { code, stdout, stderr } = await runCommandLine(env, args);
+  return { code, output: stdout + stderr };
+};
+
+interface ScenarioResult {
+  readonly simCluster: SimCluster;
+  /** When the scenario began, after the cluster had started. In milliseconds of simulated time. */
+  readonly beganMs: number;
+  /** The log as text, to compare with the golden log. */
+  readonly text: string;
+}
+
+/** Within this time even 40 hosts have started. A cluster that needs longer will never start. */
+const MAX_START_MS = 180_000;
+
+/**
+ * How often the cluster is checked while it starts. Scenarios begin only at these times, so a slightly slower start
+ * does not change their logs.
+ */
+const START_CHECK_MS = 10_000;
+
+/** How long the scenario continues after its last command, if there is no `end` command. */
+const AFTER_LAST_COMMAND_MS = 300_000;
+
+/** Starts the cluster of a scenario and waits until all services run. Throws ScenarioError if they do not start. */
+export async function startCluster(
+  cluster: ScenarioCluster,
+  gntHa: GntHa = realGntHa,
+  folder?: string,
+): Promise<SimCluster> {
+  // Ganeti writes all names in lower case (netutils.Hostname).
+  const ganetiName = (name: string): string =>
+    (cluster.domain === '' ? name : `${name}.${cluster.domain}`).toLowerCase();
+  const world = makeWorld(
+    cluster.hosts.map((name, index) => ({
+      name,
+      ganetiName: ganetiName(name),
+      address: `192.0.2.${11 + index}`,
+    })),
+  );
+  const pacemaker = addPacemaker(world, pacemakerOptions(cluster));
+  const ganeti = addGaneti(world, ganetiOptions(cluster, ganetiName));
+  const simCluster: SimCluster = {
+    world,
+    pacemaker,
+    ganeti,
+    faults: connectFaults(pacemaker, ganeti, cluster.fencing_seconds * 1_000),
+    gntHa: (host, args) => runGntHa(world, host.name, args, gntHa),
+  };
+  for (const host of world.hosts) world.powerOn(host);
+  await waitForStart(simCluster, cluster);
+  if (pacemaker.masterOn().join() !== cluster.master) {
+    throw new ScenarioError(
+      pathIn(folder, 'cluster.json'),
+      undefined,
+      `the cluster does not come up: the master role runs on [${pacemaker.masterOn().join(' ')}]\n${formatLog(world.lines, 0)}`,
+    );
+  }
+  return simCluster;
+}
+
+function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
+  return {
+    remote: cluster.remote,
+    stonithEnabled: cluster.stonith_enabled,
+    stonithAction: cluster.stonith_action,
+    concurrentFencing: cluster.concurrent_fencing,
+    twoNode: cluster.two_node,
+    ...(cluster.token_seconds === undefined ? {} : { tokenMs: cluster.token_seconds * 1_000 }),
+    cloneNotify: cluster.notify,
+    masterForm: cluster.master_form,
+    monitorMs: cluster.monitor_seconds * 1_000,
+    migrationThreshold: cluster.migration_threshold,
+    fenceMs: cluster.fencing_seconds * 1_000,
+    parameters: { node: cluster.node_parameters, master: cluster.master_parameters },
+  };
+}
+
+function ganetiOptions(cluster: ScenarioCluster, ganetiName: (name: string) => string): GanetiOptions {
+  return {
+    master: ganetiName(cluster.master),
+    candidates: cluster.candidates.map(ganetiName),
+    drained: cluster.drained.map(ganetiName),
+    offline: cluster.offline.map(ganetiName),
+    notMasterCapable: cluster.not_master_capable.map(ganetiName),
+    notVmCapable: cluster.not_vm_capable.map(ganetiName),
+    candidatePoolSize: cluster.candidate_pool_size,
+    clusterTags: cluster.tags,
+    groupTags: cluster.group_tags,
+    instances: cluster.instances.map((one) => ({ ...one, name: ganetiName(one.name) })),
+    nodeMemory: cluster.node_memory,
+    nodeDisk: cluster.node_disk,
+    iallocator: cluster.iallocator,
+    oob: cluster.oob,
+  };
+}
+
+/**
+ * Waits until everything has started on every host. Then it waits for two more monitors, so that every agent has seen
+ * the complete cluster.
+ */
+async function waitForStart(
+  { world, pacemaker, ganeti }: SimCluster,
+  cluster: ScenarioCluster,
+): Promise<void> {
+  const isComplete = (): boolean =>
+    pacemaker.masterOn().join() === cluster.master &&
+    pacemaker.cloneOn().length === world.hosts.length &&
+    ganeti.hostsWithLuxid().some(({ name }) => name === cluster.master);
+  let readyMs = MAX_START_MS;
+  for (let atMs = START_CHECK_MS; atMs <= readyMs; atMs += START_CHECK_MS) {
+    await world.runUntil(atMs);
+    if (readyMs === MAX_START_MS && isComplete())
+      readyMs = Math.min(readyMs, atMs + 2 * cluster.monitor_seconds * 1_000);
+  }
+}
+
+/**
+ * Runs a scenario from beginning to end. The callback is called when the cluster has started, before the first
+ * command. Throws ScenarioError if a command is wrong.
+ */
+export async function runScenario(
+  scenario: Scenario,
+  onStarted: (simCluster: SimCluster) => void = () => {},
+): Promise<ScenarioResult> {
+  const simCluster = await startCluster(scenario.cluster, scenario.gntHa, scenario.folder);
+  const { world } = simCluster;
+  const beganMs = world.clock.now();
+  logEventLogs(world);
+  onStarted(simCluster);
+  let endMs: number | undefined;
+  for (const command of scenario.commands) {
+    await world.runUntil(beganMs + command.atMs);
+    if (command.verb === 'end') {
+      endMs = command.atMs;
+      break;
+    }
+    world.log(undefined, `> ${command.text}`);
+    runCommand(simCluster, command, pathIn(scenario.folder, 'commands'));
+  }
+  const last = scenario.commands.at(-1)?.atMs ?? 0;
+  await world.runUntil(beganMs + (endMs ?? last + AFTER_LAST_COMMAND_MS));
+  return {
+    simCluster,
+    beganMs,
+    text: withShortIds(formatLog(world.lines, beganMs) + describeEnd(simCluster)),
+  };
+}
+
+function runCommand(simCluster: SimCluster, { verb, words, line }: ScenarioCommand, file: string): void {
+  const known = Object.hasOwn(VERBS, verb) ? VERBS[verb] : undefined;
+  if (known === undefined) throw new ScenarioError(file, line, `"${verb}" is not known`);
+  try {
+    known.act(simCluster, words);
+  } catch (error) {
+    if (!(error instanceof VerbError)) throw error;
+    throw new ScenarioError(file, line, `${error.message}; usage: ${verb} ${known.usage}`);
+  }
+}
+
+function pathIn(folder: string | undefined, name: string): string {
+  return folder === undefined ? name : `${folder}/${name}`;
+}
+
+/** Returns the final state. So the golden log shows it even if nothing happened. */
+function describeEnd({ world, pacemaker, ganeti }: SimCluster): string {
+  const names = (hosts: readonly string[]): string => (hosts.length === 0 ? 'none' : hosts.join(' '));
+  const on = world.hosts.filter((host) => host.on).map(({ name }) => name);
+  const nodes = Object.values(ganeti.newestConfig().nodes);
+  const named = (is: (node: (typeof nodes)[number]) => boolean): string =>
+    names(nodes.filter(is).map(({ name }) => world.host(name)?.name ?? name));
+  return [
+    '',
+    `on: ${names(on)}`,
+    `master role: ${names(pacemaker.masterOn())}; luxid: ${names(ganeti.hostsWithLuxid().map(({ name }) => name))}; by configuration: ${ganeti.masterByConfig()}`,
+    `offline: ${named(({ offline }) => offline)}; drained: ${named(({ drained }) => drained)}`,
+    ...instanceLines(ganeti),
+    '',
+  ].join('\n');
+}
+
+function runGntHa(world: World, name: string, args: readonly string[], gntHa: GntHa): void {
+  const host = world.host(name);
+  if (host === undefined) return;
+  world.start(host, {
+    vars: {},
+    timeoutMs: 600_000,
+    run: async (env) => {
+      const { code, output } = await gntHa(env, args);
+      for (const line of output.trimEnd().split('\n')) world.log(host, `gnt-ha: ${line}`);
+      world.log(host, `gnt-ha: exit ${code}`);
+    },
+  });
+}
+
+/**
+ * A scenario folder: `story.md` for people, `cluster.json` and `commands` for the simulator, and the accepted `log`.
+ */
+interface ScenarioFolder {
+  readonly scenario: Scenario;
+  /** The text of `story.md`. It begins with "Given". */
+  readonly prose: string;
+  /** The golden log. Undefined if there is none yet. */
+  readonly golden: string | undefined;
+}
+
+/** Reads a scenario folder. Throws ScenarioError if a file is missing or wrong. */
+export function readScenarioFolder(files: Files, folder: string): ScenarioFolder {
+  const prose = readRequired(files, `${folder}/story.md`);
+  if (!prose.startsWith('Given ')) {
+    throw new ScenarioError(
+      `${folder}/story.md`,
+      1,
+      'the text must start with "Given" and say what is expected',
+    );
+  }
+  const cluster = parseCluster(readRequired(files, `${folder}/cluster.json`), `${folder}/cluster.json`);
+  const commands = parseCommands(readRequired(files, `${folder}/commands`), `${folder}/commands`);
+  const golden = files.read(`${folder}/log`);
+  return {
+    scenario: { folder, cluster, commands },
+    prose,
+    golden: golden.kind === 'text' ? golden.text : undefined,
+  };
+}
+
+function readRequired(files: Files, path: string): string {
+  const read = files.read(path);
+  if (read.kind === 'text') return read.text;
+  const why = read.kind === 'missing' ? 'this file does not exist' : `it cannot be read (${read.message})`;
+  throw new ScenarioError(path, undefined, why);
+}

@@ -1,0 +1,409 @@
+import { MAINTENANCE_DAEMON } from '../../../src/env/paths.ts';
+import type { SimGaneti } from '../ganeti/administrator.ts';
+import { DIAGNOSE_DIR } from '../ganeti/ports.ts';
+import { DATA_DIR } from '../ganeti/state.ts';
+import {
+  checkName,
+  durationOf,
+  forEachHost,
+  forHosts,
+  hostOf,
+  onOff,
+  type SimCluster,
+  type Verb,
+  VerbError,
+  type Verbs,
+} from './cluster.ts';
+import { faultVerbs } from './faults.ts';
+
+/** Commands for hosts: power, network, disks, clocks and `gnt-ha`. */
+const hostVerbs: Verbs = {
+  'power-off': forEachHost('HOST…', 'the power fails', ({ world }, host) => world.powerOff(host)),
+  'power-on': forEachHost('HOST…', 'the host boots', ({ world }, host) => world.powerOn(host)),
+  cut: forHosts('HOST…', 'these hosts can reach only each other', ({ world }, hosts) => world.cut(hosts)),
+  heal: forHosts('HOST…', 'the network of these hosts works again', ({ world }, hosts) => world.heal(hosts)),
+  'disk-full': forEachHost('HOST…', 'its disk is full', (_, { disk }) => {
+    disk.fault = 'full';
+  }),
+  'disk-read-only': forEachHost('HOST…', 'its disk is read-only', (_, { disk }) => {
+    disk.fault = 'read-only';
+  }),
+  'disk-well': forEachHost('HOST…', 'its disk can be written again', (_, { disk }) => {
+    disk.fault = undefined;
+  }),
+  skew: {
+    usage: 'HOST DURATION|-DURATION',
+    does: 'its clock is wrong by this time',
+    act: ({ world }, [name, by = '']) => {
+      const ms = durationOf(by.replace(/^-/, ''));
+      hostOf(world, name).skewMs = by.startsWith('-') ? -ms : ms;
+    },
+  },
+  simulate: {
+    usage: 'HOST CONDITION',
+    does: 'creates this file in simulate.d',
+    act: ({ world }, [name, condition = '']) =>
+      hostOf(world, name).disk.put(`/etc/ganeti-ha/simulate.d/${checkName(condition)}`, ''),
+  },
+  'stop-simulating': {
+    usage: 'HOST CONDITION',
+    does: 'the file is removed',
+    act: ({ world }, [name, condition = '']) => {
+      hostOf(world, name).disk.remove(`/etc/ganeti-ha/simulate.d/${checkName(condition)}`);
+    },
+  },
+  'kill-maintd': forEachHost('HOST…', 'its maintenance daemon is killed', (_, { disk, pids }) => {
+    const owner = disk.read(MAINTENANCE_DAEMON);
+    if (owner.kind === 'text') pids.get(Number.parseInt(owner.text, 10))?.signal('SIGKILL');
+  }),
+  report: {
+    usage: 'HOST SCRIPT ok|live-repair|evacuate|evacuate-failover',
+    does: 'its diagnose script reports this from now on',
+    act: ({ world }, [name, script, status]) => {
+      const { disk } = hostOf(world, name);
+      const file = `${DIAGNOSE_DIR}/${checkName(script ?? '')}`;
+      const report = {
+        status,
+        ...(status === 'live-repair' ? { command: 'mend' } : {}),
+        details: 'simulated',
+      };
+      if (status === 'ok') disk.remove(file);
+      else disk.put(file, JSON.stringify(report));
+    },
+  },
+  'gnt-ha': {
+    usage: 'HOST|master WORD…',
+    does: 'runs gnt-ha there, or on the node that is the Ganeti master then',
+    act: ({ world, ganeti, gntHa }, [name, ...words]) => {
+      const master = name === 'master' ? world.host(ganeti.masterByConfig()) : undefined;
+      gntHa(master ?? hostOf(world, name), words);
+    },
+  },
+};
+
+/** Commands for Pacemaker. */
+const pacemakerVerbs: Verbs = {
+  shutdown: forEachHost('HOST…', 'the host shuts down cleanly', ({ pacemaker }, { name }) =>
+    pacemaker.shutdownHost(name),
+  ),
+  'stop-cluster': forEachHost(
+    'HOST…',
+    'Pacemaker and corosync are stopped cleanly',
+    ({ pacemaker }, { name }) => pacemaker.stop(name, { corosync: true }),
+  ),
+  'stop-pacemaker': forEachHost('HOST…', 'only Pacemaker is stopped cleanly', ({ pacemaker }, { name }) =>
+    pacemaker.stop(name, { corosync: false }),
+  ),
+  'kill-cluster': forEachHost(
+    'HOST…',
+    'Pacemaker and corosync are killed, and all other programs run on',
+    ({ pacemaker }, { name }) => pacemaker.killWithCorosync(name),
+  ),
+  'start-cluster': forEachHost('HOST…', 'Pacemaker and corosync are started', ({ pacemaker }, { name }) =>
+    pacemaker.start(name),
+  ),
+  standby: forEachHost('HOST…', 'the node goes to standby', ({ pacemaker }, { name }) =>
+    pacemaker.setStandby(name, true),
+  ),
+  unstandby: forEachHost('HOST…', 'the standby ends', ({ pacemaker }, { name }) =>
+    pacemaker.setStandby(name, false),
+  ),
+  maintenance: forEachHost('HOST…', 'the node goes to maintenance mode', ({ pacemaker }, { name }) =>
+    pacemaker.setNodeMaintenance(name, true),
+  ),
+  unmaintenance: forEachHost('HOST…', 'the maintenance mode of the node ends', ({ pacemaker }, { name }) =>
+    pacemaker.setNodeMaintenance(name, false),
+  ),
+  'maintenance-mode': onOff('maintenance mode of the whole cluster', ({ pacemaker }, on) =>
+    pacemaker.setMaintenanceMode(on),
+  ),
+  'stonith-enabled': onOff('whether Pacemaker fences nodes', ({ pacemaker }, on) =>
+    pacemaker.setStonithEnabled(on),
+  ),
+  disable: {
+    usage: 'RESOURCE',
+    does: 'pcs resource disable',
+    act: ({ pacemaker }, [resource]) => pacemaker.disable(resourceOf(resource)),
+  },
+  enable: {
+    usage: 'RESOURCE',
+    does: 'pcs resource enable',
+    act: ({ pacemaker }, [resource]) => pacemaker.enable(resourceOf(resource)),
+  },
+  move: {
+    usage: 'RESOURCE HOST',
+    does: 'pcs resource move',
+    act: ({ world, pacemaker }, [resource, name]) =>
+      pacemaker.move(resourceOf(resource), hostOf(world, name).name),
+  },
+  ban: {
+    usage: 'RESOURCE HOST',
+    does: 'pcs resource ban',
+    act: ({ world, pacemaker }, [resource, name]) =>
+      pacemaker.ban(resourceOf(resource), hostOf(world, name).name),
+  },
+  clear: {
+    usage: 'RESOURCE',
+    does: 'pcs resource clear',
+    act: ({ pacemaker }, [resource]) => pacemaker.clear(resourceOf(resource)),
+  },
+  cleanup: {
+    usage: 'RESOURCE',
+    does: 'pcs resource cleanup',
+    act: ({ pacemaker }, [resource]) => pacemaker.cleanup(resourceOf(resource)),
+  },
+  fence: {
+    usage: 'HOST BY [reboot]',
+    does: 'an administrator on BY fences it',
+    act: ({ world, pacemaker }, [name, by, how]) =>
+      pacemaker.fence(hostOf(world, name).name, hostOf(world, by).name, how === 'reboot' ? how : 'off'),
+  },
+  'confirm-fencing': {
+    usage: 'HOST BY [TYPED]',
+    does: 'an administrator on BY confirms that it is off, and types this name',
+    act: ({ world, pacemaker }, [name, by, typed]) =>
+      pacemaker.confirm(hostOf(world, name).name, hostOf(world, by).name, typed),
+  },
+};
+
+function resourceOf(name: string | undefined): 'ganeti-node' | 'ganeti-master' {
+  if (name !== 'ganeti-node' && name !== 'ganeti-master')
+    throw new VerbError(`"${name ?? ''}" is not a resource`);
+  return name;
+}
+
+const PAUSE_FILE = `${DATA_DIR}/ha_node_role_config`;
+
+/** Commands for Ganeti, its daemons and its files. */
+const ganetiVerbs: Verbs = {
+  'master-failover': {
+    usage: 'HOST [no-voting]',
+    does: 'an administrator runs gnt-cluster master-failover there',
+    act: ({ world, ganeti }, [name, how]) =>
+      ganeti.masterFailover(hostOf(world, name).name, { noVoting: how === 'no-voting' }),
+  },
+  'set-offline': forEachHost('HOST…', 'gnt-node modify -O yes --reason=ha-force', ({ ganeti }, { name }) =>
+    ganeti.setOffline(name, true),
+  ),
+  'set-online': forEachHost('HOST…', 'gnt-node modify -O no', ({ ganeti }, { name }) =>
+    ganeti.setOffline(name, false),
+  ),
+  drain: forEachHost('HOST…', 'gnt-node modify -D yes', ({ ganeti }, { name }) =>
+    ganeti.setDrained(name, true),
+  ),
+  undrain: forEachHost('HOST…', 'gnt-node modify -D no', ({ ganeti }, { name }) =>
+    ganeti.setDrained(name, false),
+  ),
+  demote: forEachHost('HOST…', 'gnt-node modify -C no', ({ ganeti }, { name }) =>
+    ganeti.setCandidate(name, false),
+  ),
+  promote: forEachHost('HOST…', 'gnt-node modify -C yes', ({ ganeti }, { name }) =>
+    ganeti.setCandidate(name, true),
+  ),
+  readd: forEachHost('HOST…', 'gnt-node add --readd', ({ ganeti }, { name }) => ganeti.readd(name)),
+  'add-tag': {
+    usage: 'TAG',
+    does: 'gnt-cluster add-tags',
+    act: ({ ganeti }, [tag = '']) => ganeti.addClusterTag(tag),
+  },
+  'remove-tag': {
+    usage: 'TAG',
+    does: 'gnt-cluster remove-tags',
+    act: ({ ganeti }, [tag = '']) => ganeti.removeClusterTag(tag),
+  },
+  'delay-job': {
+    usage: 'HOST DURATION',
+    does: 'a job has the lock of the node for this time',
+    act: ({ world, ganeti }, [name, by = '']) => {
+      ganeti.delayJob(durationOf(by) / 1_000, [hostOf(world, name).name]);
+    },
+  },
+  'drain-queue': onOff('gnt-cluster queue drain', ({ ganeti }, on) => ganeti.drainQueue(on)),
+  'start-daemon': daemonVerb('it is started', (ganeti, host, daemon) => ganeti.startDaemon(host, daemon)),
+  'stop-daemon': daemonVerb('it is stopped', (ganeti, host, daemon) => ganeti.stopDaemon(host, daemon)),
+  'kill-daemon': daemonVerb('it is killed', (ganeti, host, daemon) => ganeti.killDaemon(host, daemon)),
+  'hang-daemon': daemonVerb('it runs, but does not answer', (ganeti, host, daemon) =>
+    ganeti.hangDaemon(host, daemon, 'suspended'),
+  ),
+  'spoil-daemon': daemonVerb('it answers all requests with an error', (ganeti, host, daemon) =>
+    ganeti.hangDaemon(host, daemon, 'refusing'),
+  ),
+  'wake-daemon': daemonVerb('it works again', (ganeti, host, daemon) => ganeti.wakeDaemon(host, daemon)),
+  'remove-pid-file': daemonVerb(
+    'its pid file is removed, so that it can start after a kill',
+    (ganeti, host, daemon) => ganeti.removePidFile(host, daemon),
+  ),
+  'corrupt-ssconf': {
+    usage: 'HOST FILE',
+    does: 'this ssconf file is damaged',
+    act: ({ world, ganeti }, [name, key = '']) =>
+      ganeti.corruptSsconf(hostOf(world, name).name, key, '\u0000\u0001'),
+  },
+  'remove-ssconf': {
+    usage: 'HOST FILE',
+    does: 'this ssconf file is removed',
+    act: ({ world, ganeti }, [name, key = '']) => ganeti.removeSsconf(hostOf(world, name).name, key),
+  },
+  'put-pause-file': forEachHost(
+    'HOST…',
+    "creates ha_node_role_config in Ganeti's data folder, which is a pause",
+    (_, { disk }) => disk.put(PAUSE_FILE, ''),
+  ),
+  'remove-pause-file': forEachHost('HOST…', 'the file is removed', (_, { disk }) => {
+    disk.remove(PAUSE_FILE);
+  }),
+  'remove-master-ip': forEachHost('HOST…', 'the master IP is removed from it', ({ ganeti }, { name }) =>
+    ganeti.removeMasterIp(name),
+  ),
+  'acknowledge-faults': forEachHost(
+    'HOST…',
+    'gnt-node remove-tags for the final tags of its incidents',
+    ({ ganeti }, { ganetiName }) => {
+      const tags = ganeti.nodes().find(({ name }) => name === ganetiName)?.tags ?? [];
+      const final = tags.filter((tag) => tag.startsWith('maintd:repair'));
+      if (final.length > 0) ganeti.changeTags('node', ganetiName, 'OP_TAGS_DEL', final);
+    },
+  ),
+  watcher: forEachHost('HOST…', 'ganeti-watcher runs', ({ ganeti }, { name }) => ganeti.runWatcher(name)),
+};
+
+function daemonVerb(does: string, act: (ganeti: SimGaneti, host: string, daemon: string) => void): Verb {
+  return {
+    usage: 'HOST DAEMON',
+    does,
+    act: ({ world, ganeti }, [name, daemon = '']) => act(ganeti, hostOf(world, name).name, checkName(daemon)),
+  };
+}
+
+const RESULT_TAG_PREFIX = 'ganeti:watcher:autorepair:result:';
+
+/** Commands for instances, their tags and their jobs. */
+const instanceVerbs: Verbs = {
+  'tag-instance': tagVerb('INSTANCE TAG…', 'gnt-instance add-tags', 'instance', 'OP_TAGS_SET'),
+  'untag-instance': tagVerb('INSTANCE TAG…', 'gnt-instance remove-tags', 'instance', 'OP_TAGS_DEL'),
+  'tag-group': tagVerb('GROUP TAG…', 'gnt-group add-tags', 'nodegroup', 'OP_TAGS_SET'),
+  'untag-group': tagVerb('GROUP TAG…', 'gnt-group remove-tags', 'nodegroup', 'OP_TAGS_DEL'),
+  'forget-results': {
+    usage: 'INSTANCE',
+    does: 'gnt-instance remove-tags for all result tags of autorepair',
+    act: ({ ganeti }, [name]) => {
+      const full = findInstance(ganeti, name);
+      const tags = ganeti.instances().find(({ entry }) => entry.name === full)?.entry.tags ?? [];
+      const results = tags.filter((tag) => tag.startsWith(RESULT_TAG_PREFIX));
+      if (results.length > 0) ganeti.changeTags('instance', full, 'OP_TAGS_DEL', results);
+    },
+  },
+  'start-instance': instanceVerb('gnt-instance startup', 'OP_INSTANCE_STARTUP'),
+  'stop-instance': instanceVerb('gnt-instance shutdown', 'OP_INSTANCE_SHUTDOWN'),
+  'migrate-instance': instanceVerb('gnt-instance migrate', 'OP_INSTANCE_MIGRATE'),
+  'activate-disks': instanceVerb(
+    'gnt-instance activate-disks: DRBD updates a copy that is behind',
+    'OP_INSTANCE_ACTIVATE_DISKS',
+  ),
+  'instance-jobs': {
+    usage: 'normal|slow|failing|stuck|waiting|without-resources',
+    does: 'how jobs that change instances end from now on; jobs that only change tags succeed; waiting: they have the locks of their nodes, and wait for a job that makes a mirror',
+    act: ({ faults }, [how]) => {
+      const known = ['normal', 'slow', 'failing', 'stuck', 'waiting', 'without-resources'] as const;
+      const chosen = known.find((one) => one === how);
+      if (chosen === undefined) throw new VerbError(`"${how ?? ''}" is not an allowed value`);
+      faults.instanceJobs = chosen;
+    },
+  },
+  instances: {
+    usage: '',
+    does: 'the log shows where each instance really runs, and where its data really is',
+    act: ({ world, ganeti }) => {
+      for (const line of instanceLines(ganeti)) world.log(undefined, line);
+    },
+  },
+};
+
+function tagVerb(
+  usage: string,
+  does: string,
+  kind: 'instance' | 'nodegroup',
+  opId: 'OP_TAGS_SET' | 'OP_TAGS_DEL',
+): Verb {
+  return {
+    usage,
+    does,
+    act: ({ ganeti }, [name, ...tags]) => {
+      if (tags.length === 0) throw new VerbError('no tag was given');
+      const full = kind === 'instance' ? findInstance(ganeti, name) : (name ?? '');
+      ganeti.changeTags(kind, full, opId, tags);
+    },
+  };
+}
+
+function instanceVerb(does: string, opId: string): Verb {
+  return {
+    usage: 'INSTANCE',
+    does,
+    act: ({ ganeti }: SimCluster, [name]) => {
+      ganeti.submit([{ OP_ID: opId, instance_name: findInstance(ganeti, name) }]);
+    },
+  };
+}
+
+/** Finds an instance by its full or short name. Throws VerbError. */
+function findInstance(ganeti: SimGaneti, name: string | undefined): string {
+  const names = ganeti.instances().map(({ entry }) => entry.name);
+  const found = names.find((one) => one === name) ?? names.find((one) => one.split('.')[0] === name);
+  if (found === undefined) throw new VerbError(`"${name ?? ''}" is not one of the instances`);
+  return found;
+}
+
+/** Returns one line for each instance: its configuration, where it really runs, its data and its tags. */
+export function instanceLines(ganeti: SimGaneti): readonly string[] {
+  return ganeti.instances().map(({ entry, runsOn, copies }) => {
+    const nodes = [entry.primary_node, ...(entry.secondary_node === undefined ? [] : [entry.secondary_node])];
+    const runs = runsOn.length === 0 ? 'runs nowhere' : `runs on ${runsOn.join(' and ')}`;
+    const data = copies.map(({ on, copy: { state, installation } }) => {
+      const words = [state, ...(installation > 1 && state !== 'blank' ? ['reinstalled'] : [])];
+      return `${on} ${words.join(', ')}`;
+    });
+    return [
+      `${entry.name}: ${entry.disk_template} on ${nodes.map((node) => node.split('.')[0]).join(' ')}, ${entry.admin_state}, ${runs}`,
+      `data: ${data.join('; ')}`,
+      ...(entry.tags.length === 0 ? [] : [`tags: ${entry.tags.join(' ')}`]),
+    ].join('; ');
+  });
+}
+
+/** For events that depend on an earlier step. A fixed time would be wrong when that step becomes faster or slower. */
+const when: Verb = {
+  usage: 'DURATION TEXT… then COMMAND WORD…',
+  does: 'runs the command once, this time after the next log line with this text',
+  act: (simCluster, [delay = '', ...words]) => {
+    const { world } = simCluster;
+    const at = words.indexOf('then');
+    const [verb = '', ...rest] = words.slice(at + 1);
+    const known = at > 0 && Object.hasOwn(VERBS, verb) ? VERBS[verb] : undefined;
+    if (known === undefined)
+      throw new VerbError(`"${words.join(' ')}" has no text, or no command after "then"`);
+    const ms = durationOf(delay);
+    const wanted = words.slice(0, at).join(' ');
+    const { log } = world;
+    let waits = true;
+    world.log = (host, text, entry) => {
+      log(host, text, entry);
+      if (!waits || !text.includes(wanted)) return;
+      waits = false;
+      world.clock.after(ms, () => {
+        world.log(undefined, `> ${verb} ${rest.join(' ')}`);
+        known.act(simCluster, rest);
+      });
+    };
+  },
+};
+
+/** All commands of a scenario except `end`. */
+export const VERBS: Verbs = {
+  ...hostVerbs,
+  ...pacemakerVerbs,
+  ...ganetiVerbs,
+  ...instanceVerbs,
+  ...faultVerbs,
+  when,
+};

@@ -1,0 +1,165 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { SimGaneti } from '../ganeti/administrator.ts';
+import type { GanetiOptions, InitialInstance } from '../ganeti/initial.ts';
+import { instanceLines } from '../scenario/verbs.ts';
+import { type GanetiWorld, ganetiWorld } from './ganeti-world.ts';
+
+type Some = Partial<InitialInstance> & Pick<InitialInstance, 'template' | 'primary'>;
+
+const NAME = 'web1.lab.test';
+
+/** Starts a cluster with four hosts and one instance. By default the instance is up. */
+async function withInstance(some: Some, options: GanetiOptions = {}): Promise<GanetiWorld> {
+  const instance = { name: NAME, admin: 'up' as const, memory: 1_024, disk: 10_240, tags: [], ...some };
+  const world = await ganetiWorld(4, { ...options, instances: [instance] });
+  await world.pass(1);
+  return world;
+}
+
+/** Submits a job with this opcode, and waits 30 s. Returns the status of the job, or its error. */
+async function job({ ganeti, pass }: GanetiWorld, opId: string, parameters: object = {}): Promise<string> {
+  const before = ganeti.jobs().length;
+  ganeti.submit([{ OP_ID: `OP_INSTANCE_${opId}`, instance_name: NAME, ...parameters }]);
+  await pass(30);
+  const { status, opresult } = ganeti.jobs()[before] ?? assert.fail('no job');
+  return status === 'error' ? JSON.stringify(opresult[0]) : status;
+}
+
+const to = (host: string) => ({ target_node: `${host}.lab.test` });
+
+function line(ganeti: SimGaneti): string {
+  const [first = ''] = instanceLines(ganeti);
+  return first.replace(`${NAME}: `, '');
+}
+
+async function killed(world: GanetiWorld, name: string, offline = true): Promise<void> {
+  world.world.powerOff(world.host(name));
+  if (offline) world.ganeti.setOffline(name, true);
+  await world.pass(10);
+}
+
+describe('an instance of the simulated Ganeti', () => {
+  it('does not run when it is down, or when its primary node is offline from the start', async () => {
+    const world = await withInstance({ template: 'plain', primary: 'h3', admin: 'down' });
+    assert.equal(line(world.ganeti), 'plain on h3, down, runs nowhere; data: h3 good');
+    const away = await withInstance({ template: 'plain', primary: 'h3' }, { offline: ['h3'] });
+    assert.equal(line(away.ganeti), 'plain on h3, up, runs nowhere; data: h3 good');
+  });
+
+  it('does not fail over from a failed node that is not marked offline', async () => {
+    const world = await withInstance({ template: 'sharedfile', primary: 'h3' });
+    await killed(world, 'h3', false);
+    assert.match(await job(world, 'FAILOVER'), /Can't get data for node h3\.lab\.test: /);
+    const named = await job(world, 'FAILOVER', to('h2'));
+    assert.match(named, /Could not shutdown instance web1\.lab\.test on node h3\.lab\.test: /);
+    assert.match(line(world.ganeti), /on h3, up, runs nowhere/);
+  });
+
+  it('runs on two nodes after a failover from a running node that was marked offline', async () => {
+    const world = await withInstance({ template: 'rbd', primary: 'h3' });
+    world.ganeti.setOffline('h3', true);
+    await world.pass(5);
+    assert.equal(await job(world, 'FAILOVER'), 'success');
+    assert.match(line(world.ganeti), /runs on h1 and h3; data: shared good$/);
+  });
+
+  it('migrates live when it is up, and when it is down only if a failover is allowed', async () => {
+    const world = await withInstance({ template: 'drbd', primary: 'h3', secondary: 'h2' });
+    assert.equal(await job(world, 'MIGRATE'), 'success');
+    assert.equal(line(world.ganeti), 'drbd on h2 h3, up, runs on h2; data: h2 good; h3 good');
+    assert.equal(await job(world, 'SHUTDOWN'), 'success');
+    assert.match(await job(world, 'MIGRATE'), /Can't migrate, please use failover/);
+    assert.equal(await job(world, 'MIGRATE', { allow_failover: true }), 'success');
+    assert.match(line(world.ganeti), /drbd on h3 h2, down, runs nowhere/);
+  });
+
+  it('with plain disks cannot fail over or migrate, but can move from a running node', async () => {
+    const world = await withInstance({ template: 'plain', primary: 'h3' });
+    assert.match(await job(world, 'FAILOVER'), /Instance's disk layout 'plain' does not allow failovers/);
+    assert.match(await job(world, 'MIGRATE'), /Instance's disk layout 'plain' does not allow migrations/);
+    assert.equal(await job(world, 'MOVE', to('h4')), 'success');
+    assert.equal(line(world.ganeti), 'plain on h4, up, runs on h4; data: h4 good');
+  });
+
+  it('cannot move to a drained or offline node', async () => {
+    const world = await withInstance({ template: 'plain', primary: 'h3' });
+    world.ganeti.setDrained('h4', true);
+    world.ganeti.setOffline('h2', true);
+    await world.pass(10);
+    assert.match(await job(world, 'MOVE', to('h4')), /Can't use drained node h4\.lab\.test/);
+    assert.match(await job(world, 'MOVE', to('h2')), /Can't use offline node: h2\.lab\.test/);
+  });
+
+  it('that is up cannot be reinstalled on recreated disks until it is shut down', async () => {
+    const world = await withInstance({ template: 'plain', primary: 'h3' });
+    await killed(world, 'h3');
+    assert.equal(await job(world, 'RECREATE_DISKS', { iallocator: 'hail' }), 'success');
+    assert.match(await job(world, 'REINSTALL'), /is marked to be up, cannot reinstall/);
+    assert.equal(line(world.ganeti), 'plain on h1, up, runs nowhere; data: h1 blank; h3 good');
+    for (const opId of ['SHUTDOWN', 'REINSTALL', 'STARTUP']) assert.equal(await job(world, opId), 'success');
+    assert.equal(line(world.ganeti), 'plain on h1, up, runs on h1; data: h1 good, reinstalled; h3 good');
+  });
+
+  it('that is up on a running node keeps its disks', async () => {
+    const world = await withInstance({ template: 'plain', primary: 'h3' });
+    world.ganeti.setDrained('h3', true);
+    await world.pass(5);
+    const refused = await job(world, 'RECREATE_DISKS', { iallocator: 'hail' });
+    assert.match(refused, /is marked to be up, cannot recreate disks/);
+    assert.equal(line(world.ganeti), 'plain on h3, up, runs on h3; data: h3 good');
+  });
+
+  it('on a failed node can be marked as down, but not started', async () => {
+    const world = await withInstance({ template: 'plain', primary: 'h3' });
+    await killed(world, 'h3');
+    assert.match(await job(world, 'SHUTDOWN'), /Can't use offline node: h3\.lab\.test/);
+    assert.equal(await job(world, 'SHUTDOWN', { ignore_offline_nodes: true }), 'success');
+    assert.match(await job(world, 'STARTUP'), /Can't use offline node: h3\.lab\.test/);
+    assert.match(line(world.ganeti), /^plain on h3, down, runs nowhere/);
+  });
+
+  it('gets the error code for missing resources when no node has enough memory', async () => {
+    const world = await withInstance({ template: 'sharedfile', primary: 'h3' }, { nodeMemory: 1_000 });
+    await killed(world, 'h3');
+    assert.match(await job(world, 'FAILOVER'), /using iallocator 'hail'.*FailMem;","insufficient_resources"/);
+  });
+
+  it('does not start on an incomplete mirror, and a mirror continues after its job has died', async () => {
+    const world = await withInstance({ template: 'drbd', primary: 'h3', secondary: 'h2' });
+    const replace = { mode: 'replace_new_secondary', remote_node: 'h4.lab.test' };
+    world.ganeti.submit([{ OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: NAME, ...replace }]);
+    await world.pass(4);
+    world.ganeti.killDaemon('h1', 'wconfd');
+    await world.pass(2);
+    assert.match(
+      line(world.ganeti),
+      /^drbd on h3 h4, up, runs on h3; data: h2 behind; h3 good; h4 incomplete/,
+    );
+    await world.pass(20);
+    assert.match(line(world.ganeti), /h3 good; h4 good/);
+    world.ganeti.removePidFile('h1', 'wconfd');
+    world.ganeti.startDaemon('h1', 'wconfd');
+    await world.pass(20);
+    const again = { mode: 'replace_new_secondary', remote_node: 'h2.lab.test' };
+    world.ganeti.submit([{ OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: NAME, ...again }]);
+    await world.pass(4);
+    await killed(world, 'h3');
+    await world.pass(30);
+    assert.match(await job(world, 'FAILOVER'), /Can't activate the instance's disks/);
+    assert.match(line(world.ganeti), /runs nowhere; data: h2 incomplete; h3 good/);
+  });
+
+  it('has a lock, so a change of its tags waits for a running migration', async () => {
+    const world = await withInstance({ template: 'drbd', primary: 'h3', secondary: 'h2' });
+    world.ganeti.submit([{ OP_ID: 'OP_INSTANCE_MIGRATE', instance_name: NAME }]);
+    await world.pass(2);
+    world.ganeti.changeTags('instance', NAME, 'OP_TAGS_SET', ['a:b']);
+    await world.pass(2);
+    const states = (): readonly string[] => world.ganeti.jobs().map(({ status }) => status);
+    assert.deepEqual(states(), ['running', 'waiting']);
+    await world.pass(20);
+    assert.deepEqual(states(), ['success', 'success']);
+    assert.match(line(world.ganeti), /tags: a:b$/);
+  });
+});

@@ -1,0 +1,181 @@
+// The files of a simulated host.
+import type { Files, StatResult, WriteResult } from '../../../src/env/env.ts';
+
+/** The files of a host. `/run` and `/var/run` are lost when it reboots. */
+export interface Disk extends Files {
+  /** Why writing fails. Undefined if it works. */
+  fault: 'full' | 'read-only' | undefined;
+  /** Called with each text that is appended to a file. */
+  appended: ((path: string, text: string) => void) | undefined;
+  /** Files whose content is computed at each read, such as /proc/uptime. */
+  readonly computed: Map<string, () => string>;
+  /** Writes a file in spite of faults and permissions. For the simulated services. */
+  put(path: string, text: string, options?: { readonly base64?: boolean; readonly mode?: number }): void;
+  clearRun(): void;
+}
+
+interface DiskEntry {
+  readonly text: string;
+  readonly base64: boolean;
+  readonly mtimeMs: number;
+  readonly mode: number;
+}
+
+const DONE: WriteResult = { kind: 'done' };
+
+const FAULTS = {
+  full: { kind: 'failed', message: 'ENOSPC: no space left on device, write' },
+  'read-only': { kind: 'failed', message: 'EROFS: read-only file system, open' },
+} as const;
+
+/**
+ * Creates an empty disk. `wallClock` gives the times of its files. `/var/run` is the same as `/run`, as on Debian.
+ */
+export function makeDisk(wallClock: () => number): Disk {
+  const tree = fileTree(wallClock);
+  const { files, put, unset } = tree;
+  const faultOf = (path: string, removing = false): WriteResult | undefined => {
+    const { fault } = disk;
+    // /run and /proc are not on the disk, so its faults do not matter there. A full disk still allows removing.
+    if (fault === undefined || /^\/(run|proc)\//.test(realPath(path)) || (removing && fault === 'full'))
+      return undefined;
+    return FAULTS[fault];
+  };
+  const computed = new Map<string, () => string>();
+  const disk: Disk = {
+    fault: undefined,
+    appended: undefined,
+    computed,
+    ...readAccess(tree, computed, wallClock),
+    ...writeAccess(tree, faultOf, (path, text) => disk.appended?.(path, text)),
+    put: (path, text, { base64, mode } = {}) => put(path, text, base64, mode),
+    clearRun: () => {
+      for (const path of [...files.keys()]) if (path.startsWith('/run/')) unset(path);
+    },
+  };
+  return disk;
+}
+
+/** The content of a disk. Changes to it never fail. */
+interface FileTree {
+  readonly files: ReadonlyMap<string, DiskEntry>;
+  /** The names in each folder, and how many files each name stands for. So `stat` and `list` need no search. */
+  readonly folders: ReadonlyMap<string, ReadonlyMap<string, number>>;
+  set(path: string, entry: DiskEntry): void;
+  unset(path: string): void;
+  put(path: string, text: string, base64?: boolean, mode?: number): void;
+}
+
+function fileTree(wallClock: () => number): FileTree {
+  const files = new Map<string, DiskEntry>();
+  const folders = new Map<string, Map<string, number>>();
+  const set = (path: string, entry: DiskEntry): void => {
+    if (!files.has(path)) countNames(folders, path, 1);
+    files.set(path, entry);
+  };
+  const unset = (path: string): void => {
+    if (files.delete(path)) countNames(folders, path, -1);
+  };
+  const put = (path: string, text: string, base64 = false, mode = 0o644): void =>
+    set(realPath(path), { text, base64, mtimeMs: wallClock(), mode });
+  return { files, folders, set, unset, put };
+}
+
+function readAccess(
+  { files, folders }: FileTree,
+  computed: Disk['computed'],
+  wallClock: () => number,
+): Pick<Disk, 'read' | 'readBase64' | 'stat' | 'lstat' | 'list'> {
+  const stat = (given: string): StatResult => {
+    const path = realPath(given);
+    const entry = files.get(path);
+    if (entry !== undefined) {
+      const { text, base64, mtimeMs, mode } = entry;
+      const size = base64 ? Math.floor((text.length * 3) / 4) : text.length;
+      return { kind: 'file', size, mtimeMs, uid: 0, gid: 0, mode };
+    }
+    const names = folders.get(path.replace(/\/+$/, ''));
+    if (names === undefined || names.size === 0) return { kind: 'missing' };
+    return { kind: 'directory', size: 0, mtimeMs: 0, uid: 0, gid: 0, mode: 0o755 };
+  };
+  return {
+    read: (path) => {
+      const entry = files.get(realPath(path));
+      if (entry === undefined) {
+        const text = computed.get(path)?.();
+        return text === undefined ? { kind: 'missing' } : { kind: 'text', text, mtimeMs: wallClock() };
+      }
+      const text = entry.base64 ? Buffer.from(entry.text, 'base64').toString('utf8') : entry.text;
+      return { kind: 'text', text, mtimeMs: entry.mtimeMs };
+    },
+    readBase64: (path) => {
+      const entry = files.get(realPath(path));
+      if (entry === undefined) return { kind: 'missing' };
+      const text = entry.base64 ? entry.text : Buffer.from(entry.text).toString('base64');
+      return { kind: 'text', text, mtimeMs: entry.mtimeMs };
+    },
+    stat,
+    lstat: stat,
+    list: (path) => [...(folders.get(realPath(path).replace(/\/+$/, ''))?.keys() ?? [])].sort(),
+  };
+}
+
+function writeAccess(
+  { files, set, unset, put }: FileTree,
+  faultOf: (path: string, removing?: boolean) => WriteResult | undefined,
+  appended: (path: string, text: string) => void,
+): Pick<Disk, 'write' | 'create' | 'append' | 'remove' | 'rename'> {
+  return {
+    write: (path, text, mode = 0o644) => {
+      const failed = faultOf(path);
+      if (failed === undefined) put(path, text, false, mode);
+      return failed ?? DONE;
+    },
+    create: (path, text) => {
+      if (files.has(realPath(path))) return { kind: 'exists' };
+      const failed = faultOf(path);
+      if (failed === undefined) put(path, text);
+      return failed ?? DONE;
+    },
+    append: (path, text) => {
+      const failed = faultOf(path);
+      const old = files.get(realPath(path));
+      if (failed !== undefined) return failed;
+      put(path, (old?.text ?? '') + text, false, old?.mode);
+      appended(path, text);
+      return DONE;
+    },
+    remove: (path) => {
+      const failed = files.has(realPath(path)) ? faultOf(path, true) : undefined;
+      if (failed === undefined) unset(realPath(path));
+      return failed ?? DONE;
+    },
+    rename: (from, to) => {
+      const entry = files.get(realPath(from));
+      if (entry === undefined)
+        return { kind: 'failed', message: 'ENOENT: no such file or directory, rename' };
+      const failed = faultOf(from, true) ?? faultOf(to, true);
+      if (failed !== undefined) return failed;
+      unset(realPath(from));
+      set(realPath(to), entry);
+      return DONE;
+    },
+  };
+}
+
+function realPath(path: string): string {
+  return path.startsWith('/var/run/') ? path.slice('/var'.length) : path;
+}
+
+function countNames(folders: Map<string, Map<string, number>>, path: string, by: 1 | -1): void {
+  for (let end = path.lastIndexOf('/'); end >= 0; end = path.lastIndexOf('/', end - 1)) {
+    const folder = path.slice(0, end);
+    const [name = ''] = path.slice(end + 1).split('/', 1);
+    const names = folders.get(folder) ?? new Map<string, number>();
+    folders.set(folder, names);
+    const count = (names.get(name) ?? 0) + by;
+    if (count > 0) names.set(name, count);
+    else names.delete(name);
+    if (end === 0) return;
+  }
+}

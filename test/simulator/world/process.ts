@@ -1,0 +1,207 @@
+import type { Env, Files, Outcome } from '../../../src/env/env.ts';
+import type { Disk } from './disk.ts';
+import { simulatedNet } from './network.ts';
+import type { ProcessLife, ProcessSpec, SimHost, SimProcess, World } from './world.ts';
+
+/** Ends a simulated process at a chosen step. After that, none of its calls has any effect. */
+class ProcessDiedError extends Error {
+  constructor() {
+    super('the simulated process has died here');
+    this.name = 'ProcessDiedError';
+  }
+}
+
+export interface TrackedProcess {
+  readonly handle: SimProcess;
+  /** Whether the process still has code to run at the current virtual time. False if it waits or has ended. */
+  busy(): boolean;
+}
+
+type End = 'finished' | 'killed' | 'timed-out';
+
+/** Runs code as a process on a host. It ends by itself, at its time limit, by `kill`, or when the host goes off. */
+export function startProcess(world: World, host: SimHost, spec: ProcessSpec): TrackedProcess {
+  const pid = host.nextPid();
+  let end: End | undefined;
+  const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<End>();
+  const finish = (how: End): void => {
+    if (end !== undefined) return;
+    end = how;
+    limit.cancel();
+    host.pids.delete(pid);
+    resolveEnded(how);
+  };
+  const limit = world.clock.after(spec.timeoutMs, () => finish('timed-out'));
+  const kill = (): void => finish('killed');
+  const life = trackCalls({ host, pid, isRunning: () => end === undefined }, kill, spec.dieAtStep);
+  host.pids.set(pid, { signal: kill });
+  const env: Env = simulatedEnv(world, life, spec);
+  spec.run(env).then(
+    () => finish('finished'),
+    (error: unknown) => {
+      if (error instanceof ProcessDiedError) return;
+      // This is a programming error. The process must not count as one that ended normally.
+      world.log(host, `CRASH ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
+      kill();
+    },
+  );
+  const handle: SimProcess = {
+    host,
+    get isRunning() {
+      return end === undefined;
+    },
+    kill,
+    ended,
+  };
+  return { handle, busy: life.busy };
+}
+
+/** Counts the calls that leave a process, and those for which it waits. Kills it at call number `dieAtStep`. */
+function trackCalls(
+  { host, pid, isRunning }: Pick<ProcessLife, 'host' | 'pid' | 'isRunning'>,
+  kill: () => void,
+  dieAtStep: number | undefined,
+): ProcessLife & Pick<TrackedProcess, 'busy'> {
+  let waiting = 0;
+  let steps = 0;
+  return {
+    host,
+    pid,
+    isRunning,
+    busy: () => isRunning() && waiting === 0,
+    step: () => {
+      if (!isRunning()) throw new ProcessDiedError();
+      if (++steps !== dieAtStep) return;
+      kill();
+      throw new ProcessDiedError();
+    },
+    wait: (promise) =>
+      new Promise((resolve, reject) => {
+        waiting++;
+        const done = (): boolean => {
+          waiting--;
+          return isRunning();
+        };
+        promise.then(
+          (value) => done() && resolve(value),
+          (error: unknown) => done() && reject(error),
+        );
+      }),
+  };
+}
+
+/**
+ * Replaces HMAC-SHA1 in simulated ConfD packets: it is much faster, and nobody attacks the simulator. Returns 40 hex
+ * digits (FNV-1a over key and text).
+ */
+export function simulatedHmac(keyBase64: string, text: string): string {
+  let hash = 0x811c9dc5;
+  for (const part of [keyBase64, text]) {
+    for (let index = 0; index < part.length; index++) {
+      hash = Math.imul(hash ^ part.charCodeAt(index), 0x01000193);
+    }
+  }
+  return (hash >>> 0).toString(16).padStart(8, '0').repeat(5);
+}
+
+/** Every scenario starts at 2026-01-01 00:00 UTC, so that the logs of all runs are the same. */
+export const SCENARIO_START_MS = Date.UTC(2026, 0, 1);
+
+/** Every program takes some time. Otherwise virtual time would stand still in a loop that only runs programs. */
+const MIN_PROGRAM_MS = 5;
+
+/** The `Env` of one process on one simulated host. */
+function simulatedEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
+  const { host } = life;
+  const lines: string[] = [];
+  const sendLog = async (): Promise<void> => {
+    const messages = lines.splice(0);
+    // A process that has ended sends no log.
+    if (!life.isRunning()) return;
+    for (const line of messages) world.log(host, line);
+  };
+  return {
+    vars: spec.vars,
+    clock: {
+      now: () => SCENARIO_START_MS + world.clock.now() + host.skewMs,
+      monotonic: () => world.clock.now(),
+      sleep: (ms) => {
+        life.step();
+        return life.wait(world.clock.sleep(ms));
+      },
+    },
+    files: steppingFiles(host.disk, life),
+    net: simulatedNet(world, life),
+    log: (level, message) => {
+      if (level !== 'debug') lines.push(`${level}: ${message}`);
+    },
+    sendLog,
+    host: simulatedHost(life),
+    run: (command) => {
+      life.step();
+      return life.wait(withinLimit(world, command.timeoutMs, runProgram()));
+      async function runProgram(): Promise<Outcome> {
+        const program = world.programs.get(command.program);
+        if (program === undefined) return { kind: 'not-found', program: command.program };
+        await world.clock.sleep(MIN_PROGRAM_MS);
+        return await program(host, command);
+      }
+    },
+  };
+}
+
+function simulatedHost(life: ProcessLife): Env['host'] {
+  const { host } = life;
+  return {
+    uid: 0,
+    pid: life.pid,
+    nodename: host.name,
+    addresses: () => ['127.0.0.1', host.address, ...host.addresses],
+    uuid: () => {
+      const digits = simulatedHmac('', `${host.name} ${host.nextPid()}`);
+      return `${digits.slice(0, 8)}-0000-4000-8000-${digits.slice(0, 8)}0000`;
+    },
+    hmacSha1: simulatedHmac,
+    processStart: (pid) => (host.pids.has(pid) ? '0' : undefined),
+    signal: (pid, signal) => {
+      life.step();
+      const owner = host.pids.get(pid);
+      owner?.signal(signal);
+      return owner !== undefined;
+    },
+  };
+}
+
+/**
+ * Kills a program that takes too long. What the program has started in the simulated world goes on, as in reality.
+ */
+function withinLimit(world: World, timeoutMs: number, outcome: Promise<Outcome>): Promise<Outcome> {
+  return new Promise((resolve, reject) => {
+    const limit = world.clock.after(timeoutMs, () =>
+      resolve({ kind: 'timed-out', stdout: '', stderr: '', durationMs: timeoutMs }),
+    );
+    outcome.then((value) => {
+      limit.cancel();
+      resolve(value);
+    }, reject);
+  });
+}
+
+/** Each change on the disk is a step at which the process can be made to die. Reading is not a step. */
+function steppingFiles(disk: Disk, life: ProcessLife): Files {
+  const { read, readBase64, stat, lstat, list } = disk;
+  const step = <A extends readonly unknown[], R>(change: (...args: A) => R): ((...args: A) => R) => {
+    return (...args) => {
+      life.step();
+      return change(...args);
+    };
+  };
+  return {
+    ...{ read, readBase64, stat, lstat, list },
+    write: step(disk.write),
+    create: step(disk.create),
+    append: step(disk.append),
+    remove: step(disk.remove),
+    rename: step(disk.rename),
+  };
+}

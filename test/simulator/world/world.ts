@@ -1,0 +1,161 @@
+import type { Command, Env, NetResult, Outcome, Stream } from '../../../src/env/env.ts';
+import type { LogEvent } from '../../../src/state/event-log.ts';
+import type { Disk } from './disk.ts';
+
+/**
+ * The simulated world: hosts with virtual time. The real agents run in it, with an `Env` that reaches nothing
+ * outside. Pacemaker (pacemaker-*.ts) and Ganeti (ganeti-*.ts) are added to it as programs, services and hooks.
+ */
+export interface World {
+  readonly clock: VirtualClock;
+  readonly hosts: readonly SimHost[];
+  /** Finds a host by its name in Pacemaker or Ganeti, or by its address. */
+  host(name: string): SimHost | undefined;
+  /** Whether both hosts are on and in the same network segment. A host reaches itself as long as it is on. */
+  connected(from: SimHost, to: SimHost): boolean;
+  /** Isolates these hosts: from now on they reach only each other. */
+  cut(hosts: readonly SimHost[]): void;
+  /** Brings these hosts back into the common network. */
+  heal(hosts: readonly SimHost[]): void;
+  /** Switches the host off at once. Its processes die and /run is lost, but its disk stays. */
+  powerOff(host: SimHost): void;
+  /** Switches the host on. Hooks start its services. */
+  powerOn(host: SimHost): void;
+  /** The programs that `Env.run` finds, by name. All others are `not-found`. */
+  readonly programs: Map<string, Program>;
+  readonly services: Service[];
+  readonly hooks: Hooks[];
+  /**
+   * Runs code as a process on the host. It ends by itself, at its time limit, by `kill`, or when the host goes off.
+   */
+  start(host: SimHost, spec: ProcessSpec): SimProcess;
+  /**
+   * Adds a line to the golden log. `host`: undefined for the world itself. `entry`: set if the line shows an entry of
+   * an event log.
+   */
+  log: (host: SimHost | undefined, what: string, entry?: LogEvent) => void;
+  readonly lines: readonly LogLine[];
+  /** Runs all events up to and including this time, in milliseconds since the scenario began. */
+  runUntil(ms: number): Promise<void>;
+}
+
+export interface LogLine {
+  readonly ms: number;
+  readonly host: string | undefined;
+  readonly text: string;
+  /** Set if the line shows an entry of an event log. */
+  readonly entry?: LogEvent;
+}
+
+export interface VirtualClock {
+  /** Milliseconds since the scenario began. */
+  now(): number;
+  /** Calls back after this many milliseconds. Callbacks for the same time run in the order of request. */
+  after(ms: number, call: () => void): Timer;
+  sleep(ms: number): Promise<void>;
+}
+
+export interface Timer {
+  cancel(): void;
+}
+
+export interface SimHost {
+  /** The name in Pacemaker. */
+  readonly name: string;
+  readonly ganetiName: string;
+  readonly address: string;
+  on: boolean;
+  /** Counts boots from 1. A callback compares it to notice that the host has rebooted since. */
+  boot: number;
+  /** Hosts in the same network segment reach each other. In a healthy network all hosts are in segment 0. */
+  segment: number;
+  /** How far this host's clock is ahead of the world's clock, in milliseconds. */
+  skewMs: number;
+  readonly disk: Disk;
+  /** Additional addresses of the host, such as the master IP. */
+  readonly addresses: Set<string>;
+  /** The running agents and daemons of this host, by process id. Their files in `/proc` are on the disk. */
+  readonly pids: Map<number, PidOwner>;
+  nextPid(): number;
+}
+
+interface PidOwner {
+  signal(signal: 'SIGTERM' | 'SIGKILL'): void;
+}
+
+export type Program = (host: SimHost, command: Command) => Promise<Outcome> | Outcome;
+
+/** A service in the network. A request goes to the first service that does not return undefined. */
+export interface Service {
+  /** Opens a unix socket on its own host. `failed`: the socket exists, but nobody listens on it. */
+  unix?(host: SimHost, path: string): NetResult<Stream> | undefined;
+  /** The answer to a datagram, and after how many milliseconds it comes. Undefined: no answer. */
+  udp?(
+    to: SimHost,
+    port: number,
+    payload: string,
+  ): { readonly afterMs: number; readonly payload: string } | undefined;
+  /** Answers TCP, TLS and HTTP on a host that is on and reachable. */
+  tcp?(to: SimHost, port: number, from: SimHost): TcpAnswer | undefined;
+}
+
+export type TcpAnswer =
+  | {
+      readonly kind: 'accepts';
+      readonly tls: boolean;
+      readonly http?: { readonly status: number; readonly body: string };
+      /** Answers a POST, such as a call to noded. */
+      readonly post?: (path: string, body: string) => { readonly status: number; readonly body: string };
+    }
+  | { readonly kind: 'refuses' }
+  | { readonly kind: 'hangs' };
+
+export interface Hooks {
+  booted?(host: SimHost): void;
+  poweredOff?(host: SimHost): void;
+  /** Called when hosts were isolated, reconnected, or switched on or off. */
+  networkChanged?(): void;
+}
+
+export interface ProcessSpec {
+  readonly vars: Readonly<Record<string, string>>;
+  /** The process is killed after this time. */
+  readonly timeoutMs: number;
+  /** For tests of crashes: the process dies instead of its n-th step. Each `Env` call that leaves it is a step. */
+  readonly dieAtStep?: number;
+  readonly run: (env: Env) => Promise<void>;
+}
+
+export interface SimProcess {
+  readonly host: SimHost;
+  readonly isRunning: boolean;
+  kill(): void;
+  /** How the process ended; `killed` also if the host was switched off. Never rejects. */
+  readonly ended: Promise<'finished' | 'killed' | 'timed-out'>;
+}
+
+/** What the simulated `Env` needs to know about its process. */
+export interface ProcessLife {
+  readonly host: SimHost;
+  readonly pid: number;
+  isRunning(): boolean;
+  /**
+   * Counts one call that leaves the process. Throws ProcessDiedError if the process has ended, or dies at this step.
+   */
+  step(): void;
+  /** Waits for the promise. If the process ends meanwhile, it never gets the result. */
+  wait<T>(promise: Promise<T>): Promise<T>;
+}
+
+/** The agents log GNH011. CRASH marks a simulated process that ended with an uncaught error. */
+const INTERNAL_ERROR = /^.*\b(?:GNH011|CRASH)\b.*$/m;
+
+/** Returns the first log line that shows an error in the program itself. Undefined if there is none. */
+export function internalErrorIn(log: string): string | undefined {
+  return INTERNAL_ERROR.exec(log)?.[0].trim();
+}
+
+/** Like Object.assign, but only with properties that the object has. */
+export function update<T extends object>(target: T, change: Partial<T>): void {
+  Object.assign(target, change);
+}
