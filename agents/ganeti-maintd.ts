@@ -70,7 +70,9 @@ async function startInBackground(args: readonly string[]): Promise<number> {
   const self = process.argv[1]?.endsWith('.ts') === true ? [process.argv[1]] : [];
   // A session of its own: the daemon must go on when the agent that started it ends.
   const child = spawn(process.execPath, [...self, 'ganeti-maintd', '-f', '--log', file, ...args], {
-    ...{ cwd: '/', detached: true, stdio: ['ignore', output, output] },
+    cwd: '/',
+    detached: true,
+    stdio: ['ignore', output, output],
     // Node has many threads. With a malloc arena for each of them, the daemon would need 6 MB more.
     env: { ...process.env, MALLOC_ARENA_MAX: '1' },
   });

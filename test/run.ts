@@ -30,8 +30,11 @@ const STAGES: readonly Stage[] = [
   { name: 'contract', patterns: ['test/contract/**/*.test.ts'], concurrency: 3, needsRoot: true },
   { name: 'lab', patterns: ['test/lab/**/*.test.ts'], concurrency: 1, needsRoot: true },
   {
-    ...{ name: 'kill', patterns: ['test/lab/drills/kills.drill.ts'], only: 'a fenced master is replaced' },
-    ...{ concurrency: 1, needsRoot: true },
+    name: 'kill',
+    patterns: ['test/lab/drills/kills.drill.ts'],
+    only: 'a fenced master is replaced',
+    concurrency: 1,
+    needsRoot: true,
   },
   // Tests that wait for timeouts, check thousands of random cases, or prove that other tests can fail.
   { name: 'slow', patterns: ['test/**/*.slow.test.ts'], concurrency: 4, needsRoot: false, long: true },

@@ -115,8 +115,11 @@ async function runFullPass(
   const outcome =
     status.kind === 'master'
       ? await runMasterPass(context, {
-          ...{ ssconf, source: 'ocf:ganeti:ganeti-node' },
-          ...{ trigger: options.trigger, lockWaitMs: options.passWaitMs, observe: takeSnapshot },
+          ssconf,
+          source: 'ocf:ganeti:ganeti-node',
+          trigger: options.trigger,
+          lockWaitMs: options.passWaitMs,
+          observe: takeSnapshot,
         })
       : await runNonMasterPass(context, ssconf, role, await takeSnapshot());
   const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me);

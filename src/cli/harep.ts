@@ -86,7 +86,11 @@ async function runHarep(
   // harep uses only these default paths and has no options for them.
   const socket = luxi === true ? luxiSocket('/var/run/ganeti') : luxi;
   const request = {
-    ...{ env, dataDir: '/var/lib/ganeti', socket, trigger: 'repair', delaySeconds: jobDelay },
+    env,
+    dataDir: '/var/lib/ganeti',
+    socket,
+    trigger: 'repair',
+    delaySeconds: jobDelay,
     ...(reason.trim() === '' ? {} : { reason }),
   };
   const refuse = ({ code, text }: Refusal): number => {

@@ -89,7 +89,11 @@ export const incidentsCommand: Subcommand = {
       return 0;
     }
     const rows = incidents.map(({ uuid, node, action, status, text }) => [
-      ...[uuid.slice(0, 8), node, action ?? '-', status, text],
+      uuid.slice(0, 8),
+      node,
+      action ?? '-',
+      status,
+      text,
     ]);
     io.print(
       rows.length === 0 ? 'no node reports a fault\n' : `${formatTable([HEADER, ...rows]).join('\n')}\n`,

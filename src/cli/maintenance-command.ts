@@ -68,14 +68,17 @@ async function continueOnMaster(session: Session): Promise<number> {
     ...(options.dryRun === true ? ['--dry-run'] : []),
     ...(options.failover === true ? ['--failover'] : []),
     ...(options.rolling === true ? ['--rolling'] : []),
-    ...[`--data-dir=${dataDir}`, `--run-dir=${runDir}`],
+    `--data-dir=${dataDir}`,
+    `--run-dir=${runDir}`,
   ];
   const command = ['gnt-ha', 'maintenance', ...flags, '--', ...words];
   const isDetached = options.rolling === true;
   const detached = ['setsid', '-f', 'sh', '-c', `exec "$@" >>${LOG} 2>&1 </dev/null`, 'sh', ...command];
   io.print(`${node} is the Ganeti master, and goes on.\n`);
   const outcome = await runOnNode(env, dataDir, ssconf, {
-    ...{ node, words: isDetached ? detached : command, timeoutMs: MAX_COMMAND_MS },
+    node,
+    words: isDetached ? detached : command,
+    timeoutMs: MAX_COMMAND_MS,
     onOutput: (text) => io.print(text),
   });
   if (outcome.kind === 'exited' && outcome.code !== SSH_FAILED) {

@@ -101,8 +101,12 @@ export function repairView(plan: RepairPlan, facts: RepairFacts): RepairView {
     stopped: facts.stopped ?? null,
     counts,
     instances: plan.instances.filter(isListed).map((one) => ({
-      ...{ instance: one.instance, state: one.state, because: one.because },
-      ...{ problem: problemOf(one), policy: one.policy, next: nextOf(one) },
+      instance: one.instance,
+      state: one.state,
+      because: one.because,
+      problem: problemOf(one),
+      policy: one.policy,
+      next: nextOf(one),
       waitsFor: describeWait(one),
       ...repairOf(instances.get(one.instance)),
       unfinished: unfinished.filter((job) => job.instances.includes(one.instance)).map(({ id }) => id),
@@ -309,7 +313,10 @@ export const repairCommand: Subcommand = {
 
 function requestOf(env: Env, { dataDir, runDir, reason }: Options, typed: readonly string[]): RepairRequest {
   return {
-    ...{ env, dataDir, socket: luxiSocket(runDir), trigger: 'repair' },
+    env,
+    dataDir,
+    socket: luxiSocket(runDir),
+    trigger: 'repair',
     ...(typed.length === 0 ? {} : { select: selectInstances(typed) }),
     ...(reason === undefined || reason.trim() === '' ? {} : { reason }),
   };

@@ -113,7 +113,9 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
   if (failed !== undefined) return stop(failed);
   io.print(`${node}: runs ${words.join(' ')}\n`);
   const outcome = await runOnNode(env, dataDir, ssconf, {
-    ...{ node, words, timeoutMs: MAX_COMMAND_MS },
+    node,
+    words,
+    timeoutMs: MAX_COMMAND_MS,
     onOutput: (text) => io.print(text),
   });
   if (outcome.kind !== 'exited') return stop('the command did not end');

@@ -27,7 +27,10 @@ interface ChangeMarks {
  */
 export function unresolvedProblems(env: Env): readonly Reason[] | undefined {
   const lastPass = readStateFile<UnchangedRecord>(env, UNCHANGED_FILE, {
-    ...{ ring: isText, cib: isText, until: isNumber, problems: Array.isArray },
+    ring: isText,
+    cib: isText,
+    until: isNumber,
+    problems: Array.isArray,
   });
   if (
     lastPass === undefined ||

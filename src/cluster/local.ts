@@ -49,14 +49,19 @@ export async function takeLocalSnapshot(
   const onMaster = own.kind === 'known' ? own.name === ssconf.masterNode : !local.isNotRunning;
   const here = onMaster ? undefined : overridesOffMaster(overrides, ssconf.masterNode);
   const snapshot: Snapshot = {
-    ...{ trigger: undefined, onMaster, ssconf, cluster, ganeti: local.ganeti },
+    trigger: undefined,
+    onMaster,
+    ssconf,
+    cluster,
+    ganeti: local.ganeti,
     settings: resolveSettings(parameters, ssconf.clusterTags, ssconf.nodeList.length),
     overrides: here?.overrides ?? overrides,
     nowMs: env.clock.now(),
     setForwardMs: clockSetForward(env).ms,
     entries: readEntriesForPass(env),
     conditions: computeHealthySince(env, cluster.states),
-    ...{ network: [], checks: [] },
+    network: [],
+    checks: [],
   };
   const gap = local.isNotRunning ? describeMissingLuxid(onMaster, ssconf.masterNode) : local.gap;
   return { snapshot, gaps: [gap, here?.gap].filter((one) => one !== undefined) };

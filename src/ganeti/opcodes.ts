@@ -245,8 +245,11 @@ const SHUTDOWN_SECONDS = 120;
  */
 export function replaceSecondary(instance: string, iallocator: string, why: JobReason): Opcode {
   return on('OP_INSTANCE_REPLACE_DISKS', instance, why, {
-    ...{ mode: 'replace_new_secondary', disks: [], iallocator },
-    ...{ early_release: false, ignore_ipolicy: false },
+    mode: 'replace_new_secondary',
+    disks: [],
+    iallocator,
+    early_release: false,
+    ignore_ipolicy: false,
   });
 }
 
@@ -271,8 +274,11 @@ export function migrate(
   why: JobReason,
 ): Opcode {
   return on('OP_INSTANCE_MIGRATE', instance, why, {
-    ...{ allow_runtime_changes: true, ignore_ipolicy: false, cleanup: false },
-    ...{ allow_failover: allowFailover, ignore_hvversions: false },
+    allow_runtime_changes: true,
+    ignore_ipolicy: false,
+    cleanup: false,
+    allow_failover: allowFailover,
+    ignore_hvversions: false,
     ...destination('OP_INSTANCE_MIGRATE', to),
   });
 }
@@ -280,8 +286,10 @@ export function migrate(
 /** Moves an instance, even if it is down. Ganeti then starts it only if its configured state is `up`. */
 export function failover(instance: string, to: Destination, why: JobReason): Opcode {
   return on('OP_INSTANCE_FAILOVER', instance, why, {
-    ...{ shutdown_timeout: SHUTDOWN_SECONDS, ignore_consistency: false },
-    ...{ ignore_ipolicy: false, cleanup: false },
+    shutdown_timeout: SHUTDOWN_SECONDS,
+    ignore_consistency: false,
+    ignore_ipolicy: false,
+    cleanup: false,
     ...destination('OP_INSTANCE_FAILOVER', to),
   });
 }
@@ -290,7 +298,9 @@ export function failover(instance: string, to: Destination, why: JobReason): Opc
 export function move(instance: string, target: string, why: JobReason): Opcode {
   return on('OP_INSTANCE_MOVE', instance, why, {
     target_node: checkName('OP_INSTANCE_MOVE', target, 'node'),
-    ...{ shutdown_timeout: SHUTDOWN_SECONDS, ignore_ipolicy: false, ignore_consistency: false },
+    shutdown_timeout: SHUTDOWN_SECONDS,
+    ignore_ipolicy: false,
+    ignore_consistency: false,
   });
 }
 
@@ -319,7 +329,10 @@ export function reinstall(
 /** Marks the instance as down. If its node is offline, Ganeti does not contact the node. */
 export function shutdown(instance: string, why: JobReason): Opcode {
   return on('OP_INSTANCE_SHUTDOWN', instance, why, {
-    ...{ force: false, ignore_offline_nodes: true, timeout: SHUTDOWN_SECONDS, no_remember: false },
+    force: false,
+    ignore_offline_nodes: true,
+    timeout: SHUTDOWN_SECONDS,
+    no_remember: false,
   });
 }
 
@@ -333,8 +346,13 @@ export function activateDisks(instance: string, why: JobReason, waitForSync = fa
 
 export function startup(instance: string, why: JobReason): Opcode {
   return on('OP_INSTANCE_STARTUP', instance, why, {
-    ...{ force: false, ignore_offline_nodes: false, hvparams: {}, beparams: {}, no_remember: false },
-    ...{ startup_paused: false, shutdown_timeout: SHUTDOWN_SECONDS },
+    force: false,
+    ignore_offline_nodes: false,
+    hvparams: {},
+    beparams: {},
+    no_remember: false,
+    startup_paused: false,
+    shutdown_timeout: SHUTDOWN_SECONDS,
   });
 }
 

@@ -43,7 +43,9 @@ export async function runOnNode(
     words.map(quote).join(' '),
   ];
   return await env.run({
-    ...{ program: 'ssh', args, timeoutMs },
+    program: 'ssh',
+    args,
+    timeoutMs,
     // ssh ends its own messages with a carriage return.
     ...(onOutput === undefined
       ? {}

@@ -39,7 +39,9 @@ export function watchNodes(env: Env, dataDir: string): NodeWatch {
     changes += 1;
   };
   return {
-    ...{ reports, commands, problems },
+    reports,
+    commands,
+    problems,
     get changes() {
       return changes;
     },

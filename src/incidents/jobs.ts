@@ -59,7 +59,11 @@ export async function reactToFaults(
   const { reports, commands, problems } = watch;
   const starting = findStarting(pass, submitted);
   const decisions = decideIncidents(pass, {
-    ...{ reports, commands, problems, starting, master: ssconf.masterNode },
+    reports,
+    commands,
+    problems,
+    starting,
+    master: ssconf.masterNode,
   });
   for (const { node, step } of decisions) if (step?.kind === 'command') watch.command(ssconf, node, step);
   const incidents = decisions.flatMap((one) => one.incidents);

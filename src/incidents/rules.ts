@@ -215,7 +215,10 @@ function startIncident(
     return { kind: 'tag', outcome: 'failed', uuids: [uuid], set, remove: [], text };
   }
   return {
-    ...{ kind: 'tag', outcome: 'started', uuids: [uuid], remove: [] },
+    kind: 'tag',
+    outcome: 'started',
+    uuids: [uuid],
+    remove: [],
     set: [formatOpenTag({ uuid, action, since: Math.floor(nowMs / 1_000) })],
     text: isEvacuation
       ? `${name} reports a fault (${action}): its instances leave it`

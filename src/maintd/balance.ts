@@ -192,12 +192,23 @@ function listArguments(
   excluded: readonly RepairInstance[],
 ): readonly string[] {
   return [
-    ...['-L', '-X', '--first-job-group', '-G', group],
+    '-L',
+    '-X',
+    '--first-job-group',
+    '-G',
+    group,
     // Each move uses two nodes, so the first set has at most this many moves. Without this, hbal plans all sets.
-    ...['-l', String(Math.floor(nodes / 2))],
-    ...['-g', String(threshold), '--min-gain-limit', String(MAX_SCORE)],
+    '-l',
+    String(Math.floor(nodes / 2)),
+    '-g',
+    String(threshold),
+    '--min-gain-limit',
+    String(MAX_SCORE),
     // So repairs overtake the moves in Ganeti's queue.
-    ...['--priority', 'low', '--reason', 'balancing by ganeti-ha'],
+    '--priority',
+    'low',
+    '--reason',
+    'balancing by ganeti-ha',
     ...(diskMoves ? [] : ['--no-disk-moves']),
     ...(load === undefined ? [] : ['--mond=yes', '--exit-on-missing-mond-data']),
     ...(load === 'mond-xen' ? ['--mond-xen'] : []),

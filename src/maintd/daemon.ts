@@ -123,8 +123,12 @@ async function workWhileMaster(
   let cib = cibIdentity(env);
   const watch = watchNodes(env, parameters.dataDir);
   const memory: Memory = {
-    ...{ watch, jobs: new Map(), nodes: [], askedMs: Number.NEGATIVE_INFINITY },
-    ...{ balancedMs: clock.now(), isBalancing: false },
+    watch,
+    jobs: new Map(),
+    nodes: [],
+    askedMs: Number.NEGATIVE_INFINITY,
+    balancedMs: clock.now(),
+    isBalancing: false,
   };
   for (;;) {
     // Read the marks first, so that no change is missed.
@@ -197,7 +201,11 @@ async function runPass(
   const socket = luxiSocket(runDir);
   try {
     const pass = await repairPass({
-      ...{ env, dataDir, evidence, trigger: 'maintd', socket },
+      env,
+      dataDir,
+      evidence,
+      trigger: 'maintd',
+      socket,
       unattended: true,
       offlining: offliningJobs(env),
     });
@@ -205,7 +213,9 @@ async function runPass(
     memory.nodes = [...pass.facts.nodes.values()].filter(({ name }) => pass.living.includes(name));
     const { watch, jobs: submitted } = memory;
     const faults = await reactToFaults(env, { socket, dataDir }, pass, {
-      ...{ watch, submitted, before: last.incidents },
+      watch,
+      submitted,
+      before: last.incidents,
     });
     const reasons = [...faults.reasons, ...balanceInBackground(env, socket, pass, memory)];
     return { state: summarizePass(last, pass, atMs, { ...faults, reasons }), pass };

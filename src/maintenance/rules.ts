@@ -174,7 +174,9 @@ function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFac
       ...(stops
         ? { kind: 'stop', text: `stops (${describeObstacle(instance)})` }
         : { kind: 'migrate', text: `migrates to ${target}` }),
-      ...{ target: storage === 'shared' ? target : undefined, connects: storage === 'mirrored', set },
+      target: storage === 'shared' ? target : undefined,
+      connects: storage === 'mirrored',
+      set,
       remove: findAwayTags(tags).filter((tag) => !set.includes(tag)),
     });
   }
@@ -294,7 +296,8 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
         if (target !== undefined) others.set(target, (others.get(target) ?? 0) - memory);
       }
       return {
-        ...{ ...facts, others },
+        ...facts,
+        others,
         instances: instances.filter(({ name }) => !moved.has(name)),
         settled: new Map([...settled, ...[...moved.keys()].map((name) => [name, undefined] as const)]),
       };

@@ -62,7 +62,9 @@ export async function withMaster<T>(
   use: (call: LuxiCall) => Promise<T>,
 ): Promise<T | string> {
   const options = {
-    ...{ socket: luxiSocket(runDir), connectTimeoutMs: 2_000, requestTimeoutMs: LUXI_TIMEOUT_MS },
+    socket: luxiSocket(runDir),
+    connectTimeoutMs: 2_000,
+    requestTimeoutMs: LUXI_TIMEOUT_MS,
   };
   const done = await withLuxi(env, options, use);
   return done.kind === 'ok' ? done.value : done.error.message;
@@ -87,12 +89,18 @@ export async function observeNode(
   const seen = findInPacemaker(cluster, name);
   const candidates = ssconf.masterCandidates.flatMap((one) => findInPacemaker(cluster, one) ?? []);
   const node: MaintainedNode = {
-    ...{ name, tags: entry?.tags ?? [], isMaster: name === ssconf.masterNode },
-    ...{ offline: entry?.offline === true, drained: entry?.drained === true },
-    ...{ standby: seen?.standby === true, problem, connection: await readConnection(env, seen) },
+    name,
+    tags: entry?.tags ?? [],
+    isMaster: name === ssconf.masterNode,
+    offline: entry?.offline === true,
+    drained: entry?.drained === true,
+    standby: seen?.standby === true,
+    problem,
+    connection: await readConnection(env, seen),
   };
   return {
-    ...{ node, instances },
+    node,
+    instances,
     others: await queryOthers(call, configured, cluster, name),
     busy: findBusy([name, ...own.map((one) => one.name)], jobs, queueDrained),
     hasSuccessor: candidates.some((one) => one !== seen && one.online && !one.standby),
@@ -106,7 +114,12 @@ function toMaintainedInstance(instance: ConfiguredInstance): MaintainedInstance 
   const { name, template, adminState, primary, secondaries, memory, tags } = instance;
   const known = TEMPLATES.find((one) => one === template);
   return {
-    ...{ name, primary, memory, tags, secondary: secondaries[0], isUp: adminState === 'up' },
+    name,
+    primary,
+    memory,
+    tags,
+    secondary: secondaries[0],
+    isUp: adminState === 'up',
     // Ganeti cannot move an instance whose disks are unknown here.
     storage: known === undefined ? 'local' : STORAGE[known],
   };

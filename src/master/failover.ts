@@ -35,7 +35,10 @@ export async function runPassAsMaster(
   const { ssconf } = read;
   try {
     const { view } = await runMasterPass(context, {
-      ...{ ssconf, source: 'ocf:ganeti:ganeti-master', trigger: 'master-start', lockWaitMs },
+      ssconf,
+      source: 'ocf:ganeti:ganeti-master',
+      trigger: 'master-start',
+      lockWaitMs,
       observe: async () =>
         known !== undefined && isStillValid(env, known, MAX_KNOWN_AGE_MS)
           ? known

@@ -30,7 +30,9 @@ export function readDrainRecord(env: Env): DrainRecord | undefined {
   // If the record cannot be read, only an administrator may undrain the queue.
   if (env.files.stat(QUEUE_DRAINED).kind !== 'file') return undefined;
   const drainRecord = readStateFile<DrainRecord>(env, QUEUE_DRAINED, {
-    ...{ at: isNumber, leaving: isFlag, why: (why) => why === 'switchover' || why === 'failover' },
+    at: isNumber,
+    leaving: isFlag,
+    why: (why) => why === 'switchover' || why === 'failover',
   });
   // The record exists, so our agent drained the queue, even if the content is damaged.
   return drainRecord ?? { at: 0, why: 'switchover', leaving: false };

@@ -34,8 +34,11 @@ interface StoredScore {
  */
 export function readPublishedScore(env: Env): (PublishedScore & { readonly recent: boolean }) | undefined {
   const stored = readStateFile<StoredScore>(env, PROMOTION_SCORE, {
-    ...{ at: isNumber, ring: isText, master: isText },
-    ...{ score: isOptional(isNumber), newestOther: isOptional(isNumber) },
+    at: isNumber,
+    ring: isText,
+    master: isText,
+    score: isOptional(isNumber),
+    newestOther: isOptional(isNumber),
   });
   if (stored === undefined || stored.ring !== currentRing(env)) return undefined;
   const ageMs = env.clock.now() - stored.at;

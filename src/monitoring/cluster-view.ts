@@ -39,7 +39,10 @@ export async function viewCluster(env: Env): Promise<ClusterView | Exclude<Sscon
       queryPlacement(env, TIMEOUT_MS),
     ]);
     return {
-      ...{ kind: 'seen', snapshot, placement, plan: decide(snapshot) },
+      kind: 'seen',
+      snapshot,
+      placement,
+      plan: decide(snapshot),
       cluster: readClusterName(env.files, parameters.dataDir) ?? 'unknown',
       mayFail: countTolerableFailures(env, snapshot.cluster.answer),
       events: readEntriesSince(env, snapshot.nowMs - DAY_MS),

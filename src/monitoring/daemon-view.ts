@@ -42,7 +42,10 @@ export function viewOf(
     return (found.kind === 'lines' ? found.lines[0] : undefined) ?? 'unknown';
   };
   return {
-    ...{ cluster: read('cluster_name'), master: read('master_node'), masterIp: read('master_ip'), repairs },
+    cluster: read('cluster_name'),
+    master: read('master_node'),
+    masterIp: read('master_ip'),
+    repairs,
     nodes: [...(pass?.facts.nodes.values() ?? [])],
     instances: pass?.plan.instances ?? [],
     healthyInstances: pass?.plan.healthy ?? 0,

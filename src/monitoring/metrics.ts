@@ -65,31 +65,41 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_observed_timestamp_seconds',
     help: 'When these numbers were measured, in seconds since 1970.',
-    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'node',
     samples: ({ snapshot }) => one(snapshot.nowMs / 1_000),
   },
   {
     name: 'ganeti_ha_quorum',
     help: '1 if Pacemaker has quorum on this node, otherwise 0.',
-    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'node',
     samples: (view) => one(pacemakerState(view)?.quorum),
   },
   {
     name: 'ganeti_ha_tolerable_failures',
     help: 'How many more nodes may fail before quorum is lost.',
-    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'node',
     samples: ({ mayFail }) => one(mayFail),
   },
   {
     name: 'ganeti_ha_maintenance_mode',
     help: '1 if the cluster is in the maintenance mode of Pacemaker, otherwise 0.',
-    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'node',
     samples: (view) => one(pacemakerState(view)?.maintenanceMode),
   },
   {
     name: 'ganeti_ha_master_role_nodes',
     help: 'Number of nodes on which Pacemaker runs the master role. It should be 1.',
-    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'node',
     samples: ({ placement }) =>
       placement?.instances.some(({ type }) => type.startsWith('ganeti-master')) === true
         ? one(findPacemakerMasters(placement).length)
@@ -98,33 +108,43 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_masters_agree',
     help: '1 if Ganeti and Pacemaker have the same master, otherwise 0.',
-    ...{ type: 'gauge', labels: [], knownBy: 'master' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'master',
     samples: ({ snapshot: { ssconf, cluster }, placement }) =>
       one(placement && areMastersSame(ssconf, cluster.names, findPacemakerMasters(placement))),
   },
   {
     name: 'ganeti_ha_master',
     help: 'Always 1: the node that is the Ganeti master.',
-    ...{ type: 'gauge', labels: ['node'], knownBy: 'master' },
+    type: 'gauge',
+    labels: ['node'],
+    knownBy: 'master',
     samples: ({ snapshot }) => [{ labels: { node: snapshot.ssconf.masterNode }, value: 1 }],
   },
   {
     name: 'ganeti_ha_successors',
     help: 'Number of nodes that could take the master role now.',
-    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'node',
     samples: ({ snapshot: { ssconf, cluster }, placement }) =>
       one(successorsOf(ssconf, cluster, placement)?.able.length),
   },
   {
     name: 'ganeti_ha_pauses',
     help: 'Number of active pauses.',
-    ...{ type: 'gauge', labels: [], knownBy: 'node' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'node',
     samples: (view) => one(pausesOf(view)?.length),
   },
   {
     name: 'ganeti_ha_pause_end_timestamp_seconds',
     help: 'When each active pause ends, in seconds since 1970. Missing for a pause without an end.',
-    ...{ type: 'gauge', labels: ['pause'], knownBy: 'node' },
+    type: 'gauge',
+    labels: ['pause'],
+    knownBy: 'node',
     samples: (view) =>
       (pausesOf(view) ?? []).flatMap(({ id, untilMs }) =>
         untilMs === undefined ? [] : [{ labels: { pause: id }, value: untilMs / 1_000 }],
@@ -133,7 +153,9 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_unfinished_jobs',
     help: 'Number of unfinished Ganeti jobs of ganeti-ha.',
-    ...{ type: 'gauge', labels: [], knownBy: 'master' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'master',
     samples: ({ snapshot: { ganeti } }) =>
       one(
         ganeti?.jobs.filter(({ source }) => isAgentSource(source) || source?.startsWith('gnt-ha:') === true)
@@ -143,7 +165,9 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_last_event_timestamp_seconds',
     help: 'When each kind of event was last in the event log of this node, in seconds since 1970.',
-    ...{ type: 'gauge', labels: ['event', 'node', 'code'], knownBy: 'node' },
+    type: 'gauge',
+    labels: ['event', 'node', 'code'],
+    knownBy: 'node',
     samples: lastEvents,
   },
 ];
@@ -152,7 +176,9 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_node_state',
     help: 'Always 1: the state of each node: member, left, fenced, lost or unknown.',
-    ...{ type: 'gauge', labels: ['node', 'state'], knownBy: 'node' },
+    type: 'gauge',
+    labels: ['node', 'state'],
+    knownBy: 'node',
     samples: (view) =>
       pacemakerState(view) === undefined
         ? []
@@ -161,7 +187,9 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_node_offline',
     help: '1 if the node is offline in Ganeti, otherwise 0.',
-    ...{ type: 'gauge', labels: ['node'], knownBy: 'master' },
+    type: 'gauge',
+    labels: ['node'],
+    knownBy: 'master',
     samples: ({ plan }) =>
       plan.states.map(({ node }) => ({
         labels: { node },
@@ -171,7 +199,9 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_node_drained',
     help: '1 if the node is drained in Ganeti, otherwise 0.',
-    ...{ type: 'gauge', labels: ['node'], knownBy: 'master' },
+    type: 'gauge',
+    labels: ['node'],
+    knownBy: 'master',
     samples: ({ snapshot: { ganeti } }) =>
       (ganeti?.nodes ?? []).map(({ name, role }) => ({
         labels: { node: name },
@@ -181,7 +211,9 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_node_blocked',
     help: 'Always 1: a failed node that is not marked offline, with the reason code.',
-    ...{ type: 'gauge', labels: ['node', 'code', 'reason'], knownBy: 'master' },
+    type: 'gauge',
+    labels: ['node', 'code', 'reason'],
+    knownBy: 'master',
     samples: (view) =>
       pacemakerState(view) === undefined
         ? []
@@ -194,19 +226,25 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   {
     name: 'ganeti_ha_node_fencing_failed',
     help: '1 if the node is down and its last fencing failed, otherwise 0.',
-    ...{ type: 'gauge', labels: ['node'], knownBy: 'node' },
+    type: 'gauge',
+    labels: ['node'],
+    knownBy: 'node',
     samples: failedFencings,
   },
   {
     name: 'ganeti_ha_offline_limit',
     help: 'How many nodes may be marked offline within ten minutes.',
-    ...{ type: 'gauge', labels: [], knownBy: 'master' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'master',
     samples: ({ plan }) => one(slotsOf(plan.input)),
   },
   {
     name: 'ganeti_ha_offline_remaining',
     help: 'How many more nodes the offline limit allows now.',
-    ...{ type: 'gauge', labels: [], knownBy: 'master' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'master',
     samples: ({ plan: { input } }) => {
       const isBlocked = cooldownEnd(input.massFailure, input.cooldownMs, input.nowMs) !== undefined;
       return one(isBlocked ? 0 : Math.max(0, slotsOf(input) - takenSlots(input).length));
@@ -227,19 +265,25 @@ const REPAIR_METRICS: readonly RepairMetric[] = [
   {
     name: 'ganeti_ha_last_pass_timestamp_seconds',
     help: 'When the maintenance daemon last checked the instances, in seconds since 1970.',
-    ...{ type: 'gauge', labels: [], knownBy: 'daemon' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'daemon',
     samples: ({ repairs }) => one(repairs.atMs / 1_000),
   },
   {
     name: 'ganeti_ha_repairs_off',
     help: `1 if the cluster tag ${REPAIR_OFF} switches repairs off, otherwise 0.`,
-    ...{ type: 'gauge', labels: [], knownBy: 'daemon' },
+    type: 'gauge',
+    labels: [],
+    knownBy: 'daemon',
     samples: ({ repairs }) => one(repairs.off === true),
   },
   {
     name: 'ganeti_ha_instances',
     help: 'Number of instances that are healthy, and of those with a problem.',
-    ...{ type: 'gauge', labels: ['state'], knownBy: 'daemon' },
+    type: 'gauge',
+    labels: ['state'],
+    knownBy: 'daemon',
     samples: ({ repairs, instances }) =>
       repairs.off === true || instances === undefined
         ? []
@@ -251,7 +295,9 @@ const REPAIR_METRICS: readonly RepairMetric[] = [
   {
     name: 'ganeti_ha_repairs',
     help: 'Number of instances by the state of their repair. A blocked repair may have a second state.',
-    ...{ type: 'gauge', labels: ['state'], knownBy: 'daemon' },
+    type: 'gauge',
+    labels: ['state'],
+    knownBy: 'daemon',
     samples: ({ repairs }) =>
       repairs.off === true
         ? []
@@ -260,7 +306,9 @@ const REPAIR_METRICS: readonly RepairMetric[] = [
   {
     name: 'ganeti_ha_problem',
     help: 'Always 1: an unresolved problem of instances or faults, with its reason code.',
-    ...{ type: 'gauge', labels: ['code', 'reason'], knownBy: 'daemon' },
+    type: 'gauge',
+    labels: ['code', 'reason'],
+    knownBy: 'daemon',
     // Two problems may have the same code, but Prometheus refuses all metrics if one appears twice.
     samples: ({ repairs }) =>
       [...new Set(repairs.reasons.map(({ code }) => code))].map((code) => ({
@@ -271,7 +319,9 @@ const REPAIR_METRICS: readonly RepairMetric[] = [
   {
     name: 'ganeti_ha_incidents',
     help: 'Number of faults that nodes reported, by the status of the reaction.',
-    ...{ type: 'gauge', labels: ['status'], knownBy: 'daemon' },
+    type: 'gauge',
+    labels: ['status'],
+    knownBy: 'daemon',
     samples: ({ repairs: { incidents } }) =>
       Object.keys(NO_INCIDENTS).map((status) => ({
         labels: { status },

@@ -199,7 +199,10 @@ const INCIDENT_TONES: Readonly<Record<IncidentStatus, Tone>> = {
 
 function incidentSection({ repairs: { incidents } }: MaintenanceView): Html {
   const toItem = ({ node, action, status, jobs, tag, text }: Incident): Item => ({
-    ...{ name: node, state: status, tone: INCIDENT_TONES[status], text },
+    name: node,
+    state: status,
+    tone: INCIDENT_TONES[status],
+    text,
     details: [action ?? [], jobs.length === 0 ? [] : `jobs: ${jobs.join(', ')}`, `tag: ${tag}`]
       .flat()
       .join('; '),
@@ -219,8 +222,11 @@ const REPAIR_TONES: Readonly<Record<HealthState, Tone>> = {
 
 function repairSection({ instances, repairs }: MaintenanceView): Html {
   const toItem = (plan: InstancePlan): Item => ({
-    ...{ name: plan.instance, state: STATE_TEXTS[plan.state], tone: REPAIR_TONES[plan.state] },
-    ...{ text: `Waits for ${describeWait(plan)}`, details: plan.because },
+    name: plan.instance,
+    state: STATE_TEXTS[plan.state],
+    tone: REPAIR_TONES[plan.state],
+    text: `Waits for ${describeWait(plan)}`,
+    details: plan.because,
   });
   const none = repairs.off === true ? 'Not known' : 'None';
   // The order of the plan is the order of the repairs. Here those that wait for a person come first.

@@ -210,7 +210,10 @@ export async function findUnacknowledgedJobs(
     for (const { id, autoPromote } of ours)
       eventLog.add({
         event: 'offline-submitted',
-        ...{ node, job: id, because, autoPromote },
+        node,
+        job: id,
+        because,
+        autoPromote,
         ...(evidence === undefined ? {} : { evidence }),
       });
   }

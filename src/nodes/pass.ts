@@ -139,12 +139,19 @@ async function takeSnapshot(
 ): Promise<Snapshot> {
   const [cluster, overrides] = await Promise.all([observe(), readOverrides(env, parameters.dataDir)]);
   const snapshot: Snapshot = {
-    ...{ trigger, onMaster: true, ssconf, cluster, overrides },
+    trigger,
+    onMaster: true,
+    ssconf,
+    cluster,
+    overrides,
     settings: resolveSettings(parameters, ssconf.clusterTags, ssconf.nodeList.length),
     nowMs: env.clock.now(),
     setForwardMs: clockSetForward(env).ms,
     entries: [...eventLog.entries()],
-    ...{ conditions: undefined, ganeti: undefined, network: [], checks: [] },
+    conditions: undefined,
+    ganeti: undefined,
+    network: [],
+    checks: [],
   };
   if (cluster.answer.kind !== 'ok') return snapshot;
   return {

@@ -114,8 +114,13 @@ async function observeWith(
   }
   plan = { ...plan, warnings: [...plan.warnings, ...unreadable.map(formatUnreadable)] };
   return {
-    ...{ kind: 'done', facts, plan: chosen === undefined ? plan : onlySelected(plan, chosen) },
-    ...{ tagging, frozen, living, isComplete: unreadable.length === 0 },
+    kind: 'done',
+    facts,
+    plan: chosen === undefined ? plan : onlySelected(plan, chosen),
+    tagging,
+    frozen,
+    living,
+    isComplete: unreadable.length === 0,
   };
 }
 

@@ -112,7 +112,9 @@ export function summarizePass(
   const sinceMs = new Map(last.reasons.map((one) => [one.code, one.sinceMs]));
   const all = [...(problem === undefined ? [] : [problem]), ...reasons, ...faults.reasons];
   return {
-    ...{ atMs, counts, incidents: faults.incidents },
+    atMs,
+    counts,
+    incidents: faults.incidents,
     open: open || faults.incidents.some(({ status }) => status === 'pending'),
     reasons: all.map(({ code, text }) => ({ code, text, sinceMs: sinceMs.get(code) ?? atMs })),
   };

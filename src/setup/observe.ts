@@ -32,7 +32,8 @@ export async function reportHost(env: Env, version: string): Promise<HostReport>
   const configuration = cib.kind === 'text' ? childOf(await parseXml(cib.text), 'configuration') : undefined;
   const key = env.files.readBase64(REMOTE_KEY);
   return {
-    ...{ version, hostname: env.host.nodename },
+    version,
+    hostname: env.host.nodename,
     corosyncConf: conf.kind === 'text' ? conf.text : '',
     resources: childOf(configuration, 'resources')?.children.length ?? 0,
     isRunning:

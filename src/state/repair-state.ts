@@ -60,8 +60,13 @@ interface OwnedState extends RepairState {
 /** Undefined if no maintenance daemon runs here, so on every node but the master. */
 export function readRepairState(env: Env): RepairState | undefined {
   const state = readStateFile<OwnedState>(env, REPAIR_STATE, {
-    ...{ owner: isText, off: isOptional(isFlag), atMs: isNumber },
-    ...{ open: isFlag, counts: isObject, reasons: Array.isArray, incidents: Array.isArray },
+    owner: isText,
+    off: isOptional(isFlag),
+    atMs: isNumber,
+    open: isFlag,
+    counts: isObject,
+    reasons: Array.isArray,
+    incidents: Array.isArray,
   });
   if (state === undefined || !isOwnerRunning(env, state.owner)) return undefined;
   const nowMs = env.clock.now();

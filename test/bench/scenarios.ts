@@ -57,7 +57,9 @@ function runAll(): Suite {
   const started = performance.now();
   const before = cpuOfChildren();
   const { stdout } = spawnSync(process.execPath, ['--test', '--test-reporter=tap', SUITE], {
-    ...{ cwd: PROJECT, encoding: 'utf8', maxBuffer: 100_000_000 },
+    cwd: PROJECT,
+    encoding: 'utf8',
+    maxBuffer: 100_000_000,
     // With UPDATE_GOLDEN the suite would overwrite the golden logs, and so find no difference.
     env: { ...process.env, UPDATE_GOLDEN: '' },
   });

@@ -79,7 +79,9 @@ export const instanceSchedules: fc.Arbitrary<Schedule> = fc
       instances: instances.map(({ template, nodes: [first = 0, second = 1], down }, index) => {
         const other = node(first) === node(second) ? node(first + 1) : node(second);
         return {
-          ...{ name: INSTANCES[index], template, primary: node(first) },
+          name: INSTANCES[index],
+          template,
+          primary: node(first),
           ...(template === 'drbd' ? { secondary: other } : {}),
           ...(down ? { admin: 'down' } : {}),
         };

@@ -5,8 +5,10 @@ import type { HarepCase } from './harep-case.ts';
 import { clusterWith, drbd, instance, pending } from './harep-cluster.ts';
 
 const REPLACE = {
-  ...{ OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: 'web1.lab.test' },
-  ...{ mode: 'replace_new_secondary', iallocator: 'hail' },
+  OP_ID: 'OP_INSTANCE_REPLACE_DISKS',
+  instance_name: 'web1.lab.test',
+  mode: 'replace_new_secondary',
+  iallocator: 'hail',
 };
 
 /** Cases in which harep destroys data or stops working. */

@@ -38,8 +38,11 @@ export function instance(
   { tags = [], ...more }: More & { readonly snode?: string } = {},
 ): InstanceDescription {
   return {
-    ...{ name: `${name}.lab.test`, template, pnode: `${pnode}.lab.test` },
-    ...{ ...more, tags: tags.map((tag) => PREFIX + tag) },
+    name: `${name}.lab.test`,
+    template,
+    pnode: `${pnode}.lab.test`,
+    ...more,
+    tags: tags.map((tag) => PREFIX + tag),
   };
 }
 

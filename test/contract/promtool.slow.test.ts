@@ -11,7 +11,11 @@ const PROJECT = join(import.meta.dirname, '../..');
 describe("Debian's promtool", { skip: needsRoot }, () => {
   const promtool = (script: string, input = '') =>
     inLayer(['sh', '-c', script], {
-      ...{ agents: false, tools: ['prometheus'], cwd: '/project', check: false, input },
+      agents: false,
+      tools: ['prometheus'],
+      cwd: '/project',
+      check: false,
+      input,
     });
 
   for (const name of ['master', 'other-node'])

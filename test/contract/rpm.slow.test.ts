@@ -11,7 +11,11 @@ describe('the rpm', { skip: needsRoot }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'rpm-test-'));
   const run = async (argv: readonly string[]): Promise<string> => {
     const { code, stdout, stderr } = await inLayer(argv, {
-      ...{ agents: false, tools: ['rpm', 'rpmlint'], cwd: '/mnt/rpm', timeoutMs: 300_000, check: false },
+      agents: false,
+      tools: ['rpm', 'rpmlint'],
+      cwd: '/mnt/rpm',
+      timeoutMs: 300_000,
+      check: false,
       binds: [{ source: folder, target: '/mnt/rpm', readOnly: false }],
     });
     assert.equal(code, 0, stdout + stderr);

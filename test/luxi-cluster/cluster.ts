@@ -95,7 +95,13 @@ function makeNode(one: NodeDescription, at: number, groups: readonly ClusterGrou
   const group = one.group === undefined ? groups[0] : groups.find((group) => group.name === one.group);
   if (group === undefined) throw new Error(`${name} is in group ${one.group}, which does not exist`);
   return {
-    ...{ uuid: uuid('b', at), name, group, offline, drained, vmCapable, unresponsive: false },
+    uuid: uuid('b', at),
+    name,
+    group,
+    offline,
+    drained,
+    vmCapable,
+    unresponsive: false,
     tags: [...(one.tags ?? [])],
     memory: one.memory ?? NODE_MEMORY_MIB,
     disk: one.disk ?? NODE_DISK_MIB,
@@ -107,7 +113,13 @@ function makeInstance(one: InstanceDescription, at: number): ClusterInstance {
   if ((template === 'drbd') !== (snode !== undefined))
     throw new Error(`${name}: only drbd has a secondary, and it needs one`);
   return {
-    ...{ uuid: uuid('c', at), name, template, pnode, snode, adminState, memory },
+    uuid: uuid('c', at),
+    name,
+    template,
+    pnode,
+    snode,
+    adminState,
+    memory,
     running: adminState === 'up',
     tags: [...(one.tags ?? [])],
     disks: template === 'diskless' ? [] : [1024],

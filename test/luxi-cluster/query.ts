@@ -91,7 +91,14 @@ function nodeRow(node: ClusterNode, cluster: Cluster): Row {
   const { name, uuid, offline, drained, tags } = node;
   const role = name === cluster.master ? 'M' : offline ? 'O' : drained ? 'D' : 'C';
   const configured = rowOf({
-    ...{ name, uuid, offline, drained, tags, role, serial_no: 1, mtime: 1 },
+    name,
+    uuid,
+    offline,
+    drained,
+    tags,
+    role,
+    serial_no: 1,
+    mtime: 1,
     master_candidate: role === 'M' || role === 'C',
     master_capable: true,
     vm_capable: node.vmCapable,
@@ -113,7 +120,10 @@ function nodeRow(node: ClusterNode, cluster: Cluster): Row {
 function instanceRow(instance: ClusterInstance, cluster: Cluster): Row {
   const { name, pnode, snode, tags, disks, memory } = instance;
   return rowOf({
-    ...{ name, pnode, tags, forthcoming: false },
+    name,
+    pnode,
+    tags,
+    forthcoming: false,
     snodes: snode === undefined ? [] : [snode],
     admin_state: instance.adminState,
     status: instanceStatus(instance, cluster.node(pnode)),
@@ -164,7 +174,11 @@ const IPOLICY = { ...object(RECORDED.ipolicy), 'disk-templates': DISK_TEMPLATES 
 export function clusterInfo({ name, master, tags, defaultIallocator }: Cluster): unknown {
   return {
     ...RECORDED,
-    ...{ name, master, tags, default_iallocator: defaultIallocator, ipolicy: IPOLICY },
+    name,
+    master,
+    tags,
+    default_iallocator: defaultIallocator,
+    ipolicy: IPOLICY,
     enabled_disk_templates: DISK_TEMPLATES,
   };
 }

@@ -201,7 +201,9 @@ describe('the diagnose script memory', () => {
   it('reports Ok for counters that it cannot read', () => {
     for (const odd of ['', 'many', '-1', '"'])
       assert.deepEqual(makeHost(controller('mc0', odd, '0', 500)).diagnose('memory'), {
-        ...{ status: 'Ok', details: 'mc0 cannot be read', code: 0 },
+        status: 'Ok',
+        details: 'mc0 cannot be read',
+        code: 0,
       });
   });
 

@@ -17,8 +17,11 @@ onMaster('a running monitor succeeds although an upgrade replaces its binary', {
   copyFileSync(join(ROOT, BINARY), agent);
   const asked = world.calls('crm_mon').length;
   const { output, ended } = startProgram([agent, 'monitor'], {
-    ...{ GANETI_HA_ROOT: world.root, OCF_ROOT: '/usr/lib/ocf', OCF_RESOURCE_INSTANCE: 'ganeti-node' },
-    ...{ OCF_RESKEY_CRM_meta_on_node: 'h1', OCF_RESKEY_CRM_meta_interval: '20000' },
+    GANETI_HA_ROOT: world.root,
+    OCF_ROOT: '/usr/lib/ocf',
+    OCF_RESOURCE_INSTANCE: 'ganeti-node',
+    OCF_RESKEY_CRM_meta_on_node: 'h1',
+    OCF_RESKEY_CRM_meta_interval: '20000',
     OCF_RESKEY_CRM_meta_timeout: '60000',
   });
   await until(() => world.calls('crm_mon').length > asked, 'the monitor waits for crm_mon', 20_000);

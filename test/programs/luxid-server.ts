@@ -147,19 +147,19 @@ function answer(state: State, method: string, args: unknown, master: string): un
       return ok(args);
     case 'QueryClusterInfo':
       return ok({
-        ...{ name: 'gcluster.lab.test', master, candidate_pool_size: 10, software_version: '3.0.2' },
+        name: 'gcluster.lab.test',
+        master,
+        candidate_pool_size: 10,
+        software_version: '3.0.2',
         max_running_jobs: state.slots,
-        ...{
-          enabled_hypervisors: ['fake'],
-          hvparams: { fake: {}, kvm: { acpi: true, kernel_args: 'title=Grün' } },
-        },
-        ...{ tags: [], default_iallocator: 'hail' },
-        ...{
-          master_netdev: 'eth0',
-          master_netmask: 32,
-          primary_ip_version: 4,
-          use_external_mip_script: false,
-        },
+        enabled_hypervisors: ['fake'],
+        hvparams: { fake: {}, kvm: { acpi: true, kernel_args: 'title=Grün' } },
+        tags: [],
+        default_iallocator: 'hail',
+        master_netdev: 'eth0',
+        master_netmask: 32,
+        primary_ip_version: 4,
+        use_external_mip_script: false,
       });
     case 'SubmitJob': {
       if (state.drained) return { success: false, result: ['GenericError', ['Queue drained']] };
@@ -217,8 +217,13 @@ const GROUP = 'uuid-of-the-group';
 
 /** Instance fields that a repair queries. No tag allows a repair of these instances. */
 const SHARED_INSTANCE = {
-  ...{ disk_template: 'sharedfile', admin_state: 'up', snodes: [], tags: [], forthcoming: false },
-  ...{ 'be/minmem': 128, disk_usage: 1024 },
+  disk_template: 'sharedfile',
+  admin_state: 'up',
+  snodes: [],
+  tags: [],
+  forthcoming: false,
+  'be/minmem': 128,
+  disk_usage: 1024,
 };
 
 function nodeRow(node: LuxidNode, master: string): Readonly<Record<string, unknown>> {
@@ -259,8 +264,13 @@ function jobRow(job: LuxidJob): Readonly<Record<string, unknown>> {
   const { id, status, ops, results, receivedMs = 1 } = job;
   const received = [Math.floor(receivedMs / 1_000), (receivedMs % 1_000) * 1_000];
   return {
-    ...{ id, status, ops, opstatus: ops.map(() => status), opresult: results },
-    ...{ summary: summaryOf(job), received_ts: received },
+    id,
+    status,
+    ops,
+    opstatus: ops.map(() => status),
+    opresult: results,
+    summary: summaryOf(job),
+    received_ts: received,
   };
 }
 

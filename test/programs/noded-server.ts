@@ -33,7 +33,9 @@ export async function nodedServer(address: string, script: Partial<NodedScript> 
   const pem = readFileSync(join(CERTIFICATES, 'server.pem'));
   const candidate = fingerprint(readFileSync(join(CERTIFICATES, 'client.pem'), 'utf8'));
   const state = {
-    ...{ running: [] as string[], master: 'h1.lab.test', files: {} as Record<string, number> },
+    running: [] as string[],
+    master: 'h1.lab.test',
+    files: {} as Record<string, number>,
     volumes: [] as string[],
     ...script,
     functions: [] as string[],

@@ -36,7 +36,10 @@ async function blockedBy(
 
 /** A job filter, as `gnt-filter add` creates it. */
 const FILTER = {
-  ...{ uuid: '25e623a0-db73', priority: 1, watermark: 0, action: 'PAUSE' },
+  uuid: '25e623a0-db73',
+  priority: 1,
+  watermark: 0,
+  action: 'PAUSE',
   predicates: [['opcode', ['==', 'OP_ID', 'OP_NODE_SET_PARAMS']]],
   reason_trail: [['gnt:user', 'no changes tonight', 1]],
 };

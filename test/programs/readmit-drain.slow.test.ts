@@ -21,7 +21,10 @@ async function rejoined(world: World): Promise<{ luxid: LuxidServer; noded: Node
   const luxid = await watchingMaster(world);
   const noded = await world.noded(H3);
   Object.assign(luxid.nodes[2] ?? {}, {
-    ...{ offline: true, candidate: false, serial: 10, tags: ['ocf:node-offline:offlined:10'] },
+    offline: true,
+    candidate: false,
+    serial: 10,
+    tags: ['ocf:node-offline:offlined:10'],
   });
   luxid.instances.push({ name: 'web', pnode: H3 }, { name: 'db', pnode: 'h2.lab.test' });
   world.put('/var/lib/ganeti/ssconf_offline_nodes', `${H3}\n`);
@@ -37,9 +40,13 @@ const MOVED_AWAY = {
   instances: { i1: { name: 'db', disks: ['d1'] }, i2: { name: 'web', disks: ['d2'] } },
   disks: {
     d1: {
-      ...{ dev_type: 'drbd', logical_id: ['u2', 'u1', 11000, 0, 0, 'secret'], nodes: ['u2', 'u1'] },
+      dev_type: 'drbd',
+      logical_id: ['u2', 'u1', 11000, 0, 0, 'secret'],
+      nodes: ['u2', 'u1'],
       children: ['data', 'meta'].map((part) => ({
-        ...{ dev_type: 'plain', logical_id: ['vg', `db.disk0_${part}`], nodes: ['u2', 'u3'] },
+        dev_type: 'plain',
+        logical_id: ['vg', `db.disk0_${part}`],
+        nodes: ['u2', 'u3'],
       })),
     },
     d2: { dev_type: 'plain', logical_id: ['vg', 'web.disk0'], nodes: ['u3'], children: [] },

@@ -13,7 +13,10 @@ export const AUTOREPAIR = 'ganeti:watcher:autorepair:';
 
 /** A DRBD instance. Its primary node is the dead h3, its secondary node is h1. */
 export const WEB: InstanceDescription = {
-  ...{ name: 'web.lab.test', template: 'drbd', pnode: 'h3.lab.test', snode: 'h1.lab.test' },
+  name: 'web.lab.test',
+  template: 'drbd',
+  pnode: 'h3.lab.test',
+  snode: 'h1.lab.test',
 };
 
 /**

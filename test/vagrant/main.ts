@@ -19,14 +19,33 @@ const CACHE = join(projectDir, '.cache', 'vagrant');
 
 /** What makes a root boot, and what box.sh needs. */
 const BOX_PACKAGES = [
-  ...['linux-image-amd64', 'initramfs-tools', 'zstd', 'systemd-sysv', 'dbus', 'udev', 'sudo'],
-  ...['ifupdown', 'isc-dhcp-client', 'e2fsprogs', 'fdisk', 'grub-pc-bin', 'qemu-utils'],
+  'linux-image-amd64',
+  'initramfs-tools',
+  'zstd',
+  'systemd-sysv',
+  'dbus',
+  'udev',
+  'sudo',
+  'ifupdown',
+  'isc-dhcp-client',
+  'e2fsprogs',
+  'fdisk',
+  'grub-pc-bin',
+  'qemu-utils',
 ];
 
 const VAGRANT_PACKAGES = [
-  ...['vagrant', 'vagrant-libvirt', 'iproute2'],
-  ...['libvirt-daemon-system', 'libvirt-clients', 'qemu-system-x86', 'qemu-utils'],
-  ...['dnsmasq-base', 'iptables', 'openipmi', 'procps'],
+  'vagrant',
+  'vagrant-libvirt',
+  'iproute2',
+  'libvirt-daemon-system',
+  'libvirt-clients',
+  'qemu-system-x86',
+  'qemu-utils',
+  'dnsmasq-base',
+  'iptables',
+  'openipmi',
+  'procps',
 ];
 
 const HOUR_MS = 3_600_000;

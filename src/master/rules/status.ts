@@ -122,8 +122,12 @@ function checkRecentCandidates(
   const newest = newestOf(against);
   if (newest === undefined) return undefined;
   return {
-    ...{ kind: 'stale', by: candidatesOf(against), master: newest.master },
-    ...{ luxidWorks: false, isSingleObjector: false, hasOlderConfiguration: true },
+    kind: 'stale',
+    by: candidatesOf(against),
+    master: newest.master,
+    luxidWorks: false,
+    isSingleObjector: false,
+    hasOlderConfiguration: true,
   };
 }
 
@@ -147,8 +151,12 @@ function checkContradiction(
   if (luxidWorks && isSingleObjector && agreement.confirming.length > 0) return CONFIRMED;
   const hasOlderConfiguration = agreement.why === 'newer-configuration';
   return {
-    ...{ kind: 'stale', by, master },
-    ...{ luxidWorks, isSingleObjector, hasOlderConfiguration },
+    kind: 'stale',
+    by,
+    master,
+    luxidWorks,
+    isSingleObjector,
+    hasOlderConfiguration,
   };
 }
 
@@ -177,8 +185,11 @@ function checkLuxid(
   )
     return CONFIRMED;
   return {
-    ...{ kind: 'stale', ...against },
-    ...{ luxidWorks: true, isSingleObjector: false, hasOlderConfiguration: false },
+    kind: 'stale',
+    ...against,
+    luxidWorks: true,
+    isSingleObjector: false,
+    hasOlderConfiguration: false,
   };
 }
 

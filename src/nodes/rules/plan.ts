@@ -69,7 +69,11 @@ export function decide(snapshot: Snapshot): Plan {
   const { ssconf, peers = { peerAnswers: [], mySerial: undefined } } = snapshot;
   const master = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
   const decisions = {
-    ...{ master, states, offline, nodes, input },
+    master,
+    states,
+    offline,
+    nodes,
+    input,
     unasked: wanted('offline', snapshot.network),
     unchecked: wanted('readmit', snapshot.checks),
   };

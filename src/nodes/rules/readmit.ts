@@ -49,7 +49,11 @@ export const MIN_READMIT_INTERVAL_MS = 24 * 60 * 60 * 1000;
 export function decideReadmit(state: ObservedNodeState, snapshot: Snapshot): ReadmitDecision {
   const { node } = state;
   const decide = (kind: 'blocked' | 'nothing', rule: ReadmitRule, text: string): ReadmitDecision => ({
-    ...{ about: 'readmit', node, kind, rule, text },
+    about: 'readmit',
+    node,
+    kind,
+    rule,
+    text,
   });
   if (!isFullMember(state))
     return decide('nothing', 'joining', `${node} is offline in Ganeti, and has not finished joining`);

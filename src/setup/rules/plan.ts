@@ -234,7 +234,9 @@ function stepsFor(
   const others = stale.filter(({ name }) => name !== self);
   const isNew = alone.some(({ name }) => name === self);
   const copies = [COROSYNC_KEY, CONF].map((path) => ({
-    ...{ text: `copy ${path}`, program: 'gnt-cluster', args: ['copyfile', ...onNodes(others), path] },
+    text: `copy ${path}`,
+    program: 'gnt-cluster',
+    args: ['copyfile', ...onNodes(others), path],
   }));
   const own = online.find(({ name }) => name === self)?.report;
   const { removed, isChanged } = compareMembers(isNew ? undefined : own, conf);

@@ -66,17 +66,13 @@ function all({ decided, acted }: Outcome): readonly Decision[] {
 
 export async function outcomeInScenario(title: string, master?: string): Promise<Outcome> {
   // Imported here, because only a finished drill needs the simulator.
-  const { runGntHaInScenario } = await import('../../../src/cli/main.ts');
   const { realFiles } = await import('../../../src/env/real.ts');
   const { EVENT_LOG_FILE } = await import('../../../src/env/paths.ts');
   const { SCENARIO_START_MS } = await import('../../simulator/world/process.ts');
   const { runScenario } = await import('../../simulator/scenario/scenario.ts');
   const { readScenarioFolder } = await import('../../simulator/scenario/scenario.ts');
   const { scenario } = readScenarioFolder(realFiles(''), scenarioOf(title));
-  const { simCluster, beganMs } = await runScenario({
-    ...withMaster(scenario, master),
-    gntHa: runGntHaInScenario,
-  });
+  const { simCluster, beganMs } = await runScenario(withMaster(scenario, master));
   const entries = simCluster.world.hosts.flatMap(({ disk }) => {
     const read = disk.read(EVENT_LOG_FILE);
     const lines = read.kind === 'text' ? read.text.split('\n') : [];
@@ -112,7 +108,8 @@ function withMaster(scenario: Scenario, master: string | undefined): Scenario {
       not_master_capable: cluster.not_master_capable.map(swapped),
       not_vm_capable: cluster.not_vm_capable.map(swapped),
       instances: cluster.instances.map(({ primary, secondary, ...instance }) => ({
-        ...{ ...instance, primary: swapped(primary) },
+        ...instance,
+        primary: swapped(primary),
         ...(secondary === undefined ? {} : { secondary: swapped(secondary) }),
       })),
     },

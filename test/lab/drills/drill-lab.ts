@@ -260,8 +260,17 @@ export async function bringBack(lab: Lab, host: string): Promise<void> {
 }
 
 const PRINTED_EVENTS = new Set([
-  ...['power-off', 'boot', 'network-cut', 'network-healed', 'bmc-refused'],
-  ...['membership', 'fenced', 'fencing-failed', 'luxid', 'master_node', 'offline_nodes'],
+  'power-off',
+  'boot',
+  'network-cut',
+  'network-healed',
+  'bmc-refused',
+  'membership',
+  'fenced',
+  'fencing-failed',
+  'luxid',
+  'master_node',
+  'offline_nodes',
 ]);
 
 /** Prints the timeline of a drill. An event that several hosts saw at the same time gets one line. */

@@ -87,7 +87,9 @@ drill('a node repairs itself once when it reports live-repair', async ({ lab }) 
   const events = stdout.split('\n').filter((line) => line !== '');
   assert.equal(events.length, 1, 'the command ran once');
   assert.deepEqual(JSON.parse(events[0] ?? ''), {
-    ...{ status: 'live-repair', command: 'mend', details: { disk: 'sda "1"' } },
+    status: 'live-repair',
+    command: 'mend',
+    details: { disk: 'sda "1"' },
   });
   await forgetFault(lab, master, victim);
   return undefined;

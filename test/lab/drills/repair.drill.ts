@@ -96,8 +96,12 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
 
 /** The repair that each instance needed. */
 const DONE = {
-  ...{ shared: 'failover', stopped: 'failover', bare: 'failover', mirror: 'failover' },
-  ...{ second: 'fix-storage', scratch: 'reinstall' },
+  shared: 'failover',
+  stopped: 'failover',
+  bare: 'failover',
+  mirror: 'failover',
+  second: 'fix-storage',
+  scratch: 'reinstall',
 };
 
 /** The repair that each instance would need, but that no tag allows. */

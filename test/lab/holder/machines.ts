@@ -59,8 +59,13 @@ export function findMachine(host: string): Machine | undefined {
 
 /** Ganeti gives the hosts new keys, so they are not checked. */
 const SSH_OPTIONS = [
-  ...['StrictHostKeyChecking=no', 'UserKnownHostsFile=/dev/null', 'LogLevel=ERROR', 'BatchMode=yes'],
-  ...['IdentitiesOnly=yes', 'ConnectTimeout=20', 'ServerAliveInterval=15'],
+  'StrictHostKeyChecking=no',
+  'UserKnownHostsFile=/dev/null',
+  'LogLevel=ERROR',
+  'BatchMode=yes',
+  'IdentitiesOnly=yes',
+  'ConnectTimeout=20',
+  'ServerAliveInterval=15',
 ].flatMap((option) => ['-o', option]);
 
 /** Returns the command line that runs `argv` in a machine. It shares the holder's connection, if there is one. */

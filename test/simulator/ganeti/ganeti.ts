@@ -47,7 +47,11 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
   const byHost = new Map(hosts.map((ganetiHost) => [ganetiHost.host, ganetiHost]));
   const byName = new Map(hosts.map((ganetiHost) => [ganetiHost.host.ganetiName, ganetiHost]));
   const ganeti: Ganeti = {
-    ...{ world, hosts, faults, shared: new Map(), mirrors: new Map() },
+    world,
+    hosts,
+    faults,
+    shared: new Map(),
+    mirrors: new Map(),
     nodeMemory: options.nodeMemory ?? NODE_MEMORY,
     nodeDisk: options.nodeDisk ?? NODE_DISK,
     startAtBoot: options.startAtBoot ?? true,

@@ -138,6 +138,8 @@ function createInstanceEntry(world: World, first: InitialInstance): InstanceEntr
     secondary_node: first.secondary === undefined ? undefined : node(first.secondary),
     disk_template: first.template,
     admin_state: first.admin,
-    ...{ memory: first.memory, disk: first.disk, tags: first.tags },
+    memory: first.memory,
+    disk: first.disk,
+    tags: first.tags,
   };
 }

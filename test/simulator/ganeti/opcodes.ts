@@ -218,7 +218,9 @@ export async function runOpcode(ganeti: Ganeti, task: Task, op: Opcode, job: num
 function operation(ganeti: Ganeti, task: Task, op: Opcode): Operation {
   const { ganetiHost } = task;
   return {
-    ...{ ganeti, task, op },
+    ganeti,
+    task,
+    op,
     now: () => wallClockSeconds(ganetiHost.host, ganeti.world.clock.now(), SCENARIO_START_MS),
     config: () => configOfWconfd(ganetiHost),
     save: async (config) => {

@@ -60,7 +60,8 @@ export function answerTcp(
       return { kind: 'accepts', tls: true, http: refuses ? HTTP_ERROR : { status: 401, body: '' } };
     default:
       return {
-        ...{ kind: 'accepts', tls: true },
+        kind: 'accepts',
+        tls: true,
         post: (path, body) => (refuses ? HTTP_ERROR : answerNoded(ganeti, to, from, path, body)),
       };
   }

@@ -161,7 +161,13 @@ function nodeRow(config: Configuration, node: NodeEntry): Fields {
   const isMaster = masterOf(config)?.uuid === uuid;
   const role = isMaster ? 'M' : offline ? 'O' : drained ? 'D' : node.master_candidate ? 'C' : 'R';
   return {
-    ...{ uuid, name, offline, drained, mtime, tags, role },
+    uuid,
+    name,
+    offline,
+    drained,
+    mtime,
+    tags,
+    role,
     serial_no: serial,
     pip: node.primary_ip,
     sip: node.primary_ip,
@@ -177,7 +183,13 @@ function nodeRow(config: Configuration, node: NodeEntry): Fields {
 
 function jobRow({ id, ops, status, opstatus, opresult, receivedMs, endedMs }: SimJob): Fields {
   return {
-    ...{ id, ops, status, opstatus, opresult, archived: false, priority: -10 },
+    id,
+    ops,
+    status,
+    opstatus,
+    opresult,
+    archived: false,
+    priority: -10,
     summary: ops.map(summaryOf),
     received_ts: timestamp(receivedMs),
     end_ts: endedMs === undefined ? null : timestamp(endedMs),
@@ -224,8 +236,14 @@ function groupRows(config: Configuration): readonly Fields[] {
   const nodes = Object.values(config.nodes).map(({ name }) => name);
   const instances = Object.keys(config.instances);
   return Object.values(config.nodegroups).map(({ uuid, name, tags }) => ({
-    ...{ uuid, name, tags, alloc_policy: 'preferred' },
-    ...{ node_cnt: nodes.length, node_list: nodes, pinst_cnt: instances.length, pinst_list: instances },
+    uuid,
+    name,
+    tags,
+    alloc_policy: 'preferred',
+    node_cnt: nodes.length,
+    node_list: nodes,
+    pinst_cnt: instances.length,
+    pinst_list: instances,
   }));
 }
 
@@ -235,8 +253,13 @@ function instanceRows(config: Configuration): readonly Fields[] {
   return Object.values(config.instances).map((entry) => {
     const snodes = entry.secondary_node === undefined ? [] : [entry.secondary_node];
     return {
-      ...{ name: entry.name, uuid: entry.uuid, tags: entry.tags },
-      ...{ pnode: entry.primary_node, 'pnode.group': group.name, 'pnode.group.uuid': group.uuid, snodes },
+      name: entry.name,
+      uuid: entry.uuid,
+      tags: entry.tags,
+      pnode: entry.primary_node,
+      'pnode.group': group.name,
+      'pnode.group.uuid': group.uuid,
+      snodes,
       disk_template: entry.disk_template,
       admin_state: entry.admin_state,
       disks_active: entry.admin_state === 'up',

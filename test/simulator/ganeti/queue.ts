@@ -117,7 +117,11 @@ export function addJob(ganeti: Ganeti, ganetiHost: GanetiHost, ops: readonly Opc
   const id = ++ganetiHost.lastJob;
   const status = 'queued';
   const job: SimJob = {
-    ...{ id, ops, status, opstatus: ops.map(() => status), opresult: ops.map(() => null) },
+    id,
+    ops,
+    status,
+    opstatus: ops.map(() => status),
+    opresult: ops.map(() => null),
     receivedMs: wallMs(ganeti, ganetiHost),
     endedMs: undefined,
   };

@@ -29,12 +29,20 @@ function buildCorosyncConf(
 ): string {
   const flag = (name: string, on: boolean): readonly string[] => (on ? [`  ${name}: 1`] : []);
   return [
-    ...['totem {', `  token: ${tokenMs}`, '  token_coefficient: 0', '}', 'quorum {'],
+    'totem {',
+    `  token: ${tokenMs}`,
+    '  token_coefficient: 0',
+    '}',
+    'quorum {',
     ...flag('two_node', twoNode),
     // `two_node` switches on `wait_for_all` by itself.
     ...(waitForAll === twoNode ? [] : [`  wait_for_all: ${waitForAll ? 1 : 0}`]),
     ...flag('last_man_standing', lastManStanding),
-    ...['}', 'nodelist {', ...names.flatMap((name) => ['  node {', `    name: ${name}`, '  }']), '}', ''],
+    '}',
+    'nodelist {',
+    ...names.flatMap((name) => ['  node {', `    name: ${name}`, '  }']),
+    '}',
+    '',
   ].join('\n');
 }
 

@@ -96,7 +96,10 @@ describe('the simulated crm_mon reports the same as the real one', () => {
       assert.deepEqual(flags(simulated, 'h3'), flags(real, 'h3'));
       assert.deepEqual(flags(simulated, 'h1'), flags(real, 'h1'));
       const common = ({ quorum, stonithEnabled, maintenanceMode, fenceHistoryKnown }: ClusterState) => ({
-        ...{ quorum, stonithEnabled, maintenanceMode, fenceHistoryKnown },
+        quorum,
+        stonithEnabled,
+        maintenanceMode,
+        fenceHistoryKnown,
       });
       assert.deepEqual(common(simulated), common(real));
       const newest = ({ fenceEvents: [first] }: ClusterState): string =>

@@ -9,7 +9,10 @@ const DEAD = ['h1', 'h12', 'h40', 'h137'];
 it('of 137 nodes four die: exactly these are marked offline, and their instances run on other nodes', async () => {
   const remote = Array.from({ length: 121 }, (_, index) => `h${index + 17}`);
   const cluster = {
-    ...{ hosts: 137, remote, not_master_capable: remote, tags: ['ganeti:watcher:autorepair:failover'] },
+    hosts: 137,
+    remote,
+    not_master_capable: remote,
+    tags: ['ganeti:watcher:autorepair:failover'],
     instances: DEAD.map((primary) => ({ name: `web-${primary}`, template: 'sharedfile', primary })),
   };
   const { text, simCluster } = await runScenario({

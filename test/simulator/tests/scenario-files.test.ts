@@ -26,8 +26,11 @@ describe('cluster.json', () => {
 
   it('sets the node flags and the pool size of the simulated Ganeti', async () => {
     const cluster = parsed({
-      ...{ hosts: 4, candidate_pool_size: 2, drained: ['h4'] },
-      ...{ not_master_capable: ['h3'], not_vm_capable: ['h2'] },
+      hosts: 4,
+      candidate_pool_size: 2,
+      drained: ['h4'],
+      not_master_capable: ['h3'],
+      not_vm_capable: ['h2'],
     });
     const { ganeti } = await startCluster(cluster, undefined);
     const those = (flag: 'master_capable' | 'vm_capable' | 'drained' | 'master_candidate') =>

@@ -118,7 +118,12 @@ export function makeWorld(specs: readonly HostSpec[]): World {
     hosts.flatMap((host) => [host.name, host.ganetiName, host.address].map((name) => [name, host] as const)),
   );
   const world: World = {
-    ...{ clock, hosts, programs, services, hooks, lines },
+    clock,
+    hosts,
+    programs,
+    services,
+    hooks,
+    lines,
     host: (name) => byName.get(name) ?? hosts.find(({ on, addresses }) => on && addresses.has(name)),
     connected: (from, to) => from.on && to.on && (from === to || from.segment === to.segment),
     ...switches(hooks, tracked),

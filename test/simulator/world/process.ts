@@ -197,7 +197,11 @@ function steppingFiles(disk: Disk, life: ProcessLife): Files {
     };
   };
   return {
-    ...{ read, readBase64, stat, lstat, list },
+    read,
+    readBase64,
+    stat,
+    lstat,
+    list,
     write: step(disk.write),
     create: step(disk.create),
     append: step(disk.append),

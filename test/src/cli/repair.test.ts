@@ -127,7 +127,8 @@ const EVENTS: readonly (readonly [what: string, event: RepairEvent, text: string
   [
     'a step that was rejected',
     {
-      ...{ ...AT, kind: 'not-submitted' },
+      ...AT,
+      kind: 'not-submitted',
       what: { what: 'step', on: WEB, step: 'migrate', text: 'queue is full', known: true },
     },
     `${WHEN}web.lab.test: its repair was not submitted: queue is full`,

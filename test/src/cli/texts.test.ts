@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, it, test } from 'node:test';
+import { test } from 'node:test';
 import { entryText } from '../../../src/cli/texts.ts';
 import { CHANGES_DRAIN, CHANGES_READMIT, CHANGES_STATE } from '../../../src/cli/why.ts';
 import type { LogEvent } from '../../../src/state/event-log.ts';

@@ -10,8 +10,15 @@ import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { tableOf } from './scripted-luxid.ts';
 
 const INSTANCE = {
-  ...{ name: 'web.lab.test', disk_template: 'drbd', admin_state: 'up', pnode: 'h1', snodes: ['h2'] },
-  ...{ tags: ['blue'], 'be/minmem': 128, disk_usage: 1_152, forthcoming: false },
+  name: 'web.lab.test',
+  disk_template: 'drbd',
+  admin_state: 'up',
+  pnode: 'h1',
+  snodes: ['h2'],
+  tags: ['blue'],
+  'be/minmem': 128,
+  disk_usage: 1_152,
+  forthcoming: false,
 };
 const NODE = { name: 'h1', 'group.uuid': 'g', offline: false, drained: true, vm_capable: true, tags: [] };
 
@@ -46,8 +53,14 @@ describe('the configured cluster', () => {
     ]);
     assert.equal(read.instances.length, 1_000);
     assert.deepEqual(read.instances[7], {
-      ...{ name: 'i7', template: 'drbd', adminState: 'up', primary: 'h1', secondaries: ['h2'] },
-      ...{ tags: ['blue'], memory: 128, disk: 1_152 },
+      name: 'i7',
+      template: 'drbd',
+      adminState: 'up',
+      primary: 'h1',
+      secondaries: ['h2'],
+      tags: ['blue'],
+      memory: 128,
+      disk: 1_152,
     });
   });
 

@@ -180,7 +180,10 @@ onMachine(
     // Only a broken disk makes such a process. This one is simply not killed.
     const pid = await machine.daemon('ganeti-mond');
     const run: Env['run'] = async () => ({
-      ...{ kind: 'timed-out', stdout: '', stderr: '', durationMs: 18_000 },
+      kind: 'timed-out',
+      stdout: '',
+      stderr: '',
+      durationMs: 18_000,
       killed: [999_999_999, pid],
     });
     await diagnoseNode({ ...machine.env, run });

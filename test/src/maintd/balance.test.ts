@@ -85,7 +85,11 @@ function movable(name: string, given: Partial<RepairInstance> = {}): RepairInsta
 
 function decide(facts: RepairFacts, rest: Partial<BalancingFacts> = {}): BalancingPlan {
   return planBalancing({
-    ...{ settings: SETTINGS, facts, plan: planned(facts), lastMs: 0, moved: new Set() },
+    settings: SETTINGS,
+    facts,
+    plan: planned(facts),
+    lastMs: 0,
+    moved: new Set(),
     ...rest,
   });
 }

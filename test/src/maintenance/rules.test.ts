@@ -20,20 +20,31 @@ import {
 import { maintenanceTag, rehearsalTag } from '../../../src/state/maintenance-tags.ts';
 
 const NODE: MaintenanceFacts['node'] = {
-  ...{ name: 'h1', tags: [], isMaster: false, offline: false, drained: false, standby: false },
+  name: 'h1',
+  tags: [],
+  isMaster: false,
+  offline: false,
+  drained: false,
+  standby: false,
   problem: undefined,
 };
 
 const REMOTE = { ...NODE, connection: 'open' } as const;
 
 const FACTS: MaintenanceFacts = {
-  ...{ node: NODE, others: new Map([['h2', 1000]]), instances: [], busy: undefined, isNeeded: false },
-  ...{ settled: new Map(), mayStop: false, hasSuccessor: true },
+  node: NODE,
+  others: new Map([['h2', 1000]]),
+  instances: [],
+  busy: undefined,
+  isNeeded: false,
+  settled: new Map(),
+  mayStop: false,
+  hasSuccessor: true,
 };
 
 function instance(change: Partial<MaintainedInstance>): MaintainedInstance {
   const place = { storage: 'shared', primary: 'h1', secondary: undefined } as const;
-  return { ...{ name: 'web', isUp: true, memory: 128, tags: [] }, ...place, ...change };
+  return { name: 'web', isUp: true, memory: 128, tags: [], ...place, ...change };
 }
 
 /** Returns what all steps say, until the last one. */
@@ -179,7 +190,11 @@ describe('the tags of an incident', () => {
   it('are read as they were written', () => {
     const [open] = readIncidentTags([OPEN]);
     assert.deepEqual(open, {
-      ...{ status: 'pending', uuid: ID, action: 'evacuate-failover', since: 1_700_000_000, tag: OPEN },
+      status: 'pending',
+      uuid: ID,
+      action: 'evacuate-failover',
+      since: 1_700_000_000,
+      tag: OPEN,
     });
     const final = readIncidentTags([formatFinalTag('repairready', ID), formatFinalTag('repairfailed', ID)]);
     assert.deepEqual(

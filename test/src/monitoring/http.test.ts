@@ -157,7 +157,8 @@ describe('the page shows', () => {
 function viewWith(text: string): MaintenanceView {
   const { repairs, instances, nodes } = viewOf();
   return viewOf({
-    ...{ cluster: text, master: text },
+    cluster: text,
+    master: text,
     repairs: { ...repairs, reasons: repairs.reasons.map((reason) => ({ ...reason, text })) },
     instances: instances.map((plan) => ({ ...plan, instance: text, because: text })),
     nodes: nodes.map((node) => ({ ...node, name: text, because: text })),

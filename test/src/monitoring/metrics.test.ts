@@ -52,7 +52,11 @@ const PLACEMENT: Placement = {
   bans: [],
   instances: [
     {
-      ...{ id: 'ganeti-master', type: 'ganeti-master', role: 'Started', disabled: false, containers: [] },
+      id: 'ganeti-master',
+      type: 'ganeti-master',
+      role: 'Started',
+      disabled: false,
+      containers: [],
       nodes: ['a'],
     },
   ],
@@ -65,7 +69,9 @@ function seen(changes: SnapshotChanges = {}, rest: Partial<ClusterView> = {}): C
   assert.ok(answer.kind === 'ok');
   const isUp = changes.state === undefined;
   const nodes = ['a', 'b', 'c'].map((name) => ({
-    ...{ ...goneNode(name), id: name, attributes: {} },
+    ...goneNode(name),
+    id: name,
+    attributes: {},
     online: isUp || name !== 'b',
   }));
   const fencing = { id: 'x', target: 'b', action: 'off', client: '', origin: '' };
@@ -76,7 +82,8 @@ function seen(changes: SnapshotChanges = {}, rest: Partial<ClusterView> = {}): C
       answer: {
         kind: 'ok',
         state: {
-          ...{ ...answer.state, nodes },
+          ...answer.state,
+          nodes,
           fenceEvents: [
             { ...fencing, status: 'success', completedMs: NOW - 90_000 },
             { ...fencing, status: 'failed', completedMs: NOW - 60_000 },
@@ -88,8 +95,14 @@ function seen(changes: SnapshotChanges = {}, rest: Partial<ClusterView> = {}): C
     },
   };
   return {
-    ...{ kind: 'seen', cluster: 'small', snapshot: full, plan: decide(full), placement: PLACEMENT },
-    ...{ mayFail: 1, events: [], ...rest },
+    kind: 'seen',
+    cluster: 'small',
+    snapshot: full,
+    plan: decide(full),
+    placement: PLACEMENT,
+    mayFail: 1,
+    events: [],
+    ...rest,
   };
 }
 
@@ -186,8 +199,13 @@ describe('the metrics of the cluster', () => {
     assert.deepEqual(
       [...new Set(names)],
       [
-        ...['observed_timestamp_seconds', 'master', 'unfinished_jobs', 'node_offline', 'node_drained'],
-        ...['offline_limit', 'offline_remaining'],
+        'observed_timestamp_seconds',
+        'master',
+        'unfinished_jobs',
+        'node_offline',
+        'node_drained',
+        'offline_limit',
+        'offline_remaining',
       ].map((name) => `ganeti_ha_${name}`),
     );
   });

@@ -5,8 +5,12 @@ import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { clusterOf, instance, job, NOW, NOW_MS, P, passOf } from '../repair/small-cluster.ts';
 
 export const INCIDENT: Incident = {
-  ...{ uuid: '6f1c2f6e-4d3a-4c0e-9a43-0d5d5a1b7e11', node: 'h2.lab.test', action: 'evacuate' },
-  ...{ status: 'pending', original: { status: 'evacuate', details: 'disk sdb fails' }, jobs: [18] },
+  uuid: '6f1c2f6e-4d3a-4c0e-9a43-0d5d5a1b7e11',
+  node: 'h2.lab.test',
+  action: 'evacuate',
+  status: 'pending',
+  original: { status: 'evacuate', details: 'disk sdb fails' },
+  jobs: [18],
   tag: 'maintd:repairready:6f1c2f6e-4d3a-4c0e-9a43-0d5d5a1b7e11',
   text: 'its instances move to other nodes',
 };
@@ -27,15 +31,24 @@ export function viewOf({ incidents = [INCIDENT], ...given }: Given = {}): Mainte
   const { plan } = pass;
   const before = { ...NO_REPAIRS, atMs: NOW_MS - 5_000 };
   return {
-    ...{ cluster: 'cluster.lab.test', master: 'h3.lab.test', masterIp: '192.0.2.1' },
+    cluster: 'cluster.lab.test',
+    master: 'h3.lab.test',
+    masterIp: '192.0.2.1',
     nodes: [...facts.nodes.values()],
-    ...{ instances: plan.instances, healthyInstances: plan.healthy },
-    ...{ jobs: [17, 18], evacuated: ['web9'] },
+    instances: plan.instances,
+    healthyInstances: plan.healthy,
+    jobs: [17, 18],
+    evacuated: ['web9'],
     events: [
       { at: NOW_MS - 90_000, trigger: 'notify', event: 'master-stepped-down', text: 'by an administrator' },
       {
-        ...{ at: NOW_MS - 60_000, trigger: 'maintd', event: 'repair-submitted', instance: 'web2' },
-        ...{ step: 'failover', job: 17, repair: 'second' },
+        at: NOW_MS - 60_000,
+        trigger: 'maintd',
+        event: 'repair-submitted',
+        instance: 'web2',
+        step: 'failover',
+        job: 17,
+        repair: 'second',
       },
     ],
     ...given,

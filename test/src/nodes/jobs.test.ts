@@ -15,12 +15,19 @@ import { onMachine } from '../ganeti/on-machine.ts';
 
 const DECIDED: LogEvent = { event: 'decided', node: 'h3', decision: 'offline', text: '', evidence: [] };
 const SUBMITTED: LogEvent = {
-  ...{ event: 'offline-submitted', node: 'h3', job: 7 },
-  ...{ because: '', autoPromote: false },
+  event: 'offline-submitted',
+  node: 'h3',
+  job: 7,
+  because: '',
+  autoPromote: false,
 };
 const ENDED: LogEvent = {
-  ...{ event: 'job-ended', node: 'h3', job: 7 },
-  ...{ what: 'offline', outcome: 'failed', text: '' },
+  event: 'job-ended',
+  node: 'h3',
+  job: 7,
+  what: 'offline',
+  outcome: 'failed',
+  text: '',
 };
 
 const POWERED: LogEvent = { ...ENDED, event: 'job-ended', what: 'powercycle' };
@@ -45,7 +52,9 @@ for (const [what, nowMs, events, isListed] of [
 /** Simulates a luxid that has received these offline jobs of our agents for h3. */
 function luxid(...jobs: readonly { readonly id: number; readonly receivedMs: number }[]): LuxiCall {
   const op = {
-    ...{ OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3', offline: true },
+    OP_ID: 'OP_NODE_SET_PARAMS',
+    node_name: 'h3',
+    offline: true,
     reason: [['ocf:ganeti:ganeti-node', '', 1]],
   };
   const data = jobs.map(({ id, receivedMs }) =>

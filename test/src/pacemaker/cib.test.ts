@@ -49,7 +49,10 @@ describe('the configuration of the roles', () => {
     machine.put(CIB_FILE, capture('cib/templates.xml').replace(/<clone id="old-clone">.*?<\/clone>/s, ''));
     const roles = await roleConfiguration(machine.env);
     assert.partialDeepStrictEqual(roles, {
-      ...{ notify: true, monitorSeconds: 17, promotable: false, migrationThreshold: 3 },
+      notify: true,
+      monitorSeconds: 17,
+      promotable: false,
+      migrationThreshold: 3,
       nodeParameters: { max_offline: '1', evidence: 'lost' },
     });
     assert.ok(await isMasterConfigured(machine.env));
@@ -120,7 +123,10 @@ describe("Pacemaker's configuration", () => {
     machine.put(CIB_FILE, capture('cib/documented.xml'));
     const setup = await readSetup(env, 1_000);
     assert.deepEqual(setup?.constraints, {
-      ...{ colocation: true, order: 'optional', candidates: true, manualFailover: true },
+      colocation: true,
+      order: 'optional',
+      candidates: true,
+      manualFailover: true,
     });
     assert.deepEqual(setup?.devices[0], { id: 'fence-h1', hosts: ['h1'], monitored: true });
     const [node, master] = setup?.agents ?? [];

@@ -159,9 +159,19 @@ describe('several jobs', () => {
 
 /** A job of ganeti-ha that has failed to write tags of web1. */
 const TAG_JOB: InstanceJob = {
-  ...{ id: 1, status: 'failed', source: 'gnt-ha:repair:x', instances: ['web1'], others: [] },
-  ...{ opcodes: ['OP_TAGS_SET'], tagsOnly: true, failedAtTags: true, reinstalls: false, untouched: false },
-  ...{ endedMs: NOW_MS, error: 'disk full', noResources: false },
+  id: 1,
+  status: 'failed',
+  source: 'gnt-ha:repair:x',
+  instances: ['web1'],
+  others: [],
+  opcodes: ['OP_TAGS_SET'],
+  tagsOnly: true,
+  failedAtTags: true,
+  reinstalls: false,
+  untouched: false,
+  endedMs: NOW_MS,
+  error: 'disk full',
+  noResources: false,
 };
 
 function failed(...secondsAgo: readonly number[]): readonly InstanceJob[] {

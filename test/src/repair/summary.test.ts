@@ -106,7 +106,9 @@ const NO_REPLY: Refusal = { kind: 'refused', code: 'GNH400', text: 'luxid does n
 
 /** The state after an earlier pass, in which the repair of an instance had failed. */
 const LAST: RepairState = {
-  ...{ atMs: BEFORE_MS, open: false, counts: { ...NO_REPAIRS.counts, failed: 1 } },
+  atMs: BEFORE_MS,
+  open: false,
+  counts: { ...NO_REPAIRS.counts, failed: 1 },
   reasons: [{ code: 'GNH401', text: 'web1: failed', sinceMs: BEFORE_MS }],
   incidents: [],
 };

@@ -44,7 +44,9 @@ function reports(b: Partial<NodeReport> = {}): MasterFacts['nodes'] {
 
 const AGENTS = [agent('ganeti-node'), agent('ganeti-master')];
 const DEVICES: readonly DeviceSetup[] = NODES.map((node) => ({
-  ...{ id: `fence-${node}`, hosts: [node], monitored: true },
+  id: `fence-${node}`,
+  hosts: [node],
+  monitored: true,
 }));
 
 const SETUP: NonNullable<ReadinessFacts['setup']> = {
@@ -239,7 +241,10 @@ describe('the readiness of a cluster', () => {
     const answer = { kind: 'unavailable', message: 'no answer in time' } as const;
     const { status, results } = assessReadiness({
       ...HEALTHY,
-      ...{ placement: undefined, roleHolders: undefined, setup: undefined, fencing: NO_REPLY },
+      placement: undefined,
+      roleHolders: undefined,
+      setup: undefined,
+      fencing: NO_REPLY,
       snapshot: { ...snapshot, cluster: { ...snapshot.cluster, answer } },
     });
     assert.equal(status, 'unknown');

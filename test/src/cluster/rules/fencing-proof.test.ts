@@ -186,10 +186,15 @@ it('unobserved changes of the ring do not matter for a remote node, which is not
 });
 
 const off = (id: string, firstSeenMs: number): KnownEvent => ({
-  ...{ id, action: 'off', firstSeenMs, wasObserved: true, goneSince: true },
+  id,
+  action: 'off',
+  firstSeenMs,
+  wasObserved: true,
+  goneSince: true,
 });
 const memory = (...events: readonly KnownEvent[]): Observations => ({
-  ...{ version: 1, atMs: 90 },
+  version: 1,
+  atMs: 90,
   nodes: { h2: { member: false, olderEvents: [], events }, h3: { member: false, olderEvents: [], events } },
 });
 

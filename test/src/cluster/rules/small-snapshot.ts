@@ -42,12 +42,22 @@ export function stateOf(node: string, text: StateText): ObservedNodeState {
 
 function ganetiNode(name: string, changes: Partial<GanetiNode> = {}): GanetiNode {
   return {
-    ...{ name, uuid: `uuid-${name}`, role: name === 'a' ? 'master' : 'candidate', offline: false },
-    ...{ drained: false, masterCandidate: true, masterCapable: true, powered: undefined },
-    ...{ serial: 7, changedMs: undefined },
+    name,
+    uuid: `uuid-${name}`,
+    role: name === 'a' ? 'master' : 'candidate',
+    offline: false,
+    drained: false,
+    masterCandidate: true,
+    masterCapable: true,
+    powered: undefined,
+    serial: 7,
+    changedMs: undefined,
     ownershipTags: {
-      ...{ drainedSerial: undefined, offlinedSerial: undefined, readmittedMs: undefined },
-      ...{ tags: [], roleTags: [] },
+      drainedSerial: undefined,
+      offlinedSerial: undefined,
+      readmittedMs: undefined,
+      tags: [],
+      roleTags: [],
     },
     ...changes,
   };
@@ -61,21 +71,35 @@ export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
   const wasAsked = !('node' in changes) || changes.node !== undefined;
   const [condition, sinceMs] = changes.since ?? ['healthy', NOW];
   return {
-    ...{ trigger: undefined, nowMs: NOW, setForwardMs: 0, onMaster: true },
+    trigger: undefined,
+    nowMs: NOW,
+    setForwardMs: 0,
+    onMaster: true,
     ssconf: {
-      ...{ masterNode: 'a', nodeList: ['a', 'b', 'c'], masterCandidates: ['a', 'b', 'c'] },
+      masterNode: 'a',
+      nodeList: ['a', 'b', 'c'],
+      masterCandidates: ['a', 'b', 'c'],
       offlineNodes: b.offline ? ['b'] : [],
-      ...{ clusterTags: [], masterIp: '192.0.2.200' },
-      ...{ primaryIps: new Map(), secondaryIps: new Map(), sshPorts: new Map() },
+      clusterTags: [],
+      masterIp: '192.0.2.200',
+      primaryIps: new Map(),
+      secondaryIps: new Map(),
+      sshPorts: new Map(),
     },
     settings: { ...resolveSettings(readParameters({}).parameters, [], 3), ...set },
     cluster: {
-      ...{ observedMs: 0, ring: 8 },
+      observedMs: 0,
+      ring: 8,
       answer: {
         kind: 'ok',
         state: {
-          ...{ quorum, dc: 'a', stonithEnabled: true, maintenanceMode: changes.maintenanceMode === true },
-          ...{ fenceHistoryKnown: true, nodes: [], fenceEvents: [] },
+          quorum,
+          dc: 'a',
+          stonithEnabled: true,
+          maintenanceMode: changes.maintenanceMode === true,
+          fenceHistoryKnown: true,
+          nodes: [],
+          fenceEvents: [],
         },
       },
       names: { byGaneti: new Map(), notGanetis: [] },
@@ -87,15 +111,22 @@ export function snapshotOf(changes: SnapshotChanges = {}): Snapshot {
     conditions: { atMs: NOW, ring: 8, nodes: { b: { condition, sinceMs } } },
     ganeti: wasAsked
       ? {
-          ...{ masterNode: 'a', queueDrained: changes.queueDrained === true, nodes },
+          masterNode: 'a',
+          queueDrained: changes.queueDrained === true,
+          nodes,
           jobs: jobs.map((summary, id) => ({
-            ...{ id, status: 'queued', summary: [summary], about: ['b'], powers: [] },
+            id,
+            status: 'queued',
+            summary: [summary],
+            about: ['b'],
+            powers: [],
             offlines: changes.areOfflineJobs === true ? ['b'] : [],
             source: undefined,
           })),
         }
       : undefined,
-    ...{ network: [], checks: [] },
+    network: [],
+    checks: [],
     ...ownFields(changes),
   };
 }

@@ -64,16 +64,29 @@ function decided<T>(given: Case, decide: (snapshot: RoleSnapshot, self: Self) =>
   };
   const states = nodeList.map((node) => stateOf(node, `${nodes[node] ?? 'member'} online`));
   const facts: Partial<AskedFacts> = {
-    ...{ identity: { kind: 'known', ...self }, owner: { kind: 'maybe-self' }, isConfigured: true },
-    ...{ luxid: { masterNode: 'a' }, luxidAgeMs: 20_000, knownOffline: { serial: undefined } },
-    ...{ invalidPidFiles: [], addresses: [], parts: { essentialParts: [], optional: [] } },
-    ...{ quorum: { kind: 'ok', quorum }, cluster: { ...small.cluster, states } },
+    identity: { kind: 'known', ...self },
+    owner: { kind: 'maybe-self' },
+    isConfigured: true,
+    luxid: { masterNode: 'a' },
+    luxidAgeMs: 20_000,
+    knownOffline: { serial: undefined },
+    invalidPidFiles: [],
+    addresses: [],
+    parts: { essentialParts: [], optional: [] },
+    quorum: { kind: 'ok', quorum },
+    cluster: { ...small.cluster, states },
     ...given,
   };
   let snapshot: RoleSnapshot = {
-    ...{ nowMs: 1, parameters: readParameters(given.set ?? {}).parameters, simulated: {} },
-    ...{ runState: 'started', isStarting: false, keepsDaemons: false },
-    ...{ daemons: ['ganeti-luxid'], ownNoded: 'active', ...given.local },
+    nowMs: 1,
+    parameters: readParameters(given.set ?? {}).parameters,
+    simulated: {},
+    runState: 'started',
+    isStarting: false,
+    keepsDaemons: false,
+    daemons: ['ganeti-luxid'],
+    ownNoded: 'active',
+    ...given.local,
   };
   for (;;) {
     const next = decide(snapshot, self);

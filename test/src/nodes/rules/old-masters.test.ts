@@ -19,13 +19,14 @@ function peers(named: Record<string, string>, serial?: number): Peers {
 }
 
 const REJOINED: OldMasterFacts = {
-  ...{ node: 'b', ssconf: { masterNode: 'a', nodeList: ['a', 'b', 'c'] }, isRetry: true, takenFrom: 'b' },
-  ...{
-    answers: peers({ b: 'b' }),
-    own: { serial: 10 },
-    ownNoded: peers({ a: 'a' }),
-    allNodes: peers({ b: 'b' }),
-  },
+  node: 'b',
+  ssconf: { masterNode: 'a', nodeList: ['a', 'b', 'c'] },
+  isRetry: true,
+  takenFrom: 'b',
+  answers: peers({ b: 'b' }),
+  own: { serial: 10 },
+  ownNoded: peers({ a: 'a' }),
+  allNodes: peers({ b: 'b' }),
 };
 
 const CASES: readonly [string, Partial<OldMasterFacts>, RegExp][] = [

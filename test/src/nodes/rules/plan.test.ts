@@ -38,8 +38,14 @@ function runCases(
 function jobFailed(what: 'readmit' | 'drain' | 'offline', ...agesMs: readonly number[]): SnapshotChanges {
   const entries = agesMs.map(
     (ageMs, job): LogEntry => ({
-      ...{ at: NOW - ageMs, trigger: 'monitor', event: 'job-ended', node: 'b', job, what },
-      ...{ outcome: 'failed', text: 'no reason' },
+      at: NOW - ageMs,
+      trigger: 'monitor',
+      event: 'job-ended',
+      node: 'b',
+      job,
+      what,
+      outcome: 'failed',
+      text: 'no reason',
     }),
   );
   return { entries };
@@ -177,7 +183,12 @@ describe('a node that leaves the cluster', () => {
 describe('a drained node', () => {
   const since = ['healthy', NOW - 30_000] as const;
   const byUs: LogEntry = {
-    ...{ at: NOW, trigger: 'notify', event: 'drain-submitted', node: 'c', job: 1, because: '' },
+    at: NOW,
+    trigger: 'notify',
+    event: 'drain-submitted',
+    node: 'c',
+    job: 1,
+    because: '',
   };
   runCases({ node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true }, since }, [
     ['is undrained when it was healthy for half a minute', {}, 'drain undrain back'],

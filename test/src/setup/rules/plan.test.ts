@@ -27,7 +27,9 @@ function facts(
   const nodes = Object.entries(reports).map(([hostname, report], index) => ({
     name: `${hostname}.lab.test`,
     addresses: [`192.0.2.${index + 1}`, `198.51.100.${index + 1}`],
-    ...{ isCandidate: index < 2, isMasterCapable: true, wasMasterCapable: false },
+    isCandidate: index < 2,
+    isMasterCapable: true,
+    wasMasterCapable: false,
     report: report && {
       ...PACKAGES,
       version: '1',
