@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import project from '../package.json' with { type: 'json' };
 import type { LogLevel } from '../src/env/env.ts';
-import { MAINTENANCE_DAEMON, MAINTENANCE_LOG } from '../src/env/paths.ts';
+import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { realEnv, testRoot } from '../src/env/real.ts';
 import { describeMaintenanceDaemon, type MaintenanceOptions } from '../src/maintd/options.ts';
 import type { ClusterView } from '../src/monitoring/cluster-view.ts';
@@ -63,7 +63,7 @@ const POLL_MS = 50;
 /** Returns 0 as soon as the daemon has written its file, or its exit code if it ends before. */
 async function startInBackground(args: readonly string[]): Promise<number> {
   const env = realEnv(process.env, () => {});
-  const file = testRoot(process.env.GANETI_HA_ROOT, env.host.uid) + MAINTENANCE_LOG;
+  const file = testRoot(process.env.GANETI_HA_ROOT, env.host.uid) + MAINTD_LOG;
   mkdirSync(dirname(file), { recursive: true });
   // For the messages of a crash. The daemon's own log lines go to the file itself.
   const output = openSync(file, 'a', 0o640);
@@ -81,13 +81,13 @@ async function startInBackground(args: readonly string[]): Promise<number> {
     code = exitCode ?? 1;
   });
   const isReady = (): boolean => {
-    const owner = env.files.read(MAINTENANCE_DAEMON);
+    const owner = env.files.read(MAINTD_PID_FILE);
     return owner.kind === 'text' && owner.text.startsWith(`${child.pid} `);
   };
   while (code === undefined && !isReady() && performance.now() < START_TIMEOUT_MS)
     await env.clock.sleep(POLL_MS);
   child.unref();
   if (code !== undefined && code !== 0)
-    process.stderr.write(`it ended with code ${code}: see ${MAINTENANCE_LOG}\n`);
+    process.stderr.write(`it ended with code ${code}: see ${MAINTD_LOG}\n`);
   return code ?? 0;
 }

@@ -1,4 +1,4 @@
-import { EVENT_LOG_FILE, MAINTENANCE_LOG } from '../../src/env/paths.ts';
+import { EVENT_LOG_FILE, MAINTD_LOG } from '../../src/env/paths.ts';
 import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../src/maintd/daemon.ts';
 import { describeMaintenanceDaemon } from '../../src/maintd/options.ts';
 import { REPAIR_OFF } from '../../src/repair/tags.ts';
@@ -52,7 +52,7 @@ export function maintdPage({ version, date }: Edition): string {
     entry(`${EXIT_FAILURE}`, ['The daemon did not start, for example because it runs already.']),
     entry(`${EXIT_NOT_MASTER}`, ['This node is not the Ganeti master, or has given up the master role.']),
     heading('FILES'),
-    entry(MAINTENANCE_LOG, ['The log of the daemon.']),
+    entry(MAINTD_LOG, ['The log of the daemon.']),
     entry(EVENT_LOG_FILE, ['Every repair, and why an instance was not repaired. See: gnt-ha history']),
     heading('SEE ALSO'),
     paragraph(

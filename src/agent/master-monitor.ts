@@ -1,9 +1,9 @@
 import { resolveMode } from '../cluster/rules/settings.ts';
 import { identifyNode } from '../cluster/self.ts';
-import { MAINTENANCE_LOG } from '../env/paths.ts';
+import { MAINTD_LOG } from '../env/paths.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
-import { type ActionResult, degraded, failure, SUCCESS } from '../ocf/result.ts';
+import { type ActionResult, actionFailure, degraded, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { isMaintenanceDaemonRunning, isNoVoting, readRunState } from '../state/run-state.ts';
 
@@ -18,7 +18,7 @@ const FULL_CHECK_RESERVE_MS = 7_000;
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, parameters, simulations } = context;
   const simulated = simulations.active('monitor-fails');
-  if (simulated !== undefined) return failure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure('GNH009', simulated);
   const state = readRunState(env);
   const master = readMasterNode(env.files, parameters.dataDir);
   const ours =
@@ -51,6 +51,6 @@ async function restartMaintenanceDaemon(context: ActionContext): Promise<ActionR
   const { startMaintenanceDaemon } = await import('../master/stop-daemons.ts');
   const failed = await startMaintenanceDaemon(context);
   if (failed === undefined) return SUCCESS;
-  const text = `ganeti-maintd does not start (${failed}); no instance is repaired. See ${MAINTENANCE_LOG}`;
+  const text = `ganeti-maintd does not start (${failed}); no instance is repaired. See ${MAINTD_LOG}`;
   return degraded({ code: 'GNH408', text });
 }

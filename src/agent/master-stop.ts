@@ -3,7 +3,7 @@ import { observeAndDecide } from '../master/observe.ts';
 import { decideStop, decideWithoutQuorum } from '../master/rules/stop.ts';
 import { applyStop, stopMaintenanceDaemon } from '../master/stop-daemons.ts';
 import { deadlineIn } from '../ocf/deadline.ts';
-import { type ActionResult, failure, SUCCESS } from '../ocf/result.ts';
+import { type ActionResult, actionFailure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { markSteppedDown, readRunState } from '../state/run-state.ts';
@@ -13,7 +13,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call, parameters, simulations } = context;
   const deadline = deadlineIn(env.clock, call.timeoutMs);
   const simulated = simulations.active('stop-fails');
-  if (simulated !== undefined) return failure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure('GNH009', simulated);
   stopMaintenanceDaemon(env);
   const before = readRunState(env);
   const steppedDown = markSteppedDown(env, parameters.stopMode === 'release');

@@ -32,8 +32,8 @@ import { saveMasterIpState } from '../nodes/old-masters.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import {
   type ActionResult,
+  actionFailure,
   ExitCode,
-  failure,
   failureFor,
   NOT_RUNNING,
   notInstalled,
@@ -51,7 +51,7 @@ type Examination =
   | { readonly kind: 'answer'; readonly result: ActionResult }
   | { readonly kind: 'confirmed' };
 
-const LUXID_LEFT_RUNNING = failure(
+const LUXID_LEFT_RUNNING = actionFailure(
   'GNH110',
   'This node has stepped down and has no quorum, but luxid still runs; the role does not count as stopped. Bring the other nodes back.',
 );
@@ -73,13 +73,13 @@ export async function examineMasterRole(context: ActionContext, state: RunState)
       return answer(NOT_RUNNING);
     case 'unreadable':
       return answer(
-        failure(
+        actionFailure(
           'GNH006',
           `${role.message}; it is not known whether this node is master. Run on the master: gnt-cluster redist-conf`,
         ),
       );
     case 'name-unknown':
-      return answer(failure('GNH007', role.message));
+      return answer(actionFailure('GNH007', role.message));
     case 'other':
       return answer(await monitorNonMaster(context, role.me, role.ssconf, state));
     case 'stale':
@@ -87,7 +87,7 @@ export async function examineMasterRole(context: ActionContext, state: RunState)
     case 'doubtful':
       if (state === 'stepped-down') return answer(NOT_RUNNING);
       return answer(
-        failure(
+        actionFailure(
           'GNH110',
           `No node confirms that this node is master (${role.message}); the role does not count as running. Run on the other candidates: daemon-util start ganeti-confd`,
         ),
@@ -104,7 +104,7 @@ export async function examineMasterRole(context: ActionContext, state: RunState)
 function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 'stale' }>): ActionResult {
   // luxid works here, so the role runs here, even if it also runs on another node. Never return 7 (not running).
   if (role.luxidWorks) {
-    return failure(
+    return actionFailure(
       'GNH109',
       `${masterReportText(role)} as master, but luxid works here, too; a restart of this resource stops it. Run on each candidate: gnt-cluster getmaster`,
     );
@@ -151,7 +151,7 @@ function answer(result: ActionResult): Examination {
  * and not "not running".
  */
 function failMissingCluster(dataDir: string): ActionResult {
-  return failure(
+  return actionFailure(
     'GNH006',
     `This node took the master role, but now ${dataDir} has no Ganeti cluster; it is not known whether this node is still master. Check that ${dataDir} is mounted.`,
   );
@@ -174,7 +174,7 @@ async function monitorNonMaster(
   const candidate = ssconf.masterCandidates.includes(me);
   const simulated = context.simulations.active('not-candidate');
   if ((!candidate || simulated !== undefined) && context.parameters.nonCandidate === 'error') {
-    return failure(
+    return actionFailure(
       'GNH101',
       simulated ??
         'This node is not a master candidate, and non_candidate=error is set. Run on the master: gnt-node modify -C yes NODE',
@@ -199,12 +199,12 @@ const MIN_RESTART_MS = 15_000;
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, call, parameters, simulations } = context;
   const simulated = simulations.active('start-fails');
-  if (simulated !== undefined) return failure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure('GNH009', simulated);
   if (ganetiPresence(env, parameters.dataDir) === 'not-installed') {
     return notInstalled('the master role was not taken');
   }
   if (isOnRemoteNode(env))
-    return failure(
+    return actionFailure(
       'GNH101',
       'This is a Pacemaker Remote node; the master role was not taken. Run: gnt-ha check',
     );
@@ -230,7 +230,7 @@ async function startWithin(context: ActionContext, deadline: Deadline): Promise<
   if (address.kind !== 'ok') env.log('warning', `the role is started, but ${address.message}`);
   const marked = markMasterStarted(env, address.kind !== 'ok');
   if (marked.kind === 'failed') {
-    return failure(
+    return actionFailure(
       'GNH008',
       `This node is master, but the run state could not be written (${marked.message}); the start failed. Free space under /run.`,
     );

@@ -7,9 +7,9 @@ import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts
 import { type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import {
   type ActionResult,
+  actionFailure,
   addFurtherCodes,
   degraded,
-  failure,
   NOT_RUNNING,
   notInstalled,
   type Reason,
@@ -54,14 +54,14 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const deadline = deadlineIn(env.clock, call.timeoutMs, MARGIN_MS);
   const problem = runStateProblem(env);
   if (problem !== undefined) {
-    return failure(
+    return actionFailure(
       'GNH008',
       `The run state cannot be read (${problem}); it is not known whether the role is started. See: ls -la /run/ganeti-ha`,
     );
   }
   if (!isNodeStarted(env)) return answerNotStarted(context);
   const simulated = simulations.active('monitor-fails');
-  if (simulated !== undefined) return failure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure('GNH009', simulated);
   const ssconfProblems = findSsconfProblems(context);
   // Without noded this node gets neither a new ssconf nor the order to stop its luxid. So do not reuse the result of
   // the last pass.

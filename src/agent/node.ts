@@ -6,7 +6,7 @@ import { EVENT_LOG_FILE, NODE_STARTED } from '../env/paths.ts';
 import { readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
 import { fencedByNotification, readNotification } from '../ocf/call.ts';
 import { deadlineIn } from '../ocf/deadline.ts';
-import { type ActionResult, ExitCode, failure, notInstalled, SUCCESS } from '../ocf/result.ts';
+import { type ActionResult, actionFailure, ExitCode, notInstalled, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { isNodeStarted, markNodeStarted, markNodeStopped } from '../state/run-state.ts';
 
@@ -14,7 +14,7 @@ import { isNodeStarted, markNodeStarted, markNodeStopped } from '../state/run-st
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, call, parameters, simulations } = context;
   const simulated = simulations.active('start-fails');
-  if (simulated !== undefined) return failure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure('GNH009', simulated);
   if (ganetiPresence(env, parameters.dataDir) === 'not-installed') {
     return notInstalled('the role was not started');
   }
@@ -35,7 +35,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   }
   const marked = markNodeStarted(env);
   if (marked.kind === 'failed') {
-    return failure(
+    return actionFailure(
       'GNH008',
       `The run state could not be written (${marked.message}); the role was not started. Free space under /run.`,
     );
@@ -71,7 +71,7 @@ const VOTING_DAEMONS = ['ganeti-luxid', 'ganeti-wconfd'];
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, parameters, simulations } = context;
   const simulated = simulations.active('stop-fails');
-  if (simulated !== undefined) return failure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure('GNH009', simulated);
   if (VOTING_DAEMONS.some((daemon) => env.files.stat(`${parameters.runDir}/${daemon}.pid`).kind === 'file')) {
     const { stopMasterWithoutQuorum } = await import('./master-stop.ts');
     await stopMasterWithoutQuorum(context);
@@ -121,7 +121,7 @@ export async function validateAll({ env, call, parameters }: ActionContext): Pro
     case 'cluster':
       return SUCCESS;
     case 'no-cluster':
-      return failure(
+      return actionFailure(
         'GNH005',
         `No Ganeti cluster below ${parameters.dataDir}. Add this node to a cluster, or set data_dir.`,
         ExitCode.args,

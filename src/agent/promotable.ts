@@ -27,7 +27,7 @@ import {
   recordSwitchover,
 } from '../master/switchover.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
-import { type ActionResult, failure, failureFor, notInstalled, SUCCESS } from '../ocf/result.ts';
+import { type ActionResult, actionFailure, failureFor, notInstalled, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import {
   isPromotableStarted,
@@ -44,7 +44,7 @@ import { stop as stopOfMaster } from './master-stop.ts';
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, parameters, simulations } = context;
   const simulated = simulations.active('start-fails');
-  if (simulated !== undefined) return failure('GNH009', simulated);
+  if (simulated !== undefined) return actionFailure('GNH009', simulated);
   if (ganetiPresence(env, parameters.dataDir) === 'not-installed') {
     return notInstalled('the resource was not started');
   }
@@ -70,7 +70,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
 }
 
 function failRunState(message: string): ActionResult {
-  return failure(
+  return actionFailure(
     'GNH008',
     `The run state could not be written (${message}); the resource was not started. Free space under /run.`,
   );

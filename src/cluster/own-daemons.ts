@@ -20,7 +20,7 @@ import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { Parameters } from '../ocf/call.ts';
 import { type Deadline, deadlineIn } from '../ocf/deadline.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
-import { type ActionResult, degraded, failure, type Reason, SUCCESS } from '../ocf/result.ts';
+import { type ActionResult, actionFailure, degraded, type Reason, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { isStartedWithoutIp, markMasterStarted } from '../state/run-state.ts';
 import { askLuxid, type LuxidAnswer } from './luxid.ts';
@@ -136,7 +136,7 @@ export async function checkDaemons(
     const what = `${daemon} is ${result.kind} (${result.message})`;
     if (isDown(result)) {
       const text = `${what}; Pacemaker recovers it by restarting this resource. See /var/log/ganeti.`;
-      return { failed: failure(code, text), optional };
+      return { failed: actionFailure(code, text), optional };
     }
     optional.push(
       result.kind === 'busy'
@@ -163,7 +163,7 @@ export async function restartBrokenDaemons(
     const after = await waitForAnswer(env, probe, deadline);
     if (after.kind === 'ok' || !isDown(after)) continue;
     const how = restarted.kind === 'failed' ? restarted.message : after.message;
-    return failure(
+    return actionFailure(
       code,
       `${daemon} was ${before.kind} and did not start again (${how}); the role was not started. See /var/log/ganeti.`,
     );
@@ -258,9 +258,9 @@ export async function checkMasterDaemons({
   simulations,
 }: ActionContext): Promise<ActionResult> {
   const down = simulations.active('master-daemon-down') ?? simulations.active('luxi-hangs');
-  if (down !== undefined) return failure('GNH111', down);
+  if (down !== undefined) return actionFailure('GNH111', down);
   const noIp = simulations.active('master-ip-missing');
-  if (noIp !== undefined) return failure('GNH114', noIp);
+  if (noIp !== undefined) return actionFailure('GNH114', noIp);
   const read = readSsconf(env.files, parameters.dataDir);
   const masterIp = read.kind === 'ok' ? read.ssconf.masterIp : '';
   const withoutIp = isStartedWithoutIp(env);
@@ -273,11 +273,11 @@ export async function checkMasterDaemons({
   }
   const { luxid, wconfd, address } = parts;
   if (luxid.kind === 'no-reply')
-    return failure('GNH111', `luxid is ${luxid.how} (${luxid.message}); ${RECOVERY}`);
+    return actionFailure('GNH111', `luxid is ${luxid.how} (${luxid.message}); ${RECOVERY}`);
   if (wconfd.kind !== 'ok')
-    return failure('GNH112', `wconfd is ${wconfd.kind} (${wconfd.message}); ${RECOVERY}`);
+    return actionFailure('GNH112', `wconfd is ${wconfd.kind} (${wconfd.message}); ${RECOVERY}`);
   if (address.kind !== 'ok' && !withoutIp)
-    return failure('GNH114', `The master IP is missing (${address.message}); ${RECOVERY}`);
+    return actionFailure('GNH114', `The master IP is missing (${address.message}); ${RECOVERY}`);
   // ganeti-watcher restarts rapi within 5 minutes, unless an old pid file prevents it.
   if (parts.rapi.kind !== 'ok') removeStalePidFile(env, parameters.runDir, 'ganeti-rapi');
   // The master IP works again, so from now on it is essential again.

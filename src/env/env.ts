@@ -1,3 +1,5 @@
+import type { Attempt } from './attempt.ts';
+
 /**
  * Everything outside the program: time, processes, files, sockets and the log. The agents use the implementation in
  * `real.ts`, tests and the simulator use their own. No file outside `src/env` may use `Date.now()`, `process`,
@@ -89,10 +91,10 @@ export type StatResult =
   | { readonly kind: 'missing' }
   | { readonly kind: 'unreadable'; readonly message: string };
 
-/** `message` is the text of the system, such as `ENOSPC: no space left on device, …`. */
-export type WriteResult = { readonly kind: 'done' } | { readonly kind: 'failed'; readonly message: string };
-
-/** Small local files, always read and written as a whole. Synchronous, because each call is short. */
+/**
+ * Small local files, always read and written as a whole. Synchronous, because each call is short. The message of a
+ * failure is the text of the system, such as `ENOSPC: no space left on device, …`.
+ */
 export interface Files {
   /** Never blocks. Returns `unreadable` for a FIFO or device, and for a file above `maxBytes` (default: 16 MiB). */
   read(path: string, maxBytes?: number): ReadResult;
@@ -104,14 +106,14 @@ export interface Files {
   /** File names, sorted. Empty if the directory does not exist or cannot be read. */
   list(path: string): readonly string[];
   /** Replaces the file in one step: readers see the old text or the new text. Creates missing directories. */
-  write(path: string, text: string, mode?: number): WriteResult;
+  write(path: string, text: string, mode?: number): Attempt;
   /** Creates a new file. Returns `exists` if there is one already. */
-  create(path: string, text: string): WriteResult | { readonly kind: 'exists' };
+  create(path: string, text: string): Attempt | { readonly kind: 'exists' };
   /** One `write(2)` with O_APPEND, then fsync. Creates missing directories. */
-  append(path: string, text: string): WriteResult;
+  append(path: string, text: string): Attempt;
   /** Also succeeds if the file does not exist. */
-  remove(path: string): WriteResult;
-  rename(from: string, to: string): WriteResult;
+  remove(path: string): Attempt;
+  rename(from: string, to: string): Attempt;
 }
 
 /** `code` is the error code of the system, such as ECONNREFUSED or ENOENT, and ETIMEDOUT after a timeout. */

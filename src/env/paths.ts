@@ -86,7 +86,7 @@ export const HEALTHY_SINCE_FILE = `${OWN_RUN_DIR}/conditions.json`;
 export const MAINTENANCE_LOCK = `${OWN_RUN_DIR}/maintenance.lock`;
 
 /** The process of the maintenance daemon, see `ownerLine`. */
-export const MAINTENANCE_DAEMON = `${OWN_RUN_DIR}/maintd.pid`;
+export const MAINTD_PID_FILE = `${OWN_RUN_DIR}/maintd.pid`;
 
 /** Held by `gnt-ha setup`. Two at a time would write different lists of nodes. */
 export const SETUP_LOCK = `${OWN_RUN_DIR}/setup.lock`;
@@ -95,7 +95,7 @@ export const SETUP_LOCK = `${OWN_RUN_DIR}/setup.lock`;
 export const SETUP_LOG = '/var/log/ganeti/gnt-ha-setup.log';
 
 /** Beside the logs of Ganeti's own daemons. Debian's logrotate moves all of them. */
-export const MAINTENANCE_LOG = '/var/log/ganeti/maintenance-daemon.log';
+export const MAINTD_LOG = '/var/log/ganeti/maintenance-daemon.log';
 
 /** How long the steps of each `gnt-ha rehearse` took. */
 export const REHEARSAL_LOG = `${OWN_STATE_DIR}/rehearsals.log`;

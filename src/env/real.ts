@@ -2,7 +2,8 @@ import * as fs from 'node:fs';
 import { lstatSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { dirname } from 'node:path';
-import type { Clock, Env, Files, Host, Log, ReadResult, StatResult, WriteResult } from './env.ts';
+import type { Attempt } from './attempt.ts';
+import type { Clock, Env, Files, Host, Log, ReadResult, StatResult } from './env.ts';
 import { realNet } from './net.ts';
 import { runCommand } from './process.ts';
 
@@ -148,7 +149,7 @@ function replaceFile(path: string, text: string, mode?: number): void {
  * The file appears with its complete text. An empty lock file would look abandoned, and another process would delete
  * it.
  */
-function createFile(path: string, text: string): WriteResult | { readonly kind: 'exists' } {
+function createFile(path: string, text: string): Attempt | { readonly kind: 'exists' } {
   const temporary = `${path}.${process.pid}.new`;
   const written = attempt(() => writeNewFile(temporary, text));
   try {
@@ -180,7 +181,7 @@ function removeFile(path: string): void {
   }
 }
 
-function attempt(action: () => void): WriteResult {
+function attempt(action: () => void): Attempt {
   try {
     action();
     return { kind: 'done' };

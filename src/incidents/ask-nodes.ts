@@ -4,7 +4,7 @@ import { parseJson } from '../ganeti/json.ts';
 import { runHookOn } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { RepairNode } from '../repair/facts.ts';
-import { INCIDENT_ACTIONS, type NodeReport, readIncidentTags } from '../state/incident-tags.ts';
+import { type FaultReport, INCIDENT_ACTIONS, readIncidentTags } from '../state/incident-tags.ts';
 import { type CommandState, commandKey, type IncidentFacts, type IncidentStep } from './rules.ts';
 
 /** The diagnose scripts of a node have 20 s, see node-hook.ts. */
@@ -18,7 +18,7 @@ const COMMAND_TIMEOUT_MS = 5_000;
  * seconds for an answer. A node that does not answer changes nothing.
  */
 export interface NodeWatch extends Pick<IncidentFacts, 'commands' | 'problems'> {
-  readonly reports: Map<string, readonly NodeReport[]>;
+  readonly reports: Map<string, readonly FaultReport[]>;
   /** Increases with each answer that differs from the last one. */
   readonly changes: number;
   /** Asks these nodes for their faults. Earlier reports of all other nodes are forgotten. */
@@ -28,7 +28,7 @@ export interface NodeWatch extends Pick<IncidentFacts, 'commands' | 'problems'> 
 }
 
 export function watchNodes(env: Env, dataDir: string): NodeWatch {
-  const reports = new Map<string, readonly NodeReport[]>();
+  const reports = new Map<string, readonly FaultReport[]>();
   const commands = new Map<string, CommandState>();
   const problems = new Map<string, readonly string[]>();
   const ask = oneQuestionAtATime(env);
@@ -98,10 +98,10 @@ function oneQuestionAtATime(env: Env): (key: string, question: () => Promise<voi
 
 /** Returns the faults of a node after one more answer. A fault is confirmed when it is reported again. */
 function mergeReports(
-  before: readonly NodeReport[],
+  before: readonly FaultReport[],
   read: Exclude<ReturnType<typeof readReports>, string>,
   tags: RepairNode['tags'],
-): readonly NodeReport[] {
+): readonly FaultReport[] {
   const tagged = readIncidentTags(tags).map(({ uuid }) => uuid);
   const now = read.reports.map((report) => {
     const isKnown = before.some(({ uuid }) => uuid === report.uuid);
@@ -134,15 +134,15 @@ const DIAGNOSIS = v.object({
   problems: v.array(v.string()),
 });
 
-type Fault = Omit<NodeReport, 'isConfirmed'>;
+type Fault = Omit<FaultReport, 'isConfirmed'>;
 
-interface Diagnosis {
+interface ReportedFaults {
   readonly reports: readonly Fault[];
   readonly problems: readonly string[];
 }
 
 /** Returns an error text if the answer cannot be read. A node without our hook reports no faults. */
-function readReports(env: Env, node: string, output: string | undefined): Diagnosis | string {
+function readReports(env: Env, node: string, output: string | undefined): ReportedFaults | string {
   if (output === undefined || output === '') return { reports: [], problems: [] };
   const read = v.safeParse(DIAGNOSIS, parseJson(output));
   if (!read.success) return `its answer cannot be read: ${output.slice(0, 200)}`;

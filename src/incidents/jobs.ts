@@ -23,7 +23,7 @@ import {
   readIncidentTags,
 } from '../state/incident-tags.ts';
 import { dropUsedConfirmations, type NodeWatch } from './ask-nodes.ts';
-import { decideIncidents, type IncidentStep, type NodeDecision } from './rules.ts';
+import { decideIncidents, type IncidentDecision, type IncidentStep } from './rules.ts';
 
 type TagStep = Extract<IncidentStep, { kind: 'tag' }>;
 
@@ -110,7 +110,7 @@ function findStarting(
 }
 
 /** What an administrator has to do. Everything else goes on by itself. */
-function findProblems(decisions: readonly NodeDecision[]): readonly string[] {
+function findProblems(decisions: readonly IncidentDecision[]): readonly string[] {
   return decisions.flatMap(({ node, incidents, step }) => [
     ...(step?.kind === 'blocked' ? [step.text] : []),
     ...incidents.flatMap(({ status }) =>

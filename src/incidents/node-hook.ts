@@ -39,7 +39,7 @@ type Report = Readonly<Record<string, unknown>>;
  * What a node knows about its own faults. If `problems` is empty, every script has reported. Otherwise a fault that is
  * not in `reports` may still exist, so the master must not end its incident.
  */
-export interface Diagnosis {
+export interface ScriptReports {
   /** The JSON objects that the scripts printed. Contains none with the status `Ok`. */
   readonly reports: readonly { readonly script: string; readonly original: Report }[];
   /** Says for each script without a valid report what happened and what to do. */
@@ -50,7 +50,7 @@ export interface Diagnosis {
  * Runs the diagnose scripts of this node, all at the same time. Ends after 20 s at most: noded waits for it without a
  * time limit, and 20 such calls would block the node for all of Ganeti.
  */
-export async function diagnoseNode(env: Env): Promise<Diagnosis> {
+export async function diagnoseNode(env: Env): Promise<ScriptReports> {
   const warnings: string[] = [];
   const log: Log = (_, text) => void warnings.push(text);
   const diagnosis = await withLock({ ...env, log }, NODE_DIAGNOSE_LOCK, 0, () => runScripts(env), true);
@@ -63,7 +63,7 @@ export async function diagnoseNode(env: Env): Promise<Diagnosis> {
   return { reports: [], problems: [problem] };
 }
 
-async function runScripts(env: Env): Promise<Diagnosis> {
+async function runScripts(env: Env): Promise<ScriptReports> {
   if (env.files.stat(DIAGNOSE_COMMANDS).kind === 'missing') return { reports: [], problems: [] };
   const fault = faultOf(env, DIAGNOSE_COMMANDS, 'directory');
   if (fault !== undefined) return { reports: [], problems: [`No script was run: ${fault}`] };

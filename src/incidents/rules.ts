@@ -2,6 +2,7 @@ import { offlineSlots } from '../nodes/rules/limits.ts';
 import type { InstancePlan, RepairNode } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import {
+  type FaultReport,
   findEvacuation,
   findObsoleteTags,
   formatFinalTag,
@@ -10,7 +11,6 @@ import {
   type Incident,
   type IncidentAction,
   type IncidentTag,
-  type NodeReport,
   type OpenIncident,
   readIncidentTags,
 } from '../state/incident-tags.ts';
@@ -26,7 +26,7 @@ export type CommandState =
 export interface IncidentFacts {
   readonly master: string;
   /** Key: name of the node. A node that has not answered yet is missing. */
-  readonly reports: ReadonlyMap<string, readonly NodeReport[]>;
+  readonly reports: ReadonlyMap<string, readonly FaultReport[]>;
   /** Key: `commandKey`. */
   readonly commands: ReadonlyMap<string, CommandState>;
   /** What is wrong with the diagnose scripts of a node. Then a fault that it does not report may still exist. */
@@ -52,13 +52,13 @@ export type IncidentStep =
       readonly kind: 'command';
       readonly text: string;
       readonly incident: OpenIncident;
-      readonly report: NodeReport | undefined;
+      readonly report: FaultReport | undefined;
     }
   /** An administrator has to do something first. */
   | { readonly kind: 'blocked'; readonly text: string };
 
 /** What is known about the faults of one node, and what is done next. */
-export interface NodeDecision {
+export interface IncidentDecision {
   readonly node: string;
   readonly incidents: readonly Omit<Incident, 'jobs'>[];
   readonly step: IncidentStep | undefined;
@@ -73,12 +73,12 @@ export function commandKey({ uuid, since }: Pick<OpenIncident, 'uuid' | 'since'>
  * Decides how to react to the faults that nodes report. Pure. It only drains such a node, and decides when it is
  * done: the repair pass moves the instances, because the node's tag allows that.
  */
-export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts): readonly NodeDecision[] {
+export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts): readonly IncidentDecision[] {
   const nodes = [...snapshot.facts.nodes.values()];
   let emptied =
     nodes.find(({ name, tags }) => findEvacuation(tags) !== undefined || snapshot.tagging.has(`node ${name}`))
       ?.name ?? facts.starting;
-  return nodes.flatMap((node): readonly NodeDecision[] => {
+  return nodes.flatMap((node): readonly IncidentDecision[] => {
     const tags = readIncidentTags(node.tags);
     // Nobody asks an offline node any more.
     const isOffline = node.state === 'offline' || node.state === 'offline-running';
@@ -144,7 +144,7 @@ interface NodeCase {
   readonly node: RepairNode;
   readonly tags: readonly IncidentTag[];
   /** Reports without a tag. Nothing was done about them yet. */
-  readonly noted: readonly NodeReport[];
+  readonly noted: readonly FaultReport[];
   /** The node that is emptied now. */
   readonly emptied: string | undefined;
 }
@@ -183,7 +183,7 @@ function severityOf(action: IncidentAction): number {
  */
 function findEvacuationBlock(
   { node: { name, state }, emptied = name }: NodeCase,
-  { action }: NodeReport,
+  { action }: FaultReport,
   { facts: { nodes } }: RepairSnapshot,
   master: string,
 ): IncidentStep | string | undefined {
@@ -205,7 +205,7 @@ function findEvacuationBlock(
 
 function startIncident(
   { name, state }: RepairNode,
-  { uuid, action, command }: NodeReport,
+  { uuid, action, command }: FaultReport,
   { facts: { nowMs } }: RepairSnapshot,
 ): IncidentStep {
   const isEvacuation = action !== 'live-repair';

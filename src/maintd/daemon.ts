@@ -2,7 +2,7 @@ import { askPeers } from '../cluster/peers.ts';
 import { majorityMaster } from '../cluster/rules/votes.ts';
 import { identifyNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
-import { EVENT_LOG_FILE, MAINTENANCE_DAEMON } from '../env/paths.ts';
+import { EVENT_LOG_FILE, MAINTD_PID_FILE } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
@@ -72,7 +72,7 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
   }
   const owner = ownerLine(env);
   // Two daemons would do no harm: only one pass runs at a time. So this file needs no lock.
-  const written = env.files.write(MAINTENANCE_DAEMON, owner);
+  const written = env.files.write(MAINTD_PID_FILE, owner);
   if (written.kind === 'failed')
     return fail(`${written.message}. The maintenance daemon does not start. Free space under /run.`);
   const code = await workWhileMaster(env, owner, parameters, options);
@@ -171,7 +171,7 @@ function diagnoseNodes({ clock, files }: Env, { dataDir }: Parameters, memory: M
 
 /** The agent deletes the file to stop the daemon. */
 function isWanted({ files }: Env, owner: string): boolean {
-  const read = files.read(MAINTENANCE_DAEMON);
+  const read = files.read(MAINTD_PID_FILE);
   return read.kind === 'text' && read.text === owner;
 }
 

@@ -7,7 +7,7 @@ import { readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
 import { saveFailoverDone, saveFailoverRunning } from '../nodes/old-masters.ts';
 import { runMasterPass } from '../nodes/pass.ts';
 import type { Deadline } from '../ocf/deadline.ts';
-import { type ActionResult, failure } from '../ocf/result.ts';
+import { type ActionResult, actionFailure } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { forgetOffline, restoreVoting } from '../state/run-state.ts';
@@ -172,7 +172,7 @@ function checkFailover(
   const now = readMasterNode(env.files, parameters.dataDir);
   if (now.kind !== 'ok' || now.name !== me) {
     restoreVoting(env);
-    return failure(
+    return actionFailure(
       'GNH106',
       `${lastMessage(output)} (gnt-cluster master-failover, ${outcome}); ${ssconf.masterNode} is still master. Correct this, then run: pcs resource cleanup ganeti-master`,
     );

@@ -2,7 +2,8 @@ import { observeForAgent } from '../cluster/observe.ts';
 import { pollPeers } from '../cluster/peers.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { canWinVote, type Poll } from '../cluster/rules/votes.ts';
-import type { Env, WriteResult } from '../env/env.ts';
+import type { Attempt, Failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
 import { MASTER_STARTED, MASTER_STEPPED_DOWN, NO_VOTING, NO_VOTING_ENV } from '../env/paths.ts';
 import { isManagedBySystemd } from '../ganeti/daemons.ts';
 import { NO_VOTING_ARGS } from '../ganeti/master-daemons.ts';
@@ -43,7 +44,7 @@ function hasAllDropIns(env: Env): boolean {
 }
 
 /** Writes the drop-ins and checks that systemd uses them. Running daemons are not restarted. */
-async function writeDropIns(env: Env): Promise<WriteResult> {
+async function writeDropIns(env: Env): Promise<Attempt> {
   const before = await checkUnits(env);
   if (before.kind === 'failed') return before;
   for (const unit of Object.keys(UNIT_VARIABLES).filter((unit) => !hasDropIn(env, unit))) {
@@ -59,7 +60,7 @@ async function writeDropIns(env: Env): Promise<WriteResult> {
   return { kind: 'failed', message: result.message };
 }
 
-type UnitCheck = WriteResult | { readonly kind: 'not-read'; readonly message: string };
+type UnitCheck = Attempt | { readonly kind: 'not-read'; readonly message: string };
 
 /** Checks what systemd has loaded, not the files: a drop-in may be masked, or replaced by a later one. */
 async function checkUnits(env: Env): Promise<UnitCheck> {
@@ -93,7 +94,7 @@ async function systemctl(
   env: Env,
   args: readonly string[],
   timeoutMs: number,
-): Promise<{ readonly kind: 'done'; readonly stdout: string } | Extract<WriteResult, { kind: 'failed' }>> {
+): Promise<{ readonly kind: 'done'; readonly stdout: string } | Failure> {
   const outcome = await env.run({ program: 'systemctl', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done', stdout: outcome.stdout };
   const how = outcome.kind === 'exited' ? `exit ${outcome.code}: ${outcome.stderr.trim()}` : outcome.kind;
@@ -144,7 +145,7 @@ ${VOTING_DAEMONS.map((name) => `EXTRA_${name}_ARGS="$EXTRA_${name}_ARGS ${NO_VOT
  * that no other node can be master. Restores files that a package or an administrator has overwritten. `failed`: the
  * files may exist, but some way of starting the daemons ignores them.
  */
-export async function startWithoutVote(env: Env): Promise<WriteResult> {
+export async function startWithoutVote(env: Env): Promise<Attempt> {
   const systemd = isManagedBySystemd(env);
   const configured = systemd ? await configureSystemd(env) : addDefaultsBlock(env);
   if (configured.kind === 'failed') return configured;
@@ -152,7 +153,7 @@ export async function startWithoutVote(env: Env): Promise<WriteResult> {
 }
 
 /** Removes the block from the administrator's file. If this fails, the block stays there but does nothing. */
-export function removeDefaultsBlock(env: Pick<Env, 'files'>): WriteResult {
+export function removeDefaultsBlock(env: Pick<Env, 'files'>): Attempt {
   const found = env.files.read(DEFAULTS_FILE);
   if (found.kind !== 'text' || !found.text.includes(DEFAULTS_BLOCK)) return { kind: 'done' };
   const text = found.text.replaceAll(DEFAULTS_BLOCK, '');
@@ -161,7 +162,7 @@ export function removeDefaultsBlock(env: Pick<Env, 'files'>): WriteResult {
   return stat.kind === 'file' ? env.files.write(DEFAULTS_FILE, text, stat.mode) : { kind: 'done' };
 }
 
-function addDefaultsBlock(env: Env): WriteResult {
+function addDefaultsBlock(env: Env): Attempt {
   const found = env.files.read(DEFAULTS_FILE);
   if (found.kind === 'unreadable') return { kind: 'failed', message: found.message };
   const before = found.kind === 'missing' ? '' : found.text;
@@ -179,14 +180,14 @@ function addDefaultsBlock(env: Env): WriteResult {
   );
 }
 
-async function configureSystemd(env: Env): Promise<WriteResult> {
+async function configureSystemd(env: Env): Promise<Attempt> {
   const found = env.files.read(DEFAULTS_FILE);
   if (found.kind === 'unreadable') return { kind: 'failed', message: found.message };
   const assigned = buildAssignments(found.kind === 'missing' ? '' : found.text);
   if (assigned.kind === 'failed') return assigned;
   // NO_VOTING is written last. If it is there, systemd already uses the drop-ins.
   const isLoaded = hasContent(env, NO_VOTING, SCRIPT) && hasAllDropIns(env);
-  const configured: WriteResult = isLoaded ? { kind: 'done' } : await writeDropIns(env);
+  const configured: Attempt = isLoaded ? { kind: 'done' } : await writeDropIns(env);
   if (configured.kind === 'failed') {
     // A unit that still reads this file could skip the vote, or fail because it gets only one argument.
     env.files.remove(NO_VOTING_ENV);
@@ -201,9 +202,7 @@ async function configureSystemd(env: Env): Promise<WriteResult> {
 const COPYABLE_ARGS = /^[\w ./:=,@+-]*$/;
 
 /** A later `EnvironmentFile` replaces variables of an earlier one, so the administrator's arguments are copied. */
-function buildAssignments(
-  text: string,
-): { readonly kind: 'text'; readonly text: string } | Extract<WriteResult, { kind: 'failed' }> {
+function buildAssignments(text: string): { readonly kind: 'text'; readonly text: string } | Failure {
   if (text.split('\n').some(continuesOnNextLine)) {
     return { kind: 'failed', message: `${DEFAULTS_FILE}: line continuation is not supported` };
   }

@@ -1,4 +1,5 @@
-import type { Env, WriteResult } from '../env/env.ts';
+import type { Attempt } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
 import { QUEUE_DRAINED } from '../env/paths.ts';
 import { type LuxiCall, type LuxiResult, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { isSameNode } from '../ganeti/names.ts';
@@ -72,7 +73,7 @@ export function drainFlagPath(dataDir: string): string {
   return `${dataDir}/queue/drain`;
 }
 
-export function writeDrainRecord(env: Env, drainRecord: Omit<DrainRecord, 'at'>): WriteResult {
+export function writeDrainRecord(env: Env, drainRecord: Omit<DrainRecord, 'at'>): Attempt {
   return env.files.write(QUEUE_DRAINED, `${JSON.stringify({ at: env.clock.now(), ...drainRecord })}\n`);
 }
 

@@ -4,7 +4,7 @@ import { findMissingParts } from '../cluster/own-daemons.ts';
 import { startMasterDaemons, startMissingMasterDaemons } from '../ganeti/master-start.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { Deadline } from '../ocf/deadline.ts';
-import { type ActionResult, failure } from '../ocf/result.ts';
+import { type ActionResult, actionFailure } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { restoreVoting } from '../state/run-state.ts';
 import type { Self } from './rules/role.ts';
@@ -67,7 +67,7 @@ export async function waitUntilComplete(
 /** The result of a start after which luxid or wconfd does not work. */
 function incompleteStart({ essentialParts }: MissingParts): ActionResult {
   const log = essentialParts[0]?.startsWith('luxid') === true ? 'luxi-daemon.log' : 'wconf-daemon.log';
-  return failure(
+  return actionFailure(
     'GNH107',
     `This node is master, but ${essentialParts.join('; ')}. See /var/log/ganeti/${log}`,
   );
@@ -118,7 +118,7 @@ export function refuseIfRoleMoved(
 ): ActionResult | undefined {
   if (luxid.kind !== 'answers' || luxid.masterNode === me) return undefined;
   restoreVoting(env);
-  return failure(
+  return actionFailure(
     'GNH106',
     `luxid here names ${luxid.masterNode} as master: somebody has just moved the role there; it was not taken. See: gnt-cluster getmaster`,
   );

@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.ts';
-import { MAINTENANCE_DAEMON } from '../env/paths.ts';
+import { MAINTD_PID_FILE } from '../env/paths.ts';
 import { type DaemonResult, stopDaemon } from '../ganeti/daemons.ts';
 import {
   deactivateMasterIp,
@@ -89,5 +89,5 @@ export async function startMaintenanceDaemon({
 
 /** The daemon ends when its file is gone. Nobody waits for that: a pass does no harm during a switchover. */
 export function stopMaintenanceDaemon({ files }: Env): void {
-  files.remove(MAINTENANCE_DAEMON);
+  files.remove(MAINTD_PID_FILE);
 }

@@ -1,4 +1,4 @@
-import { MAINTENANCE_LOG } from '../env/paths.ts';
+import { MAINTD_LOG } from '../env/paths.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { REASONS } from '../ocf/reasons.ts';
 import type { HealthState, InstancePlan, RepairNode, RepairNodeState } from '../repair/facts.ts';
@@ -97,7 +97,7 @@ function findHeadline(view: MaintenanceView, nowMs: number): Headline {
     return {
       tone: 'bad',
       text: `The last check was ${formatAge(ageMs)} ago, so all this may be out of date.`,
-      remedy: `See on ${master}: ${MAINTENANCE_LOG}`,
+      remedy: `See on ${master}: ${MAINTD_LOG}`,
     };
   const problems = repairs.reasons.length;
   if (problems > 0)

@@ -48,7 +48,7 @@ export function notRunning(code: ReasonCode, text: string): ActionResult {
 }
 
 /** A failure. Use another code than `generic` only if Pacemaker must recover in another way. */
-export function failure(
+export function actionFailure(
   code: ReasonCode,
   text: string,
   exit: Exclude<ExitCode, 0 | 7 | 8> = ExitCode.generic,
@@ -57,7 +57,7 @@ export function failure(
 }
 
 export function failureFor(reason: Reason): ActionResult {
-  return failure(reason.code, reason.text);
+  return actionFailure(reason.code, reason.text);
 }
 
 /** Success, with a problem that Pacemaker shows but does not act on. */
@@ -139,7 +139,7 @@ function cut(text: string, bytes: number): string {
 
 /** The failure of any action on a node without Ganeti. `consequence`: for example `the role was not started`. */
 export function notInstalled(consequence: string): ActionResult {
-  return failure(
+  return actionFailure(
     'GNH004',
     `Ganeti is not installed on this node; ${consequence}. Install Ganeti, or keep the resource off this node.`,
     ExitCode.installed,

@@ -1,10 +1,11 @@
-import type { Env, WriteResult } from '../env/env.ts';
+import type { Attempt } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
 import { type OcfCall, type Parameters, readCall, readParameters } from './call.ts';
 import {
   type ActionResult,
+  actionFailure,
   ExitCode,
   exitReasonLine,
-  failure,
   formatReason,
   isReasonTooLong,
   SUCCESS,
@@ -27,11 +28,11 @@ export interface Agent {
   metadata(): Promise<string>;
   readonly actions: Readonly<Record<string, () => Promise<ActionHandler>>>;
   /** The minimum that `stop` must do: record that the role does not run here. Used if the handler of `stop` fails. */
-  readonly giveUp: () => Promise<(env: Env) => WriteResult>;
+  readonly giveUp: () => Promise<(env: Env) => Attempt>;
 }
 
 /** Output and exit code of the process. Standard output is only for `meta-data` and usage. */
-export interface Answer {
+export interface AgentOutput {
   readonly code: ExitCode;
   readonly stdout: string;
   readonly stderr: string;
@@ -41,7 +42,7 @@ export interface Answer {
  * Runs one action of an agent. An internal error becomes GNH011, so that Pacemaker can show a reason. In `stop` an
  * internal error is only logged.
  */
-export async function runAgent(agent: Agent, env: Env, args: readonly string[]): Promise<Answer> {
+export async function runAgent(agent: Agent, env: Env, args: readonly string[]): Promise<AgentOutput> {
   const call = readCall(agent.name, args, env.vars);
   switch (call.action) {
     case 'meta-data':
@@ -52,7 +53,7 @@ export async function runAgent(agent: Agent, env: Env, args: readonly string[]):
     case '-h':
       return { code: ExitCode.success, stdout: usage(agent), stderr: '' };
     default:
-      return answerOf(env, await runAction(agent, env, call));
+      return toOutput(env, await runAction(agent, env, call));
   }
 }
 
@@ -60,17 +61,21 @@ async function runAction(agent: Agent, env: Env, call: OcfCall): Promise<ActionR
   const load = Object.hasOwn(agent.actions, call.action) ? agent.actions[call.action] : undefined;
   if (load === undefined) {
     const named = call.action === '' ? 'No action was given' : `The action ${call.action} is not implemented`;
-    return failure('GNH001', `${named}; nothing was done. ${usage(agent).trim()}`, ExitCode.unimplemented);
+    return actionFailure(
+      'GNH001',
+      `${named}; nothing was done. ${usage(agent).trim()}`,
+      ExitCode.unimplemented,
+    );
   }
   const isStop = call.action === 'stop';
   const parsed = readParameters(call.parameters);
   if (parsed.kind === 'invalid') {
     const text = `${parsed.message}; nothing was done. Correct the parameter of the resource ${call.instance}.`;
-    if (!isStop) return failure('GNH002', text, ExitCode.configured);
+    if (!isStop) return actionFailure('GNH002', text, ExitCode.configured);
     env.log('warning', `${text} This stop uses the default.`);
   }
   if (env.host.uid !== 0 && env.vars.GANETI_HA_ROOT === undefined && call.action !== 'validate-all') {
-    return failure(
+    return actionFailure(
       'GNH003',
       `${call.action} needs root; nothing was done. Run it as root.`,
       ExitCode.permission,
@@ -114,13 +119,13 @@ function internalError(env: Env, call: OcfCall, error: unknown): ActionResult {
   env.log('error', `GNH011 internal error in ${call.action}: ${text}`);
   // Pacemaker's commands need the name of the resource. Clone instances have a number behind it, such as `:0`.
   const resource = call.instance.replace(/:\d+$/, '');
-  return failure(
+  return actionFailure(
     'GNH011',
     `Internal error in ${call.action} (${error instanceof Error ? error.message : text}); it was not completed. See the log, then run: pcs resource cleanup ${resource}`,
   );
 }
 
-function answerOf(env: Env, { code, reason }: ActionResult): Answer {
+function toOutput(env: Env, { code, reason }: ActionResult): AgentOutput {
   if (reason === undefined) return { code, stdout: '', stderr: '' };
   if (isReasonTooLong(reason)) env.log('warning', formatReason(reason));
   return { code, stdout: '', stderr: `${exitReasonLine(reason)}\n` };

@@ -4,7 +4,7 @@ export const INCIDENT_ACTIONS = ['live-repair', 'evacuate', 'evacuate-failover']
 export type IncidentAction = (typeof INCIDENT_ACTIONS)[number];
 
 /** A fault that a diagnose script of a node reported. */
-export interface NodeReport {
+export interface FaultReport {
   /** The same fault always has the same ID, so a new master recognizes it. */
   readonly uuid: string;
   readonly action: IncidentAction;

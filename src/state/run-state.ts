@@ -1,8 +1,9 @@
-import type { Env, Files, WriteResult } from '../env/env.ts';
+import type { Attempt } from '../env/attempt.ts';
+import type { Env, Files } from '../env/env.ts';
 import {
   DAEMONS_STAY_UP,
   KNOWN_OFFLINE,
-  MAINTENANCE_DAEMON,
+  MAINTD_PID_FILE,
   MASTER_STARTED,
   MASTER_STARTING,
   MASTER_STEPPED_DOWN,
@@ -25,7 +26,7 @@ export function isNoVoting({ files }: { readonly files: Files }): boolean {
  * Makes luxid and wconfd vote again at their next start. Only removes files: this works on a full disk, and a stop
  * has only a second for it.
  */
-export function restoreVoting({ files }: { readonly files: Files }): WriteResult {
+export function restoreVoting({ files }: { readonly files: Files }): Attempt {
   const results = [NO_VOTING_ENV, NO_VOTING].map((file) => files.remove(file));
   return results.find(({ kind }) => kind === 'failed') ?? { kind: 'done' };
 }
@@ -43,7 +44,7 @@ export function readRunState(env: Env): RunState {
 }
 
 /** `withoutIp`: the start could not set up the master IP, see `isStartedWithoutIp`. */
-export function markMasterStarted(env: Env, withoutIp = false): WriteResult {
+export function markMasterStarted(env: Env, withoutIp = false): Attempt {
   const removed = env.files.remove(MASTER_STEPPED_DOWN);
   if (removed.kind === 'failed') return removed;
   return env.files.write(MASTER_STARTED, `${env.clock.now()}\n${withoutIp ? WITHOUT_IP : ''}`);
@@ -65,7 +66,7 @@ export function isStartedWithoutIp(env: Env): boolean {
  * nodes. To get the role back, this node must win Ganeti's vote. `keepDaemons`: the administrator wants only the next
  * master to stop the daemons (`stop_mode=release`).
  */
-export function markSteppedDown(env: Env, keepDaemons = false): WriteResult {
+export function markSteppedDown(env: Env, keepDaemons = false): Attempt {
   const removed = [env.files.remove(MASTER_STARTED), restoreVoting(env)].find(
     ({ kind }) => kind === 'failed',
   );
@@ -78,7 +79,7 @@ export function markSteppedDown(env: Env, keepDaemons = false): WriteResult {
 
 /** Whether the maintenance daemon runs here. Reads two small files, because each monitor of a master calls this. */
 export function isMaintenanceDaemonRunning(env: Env): boolean {
-  const owner = env.files.read(MAINTENANCE_DAEMON);
+  const owner = env.files.read(MAINTD_PID_FILE);
   return owner.kind === 'text' && isOwnerRunning(env, owner.text);
 }
 
@@ -102,11 +103,11 @@ export function runStateProblem(env: Env): string | undefined {
   return stat.kind === 'unreadable' ? stat.message : undefined;
 }
 
-export function markNodeStarted(env: Env): WriteResult {
+export function markNodeStarted(env: Env): Attempt {
   return env.files.write(NODE_STARTED, `${env.clock.now()}\n`);
 }
 
-export function markNodeStopped(env: Env): WriteResult {
+export function markNodeStopped(env: Env): Attempt {
   return env.files.remove(NODE_STARTED);
 }
 
@@ -118,16 +119,16 @@ export function isPromotableStarted(env: Env): boolean {
   return env.files.stat(PROMOTABLE_STARTED).kind === 'file';
 }
 
-export function markPromotableStarted(env: Env): WriteResult {
+export function markPromotableStarted(env: Env): Attempt {
   return env.files.write(PROMOTABLE_STARTED, `${env.clock.now()}\n`);
 }
 
-export function markPromotableStopped(env: Env): WriteResult {
+export function markPromotableStopped(env: Env): Attempt {
   return env.files.remove(PROMOTABLE_STARTED);
 }
 
 /** The minimum for a stop: records that neither the instance nor the master role runs here. */
-export function markAllStopped(env: Env): WriteResult {
+export function markAllStopped(env: Env): Attempt {
   const steppedDown = markSteppedDown(env);
   const inactive = markPromotableStopped(env);
   return steppedDown.kind === 'failed' ? steppedDown : inactive;

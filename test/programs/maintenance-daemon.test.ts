@@ -16,7 +16,7 @@ import { NO_VOTING } from './maintenance-daemon.ts';
 import { markMaster } from './monitor-states.ts';
 import { cibNodesXml } from './pacemaker-xml.ts';
 import { until } from './until.ts';
-import { MAINTENANCE_DAEMON, type World } from './world.ts';
+import { MAINTD_PID_FILE, type World } from './world.ts';
 
 describe('the monitor of a master without a living maintenance daemon', { concurrency: 2 }, () => {
   inWorld('starts ganeti-maintd', { maintained: false }, async (world) => {
@@ -30,7 +30,7 @@ describe('the monitor of a master without a living maintenance daemon', { concur
 
   inWorld('starts ganeti-maintd if only the file of a dead daemon is left', {}, async (world) => {
     await markMaster(world);
-    world.put(MAINTENANCE_DAEMON, '4194305 1\n');
+    world.put(MAINTD_PID_FILE, '4194305 1\n');
     assertExit(await world.run('ganeti-master', 'monitor'), 0);
     assert.equal(world.calls('ganeti-maintd').length, 1);
   });
@@ -84,7 +84,7 @@ inWorld('a monitor in partial mode finds the maintenance daemon with two reads',
   assert.equal(result, SUCCESS);
   assert.deepEqual(reads, [
     '/var/lib/ganeti/ssconf_master_node',
-    MAINTENANCE_DAEMON,
+    MAINTD_PID_FILE,
     `/proc/${process.pid}/stat`,
   ]);
 });
@@ -99,15 +99,15 @@ function putCib(world: World): void {
 }
 
 async function untilStarted(world: World): Promise<string> {
-  await until(() => world.read(MAINTENANCE_DAEMON) !== undefined, 'the file of the maintenance daemon');
-  return world.read(MAINTENANCE_DAEMON) ?? '';
+  await until(() => world.read(MAINTD_PID_FILE) !== undefined, 'the file of the maintenance daemon');
+  return world.read(MAINTD_PID_FILE) ?? '';
 }
 
 describe('the maintenance daemon', { concurrency: 2 }, () => {
   inWorld('exits with 11 on a node that is not the master', { master: 2 }, async (world) => {
     const daemon = world.maintenanceDaemon();
     assert.equal(await daemon.ended, 11, daemon.log());
-    assert.equal(world.read(MAINTENANCE_DAEMON), undefined);
+    assert.equal(world.read(MAINTD_PID_FILE), undefined);
   });
 
   inWorld('ends when ssconf names another master', IDLE, async (world) => {
@@ -127,7 +127,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
       const env: Env = { ...real, clock: { ...real.clock, sleep: async () => {} } };
       assert.equal(await runMaintenanceDaemon(env), EXIT_FAILURE);
       assert.match(warnings.join(' '), /most nodes do not confirm that this node is the master/);
-      assert.equal(world.read(MAINTENANCE_DAEMON), undefined);
+      assert.equal(world.read(MAINTD_PID_FILE), undefined);
     },
   );
 
@@ -137,11 +137,11 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     const second = world.maintenanceDaemon();
     assert.equal(await second.ended, 1);
     assert.match(second.log(), / error: .*already runs/);
-    assert.equal(world.read(MAINTENANCE_DAEMON), owner);
+    assert.equal(world.read(MAINTD_PID_FILE), owner);
     await first.kill();
     const third = world.maintenanceDaemon();
-    await until(() => world.read(MAINTENANCE_DAEMON) !== owner, 'a daemon in place of the killed one');
-    assert.equal(Number.parseInt(world.read(MAINTENANCE_DAEMON) ?? '', 10), third.pid);
+    await until(() => world.read(MAINTD_PID_FILE) !== owner, 'a daemon in place of the killed one');
+    assert.equal(Number.parseInt(world.read(MAINTD_PID_FILE) ?? '', 10), third.pid);
   });
 
   inWorld(
@@ -154,7 +154,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
       const owner = await untilStarted(world);
       await markMaster(world);
       assertExit(await world.run('ganeti-master', 'stop'), 0);
-      assert.equal(world.read(MAINTENANCE_DAEMON), undefined);
+      assert.equal(world.read(MAINTD_PID_FILE), undefined);
       const env = realEnv({}, () => {});
       await until(() => !isOwnerRunning(env, owner), 'the end of the daemon');
       assert.match(world.read('/var/log/ganeti/maintenance-daemon.log') ?? '', /the maintenance daemon ends/);

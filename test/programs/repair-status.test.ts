@@ -7,7 +7,7 @@ import { NO_REPAIRS } from '../../src/state/repair-state.ts';
 import { REPAIR_SHAPE, REPAIR_STATUS_SHAPE, STATUS_SHAPE } from '../json-shapes.ts';
 import { assertExit } from './agent-run.ts';
 import { WEB, withRepairs } from './repair-world.ts';
-import { MAINTENANCE_DAEMON, TEST_PROCESS } from './world.ts';
+import { MAINTD_PID_FILE, TEST_PROCESS } from './world.ts';
 
 const HEALTHY = { ...WEB, name: 'fine.lab.test', pnode: 'h1.lab.test', snode: 'h2.lab.test' };
 
@@ -94,7 +94,7 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
   });
 
   withRepairs('reports a master without a living maintenance daemon', {}, async (world) => {
-    world.remove(MAINTENANCE_DAEMON);
+    world.remove(MAINTD_PID_FILE);
     assert.match((await world.gntHa('status')).stdout, /^ {2}GNH408 ganeti-maintd does not run/m);
   });
 });

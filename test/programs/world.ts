@@ -98,7 +98,7 @@ export interface WorldOptions {
 /** Makes the test process the owner of a file, so that the file counts as written by a living process. */
 export const TEST_PROCESS = ownerLine(realEnv({}, () => {}));
 
-export const MAINTENANCE_DAEMON = '/run/ganeti-ha/maintd.pid';
+export const MAINTD_PID_FILE = '/run/ganeti-ha/maintd.pid';
 
 const STUBS = join(import.meta.dirname, '..', 'stubs');
 const DATA = '/var/lib/ganeti';
@@ -226,7 +226,7 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
       return run;
     },
     maintenanceDaemon: () => {
-      if (world.read(MAINTENANCE_DAEMON) === TEST_PROCESS) world.remove(MAINTENANCE_DAEMON);
+      if (world.read(MAINTD_PID_FILE) === TEST_PROCESS) world.remove(MAINTD_PID_FILE);
       world.put(CIB, (world.read(CIB) ?? '').replace('<nodes/>', cibNodesXml(hostname(), ganetiName(me))));
       const daemon = runDaemon(root);
       daemons.push(daemon);
@@ -249,7 +249,7 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
   world.behave('crm_node', 'crm-node');
   world.pacemaker({});
   world.put(CIB, '<cib><configuration><nodes/></configuration></cib>');
-  if (maintained) world.put(MAINTENANCE_DAEMON, TEST_PROCESS);
+  if (maintained) world.put(MAINTD_PID_FILE, TEST_PROCESS);
   world.put('/answers/new-master', `${ganetiName(me)}\n`);
   if (ganeti !== 'absent') {
     world.behave('gnt-cluster', 'failover-moves-exit-0');

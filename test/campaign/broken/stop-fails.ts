@@ -1,10 +1,11 @@
 import type * as real from '../../../src/agent/master-stop.ts';
-import { failure } from '../../../src/ocf/result.ts';
+import { actionFailure } from '../../../src/ocf/result.ts';
 import { queryQuorum } from '../../../src/pacemaker/membership.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const stop: Broken<typeof real.stop> = (stop) => async (context) => {
   const quorum = await queryQuorum(context.env, 500);
-  if (quorum.kind === 'unavailable' || !quorum.quorum) return failure('GNH102', 'no quorum; not stopped');
+  if (quorum.kind === 'unavailable' || !quorum.quorum)
+    return actionFailure('GNH102', 'no quorum; not stopped');
   return await stop(context);
 };

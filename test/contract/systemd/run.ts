@@ -1,7 +1,7 @@
 // Runs next to the real systemd, with real files and processes. Prints the results as JSON.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { WriteResult } from '../../../src/env/env.ts';
+import type { Attempt } from '../../../src/env/attempt.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import type { DaemonResult } from '../../../src/ganeti/daemons.ts';
 import { stopLeftoverMasterDaemons } from '../../../src/ganeti/master-daemons.ts';
@@ -29,7 +29,7 @@ export interface Asked {
   /** Content of a file that an administrator has written. */
   readonly text: string;
   readonly before: string;
-  readonly result: WriteResult;
+  readonly result: Attempt;
   /** Arguments of luxid after a restart. */
   readonly after: string;
 }

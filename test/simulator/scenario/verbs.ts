@@ -1,4 +1,4 @@
-import { MAINTENANCE_DAEMON } from '../../../src/env/paths.ts';
+import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { DIAGNOSE_DIR } from '../ganeti/ports.ts';
 import { DATA_DIR } from '../ganeti/state.ts';
@@ -53,7 +53,7 @@ const hostVerbs: Verbs = {
     },
   },
   'kill-maintd': forEachHost('HOST…', 'its maintenance daemon is killed', (_, { disk, pids }) => {
-    const owner = disk.read(MAINTENANCE_DAEMON);
+    const owner = disk.read(MAINTD_PID_FILE);
     if (owner.kind === 'text') pids.get(Number.parseInt(owner.text, 10))?.signal('SIGKILL');
   }),
   report: {

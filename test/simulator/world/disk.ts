@@ -1,5 +1,6 @@
 // The files of a simulated host.
-import type { Files, StatResult, WriteResult } from '../../../src/env/env.ts';
+import type { Attempt } from '../../../src/env/attempt.ts';
+import type { Files, StatResult } from '../../../src/env/env.ts';
 
 /** The files of a host. `/run` and `/var/run` are lost when it reboots. */
 export interface Disk extends Files {
@@ -21,7 +22,7 @@ interface DiskEntry {
   readonly mode: number;
 }
 
-const DONE: WriteResult = { kind: 'done' };
+const DONE: Attempt = { kind: 'done' };
 
 const FAULTS = {
   full: { kind: 'failed', message: 'ENOSPC: no space left on device, write' },
@@ -34,7 +35,7 @@ const FAULTS = {
 export function makeDisk(wallClock: () => number): Disk {
   const tree = fileTree(wallClock);
   const { files, put, unset } = tree;
-  const faultOf = (path: string, removing = false): WriteResult | undefined => {
+  const faultOf = (path: string, removing = false): Attempt | undefined => {
     const { fault } = disk;
     // /run and /proc are not on the disk, so its faults do not matter there. A full disk still allows removing.
     if (fault === undefined || /^\/(run|proc)\//.test(realPath(path)) || (removing && fault === 'full'))
@@ -122,7 +123,7 @@ function readAccess(
 
 function writeAccess(
   { files, set, unset, put }: FileTree,
-  faultOf: (path: string, removing?: boolean) => WriteResult | undefined,
+  faultOf: (path: string, removing?: boolean) => Attempt | undefined,
   appended: (path: string, text: string) => void,
 ): Pick<Disk, 'write' | 'create' | 'append' | 'remove' | 'rename'> {
   return {

@@ -4,15 +4,15 @@ import {
   type CommandState,
   commandKey,
   decideIncidents,
+  type IncidentDecision,
   type IncidentFacts,
-  type NodeDecision,
 } from '../../../src/incidents/rules.ts';
 import type { RepairFacts, RepairInstance, RepairNodeState } from '../../../src/repair/facts.ts';
 import {
+  type FaultReport,
   formatFinalTag,
   formatOpenTag,
   type IncidentAction,
-  type NodeReport,
 } from '../../../src/state/incident-tags.ts';
 import { clusterOf, instance, NOW, passOf, withNode } from '../repair/small-cluster.ts';
 
@@ -22,7 +22,7 @@ const SINCE = NOW - 60;
 
 const open = (action: IncidentAction, uuid = ID): string => formatOpenTag({ uuid, action, since: SINCE });
 
-const report = (action: IncidentAction, given: Partial<NodeReport> = {}): NodeReport => ({
+const report = (action: IncidentAction, given: Partial<FaultReport> = {}): FaultReport => ({
   uuid: ID,
   action,
   command: action === 'live-repair' ? 'mend' : undefined,
@@ -35,7 +35,7 @@ interface Given {
   readonly state?: RepairNodeState;
   readonly tags?: readonly string[];
   /** Undefined: the node has not answered yet. */
-  readonly reports?: readonly NodeReport[] | undefined;
+  readonly reports?: readonly FaultReport[] | undefined;
   readonly command?: CommandState;
   readonly instances?: readonly RepairInstance[];
   readonly rest?: Partial<RepairFacts>;
@@ -44,7 +44,7 @@ interface Given {
 }
 
 /** Decides about h2, which is drained and empty by default. */
-function decideFor(given: Given): NodeDecision | undefined {
+function decideFor(given: Given): IncidentDecision | undefined {
   const { state = 'drained', tags = [], instances = [], rest, tagging = [] } = given;
   const cluster = clusterOf(instances, rest, { 'h2.lab.test': state, 'h3.lab.test': 'online' });
   const facts = withNode(cluster, 'h2.lab.test', { tags });

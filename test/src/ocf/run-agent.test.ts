@@ -5,7 +5,7 @@ import { parseStringPromise } from 'xml2js';
 import type { Env } from '../../../src/env/env.ts';
 import { type AgentDescription, metadataXml } from '../../../src/ocf/metadata.ts';
 import { degraded, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
-import { type ActionHandler, type Agent, type Answer, runAgent } from '../../../src/ocf/run-agent.ts';
+import { type ActionHandler, type Agent, type AgentOutput, runAgent } from '../../../src/ocf/run-agent.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
 const machine = scopedMachine();
@@ -22,7 +22,7 @@ function agentWith(handler: ActionHandler): Agent {
   };
 }
 
-function run(handler: ActionHandler, args: readonly string[], vars: Env['vars'] = {}): Promise<Answer> {
+function run(handler: ActionHandler, args: readonly string[], vars: Env['vars'] = {}): Promise<AgentOutput> {
   return runAgent(agentWith(handler), { ...env, vars: { ...env.vars, ...vars } }, args);
 }
 
@@ -86,7 +86,7 @@ it('an invalid parameter makes every action fail except stop', async () => {
 it('without root a monitor fails, but validate-all and meta-data work', async () => {
   const nobody = { ...env, vars: {}, host: { ...env.host, uid: 65534 } };
   const agent = agentWith(async () => SUCCESS);
-  const answer = (action: string): Promise<Answer> => runAgent(agent, nobody, [action]);
+  const answer = (action: string): Promise<AgentOutput> => runAgent(agent, nobody, [action]);
   const monitor = await answer('monitor');
   assert.equal(monitor.code, 4);
   assert.match(monitor.stderr, /GNH003/);
