@@ -8,7 +8,7 @@ import { median } from './measure.ts';
  * code 1 if the budget is missed twice in a row. Needs no root.
  */
 const ROUNDS = 3;
-const SUITE = 'test/scenarios.test.ts';
+const SUITE = 'test/scenarios/scenarios.test.ts';
 const PROJECT = join(import.meta.dirname, '../..');
 export const SUITE_BUDGET = {
   // pve-ha-manager has 144, more than any other comparable project.

@@ -19,6 +19,7 @@ import {
   STATUS_SHAPE,
   WHY_SHAPE,
 } from '../json-shapes.ts';
+import { findScenario } from '../scenarios/folders.ts';
 import { membersOf } from '../src/union.ts';
 import { PROJECT, readText } from './project.ts';
 
@@ -151,7 +152,7 @@ describe('docs/json.md', () => {
   });
 });
 
-const SCENARIO = 'test/scenarios/gnt-ha-shows-the-cluster-before-and-after-a-node-fails';
+const SCENARIO = findScenario('gnt-ha-shows-the-cluster-before-and-after-a-node-fails');
 const SHOWN = /^ *# (gnt-ha (?:status|why|history|repair status).*)\n([\s\S]*)/;
 
 interface Run {
@@ -166,7 +167,7 @@ function withoutTimes(text: string): string {
 
 /** Returns what each `gnt-ha` command of the scenario printed. */
 function runs(): readonly Run[] {
-  const log = readFileSync(join(PROJECT, SCENARIO, 'log'), 'utf8');
+  const log = readFileSync(join(SCENARIO, 'log'), 'utf8');
   return log.split(/^ +[\d.]+ {2}- +> /m).flatMap((part) => {
     const [command = '', ...lines] = part.split('\n');
     const printed = lines.flatMap((line) => / gnt-ha: (.*)$/.exec(line)?.[1] ?? []);

@@ -1,8 +1,8 @@
 // Administrators read these pages during incidents, and many of them in a foreign language.
 import assert from 'node:assert/strict';
 import { globSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { listScenarios } from '../scenarios/folders.ts';
 import { PROJECT, readText } from './project.ts';
 
 const DOCUMENTS = ['README.md', 'CONTRIBUTING.md', ...globSync('docs/**/*.md', { cwd: PROJECT })];
@@ -147,7 +147,7 @@ describe('the tests', () => {
 });
 
 it("the titles of the scenarios use the field's words", () => {
-  const titles = globSync('*', { cwd: join(PROJECT, 'test/scenarios') });
+  const titles = listScenarios().map(({ name }) => name);
   assert.deepEqual(
     titles.flatMap((title) => better(title.replaceAll('-', ' '))),
     [],

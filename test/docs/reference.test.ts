@@ -11,10 +11,11 @@ import { BLOCK_TABLE } from '../../src/nodes/firewall.ts';
 import { offlineSlots } from '../../src/nodes/rules/limits.ts';
 import { ExitCode } from '../../src/ocf/result.ts';
 import { CONDITIONS } from '../../src/ocf/simulation.ts';
+import { findScenario } from '../scenarios/folders.ts';
 import { CLUSTER_JSON, parseCluster } from '../simulator/scenario/cluster.ts';
 import { VERBS } from '../simulator/scenario/verbs.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/gone.ts';
-import { PROJECT, readText } from './project.ts';
+import { readText } from './project.ts';
 
 const REFERENCE = readText('docs/reference.md');
 const PRACTICE = readText('docs/practice.md');
@@ -139,7 +140,7 @@ describe('docs/failures.md', () => {
 const PAGE = readText('docs/simulator.md');
 const CLUSTER = readText('docs/simulator-cluster.md');
 const COMMANDS = readText('docs/simulator-commands.md');
-const SHOWN = join(PROJECT, 'test/scenarios/a-failed-monitor-of-the-node-agent-restarts-only-that-resource');
+const SHOWN = findScenario('a-failed-monitor-of-the-node-agent-restarts-only-that-resource');
 
 /** Formats a text like a code block of the page. */
 function indented(text: string): string {

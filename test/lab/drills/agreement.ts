@@ -1,18 +1,16 @@
 // Compares each drill with the scenario of the same title. Real and simulated hosts must decide and do the same.
 
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
+import { findScenario } from '../../scenarios/folders.ts';
 import type { Scenario } from '../../simulator/scenario/scenario.ts';
 import { actedOn } from './acted.ts';
 import { actionsInScenario, powerCutsInScenario } from './actions.ts';
 import { agree, type Decision, decisionLines, decisionsOf, type EventLine } from './decisions.ts';
 
-const SCENARIOS = join(import.meta.dirname, '../../scenarios');
-
 /** Returns the scenario's folder. Its name is the title in lower case, with dashes for all other characters. */
 export function scenarioOf(title: string): string {
   const slug = title.toLowerCase().replace(/[^a-z0-9]+/g, '-');
-  return join(SCENARIOS, slug.replace(/^-|-$/g, ''));
+  return findScenario(slug.replace(/^-|-$/g, ''));
 }
 
 /** `decided`: decisions of our agents, from their event logs. `acted`: actions of Pacemaker. */

@@ -4,11 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { execa } from 'execa';
+import { findScenario } from '../../scenarios/folders.ts';
 
-const SCENARIO = join(
-  import.meta.dirname,
-  '../../scenarios/a-fenced-node-is-marked-offline-and-stays-offline-when-it-rejoins',
-);
+const SCENARIO = findScenario('a-fenced-node-is-marked-offline-and-stays-offline-when-it-rejoins');
 
 async function simulate(args: readonly string[]) {
   const main = join(import.meta.dirname, '../main.ts');

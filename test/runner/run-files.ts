@@ -1,10 +1,9 @@
 // Runs test files and counts the results. Used by `npm test` and `npm run drills`.
-import { globSync, mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from 'node:test';
 import { spec } from 'node:test/reporters';
-
-export const PROJECT = join(import.meta.dirname, '..');
+import { PROJECT } from './files.ts';
 
 export interface Counts {
   passed: number;
@@ -75,10 +74,6 @@ function bundles(files: readonly string[], name: string, count: number): string[
     writeFileSync(bundle, own.map((file) => `import '${join(PROJECT, file)}';\n`).join(''));
     return bundle;
   });
-}
-
-export function filesOf(...patterns: readonly string[]): string[] {
-  return globSync([...patterns], { cwd: PROJECT }).sort();
 }
 
 /** Prints the failures again, because much output may follow them. Returns the exit code. */

@@ -1,19 +1,21 @@
+// Tests that a log with an internal error is never accepted, and never written.
+
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { settleLog, type Went } from './golden-log.ts';
-import { parseCluster, parseCommands } from './simulator/scenario/cluster.ts';
-import { runScenario, type Scenario } from './simulator/scenario/scenario.ts';
+import { parseCluster, parseCommands } from '../simulator/scenario/cluster.ts';
+import { runScenario, type Scenario } from '../simulator/scenario/scenario.ts';
+import { type ScenarioRun, settleLog } from './golden-log.ts';
 
 const FOLDER = mkdtempSync(join(tmpdir(), 'gha-log-'));
 const LOG = join(FOLDER, 'log');
 after(() => rmSync(FOLDER, { recursive: true }));
 
-const QUIET: Went = { text: '    1.0  h1    info: all is well\n', lines: [] };
+const QUIET: ScenarioRun = { text: '    1.0  h1    info: all is well\n', lines: [] };
 
-async function went(gntHa: NonNullable<Scenario['gntHa']>): Promise<Went> {
+async function runWith(gntHa: NonNullable<Scenario['gntHa']>): Promise<ScenarioRun> {
   const cluster = parseCluster('{"hosts":2}', 'cluster.json');
   const commands = parseCommands('1s gnt-ha h1 status\n5s end\n', 'commands');
   const { text, simCluster } = await runScenario({ cluster, commands, gntHa });
@@ -21,17 +23,17 @@ async function went(gntHa: NonNullable<Scenario['gntHa']>): Promise<Went> {
 }
 
 /** Runs a scenario in which `gnt-ha` fails and prints this line. */
-function saying(line: string): Promise<Went> {
-  return went(async () => ({ code: 1, output: `${line}\n` }));
+function runPrinting(line: string): Promise<ScenarioRun> {
+  return runWith(async () => ({ code: 1, output: `${line}\n` }));
 }
 
-const SCENARIOS: Readonly<Record<string, () => Promise<Went>>> = {
+const SCENARIOS: Readonly<Record<string, () => Promise<ScenarioRun>>> = {
   'a process that ended by an error nobody caught': () =>
-    went(async () => {
+    runWith(async () => {
       throw new RangeError('nobody caught it');
     }),
-  GNH011: () => saying('ocf-exit-reason:GNH011 internal error in monitor: RangeError'),
-  'a simulated GNH011': () => saying('SIMULATED GNH011 internal error in monitor'),
+  GNH011: () => runPrinting('ocf-exit-reason:GNH011 internal error in monitor: RangeError'),
+  'a simulated GNH011': () => runPrinting('SIMULATED GNH011 internal error in monitor'),
   'GNH011 before the scenario began': async () => ({
     ...QUIET,
     lines: [{ ms: 1_000, host: 'h1', text: 'error: GNH011 internal error in start: TypeError' }],
@@ -42,14 +44,14 @@ describe('the log of a scenario', () => {
   for (const [title, scenario] of Object.entries(SCENARIOS)) {
     it(`is not written anew with ${title}: the old one stays`, async () => {
       writeFileSync(LOG, 'as it was reviewed\n');
-      const played = await scenario();
-      assert.throws(() => settleLog(FOLDER, 'as it was reviewed\n', played, 'write'), /an internal error/);
+      const run = await scenario();
+      assert.throws(() => settleLog(FOLDER, 'as it was reviewed\n', run, 'write'), /an internal error/);
       assert.equal(readFileSync(LOG, 'utf8'), 'as it was reviewed\n');
     });
 
     it(`with ${title} fails although the kept one is the same`, async () => {
-      const played = await scenario();
-      assert.throws(() => settleLog(FOLDER, played.text, played, 'compare'), /an internal error/);
+      const run = await scenario();
+      assert.throws(() => settleLog(FOLDER, run.text, run, 'compare'), /an internal error/);
     });
   }
 

@@ -1,17 +1,19 @@
-// Without these tests, a drill that has no scenario would fail only at the end of its run on a real cluster.
+// Tests that each drill has a scenario. Otherwise it would fail only at the end of its run on a real cluster.
+
 import assert from 'node:assert/strict';
-import { globSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { realFiles } from '../src/env/real.ts';
-import { outcomeInScenario, scenarioOf } from './lab/drills/agreement.ts';
-import { agree, decisionLines } from './lab/drills/decisions.ts';
-import { readScenarioFolder } from './simulator/scenario/scenario.ts';
+import { realFiles } from '../../../src/env/real.ts';
+import { filesOf } from '../../runner/files.ts';
+import { readScenarioFolder } from '../../simulator/scenario/scenario.ts';
+import { outcomeInScenario, scenarioOf } from './agreement.ts';
+import { agree, decisionLines } from './decisions.ts';
 
-const FOLDER = join(import.meta.dirname, 'lab/drills');
+const FOLDER = import.meta.dirname;
 
 describe('a scenario of its name', () => {
-  for (const file of globSync('*.drill.ts', { cwd: FOLDER }).sort()) {
+  for (const file of filesOf('test/lab/drills/*.drill.ts').map((path) => basename(path))) {
     const source = readFileSync(join(FOLDER, file), 'utf8');
     // Only these drills are compared with a scenario.
     if (!source.includes('drillsOn(')) continue;

@@ -1,8 +1,9 @@
-import { makePackage } from '../packaging/deb/package.ts';
-import { packageLayer } from './lab/layer/build.ts';
-import { hostNames } from './lab/network.ts';
-import { snapshotLayers } from './lab/snapshot.ts';
-import { type Counts, conclude, filesOf, noCounts, type RunOptions, runFiles } from './run-files.ts';
+import { makePackage } from '../../packaging/deb/package.ts';
+import { packageLayer } from '../lab/layer/build.ts';
+import { hostNames } from '../lab/network.ts';
+import { snapshotLayers } from '../lab/snapshot.ts';
+import { filesOf } from './files.ts';
+import { type Counts, conclude, noCounts, type RunOptions, runFiles } from './run-files.ts';
 
 /**
  * `npm test`: builds and packages the program, then runs the test stages. Arguments select stages by name, as in

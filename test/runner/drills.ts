@@ -1,10 +1,11 @@
 // npm run drills [-- [--debian 12|13] [NAME...]]: runs all drills, or only the named ones, on real clusters.
 import { basename } from 'node:path';
 import { parseArgs } from 'node:util';
-import { makePackage } from '../packaging/deb/package.ts';
-import { isVagrant } from './lab/backend.ts';
-import { ownRoot, RELEASES } from './lab/layer/own-root.ts';
-import { conclude, filesOf, noCounts, runFiles } from './run-files.ts';
+import { makePackage } from '../../packaging/deb/package.ts';
+import { isVagrant } from '../lab/backend.ts';
+import { ownRoot, RELEASES } from '../lab/layer/own-root.ts';
+import { filesOf } from './files.ts';
+import { conclude, noCounts, runFiles } from './run-files.ts';
 
 /** Labs that run at the same time. Drills mostly wait, but more labs would overload two CPU cores during fencing. */
 const LABS = isVagrant ? 1 : 2;
