@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { READINESS_STATUSES } from '../src/check/rules/finding.ts';
+import { CHECK_STATUSES } from '../src/check/rules/finding.ts';
 import { HEALTH_STATES } from '../src/repair/texts.ts';
 import { INCIDENT_ACTIONS } from '../src/state/incident-tags.ts';
 
@@ -118,11 +118,11 @@ export const STATUS_SHAPE = v.strictObject({
 
 /** `gnt-ha check`. */
 export const CHECK_SHAPE = v.strictObject({
-  status: v.picklist(READINESS_STATUSES),
+  status: v.picklist(CHECK_STATUSES),
   results: v.array(
     v.strictObject({
       id: v.string(),
-      status: v.picklist(READINESS_STATUSES),
+      status: v.picklist(CHECK_STATUSES),
       text: v.string(),
       remedy: v.string(),
     }),

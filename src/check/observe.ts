@@ -1,3 +1,5 @@
+// Collects the facts for `gnt-ha check` from Pacemaker, Ganeti and the nodes.
+
 import { X509Certificate } from 'node:crypto';
 import type { Env } from '../env/env.ts';
 import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
@@ -10,7 +12,7 @@ import { describeOutcome } from '../pacemaker/tools.ts';
 import { readRepairState } from '../state/repair-state.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 import { queryLostMonitors, readSetup } from './read-cib.ts';
-import type { Answer, MasterFacts, ReadinessFacts } from './rules/finding.ts';
+import type { Answer, CheckFacts, MasterFacts } from './rules/finding.ts';
 
 /** For each question. All are asked at once, so this is also the time of the whole. */
 const TIMEOUT_MS = 8_000;
@@ -21,11 +23,11 @@ interface Dirs {
 }
 
 /** Asks everything that `gnt-ha check` needs beyond the snapshot of a pass. Changes nothing. */
-export async function observeReadiness(
+export async function observeForCheck(
   env: Env,
-  snapshot: ReadinessFacts['snapshot'],
+  snapshot: CheckFacts['snapshot'],
   dirs: Dirs,
-): Promise<ReadinessFacts> {
+): Promise<CheckFacts> {
   const { answer } = snapshot.cluster;
   const nodes =
     answer.kind === 'ok'
@@ -58,7 +60,7 @@ const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
 
 async function askAsMaster(
   env: Env,
-  { ssconf }: ReadinessFacts['snapshot'],
+  { ssconf }: CheckFacts['snapshot'],
   { dataDir, runDir }: Dirs,
 ): Promise<MasterFacts> {
   const askLuxid = async <T>(use: (call: LuxiCall) => Promise<T>): Promise<Answer<T>> => {
@@ -93,7 +95,7 @@ async function askAsMaster(
 
 /** Asks all nodes that are online in Ganeti. */
 async function askEachNode<T>(
-  { nodeList, offlineNodes, primaryIps }: ReadinessFacts['snapshot']['ssconf'],
+  { nodeList, offlineNodes, primaryIps }: CheckFacts['snapshot']['ssconf'],
   ask: (address: string) => Promise<Answer<T>>,
 ): Promise<ReadonlyMap<string, Answer<T>>> {
   const online = nodeList.filter((node) => !offlineNodes.includes(node));

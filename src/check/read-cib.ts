@@ -1,3 +1,5 @@
+// Reads what `gnt-ha check` needs from the CIB: agents, timeouts, constraints, fence devices and lost monitors.
+
 import type { Env } from '../env/env.ts';
 import {
   CIB_FILE,
@@ -66,15 +68,15 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
     file.kind === 'text' ? childOf(await parseXml(file.text), 'configuration') : undefined;
   if (configuration === undefined) return undefined;
   const defaults = pairsOf(childOf(configuration, 'op_defaults'), 'meta_attributes');
-  const fallback = parseSeconds(defaults.timeout) ?? DEFAULT_TIMEOUT_SECONDS;
+  const fallbackSeconds = parseSeconds(defaults.timeout) ?? DEFAULT_TIMEOUT_SECONDS;
   const agents = configuredAgents(configuration);
   const devices = configuredResources(configuration).filter(
     ({ settings }) => settings.attributes.class === 'stonith',
   );
   return {
     agents: await Promise.all(
-      agents.map(async (one) =>
-        agentSetup(one, await advertisedTimeouts(env, one.type, timeoutMs), fallback),
+      agents.map(async (agent) =>
+        agentSetup(agent, await advertisedTimeouts(env, agent.type, timeoutMs), fallbackSeconds),
       ),
     ),
     constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
@@ -88,23 +90,25 @@ const DEFAULT_TIMEOUT_SECONDS = 20;
 function agentSetup(
   agent: ConfiguredResource,
   needed: ReadonlyMap<string, number> | undefined,
-  fallback: number,
+  fallbackSeconds: number,
 ): AgentSetup {
   const clone = agent.containers.find(({ name }) => name === 'clone' || name === 'master');
-  const notify = agent.containers.some((one) => isTrue(pairsOf(one, 'meta_attributes').notify));
+  const hasNotify = agent.containers.some((container) =>
+    isTrue(pairsOf(container, 'meta_attributes').notify),
+  );
   const operations = operationsOf(agent);
   const shortestOf = (name: string): number => {
-    const own = operations.filter(({ attributes }) => attributes.name === name);
-    const seconds = own.map(({ attributes }) => parseSeconds(attributes.timeout) ?? fallback);
-    return seconds.length === 0 ? fallback : Math.min(...seconds);
+    const named = operations.filter(({ attributes }) => attributes.name === name);
+    const seconds = named.map(({ attributes }) => parseSeconds(attributes.timeout) ?? fallbackSeconds);
+    return seconds.length === 0 ? fallbackSeconds : Math.min(...seconds);
   };
-  const used = [...(needed ?? [])].filter(([operation]) => notify || operation !== 'notify');
+  const used = [...(needed ?? [])].filter(([operation]) => hasNotify || operation !== 'notify');
   return {
     id: clone?.attributes.id ?? agent.id,
     primitive: agent.id,
     type: agent.type,
     cloned: clone !== undefined,
-    notify,
+    notify: hasNotify,
     short:
       needed === undefined
         ? undefined
@@ -181,9 +185,9 @@ function constraintSetup(
 
 /** Constraints name two resources, or have sets of references. */
 function resourcesNamedIn({ name, attributes, children }: XmlElement): readonly string[] {
-  const { rsc, 'with-rsc': other, first, then, id } = attributes;
-  const named = name === 'resource_ref' ? [id] : [rsc, other, first, then];
-  return [...named.filter((one) => one !== undefined), ...children.flatMap(resourcesNamedIn)];
+  const { rsc, 'with-rsc': withRsc, first, then, id } = attributes;
+  const named = name === 'resource_ref' ? [id] : [rsc, withRsc, first, then];
+  return [...named.filter((resource) => resource !== undefined), ...children.flatMap(resourcesNamedIn)];
 }
 
 function isMandatory({ attributes: { kind, score } }: XmlElement): boolean {
@@ -223,10 +227,13 @@ export async function queryLostMonitors(env: Env, timeoutMs: number): Promise<re
 
 function findLostMonitor(resource: XmlElement): readonly string[] {
   const records = childrenOf(resource, 'lrm_rsc_op').map(({ attributes }) => attributes);
-  const degraded = records.find((one) => one.interval !== '0' && /^19[01]$/.test(one['rc-code'] ?? ''));
+  const degraded = records.find(
+    (record) => record.interval !== '0' && /^19[01]$/.test(record['rc-code'] ?? ''),
+  );
   if (degraded === undefined) return [];
   const isReplaced = records.some(
-    (one) => one.id === degraded.operation_key || Number(one['call-id']) > Number(degraded['call-id']),
+    (record) =>
+      record.id === degraded.operation_key || Number(record['call-id']) > Number(degraded['call-id']),
   );
   return isReplaced ? [] : [`${resource.attributes.id} on ${degraded.on_node}`];
 }

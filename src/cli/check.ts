@@ -1,12 +1,14 @@
+// `gnt-ha check`: prints the findings as a Nagios plugin does.
+
 import { Command } from 'commander';
-import { observeReadiness } from '../check/observe.ts';
-import { assessReadiness, type Readiness } from '../check/rules/all.ts';
-import type { ReadinessStatus } from '../check/rules/finding.ts';
+import { observeForCheck } from '../check/observe.ts';
+import { answerQuestions, type CheckReport } from '../check/rules/all.ts';
+import type { CheckStatus } from '../check/rules/finding.ts';
 import { inspect } from './inspection.ts';
 import { formatSection, formatTable, outputOption, resourceDirs, type Subcommand } from './shared.ts';
 
 /** The exit codes of Nagios plugins. */
-export const CHECK_EXIT_CODES: Readonly<Record<ReadinessStatus, number>> = {
+export const CHECK_EXIT_CODES: Readonly<Record<CheckStatus, number>> = {
   ok: 0,
   warning: 1,
   failed: 2,
@@ -16,18 +18,18 @@ export const CHECK_EXIT_CODES: Readonly<Record<ReadinessStatus, number>> = {
 const PROBLEMS = ['failed', 'warning', 'unknown'] as const;
 
 /** The first line. It fits into the status line of Nagios. */
-function summaryOf({ status, results }: Readiness): string {
+function summaryOf({ status, results }: CheckReport): string {
   if (status === 'ok') return `OK: the next failure would be handled (${results.length} checks)`;
-  const groups = PROBLEMS.flatMap((one) => {
-    const ids = results.filter((result) => result.status === one).map(({ id }) => id);
-    return ids.length === 0 ? [] : [`${one.toUpperCase()}: ${ids.join(', ')}`];
+  const groups = PROBLEMS.flatMap((problem) => {
+    const ids = results.filter((result) => result.status === problem).map(({ id }) => id);
+    return ids.length === 0 ? [] : [`${problem.toUpperCase()}: ${ids.join(', ')}`];
   });
   return groups.join('; ');
 }
 
 /** Problems come first, each with its remedy on the next line. */
-export function checkText(readiness: Readiness, master: string): string {
-  const { results, onlyOnMaster } = readiness;
+export function checkText(report: CheckReport, master: string): string {
+  const { results, onlyOnMaster } = report;
   const rows = [...PROBLEMS, 'ok' as const].flatMap((wanted) =>
     results
       .filter(({ status }) => status === wanted)
@@ -38,7 +40,7 @@ export function checkText(readiness: Readiness, master: string): string {
   );
   const skipped = onlyOnMaster.length === 0 ? [] : [onlyOnMaster.join(', ')];
   const lines = [...formatTable(rows), ...formatSection(`only the master can answer (${master})`, skipped)];
-  return `${[summaryOf(readiness), '', ...lines].join('\n')}\n`;
+  return `${[summaryOf(report), '', ...lines].join('\n')}\n`;
 }
 
 /** Nagios reads everything after a vertical bar as numbers for its graphs. */
@@ -58,19 +60,19 @@ export const checkCommand: Subcommand = {
   usageCode: CHECK_EXIT_CODES.unknown,
   run: async (env, command, { print }) => {
     const { output, ...dirs } = command.opts<{ output: string; dataDir?: string; runDir?: string }>();
-    const seen = await inspect(env, dirs);
-    if (seen.kind === 'no-cluster') {
+    const inspected = await inspect(env, dirs);
+    if (inspected.kind === 'no-cluster') {
       // Nagios does not read standard error.
-      print(`UNKNOWN: ${toOneLine(seen.text)}\n`);
+      print(`UNKNOWN: ${toOneLine(inspected.text)}\n`);
       return CHECK_EXIT_CODES.unknown;
     }
-    const { snapshot } = seen.inspection;
-    const readiness = assessReadiness(await observeReadiness(env, snapshot, seen.parameters));
+    const { snapshot } = inspected.inspection;
+    const report = answerQuestions(await observeForCheck(env, snapshot, inspected.parameters));
     print(
       output === 'json'
-        ? `${JSON.stringify(readiness, null, 2)}\n`
-        : checkText(readiness, snapshot.ssconf.masterNode),
+        ? `${JSON.stringify(report, null, 2)}\n`
+        : checkText(report, snapshot.ssconf.masterNode),
     );
-    return CHECK_EXIT_CODES[readiness.status];
+    return CHECK_EXIT_CODES[report.status];
   },
 };

@@ -1,3 +1,5 @@
+// `gnt-ha harep`: one repair round, with the options and the output of Ganeti's harep.
+
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { Env } from '../env/env.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
@@ -13,7 +15,7 @@ const TABLE_ROWS = ['Failure', 'Healthy', 'Needs repair', 'Pending repair'] as c
 /** Returns harep's table of instance counts. Like harep, it omits states without instances. */
 export function harepTable({ instances, healthy }: RepairPlan): string {
   const rows = TABLE_ROWS.flatMap((name) => {
-    const listed = instances.filter((one) => selectRow(one) === name).length;
+    const listed = instances.filter((plan) => selectRow(plan) === name).length;
     const count = name === 'Healthy' ? healthy + listed : listed;
     return count === 0 ? [] : [`${name}: ${count}`];
   });
@@ -98,21 +100,21 @@ async function runHarep(
     return 1;
   };
   if (dryRun) {
-    const seen = await observeRepairs(request);
-    if (seen.kind === 'refused') return refuse(seen);
-    io.print(`${planText(repairView(seen.plan, seen.facts))}${harepTable(seen.plan)}`);
+    const observed = await observeRepairs(request);
+    if (observed.kind === 'refused') return refuse(observed);
+    io.print(`${planText(repairView(observed.plan, observed.facts))}${harepTable(observed.plan)}`);
     return 0;
   }
   const { repairRound } = await import('../repair/round.ts');
-  const done = await repairRound(request);
-  if (done.kind === 'refused') return refuse(done);
-  for (const one of done.submitted) {
-    const text = submittedText(one);
+  const round = await repairRound(request);
+  if (round.kind === 'refused') return refuse(round);
+  for (const submitted of round.submitted) {
+    const text = submittedText(submitted);
     if (text !== undefined) io.print(`Executing repair on ${text}\n`);
   }
-  for (const one of done.ended) io.print(`${endedText(one)}\n`);
-  for (const one of done.failures) io.warn(`${notSubmittedText(one)}\n`);
-  for (const warning of done.plan.warnings) io.warn(`${warning}\n`);
-  io.print(`${notRepairedText(done.plan)}${harepTable(done.plan)}`);
+  for (const ended of round.ended) io.print(`${endedText(ended)}\n`);
+  for (const failure of round.failures) io.warn(`${notSubmittedText(failure)}\n`);
+  for (const warning of round.plan.warnings) io.warn(`${warning}\n`);
+  io.print(`${notRepairedText(round.plan)}${harepTable(round.plan)}`);
   return 0;
 }

@@ -1,3 +1,5 @@
+// `gnt-ha incidents`: lists the faults that nodes report, and cancels the reaction to one.
+
 import { Command } from 'commander';
 import type { Env } from '../env/env.ts';
 import { submitJob } from '../ganeti/jobs.ts';
@@ -48,29 +50,29 @@ const cancelCommand: Subcommand = {
 };
 
 async function cancel(env: Env, { node, uuid }: Incident, socket: string, io: CommandIo): Promise<number> {
-  const on = { kind: 'node', name: node } as const;
+  const target = { kind: 'node', name: node } as const;
   const why = {
     source: 'gnt-ha',
     text: `incident cancelled by ${operatorName(env)}`,
     nowMs: env.clock.now(),
   };
   const options = { socket, connectTimeoutMs: TIMEOUT_MS, requestTimeoutMs: TIMEOUT_MS };
-  const done = await withLuxi(env, options, async (call) => {
+  const result = await withLuxi(env, options, async (call) => {
     const [row] = await queryTable(call, 'node', ['tags'], ['==', 'name', node]);
     const old = readIncidentTags(row?.texts('tags') ?? []).flatMap(({ uuid: id, status, tag }) =>
       id === uuid && status !== 'canceled' ? [tag] : [],
     );
     return await submitJob(call, [
-      setTags(on, [formatFinalTag('repaircanceled', uuid)], why),
-      ...(old.length === 0 ? [] : [removeTags(on, old, why)]),
+      setTags(target, [formatFinalTag('repaircanceled', uuid)], why),
+      ...(old.length === 0 ? [] : [removeTags(target, old, why)]),
     ]);
   });
-  if (done.kind !== 'ok') {
-    io.warn(`${done.error.message} Nothing was cancelled.\n`);
+  if (result.kind !== 'ok') {
+    io.warn(`${result.error.message} Nothing was cancelled.\n`);
     return 1;
   }
   io.print(
-    `Job ${done.value} cancels the incident. If ${node} is drained, it stays drained. To use it again: gnt-node modify --drained=no ${node}\n`,
+    `Job ${result.value} cancels the incident. If ${node} is drained, it stays drained. To use it again: gnt-node modify --drained=no ${node}\n`,
   );
   return 0;
 }

@@ -1,3 +1,5 @@
+// The list of the subcommands of `gnt-ha`, and the code that parses a command line and runs one.
+
 import { Command, CommanderError } from 'commander';
 import type { Env, LogLevel } from '../env/env.ts';
 import { checkCommand } from './check.ts';

@@ -1,3 +1,5 @@
+// The loop of `gnt-ha maintenance` for one node: observes, takes the next step, and prints it.
+
 import { locateMaster } from '../cluster/self.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
@@ -53,16 +55,16 @@ export async function repeat<T>(
   next: () => Promise<Progress<T>>,
 ): Promise<T | undefined> {
   let printed = '';
-  let since = env.clock.monotonic();
+  let sinceMs = env.clock.monotonic();
   for (;;) {
     const progress = await next();
     if ('end' in progress) return progress.end;
     const { wait } = progress;
     if (wait !== '' && wait !== printed) io.print(`waiting: ${wait}\n`);
     // A step may take hours. Only a wait can last too long.
-    if (wait === '' || wait !== printed) since = env.clock.monotonic();
+    if (wait === '' || wait !== printed) sinceMs = env.clock.monotonic();
     printed = wait;
-    if (env.clock.monotonic() - since > MAX_WAIT_MS) {
+    if (env.clock.monotonic() - sinceMs > MAX_WAIT_MS) {
       io.warn(`Given up after ${MAX_WAIT_MS / 60_000} minutes: ${wait}. The same command goes on.\n`);
       return undefined;
     }
@@ -92,10 +94,10 @@ export async function maintain(
       io.warn(`The node name "${typed}" is unknown or ambiguous. Nothing was done. See: gnt-node list\n`);
       return { end: 'failed' };
     }
-    const done = await withMaster(session, async (call): Promise<Progress<Ending>> => {
-      const seen = await observeNode(call, session, ssconf, node);
+    const result = await withMaster(session, async (call): Promise<Progress<Ending>> => {
+      const observed = await observeNode(call, session, ssconf, node);
       const facts = {
-        ...seen,
+        ...observed,
         settled,
         mayStop: options.failover === true,
         isRehearsal: session.isRehearsal === true,
@@ -104,7 +106,7 @@ export async function maintain(
       const step = wanted === 'on' ? decideOn(facts) : decideOff(facts);
       return await takeStep(call, session, { node, wanted, run, settled }, step);
     });
-    return typeof done === 'string' ? { wait: done } : done;
+    return typeof result === 'string' ? { wait: result } : result;
   });
   return ending ?? 'failed';
 }

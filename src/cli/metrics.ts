@@ -1,3 +1,5 @@
+// `gnt-ha metrics`: prints the metrics for Prometheus, or writes them to a file.
+
 import { Command } from 'commander';
 import { viewCluster } from '../monitoring/cluster-view.ts';
 import { metricsText } from '../monitoring/metrics.ts';

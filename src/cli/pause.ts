@@ -1,3 +1,5 @@
+// `gnt-ha pause` and `gnt-ha resume`: start, list and end pauses.
+
 import { Command, Option } from 'commander';
 import { overridesOffMaster } from '../cluster/local.ts';
 import {
@@ -107,21 +109,21 @@ async function startPause(env: Env, options: Options, io: CommandIo): Promise<nu
   }
   const id = env.host.uuid().replaceAll('-', '').slice(0, 6);
   const why = options.reason.replaceAll(/\s+/g, ' ').trim().slice(0, 200);
-  const done = await writePause(env, { id, who: operatorName(env), why, sinceMs, untilMs });
-  if (done.kind === 'failed') {
-    io.warn(`${done.message}. There is no pause. Check: crm_mon -1\n`);
+  const written = await writePause(env, { id, who: operatorName(env), why, sinceMs, untilMs });
+  if (written.kind === 'failed') {
+    io.warn(`${written.message}. There is no pause. Check: crm_mon -1\n`);
     return 1;
   }
   // Read the pause back in the same way as the master. Only what can be read has an effect.
   const overrides = await readOverrides(env, options.dataDir);
-  const stands = overrides.kind === 'known' ? overrides.pauses.find((one) => one.id === id) : undefined;
-  if (stands === undefined) {
+  const saved = overrides.kind === 'known' ? overrides.pauses.find((pause) => pause.id === id) : undefined;
+  if (saved === undefined) {
     io.warn(
       `The pause was saved, but cannot be read back. It may have no effect. Check: gnt-ha pause --list\n`,
     );
     return 1;
   }
-  io.print(`Paused: ${pauseText([stands])}. To end it: gnt-ha resume ${id}\n`);
+  io.print(`Paused: ${pauseText([saved])}. To end it: gnt-ha resume ${id}\n`);
   if (skewText !== undefined)
     io.warn(`${skewText}. The pause ends by the clock of the master. Correct the clock that is wrong.\n`);
   if (clock.kind === 'unknown')
@@ -141,20 +143,20 @@ function clockSkewText(clock: MasterClock): string | undefined {
 
 /** Returns the end of the pause, by the clock of `sinceMs`. Undefined if it is invalid, too long or already over. */
 function computePauseEnd(options: Options, sinceMs: number): number | undefined {
-  const ms =
+  const durationMs =
     options.until !== undefined
       ? (parseTimestamp(options.until) ?? sinceMs) - sinceMs
       : options.for !== undefined
         ? (parseDuration(options.for) ?? 0)
         : DEFAULT_PAUSE_MS;
-  return ms > 0 && ms <= MAX_PAUSE_MS ? sinceMs + ms : undefined;
+  return durationMs > 0 && durationMs <= MAX_PAUSE_MS ? sinceMs + durationMs : undefined;
 }
 
 async function listPauses(env: Env, { dataDir, output }: Options, io: CommandIo): Promise<number> {
-  const ordered = await readOverrides(env, dataDir);
+  const stored = await readOverrides(env, dataDir);
   const place = await locateMaster({ env, dataDir });
-  const counting = place.kind === 'other' ? overridesOffMaster(ordered, place.ssconf.masterNode) : undefined;
-  const overrides = counting?.overrides ?? ordered;
+  const counting = place.kind === 'other' ? overridesOffMaster(stored, place.ssconf.masterNode) : undefined;
+  const overrides = counting?.overrides ?? stored;
   if (overrides.kind === 'unknown') {
     io.warn(
       `Pauses cannot be read (${overrides.message}). Until they can be read, nothing new is done to any node. Check: crm_mon -1\n`,
@@ -164,7 +166,7 @@ async function listPauses(env: Env, { dataDir, output }: Options, io: CommandIo)
   const active = activePauses(overrides.pauses, masterTime(env, await readMasterClock(env, dataDir)));
   if (output === 'json') io.print(`${JSON.stringify(active, null, 2)}\n`);
   else if (active.length === 0) io.print('No pause is active.\n');
-  else for (const one of active) io.print(`${pauseText([one])}\n`);
+  else for (const pause of active) io.print(`${pauseText([pause])}\n`);
   if (counting !== undefined) io.warn(`${counting.gap}\n`);
   return 0;
 }
@@ -182,30 +184,30 @@ export const resumeCommand: Subcommand = {
       .option('-a, --all', 'end all pauses')
       .addOption(dataDirOption()),
   run: async (env, command, { print, warn }) => {
-    const { all = false, dataDir } = command.opts<ResumeOptions>();
+    const { all: isAll = false, dataDir } = command.opts<ResumeOptions>();
     const overrides = await readOverrides(env, dataDir);
     if (overrides.kind === 'unknown') {
       warn(`Pauses cannot be read (${overrides.message}). No pause was ended. Check: crm_mon -1\n`);
       return 3;
     }
     const active = activePauses(overrides.pauses, masterTime(env, await readMasterClock(env, dataDir)));
-    const chosen = selectPauses(active, command.args, all);
+    const chosen = selectPauses(active, command.args, isAll);
     if (typeof chosen === 'string') {
       warn(`${chosen} No pause was ended. See: gnt-ha pause --list\n`);
       return USAGE_ERROR;
     }
     if (chosen.length === 0) print('No pause is active.\n');
     let code = 0;
-    for (const one of chosen) {
-      if (one.id === UPSTREAM_PAUSE_FILE) {
-        warn(`Still paused by a file on this node. To end this pause: rm ${one.who}\n`);
+    for (const pause of chosen) {
+      if (pause.id === UPSTREAM_PAUSE_FILE) {
+        warn(`Still paused by a file on this node. To end this pause: rm ${pause.who}\n`);
         code = 1;
         continue;
       }
-      const ended = await endPause(env, one.id);
-      if (ended.kind === 'done') print(`Ended: ${pauseText([one])}\n`);
+      const ended = await endPause(env, pause.id);
+      if (ended.kind === 'done') print(`Ended: ${pauseText([pause])}\n`);
       else {
-        warn(`${ended.message}. Still paused: ${pauseText([one])}. Check: crm_mon -1\n`);
+        warn(`${ended.message}. Still paused: ${pauseText([pause])}. Check: crm_mon -1\n`);
         code = 1;
       }
     }
@@ -217,13 +219,13 @@ export const resumeCommand: Subcommand = {
 function selectPauses(
   active: readonly Pause[],
   ids: readonly string[],
-  all: boolean,
+  isAll: boolean,
 ): readonly Pause[] | string {
-  if (all) return ids.length === 0 ? active : 'Use either --all or ids, not both.';
+  if (isAll) return ids.length === 0 ? active : 'Use either --all or ids, not both.';
   if (ids.length === 0) {
     return active.length <= 1 ? active : `${active.length} pauses are active. Give an id, or --all.`;
   }
-  const unknown = ids.filter((id) => !active.some((one) => one.id === id));
+  const unknown = ids.filter((id) => !active.some((pause) => pause.id === id));
   if (unknown.length > 0) return `No active pause has the id ${unknown.join(', ')}.`;
   return active.filter(({ id }) => ids.includes(id));
 }

@@ -1,3 +1,5 @@
+// `gnt-ha readmit`: checks a node that has rejoined, and sets it online.
+
 import { Command } from 'commander';
 import { forgetUnchanged } from '../cluster/changes.ts';
 import { checkNode } from '../cluster/luxid.ts';
@@ -41,12 +43,12 @@ const JOB_TIMEOUT_MS = 180_000;
  * a dry run.
  */
 export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
-  const found = await inspect(env, options);
-  if (found.kind === 'no-cluster') {
-    io.warn(`${found.text} Nothing was done.\n`);
+  const inspected = await inspect(env, options);
+  if (inspected.kind === 'no-cluster') {
+    io.warn(`${inspected.text} Nothing was done.\n`);
     return false;
   }
-  const { snapshot, gaps } = found.inspection;
+  const { snapshot, gaps } = inspected.inspection;
   const { ssconf, ganeti } = snapshot;
   const name = resolveName(options.node, ssconf.nodeList);
   if (name === undefined) {
@@ -55,7 +57,7 @@ export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo):
     );
     return false;
   }
-  const node = ganeti?.nodes.find((one) => one.name === name);
+  const node = ganeti?.nodes.find((entry) => entry.name === name);
   if (node === undefined) {
     const why = gaps[0] ?? `luxid does not know ${name}. Run: gnt-cluster redist-conf`;
     io.warn(`Not set online: ${name}. ${why}\n`);
@@ -66,9 +68,9 @@ export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo):
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
   };
-  const done = await withLuxi(env, luxi, (call) => checkAndSubmit(env, call, snapshot, node, options, io));
-  if (done.kind === 'ok') return done.value;
-  io.warn(`luxid cannot be used here (${done.error.message}). Not set online: ${name}.\n`);
+  const result = await withLuxi(env, luxi, (call) => checkAndSubmit(env, call, snapshot, node, options, io));
+  if (result.kind === 'ok') return result.value;
+  io.warn(`luxid cannot be used here (${result.error.message}). Not set online: ${name}.\n`);
   return false;
 }
 
@@ -112,14 +114,14 @@ async function reportLeftoverVolumes(
   { primaryIps }: Ssconf,
   io: CommandIo,
 ): Promise<void> {
-  const found = await findLeftoverVolumes(env, dataDir, name, primaryIps.get(name) ?? '');
-  if (found.kind === 'unknown') {
-    io.warn(`Whether instances left volumes on ${name} is not known: ${found.message}\n`);
+  const search = await findLeftoverVolumes(env, dataDir, name, primaryIps.get(name) ?? '');
+  if (search.kind === 'unknown') {
+    io.warn(`Whether instances left volumes on ${name} is not known: ${search.message}\n`);
     return;
   }
-  if (found.leftover.length === 0) return;
-  const instances = found.leftover.map(({ instance }) => instance).join(', ');
-  const volumes = found.leftover.flatMap((one) => one.volumes).join(' ');
+  if (search.leftover.length === 0) return;
+  const instances = search.leftover.map(({ instance }) => instance).join(', ');
+  const volumes = search.leftover.flatMap((entry) => entry.volumes).join(' ');
   io.warn(
     `${name} still has volumes of instances that moved away: ${instances}. Until they are removed, ${name} cannot get new mirrors of these instances. If you do not need this old data, run: ssh ${name} lvremove -f ${volumes}\n`,
   );
@@ -144,10 +146,10 @@ async function submitAndWait(
   }
   io.print(`Job ${job} sets it online...\n`);
   if (!(await awaitSuccess(env, call, { job, node }, io))) return false;
-  const names = await askMasterOf(env, dataDir, ssconf, { node: node.name });
-  if (names !== ssconf.masterNode) {
+  const namedMaster = await askMasterOf(env, dataDir, ssconf, { node: node.name });
+  if (namedMaster !== ssconf.masterNode) {
     io.warn(
-      `${node.name} is online, but still names ${names ?? 'no node'} as master. Run: gnt-cluster redist-conf\n`,
+      `${node.name} is online, but still names ${namedMaster ?? 'no node'} as master. Run: gnt-cluster redist-conf\n`,
     );
     return false;
   }
@@ -200,7 +202,7 @@ export const readmitCommand: Subcommand = {
   run: async (env, command, io) => {
     const options = command.opts<{ dryRun?: boolean; dataDir: string; runDir: string }>();
     const [node = ''] = command.args;
-    const done = await readmit(env, { ...options, dryRun: options.dryRun === true, node }, io);
-    return done ? 0 : 1;
+    const isOnline = await readmit(env, { ...options, dryRun: options.dryRun === true, node }, io);
+    return isOnline ? 0 : 1;
   },
 };

@@ -1,3 +1,5 @@
+// `gnt-ha release`: lets failed nodes be marked offline in spite of the offline limit.
+
 import { Command } from 'commander';
 import { activePauses, LIFTED_LIMIT_MS, pauseText } from '../cluster/rules/overrides.ts';
 import type { Snapshot } from '../cluster/rules/snapshot.ts';
@@ -23,15 +25,15 @@ interface ReleaseOptions {
  * the exit code.
  */
 async function release(env: Env, options: ReleaseOptions, io: CommandIo): Promise<number> {
-  const found = await inspect(env, { dataDir: options.dataDir });
-  if (found.kind === 'no-cluster') {
-    io.warn(`${found.text} Nothing was released.\n`);
+  const inspected = await inspect(env, { dataDir: options.dataDir });
+  if (inspected.kind === 'no-cluster') {
+    io.warn(`${inspected.text} Nothing was released.\n`);
     return 1;
   }
-  const { snapshot, plan } = found.inspection;
+  const { snapshot, plan } = inspected.inspection;
   const { ssconf, cluster } = snapshot;
   const wanted =
-    options.nodes.length > 0 ? resolveNodes(options.nodes, ssconf) : findBlockedNodes(found.inspection);
+    options.nodes.length > 0 ? resolveNodes(options.nodes, ssconf) : findBlockedNodes(inspected.inspection);
   if (typeof wanted === 'string') {
     io.warn(`${wanted}\n`);
     return USAGE_ERROR;
@@ -74,12 +76,14 @@ function findBlockedNodes({ snapshot, plan }: Inspection): readonly string[] | s
     const { masterNode } = snapshot.ssconf;
     return `Only the Ganeti master knows which nodes are blocked. Nothing was released. Run this on ${masterNode}, or give the names of the nodes.`;
   }
-  return plan.offline.flatMap((one) => (one.kind === 'blocked' && waitsForSlot(one.rule) ? [one.node] : []));
+  return plan.offline.flatMap((decision) =>
+    decision.kind === 'blocked' && waitsForSlot(decision.rule) ? [decision.node] : [],
+  );
 }
 
 /** Prints the state of the node. Returns whether a release would have an effect. */
 function hasFailed(node: string, { states }: Plan, { offlineNodes }: Ssconf, io: CommandIo): boolean {
-  const state = states.find((one) => one.node === node);
+  const state = states.find((entry) => entry.node === node);
   const why = (state?.reasons ?? []).map(({ text }) => text).join('; ');
   if (offlineNodes.includes(node)) {
     io.warn(`${node} is already offline in Ganeti.\n`);
@@ -107,16 +111,16 @@ async function releaseNodes(
   { masterNode }: Ssconf,
   io: CommandIo,
 ): Promise<number> {
-  const who = operatorName(env);
+  const operator = operatorName(env);
   let code = 0;
   for (const node of nodes) {
-    const given = await writeLiftedLimit(env, node, who);
-    if (given.kind === 'done') {
+    const written = await writeLiftedLimit(env, node, operator);
+    if (written.kind === 'done') {
       io.print(
         `Released: ${node}, for ${LIFTED_LIMIT_MS / 60_000} minutes. The next monitor on ${masterNode} marks it offline.\n`,
       );
     } else {
-      io.warn(`${given.message}. Not released: ${node}. Check: crm_mon -1\n`);
+      io.warn(`${written.message}. Not released: ${node}. Check: crm_mon -1\n`);
       code = 1;
     }
   }

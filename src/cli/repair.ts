@@ -1,3 +1,5 @@
+// `gnt-ha repair` and `gnt-ha repair status`: run a repair round, or show what it would do.
+
 import { Command, Option } from 'commander';
 import type { Env } from '../env/env.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
@@ -92,7 +94,7 @@ interface InstanceView {
 
 /** `facts` must be the input from which `plan` was made. */
 export function repairView(plan: RepairPlan, facts: RepairFacts): RepairView {
-  const instances = new Map(facts.instances.map((one) => [one.name, one]));
+  const instances = new Map(facts.instances.map((instance) => [instance.name, instance]));
   const unfinished = facts.jobs.filter(({ status }) => status === 'unfinished');
   const counts = { ...ZERO_COUNTS, healthy: plan.healthy };
   for (const { state } of plan.instances) counts[state] += 1;
@@ -100,16 +102,18 @@ export function repairView(plan: RepairPlan, facts: RepairFacts): RepairView {
     at: facts.nowMs,
     stopped: facts.stopped ?? null,
     counts,
-    instances: plan.instances.filter(isListed).map((one) => ({
-      instance: one.instance,
-      state: one.state,
-      because: one.because,
-      problem: problemOf(one),
-      policy: one.policy,
-      next: nextOf(one),
-      waitsFor: describeWait(one),
-      ...repairOf(instances.get(one.instance)),
-      unfinished: unfinished.filter((job) => job.instances.includes(one.instance)).map(({ id }) => id),
+    instances: plan.instances.filter(isListed).map((instancePlan) => ({
+      instance: instancePlan.instance,
+      state: instancePlan.state,
+      because: instancePlan.because,
+      problem: problemOf(instancePlan),
+      policy: instancePlan.policy,
+      next: nextOf(instancePlan),
+      waitsFor: describeWait(instancePlan),
+      ...repairOf(instances.get(instancePlan.instance)),
+      unfinished: unfinished
+        .filter((job) => job.instances.includes(instancePlan.instance))
+        .map(({ id }) => id),
     })),
     expired: plan.expired,
     warnings: plan.warnings,
@@ -193,8 +197,8 @@ function stopText({ stopped }: RepairView): readonly string[] {
 }
 
 function countsText(counts: RepairView['counts']): string {
-  const shown = HEALTH_STATES.filter((state) => counts[state] > 0);
-  return `instances: ${shown.map((state) => `${counts[state]} ${STATE_TEXTS[state]}`).join(', ') || 'none'}`;
+  const states = HEALTH_STATES.filter((state) => counts[state] > 0);
+  return `instances: ${states.map((state) => `${counts[state]} ${STATE_TEXTS[state]}`).join(', ') || 'none'}`;
 }
 
 function endedSuspensions({ expired }: RepairView): readonly string[] {
@@ -217,9 +221,9 @@ const repairStatusCommand: Subcommand = {
   run: async (env, command, io) => {
     const { output, dataDir, runDir } = command.opts<{ output: string; dataDir: string; runDir: string }>();
     const request = { env, dataDir, socket: luxiSocket(runDir), trigger: 'repair' };
-    const seen = await observeRepairs(request);
-    if (seen.kind === 'refused') return printRefusal(seen, io);
-    const view = repairView(seen.plan, seen.facts);
+    const observed = await observeRepairs(request);
+    if (observed.kind === 'refused') return printRefusal(observed, io);
+    const view = repairView(observed.plan, observed.facts);
     io.print(output === 'json' ? `${JSON.stringify(view, null, 2)}\n` : repairStatusText(view));
     return hasNoFailures(view) ? 0 : 1;
   },
@@ -227,12 +231,12 @@ const repairStatusCommand: Subcommand = {
 
 /** What a round would do now and what it would skip, with reasons. */
 export function planText(view: RepairView): string {
-  const acts = ({ next }: InstanceView): boolean => next.kind === 'repair' || next.kind === 'tag';
-  const left = view.instances.filter((one) => !acts(one));
+  const isActedOn = ({ next }: InstanceView): boolean => next.kind === 'repair' || next.kind === 'tag';
+  const left = view.instances.filter((instance) => !isActedOn(instance));
   return [
     `Nothing was done. ${countsText(view.counts)}`,
     ...stopText(view),
-    ...formatSection('would be done now', view.instances.filter(acts).flatMap(actionLines)),
+    ...formatSection('would be done now', view.instances.filter(isActedOn).flatMap(actionLines)),
     ...formatSection(
       'would not be repaired',
       left.flatMap(({ instance, state, policy, waitsFor, because }) => [
@@ -247,10 +251,10 @@ export function planText(view: RepairView): string {
 }
 
 function actionLines({ instance, policy, waitsFor, because, next }: InstanceView): readonly string[] {
-  const done =
+  const actionText =
     next.outcome === undefined ? waitsFor.replace('the next pass: ', '') : OUTCOME_TEXTS[next.outcome];
   return [
-    `${instance}: ${done} (policy ${policyText(policy)})`,
+    `${instance}: ${actionText} (policy ${policyText(policy)})`,
     `  ${because}`,
     ...(next.set ?? []).map((tag) => `  + ${tag}`),
     ...(next.remove ?? []).map((tag) => `  - ${tag}`),
@@ -258,9 +262,9 @@ function actionLines({ instance, policy, waitsFor, because, next }: InstanceView
 }
 
 /** What a round did, and the state after it. `shown`: its actions were already printed line by line. */
-function roundText({ submitted, ended }: RoundReport, view: RepairView, shown: boolean): string {
-  const done = [...submitted.flatMap((one) => submittedText(one) ?? []), ...ended.map(endedText)];
-  const lines = done.length === 0 ? ['Nothing to do.'] : shown ? [] : done;
+function roundText({ submitted, ended }: RoundReport, view: RepairView, wasShown: boolean): string {
+  const actions = [...submitted.flatMap((job) => submittedText(job) ?? []), ...ended.map(endedText)];
+  const lines = actions.length === 0 ? ['Nothing to do.'] : wasShown ? [] : actions;
   return `${[...lines, ''].map((line) => `${line}\n`).join('')}${repairStatusText(view)}`;
 }
 
@@ -323,9 +327,9 @@ function requestOf(env: Env, { dataDir, runDir, reason }: Options, typed: readon
 }
 
 async function dryRun(request: RepairRequest, { output }: Options, io: CommandIo): Promise<number> {
-  const seen = await observeRepairs(request);
-  if (seen.kind === 'refused') return printRefusal(seen, io);
-  const view = repairView(seen.plan, seen.facts);
+  const observed = await observeRepairs(request);
+  if (observed.kind === 'refused') return printRefusal(observed, io);
+  const view = repairView(observed.plan, observed.facts);
   const nothing = { dryRun: true, submitted: [], failures: [], ended: [], left: false };
   io.print(output === 'json' ? `${JSON.stringify({ ...nothing, ...view }, null, 2)}\n` : planText(view));
   return hasNoFailures(view) ? 0 : 1;
@@ -336,11 +340,11 @@ async function runRound(request: RepairRequest, follow?: RoundWatcher): Promise<
 }
 
 async function watchRound(request: RepairRequest, options: Options, io: CommandIo): Promise<number> {
-  const json = options.output === 'json';
+  const isJson = options.output === 'json';
   const follow: RoundWatcher = {
     onProgress: (event) => {
-      const line = json ? eventJson(event) : eventText(event);
-      if (line !== undefined) io.print(json ? line : `${line}\n`);
+      const line = isJson ? eventJson(event) : eventText(event);
+      if (line !== undefined) io.print(isJson ? line : `${line}\n`);
     },
     stopped: io.interrupted(),
   };
@@ -360,17 +364,17 @@ async function printRound(
     const complete = { dryRun: false, submitted, failures, ended, left, ...view };
     io.print(`${JSON.stringify(complete, null, watch ? 0 : 2)}\n`);
   } else io.print(roundText(round, view, watch));
-  for (const one of watch ? [] : failures) io.warn(`${notSubmittedText(one)}\n`);
+  for (const failure of watch ? [] : failures) io.warn(`${notSubmittedText(failure)}\n`);
   if (left) io.warn(ongoingJobsText(view));
-  const failed = failures.length > 0 || ended.some(({ outcome }) => outcome === 'failure');
-  const stopped = view.instances.some(({ next }) => next.wait === 'stopped');
-  return failed || left || stopped || !hasNoFailures(view) ? 1 : 0;
+  const hasFailed = failures.length > 0 || ended.some(({ outcome }) => outcome === 'failure');
+  const isStopped = view.instances.some(({ next }) => next.wait === 'stopped');
+  return hasFailed || left || isStopped || !hasNoFailures(view) ? 1 : 0;
 }
 
 /** If a round ends early, its last pass lacks the jobs that it submitted. So the state is queried again. */
 async function queryView(request: RepairRequest, { plan, facts }: RoundReport): Promise<RepairView> {
-  const seen = await observeRepairs(request);
-  return seen.kind === 'refused' ? repairView(plan, facts) : repairView(seen.plan, seen.facts);
+  const observed = await observeRepairs(request);
+  return observed.kind === 'refused' ? repairView(plan, facts) : repairView(observed.plan, observed.facts);
 }
 
 /** A failure from an earlier round counts until an administrator removes its tag. */

@@ -1,3 +1,5 @@
+// `gnt-ha maintenance --rolling`: empties one node after the other, and runs a command on each.
+
 import { locateMaster } from '../cluster/self.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
@@ -24,8 +26,8 @@ export async function maintainAll(session: Session): Promise<Ending> {
   let order: readonly string[] | undefined;
   for (;;) {
     const place = await repeat(session, async () => {
-      const found = await locateMaster(session);
-      return found.kind === 'unknown' ? { wait: found.text } : { end: found };
+      const located = await locateMaster(session);
+      return located.kind === 'unknown' ? { wait: located.text } : { end: located };
     });
     if (place === undefined) return 'failed';
     if (place.kind === 'other') return 'not-master';
@@ -71,16 +73,16 @@ const HEALTHY_WITHIN_MS = 180_000;
 
 async function isClusterHealthy(session: Session): Promise<boolean> {
   const { env, io, dataDir, runDir } = session;
-  const until = env.clock.monotonic() + HEALTHY_WITHIN_MS;
-  const healthy = await repeat(session, async () => {
+  const untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
+  const isHealthy = await repeat(session, async () => {
     const { health, problems } = await gatherStatus(env, { dataDir, runDir });
     if (health === 'healthy') return { end: true };
     const why = problems[0] ?? `the cluster is ${health}`;
-    if (env.clock.monotonic() < until) return { wait: why };
+    if (env.clock.monotonic() < untilMs) return { wait: why };
     io.warn(`No further node was begun, because the cluster is not healthy: ${why} See: gnt-ha status\n`);
     return { end: false };
   });
-  return healthy === true;
+  return isHealthy === true;
 }
 
 async function maintainNext(
@@ -90,13 +92,13 @@ async function maintainNext(
   run: string,
 ): Promise<Ending> {
   // The command was begun before an interruption. If the node has booted since, it need not run again.
-  const before = tags.find((tag) => tag.startsWith(rollingTag('boot', '')));
-  const now = before === undefined ? undefined : await waitUntilBack(session, ssconf, name);
-  if (before === undefined || (now !== undefined && rollingTag('boot', now) === before)) {
+  const bootTag = tags.find((tag) => tag.startsWith(rollingTag('boot', '')));
+  const currentBoot = bootTag === undefined ? undefined : await waitUntilBack(session, ssconf, name);
+  if (bootTag === undefined || (currentBoot !== undefined && rollingTag('boot', currentBoot) === bootTag)) {
     const emptied = await maintain(session, name, 'on', run);
     if (emptied !== 'done') return emptied;
     if (!(await runCommand(session, ssconf, name))) return 'failed';
-  } else if (now === undefined) return 'failed';
+  } else if (currentBoot === undefined) return 'failed';
   return await maintain(session, name, 'off', run);
 }
 
@@ -107,9 +109,9 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
     io.warn(`${node}: ${why}. It stays in maintenance. When it is healthy, run the same command again.\n`);
     return false;
   };
-  const before = await readBoot(session, ssconf, node);
-  if (before === undefined) return stop('this master has no connection to it by ssh');
-  const failed = await withMaster(session, (call) => rememberBoot(call, session, node, before));
+  const bootBefore = await readBoot(session, ssconf, node);
+  if (bootBefore === undefined) return stop('this master has no connection to it by ssh');
+  const failed = await withMaster(session, (call) => rememberBoot(call, session, node, bootBefore));
   if (failed !== undefined) return stop(failed);
   io.print(`${node}: runs ${words.join(' ')}\n`);
   const outcome = await runOnNode(env, dataDir, ssconf, {
@@ -121,10 +123,12 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
   if (outcome.kind !== 'exited') return stop('the command did not end');
   if (outcome.code !== 0 && outcome.code !== SSH_FAILED)
     return stop(`the command failed with exit code ${outcome.code}`);
-  const after = await waitUntilBack(session, ssconf, node);
-  if (after === undefined) return stop('it did not come back');
+  const bootAfter = await waitUntilBack(session, ssconf, node);
+  if (bootAfter === undefined) return stop('it did not come back');
   // Without a reboot, the command may still run there.
-  return outcome.code === 0 || after !== before || stop('the connection broke, but it did not reboot');
+  return (
+    outcome.code === 0 || bootAfter !== bootBefore || stop('the connection broke, but it did not reboot')
+  );
 }
 
 /** A node that shuts down answers for some seconds more. */

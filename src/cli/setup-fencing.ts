@@ -92,7 +92,7 @@ function readFenceDevices(
       const [name = '', address = ''] = pair.split('=');
       const node = resolveName(
         name,
-        nodes.map((one) => one.name),
+        nodes.map((entry) => entry.name),
       );
       return node === undefined || address === '' ? [] : [[node, address]];
     }),
@@ -120,18 +120,18 @@ function headStart({ nodes, self }: SetupFacts, name: string): FenceDevice['opti
 /** For `--nodes-only`: returns the devices that are new or change, or an error message. */
 function deriveDevices(facts: SetupFacts, present: XmlElement | undefined): readonly FenceDevice[] | string {
   if (!hasFenceDevices(present)) return [];
-  const known = readOwnDevices(present);
-  const isDelayed = known.some(
+  const ownDevices = readOwnDevices(present);
+  const isDelayed = ownDevices.some(
     ({ node, options }) =>
       'pcmk_delay_base' in options && facts.nodes.some(({ report }) => report?.hostname === node),
   );
   const devices: FenceDevice[] = [];
   for (const { name, report } of facts.nodes) {
-    const device = deviceFor(known, report?.hostname ?? name);
+    const device = deviceFor(ownDevices, report?.hostname ?? name);
     if (device === undefined)
       return `The fence device of ${name} is not known. Run your whole gnt-ha setup command`;
     const delay = isDelayed ? undefined : headStart(facts, name);
-    if (!known.includes(device) || delay !== undefined)
+    if (!ownDevices.includes(device) || delay !== undefined)
       devices.push({ ...device, options: { ...delay, ...device.options } });
   }
   return devices;

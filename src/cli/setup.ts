@@ -1,3 +1,5 @@
+// `gnt-ha setup`: shows its plan, carries it out, or undoes it.
+
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { Env } from '../env/env.ts';
 import { SETUP_LOCK } from '../env/paths.ts';
@@ -101,7 +103,7 @@ async function completePlan(
       : [nodesOnly !== true && roles.xml, remote.length > 0 && MEMBERS_ONLY_CONFIGURATION]),
   ];
   const parts: Part[] = [];
-  for (const xml of [...first, ...second].filter((one) => one !== false)) {
+  for (const xml of [...first, ...second].filter((part) => part !== false)) {
     const wanted = await parseXml(xml);
     if (wanted !== undefined && findDifferences(wanted, present).length > 0)
       parts.push({ xml, needsConnections: remote.length > 0 && second.includes(xml) });

@@ -1,3 +1,5 @@
+// What all subcommands share: their interface, common options, tables, and the parsing of times.
+
 import { type Command, Option } from 'commander';
 import type { Env } from '../env/env.ts';
 import { resolveName } from '../ganeti/names.ts';

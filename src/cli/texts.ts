@@ -1,3 +1,5 @@
+// Texts that several commands print: entries of the event log, repair policies, and the events of a repair round.
+
 import type { NotSubmitted, Policy, PolicySource, Submitted } from '../repair/facts.ts';
 import type { Refusal } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';

@@ -1,3 +1,5 @@
+// How the master asks the nodes for their faults and starts their repair commands, in the background.
+
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
 import { parseJson } from '../ganeti/json.ts';
@@ -48,7 +50,7 @@ export function watchNodes(env: Env, dataDir: string): NodeWatch {
     diagnose: ({ primaryIps }, nodes) => {
       const names = nodes.map(({ name }) => name);
       for (const map of [reports, problems])
-        for (const known of [...map.keys()]) if (!names.includes(known)) map.delete(known);
+        for (const node of [...map.keys()]) if (!names.includes(node)) map.delete(node);
       for (const { name: node, tags } of nodes)
         ask(node, async () => {
           const address = primaryIps.get(node);
@@ -76,11 +78,13 @@ export function watchNodes(env: Env, dataDir: string): NodeWatch {
  * Scenario: `a-node-that-is-repaired-at-once-is-not-emptied-again`.
  */
 export function dropUsedConfirmations({ reports }: NodeWatch, nodes: ReadonlyMap<string, RepairNode>): void {
-  for (const [node, own] of reports) {
+  for (const [node, nodeReports] of reports) {
     const tagged = readIncidentTags(nodes.get(node)?.tags).map(({ uuid }) => uuid);
     reports.set(
       node,
-      own.map((one) => (tagged.includes(one.uuid) ? { ...one, isConfirmed: false } : one)),
+      nodeReports.map((report) =>
+        tagged.includes(report.uuid) ? { ...report, isConfirmed: false } : report,
+      ),
     );
   }
 }
@@ -91,8 +95,8 @@ function oneQuestionAtATime(env: Env): (key: string, question: () => Promise<voi
   return (key, question) => {
     if (asked.has(key)) return;
     asked.add(key);
-    const done = question().catch((error: unknown) => env.log('error', `GNH011 ${String(error)}`));
-    void done.finally(() => asked.delete(key));
+    const answered = question().catch((error: unknown) => env.log('error', `GNH011 ${String(error)}`));
+    void answered.finally(() => asked.delete(key));
   };
 }
 
@@ -103,14 +107,14 @@ function mergeReports(
   tags: RepairNode['tags'],
 ): readonly FaultReport[] {
   const tagged = readIncidentTags(tags).map(({ uuid }) => uuid);
-  const now = read.reports.map((report) => {
+  const current = read.reports.map((report) => {
     const isKnown = before.some(({ uuid }) => uuid === report.uuid);
     return { ...report, isConfirmed: isKnown && !tagged.includes(report.uuid) };
   });
   // A script that failed says nothing about a fault that it reported before.
   const old = read.problems.length === 0 ? [] : before;
-  const missing = old.filter(({ uuid }) => now.every((one) => one.uuid !== uuid));
-  return [...now, ...missing];
+  const missing = old.filter(({ uuid }) => current.every((report) => report.uuid !== uuid));
+  return [...current, ...missing];
 }
 
 async function askCommand(
@@ -147,7 +151,7 @@ function readReports(env: Env, node: string, output: string | undefined): Report
   const read = v.safeParse(DIAGNOSIS, parseJson(output));
   if (!read.success) return `its answer cannot be read: ${output.slice(0, 200)}`;
   const { reports, problems } = read.output;
-  return { problems, reports: reports.flatMap((one) => toReport(env, node, one) ?? []) };
+  return { problems, reports: reports.flatMap((report) => toReport(env, node, report) ?? []) };
 }
 
 function toReport(
@@ -156,7 +160,7 @@ function toReport(
   { script, original }: { readonly script: string; readonly original: Readonly<Record<string, unknown>> },
 ): Fault | undefined {
   const { status, command } = original;
-  const action = INCIDENT_ACTIONS.find((one) => one === status);
+  const action = INCIDENT_ACTIONS.find((candidate) => candidate === status);
   if (action === undefined) return undefined;
   const name = action === 'live-repair' && typeof command === 'string' ? command : undefined;
   // Without `details`: a temperature or a counter may change while the fault stays the same.

@@ -1,3 +1,5 @@
+// Carries out the reaction to faults: submits the jobs that tag a node, drain it and mark it offline.
+
 import type { Env } from '../env/env.ts';
 import { needsAutoPromote } from '../ganeti/config.ts';
 import { queryJobsByReason, submitJob } from '../ganeti/jobs.ts';
@@ -66,12 +68,12 @@ export async function reactToFaults(
     master: ssconf.masterNode,
   });
   for (const { node, step } of decisions) if (step?.kind === 'command') watch.command(ssconf, node, step);
-  const incidents = decisions.flatMap((one) => one.incidents);
+  const incidents = decisions.flatMap((decision) => decision.incidents);
   // An incident that has ended gets no more jobs. To find them, luxid has to return all jobs, so this is done once.
   const endedJobs = (incident: Pick<Incident, 'uuid' | 'status'>): readonly number[] | undefined =>
     before.find(({ uuid, status }) => uuid === incident.uuid && status === incident.status && isEnded(status))
       ?.jobs;
-  const ids = incidents.flatMap((one) => (endedJobs(one) === undefined ? [one.uuid] : []));
+  const ids = incidents.flatMap((incident) => (endedJobs(incident) === undefined ? [incident.uuid] : []));
   const options = { socket, connectTimeoutMs: TIMEOUT_MS, requestTimeoutMs: TIMEOUT_MS };
   const submit = async (call: LuxiCall) => {
     const refused: string[] = [];
@@ -84,9 +86,12 @@ export async function reactToFaults(
   const { refused, jobs } = answer?.kind === 'ok' ? answer.value : { refused: [], jobs: undefined };
   // A node that has just failed may not have answered. That is no problem of its scripts.
   const asked = [...problems].filter(([node]) => pass.living.includes(node));
-  const scripts = asked.flatMap(([node, some]) => some.map((text) => `${node}: ${text}`));
+  const scripts = asked.flatMap(([node, texts]) => texts.map((text) => `${node}: ${text}`));
   return {
-    incidents: incidents.map((one) => ({ ...one, jobs: endedJobs(one) ?? jobs?.get(one.uuid) ?? [] })),
+    incidents: incidents.map((incident) => ({
+      ...incident,
+      jobs: endedJobs(incident) ?? jobs?.get(incident.uuid) ?? [],
+    })),
     reasons: [
       ...[...findProblems(decisions), ...refused].map((text) => ({ code: 'GNH420', text }) as const),
       ...scripts.map((text) => ({ code: 'GNH421', text }) as const),
@@ -154,13 +159,13 @@ async function buildOpcodes(
   nowMs: number,
 ): Promise<readonly Opcode[]> {
   const why: JobReason = { source: 'gnt-ha:incident', text, nowMs };
-  const on = { kind: 'node', name } as const;
+  const target = { kind: 'node', name } as const;
   const ops = [
     ...(flag === 'drained' ? [await drain(call, name, why)] : []),
     ...(flag === 'offline' ? [offlineNode(name, { autoPromote: false }, why)] : []),
     // New tags first: a reaction must not be forgotten if Ganeti stops in between.
-    ...(set.length > 0 ? [setTags(on, set, why)] : []),
-    ...(remove.length > 0 ? [removeTags(on, remove, why)] : []),
+    ...(set.length > 0 ? [setTags(target, set, why)] : []),
+    ...(remove.length > 0 ? [removeTags(target, remove, why)] : []),
   ];
   return uuids.reduce(withReasonElement, ops);
 }

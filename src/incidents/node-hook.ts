@@ -1,3 +1,5 @@
+// Runs on each node, called by noded: runs the administrator's diagnose scripts and repair commands.
+
 import type { Command, Env, Log, Outcome } from '../env/env.ts';
 import { NODE_DIAGNOSE_LOCK, NODE_REPAIR_LOCK, NODE_REPAIRS_DIR, UNKILLABLE_DIR } from '../env/paths.ts';
 import { faultOf, isOwnerRunning, ownerLine } from '../env/process.ts';
@@ -154,9 +156,9 @@ export async function repairNode(env: Env): Promise<RepairAnswer> {
   if (!EVENT_ID.test(event))
     return { state: 'refused', problem: 'Nothing was run: GANETI_MAINTD_EVENT is not the ID of an event.' };
   const file = `${NODE_REPAIRS_DIR}/${event}.json`;
-  const known = readRepair(env, file);
-  if (known?.state === 'ended') return known;
-  if (known === undefined && command === '') return { state: 'unknown' };
+  const recorded = readRepair(env, file);
+  if (recorded?.state === 'ended') return recorded;
+  if (recorded === undefined && command === '') return { state: 'unknown' };
   // Read again, because the command may have run until now.
   const repair = async (): Promise<RepairAnswer> =>
     readRepair(env, file) ?? (await startRepair(env, file, command));
@@ -211,8 +213,8 @@ function describeEnd(command: string, outcome: Outcome): EndedRepair {
 
 function removeOldRepairs({ files, clock }: Env): void {
   for (const path of files.list(NODE_REPAIRS_DIR).map((name) => `${NODE_REPAIRS_DIR}/${name}`)) {
-    const found = files.lstat(path);
-    if (found.kind === 'file' && clock.now() - found.mtimeMs > RECORD_LIFETIME_MS) files.remove(path);
+    const stat = files.lstat(path);
+    if (stat.kind === 'file' && clock.now() - stat.mtimeMs > RECORD_LIFETIME_MS) files.remove(path);
   }
 }
 

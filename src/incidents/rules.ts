@@ -1,3 +1,5 @@
+// Decides the next step for each node that reports a fault.
+
 import { offlineSlots } from '../nodes/rules/limits.ts';
 import type { InstancePlan, RepairNode } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
@@ -150,16 +152,22 @@ interface NodeCase {
 }
 
 /** Returns the next step, or what is waited for. */
-function decideStep(its: NodeCase, snapshot: RepairSnapshot, facts: IncidentFacts): IncidentStep | string {
-  const { node, tags, noted } = its;
+function decideStep(
+  nodeCase: NodeCase,
+  snapshot: RepairSnapshot,
+  facts: IncidentFacts,
+): IncidentStep | string {
+  const { node, tags, noted } = nodeCase;
   const obsolete = findObsoleteTags(node.tags);
   if (obsolete.length > 0) return endIncidents(obsolete, 'forgotten', 'it was cancelled');
   const open = tags.filter((tag) => tag.status === 'pending');
-  const [worst] = noted.toSorted((one, other) => severityOf(other.action) - severityOf(one.action));
+  const [worst] = noted.toSorted((a, b) => severityOf(b.action) - severityOf(a.action));
   // A more severe fault must not wait for the end of the first reaction.
   if (worst !== undefined && open.every(({ action }) => severityOf(action) < severityOf(worst.action))) {
     if (!worst.isConfirmed) return `${node.name} is asked again before anything is done`;
-    return findEvacuationBlock(its, worst, snapshot, facts.master) ?? startIncident(node, worst, snapshot);
+    return (
+      findEvacuationBlock(nodeCase, worst, snapshot, facts.master) ?? startIncident(node, worst, snapshot)
+    );
   }
   if (findEvacuation(node.tags) !== undefined) return continueEvacuation(node, open, snapshot);
   const [incident] = open;
@@ -195,10 +203,10 @@ function findEvacuationBlock(
   }
   if (emptied !== name) return `it waits until ${emptied} is empty`;
   const away = [...nodes.values()].filter(
-    (one) => one.name !== name && one.state !== 'online' && one.state !== 'not-vm-capable',
+    (node) => node.name !== name && node.state !== 'online' && node.state !== 'not-vm-capable',
   );
   if (state === 'drained' || away.length < offlineSlots(undefined, nodes.size)) return undefined;
-  const others = away.map((one) => one.name).join(', ');
+  const others = away.map((node) => node.name).join(', ');
   const text = `${fault}, but too many nodes are not online: ${others}. Set one online, or drain ${name} yourself`;
   return { kind: 'blocked', text };
 }

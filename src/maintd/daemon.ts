@@ -1,3 +1,5 @@
+// The loop of `ganeti-maintd`: repairs, incidents and balancing, as long as this node is the master.
+
 import { askPeers } from '../cluster/peers.ts';
 import { majorityMaster } from '../cluster/rules/votes.ts';
 import { identifyNode } from '../cluster/self.ts';
@@ -22,7 +24,8 @@ import { appendEvents, readEntriesForPass } from '../state/event-log.ts';
 import { findEvacuation, readIncidentTags } from '../state/incident-tags.ts';
 import { NO_REPAIRS, type RepairState, writeRepairState } from '../state/repair-state.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
-import { balance, balanceSettings } from './balance.ts';
+import { balance } from './balance.ts';
+import { balanceSettings } from './rules.ts';
 
 /** The same exit codes as Ganeti's own master daemons. */
 export const EXIT_NOT_MASTER = 11;
@@ -136,9 +139,9 @@ async function workWhileMaster(
     if (!isWanted(env, owner)) return 0;
     if (!(await isMaster(env, parameters))) return EXIT_NOT_MASTER;
     const beganMs = clock.monotonic();
-    const { pass, ...done } = await runPass(env, parameters, state, memory);
-    logNewReasons(env, state, done.state);
-    state = done.state;
+    const { pass, ...result } = await runPass(env, parameters, state, memory);
+    logNewReasons(env, state, result.state);
+    state = result.state;
     writeRepairState(env, owner, state);
     publish?.(viewOf(env, parameters.dataDir, state, pass));
     const tookMs = clock.monotonic() - beganMs;
@@ -159,9 +162,9 @@ async function workWhileMaster(
 
 function diagnoseNodes({ clock, files }: Env, { dataDir }: Parameters, memory: Memory): void {
   const isNew = memory.nodes.some(({ name, tags }) => {
-    const known = readIncidentTags(tags).map(({ uuid }) => uuid);
+    const tagged = readIncidentTags(tags).map(({ uuid }) => uuid);
     const reports = memory.watch.reports.get(name) ?? [];
-    return reports.some(({ uuid, isConfirmed }) => !isConfirmed && !known.includes(uuid));
+    return reports.some(({ uuid, isConfirmed }) => !isConfirmed && !tagged.includes(uuid));
   });
   if (clock.monotonic() - memory.askedMs < DIAGNOSE_MS[isNew ? 'newFault' : 'normal']) return;
   memory.askedMs = clock.monotonic();
@@ -237,13 +240,15 @@ function balanceInBackground(
   const isEmptying = [...facts.nodes.values()].some(({ tags }) => findEvacuation(tags) !== undefined);
   if (settings !== undefined && !memory.isBalancing && !isEmptying) {
     memory.isBalancing = true;
-    const done = balance(env, socket, { settings, facts, plan, lastMs: memory.balancedMs }).then((result) => {
-      if (result.kind === 'wait') return env.log('debug', `no balancing: ${result.because}`);
-      memory.balancedMs = env.clock.now();
-      for (const failure of result.failures) env.log('warning', failure);
-      if (result.jobs.length > 0) appendEvents(env, 'maintd', [{ event: 'balanced', jobs: result.jobs }]);
-    });
-    void done
+    const balancing = balance(env, socket, { settings, facts, plan, lastMs: memory.balancedMs }).then(
+      (result) => {
+        if (result.kind === 'wait') return env.log('debug', `no balancing: ${result.because}`);
+        memory.balancedMs = env.clock.now();
+        for (const failure of result.failures) env.log('warning', failure);
+        if (result.jobs.length > 0) appendEvents(env, 'maintd', [{ event: 'balanced', jobs: result.jobs }]);
+      },
+    );
+    void balancing
       .catch((error: unknown) => env.log('error', `GNH011 the balancing failed: ${String(error)}`))
       .finally(() => {
         memory.isBalancing = false;
@@ -254,7 +259,7 @@ function balanceInBackground(
 
 function logNewReasons(env: Env, last: RepairState, state: RepairState): void {
   for (const { code, text } of state.reasons)
-    if (!last.reasons.some((one) => one.text === text)) env.log('warning', `${code} ${text}`);
+    if (!last.reasons.some((reason) => reason.text === text)) env.log('warning', `${code} ${text}`);
 }
 
 /** Returns the offline jobs of this host that have not ended, by node. */

@@ -1,3 +1,5 @@
+// The command line of `ganeti-maintd`.
+
 import { Command } from 'commander';
 
 export interface MaintenanceOptions {

@@ -1,3 +1,5 @@
+// Decides the steps that empty a node and bring it back, and the order of a rolling maintenance.
+
 import { isInMaintenance, maintenanceTag, PREFIX, rehearsalTag } from '../state/maintenance-tags.ts';
 
 /**
@@ -156,12 +158,12 @@ function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFac
     const { name, storage, isUp, primary, secondary, memory, tags } = instance;
     if (!isUp || primary !== node.name) continue;
     const failure = settled.has(name) ? (settled.get(name) ?? 'it is still there after its job') : undefined;
-    const possible = [...freeMemory].filter(([other, free]) =>
-      storage === 'mirrored' ? other === secondary : storage === 'shared' && free >= memory,
+    const possible = [...freeMemory].filter(([candidate, free]) =>
+      storage === 'mirrored' ? candidate === secondary : storage === 'shared' && free >= memory,
     );
-    const [target] = possible.toSorted(([, one], [, other]) => other - one)[0] ?? [];
-    const stops = target === undefined && mayStop;
-    if (failure !== undefined || (target === undefined && !stops)) {
+    const [target] = possible.toSorted(([, a], [, b]) => b - a)[0] ?? [];
+    const isStopped = target === undefined && mayStop;
+    if (failure !== undefined || (target === undefined && !isStopped)) {
       left.push(`${name} (${failure ?? describeObstacle(instance)})`);
       continue;
     }
@@ -171,7 +173,7 @@ function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFac
     const set = awayTags(away);
     moves.push({
       instance: name,
-      ...(stops
+      ...(isStopped
         ? { kind: 'stop', text: `stops (${describeObstacle(instance)})` }
         : { kind: 'migrate', text: `migrates to ${target}` }),
       target: storage === 'shared' ? target : undefined,
@@ -214,7 +216,9 @@ export function decideOff({ node, instances, busy, settled }: MaintenanceFacts):
   if (standby) return { kind: 'unstandby', text: 'its standby ends' };
   if (drained) return { kind: 'undrain', text: 'it is undrained' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
-  const moves = instances.flatMap((one) => (settled.has(one.name) ? [] : (planReturn(one, name) ?? [])));
+  const moves = instances.flatMap((instance) =>
+    settled.has(instance.name) ? [] : (planReturn(instance, name) ?? []),
+  );
   if (moves.length > 0) return { kind: 'move', moves };
   const left = [...settled].flatMap(([instance, error]) =>
     error === undefined ? [] : [`${instance} (${error})`],
@@ -253,15 +257,15 @@ export function chooseNext(
   run: string,
   order: readonly string[] = [],
 ): RollingNode | string | undefined {
-  const [begun, other] = nodes.filter(({ tags }) => isInMaintenance(tags));
-  if (begun !== undefined && other !== undefined)
-    return `${begun.name} and ${other.name} are both in maintenance. End one: gnt-ha maintenance ${other.name} off`;
+  const [begun, second] = nodes.filter(({ tags }) => isInMaintenance(tags));
+  if (begun !== undefined && second !== undefined)
+    return `${begun.name} and ${second.name} are both in maintenance. End one: gnt-ha maintenance ${second.name} off`;
   if (begun?.tags.includes(rollingTag('rolling', run)) === false)
     return `${begun.name} is in maintenance. End this first: gnt-ha maintenance ${begun.name} off`;
   if (begun !== undefined) return begun;
   const open = nodes
     .filter(({ tags }) => !tags.includes(rollingTag('done', run)))
-    .toSorted((one, next) => order.indexOf(one.name) - order.indexOf(next.name));
+    .toSorted((a, b) => order.indexOf(a.name) - order.indexOf(b.name));
   return open.find(({ isMaster }) => !isMaster) ?? open[0];
 }
 

@@ -1,3 +1,5 @@
+// Observes a node for `gnt-ha maintenance`, and carries out each step in Ganeti and Pacemaker.
+
 import { queryGanetiFacts } from '../cluster/luxid.ts';
 import { observeForCommand } from '../cluster/observe.ts';
 import { isFullMember } from '../cluster/rules/members.ts';
@@ -66,8 +68,8 @@ export async function withMaster<T>(
     connectTimeoutMs: 2_000,
     requestTimeoutMs: LUXI_TIMEOUT_MS,
   };
-  const done = await withLuxi(env, options, use);
-  return done.kind === 'ok' ? done.value : done.error.message;
+  const result = await withLuxi(env, options, use);
+  return result.kind === 'ok' ? result.value : result.error.message;
 }
 
 /** Observes one node for `decideOn` and `decideOff`. Throws LuxiError. */
@@ -82,37 +84,43 @@ export async function observeNode(
   // Jobs are read first. So each job either counts as running, or its effect is in the configuration.
   const { jobs, queueDrained } = await queryGanetiFacts(call, await queryConfigValues(call), ssconf);
   const configured = await queryConfiguredCluster(call);
-  const entry = configured.nodes.find((one) => one.name === name);
+  const entry = configured.nodes.find((node) => node.name === name);
   const instances = configured.instances.map(toMaintainedInstance);
-  const own = instances.filter(({ primary, secondary }) => primary === name || secondary === name);
+  const hosted = instances.filter(({ primary, secondary }) => primary === name || secondary === name);
   const problem = await findNodeProblem(maintenance, ssconf, name, cluster);
-  const seen = findInPacemaker(cluster, name);
-  const candidates = ssconf.masterCandidates.flatMap((one) => findInPacemaker(cluster, one) ?? []);
+  const pacemakerNode = findInPacemaker(cluster, name);
+  const candidates = ssconf.masterCandidates.flatMap(
+    (candidate) => findInPacemaker(cluster, candidate) ?? [],
+  );
   const node: MaintainedNode = {
     name,
     tags: entry?.tags ?? [],
     isMaster: name === ssconf.masterNode,
     offline: entry?.offline === true,
     drained: entry?.drained === true,
-    standby: seen?.standby === true,
+    standby: pacemakerNode?.standby === true,
     problem,
-    connection: await readConnection(env, seen),
+    connection: await readConnection(env, pacemakerNode),
   };
   return {
     node,
     instances,
     others: await queryOthers(call, configured, cluster, name),
-    busy: findBusy([name, ...own.map((one) => one.name)], jobs, queueDrained),
-    hasSuccessor: candidates.some((one) => one !== seen && one.online && !one.standby),
+    busy: findBusy([name, ...hosted.map((instance) => instance.name)], jobs, queueDrained),
+    hasSuccessor: candidates.some(
+      (candidate) => candidate !== pacemakerNode && candidate.online && !candidate.standby,
+    ),
     // The node counts among those that may fail. A remote node has no vote.
     isNeeded:
-      problem === undefined && seen?.type === 'member' && countTolerableFailures(env, cluster.answer) === 0,
+      problem === undefined &&
+      pacemakerNode?.type === 'member' &&
+      countTolerableFailures(env, cluster.answer) === 0,
   };
 }
 
 function toMaintainedInstance(instance: ConfiguredInstance): MaintainedInstance {
   const { name, template, adminState, primary, secondaries, memory, tags } = instance;
-  const known = TEMPLATES.find((one) => one === template);
+  const knownTemplate = TEMPLATES.find((candidate) => candidate === template);
   return {
     name,
     primary,
@@ -121,22 +129,22 @@ function toMaintainedInstance(instance: ConfiguredInstance): MaintainedInstance 
     secondary: secondaries[0],
     isUp: adminState === 'up',
     // Ganeti cannot move an instance whose disks are unknown here.
-    storage: known === undefined ? 'local' : STORAGE[known],
+    storage: knownTemplate === undefined ? 'local' : STORAGE[knownTemplate],
   };
 }
 
 function findInPacemaker({ answer, names }: ClusterSnapshot, node: string): PacemakerNode | undefined {
   const name = pacemakerNameOf(names, node);
-  return answer.kind === 'ok' ? answer.state.nodes.find((one) => one.name === name) : undefined;
+  return answer.kind === 'ok' ? answer.state.nodes.find((node) => node.name === name) : undefined;
 }
 
 async function readConnection(
   env: Env,
-  seen: PacemakerNode | undefined,
+  pacemakerNode: PacemakerNode | undefined,
 ): Promise<MaintainedNode['connection']> {
-  if (seen?.type !== 'remote') return undefined;
-  if (!(await isConnectionDisabled(env, seen.name, PACEMAKER_TIMEOUT_MS))) return 'open';
-  return seen.online ? 'closing' : 'closed';
+  if (pacemakerNode?.type !== 'remote') return undefined;
+  if (!(await isConnectionDisabled(env, pacemakerNode.name, PACEMAKER_TIMEOUT_MS))) return 'open';
+  return pacemakerNode.online ? 'closing' : 'closed';
 }
 
 /**
@@ -173,19 +181,19 @@ async function queryOthers(
   { states }: ClusterSnapshot,
   name: string,
 ): Promise<MaintenanceFacts['others']> {
-  const group = nodes.find((one) => one.name === name)?.group;
+  const group = nodes.find((node) => node.name === name)?.group;
   const usable = nodes.filter(
-    (one) =>
-      one.name !== name &&
-      one.group === group &&
-      !(one.offline || one.drained || !one.vmCapable || isInMaintenance(one.tags)) &&
-      states.some(({ node, state }) => node === one.name && state === 'member'),
+    (candidate) =>
+      candidate.name !== name &&
+      candidate.group === group &&
+      !(candidate.offline || candidate.drained || !candidate.vmCapable || isInMaintenance(candidate.tags)) &&
+      states.some(({ node, state }) => node === candidate.name && state === 'member'),
   );
   const free = await queryFreeResources(
     call,
-    usable.map((one) => one.name),
+    usable.map((node) => node.name),
   );
-  return new Map([...free].map(([other, { memory }]) => [other, memory]));
+  return new Map([...free].map(([node, { memory }]) => [node, memory]));
 }
 
 function findBusy(
@@ -195,7 +203,7 @@ function findBusy(
 ): string | undefined {
   if (queueDrained)
     return 'the job queue is drained. Unless the master role moves now: gnt-cluster queue undrain';
-  const job = jobs.find(({ about }) => about.some((one) => names.includes(one)));
+  const job = jobs.find(({ about }) => about.some((subject) => names.includes(subject)));
   return job === undefined ? undefined : `job ${job.id} (${job.summary.join(', ')}) has to end first`;
 }
 
@@ -213,20 +221,20 @@ export async function changeNode(
 ): Promise<string | undefined> {
   const { env } = maintenance;
   const why = reasonOf(maintenance, node);
-  const on = { kind: 'node', name: node } as const;
+  const subject = { kind: 'node', name: node } as const;
   switch (step.kind) {
     case 'mark': {
       const ops = step.drain ? [await drain(call, node, why)] : [];
       const rolling = run === undefined ? [] : [rollingTag('rolling', run)];
       // The tag first: a drained node without it is emptied by the maintenance daemon, with new mirrors.
-      return await runJob(call, env, [setTags(on, [maintenanceTag, ...rolling], why), ...ops]);
+      return await runJob(call, env, [setTags(subject, [maintenanceTag, ...rolling], why), ...ops]);
     }
     case 'undrain': {
       const entry = (await queryNodes(call)).find(({ name }) => name === node);
       return entry === undefined ? `luxid does not know ${node}` : runJob(call, env, undrainOps(entry, why));
     }
     case 'end-rehearsal':
-      return await runJob(call, env, [removeTags(on, [rehearsalTag], why)]);
+      return await runJob(call, env, [removeTags(subject, [rehearsalTag], why)]);
     case 'unmark':
       return await runJob(call, env, await endingOps(call, node, run, why));
     case 'connect':
@@ -235,11 +243,11 @@ export async function changeNode(
     case 'unstandby': {
       const read = await observeForCommand(env, [node]);
       const name = pacemakerNameOf(read.names, node) ?? '';
-      const done =
+      const result =
         step.kind === 'connect' || step.kind === 'disconnect'
           ? await setConnection(env, name, step.kind === 'connect', PACEMAKER_TIMEOUT_MS)
           : await setStandby(env, name, step.kind === 'standby', PACEMAKER_TIMEOUT_MS);
-      return done.kind === 'failed' ? done.message : undefined;
+      return result.kind === 'failed' ? result.message : undefined;
     }
     default:
       return step satisfies never;
@@ -252,10 +260,10 @@ async function endingOps(
   run: string | undefined,
   why: JobReason,
 ): Promise<readonly Opcode[]> {
-  const on = { kind: 'node', name: node } as const;
+  const subject = { kind: 'node', name: node } as const;
   const tags = (await queryNodes(call)).find(({ name }) => name === node)?.tags ?? [];
-  const done = run === undefined ? [] : [setTags(on, [rollingTag('done', run)], why)];
-  return [...done, removeTags(on, findNodeTags(tags), why)];
+  const doneOps = run === undefined ? [] : [setTags(subject, [rollingTag('done', run)], why)];
+  return [...doneOps, removeTags(subject, findNodeTags(tags), why)];
 }
 
 /**
@@ -286,12 +294,12 @@ export async function rememberBoot(
   boot: string,
 ): Promise<string | undefined> {
   const why = reasonOf(maintenance, node);
-  const on = { kind: 'node', name: node } as const;
+  const subject = { kind: 'node', name: node } as const;
   const tags = (await queryNodes(call)).find(({ name }) => name === node)?.tags ?? [];
   const old = tags.filter((tag) => tag.startsWith(rollingTag('boot', '')));
   return await runJob(call, maintenance.env, [
-    ...(old.length === 0 ? [] : [removeTags(on, old, why)]),
-    setTags(on, [rollingTag('boot', boot)], why),
+    ...(old.length === 0 ? [] : [removeTags(subject, old, why)]),
+    setTags(subject, [rollingTag('boot', boot)], why),
   ]);
 }
 
@@ -394,12 +402,12 @@ export function isUnsynced(error: string | undefined): boolean {
 
 function buildMove(move: Move, allowFailover: boolean, why: JobReason): readonly Opcode[] {
   const { instance, kind, target, connects, set, remove } = move;
-  const on = { kind: 'instance', name: instance } as const;
+  const subject = { kind: 'instance', name: instance } as const;
   const to =
     target === undefined ? ({ kind: 'secondary' } as const) : ({ kind: 'node', name: target } as const);
-  const untag = remove.length === 0 ? [] : [removeTags(on, remove, why)];
+  const untag = remove.length === 0 ? [] : [removeTags(subject, remove, why)];
   return [
-    ...(set.length === 0 ? [] : [setTags(on, set, why), ...untag]),
+    ...(set.length === 0 ? [] : [setTags(subject, set, why), ...untag]),
     ...(connects ? [activateDisks(instance, why)] : []),
     ...(kind === 'migrate' ? [migrate(instance, to, { allowFailover }, why)] : []),
     ...(kind === 'stop' ? [shutdown(instance, why)] : []),

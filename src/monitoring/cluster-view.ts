@@ -1,3 +1,5 @@
+// Observes the cluster from this host for the metrics, and shares the result between requests.
+
 import { openLocalLuxid, takeLocalSnapshot } from '../cluster/local.ts';
 import type { Snapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';

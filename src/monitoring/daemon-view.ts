@@ -1,3 +1,5 @@
+// Turns the last pass of the maintenance daemon into the data that its HTTP answers show.
+
 import type { Env } from '../env/env.ts';
 import { readSsconfLines } from '../ganeti/ssconf.ts';
 import type { InstancePlan, RepairFacts, RepairNode } from '../repair/facts.ts';
@@ -38,8 +40,8 @@ export function viewOf(
   pass: RepairPassReport | undefined,
 ): MaintenanceView {
   const read = (key: string): string => {
-    const found = readSsconfLines(env.files, dataDir, key);
-    return (found.kind === 'lines' ? found.lines[0] : undefined) ?? 'unknown';
+    const result = readSsconfLines(env.files, dataDir, key);
+    return (result.kind === 'lines' ? result.lines[0] : undefined) ?? 'unknown';
   };
   return {
     cluster: read('cluster_name'),

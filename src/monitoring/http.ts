@@ -1,3 +1,5 @@
+// The answers of the maintenance daemon to HTTP requests.
+
 import type { HttpAnswer } from '../env/http-server.ts';
 import type { Incident } from '../state/incident-tags.ts';
 import type { ClusterView } from './cluster-view.ts';

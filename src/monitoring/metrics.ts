@@ -1,3 +1,5 @@
+// The table of all metrics, and their text for Prometheus.
+
 import { findLastFencing } from '../check/rules/fencing.ts';
 import { activePauses, type Pause } from '../cluster/rules/overrides.ts';
 import { areMastersSame, successorsOf } from '../cluster/rules/successors.ts';
@@ -52,7 +54,7 @@ export type Metric = ClusterMetric | RepairMetric;
 const toNumber = (flag: boolean): number => (flag ? 1 : 0);
 
 /** Nothing for an unknown number. */
-function one(value: number | boolean | null | undefined): readonly Sample[] {
+function toSamples(value: number | boolean | null | undefined): readonly Sample[] {
   return value === null || value === undefined ? [] : [{ value: Number(value) }];
 }
 
@@ -68,7 +70,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     type: 'gauge',
     labels: [],
     knownBy: 'node',
-    samples: ({ snapshot }) => one(snapshot.nowMs / 1_000),
+    samples: ({ snapshot }) => toSamples(snapshot.nowMs / 1_000),
   },
   {
     name: 'ganeti_ha_quorum',
@@ -76,7 +78,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     type: 'gauge',
     labels: [],
     knownBy: 'node',
-    samples: (view) => one(pacemakerState(view)?.quorum),
+    samples: (view) => toSamples(pacemakerState(view)?.quorum),
   },
   {
     name: 'ganeti_ha_tolerable_failures',
@@ -84,7 +86,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     type: 'gauge',
     labels: [],
     knownBy: 'node',
-    samples: ({ mayFail }) => one(mayFail),
+    samples: ({ mayFail }) => toSamples(mayFail),
   },
   {
     name: 'ganeti_ha_maintenance_mode',
@@ -92,7 +94,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     type: 'gauge',
     labels: [],
     knownBy: 'node',
-    samples: (view) => one(pacemakerState(view)?.maintenanceMode),
+    samples: (view) => toSamples(pacemakerState(view)?.maintenanceMode),
   },
   {
     name: 'ganeti_ha_master_role_nodes',
@@ -102,7 +104,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     knownBy: 'node',
     samples: ({ placement }) =>
       placement?.instances.some(({ type }) => type.startsWith('ganeti-master')) === true
-        ? one(findPacemakerMasters(placement).length)
+        ? toSamples(findPacemakerMasters(placement).length)
         : [],
   },
   {
@@ -112,7 +114,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     labels: [],
     knownBy: 'master',
     samples: ({ snapshot: { ssconf, cluster }, placement }) =>
-      one(placement && areMastersSame(ssconf, cluster.names, findPacemakerMasters(placement))),
+      toSamples(placement && areMastersSame(ssconf, cluster.names, findPacemakerMasters(placement))),
   },
   {
     name: 'ganeti_ha_master',
@@ -129,7 +131,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     labels: [],
     knownBy: 'node',
     samples: ({ snapshot: { ssconf, cluster }, placement }) =>
-      one(successorsOf(ssconf, cluster, placement)?.able.length),
+      toSamples(successorsOf(ssconf, cluster, placement)?.able.length),
   },
   {
     name: 'ganeti_ha_pauses',
@@ -137,7 +139,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     type: 'gauge',
     labels: [],
     knownBy: 'node',
-    samples: (view) => one(pausesOf(view)?.length),
+    samples: (view) => toSamples(pausesOf(view)?.length),
   },
   {
     name: 'ganeti_ha_pause_end_timestamp_seconds',
@@ -157,7 +159,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     labels: [],
     knownBy: 'master',
     samples: ({ snapshot: { ganeti } }) =>
-      one(
+      toSamples(
         ganeti?.jobs.filter(({ source }) => isAgentSource(source) || source?.startsWith('gnt-ha:') === true)
           .length,
       ),
@@ -237,7 +239,7 @@ const NODE_METRICS: readonly ClusterMetric[] = [
     type: 'gauge',
     labels: [],
     knownBy: 'master',
-    samples: ({ plan }) => one(slotsOf(plan.input)),
+    samples: ({ plan }) => toSamples(slotsOf(plan.input)),
   },
   {
     name: 'ganeti_ha_offline_remaining',
@@ -247,7 +249,7 @@ const NODE_METRICS: readonly ClusterMetric[] = [
     knownBy: 'master',
     samples: ({ plan: { input } }) => {
       const isBlocked = cooldownEnd(input.massFailure, input.cooldownMs, input.nowMs) !== undefined;
-      return one(isBlocked ? 0 : Math.max(0, slotsOf(input) - takenSlots(input).length));
+      return toSamples(isBlocked ? 0 : Math.max(0, slotsOf(input) - takenSlots(input).length));
     },
   },
 ];
@@ -268,7 +270,7 @@ const REPAIR_METRICS: readonly RepairMetric[] = [
     type: 'gauge',
     labels: [],
     knownBy: 'daemon',
-    samples: ({ repairs }) => one(repairs.atMs / 1_000),
+    samples: ({ repairs }) => toSamples(repairs.atMs / 1_000),
   },
   {
     name: 'ganeti_ha_repairs_off',
@@ -276,7 +278,7 @@ const REPAIR_METRICS: readonly RepairMetric[] = [
     type: 'gauge',
     labels: [],
     knownBy: 'daemon',
-    samples: ({ repairs }) => one(repairs.off === true),
+    samples: ({ repairs }) => toSamples(repairs.off === true),
   },
   {
     name: 'ganeti_ha_instances',

@@ -1,3 +1,5 @@
+// The HTML page `/ui` of the maintenance daemon, with its style sheet.
+
 import { MAINTD_LOG } from '../env/paths.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { REASONS } from '../ocf/reasons.ts';
@@ -13,14 +15,14 @@ import type { MaintenanceView } from './daemon-view.ts';
 export function statusPage(view: MaintenanceView, nowMs: number): string {
   const { cluster, master, repairs } = view;
   const { tone, text, remedy } = findHeadline(view, nowMs);
-  const passed = html`Last check: <time datetime="${isoTime(repairs.atMs)}">${formatAge(nowMs - repairs.atMs)} ago</time>`;
+  const lastCheck = html`Last check: <time datetime="${isoTime(repairs.atMs)}">${formatAge(nowMs - repairs.atMs)} ago</time>`;
   return wholePage(
     `${text} ${cluster}`,
     html`<header class="${tone}">
 <p>${cluster}</p>
 <h1>${text}</h1>
 ${remedy === undefined ? [] : html`<p class="remedy">${messageHtml(remedy)}</p>`}
-<p>${passed} (${formatClock(repairs.atMs, nowMs)} UTC) on ${master}</p>
+<p>${lastCheck} (${formatClock(repairs.atMs, nowMs)} UTC) on ${master}</p>
 </header>
 ${numbersHtml(view)}
 <main>
@@ -72,7 +74,7 @@ function html(
 ): Html {
   const escaped = parts.map((part) => {
     if (typeof part !== 'object') return escapeXml(String(part));
-    return 'html' in part ? part.html : part.map((one) => one.html).join('');
+    return 'html' in part ? part.html : part.map((piece) => piece.html).join('');
   });
   return { html: String.raw({ raw: literals }, ...escaped) };
 }
@@ -113,9 +115,9 @@ function findHeadline(view: MaintenanceView, nowMs: number): Headline {
     };
   if (repairs.open) return { tone: 'busy', text: 'Repairs are under way, and nothing needs attention.' };
   const broken = instances.filter(isBroken).length;
-  const all = healthyInstances + instances.length;
+  const total = healthyInstances + instances.length;
   return broken > 0
-    ? { tone: 'warn', text: `${broken} of ${all} instances are not healthy, and no repair is allowed.` }
+    ? { tone: 'warn', text: `${broken} of ${total} instances are not healthy, and no repair is allowed.` }
     : { tone: 'good', text: 'All instances are healthy.' };
 }
 
@@ -126,10 +128,10 @@ function isBroken({ state }: InstancePlan): boolean {
 function numbersHtml({ repairs, instances, healthyInstances, nodes, jobs }: MaintenanceView): Html {
   const broken = instances.filter(isBroken).length;
   const online = nodes.filter(({ state }) => state === 'online').length;
-  const known = repairs.off !== true;
+  const isKnown = repairs.off !== true;
   const numbers = [
-    ['healthy instances', known ? healthyInstances + instances.length - broken : '?'],
-    ['not healthy', known ? broken : '?'],
+    ['healthy instances', isKnown ? healthyInstances + instances.length - broken : '?'],
+    ['not healthy', isKnown ? broken : '?'],
     ['nodes online', nodes.length > 0 ? `${online}/${nodes.length}` : '?'],
     ['open jobs', jobs.length],
   ] as const;
@@ -232,7 +234,7 @@ function repairSection({ instances, repairs }: MaintenanceView): Html {
   // The order of the plan is the order of the repairs. Here those that wait for a person come first.
   const broken = instances
     .filter(isBroken)
-    .toSorted((one, other) => HEALTH_STATES.indexOf(one.state) - HEALTH_STATES.indexOf(other.state));
+    .toSorted((a, b) => HEALTH_STATES.indexOf(a.state) - HEALTH_STATES.indexOf(b.state));
   return listSection('Repairs', broken.map(toItem), none);
 }
 

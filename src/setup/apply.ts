@@ -1,3 +1,5 @@
+// Carries out the steps of `gnt-ha setup`, and waits until Pacemaker shows their effect.
+
 import type { Env, Outcome } from '../env/env.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
@@ -47,8 +49,8 @@ const ROLES_TIMEOUT_MS = 180_000;
 const POLL_MS = 1_000;
 
 async function waitUntil(env: Env, timeoutMs: number, isDone: () => Promise<boolean>): Promise<boolean> {
-  const end = env.clock.monotonic() + timeoutMs;
-  while (env.clock.monotonic() < end) {
+  const endMs = env.clock.monotonic() + timeoutMs;
+  while (env.clock.monotonic() < endMs) {
     if (await isDone()) return true;
     await env.clock.sleep(POLL_MS);
   }
@@ -111,7 +113,7 @@ export async function waitForConnections(env: Env, remote: readonly string[]): P
   await waitUntil(env, ROLES_TIMEOUT_MS, async () => {
     const answer = await queryClusterState(env, POLL_MS * 5);
     const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
-    missing = remote.filter((name) => !nodes.some((one) => one.name === name && one.online));
+    missing = remote.filter((name) => !nodes.some((node) => node.name === name && node.online));
     return missing.length === 0;
   });
   return missing;
@@ -124,8 +126,9 @@ export async function waitForRoles(env: Env, { nodes, offline }: SetupFacts): Pr
   return await waitUntil(env, ROLES_TIMEOUT_MS, async () => {
     const instances = (await queryPlacement(env, POLL_MS * 5))?.instances ?? [];
     const count = (type: string): number =>
-      instances.filter((one) => one.type === type && one.role === 'Started').flatMap((one) => one.nodes)
-        .length;
+      instances
+        .filter((instance) => instance.type === type && instance.role === 'Started')
+        .flatMap((instance) => instance.nodes).length;
     return count('ganeti-node') >= nodes.length - offline.length - resting && count('ganeti-master') === 1;
   });
 }

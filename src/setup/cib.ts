@@ -1,3 +1,5 @@
+// The XML that `gnt-ha setup` adds to Pacemaker's configuration, and how it differs from what is there.
+
 import { escapeXml } from '../ocf/metadata.ts';
 import { configuredResources, isTrue, pairsOf } from '../pacemaker/cib.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
@@ -172,14 +174,14 @@ export function readOwnDevices(configuration: XmlElement | undefined): readonly 
  * Returns the device of a node. A new node gets a copy, but only if several devices exist and all are alike. A copy of
  * the address of a BMC would switch off the wrong machine.
  */
-export function deviceFor(known: readonly FenceDevice[], node: string): FenceDevice | undefined {
-  const copies = known.map(({ agent, options: { pcmk_delay_base: _, ...options } }) => ({
+export function deviceFor(devices: readonly FenceDevice[], node: string): FenceDevice | undefined {
+  const copies = devices.map(({ agent, options: { pcmk_delay_base: _, ...options } }) => ({
     node,
     agent,
     options,
   }));
   const areAlike = copies.length > 1 && new Set(copies.map((copy) => JSON.stringify(copy))).size === 1;
-  return known.find((device) => device.node === node) ?? (areAlike ? copies[0] : undefined);
+  return devices.find((device) => device.node === node) ?? (areAlike ? copies[0] : undefined);
 }
 
 /** The configuration of these fence devices. Without any, fencing is switched off. */

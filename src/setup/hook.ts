@@ -1,3 +1,5 @@
+// Ganeti's hook for node changes: refuses dangerous ones, and lets Pacemaker follow the others.
+
 import { observeForCommand } from '../cluster/observe.ts';
 import { nodesWithState } from '../cluster/rules/snapshot.ts';
 import { findOwnName } from '../cluster/self.ts';
@@ -35,12 +37,12 @@ export async function runHook(unbounded: Env): Promise<string | undefined> {
     return undefined;
   }
   const socket = luxiSocket('/var/run/ganeti');
-  const done = await withLuxi(
+  const result = await withLuxi(
     env,
     { socket, connectTimeoutMs: TIMEOUT_MS, requestTimeoutMs: TIMEOUT_MS },
     (call) => (phase === 'pre' ? checkChange(env, call, node) : notifyPacemaker(env, call, node)),
   );
-  return done.kind === 'ok' ? done.value : undefined;
+  return result.kind === 'ok' ? result.value : undefined;
 }
 
 async function checkChange(env: Env, call: LuxiCall, node: string): Promise<string | undefined> {
@@ -72,11 +74,11 @@ async function notifyPacemaker(env: Env, call: LuxiCall, node: string): Promise<
   ]);
   if (answer.kind === 'unavailable') return undefined;
   const name = pacemakerNameOf(names, node);
-  const seen = answer.state.nodes.find((one) => one.name === name);
-  const wanted = String(nodes.some((one) => one.name === node && one.masterCandidate));
+  const pacemakerNode = answer.state.nodes.find((entry) => entry.name === name);
+  const wanted = String(nodes.some((entry) => entry.name === node && entry.masterCandidate));
   // If this fails, the next monitor on the node sets it.
-  if (seen?.online === true && seen.attributes[CANDIDATE_ATTRIBUTE] !== wanted)
-    await setAttributeOf(env, seen.name, CANDIDATE_ATTRIBUTE, wanted, TIMEOUT_MS);
+  if (pacemakerNode?.online === true && pacemakerNode.attributes[CANDIDATE_ATTRIBUTE] !== wanted)
+    await setAttributeOf(env, pacemakerNode.name, CANDIDATE_ATTRIBUTE, wanted, TIMEOUT_MS);
   const advice = findAdvice(hook, node, name);
   if (advice === undefined || !(await mayFollow(env, name ?? node))) return advice;
   const isStarted = await runInBackground(env, ['/usr/sbin/gnt-ha', 'setup', '--nodes-only', '--yes']);
@@ -99,8 +101,9 @@ async function leaveIfRemoved(env: Env, removed: string): Promise<void> {
   const read = readSsconf(env.files, env.vars.GANETI_DATA_DIR ?? '');
   if (read.kind !== 'ok') return;
   const nodes = [...new Set([...read.ssconf.nodeList, removed])];
-  const me = await findOwnName(env, { onNode: undefined }, nodes);
-  if (me.kind !== 'known' || me.name !== removed || !(await mayFollow(env, env.host.nodename))) return;
+  const ownName = await findOwnName(env, { onNode: undefined }, nodes);
+  if (ownName.kind !== 'known' || ownName.name !== removed || !(await mayFollow(env, env.host.nodename)))
+    return;
   const answer = await queryClusterState(env, TIMEOUT_MS);
   if (answer.kind === 'ok' && mayLeave(answer.state, nodes.length - read.ssconf.offlineNodes.length))
     await runInBackground(env, ['sh', '-c', leaveCommand(hasSystemd(env))]);

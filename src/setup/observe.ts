@@ -1,3 +1,5 @@
+// Collects the facts for `gnt-ha setup`: each host reports about itself, and the master asks all of them.
+
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
@@ -78,7 +80,7 @@ export async function observeForSetup(
   const flags = await listNodeFlags(env);
   const nodes = ssconf.nodeList.map((name): SetupNode => {
     const prefix = `${name}: {`;
-    const line = lines.find((one) => one.startsWith(prefix)) ?? '';
+    const line = lines.find((text) => text.startsWith(prefix)) ?? '';
     const parsed = v.safeParse(REPORT, parseJson(line.slice(prefix.length - 1)));
     const addresses = [ssconf.primaryIps, ssconf.secondaryIps].flatMap((ips) => ips.get(name) ?? []);
     const [, capable, tags = ''] = flags.find(([node]) => node === name) ?? [];

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { READINESS_QUESTIONS } from '../../src/check/rules/all.ts';
+import { CHECK_QUESTIONS } from '../../src/check/rules/all.ts';
 import { CHECK_EXIT_CODES } from '../../src/cli/check.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { EXIT_CODES } from '../../src/cli/status.ts';
@@ -58,7 +58,7 @@ const CHECK = readText('docs/check.md');
 describe('docs/check.md', () => {
   it('explains every question, in the order of the code', () => {
     const documented = [...CHECK.matchAll(/^\| `([a-z-]+)` \| \S.*\? \| \S.*\. \|$/gm)].map(([, id]) => id);
-    assert.deepEqual(documented, Object.keys(READINESS_QUESTIONS));
+    assert.deepEqual(documented, Object.keys(CHECK_QUESTIONS));
   });
 
   it('lists the real exit codes', () => {

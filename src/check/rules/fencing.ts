@@ -1,16 +1,18 @@
+// The questions of `gnt-ha check` about fencing.
+
 import { formatMinute } from '../../cluster/rules/overrides.ts';
 import { isSameNode } from '../../ganeti/names.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import type { FencingReport } from '../../pacemaker/fencing.ts';
 import type { DeviceSetup, PacemakerSetup } from '../read-cib.ts';
 import {
+  type CheckFacts,
   CONFIGURATION_UNREADABLE,
   type Finding,
   failed,
   ok,
   pacemakerUnavailable,
   type Question,
-  type ReadinessFacts,
   unknown,
   warning,
 } from './finding.ts';
@@ -41,7 +43,7 @@ interface FencingFacts {
   readonly bans: readonly { readonly resource: string; readonly node: string; readonly kind: string }[];
 }
 
-function withFencing(facts: ReadinessFacts, assess: (facts: FencingFacts) => Finding): Finding {
+function withFencing(facts: CheckFacts, assess: (facts: FencingFacts) => Finding): Finding {
   const { fencing, setup, placement, snapshot } = facts;
   const { answer } = snapshot.cluster;
   if (answer.kind === 'unavailable' || placement === undefined) return pacemakerUnavailable(facts);
@@ -113,12 +115,12 @@ function findUnresponsiveDevices({ setup, report }: FencingFacts): Finding {
       'Check its network, address and password. Then run: crm_resource --cleanup',
     );
   const unwatched = devices.filter(({ id, monitored }) => !monitored && report.devices.get(id) === 'started');
-  const [one] = unwatched;
-  return one === undefined
+  const [first] = unwatched;
+  return first === undefined
     ? ok(`${devices.length} fence devices answer`)
     : warning(
         `Pacemaker never asks ${unwatched.map(({ id }) => id).join(', ')} whether it works`,
-        `Run: pcs stonith update ${one.id} op monitor interval=60s`,
+        `Run: pcs stonith update ${first.id} op monitor interval=60s`,
       );
 }
 
@@ -144,6 +146,6 @@ function assessLastFencing({ state, nodes }: FencingFacts): Finding {
       `the last fencing of ${bad.target} failed, ${when(bad.completedMs)}${bad.exitReason === undefined ? '' : `: ${bad.exitReason}`}`,
       `Move its instances away. Then test it: pcs stonith fence ${bad.target} --off`,
     );
-  const done = last.map(({ target, completedMs }) => `${target} ${when(completedMs)}`);
-  return ok(done.length === 0 ? 'no fencing since the cluster started' : `last fenced: ${done.join(', ')}`);
+  const texts = last.map(({ target, completedMs }) => `${target} ${when(completedMs)}`);
+  return ok(texts.length === 0 ? 'no fencing since the cluster started' : `last fenced: ${texts.join(', ')}`);
 }

@@ -1,3 +1,5 @@
+// The facts that the questions of `gnt-ha check` get, and the findings that they return.
+
 import type { Snapshot } from '../../cluster/rules/snapshot.ts';
 import type { NodeReport } from '../../ganeti/noded.ts';
 import type { Placement } from '../../pacemaker/cib.ts';
@@ -6,7 +8,7 @@ import type { CorosyncConfAnswer } from '../../pacemaker/membership.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 
 /** All that is asked to find out whether a failure tonight would be handled. Plain data. */
-export interface ReadinessFacts {
+export interface CheckFacts {
   readonly snapshot: Pick<
     Snapshot,
     'onMaster' | 'ssconf' | 'cluster' | 'ganeti' | 'settings' | 'overrides' | 'nowMs'
@@ -49,23 +51,23 @@ export interface MasterFacts {
   readonly tagWarnings: readonly string[];
 }
 
-export const READINESS_STATUSES = ['ok', 'warning', 'failed', 'unknown'] as const;
+export const CHECK_STATUSES = ['ok', 'warning', 'failed', 'unknown'] as const;
 
 /**
  * `failed`: the next failure would not be handled. `warning`: it would, but later or not completely. `unknown`: it
  * could not be found out.
  */
-export type ReadinessStatus = (typeof READINESS_STATUSES)[number];
+export type CheckStatus = (typeof CHECK_STATUSES)[number];
 
 export interface Finding {
-  readonly status: ReadinessStatus;
+  readonly status: CheckStatus;
   readonly text: string;
   /** What to do about it. Empty if all is well. */
   readonly remedy: string;
 }
 
 /** Undefined: only the master can answer. */
-export type Question = (facts: ReadinessFacts) => Finding | undefined;
+export type Question = (facts: CheckFacts) => Finding | undefined;
 
 export function ok(text: string): Finding {
   return { status: 'ok', text, remedy: '' };
@@ -84,7 +86,7 @@ export function unknown(text: string, remedy: string): Finding {
 }
 
 /** The answer to every question about Pacemaker while it does not answer. */
-export function pacemakerUnavailable({ snapshot: { cluster } }: ReadinessFacts): Finding {
+export function pacemakerUnavailable({ snapshot: { cluster } }: CheckFacts): Finding {
   const why = cluster.answer.kind === 'unavailable' ? cluster.answer.message : 'its answer was incomplete';
   return unknown(`Pacemaker does not say: ${why}`, 'See: systemctl status pacemaker');
 }

@@ -1,12 +1,14 @@
+// The questions of `gnt-ha check` about Ganeti: job queue, free resources, clocks, certificates and versions.
+
 import type { NodeReport } from '../../ganeti/noded.ts';
 import {
   type Answer,
+  type CheckFacts,
   type Finding,
   failed,
   type MasterFacts,
   ok,
   type Question,
-  type ReadinessFacts,
   unknown,
   warning,
 } from './finding.ts';
@@ -24,8 +26,8 @@ export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
 };
 
 function onMaster(
-  facts: ReadinessFacts,
-  assess: (master: MasterFacts, facts: ReadinessFacts) => Finding,
+  facts: CheckFacts,
+  assess: (master: MasterFacts, facts: CheckFacts) => Finding,
 ): Finding | undefined {
   return facts.master === undefined ? undefined : assess(facts.master, facts);
 }
@@ -35,7 +37,7 @@ const ASK_LUXID = 'See: gnt-cluster master-ping';
 /** One slot for the job that marks the node offline, one for a job that already waits for that node. */
 const MIN_FREE_SLOTS = 2;
 
-function assessQueue({ maxRunningJobs }: MasterFacts, { snapshot: { ganeti } }: ReadinessFacts): Finding {
+function assessQueue({ maxRunningJobs }: MasterFacts, { snapshot: { ganeti } }: CheckFacts): Finding {
   if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, ASK_LUXID);
   if (ganeti === undefined) return unknown('luxid does not list its jobs', ASK_LUXID);
   if (ganeti.queueDrained)
@@ -88,11 +90,11 @@ function assessClocks({ nodes }: MasterFacts): Finding {
   const skewed = known.filter(([, { clockMs }]) => Math.abs(clockMs) > SUSPICIOUS_SKEW_MS);
   const [first] = skewed;
   if (first === undefined) return unresponsive ?? ok('the clocks of all nodes agree');
-  const each = skewed.map(([node, { clockMs }]) => `${node} ${Math.round(clockMs / 1000)} s`).join(', ');
+  const skewText = skewed.map(([node, { clockMs }]) => `${node} ${Math.round(clockMs / 1000)} s`).join(', ');
   const remedy = `Check the time server on ${first[0]}: timedatectl`;
   return skewed.some(([, { clockMs }]) => Math.abs(clockMs) > MAX_SKEW_MS)
-    ? failed(`clocks differ from the master's by more than Ganeti accepts: ${each}`, remedy)
-    : warning(`clocks differ from the master's: ${each}`, remedy);
+    ? failed(`clocks differ from the master's by more than Ganeti accepts: ${skewText}`, remedy)
+    : warning(`clocks differ from the master's: ${skewText}`, remedy);
 }
 
 function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>>): {
@@ -116,7 +118,7 @@ const DAY_MS = 86_400_000;
 const WARN_DAYS = 30;
 const FAIL_DAYS = 7;
 
-function assessCertificates({ certificates, master, snapshot: { nowMs } }: ReadinessFacts): Finding {
+function assessCertificates({ certificates, master, snapshot: { nowMs } }: CheckFacts): Finding {
   const { known, unresponsive } = splitAnswers(master?.nodes ?? new Map<string, Answer<NodeReport>>());
   const shared = certificates.flatMap(({ file, endsMs }) => {
     if (endsMs === undefined) return [];
@@ -124,7 +126,7 @@ function assessCertificates({ certificates, master, snapshot: { nowMs } }: Readi
     const text = days < 0 ? `${file} has ended` : `${file} ends in ${days} days`;
     return days < WARN_DAYS ? [{ isUrgent: days < FAIL_DAYS, text, renew: renewalOf(file) }] : [];
   });
-  const own = known.flatMap(([node, { certificate }]) =>
+  const ofNodes = known.flatMap(([node, { certificate }]) =>
     certificate === undefined
       ? []
       : [
@@ -135,7 +137,7 @@ function assessCertificates({ certificates, master, snapshot: { nowMs } }: Readi
           },
         ],
   );
-  const bad = [...shared, ...own];
+  const bad = [...shared, ...ofNodes];
   if (bad.length > 0) {
     const assess = bad.some(({ isUrgent }) => isUrgent) ? failed : warning;
     const options = new Set(bad.flatMap(({ renew }) => renew));
@@ -160,7 +162,7 @@ function renewalOf(file: string): readonly string[] {
 
 const OLDEST_GANETI = 3;
 
-function assessVersions({ nodes, programs }: MasterFacts, { fencing }: ReadinessFacts): Finding {
+function assessVersions({ nodes, programs }: MasterFacts, { fencing }: CheckFacts): Finding {
   const { known, unresponsive } = splitAnswers(nodes);
   const releases = groupNodes(known.map(([node, { release }]) => [node, release]));
   const old = known.find(([, { release }]) => Number.parseInt(release, 10) < OLDEST_GANETI);
@@ -174,7 +176,7 @@ function assessVersions({ nodes, programs }: MasterFacts, { fencing }: Readiness
     return failed(`ganeti-ha is not installed on ${bare.join(', ')}`, 'Install the package ganeti-ha there');
   const builds = groupNodes(sizes.known.map(([node, size]) => [node, String(size)]));
   if (builds.size > 1) {
-    const sides = [...builds.values()].map((some) => some.join(', ')).join(' and on ');
+    const sides = [...builds.values()].map((names) => names.join(', ')).join(' and on ');
     return warning(`ganeti-ha differs on ${sides}`, 'Install the same package on all nodes');
   }
   const features = groupNodes(fencing.kind === 'known' ? [...fencing.report.featureSets] : []);
@@ -195,7 +197,7 @@ function groupNodes(
   values: readonly (readonly [node: string, value: string])[],
 ): ReadonlyMap<string, readonly string[]> {
   const groups = Map.groupBy(values, ([, value]) => value);
-  return new Map([...groups].map(([value, some]) => [value, some.map(([node]) => node)]));
+  return new Map([...groups].map(([value, pairs]) => [value, pairs.map(([node]) => node)]));
 }
 
 function describeGroups(groups: ReadonlyMap<string, readonly string[]>): string {
@@ -224,7 +226,7 @@ function assessDrbd({ drbdOptions }: MasterFacts): Finding {
   );
 }
 
-function assessTags({ snapshot: { settings }, master }: ReadinessFacts): Finding {
+function assessTags({ snapshot: { settings }, master }: CheckFacts): Finding {
   const warnings = [...new Set([...settings.warnings, ...(master?.tagWarnings ?? [])])];
   return warnings.length === 0 ? ok('all tags have an effect') : warning(warnings.join('; '), '');
 }

@@ -1,16 +1,18 @@
+// The questions of `gnt-ha check` about Pacemaker: resources, constraints, quorum and the master role.
+
 import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { areMastersSame, obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { AgentSetup } from '../read-cib.ts';
 import {
+  type CheckFacts,
   CONFIGURATION_UNREADABLE,
   type Finding,
   failed,
   ok,
   pacemakerUnavailable,
   type Question,
-  type ReadinessFacts,
   unknown,
   warning,
 } from './finding.ts';
@@ -30,7 +32,7 @@ export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   pause: assessPause,
 };
 
-function withSetup({ setup }: ReadinessFacts, assess: (agents: readonly AgentSetup[]) => Finding): Finding {
+function withSetup({ setup }: CheckFacts, assess: (agents: readonly AgentSetup[]) => Finding): Finding {
   return setup === undefined ? CONFIGURATION_UNREADABLE : assess(setup.agents);
 }
 
@@ -42,9 +44,9 @@ function findWrongAgents(agents: readonly AgentSetup[]): Finding {
   const [node] = nodes;
   if (node === undefined) return failed('there is no resource ganeti-node', SETUP);
   if (masters.length === 0) return failed('there is no resource ganeti-master, so no new master', SETUP);
-  for (const same of [nodes, masters])
-    if (same.length > 1) {
-      const ids = same.map(({ id }) => id);
+  for (const resources of [nodes, masters])
+    if (resources.length > 1) {
+      const ids = resources.map(({ id }) => id);
       return failed(
         `${ids.join(' and ')} do the same, and disturb each other`,
         `Delete all but one: pcs resource delete ${ids.at(-1)}`,
@@ -76,21 +78,21 @@ function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
       `${unwatched.primitive} has no monitor`,
       `Run: pcs resource update ${unwatched.primitive} op monitor interval=20s timeout=30s`,
     );
-  const short = agents.flatMap(({ primitive, short: some }) =>
-    (some ?? []).map((one) => ({ primitive, ...one })),
+  const short = agents.flatMap(({ primitive, short: timeouts }) =>
+    (timeouts ?? []).map((timeout) => ({ primitive, ...timeout })),
   );
   const [first] = short;
   if (first !== undefined) {
-    const each = short.map(
+    const texts = short.map(
       ({ primitive, operation, seconds, neededSeconds }) =>
         `${primitive} ${operation} ${seconds} s instead of ${neededSeconds} s`,
     );
     return warning(
-      `too short: ${each.join(', ')}`,
+      `too short: ${texts.join(', ')}`,
       `Run: pcs resource update ${first.primitive} op ${first.operation} timeout=${first.neededSeconds}s`,
     );
   }
-  const withoutTimeouts = agents.find(({ short: some }) => some === undefined);
+  const withoutTimeouts = agents.find(({ short: timeouts }) => timeouts === undefined);
   return withoutTimeouts === undefined
     ? ok('all operations have enough time')
     : unknown(
@@ -99,7 +101,7 @@ function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
       );
 }
 
-function assessMonitors(facts: ReadinessFacts): Finding {
+function assessMonitors(facts: CheckFacts): Finding {
   const { lostMonitors } = facts;
   if (lostMonitors === undefined) return pacemakerUnavailable(facts);
   return lostMonitors.length === 0
@@ -108,7 +110,7 @@ function assessMonitors(facts: ReadinessFacts): Finding {
 }
 
 /** The promotable form needs no constraints: its scores do the same. */
-function assessConstraints({ setup }: ReadinessFacts): Finding {
+function assessConstraints({ setup }: CheckFacts): Finding {
   if (setup === undefined) return CONFIGURATION_UNREADABLE;
   const { colocation, order, candidates, manualFailover } = setup.constraints;
   const master = setup.agents.find(({ type }) => type === 'ganeti-master');
@@ -143,7 +145,7 @@ function assessConstraints({ setup }: ReadinessFacts): Finding {
   return ok('order, colocation and rules are as documented');
 }
 
-function assessQuorum(facts: ReadinessFacts): Finding {
+function assessQuorum(facts: CheckFacts): Finding {
   const { answer } = facts.snapshot.cluster;
   if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
   const down = answer.state.nodes
@@ -162,7 +164,7 @@ function assessQuorum(facts: ReadinessFacts): Finding {
 
 const COROSYNC_CONF = '/etc/corosync/corosync.conf';
 
-function assessTwoNodes({ corosync }: ReadinessFacts): Finding {
+function assessTwoNodes({ corosync }: CheckFacts): Finding {
   if (corosync.kind === 'unknown') return unknown(corosync.message, 'Run gnt-ha as root on a cluster node');
   const { nodes, twoNode, others } = corosync.conf;
   const edit = (setting: string): string =>
@@ -177,7 +179,7 @@ function assessTwoNodes({ corosync }: ReadinessFacts): Finding {
     : ok('one node keeps its quorum without the other one');
 }
 
-function assessNames(facts: ReadinessFacts): Finding {
+function assessNames(facts: CheckFacts): Finding {
   const { answer, names } = facts.snapshot.cluster;
   if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
   const wrong = [...names.byGaneti.values()].flatMap((match) => (match.kind === 'mapped' ? [] : [match]));
@@ -187,13 +189,13 @@ function assessNames(facts: ReadinessFacts): Finding {
     : failed(wrong.map(({ text }) => text).join('; '), first.remedy);
 }
 
-function assessMaster(facts: ReadinessFacts): Finding {
+function assessMaster(facts: CheckFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
   const { roleHolders } = facts;
   if (roleHolders === undefined) return pacemakerUnavailable(facts);
-  const agree = areMastersSame(ssconf, cluster.names, roleHolders);
-  if (agree === null) return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the line names');
-  return agree
+  const areSame = areMastersSame(ssconf, cluster.names, roleHolders);
+  if (areSame === null) return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the line names');
+  return areSame
     ? ok(`${ssconf.masterNode} is the master in Ganeti and in Pacemaker`)
     : failed(
         `Ganeti's master is ${ssconf.masterNode}, Pacemaker's is ${roleHolders.join(' and ') || 'none'}`,
@@ -201,7 +203,7 @@ function assessMaster(facts: ReadinessFacts): Finding {
       );
 }
 
-function assessSuccessors(facts: ReadinessFacts): Finding {
+function assessSuccessors(facts: CheckFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
   if (cluster.answer.kind === 'unavailable' || facts.placement === undefined)
     return pacemakerUnavailable(facts);
@@ -216,15 +218,15 @@ function assessSuccessors(facts: ReadinessFacts): Finding {
 }
 
 /** Returns those of these Ganeti nodes that are remote nodes, as Pacemaker sees them. */
-function remoteNodesAmong({ snapshot }: ReadinessFacts, nodes: readonly string[]): readonly PacemakerNode[] {
+function remoteNodesAmong({ snapshot }: CheckFacts, nodes: readonly string[]): readonly PacemakerNode[] {
   const { answer, names } = snapshot.cluster;
   const wanted = nodes.map((node) => pacemakerNameOf(names, node));
-  const known = answer.kind === 'ok' ? answer.state.nodes : [];
-  return known.filter(({ name, type }) => type === 'remote' && wanted.includes(name));
+  const pacemakerNodes = answer.kind === 'ok' ? answer.state.nodes : [];
+  return pacemakerNodes.filter(({ name, type }) => type === 'remote' && wanted.includes(name));
 }
 
 /** A missing member shows in the quorum. A missing remote node would show nowhere. */
-function findDisconnected(facts: ReadinessFacts): Finding | undefined {
+function findDisconnected(facts: CheckFacts): Finding | undefined {
   const { nodeList, offlineNodes } = facts.snapshot.ssconf;
   const inService = nodeList.filter((node) => !offlineNodes.includes(node));
   const down = remoteNodesAmong(facts, inService).flatMap(({ name, online }) => (online ? [] : [name]));
@@ -235,7 +237,7 @@ function findDisconnected(facts: ReadinessFacts): Finding | undefined {
   );
 }
 
-function findRemoteCandidates(facts: ReadinessFacts): Finding | undefined {
+function findRemoteCandidates(facts: CheckFacts): Finding | undefined {
   const names = remoteNodesAmong(facts, facts.snapshot.ssconf.masterCandidates).map(({ name }) => name);
   if (names.length === 0) return undefined;
   return warning(
@@ -244,7 +246,7 @@ function findRemoteCandidates(facts: ReadinessFacts): Finding | undefined {
   );
 }
 
-function assessPause({ snapshot: { cluster, overrides, nowMs } }: ReadinessFacts): Finding {
+function assessPause({ snapshot: { cluster, overrides, nowMs } }: CheckFacts): Finding {
   if (cluster.answer.kind === 'ok' && cluster.answer.state.maintenanceMode)
     return failed(
       'the cluster is in maintenance mode, so no node is fenced',

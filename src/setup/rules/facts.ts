@@ -1,3 +1,5 @@
+// The types of the facts that `gnt-ha setup` decides on, and of the steps that it plans.
+
 /** What a node reports about itself. */
 export interface HostReport {
   /** Version of ganeti-ha there. */

@@ -1,3 +1,5 @@
+// Decides what Ganeti's hooks refuse before a node changes, and what they advise afterwards.
+
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 

@@ -1,3 +1,5 @@
+// Plans the steps that make one Pacemaker cluster of Ganeti's nodes, with the text of corosync.conf.
+
 import { isSameNode } from '../../ganeti/names.ts';
 import type { HostReport, Membership, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
 import {
@@ -30,10 +32,10 @@ export function describeStep(step: MembershipStep): string {
 /** Like `planMembership`, for a hook. Nobody reads that plan, so it changes only one member of a healthy cluster. */
 export function planNodesOnly(facts: SetupFacts): Membership {
   if (!isOwnClusterRunning(facts)) return { kind: 'refused', text: 'No cluster from gnt-ha setup runs here' };
-  const own = reportOfMaster(facts);
-  const before = memberNames(own?.corosyncConf ?? '');
+  const masterReport = reportOfMaster(facts);
+  const before = memberNames(masterReport?.corosyncConf ?? '');
   // A cluster with remote nodes has as many members as its administrator wants.
-  const maxMembers = own?.connections.length === 0 ? facts.maxMembers : before.length;
+  const maxMembers = masterReport?.connections.length === 0 ? facts.maxMembers : before.length;
   const plan = planMembership({ ...facts, maxMembers });
   if (plan.kind === 'refused') return plan;
   const members = facts.nodes.filter((node) => !plan.remote.includes(node));
@@ -50,7 +52,7 @@ function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
   if (report === undefined) return `${name} is offline`;
   if (!report.isRunning && (isOwnCluster(report) || isRemoteNow(facts, node)))
     return `Pacemaker is stopped on ${name}`;
-  const entry = readEntries(report.corosyncConf).find((one) => isCalled(one.name, node));
+  const entry = readEntries(report.corosyncConf).find((member) => isCalled(member.name, node));
   const isAsWritten = isUnedited(report.corosyncConf) && entry?.addresses.join() === addresses.join();
   return isOwnCluster(report) && !isAsWritten ? `Somebody has edited ${CONF} on ${name}` : undefined;
 }
@@ -65,16 +67,16 @@ export function planMembership(facts: SetupFacts): Membership {
   if (refused !== undefined) return { kind: 'refused', text: refused };
   if (online.some(({ report }) => report !== undefined && !isReplaceable(report)))
     return { kind: 'planned', steps: [], remote: [] };
-  const own = online.find(({ name }) => name === facts.self)?.report;
-  const known = isOwnCluster(own) ? memberNames(own?.corosyncConf ?? '') : [];
-  const remote = chooseRemoteNodes(facts, known);
+  const masterReport = online.find(({ name }) => name === facts.self)?.report;
+  const oldMembers = isOwnCluster(masterReport) ? memberNames(masterReport?.corosyncConf ?? '') : [];
+  const remote = chooseRemoteNodes(facts, oldMembers);
   const members = online.filter((node) => !remote.includes(node));
-  const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, known, remote);
+  const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, oldMembers, remote);
   if (missing !== undefined) return { kind: 'refused', text: missing };
   const conf = corosyncConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
   const votes = memberNames(conf).length;
   const running = members.filter(({ report }) => isOwnCluster(report) && report?.isRunning === true).length;
-  if (running > 0 && votes > Math.max(2, known.length) && running * 2 <= votes)
+  if (running > 0 && votes > Math.max(2, oldMembers.length) && running * 2 <= votes)
     return { kind: 'refused', text: TOO_MANY_NEW };
   // A new member needs the key before it starts, because it may get a connection at once.
   const steps = [
@@ -91,15 +93,15 @@ const TOO_MANY_NEW =
 
 function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string | undefined {
   const { self } = facts;
-  const own = online.find(({ name }) => name === self)?.report;
+  const masterReport = online.find(({ name }) => name === self)?.report;
   const unresponsive = online.filter(({ report }) => report === undefined).map(({ name }) => name);
-  if (own === undefined || unresponsive.length > 0)
+  if (masterReport === undefined || unresponsive.length > 0)
     return `gnt-ha does not run on ${unresponsive.join(', ')}. Install the package ganeti-ha there`;
-  const other = online.find(({ report }) => report?.version !== own.version);
-  if (other !== undefined)
-    return `${other.name} has ganeti-ha ${other.report?.version}, and ${self} has ${own.version}. Install the same version on all nodes`;
+  const mismatched = online.find(({ report }) => report?.version !== masterReport.version);
+  if (mismatched !== undefined)
+    return `${mismatched.name} has ganeti-ha ${mismatched.report?.version}, and ${self} has ${masterReport.version}. Install the same version on all nodes`;
   const member = online.find(({ report }) => isOwnCluster(report));
-  if (member !== undefined && !isOwnCluster(own))
+  if (member !== undefined && !isOwnCluster(masterReport))
     return `${member.name} is in a Pacemaker cluster without ${self}. First move the master role there. Run on ${member.name}: gnt-cluster master-failover`;
   const foreign = online.find(({ report }) => report !== undefined && !isReplaceable(report));
   if (foreign?.report === undefined) return undefined;
@@ -119,8 +121,8 @@ function isReplaceable(report: HostReport): boolean {
 }
 
 export function isOwnClusterRunning(facts: SetupFacts): boolean {
-  const own = reportOfMaster(facts);
-  return isOwnCluster(own) && own?.isRunning === true;
+  const masterReport = reportOfMaster(facts);
+  return isOwnCluster(masterReport) && masterReport?.isRunning === true;
 }
 
 /** Whether `gnt-ha setup` made the cluster of this node. */
@@ -139,17 +141,17 @@ function memberNames(text: string): readonly string[] {
  */
 function corosyncConf({ clusterName, nodes, self, offline }: SetupFacts): string {
   const before = nodes.find(({ name }) => name === self)?.report?.corosyncConf ?? '';
-  const known = readEntries(before);
-  let last = Math.max(0, ...known.map(({ id }) => id));
+  const oldEntries = readEntries(before);
+  let lastId = Math.max(0, ...oldEntries.map(({ id }) => id));
   const entries = nodes.flatMap((node) => {
     const { name, addresses, report } = node;
-    const old = known.find((one) => isCalled(one.name, node));
+    const old = oldEntries.find((member) => isCalled(member.name, node));
     if (old === undefined && offline.includes(name)) return [];
-    const { id } = old ?? { id: ++last };
+    const { id } = old ?? { id: ++lastId };
     return { name: report?.hostname ?? old?.name ?? name, id, addresses };
   });
   // Running members reject another name, so `gnt-cluster rename` must not change it.
-  return formatConf((known.length > 0 ? readClusterName(before) : undefined) ?? clusterName, entries);
+  return formatConf((oldEntries.length > 0 ? readClusterName(before) : undefined) ?? clusterName, entries);
 }
 
 interface Entry {
@@ -238,8 +240,8 @@ function stepsFor(
     program: 'gnt-cluster',
     args: ['copyfile', ...onNodes(others), path],
   }));
-  const own = online.find(({ name }) => name === self)?.report;
-  const { removed, isChanged } = compareMembers(isNew ? undefined : own, conf);
+  const masterReport = online.find(({ name }) => name === self)?.report;
+  const { removed, isChanged } = compareMembers(isNew ? undefined : masterReport, conf);
   return [
     // A running member that is dropped from the list looks like a failed one, and is fenced.
     ...removed.map((name) => ({
@@ -262,15 +264,15 @@ function stepsFor(
 
 /** Compares with Pacemaker's nodes, too. After an interruption only they show what is left to do. */
 function compareMembers(
-  own: HostReport | undefined,
+  masterReport: HostReport | undefined,
   conf: string,
 ): { readonly removed: readonly string[]; readonly isChanged: boolean } {
-  if (own === undefined) return { removed: [], isChanged: false };
+  if (masterReport === undefined) return { removed: [], isChanged: false };
   const wanted = memberNames(conf);
-  const known = own.isRunning ? own.members : [];
-  const removed = [...new Set([...memberNames(own.corosyncConf), ...known])].filter(
-    (name) => !wanted.some((one) => isSameNode(one, name)),
+  const configured = masterReport.isRunning ? masterReport.members : [];
+  const removed = [...new Set([...memberNames(masterReport.corosyncConf), ...configured])].filter(
+    (name) => !wanted.some((wantedName) => isSameNode(wantedName, name)),
   );
-  const isBehind = known.length > 0 && known.length < wanted.length;
-  return { removed, isChanged: own.corosyncConf !== conf || removed.length > 0 || isBehind };
+  const isBehind = configured.length > 0 && configured.length < wanted.length;
+  return { removed, isChanged: masterReport.corosyncConf !== conf || removed.length > 0 || isBehind };
 }

@@ -1,3 +1,5 @@
+// Decides which nodes become Pacemaker Remote nodes, and plans the steps that add and remove them.
+
 import { isSameNode, resolveName } from '../../ganeti/names.ts';
 import type { MembershipStep, SetupFacts, SetupNode } from './facts.ts';
 
@@ -50,9 +52,9 @@ export function findRemoteObstacle(
   members: readonly SetupNode[],
   remote: readonly SetupNode[],
 ): string | undefined {
-  const names = (some: readonly SetupNode[]): string => some.map(({ name }) => name).join(', ');
-  const install = (some: readonly SetupNode[], name: string): string =>
-    `The package ${name} is missing on ${names(some)}. Run: gnt-cluster command ${onNodes(some).join(' ')} 'apt-get install -y ${name}'`;
+  const names = (nodes: readonly SetupNode[]): string => nodes.map(({ name }) => name).join(', ');
+  const install = (nodes: readonly SetupNode[], name: string): string =>
+    `The package ${name} is missing on ${names(nodes)}. Run: gnt-cluster command ${onNodes(nodes).join(' ')} 'apt-get install -y ${name}'`;
   const candidates = remote.filter(({ isCandidate }) => isCandidate);
   if (candidates.length > 0)
     return `A master candidate cannot be a remote node: ${names(candidates)}. Raise --members. Or lower Ganeti's --candidate-pool-size, and run: gnt-node modify -C no NODE`;
@@ -77,14 +79,14 @@ export function findMemberWithoutKey(
   );
 }
 
-export function onNodes(some: readonly SetupNode[]): readonly string[] {
-  return some.flatMap(({ name }) => ['-n', name]);
+export function onNodes(nodes: readonly SetupNode[]): readonly string[] {
+  return nodes.flatMap(({ name }) => ['-n', name]);
 }
 
 /** No step without nodes: `gnt-cluster command` would then use all nodes. */
-export function runOn(text: string, some: readonly SetupNode[], command: string): readonly MembershipStep[] {
-  if (some.length === 0) return [];
-  return [{ text, program: 'gnt-cluster', args: ['command', ...onNodes(some), command] }];
+export function runOn(text: string, nodes: readonly SetupNode[], command: string): readonly MembershipStep[] {
+  if (nodes.length === 0) return [];
+  return [{ text, program: 'gnt-cluster', args: ['command', ...onNodes(nodes), command] }];
 }
 
 /** Makes the remote nodes ready for the connection from a member. */
@@ -181,9 +183,9 @@ export function planRemoteUndo(facts: SetupFacts): readonly MembershipStep[] {
     { text: `make ${name} master capable`, program, args: ['modify', '--master-capable=yes', name] },
     { text: `remove the tag of ${name}`, program, args: ['remove-tags', name, WAS_CAPABLE_TAG] },
   ];
-  const own = reportOfMaster(facts);
+  const masterReport = reportOfMaster(facts);
   return [
-    ...disconnect(own?.isRunning === true ? own.connections.map(({ name }) => name) : []),
+    ...disconnect(masterReport?.isRunning === true ? masterReport.connections.map(({ name }) => name) : []),
     ...runOn('stop Pacemaker Remote', remote, stop),
     ...online.filter(({ wasMasterCapable }) => wasMasterCapable).flatMap(restore),
   ];

@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { READINESS_QUESTIONS } from '../../../src/check/rules/all.ts';
-import type { ReadinessStatus } from '../../../src/check/rules/finding.ts';
+import { CHECK_QUESTIONS } from '../../../src/check/rules/all.ts';
+import type { CheckStatus } from '../../../src/check/rules/finding.ts';
 import { configurePcs } from '../configure.ts';
 import { addInstances, withBlockStorage } from '../instances.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
@@ -17,7 +17,7 @@ type Change = string | ((lab: Lab) => Promise<unknown>);
 
 interface Fault {
   readonly id: string;
-  readonly status: Exclude<ReadinessStatus, 'ok'>;
+  readonly status: Exclude<CheckStatus, 'ok'>;
   /** Shell lines for the master h1, or a function. */
   readonly make: Change;
   readonly mend: Change;
@@ -270,7 +270,7 @@ const FAULTS: readonly Fault[] = [
 ];
 
 /** Waits until the question has this answer. Pacemaker and Ganeti need a moment for each change. */
-async function waitForAnswer(lab: Lab, id: string, wanted: ReadinessStatus): Promise<void> {
+async function waitForAnswer(lab: Lab, id: string, wanted: CheckStatus): Promise<void> {
   await lab.waitFor(
     `${id}: ${wanted}`,
     async () => {
@@ -290,7 +290,7 @@ test('gnt-ha check finds nothing wrong in the documented cluster, and then each 
   try {
     await configurePcs(lab);
     await waitUntilReady(lab);
-    assert.deepEqual(new Set(FAULTS.map(({ id }) => id)), new Set(Object.keys(READINESS_QUESTIONS)));
+    assert.deepEqual(new Set(FAULTS.map(({ id }) => id)), new Set(Object.keys(CHECK_QUESTIONS)));
     for (const { id, status, make, mend } of FAULTS)
       await t.test(`${id}: ${status}`, async () => {
         await apply(make);

@@ -9,9 +9,9 @@ import { ranTwice, runsOn } from '../running.ts';
 
 export async function check(lab: Lab): Promise<v.InferOutput<typeof CHECK_SHAPE>> {
   const { code, stdout } = await lab.exec('h1', 'gnt-ha check -o json', { check: false, timeoutMs: 60_000 });
-  const readiness = v.parse(CHECK_SHAPE, JSON.parse(stdout));
-  assert.equal(code, CHECK_EXIT_CODES[readiness.status]);
-  return readiness;
+  const report = v.parse(CHECK_SHAPE, JSON.parse(stdout));
+  assert.equal(code, CHECK_EXIT_CODES[report.status]);
+  return report;
 }
 
 export async function waitUntilReady(lab: Lab): Promise<void> {

@@ -1,3 +1,5 @@
+// How `gnt-ha` reads its command line: usage errors, durations, timestamps, and the options of harep.
+
 import assert from 'node:assert/strict';
 import { after, describe, it, test } from 'node:test';
 import { CommanderError } from 'commander';

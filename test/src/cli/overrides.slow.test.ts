@@ -1,4 +1,5 @@
 // Pauses in cases that the simulator cannot run. The others are scenarios.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { runAgent } from '../../programs/agent-run.ts';

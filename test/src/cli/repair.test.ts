@@ -1,4 +1,5 @@
 // What `gnt-ha repair` and `gnt-ha harep` print.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as v from 'valibot';
@@ -16,20 +17,20 @@ const PENDING = `${P}pending:failover:id-1:${SINCE}:17`;
 
 /** By default an instance has the name web1 and needs a failover. */
 function facts(given: readonly Partial<RepairInstance>[], rest: Partial<RepairFacts> = {}): RepairFacts {
-  const instances = given.map((one) => instance('web1', one));
+  const instances = given.map((changes) => instance('web1', changes));
   return clusterOf(instances, rest);
 }
 
 /** Returns the view of these facts, and checks it against the documented JSON shape. */
 function view(...given: Parameters<typeof facts>): RepairView {
-  const known = facts(...given);
-  const shown = repairView(planned(known), known);
+  const repairFacts = facts(...given);
+  const shown = repairView(planned(repairFacts), repairFacts);
   v.parse(REPAIR_STATUS_SHAPE, JSON.parse(JSON.stringify(shown)));
   return shown;
 }
 
-function untilMsOf(one: RepairView['instances'][number] | undefined): number | undefined {
-  return one?.policy.kind === 'suspended' ? one.policy.untilMs : assert.fail('not suspended');
+function untilMsOf(listed: RepairView['instances'][number] | undefined): number | undefined {
+  return listed?.policy.kind === 'suspended' ? listed.policy.untilMs : assert.fail('not suspended');
 }
 
 describe('the status of repairs', () => {
@@ -56,24 +57,24 @@ describe('the status of repairs', () => {
   });
 
   it('shows since when a repair is pending, and its running jobs', () => {
-    const [one] = view([{ tags: [PENDING] }], { jobs: [job(17, { status: 'unfinished' })] }).instances;
+    const [listed] = view([{ tags: [PENDING] }], { jobs: [job(17, { status: 'unfinished' })] }).instances;
     assert.deepEqual(
-      [one?.state, one?.sinceMs, one?.jobs, one?.unfinished, one?.waitsFor],
+      [listed?.state, listed?.sinceMs, listed?.jobs, listed?.unfinished, listed?.waitsFor],
       ['pending', SINCE * 1_000, [17], [17], 'its own job'],
     );
   });
 
   it('shows the job of another program that a repair waits for', () => {
     const tag = `${P}pending:failover:id-1:${SINCE}:`;
-    const [one] = view([{ tags: [tag] }], { jobs: [job(9, { status: 'unfinished' })] }).instances;
-    assert.deepEqual([one?.jobs, one?.unfinished, one?.waitsFor], [[], [9], 'another job']);
+    const [listed] = view([{ tags: [tag] }], { jobs: [job(9, { status: 'unfinished' })] }).instances;
+    assert.deepEqual([listed?.jobs, listed?.unfinished, listed?.waitsFor], [[], [9], 'another job']);
   });
 
   it('shows until when an instance is suspended, and on which object the tag is', () => {
     const until = NOW + 3_600;
     const shown = view([{}], { clusterTags: [FAILOVER, `${P}suspend:${until}`] });
-    const [one] = shown.instances;
-    assert.deepEqual([one?.state, untilMsOf(one)], ['suspended', until * 1_000]);
+    const [listed] = shown.instances;
+    assert.deepEqual([listed?.state, untilMsOf(listed)], ['suspended', until * 1_000]);
     assert.match(repairStatusText(shown), /suspended until 2023-11-14T23:13:20Z \(cluster\)/);
     const [forEver] = view([{ tags: [`${P}suspend`] }]).instances;
     assert.deepEqual([forEver?.state, untilMsOf(forEver)], ['suspended', undefined]);
@@ -82,9 +83,9 @@ describe('the status of repairs', () => {
   it('shows FAILED, the time and the jobs if a repair has failed and needs an administrator', () => {
     const tag = `${P}result:failover:id-1:${SINCE}:failure:17+18`;
     const shown = view([{ tags: [tag] }], { clusterTags: [FAILOVER] });
-    const [one] = shown.instances;
+    const [listed] = shown.instances;
     assert.deepEqual(
-      [one?.state, one?.sinceMs, one?.jobs, one?.waitsFor],
+      [listed?.state, listed?.sinceMs, listed?.jobs, listed?.waitsFor],
       ['failed', SINCE * 1_000, [17, 18], 'an administrator'],
     );
     assert.match(
@@ -161,8 +162,8 @@ const EVENTS: readonly (readonly [what: string, event: RepairEvent, text: string
 ];
 
 describe('the output during a repair round', () => {
-  for (const [what, event, text] of EVENTS) {
-    it(`has ${text === undefined ? 'no text' : 'a line'} for ${what}, and the documented JSON`, () => {
+  for (const [title, event, text] of EVENTS) {
+    it(`has ${text === undefined ? 'no text' : 'a line'} for ${title}, and the documented JSON`, () => {
       assert.equal(eventText(event), text);
       const line = eventJson(event);
       assert.equal(line.indexOf('\n'), line.length - 1);
@@ -201,8 +202,8 @@ describe("harep's table", () => {
 
   it('counts a repair that has just ended by its result', () => {
     const pending = record('pending:failover:ID:17');
-    const done = { ...HEALTHY, tags: [pending] };
-    assert.deepEqual(counted([done], { jobs: [job(17, { status: 'success' })] }), ['Healthy: 1']);
+    const repaired = { ...HEALTHY, tags: [pending] };
+    assert.deepEqual(counted([repaired], { jobs: [job(17, { status: 'success' })] }), ['Healthy: 1']);
     const failed = { tags: [record('pending:failover:ID:15+16+17')] };
     const jobs = [15, 16, 17].map((id) => job(id, { status: 'failed' }));
     assert.deepEqual(counted([failed], { jobs }), ['Failure: 1']);

@@ -1,4 +1,5 @@
 // Texts of `gnt-ha history` and `gnt-ha why`.
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -74,14 +75,14 @@ test('each rule for the state of a node says something different, except for "on
   assert.equal(new Set(texts.map(([, text]) => text)).size, texts.length);
 });
 
-for (const [what, type, changes] of [
+for (const [title, type, changes] of [
   ['a node that has rejoined', 'ReadmitRule', CHANGES_READMIT],
   ['a node that was shut down', 'DrainRule', CHANGES_DRAIN],
 ] as const) {
-  test(`each rule for ${what} says what would change the decision, and is documented`, () => {
+  test(`each rule for ${title} says what would change the decision, and is documented`, () => {
     const rules = Object.keys(changes);
-    const own = membersOf(type);
-    assert.ok(own.length > 5 && own.every((rule) => rules.includes(rule)), own.join(' '));
+    const members = membersOf(type);
+    assert.ok(members.length > 5 && members.every((rule) => rules.includes(rule)), members.join(' '));
     assert.ok(Object.values(changes).every((text) => text.length > 10));
     const heading = type === 'ReadmitRule' ? '\n## The node is back' : '\n## The node was shut down';
     const table = WHY.split(heading)[1]?.split('\n## ')[0] ?? '';

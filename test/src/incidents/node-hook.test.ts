@@ -1,3 +1,5 @@
+// The hook on a node runs real diagnose scripts and repair commands, also broken and unsafe ones.
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -75,8 +77,8 @@ const BROKEN: Readonly<Record<string, readonly [string, RegExp]>> = {
   'reports too much': [`printf '{"status":"evacuate","x":"%016000d"}' 0`, /^disks reported more than 16000/],
 };
 
-for (const [what, [text, problem]] of Object.entries(BROKEN))
-  onMachine(`a diagnose script that ${what} is a problem, not a fault of the node`, async (machine) => {
+for (const [flaw, [text, problem]] of Object.entries(BROKEN))
+  onMachine(`a diagnose script that ${flaw} is a problem, not a fault of the node`, async (machine) => {
     script(machine, `${DIAGNOSE}/disks`, text);
     if (text === '') machine.put(`${DIAGNOSE}/disks`, '#!/no/such/interpreter\n');
     script(machine, `${DIAGNOSE}/memory`, REPORT);
@@ -116,8 +118,8 @@ const UNSAFE: Readonly<Record<string, (path: string) => void>> = {
   },
 };
 
-for (const [what, spoil] of Object.entries(UNSAFE))
-  onMachine(`a command ${what} is not run, and the answer says so`, async (machine) => {
+for (const [flaw, spoil] of Object.entries(UNSAFE))
+  onMachine(`a command ${flaw} is not run, and the answer says so`, async (machine) => {
     for (const folder of [DIAGNOSE, REPAIR]) {
       script(machine, `${folder}/disks`, `echo >>$GANETI_HA_ROOT/runs; ${REPORT}`);
       spoil(`${machine.root}${folder}/disks`);

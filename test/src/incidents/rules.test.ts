@@ -1,3 +1,5 @@
+// The next step for a node that reports a fault, in rare cases.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
@@ -69,7 +71,7 @@ function decideFor(given: Given): IncidentDecision | undefined {
 function stepOf(given: Given): unknown {
   const step = decideFor(given)?.step;
   if (step?.kind !== 'tag') return step?.kind;
-  return [step.outcome, step.flag, step.set, step.remove].filter((one) => one !== undefined);
+  return [step.outcome, step.flag, step.set, step.remove].filter((part) => part !== undefined);
 }
 
 const READY = formatFinalTag('repairready', ID);
@@ -146,5 +148,5 @@ describe('a node', () => {
     ],
     ['that is offline is not asked any more', { state: 'offline', reports: [report('evacuate')] }, undefined],
   ];
-  for (const [what, given, step] of cases) it(what, () => assert.deepEqual(stepOf(given), step));
+  for (const [title, given, step] of cases) it(title, () => assert.deepEqual(stepOf(given), step));
 });

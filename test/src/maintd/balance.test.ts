@@ -1,17 +1,18 @@
+// The settings of balancing, when hbal runs and with which arguments, and what becomes of its failures.
+
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import { luxiSocket } from '../../../src/ganeti/luxi.ts';
+import { type BalancingResult, balance } from '../../../src/maintd/balance.ts';
 import {
   type BalanceSettings,
   type BalancingFacts,
   type BalancingPlan,
-  type BalancingResult,
-  balance,
   balanceSettings,
   planBalancing,
-} from '../../../src/maintd/balance.ts';
+} from '../../../src/maintd/rules.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import type { ClusterOpcode } from '../../luxi-cluster/opcode.ts';
 import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
@@ -236,8 +237,8 @@ function balancing(
       names.map((name) => movable(name)),
       { nowMs: Date.now() },
     );
-    const known = { settings: SETTINGS, facts, plan: planned(facts), lastMs: 0 };
-    await body(luxid, (env = real) => balance(env, SOCKET, known), real);
+    const input = { settings: SETTINGS, facts, plan: planned(facts), lastMs: 0 };
+    await body(luxid, (env = real) => balance(env, SOCKET, input), real);
   });
 }
 

@@ -1,3 +1,5 @@
+// The steps of a maintenance and of a rehearsal, the order of the nodes, and the tags of incidents.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
@@ -121,9 +123,9 @@ describe('the end of a maintenance', () => {
       ['web starts again'],
     ],
   ];
-  for (const [title, one, expected] of cases)
+  for (const [title, web, expected] of cases)
     it(title, () => {
-      const reported = stepsOf(decideOff, { ...FACTS, node, instances: [one] });
+      const reported = stepsOf(decideOff, { ...FACTS, node, instances: [web] });
       assert.deepEqual(reported, [...before, ...expected, ...after]);
     });
 
@@ -138,28 +140,28 @@ describe('the end of a maintenance', () => {
 });
 
 describe('a rolling maintenance', () => {
-  const done = rollingTag('done', 'run');
+  const doneTag = rollingTag('done', 'run');
   const master = { name: 'h1', tags: [], isMaster: true };
-  const other = { name: 'h2', tags: [], isMaster: false };
+  const regular = { name: 'h2', tags: [], isMaster: false };
 
   it('visits the master last', () => {
-    assert.equal(chooseNext([master, other], 'run'), other);
-    assert.equal(chooseNext([master, { ...other, tags: [done] }], 'run'), master);
+    assert.equal(chooseNext([master, regular], 'run'), regular);
+    assert.equal(chooseNext([master, { ...regular, tags: [doneTag] }], 'run'), master);
   });
 
   it('ends when all nodes are done', () => {
-    const nodes = [master, other].map((node) => ({ ...node, tags: [done] }));
+    const nodes = [master, regular].map((node) => ({ ...node, tags: [doneTag] }));
     assert.equal(chooseNext(nodes, 'run'), undefined);
     assert.equal(typeof chooseNext(nodes, 'another command'), 'object');
   });
 
   it('goes on with the node that it has begun', () => {
     const begun = { ...master, tags: [maintenanceTag, rollingTag('rolling', 'run')] };
-    assert.equal(chooseNext([other, begun], 'run'), begun);
+    assert.equal(chooseNext([regular, begun], 'run'), begun);
   });
 
   it('does not begin while another node is in maintenance', () => {
-    assert.match(String(chooseNext([master, { ...other, tags: [maintenanceTag] }], 'run')), /^h2 is in/);
+    assert.match(String(chooseNext([master, { ...regular, tags: [maintenanceTag] }], 'run')), /^h2 is in/);
   });
 });
 
@@ -218,8 +220,8 @@ describe('the tags of an incident', () => {
 });
 
 it('the most severe open incident decides how instances leave the node', () => {
-  const other = formatOpenTag({ uuid: ID.replace('0', '1'), action: 'evacuate', since: 1 });
-  assert.equal(findEvacuation([other]), 'evacuate');
-  assert.equal(findEvacuation([other, OPEN]), 'evacuate-failover');
+  const milder = formatOpenTag({ uuid: ID.replace('0', '1'), action: 'evacuate', since: 1 });
+  assert.equal(findEvacuation([milder]), 'evacuate');
+  assert.equal(findEvacuation([milder, OPEN]), 'evacuate-failover');
   assert.equal(findEvacuation([formatFinalTag('repairready', ID)]), undefined);
 });

@@ -1,3 +1,5 @@
+// The HTTP answers of the maintenance daemon, and what its page shows.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { HttpAnswer } from '../../../src/env/http-server.ts';
@@ -145,8 +147,8 @@ describe('the page shows', () => {
   });
 
   it('only the most important of hundreds of instances', () => {
-    const [one = assert.fail('none')] = viewOf().instances;
-    const many = Array.from({ length: 300 }, (_, index) => ({ ...one, instance: `web${index}` }));
+    const [plan = assert.fail('none')] = viewOf().instances;
+    const many = Array.from({ length: 300 }, (_, index) => ({ ...plan, instance: `web${index}` }));
     const shown = textOf(viewOf({ instances: many }));
     assert.match(shown, /\nweb49\n[\s\S]*\nand 250 more\n/);
     assert.doesNotMatch(shown, /\nweb50\n/);

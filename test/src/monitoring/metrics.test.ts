@@ -1,3 +1,5 @@
+// The values of the metrics, and their format for Prometheus.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
@@ -27,16 +29,17 @@ function parse(text: string): Readonly<Record<string, number>> {
       assert.equal(name, family, line);
       continue;
     }
-    const [, of = '', labels = '', value = ''] = SAMPLE.exec(line) ?? assert.fail(`not valid: ${line}`);
-    assert.equal(of, family, 'the samples of a metric follow its type');
+    const [, metricName = '', labels = '', value = ''] =
+      SAMPLE.exec(line) ?? assert.fail(`not valid: ${line}`);
+    assert.equal(metricName, family, 'the samples of a metric follow its type');
     const used = [...labels.matchAll(/([a-z_]+)="/g)].map(([, label = '']) => label);
-    const allowed = ['cluster', ...(METRICS.find((metric) => metric.name === of)?.labels ?? [])];
+    const allowed = ['cluster', ...(METRICS.find((metric) => metric.name === metricName)?.labels ?? [])];
     assert.deepEqual(
       used.filter((label) => !allowed.includes(label)),
       [],
       'the table names each label',
     );
-    const key = `${of} ${labels.replace(/^cluster="(?:[^"\\]|\\.)*",?/, '')}`.trim();
+    const key = `${metricName} ${labels.replace(/^cluster="(?:[^"\\]|\\.)*",?/, '')}`.trim();
     assert.ok(!(key in series), `twice: ${line}`);
     series[key] = Number(value);
   }
@@ -63,7 +66,7 @@ const PLACEMENT: Placement = {
 };
 
 /** A cluster of the nodes a, b and c, as its master `a` sees it. */
-function seen(changes: SnapshotChanges = {}, rest: Partial<ClusterView> = {}): ClusterView {
+function clusterView(changes: SnapshotChanges = {}, rest: Partial<ClusterView> = {}): ClusterView {
   const snapshot = snapshotOf(changes);
   const { answer } = snapshot.cluster;
   assert.ok(answer.kind === 'ok');
@@ -113,15 +116,15 @@ function print(view: ClusterView): Readonly<Record<string, number>> {
 
 /** Asserts that these series have these values. Undefined: the series must be missing. */
 function assertHas(
-  found: Readonly<Record<string, number>>,
+  series: Readonly<Record<string, number>>,
   expected: Readonly<Record<string, number | undefined>>,
 ): void {
-  assert.deepEqual(Object.fromEntries(Object.keys(expected).map((key) => [key, found[key]])), expected);
+  assert.deepEqual(Object.fromEntries(Object.keys(expected).map((key) => [key, series[key]])), expected);
 }
 
 describe('the metrics of the cluster', () => {
   it('say that all is well', () => {
-    assertHas(print(seen()), {
+    assertHas(print(clusterView()), {
       ganeti_ha_observed_timestamp_seconds: NOW / 1_000,
       ganeti_ha_quorum: 1,
       ganeti_ha_tolerable_failures: 1,
@@ -139,7 +142,7 @@ describe('the metrics of the cluster', () => {
   });
 
   it('say which node waits to be marked offline, and why', () => {
-    assertHas(print(seen({ state: 'lost unfenced' })), {
+    assertHas(print(clusterView({ state: 'lost unfenced' })), {
       'ganeti_ha_node_state node="b",state="lost"': 1,
       'ganeti_ha_node_state node="b",state="member"': undefined,
       'ganeti_ha_node_blocked node="b",code="GNH303",reason="node lost but not fenced"': 1,
@@ -155,7 +158,7 @@ describe('the metrics of the cluster', () => {
       { id: 'endless', ...pause, untilMs: undefined },
       { id: 'old', ...pause, untilMs: NOW - 60_000 },
     ];
-    assertHas(print(seen({ overrides: { kind: 'known', pauses, releases: [] } })), {
+    assertHas(print(clusterView({ overrides: { kind: 'known', pauses, releases: [] } })), {
       ganeti_ha_pauses: 2,
       'ganeti_ha_pause_end_timestamp_seconds pause="short"': (NOW + 60_000) / 1_000,
       'ganeti_ha_pause_end_timestamp_seconds pause="endless"': undefined,
@@ -166,31 +169,34 @@ describe('the metrics of the cluster', () => {
     const entries = [
       { at: NOW - 1_000, trigger: 'monitor', event: 'mass-failure', state: 'on', blocked: ['b'] } as const,
     ];
-    assertHas(print(seen({ entries })), { ganeti_ha_offline_limit: 1, ganeti_ha_offline_remaining: 0 });
+    assertHas(print(clusterView({ entries })), {
+      ganeti_ha_offline_limit: 1,
+      ganeti_ha_offline_remaining: 0,
+    });
   });
 
   it('have the newest event of each kind', () => {
     const event = { trigger: 'monitor', event: 'problem', code: 'GNH303', text: '' } as const;
     const taken = { trigger: 'start', event: 'master-taken', from: 'b', to: 'a', text: '', at: NOW } as const;
     const events = [...[5_000, 1_000].map((ago) => ({ ...event, at: NOW - ago })), taken];
-    assertHas(print(seen({}, { events })), {
+    assertHas(print(clusterView({}, { events })), {
       'ganeti_ha_last_event_timestamp_seconds event="problem",code="GNH303"': NOW / 1_000 - 1,
       'ganeti_ha_last_event_timestamp_seconds event="master-taken",node="a"': NOW / 1_000,
     });
   });
 
   it('are missing on other nodes if only the master knows them', () => {
-    const found = Object.keys(print(seen({ onMaster: false, state: 'lost unfenced' })));
+    const series = Object.keys(print(clusterView({ onMaster: false, state: 'lost unfenced' })));
     const masters = METRICS.filter(({ knownBy }) => knownBy !== 'node').map(({ name }) => name);
     assert.deepEqual(
-      found.filter((key) => masters.includes(key.split(' ')[0] ?? '')),
+      series.filter((key) => masters.includes(key.split(' ')[0] ?? '')),
       [],
     );
-    assert.ok(found.includes('ganeti_ha_quorum'));
+    assert.ok(series.includes('ganeti_ha_quorum'));
   });
 
   it('are missing, not zero, if Pacemaker does not answer', () => {
-    const view = seen();
+    const view = clusterView();
     const answer = { kind: 'unavailable', message: 'crm_mon hangs' } as const;
     const snapshot = { ...view.snapshot, cluster: { ...view.snapshot.cluster, answer } };
     const overrides = { kind: 'unknown', message: 'cibadmin hangs' } as const;

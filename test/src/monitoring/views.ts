@@ -1,3 +1,5 @@
+// Views of the maintenance daemon for the tests of the page and the metrics.
+
 import type { MaintenanceView } from '../../../src/monitoring/daemon-view.ts';
 import { summarizePass } from '../../../src/repair/summary.ts';
 import type { Incident } from '../../../src/state/incident-tags.ts';

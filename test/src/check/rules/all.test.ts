@@ -1,13 +1,10 @@
+// Each fault of a healthy cluster changes the right lines of `gnt-ha check`, and no others.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { AgentSetup, DeviceSetup } from '../../../../src/check/read-cib.ts';
-import { assessReadiness } from '../../../../src/check/rules/all.ts';
-import type {
-  Answer,
-  MasterFacts,
-  ReadinessFacts,
-  ReadinessStatus,
-} from '../../../../src/check/rules/finding.ts';
+import { answerQuestions } from '../../../../src/check/rules/all.ts';
+import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { NodeReport } from '../../../../src/ganeti/noded.ts';
 import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
@@ -15,7 +12,7 @@ import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import { goneNode } from '../../cluster/rules/gone.ts';
 import { NOW, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 
-type Changes = Partial<ReadinessFacts>;
+type Changes = Partial<CheckFacts>;
 
 const NODES = ['a', 'b', 'c'];
 const DAY_MS = 86_400_000;
@@ -49,7 +46,7 @@ const DEVICES: readonly DeviceSetup[] = NODES.map((node) => ({
   monitored: true,
 }));
 
-const SETUP: NonNullable<ReadinessFacts['setup']> = {
+const SETUP: NonNullable<CheckFacts['setup']> = {
   agents: AGENTS,
   constraints: { colocation: true, order: 'optional', candidates: true, manualFailover: true },
   devices: DEVICES,
@@ -74,7 +71,7 @@ const MASTER: MasterFacts = {
 const PLACEMENT = { instances: [instance('ganeti-node', NODES), instance('ganeti-master', ['a'])], bans: [] };
 
 /** A healthy cluster of three nodes, asked by its master `a`. */
-const HEALTHY: ReadinessFacts = {
+const HEALTHY: CheckFacts = {
   snapshot: withState({}),
   placement: PLACEMENT,
   roleHolders: ['a'],
@@ -87,7 +84,7 @@ const HEALTHY: ReadinessFacts = {
   master: MASTER,
 };
 
-type State = Extract<ReadinessFacts['snapshot']['cluster']['answer'], { kind: 'ok' }>['state'];
+type State = Extract<CheckFacts['snapshot']['cluster']['answer'], { kind: 'ok' }>['state'];
 
 function withState(changes: Partial<State>): ReturnType<typeof snapshotOf> {
   const snapshot = snapshotOf();
@@ -155,7 +152,7 @@ const PROMOTABLE = setup({
 });
 
 /** One change of the healthy cluster, the resulting status, and the only questions that get it in place of OK. */
-const CASES: readonly [string, Changes, ReadinessStatus, string?][] = [
+const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['no change', {}, 'ok'],
   ['a remote node', REMOTE, 'ok'],
   ['a remote node without a connection', withRemote(false), 'failed', 'names'],
@@ -228,10 +225,10 @@ const CASES: readonly [string, Changes, ReadinessStatus, string?][] = [
   ],
 ];
 
-describe('the readiness of a cluster', () => {
-  for (const [what, changes, expected, questions] of CASES)
-    it(`is ${expected} with ${what}`, () => {
-      const bad = assessReadiness({ ...HEALTHY, ...changes }).results.filter(({ status }) => status !== 'ok');
+describe('the check of a cluster', () => {
+  for (const [title, changes, expected, questions] of CASES)
+    it(`is ${expected} with ${title}`, () => {
+      const bad = answerQuestions({ ...HEALTHY, ...changes }).results.filter(({ status }) => status !== 'ok');
       assert.deepEqual(bad.map(({ id }) => id).sort(), questions?.split(' ').sort() ?? []);
       for (const { id, status } of bad) assert.equal(status, expected, id);
     });
@@ -239,7 +236,7 @@ describe('the readiness of a cluster', () => {
   it('has no good answer about Pacemaker while Pacemaker does not answer', () => {
     const snapshot = snapshotOf();
     const answer = { kind: 'unavailable', message: 'no answer in time' } as const;
-    const { status, results } = assessReadiness({
+    const { status, results } = answerQuestions({
       ...HEALTHY,
       placement: undefined,
       roleHolders: undefined,
@@ -249,18 +246,18 @@ describe('the readiness of a cluster', () => {
     });
     assert.equal(status, 'unknown');
     const asked = ['fencing-enabled', 'fencing-device', 'agents', 'quorum', 'names', 'master', 'successor'];
-    for (const { id, status: one } of results) if (asked.includes(id)) assert.equal(one, 'unknown', id);
+    for (const { id, status: result } of results) if (asked.includes(id)) assert.equal(result, 'unknown', id);
   });
 
   it('names the questions that only the master can answer', () => {
-    const { status, onlyOnMaster } = assessReadiness({ ...HEALTHY, master: undefined });
+    const { status, onlyOnMaster } = answerQuestions({ ...HEALTHY, master: undefined });
     assert.equal(status, 'ok');
     assert.ok(onlyOnMaster.includes('resources'));
   });
 
   it('keeps the DRBD options of the administrator, but nothing that a shell would run', () => {
     const remedyFor = (options: string): string | undefined =>
-      assessReadiness({ ...HEALTHY, ...drbd(options) }).results.find(({ id }) => id === 'drbd-split-brain')
+      answerQuestions({ ...HEALTHY, ...drbd(options) }).results.find(({ id }) => id === 'drbd-split-brain')
         ?.remedy;
     assert.match(remedyFor('--max-buffers 8000') ?? '', /'--max-buffers 8000 --after-sb-1pri disconnect'$/);
     assert.match(remedyFor("x'; reboot '") ?? '', /net-custom='--after-sb-1pri disconnect'$/);

@@ -1,3 +1,5 @@
+// Which node changes Ganeti's hooks refuse, what they advise, and when a removed member leaves.
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
@@ -58,12 +60,12 @@ it('there is an advice only if Ganeti and Pacemaker have different nodes', () =>
 
 const UP = { online: true, shutdown: false };
 
-for (const [what, other, inService, maintenanceMode, expected] of [
+for (const [title, thirdNode, inService, maintenanceMode, expected] of [
   ['leaves a healthy cluster', UP, 3, false, true],
   ['stays while another node is down', { ...UP, online: false }, 3, false, false],
   ['stays while another node shuts down', { ...UP, shutdown: true }, 3, false, false],
   ['stays while Pacemaker has another removed node', UP, 2, false, false],
   ['stays in maintenance mode', UP, 3, true, false],
 ] as const)
-  it(`a removed member ${what}`, () =>
-    assert.equal(mayLeave({ nodes: [UP, UP, other], maintenanceMode }, inService), expected));
+  it(`a removed member ${title}`, () =>
+    assert.equal(mayLeave({ nodes: [UP, UP, thirdNode], maintenanceMode }, inService), expected));

@@ -1,3 +1,5 @@
+// What `gnt-ha setup` plans: members, remote nodes, and Pacemaker's configuration.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { parseXml, type XmlElement } from '../../../../src/pacemaker/tools.ts';
@@ -269,7 +271,7 @@ describe('the setup that a hook starts', () => {
     assert.equal(planNodesOnly(facts({ h1: up, h2: up, h3: { isRunning: false } })).kind, 'planned');
   });
 
-  for (const [what, given] of [
+  for (const [title, given] of [
     ['keeps a longer token', edited('totem {', 'totem {\n  token: 9000')],
     ['keeps another address of a link', edited('198.51.100.2', '203.0.113.2')],
     ['changes only one member', facts({ h1: up, h3: {} })],
@@ -277,12 +279,12 @@ describe('the setup that a hook starts', () => {
     ['starts no Pacemaker that was stopped', facts({ h1: up, h2: { ...up, isRunning: false }, h3: {} })],
     ['changes nothing while a node is offline', facts({ h1: up, h2: undefined, h3: {} }, ['h2.lab.test'])],
   ] as const)
-    it(what, () => assert.equal(planNodesOnly(given).kind, 'refused'));
+    it(title, () => assert.equal(planNodesOnly(given).kind, 'refused'));
 
   const configured = (...all: readonly Record<string, string>[]): string =>
     fencingConfiguration(all.map((options, index) => ({ node: `h${index}`, agent: 'fence_x', options })));
 
-  for (const [what, xml, options] of [
+  for (const [title, xml, options] of [
     [
       'copies fence devices that are alike',
       configured({ a: '1', pcmk_delay_base: '5s' }, { a: '1' }),
@@ -292,7 +294,7 @@ describe('the setup that a hook starts', () => {
     ['copies no single device', configured({ ip: '1' }), undefined],
     ['copies nothing while fencing is off', configured({}, {}).replace('"true"', '"false"'), undefined],
   ] as const)
-    it(what, async () =>
+    it(title, async () =>
       assert.deepEqual(deviceFor(readOwnDevices(await parseXml(xml)), 'new')?.options, options),
     );
 

@@ -1,0 +1,216 @@
+// Reads the settings of balancing from the cluster tags, and decides when hbal runs and what it may move.
+
+import { describeUnusedTag } from '../cluster/rules/settings.ts';
+import type { RepairFacts, RepairInstance, RepairPlan } from '../repair/facts.ts';
+import { groupOnlineNodes, STORAGE } from '../repair/rules/diagnose.ts';
+import { createPolicyLookup } from '../repair/rules/policy.ts';
+import { readRepairTagState } from '../repair/tags.ts';
+
+export interface BalanceSettings {
+  /** hbal moves an instance only if this lowers the score of its node group by more than the threshold. */
+  readonly threshold: number;
+  /** Seconds from the end of one balancing to the next one. */
+  readonly intervalSeconds: number;
+  /** Whether DRBD instances may get new secondary nodes. This copies their disks. */
+  readonly diskMoves: boolean;
+  /** Where hbal gets the CPU load from. Undefined: it compares only memory, disks and virtual CPUs. */
+  readonly load: 'mond' | 'mond-xen' | undefined;
+}
+
+const PREFIX = 'ocf:balance:';
+
+/** Tags without a number, and the tag that overrides each of them. */
+const FLAGS: ReadonlyMap<string, string | undefined> = new Map([
+  ['on', 'off'],
+  ['off', undefined],
+  ['disk-moves', undefined],
+  // Without the data of Xen, hbal would see only the load of its management domain.
+  ['load:mond', 'load:mond-xen'],
+  ['load:mond-xen', undefined],
+]);
+
+const NUMBERS = {
+  /** The default of Ganeti's former maintenance daemon, ten times that of hbal. Small gains are not worth a move. */
+  threshold: { fallback: 0.1, min: 0.01, max: 1_000 },
+  /** MonD reports the average load of ten minutes. Before that, it does not show what the last moves changed. */
+  interval: { fallback: 600, min: 600, max: 86_400 },
+} as const;
+
+type NumberName = keyof typeof NUMBERS;
+
+const NUMBER_NAMES = ['threshold', 'interval'] as const satisfies readonly NumberName[];
+
+/**
+ * Reads the settings from the cluster tags. Undefined: balancing is off, as it is without any tag. If tags contradict
+ * each other, the one that moves fewer instances counts. There is one warning for each tag without effect.
+ */
+export function balanceSettings(clusterTags: readonly string[]): {
+  readonly settings: BalanceSettings | undefined;
+  readonly warnings: readonly string[];
+} {
+  const ownWords = clusterTags.filter((tag) => tag.startsWith(PREFIX)).map((tag) => tag.slice(PREFIX.length));
+  const words = new Set(ownWords.sort());
+  const warnings = [...words].flatMap((word) => {
+    const why = findFault(word, words);
+    return why === undefined ? [] : [describeUnusedTag(PREFIX + word, why)];
+  });
+  if (!words.has('on') || words.has('off')) return { settings: undefined, warnings };
+  const settings: BalanceSettings = {
+    threshold: findLargest(words, 'threshold') ?? NUMBERS.threshold.fallback,
+    intervalSeconds: findLargest(words, 'interval') ?? NUMBERS.interval.fallback,
+    diskMoves: words.has('disk-moves'),
+    load: words.has('load:mond-xen') ? 'mond-xen' : words.has('load:mond') ? 'mond' : undefined,
+  };
+  return { settings, warnings };
+}
+
+/** Returns why a tag has no effect. Undefined if it has one. */
+function findFault(word: string, words: ReadonlySet<string>): string | undefined {
+  const name = NUMBER_NAMES.find((candidate) => word.startsWith(`${candidate}:`));
+  if (name === undefined) {
+    const stronger = FLAGS.get(word);
+    if (stronger !== undefined && words.has(stronger)) return `, because ${PREFIX}${stronger} is set`;
+    return FLAGS.has(word) ? undefined : ': it is not known';
+  }
+  const { min, max } = NUMBERS[name];
+  const number = readNumber(word, name);
+  if (number === undefined) return `: it needs a number from ${min} to ${max}`;
+  const largest = findLargest(words, name);
+  return number === largest ? undefined : `, because ${PREFIX}${name}:${largest} is larger`;
+}
+
+/** The larger threshold and the longer interval move fewer instances. */
+function findLargest(words: ReadonlySet<string>, name: NumberName): number | undefined {
+  const numbers = [...words].flatMap((word) => readNumber(word, name) ?? []);
+  return numbers.length === 0 ? undefined : Math.max(...numbers);
+}
+
+function readNumber(word: string, name: NumberName): number | undefined {
+  const text = word.startsWith(`${name}:`) ? word.slice(name.length + 1) : '';
+  const number = /^\d{1,5}(?:\.\d{1,4})?$/.test(text) ? Number(text) : 0;
+  return number >= NUMBERS[name].min && number <= NUMBERS[name].max ? number : undefined;
+}
+
+/** Everything that the decision depends on. */
+export interface BalancingFacts {
+  readonly settings: BalanceSettings;
+  /** From the last repair pass. */
+  readonly facts: RepairFacts;
+  /** From the last repair pass. */
+  readonly plan: RepairPlan;
+  /**
+   * When the last balancing ended, in milliseconds since the epoch. Before the first one: when the daemon started. So a
+   * new master first has some time to repair.
+   */
+  readonly lastMs: number;
+  /** Full names of the instances that a job moved or tried to move lately, see `REST_MS` in balance.ts. */
+  readonly moved: ReadonlySet<string>;
+}
+
+export type BalancingPlan =
+  /** hbal balances one node group at a time. Different groups do not affect each other. */
+  | {
+      readonly kind: 'run';
+      readonly runs: readonly { readonly group: string; readonly args: readonly string[] }[];
+    }
+  /** Nothing may be moved now, and why. */
+  | { readonly kind: 'wait'; readonly because: string };
+
+/** Decides whether hbal may run now, and which instances it must not move. Pure. */
+export function planBalancing(input: BalancingFacts): BalancingPlan {
+  const obstacle = findObstacle(input);
+  if (obstacle !== undefined) return { kind: 'wait', because: obstacle };
+  const { settings, facts } = input;
+  const mayMove = createMoveCheck(input);
+  const online = groupOnlineNodes(facts.nodes);
+  const byGroup = Map.groupBy(facts.instances, ({ primary }) => facts.nodes.get(primary)?.group ?? '');
+  const runs = [...facts.groups.values()].flatMap(({ uuid, name }) => {
+    const instances = byGroup.get(uuid) ?? [];
+    const excluded = instances.filter((instance) => !mayMove(instance));
+    const nodes = online.get(uuid)?.length ?? 0;
+    if (nodes < 2 || excluded.length === instances.length) return [];
+    return [{ group: name, args: listArguments(settings, name, nodes, excluded) }];
+  });
+  return runs.length === 0
+    ? { kind: 'wait', because: 'no instance may move to another node now' }
+    : { kind: 'run', runs };
+}
+
+/** Returns why nothing at all may be moved. */
+function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string | undefined {
+  const { nowMs, stopped, jobs } = facts;
+  if (stopped !== undefined) return stopped;
+  const open = plan.instances.find(({ state, action }) => state === 'pending' || action.kind !== 'none');
+  if (open !== undefined) return `the repair of ${open.instance} has not ended`;
+  const busy = jobs.find(({ status, instances }) => status === 'unfinished' && instances.length > 0);
+  if (busy !== undefined) return `job ${busy.id} works on ${busy.instances[0]}`;
+  for (const { name, state, offlineBy } of facts.nodes.values()) {
+    if (state === 'unknown') return `it is not known whether ${name} is up`;
+    // Ganeti still has this node as online, so hbal could move instances to it.
+    if (offlineBy !== undefined) return `job ${offlineBy} marks ${name} offline`;
+    // hbal ignores the load of all nodes if one does not report it. Then it would move other instances than before.
+    if (state === 'offline' && settings.load !== undefined)
+      return `${name} is offline, and hbal needs the load of all nodes`;
+  }
+  // The clock may have been set back.
+  return Math.abs(nowMs - lastMs) < settings.intervalSeconds * 1_000
+    ? `the last balancing, or the start of the daemon, was less than ${settings.intervalSeconds} s ago`
+    : undefined;
+}
+
+/**
+ * Returns a function that says whether hbal may move an instance. hbal itself would also move instances away from
+ * offline and drained nodes, without asking their tags.
+ */
+function createMoveCheck({ facts, moved }: BalancingFacts): (instance: RepairInstance) => boolean {
+  const policyOf = createPolicyLookup(facts);
+  return (instance) => {
+    const { name, template, primary, secondary = primary, tags } = instance;
+    const { failures, unclear } = readRepairTagState(tags);
+    const policy = policyOf(instance).kind;
+    return (
+      template !== 'unknown' &&
+      STORAGE[template] !== 'local' &&
+      [primary, secondary].every((node) => facts.nodes.get(node)?.state === 'online') &&
+      !moved.has(name) &&
+      policy !== 'suspended' &&
+      policy !== 'unclear' &&
+      failures.length === 0 &&
+      unclear.length === 0
+    );
+  };
+}
+
+/** hbal ignores the threshold while the score is higher than this. So this is higher than any score. */
+const MAX_SCORE = 1_000_000;
+
+function listArguments(
+  { threshold, diskMoves, load }: BalanceSettings,
+  group: string,
+  nodes: number,
+  excluded: readonly RepairInstance[],
+): readonly string[] {
+  return [
+    '-L',
+    '-X',
+    '--first-job-group',
+    '-G',
+    group,
+    // Each move uses two nodes, so the first set has at most this many moves. Without this, hbal plans all sets.
+    '-l',
+    String(Math.floor(nodes / 2)),
+    '-g',
+    String(threshold),
+    '--min-gain-limit',
+    String(MAX_SCORE),
+    // So repairs overtake the moves in Ganeti's queue.
+    '--priority',
+    'low',
+    '--reason',
+    'balancing by ganeti-ha',
+    ...(diskMoves ? [] : ['--no-disk-moves']),
+    ...(load === undefined ? [] : ['--mond=yes', '--exit-on-missing-mond-data']),
+    ...(load === 'mond-xen' ? ['--mond-xen'] : []),
+    ...(excluded.length === 0 ? [] : ['--exclude-instances', excluded.map(({ name }) => name).join(',')]),
+  ];
+}
