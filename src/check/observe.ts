@@ -2,7 +2,7 @@
 
 import { X509Certificate } from 'node:crypto';
 import type { Env } from '../env/env.ts';
-import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { askNodeReport, fileSizeOn, type NodeReport } from '../ganeti/noded.ts';
 import { queryDrbdOptions, queryJobSlots } from '../ganeti/queries.ts';
 import { findPacemakerMasters, queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
@@ -64,11 +64,7 @@ async function askAsMaster(
   { dataDir, runDir }: Dirs,
 ): Promise<MasterFacts> {
   const askLuxid = async <T>(use: (call: LuxiCall) => Promise<T>): Promise<Answer<T>> => {
-    const options = {
-      socket: luxiSocket(runDir),
-      connectTimeoutMs: TIMEOUT_MS,
-      requestTimeoutMs: TIMEOUT_MS,
-    };
+    const options = luxiOptions(luxiSocket(runDir), TIMEOUT_MS);
     const result = await withLuxi(env, options, use);
     return result.kind === 'ok' ? { kind: 'known', value: result.value } : toUnknown(result.error);
   };

@@ -3,7 +3,7 @@
 import { Command } from 'commander';
 import type { Env } from '../env/env.ts';
 import { submitJob } from '../ganeti/jobs.ts';
-import { luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { queryTable } from '../ganeti/luxi-table.ts';
 import { removeTags, setTags } from '../ganeti/opcodes.ts';
 import { formatFinalTag, type Incident, readIncidentTags } from '../state/incident-tags.ts';
@@ -56,7 +56,7 @@ async function cancel(env: Env, { node, uuid }: Incident, socket: string, io: Co
     text: `incident cancelled by ${operatorName(env)}`,
     nowMs: env.clock.now(),
   };
-  const options = { socket, connectTimeoutMs: TIMEOUT_MS, requestTimeoutMs: TIMEOUT_MS };
+  const options = luxiOptions(socket, TIMEOUT_MS);
   const result = await withLuxi(env, options, async (call) => {
     const [row] = await queryTable(call, 'node', ['tags'], ['==', 'name', node]);
     const old = readIncidentTags(row?.texts('tags') ?? []).flatMap(({ uuid: id, status, tag }) =>

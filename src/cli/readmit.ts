@@ -8,7 +8,7 @@ import type { Snapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { findLeftoverVolumes } from '../ganeti/config.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
-import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
@@ -63,11 +63,7 @@ export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo):
     io.warn(`Not set online: ${name}. ${why}\n`);
     return false;
   }
-  const luxi = {
-    socket: luxiSocket(options.runDir),
-    connectTimeoutMs: CONNECT_TIMEOUT_MS,
-    requestTimeoutMs: REQUEST_TIMEOUT_MS,
-  };
+  const luxi = luxiOptions(luxiSocket(options.runDir), REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
   const result = await withLuxi(env, luxi, (call) => checkAndSubmit(env, call, snapshot, node, options, io));
   if (result.kind === 'ok') return result.value;
   io.warn(`luxid cannot be used here (${result.error.message}). Not set online: ${name}.\n`);

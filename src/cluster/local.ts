@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.ts';
-import { type LuxiSession, luxiSocket, openLuxi } from '../ganeti/luxi.ts';
+import { type LuxiSession, luxiOptions, luxiSocket, openLuxi } from '../ganeti/luxi.ts';
 import { queryConfigValues } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { Parameters } from '../ocf/call.ts';
@@ -25,11 +25,7 @@ const REQUEST_TIMEOUT_MS = 5_000;
 
 /** For commands: nobody waits long for a luxid that hangs. */
 export function openLocalLuxid(env: Env, { runDir }: Parameters): LuxiSession {
-  return openLuxi(env, {
-    socket: luxiSocket(runDir),
-    connectTimeoutMs: CONNECT_TIMEOUT_MS,
-    requestTimeoutMs: REQUEST_TIMEOUT_MS,
-  });
+  return openLuxi(env, luxiOptions(luxiSocket(runDir), REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS));
 }
 
 /** Returns the snapshot of a pass, without any question to another node. Changes and stores nothing. */

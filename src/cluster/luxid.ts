@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.ts';
 import { pingConfd } from '../ganeti/confd.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
-import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { askClockAndInstances } from '../ganeti/noded.ts';
 import { luxiProblemKind, type Problem } from '../ganeti/probes.ts';
 import {
@@ -52,11 +52,7 @@ export type LuxidAnswer =
 
 /** Asks luxid which node is master and whether the job queue is drained. A healthy luxid answers at once. */
 export async function askLuxid(env: Env, runDir: string, timeoutMs: number): Promise<LuxidAnswer> {
-  const options = {
-    socket: luxiSocket(runDir),
-    connectTimeoutMs: timeoutMs,
-    requestTimeoutMs: timeoutMs,
-  };
+  const options = luxiOptions(luxiSocket(runDir), timeoutMs);
   const answer = await withLuxi(env, options, queryConfigValues);
   if (answer.kind === 'failed') {
     const { failure, message } = answer.error;

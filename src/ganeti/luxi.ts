@@ -185,6 +185,15 @@ export interface LuxiOptions {
   readonly requestTimeoutMs: number;
 }
 
+/** Without `connectTimeoutMs`, connecting may take as long as a request. */
+export function luxiOptions(
+  socket: string,
+  requestTimeoutMs: number,
+  connectTimeoutMs = requestTimeoutMs,
+): LuxiOptions {
+  return { socket, connectTimeoutMs, requestTimeoutMs };
+}
+
 /**
  * Sends one request and returns its result unchecked. Rejects with LuxiError. Several requests can be open on one
  * connection: luxid answers them in order (UDSServer.hs:294). After a timeout or a closed connection all later calls

@@ -3,7 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { needsAutoPromote } from '../ganeti/config.ts';
 import { queryJobsByReason, submitJob } from '../ganeti/jobs.ts';
-import { type LuxiCall, LuxiError, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, LuxiError, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import {
   type JobReason,
   type Opcode,
@@ -74,7 +74,7 @@ export async function reactToFaults(
     before.find(({ uuid, status }) => uuid === incident.uuid && status === incident.status && isEnded(status))
       ?.jobs;
   const ids = incidents.flatMap((incident) => (endedJobs(incident) === undefined ? [incident.uuid] : []));
-  const options = { socket, connectTimeoutMs: TIMEOUT_MS, requestTimeoutMs: TIMEOUT_MS };
+  const options = luxiOptions(socket, TIMEOUT_MS);
   const submit = async (call: LuxiCall) => {
     const refused: string[] = [];
     for (const { node, step } of decisions)

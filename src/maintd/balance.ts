@@ -2,7 +2,7 @@
 
 import type { Env, Outcome } from '../env/env.ts';
 import { type InstanceJob, queryMoves } from '../ganeti/instances.ts';
-import { type LuxiResult, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiResult, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { type BalancingFacts, planBalancing } from './rules.ts';
 
 export type BalancingResult =
@@ -65,7 +65,7 @@ export async function balance(
 }
 
 function loadMoves(env: Env, socket: string): Promise<LuxiResult<readonly InstanceJob[]>> {
-  const options = { socket, connectTimeoutMs: 5_000, requestTimeoutMs: 30_000 };
+  const options = luxiOptions(socket, 30_000, 5_000);
   return withLuxi(env, options, (call) => queryMoves(call, env.clock.now() - REST_MS));
 }
 

@@ -12,7 +12,7 @@ import {
   queryFreeResources,
 } from '../ganeti/instances.ts';
 import { type JobOutcome, queryJobOutcomes, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
-import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { askClock } from '../ganeti/noded.ts';
 import {
@@ -63,11 +63,7 @@ export async function withMaster<T>(
   { env, runDir }: MaintenanceCall,
   use: (call: LuxiCall) => Promise<T>,
 ): Promise<T | string> {
-  const options = {
-    socket: luxiSocket(runDir),
-    connectTimeoutMs: 2_000,
-    requestTimeoutMs: LUXI_TIMEOUT_MS,
-  };
+  const options = luxiOptions(luxiSocket(runDir), LUXI_TIMEOUT_MS, 2_000);
   const result = await withLuxi(env, options, use);
   return result.kind === 'ok' ? result.value : result.error.message;
 }

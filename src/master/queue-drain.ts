@@ -1,7 +1,7 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { QUEUE_DRAINED } from '../env/paths.ts';
-import { type LuxiCall, type LuxiResult, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, type LuxiResult, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { isSameNode } from '../ganeti/names.ts';
 import { queryConfigValues, setQueueDrained } from '../ganeti/queries.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
@@ -177,11 +177,11 @@ function callLuxid<T>(
   timeoutMs: number,
   use: (call: LuxiCall) => Promise<T>,
 ): Promise<LuxiResult<T>> {
-  const options = {
-    socket: luxiSocket(parameters.runDir),
-    connectTimeoutMs: Math.min(CONNECT_TIMEOUT_MS, timeoutMs),
-    requestTimeoutMs: timeoutMs,
-  };
+  const options = luxiOptions(
+    luxiSocket(parameters.runDir),
+    timeoutMs,
+    Math.min(CONNECT_TIMEOUT_MS, timeoutMs),
+  );
   return withLuxi(env, options, use);
 }
 
@@ -249,11 +249,7 @@ export async function findAdminDrains({ env, parameters }: ActionContext): Promi
 export async function restoreAdminDrain(context: ActionContext, published: readonly string[]): Promise<void> {
   if (published.length === 0) return;
   const { env, parameters } = context;
-  const options = {
-    socket: luxiSocket(parameters.runDir),
-    connectTimeoutMs: TIMEOUT_MS,
-    requestTimeoutMs: TIMEOUT_MS,
-  };
+  const options = luxiOptions(luxiSocket(parameters.runDir), TIMEOUT_MS);
   const done = await withLuxi(env, options, async (call) => {
     const { queueDrained } = await queryConfigValues(call);
     if (!queueDrained) await setQueueDrained(call, true);

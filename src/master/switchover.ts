@@ -3,7 +3,7 @@ import { identifyNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { SWITCHOVER_BEGUN } from '../env/paths.ts';
 import { queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
-import { luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { isSameNode } from '../ganeti/names.ts';
 import { fileSizeOn, undrainQueueOn } from '../ganeti/noded.ts';
 import { probeWconfd } from '../ganeti/probes.ts';
@@ -161,11 +161,7 @@ const MAX_JOB_START_MS = 3_000;
  */
 async function awaitRunningJobs(context: ActionContext, deadline: Deadline): Promise<JobWaitResult> {
   const { env, parameters } = context;
-  const options = {
-    socket: luxiSocket(parameters.runDir),
-    connectTimeoutMs: LUXI_TIMEOUT_MS,
-    requestTimeoutMs: LUXI_TIMEOUT_MS,
-  };
+  const options = luxiOptions(luxiSocket(parameters.runDir), LUXI_TIMEOUT_MS);
   const ring = ringIdentity(env);
   let idleSince: number | undefined;
   for (;;) {

@@ -6,7 +6,7 @@ import { resolveSettings } from '../cluster/rules/settings.ts';
 import { type ClusterSnapshot, hasQuorum, nodesWithState, type Snapshot } from '../cluster/rules/snapshot.ts';
 import { readOverrides, WRITE_TIMEOUT_MS } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
-import { luxiSocket, openLuxi } from '../ganeti/luxi.ts';
+import { luxiOptions, luxiSocket, openLuxi } from '../ganeti/luxi.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { Reason } from '../ocf/result.ts';
@@ -63,11 +63,10 @@ export async function runMasterPass(
   request: MasterPassRequest,
 ): Promise<MasterPassReport> {
   const { ssconf, source, lockWaitMs } = request;
-  const luxid = openLuxi(env, {
-    socket: luxiSocket(parameters.runDir),
-    connectTimeoutMs: CONNECT_TIMEOUT_MS,
-    requestTimeoutMs: REQUEST_TIMEOUT_MS,
-  });
+  const luxid = openLuxi(
+    env,
+    luxiOptions(luxiSocket(parameters.runDir), REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS),
+  );
   const worker = { env, source, parameters, simulations, ssconf, luxid };
   try {
     return (await withPassLock(env, lockWaitMs, () => lockedMasterPass(worker, request))) ?? NOTHING_DONE;

@@ -20,7 +20,7 @@ import {
   queryUnfinishedInstanceJobs,
 } from '../ganeti/instances.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
-import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
@@ -420,7 +420,7 @@ export async function loadFreeResources(
     instances.flatMap(({ name, primary }) => (moving.has(name) ? [nodes.get(primary)?.group] : [])),
   );
   const asked = living.filter((name) => groups.has(nodes.get(name)?.group));
-  const options = { socket, connectTimeoutMs: RESOURCES_TIMEOUT_MS, requestTimeoutMs: RESOURCES_TIMEOUT_MS };
+  const options = luxiOptions(socket, RESOURCES_TIMEOUT_MS);
   const answer = await withLuxi(env, options, (call) => queryFreeResources(call, asked));
   return answer.kind === 'ok' ? answer.value : undefined;
 }

@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.ts';
 import { REPAIR_LOCK } from '../env/paths.ts';
 import { queryFailedInstanceJobs } from '../ganeti/instances.ts';
-import { type LuxiCall, type LuxiFailure, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, type LuxiFailure, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { queryConfigValues } from '../ganeti/queries.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
@@ -71,7 +71,7 @@ async function withPlan<T>(
       `${read.file} is ${read.kind}. Nothing was done. Run this on the Ganeti master.`,
     );
   const { ssconf } = read;
-  const options = { socket, connectTimeoutMs: CONNECT_TIMEOUT_MS, requestTimeoutMs: REQUEST_TIMEOUT_MS };
+  const options = luxiOptions(socket, REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
   const done = await withLuxi(env, options, async (call): Promise<T | Refusal> => {
     const snapshot = await observeWith(call, request, ssconf);
     return snapshot.kind === 'refused' ? snapshot : await use(call, snapshot);

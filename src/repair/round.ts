@@ -1,5 +1,5 @@
 import { type JobOutcome, queryJobOutcomes } from '../ganeti/jobs.ts';
-import { withLuxi } from '../ganeti/luxi.ts';
+import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import type { NotSubmitted, PolicySource, RepairJob, RepairRequest, Submitted } from './facts.ts';
 import { CONFIG_RELOAD_MS } from './load.ts';
 import { type Refusal, type RepairPassReport, repairPass } from './pass.ts';
@@ -101,7 +101,7 @@ async function pollJobs(
   { until, pollMs, timeoutMs, stopped }: WaitOptions,
 ): Promise<ReadonlyMap<number, JobOutcome>> {
   if (ids.length === 0) return new Map();
-  const options = { socket, connectTimeoutMs: LUXI_TIMEOUT_MS, requestTimeoutMs: LUXI_TIMEOUT_MS };
+  const options = luxiOptions(socket, LUXI_TIMEOUT_MS);
   const end = env.clock.monotonic() + timeoutMs;
   let stop = false;
   stopped?.then(() => {

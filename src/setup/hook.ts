@@ -7,7 +7,7 @@ import type { Env } from '../env/env.ts';
 import { MASTER_STARTED, SETUP_LOG } from '../env/paths.ts';
 import { hasSystemd } from '../ganeti/daemons.ts';
 import { isAgentSource, queryJobReasons, queryUnfinishedJobs } from '../ganeti/jobs.ts';
-import { type LuxiCall, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { queryCandidatePoolSize, queryNodes } from '../ganeti/queries.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
@@ -37,10 +37,8 @@ export async function runHook(unbounded: Env): Promise<string | undefined> {
     return undefined;
   }
   const socket = luxiSocket('/var/run/ganeti');
-  const result = await withLuxi(
-    env,
-    { socket, connectTimeoutMs: TIMEOUT_MS, requestTimeoutMs: TIMEOUT_MS },
-    (call) => (phase === 'pre' ? checkChange(env, call, node) : notifyPacemaker(env, call, node)),
+  const result = await withLuxi(env, luxiOptions(socket, TIMEOUT_MS), (call) =>
+    phase === 'pre' ? checkChange(env, call, node) : notifyPacemaker(env, call, node),
   );
   return result.kind === 'ok' ? result.value : undefined;
 }
