@@ -5,11 +5,15 @@ import { fenceHelp, fenceMetadata, readLines, readOptions, toSettings } from '..
 
 /** Runs one action of the fence agent. Pacemaker gives no arguments, but writes lines to standard input. */
 export async function main(args: readonly string[]): Promise<void> {
-  const values = args.length > 0 ? readOptions(args) : readLines(await text(process.stdin));
-  if (typeof values === 'object' && values.help !== undefined) return print(fenceHelp());
-  if (typeof values === 'object' && values.version !== undefined) return print(`${project.version}\n`);
-  const settings = typeof values === 'string' ? values : toSettings(values);
-  if (typeof settings === 'string') return fail(`${settings}. Nothing was done.`);
+  const input =
+    args.length > 0
+      ? readOptions(args)
+      : ({ kind: 'ok', values: readLines(await text(process.stdin)) } as const);
+  if (input.kind === 'ok' && input.values.help !== undefined) return print(fenceHelp());
+  if (input.kind === 'ok' && input.values.version !== undefined) return print(`${project.version}\n`);
+  const parsed = input.kind === 'ok' ? toSettings(input.values) : input;
+  if (parsed.kind === 'failed') return fail(`${parsed.message}. Nothing was done.`);
+  const { settings } = parsed;
   if (settings.action === 'metadata') return print(fenceMetadata());
   const { realEnv } = await import('../src/env/real.ts');
   const { fence } = await import('../src/fencing/fence.ts');

@@ -17,7 +17,7 @@ import {
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { readRepairState } from '../state/repair-state.ts';
-import { isNodeStarted, runStateProblem } from '../state/run-state.ts';
+import { checkRunStateReadable, isNodeStarted } from '../state/run-state.ts';
 
 const NO_PROBLEMS: DaemonProblems = { optional: [] };
 
@@ -52,11 +52,11 @@ const MARGIN_MS = 4_000;
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, parameters, simulations } = context;
   const deadline = deadlineIn(env.clock, call.timeoutMs, MARGIN_MS);
-  const problem = runStateProblem(env);
-  if (problem !== undefined) {
+  const readable = checkRunStateReadable(env);
+  if (readable.kind === 'failed') {
     return actionFailure(
       'GNH008',
-      `The run state cannot be read (${problem}); it is not known whether the role is started. See: ls -la /run/ganeti-ha`,
+      `The run state cannot be read (${readable.message}); it is not known whether the role is started. See: ls -la /run/ganeti-ha`,
     );
   }
   if (!isNodeStarted(env)) return answerNotStarted(context);

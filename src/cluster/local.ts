@@ -81,9 +81,10 @@ interface LocalLuxidResult {
 /** Queries configuration and jobs. Changes nothing. */
 async function queryLocalLuxid(luxid: LuxiSession, ssconf: Ssconf): Promise<LocalLuxidResult> {
   const { masterNode: master } = ssconf;
-  const asked = await luxid.use(async (call): Promise<GanetiFacts | string> => {
+  const asked = await luxid.use(async (call) => {
     const config = await queryConfigValues(call);
-    return config.masterNode === master ? await queryGanetiFacts(call, config, ssconf) : config.masterNode;
+    if (config.masterNode !== master) return { kind: 'other-master', master: config.masterNode } as const;
+    return { kind: 'facts', ganeti: await queryGanetiFacts(call, config, ssconf) } as const;
   });
   if (asked.kind === 'failed') {
     const { kind } = asked.error.failure;
@@ -91,8 +92,9 @@ async function queryLocalLuxid(luxid: LuxiSession, ssconf: Ssconf): Promise<Loca
     const gap = `Ganeti's jobs and the flags of its nodes are not known: ${asked.error.message}`;
     return { ganeti: undefined, isNotRunning, gap };
   }
-  if (typeof asked.value !== 'string') return { ganeti: asked.value, isNotRunning: false, gap: undefined };
-  const gap = `luxid names ${asked.value} as master, but ssconf names ${master}. Until they agree, no jobs are submitted.`;
+  if (asked.value.kind === 'facts')
+    return { ganeti: asked.value.ganeti, isNotRunning: false, gap: undefined };
+  const gap = `luxid names ${asked.value.master} as master, but ssconf names ${master}. Until they agree, no jobs are submitted.`;
   return { ganeti: undefined, isNotRunning: false, gap };
 }
 

@@ -1,5 +1,5 @@
+import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import type { AttributeResult } from '../pacemaker/attributes.ts';
 import { deleteProperty, readProperties, setProperty } from '../pacemaker/cib.ts';
 import {
   formatOverride,
@@ -53,15 +53,15 @@ interface PauseRequest {
   readonly untilMs: number;
 }
 
-export async function writePause(env: Env, { id, ...order }: PauseRequest): Promise<AttributeResult> {
+export async function writePause(env: Env, { id, ...order }: PauseRequest): Promise<Attempt> {
   return await setProperty(env, pauseProperty(id), formatOverride(order), WRITE_TIMEOUT_MS);
 }
 
-export async function endPause(env: Env, id: string): Promise<AttributeResult> {
+export async function endPause(env: Env, id: string): Promise<Attempt> {
   return await deleteProperty(env, pauseProperty(id), WRITE_TIMEOUT_MS);
 }
 
-export async function writeLiftedLimit(env: Env, node: string, who: string): Promise<AttributeResult> {
+export async function writeLiftedLimit(env: Env, node: string, who: string): Promise<Attempt> {
   const sinceMs = env.clock.now();
   const value = formatOverride({ untilMs: sinceMs + LIFTED_LIMIT_MS, sinceMs, who, why: '' });
   return await setProperty(env, liftedLimitProperty(node), value, WRITE_TIMEOUT_MS);

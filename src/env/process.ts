@@ -1,5 +1,6 @@
 import type { ChildProcess } from 'node:child_process';
 import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs';
+import type { Attempt } from './attempt.ts';
 import type { Command, Env, Outcome, UdpQuestion } from './env.ts';
 
 /** Returns `PID START` for a process, by default this one. In a file, it lets others check whether it still runs. */
@@ -14,19 +15,27 @@ export function isOwnerRunning({ host }: Env, line: string): boolean {
 }
 
 /**
- * Says why root must not run this file, or files from this directory. Undefined if only root can change it. noded
- * checks nothing of this for a hook. The group does not matter, because it cannot write. For a symbolic link, the
- * target is checked.
+ * Checks that root may run this file, or files from this directory: only root can change it. noded checks nothing of
+ * this for a hook. The group does not matter, because it cannot write. For a symbolic link, the target is checked.
  */
-export function faultOf({ files, host }: Env, path: string, kind: 'file' | 'directory'): string | undefined {
+export function checkSafeToRun({ files, host }: Env, path: string, kind: 'file' | 'directory'): Attempt {
+  const refuse = (message: string): Attempt => ({ kind: 'failed', message });
   const found = files.stat(path);
-  if (found.kind === 'missing') return `${path} does not exist, or is a link to a missing file.`;
-  if (found.kind === 'unreadable') return `${found.message}.`;
-  if (found.kind !== kind) return `${path} is not a ${kind === 'file' ? 'regular file' : 'directory'}.`;
+  if (found.kind === 'missing') return refuse(`${path} does not exist, or is a link to a missing file.`);
+  if (found.kind === 'unreadable') return refuse(`${found.message}.`);
+  if (found.kind !== kind)
+    return refuse(`${path} is not a ${kind === 'file' ? 'regular file' : 'directory'}.`);
   const isSafe = found.uid === host.uid && (found.mode & ~0o755) === 0 && (found.mode & 0o100) !== 0;
-  return isSafe
-    ? undefined
-    : `only root may own and change ${path}, and it must be executable. Run: chown root:root ${path} && chmod 755 ${path}`;
+  if (isSafe) return { kind: 'done' };
+  return refuse(
+    `only root may own and change ${path}, and it must be executable. Run: chown root:root ${path} && chmod 755 ${path}`,
+  );
+}
+
+/** Checks the directory of a program first, and then the program itself. */
+export function checkProgramSafeToRun(env: Env, directory: string, path: string): Attempt {
+  const checked = checkSafeToRun(env, directory, 'directory');
+  return checked.kind === 'failed' ? checked : checkSafeToRun(env, path, 'file');
 }
 
 /** A running host answers a datagram within a few milliseconds. */

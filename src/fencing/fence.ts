@@ -1,6 +1,7 @@
 import { dirname } from 'node:path';
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { faultOf } from '../env/process.ts';
+import { checkProgramSafeToRun } from '../env/process.ts';
 import { readOobPrograms } from '../ganeti/config.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
@@ -17,25 +18,25 @@ export interface FenceResult {
 export async function fence(env: Env, settings: FenceSettings): Promise<FenceResult> {
   const { action } = settings;
   if (action === 'validate-all') {
-    const fault = settings.oobProgram === undefined ? undefined : faultOfProgram(env, settings.oobProgram);
-    return fault === undefined ? succeed('The parameters are valid.') : fail(fault);
+    const checked = settings.oobProgram === undefined ? DONE : checkProgram(env, settings.oobProgram);
+    return checked.kind === 'done' ? succeed('The parameters are valid.') : fail(checked.message);
   }
   const cluster = readCluster(env, settings);
-  if (typeof cluster === 'string') return fail(cluster);
+  if (cluster.kind === 'failed') return fail(cluster.message);
   if (action === 'list') return succeed(listNodes(cluster));
   const { primaryIps, secondaryIps } = cluster.ssconf;
-  const blocked = await rejectNodes(env, [...new Set([...primaryIps.values(), ...secondaryIps.values()])]);
-  if (blocked !== undefined) return fail(`The out-of-band program was not called: ${blocked}`);
+  const rejected = await rejectNodes(env, [...new Set([...primaryIps.values(), ...secondaryIps.values()])]);
+  if (rejected.kind === 'failed') return fail(`The out-of-band program was not called: ${rejected.message}`);
   if (action === 'monitor' && settings.node === undefined) return await monitorAll(env, cluster);
   const target = findTarget(env, cluster, settings.node);
-  if (typeof target === 'string') return fail(target);
+  if (target.kind === 'failed') return fail(target.message);
   switch (action) {
     case 'monitor':
     case 'status':
       return await reportStatus(env, cluster, target, action);
     case 'on': {
-      const failure = await switchPower(env, target, 'on', settings.powerTimeoutMs);
-      return failure === undefined ? succeed(`${target.node} is on.`) : fail(failure);
+      const switched = await switchPower(env, target, 'on', settings.powerTimeoutMs);
+      return switched.kind === 'done' ? succeed(`${target.node} is on.`) : fail(switched.message);
     }
     case 'off':
     case 'reboot':
@@ -46,12 +47,14 @@ export async function fence(env: Env, settings: FenceSettings): Promise<FenceRes
 }
 
 interface Target {
+  readonly kind: 'found';
   /** As Ganeti spells it. */
   readonly node: string;
   readonly program: string;
 }
 
 interface Cluster {
+  readonly kind: 'known';
   readonly ssconf: Ssconf;
   /** Out-of-band program by node. */
   readonly programs: ReadonlyMap<string, string>;
@@ -59,24 +62,28 @@ interface Cluster {
 
 const SET_PROGRAM = 'Run on the master: gnt-cluster modify --node-parameters oob_program=PATH';
 
-/** Uses only files of this host: the node to fence may be the master. Returns a text if they are not enough. */
-function readCluster(env: Env, { dataDir, oobProgram }: FenceSettings): Cluster | string {
+/** Uses only files of this host: the node to fence may be the master. Fails if they are not enough. */
+function readCluster(env: Env, { dataDir, oobProgram }: FenceSettings): Cluster | Failure {
   const read = readSsconf(env.files, dataDir);
   if (read.kind !== 'ok')
-    return `This host is no working Ganeti node: ${read.kind === 'missing' ? `${read.file} is missing` : read.message}.`;
+    return failure(
+      `This host is no working Ganeti node: ${read.kind === 'missing' ? `${read.file} is missing` : read.message}.`,
+    );
   const { ssconf } = read;
   if (oobProgram !== undefined)
-    return { ssconf, programs: new Map(ssconf.nodeList.map((node) => [node, oobProgram])) };
+    return { kind: 'known', ssconf, programs: new Map(ssconf.nodeList.map((node) => [node, oobProgram])) };
   const found = readOobPrograms(env, dataDir);
   switch (found.kind) {
     case 'known':
       return found.programs.size === 0
-        ? `No node has an out-of-band program. ${SET_PROGRAM}`
-        : { ssconf, programs: found.programs };
+        ? failure(`No node has an out-of-band program. ${SET_PROGRAM}`)
+        : { kind: 'known', ssconf, programs: found.programs };
     case 'missing':
-      return `This host is no master candidate, so it does not know the out-of-band programs (${dataDir}/config.data). A master candidate can fence. Or set the parameter oob_program.`;
+      return failure(
+        `This host is no master candidate, so it does not know the out-of-band programs (${dataDir}/config.data). A master candidate can fence. Or set the parameter oob_program.`,
+      );
     case 'unreadable':
-      return `The out-of-band programs are unknown: ${found.message}.`;
+      return failure(`The out-of-band programs are unknown: ${found.message}.`);
     default:
       return found satisfies never;
   }
@@ -92,21 +99,22 @@ function listNodes({ programs }: Cluster): string {
   return names.join('\n');
 }
 
-function findTarget(env: Env, { ssconf, programs }: Cluster, name: string | undefined): Target | string {
-  if (name === undefined) return 'No node was given, so nothing was done. Set it with --plug=NODE';
+function findTarget(env: Env, { ssconf, programs }: Cluster, name: string | undefined): Target | Failure {
+  if (name === undefined) return failure('No node was given, so nothing was done. Set it with --plug=NODE');
   const node = resolveName(name, ssconf.nodeList);
   if (node === undefined)
-    return `${name} is no Ganeti node, so nothing was done. If its name differs, set pcmk_host_map.`;
+    return failure(`${name} is no Ganeti node, so nothing was done. If its name differs, set pcmk_host_map.`);
   const program = programs.get(node);
-  if (program === undefined) return `${node} has no out-of-band program. ${SET_PROGRAM}`;
-  const fault = faultOfProgram(env, program);
-  return fault ?? { node, program };
+  if (program === undefined) return failure(`${node} has no out-of-band program. ${SET_PROGRAM}`);
+  const checked = checkProgram(env, program);
+  return checked.kind === 'failed' ? checked : { kind: 'found', node, program };
 }
 
-function faultOfProgram(env: Env, program: string): string | undefined {
-  if (!program.startsWith('/')) return `The out-of-band program ${program} must be an absolute path.`;
-  const fault = faultOf(env, dirname(program), 'directory') ?? faultOf(env, program, 'file');
-  return fault === undefined ? undefined : `The out-of-band program was not run: ${fault}`;
+function checkProgram(env: Env, program: string): Attempt {
+  if (!program.startsWith('/'))
+    return failure(`The out-of-band program ${program} must be an absolute path.`);
+  const checked = checkProgramSafeToRun(env, dirname(program), program);
+  return checked.kind === 'done' ? DONE : failure(`The out-of-band program was not run: ${checked.message}`);
 }
 
 const STATUS_TIMEOUT_MS = 15_000;
@@ -117,11 +125,11 @@ async function reportStatus(
   target: Target,
   action: 'monitor' | 'status',
 ): Promise<FenceResult> {
-  const [status, untrue] = await Promise.all([
+  const [status, truth] = await Promise.all([
     askPower(env, { ...target, timeoutMs: STATUS_TIMEOUT_MS }),
-    findUntrueAnswer(env, cluster, target.program),
+    checkTrueAnswers(env, cluster, target.program),
   ]);
-  if (untrue !== undefined) return fail(untrue);
+  if (truth.kind === 'failed') return fail(truth.message);
   if (status.power === 'unknown') return fail(await explainFailure(env, target, status.message));
   return { code: status.power === 'off' && action === 'status' ? 2 : 0, text: `Status: ${status.power}` };
 }
@@ -133,12 +141,12 @@ async function reportStatus(
 async function monitorAll(env: Env, cluster: Cluster): Promise<FenceResult> {
   const nodes = [...cluster.programs.keys()].filter((node) => !cluster.ssconf.offlineNodes.includes(node));
   const found = nodes.map((node) => findTarget(env, cluster, node));
-  const faults = found.filter((target) => typeof target === 'string');
-  const targets = found.filter((target) => typeof target !== 'string');
+  const faults = found.flatMap((target) => (target.kind === 'failed' ? target.message : []));
+  const targets = found.filter((target) => target.kind === 'found');
   const programs = [...new Set(targets.map(({ program }) => program))];
-  const untrue = await Promise.all(programs.map((program) => findUntrueAnswer(env, cluster, program)));
-  const wrong = untrue.find((problem) => problem !== undefined);
-  if (wrong !== undefined) return fail(wrong);
+  const checks = await Promise.all(programs.map((program) => checkTrueAnswers(env, cluster, program)));
+  const untrue = checks.find((check) => check.kind === 'failed');
+  if (untrue !== undefined) return fail(untrue.message);
   const states = await Promise.all(
     targets.map((target) => askPower(env, { ...target, timeoutMs: STATUS_TIMEOUT_MS })),
   );
@@ -170,11 +178,11 @@ const UNTRUE_TIMEOUT_MS = 5_000;
 const NO_NODE = 'no-such-node.invalid';
 
 /**
- * Finds programs that say "off" when they get no answer. Such an answer proves nothing, and a node that still runs
- * would be taken for dead. So the program is asked about this host, which is certainly on, and about a node that does
- * not exist.
+ * Fails for a program that says "off" when it gets no answer. Such an answer proves nothing, and a node that still
+ * runs would be taken for dead. So the program is asked about this host, which is certainly on, and about a node that
+ * does not exist.
  */
-async function findUntrueAnswer(env: Env, { ssconf }: Cluster, program: string): Promise<string | undefined> {
+async function checkTrueAnswers(env: Env, { ssconf }: Cluster, program: string): Promise<Attempt> {
   const own = new Set(env.host.addresses());
   const self = ssconf.nodeList.find((node) => own.has(ssconf.primaryIps.get(node) ?? ''));
   const asked = [NO_NODE, ...(self === undefined ? [] : [self])];
@@ -185,9 +193,11 @@ async function findUntrueAnswer(env: Env, { ssconf }: Cluster, program: string):
     })),
   );
   const untrue = answers.find(({ power }) => power === 'off')?.node;
-  if (untrue === undefined) return undefined;
+  if (untrue === undefined) return DONE;
   const fact = untrue === NO_NODE ? 'does not exist' : 'is this host, and on';
-  return `${program} is no fencing: it says that ${untrue} is off, which ${fact}. It must fail if the BMC does not answer.`;
+  return failure(
+    `${program} is no fencing: it says that ${untrue} is off, which ${fact}. It must fail if the BMC does not answer.`,
+  );
 }
 
 /** How long a reboot waits for the node to be on again. By then it is proven that the node was off. */
@@ -200,45 +210,43 @@ async function switchOff(
   { action, delayMs, powerTimeoutMs }: FenceSettings,
 ): Promise<FenceResult> {
   await env.clock.sleep(delayMs);
-  const [failure, untrue] = await Promise.all([
+  const [switchedOff, truth] = await Promise.all([
     switchPower(env, target, 'off', powerTimeoutMs),
-    findUntrueAnswer(env, cluster, target.program),
+    checkTrueAnswers(env, cluster, target.program),
   ]);
-  const problem = untrue ?? failure;
-  if (problem !== undefined) return fail(`${target.node} may still be on. ${problem}`);
+  const proof = truth.kind === 'failed' ? truth : switchedOff;
+  if (proof.kind === 'failed') return fail(`${target.node} may still be on. ${proof.message}`);
   if (action === 'off') return succeed(`${target.node} is off.`);
-  const stillOff = await switchPower(env, target, 'on', ON_TIMEOUT_MS);
+  const switchedOn = await switchPower(env, target, 'on', ON_TIMEOUT_MS);
   // The node was off, so it is fenced, and Pacemaker can go on.
-  if (stillOff !== undefined)
-    env.log('warning', `${target.node} was switched off, but it is not on again: ${stillOff}`);
-  return succeed(`${target.node} was off${stillOff === undefined ? ' and is on again' : ''}.`);
+  if (switchedOn.kind === 'failed')
+    env.log('warning', `${target.node} was switched off, but it is not on again: ${switchedOn.message}`);
+  return succeed(`${target.node} was off${switchedOn.kind === 'done' ? ' and is on again' : ''}.`);
 }
 
 const POLL_MS = 1_000;
 
 /**
  * Switches a node on or off, and asks until the program reports that state. The exit code of the order does not
- * count: some BMCs refuse to switch off a node that is off. Returns a text if the state was not reached in time.
+ * count: some BMCs refuse to switch off a node that is off. Fails if the state was not reached in time.
  */
 async function switchPower(
   env: Env,
   target: Target,
   wanted: 'on' | 'off',
   timeoutMs: number,
-): Promise<string | undefined> {
+): Promise<Attempt> {
   const end = env.clock.monotonic() + timeoutMs;
   const left = (): number => end - env.clock.monotonic();
-  let refused: string | undefined = 'not ordered yet';
+  let order: Attempt = failure('not ordered yet');
   for (;;) {
-    if (refused !== undefined) {
-      const order = await callOob(env, `power-${wanted}`, { ...target, timeoutMs: left() });
-      refused = order.kind === 'failed' ? order.message : undefined;
-    }
+    if (order.kind === 'failed')
+      order = await callOob(env, `power-${wanted}`, { ...target, timeoutMs: left() });
     const status = await askPower(env, { ...target, timeoutMs: left() });
-    if (status.power === wanted) return undefined;
+    if (status.power === wanted) return DONE;
     if (left() <= POLL_MS) {
       const last = status.power === 'unknown' ? status.message : `it is still ${status.power}`;
-      return `After ${timeoutMs / 1000} s: ${refused ?? last}`;
+      return failure(`After ${timeoutMs / 1000} s: ${order.kind === 'failed' ? order.message : last}`);
     }
     await env.clock.sleep(POLL_MS);
   }

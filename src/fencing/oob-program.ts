@@ -1,4 +1,5 @@
 import * as v from 'valibot';
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { parseJson } from '../ganeti/json.ts';
 
@@ -22,9 +23,9 @@ const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 /**
  * Rejects the program's connections and pings to these addresses. A program that asks the node itself then never
  * works, and not only when the node is dead. Nothing else on this host is affected. The rule stays, and all calls use
- * the same one: nobody needs to remove it, also if Pacemaker kills this process. Returns a text if it fails.
+ * the same one: nobody needs to remove it, also if Pacemaker kills this process.
  */
-export async function rejectNodes(env: Env, addresses: readonly string[]): Promise<string | undefined> {
+export async function rejectNodes(env: Env, addresses: readonly string[]): Promise<Attempt> {
   const rules = (['ip', 'ip6'] as const).flatMap((family) => {
     const own = addresses.filter((address) => address.includes(':') === (family === 'ip6'));
     // UDP is not rejected: some BMCs use the address of their node, and IPMI uses UDP.
@@ -44,9 +45,9 @@ ${rules.join('')}  }
 }
 `;
   const outcome = await env.run({ program: 'nft', args: ['-f', '-'], input, timeoutMs: NFT_TIMEOUT_MS });
-  if (outcome.kind === 'exited' && outcome.code === 0) return undefined;
-  if (outcome.kind === 'not-found') return 'nft is not installed. Run: apt-get install nftables';
-  return `nft failed: ${'stderr' in outcome ? firstLine(outcome.stderr) : outcome.message}`;
+  if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
+  if (outcome.kind === 'not-found') return failure('nft is not installed. Run: apt-get install nftables');
+  return failure(`nft failed: ${'stderr' in outcome ? firstLine(outcome.stderr) : outcome.message}`);
 }
 
 export interface OobCall {
@@ -58,16 +59,14 @@ export interface OobCall {
   readonly unrestricted?: boolean;
 }
 
-type Answer =
-  | { readonly kind: 'done'; readonly stdout: string }
-  | { readonly kind: 'failed'; readonly message: string };
+type OobAnswer = { readonly kind: 'done'; readonly stdout: string } | Failure;
 
 /** Calls the program as Ganeti does (doc/design-oob.rst there). */
 export async function callOob(
   env: Env,
   command: 'power-on' | 'power-off' | 'power-status',
   { program, node, timeoutMs, unrestricted = false }: OobCall,
-): Promise<Answer> {
+): Promise<OobAnswer> {
   const group = unrestricted ? 0 : GROUP;
   const outcome = await env.run({
     program: 'setpriv',
@@ -76,7 +75,7 @@ export async function callOob(
     env: { PATH },
   });
   const called = `${program} ${command} ${node}`;
-  const fail = (why: string): Answer => ({ kind: 'failed', message: `"${called}" ${why}` });
+  const fail = (why: string): OobAnswer => failure(`"${called}" ${why}`);
   switch (outcome.kind) {
     case 'exited':
       if (outcome.code === 0) return { kind: 'done', stdout: outcome.stdout };

@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { type Failure, failure } from '../env/attempt.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 
 /**
@@ -110,8 +111,10 @@ export function readLines(text: string): Values {
   return Object.fromEntries(pairs);
 }
 
-/** Reads the command line. Returns a text if it is wrong. */
-export function readOptions(args: readonly string[]): Values | string {
+/** Reads the command line. */
+export function readOptions(
+  args: readonly string[],
+): { readonly kind: 'ok'; readonly values: Values } | Failure {
   const options = FENCE_PARAMETERS.filter(({ name }) => name !== 'port').map(({ option, type, name }) => {
     const [, short, long = name] = /^(?:-(\w), )?--([a-z-]+)/.exec(option) ?? [];
     const kind = type === 'boolean' ? ('boolean' as const) : ('string' as const);
@@ -120,22 +123,24 @@ export function readOptions(args: readonly string[]): Values | string {
   try {
     const { values } = parseArgs({ args: [...args], options: Object.fromEntries(options) });
     const named = Object.entries(values).map(([long, value]) => [long.replaceAll('-', '_'), String(value)]);
-    return Object.fromEntries(named);
+    return { kind: 'ok', values: Object.fromEntries(named) };
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return failure(error instanceof Error ? error.message : String(error));
   }
 }
 
-/** Returns a text if a value is wrong or the action is missing. Without an action nothing may be switched off. */
-export function toSettings(values: Values): FenceSettings | string {
+/** Fails if a value is wrong or the action is missing. Without an action nothing may be switched off. */
+export function toSettings(
+  values: Values,
+): { readonly kind: 'ok'; readonly settings: FenceSettings } | Failure {
   const given = (name: string): string | undefined =>
     values[name] || FENCE_PARAMETERS.find((parameter) => parameter.name === name)?.default;
   const wanted = values.action?.toLowerCase() ?? '';
   const action = ACTIONS.find((one) => one === wanted.replace('meta-data', 'metadata'));
-  if (action === undefined) return `action must be one of ${ACTIONS.join(', ')}, but is "${wanted}"`;
+  if (action === undefined) return failure(`action must be one of ${ACTIONS.join(', ')}, but is "${wanted}"`);
   const wrong = ['power_timeout', 'delay'].find((name) => !/^\d{1,5}$/.test(given(name) ?? ''));
-  if (wrong !== undefined) return `${wrong} must be a number of seconds, but is "${values[wrong]}"`;
-  return {
+  if (wrong !== undefined) return failure(`${wrong} must be a number of seconds, but is "${values[wrong]}"`);
+  const settings = {
     action,
     // Pacemaker always sends `nodename`, also where `plug` has another name for the node (pcmk_host_map).
     node: values.plug || values.port || values.nodename || undefined,
@@ -144,6 +149,7 @@ export function toSettings(values: Values): FenceSettings | string {
     powerTimeoutMs: Number(given('power_timeout')) * 1000,
     delayMs: Number(given('delay')) * 1000,
   };
+  return { kind: 'ok', settings };
 }
 
 /** Follows the schema of the fence agents (lib/metadata.rng there), which differs from the one for resources. */

@@ -1,4 +1,5 @@
 import * as v from 'valibot';
+import type { Attempt, Failure } from '../env/attempt.ts';
 import type { Env, NetResult } from '../env/env.ts';
 import { asciiJson, parseJson } from './json.ts';
 
@@ -74,7 +75,7 @@ type NodedReport =
       /** Names of the instances that run on the node. Ganeti may expect some of them on another node. */
       readonly running: readonly string[];
     }
-  | { readonly kind: 'failed'; readonly message: string };
+  | Failure;
 
 /**
  * Asks noded directly, because luxid does not contact nodes that are offline. The two calls change nothing. If noded
@@ -100,9 +101,7 @@ export async function askClock(
   env: Env,
   dataDir: string,
   address: string,
-): Promise<
-  { readonly kind: 'ok'; readonly clockMs: number } | { readonly kind: 'failed'; readonly message: string }
-> {
+): Promise<{ readonly kind: 'ok'; readonly clockMs: number } | Failure> {
   const sent = env.clock.now();
   const verified = await callFunction(env, dataDir, address, 'node_verify', [{ time: null }, '', {}], TIME);
   if (verified.kind === 'failed') return verified;
@@ -135,9 +134,7 @@ export async function askNodeReport(
   dataDir: string,
   address: string,
   timeoutMs: number,
-): Promise<
-  { readonly kind: 'ok'; readonly report: NodeReport } | { readonly kind: 'failed'; readonly message: string }
-> {
+): Promise<{ readonly kind: 'ok'; readonly report: NodeReport } | Failure> {
   const sent = env.clock.now();
   const args = [{ time: null, version: null, 'client-cert': null }, '', {}];
   const verified = await callFunction(env, dataDir, address, 'node_verify', args, NODE_REPORT, timeoutMs);
@@ -176,33 +173,23 @@ export async function askNodedForMaster(
   return { kind: result.isRefused === true ? 'rejects-certificate' : 'no-reply' };
 }
 
-/**
- * Stops the master daemons on a node, as a failover does on the old master. If none runs, this does no harm. Returns
- * an error message, or undefined after success.
- */
-export async function stopMasterDaemonsOn(
-  env: Env,
-  dataDir: string,
-  address: string,
-): Promise<string | undefined> {
+/** Stops the master daemons on a node, as a failover does on the old master. If none runs, this does no harm. */
+export async function stopMasterDaemonsOn(env: Env, dataDir: string, address: string): Promise<Attempt> {
   const result = await callFunction(env, dataDir, address, 'node_stop_master', [], v.unknown());
-  return result.kind === 'ok' ? undefined : result.message;
+  return toAttempt(result);
 }
 
-/**
- * Removes the master IP from a node, as a failover does on the old master. Returns an error message, or undefined
- * after success.
- */
+/** Removes the master IP from a node, as a failover does on the old master. */
 export async function removeMasterIpOn(
   env: Env,
   dataDir: string,
   address: string,
   masterIp: string,
   { netdev, netmask, ip_family, externalScript }: MasterNetwork,
-): Promise<string | undefined> {
+): Promise<Attempt> {
   const args = [{ ip: masterIp, netdev, netmask, ip_family }, externalScript];
   const result = await callFunction(env, dataDir, address, 'node_deactivate_master_ip', args, v.unknown());
-  return result.kind === 'ok' ? undefined : result.message;
+  return toAttempt(result);
 }
 
 /** Returns the size of a file on the node in bytes, or `missing` if there is no such file. */
@@ -212,7 +199,7 @@ export async function fileSizeOn(
   address: string,
   path: string,
   timeoutMs = TIMEOUT_MS,
-): Promise<number | 'missing' | { readonly kind: 'failed'; readonly message: string }> {
+): Promise<number | 'missing' | Failure> {
   const result = await callFunction(env, dataDir, address, 'get_file_info', [path], FILE_INFO, timeoutMs);
   if (result.kind === 'failed') return result;
   const [exists, { size }] = result.value;
@@ -224,10 +211,7 @@ export async function listVolumesOn(
   env: Env,
   dataDir: string,
   address: string,
-): Promise<
-  | { readonly kind: 'ok'; readonly volumes: readonly string[] }
-  | { readonly kind: 'failed'; readonly message: string }
-> {
+): Promise<{ readonly kind: 'ok'; readonly volumes: readonly string[] } | Failure> {
   const result = await callFunction(
     env,
     dataDir,
@@ -240,15 +224,15 @@ export async function listVolumesOn(
 }
 
 /**
- * Undrains the job queue on the node by removing a file. luxid checks only this file before it accepts a job. Returns
- * an error message, or undefined after success. It is also a success if there was no file.
+ * Undrains the job queue on the node by removing a file. luxid checks only this file before it accepts a job. It is
+ * also a success if there was no file.
  */
 export async function undrainQueueOn(
   env: Env,
   dataDir: string,
   address: string,
   timeoutMs = TIMEOUT_MS,
-): Promise<string | undefined> {
+): Promise<Attempt> {
   const result = await callFunction(
     env,
     dataDir,
@@ -258,7 +242,7 @@ export async function undrainQueueOn(
     v.unknown(),
     timeoutMs,
   );
-  return result.kind === 'ok' ? undefined : result.message;
+  return toAttempt(result);
 }
 
 /** A hook that did not run has another status: 0 skipped, 1 failed (Constants.hs, hks_success). */
@@ -278,10 +262,7 @@ export async function runHookOn(
   name: string,
   vars: Readonly<Record<string, string>>,
   timeoutMs: number,
-): Promise<
-  | { readonly kind: 'ok'; readonly output: string | undefined }
-  | { readonly kind: 'failed'; readonly message: string }
-> {
+): Promise<{ readonly kind: 'ok'; readonly output: string | undefined } | Failure> {
   const args = [name, 'post', vars];
   const result = await callFunction(env, dataDir, address, 'hooks_runner', args, HOOK_RESULTS, timeoutMs);
   if (result.kind === 'failed') return result;
@@ -304,6 +285,10 @@ type RpcResult<T> =
       /** noded runs, but rejects the call. The usual reason is that this node is not a master candidate there. */
       readonly isRefused?: boolean;
     };
+
+function toAttempt(result: RpcResult<unknown>): Attempt {
+  return result.kind === 'ok' ? { kind: 'done' } : { kind: 'failed', message: result.message };
+}
 
 /**
  * Sends `POST /FUNCTION` with a list of arguments. noded answers `[true, payload]` or `[false, message]`

@@ -96,7 +96,7 @@ export type SsconfResult =
   | { readonly kind: 'unreadable'; readonly file: string; readonly message: string }
   | { readonly kind: 'garbage'; readonly file: string; readonly message: string };
 
-type Failure = Exclude<SsconfResult, { kind: 'ok' }>;
+type SsconfFailure = Exclude<SsconfResult, { kind: 'ok' }>;
 
 /**
  * Reads only the ssconf files that ganeti-ha needs, so that a problem in another file does not block a decision.
@@ -125,7 +125,7 @@ export function readSsconf(files: Files, dataDir: string): SsconfResult {
  * Reads one file after the other and keeps the first failure. After a failure the returned values must not be used.
  */
 class SsconfReader {
-  failure: Failure | undefined;
+  failure: SsconfFailure | undefined;
   readonly #files: Files;
   readonly #dataDir: string;
 

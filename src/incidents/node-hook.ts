@@ -2,7 +2,7 @@
 
 import type { Command, Env, Log, Outcome } from '../env/env.ts';
 import { NODE_DIAGNOSE_LOCK, NODE_REPAIR_LOCK, NODE_REPAIRS_DIR, UNKILLABLE_DIR } from '../env/paths.ts';
-import { faultOf, isOwnerRunning, ownerLine } from '../env/process.ts';
+import { checkProgramSafeToRun, checkSafeToRun, isOwnerRunning, ownerLine } from '../env/process.ts';
 import { asciiJson, parseJson } from '../ganeti/json.ts';
 import { INCIDENT_ACTIONS } from '../state/incident-tags.ts';
 import { withLock } from '../state/lock.ts';
@@ -67,8 +67,8 @@ export async function diagnoseNode(env: Env): Promise<ScriptReports> {
 
 async function runScripts(env: Env): Promise<ScriptReports> {
   if (env.files.stat(DIAGNOSE_COMMANDS).kind === 'missing') return { reports: [], problems: [] };
-  const fault = faultOf(env, DIAGNOSE_COMMANDS, 'directory');
-  if (fault !== undefined) return { reports: [], problems: [`No script was run: ${fault}`] };
+  const checked = checkSafeToRun(env, DIAGNOSE_COMMANDS, 'directory');
+  if (checked.kind === 'failed') return { reports: [], problems: [`No script was run: ${checked.message}`] };
   const scripts = env.files.list(DIAGNOSE_COMMANDS).filter((name) => COMMAND_NAME.test(name));
   const results = await Promise.all(
     scripts.map(async (script) => ({ script, original: await runScript(env, script) })),
@@ -84,8 +84,8 @@ async function runScripts(env: Env): Promise<ScriptReports> {
 /** Returns the reported fault, or the text of a problem. Undefined if the script reports `Ok`. */
 async function runScript(env: Env, script: string): Promise<Report | string | undefined> {
   const path = `${DIAGNOSE_COMMANDS}/${script}`;
-  const fault = faultOf(env, path, 'file');
-  if (fault !== undefined) return `${script} was not run: ${fault}`;
+  const checked = checkSafeToRun(env, path, 'file');
+  if (checked.kind === 'failed') return `${script} was not run: ${checked.message}`;
   const unkillable = `${UNKILLABLE_DIR}/${script}`;
   if (isAnyRunning(env, unkillable))
     return `${script} was not run: an earlier run cannot be killed, probably because a disk does not answer. Check the disks of that node, then reboot it.`;
@@ -183,9 +183,8 @@ async function startRepair(env: Env, file: string, command: string): Promise<Rep
     problem: `${command.slice(0, 80)} was not run: ${problem}`,
   });
   if (!COMMAND_NAME.test(command)) return refuse(`this cannot be the name of a file in ${REPAIR_COMMANDS}.`);
-  const fault =
-    faultOf(env, REPAIR_COMMANDS, 'directory') ?? faultOf(env, `${REPAIR_COMMANDS}/${command}`, 'file');
-  if (fault !== undefined) return refuse(fault);
+  const checked = checkProgramSafeToRun(env, REPAIR_COMMANDS, `${REPAIR_COMMANDS}/${command}`);
+  if (checked.kind === 'failed') return refuse(checked.message);
   removeOldRepairs(env);
   const created = env.files.create(file, asciiJson({ state: 'interrupted' }));
   // Only possible without the lock, if /run is full.

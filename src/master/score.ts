@@ -1,8 +1,9 @@
+import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { PROMOTION_SCORE } from '../env/paths.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { type AttributeResult, deletePromotionScore, setPromotionScore } from '../pacemaker/attributes.ts';
+import { deletePromotionScore, setPromotionScore } from '../pacemaker/attributes.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
 import { isNumber, isOptional, isText, readStateFile } from '../state/state-file.ts';
 import type { Candidacy } from './rules/role.ts';
@@ -168,7 +169,7 @@ function masterOf({ env, parameters }: ActionContext): string {
 }
 
 /** Logs a failure. Returns true if the change succeeded; otherwise the next monitor tries again. */
-function logFailure({ env }: ActionContext, result: AttributeResult): boolean {
+function logFailure({ env }: ActionContext, result: Attempt): boolean {
   if (result.kind === 'failed') env.log('warning', `GNH358 ${result.message}`);
   return result.kind === 'done';
 }

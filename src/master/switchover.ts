@@ -134,8 +134,8 @@ async function undrainRemotely(
   const size = await fileSizeOn(env, dataDir, address, drainFlagPath(dataDir), NODED_TIMEOUT_MS);
   if (size === 'missing' || size === 0) return { kind: 'not-ours' };
   if (typeof size !== 'number') return size;
-  const failed = await undrainQueueOn(env, dataDir, address, NODED_TIMEOUT_MS);
-  return failed === undefined ? { kind: 'undrained' } : { kind: 'failed', message: failed };
+  const undrained = await undrainQueueOn(env, dataDir, address, NODED_TIMEOUT_MS);
+  return undrained.kind === 'done' ? { kind: 'undrained' } : undrained;
 }
 
 /** How the wait for running jobs ended. */

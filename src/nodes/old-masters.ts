@@ -1,6 +1,7 @@
 import { askPeers, readOwnSerial } from '../cluster/peers.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import { otherOnlineCandidates, without } from '../cluster/rules/votes.ts';
+import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { MASTER_IP_MISSING, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
 import { failDeadJob, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
@@ -206,12 +207,12 @@ async function stopEach(
     const network = await asked;
     // The role may be moving to this very node at the moment.
     if (!isStillMaster(worker)) return [];
-    const failed = await stopOn(worker, node, network);
-    if (failed !== undefined)
-      env.log('warning', `${node} may still have the master daemons or IP: ${failed}`);
+    const stopped = await stopOn(worker, node, network);
+    if (stopped.kind === 'failed')
+      env.log('warning', `${node} may still have the master daemons or IP: ${stopped.message}`);
     else if (isRetry)
       env.log('info', `${node} is back; its master daemons were stopped and its master IP removed`);
-    return failed === undefined ? [node] : [];
+    return stopped.kind === 'done' ? [node] : [];
   };
   return (await Promise.all(targets.map(stopOne))).flat();
 }
@@ -222,21 +223,21 @@ function isStillMaster({ env, ssconf, parameters }: PassContext): boolean {
   return master.kind === 'ok' && master.name === ssconf.masterNode;
 }
 
-/** With `network`, the master IP is removed too. Returns what failed, or undefined. */
+/** With `network`, the master IP is removed too. */
 async function stopOn(
   { env, ssconf, parameters: { dataDir } }: PassContext,
   node: string,
   network: LuxiResult<MasterNetwork> | undefined,
-): Promise<string | undefined> {
+): Promise<Attempt> {
   const address = ssconf.primaryIps.get(node);
-  if (address === undefined) return 'its address is not known';
-  const failed = await stopMasterDaemonsOn(env, dataDir, address);
-  if (network === undefined) return failed;
-  const kept =
+  if (address === undefined) return failure('its address is not known');
+  const stopped = await stopMasterDaemonsOn(env, dataDir, address);
+  if (network === undefined) return stopped;
+  const removed =
     network.kind === 'ok'
       ? await removeMasterIpOn(env, dataDir, address, ssconf.masterIp, network.value)
-      : 'luxid here does not report the network of the master IP';
-  return failed ?? kept;
+      : failure('luxid here does not report the network of the master IP');
+  return stopped.kind === 'failed' ? stopped : removed;
 }
 
 /** Observes each fact that `decideOldMaster` names as missing, until it can decide. */

@@ -1,12 +1,9 @@
+import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { describeOutcome } from './tools.ts';
 
 /** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
 export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
-
-export type AttributeResult =
-  | { readonly kind: 'done' }
-  | { readonly kind: 'failed'; readonly message: string };
 
 /**
  * Sets a transient attribute of this node. The attribute manager answers at once, without waiting for the CIB or a
@@ -17,7 +14,7 @@ export async function setNodeAttribute(
   name: string,
   value: string,
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   return await updateAttribute(env, name, ['--update', value], timeoutMs);
 }
 
@@ -28,7 +25,7 @@ export async function setAttributeOf(
   name: string,
   value: string,
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   if (node.trim() === '')
     return {
       kind: 'failed',
@@ -43,7 +40,7 @@ export async function deleteAttributeOf(
   node: string,
   name: string,
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   if (node.trim() === '')
     return {
       kind: 'failed',
@@ -57,7 +54,7 @@ async function updateAttribute(
   name: string,
   change: readonly string[],
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   const args = ['--name', name, ...change];
   const outcome = await env.run({ program: 'attrd_updater', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
@@ -77,7 +74,7 @@ export async function setPromotionScore(
   node: string,
   score: number,
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   return await changeScore(env, resource, node, [`--update=${score}`], timeoutMs);
 }
 
@@ -90,7 +87,7 @@ export async function deletePromotionScore(
   resource: string,
   node: string,
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   return await changeScore(env, resource, node, ['--delete'], timeoutMs);
 }
 
@@ -100,7 +97,7 @@ async function changeScore(
   node: string,
   change: readonly string[],
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   // Without a node name, crm_attribute would change an option of the whole cluster.
   if (resource.trim() === '' || node.trim() === '')
     return {
@@ -125,7 +122,7 @@ export async function setStandby(
   node: string,
   standby: boolean,
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   // Without a node name, crm_attribute would change an option of the whole cluster.
   if (node.trim() === '')
     return { kind: 'failed', message: 'standby was not changed: the name of the node is not known' };
@@ -144,7 +141,7 @@ export async function setConnection(
   node: string,
   isWanted: boolean,
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   if (node.trim() === '') return { kind: 'failed', message: 'the name of the remote node is not known' };
   const change = isWanted ? ['-d', 'target-role'] : ['-p', 'target-role', '-v', 'Stopped'];
   const outcome = await env.run({

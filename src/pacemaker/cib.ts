@@ -1,6 +1,6 @@
+import type { Attempt } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { GANETI_NAME_ATTRIBUTE, isSameNode } from '../ganeti/names.ts';
-import type { AttributeResult } from './attributes.ts';
 import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
 
 /** The configuration, stored on every cluster node. Pacemaker writes the file again on each change. */
@@ -265,12 +265,12 @@ export async function setProperty(
   name: string,
   value: string,
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   return await changeProperty(env, name, ['--update', value], timeoutMs);
 }
 
 /** Succeeds also if the property is not set. */
-export async function deleteProperty(env: Env, name: string, timeoutMs: number): Promise<AttributeResult> {
+export async function deleteProperty(env: Env, name: string, timeoutMs: number): Promise<Attempt> {
   return await changeProperty(env, name, ['--delete'], timeoutMs);
 }
 
@@ -279,7 +279,7 @@ async function changeProperty(
   name: string,
   what: readonly string[],
   timeoutMs: number,
-): Promise<AttributeResult> {
+): Promise<Attempt> {
   if (!name.startsWith(PROPERTY_PREFIX))
     return {
       kind: 'failed',

@@ -1,3 +1,4 @@
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
 
@@ -33,25 +34,31 @@ export async function queryFencing(
   const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
   const resources = childOf(root, 'resources');
   if (resources === undefined) return { kind: 'unknown', message: `crm_mon: ${describeOutcome(outcome)}` };
-  const failed = lists.find((list) => typeof list === 'string');
-  if (failed !== undefined) return { kind: 'unknown', message: failed };
+  const failed = lists.find((list) => list.kind === 'failed');
+  if (failed !== undefined) return { kind: 'unknown', message: failed.message };
   const featureSets = childrenOf(childOf(root, 'nodes'), 'node').flatMap(
     ({ attributes: { name = '', online, feature_set: set } }) =>
       online === 'true' && set !== undefined && /^\d/.test(set) ? [[name, set] as const] : [],
   );
-  const usableHere = nodes.map((node, index) => [node, [lists[index] ?? []].flat()] as const);
+  const usableHere = lists.flatMap((list) =>
+    list.kind === 'ok' ? [[list.node, list.devices] as const] : [],
+  );
   const report = { devices: new Map(devicesIn(resources)), usableHere: new Map(usableHere) };
   return { kind: 'known', report: { ...report, featureSets: new Map(featureSets) } };
 }
 
-/** Returns an error text if the fencer does not answer. */
-async function usableDevices(env: Env, node: string, timeoutMs: number): Promise<readonly string[] | string> {
+type DeviceList =
+  | { readonly kind: 'ok'; readonly node: string; readonly devices: readonly string[] }
+  | Failure;
+
+/** Fails if the fencer does not answer. */
+async function usableDevices(env: Env, node: string, timeoutMs: number): Promise<DeviceList> {
   const args = ['--list', node, '--output-as=xml'];
   const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs });
   if (outcome.kind !== 'exited' || outcome.code !== 0)
-    return `stonith_admin --list ${node}: ${describeOutcome(outcome)}`;
+    return failure(`stonith_admin --list ${node}: ${describeOutcome(outcome)}`);
   const items = outcome.stdout.matchAll(/<item name="device">([^<]*)<\/item>/g);
-  return [...items].flatMap(([, id = '']) => id);
+  return { kind: 'ok', node, devices: [...items].flatMap(([, id = '']) => id) };
 }
 
 type DeviceState = 'started' | 'stopped' | 'failed' | 'disabled';
@@ -69,10 +76,10 @@ function devicesIn(element: XmlElement): readonly (readonly [string, DeviceState
 /** Longer than the 120 s that stonith_admin gives a device. */
 const POWER_TIMEOUT_MS = 300_000;
 
-/** Lets Pacemaker switch a node with its fence device. Returns what failed. `node`: its name in Pacemaker. */
-export async function switchPower(env: Env, node: string, power: 'on' | 'off'): Promise<string | undefined> {
+/** Lets Pacemaker switch a node with its fence device. `node`: its name in Pacemaker. */
+export async function switchPower(env: Env, node: string, power: 'on' | 'off'): Promise<Attempt> {
   const args = [power === 'on' ? '--unfence' : '--fence', node];
   const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs: POWER_TIMEOUT_MS });
-  if (outcome.kind === 'exited' && outcome.code === 0) return undefined;
-  return `stonith_admin ${args.join(' ')}: ${describeOutcome(outcome)}`;
+  if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
+  return failure(`stonith_admin ${args.join(' ')}: ${describeOutcome(outcome)}`);
 }

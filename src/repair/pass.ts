@@ -174,8 +174,9 @@ export function logPass(
     ...changed.flatMap(endedEvent),
     ...blocked.filter((event) => !past.some((entry) => isSame(entry, event))),
   ];
-  const failed = appendEvents(env, trigger, events);
-  if (failed !== undefined) env.log('warning', `GNH313 The event log could not be written: ${failed}`);
+  const written = appendEvents(env, trigger, events);
+  if (written.kind === 'failed')
+    env.log('warning', `GNH313 The event log could not be written: ${written.message}`);
 }
 
 function describeDoubt(attempt: PassAttempt): string {

@@ -1,3 +1,4 @@
+import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { PASS_LOCK } from '../env/paths.ts';
 import { isOwnerRunning, ownerLine } from '../env/process.ts';
@@ -28,37 +29,29 @@ export async function withLock<T>(
 ): Promise<T | undefined> {
   const until = env.clock.monotonic() + waitMs;
   let lock = acquire(env, file);
-  while (lock === 'busy') {
+  while (lock.kind === 'exists') {
     if (env.clock.monotonic() >= until) return undefined;
     await env.clock.sleep(POLL_MS);
     lock = acquire(env, file);
   }
-  if (lock !== 'locked') {
+  if (lock.kind === 'failed') {
     const then = needed ? 'nothing is done' : 'continuing without it';
-    env.log('warning', `${file.split('/').at(-1)?.replace('.', ' ')} not taken (${lock.failed}); ${then}`);
+    env.log('warning', `${file.split('/').at(-1)?.replace('.', ' ')} not taken (${lock.message}); ${then}`);
     if (needed) return undefined;
   }
   try {
     return await work();
   } finally {
-    if (lock === 'locked') env.files.remove(file);
+    if (lock.kind === 'done') env.files.remove(file);
   }
 }
 
-function acquire(env: Env, file: string): 'locked' | 'busy' | { readonly failed: string } {
-  let created = env.files.create(file, ownerLine(env));
+/** `exists`: another process has the lock. */
+function acquire(env: Env, file: string): Attempt | { readonly kind: 'exists' } {
+  const created = env.files.create(file, ownerLine(env));
   if (created.kind === 'exists' && removeAbandonedLock(env, file))
-    created = env.files.create(file, ownerLine(env));
-  switch (created.kind) {
-    case 'done':
-      return 'locked';
-    case 'failed':
-      return { failed: created.message };
-    case 'exists':
-      return 'busy';
-    default:
-      return created satisfies never;
-  }
+    return env.files.create(file, ownerLine(env));
+  return created;
 }
 
 /** Returns whether an abandoned lock was removed. */

@@ -97,10 +97,10 @@ export function isNodeStarted(env: Env): boolean {
   return env.files.stat(NODE_STARTED).kind === 'file';
 }
 
-/** Returns why it is not known whether the node role is started; undefined if it is known. */
-export function runStateProblem(env: Env): string | undefined {
+/** Fails if it is not known whether the node role is started. */
+export function checkRunStateReadable(env: Env): Attempt {
   const stat = env.files.stat(NODE_STARTED);
-  return stat.kind === 'unreadable' ? stat.message : undefined;
+  return stat.kind === 'unreadable' ? { kind: 'failed', message: stat.message } : { kind: 'done' };
 }
 
 export function markNodeStarted(env: Env): Attempt {

@@ -18,9 +18,10 @@ describe('the parameters of fence_ganeti', () => {
   it('are the same from Pacemaker and on the command line', () => {
     const fromLines = toSettings(readLines(FROM_PACEMAKER));
     const options = readOptions(['-o', 'off', '--plug=h2', '--delay', '3']);
-    assert.ok(typeof options !== 'string');
-    assert.deepEqual(fromLines, toSettings(options));
-    assert.deepEqual(fromLines, {
+    assert.ok(options.kind === 'ok');
+    assert.deepEqual(fromLines, toSettings(options.values));
+    assert.ok(fromLines.kind === 'ok');
+    assert.deepEqual(fromLines.settings, {
       action: 'off',
       node: 'h2',
       oobProgram: undefined,
@@ -43,15 +44,15 @@ describe('the parameters of fence_ganeti', () => {
   ];
   for (const [lines, node] of nodes)
     it(`name the node ${node} in ${JSON.stringify(lines)}`, () => {
-      const settings = toSettings(readLines(`action=off\n${lines}`));
-      assert.ok(typeof settings === 'object');
-      assert.equal(settings.node, node);
+      const parsed = toSettings(readLines(`action=off\n${lines}`));
+      assert.ok(parsed.kind === 'ok');
+      assert.equal(parsed.settings.node, node);
     });
 
   it('are refused if the action is missing or unknown, or a number is invalid', () => {
     for (const text of ['plug=h2', 'action=destroy', 'action=off\ndelay=-1', 'action=off\npower_timeout=1m'])
-      assert.equal(typeof toSettings(readLines(text)), 'string', text);
-    assert.equal(typeof readOptions(['--plugs', 'h2']), 'string');
+      assert.equal(toSettings(readLines(text)).kind, 'failed', text);
+    assert.equal(readOptions(['--plugs', 'h2']).kind, 'failed');
   });
 });
 

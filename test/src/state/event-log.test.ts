@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import fc from 'fast-check';
+import { DONE } from '../../../src/env/attempt.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
 import { pendingJobs } from '../../../src/nodes/rules/jobs.ts';
 import {
@@ -28,8 +29,8 @@ function jobs(entries: readonly LogEntry[]): readonly number[] {
 
 onMachine('entries are read oldest first, with time and trigger', (machine) => {
   const before = Date.now();
-  assert.equal(appendEvents(machine.env, 'notify', [OFFLINE]), undefined);
-  assert.equal(appendEvents(machine.env, 'monitor', [BLOCKED]), undefined);
+  assert.deepEqual(appendEvents(machine.env, 'notify', [OFFLINE]), DONE);
+  assert.deepEqual(appendEvents(machine.env, 'monitor', [BLOCKED]), DONE);
   const entries = readEntriesSince(machine.env, before);
   assert.deepEqual(
     entries.map(({ at: _, ...rest }) => rest),
@@ -82,8 +83,10 @@ onMachine('wherever a crash cuts the event log, all complete and later lines are
 
 onMachine('a write error is returned as text, not thrown', (machine) => {
   machine.put('/var/lib/ganeti-ha', 'in the way');
-  assert.match(appendEvents(machine.env, 'monitor', [OFFLINE]) ?? '', /EEXIST|ENOTDIR/);
-  assert.equal(appendEvents(machine.env, 'monitor', []), undefined);
+  const written = appendEvents(machine.env, 'monitor', [OFFLINE]);
+  assert.ok(written.kind === 'failed');
+  assert.match(written.message, /EEXIST|ENOTDIR/);
+  assert.deepEqual(appendEvents(machine.env, 'monitor', []), DONE);
 });
 
 onMachine(
