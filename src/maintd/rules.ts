@@ -1,6 +1,6 @@
 // Reads the settings of balancing from the cluster tags, and decides when hbal runs and what it may move.
 
-import { describeUnusedTag } from '../cluster/rules/settings.ts';
+import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
 import type { RepairFacts, RepairInstance, RepairPlan } from '../repair/facts.ts';
 import { groupOnlineNodes, STORAGE } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
@@ -36,10 +36,6 @@ const NUMBERS = {
   interval: { fallback: 600, min: 600, max: 86_400 },
 } as const;
 
-type NumberName = keyof typeof NUMBERS;
-
-const NUMBER_NAMES = ['threshold', 'interval'] as const satisfies readonly NumberName[];
-
 /**
  * Reads the settings from the cluster tags. Undefined: balancing is off, as it is without any tag. If tags contradict
  * each other, the one that moves fewer instances counts. There is one warning for each tag without effect.
@@ -48,47 +44,45 @@ export function balanceSettings(clusterTags: readonly string[]): {
   readonly settings: BalanceSettings | undefined;
   readonly warnings: readonly string[];
 } {
-  const ownWords = clusterTags.filter((tag) => tag.startsWith(PREFIX)).map((tag) => tag.slice(PREFIX.length));
-  const words = new Set(ownWords.sort());
-  const warnings = [...words].flatMap((word) => {
-    const why = findFault(word, words);
-    return why === undefined ? [] : [describeUnusedTag(PREFIX + word, why)];
-  });
+  const words = new Set(
+    clusterTags.filter((tag) => tag.startsWith(PREFIX)).map((tag) => tag.slice(PREFIX.length)),
+  );
+  const threshold = readNumberTags(clusterTags, numberSetting('threshold'));
+  const interval = readNumberTags(clusterTags, numberSetting('interval'));
+  const warnings = [...describeUnusedFlags(words), ...threshold.warnings, ...interval.warnings].sort();
   if (!words.has('on') || words.has('off')) return { settings: undefined, warnings };
   const settings: BalanceSettings = {
-    threshold: findLargest(words, 'threshold') ?? NUMBERS.threshold.fallback,
-    intervalSeconds: findLargest(words, 'interval') ?? NUMBERS.interval.fallback,
+    threshold: threshold.value ?? NUMBERS.threshold.fallback,
+    intervalSeconds: interval.value ?? NUMBERS.interval.fallback,
     diskMoves: words.has('disk-moves'),
     load: words.has('load:mond-xen') ? 'mond-xen' : words.has('load:mond') ? 'mond' : undefined,
   };
   return { settings, warnings };
 }
 
-/** Returns why a tag has no effect. Undefined if it has one. */
-function findFault(word: string, words: ReadonlySet<string>): string | undefined {
-  const name = NUMBER_NAMES.find((candidate) => word.startsWith(`${candidate}:`));
-  if (name === undefined) {
-    const stronger = FLAGS.get(word);
-    if (stronger !== undefined && words.has(stronger)) return `, because ${PREFIX}${stronger} is set`;
-    return FLAGS.has(word) ? undefined : ': it is not known';
-  }
-  const { min, max } = NUMBERS[name];
-  const number = readNumber(word, name);
-  if (number === undefined) return `: it needs a number from ${min} to ${max}`;
-  const largest = findLargest(words, name);
-  return number === largest ? undefined : `, because ${PREFIX}${name}:${largest} is larger`;
-}
-
 /** The larger threshold and the longer interval move fewer instances. */
-function findLargest(words: ReadonlySet<string>, name: NumberName): number | undefined {
-  const numbers = [...words].flatMap((word) => readNumber(word, name) ?? []);
-  return numbers.length === 0 ? undefined : Math.max(...numbers);
+function numberSetting(name: keyof typeof NUMBERS): NumberSetting {
+  const { min, max } = NUMBERS[name];
+  const whyInvalid = () => `: it needs a number from ${min} to ${max}`;
+  return {
+    prefix: `${PREFIX}${name}:`,
+    form: /^\d{1,5}(?:\.\d{1,4})?$/,
+    min,
+    max,
+    safer: 'larger',
+    whyInvalid,
+  };
 }
 
-function readNumber(word: string, name: NumberName): number | undefined {
-  const text = word.startsWith(`${name}:`) ? word.slice(name.length + 1) : '';
-  const number = /^\d{1,5}(?:\.\d{1,4})?$/.test(text) ? Number(text) : 0;
-  return number >= NUMBERS[name].min && number <= NUMBERS[name].max ? number : undefined;
+/** `words`: the tags without their prefix. Returns a warning for each that sets no number and has no effect. */
+function describeUnusedFlags(words: ReadonlySet<string>): readonly string[] {
+  return [...words].flatMap((word) => {
+    if (Object.keys(NUMBERS).some((name) => word.startsWith(`${name}:`))) return [];
+    if (!FLAGS.has(word)) return [describeUnusedTag(PREFIX + word, ': it is not known')];
+    const stronger = FLAGS.get(word);
+    if (stronger === undefined || !words.has(stronger)) return [];
+    return [describeUnusedTag(PREFIX + word, `, because ${PREFIX}${stronger} is set`)];
+  });
 }
 
 /** Everything that the decision depends on. */

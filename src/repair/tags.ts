@@ -1,4 +1,4 @@
-import { describeUnusedTag } from '../cluster/rules/settings.ts';
+import { type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
 import {
   type PendingRepair,
   type PolicySource,
@@ -24,10 +24,18 @@ export function limitsFromTags(clusterTags: readonly string[]): {
   readonly limits: RepairLimits;
   readonly warnings: readonly string[];
 } {
-  const warnings: string[] = [];
-  const limit = (of: keyof RepairLimits): number =>
-    readLimit(clusterTags, LIMIT_TAGS[of], DEFAULT_LIMITS[of], warnings);
-  return { limits: { cluster: limit('cluster'), node: limit('node') }, warnings };
+  const cluster = readNumberTags(clusterTags, limitSetting('cluster'));
+  const node = readNumberTags(clusterTags, limitSetting('node'));
+  return {
+    limits: { cluster: cluster.value ?? DEFAULT_LIMITS.cluster, node: node.value ?? DEFAULT_LIMITS.node },
+    warnings: [...cluster.warnings, ...node.warnings],
+  };
+}
+
+function limitSetting(scope: keyof RepairLimits): NumberSetting {
+  const whyInvalid = (limit = DEFAULT_LIMITS[scope]) =>
+    `: it needs a number from 0 to 9999; the limit is ${limit}`;
+  return { prefix: LIMIT_TAGS[scope], form: /^\d{1,4}$/, min: 0, max: 9_999, safer: 'smaller', whyInvalid };
 }
 
 /**
@@ -42,26 +50,6 @@ const FREE_SLOTS = 2;
  */
 export function keepFreeSlots({ cluster, node }: RepairLimits, maxRunningJobs: number): RepairLimits {
   return { cluster: Math.min(cluster, Math.max(1, Math.floor((maxRunningJobs - FREE_SLOTS) / 2))), node };
-}
-
-function readLimit(tags: readonly string[], prefix: string, fallback: number, warnings: string[]): number {
-  const texts = tags.filter((tag) => tag.startsWith(prefix)).map((tag) => tag.slice(prefix.length));
-  const best = Math.min(...texts.flatMap((text) => parseCount(text) ?? []));
-  const limit = Number.isFinite(best) ? best : fallback;
-  for (const text of new Set(texts)) {
-    const count = parseCount(text);
-    if (count === limit && Number.isFinite(best)) continue;
-    const why =
-      count === undefined
-        ? `: it needs a number from 0 to 9999; the limit is ${limit}`
-        : `, because ${prefix}${best} is smaller`;
-    warnings.push(describeUnusedTag(prefix + text, why));
-  }
-  return limit;
-}
-
-function parseCount(text: string): number | undefined {
-  return /^\d{1,4}$/.test(text) ? Number(text) : undefined;
 }
 
 /** The tag prefix and syntax of harep (Ganeti's Tags/Constants.hs:86-100, Program/Harep.hs:114-143). */

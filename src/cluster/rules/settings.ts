@@ -71,6 +71,17 @@ const POWEROFF = 'ocf:node-offline:use-poweroff';
 
 const OWN_PREFIXES = ['ocf:ganeti-master:', 'ocf:ganeti-node:', 'ocf:node-offline:'];
 
+/** One minute to one day. A shorter time does not show that the node is healthy. For a longer one, use `offline`. */
+const READMIT_AFTER_SECONDS = secondsSetting(READMIT_AFTER, 60, 86_400);
+
+/** Up to six hours. A pass does not read older entries of the event log, so it would not find the mass failure. */
+const COOLDOWN_SECONDS = secondsSetting(COOLDOWN, 0, 21_600);
+
+function secondsSetting(prefix: string, min: number, max: number): NumberSetting {
+  const whyInvalid = () => `; it needs ${min} to ${max} seconds`;
+  return { prefix, form: /^\d{1,5}$/, min, max, safer: 'longer', whyInvalid };
+}
+
 /**
  * Reads the settings from the cluster tags; never throws. Ganeti accepts tags that contradict each other. Then the
  * safer value counts (`partial`, `fenced`, the smaller limit), and there is a warning. `nodeCount` is only used to
@@ -85,14 +96,11 @@ export function settingsFromTags(tags: readonly string[], nodeCount: number): Ta
   const evidence = choose(EVIDENCE, 'fenced', 'lost');
   const maxOffline = limitFromTags(tags, nodeCount, warnings);
   const onReturn = choose(ON_RETURN, 'offline', 'readmit');
-  const readmitAfter = longestTime(
-    tags,
-    READMIT_AFTER,
-    { parse: parseReadmitAfter, needs: '60 to 86400' },
-    warnings,
-  );
-  const cooldown = longestTime(tags, COOLDOWN, { parse: parseCooldown, needs: '0 to 21600' }, warnings);
+  const readmitAfter = readNumberTags(tags.toSorted(), READMIT_AFTER_SECONDS);
+  const cooldown = readNumberTags(tags.toSorted(), COOLDOWN_SECONDS);
   warnings.push(
+    ...readmitAfter.warnings,
+    ...cooldown.warnings,
     ...tags
       .filter(isUnknownTag)
       .map((tag) => `The cluster tag ${tag} is not known and has no effect. ${removalAdvice(tag)}`),
@@ -104,42 +112,48 @@ export function settingsFromTags(tags: readonly string[], nodeCount: number): Ta
     usePoweroff: tags.includes(POWEROFF),
     evidence,
     maxOffline,
-    cooldown,
+    cooldown: cooldown.value,
     drainOnLeave: tags.includes(DRAIN_ON_LEAVE),
     onReturn,
-    readmitAfter,
+    readmitAfter: readmitAfter.value,
     warnings,
   };
 }
 
-/** One minute to one day. A shorter time does not show that the node is healthy. For a longer one, use `offline`. */
-function parseReadmitAfter(text: string): number | undefined {
-  const seconds = /^\d{1,5}$/.test(text) ? Number(text) : 0;
-  return seconds >= 60 && seconds <= 86_400 ? seconds : undefined;
+/** A setting whose cluster tags end in a number. */
+export interface NumberSetting {
+  readonly prefix: string;
+  /** How the number must be written. */
+  readonly form: RegExp;
+  readonly min: number;
+  readonly max: number;
+  /** Which of two numbers counts. The warning about the other one uses this word. */
+  readonly safer: 'smaller' | 'larger' | 'longer';
+  /** Continues the sentence of `describeUnusedTag`. `value`: the number that counts instead, if a tag has one. */
+  readonly whyInvalid: (value: number | undefined) => string;
 }
 
-/** Up to six hours. A pass does not read older entries of the event log, so it would not find the mass failure. */
-function parseCooldown(text: string): number | undefined {
-  const seconds = /^\d{1,5}$/.test(text) ? Number(text) : -1;
-  return seconds >= 0 && seconds <= 21_600 ? seconds : undefined;
-}
-
-function longestTime(
+/**
+ * Returns the safest number of these tags, or undefined if none is valid. There is one warning for each tag without
+ * effect, in the order of `tags`.
+ */
+export function readNumberTags(
   tags: readonly string[],
-  prefix: string,
-  { parse, needs }: { readonly parse: (text: string) => number | undefined; readonly needs: string },
-  warnings: string[],
-): number | undefined {
-  const values = valuesOf(tags, prefix);
-  const best = Math.max(...values.flatMap((value) => parse(value) ?? []));
-  for (const value of values) {
-    const seconds = parse(value);
-    if (seconds === best) continue;
-    const why =
-      seconds === undefined ? `; it needs ${needs} seconds` : `, because ${prefix}${best} is longer`;
-    warnings.push(describeUnusedTag(prefix + value, why));
-  }
-  return Number.isFinite(best) ? best : undefined;
+  { prefix, form, min, max, safer, whyInvalid }: NumberSetting,
+): { readonly value: number | undefined; readonly warnings: readonly string[] } {
+  const parse = (tag: string): number | undefined => {
+    const text = tag.slice(prefix.length);
+    return form.test(text) && Number(text) >= min && Number(text) <= max ? Number(text) : undefined;
+  };
+  const ownTags = [...new Set(tags.filter((tag) => tag.startsWith(prefix)))];
+  const ascending = ownTags.flatMap((tag) => parse(tag) ?? []).sort((left, right) => left - right);
+  const value = ascending.at(safer === 'smaller' ? 0 : -1);
+  const warnings = ownTags.flatMap((tag) => {
+    const number = parse(tag);
+    if (number === undefined) return [describeUnusedTag(tag, whyInvalid(value))];
+    return number === value ? [] : [describeUnusedTag(tag, `, because ${prefix}${value} is ${safer}`)];
+  });
+  return { value, warnings };
 }
 
 function chooseSafer<T extends string>(
