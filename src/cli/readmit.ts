@@ -7,6 +7,7 @@ import { askMasterOf } from '../cluster/peers.ts';
 import type { Snapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { findLeftoverVolumes } from '../ganeti/config.ts';
+import { waitForJobs } from '../ganeti/job-wait.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
@@ -160,12 +161,9 @@ async function awaitSuccess(
   { job, node }: { readonly job: number; readonly node: GanetiNode },
   io: CommandIo,
 ): Promise<boolean> {
-  const until = env.clock.monotonic() + JOB_TIMEOUT_MS;
-  let outcome = (await queryJobOutcomes(call, [job])).get(job);
-  while (outcome?.kind === 'unfinished' && env.clock.monotonic() < until) {
-    await env.clock.sleep(POLL_MS);
-    outcome = (await queryJobOutcomes(call, [job])).get(job);
-  }
+  const wait = { until: 'all', pollMs: POLL_MS, timeoutMs: JOB_TIMEOUT_MS } as const;
+  const outcomes = await waitForJobs(env.clock, (open) => queryJobOutcomes(call, open), [job], wait);
+  const outcome = outcomes.get(job);
   forgetUnchanged(env);
   switch (outcome?.kind) {
     case 'success':

@@ -11,7 +11,8 @@ import {
   queryConfiguredCluster,
   queryFreeResources,
 } from '../ganeti/instances.ts';
-import { type JobOutcome, queryJobOutcomes, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
+import { type EndedOutcome, waitForJobs } from '../ganeti/job-wait.ts';
+import { queryJobOutcomes, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { askClock } from '../ganeti/noded.ts';
@@ -347,18 +348,15 @@ async function followJobs(
   jobs: ReadonlyMap<number, string>,
   ended: (name: string, error: string | undefined) => void,
 ): Promise<void> {
-  const open = new Map(jobs);
-  while (open.size > 0) {
-    for (const [job, outcome] of await queryJobOutcomes(call, [...open.keys()])) {
-      if (outcome.kind === 'unfinished') continue;
-      ended(open.get(job) ?? '', errorOf(outcome));
-      open.delete(job);
-    }
-    await env.clock.sleep(open.size > 0 ? POLL_MS : SETTLE_MS);
-  }
+  await waitForJobs(env.clock, (open) => queryJobOutcomes(call, open), [...jobs.keys()], {
+    until: 'all',
+    pollMs: POLL_MS,
+    onEnded: (job, outcome) => ended(jobs.get(job) ?? '', errorOf(outcome)),
+  });
+  if (jobs.size > 0) await env.clock.sleep(SETTLE_MS);
 }
 
-function errorOf(outcome: Exclude<JobOutcome, { kind: 'unfinished' }>): string | undefined {
+function errorOf(outcome: EndedOutcome): string | undefined {
   if (outcome.kind === 'success') return undefined;
   return outcome.kind === 'failed' ? outcome.error : 'Ganeti no longer knows its job';
 }

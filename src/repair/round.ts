@@ -1,3 +1,4 @@
+import { isUnfinished, type JobWait, waitForJobs } from '../ganeti/job-wait.ts';
 import { type JobOutcome, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import type { NotSubmitted, PolicySource, RepairJob, RepairRequest, Submitted } from './facts.ts';
@@ -80,44 +81,20 @@ class RoundProgress {
   }
 }
 
-interface WaitOptions {
-  /** `any`: return as soon as one job has ended. */
-  readonly until: 'all' | 'any';
-  readonly pollMs: number;
-  readonly timeoutMs: number;
-  /** Ends the wait early. */
-  readonly stopped?: Promise<void>;
-}
-
 const LUXI_TIMEOUT_MS = 5_000;
 
-/**
- * Polls the jobs until they end, the time is over, or the user stops watching. Returns their last known outcome. If
- * luxid does not answer, it is asked again. Only for commands: an agent must never wait for a job.
- */
-async function pollJobs(
+/** Each poll has its own connection. If luxid does not answer, it is asked again. */
+function pollJobs(
   { env, socket }: Pick<RepairRequest, 'env' | 'socket'>,
   ids: readonly number[],
-  { until, pollMs, timeoutMs, stopped }: WaitOptions,
+  wait: JobWait,
 ): Promise<ReadonlyMap<number, JobOutcome>> {
-  if (ids.length === 0) return new Map();
   const options = luxiOptions(socket, LUXI_TIMEOUT_MS);
-  const end = env.clock.monotonic() + timeoutMs;
-  let stop = false;
-  stopped?.then(() => {
-    stop = true;
-  });
-  let last: ReadonlyMap<number, JobOutcome> = new Map();
-  for (;;) {
-    const answer = await withLuxi(env, options, (call) => queryJobOutcomes(call, ids));
-    if (answer.kind === 'ok') last = answer.value;
-    const unfinished = ids.filter((id) => isUnfinished(last.get(id)));
-    if (unfinished.length === 0 || (until === 'any' && unfinished.length < ids.length)) return last;
-    if (env.clock.monotonic() >= end) return last;
-    const pause = env.clock.sleep(pollMs);
-    await (stopped === undefined ? pause : Promise.race([pause, stopped]));
-    if (stop) return last;
-  }
+  const queryOutcomes = async (open: readonly number[]): Promise<ReadonlyMap<number, JobOutcome>> => {
+    const answer = await withLuxi(env, options, (call) => queryJobOutcomes(call, open));
+    return answer.kind === 'ok' ? answer.value : new Map();
+  };
+  return waitForJobs(env.clock, queryOutcomes, ids, wait);
 }
 
 /** The last pass, with the jobs of all passes. */
@@ -217,9 +194,4 @@ async function awaitChange(
   if (idleMs >= MAX_IDLE_MS) return 'left';
   await Promise.race([request.env.clock.sleep(RETRY_POLL_MS), stopped]);
   return 'pass';
-}
-
-/** A job without an outcome was not asked for in time. */
-function isUnfinished(outcome: JobOutcome | undefined): boolean {
-  return outcome === undefined || outcome.kind === 'unfinished';
 }

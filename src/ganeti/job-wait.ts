@@ -1,0 +1,55 @@
+// Waits for jobs to end. Only for commands: an agent must never wait for a job.
+
+import type { Clock } from '../env/env.ts';
+import type { JobOutcome } from './jobs.ts';
+
+export type EndedOutcome = Exclude<JobOutcome, { kind: 'unfinished' }>;
+
+export interface JobWait {
+  /** `any`: return as soon as one job has ended. */
+  readonly until: 'all' | 'any';
+  readonly pollMs: number;
+  /** Without it, the wait lasts as long as the jobs. */
+  readonly timeoutMs?: number;
+  /** Ends the wait early. */
+  readonly stopped?: Promise<void>;
+  /** Called once for each job, as soon as its end is seen. */
+  readonly onEnded?: (job: number, outcome: EndedOutcome) => void;
+}
+
+/**
+ * Polls the jobs until they end, the time is over, or the wait is stopped. Returns their last known outcome. A job
+ * that is missing in the answer of `queryOutcomes` is asked for again. Throws what `queryOutcomes` throws.
+ */
+export async function waitForJobs(
+  clock: Clock,
+  queryOutcomes: (jobs: readonly number[]) => Promise<ReadonlyMap<number, JobOutcome>>,
+  jobs: readonly number[],
+  { until, pollMs, timeoutMs = Number.POSITIVE_INFINITY, stopped, onEnded }: JobWait,
+): Promise<ReadonlyMap<number, JobOutcome>> {
+  const outcomes = new Map<number, JobOutcome>();
+  const endMs = clock.monotonic() + timeoutMs;
+  let isStopped = false;
+  stopped?.then(() => {
+    isStopped = true;
+  });
+  let open = jobs;
+  while (open.length > 0) {
+    for (const [job, outcome] of await queryOutcomes(open)) {
+      outcomes.set(job, outcome);
+      if (outcome.kind !== 'unfinished') onEnded?.(job, outcome);
+    }
+    open = jobs.filter((job) => isUnfinished(outcomes.get(job)));
+    const isEnough = until === 'all' ? open.length === 0 : open.length < jobs.length;
+    if (isEnough || clock.monotonic() >= endMs) break;
+    const pause = clock.sleep(pollMs);
+    await (stopped === undefined ? pause : Promise.race([pause, stopped]));
+    if (isStopped) break;
+  }
+  return outcomes;
+}
+
+/** A job without an outcome was not asked for in time. */
+export function isUnfinished(outcome: JobOutcome | undefined): boolean {
+  return outcome === undefined || outcome.kind === 'unfinished';
+}
