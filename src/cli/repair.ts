@@ -17,7 +17,8 @@ import type {
 import { observeRepairs, type Refusal } from '../repair/pass.ts';
 import type { RoundReport, RoundWatcher } from '../repair/round.ts';
 import { type RepairOutcome, readRepairTagState } from '../repair/tags.ts';
-import { describeWait, HEALTH_STATES, OUTCOME_TEXTS, STATE_TEXTS } from '../repair/texts.ts';
+import { describeWait, HEALTH_STATES, STATE_TEXTS } from '../repair/texts.ts';
+import { OUTCOME_TEXTS } from '../state/event-texts.ts';
 import {
   type CommandIo,
   dataDirOption,

@@ -3,8 +3,8 @@
 import type { NotSubmitted, Policy, PolicySource, Submitted } from '../repair/facts.ts';
 import type { Refusal } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';
-import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../repair/texts.ts';
 import type { LogEntry } from '../state/event-log.ts';
+import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
 import { type CommandIo, formatTime } from './shared.ts';
 
 /** Whether the event log entry concerns this node or this instance. */

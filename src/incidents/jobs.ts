@@ -1,7 +1,6 @@
 // Carries out the reaction to faults: submits the jobs that tag a node, drain it and mark it offline.
 
 import type { Env } from '../env/env.ts';
-import { needsAutoPromote } from '../ganeti/config.ts';
 import { queryJobsByReason, submitJob } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import {
@@ -9,12 +8,11 @@ import {
   type Opcode,
   offlineNode,
   removeTags,
-  setNodeFlags,
   setTags,
   withReasonElement,
 } from '../ganeti/opcodes.ts';
-import { queryCandidatePoolSize, queryNodes } from '../ganeti/queries.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
+import { prepareDrain } from '../nodes/members.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import type { FaultSummary } from '../repair/summary.ts';
 import { appendEvents } from '../state/event-log.ts';
@@ -161,17 +159,11 @@ async function buildOpcodes(
   const why: JobReason = { source: 'gnt-ha:incident', text, nowMs };
   const target = { kind: 'node', name } as const;
   const ops = [
-    ...(flag === 'drained' ? [await drain(call, name, why)] : []),
+    ...(flag === 'drained' ? [await prepareDrain(call, name, why)] : []),
     ...(flag === 'offline' ? [offlineNode(name, { autoPromote: false }, why)] : []),
     // New tags first: a reaction must not be forgotten if Ganeti stops in between.
     ...(set.length > 0 ? [setTags(target, set, why)] : []),
     ...(remove.length > 0 ? [removeTags(target, remove, why)] : []),
   ];
   return uuids.reduce(withReasonElement, ops);
-}
-
-/** Returns the opcode that drains a node. Throws LuxiError. */
-export async function drain(call: LuxiCall, name: string, why: JobReason): Promise<Opcode> {
-  const [nodes, poolSize] = [await queryNodes(call), await queryCandidatePoolSize(call)];
-  return setNodeFlags(name, { drained: true, auto_promote: needsAutoPromote(name, nodes, poolSize) }, why);
 }

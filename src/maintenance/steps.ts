@@ -28,8 +28,7 @@ import {
 } from '../ganeti/opcodes.ts';
 import { queryConfigValues, queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { drain } from '../incidents/jobs.ts';
-import { undrainOps } from '../nodes/members.ts';
+import { prepareDrain, undrainOps } from '../nodes/members.ts';
 import { isConnectionDisabled, setConnection, setStandby } from '../pacemaker/attributes.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { countTolerableFailures } from '../pacemaker/membership.ts';
@@ -221,7 +220,7 @@ export async function changeNode(
   const subject = { kind: 'node', name: node } as const;
   switch (step.kind) {
     case 'mark': {
-      const ops = step.drain ? [await drain(call, node, why)] : [];
+      const ops = step.drain ? [await prepareDrain(call, node, why)] : [];
       const rolling = run === undefined ? [] : [rollingTag('rolling', run)];
       // The tag first: a drained node without it is emptied by the maintenance daemon, with new mirrors.
       return await runJob(call, env, [setTags(subject, [maintenanceTag, ...rolling], why), ...ops]);

@@ -1,6 +1,5 @@
 // The table of all metrics, and their text for Prometheus.
 
-import { findLastFencing } from '../check/rules/fencing.ts';
 import { activePauses, type Pause } from '../cluster/rules/overrides.ts';
 import { areMastersSame, successorsOf } from '../cluster/rules/successors.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
@@ -10,6 +9,7 @@ import { codeOfBlocker, slotsOf, takenSlots } from '../nodes/rules/offline.ts';
 import { REASONS, type ReasonCode } from '../ocf/reasons.ts';
 import { findPacemakerMasters } from '../pacemaker/cib.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
+import { findLastFencing } from '../pacemaker/fencing.ts';
 import { REPAIR_OFF } from '../repair/tags.ts';
 import type { IncidentStatus } from '../state/incident-tags.ts';
 import type { RepairState } from '../state/repair-state.ts';

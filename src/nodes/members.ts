@@ -11,7 +11,7 @@ import {
   setNodeFlags,
   setTags,
 } from '../ganeti/opcodes.ts';
-import { type GanetiNode, queryCandidatePoolSize } from '../ganeti/queries.ts';
+import { type GanetiNode, queryCandidatePoolSize, queryNodes } from '../ganeti/queries.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { type JobSource, type PassContext, submitOrReport } from './jobs.ts';
 import type { Decided } from './luxid-steps.ts';
@@ -121,6 +121,12 @@ function drainOps({ name, serial }: GanetiNode, autoPromote: boolean, why: JobRe
     setNodeFlags(name, { drained: true, auto_promote: autoPromote }, why),
     setTags({ kind: 'node', name }, [roleTag('drained', serial)], why),
   ];
+}
+
+/** Returns the opcode that drains a node. Throws LuxiError. */
+export async function prepareDrain(call: LuxiCall, name: string, why: JobReason): Promise<Opcode> {
+  const [nodes, poolSize] = [await queryNodes(call), await queryCandidatePoolSize(call)];
+  return setNodeFlags(name, { drained: true, auto_promote: needsAutoPromote(name, nodes, poolSize) }, why);
 }
 
 /** Also removes the tags that say why the node was drained. */

@@ -1,5 +1,6 @@
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import type { ClusterState } from './crm-mon.ts';
 import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
 
 /** What Pacemaker reports about fencing and about versions now. Names are Pacemaker's. */
@@ -82,4 +83,13 @@ export async function switchPower(env: Env, node: string, power: 'on' | 'off'): 
   const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs: POWER_TIMEOUT_MS });
   if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
   return failure(`stonith_admin ${args.join(' ')}: ${describeOutcome(outcome)}`);
+}
+
+/** Returns the last fencing of this node that has ended. `node`: Pacemaker's name. */
+export function findLastFencing(
+  { fenceEvents }: ClusterState,
+  node: string | undefined,
+): ClusterState['fenceEvents'][number] | undefined {
+  const ended = fenceEvents.filter(({ target, status }) => target === node && status !== 'pending');
+  return ended.toSorted((a, b) => (b.completedMs ?? 0) - (a.completedMs ?? 0))[0];
 }

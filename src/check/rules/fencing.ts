@@ -3,7 +3,7 @@
 import { formatMinute } from '../../cluster/rules/overrides.ts';
 import { isSameNode } from '../../ganeti/names.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
-import type { FencingReport } from '../../pacemaker/fencing.ts';
+import { type FencingReport, findLastFencing } from '../../pacemaker/fencing.ts';
 import type { DeviceSetup, PacemakerSetup } from '../read-cib.ts';
 import {
   type CheckFacts,
@@ -122,15 +122,6 @@ function findUnresponsiveDevices({ setup, report }: FencingFacts): Finding {
         `Pacemaker never asks ${unwatched.map(({ id }) => id).join(', ')} whether it works`,
         `Run: pcs stonith update ${first.id} op monitor interval=60s`,
       );
-}
-
-/** Returns the last fencing of this node that has ended. `node`: Pacemaker's name. */
-export function findLastFencing(
-  { fenceEvents }: ClusterState,
-  node: string | undefined,
-): ClusterState['fenceEvents'][number] | undefined {
-  const ended = fenceEvents.filter(({ target, status }) => target === node && status !== 'pending');
-  return ended.toSorted((a, b) => (b.completedMs ?? 0) - (a.completedMs ?? 0))[0];
 }
 
 /** Pacemaker forgets its fencing history when the whole cluster stops. So a node without an entry is no problem. */

@@ -48,7 +48,7 @@ test('each event of the event log has its own format, unless it has only a text'
     [...source.matchAll(/event: ((?:'[a-z-]+'(?: \| )?)+)/g)].flatMap(([, names = '']) => names.split(' | ')),
   );
   assert.ok(events.size > 15);
-  const file = readFileSync(join(import.meta.dirname, '../../../src/repair/texts.ts'), 'utf8');
+  const file = readFileSync(join(import.meta.dirname, '../../../src/state/event-texts.ts'), 'utf8');
   const words = file.slice(file.indexOf('export function logEntryText'));
   const unreported = [...events].filter((name) => !words.includes(`case ${name}:`));
   // These events have only a text, so they need no format of their own.

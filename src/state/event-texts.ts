@@ -1,0 +1,110 @@
+// The entries of the event log as text, for commands and for the status page.
+
+import type { LogEntry } from './event-log.ts';
+
+/** The steps of a repair. */
+export const STEP_TEXTS = {
+  'replace-secondary': 'a new secondary',
+  migrate: 'a migration',
+  failover: 'a failover',
+  move: 'a move with its data',
+  reinstall: 'new disks and a reinstallation',
+} as const;
+
+/** How a repair has ended. */
+export const OUTCOME_TEXTS = {
+  success: 'repaired',
+  failure: 'FAILED',
+  enoperm: 'not allowed',
+} as const;
+
+/** Describes one entry of the event log, without its time. */
+export function logEntryText(entry: LogEntry): string {
+  switch (entry.event) {
+    case 'decided':
+      return `${entry.node}: to be marked ${entry.decision}: ${entry.text}`;
+    case 'blocked':
+      return `${entry.node}: blocked (${entry.rule}): ${entry.text}`;
+    case 'offline-submitted':
+      return `${entry.node}: job ${entry.job} to mark it offline: ${entry.because}`;
+    case 'power-submitted':
+      return `${entry.node}: job ${entry.job}, ${entry.power}`;
+    case 'drain-submitted':
+    case 'undrain-submitted':
+    case 'readmit-submitted':
+      return `${entry.node}: job ${entry.job}, ${entry.event.replace('-submitted', '')}: ${entry.because}`;
+    case 'job-ended':
+      return `${entry.node}: job ${entry.job} (${entry.what}) ended: ${withText(entry.outcome, entry.text)}`;
+    case 'job-blocked':
+      return `${entry.node}: job ${entry.job} waited for job ${entry.blockingJob}, ${entry.did}: ${entry.text}`;
+    case 'connections-closed':
+      return `${entry.nodes.join(', ')}: connections: ${entry.result}`;
+    case 'traffic-blocked':
+      return `${entry.nodes.join(', ')}: traffic blocked, so that Ganeti does not wait for answers`;
+    case 'redist-submitted':
+      return `${entry.nodes.join(', ')}: job ${entry.job}, redist-conf: ${entry.text}`;
+    case 'master-ip-submitted':
+      return `${entry.node}: job ${entry.job}, master IP: ${entry.text}`;
+    case 'master-taken':
+      return `master role from ${entry.from} to ${entry.to}: ${entry.text}`;
+    case 'mass-failure':
+      return entry.state === 'on'
+        ? `more nodes failed than the offline limit allows, blocked: ${entry.blocked.join(', ')}`
+        : 'the mass failure is over: the offline limit has enough free slots';
+    case 'problem':
+      return `${entry.code} ${entry.text}`;
+    default:
+      return maintenanceEventText(entry) ?? otherEventText(entry);
+  }
+}
+
+/** Describes an entry about repairs, balancing or faults. Undefined for other entries. */
+function maintenanceEventText(entry: LogEntry): string | undefined {
+  switch (entry.event) {
+    case 'repair-started':
+      return `${instancesText(entry)}: to be repaired (${entry.type}): ${entry.text}`;
+    case 'repair-submitted':
+      return `${entry.instance}: job ${entry.job}: ${stepText(entry.step)}`;
+    case 'repair-ended':
+      return `${entry.instance}: ${OUTCOME_TEXTS[entry.outcome]}: ${entry.text}`;
+    case 'repair-cancelled':
+      return `${entry.instance}: job ${entry.job} ${entry.done ? 'cancelled' : 'could not be cancelled'}: ${entry.text}`;
+    case 'repair-blocked':
+      return `${instancesText(entry)}: not repaired (${entry.rule}): ${entry.text}`;
+    case 'balanced':
+      return `jobs ${entry.jobs.join(', ')}: instances move to nodes with less load`;
+    case 'incident':
+      return `${entry.node}: fault ${entry.outcome}, job ${entry.job}: ${entry.text}`;
+    default:
+      return undefined;
+  }
+}
+
+/** A newer version may have logged a step that this version does not know. Its name is then printed unchanged. */
+function stepText(step: string): string {
+  return Object.entries(STEP_TEXTS).find(([known]) => known === step)?.[1] ?? step;
+}
+
+/** If there are many instances, the event log contains only the first names and the total number. */
+function instancesText({
+  instances,
+  count,
+}: {
+  readonly instances: readonly string[];
+  readonly count: number;
+}): string {
+  const more = count - instances.length;
+  return `${instances.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+}
+
+function withText(word: string, text: string): string {
+  return text === '' ? word : `${word} (${text})`;
+}
+
+/** Also formats events that another version wrote into the same file. */
+function otherEventText({ at: _at, trigger: _trigger, event, ...facts }: LogEntry): string {
+  const parts = Object.entries(facts).map(([key, value]) =>
+    key === 'text' ? String(value) : `${key}=${JSON.stringify(value)}`,
+  );
+  return [event, ...parts].join(' ');
+}
