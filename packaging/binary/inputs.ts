@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Files and folders from which the binary is built, relative to the project. */
@@ -13,7 +13,7 @@ export const BINARY_INPUTS: readonly string[] = [
   'tsconfig.json',
 ];
 
-/** Returns one hash of the Node version and of the names and contents of all input files. */
+/** Returns one hash of the Node version and of the names and contents of all input files. Throws if one is missing. */
 export function hashOfInputs(project: string, inputs: readonly string[] = BINARY_INPUTS): string {
   const hash = createHash('sha256');
   hash.update(process.version);
@@ -26,7 +26,6 @@ export function hashOfInputs(project: string, inputs: readonly string[] = BINARY
 
 function filesBelow(project: string, path: string): string[] {
   const absolute = join(project, path);
-  if (!existsSync(absolute)) return [];
   if (!statSync(absolute).isDirectory()) return [path];
   return readdirSync(absolute)
     .sort()

@@ -19,7 +19,7 @@ export interface ClusterState {
 }
 
 export interface PacemakerNode {
-  /** Pacemaker's name. It can differ from the Ganeti name: compare the two only with core/names.ts. */
+  /** Pacemaker's name. It can differ from the Ganeti name: compare the two only with ganeti/names.ts. */
   readonly name: string;
   readonly id: string;
   /** `member`, `remote`, `guest`, `ping`, or a new type of a later Pacemaker. */

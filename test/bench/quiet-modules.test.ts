@@ -5,8 +5,8 @@ import { fileURLToPath } from 'node:url';
 import { inWorld } from '../programs/in-world.ts';
 import { markMaster, votesFor } from '../programs/monitor-states.ts';
 import type { AgentName, World } from '../programs/world.ts';
+import { filesOf, PROJECT } from '../runner/files.ts';
 
-const PROJECT = join(import.meta.dirname, '../..');
 const HOOK = join(import.meta.dirname, 'record-modules.mjs');
 
 // Runs the agents from source. The binary ignores NODE_OPTIONS, and its modules cannot be distinguished.
@@ -25,9 +25,33 @@ async function evaluatedBy(world: World, agent: AgentName, action: string): Prom
   return loaded.map((url) => (url.startsWith('file:') ? relative(PROJECT, fileURLToPath(url)) : url));
 }
 
-const HEAVY = /^node_modules\/|^node:(net|tls|https?|http2|dgram|dns|child_process|crypto|worker_threads)$/;
-const NOT_NEEDED =
-  /^src\/(apply|cli|repair)\/|^src\/core\/(?!names|settings)|^src\/agent\/(pass|node|master|promotable|failover)\.ts$|\/(luxi|luxid|peers|probes)\.ts$/;
+const HEAVY = /^node:(net|tls|https?|http2|dgram|dns|child_process|crypto|worker_threads)$/;
+
+/** All that a quiet monitor may load of the project. A list of forbidden modules would miss new and moved ones. */
+const NEEDED = filesOf(
+  'agents/*.ts',
+  'src/{env,ocf}/*.ts',
+  'src/agent/*-monitor.ts',
+  'src/agent/actions.ts',
+  'src/cluster/changes.ts',
+  'src/cluster/rules/settings.ts',
+  'src/cluster/self.ts',
+  'src/ganeti/daemons.ts',
+  'src/ganeti/names.ts',
+  'src/ganeti/ssconf.ts',
+  'src/master/score.ts',
+  'src/pacemaker/attributes.ts',
+  'src/pacemaker/cib.ts',
+  'src/pacemaker/membership.ts',
+  'src/pacemaker/tools.ts',
+  'src/state/repair-state.ts',
+  'src/state/run-state.ts',
+  'src/state/state-file.ts',
+);
+
+function isTooMuch(module: string): boolean {
+  return module.startsWith('node:') ? HEAVY.test(module) : !NEEDED.includes(module);
+}
 
 for (const agent of ['ganeti-node', 'ganeti-master'] as const) {
   inWorld(
@@ -43,10 +67,7 @@ for (const agent of ['ganeti-node', 'ganeti-master'] as const) {
         evaluated.includes(`src/agent/${agent.replace('ganeti-', '')}-monitor.ts`),
         evaluated.join(' '),
       );
-      assert.deepEqual(
-        evaluated.filter((module) => HEAVY.test(module) || NOT_NEEDED.test(module)),
-        [],
-      );
+      assert.deepEqual(evaluated.filter(isTooMuch), []);
     },
   );
 }
@@ -61,7 +82,7 @@ inWorld('the modules that a monitor loads for a full pass are recorded', {}, asy
   for (const expected of [
     /node_modules\/execa\//,
     /node_modules\/xml2js\//,
-    /src\/agent\/pass\.ts/,
+    /src\/agent\/node-pass\.ts/,
     /^node:net$/m,
   ])
     assert.match(evaluated, expected);
@@ -72,8 +93,5 @@ inWorld('a monitor of an unpromoted node loads none of these modules', { master:
   assert.equal((await world.run('ganeti-master-promotable', 'start')).code, 0);
   const evaluated = await evaluatedBy(world, 'ganeti-master-promotable', 'monitor');
   assert.ok(evaluated.includes('src/agent/promotable-monitor.ts'), evaluated.join(' '));
-  assert.deepEqual(
-    evaluated.filter((module) => HEAVY.test(module) || NOT_NEEDED.test(module)),
-    [],
-  );
+  assert.deepEqual(evaluated.filter(isTooMuch), []);
 });

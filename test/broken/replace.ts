@@ -1,5 +1,5 @@
 // Runs the program with some of its functions replaced by faulty ones. This proves that the tests can fail.
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 
 /** Takes the real function, class or constant and returns its replacement. */
@@ -21,6 +21,8 @@ export function replaceDeclarations(
   modules: readonly string[],
   declaration: string,
 ): void {
+  const missing = modules.filter((url) => !existsSync(new URL(url)));
+  if (missing.length > 0) throw new Error(`there is no module ${missing.join(', ')}`);
   registerHooks({
     load: (url, context, next) => {
       const loaded = next(url, context);

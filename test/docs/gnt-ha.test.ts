@@ -1,6 +1,6 @@
 // The pages about gnt-ha must agree with its code. Each example of output must be in the log of a scenario.
 import assert from 'node:assert/strict';
-import { globSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { CHECK_QUESTIONS } from '../../src/check/rules/all.ts';
@@ -19,9 +19,10 @@ import {
   STATUS_SHAPE,
   WHY_SHAPE,
 } from '../json-shapes.ts';
+import { filesOf } from '../runner/files.ts';
 import { findScenario } from '../scenarios/folders.ts';
 import { membersOf } from '../src/union.ts';
-import { PROJECT, readText } from './project.ts';
+import { readText } from './project.ts';
 
 const GNT_HA = readText('docs/gnt-ha.md');
 const WHY = readText('docs/why.md');
@@ -191,7 +192,7 @@ function shown(text: string): readonly Run[] {
 
 describe('the documentation shows real output of gnt-ha', () => {
   const printed = runs();
-  for (const file of ['README.md', ...globSync('docs/*.md', { cwd: PROJECT })]) {
+  for (const file of ['README.md', ...filesOf('docs/*.md')]) {
     for (const { command, output } of shown(readText(file))) {
       it(`for ${command} in ${file}`, () => {
         const same = printed.filter((run) => run.command === command);

@@ -1,11 +1,11 @@
 // Administrators read these pages during incidents, and many of them in a foreign language.
 import assert from 'node:assert/strict';
-import { globSync } from 'node:fs';
 import { describe, it } from 'node:test';
+import { filesOf } from '../runner/files.ts';
 import { listScenarios } from '../scenarios/folders.ts';
-import { PROJECT, readText } from './project.ts';
+import { readText } from './project.ts';
 
-const DOCUMENTS = ['README.md', 'CONTRIBUTING.md', ...globSync('docs/**/*.md', { cwd: PROJECT })];
+const DOCUMENTS = ['README.md', 'CONTRIBUTING.md', ...filesOf('docs/**/*.md')];
 const MAX_WORDS = 20;
 
 /**
@@ -105,7 +105,8 @@ function namesOf(source: string): readonly string[] {
 }
 
 describe('the code', () => {
-  for (const file of globSync(['src/*/*.ts', 'agents/*.ts', 'ocf-metadata/parameters.ts'], { cwd: PROJECT }))
+  const simulator = 'test/simulator/{world,pacemaker,ganeti,scenario}/**/*.ts';
+  for (const file of filesOf('src/**/*.ts', 'agents/*.ts', 'ocf-metadata/parameters.ts', simulator))
     it(`${file} uses the field's words, and short sentences in comments`, () => {
       const source = readText(file);
       const comments = commentsOf(source);
@@ -124,18 +125,21 @@ describe('the code', () => {
 
 describe('the tests', () => {
   for (const folder of [
-    'agents',
     'bench',
     'campaign',
     'contract',
     'lab',
     'luxi-cluster',
     'packaging',
+    'programs',
+    'runner',
+    'scenarios',
+    'simulator',
     'src',
     'vagrant',
   ])
     it(`test/${folder} uses the field's words`, () => {
-      const texts = globSync(`test/${folder}/**/*.ts`, { cwd: PROJECT }).flatMap((file) => {
+      const texts = filesOf(`test/${folder}/**/*.ts`).flatMap((file) => {
         const source = readText(file);
         return [file, ...commentsOf(source), ...namesOf(source)];
       });

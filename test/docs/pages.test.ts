@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
-import { existsSync, globSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { timelineTable } from '../lab/demo-real.ts';
 import { commandsOf, documentedSnippet } from '../lab/snippet.ts';
+import { filesOf } from '../runner/files.ts';
 import { PROJECT, readText } from './project.ts';
 
-const DOCUMENTS = ['README.md', ...globSync('docs/**/*.md', { cwd: PROJECT })];
+const DOCUMENTS = ['README.md', ...filesOf('docs/**/*.md')];
 /** Administrators read these pages during incidents, so they must be short. */
 const PAGE_LINES = 120;
 const README_LINES = 150;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { build, type Metafile } from 'esbuild';
+import { BINARY_INPUTS } from '../../packaging/binary/inputs.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 /** Key: agent. Value: first part of the name of its monitor file in src/agent. */
@@ -20,7 +21,7 @@ function evaluatedWith({ inputs }: Metafile, start: string): Set<string> {
   return reached;
 }
 
-describe('the bundled code of an action that must be quick', async () => {
+describe('the bundled code', async () => {
   const { metafile } = await build({
     entryPoints: [join(PROJECT, 'agents/main.ts')],
     absWorkingDir: PROJECT,
@@ -29,6 +30,24 @@ describe('the bundled code of an action that must be quick', async () => {
     metafile: true,
     write: false,
     logLevel: 'silent',
+  });
+
+  it('holds nothing of test/, such as the simulator', () => {
+    const ours = Object.keys(metafile.inputs).filter((path) => !path.includes('node_modules/'));
+    assert.ok(ours.includes('agents/main.ts'), 'the paths are relative to the project');
+    assert.deepEqual(
+      ours.filter((path) => path.startsWith('test/')),
+      [],
+    );
+  });
+
+  it('is made only of files whose change causes a new build', () => {
+    const isWatched = (path: string): boolean =>
+      BINARY_INPUTS.some((input) => `${path}/`.startsWith(`${input}/`));
+    assert.deepEqual(
+      Object.keys(metafile.inputs).filter((path) => !path.includes('node_modules/') && !isWatched(path)),
+      [],
+    );
   });
 
   const assertLight = (entry: string): void => {

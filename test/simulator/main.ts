@@ -1,4 +1,4 @@
-// `npm run simulate -- FOLDER`: runs one scenario, and prints its story and its log.
+// `npm run simulate -- FOLDER`: runs one scenario, and prints its `story.md` and its log.
 
 import { resolve } from 'node:path';
 import { USAGE_ERROR } from '../../src/cli/shared.ts';

@@ -1,63 +1,94 @@
-import assert from 'node:assert/strict';
-import { globSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { describe, it } from 'node:test';
+// Tests the structure of the program and of the simulator: the order of imports, pure rules, and the size of files.
 
-const PROJECT = join(import.meta.dirname, '..', '..');
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { basename, dirname, join, relative } from 'node:path';
+import { describe, it } from 'node:test';
+import { filesOf, PROJECT } from '../runner/files.ts';
 
 /** The folders of src, the lowest first. A module imports only from its own folder and from lower ones. */
-const FOLDERS = [
-  'core',
+const SRC_FOLDERS = [
   'env',
   'ocf',
-  'pacemaker',
   'ganeti',
+  'pacemaker',
   'fencing',
   'state',
-  'observe',
-  'apply',
-  'repair',
-  'maintenance',
+  'cluster',
+  'nodes',
+  'master',
   'agent',
-  'simulate',
+  'repair',
+  'incidents',
+  'check',
+  'setup',
+  'maintenance',
+  'monitoring',
+  'maintd',
   'cli',
 ];
 
-interface Import {
-  readonly folder: string;
-  readonly typesOnly: boolean;
+/** The same for test/simulator. */
+const SIMULATOR_FOLDERS = ['world', 'pacemaker', 'ganeti', 'scenario', 'main.ts', 'tests'];
+
+const MAX_LINES = 450;
+
+const SRC_FILES = filesOf('src/**/*.ts');
+/** Without its command and its tests, which use the real machine. */
+const SIMULATOR_FILES = filesOf('test/simulator/*/**/*.ts').filter(
+  (file) => !file.startsWith('test/simulator/tests/'),
+);
+
+/** Returns the text of a file without the lines that are comments. */
+function codeOf(file: string): string {
+  return readFileSync(join(PROJECT, file), 'utf8').replace(/^\s*(\*|\/\/|\/\*).*$/gm, '');
 }
 
-function importsOf(text: string): readonly Import[] {
-  const found = text.matchAll(/(import(?: type)?)[^;']*?(?:from |\()'\.\.\/([a-z]+)\//g);
-  return [...found].map(([, how, folder = '']) => ({ folder, typesOnly: how === 'import type' }));
-}
-
-describe('imports in src', () => {
-  for (const file of globSync('src/*/*.ts', { cwd: PROJECT })) {
-    it(`of ${file} point downwards`, () => {
-      const [, own = ''] = file.split('/');
-      const text = readFileSync(join(PROJECT, file), 'utf8');
-      const above = importsOf(text).filter(
-        // core decides on plain data. It may import the types of this data from higher folders.
-        ({ folder, typesOnly }) =>
-          FOLDERS.indexOf(folder) > FOLDERS.indexOf(own) && !(own === 'core' && typesOnly),
-      );
-      assert.deepEqual(above, []);
-      assert.doesNotMatch(text, /from '\.\.\/\.\.\//, 'src imports nothing from outside src');
-    });
-  }
-});
-
-/** The modules of the project that this one imports: also for types only, and with `import()`. */
+/** The files of the project that this one imports: also for types only, and with `import()`. */
 function importedBy(file: string): readonly string[] {
-  const found = readFileSync(join(PROJECT, file), 'utf8').matchAll(
-    /\b(?:from |import\(?\s*)'(\.[^']*\.ts)'/g,
-  );
+  const found = codeOf(file).matchAll(/\b(?:from |import\(?\s*)['`](\.[^'`]*)['`]/g);
   return [...found].map(([, path = '']) => join(dirname(file), path));
 }
 
-it('no imports in src form a circle', () => {
+/** Returns the position of the file's folder in `folders`. It is -1 for a file outside them. */
+function levelOf(file: string, root: string, folders: readonly string[]): number {
+  return folders.indexOf(relative(root, file).split('/')[0] ?? '');
+}
+
+for (const [root, folders] of [
+  ['src', SRC_FOLDERS],
+  ['test/simulator', SIMULATOR_FOLDERS],
+] as const) {
+  describe(`the folders of ${root}`, () => {
+    it('all have a place in the order', () => {
+      const existing = filesOf(`${root}/*`).map((path) => basename(path));
+      assert.deepEqual(existing.toSorted(), folders.toSorted());
+    });
+
+    it('import only from folders that come before them', () => {
+      const imports = filesOf(`${root}/**/*.ts`).flatMap((file) =>
+        importedBy(file).map((imported) => ({ file, imported })),
+      );
+      assert.notEqual(imports.length, 0, 'no import was found');
+      assert.deepEqual(
+        imports.filter(
+          ({ file, imported }) => levelOf(imported, root, folders) > levelOf(file, root, folders),
+        ),
+        [],
+      );
+    });
+  });
+}
+
+it('src imports nothing from outside src, and so nothing from test', () => {
+  const imports = SRC_FILES.flatMap((file) => importedBy(file).map((imported) => ({ file, imported })));
+  assert.deepEqual(
+    imports.filter(({ imported }) => !imported.startsWith('src/')),
+    [],
+  );
+});
+
+it('no imports in src or in the simulator form a circle', () => {
   const checked = new Set<string>();
   const check = (file: string, path: readonly string[]): void => {
     assert.ok(!path.includes(file), [...path, file].join(' -> '));
@@ -65,39 +96,34 @@ it('no imports in src form a circle', () => {
     checked.add(file);
     for (const next of importedBy(file)) check(next, [...path, file]);
   };
-  for (const file of globSync('src/*/*.ts', { cwd: PROJECT })) check(file, []);
+  for (const file of [...SRC_FILES, ...SIMULATOR_FILES]) check(file, []);
 });
 
-it('no file of the program has more than 450 lines', () => {
-  const lines = (file: string): number =>
+it(`no file of the program or of the simulator has more than ${MAX_LINES} lines`, () => {
+  const countLines = (file: string): number =>
     readFileSync(join(PROJECT, file), 'utf8').trimEnd().split('\n').length;
-  const files = globSync(['src/*/*.ts', 'agents/*.ts'], { cwd: PROJECT });
+  const files = [...SRC_FILES, ...SIMULATOR_FILES, ...filesOf('agents/**/*.ts')];
   assert.deepEqual(
-    files.filter((file) => lines(file) > 450),
+    files.filter((file) => countLines(file) > MAX_LINES),
     [],
   );
 });
 
 describe('decisions', () => {
-  const DECIDING = [
-    ...globSync('src/core/*.ts', { cwd: PROJECT }),
-    ...['plan', 'decide', 'diagnose', 'policy', 'table'].map((name) => `src/repair/${name}.ts`),
-  ];
-  for (const file of DECIDING)
+  const patterns = ['src/*/rules/**/*.ts', 'src/*/rules*.ts', 'src/ganeti/names.ts', 'src/state/*-tags.ts'];
+  for (const file of filesOf(...patterns))
     it(`in ${file} are pure: they wait for nothing and reach nothing`, () => {
-      const text = readFileSync(join(PROJECT, file), 'utf8').replace(/^\s*(\*|\/\/|\/\*).*$/gm, '');
-      assert.doesNotMatch(text, /\bawait\b|\bEnv\b|\bfrom 'node:/);
+      assert.doesNotMatch(codeOf(file), /\bawait\b|\bEnv\b|\bfrom 'node:/);
     });
 });
 
 describe('the world outside', () => {
-  for (const file of globSync('src/*/*.ts', { cwd: PROJECT })) {
+  for (const file of [...SRC_FILES, ...SIMULATOR_FILES]) {
     if (file.startsWith('src/env/')) continue;
     it(`is reached by ${file} through Env only`, () => {
-      const text = readFileSync(join(PROJECT, file), 'utf8').replace(/^\s*(\*|\/\/|\/\*).*$/gm, '');
       assert.doesNotMatch(
-        text,
-        /\bDate\.now\(|new Date\(\)|\bprocess\.(env|pid|ppid|argv|kill|std|exit|get)|from 'node:(fs|net|child_process|dgram|os|tls|http)/,
+        codeOf(file),
+        /\bDate\.now\(|new Date\(\)|\bprocess\.(env|pid|ppid|argv|kill|std|exit|get)|(from |import\()'node:(fs|net|child_process|dgram|os|tls|http)/,
       );
     });
   }

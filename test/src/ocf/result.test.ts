@@ -129,7 +129,7 @@ function blockedOne(blocker: OfflineBlocker): readonly Template[] {
     entries: () => [{ at: 0, trigger: 'monitor', event: 'blocked', node: NAME, rule: blocker, text: '' }],
     add: () => undefined,
     addOnce: () => undefined,
-    report: (code, text) => reported.push({ code, text, file: `agent/report.ts (${blocker})` }),
+    report: (code, text) => reported.push({ code, text, file: `nodes/report.ts (${blocker})` }),
     reasons: () => [],
   };
   const text = `${NAME} is lost, and so on and on, with ${NAME} and all that is known of it, at length`;

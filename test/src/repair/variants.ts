@@ -13,7 +13,7 @@ import type { PROPERTIES } from './plan-properties.ts';
 type Code = typeof decide & typeof diagnose & typeof policy & typeof table & typeof tags;
 
 interface Variant {
-  /** A file in src/repair. */
+  /** A path below src/repair. */
   readonly file: string;
   readonly replace: { readonly [Name in keyof Code]?: Broken<Code[Name]> };
   readonly caughtBy: readonly [property: keyof typeof PROPERTIES, message: RegExp];
@@ -29,19 +29,19 @@ const GONE = { name: 'gone', group: 'east', state: 'offline', because: 'it is no
 
 export const VARIANTS: Readonly<Record<string, Variant>> = {
   'a drained secondary counts as lost, as in harep': {
-    file: 'table.ts',
+    file: 'rules/table.ts',
     replace: { MIRRORED: ({ dead, ...others }) => ({ ...others, dead: { ...dead, leaves: dead.dead } }) },
     caughtBy: [SAFE, /reinstall destroys the last good copy, on (drained|not-vm-capable)/],
   },
   'a plain instance is reinstalled because its node is drained, as in harep': {
-    file: 'table.ts',
+    file: 'rules/table.ts',
     replace: {
       ON_ONE_NODE: ({ local, ...others }) => ({ ...others, local: { ...local, leaves: local.dead } }),
     },
     caughtBy: [SAFE, /reinstall destroys the last good copy, on (drained|not-vm-capable)/],
   },
   'the secondary is replaced although the primary has failed': {
-    file: 'table.ts',
+    file: 'rules/table.ts',
     replace: {
       MIRRORED: ({ dead, stays, ...others }) => ({
         ...others,
@@ -52,44 +52,44 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [SAFE, /replace-secondary destroys the last good copy/],
   },
   'a node that is marked offline counts as failed although it answers': {
-    file: 'table.ts',
+    file: 'rules/table.ts',
     replace: { HOST_STATUS: (real) => ({ ...real, 'offline-running': 'dead' }) },
     caughtBy: [SAFE, /starts it elsewhere although it may run on its primary, offline-running/],
   },
   'a node whose state is unknown counts as failed': {
-    file: 'table.ts',
+    file: 'rules/table.ts',
     replace: { HOST_STATUS: (real) => ({ ...real, unknown: 'dead' }) },
     caughtBy: [SAFE, /starts it elsewhere although it may run on its primary, unknown/],
   },
   'a node that Ganeti does not list counts as failed': {
-    file: 'diagnose.ts',
+    file: 'rules/diagnose.ts',
     replace: {
       diagnose: (real) => (instance, nodes) => real(instance, { ...nodes, primary: nodes.primary ?? GONE }),
     },
     caughtBy: [SAFE, /may run on its primary, not listed/],
   },
   'an instance is repaired although its administrator has set it offline': {
-    file: 'diagnose.ts',
+    file: 'rules/diagnose.ts',
     replace: { diagnose: (real) => (instance, nodes) => real({ ...instance, adminState: 'down' }, nodes) },
     caughtBy: [SAFE, /its administrator has set offline/],
   },
   'a step starts while another job is running': {
-    file: 'decide.ts',
+    file: 'rules/decide.ts',
     replace: { findRunningWork: () => () => undefined },
     caughtBy: [SAFE, /a step starts while job \d+ has not ended/],
   },
   'a repair does more than is allowed': {
-    file: 'policy.ts',
+    file: 'rules/policy.ts',
     replace: { permits: () => () => true, mayStart: () => (policy) => policy.kind === 'allowed' },
     caughtBy: [SAFE, /although only \S+ is allowed|which policy does not allow/],
   },
   'repairs start while the cluster is paused': {
-    file: 'decide.ts',
+    file: 'rules/decide.ts',
     replace: { decideInstance: (real) => (its, newId) => real({ ...its, stopped: undefined }, newId) },
     caughtBy: [SAFE, /although repairs are stopped/],
   },
   'a policy of the cluster overrides the suspension of an instance': {
-    file: 'policy.ts',
+    file: 'rules/policy.ts',
     replace: {
       createPolicyLookup: (real) => (facts) => {
         const policyOf = real(facts);
@@ -112,7 +112,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [SAFE, /a second repair is wanted while one is pending/],
   },
   'a job removes a tag that does not exist, and fails completely': {
-    file: 'decide.ts',
+    file: 'rules/decide.ts',
     replace: {
       endRepairs: (real) => (its, pendings, outcome) => {
         const { set, remove } = real(its, pendings, outcome);
@@ -122,7 +122,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [SAFE, /is removed but does not exist/],
   },
   'an instance moves to a node that is not online or is in another group': {
-    file: 'diagnose.ts',
+    file: 'rules/diagnose.ts',
     replace: {
       groupOnlineNodes: () => (nodes) => {
         const names = [...nodes.keys()].sort();
@@ -162,12 +162,12 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [LIMITS, /repairs start/],
   },
   'the order of repairs depends on the order in which Ganeti lists the instances': {
-    file: 'policy.ts',
+    file: 'rules/policy.ts',
     replace: { moreImportantFirst: () => (one, other) => other.priority - one.priority },
     caughtBy: [ORDER, /deep-equal/],
   },
   'an unreadable tag of one instance blocks all repairs, as in harep': {
-    file: 'policy.ts',
+    file: 'rules/policy.ts',
     replace: {
       createPolicyLookup: (real) => (facts) => {
         const policyOf = real(facts);
@@ -178,12 +178,12 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [ALONE, /deep-equal/],
   },
   'a job that fails is repeated forever': {
-    file: 'decide.ts',
+    file: 'rules/decide.ts',
     replace: { decideRetry: () => () => ({ kind: 'go' }) },
     caughtBy: [REST, /the passes never end/],
   },
   'a job whose id is not in a tag is not found': {
-    file: 'decide.ts',
+    file: 'rules/decide.ts',
     replace: {
       findRepairJobs: (real) => (pending, its) =>
         real(pending, { ...its, jobs: { ...its.jobs, byRepair: new Map() } }),
@@ -191,7 +191,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [REST, /the passes never end|a step starts/],
   },
   'the pending tag stays when the instance is healthy again': {
-    file: 'decide.ts',
+    file: 'rules/decide.ts',
     replace: {
       decideHealthy:
         (real) =>
