@@ -3,6 +3,7 @@ import { observeForAgent } from '../cluster/observe.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
+import { messageOf, stackOf } from '../env/format.ts';
 import { MASTER_IP_MISSING, MASTER_STARTED, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
 import { limitWaitFor } from '../env/process.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
@@ -54,10 +55,9 @@ export async function runPass(context: ActionContext, options: PassOptions): Pro
     forgetUnchanged(env);
     return [describeTimeout(call.timeoutMs), ...reasons];
   } catch (error) {
-    const { message, stack = message } = error instanceof Error ? error : new Error(String(error));
-    env.log('error', `GNH011 internal error in the pass of ${options.trigger}: ${stack}`);
+    env.log('error', `GNH011 internal error in the pass of ${options.trigger}: ${stackOf(error)}`);
     forgetUnchanged(env);
-    const text = `Internal error while checking the cluster (${message}); this node makes no decisions. Please report it with the log.`;
+    const text = `Internal error while checking the cluster (${messageOf(error)}); this node makes no decisions. Please report it with the log.`;
     return [{ code: 'GNH011', text }];
   }
 }

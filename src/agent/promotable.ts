@@ -1,4 +1,5 @@
 import { ganetiPresence, identifyNode, type NodeIdentity } from '../cluster/self.ts';
+import { stackOf } from '../env/format.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import {
@@ -189,7 +190,6 @@ async function runOptionalStep({ env }: ActionContext, step: () => Promise<unkno
   try {
     await step();
   } catch (error) {
-    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    env.log('error', `GNH011 internal error in demote: ${text}`);
+    env.log('error', `GNH011 internal error in demote: ${stackOf(error)}`);
   }
 }

@@ -2,6 +2,7 @@
 
 import { Command, Option } from 'commander';
 import type { Env } from '../env/env.ts';
+import { formatTime } from '../env/format.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import type {
   HealthState,
@@ -24,7 +25,6 @@ import {
   dataDirOption,
   formatSection,
   formatTable,
-  formatTime,
   outputOption,
   runDirOption,
   type Subcommand,

@@ -60,11 +60,6 @@ export function resourceDirs(command: Command): Command {
     );
 }
 
-/** Formats a time as UTC, in whole seconds. An invalid time returns a text, because `toISOString` would throw. */
-export function formatTime(ms: number): string {
-  return Math.abs(ms) <= 8.64e15 ? `${new Date(ms).toISOString().slice(0, 19)}Z` : 'at an unknown time';
-}
-
 /** Explains why `gnt-ha` cannot work on this host, and what to do about it. */
 export function noClusterText(read: Exclude<SsconfResult, { kind: 'ok' }>): string {
   switch (read.kind) {

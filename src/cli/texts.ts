@@ -1,11 +1,12 @@
 // Texts that several commands print: entries of the event log, repair policies, and the events of a repair round.
 
+import { formatTime } from '../env/format.ts';
 import type { NotSubmitted, Policy, PolicySource, Submitted } from '../repair/facts.ts';
 import type { Refusal } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';
 import type { LogEntry } from '../state/event-log.ts';
 import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
-import { type CommandIo, formatTime } from './shared.ts';
+import type { CommandIo } from './shared.ts';
 
 /** Whether the event log entry concerns this node or this instance. */
 export function isAbout(entry: LogEntry, node: string): boolean {

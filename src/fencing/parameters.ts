@@ -1,5 +1,6 @@
 import { parseArgs } from 'node:util';
 import { type Failure, failure } from '../env/attempt.ts';
+import { messageOf } from '../env/format.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 
 /**
@@ -125,7 +126,7 @@ export function readOptions(
     const named = Object.entries(values).map(([long, value]) => [long.replaceAll('-', '_'), String(value)]);
     return { kind: 'ok', values: Object.fromEntries(named) };
   } catch (error) {
-    return failure(error instanceof Error ? error.message : String(error));
+    return failure(messageOf(error));
   }
 }
 

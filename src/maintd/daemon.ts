@@ -4,6 +4,7 @@ import { askPeers } from '../cluster/peers.ts';
 import { majorityMaster } from '../cluster/rules/votes.ts';
 import { identifyNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
+import { stackOf } from '../env/format.ts';
 import { EVENT_LOG_FILE, MAINTD_PID_FILE } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
@@ -223,8 +224,7 @@ async function runPass(
     const reasons = [...faults.reasons, ...balanceInBackground(env, socket, pass, memory)];
     return { state: summarizePass(last, pass, atMs, { ...faults, reasons }), pass };
   } catch (error) {
-    const text = error instanceof Error ? error.stack : String(error);
-    env.log('error', `GNH011 the repair pass failed: ${text}`);
+    env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);
     return { state: { ...last, atMs, open: true } };
   }
 }

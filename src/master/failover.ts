@@ -1,6 +1,7 @@
 import { askLuxid } from '../cluster/luxid.ts';
 import { isStillValid, observeForAgent } from '../cluster/observe.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
+import { messageOf } from '../env/format.ts';
 import { readDaemonState } from '../ganeti/daemons.ts';
 import { masterFailover } from '../ganeti/master-start.ts';
 import { readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
@@ -46,8 +47,7 @@ export async function runPassAsMaster(
     });
     return view;
   } catch (error) {
-    const text = error instanceof Error ? error.message : String(error);
-    env.log('error', `GNH011 the pass after the start failed: ${text}`);
+    env.log('error', `GNH011 the pass after the start failed: ${messageOf(error)}`);
     return undefined;
   }
 }
@@ -77,8 +77,7 @@ async function withEarlyPass<T>(
   // Catch errors here. An unhandled rejection would end this process during the failover.
   runPassOnceMaster(context, request, () => failoverEnded)
     .catch((error: unknown) => {
-      const text = error instanceof Error ? error.message : String(error);
-      context.env.log('error', `GNH011 the pass during the failover failed: ${text}`);
+      context.env.log('error', `GNH011 the pass during the failover failed: ${messageOf(error)}`);
     })
     .finally(() => {
       passEnded = true;

@@ -1,5 +1,6 @@
 // The HTML page `/ui` of the maintenance daemon, with its style sheet.
 
+import { isoTime } from '../env/format.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { REASONS } from '../ocf/reasons.ts';
@@ -274,10 +275,6 @@ function eventSection({ events }: MaintenanceView, nowMs: number): Html {
 <h2>Last events (UTC)</h2>
 <ol>${lines}</ol>
 </section>`;
-}
-
-function isoTime(ms: number): string {
-  return new Date(ms).toISOString();
 }
 
 const DAY_MS = 86_400_000;

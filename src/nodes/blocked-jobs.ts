@@ -1,9 +1,9 @@
 // Offline jobs that do not start: what blocks them, and what may be cancelled.
 
 import { findAnsweringNodes } from '../cluster/peers.ts';
-import { timeOfDay } from '../cluster/rules/overrides.ts';
 import { type ClusterSnapshot, type GanetiFacts, nodesWithState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
+import { timeOfDay } from '../env/format.ts';
 import { cancelJob, isAgentSource, queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {

@@ -1,11 +1,12 @@
 import { askPeers, readKnownOfflineSerial } from '../cluster/peers.ts';
-import { activePauses, type Overrides, pauseText, timeOfDay } from '../cluster/rules/overrides.ts';
+import { activePauses, type Overrides, pauseText } from '../cluster/rules/overrides.ts';
 import { requiredEvidence } from '../cluster/rules/settings.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../cluster/rules/successors.ts';
 import { without } from '../cluster/rules/votes.ts';
 import { UPSTREAM_PAUSE_FILE } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
+import { timeOfDay } from '../env/format.ts';
 import { pingConfd } from '../ganeti/confd.ts';
 import { type NameMap, nameRemedy, pacemakerNameOf } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';

@@ -1,5 +1,5 @@
-import { timeOfDay } from '../cluster/rules/overrides.ts';
 import type { Env } from '../env/env.ts';
+import { timeOfDay } from '../env/format.ts';
 import type { InstanceJob } from '../ganeti/instances.ts';
 import { cancelJob, submitManyJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';

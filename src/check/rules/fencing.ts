@@ -1,6 +1,6 @@
 // The questions of `gnt-ha check` about fencing.
 
-import { formatMinute } from '../../cluster/rules/overrides.ts';
+import { formatMinute } from '../../env/format.ts';
 import { isSameNode } from '../../ganeti/names.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { type FencingReport, findLastFencing } from '../../pacemaker/fencing.ts';

@@ -1,3 +1,4 @@
+import { isoTime } from '../../env/format.ts';
 import type { Evidence } from '../../state/event-log.ts';
 import { type KnownEvent, observationsOf } from './fencing-proof.ts';
 import {
@@ -93,9 +94,7 @@ function describeHistoryEvent(event: HistoryEvent, nowMs: number): [Evidence['so
 function describeKnownEvent({ action, wasObserved, doubt, goneSince, answeredMs }: KnownEvent): string {
   const gone = goneSince ? ', and the node has been gone since' : '';
   const up =
-    answeredMs === undefined
-      ? ''
-      : `; the node has answered over the network since (${new Date(answeredMs).toISOString()})`;
+    answeredMs === undefined ? '' : `; the node has answered over the network since (${isoTime(answeredMs)})`;
   return wasObserved
     ? `this host observed the fencing (${action})${gone}${up}`
     : `this host knows of the fencing (${action}), but: ${doubt ?? 'it did not observe it'}${gone}${up}`;

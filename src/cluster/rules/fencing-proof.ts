@@ -1,3 +1,5 @@
+import { isoTime } from '../../env/format.ts';
+
 /**
  * The fencing events that this host has observed. They show whether a node was fenced after it last joined, without
  * comparing the clocks of different hosts. Plain JSON, kept by each host. A new master relies on its own.
@@ -103,7 +105,7 @@ export function findFencingEvidence(
     return { kind: 'proof', events: proofs, text: `${pacemakerName} was fenced (${describeEvent(proof)})` };
   const answered = events.findLast(({ answeredMs }) => answeredMs !== undefined);
   if (answered?.answeredMs !== undefined) {
-    const since = new Date(answered.answeredMs).toISOString();
+    const since = isoTime(answered.answeredMs);
     const text = `${pacemakerName} was fenced (${describeEvent(answered)}), but has answered over the network since (${since})`;
     return { kind: 'contradicted', events, text };
   }
@@ -117,7 +119,7 @@ export function findFencingEvidence(
 
 /** The time is when this host first saw the event, by its own clock. */
 function describeEvent({ action, firstSeenMs }: KnownEvent): string {
-  return `${action}, known since ${new Date(firstSeenMs).toISOString()}`;
+  return `${action}, known since ${isoTime(firstSeenMs)}`;
 }
 
 /** Corosync increases the ring sequence number by at least this much for each new ring (totemsrp.c). */

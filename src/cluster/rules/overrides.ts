@@ -1,3 +1,5 @@
+import { formatMinute, isoSeconds } from '../../env/format.ts';
+
 /** An order of an administrator to start nothing new. Several pauses can be active, and each ends separately. */
 export interface Pause {
   /** The name for `gnt-ha resume`. */
@@ -29,11 +31,6 @@ function describePause({ id, who, why, untilMs }: Pause): string {
   return `${id} by ${who}${end}${why === '' ? '' : `: ${why}`}`;
 }
 
-/** For example `2026-11-21 18:00 UTC`. Throws for a number that is not a valid time. */
-export function formatMinute(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
-}
-
 /** An administrator allows ganeti-ha to mark this node offline in spite of the offline limit. */
 interface LiftedLimit {
   readonly node: string;
@@ -55,11 +52,6 @@ export const NO_OVERRIDES: Overrides = { kind: 'known', pauses: [], releases: []
 export function nodesWithLiftedLimit(overrides: Overrides, nowMs: number): ReadonlySet<string> {
   if (overrides.kind === 'unknown') return new Set();
   return new Set(overrides.releases.flatMap(({ node, untilMs }) => (nowMs < untilMs ? [node] : [])));
-}
-
-/** For example `10:20:30 UTC`. Never throws: a number that is not a valid time gives `no known time`. */
-export function timeOfDay(ms: number): string {
-  return Math.abs(ms) <= 8.64e15 ? `${new Date(ms).toISOString().slice(11, 19)} UTC` : 'no known time';
 }
 
 /** Returns why nothing new may be started now; undefined if it may. */
@@ -93,7 +85,7 @@ export function formatOverride(order: {
   readonly why: string;
 }): string {
   const { untilMs, sinceMs, who, why } = order;
-  return [iso(untilMs), iso(sinceMs), who, toAscii(why)].join(' ').trim();
+  return [isoSeconds(untilMs), isoSeconds(sinceMs), who, toAscii(why)].join(' ').trim();
 }
 
 /**
@@ -131,10 +123,6 @@ function parseOverride(value: string): Override | undefined {
   const [untilMs, sinceMs] = [Date.parse(until), Date.parse(since)];
   if (Number.isNaN(untilMs) || Number.isNaN(sinceMs)) return undefined;
   return { untilMs, sinceMs, who, why: fromAscii(why) };
-}
-
-function iso(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, 19)}Z`;
 }
 
 /** In the C locale, Pacemaker's tools accept only ASCII. Other characters are encoded as in a URL. */

@@ -4,11 +4,11 @@ import {
   nodesWithLiftedLimit,
   type Overrides,
   pauseText,
-  timeOfDay,
 } from '../../cluster/rules/overrides.ts';
 import type { OfflineLimit } from '../../cluster/rules/settings.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../cluster/rules/settings.ts';
 import { hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { timeOfDay } from '../../env/format.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import { readIncidentTags } from '../../state/incident-tags.ts';
 import {

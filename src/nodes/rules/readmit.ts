@@ -7,6 +7,7 @@ import {
   type NodeCheck,
   type Snapshot,
 } from '../../cluster/rules/snapshot.ts';
+import { isoTime } from '../../env/format.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { readIncidentTags } from '../../state/incident-tags.ts';
@@ -73,12 +74,12 @@ export function decideReadmit(state: ObservedNodeState, snapshot: Snapshot): Rea
   const since = conditionSinceMs(conditions, node, 'healthy') ?? nowMs;
   const untilMs = since + settings.readmitAfterMs;
   if (nowMs < untilMs) {
-    const text = `${node} is back, but offline in Ganeti; it is set online at ${new Date(untilMs).toISOString()} if it stays healthy`;
+    const text = `${node} is back, but offline in Ganeti; it is set online at ${isoTime(untilMs)} if it stays healthy`;
     return { about: 'readmit', node, kind: 'wait', rule: 'delay', text, untilMs };
   }
   const [objection] = findReadmitObjections(node, snapshot);
   if (objection !== undefined) return stays('objection', `${objection.text}. ${objection.remedy}`);
-  const text = `${node} is set online: in Pacemaker it has been healthy since ${new Date(since).toISOString()}`;
+  const text = `${node} is set online: in Pacemaker it has been healthy since ${isoTime(since)}`;
   return { about: 'readmit', node, kind: 'readmit', rule: 'healthy-long-enough', text };
 }
 
@@ -110,7 +111,7 @@ function findNodeBlocker(
   if (offlinedSerial !== serial)
     return { rule: 'changed-since', why: 'it was changed in Ganeti since it was marked offline' };
   if (readmittedMs === undefined || nowMs - readmittedMs >= MIN_READMIT_INTERVAL_MS) return undefined;
-  const at = new Date(readmittedMs).toISOString();
+  const at = isoTime(readmittedMs);
   return { rule: 'readmitted-before', why: `it was set online before, at ${at}` };
 }
 

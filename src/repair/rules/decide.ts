@@ -1,3 +1,4 @@
+import { isoTime } from '../../env/format.ts';
 import type {
   Diagnosis,
   HealthState,
@@ -99,8 +100,7 @@ function decideSkipped({ instance, policy, records }: InstanceCase): InstanceDec
     return doNothing('failed', because);
   }
   if (policy.kind === 'suspended') {
-    const until =
-      policy.untilMs === undefined ? 'that tag is removed' : new Date(policy.untilMs).toISOString();
+    const until = policy.untilMs === undefined ? 'that tag is removed' : isoTime(policy.untilMs);
     const on = describeSource(policy.from);
     return doNothing('suspended', `repairs are suspended by ${policy.tag} on ${on}, until ${until}`);
   }

@@ -7,8 +7,8 @@ import {
   parseLiftedLimit,
   parsePause,
   pauseProperty,
-  timeOfDay,
 } from '../../../../src/cluster/rules/overrides.ts';
+import { isoTime, timeOfDay } from '../../../../src/env/format.ts';
 
 const NOW = Date.UTC(2026, 0, 1, 12);
 const DAY_MS = 86_400_000;
@@ -53,7 +53,7 @@ test('a property is read as a pause, as a limit override, or as neither', () => 
 });
 
 test('a reason with a plain percent sign is shown unchanged', () => {
-  const value = `${new Date(NOW).toISOString()} ${new Date(NOW).toISOString()} jo 100% sure`;
+  const value = `${isoTime(NOW)} ${isoTime(NOW)} jo 100% sure`;
   assert.equal(parsePause(pauseProperty('x'), value)?.why, '100% sure');
 });
 
