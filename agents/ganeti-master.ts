@@ -3,10 +3,16 @@ import { runAgentProcess } from './agent-process.ts';
 
 /** Runs one action of `ocf:ganeti:ganeti-master`. */
 export function main(args: readonly string[]): Promise<void> {
-  const metadata = async () => (await import('../ocf-metadata/ganeti-master.xml.ts')).default;
   const actions = {
     ...masterActions.actions,
     'validate-all': async () => (await import('../src/agent/node.ts')).validateAll,
   };
   return runAgentProcess({ name: 'ganeti-master', metadata, ...masterActions, actions }, args);
+}
+
+/** Its modules are loaded only for this action, because `monitor` must be quick. */
+async function metadata(): Promise<string> {
+  const { metadataXml } = await import('../src/ocf/metadata.ts');
+  const { ganetiMaster } = await import('../ocf-metadata/ganeti-master.ts');
+  return metadataXml(ganetiMaster);
 }

@@ -14,19 +14,15 @@ export interface GeneratedFile {
 }
 
 /**
- * Returns the files that `npm run generate` writes: the agents' metadata, the page on repairs and the table of metrics. The
- * metadata exists
- * as XML for validation, and as a module for the agents. An agent must not read it from a file, because a package
- * upgrade may replace files while the agent runs.
+ * Returns the files that `npm run generate` writes: the agents' metadata, the page on repairs and the table of metrics.
+ * The XML files are for readers and for validation. An agent does not read them, because a package upgrade may replace
+ * files while the agent runs.
  */
 export function generatedFiles(): GeneratedFile[] {
-  const metadata = AGENTS.flatMap((agent) => {
-    const xml = metadataXml(agent);
-    return [
-      { path: `ocf-metadata/${agent.name}.xml`, text: xml },
-      { path: `ocf-metadata/${agent.name}.xml.ts`, text: asModule(agent.name, xml) },
-    ];
-  });
+  const metadata = AGENTS.map((agent) => ({
+    path: `ocf-metadata/${agent.name}.xml`,
+    text: metadataXml(agent),
+  }));
   return [
     ...metadata,
     { path: 'docs/repair-decisions.md', text: repairPage() },
@@ -45,9 +41,4 @@ export function current(path: string): string | undefined {
   } catch {
     return undefined;
   }
-}
-
-function asModule(name: string, xml: string): string {
-  const literal = xml.replaceAll('\\', '\\\\').replaceAll('`', '\\`').replaceAll('${', '\\${');
-  return `// Generated from ${name}.ts by \`npm run generate\`; do not edit.\nexport default \`${literal}\`;\n`;
 }
