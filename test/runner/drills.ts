@@ -1,14 +1,19 @@
 // npm run drills [-- [--debian 12|13] [NAME...]]: runs all drills, or only the named ones, on real clusters.
+
 import { basename } from 'node:path';
 import { parseArgs } from 'node:util';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { isVagrant } from '../lab/backend.ts';
 import { ownRoot, RELEASES } from '../lab/layer/own-root.ts';
 import { filesOf } from './files.ts';
-import { conclude, noCounts, runFiles } from './run-files.ts';
+import { openLog, redirectConsole } from './log.ts';
+import { afterRepeat, conclude, failedFiles } from './results.ts';
+import { runFiles } from './run-files.ts';
 
 /** Labs that run at the same time. Drills mostly wait, but more labs would overload two CPU cores during fencing. */
 const LABS = isVagrant ? 1 : 2;
+
+const LOG_FILE = 'build/drills.log';
 
 const USAGE = `usage: npm run drills -- [--debian 12|13] [NAME...]
 
@@ -32,29 +37,35 @@ async function main(argv: readonly string[]): Promise<number> {
     console.error('drills: they make namespaces and mounts, which needs root; nothing was run');
     return 1;
   }
+  const log = openLog(LOG_FILE);
+  log.print(`the whole output goes to ${LOG_FILE}`);
+  redirectConsole(log);
   await makePackage();
   if (values.debian !== undefined) {
     if (isVagrant) process.env.LAB_DEBIAN = values.debian;
     else process.env.LAB_BASE = await ownRoot(release);
   }
-  const started = performance.now();
+  const startedMs = performance.now();
   const files = drillFiles(positionals);
   // The longest drills come last by name. They start first, so that none of them runs alone at the end.
-  const first = await runFiles(files.toReversed(), { name: 'drills', concurrency: LABS });
-  const repeated = [...first.failedFiles];
-  const second =
-    repeated.length === 0 ? noCounts() : await runFiles(repeated, { name: 'again', concurrency: 1 });
-  const unstable = repeated.filter((file) => !second.failedFiles.has(file));
-  const code = conclude(
-    {
-      ...second,
-      passed: first.passed + second.passed,
-      skipped: [...new Set([...first.skipped, ...second.skipped])],
-    },
-    [`drills ${((performance.now() - started) / 1000).toFixed(0)} s`],
+  const first = await runFiles(
+    files.toReversed(),
+    { name: 'drills', concurrency: LABS, listsTests: true },
+    log,
   );
-  for (const file of unstable) console.log(`UNSTABLE: ${nameOf(file)} failed once and passed when repeated`);
-  return code;
+  const repeated = failedFiles(first);
+  if (repeated.length > 0) log.print(`\nrepeating: ${repeated.map(nameOf).join(' ')}`);
+  const second =
+    repeated.length === 0
+      ? []
+      : await runFiles(repeated, { name: 'again', concurrency: 1, listsTests: true }, log);
+  const results = afterRepeat(first, second);
+  log.print(
+    `\ndrills ${((performance.now() - startedMs) / 1000).toFixed(0)} s; the whole output is in ${LOG_FILE}`,
+  );
+  for (const file of repeated.filter((file) => !failedFiles(results).includes(file)))
+    log.print(`UNSTABLE: ${nameOf(file)} failed once and passed when repeated`);
+  return conclude(results, log);
 }
 
 /** Takes names without the file ending. Returns all drills if no name is given. */

@@ -1,43 +1,74 @@
+// Tests what the runner prints, logs and returns, with real test files.
+
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { test } from 'node:test';
+import { join, relative } from 'node:path';
+import { after, describe, it } from 'node:test';
 import { promisify } from 'node:util';
+import { PROJECT } from './files.ts';
 
-const HELPER = `
-import { test } from 'node:test';
-export const fails = () => test('fails', () => { throw new Error('as reported'); });
-`;
+const FOLDER = mkdtempSync(join(tmpdir(), 'run-files-'));
+const LOG = join(FOLDER, 'log');
 
-const RUNNER = `
-import { runFiles } from '${join(import.meta.dirname, 'run-files.ts')}';
-const options = { name: 'drills', concurrency: 1, only: process.env.ONLY };
-const { passed, failed, failedFiles } = await runFiles(process.argv.slice(2), options);
-console.log(passed, 'passed', failed.join());
-console.log(JSON.stringify([...failedFiles]));
-`;
+/** Returns the path relative to the project, as the stages and the drills give it. */
+function write(name: string, text: string): string {
+  writeFileSync(join(FOLDER, name), text);
+  return relative(PROJECT, join(FOLDER, name));
+}
 
-test('the files to repeat are those that were run, not the helper that called test()', async (t) => {
-  const dir = mkdtempSync(join(tmpdir(), 'run-files-'));
-  t.after(() => rmSync(dir, { recursive: true }));
-  const write = (name: string, text: string): string => {
-    writeFileSync(join(dir, name), text);
-    return join(dir, name);
-  };
-  write('helper.ts', HELPER);
-  const runner = write('runner.ts', RUNNER);
-  const fails = write('fails.ts', `import { fails } from './helper.ts';\nfails();\n`);
-  const ends = write('ends.ts', `throw new Error('before its tests');\n`);
-  const passes = write('passes.ts', `import { test } from 'node:test';\ntest('passes', () => {});\n`);
+write(
+  'helper.ts',
+  `import { test } from 'node:test';
+  export const fails = () => test('fails', (t) => { t.diagnostic('evidence in x'); throw new Error('as reported'); });`,
+);
+const FAILS = write('fails.ts', `import { fails } from './helper.ts';\nfails();\n`);
+const ENDS = write('ends.ts', `throw new Error('before its tests');\n`);
+const PASSES = write(
+  'passes.ts',
+  `import { test } from 'node:test';
+  test('all is well', (t) => { t.diagnostic('a note'); console.log('chatter'); });`,
+);
+const RUNNER = write(
+  'runner.ts',
+  `import { openLog } from '${join(import.meta.dirname, 'log.ts')}';
+  import { conclude, failedFiles } from '${join(import.meta.dirname, 'results.ts')}';
+  import { runFiles } from '${join(import.meta.dirname, 'run-files.ts')}';
+  const [options, ...files] = process.argv.slice(2);
+  const log = openLog('${LOG}');
+  const results = await runFiles(files, { name: 'drills', concurrency: 1, ...JSON.parse(options) }, log);
+  conclude(results, log);
+  console.log(JSON.stringify(failedFiles(results)));`,
+);
+
+/** Returns what is printed. The last line has the files with a failure. */
+async function runInChild(files: readonly string[], options: object = {}): Promise<string> {
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
-  const { stdout } = await promisify(execFile)(process.execPath, [runner, fails, ends, passes], { env });
-  assert.deepEqual(JSON.parse(stdout.trim().split('\n').at(-1) ?? ''), [fails, ends]);
-  await t.test('a file in which no test has the wanted name fails', async () => {
-    const none = await promisify(execFile)(process.execPath, [runner, passes], {
-      env: { ...env, ONLY: 'renamed' },
-    });
-    assert.match(none.stdout, /^0 passed drills: no test has run in /m);
+  const args = [RUNNER, JSON.stringify(options), ...files];
+  return (await promisify(execFile)(process.execPath, args, { env, cwd: PROJECT })).stdout;
+}
+
+describe('the runner', () => {
+  after(() => rmSync(FOLDER, { recursive: true }));
+
+  it('prints failures in full, and names the files that were run, not the helper that called test()', async () => {
+    const printed = await runInChild([FAILS, ENDS, PASSES]);
+    assert.deepEqual(JSON.parse(printed.trim().split('\n').at(-1) ?? ''), [FAILS, ENDS]);
+    assert.match(printed, /✖ fails\n.*helper\.ts:2\n {2}Error: as reported\n.* at .*evidence in x/s);
+    assert.match(printed, /Error: before its tests/);
+    assert.match(printed, /^1 passed, 2 failed, 0 skipped$/m);
+    assert.doesNotMatch(printed, /all is well|a note|chatter/);
+    const logged = readFileSync(LOG, 'utf8');
+    for (const text of ['all is well', 'a note', 'chatter']) assert.ok(logged.includes(text), text);
+  });
+
+  it('prints a line for each drill', async () => {
+    assert.match(await runInChild([PASSES], { listsTests: true }), /^✔ all is well \(\d+ s\)\n1 passed/);
+  });
+
+  it('fails a file in which no test has the wanted name', async () => {
+    const printed = await runInChild([PASSES], { only: 'renamed' });
+    assert.match(printed, /^FAILED: drills: no test has run in .*\n0 passed/m);
   });
 });

@@ -1,21 +1,14 @@
-// Runs test files and counts the results. Used by `npm test` and `npm run drills`.
+// Runs test files, shows their progress and failures, and returns their results.
+
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { run } from 'node:test';
+import { join, relative, resolve } from 'node:path';
+import { type EventData, run, type TestsStream } from 'node:test';
 import { spec } from 'node:test/reporters';
+import { inspect } from 'node:util';
+import { COVERED, reportCoverage } from './coverage.ts';
 import { PROJECT } from './files.ts';
-
-export interface Counts {
-  passed: number;
-  readonly failed: string[];
-  readonly skipped: string[];
-  /** Files with a failure. Paths are relative to the project. */
-  readonly failedFiles: Set<string>;
-}
-
-export function noCounts(): Counts {
-  return { passed: 0, failed: [], skipped: [], failedFiles: new Set() };
-}
+import type { Log } from './log.ts';
+import type { Result } from './results.ts';
 
 export interface RunOptions {
   /** Printed before the name of each failed or skipped test. */
@@ -25,47 +18,118 @@ export interface RunOptions {
   /** Runs only tests whose names match this pattern. */
   readonly only?: string;
   /** Runs many files in one process. Starting a process for each file takes longer than most of the tests. */
-  readonly bundled?: boolean;
+  readonly isBundled?: boolean;
+  /** Prints a line for each test, not only dots. */
+  readonly listsTests?: boolean;
+  readonly measuresCoverage?: boolean;
 }
 
-/** Runs these files and prints each test when it ends. Paths are relative to the project. */
-export async function runFiles(
-  files: readonly string[],
-  { name, concurrency, only, bundled = false }: RunOptions,
-): Promise<Counts> {
-  const counts = noCounts();
+/** At most one dot is printed in this time, so that thousands of tests fit on a line. */
+const DOT_MS = 3_000;
+
+/** Runs these files. Paths are relative to the project. The log gets the whole report. */
+export async function runFiles(files: readonly string[], options: RunOptions, log: Log): Promise<Result[]> {
+  const { name, concurrency, only, isBundled, listsTests, measuresCoverage } = options;
+  const entries = isBundled ? writeBundles(files, name, concurrency) : [...files];
   const stream = run({
-    files: bundled ? bundles(files, name, concurrency) : [...files],
+    files: entries,
     cwd: PROJECT,
     concurrency,
     ...(only === undefined ? {} : { testNamePatterns: only }),
+    ...(measuresCoverage ? { coverage: true, coverageIncludeGlobs: COVERED } : {}),
   });
-  stream.on('test:pass', ({ name: test, skip, details }) => {
+  const results = collectResults(stream, entries, name);
+  if (listsTests) printEachTest(stream, log);
+  else printDots(stream, log);
+  printFailures(stream, log);
+  const coverages: EventData.TestCoverage[] = [];
+  stream.on('test:coverage', (coverage) => coverages.push(coverage));
+  for await (const text of stream.compose(new spec())) log.write(String(text));
+  for (const coverage of coverages) await reportCoverage(coverage, log);
+  if (measuresCoverage && coverages.length === 0)
+    results.push({ outcome: 'failed', text: `${name}: nothing was measured`, file: '' });
+  return results;
+}
+
+/** Returns the file that was run. `file` alone names the one that calls test(), which may be a helper. */
+function entryOf(event: { readonly entryFile?: string; readonly file?: string | undefined }): string {
+  return relative(PROJECT, resolve(PROJECT, event.entryFile ?? event.file ?? ''));
+}
+
+/** A failed test also makes its suite fail. But if a hook has failed, only the suite shows it. */
+function isOwnFailure({ details: { type, error } }: EventData.TestFail): boolean {
+  return type !== 'suite' || !('failureType' in error) || error.failureType !== 'subtestsFailed';
+}
+
+/** The list grows while the tests run. */
+function collectResults(stream: TestsStream, entries: readonly string[], stage: string): Result[] {
+  const results: Result[] = [];
+  stream.on('test:pass', (event) => {
+    const { name, skip, details } = event;
     if (details.type === 'suite') return;
+    const add = (outcome: Result['outcome'], text: string): unknown =>
+      results.push({ outcome, text: `${stage}: ${text}`, file: entryOf(event) });
     // If no test of a file has run, Node reports the file itself as passed.
-    if (files.includes(test)) counts.failed.push(`${name}: no test has run in ${test}`);
-    else if (skip === undefined) counts.passed++;
-    else counts.skipped.push(`${name}: ${test}${typeof skip === 'string' ? ` (${skip})` : ''}`);
+    if (entries.includes(name)) add('failed', `no test has run in ${name}`);
+    else if (skip === undefined) add('passed', name);
+    else add('skipped', typeof skip === 'string' ? `${name} (${skip})` : name);
   });
-  const failedIn = (file: string): unknown => counts.failedFiles.add(file.replace(`${PROJECT}/`, ''));
-  stream.on('test:fail', ({ name: test, details, file }) => {
-    const { error, type } = details;
-    // A file that ends before its tests sends no `test:summary`.
-    if (file === test) failedIn(file);
-    // A failed test also makes its suite fail, but is counted already. If a hook failed, only the suite shows it.
-    if (type !== 'suite' || !('failureType' in error) || error.failureType !== 'subtestsFailed')
-      counts.failed.push(`${name}: ${test}`);
+  stream.on('test:fail', (event) => {
+    if (isOwnFailure(event))
+      results.push({ outcome: 'failed', text: `${stage}: ${event.name}`, file: entryOf(event) });
   });
-  // `test:fail` names the file that calls test(), which may be a helper. The summary names the file that was run.
-  stream.on('test:summary', ({ file, success }) => {
-    if (file !== undefined && !success) failedIn(file);
+  return results;
+}
+
+function printDots(stream: TestsStream, log: Log): void {
+  let lastDotMs = performance.now();
+  // This event comes at once. `test:pass` waits until the files before have ended.
+  stream.on('test:complete', () => {
+    if (performance.now() - lastDotMs < DOT_MS) return;
+    lastDotMs = performance.now();
+    log.progress('.');
   });
-  for await (const text of stream.compose(new spec())) process.stdout.write(text);
-  return counts;
+}
+
+function printEachTest(stream: TestsStream, log: Log): void {
+  stream.on('test:pass', ({ name, skip, details }) => {
+    if (details.type === 'suite') return;
+    const seconds = (details.duration_ms / 1000).toFixed(0);
+    log.print(skip === undefined ? `✔ ${name} (${seconds} s)` : `- ${name} (skipped)`);
+  });
+}
+
+/** Prints each failure with its error, the test's own notes, and what its process has printed so far. */
+function printFailures(stream: TestsStream, log: Log): void {
+  const outputs = new Map<string, string>();
+  const keepOutput = (event: EventData.TestStdout): void => {
+    outputs.set(entryOf(event), (outputs.get(entryOf(event)) ?? '') + event.message);
+  };
+  stream.on('test:stdout', keepOutput);
+  stream.on('test:stderr', keepOutput);
+  let hasJustFailed = false;
+  stream.on('test:pass', () => {
+    hasJustFailed = false;
+  });
+  stream.on('test:fail', (event) => {
+    hasJustFailed = isOwnFailure(event);
+    if (!hasJustFailed) return;
+    const { name, file = '', line, details } = event;
+    const error = details.error.cause ?? details.error;
+    // If a file ends before its tests, only its output says why.
+    const output = outputs.get(entryOf(event)) ?? '';
+    outputs.delete(entryOf(event));
+    const lines = `${relative(PROJECT, file)}:${line}\n${inspect(error)}\n${output}`.trimEnd();
+    log.print(`\n✖ ${name}\n${lines.replaceAll(/^(?=.)/gm, '  ')}`);
+  });
+  // The notes of a test follow its result. Those of a drill say where its evidence is.
+  stream.on('test:diagnostic', ({ file, message }) => {
+    if (hasJustFailed && file !== undefined) log.print(`  ${message}`);
+  });
 }
 
 /** Writes `count` modules that together import all files. Each module runs in one process. */
-function bundles(files: readonly string[], name: string, count: number): string[] {
+function writeBundles(files: readonly string[], name: string, count: number): string[] {
   const folder = join(PROJECT, 'build', 'tests');
   mkdirSync(folder, { recursive: true });
   return Array.from({ length: count }, (_, index) => {
@@ -74,16 +138,4 @@ function bundles(files: readonly string[], name: string, count: number): string[
     writeFileSync(bundle, own.map((file) => `import '${join(PROJECT, file)}';\n`).join(''));
     return bundle;
   });
-}
-
-/** Prints the failures again, because much output may follow them. Returns the exit code. */
-export function conclude({ passed, failed, skipped }: Counts, times: readonly string[]): number {
-  const strict = process.env.CI !== undefined && process.env.CI !== 'false';
-  console.log(`\n${times.join(', ')}`);
-  for (const what of failed) console.log(`FAILED: ${what}`);
-  for (const what of skipped) console.log(`${strict ? 'FAILED: skipped in CI' : 'skipped'}: ${what}`);
-  const failures = failed.length + (strict ? skipped.length : 0);
-  console.log(`${passed} passed, ${failures} failed, ${strict ? 0 : skipped.length} skipped`);
-  if (passed === 0) console.log('no test passed, which counts as a failure');
-  return failures === 0 && passed > 0 ? 0 : 1;
 }

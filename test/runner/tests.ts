@@ -1,30 +1,30 @@
+// `npm test [-- STAGE...]`: builds and packages the program, then runs the quick stages, or the named ones.
+
 import { makePackage } from '../../packaging/deb/package.ts';
 import { packageLayer } from '../lab/layer/build.ts';
 import { hostNames } from '../lab/network.ts';
 import { snapshotLayers } from '../lab/snapshot.ts';
 import { filesOf } from './files.ts';
-import { type Counts, conclude, noCounts, type RunOptions, runFiles } from './run-files.ts';
+import { type Log, openLog, redirectConsole } from './log.ts';
+import { conclude, type Result } from './results.ts';
+import { type RunOptions, runFiles } from './run-files.ts';
 
-/**
- * `npm test`: builds and packages the program, then runs the test stages. Arguments select stages by name, as in
- * `npm test -- unit`. Test files that take more than ten seconds are called `*.slow.test.ts`. With CI set, a skipped
- * test or stage makes the run fail.
- */
+/** Test files that take more than ten seconds are called `*.slow.test.ts`. With CI set, a skip makes the run fail. */
 interface Stage extends RunOptions {
   /** Relative to the project. The stage `unit` runs all files that no other stage has, so none is forgotten. */
   readonly patterns: readonly string[];
   /** For mounts, namespaces and real clusters. */
   readonly needsRoot: boolean;
   /** Takes minutes, so it runs only if it is named. */
-  readonly long?: true;
+  readonly isLong?: true;
 }
 
 const STAGES: readonly Stage[] = [
-  { name: 'unit', patterns: [], concurrency: 2, needsRoot: false, bundled: true },
+  { name: 'unit', patterns: [], concurrency: 2, needsRoot: false, isBundled: true },
   // These tests mostly wait, so more of them can run than there are CPU cores.
   {
     name: 'programs',
-    patterns: ['test/{packaging,programs}/**/*.test.ts'],
+    patterns: ['test/packaging/**/*.test.ts', 'test/programs/**/*.test.ts'],
     concurrency: 4,
     needsRoot: false,
   },
@@ -38,9 +38,19 @@ const STAGES: readonly Stage[] = [
     needsRoot: true,
   },
   // Tests that wait for timeouts, check thousands of random cases, or prove that other tests can fail.
-  { name: 'slow', patterns: ['test/**/*.slow.test.ts'], concurrency: 4, needsRoot: false, long: true },
+  { name: 'slow', patterns: ['test/**/*.slow.test.ts'], concurrency: 4, needsRoot: false, isLong: true },
   // One of these files already uses both CPU cores.
-  { name: 'campaign', patterns: ['test/campaign/*.test.ts'], concurrency: 1, needsRoot: false, long: true },
+  { name: 'campaign', patterns: ['test/campaign/*.test.ts'], concurrency: 1, needsRoot: false, isLong: true },
+  // The files of `unit` again, which include the scenarios. Measuring makes them much slower.
+  {
+    name: 'coverage',
+    patterns: [],
+    concurrency: 2,
+    needsRoot: false,
+    isBundled: true,
+    measuresCoverage: true,
+    isLong: true,
+  },
 ];
 
 async function main(wanted: readonly string[]): Promise<number> {
@@ -51,25 +61,41 @@ async function main(wanted: readonly string[]): Promise<number> {
     );
     return 2;
   }
-  const counts = noCounts();
-  const times: string[] = [];
-  const timed = async (name: string, work: () => Promise<unknown>): Promise<void> => {
-    console.log(`\n== ${name}`);
-    const started = performance.now();
-    await work();
-    times.push(`${name} ${((performance.now() - started) / 1000).toFixed(0)} s`);
-  };
-  if (wanted.length === 0 && process.getuid?.() === 0) void prepareLab();
-  await timed('build and package', makePackage);
+  const logFile = `build/${['test', ...wanted].join('-')}.log`;
+  const log = openLog(logFile);
+  log.print(`the whole output goes to ${logFile}`);
+  redirectConsole(log);
+  const isRoot = process.getuid?.() === 0;
+  if (wanted.length === 0 && isRoot) void prepareLab();
+  await runStep('build and package', log, async () => {
+    await makePackage();
+    return 'done';
+  });
+  const results: Result[] = [];
   for (const stage of STAGES) {
-    if (wanted.length > 0 ? !wanted.includes(stage.name) : stage.long === true) continue;
-    if (stage.needsRoot && process.getuid?.() !== 0) {
-      counts.skipped.push(`the stage "${stage.name}": it needs root`);
+    if (wanted.length > 0 ? !wanted.includes(stage.name) : stage.isLong) continue;
+    if (stage.needsRoot && !isRoot) {
+      results.push({ outcome: 'skipped', text: `the stage "${stage.name}": it needs root`, file: '' });
       continue;
     }
-    await timed(stage.name, async () => add(counts, await runStage(stage)));
+    await runStep(stage.name, log, async () => {
+      const own = await runStage(stage, log);
+      results.push(...own);
+      return `${own.filter(({ outcome }) => outcome === 'passed').length} of ${own.length} passed`;
+    });
   }
-  return conclude(counts, times);
+  log.print(`\nthe whole output is in ${logFile}`);
+  return conclude(results, log);
+}
+
+/** Shows one line: the name, the progress of `work`, the text that it returns, and its time. */
+async function runStep(name: string, log: Log, work: () => Promise<string>): Promise<void> {
+  log.write(`\n== ${name}\n`);
+  log.progress(`${name} ...`);
+  const startedMs = performance.now();
+  const summary = `${await work()} in ${((performance.now() - startedMs) / 1000).toFixed(0)} s`;
+  log.write(`== ${name}: ${summary}\n`);
+  log.endProgress(summary);
 }
 
 /** With a cold cache this mostly waits, so it runs beside the first stages. Later stages wait for its locks. */
@@ -81,12 +107,12 @@ async function prepareLab(): Promise<void> {
   }
 }
 
-async function runStage(stage: Stage): Promise<Counts> {
+async function runStage(stage: Stage, log: Log): Promise<Result[]> {
   const { name, patterns } = stage;
   // These stages test the compiled binary that is shipped. Without this variable the agents run from source.
   if (name === 'programs' || name === 'slow') process.env.GANETI_HA_TEST_BINARY = '1';
   const files = patterns.length === 0 ? filesOfNoStage() : filesOf(...patterns).filter(isOf(name));
-  return await runFiles(files, stage);
+  return await runFiles(files, stage, log);
 }
 
 /** Slow tests run only in the stage `slow`, in whatever folder they are. */
@@ -97,12 +123,6 @@ function isOf(stage: string): (file: string) => boolean {
 function filesOfNoStage(): string[] {
   const taken = new Set(STAGES.flatMap(({ patterns }) => filesOf(...patterns)));
   return filesOf('test/**/*.test.ts').filter((file) => !taken.has(file));
-}
-
-function add(sum: Counts, { passed, failed, skipped }: Counts): void {
-  sum.passed += passed;
-  sum.failed.push(...failed);
-  sum.skipped.push(...skipped);
 }
 
 process.exitCode = await main(process.argv.slice(2));

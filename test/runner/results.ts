@@ -1,0 +1,35 @@
+// The results of tests: how a repeat changes them, and the summary at the end of a run.
+
+import type { Log } from './log.ts';
+
+export interface Result {
+  readonly outcome: 'passed' | 'failed' | 'skipped';
+  /** The stage and the title of the test. A skipped test also has the reason. */
+  readonly text: string;
+  /** The file that was run, relative to the project. Empty for a whole stage. */
+  readonly file: string;
+}
+
+export function failedFiles(results: readonly Result[]): readonly string[] {
+  return [...new Set(results.filter(({ outcome }) => outcome === 'failed').map(({ file }) => file))];
+}
+
+/** For a file that has run again, only the second try counts: also for tests that the first passed or skipped. */
+export function afterRepeat(first: readonly Result[], second: readonly Result[]): readonly Result[] {
+  const repeated = new Set(second.map(({ file }) => file));
+  return [...first.filter(({ file }) => !repeated.has(file)), ...second];
+}
+
+/** Names the failures again, because other output may follow them. Returns the exit code. */
+export function conclude(results: readonly Result[], { print }: Pick<Log, 'print'>): number {
+  const textsOf = (wanted: Result['outcome']): readonly string[] =>
+    results.filter(({ outcome }) => outcome === wanted).map(({ text }) => text);
+  const [passed, failed, skipped] = [textsOf('passed').length, textsOf('failed'), textsOf('skipped')];
+  const isStrict = process.env.CI !== undefined && process.env.CI !== 'false';
+  for (const text of failed) print(`FAILED: ${text}`);
+  for (const text of skipped) print(`${isStrict ? 'FAILED: skipped in CI' : 'skipped'}: ${text}`);
+  const failures = failed.length + (isStrict ? skipped.length : 0);
+  print(`${passed} passed, ${failures} failed, ${isStrict ? 0 : skipped.length} skipped`);
+  if (passed === 0) print('no test passed, which counts as a failure');
+  return failures === 0 && passed > 0 ? 0 : 1;
+}
