@@ -6,8 +6,8 @@ const EXIT_MESSAGE = 65;
 
 /** Runs one of Ganeti's hooks. Ganeti shows the output of a hook only if the hook fails. */
 export async function main(): Promise<void> {
-  const message = await runHook(realEnv(process.env, () => {}));
-  if (message === undefined) return;
-  process.stdout.write(message);
+  const answer = await runHook(realEnv(process.env, () => {}));
+  if (answer.kind === 'nothing') return;
+  process.stdout.write(answer.text);
   process.exitCode = EXIT_MESSAGE;
 }

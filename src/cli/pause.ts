@@ -11,6 +11,7 @@ import {
 } from '../cluster/rules/overrides.ts';
 import { locateMaster } from '../cluster/self.ts';
 import { endPause, readOverrides, UPSTREAM_PAUSE_FILE, writePause } from '../cluster/stored-overrides.ts';
+import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import {
   type CommandIo,
@@ -192,13 +193,13 @@ export const resumeCommand: Subcommand = {
     }
     const active = activePauses(overrides.pauses, masterTime(env, await readMasterClock(env, dataDir)));
     const chosen = selectPauses(active, command.args, isAll);
-    if (typeof chosen === 'string') {
-      warn(`${chosen} No pause was ended. See: gnt-ha pause --list\n`);
+    if (chosen.kind === 'failed') {
+      warn(`${chosen.message} No pause was ended. See: gnt-ha pause --list\n`);
       return USAGE_ERROR;
     }
-    if (chosen.length === 0) print('No pause is active.\n');
+    if (chosen.pauses.length === 0) print('No pause is active.\n');
     let code = 0;
-    for (const pause of chosen) {
+    for (const pause of chosen.pauses) {
       if (pause.id === UPSTREAM_PAUSE_FILE) {
         warn(`Still paused by a file on this node. To end this pause: rm ${pause.who}\n`);
         code = 1;
@@ -215,17 +216,18 @@ export const resumeCommand: Subcommand = {
   },
 };
 
-/** Returns the pauses to end, or a message if the arguments are wrong. */
+/** Returns the pauses to end. Fails if the arguments are wrong. */
 function selectPauses(
   active: readonly Pause[],
   ids: readonly string[],
   isAll: boolean,
-): readonly Pause[] | string {
-  if (isAll) return ids.length === 0 ? active : 'Use either --all or ids, not both.';
-  if (ids.length === 0) {
-    return active.length <= 1 ? active : `${active.length} pauses are active. Give an id, or --all.`;
-  }
+): { readonly kind: 'selected'; readonly pauses: readonly Pause[] } | Failure {
+  if (isAll && ids.length > 0) return failure('Use either --all or ids, not both.');
+  if (ids.length === 0)
+    return isAll || active.length <= 1
+      ? { kind: 'selected', pauses: active }
+      : failure(`${active.length} pauses are active. Give an id, or --all.`);
   const unknown = ids.filter((id) => !active.some((pause) => pause.id === id));
-  if (unknown.length > 0) return `No active pause has the id ${unknown.join(', ')}.`;
-  return active.filter(({ id }) => ids.includes(id));
+  if (unknown.length > 0) return failure(`No active pause has the id ${unknown.join(', ')}.`);
+  return { kind: 'selected', pauses: active.filter(({ id }) => ids.includes(id)) };
 }

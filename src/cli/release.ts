@@ -4,6 +4,7 @@ import { Command } from 'commander';
 import { activePauses, LIFTED_LIMIT_MS, pauseText } from '../cluster/rules/overrides.ts';
 import type { Snapshot } from '../cluster/rules/snapshot.ts';
 import { writeLiftedLimit } from '../cluster/stored-overrides.ts';
+import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
@@ -32,12 +33,13 @@ async function release(env: Env, options: ReleaseOptions, io: CommandIo): Promis
   }
   const { snapshot, plan } = inspected.inspection;
   const { ssconf, cluster } = snapshot;
-  const wanted =
+  const selection =
     options.nodes.length > 0 ? resolveNodes(options.nodes, ssconf) : findBlockedNodes(inspected.inspection);
-  if (typeof wanted === 'string') {
-    io.warn(`${wanted}\n`);
+  if (selection.kind === 'failed') {
+    io.warn(`${selection.message}\n`);
     return USAGE_ERROR;
   }
+  const wanted = selection.nodes;
   if (cluster.answer.kind === 'unavailable') {
     io.warn(`${cluster.answer.message}; it is not known which nodes have failed. Check: crm_mon -1\n`);
     return 1;
@@ -63,22 +65,30 @@ async function release(env: Env, options: ReleaseOptions, io: CommandIo): Promis
   return await releaseNodes(env, failed, ssconf, io);
 }
 
-function resolveNodes(typed: readonly string[], { nodeList }: Ssconf): readonly string[] | string {
+type NodeSelection = { readonly kind: 'selected'; readonly nodes: readonly string[] } | Failure;
+
+function resolveNodes(typed: readonly string[], { nodeList }: Ssconf): NodeSelection {
   const unknown = typed.filter((name) => resolveName(name, nodeList) === undefined);
   if (unknown.length > 0)
-    return `Unknown or ambiguous node name: ${unknown.join(', ')}. Nothing was released. See: gnt-node list`;
-  return [...new Set(typed.flatMap((name) => resolveName(name, nodeList) ?? []))];
+    return failure(
+      `Unknown or ambiguous node name: ${unknown.join(', ')}. Nothing was released. See: gnt-node list`,
+    );
+  const nodes = [...new Set(typed.flatMap((name) => resolveName(name, nodeList) ?? []))];
+  return { kind: 'selected', nodes };
 }
 
 /** The offline limit depends on the event log of the master. So another host does not know which nodes are blocked. */
-function findBlockedNodes({ snapshot, plan }: Inspection): readonly string[] | string {
+function findBlockedNodes({ snapshot, plan }: Inspection): NodeSelection {
   if (!snapshot.onMaster) {
     const { masterNode } = snapshot.ssconf;
-    return `Only the Ganeti master knows which nodes are blocked. Nothing was released. Run this on ${masterNode}, or give the names of the nodes.`;
+    return failure(
+      `Only the Ganeti master knows which nodes are blocked. Nothing was released. Run this on ${masterNode}, or give the names of the nodes.`,
+    );
   }
-  return plan.offline.flatMap((decision) =>
+  const nodes = plan.offline.flatMap((decision) =>
     decision.kind === 'blocked' && waitsForSlot(decision.rule) ? [decision.node] : [],
   );
+  return { kind: 'selected', nodes };
 }
 
 /** Prints the state of the node. Returns whether a release would have an effect. */

@@ -1,10 +1,10 @@
 // `gnt-ha setup`: shows its plan, carries it out, or undoes it.
 
 import { Command, InvalidArgumentError, Option } from 'commander';
+import { DONE } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { SETUP_LOCK } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { configuredConnections } from '../pacemaker/cib.ts';
 import { parseXml, type XmlElement } from '../pacemaker/tools.ts';
 import { REPAIR_TYPES } from '../repair/facts.ts';
 import { AUTOREPAIR_PREFIX, readTag } from '../repair/tags.ts';
@@ -18,25 +18,18 @@ import {
   waitForMembers,
   waitForRoles,
 } from '../setup/apply.ts';
-import {
-  type FenceDevice,
-  fencingConfiguration,
-  findDifferences,
-  findOtherAgents,
-  keepProperties,
-  MEMBERS_ONLY_CONFIGURATION,
-  remoteConfiguration,
-} from '../setup/cib.ts';
+import { type FenceDevice, findDifferences, findOtherAgents, keepProperties } from '../setup/cib.ts';
 import { observeForSetup, queryConfiguration, reportHost } from '../setup/observe.ts';
+import { type Part, planConfiguration } from '../setup/rules/configuration.ts';
 import type { Membership, MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import {
+  areAllNodesOwn,
   describeStep,
-  isOwnCluster,
   isOwnClusterRunning,
   planMembership,
   planNodesOnly,
 } from '../setup/rules/plan.ts';
-import { DEFAULT_MEMBERS, isRemoteNow, planRemoteUndo, REMOTE_PORT } from '../setup/rules/remote.ts';
+import { DEFAULT_MEMBERS, planRemoteUndo, REMOTE_PORT } from '../setup/rules/remote.ts';
 import { withLock } from '../state/lock.ts';
 import { type FencingOptions, findWorkingDevices } from './setup-fencing.ts';
 import { type CommandIo, dataDirOption, noClusterText, type Subcommand } from './shared.ts';
@@ -49,13 +42,6 @@ interface SetupOptions extends FencingOptions {
   readonly autorepair?: string;
   readonly members: number;
   readonly dataDir: string;
-}
-
-/** A part of Pacemaker's configuration. */
-interface Part {
-  readonly xml: string;
-  /** It is added only when all remote nodes are connected. */
-  readonly needsConnections: boolean;
 }
 
 interface SetupPlan {
@@ -80,33 +66,12 @@ async function completePlan(
   const others = present === undefined ? [] : findOtherAgents(present);
   if (others.length > 0)
     print(`Pacemaker already runs the agents of ganeti-ha: ${others.join(', ')}. They stay as they are.\n`);
-  const roles = keepProperties(present);
-  for (const text of roles.conflicts) print(`${text}\n`);
-  const connections = membership.remote.map(({ name, report, addresses: [address = name] }) => ({
-    name: report?.hostname ?? name,
-    address,
-  }));
-  const remote = connections.map(({ name }) => name);
-  const kept = nodesOnly === true ? configuredConnections(present).map(({ id }) => id) : [];
-  const changed = connections.filter(({ name }) => !kept.includes(name));
-  // Pacemaker fences a new remote node that it cannot reach. So its device comes later: a firewall must not kill it.
-  const late = devices?.filter(({ node }) => remote.includes(node)) ?? [];
-  const early = devices?.filter((device) => !late.includes(device));
-  const first = [
-    early !== undefined && (early.length > 0 || late.length === 0) && fencingConfiguration(early),
-    changed.length > 0 && remoteConfiguration(changed),
-  ];
-  const second = [
-    late.length > 0 && fencingConfiguration(late),
-    ...(others.length > 0
-      ? []
-      : [nodesOnly !== true && roles.xml, remote.length > 0 && MEMBERS_ONLY_CONFIGURATION]),
-  ];
+  for (const text of keepProperties(present).conflicts) print(`${text}\n`);
+  const { wanted, remote } = planConfiguration(membership, devices, present, nodesOnly === true);
   const parts: Part[] = [];
-  for (const xml of [...first, ...second].filter((part) => part !== false)) {
-    const wanted = await parseXml(xml);
-    if (wanted !== undefined && findDifferences(wanted, present).length > 0)
-      parts.push({ xml, needsConnections: remote.length > 0 && second.includes(xml) });
+  for (const part of wanted) {
+    const element = await parseXml(part.xml);
+    if (element !== undefined && findDifferences(element, present).length > 0) parts.push(part);
   }
   return { steps: membership.steps, parts, remote };
 }
@@ -166,8 +131,9 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
     );
     return 1;
   }
-  const devices = await findWorkingDevices(env, options, { facts, present, steps }, io);
-  if (typeof devices === 'number') return devices;
+  const tried = await findWorkingDevices(env, options, { facts, present, steps }, io);
+  if (tried.kind === 'failed') return tried.exitCode;
+  const { devices } = tried;
   const fencing = devices.length > 0 || !options.fencing ? devices : undefined;
   const plan = await completePlan(membership, fencing, present, { ...io, ...options });
   return await offer(env, facts, { ...plan, last: planAutorepair(policy, options, io) }, options, io);
@@ -205,8 +171,8 @@ async function carryOut(
     warn(`${problem}. The steps before that were done. Correct this, then run the same command again.\n`);
     return 1;
   };
-  const problem = await formCluster(env, steps, print);
-  if (problem !== undefined) return stopped(problem);
+  const formed = await formCluster(env, steps, print);
+  if (formed.kind === 'failed') return stopped(formed.message);
   print('wait until all nodes are members\n');
   if (!(await waitForMembers(env, facts, remote)))
     return stopped('Not all nodes became members. Check: crm_mon -1');
@@ -216,13 +182,13 @@ async function carryOut(
     const missing = needsConnections ? await waitForConnections(env, remote) : [];
     if (missing.length > 0)
       return stopped(`No member could connect to ${missing.join(', ')}. Check: crm_mon -1`);
-    const problem = await configurePacemaker(env, xml);
-    if (problem !== undefined) return stopped(`cibadmin: ${problem}`);
+    const configured = await configurePacemaker(env, xml);
+    if (configured.kind === 'failed') return stopped(`cibadmin: ${configured.message}`);
   }
   print('wait until the agents run\n');
   if (!(await waitForRoles(env, facts))) return stopped('Not all agents started. Check: crm_mon -1');
-  const failed = await formCluster(env, last, print);
-  if (failed !== undefined) return stopped(failed);
+  const finished = await formCluster(env, last, print);
+  if (finished.kind === 'failed') return stopped(finished.message);
   print('Done. See: gnt-ha status\n');
   return 0;
 }
@@ -233,13 +199,7 @@ async function undo(
   options: SetupOptions,
   { print, warn, confirm }: CommandIo,
 ): Promise<number> {
-  const isOwn = facts.nodes.every(
-    (node) =>
-      facts.offline.includes(node.name) ||
-      isOwnCluster(node.report) ||
-      isRemoteNow(facts, node) ||
-      node.wasMasterCapable,
-  );
+  const isOwn = areAllNodesOwn(facts);
   print('The resources ganeti-master and ganeti-node are removed from Pacemaker.\n');
   if (isOwn)
     print('Then Pacemaker and Corosync are stopped on all nodes, and their configuration is deleted.\n');
@@ -257,14 +217,13 @@ async function undo(
   }
   // A cluster that does not run has no resources to stop.
   const isRunning = !isOwn || (await queryConfiguration(env)) !== undefined;
-  const problem =
-    (isRunning ? await removeRoles(env) : undefined) ??
-    (isOwn ? await dissolveCluster(env, facts) : undefined);
-  if (problem === undefined) {
+  const removed = isRunning ? await removeRoles(env) : DONE;
+  const undone = removed.kind === 'done' && isOwn ? await dissolveCluster(env, facts) : removed;
+  if (undone.kind === 'done') {
     print('Done.\n');
     return 0;
   }
-  warn(`${problem}. Correct this, then run the same command again.\n`);
+  warn(`${undone.message}. Correct this, then run the same command again.\n`);
   return 1;
 }
 

@@ -1,13 +1,22 @@
 // How the master asks the nodes for their faults and starts their repair commands, in the background.
 
 import * as v from 'valibot';
+import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { runHookOn } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { RepairNode } from '../repair/facts.ts';
 import { type FaultReport, INCIDENT_ACTIONS, readIncidentTags } from '../state/incident-tags.ts';
-import { type CommandState, commandKey, type IncidentFacts, type IncidentStep } from './rules.ts';
+import {
+  type CommandState,
+  commandKey,
+  type Fault,
+  type IncidentFacts,
+  type IncidentStep,
+  mergeReports,
+  type ReportedFaults,
+} from './rules.ts';
 
 /** The diagnose scripts of a node have 20 s, see node-hook.ts. */
 const DIAGNOSE_TIMEOUT_MS = 30_000;
@@ -56,9 +65,11 @@ export function watchNodes(env: Env, dataDir: string): NodeWatch {
           const address = primaryIps.get(node);
           if (address === undefined) return;
           const answer = await runHookOn(env, dataDir, address, 'maintd-diagnose', {}, DIAGNOSE_TIMEOUT_MS);
-          const read = answer.kind === 'failed' ? answer.message : readReports(env, node, answer.output);
-          if (typeof read === 'string')
-            return save(problems, node, [`${read}. New faults are not known. Check noded on that node`]);
+          const read = answer.kind === 'failed' ? answer : readReports(env, node, answer.output);
+          if (read.kind === 'failed')
+            return save(problems, node, [
+              `${read.message}. New faults are not known. Check noded on that node`,
+            ]);
           save(problems, node, read.problems);
           save(reports, node, mergeReports(reports.get(node) ?? [], read, tags));
         });
@@ -100,23 +111,6 @@ function oneQuestionAtATime(env: Env): (key: string, question: () => Promise<voi
   };
 }
 
-/** Returns the faults of a node after one more answer. A fault is confirmed when it is reported again. */
-function mergeReports(
-  before: readonly FaultReport[],
-  read: Exclude<ReturnType<typeof readReports>, string>,
-  tags: RepairNode['tags'],
-): readonly FaultReport[] {
-  const tagged = readIncidentTags(tags).map(({ uuid }) => uuid);
-  const current = read.reports.map((report) => {
-    const isKnown = before.some(({ uuid }) => uuid === report.uuid);
-    return { ...report, isConfirmed: isKnown && !tagged.includes(report.uuid) };
-  });
-  // A script that failed says nothing about a fault that it reported before.
-  const old = read.problems.length === 0 ? [] : before;
-  const missing = old.filter(({ uuid }) => current.every((report) => report.uuid !== uuid));
-  return [...current, ...missing];
-}
-
 async function askCommand(
   env: Env,
   dataDir: string,
@@ -138,20 +132,17 @@ const DIAGNOSIS = v.object({
   problems: v.array(v.string()),
 });
 
-type Fault = Omit<FaultReport, 'isConfirmed'>;
-
-interface ReportedFaults {
-  readonly reports: readonly Fault[];
-  readonly problems: readonly string[];
-}
-
-/** Returns an error text if the answer cannot be read. A node without our hook reports no faults. */
-function readReports(env: Env, node: string, output: string | undefined): ReportedFaults | string {
-  if (output === undefined || output === '') return { reports: [], problems: [] };
+/** A node without our hook reports no faults. */
+function readReports(env: Env, node: string, output: string | undefined): ReportedFaults | Failure {
+  if (output === undefined || output === '') return { kind: 'answered', reports: [], problems: [] };
   const read = v.safeParse(DIAGNOSIS, parseJson(output));
-  if (!read.success) return `its answer cannot be read: ${output.slice(0, 200)}`;
+  if (!read.success) return failure(`its answer cannot be read: ${output.slice(0, 200)}`);
   const { reports, problems } = read.output;
-  return { problems, reports: reports.flatMap((report) => toReport(env, node, report) ?? []) };
+  return {
+    kind: 'answered',
+    problems,
+    reports: reports.flatMap((report) => toReport(env, node, report) ?? []),
+  };
 }
 
 function toReport(

@@ -16,22 +16,17 @@ import { prepareDrain } from '../nodes/members.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import type { FaultSummary } from '../repair/summary.ts';
 import { appendEvents } from '../state/event-log.ts';
-import {
-  findEvacuation,
-  type Incident,
-  type IncidentStatus,
-  readIncidentTags,
-} from '../state/incident-tags.ts';
+import type { Incident } from '../state/incident-tags.ts';
 import { dropUsedConfirmations, type NodeWatch } from './ask-nodes.ts';
-import { decideIncidents, type IncidentDecision, type IncidentStep } from './rules.ts';
-
-type TagStep = Extract<IncidentStep, { kind: 'tag' }>;
-
-/** The last job for each node. Only in memory: every step may be done twice. */
-export type IncidentJobs = Map<
-  string,
-  { readonly step: TagStep; readonly job: number; readonly atMs: number }
->;
+import {
+  AGAIN_MS,
+  decideIncidents,
+  findProblems,
+  findStarting,
+  type IncidentJobs,
+  isEnded,
+  type TagStep,
+} from './rules.ts';
 
 interface FaultMemory {
   readonly watch: NodeWatch;
@@ -39,9 +34,6 @@ interface FaultMemory {
   /** The incidents after the last pass. */
   readonly before: readonly Incident[];
 }
-
-/** A job that did not help is submitted again after this time. It also covers the delay until luxid shows a change. */
-const AGAIN_MS = 60_000;
 
 const TIMEOUT_MS = 5_000;
 
@@ -95,31 +87,6 @@ export async function reactToFaults(
       ...scripts.map((text) => ({ code: 'GNH421', text }) as const),
     ],
   };
-}
-
-function isEnded(status: IncidentStatus): boolean {
-  return status !== 'noted' && status !== 'pending';
-}
-
-/** Finds a node that a recent job empties, but whose tag luxid does not show yet. */
-function findStarting(
-  { facts: { nodes, nowMs } }: RepairSnapshot,
-  submitted: IncidentJobs,
-): string | undefined {
-  return [...submitted].find(([node, { step, atMs }]) => {
-    const isNew = findEvacuation(step.set) !== undefined && Math.abs(nowMs - atMs) < AGAIN_MS;
-    return isNew && readIncidentTags(nodes.get(node)?.tags).length === 0;
-  })?.[0];
-}
-
-/** What an administrator has to do. Everything else goes on by itself. */
-function findProblems(decisions: readonly IncidentDecision[]): readonly string[] {
-  return decisions.flatMap(({ node, incidents, step }) => [
-    ...(step?.kind === 'blocked' ? [step.text] : []),
-    ...incidents.flatMap(({ status }) =>
-      status === 'failed' ? [`${node} reported a fault, and the reaction failed. See: gnt-ha incidents`] : [],
-    ),
-  ]);
 }
 
 /** Submits the job of a step, unless the last one may still help. Returns what went wrong. */

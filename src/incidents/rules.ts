@@ -12,6 +12,7 @@ import {
   INCIDENT_ACTIONS,
   type Incident,
   type IncidentAction,
+  type IncidentStatus,
   type IncidentTag,
   type OpenIncident,
   readIncidentTags,
@@ -59,6 +60,17 @@ export type IncidentStep =
   /** An administrator has to do something first. */
   | { readonly kind: 'blocked'; readonly text: string };
 
+export type TagStep = Extract<IncidentStep, { kind: 'tag' }>;
+
+/** The last job for each node. Only in memory: every step may be done twice. */
+export type IncidentJobs = Map<
+  string,
+  { readonly step: TagStep; readonly job: number; readonly atMs: number }
+>;
+
+/** A job that did not help is submitted again after this time. It also covers the delay until luxid shows a change. */
+export const AGAIN_MS = 60_000;
+
 /** What is known about the faults of one node, and what is done next. */
 export interface IncidentDecision {
   readonly node: string;
@@ -87,10 +99,9 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
     const reports = isOffline ? [] : (facts.reports.get(node.name) ?? []);
     const noted = reports.filter(({ uuid }) => !tags.some((tag) => tag.uuid === uuid));
     if (tags.length + noted.length === 0) return [];
-    const next = findBlock(node, snapshot) ?? decideStep({ node, tags, noted, emptied }, snapshot, facts);
-    if (typeof next === 'object' && next.kind === 'tag' && findEvacuation(next.set) !== undefined)
-      emptied = node.name;
-    const [step, text] = typeof next === 'string' ? [undefined, next] : [next, next.text];
+    const next = findWait(node, snapshot) ?? decideStep({ node, tags, noted, emptied }, snapshot, facts);
+    if (next.kind === 'tag' && findEvacuation(next.set) !== undefined) emptied = node.name;
+    const { text } = next;
     const originalOf = (uuid: string): Incident['original'] =>
       reports.find((report) => report.uuid === uuid)?.original;
     const incidents = [
@@ -100,18 +111,28 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
         return { uuid, node: node.name, action, status: 'noted' as const, original, tag, text };
       }),
     ];
-    return [{ node: node.name, incidents, step }];
+    return [{ node: node.name, incidents, step: next.kind === 'wait' ? undefined : next }];
   });
 }
 
+/** No step is taken now. `text` says what is waited for, if anything. */
+interface Wait {
+  readonly kind: 'wait';
+  readonly text: string;
+}
+
+function wait(text: string): Wait {
+  return { kind: 'wait', text };
+}
+
 /** Returns why nothing can be done now for the node. */
-function findBlock(
+function findWait(
   { name, state, because }: RepairNode,
   { facts, tagging }: RepairSnapshot,
-): string | undefined {
-  if (facts.stopped !== undefined) return `nothing new starts: ${facts.stopped}`;
-  if (tagging.has(`node ${name}`)) return `a job changes ${name}`;
-  return state === 'unknown' ? `the state of ${name} is not known: ${because}` : undefined;
+): Wait | undefined {
+  if (facts.stopped !== undefined) return wait(`nothing new starts: ${facts.stopped}`);
+  if (tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);
+  return state === 'unknown' ? wait(`the state of ${name} is not known: ${because}`) : undefined;
 }
 
 function describeTag(tag: IncidentTag, node: string, text: string): Omit<Incident, 'jobs' | 'original'> {
@@ -152,11 +173,7 @@ interface NodeCase {
 }
 
 /** Returns the next step, or what is waited for. */
-function decideStep(
-  nodeCase: NodeCase,
-  snapshot: RepairSnapshot,
-  facts: IncidentFacts,
-): IncidentStep | string {
+function decideStep(nodeCase: NodeCase, snapshot: RepairSnapshot, facts: IncidentFacts): IncidentStep | Wait {
   const { node, tags, noted } = nodeCase;
   const obsolete = findObsoleteTags(node.tags);
   if (obsolete.length > 0) return endIncidents(obsolete, 'forgotten', 'it was cancelled');
@@ -164,7 +181,7 @@ function decideStep(
   const [worst] = noted.toSorted((a, b) => severityOf(b.action) - severityOf(a.action));
   // A more severe fault must not wait for the end of the first reaction.
   if (worst !== undefined && open.every(({ action }) => severityOf(action) < severityOf(worst.action))) {
-    if (!worst.isConfirmed) return `${node.name} is asked again before anything is done`;
+    if (!worst.isConfirmed) return wait(`${node.name} is asked again before anything is done`);
     return (
       findEvacuationBlock(nodeCase, worst, snapshot, facts.master) ?? startIncident(node, worst, snapshot)
     );
@@ -176,7 +193,7 @@ function decideStep(
   const old = tags.find(
     ({ status, uuid }) => status === 'canceled' && reports?.every((report) => report.uuid !== uuid) === true,
   );
-  if (old === undefined || facts.problems.get(node.name)?.length !== 0) return '';
+  if (old === undefined || facts.problems.get(node.name)?.length !== 0) return wait('');
   return endIncidents([old], 'forgotten', `${node.name} does not report this fault any more`);
 }
 
@@ -194,14 +211,14 @@ function findEvacuationBlock(
   { action }: FaultReport,
   { facts: { nodes } }: RepairSnapshot,
   master: string,
-): IncidentStep | string | undefined {
+): IncidentStep | Wait | undefined {
   if (action === 'live-repair') return undefined;
   const fault = `${name} reports a fault (${action})`;
   if (name === master) {
     const text = `${fault}, but is the Ganeti master, which cannot be drained. Nothing was moved. First move the master role: pcs resource move ganeti-master`;
     return { kind: 'blocked', text };
   }
-  if (emptied !== name) return `it waits until ${emptied} is empty`;
+  if (emptied !== name) return wait(`it waits until ${emptied} is empty`);
   const away = [...nodes.values()].filter(
     (node) => node.name !== name && node.state !== 'online' && node.state !== 'not-vm-capable',
   );
@@ -240,7 +257,7 @@ function endIncidents(
   tags: readonly IncidentTag[],
   outcome: 'completed' | 'failed' | 'canceled' | 'forgotten',
   text: string,
-): Extract<IncidentStep, { kind: 'tag' }> {
+): TagStep {
   const words = { completed: 'repairready', failed: 'repairfailed', canceled: 'repaircanceled' } as const;
   const uuids = tags.map(({ uuid }) => uuid);
   const set = outcome === 'forgotten' ? [] : uuids.map((uuid) => formatFinalTag(words[outcome], uuid));
@@ -254,7 +271,7 @@ function continueEvacuation(
   { name, state }: RepairNode,
   open: readonly OpenIncident[],
   { facts: { instances }, plan, isComplete }: RepairSnapshot,
-): IncidentStep | string {
+): IncidentStep | Wait {
   if (state === 'online' || state === 'not-vm-capable')
     return endIncidents(open, 'canceled', `somebody undrained ${name}, so its instances stay`);
   const left = new Set(
@@ -262,7 +279,8 @@ function continueEvacuation(
       primary === name || secondary === name ? [instance] : [],
     ),
   );
-  if (left.size === 0 && !isComplete) return 'luxid described an instance incompletely, which may be there';
+  if (left.size === 0 && !isComplete)
+    return wait('luxid described an instance incompletely, which may be there');
   if (left.size === 0) {
     const step = endIncidents(open, 'completed', `${name} is empty`);
     return state === 'drained' ? { ...step, flag: 'offline' } : step;
@@ -271,7 +289,7 @@ function continueEvacuation(
   const blocked = lines.filter(isBlocked);
   const names = [...left].slice(0, MAX_NAMED).join(', ') + (left.size > MAX_NAMED ? ' …' : '');
   if (blocked.length < left.size)
-    return `instances that still have to leave ${name}: ${left.size} (${names})`;
+    return wait(`instances that still have to leave ${name}: ${left.size} (${names})`);
   const why = blocked.slice(0, MAX_NAMED).map(({ instance, because }) => `${instance} (${because})`);
   return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${why.join('; ')}`);
 }
@@ -287,7 +305,7 @@ function continueLiveRepair(
   { name }: RepairNode,
   incident: OpenIncident,
   { reports, commands }: IncidentFacts,
-): IncidentStep | string {
+): IncidentStep | Wait {
   const report = reports.get(name)?.find(({ uuid }) => uuid === incident.uuid);
   const command = commands.get(commandKey(incident));
   if (command?.kind === 'ended') {
@@ -295,8 +313,59 @@ function continueLiveRepair(
     return endIncidents([incident], success ? 'completed' : 'failed', text);
   }
   // Without its report, nobody knows the command. The node may not have answered this master yet.
-  if (!reports.has(name)) return `${name} has not answered yet`;
+  if (!reports.has(name)) return wait(`${name} has not answered yet`);
   if (command?.kind === 'unknown' && report === undefined)
     return endIncidents([incident], 'forgotten', `${name} does not report this fault any more`);
   return { kind: 'command', incident, report, text: `the repair command runs on ${name}` };
+}
+
+/** Finds a node that a recent job empties, but whose tag luxid does not show yet. */
+export function findStarting(
+  { facts: { nodes, nowMs } }: RepairSnapshot,
+  submitted: IncidentJobs,
+): string | undefined {
+  return [...submitted].find(([node, { step, atMs }]) => {
+    const isNew = findEvacuation(step.set) !== undefined && Math.abs(nowMs - atMs) < AGAIN_MS;
+    return isNew && readIncidentTags(nodes.get(node)?.tags).length === 0;
+  })?.[0];
+}
+
+/** What an administrator has to do. Everything else goes on by itself. */
+export function findProblems(decisions: readonly IncidentDecision[]): readonly string[] {
+  return decisions.flatMap(({ node, incidents, step }) => [
+    ...(step?.kind === 'blocked' ? [step.text] : []),
+    ...incidents.flatMap(({ status }) =>
+      status === 'failed' ? [`${node} reported a fault, and the reaction failed. See: gnt-ha incidents`] : [],
+    ),
+  ]);
+}
+
+export function isEnded(status: IncidentStatus): boolean {
+  return status !== 'noted' && status !== 'pending';
+}
+
+export type Fault = Omit<FaultReport, 'isConfirmed'>;
+
+/** One answer of a node about its faults. */
+export interface ReportedFaults {
+  readonly kind: 'answered';
+  readonly reports: readonly Fault[];
+  readonly problems: readonly string[];
+}
+
+/** Returns the faults of a node after one more answer. A fault is confirmed when it is reported again. */
+export function mergeReports(
+  before: readonly FaultReport[],
+  read: ReportedFaults,
+  tags: RepairNode['tags'],
+): readonly FaultReport[] {
+  const tagged = readIncidentTags(tags).map(({ uuid }) => uuid);
+  const current = read.reports.map((report) => {
+    const isKnown = before.some(({ uuid }) => uuid === report.uuid);
+    return { ...report, isConfirmed: isKnown && !tagged.includes(report.uuid) };
+  });
+  // A script that failed says nothing about a fault that it reported before.
+  const old = read.problems.length === 0 ? [] : before;
+  const missing = old.filter(({ uuid }) => current.every((report) => report.uuid !== uuid));
+  return [...current, ...missing];
 }

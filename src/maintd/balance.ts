@@ -1,5 +1,6 @@
 // Balances the cluster: runs hbal as planned, and finds out which jobs it submitted.
 
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { type InstanceJob, queryMoves } from '../ganeti/instances.ts';
 import { type LuxiResult, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
@@ -56,10 +57,12 @@ export async function balance(
   const unprinted = isKilled ? await findNewJobs(env, socket, moves.value) : [];
   const jobs = new Set([...ended.flatMap(({ outcome }) => readJobIds(outcome)), ...unprinted]);
   const failures = ended.flatMap(({ group, outcome }) => {
-    const error = outcome.kind === 'timed-out' && unprinted.length > 0 ? undefined : describeError(outcome);
-    return error === undefined
+    const attempt = outcome.kind === 'timed-out' && unprinted.length > 0 ? DONE : toAttempt(outcome);
+    return attempt.kind === 'done'
       ? []
-      : [`hbal did not balance the node group ${group}: ${error}. Try it by hand: hbal -L -G ${group}`];
+      : [
+          `hbal did not balance the node group ${group}: ${attempt.message}. Try it by hand: hbal -L -G ${group}`,
+        ];
   });
   return { kind: 'ran', jobs: [...jobs], failures };
 }
@@ -86,23 +89,23 @@ function readJobIds(outcome: Outcome): readonly number[] {
   return line?.split(', ').map(Number) ?? [];
 }
 
-/** Returns undefined if hbal succeeded, also if it moved nothing. */
-function describeError(outcome: Outcome): string | undefined {
+/** hbal has also succeeded if it moved nothing. */
+function toAttempt(outcome: Outcome): Attempt {
   switch (outcome.kind) {
     case 'exited': {
-      if (outcome.code === 0) return undefined;
+      if (outcome.code === 0) return DONE;
       // Warnings about the data of the cluster may come before the error.
       const error = /^Error: (.+)$/m.exec(outcome.stderr)?.[1] ?? outcome.stderr.trim().split('\n')[0];
-      return `exit code ${outcome.code} (${error})`;
+      return failure(`exit code ${outcome.code} (${error})`);
     }
     case 'killed':
-      return `it was killed by ${outcome.signal}`;
+      return failure(`it was killed by ${outcome.signal}`);
     case 'timed-out':
-      return `it was killed after ${HBAL_TIMEOUT_MS / 1_000} s, and no job of it is known`;
+      return failure(`it was killed after ${HBAL_TIMEOUT_MS / 1_000} s, and no job of it is known`);
     case 'not-found':
-      return 'it is not installed';
+      return failure('it is not installed');
     case 'not-started':
-      return outcome.message;
+      return failure(outcome.message);
     default:
       return outcome satisfies never;
   }

@@ -1,5 +1,6 @@
 // Carries out the steps of `gnt-ha setup`, and waits until Pacemaker shows their effect.
 
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
@@ -9,9 +10,6 @@ import type { MembershipStep, SetupFacts } from './rules/facts.ts';
 import { leaveCommand } from './rules/plan.ts';
 import { isRemoteNow, planRemoteUndo, REMOTE_PORT } from './rules/remote.ts';
 
-/** Undefined: it is done. Otherwise: what went wrong. */
-type Problem = string | undefined;
-
 const STEP_TIMEOUT_MS = 300_000;
 
 /** Does one step after the other. Every step may be done again after an interruption. */
@@ -19,27 +17,24 @@ export async function formCluster(
   env: Env,
   steps: readonly MembershipStep[],
   print: (text: string) => void,
-): Promise<Problem> {
+): Promise<Attempt> {
   for (const step of steps) {
     print(`${step.text}\n`);
-    const problem = await runStep(env, step);
-    if (problem !== undefined) return `${step.text}: ${problem}`;
+    const attempt = await runStep(env, step);
+    if (attempt.kind === 'failed') return failure(`${step.text}: ${attempt.message}`);
   }
-  return undefined;
+  return DONE;
 }
 
-async function runStep(env: Env, step: MembershipStep): Promise<Problem> {
+async function runStep(env: Env, step: MembershipStep): Promise<Attempt> {
   if ('leaving' in step) return await waitUntilLeft(env, step.leaving);
-  if ('file' in step) {
-    const written = env.files.write(step.file, step.content, 0o644);
-    return written.kind === 'failed' ? written.message : undefined;
-  }
+  if ('file' in step) return env.files.write(step.file, step.content, 0o644);
   const { program, args } = step;
   const outcome = await env.run({ program, args, timeoutMs: STEP_TIMEOUT_MS });
-  if (outcome.kind !== 'exited' || outcome.code !== 0) return describeOutcome(outcome);
+  if (outcome.kind !== 'exited' || outcome.code !== 0) return failure(describeOutcome(outcome));
   // `gnt-cluster command` always exits with 0, and prints the code of each node.
-  const failed = /^return code = [1-9]/m.test(outcome.stdout);
-  return failed ? outcome.stdout.trim() : undefined;
+  const hasFailed = /^return code = [1-9]/m.test(outcome.stdout);
+  return hasFailed ? failure(outcome.stdout.trim()) : DONE;
 }
 
 const MEMBERS_TIMEOUT_MS = 120_000;
@@ -58,7 +53,7 @@ async function waitUntil(env: Env, timeoutMs: number, isDone: () => Promise<bool
 }
 
 /** Not with `crm_resource --wait`: in Pacemaker 3.0 a degraded monitor can keep it from ending. */
-async function waitUntilLeft(env: Env, names: readonly string[]): Promise<Problem> {
+async function waitUntilLeft(env: Env, names: readonly string[]): Promise<Attempt> {
   const haveLeft = await waitUntil(env, MEMBERS_TIMEOUT_MS, async () => {
     const answer = await queryClusterState(env, POLL_MS * 5);
     return (
@@ -69,8 +64,10 @@ async function waitUntilLeft(env: Env, names: readonly string[]): Promise<Proble
     );
   });
   return haveLeft
-    ? undefined
-    : `${names.join(', ')} has not left, and was not fenced. If it is off: stonith_admin --confirm ${names[0]}`;
+    ? DONE
+    : failure(
+        `${names.join(', ')} has not left, and was not fenced. If it is off: stonith_admin --confirm ${names[0]}`,
+      );
 }
 
 /** Returns false if not all nodes became members in time. `remote`: Pacemaker's names of nodes that do not count. */
@@ -134,11 +131,11 @@ export async function waitForRoles(env: Env, { nodes, offline }: SetupFacts): Pr
 }
 
 /** Adds this to Pacemaker's configuration in one step. Everything else in it stays. */
-export async function configurePacemaker(env: Env, xml: string): Promise<Problem> {
+export async function configurePacemaker(env: Env, xml: string): Promise<Attempt> {
   const args = ['--modify', '--allow-create', '--xml-pipe'];
   // Not as an argument: every user of this host could read the passwords of the fence devices in it.
   const outcome = await env.run({ program: 'cibadmin', args, input: xml, timeoutMs: STEP_TIMEOUT_MS });
-  return outcome.kind === 'exited' && outcome.code === 0 ? undefined : describeOutcome(outcome);
+  return outcome.kind === 'exited' && outcome.code === 0 ? DONE : failure(describeOutcome(outcome));
 }
 
 const DEVICE_TIMEOUT_MS = 60_000;
@@ -163,22 +160,22 @@ const ELEMENTS: readonly string[] = [
 ];
 
 /** Removes the resources. Ganeti's daemons and instances go on. */
-export async function removeRoles(env: Env): Promise<Problem> {
+export async function removeRoles(env: Env): Promise<Attempt> {
   for (const element of ELEMENTS) {
     const args = ['--delete', '--xml-text', element];
     const outcome = await env.run({ program: 'cibadmin', args, timeoutMs: STEP_TIMEOUT_MS });
-    if (outcome.kind !== 'exited' || outcome.code !== 0) return describeOutcome(outcome);
+    if (outcome.kind !== 'exited' || outcome.code !== 0) return failure(describeOutcome(outcome));
   }
   // Pacemaker still stops the resources. Only then may it be stopped itself, or the master role would move.
   const waited = await env.run({ program: 'crm_resource', args: ['--wait'], timeoutMs: STEP_TIMEOUT_MS });
-  return waited.kind === 'exited' && waited.code === 0 ? undefined : describeOutcome(waited);
+  return waited.kind === 'exited' && waited.code === 0 ? DONE : failure(describeOutcome(waited));
 }
 
 /** Ends the Pacemaker cluster on all nodes, and deletes its files. */
-export async function dissolveCluster(env: Env, facts: SetupFacts): Promise<Problem> {
+export async function dissolveCluster(env: Env, facts: SetupFacts): Promise<Attempt> {
   // The remote nodes leave first. Otherwise they would be fenced when their members stop.
-  const problem = await formCluster(env, planRemoteUndo(facts), () => {});
-  if (problem !== undefined) return problem;
+  const undone = await formCluster(env, planRemoteUndo(facts), () => {});
+  if (undone.kind === 'failed') return undone;
   return await runStep(env, {
     text: '',
     program: 'gnt-cluster',

@@ -170,20 +170,6 @@ export function readOwnDevices(configuration: XmlElement | undefined): readonly 
   });
 }
 
-/**
- * Returns the device of a node. A new node gets a copy, but only if several devices exist and all are alike. A copy of
- * the address of a BMC would switch off the wrong machine.
- */
-export function deviceFor(devices: readonly FenceDevice[], node: string): FenceDevice | undefined {
-  const copies = devices.map(({ agent, options: { pcmk_delay_base: _, ...options } }) => ({
-    node,
-    agent,
-    options,
-  }));
-  const areAlike = copies.length > 1 && new Set(copies.map((copy) => JSON.stringify(copy))).size === 1;
-  return devices.find((device) => device.node === node) ?? (areAlike ? copies[0] : undefined);
-}
-
 /** The configuration of these fence devices. Without any, fencing is switched off. */
 export function fencingConfiguration(devices: readonly FenceDevice[]): string {
   const enabled = `<nvpair id="cib-bootstrap-options-stonith-enabled" name="stonith-enabled" value="${devices.length > 0}"/>`;

@@ -15,43 +15,52 @@ import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { CANDIDATE_ATTRIBUTE, setAttributeOf } from '../pacemaker/attributes.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { COROSYNC_CONF } from '../pacemaker/membership.ts';
-import { deviceFor, hasFenceDevices, readOwnDevices } from './cib.ts';
+import { hasFenceDevices, readOwnDevices } from './cib.ts';
 import { queryConfiguration } from './observe.ts';
+import { deviceFor } from './rules/devices.ts';
 import { FORCE_REASON, findAdvice, findRefusal, mayLeave, readNodeChange } from './rules/hook.ts';
 import { isUnedited, leaveCommand } from './rules/plan.ts';
 
 /** For the whole hook. The job holds its locks meanwhile. */
 const TIMEOUT_MS = 4_000;
 
+/** What the hook tells the administrator. */
+type HookAnswer =
+  | { readonly kind: 'nothing' }
+  | { readonly kind: 'refusal' | 'advice'; readonly text: string };
+
+const NOTHING = { kind: 'nothing' } as const;
+
 /**
  * Runs before or after a job changes a node. Returns a refusal before the change, or advice after
  * it. Returns nothing if luxid or Pacemaker does not answer.
  */
-export async function runHook(unbounded: Env): Promise<string | undefined> {
+export async function runHook(unbounded: Env): Promise<HookAnswer> {
   const env = boundedEnv(unbounded, deadlineIn(unbounded.clock, TIMEOUT_MS, 0));
   const { GANETI_HOOKS_PHASE: phase, GANETI_OBJECT_TYPE: type, GANETI_OP_TARGET: node } = env.vars;
-  if (type !== 'NODE' || node === undefined) return undefined;
+  if (type !== 'NODE' || node === undefined) return NOTHING;
   const isRemoved = phase === 'post' && env.vars.GANETI_HOOKS_PATH === 'node-remove';
   if (isRemoved && env.files.stat(MASTER_STARTED).kind !== 'file') {
     await leaveIfRemoved(env, node);
-    return undefined;
+    return NOTHING;
   }
   const socket = luxiSocket('/var/run/ganeti');
   const result = await withLuxi(env, luxiOptions(socket, TIMEOUT_MS), (call) =>
     phase === 'pre' ? checkChange(env, call, node) : notifyPacemaker(env, call, node),
   );
-  return result.kind === 'ok' ? result.value : undefined;
+  return result.kind === 'ok' ? result.value : NOTHING;
 }
 
-async function checkChange(env: Env, call: LuxiCall, node: string): Promise<string | undefined> {
+async function checkChange(env: Env, call: LuxiCall, node: string): Promise<HookAnswer> {
   const change = readNodeChange(env.vars);
-  if (change === undefined) return undefined;
+  if (change === undefined) return NOTHING;
   const nodes = await queryNodes(call);
   const names = nodes.map(({ name }) => name);
-  if (await isExempt(call, node, names)) return undefined;
+  if (await isExempt(call, node, names)) return NOTHING;
   const poolSize = await queryCandidatePoolSize(call);
   const members = nodesWithState(await observeForCommand(env, names), 'member');
-  return findRefusal(node, change, { nodes, members, poolSize });
+  const refusal = findRefusal(node, change, { nodes, members, poolSize });
+  return refusal === undefined ? NOTHING : { kind: 'refusal', text: refusal };
 }
 
 /** Whether the job is forced, or from ganeti-ha. A hook gets no job id, so all jobs for the node are checked. */
@@ -64,13 +73,13 @@ async function isExempt(call: LuxiCall, node: string, names: readonly string[]):
 }
 
 /** The master sets the attribute of the node, because Ganeti runs no hook on a node that is offline. */
-async function notifyPacemaker(env: Env, call: LuxiCall, node: string): Promise<string | undefined> {
+async function notifyPacemaker(env: Env, call: LuxiCall, node: string): Promise<HookAnswer> {
   const hook = env.vars.GANETI_HOOKS_PATH ?? '';
   const nodes = await queryNodes(call);
   const { answer, names } = await observeForCommand(env, [
     ...new Set([...nodes.map(({ name }) => name), node]),
   ]);
-  if (answer.kind === 'unavailable') return undefined;
+  if (answer.kind === 'unavailable') return NOTHING;
   const name = pacemakerNameOf(names, node);
   const pacemakerNode = answer.state.nodes.find((entry) => entry.name === name);
   const wanted = String(nodes.some((entry) => entry.name === node && entry.masterCandidate));
@@ -78,9 +87,11 @@ async function notifyPacemaker(env: Env, call: LuxiCall, node: string): Promise<
   if (pacemakerNode?.online === true && pacemakerNode.attributes[CANDIDATE_ATTRIBUTE] !== wanted)
     await setAttributeOf(env, pacemakerNode.name, CANDIDATE_ATTRIBUTE, wanted, TIMEOUT_MS);
   const advice = findAdvice(hook, node, name);
-  if (advice === undefined || !(await mayFollow(env, name ?? node))) return advice;
+  if (advice === undefined) return NOTHING;
+  if (!(await mayFollow(env, name ?? node))) return { kind: 'advice', text: advice };
   const isStarted = await runInBackground(env, ['/usr/sbin/gnt-ha', 'setup', '--nodes-only', '--yes']);
-  return isStarted ? `Pacemaker follows in the background. For the result, see ${SETUP_LOG}` : advice;
+  const text = isStarted ? `Pacemaker follows in the background. For the result, see ${SETUP_LOG}` : advice;
+  return { kind: 'advice', text };
 }
 
 /** No hook changes what an administrator has made, or guesses a fence device. `name`: of the node in Pacemaker. */

@@ -125,6 +125,17 @@ export function isOwnClusterRunning(facts: SetupFacts): boolean {
   return isOwnCluster(masterReport) && masterReport?.isRunning === true;
 }
 
+/** Only then does `--undo` end the whole cluster. Offline nodes cannot be asked. */
+export function areAllNodesOwn(facts: SetupFacts): boolean {
+  return facts.nodes.every(
+    (node) =>
+      facts.offline.includes(node.name) ||
+      isOwnCluster(node.report) ||
+      isRemoteNow(facts, node) ||
+      node.wasMasterCapable,
+  );
+}
+
 /** Whether `gnt-ha setup` made the cluster of this node. */
 export function isOwnCluster(report: HostReport | undefined): boolean {
   return report?.corosyncConf.startsWith(HEADER) === true;

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { parseXml, type XmlElement } from '../../../../src/pacemaker/tools.ts';
 import {
-  deviceFor,
   fencingConfiguration,
   findDifferences,
   findOtherAgents,
@@ -13,6 +12,7 @@ import {
   ROLE_CONFIGURATION,
   readOwnDevices,
 } from '../../../../src/setup/cib.ts';
+import { deviceFor } from '../../../../src/setup/rules/devices.ts';
 import type { HostReport, SetupFacts } from '../../../../src/setup/rules/facts.ts';
 import { describeStep, planMembership, planNodesOnly } from '../../../../src/setup/rules/plan.ts';
 import { planRemoteUndo } from '../../../../src/setup/rules/remote.ts';

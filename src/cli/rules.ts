@@ -1,0 +1,94 @@
+// Decides how healthy the cluster is. `gnt-ha status` shows this, and a rolling maintenance waits for it.
+
+import { activePauses, pauseText } from '../cluster/rules/overrides.ts';
+import { obstaclesText, type Successors } from '../cluster/rules/successors.ts';
+import { isAgentSource } from '../ganeti/jobs.ts';
+import type { NodeDecision } from '../nodes/rules/plan.ts';
+import type { RepairState } from '../state/repair-state.ts';
+import type { Inspection } from './inspection.ts';
+
+/** `acting`: a job is unfinished, or these agents are about to act. */
+export type Health = 'healthy' | 'degraded' | 'acting' | 'unknown';
+
+/** Whether the cluster can survive another failure. */
+interface Redundancy {
+  readonly mastersAgree: boolean | null;
+  readonly successors: Successors | null;
+  readonly mayFail: number | null;
+}
+
+/** Returns the health of the whole cluster, and the problems that reduce it. */
+export function assessHealth(
+  inspection: Inspection,
+  { mastersAgree, successors, mayFail }: Redundancy,
+  repairs: Pick<RepairState, 'open' | 'reasons'> | undefined,
+): { readonly health: Health; readonly problems: readonly string[] } {
+  const { cluster } = inspection.snapshot;
+  const { input } = inspection.plan;
+  if (cluster.answer.kind === 'unavailable') return { health: 'unknown', problems: [cluster.answer.message] };
+  const problems = [
+    ...(input.quorum ? [] : ['This partition has no quorum, so no node is marked offline.']),
+    ...(mastersAgree === false ? ['Pacemaker and Ganeti name different masters.'] : []),
+    ...(successors === null || successors.able.length > 0
+      ? []
+      : [`No other node could take the master role: ${obstaclesText(successors)}. ${successors.remedy}`]),
+    ...(input.quorum && mayFail === 0
+      ? ['If one more node fails, quorum is lost, and no failover is possible.']
+      : []),
+    ...overrideProblems(inspection),
+    ...nodeProblems(inspection),
+    ...(repairs?.reasons ?? []).map(({ code, text }) => `${code} ${text}`),
+  ];
+  if (isActing(inspection) || repairs?.open === true) return { health: 'acting', problems };
+  return { health: problems.length === 0 ? 'healthy' : 'degraded', problems };
+}
+
+function overrideProblems({ snapshot }: Inspection): readonly string[] {
+  const { overrides, nowMs } = snapshot;
+  if (overrides.kind === 'unknown')
+    return [`It is not known whether a pause is active: ${overrides.message}`];
+  const pauses = activePauses(overrides.pauses, nowMs);
+  return pauses.length === 0 ? [] : [`Paused, so nothing new is started: ${pauseText(pauses)}`];
+}
+
+function nodeProblems({ plan }: Inspection): readonly string[] {
+  return plan.states.flatMap(({ node, state, reasons }) => {
+    const isOffline = plan.input.offlineInGaneti.includes(node);
+    if (state === 'member')
+      return isOffline
+        ? [`${node} is back, but still offline in Ganeti. When it is healthy: gnt-ha readmit ${node}`]
+        : [];
+    if (isOffline)
+      return [
+        `${node} is down, and offline in Ganeti. Repair it, then: gnt-ha readmit ${node}. Or remove it: gnt-node remove ${node}`,
+      ];
+    const decision = plan.offline.find((entry) => entry.node === node);
+    const blockedText = decision?.kind === 'blocked' ? `, and blocked (${decision.rule})` : '';
+    const why = decision?.kind === 'blocked' ? decision.text : (reasons[0]?.text ?? '');
+    return [`${node} is ${state}${blockedText}: ${why}. See: gnt-ha why ${node}`];
+  });
+}
+
+function isActing({ plan, snapshot }: Inspection): boolean {
+  return (
+    plan.nodes.some(isUnderWay) || snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true
+  );
+}
+
+function isUnderWay({ kind, ...decision }: NodeDecision): boolean {
+  switch (kind) {
+    case 'offline':
+    case 'readmit':
+    case 'drain':
+    case 'undrain':
+      return true;
+    case 'nothing':
+      return 'rule' in decision && decision.rule === 'job-pending';
+    case 'blocked':
+      return 'rule' in decision && decision.rule === 'fencing';
+    case 'wait':
+      return false;
+    default:
+      return kind satisfies never;
+  }
+}

@@ -1,0 +1,57 @@
+// Decides which parts Pacemaker's configuration must have after `gnt-ha setup`, and in which order they are added.
+
+import { configuredConnections } from '../../pacemaker/cib.ts';
+import type { XmlElement } from '../../pacemaker/tools.ts';
+import {
+  type FenceDevice,
+  fencingConfiguration,
+  findOtherAgents,
+  keepProperties,
+  MEMBERS_ONLY_CONFIGURATION,
+  remoteConfiguration,
+} from '../cib.ts';
+import type { Membership } from './facts.ts';
+
+/** A part of Pacemaker's configuration. */
+export interface Part {
+  readonly xml: string;
+  /** It is added only when all remote nodes are connected. */
+  readonly needsConnections: boolean;
+}
+
+/**
+ * `devices`: undefined if the fencing stays as it is. `present`: undefined if the cluster does not exist yet.
+ * `remote`: Pacemaker's names of the remote nodes.
+ */
+export function planConfiguration(
+  membership: Extract<Membership, { kind: 'planned' }>,
+  devices: readonly FenceDevice[] | undefined,
+  present: XmlElement | undefined,
+  isNodesOnly: boolean,
+): { readonly wanted: readonly Part[]; readonly remote: readonly string[] } {
+  const hasOtherAgents = present !== undefined && findOtherAgents(present).length > 0;
+  const connections = membership.remote.map(({ name, report, addresses: [address = name] }) => ({
+    name: report?.hostname ?? name,
+    address,
+  }));
+  const remote = connections.map(({ name }) => name);
+  const kept = isNodesOnly ? configuredConnections(present).map(({ id }) => id) : [];
+  const changed = connections.filter(({ name }) => !kept.includes(name));
+  // Pacemaker fences a new remote node that it cannot reach. So its device comes later: a firewall must not kill it.
+  const late = devices?.filter(({ node }) => remote.includes(node)) ?? [];
+  const early = devices?.filter((device) => !late.includes(device));
+  const first = [
+    early !== undefined && (early.length > 0 || late.length === 0) && fencingConfiguration(early),
+    changed.length > 0 && remoteConfiguration(changed),
+  ];
+  const second = [
+    late.length > 0 && fencingConfiguration(late),
+    ...(hasOtherAgents
+      ? []
+      : [!isNodesOnly && keepProperties(present).xml, remote.length > 0 && MEMBERS_ONLY_CONFIGURATION]),
+  ];
+  const wanted = [...first, ...second]
+    .filter((xml) => xml !== false)
+    .map((xml) => ({ xml, needsConnections: remote.length > 0 && second.includes(xml) }));
+  return { wanted, remote };
+}

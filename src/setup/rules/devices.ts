@@ -1,0 +1,117 @@
+// Decides which fence device each node gets: from the options of `gnt-ha setup`, or from the devices that exist.
+
+import { type Failure, failure } from '../../env/attempt.ts';
+import { resolveName } from '../../ganeti/names.ts';
+import type { XmlElement } from '../../pacemaker/tools.ts';
+import { type FenceDevice, hasFenceDevices, readOwnDevices } from '../cib.ts';
+import type { SetupFacts } from './facts.ts';
+
+/** As the administrator typed them. */
+export interface DeviceOptions {
+  readonly fence?: string;
+  readonly bmc?: string;
+  readonly user?: string;
+  readonly fenceOption: readonly string[];
+}
+
+/** The content of `--password-file`. */
+export type Password = { readonly kind: 'none' } | { readonly kind: 'text'; readonly text: string } | Failure;
+
+type DevicePlan = { readonly kind: 'planned'; readonly devices: readonly FenceDevice[] } | Failure;
+
+/** Reads ADDRESS or ADDRESS:PORT. An IPv6 address has several colons, and no port. */
+function bmcOptions(address: string): Readonly<Record<string, string>> {
+  const [, ip, ipport] = /^([^:]+):(\d+)$/.exec(address) ?? [];
+  return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
+}
+
+/** Plans one fence device for each node. */
+export function planDevices(
+  { fence, bmc, user, fenceOption }: DeviceOptions,
+  password: Password,
+  facts: SetupFacts,
+): DevicePlan {
+  const { nodes } = facts;
+  if (fence === undefined) return { kind: 'planned', devices: [] };
+  const agent = fence === 'ganeti-oob' ? 'fence_ganeti' : fence.replace(/^(?!fence_)/, 'fence_');
+  if (!/^fence_\w+$/.test(agent)) return failure(`"${fence}" is no name of a fence agent`);
+  const pairs = fenceOption.map((pair) => /^(\w+)=(.*)$/.exec(pair));
+  if (pairs.includes(null)) return failure('Each --fence-option needs the form NAME=VALUE');
+  const common = Object.fromEntries(pairs.flatMap((pair) => (pair === null ? [] : [[pair[1], pair[2]]])));
+  if (password.kind === 'failed') return password;
+  const shared = {
+    ...(agent === 'fence_ipmilan' ? { lanplus: '1' } : {}),
+    ...(user === undefined ? {} : { username: user }),
+    ...(password.kind === 'none' ? {} : { password: password.text.trim() }),
+    ...common,
+  };
+  const addresses = readAddresses(bmc ?? '', facts);
+  // The name of a node that is offline is not known. If it was set up before, it keeps its device.
+  const online = nodes.flatMap(({ name, report }) => (report === undefined ? [] : [{ name, ...report }]));
+  const without = online.filter(({ name }) => bmc !== undefined && !addresses.has(name));
+  if (without.length > 0)
+    return failure(`--bmc has no address for ${without.map(({ name }) => name).join(', ')}`);
+  const devices = online.map(({ name, hostname }) => {
+    const address = addresses.get(name);
+    const options = {
+      ...(address === undefined ? {} : bmcOptions(address)),
+      ...headStart(facts, name),
+      ...shared,
+    };
+    return { node: hostname, agent, options };
+  });
+  return { kind: 'planned', devices };
+}
+
+/** Reads NODE=ADDRESS,... The keys are Ganeti's names. */
+function readAddresses(bmc: string, { nodes }: SetupFacts): ReadonlyMap<string, string> {
+  return new Map(
+    bmc.split(',').flatMap((pair) => {
+      const [name = '', address = ''] = pair.split('=');
+      const node = resolveName(
+        name,
+        nodes.map((entry) => entry.name),
+      );
+      return node === undefined || address === '' ? [] : [[node, address]];
+    }),
+  );
+}
+
+/** If two nodes lose contact, both fence each other at the same moment. The master gets a head start. */
+function headStart({ nodes, self }: SetupFacts, name: string): FenceDevice['options'] | undefined {
+  return nodes.length === 2 && name === self ? { pcmk_delay_base: '5s' } : undefined;
+}
+
+/** For `--nodes-only`: plans the devices that are new or change. */
+export function deriveDevices(facts: SetupFacts, present: XmlElement | undefined): DevicePlan {
+  if (!hasFenceDevices(present)) return { kind: 'planned', devices: [] };
+  const ownDevices = readOwnDevices(present);
+  const isDelayed = ownDevices.some(
+    ({ node, options }) =>
+      'pcmk_delay_base' in options && facts.nodes.some(({ report }) => report?.hostname === node),
+  );
+  const devices: FenceDevice[] = [];
+  for (const { name, report } of facts.nodes) {
+    const device = deviceFor(ownDevices, report?.hostname ?? name);
+    if (device === undefined)
+      return failure(`The fence device of ${name} is not known. Run your whole gnt-ha setup command`);
+    const delay = isDelayed ? undefined : headStart(facts, name);
+    if (!ownDevices.includes(device) || delay !== undefined)
+      devices.push({ ...device, options: { ...delay, ...device.options } });
+  }
+  return { kind: 'planned', devices };
+}
+
+/**
+ * Returns the device of a node. A new node gets a copy, but only if several devices exist and all are alike. A copy of
+ * the address of a BMC would switch off the wrong machine.
+ */
+export function deviceFor(devices: readonly FenceDevice[], node: string): FenceDevice | undefined {
+  const copies = devices.map(({ agent, options: { pcmk_delay_base: _, ...options } }) => ({
+    node,
+    agent,
+    options,
+  }));
+  const areAlike = copies.length > 1 && new Set(copies.map((copy) => JSON.stringify(copy))).size === 1;
+  return devices.find((device) => device.node === node) ?? (areAlike ? copies[0] : undefined);
+}
