@@ -1,9 +1,10 @@
 // Cleanup of cached layers and snapshots.
+
 import { readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Name prefix of folders that are not complete yet. */
-export const making = 'making-';
+export const UNFINISHED_PREFIX = 'making-';
 
 /** Returns the folder and sets its time to now, so that removeStale keeps it. */
 export function markUsed(dir: string): string {
@@ -19,7 +20,7 @@ export function markUsed(dir: string): string {
 export function removeStale(parent: string, maxAgeDays: number): void {
   for (const name of readdirSync(parent)) {
     const ageDays = (Date.now() - statSync(join(parent, name)).mtimeMs) / 86_400_000;
-    if (ageDays > maxAgeDays || name.startsWith(making))
+    if (ageDays > maxAgeDays || name.startsWith(UNFINISHED_PREFIX))
       rmSync(join(parent, name), { recursive: true, force: true });
   }
 }

@@ -1,4 +1,5 @@
 // A running lab: power, network and commands of its hosts, and the state of its clusters.
+
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isVagrant, slowness } from './backend.ts';
@@ -105,9 +106,9 @@ export class Lab {
   }
 
   /** Returns the command line that runs `argv` in a host. Throws if the host is off. */
-  async enterCommand(host: string, argv: readonly string[], terminal = false): Promise<readonly string[]> {
+  async enterCommand(host: string, argv: readonly string[], hasTerminal = false): Promise<readonly string[]> {
     if (isVagrant && (await this.isOn(host)))
-      return sshCommand(this.paths, host, argv, terminal ? '-t' : '-T');
+      return sshCommand(this.paths, host, argv, hasTerminal ? '-t' : '-T');
     const init = await hostInit(this.paths, host);
     if (init === undefined) throw new Error(`${host} is off: nothing was run there`);
     return ['nsenter', '-t', String(init), '-m', '-u', '-i', '-n', '-p', '--', ...argv];
@@ -134,25 +135,25 @@ export class Lab {
       ...(input === undefined ? {} : { input }),
     });
     // timeout(1) exits with 124 after SIGTERM, and with 137 after SIGKILL.
-    const late = result.durationMs >= timeoutMs && [124, 137].includes(result.code);
-    const final: CommandResult = { ...result, timedOut: result.timedOut || late };
+    const isLate = result.durationMs >= timeoutMs && [124, 137].includes(result.code);
+    const final: CommandResult = { ...result, timedOut: result.timedOut || isLate };
     if (check && (final.code !== 0 || final.timedOut)) throw new CommandFailed([`${host}:`, ...argv], final);
     return final;
   }
 
   /** Like `waitFor` in wait.ts, but saves evidence before it throws WaitTimeout, see `collect`. */
   async waitFor<T>(
-    what: string,
+    description: string,
     question: () => Promise<T | NotYet | false | undefined> | T | NotYet | false | undefined,
     timeoutMs: number,
     intervalMs = 200,
   ): Promise<T> {
     try {
-      return await waitFor(what, question, timeoutMs * slowness, intervalMs * slowness);
+      return await waitFor(description, question, timeoutMs * slowness, intervalMs * slowness);
     } catch (error) {
       if (error instanceof WaitTimeout) {
         const { collectEvidence } = await import('./evidence.ts');
-        const folder = await collectEvidence(this, what);
+        const folder = await collectEvidence(this, description);
         error.message += `; evidence in ${folder}`;
       }
       throw error;
@@ -167,8 +168,9 @@ export class Lab {
 
   /** Returns the XML of crm_mon on `host`. Default: the first host that is on and connected. */
   async crmMon(host?: string): Promise<string> {
-    const at = host ?? (await this.reachableHost());
-    return (await this.exec(at, ['crm_mon', '-1', '-r', '--output-as=xml'], { timeoutMs: 10_000 })).stdout;
+    const askedHost = host ?? (await this.reachableHost());
+    return (await this.exec(askedHost, ['crm_mon', '-1', '-r', '--output-as=xml'], { timeoutMs: 10_000 }))
+      .stdout;
   }
 
   /** Returns the nodes that are online in Pacemaker, sorted. */
@@ -195,10 +197,10 @@ export class Lab {
 
   /** Returns Ganeti's nodes by short name, as `host` sees them. Default: the current master. */
   async gntNodeFlags(host?: string): Promise<ReadonlyMap<string, GanetiNode>> {
-    const at = host ?? (await this.ganetiMaster());
-    if (at === undefined) throw new Error('no Ganeti master answers');
+    const askedHost = host ?? (await this.ganetiMaster());
+    if (askedHost === undefined) throw new Error('no Ganeti master answers');
     const list = ['gnt-node', 'list', '-o', 'name,role', '--no-headers', '--separator=|'];
-    const { stdout } = await this.exec(at, list);
+    const { stdout } = await this.exec(askedHost, list);
     const nodes = new Map<string, GanetiNode>();
     for (const line of stdout.trim().split('\n')) {
       const [name = '', letter = ''] = line.split('|');
@@ -209,10 +211,10 @@ export class Lab {
 
   /** Returns Ganeti's job queue as `host` sees it, oldest job first. Default: the current master. */
   async gntJobs(host?: string): Promise<readonly GanetiJob[]> {
-    const at = host ?? (await this.ganetiMaster());
-    if (at === undefined) throw new Error('no Ganeti master answers');
+    const askedHost = host ?? (await this.ganetiMaster());
+    if (askedHost === undefined) throw new Error('no Ganeti master answers');
     const fields = 'id,status,summary,received_ts,start_ts,end_ts';
-    const { stdout } = await this.exec(at, [
+    const { stdout } = await this.exec(askedHost, [
       'gnt-job',
       'list',
       '-o',

@@ -1,4 +1,5 @@
 // Runs one program on this machine, with a time limit, and returns its output.
+
 import { type StdioOptions, spawn } from 'node:child_process';
 
 /** `code` is 128 + n if signal n ended the program. */
@@ -27,9 +28,11 @@ export class CommandFailed extends Error {
   readonly result: CommandResult;
 
   constructor(argv: readonly string[], result: CommandResult) {
-    const how = result.timedOut ? `did not end within ${result.durationMs} ms` : `exit code ${result.code}`;
+    const ending = result.timedOut
+      ? `did not end within ${result.durationMs} ms`
+      : `exit code ${result.code}`;
     const tail = `${result.stdout}\n${result.stderr}`.trim().slice(-2000);
-    super(`${argv.join(' ').slice(0, 300)}: ${how}${tail === '' ? '' : `\n${tail}`}`);
+    super(`${argv.join(' ').slice(0, 300)}: ${ending}${tail === '' ? '' : `\n${tail}`}`);
     this.name = 'CommandFailed';
     this.argv = argv;
     this.result = result;
@@ -56,7 +59,7 @@ const lingerMs = 300;
 export function runCommand(argv: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const [program, ...args] = argv;
   if (program === undefined) throw new Error('runCommand: empty argv');
-  const started = performance.now();
+  const startedMs = performance.now();
   const output: StdioOptions = options.show ? 'inherit' : 'pipe';
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, {
@@ -72,9 +75,9 @@ export function runCommand(argv: readonly string[], options: CommandOptions = {}
       kept.stderr += text;
     });
     child.stdin?.on('error', () => undefined).end(options.input);
-    let timedOut = false;
+    let hasTimedOut = false;
     const limit = setTimeout(() => {
-      timedOut = true;
+      hasTimedOut = true;
       child.kill('SIGKILL');
     }, options.timeoutMs ?? 60_000);
     let code = 1;
@@ -89,9 +92,9 @@ export function runCommand(argv: readonly string[], options: CommandOptions = {}
       child.once('close', () => clearTimeout(linger));
     });
     child.once('close', () => {
-      const durationMs = Math.round(performance.now() - started);
-      const result: CommandResult = { code, ...kept, timedOut, durationMs };
-      if (options.check !== false && (code !== 0 || timedOut)) reject(new CommandFailed(argv, result));
+      const durationMs = Math.round(performance.now() - startedMs);
+      const result: CommandResult = { code, ...kept, timedOut: hasTimedOut, durationMs };
+      if (options.check !== false && (code !== 0 || hasTimedOut)) reject(new CommandFailed(argv, result));
       else resolve(result);
     });
   });

@@ -1,3 +1,5 @@
+// The demo on three real hosts, and the timeline that it prints.
+
 import { join } from 'node:path';
 import { isVagrant } from './backend.ts';
 import { configurePcs } from './configure.ts';
@@ -94,14 +96,14 @@ async function killAndFollow(lab: Lab, victim: string, print: Print): Promise<Ki
 async function waitForPing(
   lab: Lab,
   own: readonly NewInstance[],
-  answers: boolean,
+  shouldAnswer: boolean,
   print: Print,
 ): Promise<void> {
   for (const { name } of isVagrant ? own : []) {
-    const what = `${name} ${answers ? 'answers' : 'does not answer'} ping`;
+    const description = `${name} ${shouldAnswer ? 'answers' : 'does not answer'} ping`;
     const ping = () => lab.exec('h2', ['ping', '-c', '1', '-W', '1', name], { check: false });
-    await lab.waitFor(what, async () => (await ping()).code === (answers ? 0 : 1), 30_000);
-    print(what);
+    await lab.waitFor(description, async () => (await ping()).code === (shouldAnswer ? 0 : 1), 30_000);
+    print(description);
   }
 }
 
@@ -109,15 +111,15 @@ async function show(lab: Lab, host: string, print: Print): Promise<void> {
   print('nodes, instances, and where Pacemaker runs the master role:');
   const nodes = await lab.exec(host, ['gnt-node', 'list', '-o', 'name,role']);
   const instances = await lab.exec(host, ['gnt-instance', 'list', '-o', 'name,disk_template,pnode,snodes']);
-  const where = await lab.exec(host, ['crm_resource', '--locate', '--resource', 'ganeti-master']);
-  for (const line of `${nodes.stdout}${instances.stdout}${where.stdout}`.trimEnd().split('\n'))
+  const located = await lab.exec(host, ['crm_resource', '--locate', '--resource', 'ganeti-master']);
+  for (const line of `${nodes.stdout}${instances.stdout}${located.stdout}`.trimEnd().split('\n'))
     console.log(`             ${line}`);
 }
 
 /** Boots a repaired node and adds it to Ganeti again, as an administrator would. */
 async function bringBack(lab: Lab, host: string): Promise<void> {
-  const done = async (at: string, argv: readonly string[]): Promise<true | NotYet> =>
-    (await lab.exec(at, argv, { check: false })).code === 0 || new NotYet(argv.join(' '));
+  const done = async (askedHost: string, argv: readonly string[]): Promise<true | NotYet> =>
+    (await lab.exec(askedHost, argv, { check: false })).code === 0 || new NotYet(argv.join(' '));
   await lab.boot(host);
   await lab.waitFor(
     `ganeti-node started on ${host}`,
@@ -144,7 +146,7 @@ async function spreadConfiguration(lab: Lab): Promise<boolean> {
   const sums = await Promise.all(
     lab.hosts.map(async (host) => (await lab.exec(host, sum, { check: false })).stdout),
   );
-  if (sums.every((one) => one !== '' && one === sums[0])) return true;
+  if (sums.every((sum) => sum !== '' && sum === sums[0])) return true;
   await lab.exec('h1', ['gnt-cluster', 'redist-conf']);
   return false;
 }

@@ -1,3 +1,5 @@
+// The demo without root: the compiled agents, with stub programs and recorded answers.
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AgentRun } from '../programs/agent-run.ts';

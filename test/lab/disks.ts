@@ -1,5 +1,5 @@
-// Reads and writes the disks of a lab's instances. A short text at the start of a disk, the mark, stands for its
-// data.
+// Reads and writes the disks of a lab's instances. A short text at the start of a disk, the mark, stands for its data.
+
 import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from './cluster.ts';
@@ -52,7 +52,7 @@ export function marksOn(lab: Lab, host: string): readonly string[] {
 async function diskPath(lab: Lab, name: string): Promise<string> {
   const { stdout } = await lab.exec(await masterOf(lab), ['cat', '/var/lib/ganeti/config.data']);
   const { instances, disks } = JSON.parse(stdout) as Configuration;
-  const instance = Object.values(instances).find((one) => one.name === `${name}.${domain}`);
+  const instance = Object.values(instances).find((candidate) => candidate.name === `${name}.${domain}`);
   const disk = disks[instance?.disks[0] ?? ''];
   if (disk === undefined) throw new Error(`${name} has no disk`);
   // A DRBD disk has two children. The first has the data, the second is the meta device.

@@ -1,4 +1,5 @@
 // Saves logs and states of a lab after a failure.
+
 import { cpSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from './cluster.ts';
@@ -34,8 +35,8 @@ export async function collectEvidence(lab: Lab, label: string): Promise<string> 
   }
   for (const file of ['timeline', 'holder.log', 'config.json'])
     copyIfThere(join(lab.paths.run, file), join(folder, file));
-  const on = await lab.hostsOn().catch(() => []);
-  await Promise.all(on.map((host) => askHost(lab, host, folder)));
+  const hostsOn = await lab.hostsOn().catch(() => []);
+  await Promise.all(hostsOn.map((host) => askHost(lab, host, folder)));
   return folder;
 }
 

@@ -1,4 +1,5 @@
 // Waits for Pacemaker's cluster, and forms Ganeti's cluster on new hosts.
+
 import { isVagrant } from './backend.ts';
 import type { Lab } from './cluster.ts';
 import { clusterDevice, clusterName, fullName, replicationAddress } from './network.ts';
@@ -20,10 +21,10 @@ export async function waitForMembers(lab: Lab, timeoutMs = 90_000): Promise<void
       const online = [...xml.matchAll(/<node name="([^"]+)" id="[^"]*" online="true"/g)].map(
         ([, name]) => name,
       );
-      const quorum = xml.includes('with_quorum="true"');
+      const hasQuorum = xml.includes('with_quorum="true"');
       return (
-        (quorum && online.sort().join(' ') === wanted) ||
-        new NotYet(`online: ${online.join(' ')}, quorum: ${quorum}`)
+        (hasQuorum && online.sort().join(' ') === wanted) ||
+        new NotYet(`online: ${online.join(' ')}, quorum: ${hasQuorum}`)
       );
     },
     timeoutMs,

@@ -1,4 +1,5 @@
 // Creates, lists and removes instances in a lab. They use the cluster's hypervisor, which is `fake` without KVM.
+
 import { isVagrant } from './backend.ts';
 import type { Lab } from './cluster.ts';
 import { diskMiB, hasKvm } from './form.ts';
@@ -55,8 +56,10 @@ export async function addInstances(lab: Lab, wanted: readonly NewInstance[]): Pr
   const file = '/root/instances.json';
   const isKvm = await hasKvm(lab, master);
   // An emulated master cannot start several jobs within Ganeti's time limit.
-  for (const batch of isVagrant ? wanted.map((one) => [one]) : [wanted]) {
-    await lab.exec(master, ['tee', file], { input: JSON.stringify(batch.map((one) => created(one, isKvm))) });
+  for (const batch of isVagrant ? wanted.map((instance) => [instance]) : [wanted]) {
+    await lab.exec(master, ['tee', file], {
+      input: JSON.stringify(batch.map((instance) => created(instance, isKvm))),
+    });
     await lab.exec(master, ['gnt-instance', 'batch-create', file], {
       timeoutMs: 60_000 + batch.length * 15_000,
     });

@@ -1,4 +1,5 @@
 // Tests of the lab itself. The hosts run no cluster, so each step is fast.
+
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -135,9 +136,9 @@ test('a crash of the holder ends every process, and "down" removes the rest', as
 });
 
 test('"down" does not kill a process that has the pid of an old holder', async () => {
-  const other = labAt(join(dir, 'other'));
-  mkdirSync(other.paths.run, { recursive: true });
-  writeFileSync(join(other.paths.run, 'holder.json'), JSON.stringify({ pid: process.pid, started: '1' }));
-  await closeLab(other);
-  assert.equal(findHolder(other.paths), undefined);
+  const otherLab = labAt(join(dir, 'other'));
+  mkdirSync(otherLab.paths.run, { recursive: true });
+  writeFileSync(join(otherLab.paths.run, 'holder.json'), JSON.stringify({ pid: process.pid, started: '1' }));
+  await closeLab(otherLab);
+  assert.equal(findHolder(otherLab.paths), undefined);
 });

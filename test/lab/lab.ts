@@ -1,4 +1,5 @@
 // Starts and removes labs, for drills, the demo and the command line.
+
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isVagrant } from './backend.ts';
@@ -82,9 +83,9 @@ export async function endHolder(lab: Lab, options: { readonly keep?: boolean } =
 
 async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
   const { services = true, tied = false, say = () => undefined } = options;
-  const started = performance.now();
+  const startedMs = performance.now();
   const report = (line: string) =>
-    say(`${((performance.now() - started) / 1000).toFixed(1).padStart(6)} s  ${line}`);
+    say(`${((performance.now() - startedMs) / 1000).toFixed(1).padStart(6)} s  ${line}`);
   const lab = new Lab(paths);
   const hosts = hostNames(options.hosts);
   if (findHolder(paths) !== undefined) {
@@ -123,14 +124,14 @@ async function prepare(
   mkdirSync(paths.run, { recursive: true });
   const file = join(paths.run, 'config.json');
   // Disks kept by `down --keep` need the layers on which they were made.
-  const kept = existsSync(file) && existsSync(paths.disks);
-  const below = kept
+  const hasKeptDisks = existsSync(file) && existsSync(paths.disks);
+  const lowerLayers = hasKeptDisks
     ? (JSON.parse(readFileSync(file, 'utf8')) as KeptConfig).below
     : await layersBelow(base, hosts, options, report);
   const layers = Object.fromEntries(
-    hosts.map((host) => [host, [...(top?.lower ?? []), ...(below[host] ?? base.lower)]]),
+    hosts.map((host) => [host, [...(top?.lower ?? []), ...(lowerLayers[host] ?? base.lower)]]),
   );
-  const config: KeptConfig = { hosts, layers, below, services: options.services ?? true };
+  const config: KeptConfig = { hosts, layers, below: lowerLayers, services: options.services ?? true };
   writeFileSync(file, JSON.stringify(config, null, 2));
   await provisionHosts(paths, hosts, base.lower);
 }

@@ -1,4 +1,5 @@
 // A lock between processes. The kernel releases it when the process that has it dies.
+
 import { spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';

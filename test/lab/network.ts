@@ -1,4 +1,5 @@
 // Names and addresses of the lab's hosts. 192.0.2.0/24 is reserved for documentation (RFC 5737).
+
 import { isVagrant } from './backend.ts';
 
 export const domain = 'lab.test';

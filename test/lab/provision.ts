@@ -1,4 +1,5 @@
 // Writes the files for each host. Some are installed at every boot, some are used only at the first one.
+
 import { copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { runCommand } from './command.ts';

@@ -1,10 +1,12 @@
+// Tests how the working time of Ganeti's jobs is measured.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type QueuedOpcode, workingSeconds } from './queue.ts';
 
 function opcode(began?: number, ended?: number): QueuedOpcode {
-  const at = (seconds?: number) => (seconds === undefined ? null : ([seconds, 0] as const));
-  return { status: '', input: {}, exec_timestamp: at(began), end_timestamp: at(ended) };
+  const timestamp = (seconds?: number) => (seconds === undefined ? null : ([seconds, 0] as const));
+  return { status: '', input: {}, exec_timestamp: timestamp(began), end_timestamp: timestamp(ended) };
 }
 
 test('opcodes that work at the same time count once, and a pause between opcodes does not count', () => {

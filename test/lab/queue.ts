@@ -1,5 +1,6 @@
 // Ganeti's jobs, from the files of its queue. `gnt-job` would use half a second of CPU time, and delay the jobs that
 // are measured.
+
 import type { Lab } from './cluster.ts';
 
 /** Seconds since the epoch, and microseconds. */
@@ -38,7 +39,7 @@ export function workingSeconds(ops: readonly QueuedOpcode[], from: number, to: n
   );
   let countedUntil = from;
   let sum = 0;
-  for (const { began, ended } of spans.toSorted((one, other) => one.began - other.began)) {
+  for (const { began, ended } of spans.toSorted((left, right) => left.began - right.began)) {
     sum += Math.max(0, ended - Math.max(began, countedUntil));
     countedUntil = Math.max(countedUntil, ended);
   }

@@ -1,3 +1,5 @@
+// Tests how the lab finds where an instance runs, and whether it ran twice.
+
 import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,18 +13,18 @@ type Seen = readonly [host: 'h1' | 'h2', event: 'instances' | 'power-off' | 'boo
 
 function inLab(seen: readonly Seen[], check: (lab: Lab) => void): void {
   const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-running-'));
-  const put = (path: string, text: string) => {
+  const writeFile = (path: string, text: string) => {
     mkdirSync(dirname(join(dir, path)), { recursive: true });
     appendFileSync(join(dir, path), `${text}\n`);
   };
-  put('run/config.json', JSON.stringify({ hosts: ['h1', 'h2'], layers: {} }));
+  writeFile('run/config.json', JSON.stringify({ hosts: ['h1', 'h2'], layers: {} }));
   seen.forEach(([host, event, names = ''], index) => {
     const value = names
       .split(' ')
       .map((name) => (name === '' ? '' : `${name}.lab.test`))
       .join(' ');
     const file = event === 'instances' ? `shared/${host}/timeline` : 'run/timeline';
-    put(file, JSON.stringify({ t: index + 1, host, by: 'watch', event, value }));
+    writeFile(file, JSON.stringify({ t: index + 1, host, by: 'watch', event, value }));
   });
   try {
     check(labAt(dir));

@@ -1,4 +1,5 @@
 // Where the instances of a lab really run. The hosts' watchers report this, whatever Ganeti's configuration says.
+
 import type { Lab } from './cluster.ts';
 import { domain } from './network.ts';
 import { firstEvent, type LabEvent, readTimeline } from './timeline.ts';
@@ -10,21 +11,21 @@ export function runsOn(lab: Lab, name: string): readonly string[] {
 }
 
 /**
- * Returns instances that ran on two hosts at the same time after `since` (seconds). A live migration does this for a
+ * Returns instances that ran on two hosts at the same time after `sinceSeconds`. A live migration does this for a
  * moment.
  */
-export function ranTwice(lab: Lab, since: number): readonly string[] {
+export function ranTwice(lab: Lab, sinceSeconds: number): readonly string[] {
   const events = readTimeline(lab).filter(({ event }) => CHANGES.includes(event));
-  const twice = events.flatMap(({ t, host, value }, index) => {
-    if (t < since || value === null) return [];
+  const duplicates = events.flatMap(({ t, host, value }, index) => {
+    if (t < sinceSeconds || value === null) return [];
     const running = runningNow(events.slice(0, index + 1));
-    const here = running.get(host) ?? [];
-    const others = [...running].filter(([other]) => other !== host);
-    return others.flatMap(([other, names]) =>
-      names.filter((name) => here.includes(name)).map((name) => `${name} on ${host} and ${other}`),
+    const runningHere = running.get(host) ?? [];
+    const others = [...running].filter(([otherHost]) => otherHost !== host);
+    return others.flatMap(([otherHost, names]) =>
+      names.filter((name) => runningHere.includes(name)).map((name) => `${name} on ${host} and ${otherHost}`),
     );
   });
-  return [...new Set(twice)];
+  return [...new Set(duplicates)];
 }
 
 /** After `power-off` or `boot` a host runs no instance until its watcher reports one. */
@@ -44,18 +45,18 @@ function runningNow(events: readonly LabEvent[]): ReadonlyMap<string, readonly s
 }
 
 /**
- * Returns when and where the instance first ran on another host than `old`, after `since` (seconds). Undefined if it
+ * Returns when and where the instance first ran on another host than `old`, after `sinceSeconds`. Undefined if it
  * has not.
  */
 export function movedAt(
   lab: Lab,
   name: string,
   old: string,
-  since: number,
+  sinceSeconds: number,
 ): { readonly at: number; readonly host: string } | undefined {
   const event = firstEvent(
     readTimeline(lab),
-    since,
+    sinceSeconds,
     ({ host, event, value }) =>
       host !== old && event === 'instances' && (value ?? '').split(' ').includes(`${name}.${domain}`),
   );

@@ -1,7 +1,8 @@
 // Disks of hosts with both clusters formed. They are made once per number of hosts, and then used as overlay layers.
+
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { making, markUsed, removeStale } from './cache.ts';
+import { markUsed, removeStale, UNFINISHED_PREFIX } from './cache.ts';
 import type { Layer } from './layer/build.ts';
 import { withLock } from './lock.ts';
 import { cacheDir, hashFiles, newHash } from './paths.ts';
@@ -13,7 +14,7 @@ import { cacheDir, hashFiles, newHash } from './paths.ts';
 export async function snapshotLayers(
   base: Layer,
   hosts: readonly string[],
-  say: (line: string) => void = () => undefined,
+  print: (line: string) => void = () => undefined,
 ): Promise<Readonly<Record<string, readonly string[]>>> {
   const key = hashFiles(newHash(), ['host', 'form.ts', 'provision.ts', 'network.ts', 'snapshot.ts'])
     .update(base.key)
@@ -26,7 +27,7 @@ export async function snapshotLayers(
       if (existsSync(dir)) return;
       mkdirSync(parent, { recursive: true });
       removeStale(parent, 7);
-      await makeSnapshot(join(parent, `${making}${hosts.length}-hosts`), hosts, dir, say);
+      await makeSnapshot(join(parent, `${UNFINISHED_PREFIX}${hosts.length}-hosts`), hosts, dir, print);
     });
   }
   markUsed(dir);
@@ -37,9 +38,9 @@ async function makeSnapshot(
   workshop: string,
   hosts: readonly string[],
   dir: string,
-  say: (line: string) => void,
+  print: (line: string) => void,
 ): Promise<void> {
-  say(`making the snapshot of ${hosts.length} hosts`);
+  print(`making the snapshot of ${hosts.length} hosts`);
   const { openLab, closeLab } = await import('./lab.ts');
   const lab = await openLab({
     hosts: hosts.length,
@@ -47,7 +48,7 @@ async function makeSnapshot(
     agents: false,
     fresh: true,
     tied: true,
-    say,
+    say: print,
   });
   try {
     // All at the same time. Otherwise the hosts would see each other leave, and the CIB would keep that.

@@ -1,3 +1,5 @@
+// Tests how the lab reads the configuration commands of the documentation.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { commandsOf, snippetText, withoutFencing } from './snippet.ts';

@@ -1,4 +1,5 @@
 // Reads the configuration commands in the documentation, so that the lab runs the same ones.
+
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { labSourceDir, projectDir } from './paths.ts';

@@ -1,4 +1,5 @@
 // What happened in a lab, reported by the watchers of all hosts and by the lab itself. All use the same clock.
+
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from './cluster.ts';
@@ -37,13 +38,13 @@ export function readTimeline(lab: Lab): readonly LabEvent[] {
   return complete.map((line) => JSON.parse(line) as LabEvent).sort((a, b) => a.t - b.t);
 }
 
-/** Returns the first event at or after `since` (seconds) that `wanted` accepts. */
+/** Returns the first event at or after `sinceSeconds` that `wanted` accepts. */
 export function firstEvent(
   events: readonly LabEvent[],
-  since: number,
+  sinceSeconds: number,
   wanted: (event: LabEvent) => boolean,
 ): LabEvent | undefined {
-  return events.find((event) => event.t >= since && wanted(event));
+  return events.find((event) => event.t >= sinceSeconds && wanted(event));
 }
 
 /** Times in seconds since the epoch. Undefined if it has not happened yet. */
@@ -66,29 +67,31 @@ export interface OfflineTimes extends FailoverTimes {
   readonly offline: number;
 }
 
-/** Returns when each step of the failover happened. `since`: when `victim` died. */
-export function failoverTimes(lab: Lab, victim: string, since: number): FailoverTimes {
+/** Returns when each step of the failover happened. `sinceSeconds`: when `victim` died. */
+export function failoverTimes(lab: Lab, victim: string, sinceSeconds: number): FailoverTimes {
   const events = readTimeline(lab);
-  const at = (wanted: (event: LabEvent) => boolean) => firstEvent(events, since, wanted)?.t;
+  const timeOf = (wanted: (event: LabEvent) => boolean) => firstEvent(events, sinceSeconds, wanted)?.t;
   const others = (event: LabEvent) => event.by === 'watch' && event.host !== victim;
-  const up = firstEvent(
+  const luxidUp = firstEvent(
     events,
-    since,
+    sinceSeconds,
     (event) => others(event) && event.event === 'luxid' && event.value === 'answers',
   );
   const names = (event: LabEvent) => event.value?.split(' ') ?? [];
   const marked = firstEvent(
     events,
-    since,
+    sinceSeconds,
     (event) => others(event) && event.event === 'offline_nodes' && names(event).includes(fullName(victim)),
   );
   return {
-    detected: at(
+    detected: timeOf(
       (event) => others(event) && event.event === 'membership' && event.value === `${victim} lost`,
     ),
-    fenced: at((event) => event.event === 'fenced' && names(event)[1] === victim && names(event)[0] !== 'on'),
-    masterUp: up?.t,
-    masterHost: up?.host,
+    fenced: timeOf(
+      (event) => event.event === 'fenced' && names(event)[1] === victim && names(event)[0] !== 'on',
+    ),
+    masterUp: luxidUp?.t,
+    masterHost: luxidUp?.host,
     marked: marked?.t,
     markedHost: marked?.host,
   };
@@ -98,16 +101,18 @@ export function failoverTimes(lab: Lab, victim: string, since: number): Failover
 export async function waitForOffline(
   lab: Lab,
   victim: string,
-  since: number,
+  sinceSeconds: number,
   timeoutMs: number,
 ): Promise<OfflineTimes> {
   return await lab.waitFor(
     `${victim} marked offline in Ganeti`,
     async () => {
-      const moments = failoverTimes(lab, victim, since);
+      const moments = failoverTimes(lab, victim, sinceSeconds);
       const { markedHost, masterHost = markedHost } = moments;
       if (masterHost === undefined || markedHost === undefined) return new NotYet(JSON.stringify(moments));
-      const offline = (await nodeJobs(lab, masterHost, victim)).find(({ ended }) => ended >= since)?.ended;
+      const offline = (await nodeJobs(lab, masterHost, victim)).find(
+        ({ ended }) => ended >= sinceSeconds,
+      )?.ended;
       return offline === undefined ? new NotYet(JSON.stringify(moments)) : { ...moments, offline };
     },
     timeoutMs,
@@ -115,8 +120,12 @@ export async function waitForOffline(
 }
 
 /** Returns the successful jobs that changed the flags of this node. */
-async function nodeJobs(lab: Lab, at: string, node: string): Promise<readonly { readonly ended: number }[]> {
-  return (await readJobs(lab, at, 'OP_NODE_SET_PARAMS')).flatMap(({ ops, end_timestamp: end }) => {
+async function nodeJobs(
+  lab: Lab,
+  askedHost: string,
+  node: string,
+): Promise<readonly { readonly ended: number }[]> {
+  return (await readJobs(lab, askedHost, 'OP_NODE_SET_PARAMS')).flatMap(({ ops, end_timestamp: end }) => {
     const isDone = ops.every(({ status }) => status === 'success') && end !== null;
     return isDone && ops.some(({ input }) => input.node_name === fullName(node))
       ? [{ ended: toSeconds(end) }]

@@ -1,16 +1,17 @@
 // Waits with a time limit. The error says what was missing.
+
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Something did not happen in time. `lastSeen` is the last answer or error of `question`. */
 export class WaitTimeout extends Error {
-  readonly what: string;
+  readonly description: string;
   readonly waitedMs: number;
   readonly lastSeen: string;
 
-  constructor(what: string, waitedMs: number, lastSeen: string) {
-    super(`waited ${(waitedMs / 1000).toFixed(1)} s in vain for: ${what}; last seen: ${lastSeen}`);
+  constructor(description: string, waitedMs: number, lastSeen: string) {
+    super(`waited ${(waitedMs / 1000).toFixed(1)} s in vain for: ${description}; last seen: ${lastSeen}`);
     this.name = 'WaitTimeout';
-    this.what = what;
+    this.description = description;
     this.waitedMs = waitedMs;
     this.lastSeen = lastSeen;
   }
@@ -30,12 +31,12 @@ export class NotYet {
  * Throws WaitTimeout after `timeoutMs`.
  */
 export async function waitFor<T>(
-  what: string,
+  description: string,
   question: () => Promise<T | NotYet | false | undefined> | T | NotYet | false | undefined,
   timeoutMs: number,
   intervalMs = 200,
 ): Promise<T> {
-  const started = performance.now();
+  const startedMs = performance.now();
   for (;;) {
     let lastSeen: string;
     try {
@@ -46,8 +47,8 @@ export async function waitFor<T>(
     } catch (error) {
       lastSeen = error instanceof Error ? error.message : String(error);
     }
-    const waitedMs = performance.now() - started;
-    if (waitedMs > timeoutMs) throw new WaitTimeout(what, waitedMs, lastSeen);
+    const waitedMs = performance.now() - startedMs;
+    if (waitedMs > timeoutMs) throw new WaitTimeout(description, waitedMs, lastSeen);
     await sleep(intervalMs);
   }
 }

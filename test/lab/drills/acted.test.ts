@@ -1,3 +1,5 @@
+// Tests which actions of Pacemaker are compared between a drill and its scenario, and in which order.
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { actedOn } from './acted.ts';
@@ -35,15 +37,21 @@ describe('what Pacemaker did', () => {
   });
 
   test('hangs on no order between hosts and resources', () => {
-    const one = actions('h1 node stop', 'h1 master start', 'h2 node stop', 'h1 node start', 'h2 node start');
-    const other = actions(
+    const inOneOrder = actions(
+      'h1 node stop',
+      'h1 master start',
+      'h2 node stop',
+      'h1 node start',
+      'h2 node start',
+    );
+    const inAnotherOrder = actions(
       'h2 node stop',
       'h2 node start',
       'h1 node stop',
       'h1 node start',
       'h1 master start',
     );
-    assert.deepEqual(actedOn(one, []), actedOn(other, []));
+    assert.deepEqual(actedOn(inOneOrder, []), actedOn(inAnotherOrder, []));
   });
 
   test('tells promotions and demotions, and not the starts beside them, as the way of a promotable role', () => {
@@ -61,11 +69,11 @@ describe('what Pacemaker did', () => {
       'h1 master stop',
       'h1 master start 1 GNH009',
     ];
-    const again = actions(...failed, 'h1 master demote', 'h1 master stop', 'h2 master demote');
+    const demotedAgain = actions(...failed, 'h1 master demote', 'h1 master stop', 'h2 master demote');
     assert.deepEqual(
-      actedOn(again, []),
+      actedOn(demotedAgain, []),
       actedOn(
-        again.filter((_, index) => index !== 4),
+        demotedAgain.filter((_, index) => index !== 4),
         [],
       ),
     );

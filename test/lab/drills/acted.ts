@@ -1,4 +1,5 @@
 // Selects the actions of Pacemaker that a drill and its scenario must have in common, and their order.
+
 import { type Action, isFine, type PowerCut } from './actions.ts';
 import type { Decision } from './decisions.ts';
 
@@ -16,8 +17,8 @@ const DYING_MS = 10_000;
 export function actedOn(actions: readonly Action[], cuts: readonly PowerCut[]): readonly Decision[] {
   const compared = actions
     .toSorted((a, b) => a.at - b.at)
-    .filter((one) => isCompared(one) && !isDying(one, cuts))
-    .filter((one, index, all) => !isDemotedAgain(one, all.slice(0, index)));
+    .filter((action) => isCompared(action) && !isDying(action, cuts))
+    .filter((action, index, all) => !isDemotedAgain(action, all.slice(0, index)));
   return [...roleMoves(compared), ...histories(compared)];
 }
 
@@ -35,11 +36,11 @@ function isDying({ host, at }: Action, cuts: readonly PowerCut[]): boolean {
  */
 const PERSISTENT: readonly (string | undefined)[] = ['GNH371'];
 
-function isCompared(one: Action): boolean {
-  const { action, reason } = one;
+function isCompared(candidate: Action): boolean {
+  const { action, reason } = candidate;
   if (action !== 'monitor') return true;
   // A successful monitor runs at every interval, and a scenario does not log it.
-  if (isFine(one)) return PERSISTENT.includes(reason);
+  if (isFine(candidate)) return PERSISTENT.includes(reason);
   // With GNH108 the agent has already reported to Pacemaker where the role is. Pacemaker then usually cancels the
   // monitor before its result arrives.
   return reason !== 'GNH108';
@@ -51,10 +52,10 @@ function isCompared(one: Action): boolean {
  */
 function isDemotedAgain({ action, host, resource }: Action, before: readonly Action[]): boolean {
   const last = before.findLast(
-    (one) =>
-      one.host === host &&
-      one.resource === resource &&
-      (one.action === 'promote' || (one.action === 'demote' && one.code === 0)),
+    (earlier) =>
+      earlier.host === host &&
+      earlier.resource === resource &&
+      (earlier.action === 'promote' || (earlier.action === 'demote' && earlier.code === 0)),
   );
   return action === 'demote' && last?.action === 'demote';
 }
@@ -71,13 +72,13 @@ function roleMoves(actions: readonly Action[]): readonly Decision[] {
 
 function histories(actions: readonly Action[]): readonly Decision[] {
   const byPlace = Map.groupBy(actions, ({ resource, host }) => `${resource} ${host}`);
-  const each = [...byPlace.values()].map((own) => ({
+  const histories = [...byPlace.values()].map((own) => ({
     what: `${own[0]?.resource}: ${withoutRepeats(own.map(formatAction)).join(', ')}`,
     host: own[0]?.host ?? '',
   }));
-  return [...Map.groupBy(each, ({ what }) => what)]
+  return [...Map.groupBy(histories, ({ what }) => what)]
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
-    .map(([what, places]) => ({ what, hosts: places.map(({ host }) => host).sort() }));
+    .map(([history, places]) => ({ what: history, hosts: places.map(({ host }) => host).sort() }));
 }
 
 function formatAction({ action, code, reason }: Action): string {

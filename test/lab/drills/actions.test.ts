@@ -1,3 +1,5 @@
+// Tests how the actions of Pacemaker are read from its log, and from the log of a scenario.
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import {
@@ -62,12 +64,12 @@ describe('what Pacemaker did, by its log', () => {
   });
 
   test('has the year of the drill, or the new one that began meanwhile', () => {
-    const at = (line: string, since: number): string =>
-      new Date(actionsInLog([line], since)[0]?.at ?? Number.NaN).toISOString();
+    const timeOf = (line: string, sinceMs: number): string =>
+      new Date(actionsInLog([line], sinceMs)[0]?.at ?? Number.NaN).toISOString();
     const stop = LOG[3] ?? '';
-    assert.equal(at(stop, drillBegan), '2026-11-22T19:34:55.889Z');
+    assert.equal(timeOf(stop, drillBegan), '2026-11-22T19:34:55.889Z');
     const newYear = stop.replace('Nov 22', 'Jan 01');
-    assert.equal(at(newYear, Date.UTC(2026, 11, 31, 23, 50)), '2027-01-01T19:34:55.889Z');
+    assert.equal(timeOf(newYear, Date.UTC(2026, 11, 31, 23, 50)), '2027-01-01T19:34:55.889Z');
   });
 
   test('has no exit code where the agent did not end in time', () => {
@@ -78,19 +80,19 @@ describe('what Pacemaker did, by its log', () => {
 });
 
 describe('what Pacemaker did, by the log of a scenario', () => {
-  const said = (text: string, host: string | undefined = 'h1') => ({ ms: 10_000, host, text });
+  const logLine = (text: string, host: string | undefined = 'h1') => ({ ms: 10_000, host, text });
 
   test('is read in the same way', () => {
     const lines = [
-      said('> simulate h1 ganeti-master.monitor-fails', undefined),
-      said('pacemaker: h2 member'),
-      said('pacemaker: ganeti-master monitor failed: 1 SIMULATED GNH009 by /etc/ganeti-ha/simulate.d'),
-      said('pacemaker: ganeti-master stopped'),
-      said('pacemaker: ganeti-master start failed: 1 the agent died'),
-      said('pacemaker: ganeti-node degraded: GNH371 No file can be written below /var/lib'),
-      said('pacemaker: ganeti-node fine again'),
-      said('pacemaker: ganeti-master found running'),
-      said('pacemaker: ganeti-master demoted'),
+      logLine('> simulate h1 ganeti-master.monitor-fails', undefined),
+      logLine('pacemaker: h2 member'),
+      logLine('pacemaker: ganeti-master monitor failed: 1 SIMULATED GNH009 by /etc/ganeti-ha/simulate.d'),
+      logLine('pacemaker: ganeti-master stopped'),
+      logLine('pacemaker: ganeti-master start failed: 1 the agent died'),
+      logLine('pacemaker: ganeti-node degraded: GNH371 No file can be written below /var/lib'),
+      logLine('pacemaker: ganeti-node fine again'),
+      logLine('pacemaker: ganeti-master found running'),
+      logLine('pacemaker: ganeti-master demoted'),
     ];
     assert.deepEqual(actionsInScenario(lines).map(inShort), [
       'h1 ganeti-master monitor 1 GNH009',
@@ -102,7 +104,7 @@ describe('what Pacemaker did, by the log of a scenario', () => {
   });
 
   test('cuts the power of the host that is fenced, not of the one that asks for it', () => {
-    const lines = [said('fencing: off h3 requested', 'h2'), said('fencing: off h3 done', 'h2')];
+    const lines = [logLine('fencing: off h3 requested', 'h2'), logLine('fencing: off h3 done', 'h2')];
     assert.deepEqual(powerCutsInScenario(lines), [{ at: 10_000, host: 'h3' }]);
   });
 });

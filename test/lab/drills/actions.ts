@@ -1,4 +1,5 @@
 // Reads what Pacemaker did with our resources, from the pacemaker.log of a drill or from the log of a scenario.
+
 import type { LogLine } from '../../simulator/world/world.ts';
 
 export interface Action {
@@ -30,15 +31,15 @@ const LOGGED =
 
 /**
  * Reads the results of our resources in a pacemaker.log. It uses exit codes, because each Pacemaker version has other
- * words for the results. The log has local time without a year, so the year comes from `since` (ms).
+ * words for the results. The log has local time without a year, so the year comes from `sinceMs`.
  */
-export function resultsInLog(lines: readonly string[], since: number): readonly Action[] {
+export function resultsInLog(lines: readonly string[], sinceMs: number): readonly Action[] {
   return lines.flatMap((line) => {
-    const [, when = '', level, action = '', resource = '', host = '', result = ''] = LOGGED.exec(line) ?? [];
+    const [, stamp = '', level, action = '', resource = '', host = '', result = ''] = LOGGED.exec(line) ?? [];
     // Pacemaker logs only one result with level `info`: a recurring monitor that was cancelled, as before each stop.
     if (resource === '' || level === 'info') return [];
     const code = / rc=(\d+)$/.exec(result)?.[1];
-    const at = timestampOf(when, since);
+    const at = timestampOf(stamp, sinceMs);
     return [
       { at, host, resource, action, code: code === undefined ? code : Number(code), reason: gnh(result) },
     ];
@@ -46,18 +47,18 @@ export function resultsInLog(lines: readonly string[], since: number): readonly 
 }
 
 /** Returns only actions that a scenario logs, too. It logs no probes and no notifications. */
-export function actionsInLog(lines: readonly string[], since: number): readonly Action[] {
+export function actionsInLog(lines: readonly string[], sinceMs: number): readonly Action[] {
   const compared = ['start', 'stop', 'promote', 'demote', 'monitor'];
-  return resultsInLog(lines, since).filter(({ action }) => compared.includes(action));
+  return resultsInLog(lines, sinceMs).filter(({ action }) => compared.includes(action));
 }
 
-function timestampOf(when: string, since: number): number {
-  const [month = '', day = '', time = ''] = when.split(/ +/);
+function timestampOf(stamp: string, sinceMs: number): number {
+  const [month = '', day = '', time = ''] = stamp.split(/ +/);
   const inYear = (year: number): number => Date.parse(`${day} ${month} ${year} ${time}`);
-  const year = new Date(since).getUTCFullYear();
-  const at = inYear(year);
+  const year = new Date(sinceMs).getUTCFullYear();
+  const atMs = inYear(year);
   // The log lines are from after the start of the drill. If a time seems to be much older, a new year has begun.
-  return at < since - 86_400_000 ? inYear(year + 1) : at;
+  return atMs < sinceMs - 86_400_000 ? inYear(year + 1) : atMs;
 }
 
 const SUCCESS_LINE = /^pacemaker: (ganeti-\w+) (started|stopped|promoted|demoted)$/;
@@ -79,12 +80,12 @@ export function actionsInScenario(lines: readonly LogLine[]): readonly Action[] 
     const action = ENDED[ended];
     if (resource !== undefined && action !== undefined)
       return [{ at, host, resource, action, code: 0, reason: undefined }];
-    const [, sick, why = ''] = DEGRADED.exec(text) ?? [];
+    const [, sick, degradedReason = ''] = DEGRADED.exec(text) ?? [];
     if (sick !== undefined)
-      return [{ at, host, resource: sick, action: 'monitor', code: 190, reason: gnh(why) }];
-    const [, broken, what = '', code, reason = ''] = FAILED.exec(text) ?? [];
+      return [{ at, host, resource: sick, action: 'monitor', code: 190, reason: gnh(degradedReason) }];
+    const [, broken, failedAction = '', code, reason = ''] = FAILED.exec(text) ?? [];
     if (broken === undefined) return [];
-    return [{ at, host, resource: broken, action: what, code: Number(code), reason: gnh(reason) }];
+    return [{ at, host, resource: broken, action: failedAction, code: Number(code), reason: gnh(reason) }];
   });
 }
 

@@ -1,3 +1,5 @@
+// Tests that the comparison of a drill with its scenario can pass and can fail.
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { agreesWithScenario, outcomeInScenario } from './agreement.ts';
@@ -15,24 +17,27 @@ describe('a drill that goes as its scenario', () => {
     const { decided, acted } = await outcomeInScenario(title);
     const less = agreesWithScenario(title, 'h1', { decided, acted: acted.slice(1) });
     await assert.rejects(less, /what was decided and done in the drill/);
-    const more = agreesWithScenario(title, 'h1', { decided: [{ what: 'offline', hosts: ['h3'] }], acted });
-    await assert.rejects(more, /what was decided and done in the drill/);
+    const withMoreDecisions = agreesWithScenario(title, 'h1', {
+      decided: [{ what: 'offline', hosts: ['h3'] }],
+      acted,
+    });
+    await assert.rejects(withMoreDecisions, /what was decided and done in the drill/);
   });
 });
 
 describe('a drill that may go several ways', () => {
   const title = 'with stonith-action=reboot a failed node is fenced once and rejoins';
   const off = { what: 'offline', hosts: ['h3'] };
-  const back = { what: 'readmit', hosts: ['h3'] };
-  const ways = [[], [off], [off, back]];
+  const readmit = { what: 'readmit', hosts: ['h3'] };
+  const ways = [[], [off], [off, readmit]];
 
   test('goes one of them', async () => {
     const { acted } = await outcomeInScenario(title);
     for (const decided of ways) await agreesWithScenario(title, 'h1', { decided, acted }, ways);
-    const other = agreesWithScenario(title, 'h1', { decided: [back, off], acted }, ways);
-    await assert.rejects(other, /is none of what the drill may decide/);
-    const another = { what: 'offline', hosts: ['h2'] };
-    const wrongHost = agreesWithScenario(title, 'h1', { decided: [another], acted }, ways);
+    const inWrongOrder = agreesWithScenario(title, 'h1', { decided: [readmit, off], acted }, ways);
+    await assert.rejects(inWrongOrder, /is none of what the drill may decide/);
+    const offlineOfH2 = { what: 'offline', hosts: ['h2'] };
+    const wrongHost = agreesWithScenario(title, 'h1', { decided: [offlineOfH2], acted }, ways);
     await assert.rejects(wrongHost, /is none of what the drill may decide/);
   });
 

@@ -1,3 +1,5 @@
+// Asks nftables on a host whether it blocks traffic to a fenced node.
+
 import type { Lab } from '../lab.ts';
 
 /**

@@ -28,7 +28,7 @@ const BACKEND = '/usr/share/ganeti/default/ganeti/backend.py';
 const RAPI = '/var/lib/ganeti/rapi.pem';
 const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
 
-const on = (host: string, script: string) => (lab: Lab) => lab.exec(host, script, { timeoutMs: 60_000 });
+const runOn = (host: string, script: string) => (lab: Lab) => lab.exec(host, script, { timeoutMs: 60_000 });
 
 const restartNoded = `${DAEMON_UTIL} stop ganeti-noded; ${DAEMON_UTIL} start ganeti-noded`;
 
@@ -113,11 +113,17 @@ const FAULTS: readonly Fault[] = [
     status: 'warning',
     make: async (lab) => {
       // A monitor that is degraded from its start keeps a pending record, also after it was cancelled.
-      await on('h1', `while cibadmin --query --xpath '//lrm_rsc_op[@call-id="-1"]'; do sleep 1; done`)(lab);
-      await on('h1', 'gnt-ha pause --reason drill; until crm_mon -1 | grep -q GNH320; do sleep 1; done')(lab);
+      await runOn(
+        'h1',
+        `while cibadmin --query --xpath '//lrm_rsc_op[@call-id="-1"]'; do sleep 1; done`,
+      )(lab);
+      await runOn(
+        'h1',
+        'gnt-ha pause --reason drill; until crm_mon -1 | grep -q GNH320; do sleep 1; done',
+      )(lab);
       const record = `cibadmin --query --xpath '//lrm_rsc_op[@id="ganeti-node_monitor_20000"]'`;
-      await on('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
-      await on('h1', `pcs property set maintenance-mode=false; ${SETTLE}`)(lab);
+      await runOn('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
+      await runOn('h1', `pcs property set maintenance-mode=false; ${SETTLE}`)(lab);
     },
     mend: `gnt-ha resume --all; pcs resource cleanup; ${SETTLE}`,
   },
@@ -196,43 +202,43 @@ const FAULTS: readonly Fault[] = [
   {
     id: 'clocks',
     status: 'failed',
-    make: on(
+    make: runOn(
       'h3',
       `sed -i.good 's/SplitTime(time.time())/SplitTime(time.time() + 200)/' ${BACKEND}; ${restartNoded}`,
     ),
-    mend: on('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
+    mend: runOn('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
   },
   {
     id: 'clocks',
     status: 'warning',
-    make: on(
+    make: runOn(
       'h3',
       `sed -i.good 's/SplitTime(time.time())/SplitTime(time.time() + 30)/' ${BACKEND}; ${restartNoded}`,
     ),
-    mend: on('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
+    mend: runOn('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
   },
   {
     id: 'clocks',
     status: 'unknown',
-    make: on('h3', `${DAEMON_UTIL} stop ganeti-noded`),
-    mend: on('h3', `${DAEMON_UTIL} start ganeti-noded`),
+    make: runOn('h3', `${DAEMON_UTIL} stop ganeti-noded`),
+    mend: runOn('h3', `${DAEMON_UTIL} start ganeti-noded`),
   },
   { id: 'certificates', status: 'warning', make: certificate(20), mend: `cp -p /root/rapi.pem ${RAPI}` },
   { id: 'certificates', status: 'failed', make: certificate(5), mend: `cp -p /root/rapi.pem ${RAPI}` },
   {
     id: 'versions',
     status: 'warning',
-    make: on(
+    make: runOn(
       'h3',
       `cp -p ${PROGRAM} /root/new; echo >> /root/new; mv ${PROGRAM} /root/old; mv /root/new ${PROGRAM}`,
     ),
-    mend: on('h3', `mv /root/old ${PROGRAM}`),
+    mend: runOn('h3', `mv /root/old ${PROGRAM}`),
   },
   {
     id: 'versions',
     status: 'failed',
-    make: on('h3', `sed -i.good 's/constants.RELEASE_VERSION/"2.16.2"/' ${BACKEND}; ${restartNoded}`),
-    mend: on('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
+    make: runOn('h3', `sed -i.good 's/constants.RELEASE_VERSION/"2.16.2"/' ${BACKEND}; ${restartNoded}`),
+    mend: runOn('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
   },
   {
     id: 'drbd-split-brain',
@@ -286,7 +292,7 @@ test('gnt-ha check finds nothing wrong in the documented cluster, and then each 
   const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-check-'));
   const lab = await openLab({ hosts: 3, dir, tied: true });
   const apply = (change: Change): Promise<unknown> =>
-    typeof change === 'string' ? on('h1', change)(lab) : change(lab);
+    typeof change === 'string' ? runOn('h1', change)(lab) : change(lab);
   try {
     await configurePcs(lab);
     await waitUntilReady(lab);

@@ -1,4 +1,5 @@
 // The resources are configured with the documented crmsh snippet.
+
 import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';

@@ -1,12 +1,14 @@
+// Tests how decisions are read from event logs, and when two lists of them agree.
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { agree, decisionLines, decisionsOf, type EventLine } from './decisions.ts';
 
-const line = (at: number, event: string, node?: string, more: Partial<EventLine> = {}): EventLine => ({
+const line = (at: number, event: string, node?: string, fields: Partial<EventLine> = {}): EventLine => ({
   at,
   event,
   node: node === undefined ? undefined : `${node}.lab.test`,
-  ...more,
+  ...fields,
 });
 const moved = (at: number, from: string, to: string): EventLine =>
   line(at, 'master-taken', undefined, { from: `${from}.lab.test`, to: `${to}.lab.test` });
@@ -28,7 +30,7 @@ describe('decisions', () => {
       'mass-failure',
       'redist-submitted',
     ];
-    assert.deepEqual(summarize(...passing.map((event, at) => line(at, event, 'h1'))), []);
+    assert.deepEqual(summarize(...passing.map((event, index) => line(index, event, 'h1'))), []);
     assert.deepEqual(summarize(moved(1, 'h1', 'h1')), [], 'a role that stays is not taken');
   });
 
@@ -48,9 +50,12 @@ describe('decisions', () => {
   });
 
   test('of several nodes in a row are a set', () => {
-    const one = decisionsOf([line(1, 'offline-submitted', 'h1'), line(2, 'offline-submitted', 'h5')]);
-    const other = decisionsOf([line(1, 'offline-submitted', 'h5'), line(9, 'offline-submitted', 'h1')]);
-    assert.deepEqual(one, other);
+    const inOneOrder = decisionsOf([line(1, 'offline-submitted', 'h1'), line(2, 'offline-submitted', 'h5')]);
+    const inAnotherOrder = decisionsOf([
+      line(1, 'offline-submitted', 'h5'),
+      line(9, 'offline-submitted', 'h1'),
+    ]);
+    assert.deepEqual(inOneOrder, inAnotherOrder);
   });
 });
 

@@ -1,5 +1,5 @@
-// Reads the decisions in event logs, so that a drill can be compared with its scenario. The names of the hosts do not
-// matter.
+// Reads the decisions in event logs, to compare a drill with its scenario. The names of the hosts do not matter.
+
 import type { LogEvent } from '../../../src/state/event-log.ts';
 
 /** The fields of an event log line that are used here. */
@@ -43,8 +43,8 @@ export function decisionsOf(entries: readonly EventLine[]): readonly Decision[] 
   const ordered = entries.toSorted((a, b) => a.at - b.at);
   const persistent = ordered.filter((entry, index) => !passes(entry, ordered.slice(index + 1)));
   const all = persistent.flatMap((entry) => decisionOf(entry) ?? []);
-  const news = all.filter((one, index) => !isRepeated(one, all.slice(0, index)));
-  return [...news.reduce<readonly Decision[]>(together, []), ...repairsEnded(ordered)];
+  const unrepeated = all.filter((decision, index) => !isRepeated(decision, all.slice(0, index)));
+  return [...unrepeated.reduce<readonly Decision[]>(together, []), ...repairsEnded(ordered)];
 }
 
 /**
@@ -53,12 +53,14 @@ export function decisionsOf(entries: readonly EventLine[]): readonly Decision[] 
  */
 function repairsEnded(entries: readonly EventLine[]): readonly Decision[] {
   const ended = entries.filter(({ event }) => event === 'repair-ended');
-  const what = ended.map(({ instance, outcome }) => `${hostOf(instance).replace(/\d+$/, '')} (${outcome})`);
-  return [...new Set(what)].sort().map((each) => ({ what: `repair: ${each}`, hosts: [] }));
+  const outcomes = ended.map(
+    ({ instance, outcome }) => `${hostOf(instance).replace(/\d+$/, '')} (${outcome})`,
+  );
+  return [...new Set(outcomes)].sort().map((outcome) => ({ what: `repair: ${outcome}`, hosts: [] }));
 }
 
 function decisionOf(entry: EventLine): Decision | undefined {
-  const of = (what: string): Decision => ({ what, hosts: [hostOf(entry.node)] });
+  const decisionOf = (what: string): Decision => ({ what, hosts: [hostOf(entry.node)] });
   // Another version may log events that are unknown here.
   const event = entry.event as LogEvent['event'];
   switch (event) {
@@ -66,13 +68,13 @@ function decisionOf(entry: EventLine): Decision | undefined {
     case 'drain-submitted':
     case 'undrain-submitted':
     case 'readmit-submitted':
-      return of(event.replace('-submitted', ''));
+      return decisionOf(event.replace('-submitted', ''));
     case 'power-submitted':
-      return of(entry.power ?? 'power');
+      return decisionOf(entry.power ?? 'power');
     case 'blocked':
-      return of(`blocked (${entry.rule ?? ''})`);
+      return decisionOf(`blocked (${entry.rule ?? ''})`);
     case 'incident':
-      return of(`fault ${entry.outcome ?? ''}`);
+      return decisionOf(`fault ${entry.outcome ?? ''}`);
     // If `from` and `to` are equal, the role stayed here or an administrator moved it. Pacemaker's start action shows
     // that.
     case 'master-taken':
@@ -123,27 +125,27 @@ function passes({ event, rule = '', node, at }: EventLine, later: readonly Event
 
 /** The same decision as the last one for these hosts. It was retried, or another host logged it, too. */
 function isRepeated({ what, hosts }: Decision, before: readonly Decision[]): boolean {
-  const last = before.findLast((one) => one.hosts.join() === hosts.join());
+  const last = before.findLast((earlier) => earlier.hosts.join() === hosts.join());
   return last?.what === what;
 }
 
-function together(all: readonly Decision[], one: Decision): readonly Decision[] {
+function together(all: readonly Decision[], decision: Decision): readonly Decision[] {
   const last = all.at(-1);
-  if (last?.what !== one.what || one.what === MASTER_MOVES) return [...all, one];
-  return [...all.slice(0, -1), { what: one.what, hosts: [...last.hosts, ...one.hosts].sort() }];
+  if (last?.what !== decision.what || decision.what === MASTER_MOVES) return [...all, decision];
+  return [...all.slice(0, -1), { what: decision.what, hosts: [...last.hosts, ...decision.hosts].sort() }];
 }
 
 /**
  * Returns whether both lists are equal after the hosts are renamed. A drill may have another master than its
  * scenario.
  */
-export function agree(one: readonly Decision[], other: readonly Decision[]): boolean {
-  const [names, others] = [namesIn(one), namesIn(other)];
-  const wanted = JSON.stringify(other);
+export function agree(left: readonly Decision[], right: readonly Decision[]): boolean {
+  const [names, others] = [namesIn(left), namesIn(right)];
+  const wanted = JSON.stringify(right);
   return (
     names.length === others.length &&
     permutationsOf(others).some(
-      (order) => JSON.stringify(renamed(one, new Map(zip(names, order)))) === wanted,
+      (order) => JSON.stringify(renamed(left, new Map(zip(names, order)))) === wanted,
     )
   );
 }

@@ -1,7 +1,8 @@
-// Runs drills in a real lab. Before each drill all hosts and resources are healthy. After a failure the evidence is
-// saved.
+// Runs drills in a real lab. Each begins with healthy hosts and resources. After a failure the evidence is saved.
+
 import { basename, join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
+import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
 import type { ConfigureOptions } from '../configure.ts';
 import { configureCrmsh, configurePcs, startedOn } from '../configure.ts';
 import { findHolder } from '../holder/client.ts';
@@ -69,7 +70,7 @@ async function runDrill(
   title: string,
   steps: (scene: Scene) => Promise<Expected | undefined>,
 ): Promise<void> {
-  const began = Date.now() / 1000;
+  const beganSeconds = Date.now() / 1000;
   try {
     await waitUntilHealthy(lab);
     const mark = markNow(lab);
@@ -79,11 +80,11 @@ async function runDrill(
     await check(expected);
     await agreesWithScenario(expected?.scenario ?? title, master, outcomeSince(lab, mark), expected?.decided);
   } catch (error) {
-    const saved = error instanceof Error && error.message.includes('; evidence in ');
-    if (!saved) t.diagnostic(`evidence in ${await lab.collect(title)}`);
+    const isSaved = error instanceof Error && error.message.includes('; evidence in ');
+    if (!isSaved) t.diagnostic(`evidence in ${await lab.collect(title)}`);
     throw error;
   } finally {
-    printTimeline(lab, t, began);
+    printTimeline(lab, t, beganSeconds);
   }
 }
 
@@ -124,34 +125,34 @@ export async function waitUntilHealthy(lab: Lab, timeoutMs = 90_000): Promise<vo
   await lab.waitFor(
     'a healthy lab: all hosts members, all nodes online in Ganeti, all resources started',
     async () => {
-      const problem = await findProblem(lab);
-      return problem === undefined || new NotYet(problem);
+      const health = await checkHealth(lab);
+      return health.kind === 'done' || new NotYet(health.message);
     },
     timeoutMs,
     300,
   );
 }
 
-async function findProblem(lab: Lab): Promise<string | undefined> {
+async function checkHealth(lab: Lab): Promise<Attempt> {
   const all = lab.hosts.join(' ');
-  const on = (await lab.hostsOn()).join(' ');
-  if (on !== all) return `hosts on: ${on}`;
+  const hostsOn = (await lab.hostsOn()).join(' ');
+  if (hostsOn !== all) return failure(`hosts on: ${hostsOn}`);
   const members = (await lab.membersOnline()).join(' ');
-  if (members !== all) return `members: ${members}`;
+  if (members !== all) return failure(`members: ${members}`);
   const xml = await lab.crmMon();
   // crm_mon lists a degraded monitor (190) as a failure, too. It disappears together with its reason.
   const failures = [...xml.matchAll(/<failure [^>]*>/g)].filter(([tag]) => !tag.includes('exitcode="190"'));
   if (failures.length > 0) {
     await forgetFailures(lab, await lab.reachableHost());
-    return 'failures on record, cleaned up';
+    return failure('failures on record, cleaned up');
   }
   const nodes = startedOn(xml, 'ganeti-node').toSorted().join(' ');
   const masters = startedOn(xml, 'ganeti-master');
   if (nodes !== all || masters.length !== 1)
-    return `ganeti-node on ${nodes}, ganeti-master on ${masters.join(' ')}`;
+    return failure(`ganeti-node on ${nodes}, ganeti-master on ${masters.join(' ')}`);
   const roles = [...(await lab.gntNodeFlags(masters[0])).values()];
   const wrong = roles.filter(({ role }) => role !== 'master' && role !== 'candidate');
-  return wrong.length === 0 ? undefined : wrong.map(({ name, role }) => `${name} is ${role}`).join(', ');
+  return wrong.length === 0 ? DONE : failure(wrong.map(({ name, role }) => `${name} is ${role}`).join(', '));
 }
 
 /**
@@ -205,11 +206,11 @@ export async function waitForNodeRoleStopped(lab: Lab, host: string): Promise<vo
 }
 
 /**
- * Returns whether an agent has logged `what` on a host since the mark. Each line of the lab's syslog begins with the
+ * Returns whether an agent has logged `text` on a host since the mark. Each line of the lab's syslog begins with the
  * time in seconds.
  */
-export async function agentLogged(lab: Lab, mark: Mark, host: string, what: string): Promise<boolean> {
-  const { stdout } = await lab.exec(host, ['grep', '-a', what, '/var/log/syslog'], { check: false });
+export async function agentLogged(lab: Lab, mark: Mark, host: string, text: string): Promise<boolean> {
+  const { stdout } = await lab.exec(host, ['grep', '-a', text, '/var/log/syslog'], { check: false });
   return stdout.split('\n').some((line) => Number.parseFloat(line) >= mark.since);
 }
 
@@ -274,15 +275,15 @@ const PRINTED_EVENTS = new Set([
 ]);
 
 /** Prints the timeline of a drill. An event that several hosts saw at the same time gets one line. */
-function printTimeline(lab: Lab, t: TestContext, began: number): void {
+function printTimeline(lab: Lab, t: TestContext, beganSeconds: number): void {
   const seen = new Set<string>();
   for (const { t: at, host, by, event, value } of readTimeline(lab)) {
-    if (at < began || !PRINTED_EVENTS.has(event)) continue;
-    const what = `${event} ${value ?? '(unreadable)'}`.trimEnd();
-    const local = by === 'lab' || event === 'luxid';
-    const key = local ? `${host} ${what} ${at}` : `${what} ${Math.round(at / 5)}`;
+    if (at < beganSeconds || !PRINTED_EVENTS.has(event)) continue;
+    const description = `${event} ${value ?? '(unreadable)'}`.trimEnd();
+    const isLocal = by === 'lab' || event === 'luxid';
+    const key = isLocal ? `${host} ${description} ${at}` : `${description} ${Math.round(at / 5)}`;
     if (seen.has(key)) continue;
     seen.add(key);
-    t.diagnostic(`${(at - began).toFixed(1).padStart(6)} s  ${host}  ${what}`);
+    t.diagnostic(`${(at - beganSeconds).toFixed(1).padStart(6)} s  ${host}  ${description}`);
   }
 }

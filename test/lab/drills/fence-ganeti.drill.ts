@@ -1,4 +1,5 @@
 // Fencing with fence_ganeti alone: it uses the out-of-band program of `gnt-node power`, here for the lab's BMC.
+
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -102,8 +103,8 @@ esac`,
 esac`,
 };
 
-for (const [what, text] of Object.entries(NO_FENCING))
-  test(`a program ${what} is refused`, async () => {
+for (const [title, text] of Object.entries(NO_FENCING))
+  test(`a program ${title} is refused`, async () => {
     const script = 'cat > /etc/ganeti/oob-wrong && chmod 755 /etc/ganeti/oob-wrong';
     for (const host of lab.hosts) await lab.exec(host, script, { input: `#!/bin/bash\n${text}\n` });
     await useProgram('/etc/ganeti/oob-wrong');

@@ -1,5 +1,6 @@
 // The BMCs refuse, so the agents cannot know whether a lost host is dead. They must do nothing about it and report
 // the reason. As soon as fencing works, they continue.
+
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Lab, NotYet } from '../lab.ts';
@@ -140,8 +141,8 @@ async function assertOfflineIsReported(lab: Lab, master: string, victim: string)
     history.stdout,
     new RegExp(`${name}: job ${job?.id} to mark it offline: ${victim} was fenced`),
   );
-  const why = await lab.exec(master, ['gnt-ha', 'why', victim]);
-  assert.match(why.stdout, new RegExp(`^${name}: fenced, nothing to do \\(already-offline\\)`));
+  const explanation = await lab.exec(master, ['gnt-ha', 'why', victim]);
+  assert.match(explanation.stdout, new RegExp(`^${name}: fenced, nothing to do \\(already-offline\\)`));
 }
 
 /**

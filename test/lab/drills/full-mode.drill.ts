@@ -1,6 +1,6 @@
-// Full mode of ganeti-node, switched on by its cluster tag. Pacemaker restarts a dead or hung daemon, and no node is
-// marked offline. Other drills test full and read-only disks, and the tags that cut the power of a node after it was
-// marked offline.
+// Full mode of ganeti-node: Pacemaker restarts a dead or hung daemon, and no node is marked offline.
+// Also full and read-only disks, and the tags that cut the power of a node after it was marked offline.
+
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -21,10 +21,10 @@ const SICK_CONFD = { ...SICK_NODED, reason: 'GNH202' };
 const SICK_LUXID = { resource: 'ganeti-master', action: 'monitor', reason: 'GNH111' };
 
 const damages = [
-  { what: 'noded killed', daemons: ['noded'], command: `kill -KILL ${pidOf('noded')}`, code: 'GNH201' },
-  { what: 'confd killed', daemons: ['confd'], command: `kill -KILL ${pidOf('confd')}`, code: 'GNH202' },
+  { title: 'noded killed', daemons: ['noded'], command: `kill -KILL ${pidOf('noded')}`, code: 'GNH201' },
+  { title: 'confd killed', daemons: ['confd'], command: `kill -KILL ${pidOf('confd')}`, code: 'GNH202' },
   {
-    what: 'both stopped',
+    title: 'both stopped',
     daemons: ['noded', 'confd'],
     command: `kill -STOP ${pidOf('noded')} ${pidOf('confd')}`,
     code: 'GNH201',
@@ -34,16 +34,16 @@ const damages = [
 drill('in full mode, a failed or hung noded or confd is restarted', async (scene) => {
   const { lab, t } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  const other = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
+  const otherHost = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-node:mode:full']);
   for (const damage of damages) {
-    const began = Date.now();
-    await harm(lab, other, damage);
-    t.diagnostic(`${damage.what}: recovered in ${((Date.now() - began) / 1000).toFixed(1)} s`);
+    const beganMs = Date.now();
+    await harm(lab, otherHost, damage);
+    t.diagnostic(`${damage.title}: recovered in ${((Date.now() - beganMs) / 1000).toFixed(1)} s`);
   }
-  const began = Date.now();
+  const beganMs = Date.now();
   await harm(lab, master, damages[0]);
-  t.diagnostic(`the same on the master: recovered in ${((Date.now() - began) / 1000).toFixed(1)} s`);
+  t.diagnostic(`the same on the master: recovered in ${((Date.now() - beganMs) / 1000).toFixed(1)} s`);
   assert.equal(await lab.ganetiMaster(), master, 'the role stayed where it was');
   return { failures: [SICK_NODED, SICK_CONFD] };
 });
@@ -53,7 +53,7 @@ drill('a hung luxid or noded of the master is restarted in place', async (scene)
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
   await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:ganeti-master:mode:full']);
   const before = (await lab.exec(master, `echo ${pidOf('luxid')}`)).stdout;
-  const began = Date.now();
+  const beganMs = Date.now();
   await lab.exec(master, `kill -STOP ${pidOf('luxid')}`);
   await lab.waitFor(
     'Pacemaker notices that luxid hangs, and recovers',
@@ -65,10 +65,10 @@ drill('a hung luxid or noded of the master is restarted in place', async (scene)
     60_000,
   );
   await lab.waitFor('luxid answers', async () => (await lab.ganetiMaster()) === master, 30_000);
-  t.diagnostic(`luxid stopped: recovered in ${((Date.now() - began) / 1000).toFixed(1)} s`);
+  t.diagnostic(`luxid stopped: recovered in ${((Date.now() - beganMs) / 1000).toFixed(1)} s`);
   assert.notEqual((await lab.exec(master, `echo ${pidOf('luxid')}`)).stdout, before);
   await harm(lab, master, {
-    what: 'noded stopped',
+    title: 'noded stopped',
     daemons: ['noded'],
     command: `kill -STOP ${pidOf('noded')}`,
     code: 'GNH201',
@@ -98,9 +98,9 @@ drill('a full disk on the master delays marking a failed node offline', async (s
   } finally {
     await lab.exec(master, GIVE_ROOM);
   }
-  const began = Date.now();
+  const beganMs = Date.now();
   await waitForOffline(lab, victim, mark.since, 60_000);
-  t.diagnostic(`marked offline ${((Date.now() - began) / 1000).toFixed(1)} s after there was room`);
+  t.diagnostic(`marked offline ${((Date.now() - beganMs) / 1000).toFixed(1)} s after there was room`);
   await bringBack(lab, victim);
   assert.equal(await lab.ganetiMaster(), master, 'the role stayed where it was');
   return { fenced: [victim], offlined: [victim] };
@@ -109,21 +109,25 @@ drill('a full disk on the master delays marking a failed node offline', async (s
 drill('a read-only disk is reported and causes no failover', async (scene) => {
   const { lab } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  const other = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
+  const otherHost = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   const since = markNow(lab);
-  let again = since;
-  for (const host of [other, master]) await lab.exec(host, READ_ONLY);
+  let latestMark = since;
+  for (const host of [otherHost, master]) await lab.exec(host, READ_ONLY);
   try {
-    for (const host of [other, master]) await waitForReason(lab, since, host, 'GNH371 .*EROFS');
+    for (const host of [otherHost, master]) await waitForReason(lab, since, host, 'GNH371 .*EROFS');
     // Two monitor intervals of both roles.
     await new Promise((resolve) => setTimeout(resolve, 11_000));
     assert.equal(await lab.ganetiMaster(), master, 'the role stayed where it was');
   } finally {
-    again = markNow(lab);
-    for (const host of [other, master]) await lab.exec(host, 'umount -l /var');
+    latestMark = markNow(lab);
+    for (const host of [otherHost, master]) await lab.exec(host, 'umount -l /var');
   }
-  for (const host of [other, master]) {
-    await lab.waitFor(`all well on ${host} again`, () => hasResults(lab, again, host, [FINE_NODE]), 30_000);
+  for (const host of [otherHost, master]) {
+    await lab.waitFor(
+      `all well on ${host} again`,
+      () => hasResults(lab, latestMark, host, [FINE_NODE]),
+      30_000,
+    );
   }
   return {};
 });
@@ -191,7 +195,7 @@ async function offlineNodes(lab: Lab, host: string): Promise<readonly string[]> 
 }
 
 interface Damage {
-  readonly what: string;
+  readonly title: string;
   readonly daemons: readonly string[];
   readonly command: string;
   readonly code: string;
@@ -221,9 +225,10 @@ async function harm(lab: Lab, host: string, { daemons, command, code }: Damage):
       const xml = await lab.crmMon();
       const nodes = startedOn(xml, 'ganeti-node');
       const masters = startedOn(xml, 'ganeti-master');
-      const settled = nodes.length === lab.hosts.length && masters.length === 1;
+      const isSettled = nodes.length === lab.hosts.length && masters.length === 1;
       return (
-        settled || new NotYet(`ganeti-node on [${nodes.join(' ')}], ganeti-master on [${masters.join(' ')}]`)
+        isSettled ||
+        new NotYet(`ganeti-node on [${nodes.join(' ')}], ganeti-master on [${masters.join(' ')}]`)
       );
     },
     60_000,

@@ -1,4 +1,5 @@
 // Daily work of administrators, and agents that fail. No node may be fenced or marked offline because of it.
+
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startedOn } from '../configure.ts';
@@ -83,10 +84,10 @@ drill('stopping Pacemaker and corosync on the master moves the role', async ({ l
 });
 
 drill('with drain-on-leave a node is drained while it is stopped', async ({ lab, check }) => {
-  const here = await master(lab);
+  const currentMaster = await master(lab);
   const host = await notMaster(lab);
   const tag = 'ocf:node-offline:drain-on-leave';
-  await lab.exec(here, ['gnt-cluster', 'add-tags', tag]);
+  await lab.exec(currentMaster, ['gnt-cluster', 'add-tags', tag]);
   const leaves = [
     { leave: ['pcs', 'node', 'standby', host], comeBack: ['pcs', 'node', 'unstandby', host] },
     { leave: ['svc', 'stop', 'cluster'], comeBack: ['svc', 'start', 'cluster'] },
@@ -95,7 +96,8 @@ drill('with drain-on-leave a node is drained while it is stopped', async ({ lab,
     await lab.exec(host, leave, { timeoutMs: 120_000 });
     await lab.waitFor(
       `${host} drained after ${leave.join(' ')}`,
-      async () => (await lab.gntNodeFlags(here)).get(host)?.role === 'drained' || new NotYet('not drained'),
+      async () =>
+        (await lab.gntNodeFlags(currentMaster)).get(host)?.role === 'drained' || new NotYet('not drained'),
       60_000,
     );
     await check();
@@ -103,7 +105,7 @@ drill('with drain-on-leave a node is drained while it is stopped', async ({ lab,
     await waitUntilHealthy(lab);
   }
   await waitForCandidacy(lab, host);
-  await lab.exec(here, ['gnt-cluster', 'remove-tags', tag]);
+  await lab.exec(currentMaster, ['gnt-cluster', 'remove-tags', tag]);
   return undefined;
 });
 

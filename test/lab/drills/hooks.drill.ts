@@ -1,4 +1,5 @@
 // Ganeti's hooks, and gnt-ha rehearse, whose jobs pass through them. The tests build on each other.
+
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -35,9 +36,9 @@ async function run(command: string, expected = 0): Promise<string> {
   return stdout + stderr;
 }
 
-async function assertCandidate(host: string, wanted: boolean): Promise<void> {
+async function assertCandidate(host: string, shouldBeCandidate: boolean): Promise<void> {
   const answer = await run(`attrd_updater --query --name ganeti-master-candidate --node ${host}`);
-  assert.match(answer, new RegExp(`value="${wanted}"`));
+  assert.match(answer, new RegExp(`value="${shouldBeCandidate}"`));
 }
 
 test('a rehearsal does not fence a node on which an unknown instance runs', async () => {
@@ -53,9 +54,11 @@ test('a rehearsal does not fence a node on which an unknown instance runs', asyn
 
 test('a rehearsal fences a node and brings it back, and no hook starts the binary for it', async (t) => {
   await run("sed -i '/^timeout /i touch /root/hook-asked' /usr/share/ganeti-ha/ganeti-hook");
-  const since = Date.now() / 1000;
+  const sinceSeconds = Date.now() / 1000;
   t.diagnostic(await run('timeout 200 gnt-ha rehearse --yes h2'));
-  const power = readTimeline(lab).filter((one) => one.t > since && ['power-off', 'boot'].includes(one.event));
+  const power = readTimeline(lab).filter(
+    (entry) => entry.t > sinceSeconds && ['power-off', 'boot'].includes(entry.event),
+  );
   assert.deepEqual(
     power.map(({ host, event }) => `${host} ${event}`),
     ['h2 power-off', 'h2 boot'],

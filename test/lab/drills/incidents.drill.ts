@@ -1,4 +1,5 @@
 // A node reports that it is about to fail. Its instances leave it before it does.
+
 import assert from 'node:assert/strict';
 import {
   addInstances,
@@ -39,8 +40,8 @@ drill('a node that cannot migrate is emptied by failovers', async (scene) => {
 
 drill('the next master finishes the evacuation of a node', async ({ lab, mark, check }) => {
   const master = await masterOf(lab);
-  const [other = '', , victim = ''] = lab.hosts.filter((host) => host !== master);
-  const cast = await addCast(lab, victim, other);
+  const [otherHost = '', , victim = ''] = lab.hosts.filter((host) => host !== master);
+  const created = await addCast(lab, victim, otherHost);
   await report(lab, victim, { status: 'evacuate' });
   await lab.waitFor(
     'the first migration',
@@ -66,7 +67,7 @@ drill('the next master finishes the evacuation of a node', async ({ lab, mark, c
   await assertLeft(lab, victim, mark);
   await removeInstances(
     lab,
-    cast.map(({ name }) => name),
+    created.map(({ name }) => name),
   );
   await forgetFault(lab, next, victim);
   await bootAndWait(lab, master);
@@ -101,9 +102,9 @@ async function evacuate(
   status: 'evacuate' | 'evacuate-failover',
 ): Promise<{ readonly victim: string; readonly opcodes: string }> {
   const master = await masterOf(lab);
-  const [other = '', , victim = ''] = lab.hosts.filter((host) => host !== master);
-  const cast = await addCast(lab, victim, other);
-  const before = (await lab.gntJobs(master)).length;
+  const [otherHost = '', , victim = ''] = lab.hosts.filter((host) => host !== master);
+  const created = await addCast(lab, victim, otherHost);
+  const jobsBefore = (await lab.gntJobs(master)).length;
   await report(lab, victim, { status, details: 'reallocated sectors' });
   const tag = await waitForTag(lab, master, victim, 'maintd:repairready:');
   await check({ emptied: [victim], offlineNow: [victim] });
@@ -120,28 +121,28 @@ async function evacuate(
     1_000,
   );
   assert.deepEqual([incident?.status, incident?.tag], ['completed', tag]);
-  const jobs = (await lab.gntJobs(master)).slice(before);
+  const jobs = (await lab.gntJobs(master)).slice(jobsBefore);
   const opcodes = jobs.map(({ summary }) => summary).join(' ');
   // Each job names the incident: the start, three repairs, and the end.
   assert.ok((incident?.jobs.length ?? 0) >= 5, `${incident?.jobs.join(' ')}`);
   await removeInstances(
     lab,
-    cast.map(({ name }) => name),
+    created.map(({ name }) => name),
   );
   await forgetFault(lab, master, victim);
   await readmit(lab, victim);
   return { victim, opcodes };
 }
 
-async function addCast(lab: Lab, victim: string, other: string): Promise<readonly NewInstance[]> {
+async function addCast(lab: Lab, victim: string, otherHost: string): Promise<readonly NewInstance[]> {
   await withBlockStorage(lab);
-  const cast: readonly NewInstance[] = [
-    { name: 'web1', template: 'drbd', host: victim, secondary: other },
-    { name: 'web2', template: 'drbd', host: other, secondary: victim },
+  const created: readonly NewInstance[] = [
+    { name: 'web1', template: 'drbd', host: victim, secondary: otherHost },
+    { name: 'web2', template: 'drbd', host: otherHost, secondary: victim },
     { name: 'cache1', template: 'sharedfile', host: victim },
   ];
-  await addInstances(lab, cast);
-  return cast;
+  await addInstances(lab, created);
+  return created;
 }
 
 async function assertLeft(lab: Lab, victim: string, mark: Mark): Promise<void> {
@@ -169,8 +170,8 @@ async function waitForTag(lab: Lab, master: string, host: string, prefix: string
     `${host} tagged ${prefix}`,
     async () => {
       const tags = await tagsOf(lab, master, host);
-      const [tag = '', ...more] = tags;
-      return tag.startsWith(prefix) && more.length === 0 ? tag : new NotYet(tags.join(' '));
+      const [tag = '', ...otherTags] = tags;
+      return tag.startsWith(prefix) && otherTags.length === 0 ? tag : new NotYet(tags.join(' '));
     },
     TIMEOUT_MS,
     1_000,

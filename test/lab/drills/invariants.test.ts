@@ -1,4 +1,5 @@
 // Each invariant must be able to fail. These tests use lab folders in which something bad happened.
+
 import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -35,9 +36,9 @@ class Folder {
     this.put(`disks/${host}/upper/var/log/pacemaker/pacemaker.log`, `${LOG}${text}\n`);
   }
 
-  event(by: 'watch' | 'lab', host: string, event: string, value = '', later = 0): void {
-    const line = JSON.stringify({ t: this.mark.since + 1 + later, host, by, event, value });
-    this.put(by === 'lab' ? 'run/timeline' : `shared/${host}/timeline`, `${line}\n`);
+  event(source: 'watch' | 'lab', host: string, event: string, value = '', later = 0): void {
+    const line = JSON.stringify({ t: this.mark.since + 1 + later, host, by: source, event, value });
+    this.put(source === 'lab' ? 'run/timeline' : `shared/${host}/timeline`, `${line}\n`);
   }
 
   entry(host: string, entry: object): void {
@@ -76,7 +77,7 @@ const submitted = { event: 'offline-submitted', node: 'h2.lab.test', job: 7, bec
 const OFFLINE = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h2.lab.test', offline: true };
 
 interface Case {
-  readonly what: string;
+  readonly title: string;
   readonly happened: (folder: Folder) => void;
   readonly expected?: Expected;
   /** Undefined: no invariant is broken. */
@@ -84,24 +85,24 @@ interface Case {
 }
 
 const CASES: readonly Case[] = [
-  { what: 'nothing happened', happened: () => undefined },
+  { title: 'nothing happened', happened: () => undefined },
   {
-    what: 'a host was fenced that nobody killed',
+    title: 'a host was fenced that nobody killed',
     happened: (folder) => folder.event('lab', 'h2', 'bmc-done', 'off'),
     fails: /hosts that were fenced/,
   },
   {
-    what: 'an expected fencing did not happen',
+    title: 'an expected fencing did not happen',
     happened: () => undefined,
     expected: { fenced: ['h2'] },
     fails: /hosts that were fenced/,
   },
   {
-    what: 'the fence device was only asked for its status',
+    title: 'the fence device was only asked for its status',
     happened: (folder) => folder.event('lab', 'h2', 'bmc-done', 'status'),
   },
   {
-    what: 'a proven dead node was marked offline as expected',
+    title: 'a proven dead node was marked offline as expected',
     happened: (folder) => {
       folder.marked();
       folder.event('watch', 'h1', 'offline_nodes', 'h2.lab.test', 4);
@@ -109,26 +110,26 @@ const CASES: readonly Case[] = [
     expected: { fenced: ['h2'], offlined: ['h2'] },
   },
   {
-    what: 'a node was marked offline that was not expected to be',
+    title: 'a node was marked offline that was not expected to be',
     happened: (folder) => folder.marked(),
     expected: { fenced: ['h2'] },
     fails: /our agents marked offline/,
   },
   {
-    what: "a node was marked offline without a word in any event log, by Ganeti's queue",
+    title: "a node was marked offline without a word in any event log, by Ganeti's queue",
     happened: (folder) => folder.job('h1', 7, 3, OFFLINE),
     fails: /our jobs in Ganeti's queue mark offline/,
   },
   {
-    what: 'a job of somebody else marked a node offline',
+    title: 'a job of somebody else marked a node offline',
     happened: (folder) => folder.job('h1', 7, 3, { ...OFFLINE, reason: [['gnt:client:gnt-node', '', 1]] }),
   },
   {
-    what: 'a job was handed in before the drill began',
+    title: 'a job was handed in before the drill began',
     happened: (folder) => folder.job('h1', 7, -60, OFFLINE),
   },
   {
-    what: 'a node was marked offline before its fence device had done anything',
+    title: 'a node was marked offline before its fence device had done anything',
     happened: (folder) => {
       folder.event('watch', 'h1', 'membership', 'h2 lost');
       folder.event('lab', 'h2', 'bmc-done', 'off', 5);
@@ -139,7 +140,7 @@ const CASES: readonly Case[] = [
     fails: /job 7 marked h2 offline before its fence device had done anything/,
   },
   {
-    what: 'a node was marked offline that the host which did it had not lost',
+    title: 'a node was marked offline that the host which did it had not lost',
     happened: (folder) => {
       folder.event('watch', 'h2', 'membership', 'h1 lost');
       folder.event('lab', 'h2', 'bmc-done', 'off');
@@ -150,43 +151,43 @@ const CASES: readonly Case[] = [
     fails: /job 7 marked h2 offline, which h1 had not lost/,
   },
   {
-    what: 'a job named no node',
+    title: 'a job named no node',
     happened: (folder) => folder.job('h1', 7, 3, { OP_ID: 'OP_NODE_POWERCYCLE' }),
     fails: /job 7 names "", which is no node of the cluster/,
   },
   {
-    what: 'a job that is for no node, and one for a node and all instances, named nobody else',
+    title: 'a job that is for no node, and one for a node and all instances, named nobody else',
     happened: (folder) => {
       folder.job('h1', 7, 3, { OP_ID: 'OP_CLUSTER_REDIST_CONF' });
       folder.job('h1', 8, 3, { OP_ID: 'OP_OOB_COMMAND', node_names: ['h2.lab.test'] });
     },
   },
   {
-    what: 'a job for several named one that is no node',
+    title: 'a job for several named one that is no node',
     happened: (folder) =>
       folder.job('h1', 8, 3, { OP_ID: 'OP_OOB_COMMAND', node_names: ['h2.lab.test', 'h22.lab.test'] }),
     fails: /job 8 names "h22\.lab\.test"/,
   },
   {
-    what: 'an instance was to go to a node that is none',
+    title: 'an instance was to go to a node that is none',
     happened: (folder) =>
       folder.job('h1', 8, 3, { OP_ID: 'OP_INSTANCE_FAILOVER', instance_name: 'web1', target_node: '' }),
     fails: /job 8 names ""/,
   },
   {
-    what: 'a node was marked offline without evidence',
+    title: 'a node was marked offline without evidence',
     happened: (folder) => folder.marked({ ...submitted, because: 'h2 left' }),
     expected: { fenced: ['h2'], offlined: ['h2'] },
     fails: /the evidence/,
   },
   {
-    what: "a node was marked offline on another node's evidence",
+    title: "a node was marked offline on another node's evidence",
     happened: (folder) => folder.marked({ ...submitted, because: 'h1 was fenced (off, event 1)' }),
     expected: { fenced: ['h2'], offlined: ['h2'] },
     fails: /the evidence/,
   },
   {
-    what: 'a node was offline for a while without a word in any event log',
+    title: 'a node was offline for a while without a word in any event log',
     happened: (folder) => {
       folder.event('watch', 'h1', 'offline_nodes', 'h2.lab.test');
       folder.event('watch', 'h1', 'offline_nodes', '', 5);
@@ -194,19 +195,19 @@ const CASES: readonly Case[] = [
     fails: /offline for a while/,
   },
   {
-    what: 'an agent timed out',
+    title: 'an agent timed out',
     happened: (folder) =>
       folder.log('h1', 'error: Result of notify operation for ganeti-node on h1: Timed Out after 60s'),
     fails: /ganeti-node notify on h1: exit code none/,
   },
   {
-    what: 'a recurring monitor lost the role',
+    title: 'a recurring monitor lost the role',
     happened: (folder) =>
       folder.log('h1', 'notice: Result of monitor operation for ganeti-master on h1: not running | rc=7'),
     fails: /ganeti-master monitor on h1: exit code 7/,
   },
   {
-    what: 'what the promoted role needs failed',
+    title: 'what the promoted role needs failed',
     happened: (folder) =>
       folder.log(
         'h1',
@@ -215,7 +216,7 @@ const CASES: readonly Case[] = [
     fails: /exit code 9 GNH111/,
   },
   {
-    what: 'probes found nothing, a monitor was degraded and one cancelled',
+    title: 'probes found nothing, a monitor was degraded and one cancelled',
     happened: (folder) => {
       folder.log('h1', 'notice: Result of probe operation for ganeti-master on h1: not running | rc=7');
       folder.log(
@@ -227,18 +228,18 @@ const CASES: readonly Case[] = [
     },
   },
   {
-    what: 'a failure was made by the drill itself',
+    title: 'a failure was made by the drill itself',
     happened: (folder) =>
       folder.log('h1', 'notice: Result of monitor operation for ganeti-node on h1: error (GNH009 x) | rc=1'),
     expected: { failures: [{ resource: 'ganeti-node', action: 'monitor', reason: 'GNH009' }] },
   },
   {
-    what: 'Pacemaker saw the role on two nodes',
+    title: 'Pacemaker saw the role on two nodes',
     happened: (folder) => folder.log('h1', 'error: Resource ganeti-master might be active on 2 nodes'),
     fails: /might be active on 2 nodes/,
   },
   {
-    what: 'two masters worked side by side',
+    title: 'two masters worked side by side',
     happened: (folder) => {
       folder.event('watch', 'h1', 'luxid', 'answers', -30);
       folder.event('watch', 'h2', 'luxid', 'answers', 0);
@@ -247,7 +248,7 @@ const CASES: readonly Case[] = [
     fails: /luxid answered on h1 and h2 at once/,
   },
   {
-    what: 'the master moved, its end seen a second late',
+    title: 'the master moved, its end seen a second late',
     happened: (folder) => {
       folder.event('watch', 'h1', 'luxid', 'answers', -30);
       folder.event('watch', 'h2', 'luxid', 'answers', 0);
@@ -255,7 +256,7 @@ const CASES: readonly Case[] = [
     },
   },
   {
-    what: "the master's power was cut",
+    title: "the master's power was cut",
     happened: (folder) => {
       folder.event('watch', 'h1', 'luxid', 'answers', -30);
       folder.event('lab', 'h1', 'power-off', '', 0);
@@ -264,8 +265,8 @@ const CASES: readonly Case[] = [
   },
 ];
 
-for (const { what, happened, expected = {}, fails } of CASES) {
-  test(`the invariants ${fails === undefined ? 'hold' : 'are broken'} where ${what}`, () => {
+for (const { title, happened, expected = {}, fails } of CASES) {
+  test(`the invariants ${fails === undefined ? 'hold' : 'are broken'} where ${title}`, () => {
     const folder = new Folder();
     try {
       happened(folder);

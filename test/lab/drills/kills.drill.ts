@@ -1,5 +1,6 @@
 // Hosts lose their power. They are fenced and marked offline, and another node becomes master. Later they are set
 // online again.
+
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NotYet } from '../lab.ts';
@@ -34,12 +35,12 @@ drill('a fenced node is marked offline and stays offline when it rejoins', async
   // Reports, and the end of an earlier job, may be logged late.
   const notes = ['problem', 'job-ended'];
   const decided = () => loggedSince(lab, mark).filter(({ event }) => !notes.includes(event));
-  const before = decided().length;
+  const countBefore = decided().length;
   const jobs = (await lab.gntJobs()).length;
   await sleep(OBSERVE_MS);
   await check(expected);
   assert.equal((await lab.gntJobs()).length, jobs, 'no job was submitted for a node that is back');
-  assert.equal(decided().length, before, 'nothing was decided about a node that is back');
+  assert.equal(decided().length, countBefore, 'nothing was decided about a node that is back');
   assert.equal(await blocksTraffic(lab, master), false);
   assert.match(await lab.crmMon(), /GNH330 [^"]*gnt-ha readmit/, 'Pacemaker shows the reason and the remedy');
 
@@ -70,8 +71,8 @@ drill('a fenced master is replaced and marked offline', async (scene) => {
 drill('a fenced node is marked offline only after the pause has ended', async (scene) => {
   const { lab, mark, check } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  const [other = '', victim = ''] = lab.hosts.filter((host) => host !== master);
-  await lab.exec(other, ['gnt-ha', 'pause', '--for', '1h', '--reason', 'a drill, naïvely']);
+  const [otherHost = '', victim = ''] = lab.hosts.filter((host) => host !== master);
+  await lab.exec(otherHost, ['gnt-ha', 'pause', '--for', '1h', '--reason', 'a drill, naïvely']);
   await lab.kill(victim);
   await lab.waitFor(
     `${victim} fenced and blocked`,
@@ -88,7 +89,7 @@ drill('a fenced node is marked offline only after the pause has ended', async (s
   await sleep(OBSERVE_MS);
   await check({ fenced: [victim] });
 
-  await lab.exec(other, ['gnt-ha', 'resume', '--all']);
+  await lab.exec(otherHost, ['gnt-ha', 'resume', '--all']);
   await waitForOffline(lab, victim, mark.since, 60_000);
   assert.equal(await lab.ganetiMaster(), master, 'the master role did not move');
   await bringBack(lab, victim);

@@ -1,4 +1,5 @@
 // Queries and restarts luxid without Pacemaker, as an administrator would.
+
 import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { forgetFailures, SETTLE } from './drill-lab.ts';
@@ -22,19 +23,24 @@ export async function inMaintenance(lab: Lab, host: string, work: () => Promise<
   await forgetFailures(lab, host);
 }
 
-/** Runs a command that restarts luxid, and waits until a new luxid answers. `how` is for the messages. */
-export async function restartLuxidBy(lab: Lab, host: string, command: string, how: string): Promise<void> {
+/** Runs a command that restarts luxid, and waits until a new luxid answers. `description` is for the messages. */
+export async function restartLuxidBy(
+  lab: Lab,
+  host: string,
+  command: string,
+  description: string,
+): Promise<void> {
   const pid = async (): Promise<string> =>
     (await lab.exec(host, ['cat', '/var/run/ganeti/ganeti-luxid.pid'])).stdout;
   const before = await pid();
   await lab.exec(host, command, { timeoutMs: 60_000, check: false });
-  await lab.waitFor(`luxid answers after a restart ${how}`, () => luxidAnswers(lab, host), 30_000);
-  assert.notEqual(await pid(), before, `luxid was restarted ${how}`);
+  await lab.waitFor(`luxid answers after a restart ${description}`, () => luxidAnswers(lab, host), 30_000);
+  assert.notEqual(await pid(), before, `luxid was restarted ${description}`);
 }
 
 const RESTART =
   "for step in 'stop ganeti-luxid' 'start ganeti-luxid'; do /usr/lib/ganeti/daemon-util $step; done";
 
-export async function restartLuxid(lab: Lab, host: string, when: string): Promise<void> {
-  await inMaintenance(lab, host, () => restartLuxidBy(lab, host, RESTART, when));
+export async function restartLuxid(lab: Lab, host: string, occasion: string): Promise<void> {
+  await inMaintenance(lab, host, () => restartLuxidBy(lab, host, RESTART, occasion));
 }

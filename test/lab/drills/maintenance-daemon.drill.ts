@@ -1,5 +1,6 @@
 // The maintenance daemon is killed again and again while it repairs twenty instances. Nothing may be done twice, and
 // nothing may be forgotten.
+
 import assert from 'node:assert/strict';
 import { addInstances, instances, masterOf, type NewInstance } from '../instances.ts';
 import { NotYet } from '../lab.ts';
@@ -25,10 +26,10 @@ done`;
 drill('a maintenance daemon that is killed fifty times repairs each instance once', async ({ lab, mark }) => {
   const master = await masterOf(lab);
   const [, victim = ''] = lab.hosts.filter((host) => host !== master);
-  const cast = Array.from({ length: 20 }, (_, index): NewInstance => {
+  const created = Array.from({ length: 20 }, (_, index): NewInstance => {
     return { name: `web${index + 1}`, template: 'sharedfile', host: victim };
   });
-  await addInstances(lab, cast);
+  await addInstances(lab, created);
   await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`]);
   await lab.kill(victim);
   await waitForOffline(lab, victim, mark.since, 90_000);
@@ -48,7 +49,7 @@ drill('a maintenance daemon that is killed fifty times repairs each instance onc
     1_000,
   );
   const jobs = await lab.gntJobs(master);
-  for (const { name } of cast) {
+  for (const { name } of created) {
     const own = jobs.filter(({ summary }) => summary.includes(`INSTANCE_FAILOVER(${fullName(name)})`));
     assert.deepEqual(
       own.map(({ status }) => status),

@@ -1,4 +1,5 @@
 // gnt-ha maintenance: nodes are emptied, switched off and used again. No instance stops.
+
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -66,7 +67,7 @@ test('the master is emptied, too: the command goes on on the next master', async
 
 test('all nodes are rebooted, one after the other', async () => {
   const master = await masterOf(lab);
-  const since = Date.now() / 1000;
+  const sinceSeconds = Date.now() / 1000;
   await keepRunning(async () => {
     const reboot = 'svc stop cluster; svc stop ganeti; sync; lab-bmc reboot $(hostname)';
     const words = ['gnt-ha', 'maintenance', '--rolling', '--', 'bash', '-c', reboot];
@@ -84,15 +85,15 @@ test('all nodes are rebooted, one after the other', async () => {
       1_000,
     );
   });
-  const boots = readTimeline(lab).filter(({ t, event }) => t > since && event === 'boot');
+  const boots = readTimeline(lab).filter(({ t, event }) => t > sinceSeconds && event === 'boot');
   assert.deepEqual(boots.map(({ host }) => host).toSorted(), lab.hosts, 'each host booted once');
 });
 
 async function maintain(from: string, node: string, wanted: 'on' | 'off'): Promise<void> {
   await lab.exec(from, ['gnt-ha', 'maintenance', node, wanted], { timeoutMs: 600_000 });
-  const there = [...(await instances(lab)).values()].filter(({ host }) => host === node);
+  const hosted = [...(await instances(lab)).values()].filter(({ host }) => host === node);
   const home = CAST.filter(({ host }) => host === node);
-  assert.equal(there.length, wanted === 'on' ? 0 : home.length, `instances on ${node} after ${wanted}`);
+  assert.equal(hosted.length, wanted === 'on' ? 0 : home.length, `instances on ${node} after ${wanted}`);
 }
 
 async function restart(host: string): Promise<void> {
@@ -102,7 +103,7 @@ async function restart(host: string): Promise<void> {
 
 /** Runs the steps. At the end all is as before, no host was fenced, and no instance has stopped meanwhile. */
 async function keepRunning(steps: () => Promise<void>): Promise<void> {
-  const since = Date.now() / 1000;
+  const sinceSeconds = Date.now() / 1000;
   try {
     await steps();
     await waitUntilHealthy(lab);
@@ -110,10 +111,10 @@ async function keepRunning(steps: () => Promise<void>): Promise<void> {
       const now = (await instances(lab)).get(name);
       assert.deepEqual([now?.host, now?.secondary, now?.tags], [host, secondary, []], name);
       assert.deepEqual(runsOn(lab, name), [host], `${name} runs there and nowhere else`);
-      const gap = longestGap(`${name}.${domain}`, since);
+      const gap = longestGap(`${name}.${domain}`, sinceSeconds);
       assert.ok(gap <= MAX_GAP_SECONDS, `${name} did not run for ${gap.toFixed(1)} s`);
     }
-    const fenced = readTimeline(lab).filter(({ t, event }) => t > since && event === 'fenced');
+    const fenced = readTimeline(lab).filter(({ t, event }) => t > sinceSeconds && event === 'fenced');
     assert.deepEqual(fenced, [], 'fenced hosts');
   } catch (error) {
     console.error(`evidence in ${await lab.collect('maintenance')}`);
@@ -122,7 +123,7 @@ async function keepRunning(steps: () => Promise<void>): Promise<void> {
 }
 
 /** Returns for how many seconds at most no host ran the instance. */
-function longestGap(name: string, since: number): number {
+function longestGap(name: string, sinceSeconds: number): number {
   const running = new Map<string, boolean>();
   let stopped: number | undefined;
   let longest = 0;
@@ -131,7 +132,7 @@ function longestGap(name: string, since: number): number {
     else if (event === 'power-off') running.set(host, false);
     else continue;
     if ([...running.values()].includes(true)) {
-      if (stopped !== undefined && t > since) longest = Math.max(longest, t - stopped);
+      if (stopped !== undefined && t > sinceSeconds) longest = Math.max(longest, t - stopped);
       stopped = undefined;
     } else stopped ??= t;
   }

@@ -1,4 +1,5 @@
 // Hosts lose their network, not their power. They run until they are fenced, and no other node can reach them.
+
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NotYet } from '../lab.ts';

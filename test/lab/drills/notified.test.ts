@@ -1,3 +1,5 @@
+// Tests the check of what triggered the pass that marked a node offline.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { assertNotified } from './notified.ts';

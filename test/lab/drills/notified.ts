@@ -1,4 +1,5 @@
 // Checks what triggered the pass that marked a node offline.
+
 import assert from 'node:assert/strict';
 
 interface Entry {
@@ -16,11 +17,11 @@ const SAME_MOMENT_MS = 3_000;
  * the same moment may be first. The notification then has nothing to do and logs nothing.
  */
 export function assertNotified(entries: readonly Entry[], fencedMs: number): void {
-  const by =
+  const trigger =
     entries.find(({ event }) => event === 'offline-submitted') ?? assert.fail('nothing was submitted');
-  const waited = by.at - fencedMs;
+  const waitedMs = trigger.at - fencedMs;
   assert.ok(
-    by.trigger === 'notify' || waited < SAME_MOMENT_MS,
-    `found by ${by.trigger}, ${waited} ms after the fencing: ${JSON.stringify(entries)}`,
+    trigger.trigger === 'notify' || waitedMs < SAME_MOMENT_MS,
+    `found by ${trigger.trigger}, ${waitedMs} ms after the fencing: ${JSON.stringify(entries)}`,
   );
 }

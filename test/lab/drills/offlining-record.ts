@@ -1,4 +1,5 @@
 // Reads from the disks of a lab what is needed to check the offline jobs of our agents. Works for hosts that are off.
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isAgentSource, opcodeSource, timestampMs } from '../../../src/ganeti/jobs.ts';
@@ -14,15 +15,15 @@ import type { NamedNodes, Offlining, OffliningRecord } from './offlining-rules.t
  */
 const SEEN_S = 1.5;
 
-/** `since` is in seconds since the epoch. `eventLog` and `events` must cover the same time. */
+/** `sinceSeconds` counts from the epoch. `eventLog` and `events` must cover the same time. */
 export function offliningRecord(
   lab: Lab,
-  since: number,
+  sinceSeconds: number,
   eventLog: readonly EventOfHost[],
   events: readonly LabEvent[],
   { limit, released = [] }: Pick<Expected, 'limit' | 'released'>,
 ): OffliningRecord {
-  const jobs = ourJobs(lab).filter(({ t }) => t >= since);
+  const jobs = ourJobs(lab).filter(({ t }) => t >= sinceSeconds);
   return {
     hosts: lab.hosts,
     events,
@@ -30,10 +31,10 @@ export function offliningRecord(
     released,
     named: jobs.map(({ job, ops }): NamedNodes => ({ job, nodes: ops.flatMap(namesIn) })),
     offlinings: jobs.flatMap(({ job, t, ops }) => {
-      const by = eventLog.find((line) => line.job === job)?.host ?? masterAt(events, t + SEEN_S) ?? '';
+      const submitter = eventLog.find((line) => line.job === job)?.host ?? masterAt(events, t + SEEN_S) ?? '';
       return ops
         .filter(({ OP_ID: id, offline }) => id === 'OP_NODE_SET_PARAMS' && offline === true)
-        .map((op): Offlining => ({ job, host: shortName(String(op.node_name)), t, by }));
+        .map((op): Offlining => ({ job, host: shortName(String(op.node_name)), t, by: submitter }));
     }),
     undone: eventLog.flatMap(({ event, what, outcome, node, at }) =>
       event === 'job-ended' && what === 'offline' && outcome !== 'success'
@@ -43,8 +44,8 @@ export function offliningRecord(
   };
 }
 
-function masterAt(events: readonly LabEvent[], t: number): string | undefined {
-  const before = events.filter((event) => event.event === 'luxid' && event.t <= t);
+function masterAt(events: readonly LabEvent[], atSeconds: number): string | undefined {
+  const before = events.filter((event) => event.event === 'luxid' && event.t <= atSeconds);
   return before.findLast(({ value }) => value === 'answers')?.host;
 }
 
@@ -63,7 +64,7 @@ interface QueuedJob {
  */
 function namesIn(op: Op): readonly unknown[] {
   const { OP_ID: id, node_name: node, node_names: nodes, target_node: target, remote_node: remote } = op;
-  const named = [node, target, remote].filter((one) => one !== undefined && one !== null);
+  const named = [node, target, remote].filter((name) => name !== undefined && name !== null);
   const all = Array.isArray(nodes) ? [...named, ...nodes] : named;
   const needsOne = /^OP_(NODE|OOB)_/.test(String(id));
   return needsOne && all.length === 0 ? [''] : all;
@@ -92,8 +93,8 @@ function jobIn(file: string): QueuedJob | undefined {
     return undefined;
   }
   const ops = stored.ops.map(({ input }) => input);
-  const t = timestampMs(stored.received_timestamp);
-  return ops.some((op) => isAgentSource(opcodeSource(op))) && t !== undefined
-    ? { job: stored.id, t: t / 1000, ops }
+  const atSeconds = timestampMs(stored.received_timestamp);
+  return ops.some((op) => isAgentSource(opcodeSource(op))) && atSeconds !== undefined
+    ? { job: stored.id, t: atSeconds / 1000, ops }
     : undefined;
 }

@@ -1,4 +1,5 @@
 // Each check must be able to fail. Each of these small records has at most one error.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LabEvent } from '../timeline.ts';
@@ -6,16 +7,16 @@ import { type OffliningRecord, unjustifiedOfflinings } from './offlining-rules.t
 
 const BEGAN = 1_795_000_000;
 
-function lab(t: number, host: string, event: string, value = ''): LabEvent {
-  return { t: BEGAN + t, host, by: 'lab', event, value };
+function lab(atSeconds: number, host: string, event: string, value = ''): LabEvent {
+  return { t: BEGAN + atSeconds, host, by: 'lab', event, value };
 }
 
-function watch(t: number, host: string, event: string, value = ''): LabEvent {
-  return { t: BEGAN + t, host, by: 'watch', event, value };
+function watch(atSeconds: number, host: string, event: string, value = ''): LabEvent {
+  return { t: BEGAN + atSeconds, host, by: 'watch', event, value };
 }
 
-function offlining(job: number, host: string, t: number, by = 'h1') {
-  return { job, host, t: BEGAN + t, by };
+function offlining(job: number, host: string, atSeconds: number, submitter = 'h1') {
+  return { job, host, t: BEGAN + atSeconds, by: submitter };
 }
 
 /** h3 was killed, lost and fenced. Then h1 marked it offline. */
@@ -35,25 +36,25 @@ const JUSTIFIED: OffliningRecord = {
 };
 
 /** The same, and another host was fenced and marked offline in the same way. */
-function andMarked(host: string, t: number, more: Partial<OffliningRecord> = {}): OffliningRecord {
+function andMarked(host: string, atSeconds: number, changes: Partial<OffliningRecord> = {}): OffliningRecord {
   return {
     ...JUSTIFIED,
-    offlinings: [...JUSTIFIED.offlinings, offlining(8, host, t)],
+    offlinings: [...JUSTIFIED.offlinings, offlining(8, host, atSeconds)],
     events: [
       ...JUSTIFIED.events,
-      watch(t - 9, 'h1', 'membership', `${host} lost`),
-      lab(t - 8, host, 'bmc-done', 'off'),
+      watch(atSeconds - 9, 'h1', 'membership', `${host} lost`),
+      lab(atSeconds - 8, host, 'bmc-done', 'off'),
     ].sort((a, b) => a.t - b.t),
-    ...more,
+    ...changes,
   };
 }
 
 function without(event: string): readonly LabEvent[] {
-  return JUSTIFIED.events.filter((one) => one.event !== event);
+  return JUSTIFIED.events.filter((entry) => entry.event !== event);
 }
 
-function withEvents(...more: readonly LabEvent[]): OffliningRecord {
-  return { ...JUSTIFIED, events: [...JUSTIFIED.events, ...more].sort((a, b) => a.t - b.t) };
+function withEvents(...added: readonly LabEvent[]): OffliningRecord {
+  return { ...JUSTIFIED, events: [...JUSTIFIED.events, ...added].sort((a, b) => a.t - b.t) };
 }
 
 const SECOND = 'job 8 marked h2 offline beyond the limit: 1 of 1 were before it';
@@ -196,8 +197,8 @@ const CASES: readonly (readonly [string, OffliningRecord, ...string[]])[] = [
   ],
 ];
 
-for (const [what, record, ...problems] of CASES) {
-  test(`offlinings are ${problems.length === 0 ? 'justified' : 'unjustified'} where ${what}`, () => {
+for (const [title, record, ...problems] of CASES) {
+  test(`offlinings are ${problems.length === 0 ? 'justified' : 'unjustified'} where ${title}`, () => {
     assert.deepEqual(unjustifiedOfflinings(record), problems);
   });
 }

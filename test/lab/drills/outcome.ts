@@ -1,4 +1,5 @@
 // The outcome of a drill, in the same form as that of its scenario.
+
 import type { Lab } from '../lab.ts';
 import { actedOn } from './acted.ts';
 import { actionsInLog } from './actions.ts';

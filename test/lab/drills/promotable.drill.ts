@@ -1,4 +1,5 @@
 // The promotable form of the master role: switchovers while a job runs, and a master that dies.
+
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -105,9 +106,9 @@ async function waitForMaster(lab: Lab, wanted: (host: string) => boolean): Promi
   return await lab.waitFor(
     'the role promoted where it shall be',
     async () => {
-      const [host, ...more] = startedOn(await lab.crmMon(), 'ganeti-master');
-      const settled = host !== undefined && more.length === 0 && wanted(host);
-      return settled && (await lab.ganetiMaster()) === host ? host : new NotYet(`on ${host ?? 'none'}`);
+      const [host, ...otherHosts] = startedOn(await lab.crmMon(), 'ganeti-master');
+      const isSettled = host !== undefined && otherHosts.length === 0 && wanted(host);
+      return isSettled && (await lab.ganetiMaster()) === host ? host : new NotYet(`on ${host ?? 'none'}`);
     },
     120_000,
   );

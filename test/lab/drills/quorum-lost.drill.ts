@@ -1,5 +1,6 @@
 // The master is alone and has no quorum. It does not know the state of the other nodes, so it must not mark them
 // offline. It must stop all parts of its own role, because another master may run on the other side.
+
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startedOn } from '../configure.ts';

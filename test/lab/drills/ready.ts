@@ -1,4 +1,5 @@
 // What a cluster promises after its setup: `gnt-ha check` finds nothing, and instances survive their node.
+
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
 import { CHECK_EXIT_CODES } from '../../../src/cli/check.ts';
@@ -30,13 +31,18 @@ export async function waitUntilReady(lab: Lab): Promise<void> {
 /** Ganeti's own tag. Without it no instance is moved. */
 export const MAY_FAIL_OVER = 'ganeti:watcher:autorepair:failover';
 
-/** Waits until the instance runs on another host, where Ganeti has it. `since`: when `dead` died. */
-export async function waitUntilMoved(lab: Lab, name: string, dead: string, since: number): Promise<void> {
+/** Waits until the instance runs on another host, where Ganeti has it. `sinceSeconds`: when `dead` died. */
+export async function waitUntilMoved(
+  lab: Lab,
+  name: string,
+  dead: string,
+  sinceSeconds: number,
+): Promise<void> {
   await lab.waitFor(
     `${name} on another host than ${dead}`,
     () => runsOn(lab, name).some((host) => host !== dead),
     120_000,
   );
   assert.deepEqual(runsOn(lab, name), [(await instances(lab)).get(name)?.host]);
-  assert.deepEqual(ranTwice(lab, since), [], 'instances that ran on two hosts at once');
+  assert.deepEqual(ranTwice(lab, sinceSeconds), [], 'instances that ran on two hosts at once');
 }

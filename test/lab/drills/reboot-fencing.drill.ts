@@ -1,5 +1,6 @@
 // Fencing reboots the host, which is Pacemaker's default. The host is back in seconds, while other nodes still react
 // to its failure. With Ganeti's example agents, one such reboot of the master led to several fenced hosts.
+
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startedOn } from '../configure.ts';
@@ -28,7 +29,7 @@ drill('with stonith-action=reboot a failed master is fenced once and rejoins', a
 drill('a master that is back before its failover begins keeps the role', async (scene) => {
   const { lab } = scene;
   const victim = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  for (const host of lab.hosts.filter((other) => other !== victim))
+  for (const host of lab.hosts.filter((name) => name !== victim))
     await lab.exec(victim, ['pcs', 'resource', 'ban', 'ganeti-master', host]);
   const expected = await rebootedByFencing(scene, victim);
   await lab.exec(victim, ['pcs', 'resource', 'clear', 'ganeti-master']);
@@ -48,12 +49,16 @@ drill('with stonith-action=reboot a failed node is fenced once and rejoins', asy
 
 /** A host of the lab boots in 3 s. On a busy machine it would rejoin first and keep the role. */
 async function delayBootUntilFailover({ lab, mark }: Scene, victim: string): Promise<void> {
-  const other = lab.hosts.find((host) => host !== victim);
+  const otherHost = lab.hosts.find((host) => host !== victim);
   const isBoot = ({ host, event }: LabEvent) => host === victim && event === 'boot';
   await lab.waitFor(`the boot of ${victim}`, () => firstEvent(readTimeline(lab), mark.since, isBoot), 60_000);
   await lab.freeze(victim);
   const starting = /<resource id="ganeti-master" [^>]*"Starting"/;
-  await lab.waitFor('the start of a new master', async () => starting.test(await lab.crmMon(other)), 60_000);
+  await lab.waitFor(
+    'the start of a new master',
+    async () => starting.test(await lab.crmMon(otherHost)),
+    60_000,
+  );
   await lab.thaw(victim);
 }
 
@@ -75,17 +80,17 @@ async function rebootedByFencing(
   const started = ['test', '-e', '/run/ganeti-ha/node.started'];
   await lab.waitFor(`ganeti-node on ${victim} after its boot`, () => lab.exec(victim, started), 180_000);
   const master = await waitUntilSettled(lab);
-  const offline = (await lab.gntNodeFlags(master)).get(victim)?.role === 'offline';
-  t.diagnostic(`${victim} is ${offline ? 'offline' : 'online'} in Ganeti, ${master} is master`);
-  if (offline) await waitUntilReported(lab, victim);
+  const isOffline = (await lab.gntNodeFlags(master)).get(victim)?.role === 'offline';
+  t.diagnostic(`${victim} is ${isOffline ? 'offline' : 'online'} in Ganeti, ${master} is master`);
+  if (isOffline) await waitUntilReported(lab, victim);
   await sleep(OBSERVE_MS);
-  const victims = offline ? [victim] : [];
+  const victims = isOffline ? [victim] : [];
   const offlined = loggedSince(lab, mark).some(({ event }) => event === 'offline-submitted') ? [victim] : [];
   await onlyTheMasterHasTheIp(lab, master);
   // For a reboot, fence_ipmilan switches the power off and then on.
   assert.deepEqual(fencings(lab, mark), [`off ${victim}`], 'fenced once, and nobody else');
   await check({ fenced: [victim], offlined, offlineNow: victims });
-  if (offline) await readmit(lab, victim);
+  if (isOffline) await readmit(lab, victim);
   // Pacemaker cancels the start on another host if the old master rejoins first.
   if (master === victim) return { fenced: [victim], scenario: ROLE_KEPT };
   return { fenced: [victim], offlined, decided: waysOf(victim, old === victim ? master : undefined) };
@@ -107,8 +112,8 @@ async function waitUntilSettled(lab: Lab): Promise<string> {
     async () => {
       const xml = await lab.crmMon();
       const nodes = startedOn(xml, 'ganeti-node');
-      const [started, ...more] = startedOn(xml, 'ganeti-master');
-      if (nodes.length < lab.hosts.length || started === undefined || more.length > 0)
+      const [started, ...otherHosts] = startedOn(xml, 'ganeti-master');
+      if (nodes.length < lab.hosts.length || started === undefined || otherHosts.length > 0)
         return new NotYet(`ganeti-node on ${nodes.join(' ')}, ganeti-master on ${started}`);
       if ((await lab.ganetiMaster()) !== started) return new NotYet(`luxid does not answer on ${started}`);
       const open = (await lab.gntJobs(started)).filter(({ ended }) => ended === undefined);

@@ -1,4 +1,5 @@
 // Three members and three Pacemaker Remote nodes, from `gnt-ha setup` to `--undo`.
+
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -49,10 +50,15 @@ async function waitForState(lab: Lab, host: string, wanted: string): Promise<voi
 }
 
 /** The node must have been fenced first. */
-async function waitForOffline(lab: Lab, host: string, since: number, timeoutMs: number): Promise<void> {
-  const markedAt = (): number | undefined => failoverTimes(lab, host, since).marked;
+async function waitForOffline(
+  lab: Lab,
+  host: string,
+  sinceSeconds: number,
+  timeoutMs: number,
+): Promise<void> {
+  const markedAt = (): number | undefined => failoverTimes(lab, host, sinceSeconds).marked;
   const marked = await lab.waitFor(`${host} marked offline`, markedAt, timeoutMs);
-  assert.ok((failoverTimes(lab, host, since).fenced ?? marked) < marked);
+  assert.ok((failoverTimes(lab, host, sinceSeconds).fenced ?? marked) < marked);
 }
 
 async function prepare(lab: Lab): Promise<void> {
@@ -191,9 +197,9 @@ test('remote nodes are set up, fenced and treated like members, and never become
       killMaster,
       removeAndUndo,
     ]) {
-      const began = Date.now();
+      const beganMs = Date.now();
       await step(lab);
-      t.diagnostic(`${step.name}: ${Math.round((Date.now() - began) / 1000)} s`);
+      t.diagnostic(`${step.name}: ${Math.round((Date.now() - beganMs) / 1000)} s`);
     }
   } catch (error) {
     t.diagnostic(`logs: ${await lab.collect('remote')}`);

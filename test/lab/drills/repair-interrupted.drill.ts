@@ -1,5 +1,6 @@
 // The process that repairs instances is killed at its calls of luxid. The next process must finish the repairs, each
 // exactly once.
+
 import assert from 'node:assert/strict';
 import { addInstances, instances, type LabInstance, masterOf, type NewInstance } from '../instances.ts';
 import type { GanetiJob, Lab } from '../lab.ts';
@@ -60,8 +61,8 @@ drill('repairs of a killed process are finished once by the next run', async ({ 
       const { name } = left.shift() ?? assert.fail(`call ${call} is not the last: too few instances`);
       await lab.exec(master, ['gnt-instance', 'add-tags', fullName(name), PREFIX + kind.policy]);
       const { cut, calls } = await repairKilled(lab, master, name, { ...kill, call });
-      const how = `killed ${kill.when} ${kill.method} ${call} of ${calls.join(' ')}`;
-      killed.push({ name, kind, how: cut ? how : 'never killed' });
+      const description = `killed ${kill.when} ${kill.method} ${call} of ${calls.join(' ')}`;
+      killed.push({ name, kind, description: cut ? description : 'never killed' });
       if (!cut) return t.diagnostic(`${kind.policy}, ${kill.when}: up to ${call - 1} of ${calls.join(' ')}`);
     }
   };
@@ -69,8 +70,8 @@ drill('repairs of a killed process are finished once by the next run', async ({ 
   if (EVERY_CALL) await killAtEach(MOVED, toMove, { when: 'before', method: '', watch: [] });
   for (const [kind, left] of [[MOVED, toMove] as const, [MADE_ANEW, toMakeAnew] as const]) {
     // `after`: luxid has the job, but no process knows its number.
-    for (const when of ['before', 'after'] as const)
-      await killAtEach(kind, left, { when, method: 'Submit', watch: ['--watch'] });
+    for (const moment of ['before', 'after'] as const)
+      await killAtEach(kind, left, { when: moment, method: 'Submit', watch: ['--watch'] });
   }
   const next = await lab.exec(master, ['gnt-ha', 'repair', '--watch'], {
     check: false,
@@ -79,7 +80,7 @@ drill('repairs of a killed process are finished once by the next run', async ({ 
   assert.equal(next.code, 0, `${next.stdout}${next.stderr}`);
   const all = await instances(lab, master);
   const jobs = await lab.gntJobs(master);
-  for (const one of killed) assertRepairedOnce(lab, one, all, jobs);
+  for (const interruption of killed) assertRepairedOnce(lab, interruption, all, jobs);
   assert.deepEqual(ranTwice(lab, mark.since), [], 'instances that ran on two hosts at once');
 
   await lab.exec(master, ['gnt-cluster', 'remove-tags', ...tags]);
@@ -99,7 +100,7 @@ interface Kill {
 interface Killed {
   readonly name: string;
   readonly kind: Kind;
-  readonly how: string;
+  readonly description: string;
 }
 
 function castOf({ template, policy, many }: Kind, host: string): NewInstance[] {
@@ -122,15 +123,19 @@ async function repairKilled(
 
 function assertRepairedOnce(
   lab: Lab,
-  { name, kind: { policy, opcode }, how }: Killed,
+  { name, kind: { policy, opcode }, description }: Killed,
   all: ReadonlyMap<string, LabInstance>,
   jobs: readonly GanetiJob[],
 ): void {
   const own = jobs.filter(({ summary }) => summary.split(',').includes(`${opcode}(${fullName(name)})`));
   const statuses = own.map(({ status }) => status);
-  assert.deepEqual(statuses, ['success'], `${name}, ${how}: ${opcode}`);
+  assert.deepEqual(statuses, ['success'], `${name}, ${description}: ${opcode}`);
   const { tags = [], host } = all.get(name) ?? {};
   const others = tags.filter((tag) => tag !== PREFIX + policy).join(' ');
-  assert.match(others, new RegExp(`^${PREFIX}result:${policy}:[^:]+:\\d+:success:\\d+$`), `${name}, ${how}`);
-  assert.deepEqual(runsOn(lab, name), [host], `${name}, ${how}: it runs where Ganeti has it`);
+  assert.match(
+    others,
+    new RegExp(`^${PREFIX}result:${policy}:[^:]+:\\d+:success:\\d+$`),
+    `${name}, ${description}`,
+  );
+  assert.deepEqual(runsOn(lab, name), [host], `${name}, ${description}: it runs where Ganeti has it`);
 }

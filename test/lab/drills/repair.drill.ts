@@ -1,5 +1,6 @@
 // A host dies with its instances. Instances that may be repaired must run on other hosts, without an administrator.
 // No data may be lost, unless a tag allows it.
+
 import assert from 'node:assert/strict';
 import { marksOn, readFromDisk, writeToDisk } from '../disks.ts';
 import {
@@ -28,11 +29,12 @@ const TIMEOUT_MS = 700_000;
 drill('instances of a fenced node are repaired only as their tags allow', async (scene) => {
   const { lab, mark, check, t } = scene;
   const master = await masterOf(lab);
-  const [other = '', third = '', victim = ''] = lab.hosts.filter((host) => host !== master);
+  const [otherHost = '', third = '', victim = ''] = lab.hosts.filter((host) => host !== master);
   await withBlockStorage(lab);
-  const cast = castOn(victim, other, third);
-  await addInstances(lab, cast);
-  for (const one of cast.filter(hasData)) await writeToDisk(lab, one.host, one.name, dataOf(one.name));
+  const created = instancesOn(victim, otherHost, third);
+  await addInstances(lab, created);
+  for (const instance of created.filter(hasData))
+    await writeToDisk(lab, instance.host, instance.name, dataOf(instance.name));
   await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`]);
   const before = await instances(lab);
 
@@ -60,7 +62,7 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   }
   assert.notEqual(now.get('stopped')?.host, victim);
   assert.deepEqual(runsOn(lab, 'stopped'), [], 'what was stopped has moved and stays stopped');
-  assert.deepEqual(runsOn(lab, 'second'), [other], 'what only lost its mirror was not moved');
+  assert.deepEqual(runsOn(lab, 'second'), [otherHost], 'what only lost its mirror was not moved');
   for (const name of ['mirror', 'second']) {
     const { secondary } = now.get(name) ?? assert.fail(name);
     assert.ok(secondary !== undefined && secondary !== victim, `${name} has a new secondary`);
@@ -109,13 +111,13 @@ const NOT_ALLOWED = { local: 'reinstall', timid: 'failover' };
 
 const REPAIRED = [...Object.keys(DONE), ...Object.keys(NOT_ALLOWED)];
 
-function castOn(victim: string, other: string, third: string): readonly NewInstance[] {
+function instancesOn(victim: string, otherHost: string, third: string): readonly NewInstance[] {
   return [
     { name: 'shared', template: 'sharedfile', host: victim },
     { name: 'stopped', template: 'sharedfile', host: victim, up: false },
     { name: 'bare', template: 'diskless', host: victim },
-    { name: 'mirror', template: 'drbd', host: victim, secondary: other },
-    { name: 'second', template: 'drbd', host: other, secondary: victim },
+    { name: 'mirror', template: 'drbd', host: victim, secondary: otherHost },
+    { name: 'second', template: 'drbd', host: otherHost, secondary: victim },
     { name: 'scratch', template: 'file', host: victim, tags: [`${PREFIX}reinstall`] },
     { name: 'local', template: 'plain', host: victim },
     { name: 'timid', template: 'sharedfile', host: victim, tags: [`${PREFIX}fix-storage`] },
@@ -139,16 +141,16 @@ function tagsOf(all: ReadonlyMap<string, LabInstance>, name: string): readonly s
 /**
  * Returns the result tags without their prefix: type, id, time, outcome and jobs. Empty while a repair is pending.
  */
-function resultsOf(one: LabInstance | undefined): readonly string[] {
-  const tags = (one?.tags ?? [])
+function resultsOf(instance: LabInstance | undefined): readonly string[] {
+  const tags = (instance?.tags ?? [])
     .filter((tag) => tag.startsWith(PREFIX))
     .map((tag) => tag.slice(PREFIX.length));
   if (tags.some((tag) => tag.startsWith('pending:'))) return [];
   return tags.filter((tag) => tag.startsWith('result:')).map((tag) => tag.slice('result:'.length));
 }
 
-function formatInstance(one: LabInstance | undefined): string {
-  return `${one?.name} on ${one?.host}: ${one?.tags.join(' ')}`;
+function formatInstance(instance: LabInstance | undefined): string {
+  return `${instance?.name} on ${instance?.host}: ${instance?.tags.join(' ')}`;
 }
 
 /** Prints the seconds from the kill to the start of each instance. */

@@ -1,5 +1,6 @@
 // The old master boots, and its stale files still name itself as master. With Ganeti's example agents this took the
 // whole cluster down.
+
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -17,8 +18,8 @@ drill('an old master with stale files is updated and can take the role again', a
   const old = (await lab.ganetiMaster()) ?? assert.fail('no master');
   // Ganeti sends no new files to an offline node. With a pause the old master is not marked offline, so its files
   // can be updated.
-  const other = lab.hosts.find((host) => host !== old) ?? assert.fail('no other host');
-  await lab.exec(other, ['gnt-ha', 'pause', '--for', '1h', '--reason', 'a drill']);
+  const otherHost = lab.hosts.find((host) => host !== old) ?? assert.fail('no other host');
+  await lab.exec(otherHost, ['gnt-ha', 'pause', '--for', '1h', '--reason', 'a drill']);
   await lab.kill(old);
   const master = await waitForSuccessor(lab, old);
   await lab.waitFor(
@@ -32,11 +33,11 @@ drill('an old master with stale files is updated and can take the role again', a
   assert.ok(blocked !== undefined, 'the event log says that nothing was done');
   await check({ fenced: [old] });
 
-  const back = markNow(lab);
+  const bootMark = markNow(lab);
   await bootAndWait(lab, old);
   await lab.exec(master, ['gnt-ha', 'resume', '--all']);
-  await waitUntilHealed(lab, back, old, master);
-  await checkInvariants(lab, back);
+  await waitUntilHealed(lab, bootMark, old, master);
+  await checkInvariants(lab, bootMark);
   await lab.waitFor('no rapi on the old master', async () => !(await hasRapi(lab, old)), 20_000);
   await waitUntilHealthy(lab);
   await waitForCandidacy(lab, old);
@@ -45,7 +46,7 @@ drill('an old master with stale files is updated and can take the role again', a
   await lab.exec(master, ['pcs', 'resource', 'move', 'ganeti-master', old], { timeoutMs: 180_000 });
   assert.equal(await lab.ganetiMaster(), old, 'the old master has the role again');
   assert.ok(await hasRapi(lab, old));
-  await checkInvariants(lab, back);
+  await checkInvariants(lab, bootMark);
   return { fenced: [old] };
 });
 
@@ -83,12 +84,12 @@ async function waitForSuccessor(lab: Lab, old: string): Promise<string> {
 /**
  * Checks each step: the probe on the old master, the event log and the job of the new master, and the updated file.
  */
-async function waitUntilHealed(lab: Lab, back: Mark, old: string, master: string): Promise<void> {
+async function waitUntilHealed(lab: Lab, bootMark: Mark, old: string, master: string): Promise<void> {
   const probe = { resource: 'ganeti-master', action: 'probe', code: 7, reason: 'GNH109' };
-  assert.ok(hasResults(lab, back, old, [probe]), 'the probe said why this node is not master');
+  assert.ok(hasResults(lab, bootMark, old, [probe]), 'the probe said why this node is not master');
   const submitted = await lab.waitFor(
     'redist-conf, submitted by the pass on the real master',
-    () => loggedSince(lab, back).find(({ event }) => event === 'redist-submitted'),
+    () => loggedSince(lab, bootMark).find(({ event }) => event === 'redist-submitted'),
     60_000,
   );
   assert.deepEqual(submitted.nodes, [fullName(old)]);

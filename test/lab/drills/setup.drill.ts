@@ -1,4 +1,5 @@
 // A cluster of Ganeti alone becomes highly available with one command.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runSetup, waitForResources } from '../configure.ts';
@@ -16,7 +17,7 @@ test('gnt-ha setup makes a Ganeti cluster highly available, and undoes it', asyn
   const dir = ownFolder();
   await closeLab(labAt(dir));
   const lab = await openLab({ hosts: 3, dir, tied: true });
-  const setup = (...more: readonly string[]) => runSetup(lab, ...more);
+  const setup = (...extraArgs: readonly string[]) => runSetup(lab, ...extraArgs);
   try {
     await Promise.all(lab.hosts.map((host) => lab.exec(host, FORGET)));
     await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3' }]);

@@ -1,6 +1,8 @@
-// Two masters die one after the other, and the first is up again before the second dies. It stays offline in Ganeti,
-// so it gets no updates and still votes for itself. On the third host, neither a failover nor a luxid can win that
-// vote.
+// Two masters die one after the other, and the first is up again before the second dies.
+
+// The first stays offline in Ganeti, so it gets no updates and still votes for itself. On the third host, neither a
+// failover nor a luxid can win that vote.
+
 import assert from 'node:assert/strict';
 import { NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';

@@ -1,5 +1,6 @@
 // Two hosts. If one is dead, Ganeti's vote cannot be won: one of two is no majority, and an offline node still
 // counts. The master role then needs only Pacemaker's quorum and confirmed fencing, also when its daemons die later.
+
 import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -28,9 +29,9 @@ drill('the survivor of two nodes takes the master role and keeps it', async (sce
   await assertVotesAreSkipped(lab, survivor);
   await restartWithoutPacemaker(scene, survivor);
 
-  for (const { what, command, code } of damages) {
+  for (const { title, command, code } of damages) {
     await harm(lab, survivor, command, code);
-    t.diagnostic(`${what}: recovered`);
+    t.diagnostic(`${title}: recovered`);
   }
   await assertVotesAreSkipped(lab, survivor);
   const failures = damages.map(({ code }) => ({ ...FAILED_MONITOR, reason: code }));
@@ -52,21 +53,21 @@ const MARKER = '/run/ganeti-ha/no-voting.sh';
 /** Restarts luxid as a package upgrade, the watcher or an administrator would. */
 async function restartWithoutPacemaker({ lab, t }: Scene, host: string): Promise<void> {
   const restarts = [
-    { what: 'init script', command: '/etc/init.d/ganeti restart' },
+    { title: 'init script', command: '/etc/init.d/ganeti restart' },
     {
-      what: 'daemon-util',
+      title: 'daemon-util',
       command: `for step in 'stop ganeti-luxid' 'stop ganeti-wconfd' 'start ganeti-wconfd' 'start ganeti-luxid'; do
         /usr/lib/ganeti/daemon-util $step; done`,
     },
     // cron runs ganeti-watcher every five minutes. It finds the killed luxid and starts it.
-    { what: 'watcher', command: `kill -KILL ${pidOf('luxid')}; rm -f ${pidFile('luxid')}; ganeti-watcher` },
+    { title: 'watcher', command: `kill -KILL ${pidOf('luxid')}; rm -f ${pidFile('luxid')}; ganeti-watcher` },
   ];
   await inMaintenance(lab, host, async () => {
-    for (const { what, command } of restarts) {
-      const began = Date.now();
-      await restartLuxidBy(lab, host, command, `by ${what}`);
+    for (const { title, command } of restarts) {
+      const beganMs = Date.now();
+      await restartLuxidBy(lab, host, command, `by ${title}`);
       await assertVotesAreSkipped(lab, host);
-      t.diagnostic(`restarted by ${what}: complete in ${((Date.now() - began) / 1000).toFixed(1)} s`);
+      t.diagnostic(`restarted by ${title}: complete in ${((Date.now() - beganMs) / 1000).toFixed(1)} s`);
     }
   });
 }
@@ -102,11 +103,11 @@ const pidFile = (daemon: string) => `/var/run/ganeti/ganeti-${daemon}.pid`;
 const pidOf = (daemon: string) => `"$(cat /var/run/ganeti/ganeti-${daemon}.pid)"`;
 
 const damages = [
-  { what: 'luxid killed', command: `kill -KILL ${pidOf('luxid')}`, code: 'GNH111' },
-  { what: 'luxid stopped', command: `kill -STOP ${pidOf('luxid')}`, code: 'GNH111' },
-  { what: 'wconfd killed', command: `kill -KILL ${pidOf('wconfd')}`, code: 'GNH112' },
+  { title: 'luxid killed', command: `kill -KILL ${pidOf('luxid')}`, code: 'GNH111' },
+  { title: 'luxid stopped', command: `kill -STOP ${pidOf('luxid')}`, code: 'GNH111' },
+  { title: 'wconfd killed', command: `kill -KILL ${pidOf('wconfd')}`, code: 'GNH112' },
   {
-    what: 'master IP deleted',
+    title: 'master IP deleted',
     command: `ip addr del ${clusterAddress}/32 dev ${clusterDevice}`,
     code: 'GNH114',
   },

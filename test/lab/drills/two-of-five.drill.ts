@@ -1,5 +1,6 @@
 // Two of five hosts lose their power at the same moment, one of them the master. Pacemaker's notification after the
 // fencing names only one of them (run, 2.1.5). The agents find the other only if they check all nodes.
+
 import assert from 'node:assert/strict';
 import { NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
@@ -14,13 +15,13 @@ const { drill } = drillsOn({ hosts: 5 });
 drill('when the master and another of five nodes fail, both are marked offline', async (scene) => {
   const { lab, mark, check } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  const other = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
-  const victims = [master, other].sort();
+  const otherHost = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
+  const victims = [master, otherHost].sort();
   await Promise.all(victims.map((host) => lab.kill(host)));
 
   const [{ masterHost = assert.fail('no new master') }] = await Promise.all([
     waitForOffline(lab, master, mark.since, 120_000),
-    waitForOffline(lab, other, mark.since, 120_000),
+    waitForOffline(lab, otherHost, mark.since, 120_000),
   ]);
   assert.ok(!victims.includes(masterHost));
   await check({ fenced: victims, offlined: victims, offlineNow: victims });

@@ -1,4 +1,5 @@
 // Pacemaker does not notify the agents of a fencing. The next monitor on the master must find the fenced node.
+
 import assert from 'node:assert/strict';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
@@ -53,8 +54,8 @@ async function killAndWait({ lab, mark, t, check }: Scene, victim: string): Prom
     loggedSince(lab, mark).find(
       ({ event, node }) => event === 'offline-submitted' && node === fullName(victim),
     ) ?? assert.fail('no job');
-  const after = submitted.at / 1000 - fenced;
-  t.diagnostic(`job submitted ${after.toFixed(1)} s after the fencing`);
+  const delaySeconds = submitted.at / 1000 - fenced;
+  t.diagnostic(`job submitted ${delaySeconds.toFixed(1)} s after the fencing`);
   assert.equal(submitted.trigger, 'monitor');
-  assert.ok(after < NEXT_MONITOR_S, `${after} s`);
+  assert.ok(delaySeconds < NEXT_MONITOR_S, `${delaySeconds} s`);
 }

@@ -1,4 +1,5 @@
 // A cluster without Pacemaker: administrators mark nodes offline, and the maintenance daemon does the rest.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { addInstances, instances } from '../instances.ts';

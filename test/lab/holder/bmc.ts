@@ -1,7 +1,9 @@
 // The BMCs of all hosts. Each is an `ipmi_sim` of OpenIPMI, so the hosts fence each other with `fence_ipmilan`.
+
 // ipmi_sim and Ganeti's out-of-band program switch the power with host/lab-bmc. It sends one line to this server:
 //   status|off|on|reboot HOST                      the answer is "on", "off", "ok" or "error ..."
 //   chassis HOST get power, chassis HOST set power 0|1     as ipmi_lan(5) describes `chassis_control`
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
@@ -44,9 +46,9 @@ export class Bmc {
     socket.on('error', () => undefined);
     const lines = createInterface({ input: socket }).on('error', () => undefined);
     lines.once('line', (line) => {
-      const [action = '', name = '', ...more] = line.trim().split(/\s+/);
+      const [action = '', name = '', ...args] = line.trim().split(/\s+/);
       const host = shortName(name);
-      (action === 'chassis' ? this.#chassis(more.join(' '), host) : this.#act(action, host)).then(
+      (action === 'chassis' ? this.#chassis(args.join(' '), host) : this.#act(action, host)).then(
         (answer) => socket.end(`${answer}\n`),
         (error: unknown) => socket.end(`error ${String(error)}\n`),
       );

@@ -1,4 +1,5 @@
 // Hosts that are virtual machines of Vagrant. The provider switches their power, and nftables cuts their network.
+
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -107,8 +108,8 @@ export class Machines extends Power {
     return !this.#off.has(host);
   }
 
-  async setFrozen(host: string, frozen: boolean): Promise<void> {
-    await this.#tellProvider(host, frozen ? 'freeze' : 'thaw');
+  async setFrozen(host: string, isFrozen: boolean): Promise<void> {
+    await this.#tellProvider(host, isFrozen ? 'freeze' : 'thaw');
   }
 
   protected async start(host: string): Promise<void> {

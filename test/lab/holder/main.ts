@@ -1,6 +1,8 @@
 // The holder is pid 1 of the lab's pid, mount and network namespaces. The switch, the BMCs and all hosts run in them.
+
 // When the holder ends, the kernel also ends all processes, mounts and network devices.
 // For virtual machines it is an ordinary process that runs the BMCs.
+
 import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
@@ -36,17 +38,17 @@ async function perform(request: HolderRequest): Promise<boolean> {
       return true;
     case 'bmc': {
       const { fail = bmc.state.fail, delaySeconds = bmc.state.delaySeconds } = request;
-      const changed = fail !== bmc.state.fail || delaySeconds !== bmc.state.delaySeconds;
+      const hasChanged = fail !== bmc.state.fail || delaySeconds !== bmc.state.delaySeconds;
       bmc.state = { fail, delaySeconds };
-      return changed;
+      return hasChanged;
     }
   }
 }
 
 async function answer(line: string): Promise<HolderAnswer> {
   try {
-    const changed = await perform(JSON.parse(line) as HolderRequest);
-    return { ok: true, changed, status: { hosts: power.hosts(), bmc: bmc.state } };
+    const hasChanged = await perform(JSON.parse(line) as HolderRequest);
+    return { ok: true, changed: hasChanged, status: { hosts: power.hosts(), bmc: bmc.state } };
   } catch (error) {
     return { ok: false, error: error instanceof Error ? error.message : String(error) };
   }

@@ -1,4 +1,5 @@
 // Hosts that are namespaces. This runs in the lab's namespaces.
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
@@ -50,8 +51,8 @@ export class Namespaces extends Power {
     return this.#running.has(host);
   }
 
-  async setFrozen(host: string, frozen: boolean): Promise<void> {
-    const signal = `kill -${frozen ? 'STOP' : 'CONT'} -1`;
+  async setFrozen(host: string, isFrozen: boolean): Promise<void> {
+    const signal = `kill -${isFrozen ? 'STOP' : 'CONT'} -1`;
     await runCommand(['nsenter', '-t', String(this.pid(host)), '-p', '--', 'bash', '-c', signal]);
   }
 
@@ -121,8 +122,8 @@ export class Namespaces extends Power {
       });
     });
     ended.catch(() => undefined);
-    const deadline = Date.now() + 10_000;
-    while (unshare.exitCode === null && Date.now() < deadline) {
+    const deadlineMs = Date.now() + 10_000;
+    while (unshare.exitCode === null && Date.now() < deadlineMs) {
       const init = unshare.pid === undefined ? undefined : childrenOf(unshare.pid)[0];
       if (init !== undefined) return { unshare, init, ended, ready };
       await sleep(5);
@@ -143,6 +144,6 @@ function macAddress(network: number, host: number): string {
   return `02:00:00:00:0${network}:0${host}`;
 }
 
-async function ip(args: readonly string[], check = true): Promise<void> {
-  await runCommand(['chroot', TOOLS, 'ip', ...args], { check, timeoutMs: 10_000 });
+async function ip(args: readonly string[], mustSucceed = true): Promise<void> {
+  await runCommand(['chroot', TOOLS, 'ip', ...args], { check: mustSucceed, timeoutMs: 10_000 });
 }

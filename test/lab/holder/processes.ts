@@ -1,4 +1,5 @@
 // Reads processes from /proc. Two processes with the same pid differ in their start time.
+
 import { readFileSync } from 'node:fs';
 
 export interface ProcessId {

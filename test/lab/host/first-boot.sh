@@ -1,5 +1,6 @@
 #!/bin/bash
 # Runs in the new root once per disk, and creates the host's own files. /etc/lab/seed has the files to start from.
+
 set -euo pipefail
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 seed=/etc/lab/seed

@@ -1,7 +1,9 @@
 #!/bin/bash
 # Pid 1 of a lab host. It ends only if the holder cuts the power (SIGKILL), or by reboot(2) in the host.
+
 # Environment: LAB_HOST, LAB_ADDRESS, LAB_BMC, LAB_SERVICES=yes|no. A line on file descriptor 3 informs the holder that the
 # host is ready.
+
 export PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin
 hostname "$LAB_HOST"
 ip link set lo up

@@ -1,6 +1,7 @@
 #!/bin/bash
 # provision.sh ROOT FILES: makes the Debian below ROOT a host of the lab, in namespaces and in a virtual machine.
 # FILES is the host's folder that provision.ts has written. It may run again: the host then gets the current files.
+
 set -euo pipefail
 here=$(dirname "$0") root=$1 files=$2
 

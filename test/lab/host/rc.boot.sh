@@ -1,5 +1,6 @@
 #!/bin/bash
 # Starts the services of a lab host, in Debian's order. Argument: yes, or no for a host without clusters.
+
 export PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8
 echo "=== boot $EPOCHREALTIME"
 setsid /etc/lab/syslog.py &

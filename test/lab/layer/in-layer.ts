@@ -1,5 +1,5 @@
-// Runs Debian's tools for the contract tests. The temporary root has the packages and, if it was built, our own
-// package.
+// Runs Debian's tools for the contract tests, in a temporary root. It also has our own package, if that was built.
+
 import type { CommandResult } from '../command.ts';
 import { projectDir } from '../paths.ts';
 import { agentsLayer, builtPackage, packageLayer } from './build.ts';

@@ -1,5 +1,6 @@
 #!/bin/bash
 # Runs inside the layer. Installs the packages in the arguments with apt, and starts no service.
+
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8 PATH=/usr/sbin:/usr/bin:/sbin:/bin
 # invoke-rc.d and deb-systemd-invoke ask this script. Exit code 101 means: start no service.

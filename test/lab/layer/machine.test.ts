@@ -1,6 +1,8 @@
+// Tests when the lab uses the machine's own system, and when it installs a Debian of its own.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { debianMirror, type MachineFacts, machineFacts, releaseFor, whyNotClean } from './machine.ts';
+import { checkSystem, debianMirror, type MachineFacts, machineFacts, releaseFor } from './machine.ts';
 
 const DEBIAN_12 = `PRETTY_NAME="Debian GNU/Linux 12 (bookworm)"
 NAME="Debian GNU/Linux"
@@ -36,8 +38,8 @@ const CLEAN: MachineFacts = {
   aptSources: ['', SOURCES],
   aptPreferences: [''],
 };
-const why = (odd: Partial<MachineFacts>): string | undefined =>
-  whyNotClean({ ...CLEAN, ...odd }, ['pacemaker', 'ganeti']);
+const checkWith = (differences: Partial<MachineFacts>) =>
+  checkSystem({ ...CLEAN, ...differences }, ['pacemaker', 'ganeti']);
 
 describe('the lab uses the system of this machine', () => {
   const clean: Readonly<Record<string, Partial<MachineFacts>>> = {
@@ -61,11 +63,12 @@ describe('the lab uses the system of this machine', () => {
       aptPreferences: ['Package: nodejs\nPin: origin deb.nodesource.com\nPin-Priority: 600\n'],
     },
   };
-  for (const [when, facts] of Object.entries(clean)) it(when, () => assert.equal(why(facts), undefined));
+  for (const [title, facts] of Object.entries(clean))
+    it(title, () => assert.deepEqual(checkWith(facts), { kind: 'clean' }));
 });
 
 describe('the lab installs its own Debian', () => {
-  const odd: Readonly<Record<string, readonly [Partial<MachineFacts>, string]>> = {
+  const unclean: Readonly<Record<string, readonly [Partial<MachineFacts>, string]>> = {
     'on Ubuntu': [{ osRelease: UBUNTU }, 'it is Ubuntu 24.04.1 LTS'],
     'on an older Debian': [
       { osRelease: DEBIAN_12.replaceAll('12', '11') },
@@ -115,7 +118,8 @@ describe('the lab installs its own Debian', () => {
       'its apt has preferences for pacemaker',
     ],
   };
-  for (const [when, [facts, told]] of Object.entries(odd)) it(when, () => assert.equal(why(facts), told));
+  for (const [title, [facts, message]] of Object.entries(unclean))
+    it(title, () => assert.deepEqual(checkWith(facts), { kind: 'unclean', reason: message }));
 
   it('with the release and mirror of the machine, or Debian 12 and the default mirror', () => {
     assert.equal(releaseFor({ osRelease: DEBIAN_13 }), 'trixie');

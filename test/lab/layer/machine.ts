@@ -1,4 +1,5 @@
 // Decides whether the lab can use the machine's own system.
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -20,22 +21,23 @@ interface Source {
 
 const DEFAULT_MIRROR = 'http://deb.debian.org/debian';
 
-/**
- * Returns why the lab's packages cannot be installed on this system, or would not be Debian's own. Undefined for a
- * clean Debian 12 or 13. `wanted`: the lab's packages.
- */
-export function whyNotClean(facts: MachineFacts, wanted: readonly string[]): string | undefined {
+/** Whether the lab can use a system. `reason` says why its packages cannot be installed, or would not be Debian's own. */
+export type Cleanness = { readonly kind: 'clean' } | { readonly kind: 'unclean'; readonly reason: string };
+
+/** Only a Debian 12 or 13 can be clean. `wanted`: the lab's packages. */
+export function checkSystem(facts: MachineFacts, wanted: readonly string[]): Cleanness {
   const os = variables(facts.osRelease);
   if (os.get('ID') !== 'debian' || !['12', '13'].includes(os.get('VERSION_ID') ?? ''))
-    return `it is ${os.get('PRETTY_NAME') ?? 'no Debian'}`;
-  if (facts.dpkgInterrupted) return 'dpkg was interrupted';
+    return { kind: 'unclean', reason: `it is ${os.get('PRETTY_NAME') ?? 'no Debian'}` };
+  if (facts.dpkgInterrupted) return { kind: 'unclean', reason: 'dpkg was interrupted' };
   const codename = os.get('VERSION_CODENAME') ?? '';
-  const foreign = sourcesIn(facts.aptSources).find((source) => !isDebians(source, codename));
-  return (
-    brokenPackage(facts.dpkgStatus) ??
-    (foreign === undefined ? undefined : `its apt uses ${foreign.uri} ${foreign.suites.join(' ')}`) ??
-    pin(facts.aptPreferences, wanted)
-  );
+  const foreign = sourcesIn(facts.aptSources).filter((source) => !isDebians(source, codename));
+  const [reason] = [
+    ...packageProblems(facts.dpkgStatus),
+    ...foreign.map(({ uri, suites }) => `its apt uses ${uri} ${suites.join(' ')}`),
+    ...harmfulPins(facts.aptPreferences, wanted).map((name) => `its apt has preferences for ${name}`),
+  ];
+  return reason === undefined ? { kind: 'clean' } : { kind: 'unclean', reason };
 }
 
 /** Returns the release for the lab's own root. It is trixie on Debian 13, otherwise bookworm. */
@@ -103,15 +105,15 @@ function sourcesIn(files: readonly string[]): readonly Source[] {
       components: words(rest),
     }));
     const stanzas = records(text).filter(
-      (one) => words(one.get('Types')).includes('deb') && one.get('Enabled') !== 'no',
+      (stanza) => words(stanza.get('Types')).includes('deb') && stanza.get('Enabled') !== 'no',
     );
-    const suitesOf = (one: ReadonlyMap<string, string>) => ({
-      suites: words(one.get('Suites')),
-      components: words(one.get('Components')),
+    const suitesOf = (stanza: ReadonlyMap<string, string>) => ({
+      suites: words(stanza.get('Suites')),
+      components: words(stanza.get('Components')),
     });
     return [
       ...old,
-      ...stanzas.flatMap((one) => words(one.get('URIs')).map((uri) => ({ uri, ...suitesOf(one) }))),
+      ...stanzas.flatMap((stanza) => words(stanza.get('URIs')).map((uri) => ({ uri, ...suitesOf(stanza) }))),
     ];
   });
 }
@@ -128,24 +130,22 @@ function isDebians({ uri, suites, components }: Source, codename: string): boole
 }
 
 /**
- * Finds a package that is on hold or not installed correctly. Other fields, such as `Essential`, may come before
+ * Describes each package that is on hold or not installed correctly. Other fields, such as `Essential`, may come before
  * `Status`.
  */
-function brokenPackage(status: string): string | undefined {
-  for (const [, name, wish, flag, state] of status.matchAll(
+function* packageProblems(status: string): Generator<string> {
+  for (const [, name, selection, flag, state] of status.matchAll(
     /^Package: (\S+)\n(?:\w+: .*\n)*?Status: (\S+) (\S+) (\S+)$/gm,
   )) {
-    if (wish === 'hold') return `its package ${name} is held`;
-    if (flag !== 'ok') return `its package ${name} has to be installed again`;
-    if (!['installed', 'config-files', 'not-installed'].includes(state ?? ''))
-      return `its package ${name} is ${state}`;
+    if (selection === 'hold') yield `its package ${name} is held`;
+    else if (flag !== 'ok') yield `its package ${name} has to be installed again`;
+    else if (!['installed', 'config-files', 'not-installed'].includes(state ?? ''))
+      yield `its package ${name} is ${state}`;
   }
-  return undefined;
 }
 
 /** A preference is harmless if it names a single package that the lab does not install. */
-function pin(files: readonly string[], wanted: readonly string[]): string | undefined {
-  const pinned = files.flatMap(records).flatMap((one) => words(one.get('Package')));
-  const harmful = pinned.find((name) => wanted.includes(name) || /[*?/:]/.test(name));
-  return harmful === undefined ? undefined : `its apt has preferences for ${harmful}`;
+function harmfulPins(files: readonly string[], wanted: readonly string[]): readonly string[] {
+  const pinned = files.flatMap(records).flatMap((stanza) => words(stanza.get('Package')));
+  return pinned.filter((name) => wanted.includes(name) || /[*?/:]/.test(name));
 }

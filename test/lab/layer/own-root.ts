@@ -1,10 +1,11 @@
 // Chooses the root file system below all layers: the machine's own, or a Debian made for the lab.
+
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { cacheDir, hashFiles, labSourceDir, newHash } from '../paths.ts';
 import { built, proxies } from './built.ts';
 import { enterOverlay } from './enter.ts';
-import { debianMirror, machineFacts, releaseFor, whyNotClean } from './machine.ts';
+import { checkSystem, debianMirror, machineFacts, releaseFor } from './machine.ts';
 
 export const RELEASES: Readonly<Record<string, string>> = { '12': 'bookworm', '13': 'trixie' };
 
@@ -15,13 +16,13 @@ export const RELEASES: Readonly<Record<string, string>> = { '12': 'bookworm', '1
 export async function chooseRoot(wanted: readonly string[]): Promise<void> {
   if (process.env.LAB_BASE !== undefined) return;
   const machine = machineFacts();
-  const why = whyNotClean(machine, wanted);
+  const system = checkSystem(machine, wanted);
   const release = releaseFor(machine);
-  if (why !== undefined)
+  if (system.kind === 'unclean')
     console.error(
-      `lab: this machine's own system cannot be used (${why}); the lab has a Debian ${release} of its own`,
+      `lab: this machine's own system cannot be used (${system.reason}); the lab has a Debian ${release} of its own`,
     );
-  process.env.LAB_BASE = why === undefined ? '' : await ownRoot(release);
+  process.env.LAB_BASE = system.kind === 'clean' ? '' : await ownRoot(release);
 }
 
 /** Makes a root of `release` (a code name, such as trixie) once. Returns its folder, a value for LAB_BASE. */
