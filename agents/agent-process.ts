@@ -1,3 +1,5 @@
+// The process around each resource agent: the real `Env`, the log, the output and the exit code.
+
 import { realEnv } from '../src/env/real.ts';
 import { bufferedLog } from '../src/ocf/log.ts';
 import { ExitCode } from '../src/ocf/result.ts';

@@ -1,3 +1,5 @@
+// Where the fence agent `fence_ganeti` starts.
+
 import { text } from 'node:stream/consumers';
 import project from '../package.json' with { type: 'json' };
 import type { LogLevel } from '../src/env/env.ts';

@@ -1,3 +1,5 @@
+// Where Ganeti's hooks for changes of nodes and of the cluster's name start.
+
 import { realEnv } from '../src/env/real.ts';
 import { runHook } from '../src/setup/hook.ts';
 

@@ -1,3 +1,5 @@
+// Where the maintenance daemon `ganeti-maintd` starts, in the foreground or in the background.
+
 import { spawn } from 'node:child_process';
 import { appendFileSync, mkdirSync, openSync } from 'node:fs';
 import { dirname } from 'node:path';

@@ -1,3 +1,5 @@
+// Where the resource agent for the master role starts, in its form as a promotable clone.
+
 import { promotableActions } from '../src/agent/actions.ts';
 import { runAgentProcess } from './agent-process.ts';
 

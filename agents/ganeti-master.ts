@@ -1,3 +1,5 @@
+// Where the resource agent for the master role starts.
+
 import { masterActions } from '../src/agent/actions.ts';
 import { runAgentProcess } from './agent-process.ts';
 

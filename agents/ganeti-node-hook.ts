@@ -1,3 +1,5 @@
+// Where the hooks start that diagnose and repair a node.
+
 import { realEnv } from '../src/env/real.ts';
 import { asciiJson } from '../src/ganeti/json.ts';
 import { diagnoseNode, repairNode } from '../src/incidents/node-hook.ts';

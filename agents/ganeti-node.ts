@@ -1,3 +1,5 @@
+// Where the resource agent that runs on every node starts.
+
 import { nodeActions } from '../src/agent/actions.ts';
 import { runAgentProcess } from './agent-process.ts';
 

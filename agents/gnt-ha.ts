@@ -1,3 +1,5 @@
+// Where `gnt-ha` starts: connects its commands to the terminal.
+
 import project from '../package.json' with { type: 'json' };
 import { realEnv } from '../src/env/real.ts';
 

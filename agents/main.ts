@@ -1,3 +1,5 @@
+// Where the binary starts: selects one of its programs by name.
+
 import { basename } from 'node:path';
 
 /** The programs in this binary, by the name with which it is called. Only the called program is loaded. */

@@ -1,3 +1,5 @@
+// Describes the promotable master agent for Pacemaker and for its man page.
+
 import type { AgentDescription } from '../src/ocf/metadata.ts';
 import { ganetiMaster } from './ganeti-master.ts';
 

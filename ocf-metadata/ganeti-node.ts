@@ -1,3 +1,5 @@
+// Describes the node agent for Pacemaker and for its man page.
+
 import type { AgentDescription } from '../src/ocf/metadata.ts';
 import { modeParameter, PASS_PARAMETERS } from './parameters.ts';
 

@@ -1,3 +1,5 @@
+// Describes the resource parameters that all agents share.
+
 import type { ParameterDescription } from '../src/ocf/metadata.ts';
 
 /** `mode` of one agent: what is checked in either mode. */

@@ -1,3 +1,5 @@
+// `npm run generate`: writes each generated file that is outdated.
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { staleFiles } from './generated.ts';

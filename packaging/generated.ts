@@ -1,3 +1,5 @@
+// The generated files that are kept in git, and which of them are outdated.
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { AGENTS } from '../ocf-metadata/agents.ts';

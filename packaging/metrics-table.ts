@@ -1,4 +1,5 @@
 // Generates the table of metrics in docs/monitoring.md.
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { METRICS } from '../src/monitoring/metrics.ts';

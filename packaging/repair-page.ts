@@ -52,7 +52,7 @@ const STEPS: Readonly<Record<StepKind, string>> = {
   reinstall: 'empty disks, new system',
 };
 
-const HOLDS: Readonly<Record<BlockReason, string>> = {
+const BLOCK_TEXTS: Readonly<Record<BlockReason, string>> = {
   'node-unknown': 'wait',
   'node-running': 'nothing: it may run',
   'last-copy': 'nothing: undrain the secondary',
@@ -117,7 +117,7 @@ function cell(template: Template, primary: Shown, secondary: Shown | undefined):
     case 'broken':
       return `${STEPS[diagnosis.step]} (\`${diagnosis.type}\`)`;
     case 'blocked':
-      return HOLDS[diagnosis.rule];
+      return BLOCK_TEXTS[diagnosis.rule];
     default:
       return diagnosis satisfies never;
   }

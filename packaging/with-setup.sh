@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs a command with the project's own tools in front of PATH (Node 24 among them),
 # after `npm ci` where node_modules is missing or older than the lockfile.
+
 set -eu
 cd "$(dirname "$0")/.."
 stamp=node_modules/.ganeti-ha-setup

@@ -1,3 +1,5 @@
+// `npm run build`: makes the binary and its symbolic links in build/root.
+
 import {
   existsSync,
   mkdirSync,

@@ -1,3 +1,5 @@
+// Makes one JavaScript file of all sources, with esbuild.
+
 import { build } from 'esbuild';
 
 /**

@@ -1,3 +1,5 @@
+// Hashes the sources, so that a build is skipped if nothing has changed.
+
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';

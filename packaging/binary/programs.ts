@@ -1,3 +1,5 @@
+// Where the binary and its symbolic links are installed.
+
 /** Installed path of the binary, relative to `/`. */
 export const BINARY = 'usr/lib/ganeti-ha/ganeti-ha';
 

@@ -1,3 +1,5 @@
+// Makes a single executable application (SEA) of Node and the bundle.
+
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import pkg from '@yao-pkg/pkg/lib-es5/sea.js';

@@ -1,3 +1,5 @@
+// Makes Node's executable smaller, as strip(1) does.
+
 /**
  * Removes symbol tables and debug sections, which saves 18 MB on disk. strip(1) is not used, because a plain Debian
  * has no binutils. Call this before the program is injected: strip(1) afterwards breaks the injected segment.
@@ -92,9 +94,9 @@ function readHeader(image: Buffer): ElfHeader {
 function endOfSegments(image: Buffer, elf: ElfHeader): number {
   let end = elf.programHeadersAt + elf.programHeaderCount * PROGRAM_HEADER_SIZE;
   for (let index = 0; index < elf.programHeaderCount; index++) {
-    const at = elf.programHeadersAt + index * PROGRAM_HEADER_SIZE;
-    const offset = Number(image.readBigUInt64LE(at + 8));
-    const size = Number(image.readBigUInt64LE(at + 32));
+    const headerOffset = elf.programHeadersAt + index * PROGRAM_HEADER_SIZE;
+    const offset = Number(image.readBigUInt64LE(headerOffset + 8));
+    const size = Number(image.readBigUInt64LE(headerOffset + 32));
     end = Math.max(end, offset + size);
   }
   return end;
@@ -104,10 +106,10 @@ function endOfSegments(image: Buffer, elf: ElfHeader): number {
 function keptSections(image: Buffer, elf: ElfHeader, loadedEnd: number): Section[] {
   const kept: Section[] = [];
   for (let oldIndex = 0; oldIndex < elf.sectionCount; oldIndex++) {
-    const at = elf.sectionHeadersAt + oldIndex * SECTION_HEADER_SIZE;
-    const header = image.subarray(at, at + SECTION_HEADER_SIZE);
-    const loaded = (header.readBigUInt64LE(SH_FLAGS) & SHF_ALLOC) !== 0n;
-    if (oldIndex !== 0 && !loaded) continue;
+    const headerOffset = elf.sectionHeadersAt + oldIndex * SECTION_HEADER_SIZE;
+    const header = image.subarray(headerOffset, headerOffset + SECTION_HEADER_SIZE);
+    const isLoaded = (header.readBigUInt64LE(SH_FLAGS) & SHF_ALLOC) !== 0n;
+    if (oldIndex !== 0 && !isLoaded) continue;
     const end = Number(header.readBigUInt64LE(SH_OFFSET) + header.readBigUInt64LE(SH_SIZE));
     if (header.readUInt32LE(SH_TYPE) !== SHT_NOBITS && end > loadedEnd) {
       throw new UnusualElfError(`section ${oldIndex} is loaded but lies outside every segment`);
@@ -148,12 +150,12 @@ function newInfo(kept: readonly Section[], header: Buffer): number {
 }
 
 function writeNameSection(table: Buffer, index: number, names: SectionNames, offset: number): void {
-  const at = index * SECTION_HEADER_SIZE;
-  table.writeUInt32LE(names.own, at);
-  table.writeUInt32LE(SHT_STRTAB, at + SH_TYPE);
-  table.writeBigUInt64LE(BigInt(offset), at + SH_OFFSET);
-  table.writeBigUInt64LE(BigInt(names.text.length), at + SH_SIZE);
-  table.writeBigUInt64LE(1n, at + 48);
+  const headerOffset = index * SECTION_HEADER_SIZE;
+  table.writeUInt32LE(names.own, headerOffset);
+  table.writeUInt32LE(SHT_STRTAB, headerOffset + SH_TYPE);
+  table.writeBigUInt64LE(BigInt(offset), headerOffset + SH_OFFSET);
+  table.writeBigUInt64LE(BigInt(names.text.length), headerOffset + SH_SIZE);
+  table.writeBigUInt64LE(1n, headerOffset + 48);
 }
 
 function alignUp(value: number, alignment: number): number {

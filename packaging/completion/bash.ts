@@ -1,3 +1,5 @@
+// Generates the bash completion of `gnt-ha`. Those for zsh and fish use it too.
+
 import type { Command } from 'commander';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
@@ -61,7 +63,7 @@ function values(path: string, command: Command): readonly string[] {
     .filter(({ required }) => required)
     .map(({ short, long, flags, argChoices }) => {
       const names = [short, long].flatMap((name) => (name === undefined ? [] : [quoted(`${path} ${name}`)]));
-      const source = argChoices?.length ? `-W '${argChoices.join(' ')}'` : SOURCES[called(flags)];
+      const source = argChoices?.length ? `-W '${argChoices.join(' ')}'` : SOURCES[valueNameOf(flags)];
       const reply = source === undefined ? '' : `COMPREPLY=($(compgen ${source} -- "$cur")); `;
       return `    ${names.join('|')}) ${reply}return ;;\n`;
     });
@@ -75,8 +77,8 @@ function offers(path: string, command: Command, { subcommands: verbs = [] }: Sub
   return `    ${quoted(path)}) options='${options.join(' ')}' words='${below.join(' ')}';${words} ;;\n`;
 }
 
-/** Returns the name of an option's value. Example: `node` for `--fail <node...>`. */
-function called(flags: string): string {
+/** Returns the name of an option's value. Example: `file` for `--from <file>`. */
+function valueNameOf(flags: string): string {
   return /[<[]([a-z-]+)/.exec(flags)?.[1] ?? '';
 }
 

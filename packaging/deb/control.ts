@@ -1,3 +1,5 @@
+// The control file of the deb: dependencies and description.
+
 import { MAINTAINER } from './release.ts';
 
 /**

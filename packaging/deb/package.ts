@@ -1,3 +1,5 @@
+// `npm run package`: makes the deb.
+
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
@@ -51,9 +53,9 @@ export function packInto(deb: string): void {
     const made = join(work, 'made.deb');
     pack(stage, made, epoch);
     // A rename works only within one file system, so the package is first copied to the folder of `deb`.
-    const beside = `${deb}.${process.pid}`;
-    copyFileSync(made, beside);
-    renameSync(beside, deb);
+    const temporary = `${deb}.${process.pid}`;
+    copyFileSync(made, temporary);
+    renameSync(temporary, deb);
   } finally {
     rmSync(work, { recursive: true, force: true });
   }
@@ -90,10 +92,10 @@ function writeControl(stage: string, version: string): void {
  */
 function pack(stage: string, deb: string, epoch: number): void {
   for (const path of [...filesBelow(stage), stage]) {
-    const kind = lstatSync(path);
+    const stat = lstatSync(path);
     // The permissions must not depend on the umask of the build.
-    if (!kind.isSymbolicLink())
-      chmodSync(path, kind.isDirectory() || (kind.mode & 0o100) !== 0 ? 0o755 : 0o644);
+    if (!stat.isSymbolicLink())
+      chmodSync(path, stat.isDirectory() || (stat.mode & 0o100) !== 0 ? 0o755 : 0o644);
     lutimesSync(path, epoch, epoch);
   }
   execFileSync('dpkg-deb', ['--root-owner-group', '-Zxz', '-z1', '--build', stage, deb], {
@@ -105,7 +107,7 @@ function pack(stage: string, deb: string, epoch: number): void {
 /** Lists all files and folders below a folder. Each folder comes after its contents. */
 function filesBelow(folder: string): string[] {
   return readdirSync(folder, { withFileTypes: true })
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .sort((first, second) => (first.name < second.name ? -1 : 1))
     .flatMap((entry) => {
       const path = join(folder, entry.name);
       return entry.isDirectory() ? [...filesBelow(path), path] : [path];

@@ -1,3 +1,5 @@
+// Reads the releases in CHANGELOG.md, and writes them as a Debian changelog.
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 

@@ -1,3 +1,5 @@
+// Collects the licences of the code by others that the binary contains.
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -14,8 +16,8 @@ function licenceOf(name: string): string {
   const folder = join(MODULES, name);
   const file = readdirSync(folder).find((entry) => /^(licen[cs]e|copying)/i.test(entry));
   if (file !== undefined) return readFileSync(join(folder, file), 'utf8');
-  const readme = join(folder, 'package.json');
-  const described: unknown = existsSync(readme) ? JSON.parse(readFileSync(readme, 'utf8')) : undefined;
+  const manifest = join(folder, 'package.json');
+  const described: unknown = existsSync(manifest) ? JSON.parse(readFileSync(manifest, 'utf8')) : undefined;
   const licence =
     typeof described === 'object' && described !== null && 'license' in described && described.license;
   if (typeof licence !== 'string') throw new Error(`${name} is bundled but has no licence; leave it out.`);

@@ -1,3 +1,5 @@
+// The man pages of the resource agents.
+
 import { dirname } from 'node:path';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { EVENT_LOG_FILE, NODE_STARTED, SIMULATE_DIR } from '../../src/env/paths.ts';
@@ -15,7 +17,9 @@ export interface Edition {
 /** Returns the man page of an agent, for section 7. It has the same headings as the pages of resource-agents. */
 export function agentPage(agent: AgentDescription, { version, date }: Edition): string {
   const name = `ocf_ganeti_${agent.name}`;
-  const others = AGENTS.map((other) => other.name).filter((other) => other !== agent.name);
+  const otherAgents = AGENTS.map((agentName) => agentName.name).filter(
+    (agentName) => agentName !== agent.name,
+  );
   return page([
     title({ name, section: 7, manual: 'OCF resource agents', date, source: `ganeti-ha ${version}` }),
     heading('NAME'),
@@ -52,7 +56,7 @@ export function agentPage(agent: AgentDescription, { version, date }: Edition): 
     heading('SEE ALSO'),
     paragraph(
       [
-        ...others.map((other) => `ocf_ganeti_${other}(7)`),
+        ...otherAgents.map((agentName) => `ocf_ganeti_${agentName}(7)`),
         'gnt-ha(8)',
         'ganeti-maintd(8)',
         'gnt-node(8)',

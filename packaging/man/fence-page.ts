@@ -1,3 +1,5 @@
+// The man page of the fence agent.
+
 import { FENCE_DESCRIPTION, FENCE_PARAMETERS, FENCE_SUMMARY } from '../../src/fencing/parameters.ts';
 import type { Edition } from './agent-page.ts';
 import { entry, heading, page, paragraph, paragraphs, title, verbatim } from './roff.ts';

@@ -1,3 +1,5 @@
+// The man page of the command line tool.
+
 import type { Option } from 'commander';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { type Subcommand, USAGE_ERROR } from '../../src/cli/shared.ts';

@@ -1,3 +1,5 @@
+// The man page of the maintenance daemon.
+
 import { EVENT_LOG_FILE, MAINTD_LOG } from '../../src/env/paths.ts';
 import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../src/maintd/daemon.ts';
 import { describeMaintenanceDaemon } from '../../src/maintd/options.ts';

@@ -1,4 +1,4 @@
-/** The macros of man(7) that the man pages need. All text is escaped, so that troff does not read it as macros. */
+// The macros of man(7) that the man pages need. All text is escaped, so that troff does not read it as macros.
 
 export interface PageTitle {
   readonly name: string;

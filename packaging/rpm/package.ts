@@ -1,3 +1,5 @@
+// `npm run package:rpm`: makes the rpm, from the same files as the deb.
+
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

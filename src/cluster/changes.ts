@@ -1,3 +1,5 @@
+// Notices whether anything has changed since the last full pass, so that `monitor` can skip the next one.
+
 import type { Env } from '../env/env.ts';
 import { UNCHANGED_FILE } from '../env/paths.ts';
 import type { Reason } from '../ocf/result.ts';

@@ -1,3 +1,5 @@
+// The snapshot for commands: what this host knows by itself, and what it cannot know.
+
 import type { Env } from '../env/env.ts';
 import { type LuxiSession, luxiOptions, luxiSocket, openLuxi } from '../ganeti/luxi.ts';
 import { queryConfigValues } from '../ganeti/queries.ts';
@@ -43,7 +45,7 @@ export async function takeLocalSnapshot(
   ]);
   // The master is the master even if luxid is down, or if this user may not ask it.
   const onMaster = own.kind === 'known' ? own.name === ssconf.masterNode : !local.isNotRunning;
-  const here = onMaster ? undefined : overridesOffMaster(overrides, ssconf.masterNode);
+  const offMaster = onMaster ? undefined : overridesOffMaster(overrides, ssconf.masterNode);
   const snapshot: Snapshot = {
     trigger: undefined,
     onMaster,
@@ -51,7 +53,7 @@ export async function takeLocalSnapshot(
     cluster,
     ganeti: local.ganeti,
     settings: resolveSettings(parameters, ssconf.clusterTags, ssconf.nodeList.length),
-    overrides: here?.overrides ?? overrides,
+    overrides: offMaster?.overrides ?? overrides,
     nowMs: env.clock.now(),
     setForwardMs: clockSetForward(env).ms,
     entries: readEntriesForPass(env),
@@ -60,11 +62,11 @@ export async function takeLocalSnapshot(
     checks: [],
   };
   const gap = local.isNotRunning ? describeMissingLuxid(onMaster, ssconf.masterNode) : local.gap;
-  return { snapshot, gaps: [gap, here?.gap].filter((one) => one !== undefined) };
+  return { snapshot, gaps: [gap, offMaster?.gap].filter((sentence) => sentence !== undefined) };
 }
 
-function describeMissingLuxid(onMaster: boolean, master: string): string {
-  return onMaster
+function describeMissingLuxid(isOnMaster: boolean, master: string): string {
+  return isOnMaster
     ? "luxid is down on this master, so Ganeti's jobs and recent changes of nodes are not known. Check: gnt-cluster master-ping"
     : `This host is not the Ganeti master. So Ganeti's jobs, recent changes of nodes and the master's event log are not known. Run this on the master: ${master}.`;
 }
@@ -107,10 +109,10 @@ export function overridesOffMaster(
   master: string,
 ): { readonly overrides: Overrides; readonly gap: string } {
   const pauses = overrides.kind === 'known' ? overrides.pauses : [];
-  const ours = pauses.filter(({ id }) => id !== UPSTREAM_PAUSE_FILE);
-  const idle = ours.length < pauses.length ? ' The same file on this host has no effect.' : '';
+  const effective = pauses.filter(({ id }) => id !== UPSTREAM_PAUSE_FILE);
+  const localFileNote = effective.length < pauses.length ? ' The same file on this host has no effect.' : '';
   return {
-    overrides: overrides.kind === 'known' ? { ...overrides, pauses: ours } : overrides,
-    gap: `The master may be paused by its file ${UPSTREAM_PAUSE_FILE}. This host cannot see that file.${idle} Run on ${master}: gnt-ha pause --list`,
+    overrides: overrides.kind === 'known' ? { ...overrides, pauses: effective } : overrides,
+    gap: `The master may be paused by its file ${UPSTREAM_PAUSE_FILE}. This host cannot see that file.${localFileNote} Run on ${master}: gnt-ha pause --list`,
   };
 }

@@ -1,3 +1,5 @@
+// Asks luxid on this node about nodes, jobs and the master, and checks a node that has rejoined.
+
 import type { Env } from '../env/env.ts';
 import { pingConfd } from '../ganeti/confd.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';

@@ -1,3 +1,5 @@
+// Observes the cluster through Pacemaker and Corosync, and stores what later observations are compared with.
+
 import type { Env } from '../env/env.ts';
 import { CLOCK_FILE, HEALTHY_SINCE_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK } from '../env/paths.ts';
 import { mapNames, type NameMap, toListedSpelling } from '../ganeti/names.ts';
@@ -48,13 +50,13 @@ export async function observeCluster(env: Env, request: ObserveRequest): Promise
     return { observedMs, ring, answer, names, ...derived };
   }
   const names = mapNames(answer.state.nodes, request.ganetiNodes);
-  const allOnline = answer.state.nodes.every(({ online, pending }) => online && !pending);
-  const members = allOnline ? undefined : await corosyncMembers(env, request.timeoutMs);
+  const areAllOnline = answer.state.nodes.every(({ online, pending }) => online && !pending);
+  const members = areAllOnline ? undefined : await corosyncMembers(env, request.timeoutMs);
   const listed = answer.state.nodes.map(({ name }) => name);
-  const spelled = (some: readonly string[]): readonly string[] =>
-    some.map((name) => toListedSpelling(listed, name));
-  const corosync = members?.kind === 'ok' ? spelled(members.members) : undefined;
-  const notifiedFenced = spelled(request.notifiedFenced);
+  const toListed = (nodeNames: readonly string[]): readonly string[] =>
+    nodeNames.map((name) => toListedSpelling(listed, name));
+  const corosync = members?.kind === 'ok' ? toListed(members.members) : undefined;
+  const notifiedFenced = toListed(request.notifiedFenced);
   const observeNow = (): Observations =>
     addObservation(
       storedObservations(env),
@@ -149,13 +151,16 @@ export function clockSetForward(env: Env): { readonly ms: number; remember(): vo
   const recent = readClockOffsets(env).filter(
     ({ lastUpMs }) => upMs - lastUpMs < OFFLINE_LIMIT_WINDOW_MS + REWRITE_AFTER_MS,
   );
-  const same = recent.filter((one) => Math.abs(one.offsetMs - offsetMs) < MIN_CLOCK_STEP_MS);
-  const now = { offsetMs: Math.min(offsetMs, ...same.map((one) => one.offsetMs)), lastUpMs: upMs };
-  const kept = [...recent.filter((one) => !same.includes(one)), now];
+  const unchanged = recent.filter((offset) => Math.abs(offset.offsetMs - offsetMs) < MIN_CLOCK_STEP_MS);
+  const current = {
+    offsetMs: Math.min(offsetMs, ...unchanged.map((offset) => offset.offsetMs)),
+    lastUpMs: upMs,
+  };
+  const kept = [...recent.filter((offset) => !unchanged.includes(offset)), current];
   return {
-    ms: offsetMs - Math.min(...kept.map((one) => one.offsetMs)),
+    ms: offsetMs - Math.min(...kept.map((offset) => offset.offsetMs)),
     remember: () => {
-      if (same.some(({ lastUpMs }) => upMs - lastUpMs < REWRITE_AFTER_MS)) return;
+      if (unchanged.some(({ lastUpMs }) => upMs - lastUpMs < REWRITE_AFTER_MS)) return;
       env.files.write(CLOCK_FILE, JSON.stringify({ offsets: kept }));
     },
   };
@@ -170,8 +175,8 @@ function uptimeMs({ files }: Env): number | undefined {
 /** Damaged entries are ignored. */
 function readClockOffsets(env: Env): readonly ClockOffset[] {
   const stored = readStateFile<{ offsets: readonly unknown[] }>(env, CLOCK_FILE, { offsets: Array.isArray });
-  return (stored?.offsets ?? []).filter((one) =>
-    hasFields<ClockOffset>(one, { offsetMs: isNumber, lastUpMs: isNumber }),
+  return (stored?.offsets ?? []).filter((offset) =>
+    hasFields<ClockOffset>(offset, { offsetMs: isNumber, lastUpMs: isNumber }),
   );
 }
 

@@ -1,3 +1,5 @@
+// The checks of full mode: Ganeti's daemons, the master IP and the disk of this host.
+
 import type { Env } from '../env/env.ts';
 import { WRITE_PROBE } from '../env/paths.ts';
 import { removeStalePidFile, restartDaemon } from '../ganeti/daemons.ts';
@@ -56,7 +58,7 @@ export function checkStateDisk(env: Env): Reason | undefined {
 /** Longer than for essential daemons, which are asked several times. A busy host must not look broken. */
 const OPTIONAL_DAEMON_TIMEOUT_MS = 5_000;
 
-const UTIL = '/usr/lib/ganeti/daemon-util';
+const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
 
 /** Full mode: returns problems that a node can live with for a while. They are only shown. */
 export async function findOptionalProblems(
@@ -68,11 +70,11 @@ export async function findOptionalProblems(
 ): Promise<readonly Reason[]> {
   const { masterNode: master, primaryIps } = ssconf;
   const masterAddress = master === me ? undefined : primaryIps.get(master);
-  const candidate = env.files.stat(`${dataDir}/config.data`).kind !== 'missing';
-  const fine: ProbeResult = { kind: 'ok' };
+  const isCandidate = env.files.stat(`${dataDir}/config.data`).kind !== 'missing';
+  const skipped: ProbeResult = { kind: 'ok' };
   const [mond, confd, metad] = await Promise.all([
-    isMondEnabled(env) ? probeMond(env, address, OPTIONAL_DAEMON_TIMEOUT_MS) : fine,
-    candidate ? probeConfdFreshness(env, { dataDir, master, ownAddress: address, masterAddress }) : fine,
+    isMondEnabled(env) ? probeMond(env, address, OPTIONAL_DAEMON_TIMEOUT_MS) : skipped,
+    isCandidate ? probeConfdFreshness(env, { dataDir, master, ownAddress: address, masterAddress }) : skipped,
     probeMetad(env, runDir, OPTIONAL_DAEMON_TIMEOUT_MS),
   ]);
   const kvmd = probeKvmd(env, dataDir, runDir, me);
@@ -90,7 +92,7 @@ export async function findOptionalProblems(
     reasons.push({ code: 'GNH368', text });
   }
   if (metad.kind !== 'ok') {
-    const text = `ganeti-metad is ${metad.kind} (${metad.message}); instances get no metadata. Run: ${UTIL} stop ganeti-metad`;
+    const text = `ganeti-metad is ${metad.kind} (${metad.message}); instances get no metadata. Run: ${DAEMON_UTIL} stop ganeti-metad`;
     reasons.push({ code: 'GNH369', text });
   }
   const disk = checkStateDisk(env);
@@ -100,8 +102,8 @@ export async function findOptionalProblems(
 /** `start` does nothing while a process exists, even if it hangs. So that process must be stopped first. */
 function restartHint(daemon: string, { kind }: ProbeResult): string {
   return kind === 'dead'
-    ? `Run: ${UTIL} start ${daemon}`
-    : `Run: ${UTIL} stop ${daemon}, then the same with start`;
+    ? `Run: ${DAEMON_UTIL} start ${daemon}`
+    : `Run: ${DAEMON_UTIL} stop ${daemon}, then the same with start`;
 }
 
 interface DaemonCheck {
@@ -133,15 +135,15 @@ export async function checkDaemons(
   for (const [index, { daemon, code, clientsCommand, keyFile }] of essential.entries()) {
     const result = results[index];
     if (result === undefined || result.kind === 'ok') continue;
-    const what = `${daemon} is ${result.kind} (${result.message})`;
+    const problem = `${daemon} is ${result.kind} (${result.message})`;
     if (isDown(result)) {
-      const text = `${what}; Pacemaker recovers it by restarting this resource. See /var/log/ganeti.`;
+      const text = `${problem}; Pacemaker recovers it by restarting this resource. See /var/log/ganeti.`;
       return { failed: actionFailure(code, text), optional };
     }
     optional.push(
       result.kind === 'busy'
-        ? { code: 'GNH208', text: `${what}; nothing was done. See its clients: ${clientsCommand}` }
-        : { code, text: `${what}; nothing was done. See: ls -l ${keyFile}` },
+        ? { code: 'GNH208', text: `${problem}; nothing was done. See its clients: ${clientsCommand}` }
+        : { code, text: `${problem}; nothing was done. See: ls -l ${keyFile}` },
     );
   }
   return { optional };
@@ -176,11 +178,11 @@ async function waitForAnswer(
   probe: () => Promise<ProbeResult>,
   deadline: Deadline,
 ): Promise<ProbeResult> {
-  const end = env.clock.monotonic() + deadline.cap(NODE_DAEMON_RESTART_MS);
+  const endMs = env.clock.monotonic() + deadline.cap(NODE_DAEMON_RESTART_MS);
   for (;;) {
     const result = await probe();
     // Other clients keep the daemon busy for longer than we can wait.
-    if (result.kind === 'ok' || result.kind === 'busy' || env.clock.monotonic() >= end) return result;
+    if (result.kind === 'ok' || result.kind === 'busy' || env.clock.monotonic() >= endMs) return result;
     await env.clock.sleep(200);
   }
 }
@@ -265,9 +267,9 @@ export async function checkMasterDaemons({
   const masterIp = read.kind === 'ok' ? read.ssconf.masterIp : '';
   const withoutIp = isStartedWithoutIp(env);
   const deadline = deadlineIn(env.clock, call.timeoutMs, MARGIN_MS);
-  const end = env.clock.monotonic() + deadline.cap(MASTER_DAEMON_RESTART_MS);
+  const endMs = env.clock.monotonic() + deadline.cap(MASTER_DAEMON_RESTART_MS);
   let parts = await probeParts(env, parameters.runDir, masterIp);
-  while (isBeingRestarted(parts, withoutIp) && env.clock.monotonic() < end) {
+  while (isBeingRestarted(parts, withoutIp) && env.clock.monotonic() < endMs) {
     await env.clock.sleep(POLL_MS);
     parts = await probeParts(env, parameters.runDir, masterIp);
   }

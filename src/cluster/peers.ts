@@ -1,3 +1,5 @@
+// Asks other nodes over the network who is master, and whether they are up.
+
 import type { Env } from '../env/env.ts';
 import { KNOWN_OFFLINE } from '../env/paths.ts';
 import { askConfigurations, askNodeRole, pingConfd } from '../ganeti/confd.ts';
@@ -37,7 +39,9 @@ export async function askPeers(
         const reports = await askConfigurations(env, dataDir, addresses, timeoutMs);
         return { peerAnswers: reports.map(({ report }, index) => ({ peer: nodes[index] ?? '', report })) };
       }
-      const named = await Promise.all(addresses.map((to) => askNodedForMaster(env, dataDir, to, timeoutMs)));
+      const named = await Promise.all(
+        addresses.map((address) => askNodedForMaster(env, dataDir, address, timeoutMs)),
+      );
       return { noded: new Map(named.map((answer, index) => [nodes[index] ?? '', answer])) };
     }),
   );

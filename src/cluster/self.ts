@@ -1,3 +1,5 @@
+// What this host is: its name in Ganeti, whether it has Ganeti, and whether ssconf names it as master.
+
 import type { Env, Files } from '../env/env.ts';
 import { isSameNode, mapNames } from '../ganeti/names.ts';
 import { readNodeList, readSsconf, type Ssconf, type SsconfResult, ssconfPath } from '../ganeti/ssconf.ts';
@@ -57,11 +59,11 @@ const PROGRAMS = ['gnt-cluster', 'ganeti-noded'];
  * ssconf.
  */
 export function ganetiPresence(env: { readonly files: Files }, dataDir: string): GanetiPresence {
-  const there = (path: string): boolean => env.files.stat(path).kind !== 'missing';
+  const exists = (path: string): boolean => env.files.stat(path).kind !== 'missing';
   const keys = ['master_node', 'cluster_name'];
-  if (keys.some((key) => there(ssconfPath(dataDir, key)))) return 'cluster';
+  if (keys.some((key) => exists(ssconfPath(dataDir, key)))) return 'cluster';
   const programs = PROGRAM_DIRS.flatMap((dir) => PROGRAMS.map((name) => `${dir}/${name}`));
-  return [...programs, dataDir].some(there) ? 'no-cluster' : 'not-installed';
+  return [...programs, dataDir].some(exists) ? 'no-cluster' : 'not-installed';
 }
 
 /** Which node a name in ssconf means. `unknown`: the Ganeti name of this node is unknown, so it may be this node. */

@@ -1,3 +1,5 @@
+// Reads and writes pauses and lifted limits, which are stored as cluster properties of Pacemaker.
+
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { deleteProperty, readProperties, setProperty } from '../pacemaker/cib.ts';

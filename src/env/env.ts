@@ -1,9 +1,10 @@
+// The interface `Env`: everything outside the program, such as time, processes, files, sockets and the log.
+
 import type { Attempt } from './attempt.ts';
 
 /**
- * Everything outside the program: time, processes, files, sockets and the log. The agents use the implementation in
- * `real.ts`, tests and the simulator use their own. No file outside `src/env` may use `Date.now()`, `process`,
- * `node:fs` or `node:net` directly.
+ * The agents use the implementation in `real.ts`, tests and the simulator use their own. No file outside `src/env` may
+ * use `Date.now()`, `process`, `node:fs` or `node:net` directly.
  */
 export interface Env {
   /** The environment variables of this call, such as `OCF_RESKEY_mode`. */

@@ -1,3 +1,5 @@
+// A small HTTP server, for the maintenance daemon.
+
 import { createServer } from 'node:http';
 import type { Log } from './env.ts';
 

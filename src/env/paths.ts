@@ -1,6 +1,8 @@
+// The paths of our own files, and what each file means.
+
 /**
- * Our own files. Ganeti's directories are parameters (`data_dir`, `run_dir`), ours are fixed. `Env.files` puts the
- * test root in front of all paths, if there is one.
+ * Ganeti's directories are parameters (`data_dir`, `run_dir`), ours are fixed. `Env.files` puts the test root in front
+ * of all paths, if there is one.
  */
 const OWN_RUN_DIR = '/run/ganeti-ha';
 

@@ -1,3 +1,5 @@
+// Runs programs with a timeout, checks that root may run them, and tells whether a process still runs.
+
 import type { ChildProcess } from 'node:child_process';
 import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs';
 import type { Attempt } from './attempt.ts';

@@ -1,3 +1,5 @@
+// The real `Env`: files, clock and host of this machine.
+
 import * as fs from 'node:fs';
 import { lstatSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
@@ -33,9 +35,9 @@ export class UntrustedTestRootError extends Error {
 export function testRoot(value: string | undefined, uid: number): string {
   if (value === undefined || value === '') return '';
   const stat = lstatSync(value, { throwIfNoEntry: false });
-  const trusted =
+  const isTrusted =
     value.startsWith('/') && stat?.isDirectory() === true && stat.uid === uid && (stat.mode & 0o022) === 0;
-  if (!trusted) throw new UntrustedTestRootError(value, stat?.uid, stat?.mode);
+  if (!isTrusted) throw new UntrustedTestRootError(value, stat?.uid, stat?.mode);
   return value.replace(/\/+$/, '');
 }
 
@@ -44,18 +46,18 @@ const MAX_BYTES = 16 * 1024 * 1024;
 
 /** Real files below `root`, which is empty in production. */
 export function realFiles(root: string): Files {
-  const at = (path: string): string => root + path;
+  const belowRoot = (path: string): string => root + path;
   return {
-    read: (path, maxBytes) => readAs(at(path), 'utf8', maxBytes),
-    readBase64: (path) => readAs(at(path), 'base64'),
-    stat: (path) => statWith(fs.statSync, at(path)),
-    lstat: (path) => statWith(fs.lstatSync, at(path)),
-    list: (path) => listNames(at(path)),
-    write: (path, text, mode) => attempt(() => replaceFile(at(path), text, mode)),
-    create: (path, text) => createFile(at(path), text),
-    append: (path, text) => attempt(() => appendDurably(at(path), text)),
-    remove: (path) => attempt(() => removeFile(at(path))),
-    rename: (from, to) => attempt(() => fs.renameSync(at(from), at(to))),
+    read: (path, maxBytes) => readAs(belowRoot(path), 'utf8', maxBytes),
+    readBase64: (path) => readAs(belowRoot(path), 'base64'),
+    stat: (path) => statWith(fs.statSync, belowRoot(path)),
+    lstat: (path) => statWith(fs.lstatSync, belowRoot(path)),
+    list: (path) => listNames(belowRoot(path)),
+    write: (path, text, mode) => attempt(() => replaceFile(belowRoot(path), text, mode)),
+    create: (path, text) => createFile(belowRoot(path), text),
+    append: (path, text) => attempt(() => appendDurably(belowRoot(path), text)),
+    remove: (path) => attempt(() => removeFile(belowRoot(path))),
+    rename: (from, to) => attempt(() => fs.renameSync(belowRoot(from), belowRoot(to))),
   };
 }
 

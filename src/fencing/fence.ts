@@ -1,3 +1,5 @@
+// The actions of fence_ganeti: switches a node off or on, and makes sure that the answer is true.
+
 import { dirname } from 'node:path';
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -165,8 +167,8 @@ async function monitorAll(env: Env, cluster: Cluster): Promise<FenceResult> {
 
 /** Says whether the program fails only because it asks the node itself. */
 async function explainFailure(env: Env, target: Target, message: string): Promise<string> {
-  const free = await askPower(env, { ...target, timeoutMs: STATUS_TIMEOUT_MS, unrestricted: true });
-  return free.power === 'unknown'
+  const unrestricted = await askPower(env, { ...target, timeoutMs: STATUS_TIMEOUT_MS, unrestricted: true });
+  return unrestricted.power === 'unknown'
     ? `The power of ${target.node} is unknown: ${message}`
     : `${target.program} is no fencing: it works only if it can connect to the nodes. A dead node does not answer. Let it ask the BMC.`;
 }
@@ -236,15 +238,15 @@ async function switchPower(
   wanted: 'on' | 'off',
   timeoutMs: number,
 ): Promise<Attempt> {
-  const end = env.clock.monotonic() + timeoutMs;
-  const left = (): number => end - env.clock.monotonic();
+  const endMs = env.clock.monotonic() + timeoutMs;
+  const remainingMs = (): number => endMs - env.clock.monotonic();
   let order: Attempt = failure('not ordered yet');
   for (;;) {
     if (order.kind === 'failed')
-      order = await callOob(env, `power-${wanted}`, { ...target, timeoutMs: left() });
-    const status = await askPower(env, { ...target, timeoutMs: left() });
+      order = await callOob(env, `power-${wanted}`, { ...target, timeoutMs: remainingMs() });
+    const status = await askPower(env, { ...target, timeoutMs: remainingMs() });
     if (status.power === wanted) return DONE;
-    if (left() <= POLL_MS) {
+    if (remainingMs() <= POLL_MS) {
       const last = status.power === 'unknown' ? status.message : `it is still ${status.power}`;
       return failure(`After ${timeoutMs / 1000} s: ${order.kind === 'failed' ? order.message : last}`);
     }

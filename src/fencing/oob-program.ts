@@ -1,3 +1,5 @@
+// Calls Ganeti's out-of-band program, and keeps it from connecting to the nodes themselves.
+
 import * as v from 'valibot';
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';

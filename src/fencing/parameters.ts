@@ -1,3 +1,5 @@
+// The parameters of fence_ganeti: how they are read, and its metadata and help.
+
 import { parseArgs } from 'node:util';
 import { type Failure, failure } from '../env/attempt.ts';
 import { messageOf } from '../env/format.ts';
@@ -137,7 +139,7 @@ export function toSettings(
   const given = (name: string): string | undefined =>
     values[name] || FENCE_PARAMETERS.find((parameter) => parameter.name === name)?.default;
   const wanted = values.action?.toLowerCase() ?? '';
-  const action = ACTIONS.find((one) => one === wanted.replace('meta-data', 'metadata'));
+  const action = ACTIONS.find((name) => name === wanted.replace('meta-data', 'metadata'));
   if (action === undefined) return failure(`action must be one of ${ACTIONS.join(', ')}, but is "${wanted}"`);
   const wrong = ['power_timeout', 'delay'].find((name) => !/^\d{1,5}$/.test(given(name) ?? ''));
   if (wrong !== undefined) return failure(`${wrong} must be a number of seconds, but is "${values[wrong]}"`);

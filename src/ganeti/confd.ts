@@ -1,3 +1,5 @@
+// The client for ConfD: signed questions over UDP about the master, the serial and the role of a node.
+
 import type { Env, Host } from '../env/env.ts';
 import { parseJson } from './json.ts';
 

@@ -1,3 +1,5 @@
+// Ganeti's configuration: what we read from config.data, our ownership tags, and the rule for the candidate pool.
+
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
 import { parseJson } from './json.ts';
@@ -83,7 +85,9 @@ export function needsAutoPromote(node: string, nodes: readonly PoolNode[], poolS
   if (!isCandidate) return false;
   const others = nodes.filter(({ name }) => name !== node);
   const candidates = others.filter(({ masterCandidate }) => masterCandidate).length;
-  const eligible = others.filter((one) => !one.offline && !one.drained && one.masterCapable).length;
+  const eligible = others.filter(
+    (poolNode) => !poolNode.offline && !poolNode.drained && poolNode.masterCapable,
+  ).length;
   return candidates < Math.min(poolSize, eligible);
 }
 
@@ -211,9 +215,9 @@ function selectLeftovers(
 ): readonly LeftoverVolumes[] {
   const present = new Set(found);
   const leftover = owned.filter(({ volume, nodes }) => present.has(volume) && !nodes.includes(node));
-  return [...Map.groupBy(leftover, ({ instance }) => instance)].map(([instance, some]) => ({
+  return [...Map.groupBy(leftover, ({ instance }) => instance)].map(([instance, leftovers]) => ({
     instance,
-    volumes: some.map(({ volume }) => volume),
+    volumes: leftovers.map(({ volume }) => volume),
   }));
 }
 
@@ -249,7 +253,7 @@ function ownedVolumes(text: string): readonly OwnedVolume[] | undefined {
     uuids.flatMap((uuid) => {
       const disk = disks[uuid];
       if (disk === undefined) return [];
-      const nodeNames = disk.nodes.flatMap((one) => nodes[one]?.name ?? []);
+      const nodeNames = disk.nodes.flatMap((nodeUuid) => nodes[nodeUuid]?.name ?? []);
       return [disk, ...disk.children]
         .filter(({ dev_type: type }) => type === 'plain')
         .map(({ logical_id: [group, name] }) => ({ volume: `${group}/${name}`, instance, nodes: nodeNames }));

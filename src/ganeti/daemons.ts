@@ -1,3 +1,5 @@
+// Finds, starts and stops one Ganeti daemon on this host.
+
 import type { Env, Outcome } from '../env/env.ts';
 
 export type MasterDaemon = 'ganeti-wconfd' | 'ganeti-luxid' | 'ganeti-rapi';
@@ -57,7 +59,7 @@ function findOldestByName(env: Env, runDir: string, daemon: Daemon): number | un
     .filter(
       (pid) => Number.isSafeInteger(pid) && isDaemon(env, pid, daemon) && isGanetiProcess(env, runDir, pid),
     )
-    .sort((one, other) => startedAt(one) - startedAt(other));
+    .sort((firstPid, secondPid) => startedAt(firstPid) - startedAt(secondPid));
   return oldest;
 }
 
@@ -163,17 +165,17 @@ const SYSTEMD_POLL_MS = 1000;
  * file only after the vote (genericMain in Daemon.hs).
  */
 async function awaitDaemon(env: Env, runDir: string, daemon: Daemon, budgetMs: number): Promise<DaemonState> {
-  const end = env.clock.monotonic() + budgetMs;
-  let nextSystemdPoll = env.clock.monotonic() + SYSTEMD_POLL_MS;
+  const endMs = env.clock.monotonic() + budgetMs;
+  let nextSystemdPollMs = env.clock.monotonic() + SYSTEMD_POLL_MS;
   for (;;) {
     const state = readDaemonState(env, runDir, daemon);
-    if (state.kind === 'running' || env.clock.monotonic() >= end) return state;
-    if (env.clock.monotonic() >= nextSystemdPoll) {
+    if (state.kind === 'running' || env.clock.monotonic() >= endMs) return state;
+    if (env.clock.monotonic() >= nextSystemdPollMs) {
       const args = ['is-active', `${daemon}.service`];
       const asked = await env.run({ program: 'systemctl', args, timeoutMs: SYSTEMD_POLL_MS });
       // `activating` is no reason to give up: systemd will start the daemon again, and it may then win the vote.
       if (asked.kind === 'exited' && /^(inactive|failed)$/m.test(asked.stdout)) return state;
-      nextSystemdPoll = env.clock.monotonic() + SYSTEMD_POLL_MS;
+      nextSystemdPollMs = env.clock.monotonic() + SYSTEMD_POLL_MS;
     }
     await env.clock.sleep(POLL_MS);
   }
@@ -223,17 +225,17 @@ async function stopProcess(
   daemon: Daemon,
   budgetMs: number,
 ): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
+  const endMs = env.clock.monotonic() + budgetMs;
   const before = readDaemonState(env, runDir, daemon);
-  const systemd = isManagedBySystemd(env);
+  const usesSystemd = isManagedBySystemd(env);
   // systemd may be about to restart a crashed daemon. Only a stop through systemd prevents this.
-  if (before.kind === 'stopped' && !systemd) return { kind: 'done', how: '' };
+  if (before.kind === 'stopped' && !usesSystemd) return { kind: 'done', how: '' };
   const pid = before.kind === 'running' ? before.pid : undefined;
   removeStalePidFile(env, runDir, daemon);
   let details = '';
   // A suspended process does not react to a normal stop, so it is killed at once. Under systemd a normal stop works,
   // because systemd wakes the process up first.
-  if (pid === undefined || systemd || !isSuspended(env, pid)) {
+  if (pid === undefined || usesSystemd || !isSuspended(env, pid)) {
     const normalStop = await runDaemonUtil(
       env,
       ['stop', daemon],
@@ -244,12 +246,12 @@ async function stopProcess(
     if (!isDaemon(env, pid, daemon)) return { kind: 'done', how: `stopped ${daemon}` };
     if (normalStop.kind === 'failed') details = ` (${normalStop.message})`;
     env.host.signal(pid, 'SIGTERM');
-    if (await waitUntilGone(env, pid, daemon, Math.min(env.clock.monotonic() + SIGNAL_TIMEOUT_MS, end))) {
+    if (await waitUntilGone(env, pid, daemon, Math.min(env.clock.monotonic() + SIGNAL_TIMEOUT_MS, endMs))) {
       return { kind: 'done', how: `terminated ${daemon}${details}` };
     }
   }
   if (isDaemon(env, pid, daemon)) env.host.signal(pid, 'SIGKILL');
-  if (await waitUntilGone(env, pid, daemon, Math.max(end, env.clock.monotonic() + SIGNAL_TIMEOUT_MS))) {
+  if (await waitUntilGone(env, pid, daemon, Math.max(endMs, env.clock.monotonic() + SIGNAL_TIMEOUT_MS))) {
     return { kind: 'done', how: `killed ${daemon}, which did not stop by itself${details}` };
   }
   return { kind: 'failed', message: `${daemon} (pid ${pid}) still runs after SIGKILL${details}` };
@@ -265,14 +267,14 @@ export async function startDaemon(
   args: readonly string[] = [],
   budgetMs = 15_000,
 ): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
+  const endMs = env.clock.monotonic() + budgetMs;
   const before = readDaemonState(env, runDir, daemon);
   // If the daemon already runs as another user, Debian's start-stop-daemon fails with exit code 2.
   if (before.kind === 'running') return { kind: 'done', how: '' };
   removeStalePidFile(env, runDir, daemon);
   const started = await runDaemonUtil(env, ['start', daemon, ...args], budgetMs);
-  const wait = started.kind === 'done' && isManagedBySystemd(env) ? end - env.clock.monotonic() : 0;
-  const after = await awaitDaemon(env, runDir, daemon, wait);
+  const waitMs = started.kind === 'done' && isManagedBySystemd(env) ? endMs - env.clock.monotonic() : 0;
+  const after = await awaitDaemon(env, runDir, daemon, waitMs);
   if (after.kind === 'running') return { kind: 'done', how: `started ${daemon}` };
   if (started.kind === 'failed') return started;
   return { kind: 'failed', message: `${daemon} ended right after its start; see its log in /var/log/ganeti` };
@@ -285,10 +287,10 @@ export async function restartDaemon(
   daemon: Daemon,
   budgetMs = 20_000,
 ): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
+  const endMs = env.clock.monotonic() + budgetMs;
   const stopped = await stopDaemon(env, runDir, daemon, Math.min(8000, budgetMs / 2));
   if (stopped.kind === 'failed') return stopped;
-  const started = await startDaemon(env, runDir, daemon, [], Math.max(1000, end - env.clock.monotonic()));
+  const started = await startDaemon(env, runDir, daemon, [], Math.max(1000, endMs - env.clock.monotonic()));
   if (started.kind === 'failed') return started;
   return { kind: 'done', how: [stopped.how, started.how].filter((part) => part !== '').join(', ') };
 }
@@ -304,9 +306,9 @@ export function isManagedBySystemd(env: Env): boolean {
   return folders.some((folder) => env.files.stat(`${folder}/ganeti.target`).kind === 'file');
 }
 
-async function waitUntilGone(env: Env, pid: number, daemon: Daemon, until: number): Promise<boolean> {
+async function waitUntilGone(env: Env, pid: number, daemon: Daemon, untilMs: number): Promise<boolean> {
   while (isDaemon(env, pid, daemon)) {
-    if (env.clock.monotonic() >= until) return false;
+    if (env.clock.monotonic() >= untilMs) return false;
     await env.clock.sleep(POLL_MS);
   }
   return true;

@@ -1,3 +1,5 @@
+// Queries to luxid for repairs: instances, their jobs, and the free resources of nodes.
+
 import * as v from 'valibot';
 import { exceptionIn, opcodeSource, resultOfFailure, timestampMs, UNFINISHED_STATUSES } from './jobs.ts';
 import { type LuxiCall, LuxiError, parseAnswer } from './luxi.ts';
@@ -79,7 +81,7 @@ export function queryRepairJobs(
   call: LuxiCall,
   instances: readonly string[],
 ): Promise<readonly InstanceJob[]> {
-  const summaries = instances.flatMap((name) => REPAIR_OPCODES.map((what) => `${what}(${name})`));
+  const summaries = instances.flatMap((name) => REPAIR_OPCODES.map((opcode) => `${opcode}(${name})`));
   return queryInstanceJobs(
     call,
     summaries.map((summary) => ['=[]', 'summary', summary]),
@@ -132,11 +134,11 @@ function jobOf(row: JobRow): InstanceJob | undefined {
     const firstFailed = statuses.indexOf('error');
     // The opcodes after a failed one also have the status `error`, but they never ran ("Preceding opcode failed",
     // run, 3.0.2).
-    const ran = (index: number): boolean => firstFailed === -1 || index <= firstFailed;
+    const hasRun = (index: number): boolean => firstFailed === -1 || index <= firstFailed;
     const moveOrReinstallStatuses = row
       .list('ops')
       .flatMap((op, index) =>
-        isOpcode(op) && isMoveOrReinstall(op) ? [ran(index) ? statuses[index] : 'canceled'] : [],
+        isOpcode(op) && isMoveOrReinstall(op) ? [hasRun(index) ? statuses[index] : 'canceled'] : [],
       );
     const failed = status === 'failed' ? failureOf(row) : undefined;
     return {
@@ -152,7 +154,7 @@ function jobOf(row: JobRow): InstanceJob | undefined {
       reinstalls: ops.some(isReinstall),
       untouched:
         moveOrReinstallStatuses.length > 0 &&
-        moveOrReinstallStatuses.every((status) => NEVER_RAN.some((one) => one === status)),
+        moveOrReinstallStatuses.every((status) => NEVER_RAN.some((known) => known === status)),
       endedMs: timestampMs(row.value('end_ts')),
       error: failed?.text,
       noResources: failed?.noResources === true,
@@ -171,7 +173,7 @@ function statusOf(value: unknown): InstanceJob['status'] | undefined {
     case 'error':
       return 'failed';
     default:
-      return UNFINISHED_STATUSES.some((one) => one === value) ? 'unfinished' : undefined;
+      return UNFINISHED_STATUSES.some((known) => known === value) ? 'unfinished' : undefined;
   }
 }
 
@@ -207,8 +209,8 @@ function isMoveOrReinstall(op: RecordedOpcode): boolean {
   return op.dry_run !== true && REPAIR_OPCODES.some((name) => op.OP_ID === `OP_${name}`);
 }
 
-function isReinstall({ OP_ID: id, dry_run: dry }: RecordedOpcode): boolean {
-  return dry !== true && (id === 'OP_INSTANCE_RECREATE_DISKS' || id === 'OP_INSTANCE_REINSTALL');
+function isReinstall({ OP_ID: id, dry_run: isDryRun }: RecordedOpcode): boolean {
+  return isDryRun !== true && (id === 'OP_INSTANCE_RECREATE_DISKS' || id === 'OP_INSTANCE_REINSTALL');
 }
 
 function failureOf(row: JobRow): {
@@ -342,7 +344,7 @@ export async function queryConfiguredCluster(call: LuxiCall): Promise<Configured
 
 function instanceOf(row: TableRow<(typeof INSTANCE_FIELDS)[number]>): ConfiguredInstance {
   const value = row.text('admin_state');
-  const adminState = ADMIN_STATES.find((one) => one === value);
+  const adminState = ADMIN_STATES.find((state) => state === value);
   if (adminState === undefined) {
     const detail = 'admin_state is not known';
     throw new LuxiError({ kind: 'protocol', method: 'Query', detail, excerpt: value });

@@ -1,3 +1,5 @@
+// Submits and cancels Ganeti's jobs, and asks luxid what became of them.
+
 import * as v from 'valibot';
 import type { Files } from '../env/env.ts';
 import { parseJson } from './json.ts';
@@ -162,8 +164,8 @@ export async function submitManyJobs(
   if (jobs.length === 0) return [];
   const answer = parseAnswer('SubmitManyJobs', SUBMISSIONS, await call('SubmitManyJobs', [jobs]));
   return jobs.map((_, index) => {
-    const [done, result] = answer[index] ?? [false, 'luxid did not answer for this job'];
-    return done ? { kind: 'submitted', job: result } : { kind: 'refused', text: result };
+    const [isAccepted, result] = answer[index] ?? [false, 'luxid did not answer for this job'];
+    return isAccepted ? { kind: 'submitted', job: result } : { kind: 'refused', text: result };
   });
 }
 
@@ -176,8 +178,8 @@ export async function cancelJob(
   id: number,
 ): Promise<{ readonly done: boolean; readonly message: string }> {
   const answer = await call('CancelJob', [id, false]);
-  const [done, message]: readonly unknown[] = Array.isArray(answer) ? answer : [];
-  return { done: done === true, message: String(message) };
+  const [isCanceled, message]: readonly unknown[] = Array.isArray(answer) ? answer : [];
+  return { done: isCanceled === true, message: String(message) };
 }
 
 const JOB_FILE = v.object({
@@ -311,7 +313,7 @@ export async function queryUnfinishedJobs(
   for (const row of rows) {
     if (row.status.status !== 'ok') continue;
     const { id, status, summary, ops } = rowValues(row, UNFINISHED_JOB_ROW);
-    const unfinished = UNFINISHED_STATUSES.find((one) => one === status);
+    const unfinished = UNFINISHED_STATUSES.find((known) => known === status);
     if (unfinished !== undefined)
       jobs.push({
         id,
@@ -330,7 +332,7 @@ function powerTargetsOf(op: Readonly<Record<string, unknown>>): readonly string[
   const { OP_ID: opId, node_name: name, node_names: names } = op;
   if (opId === 'OP_NODE_POWERCYCLE') return typeof name === 'string' ? [name] : [];
   const all: readonly unknown[] = opId === 'OP_OOB_COMMAND' && Array.isArray(names) ? names : [];
-  return all.filter((one) => typeof one === 'string');
+  return all.filter((target) => typeof target === 'string');
 }
 
 interface OobResult {

@@ -1,3 +1,5 @@
+// Reads JSON without exceptions, and writes it in the ASCII that noded needs.
+
 /** Returns undefined if the text is not JSON. */
 export function parseJson(text: string): unknown {
   try {

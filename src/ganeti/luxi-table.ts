@@ -28,11 +28,11 @@ const ANSWER = v.object({ data: v.array(v.array(v.tuple([CELL_STATUS, v.unknown(
  */
 export async function query<F extends string>(
   call: LuxiCall,
-  what: 'node' | 'job' | 'instance' | 'group' | 'lock' | 'filter',
+  table: 'node' | 'job' | 'instance' | 'group' | 'lock' | 'filter',
   fields: readonly F[],
   filter: unknown,
 ): Promise<readonly Row<F>[]> {
-  const { data } = parseAnswer('Query', ANSWER, await call('Query', [what, fields, filter]));
+  const { data } = parseAnswer('Query', ANSWER, await call('Query', [table, fields, filter]));
   return data.map((cells) => {
     const named = fields.map((field, index): readonly [F, Cell] => {
       const [status, value] = cells[index] ?? ['no-data', null];
@@ -57,11 +57,11 @@ export function rowValues<S extends v.GenericSchema>(
  */
 export async function queryTable<F extends string>(
   call: LuxiCall,
-  what: 'node' | 'job' | 'instance' | 'group',
+  table: 'node' | 'job' | 'instance' | 'group',
   fields: readonly F[],
   filter: unknown,
 ): Promise<readonly TableRow<F>[]> {
-  const answer = await call('Query', [what, fields, filter]);
+  const answer = await call('Query', [table, fields, filter]);
   const data = typeof answer === 'object' && answer !== null && 'data' in answer ? answer.data : undefined;
   if (!Array.isArray(data)) throw unexpectedValue('its data is not a list', answer);
   return data.map((cells: unknown) => {
@@ -118,7 +118,7 @@ export class TableRow<F extends string> {
 
   texts(field: F): readonly string[] {
     const values = this.list(field);
-    if (!values.every((one) => typeof one === 'string'))
+    if (!values.every((item) => typeof item === 'string'))
       throw unexpectedValue(`${field} is not a list of texts`, values);
     return values;
   }

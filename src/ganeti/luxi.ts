@@ -1,3 +1,5 @@
+// The client for LUXI, the protocol of luxid: connection, messages and errors.
+
 import * as v from 'valibot';
 import type { Env, NetResult, Stream } from '../env/env.ts';
 import { parseJson } from './json.ts';
@@ -279,12 +281,12 @@ const CONNECT_RETRY_MS = 100;
  */
 async function connect(env: Pick<Env, 'net' | 'clock'>, options: LuxiOptions): Promise<NetResult<Stream>> {
   const { socket, connectTimeoutMs } = options;
-  const deadline = env.clock.monotonic() + connectTimeoutMs;
+  const endMs = env.clock.monotonic() + connectTimeoutMs;
   for (;;) {
-    const remainingMs = Math.max(1, deadline - env.clock.monotonic());
+    const remainingMs = Math.max(1, endMs - env.clock.monotonic());
     const connected = await env.net.connectUnix(socket, remainingMs);
     if (connected.kind === 'ok' || connected.code !== 'EAGAIN') return connected;
-    if (env.clock.monotonic() + CONNECT_RETRY_MS >= deadline) return { ...connected, code: 'ETIMEDOUT' };
+    if (env.clock.monotonic() + CONNECT_RETRY_MS >= endMs) return { ...connected, code: 'ETIMEDOUT' };
     await env.clock.sleep(CONNECT_RETRY_MS);
   }
 }
@@ -322,8 +324,8 @@ class Requests {
     const timeoutMs = method.startsWith('Submit')
       ? Math.max(this.#requestTimeoutMs, MIN_SUBMIT_TIMEOUT_MS)
       : this.#requestTimeoutMs;
-    const deadline = this.#clock.monotonic() + timeoutMs;
-    const remainingMs = (): number => deadline - this.#clock.monotonic();
+    const endMs = this.#clock.monotonic() + timeoutMs;
+    const remainingMs = (): number => endMs - this.#clock.monotonic();
     this.#frames.send(JSON.stringify({ method, args }));
     const answer = this.#previousAnswer.then(async () =>
       resultOf(method, await this.#frames.next(method, remainingMs, timeoutMs)),

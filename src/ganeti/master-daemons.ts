@@ -1,3 +1,5 @@
+// Stops the master daemons on this host, and activates or removes the master IP.
+
 import type { Env } from '../env/env.ts';
 import {
   type DaemonResult,
@@ -71,9 +73,9 @@ export async function activateMasterIp(env: Env, dataDir: string, budgetMs = 15_
 
 /** Waits until this host has the master IP. That takes some seconds after the start of luxid. */
 export async function awaitMasterIp(env: Env, dataDir: string, timeoutMs: number): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + timeoutMs;
+  const endMs = env.clock.monotonic() + timeoutMs;
   const ip = readOneLine(env, `${dataDir}/ssconf_master_ip`);
-  while (ip !== undefined && env.clock.monotonic() < end) {
+  while (ip !== undefined && env.clock.monotonic() < endMs) {
     if (env.host.addresses().includes(ip)) return { kind: 'done', how: '' };
     await env.clock.sleep(POLL_MS);
   }
@@ -156,14 +158,18 @@ export async function stopMasterDaemons(
   dirs: GanetiDirs,
   budgetMs = 20_000,
 ): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
+  const endMs = env.clock.monotonic() + budgetMs;
   const luxid = readDaemonState(env, dirs.runDir, 'ganeti-luxid');
   const ageMs = luxid.kind === 'running' ? processAgeMs(env, luxid.pid) : undefined;
   const stopped = await stopLeftoverMasterDaemons(env, dirs.runDir, budgetMs / 2);
   if (ageMs !== undefined && ageMs < MASTER_IP_TIMEOUT_MS) {
-    await awaitMasterIp(env, dirs.dataDir, Math.min(MASTER_IP_TIMEOUT_MS - ageMs, remainingMs(env, end) / 2));
+    await awaitMasterIp(
+      env,
+      dirs.dataDir,
+      Math.min(MASTER_IP_TIMEOUT_MS - ageMs, remainingMs(env, endMs) / 2),
+    );
   }
-  return combineResults([stopped, await deactivateMasterIp(env, dirs.dataDir, remainingMs(env, end))]);
+  return combineResults([stopped, await deactivateMasterIp(env, dirs.dataDir, remainingMs(env, endMs))]);
 }
 
 /** Stops only the three daemons and leaves the master IP. `how` is empty if nothing was done. */
@@ -180,8 +186,8 @@ export async function stopLeftoverMasterDaemons(
 }
 
 /** Returns the remaining time in milliseconds. It is at least 1 s, so that the last step is always tried. */
-export function remainingMs(env: Env, end: number): number {
-  return Math.max(1000, end - env.clock.monotonic());
+export function remainingMs(env: Env, endMs: number): number {
+  return Math.max(1000, endMs - env.clock.monotonic());
 }
 
 export function combineResults(results: readonly DaemonResult[]): DaemonResult {
@@ -213,7 +219,7 @@ interface StartingDaemons {
  * Scenario: `an-old-master-in-standby-that-boots-during-a-failover-starts-no-luxid`.
  */
 export async function endStartingDaemons(env: Env, runDir: string, budgetMs: number): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
+  const endMs = env.clock.monotonic() + budgetMs;
   const stopRequested = new Map<number, VotingDaemon>();
   for (;;) {
     const { voters, byScript } = findStartingDaemons(env, runDir);
@@ -223,10 +229,10 @@ export async function endStartingDaemons(env: Env, runDir: string, budgetMs: num
       );
       return { kind: 'done', how: ended.join(', ') };
     }
-    if (env.clock.monotonic() >= end) {
+    if (env.clock.monotonic() >= endMs) {
       const names = voters.map(({ daemon, pid }) => `${daemon} (pid ${pid})`);
-      const what = names.length > 0 ? names.join(', ') : '/etc/init.d/ganeti';
-      return { kind: 'failed', message: `still starting after ${budgetMs} ms: ${what}` };
+      const starting = names.length > 0 ? names.join(', ') : '/etc/init.d/ganeti';
+      return { kind: 'failed', message: `still starting after ${budgetMs} ms: ${starting}` };
     }
     for (const { daemon, pid } of voters) {
       // After a signal systemd would start the daemon again.
@@ -245,13 +251,13 @@ function findStartingDaemons(env: Env, runDir: string): StartingDaemons {
   for (const name of env.files.list('/proc')) {
     const pid = Number(name);
     if (!Number.isSafeInteger(pid) || pid <= 1) continue;
-    const comm = text(env, pid, 'comm').trimEnd();
-    const daemon = down.find((one) => one === comm);
+    const comm = readProcessFile(env, pid, 'comm').trimEnd();
+    const daemon = down.find((candidate) => candidate === comm);
     if (daemon !== undefined && isDaemon(env, pid, daemon) && isGanetiProcess(env, runDir, pid))
       voters.push({ daemon, pid });
     else if (
       INIT_SCRIPT.test(comm) &&
-      START_ARGUMENT.test(text(env, pid, 'cmdline')) &&
+      START_ARGUMENT.test(readProcessFile(env, pid, 'cmdline')) &&
       isRootProcess(env, pid)
     )
       byScript = true;
@@ -259,7 +265,7 @@ function findStartingDaemons(env: Env, runDir: string): StartingDaemons {
   return { voters, byScript };
 }
 
-function text(env: Env, pid: number, file: string): string {
+function readProcessFile(env: Env, pid: number, file: string): string {
   const read = env.files.read(`/proc/${pid}/${file}`);
   return read.kind === 'text' ? read.text : '';
 }

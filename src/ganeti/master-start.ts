@@ -47,23 +47,23 @@ export async function startMasterDaemons(
   dirs: GanetiDirs,
   { noVoting, budgetMs }: StartOptions,
 ): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
+  const endMs = env.clock.monotonic() + budgetMs;
   const stopped = await stopLeftoverMasterDaemons(env, dirs.runDir, budgetMs / 2);
   if (stopped.kind === 'failed') return stopped;
   const started = await startDaemons(env, dirs, startOrder(env), {
     noVoting,
-    budgetMs: remainingMs(env, end),
+    budgetMs: remainingMs(env, endMs),
   });
   if (started.kind === 'failed') return started;
   // Upstream's ganeti-master.target must be active too. Otherwise a later stop of the target does not stop the
   // daemons.
   const target: DaemonResult = isManagedBySystemd(env)
-    ? await runDaemonUtil(env, ['start-master'], remainingMs(env, end))
+    ? await runDaemonUtil(env, ['start-master'], remainingMs(env, endMs))
     : { kind: 'done', how: '' };
   const address = await awaitMasterIp(
     env,
     dirs.dataDir,
-    Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, end)),
+    Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, endMs)),
   );
   return target.kind === 'failed' ? target : combineResults([started, address]);
 }
@@ -77,24 +77,24 @@ export async function startMissingMasterDaemons(
   dirs: GanetiDirs,
   { noVoting, budgetMs }: StartOptions,
 ): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
+  const endMs = env.clock.monotonic() + budgetMs;
   const { missing, hung } = await findBrokenMasterDaemons(env, dirs.runDir);
   const ended: DaemonResult[] = [];
   for (const daemon of hung) {
     ended.push(
-      await stopDaemon(env, dirs.runDir, daemon, Math.min(HUNG_STOP_TIMEOUT_MS, remainingMs(env, end))),
+      await stopDaemon(env, dirs.runDir, daemon, Math.min(HUNG_STOP_TIMEOUT_MS, remainingMs(env, endMs))),
     );
   }
   const wanted = startOrder(env).filter((daemon) => missing.includes(daemon) || hung.includes(daemon));
-  const started = await startDaemons(env, dirs, wanted, { noVoting, budgetMs: remainingMs(env, end) });
+  const started = await startDaemons(env, dirs, wanted, { noVoting, budgetMs: remainingMs(env, endMs) });
   if (started.kind === 'failed') return combineResults([...ended, started]);
   if (wanted.includes('ganeti-luxid')) {
-    await awaitMasterIp(env, dirs.dataDir, Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, end) / 2));
+    await awaitMasterIp(env, dirs.dataDir, Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, endMs) / 2));
   }
   return combineResults([
     ...ended,
     started,
-    await activateMasterIp(env, dirs.dataDir, remainingMs(env, end)),
+    await activateMasterIp(env, dirs.dataDir, remainingMs(env, endMs)),
   ]);
 }
 
@@ -108,11 +108,11 @@ async function startDaemons(
   daemons: readonly MasterDaemon[],
   { noVoting, budgetMs }: StartOptions,
 ): Promise<DaemonResult> {
-  const end = env.clock.monotonic() + budgetMs;
+  const endMs = env.clock.monotonic() + budgetMs;
   const results: DaemonResult[] = [];
   for (const daemon of daemons) {
     const args = noVoting && VOTING_DAEMONS.some((voting) => voting === daemon) ? NO_VOTING_ARGS : [];
-    const result = await startDaemon(env, dirs.runDir, daemon, args, remainingMs(env, end));
+    const result = await startDaemon(env, dirs.runDir, daemon, args, remainingMs(env, endMs));
     // If the start fails, daemon-util does not delete its file of one-time arguments (daemon-util.in, start: `set -e`
     // before the `rm`). If systemd restarts the daemon later, it would then start without Ganeti's vote and without
     // permission.

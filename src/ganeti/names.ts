@@ -1,9 +1,11 @@
+// Compares node names, and maps the names in Ganeti to those in Pacemaker.
+
 /**
  * Whether two names mean the same node. Use it to compare names from different sources. Pacemaker ignores case and
  * keeps what was typed, so `pcs stonith confirm H3` fences h3. Ganeti writes lower case (netutils.Hostname).
  */
-export function isSameNode(a: string, b: string): boolean {
-  return a !== '' && a.length === b.length && a.toLowerCase() === b.toLowerCase();
+export function isSameNode(name: string, otherName: string): boolean {
+  return name !== '' && name.length === otherName.length && name.toLowerCase() === otherName.toLowerCase();
 }
 
 /**
@@ -11,7 +13,7 @@ export function isSameNode(a: string, b: string): boolean {
  * the list.
  */
 export function toListedSpelling(listed: readonly string[], name: string): string {
-  return listed.find((one) => isSameNode(one, name)) ?? name;
+  return listed.find((listedName) => isSameNode(listedName, name)) ?? name;
 }
 
 /**
@@ -66,11 +68,11 @@ export function mapNames(nodes: readonly NamedNode[], ganetiNames: readonly stri
   const open = wanted.filter((name) => first.get(name)?.nodes.length === 0);
   for (const name of open) first.set(name, findShortName(free, name, open));
   const taken = new Set([...first.values()].flatMap(({ nodes: found }) => found));
-  const left = usable.filter((node) => !taken.has(node));
+  const unmatched = usable.filter((node) => !taken.has(node));
   for (const [name, { how, nodes: found }] of first)
-    if (how === 'exact') first.set(name, { how, nodes: [...found, ...findOldEntries(left, name)] });
+    if (how === 'exact') first.set(name, { how, nodes: [...found, ...findOldEntries(unmatched, name)] });
   const byGaneti = new Map(wanted.map((name) => [name, toNameMatch(name, first)]));
-  return { byGaneti, notGanetis: left.map(({ name }) => name) };
+  return { byGaneti, notGanetis: unmatched.map(({ name }) => name) };
 }
 
 interface NameCandidates {
@@ -86,8 +88,8 @@ function findExactName(nodes: readonly NamedNode[], name: string): NameCandidate
  * Returns entries that also fit by their short name. If h3.example.com was renamed to h3, its old entry stays in
  * Pacemaker, offline forever. If that entry were used, a live node would be drained.
  */
-function findOldEntries(left: readonly NamedNode[], name: string): readonly NamedNode[] {
-  return left.filter((node) => ganetiNameAttributeOf(node) === '' && isShortNameOf(node.name, name));
+function findOldEntries(unmatched: readonly NamedNode[], name: string): readonly NamedNode[] {
+  return unmatched.filter((node) => ganetiNameAttributeOf(node) === '' && isShortNameOf(node.name, name));
 }
 
 /** If a short name fits several Ganeti nodes, the attribute decides which one is meant. */
@@ -96,12 +98,12 @@ function findShortName(free: readonly NamedNode[], name: string, open: readonly 
   const byAttribute = free.filter((node) => isSameNode(ganetiNameAttributeOf(node), name));
   if (short.length === 0) return { how: 'attribute', nodes: byAttribute };
   const rivals = open.filter(
-    (other) => other !== name && short.some((node) => isShortNameOf(node.name, other)),
+    (rivalName) => rivalName !== name && short.some((node) => isShortNameOf(node.name, rivalName)),
   );
   if (rivals.length === 0) return { how: 'short', nodes: short };
   if (byAttribute.length > 0) return { how: 'attribute', nodes: byAttribute };
   const meansRival = (node: NamedNode): boolean =>
-    rivals.some((other) => isSameNode(ganetiNameAttributeOf(node), other));
+    rivals.some((rivalName) => isSameNode(ganetiNameAttributeOf(node), rivalName));
   return { how: 'short', nodes: short.filter((node) => !meansRival(node)) };
 }
 
@@ -115,7 +117,9 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
     return { kind: 'none', text, remedy };
   }
   if (others.length > 0) {
-    const list = found.map(({ name: other, id }) => (id === undefined ? other : `${other} (id ${id})`));
+    const list = found.map(({ name: entryName, id }) =>
+      id === undefined ? entryName : `${entryName} (id ${id})`,
+    );
     const text = `several Pacemaker nodes could be ${name}: ${list.join(', ')}`;
     return { kind: 'ambiguous', text, remedy: how === 'attribute' ? remedy : removalAdvice(found) };
   }
@@ -125,10 +129,11 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
     return { kind: 'ambiguous', text, remedy };
   }
   const rivals = [...all].filter(
-    ([other, { nodes }]) => other !== name && nodes.some((rival) => isSameNode(rival.name, node.name)),
+    ([rivalName, { nodes }]) =>
+      rivalName !== name && nodes.some((rival) => isSameNode(rival.name, node.name)),
   );
   if (rivals.length > 0) {
-    const list = rivals.map(([other]) => other).join(', ');
+    const list = rivals.map(([rivalName]) => rivalName).join(', ');
     return { kind: 'ambiguous', text: `Pacemaker's ${node.name} could be ${name} and also ${list}`, remedy };
   }
   return { kind: 'mapped', pacemaker: node.name, how };
@@ -151,9 +156,9 @@ function ganetiNameAttributeOf(node: NamedNode): string {
 }
 
 /** One of the names must be short. Two full names with different domains are different hosts. */
-function isShortNameOf(a: string, b: string): boolean {
-  if (a.includes('.') === b.includes('.')) return false;
-  const [full, short] = a.includes('.') ? [a, b] : [b, a];
+function isShortNameOf(name: string, otherName: string): boolean {
+  if (name.includes('.') === otherName.includes('.')) return false;
+  const [full, short] = name.includes('.') ? [name, otherName] : [otherName, name];
   return full[short.length] === '.' && isSameNode(full.slice(0, short.length), short);
 }
 

@@ -1,3 +1,5 @@
+// The client for noded: calls over HTTPS to one node, without luxid.
+
 import * as v from 'valibot';
 import type { Attempt, Failure } from '../env/attempt.ts';
 import type { Env, NetResult } from '../env/env.ts';
@@ -102,14 +104,18 @@ export async function askClock(
   dataDir: string,
   address: string,
 ): Promise<{ readonly kind: 'ok'; readonly clockMs: number } | Failure> {
-  const sent = env.clock.now();
+  const sentMs = env.clock.now();
   const verified = await callFunction(env, dataDir, address, 'node_verify', [{ time: null }, '', {}], TIME);
   if (verified.kind === 'failed') return verified;
-  return { kind: 'ok', clockMs: clockAhead(verified.value.time, sent, verified.atMs) };
+  return { kind: 'ok', clockMs: clockAhead(verified.value.time, sentMs, verified.atMs) };
 }
 
-function clockAhead([seconds, microseconds]: readonly [number, number], sent: number, ended: number): number {
-  return Math.round(seconds * 1000 + microseconds / 1000 - (sent + ended) / 2);
+function clockAhead(
+  [seconds, microseconds]: readonly [number, number],
+  sentMs: number,
+  endedMs: number,
+): number {
+  return Math.round(seconds * 1000 + microseconds / 1000 - (sentMs + endedMs) / 2);
 }
 
 /** What a node reports about itself, as for `gnt-cluster verify`. */
@@ -135,7 +141,7 @@ export async function askNodeReport(
   address: string,
   timeoutMs: number,
 ): Promise<{ readonly kind: 'ok'; readonly report: NodeReport } | Failure> {
-  const sent = env.clock.now();
+  const sentMs = env.clock.now();
   const args = [{ time: null, version: null, 'client-cert': null }, '', {}];
   const verified = await callFunction(env, dataDir, address, 'node_verify', args, NODE_REPORT, timeoutMs);
   if (verified.kind === 'failed') return verified;
@@ -145,7 +151,7 @@ export async function askNodeReport(
   return {
     kind: 'ok',
     report: {
-      clockMs: clockAhead(time, sent, verified.atMs),
+      clockMs: clockAhead(time, sentMs, verified.atMs),
       release: version[1],
       certificate: code === null ? undefined : { level, text },
     },
@@ -321,8 +327,11 @@ function readAnswer<S extends v.GenericSchema>(
 ): RpcResult<v.InferOutput<S>> {
   const answer = parseJson(body);
   if (answer === undefined) return { kind: 'failed', message: `${name}: the answer is not JSON` };
-  const [done, payload]: readonly unknown[] = Array.isArray(answer) ? answer : [];
+  const [isSuccess, payload]: readonly unknown[] = Array.isArray(answer) ? answer : [];
   const read = v.safeParse(schema, payload);
-  if (done === true && read.success) return { kind: 'ok', value: read.output, atMs };
-  return { kind: 'failed', message: `${name}: ${done === false ? String(payload) : 'an unknown answer'}` };
+  if (isSuccess === true && read.success) return { kind: 'ok', value: read.output, atMs };
+  return {
+    kind: 'failed',
+    message: `${name}: ${isSuccess === false ? String(payload) : 'an unknown answer'}`,
+  };
 }

@@ -1,3 +1,5 @@
+// Builds the opcodes of all jobs that ganeti-ha submits.
+
 /** Why a job exists. Ganeti stores this with the job, and copies it to the jobs that this job submits. */
 export interface JobReason {
   /**
@@ -218,21 +220,21 @@ export type TagTarget =
   | { readonly kind: 'cluster' };
 
 /** Adds tags. A tag that already exists is no error. The serial of a node rises by one. */
-export function setTags(on: TagTarget, tags: readonly string[], why: JobReason): Opcode {
-  return opcode('OP_TAGS_SET', { ...tagTargetFields('OP_TAGS_SET', on), tags }, why);
+export function setTags(target: TagTarget, tags: readonly string[], why: JobReason): Opcode {
+  return opcode('OP_TAGS_SET', { ...tagTargetFields('OP_TAGS_SET', target), tags }, why);
 }
 
 /**
  * Removes tags. If one of them does not exist, Ganeti removes none (lib/cmdlib/tags.py:213). The serial of a node
  * rises by one.
  */
-export function removeTags(on: TagTarget, tags: readonly string[], why: JobReason): Opcode {
-  return opcode('OP_TAGS_DEL', { ...tagTargetFields('OP_TAGS_DEL', on), tags }, why);
+export function removeTags(target: TagTarget, tags: readonly string[], why: JobReason): Opcode {
+  return opcode('OP_TAGS_DEL', { ...tagTargetFields('OP_TAGS_DEL', target), tags }, why);
 }
 
-function tagTargetFields(opId: string, on: TagTarget): Readonly<Record<string, string>> {
-  if (on.kind === 'cluster') return { kind: on.kind };
-  const { kind, name } = on;
+function tagTargetFields(opId: string, target: TagTarget): Readonly<Record<string, string>> {
+  if (target.kind === 'cluster') return { kind: target.kind };
+  const { kind, name } = target;
   return { kind, name: checkName(opId, name, kind === 'nodegroup' ? 'group' : kind) };
 }
 
@@ -244,7 +246,7 @@ const SHUTDOWN_SECONDS = 120;
  * node is offline, Ganeti sets `early_release` itself.
  */
 export function replaceSecondary(instance: string, iallocator: string, why: JobReason): Opcode {
-  return on('OP_INSTANCE_REPLACE_DISKS', instance, why, {
+  return instanceOpcode('OP_INSTANCE_REPLACE_DISKS', instance, why, {
     mode: 'replace_new_secondary',
     disks: [],
     iallocator,
@@ -273,7 +275,7 @@ export function migrate(
   { allowFailover }: { readonly allowFailover: boolean },
   why: JobReason,
 ): Opcode {
-  return on('OP_INSTANCE_MIGRATE', instance, why, {
+  return instanceOpcode('OP_INSTANCE_MIGRATE', instance, why, {
     allow_runtime_changes: true,
     ignore_ipolicy: false,
     cleanup: false,
@@ -285,7 +287,7 @@ export function migrate(
 
 /** Moves an instance, even if it is down. Ganeti then starts it only if its configured state is `up`. */
 export function failover(instance: string, to: Destination, why: JobReason): Opcode {
-  return on('OP_INSTANCE_FAILOVER', instance, why, {
+  return instanceOpcode('OP_INSTANCE_FAILOVER', instance, why, {
     shutdown_timeout: SHUTDOWN_SECONDS,
     ignore_consistency: false,
     ignore_ipolicy: false,
@@ -296,7 +298,7 @@ export function failover(instance: string, to: Destination, why: JobReason): Opc
 
 /** Shuts the instance down, copies its disks and starts it on the target node. */
 export function move(instance: string, target: string, why: JobReason): Opcode {
-  return on('OP_INSTANCE_MOVE', instance, why, {
+  return instanceOpcode('OP_INSTANCE_MOVE', instance, why, {
     target_node: checkName('OP_INSTANCE_MOVE', target, 'node'),
     shutdown_timeout: SHUTDOWN_SECONDS,
     ignore_ipolicy: false,
@@ -310,25 +312,33 @@ export function move(instance: string, target: string, why: JobReason): Opcode {
  */
 export function reinstall(
   instance: string,
-  { iallocator, up, start }: { readonly iallocator: string; readonly up: boolean; readonly start: boolean },
+  {
+    iallocator,
+    up: isUp,
+    start,
+  }: { readonly iallocator: string; readonly up: boolean; readonly start: boolean },
   why: JobReason,
 ): readonly Opcode[] {
-  const recreate = on('OP_INSTANCE_RECREATE_DISKS', instance, why, { disks: [], nodes: [], iallocator });
+  const recreate = instanceOpcode('OP_INSTANCE_RECREATE_DISKS', instance, why, {
+    disks: [],
+    nodes: [],
+    iallocator,
+  });
   return [
     // The node can be set online again while this job waits for its locks. The dry run then fails, and nothing has
     // changed: Ganeti accepts it only for an offline node and with enough space (instance_storage.py:983; run,
     // 3.0.2). Next the instance is marked as down, so that it is not started with empty disks. The reinstallation
     // needs this too (instance_operation.py:359).
-    ...(up ? [{ ...recreate, dry_run: true }, shutdown(instance, why)] : []),
+    ...(isUp ? [{ ...recreate, dry_run: true }, shutdown(instance, why)] : []),
     recreate,
-    on('OP_INSTANCE_REINSTALL', instance, why, { force_variant: false }),
+    instanceOpcode('OP_INSTANCE_REINSTALL', instance, why, { force_variant: false }),
     ...(start ? [startup(instance, why)] : []),
   ];
 }
 
 /** Marks the instance as down. If its node is offline, Ganeti does not contact the node. */
 export function shutdown(instance: string, why: JobReason): Opcode {
-  return on('OP_INSTANCE_SHUTDOWN', instance, why, {
+  return instanceOpcode('OP_INSTANCE_SHUTDOWN', instance, why, {
     force: false,
     ignore_offline_nodes: true,
     timeout: SHUTDOWN_SECONDS,
@@ -341,11 +351,14 @@ export function shutdown(instance: string, why: JobReason): Opcode {
  * job waits for that, and fails if a disk stays degraded.
  */
 export function activateDisks(instance: string, why: JobReason, waitForSync = false): Opcode {
-  return on('OP_INSTANCE_ACTIVATE_DISKS', instance, why, { ignore_size: false, wait_for_sync: waitForSync });
+  return instanceOpcode('OP_INSTANCE_ACTIVATE_DISKS', instance, why, {
+    ignore_size: false,
+    wait_for_sync: waitForSync,
+  });
 }
 
 export function startup(instance: string, why: JobReason): Opcode {
-  return on('OP_INSTANCE_STARTUP', instance, why, {
+  return instanceOpcode('OP_INSTANCE_STARTUP', instance, why, {
     force: false,
     ignore_offline_nodes: false,
     hvparams: {},
@@ -369,7 +382,7 @@ export function delay(seconds: number, why: JobReason): Opcode {
   );
 }
 
-function on(
+function instanceOpcode(
   opId: string,
   instance: string,
   why: JobReason,

@@ -1,3 +1,5 @@
+// Checks whether each Ganeti daemon on this host works, and tells dead from hung and busy.
+
 import type { Env } from '../env/env.ts';
 import { CONFD_OUTDATED } from '../env/paths.ts';
 import { askConfigurations, type CandidateReport, CONFD_PORT, pingConfd } from './confd.ts';
@@ -166,12 +168,12 @@ function readRapiAddress(env: Env, pid: number): RapiAddress {
   const read = env.files.read(`/proc/${pid}/cmdline`);
   const commandLine = read.kind === 'text' ? read.text.split('\0') : [];
   const optionValue = (short: string, long: string): string | undefined => {
-    const at = commandLine.findIndex(
+    const index = commandLine.findIndex(
       (argument) => argument.startsWith(short) || argument.split('=')[0] === long,
     );
-    const argument = commandLine[at];
+    const argument = commandLine[index];
     if (argument === undefined) return undefined;
-    if (argument === short || argument === long) return commandLine[at + 1];
+    if (argument === short || argument === long) return commandLine[index + 1];
     return argument.startsWith('--') ? argument.slice(long.length + 1) : argument.slice(short.length);
   };
   const bound = optionValue('-b', '--bind') ?? '';
@@ -205,7 +207,7 @@ async function probeSocket(
   request: object,
   timeoutMs: number,
 ): Promise<ProbeResult> {
-  const end = env.clock.monotonic() + timeoutMs;
+  const endMs = env.clock.monotonic() + timeoutMs;
   const connected = await env.net.connectUnix(path, timeoutMs);
   if (connected.kind === 'failed') return connectionProblem(daemon, connected.code, connected.message);
   const stream = connected.value;
@@ -213,7 +215,7 @@ async function probeSocket(
   let text = '';
   try {
     while (!text.includes(END_OF_MESSAGE)) {
-      const answer = await stream.read(Math.max(1, end - env.clock.monotonic()));
+      const answer = await stream.read(Math.max(1, endMs - env.clock.monotonic()));
       if (answer.kind === 'failed') return connectionProblem(daemon, answer.code, answer.message);
       text += answer.value;
       if (text.length > MAX_CHARS) return refusing(daemon, 'its answer is too long', text);
@@ -227,12 +229,12 @@ async function probeSocket(
 function checkAnswer(daemon: string, text: string): ProbeResult {
   const answer = parseJson(text);
   if (answer === undefined) return refusing(daemon, 'its answer is not JSON', text);
-  const success = typeof answer === 'object' && answer !== null && 'success' in answer && answer.success;
-  return success === true ? OK : refusing(daemon, 'it reports a failure', text);
+  const isSuccess = typeof answer === 'object' && answer !== null && 'success' in answer && answer.success;
+  return isSuccess === true ? OK : refusing(daemon, 'it reports a failure', text);
 }
 
-function refusing(daemon: string, what: string, text: string): ProbeResult {
-  return { kind: 'refusing', message: `${daemon}: ${what}: ${JSON.stringify(text.slice(0, 120))}` };
+function refusing(daemon: string, problem: string, text: string): ProbeResult {
+  return { kind: 'refusing', message: `${daemon}: ${problem}: ${JSON.stringify(text.slice(0, 120))}` };
 }
 
 const MOND_PORT = 1815;
@@ -322,8 +324,8 @@ export async function probeMond(env: Env, address: string, timeoutMs = 2000): Pr
   const { status, body } = result.value;
   // The list of protocol versions that MonD supports (Monitoring/Server.hs), today `[1]`.
   if (status === 200 && /^\s*\[\s*1\b/.test(body)) return OK;
-  const what = status === 200 ? JSON.stringify(body.slice(0, 40)) : `HTTP status ${status}`;
-  return { kind: 'refusing', message: `ganeti-mond answered with ${what}` };
+  const answer = status === 200 ? JSON.stringify(body.slice(0, 40)) : `HTTP status ${status}`;
+  return { kind: 'refusing', message: `ganeti-mond answered with ${answer}` };
 }
 
 /** Sends wconfd an `echo` call (Ganeti 3.0.2 src/Ganeti/WConfd/Core.hs:386). */
@@ -357,12 +359,12 @@ export function probeKvmd(env: Env, dataDir: string, runDir: string, me: string)
     const read = readSsconfLines(env.files, dataDir, key);
     return read.kind === 'lines' ? read.lines : [];
   };
-  const wanted =
+  const isNeeded =
     lines('enabled_user_shutdown')[0] === 'True' &&
     lines('hypervisor_list').includes('kvm') &&
     !lines('node_vm_capable').includes(`${me}=False`) &&
     env.files.stat('/usr/sbin/ganeti-kvmd').kind === 'file';
-  if (!wanted) return OK;
+  if (!isNeeded) return OK;
   const found = readDaemonState(env, runDir, 'ganeti-kvmd');
   if (found.kind === 'stopped') return { kind: 'dead', message: 'ganeti-kvmd: no process by its pid file' };
   if (found.kind === 'running' && isSuspended(env, found.pid)) {
@@ -413,8 +415,8 @@ export async function probeConfdFreshness(
     if (env.files.stat(CONFD_OUTDATED).kind !== 'missing') env.files.remove(CONFD_OUTDATED);
     return OK;
   }
-  const since = outdatedSince(env, own.report.serial);
-  if (env.clock.now() - since < MAX_LAG_MS) return OK;
+  const sinceMs = outdatedSince(env, own.report.serial);
+  if (env.clock.now() - sinceMs < MAX_LAG_MS) return OK;
   const { serial, master: named } = own.report;
   return { kind: 'stale', message: `serial ${serial}, master ${named}; ${newest}` };
 }
@@ -426,8 +428,8 @@ function describeNewer(
   masterNode: string,
 ): string | undefined {
   if (master?.kind === 'answered') {
-    const same = own.serial >= master.serial;
-    return same ? undefined : `the master has serial ${master.serial}, master ${master.master}`;
+    const isCurrent = own.serial >= master.serial;
+    return isCurrent ? undefined : `the master has serial ${master.serial}, master ${master.master}`;
   }
   // This is the master, or the master's ConfD does not answer. Then ssconf is the newest source on this node.
   return own.master === masterNode ? undefined : `ssconf names ${masterNode}`;
@@ -439,10 +441,10 @@ function describeNewer(
  * Scenario: `in-full-mode-a-stale-confd-is-reported-and-not-restarted`.
  */
 function outdatedSince(env: Env, serial: number): number {
-  const now = env.clock.now();
+  const nowMs = env.clock.now();
   const read = env.files.read(CONFD_OUTDATED);
-  const [seen, since] = read.kind === 'text' ? read.text.trim().split(' ').map(Number) : [];
-  if (seen === serial && since !== undefined && since <= now) return since;
-  env.files.write(CONFD_OUTDATED, `${serial} ${now}\n`);
-  return now;
+  const [seen, sinceMs] = read.kind === 'text' ? read.text.trim().split(' ').map(Number) : [];
+  if (seen === serial && sinceMs !== undefined && sinceMs <= nowMs) return sinceMs;
+  env.files.write(CONFD_OUTDATED, `${serial} ${nowMs}\n`);
+  return nowMs;
 }

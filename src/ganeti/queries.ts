@@ -1,3 +1,5 @@
+// Queries to luxid about the cluster: nodes, settings, locks and job filters. Also drains the job queue.
+
 import * as v from 'valibot';
 import { type OwnershipTags, readOwnershipTags } from './config.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
@@ -73,11 +75,11 @@ export async function findBlockingFilter(call: LuxiCall, job: FilteredJob): Prom
   const rows = await query(call, 'filter', fields, null);
   const sortedFilters = rows
     .map((row) => rowValues(row, FILTER))
-    .sort((a, b) => a.priority - b.priority || a.watermark - b.watermark);
+    .sort((first, second) => first.priority - second.priority || first.watermark - second.watermark);
   for (const filter of sortedFilters) {
-    const applies = filter.predicates.every((predicate) => isPredicateTrue(job, predicate, filter.watermark));
+    const isMatch = filter.predicates.every((predicate) => isPredicateTrue(job, predicate, filter.watermark));
     // The first filter that matches decides. Only CONTINUE passes the job to the next filter.
-    if (!applies || filter.action === 'CONTINUE') continue;
+    if (!isMatch || filter.action === 'CONTINUE') continue;
     return filter.action === 'ACCEPT' ? undefined : toJobFilter(filter);
   }
   return undefined;
@@ -306,6 +308,6 @@ export async function queryMasterNetwork(call: LuxiCall): Promise<MasterNetwork>
  * flag is an empty file on all master candidates (Query/Server.hs, SetDrainFlag). Throws LuxiError, also if the queue
  * is to be undrained and is not drained.
  */
-export async function setQueueDrained(call: LuxiCall, drained: boolean): Promise<void> {
-  await call('SetDrainFlag', [drained]);
+export async function setQueueDrained(call: LuxiCall, isDrained: boolean): Promise<void> {
+  await call('SetDrainFlag', [isDrained]);
 }

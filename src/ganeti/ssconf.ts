@@ -1,3 +1,5 @@
+// Reads and checks ssconf, the small files that Ganeti's master copies to the nodes.
+
 import type { Files } from '../env/env.ts';
 
 /** Ganeti never writes or reads a longer file (lib/ssconf.py:72,166). So a longer one is not from Ganeti. */
@@ -134,20 +136,20 @@ class SsconfReader {
     this.#dataDir = dataDir;
   }
 
-  one(key: string, valid: (line: string) => boolean): string {
-    const lines = this.list(key, valid);
+  one(key: string, isValid: (line: string) => boolean): string {
+    const lines = this.list(key, isValid);
     const [only = ''] = lines;
     if (lines.length !== 1) this.#garbage(key, `must have one line, but has ${lines.length}`);
     return only;
   }
 
-  list(key: string, valid: (line: string) => boolean, absence?: 'may be missing'): readonly string[] {
+  list(key: string, isValid: (line: string) => boolean, absence?: 'may be missing'): readonly string[] {
     if (this.failure !== undefined) return [];
     const file = ssconfPath(this.#dataDir, key);
     const read = readSsconfLines(this.#files, this.#dataDir, key);
     switch (read.kind) {
       case 'lines': {
-        const wrong = read.lines.find((line) => !valid(line));
+        const wrong = read.lines.find((line) => !isValid(line));
         if (wrong !== undefined) this.#garbage(key, `contains an unexpected line: ${excerpt(wrong)}`);
         return read.lines;
       }
@@ -164,27 +166,27 @@ class SsconfReader {
   map(
     key: string,
     separator: ' ' | '=',
-    valid: (value: string) => boolean,
+    isValid: (value: string) => boolean,
     absence?: 'may be missing',
   ): ReadonlyMap<string, string> {
     const pair = (line: string): readonly [string, string] => {
-      const at = line.indexOf(separator);
-      return [line.slice(0, Math.max(at, 0)), line.slice(at + 1)];
+      const index = line.indexOf(separator);
+      return [line.slice(0, Math.max(index, 0)), line.slice(index + 1)];
     };
     const lines = this.list(
       key,
       (line) => {
         const [name, value] = pair(line);
-        return isPlausibleNodeName(name) && valid(value);
+        return isPlausibleNodeName(name) && isValid(value);
       },
       absence,
     );
     return new Map(lines.map(pair));
   }
 
-  #garbage(key: string, what: string): void {
+  #garbage(key: string, problem: string): void {
     const file = ssconfPath(this.#dataDir, key);
-    this.failure ??= { kind: 'garbage', file, message: `${file} ${what}` };
+    this.failure ??= { kind: 'garbage', file, message: `${file} ${problem}` };
   }
 }
 

@@ -1,3 +1,5 @@
+// Runs a command on another node, with Ganeti's SSH keys.
+
 import type { Env, Outcome } from '../env/env.ts';
 import { readClusterName, type Ssconf } from './ssconf.ts';
 

@@ -1,3 +1,5 @@
+// Reads one call of an agent from its environment: action, parameters and notification.
+
 /** Resource parameters of the agents, checked. If one is undefined, the cluster tag or the default applies. */
 export interface Parameters {
   readonly mode: 'partial' | 'full' | undefined;
@@ -61,10 +63,10 @@ export function readParameters(raw: Raw): ParsedParameters {
 function readMaxOffline(value: string | undefined, problems: string[]): string | undefined {
   if (value === undefined) return undefined;
   const fraction = /^(\d{1,4})\/(\d{1,4})$/.exec(value);
-  const valid =
+  const isValid =
     /^\d{1,4}$/.test(value) ||
     (fraction !== null && Number(fraction[2]) > 0 && Number(fraction[1]) <= Number(fraction[2]));
-  if (valid) return value;
+  if (isValid) return value;
   problems.push(`max_offline=${value} is neither a count such as 2 nor a fraction such as 1/3`);
   return undefined;
 }
@@ -109,13 +111,13 @@ const META = 'OCF_RESKEY_CRM_meta_';
 
 /** Never fails, whatever the environment contains. */
 export function readCall(agentName: string, args: readonly string[], vars: Vars): OcfCall {
-  const interval = numberOf(vars[`${META}interval`]);
-  const timeout = numberOf(vars[`${META}timeout`]);
+  const intervalMs = numberOf(vars[`${META}interval`]);
+  const timeoutMs = numberOf(vars[`${META}timeout`]);
   return {
     action: args[0] ?? '',
     instance: nonEmpty(vars.OCF_RESOURCE_INSTANCE) ?? agentName,
-    timeoutMs: timeout === undefined || timeout <= 0 ? DEFAULT_TIMEOUT_MS : timeout,
-    probe: (interval ?? 0) === 0,
+    timeoutMs: timeoutMs === undefined || timeoutMs <= 0 ? DEFAULT_TIMEOUT_MS : timeoutMs,
+    probe: (intervalMs ?? 0) === 0,
     checkLevel: numberOf(vars.OCF_CHECK_LEVEL) ?? 0,
     onNode: nonEmpty(vars[`${META}on_node`]),
     clone: nonEmpty(vars[`${META}clone`]) !== undefined || nonEmpty(vars[`${META}clone_max`]) !== undefined,
@@ -126,8 +128,9 @@ export function readCall(agentName: string, args: readonly string[], vars: Vars)
 function parametersOf(vars: Vars): Readonly<Record<string, string>> {
   const found: Record<string, string> = {};
   for (const [key, value] of Object.entries(vars)) {
-    const ours = key.startsWith(PARAMETER) && !key.startsWith(META) && key !== 'OCF_RESKEY_crm_feature_set';
-    if (ours && value !== undefined && value !== '') found[key.slice(PARAMETER.length)] = value;
+    const isParameter =
+      key.startsWith(PARAMETER) && !key.startsWith(META) && key !== 'OCF_RESKEY_crm_feature_set';
+    if (isParameter && value !== undefined && value !== '') found[key.slice(PARAMETER.length)] = value;
   }
   return found;
 }

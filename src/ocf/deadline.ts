@@ -1,3 +1,5 @@
+// The deadline of an action, and an `Env` in which commands and network calls end by then.
+
 import type { Clock, Env, Net, NetResult, Stream } from '../env/env.ts';
 
 /**
@@ -14,8 +16,8 @@ export interface Deadline {
 
 /** Ends `marginMs` before Pacemaker's timeout, but leaves at least half of that timeout. */
 export function deadlineIn(clock: Clock, timeoutMs: number, marginMs = 2_000): Deadline {
-  const end = clock.monotonic() + Math.max(timeoutMs - marginMs, timeoutMs / 2);
-  const left = (): number => Math.max(0, end - clock.monotonic());
+  const endMs = clock.monotonic() + Math.max(timeoutMs - marginMs, timeoutMs / 2);
+  const left = (): number => Math.max(0, endMs - clock.monotonic());
   return { left, cap: (ms) => Math.min(ms, left()) };
 }
 
@@ -36,22 +38,22 @@ export function boundedEnv(env: Env, deadline: Deadline): Env {
 }
 
 function boundedNet(net: Net, deadline: Deadline): Net {
-  const within = async <T>(
+  const beforeDeadline = async <T>(
     timeoutMs: number,
     step: (ms: number) => Promise<NetResult<T>>,
   ): Promise<NetResult<T>> => (deadline.left() <= 0 ? TIME_IS_OVER : await step(deadline.cap(timeoutMs)));
   return {
     ...net,
     connectUnix: (path, timeoutMs) =>
-      within(timeoutMs, async (ms) => {
+      beforeDeadline(timeoutMs, async (ms) => {
         const connected = await net.connectUnix(path, ms);
         return connected.kind === 'failed'
           ? connected
           : { kind: 'ok', value: boundedStream(connected.value, deadline) };
       }),
-    probeTcp: (host, port, timeoutMs) => within(timeoutMs, (ms) => net.probeTcp(host, port, ms)),
-    httpGet: (url, timeoutMs) => within(timeoutMs, (ms) => net.httpGet(url, ms)),
-    httpsPost: (post) => within(post.timeoutMs, (ms) => net.httpsPost({ ...post, timeoutMs: ms })),
+    probeTcp: (host, port, timeoutMs) => beforeDeadline(timeoutMs, (ms) => net.probeTcp(host, port, ms)),
+    httpGet: (url, timeoutMs) => beforeDeadline(timeoutMs, (ms) => net.httpGet(url, ms)),
+    httpsPost: (post) => beforeDeadline(post.timeoutMs, (ms) => net.httpsPost({ ...post, timeoutMs: ms })),
     askUdp: async (question) => {
       if (deadline.left() > 0) await net.askUdp({ ...question, timeoutMs: deadline.cap(question.timeoutMs) });
     },

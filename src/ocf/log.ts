@@ -1,3 +1,5 @@
+// The log of an agent: collects lines, and sends them to syslog or standard error.
+
 import type { Env, Log, LogLevel } from '../env/env.ts';
 
 /** Collects log lines until the action ends. An action that logs nothing starts no `logger` process. */
@@ -36,8 +38,8 @@ export function bufferedLog(stderr: {
       const wanted = lines.splice(0).filter(({ level }) => level !== 'debug' || isDebugEnabled(env));
       if (wanted.length === 0) return;
       const facility = env.vars.HA_LOGFACILITY ?? env.vars.HA_logfacility ?? 'none';
-      const plain = stderr.isTerminal() || facility === 'none' || facility === '';
-      const unsent = plain ? wanted : await sendToSyslog(env, tag, facility, wanted);
+      const isForStderr = stderr.isTerminal() || facility === 'none' || facility === '';
+      const unsent = isForStderr ? wanted : await sendToSyslog(env, tag, facility, wanted);
       for (const { level, message } of unsent) stderr.write(`${level.toUpperCase()}: ${message}\n`);
       copyToFile(env, tag, wanted);
     },
@@ -51,21 +53,21 @@ async function sendToSyslog(
   facility: string,
   lines: readonly Line[],
 ): Promise<readonly Line[]> {
-  const end = env.clock.monotonic() + LOGGER_BUDGET_MS;
+  const endMs = env.clock.monotonic() + LOGGER_BUDGET_MS;
   const unsent: Line[] = [];
   for (const level of ['error', 'warning', 'info', 'debug'] as const) {
-    const some = lines.filter((line) => line.level === level);
-    if (some.length === 0) continue;
-    const left = end - env.clock.monotonic();
+    const linesOfLevel = lines.filter((line) => line.level === level);
+    if (linesOfLevel.length === 0) continue;
+    const remainingMs = endMs - env.clock.monotonic();
     const outcome =
-      left > 0 &&
+      remainingMs > 0 &&
       (await env.run({
         program: 'logger',
         args: ['--tag', tag, '--priority', `${facility}.${PRIORITY[level]}`],
-        input: some.map(({ message }) => `${level.toUpperCase()}: ${message}\n`).join(''),
-        timeoutMs: left,
+        input: linesOfLevel.map(({ message }) => `${level.toUpperCase()}: ${message}\n`).join(''),
+        timeoutMs: remainingMs,
       }));
-    if (outcome === false || outcome.kind !== 'exited' || outcome.code !== 0) unsent.push(...some);
+    if (outcome === false || outcome.kind !== 'exited' || outcome.code !== 0) unsent.push(...linesOfLevel);
   }
   return unsent;
 }

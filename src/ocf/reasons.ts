@@ -1,3 +1,5 @@
+// The codes of all reasons, GNH001 and so on, each with a short title.
+
 /**
  * All reasons that an agent can report. The meaning of a code never changes. `docs/reasons/CODE.md` explains what
  * happened, what was not done and what to do. A test compares these pages with this list.

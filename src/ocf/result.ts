@@ -1,3 +1,5 @@
+// The result of an action: OCF's exit codes, and the exit reason that Pacemaker shows.
+
 import type { ReasonCode } from './reasons.ts';
 
 /** Exit codes of the OCF resource agent API 1.1 ("Exit status codes"). The agents return no other codes. */
@@ -97,11 +99,11 @@ export function addFurtherCodes(text: string, codes: readonly string[]): string 
   const also = `(also: ${codes.join(', ')})`;
   const start = findLastSentence(text.trim());
   if (start === 0) return `${also} ${text.trim()}`;
-  const what = text
+  const problem = text
     .trim()
     .slice(0, start)
     .replace(/\.\s*$/, '');
-  return `${what} ${also}. ${text.trim().slice(start)}`;
+  return `${problem} ${also}. ${text.trim().slice(start)}`;
 }
 
 function shortenReason(line: string): string {

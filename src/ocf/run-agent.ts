@@ -1,3 +1,5 @@
+// Runs one action of an agent: checks the call, loads the handler, and catches internal errors.
+
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { type OcfCall, type Parameters, readCall, readParameters } from './call.ts';

@@ -1,3 +1,5 @@
+// Reads the files in simulate.d, with which an administrator simulates a fault.
+
 import type { Env, StatResult } from '../env/env.ts';
 import { SIMULATE_DIR } from '../env/paths.ts';
 
@@ -91,12 +93,12 @@ function readOne(env: Env, agentName: string, name: string, folder: StatResult):
   const content = env.files.read(path);
   if (content.kind === 'missing') return IGNORED;
   if (content.kind === 'unreadable') return { kind: 'refused', text: `${path}: ${content.message}` };
-  const now = env.clock.now();
-  if (content.mtimeMs > now + MAX_LIFETIME_MS) {
+  const nowMs = env.clock.now();
+  if (content.mtimeMs > nowMs + MAX_LIFETIME_MS) {
     return { kind: 'refused', text: `${path} has a time in the future, so its end is not known` };
   }
-  const until = Math.min(readExpiry(content.text, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
-  return until > now ? { kind: 'active', condition, text: describe(path, until) } : IGNORED;
+  const untilMs = Math.min(readExpiry(content.text, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
+  return untilMs > nowMs ? { kind: 'active', condition, text: describe(path, untilMs) } : IGNORED;
 }
 
 function isTrusted(stat: StatResult, kind: 'file' | 'directory', uid: number): boolean {
@@ -128,7 +130,7 @@ function unitMs(unit: string | undefined): number {
   return unit === 'h' ? 3_600_000 : unit === 'm' ? 60_000 : 1_000;
 }
 
-function describe(path: string, until: number): string {
-  const end = new Date(until).toISOString().replace(/\.\d+Z$/, 'Z');
-  return `SIMULATED by ${path} until ${end}. Remove the file to end it.`;
+function describe(path: string, untilMs: number): string {
+  const untilText = new Date(untilMs).toISOString().replace(/\.\d+Z$/, 'Z');
+  return `SIMULATED by ${path} until ${untilText}. Remove the file to end it.`;
 }

@@ -1,3 +1,5 @@
+// Changes node attributes, promotion scores, standby and the connections to remote nodes in Pacemaker.
+
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { describeOutcome } from './tools.ts';
@@ -120,13 +122,13 @@ async function changeScore(
 export async function setStandby(
   env: Env,
   node: string,
-  standby: boolean,
+  isStandby: boolean,
   timeoutMs: number,
 ): Promise<Attempt> {
   // Without a node name, crm_attribute would change an option of the whole cluster.
   if (node.trim() === '')
     return { kind: 'failed', message: 'standby was not changed: the name of the node is not known' };
-  const args = [`--node=${node}`, '--name=standby', ...(standby ? ['--update=on'] : ['--delete'])];
+  const args = [`--node=${node}`, '--name=standby', ...(isStandby ? ['--update=on'] : ['--delete'])];
   const outcome = await env.run({ program: 'crm_attribute', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
   return {

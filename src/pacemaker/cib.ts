@@ -1,3 +1,5 @@
+// Pacemaker's configuration: our resources and where they run, and our cluster properties.
+
 import type { Attempt } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { GANETI_NAME_ATTRIBUTE, isSameNode } from '../ganeti/names.ts';
@@ -117,8 +119,8 @@ function failuresOn({ attributes: { name: node = '' }, children }: XmlElement): 
     // A threshold of 0 never moves a resource away.
     if (count === undefined || threshold === '0' || scoreOf(count) < scoreOf(threshold)) return [];
     // A failed start sets the fail count to INFINITY at once, so the number is not the real count.
-    const often = scoreOf(count) >= INFINITY ? '' : ` ${count} times`;
-    return [{ resource, node, kind: 'failed', why: `failed there${often}` }];
+    const countText = scoreOf(count) >= INFINITY ? '' : ` ${count} times`;
+    return [{ resource, node, kind: 'failed', why: `failed there${countText}` }];
   });
 }
 
@@ -277,7 +279,7 @@ export async function deleteProperty(env: Env, name: string, timeoutMs: number):
 async function changeProperty(
   env: Env,
   name: string,
-  what: readonly string[],
+  change: readonly string[],
   timeoutMs: number,
 ): Promise<Attempt> {
   if (!name.startsWith(PROPERTY_PREFIX))
@@ -285,7 +287,7 @@ async function changeProperty(
       kind: 'failed',
       message: `the cluster property "${name}" does not belong to ganeti-ha and was not changed`,
     };
-  const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, ...what];
+  const args = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', name, ...change];
   const outcome: Outcome = await env.run({ program: 'crm_attribute', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
   return {
@@ -346,7 +348,8 @@ export async function roleConfiguration(env: Env): Promise<RoleConfiguration | u
     .find(({ attributes }) => attributes.name === 'monitor');
   const defaults = childOf(configuration, 'rsc_defaults');
   return {
-    notify: node?.containers.some((one) => isTrue(pairsOf(one, 'meta_attributes').notify)) === true,
+    notify:
+      node?.containers.some((container) => isTrue(pairsOf(container, 'meta_attributes').notify)) === true,
     monitorSeconds: parseSeconds(monitor?.attributes.interval),
     stonithEnabled: properties['stonith-enabled'] === undefined || isTrue(properties['stonith-enabled']),
     stonithAction: properties['stonith-action'] === 'off' ? 'off' : 'reboot',
@@ -373,15 +376,17 @@ function metaOf(
   defaults: XmlElement | undefined,
 ): Readonly<Record<string, string>> {
   if (agent === undefined) return {};
-  const sets = [defaults, ...agent.containers, agent.settings].map((one) => pairsOf(one, 'meta_attributes'));
+  const sets = [defaults, ...agent.containers, agent.settings].map((element) =>
+    pairsOf(element, 'meta_attributes'),
+  );
   return Object.assign({}, ...sets);
 }
 
 /** Skips sets that have a rule: only Pacemaker can evaluate it. */
 export function pairsOf(element: XmlElement | undefined, set: string): Readonly<Record<string, string>> {
   const pairs = childrenOf(element, set)
-    .filter((one) => childOf(one, 'rule') === undefined)
-    .flatMap((one) => childrenOf(one, 'nvpair'));
+    .filter((pairSet) => childOf(pairSet, 'rule') === undefined)
+    .flatMap((pairSet) => childrenOf(pairSet, 'nvpair'));
   return Object.fromEntries(
     pairs.flatMap(({ attributes: { name, value } }) =>
       name === undefined || value === undefined ? [] : [[name, value]],

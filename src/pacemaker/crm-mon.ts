@@ -1,3 +1,5 @@
+// Reads the state of the cluster from crm_mon: quorum, nodes and the fencing history.
+
 import type { Env } from '../env/env.ts';
 import { GANETI_NAME_ATTRIBUTE, toListedSpelling } from '../ganeti/names.ts';
 import { permanentGanetiNames } from './cib.ts';
@@ -272,7 +274,7 @@ function readNode(
     attributes: {
       ...(ganetiName === undefined ? {} : { [GANETI_NAME_ATTRIBUTE]: ganetiName }),
       ...Object.fromEntries(
-        childrenOf(own, 'attribute').map((a) => [a.attributes.name ?? '', a.attributes.value ?? '']),
+        childrenOf(own, 'attribute').map((pair) => [pair.attributes.name ?? '', pair.attributes.value ?? '']),
       ),
     },
   };

@@ -1,3 +1,5 @@
+// Asks Pacemaker about its fence devices, and lets it switch a node off or on.
+
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { ClusterState } from './crm-mon.ts';

@@ -1,3 +1,5 @@
+// What Corosync knows: members, quorum, the ring number, and the settings in corosync.conf.
+
 import type { Env } from '../env/env.ts';
 import { CIB_FILE } from './cib.ts';
 import type { ClusterAnswer } from './crm-mon.ts';
@@ -22,7 +24,7 @@ export function ringIdentity(env: Env): string | undefined {
  * changed in between. Undefined if there is no file, or if it is unclear which file is the newest.
  */
 export function ringSequence(env: Env): number | undefined {
-  const [file, next] = ringFiles(env).toSorted((one, other) => other.mtimeMs - one.mtimeMs);
+  const [file, next] = ringFiles(env).toSorted((first, second) => second.mtimeMs - first.mtimeMs);
   if (file === undefined) return undefined;
   // Corosync writes the newest file. Older files are from before a change of the node ids. The newest file is unclear
   // if two have the same time, or if the clock was set back.
@@ -198,8 +200,8 @@ export function countTolerableFailures(env: Pick<Env, 'files'>, answer: ClusterA
   if (answer.kind === 'unavailable' || corosync.kind === 'unknown') return null;
   const { nodes, twoNode, others } = corosync.conf;
   if (nodes === 0 || others.some((name) => !name.startsWith('totem.'))) return null;
-  const up = answer.state.nodes.filter(
+  const membersUp = answer.state.nodes.filter(
     ({ type, online, pending }) => type === 'member' && (online || pending),
   ).length;
-  return Math.max(0, up - (twoNode ? 1 : Math.floor(nodes / 2) + 1));
+  return Math.max(0, membersUp - (twoNode ? 1 : Math.floor(nodes / 2) + 1));
 }

@@ -1,3 +1,5 @@
+// Reads what Pacemaker's tools print: their XML and their errors.
+
 import type { Outcome } from '../env/env.ts';
 
 /** An XML element with all fields present. In the objects of xml2js they can be missing. */

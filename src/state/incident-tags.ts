@@ -1,3 +1,5 @@
+// Incidents, and the tags on a node that record how far each one is.
+
 /** What a node can ask for, least severe first (Ganeti's doc/design-repaird.rst). */
 export const INCIDENT_ACTIONS = ['live-repair', 'evacuate', 'evacuate-failover'] as const;
 
@@ -102,7 +104,7 @@ function readIncidentTag(tag: string): IncidentTag | undefined {
   const [word = '', uuid = '', named, since = ''] = tag.slice(PREFIX.length).split(':');
   if (!/^[0-9a-f-]{36}$/.test(uuid)) return undefined;
   if (isFinalWord(word)) return { status: FINAL_WORDS[word], uuid, tag };
-  const action = INCIDENT_ACTIONS.find((one) => one === named);
+  const action = INCIDENT_ACTIONS.find((known) => known === named);
   if (word !== 'event' || action === undefined || !/^\d{1,11}$/.test(since)) return undefined;
   return { status: 'pending', uuid, action, since: Number(since), tag };
 }

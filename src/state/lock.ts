@@ -1,3 +1,5 @@
+// Lock files, which let only one process on this host do a piece of work.
+
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { PASS_LOCK } from '../env/paths.ts';
@@ -25,19 +27,22 @@ export async function withLock<T>(
   file: string,
   waitMs: number,
   work: () => Promise<T>,
-  needed = false,
+  isLockNeeded = false,
 ): Promise<T | undefined> {
-  const until = env.clock.monotonic() + waitMs;
+  const untilMs = env.clock.monotonic() + waitMs;
   let lock = acquire(env, file);
   while (lock.kind === 'exists') {
-    if (env.clock.monotonic() >= until) return undefined;
+    if (env.clock.monotonic() >= untilMs) return undefined;
     await env.clock.sleep(POLL_MS);
     lock = acquire(env, file);
   }
   if (lock.kind === 'failed') {
-    const then = needed ? 'nothing is done' : 'continuing without it';
-    env.log('warning', `${file.split('/').at(-1)?.replace('.', ' ')} not taken (${lock.message}); ${then}`);
-    if (needed) return undefined;
+    const consequence = isLockNeeded ? 'nothing is done' : 'continuing without it';
+    env.log(
+      'warning',
+      `${file.split('/').at(-1)?.replace('.', ' ')} not taken (${lock.message}); ${consequence}`,
+    );
+    if (isLockNeeded) return undefined;
   }
   try {
     return await work();
@@ -65,10 +70,10 @@ function removeAbandonedLock(env: Env, file: string): boolean {
     return false;
   }
   // Checked again under the guard, because it may be a new lock by now.
-  const abandoned = isAbandoned(env, file);
-  if (abandoned) env.files.remove(file);
+  const isStillAbandoned = isAbandoned(env, file);
+  if (isStillAbandoned) env.files.remove(file);
   env.files.remove(guard);
-  return abandoned;
+  return isStillAbandoned;
 }
 
 /** A lock is never removed while its process runs, however old it is, because the clock may have been changed. */

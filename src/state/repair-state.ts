@@ -1,3 +1,5 @@
+// The file in which the maintenance daemon leaves the result of its last repair pass.
+
 import type { Env } from '../env/env.ts';
 import { REPAIR_STATE } from '../env/paths.ts';
 import { isOwnerRunning } from '../env/process.ts';

@@ -1,3 +1,5 @@
+// The marker files that record which roles were started or given up on this host.
+
 import type { Attempt } from '../env/attempt.ts';
 import type { Env, Files } from '../env/env.ts';
 import {

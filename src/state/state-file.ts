@@ -1,3 +1,5 @@
+// Reads our own JSON files, and checks their fields.
+
 import type { Files } from '../env/env.ts';
 
 /** For each field, whether a value is valid. */

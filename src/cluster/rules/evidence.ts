@@ -1,3 +1,5 @@
+// Lists the facts behind the state of a node, for the event log and for `gnt-ha why`.
+
 import { isoTime } from '../../env/format.ts';
 import type { Evidence } from '../../state/event-log.ts';
 import { type KnownEvent, observationsOf } from './fencing-proof.ts';
@@ -29,8 +31,8 @@ function evidenceAbout(node: string, input: EvidenceInput): readonly Evidence[] 
   const { nowMs, cluster } = input;
   const facts = collectNodeFacts(node, input);
   const evidence: Evidence[] = [];
-  const addFact = (source: Evidence['source'], what: string, atMs = nowMs): void => {
-    evidence.push({ source, what, atMs });
+  const addFact = (source: Evidence['source'], fact: string, atMs = nowMs): void => {
+    evidence.push({ source, what: fact, atMs });
   };
   if (facts.mapping.kind !== 'mapped') {
     addFact('names', facts.mapping.text);
@@ -57,7 +59,7 @@ function evidenceAbout(node: string, input: EvidenceInput): readonly Evidence[] 
   const corosync = describeMembership(name, facts);
   if (corosync !== undefined) addFact('corosync', corosync);
   if (facts.simulatedUnproven) addFact('simulation', 'SIMULATED fencing-unproven: no proof counts');
-  return evidence.sort((a, b) => a.atMs - b.atMs);
+  return evidence.sort((first, second) => first.atMs - second.atMs);
 }
 
 function knownEventsOf({ fencing }: NodeFacts): readonly KnownEvent[] {
@@ -74,30 +76,30 @@ function relevantEvents(
 ): readonly HistoryEvent[] {
   const known = new Set(knownEventsOf(facts).map(({ id }) => id));
   const own = events.filter(({ target }) => target === name);
-  const success = own.findIndex(({ status }) => status === 'success');
-  const open = own.slice(0, success < 0 ? own.length : success);
+  const lastSuccessIndex = own.findIndex(({ status }) => status === 'success');
+  const open = own.slice(0, lastSuccessIndex < 0 ? own.length : lastSuccessIndex);
   return own.filter((event) => known.has(event.id) || open.includes(event));
 }
 
 function describeHistoryEvent(event: HistoryEvent, nowMs: number): [Evidence['source'], string, number] {
   const { action, target, status, client, origin, delegate, exitReason, completedMs } = event;
   const ended = { success: 'succeeded', failed: 'failed', pending: 'is under way' }[status] ?? status;
-  const by = delegate === undefined ? '' : `, done by ${delegate}`;
-  const asked = client === undefined || client === '' ? '' : `, asked for by ${client}`;
-  const on = origin === undefined || origin === '' || asked === '' ? '' : ` on ${origin}`;
+  const doneBy = delegate === undefined ? '' : `, done by ${delegate}`;
+  const askedBy = client === undefined || client === '' ? '' : `, asked for by ${client}`;
+  const onHost = origin === undefined || origin === '' || askedBy === '' ? '' : ` on ${origin}`;
   const why = exitReason === undefined ? '' : `: ${exitReason}`;
-  const when = completedMs === undefined ? '' : " (time of the fencer's clock)";
-  const what = `${action} of ${target} ${ended}${by}${asked}${on}${why}${when}`;
-  return ['fencing-history', what, completedMs ?? nowMs];
+  const clockNote = completedMs === undefined ? '' : " (time of the fencer's clock)";
+  const fact = `${action} of ${target} ${ended}${doneBy}${askedBy}${onHost}${why}${clockNote}`;
+  return ['fencing-history', fact, completedMs ?? nowMs];
 }
 
 function describeKnownEvent({ action, wasObserved, doubt, goneSince, answeredMs }: KnownEvent): string {
-  const gone = goneSince ? ', and the node has been gone since' : '';
-  const up =
+  const goneNote = goneSince ? ', and the node has been gone since' : '';
+  const answeredNote =
     answeredMs === undefined ? '' : `; the node has answered over the network since (${isoTime(answeredMs)})`;
   return wasObserved
-    ? `this host observed the fencing (${action})${gone}${up}`
-    : `this host knows of the fencing (${action}), but: ${doubt ?? 'it did not observe it'}${gone}${up}`;
+    ? `this host observed the fencing (${action})${goneNote}${answeredNote}`
+    : `this host knows of the fencing (${action}), but: ${doubt ?? 'it did not observe it'}${goneNote}${answeredNote}`;
 }
 
 function describePacemakerState(name: string, seen: CrmMonNode | undefined): string {

@@ -1,3 +1,5 @@
+// Decides whether a fencing proves that a node is off, from what this host has observed.
+
 import { isoTime } from '../../env/format.ts';
 
 /**
@@ -105,8 +107,8 @@ export function findFencingEvidence(
     return { kind: 'proof', events: proofs, text: `${pacemakerName} was fenced (${describeEvent(proof)})` };
   const answered = events.findLast(({ answeredMs }) => answeredMs !== undefined);
   if (answered?.answeredMs !== undefined) {
-    const since = isoTime(answered.answeredMs);
-    const text = `${pacemakerName} was fenced (${describeEvent(answered)}), but has answered over the network since (${since})`;
+    const answeredTime = isoTime(answered.answeredMs);
+    const text = `${pacemakerName} was fenced (${describeEvent(answered)}), but has answered over the network since (${answeredTime})`;
     return { kind: 'contradicted', events, text };
   }
   const [doubtful] = events;
@@ -155,10 +157,10 @@ function findUnobservedInterval(
   }
   const changes = countRingChanges(previous.ring, ring);
   if (changes !== undefined && changes <= (memory.member ? 2 : 1)) return undefined;
-  const elapsed = Math.abs(nowMs - previous.atMs);
-  if (elapsed <= HARMLESS_UNOBSERVED_MS) return undefined;
+  const elapsedMs = Math.abs(nowMs - previous.atMs);
+  if (elapsedMs <= HARMLESS_UNOBSERVED_MS) return undefined;
   const times = changes === undefined ? 'an unknown number of times' : `up to ${changes} times`;
-  return `this host did not observe the cluster for ${Math.round(elapsed / 1000)} s, and the membership changed ${times}`;
+  return `this host did not observe the cluster for ${Math.round(elapsedMs / 1000)} s, and the membership changed ${times}`;
 }
 
 /**
@@ -178,10 +180,10 @@ function findPossibleRejoin(
 /** Returns why an event that is new to this host may still be old; undefined if nothing suggests that. */
 function findAgeDoubt(event: SeenEvent, nowMs: number): string | undefined {
   if (event.completedMs === undefined) return 'its time is not known';
-  const age = nowMs - event.completedMs;
-  return age <= OLD_EVENT_MS
+  const ageMs = nowMs - event.completedMs;
+  return ageMs <= OLD_EVENT_MS
     ? undefined
-    : `by the fencer's clock it ended ${Math.round(age / 1000)} s before this host noticed it`;
+    : `by the fencer's clock it ended ${Math.round(ageMs / 1000)} s before this host noticed it`;
 }
 
 function countRingChanges(before: number | undefined, after: number | undefined): number | undefined {
@@ -224,9 +226,9 @@ type Presence = 'member' | 'gone' | 'unclear';
 
 function presenceOf(name: string, snapshot: FencingSnapshot): Presence {
   const seen = snapshot.nodes.find((node) => node.name === name);
-  const inCorosync = snapshot.corosyncMembers?.includes(name);
-  if (seen?.online === true || seen?.pending === true || inCorosync === true) return 'member';
-  return seen === undefined || inCorosync === undefined ? 'unclear' : 'gone';
+  const isInCorosync = snapshot.corosyncMembers?.includes(name);
+  if (seen?.online === true || seen?.pending === true || isInCorosync === true) return 'member';
+  return seen === undefined || isInCorosync === undefined ? 'unclear' : 'gone';
 }
 
 /**
@@ -256,17 +258,17 @@ function updateNode(
   const memory = observationsOf(previous, name);
   const presence = presenceOf(name, snapshot);
   const unobserved = findUnobservedInterval(previous, memory, snapshot.ring, nowMs);
-  const back = presence === 'member' ? findPossibleRejoin(previous, snapshot.ring) : undefined;
+  const possibleRejoin = presence === 'member' ? findPossibleRejoin(previous, snapshot.ring) : undefined;
   // The ring says nothing about a remote node. `limitRemoteEvidence` finds out whether such a node has rejoined.
   const isRemote = snapshot.nodes.some((node) => node.name === name && node.type === 'remote');
-  const doubt = isRemote && memory !== undefined ? undefined : (unobserved ?? back);
+  const doubt = isRemote && memory !== undefined ? undefined : (unobserved ?? possibleRejoin);
   const kept = (memory?.events ?? []).map((event) => withDoubt(event, doubt));
   const known = new Set([...(memory?.olderEvents ?? []), ...kept.map(({ id }) => id)]);
   const arrived = snapshot.fenceEvents
     .filter((event) => isSuccessfulFencing(event, name) && !known.has(event.id))
     .map((event) => toKnownEvent(event, doubt ?? findAgeDoubt(event, nowMs), nowMs));
-  const notified = presence !== 'member' && snapshot.notifiedFenced?.includes(name) === true;
-  const events = [...kept, ...arrived].map((event) => (notified ? withoutDoubt(event) : event));
+  const isNotified = presence !== 'member' && snapshot.notifiedFenced?.includes(name) === true;
+  const events = [...kept, ...arrived].map((event) => (isNotified ? withoutDoubt(event) : event));
   const next = { olderEvents: [], ...memory, member: presence === 'member', events };
   return updateEvents(next, presence, nowMs);
 }

@@ -1,3 +1,5 @@
+// Whether a node is healthy or has left cleanly, and since when.
+
 import type { ObservedNodeState, StateRule } from './node-state.ts';
 
 /**
@@ -16,9 +18,12 @@ const NORMAL_MEMBER_RULES: ReadonlySet<StateRule> = new Set(['online']);
  * Finds out whether Pacemaker was shut down cleanly on the node, or the node is in standby. Maintenance does not
  * count: the node goes on working, and Pacemaker only stops watching it.
  */
-export function findDeparture({ state, reasons }: ObservedNodeState, maintenanceMode: boolean): Departure {
+export function findDeparture(
+  { state, reasons }: ObservedNodeState,
+  isInMaintenanceMode: boolean,
+): Departure {
   const rules = new Set(reasons.map(({ rule }) => rule));
-  if (maintenanceMode || rules.has('maintenance')) return { kind: 'none' };
+  if (isInMaintenanceMode || rules.has('maintenance')) return { kind: 'none' };
   const text = reasons.map((reason) => reason.text).join('; ');
   if (state === 'left') return { kind: 'left', text };
   if (state !== 'member' || rules.has('unclean-online') || !rules.has('online')) return { kind: 'none' };
@@ -70,11 +75,11 @@ export function updateConditions(
   ring: number | undefined,
   nowMs: number,
 ): ConditionRecord {
-  const elapsed = nowMs - (previous?.atMs ?? 0);
-  const unbroken =
-    ring !== undefined && previous?.ring === ring && elapsed >= 0 && elapsed <= MAX_UNOBSERVED_MS;
+  const elapsedMs = nowMs - (previous?.atMs ?? 0);
+  const isUnbroken =
+    ring !== undefined && previous?.ring === ring && elapsedMs >= 0 && elapsedMs <= MAX_UNOBSERVED_MS;
   const nodes = [...conditions].map(([node, condition]) => {
-    const before = unbroken ? findCondition(previous, node) : undefined;
+    const before = isUnbroken ? findCondition(previous, node) : undefined;
     const sinceMs = before?.condition === condition ? Math.min(before.sinceMs, nowMs) : nowMs;
     return [node, { condition, sinceMs }] as const;
   });

@@ -1,3 +1,5 @@
+// Determines the state of each node: member, left, fenced, lost or unknown.
+
 import {
   type FencingEvidence,
   findFencingEvidence,
@@ -130,7 +132,7 @@ export function determineNodeState(facts: NodeFacts, cluster: ClusterFacts): Obs
 function determineFenced(
   facts: NodeFacts,
   seen: CrmMonNode,
-  quorum: boolean,
+  hasQuorum: boolean,
   proof: Extract<FencingEvidence, { kind: 'proof' }>,
 ): ObservedNodeState {
   const { node } = facts;
@@ -145,7 +147,7 @@ function determineFenced(
   }
   if (facts.simulatedUnproven) {
     const text = `SIMULATED fencing-unproven: ${proof.text}, which the simulation hides`;
-    return { node, state: quorum ? 'lost' : 'unknown', reasons: [{ rule: 'simulated-unproven', text }] };
+    return { node, state: hasQuorum ? 'lost' : 'unknown', reasons: [{ rule: 'simulated-unproven', text }] };
   }
   const notified = facts.notifiedFenced ? '; the notification confirms it' : '';
   const reason: StateReason = {
@@ -210,22 +212,23 @@ function determineLost(
   seen: CrmMonNode,
   cluster: Extract<ClusterFacts, { kind: 'ok' }>,
 ): ObservedNodeState {
-  const none = seen.unclean ? 'Pacemaker has to fence it' : 'no fencing is known since then';
-  const inMaintenance = cluster.maintenanceMode || seen.maintenance;
-  const why = inMaintenance
+  const noFencingText = seen.unclean ? 'Pacemaker has to fence it' : 'no fencing is known since then';
+  const isInMaintenance = cluster.maintenanceMode || seen.maintenance;
+  const why = isInMaintenance
     ? `${cluster.maintenanceMode ? 'the cluster' : 'it'} is in maintenance mode`
     : cluster.stonithEnabled
-      ? (facts.openFencing?.text ?? none)
+      ? (facts.openFencing?.text ?? noFencingText)
       : 'fencing is off (stonith-enabled=false)';
   // Pacemaker cuts long exit reasons, so the problem with the fencing must come early.
   const text = `${seen.name} is gone without a clean shutdown; ${why}`;
   // During maintenance an administrator may switch the node off. So nothing is done to it, not even with
   // `evidence=lost`.
-  if (inMaintenance) return unknownState(facts.node, 'maintenance', text);
+  if (isInMaintenance) return unknownState(facts.node, 'maintenance', text);
   if (cluster.quorum) {
     // After a node is lost, it takes about a second until a fencing event exists.
-    const starting = facts.openFencing === undefined ? seen.unclean : facts.openFencing.kind === 'first-try';
-    const rule = cluster.stonithEnabled && starting ? 'fencing-under-way' : 'gone-unfenced';
+    const isStarting =
+      facts.openFencing === undefined ? seen.unclean : facts.openFencing.kind === 'first-try';
+    const rule = cluster.stonithEnabled && isStarting ? 'fencing-under-way' : 'gone-unfenced';
     return { node: facts.node, state: 'lost', reasons: [{ rule, text }] };
   }
   return unknownState(
@@ -364,15 +367,17 @@ function findUnfinishedFencing(
 ): UnfinishedFencing | undefined {
   const own = events.filter(({ target }) => target === name);
   const pending = own.find(({ status }) => status === 'pending');
-  const success = own.findIndex(({ status }) => status === 'success');
-  const failed = own.slice(0, success < 0 ? own.length : success).find(({ status }) => status === 'failed');
+  const lastSuccessIndex = own.findIndex(({ status }) => status === 'success');
+  const failed = own
+    .slice(0, lastSuccessIndex < 0 ? own.length : lastSuccessIndex)
+    .find(({ status }) => status === 'failed');
   if (failed === undefined) {
     if (pending === undefined) return undefined;
     return { kind: 'first-try', text: `its fencing (${pending.action}) is under way` };
   }
-  const again = pending === undefined ? 'failed' : 'has failed and is tried again';
+  const outcome = pending === undefined ? 'failed' : 'has failed and is tried again';
   const why = failed.exitReason === undefined ? '' : `: ${failed.exitReason}`;
-  return { kind: 'failing', text: `its fencing (${failed.action}) ${again}${why}` };
+  return { kind: 'failing', text: `its fencing (${failed.action}) ${outcome}${why}` };
 }
 
 /** Whether the node answered over the network, see `NetworkAnswer`. */

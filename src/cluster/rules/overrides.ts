@@ -1,3 +1,5 @@
+// Pauses and lifted limits: when they are active, and their form as cluster properties.
+
 import { formatMinute, isoSeconds } from '../../env/format.ts';
 
 /** An order of an administrator to start nothing new. Several pauses can be active, and each ends separately. */
@@ -27,8 +29,8 @@ export function pauseText(pauses: readonly Pause[]): string {
 }
 
 function describePause({ id, who, why, untilMs }: Pause): string {
-  const end = untilMs === undefined ? '' : ` until ${formatMinute(untilMs)}`;
-  return `${id} by ${who}${end}${why === '' ? '' : `: ${why}`}`;
+  const untilText = untilMs === undefined ? '' : ` until ${formatMinute(untilMs)}`;
+  return `${id} by ${who}${untilText}${why === '' ? '' : `: ${why}`}`;
 }
 
 /** An administrator allows ganeti-ha to mark this node offline in spite of the offline limit. */

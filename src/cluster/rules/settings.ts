@@ -1,3 +1,5 @@
+// The settings of a pass, from resource parameters, cluster tags and defaults.
+
 import type { Parameters } from '../../ocf/call.ts';
 
 /** As long as the window of the offline limit, so that an administrator can look at the mass failure first. */
@@ -194,9 +196,9 @@ function limitFromTags(
   const [first, ...others] = found;
   if (first === undefined) return undefined;
   let best = first;
-  for (const other of others)
-    best = stricterLimit(best.limit, other.limit, nodeCount) === best.limit ? best : other;
-  for (const { value } of found.filter((one) => one !== best)) {
+  for (const candidate of others)
+    best = stricterLimit(best.limit, candidate.limit, nodeCount) === best.limit ? best : candidate;
+  for (const { value } of found.filter((candidate) => candidate !== best)) {
     warnings.push(describeUnusedTag(MAX_OFFLINE + value, `, because ${MAX_OFFLINE}${best.value} is smaller`));
   }
   return best.limit;
@@ -209,11 +211,11 @@ function valuesOf(tags: readonly string[], prefix: string): readonly string[] {
 
 /** An unknown tag with one of our prefixes is probably misspelled, and the administrator relies on it. */
 function isUnknownTag(tag: string): boolean {
-  const known =
+  const isKnown =
     [MASTER_MODE, NODE_MODE, EVIDENCE, MAX_OFFLINE, COOLDOWN, ON_RETURN, READMIT_AFTER].some((prefix) =>
       tag.startsWith(prefix),
     ) || [POWERCYCLE, POWEROFF, DRAIN_ON_LEAVE].includes(tag);
-  return OWN_PREFIXES.some((prefix) => tag.startsWith(prefix)) && !known;
+  return OWN_PREFIXES.some((prefix) => tag.startsWith(prefix)) && !isKnown;
 }
 
 /** `why` continues the sentence, so it starts with its punctuation. */

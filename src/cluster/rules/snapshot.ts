@@ -1,3 +1,5 @@
+// The snapshot: everything on which a pass decides, as plain data.
+
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { NameMap } from '../../ganeti/names.ts';
 import type { ConfigValues, GanetiNode } from '../../ganeti/queries.ts';
@@ -103,7 +105,7 @@ export function isInMaintenanceMode({ answer }: Pick<ClusterSnapshot, 'answer'>)
 }
 
 export function findNodeState({ states }: Pick<ClusterSnapshot, 'states'>, node: string): NodeStateName {
-  return states.find((one) => one.node === node)?.state ?? 'unknown';
+  return states.find((observed) => observed.node === node)?.state ?? 'unknown';
 }
 
 export function nodesWithState(

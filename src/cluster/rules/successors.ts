@@ -1,3 +1,5 @@
+// Finds the nodes that could take the master role, and why the others cannot.
+
 import { isSameNode, type NameMap, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { AgentInstance, Placement } from '../../pacemaker/cib.ts';
@@ -41,7 +43,7 @@ export function successorsOf(
   );
   const unable = others.flatMap((node): readonly Obstacle[] => {
     const name = pacemakerNameOf(names, node);
-    const seen = nodes.find((one) => one.name === name);
+    const seen = nodes.find((pacemakerNode) => pacemakerNode.name === name);
     const found = findNodeObstacle(seen, node, ssconf) ?? findPlacementObstacle(seen, role, placement);
     return found === undefined ? [] : [{ node, ...found }];
   });
@@ -82,8 +84,8 @@ export function successorsText(successors: Successors): string {
 
 /** Why the other nodes cannot take the role. */
 export function obstaclesText({ unable, stopped }: Successors): string {
-  const each = unable.map(({ node, why }) => `${node} ${why}`).join('; ');
-  return stopped ?? (each || 'there is no other node');
+  const listed = unable.map(({ node, why }) => `${node} ${why}`).join('; ');
+  return stopped ?? (listed || 'there is no other node');
 }
 
 type FoundObstacle = Omit<Obstacle, 'node'> | undefined;
@@ -93,42 +95,42 @@ function findNodeObstacle(
   node: string,
   { offlineNodes, masterCandidates }: SsconfFacts,
 ): FoundObstacle {
-  const out = (why: string): FoundObstacle => ({ kind: 'not-in-service', why });
-  if (seen === undefined) return out('without exactly one Pacemaker node');
-  if (!seen.online || seen.pending) return out('down');
-  if (seen.shutdown) return out('shutting down');
-  if (seen.standby) return out('in standby');
-  if (seen.maintenance) return out('in maintenance');
-  if (offlineNodes.includes(node)) return out('offline in Ganeti');
+  const notInService = (why: string): FoundObstacle => ({ kind: 'not-in-service', why });
+  if (seen === undefined) return notInService('without exactly one Pacemaker node');
+  if (!seen.online || seen.pending) return notInService('down');
+  if (seen.shutdown) return notInService('shutting down');
+  if (seen.standby) return notInService('in standby');
+  if (seen.maintenance) return notInService('in maintenance');
+  if (offlineNodes.includes(node)) return notInService('offline in Ganeti');
   return masterCandidates.includes(node) ? undefined : { kind: 'no-candidate', why: 'no master candidate' };
 }
 
 function findPlacementObstacle(
   seen: PacemakerNode | undefined,
-  { id, containers: around }: AgentInstance,
+  { id, containers }: AgentInstance,
   { bans, instances }: Placement,
 ): FoundObstacle {
   const name = seen?.name ?? '';
-  const ban = bans.find(({ node, resource }) => node === name && [id, ...around].includes(resource));
+  const ban = bans.find(({ node, resource }) => node === name && [id, ...containers].includes(resource));
   if (ban !== undefined) return { kind: ban.kind, why: ban.why };
   // Our documentation asks for this colocation: the master role runs only on nodes with the node role.
   const roles = instances.filter(({ type }) => type === 'ganeti-node');
-  const started = roles.length === 0 || roles.some(({ nodes }) => nodes.includes(name));
-  return started ? undefined : { kind: 'not-in-service', why: 'not running ganeti-node' };
+  const isStarted = roles.length === 0 || roles.some(({ nodes }) => nodes.includes(name));
+  return isStarted ? undefined : { kind: 'not-in-service', why: 'not running ganeti-node' };
 }
 
 /** Returns the remedy for the first obstacle that can be removed at once. */
 function remedyFor(unable: readonly Obstacle[], id: string, deadMaster: string | undefined): string {
-  const first = (wanted: Obstacle['kind']): Obstacle | undefined =>
+  const findFirst = (wanted: Obstacle['kind']): Obstacle | undefined =>
     unable.find(({ kind }) => kind === wanted);
-  const ban = first('banned');
+  const ban = findFirst('banned');
   if (ban !== undefined)
     return ban.why.includes(' cli-') ? `Run: pcs resource clear ${id}` : 'See: pcs constraint';
-  if (first('failed') !== undefined) return `Run: pcs resource cleanup ${id}`;
-  const other = first('no-candidate');
-  if (other === undefined) return 'See: crm_mon -1';
+  if (findFirst('failed') !== undefined) return `Run: pcs resource cleanup ${id}`;
+  const nonCandidate = findFirst('no-candidate');
+  if (nonCandidate === undefined) return 'See: crm_mon -1';
   // Only master candidates have Ganeti's configuration, and only a running master can add candidates.
   return deadMaster === undefined
-    ? `Run: gnt-node modify -C yes ${other.node}`
+    ? `Run: gnt-node modify -C yes ${nonCandidate.node}`
     : `Only ${deadMaster} has Ganeti's configuration: bring it back`;
 }

@@ -1,3 +1,5 @@
+// Counts the answers of other nodes about the master, and compares their configurations.
+
 import type { CandidateReport, RoleAnswer } from '../../ganeti/confd.ts';
 import type { MasterAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
@@ -37,8 +39,8 @@ export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): st
   return answer?.kind === 'names' ? answer.master : undefined;
 }
 
-export function without(nodes: readonly string[], ...left: readonly string[]): readonly string[] {
-  return nodes.filter((node) => !left.includes(node));
+export function without(nodes: readonly string[], ...excluded: readonly string[]): readonly string[] {
+  return nodes.filter((node) => !excluded.includes(node));
 }
 
 /** What this node knows about the master, and the answers to compare it with. */
@@ -114,8 +116,8 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   }
   // True if all contradicting configurations are older than this node's. Their nodes may not know yet about a
   // failover to this node.
-  const lagging = newest !== undefined && input.mySerial !== undefined && newest.serial < input.mySerial;
-  if (newest !== undefined && objecting.length > supporting && !lagging)
+  const isLagging = newest !== undefined && input.mySerial !== undefined && newest.serial < input.mySerial;
+  if (newest !== undefined && objecting.length > supporting && !isLagging)
     return {
       ...votes,
       kind: 'contradicted',
@@ -144,7 +146,7 @@ function countVotes(
     confirming,
     contradicting: candidatesOf(objecting),
     isUnanimous: objecting.length === 0 && confirming.includes(ssconfMaster),
-    outdated: objecting.filter((one) => !newer.includes(one)),
+    outdated: objecting.filter((report) => !newer.includes(report)),
     newer,
     isReplaced: newer.length > 0 && !isIgnored,
   };
@@ -197,11 +199,11 @@ export function canWinVote(allNodes: number, livingNodes: number): boolean {
  */
 export function majorityMaster(peers: Pick<Peers, 'noded'>, nodeList: readonly string[]): string | undefined {
   const names = nodeList.flatMap((node) => masterByNoded(peers, node) ?? []);
-  return names.find((name) => canWinVote(nodeList.length, names.filter((other) => other === name).length));
+  return names.find((name) => canWinVote(nodeList.length, names.filter((named) => named === name).length));
 }
 
 export function newestOf(answers: readonly MasterReport[]): MasterReport | undefined {
-  return answers.toSorted((one, other) => other.serial - one.serial)[0];
+  return answers.toSorted((first, second) => second.serial - first.serial)[0];
 }
 
 export function candidatesOf(answers: readonly MasterReport[]): readonly string[] {

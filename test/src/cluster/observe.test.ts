@@ -1,3 +1,5 @@
+// Tests what a host stores between observations of the cluster, and how it notices changes.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import {

@@ -1,3 +1,5 @@
+// Tests what a host finds out about itself: its name in Ganeti, its cluster and its disk.
+
 import assert from 'node:assert/strict';
 import { checkStateDisk } from '../../../src/cluster/own-daemons.ts';
 import { findOwnName, ganetiPresence } from '../../../src/cluster/self.ts';
@@ -25,8 +27,8 @@ const NAMES: readonly [string, string | undefined, string, string | undefined, s
   ['is found by the host name if Pacemaker reports none', undefined, 'h1', H1],
   ['is unknown if that host name does not match', undefined, 'localhost', undefined],
 ];
-for (const [what, onNode, nodename, expected, attribute] of NAMES)
-  onMachine(`the own name ${what}`, async (machine) => {
+for (const [title, onNode, nodename, expected, attribute] of NAMES)
+  onMachine(`the own name ${title}`, async (machine) => {
     if (attribute !== undefined)
       machine.put(CIB_FILE, `<cib><configuration>${cibNodesXml('pcmk-1', attribute)}</configuration></cib>`);
     const own = await findOwnName(machine.withHost({ nodename }), { onNode }, NODES);

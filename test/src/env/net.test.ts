@@ -1,3 +1,5 @@
+// Tests the real network functions, on real sockets.
+
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -103,13 +105,13 @@ it('a POST sends our certificate and accepts only a server of the same authority
   const post = { host: '127.0.0.1', port, path: '/version', body: '["ü"]', timeoutMs: 2000 };
   const good = { ...post, identity: pem('client.pem'), authority: own };
   assert.deepEqual(await net.httpsPost(good), { kind: 'ok', value: { status: 200, body: '/version ["ü"]' } });
-  const other = await net.httpsPost({ ...good, authority: pem('stranger.pem') });
-  assert.equal(other.kind, 'failed', 'a server that another authority has signed');
+  const withWrongAuthority = await net.httpsPost({ ...good, authority: pem('stranger.pem') });
+  assert.equal(withWrongAuthority.kind, 'failed', 'a server that another authority has signed');
   const garbage = await net.httpsPost({ ...good, identity: 'no certificate' });
   assert.equal(garbage.kind, 'failed');
   const unresponsive = await net.httpsPost({ ...good, port: await listen(createServer()), timeoutMs: 200 });
   assert.equal(codeOf(unresponsive), 'ETIMEDOUT');
-  for (const unproven of [other, unresponsive])
+  for (const unproven of [withWrongAuthority, unresponsive])
     assert.notEqual(unproven.kind === 'failed' && unproven.isAuthentic, true);
   // noded rejects the certificate of a node that is not a master candidate in the same way.
   const strict = createHttpsServer({ cert: own, key: own, ca: pem('stranger.pem'), requestCert: true });
@@ -162,7 +164,7 @@ describe('UDP questions to a host that was just fenced', { timeout: 20_000 }, ()
   async function ask(to: readonly string[]): Promise<readonly string[]> {
     const heard: string[] = [];
     await limitWaitFor(machine.env, [fenced]).net.askUdp({
-      to: to.map((one) => ({ address: one, port, payload: one })),
+      to: to.map((address) => ({ address: address, port, payload: address })),
       timeoutMs: LONG_MS,
       again: { atMs: [], isUnanswered: (index) => !heard.includes(to[index] ?? '') },
       onDatagram: (payload) => {

@@ -1,3 +1,5 @@
+// Tests the real `Env`, with files in a temporary folder.
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import * as fs from 'node:fs';
@@ -114,8 +116,8 @@ test('rename moves a file, and fails with a message if it is missing', () => {
   files.write('/moved/from', 'x');
   assert.equal(files.rename('/moved/from', '/moved/to').kind, 'done');
   assert.equal(fs.readFileSync(`${root}/moved/to`, 'utf8'), 'x');
-  const again = files.rename('/moved/from', '/moved/to');
-  assert.ok(again.kind === 'failed' && /ENOENT/.test(again.message));
+  const secondRename = files.rename('/moved/from', '/moved/to');
+  assert.ok(secondRename.kind === 'failed' && /ENOENT/.test(secondRename.message));
 });
 
 const { host, clock } = realEnv({}, () => {});

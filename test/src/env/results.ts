@@ -1,3 +1,5 @@
+// Helpers that check how long a call took, and what it returned.
+
 import assert from 'node:assert/strict';
 
 /** Returns the result of the work. Fails if the work took this long or longer. */

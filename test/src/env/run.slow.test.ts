@@ -1,3 +1,5 @@
+// Tests how programs are run and killed, with real processes.
+
 import assert from 'node:assert/strict';
 import { execFile, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Puts scripts into a temporary root folder, for tests that run programs.
+
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';

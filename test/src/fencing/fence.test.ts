@@ -1,3 +1,5 @@
+// Tests the actions of fence_ganeti, with out-of-band programs that work, fail or give wrong answers.
+
 import assert from 'node:assert/strict';
 import { chmodSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -172,8 +174,8 @@ const LISTS: readonly (readonly [what: string, programs: Programs, list: string 
   ['nothing', {}, undefined],
 ];
 
-for (const [what, programs, list] of LISTS)
-  onMachine(`Pacemaker gets the nodes with a program that is set for ${what}`, async (machine) => {
+for (const [title, programs, list] of LISTS)
+  onMachine(`Pacemaker gets the nodes with a program that is set for ${title}`, async (machine) => {
     const env = cluster(machine);
     configure(machine, programs);
     const result = await fence(env, settings({ action: 'list' }));

@@ -1,3 +1,5 @@
+// Tests how fence_ganeti reads its parameters, and the metadata that it prints.
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { describe, it } from 'node:test';

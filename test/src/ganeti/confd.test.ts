@@ -1,3 +1,5 @@
+// Tests the client for ConfD, against scripted servers on UDP.
+
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHmac } from 'node:crypto';
@@ -167,8 +169,8 @@ describe('a ConfD query', () => {
     'a reply without the magic bytes': (request) => [datagram(request, { answer: 'h9' }).slice(4)],
     garbage: () => ['', 'plj0', 'plj0{', 'plj0[]', 'plj0null', 'plj0{"msg":1,"salt":2,"hmac":3}', '\u0000'],
   };
-  for (const [what, script] of Object.entries(strangers)) {
-    it(`ignores ${what}, and accepts a valid reply after it`, async () => {
+  for (const [title, script] of Object.entries(strangers)) {
+    it(`ignores ${title}, and accepts a valid reply after it`, async () => {
       assert.equal((await reportOf(script, SHORT_MS))?.kind, 'no-reply');
       const report = await reportOf((request) => [...script(request), ...candidate('h1', 5)(request)]);
       assert.deepEqual(report, { kind: 'answered', master: 'h1', serial: 5 });
@@ -243,7 +245,7 @@ describe('a ConfD query', () => {
 });
 
 describe('the ConfD of a candidate', () => {
-  const at = (serial: number): Script => candidate('h1', serial);
+  const withSerial = (serial: number): Script => candidate('h1', serial);
   const NO_REPLY: Script = () => [];
   const NO_CONFIG: Script = () => [{ status: 1, answer: 0 }];
   const OTHER = candidate('h3', 10);
@@ -251,25 +253,36 @@ describe('the ConfD of a candidate', () => {
 
   /** Each probe is a minute after the last: its result, this ConfD, and the ConfD of the master if that is another. */
   const cases: readonly [string, ...[RegExp, Script, Script?][]][] = [
-    ["is fresh with the master's serial or a newer one", [OK, at(10), at(10)], [OK, at(11), at(10)]],
+    [
+      "is fresh with the master's serial or a newer one",
+      [OK, withSerial(10), withSerial(10)],
+      [OK, withSerial(11), withSerial(10)],
+    ],
     [
       'is fresh as long as its serial grows, even if it is behind',
-      [OK, at(10), at(12)],
-      [OK, at(11), at(20)],
-      [OK, at(20), at(20)],
-      [OK, at(20), at(21)],
+      [OK, withSerial(10), withSerial(12)],
+      [OK, withSerial(11), withSerial(20)],
+      [OK, withSerial(20), withSerial(20)],
+      [OK, withSerial(20), withSerial(21)],
     ],
-    ['is stale when it serves no configuration', [/^stale: it serves no configuration/, NO_CONFIG, at(10)]],
-    ['is not stale when the master does not answer', [OK, at(10), NO_REPLY], [OK, at(10), NO_REPLY]],
-    ['is not stale when it does not answer, which another probe reports', [OK, NO_REPLY, at(10)]],
+    [
+      'is stale when it serves no configuration',
+      [/^stale: it serves no configuration/, NO_CONFIG, withSerial(10)],
+    ],
+    [
+      'is not stale when the master does not answer',
+      [OK, withSerial(10), NO_REPLY],
+      [OK, withSerial(10), NO_REPLY],
+    ],
+    ['is not stale when it does not answer, which another probe reports', [OK, NO_REPLY, withSerial(10)]],
     [
       'is stale on the master when it has named another master for a minute',
       [OK, OTHER],
       [/^stale: .*h3; ssconf names h1$/, OTHER],
     ],
   ];
-  for (const [what, ...probes] of cases)
-    it(what, async () => {
+  for (const [title, ...probes] of cases)
+    it(title, async () => {
       const { env, put } = scopedMachine();
       put(`${DATA}/hmac.key`, KEY);
       for (const [minute, [expected, own, master]] of probes.entries()) {

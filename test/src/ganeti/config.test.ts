@@ -1,3 +1,5 @@
+// Tests what is read from Ganeti's configuration, and the ownership tags.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
@@ -40,8 +42,8 @@ describe("this node's own configuration", () => {
     'with a master named like a property of every object':
       '{"serial_no":22,"cluster":{"master_node":"constructor"},"nodes":{}}',
   };
-  for (const [what, text] of Object.entries(broken)) {
-    it(`is unreadable when it is ${what}, and the message names the file`, () => {
+  for (const [title, text] of Object.entries(broken)) {
+    it(`is unreadable when it is ${title}, and the message names the file`, () => {
       machine.put(FILE, text);
       const own = readOwnConfiguration(machine.env, DATA);
       assert.ok(own.kind === 'unreadable' && own.message.includes(FILE));

@@ -1,3 +1,5 @@
+// Tests how one Ganeti daemon is found, started and stopped, with real processes.
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
@@ -27,8 +29,8 @@ describe('a Ganeti daemon', () => {
   afterEach(() => machine.close());
 
   it('has a process age near zero right after its start', async () => {
-    const age = processAgeMs(machine.env, await machine.daemon(LUXID));
-    assert.ok(age !== undefined && age > -100 && age < 5000);
+    const ageMs = processAgeMs(machine.env, await machine.daemon(LUXID));
+    assert.ok(ageMs !== undefined && ageMs > -100 && ageMs < 5000);
     assert.equal(processAgeMs(machine.env, 999_999_999), undefined);
   });
 
@@ -85,12 +87,12 @@ describe('a Ganeti daemon', () => {
 
   it('is stopped with a signal when daemon-util fails, hangs or is missing', async () => {
     for (const behaviour of ['daemon-util-fails', 'hangs', undefined]) {
-      const other = scopedMachine();
-      if (behaviour !== undefined) other.program('daemon-util', behaviour);
-      const pid = await other.daemon(LUXID);
-      const result = await stopDaemon(other.env, RUN, LUXID, 1500);
+      const otherMachine = scopedMachine();
+      if (behaviour !== undefined) otherMachine.program('daemon-util', behaviour);
+      const pid = await otherMachine.daemon(LUXID);
+      const result = await stopDaemon(otherMachine.env, RUN, LUXID, 1500);
       assert.ok(result.kind === 'done' && result.how.includes('daemon-util stop ganeti-luxid'), behaviour);
-      assert.equal(isDaemon(other.env, pid, LUXID), false);
+      assert.equal(isDaemon(otherMachine.env, pid, LUXID), false);
     }
   });
 

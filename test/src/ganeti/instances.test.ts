@@ -1,3 +1,5 @@
+// Tests how luxid's answers about instances, their jobs and free resources are read.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
@@ -33,10 +35,10 @@ function luxid(
   return async (method, args) => {
     asked.push(method);
     if (method === 'QueryClusterInfo') return { tags: ['green'], default_iallocator: '', name: 'cluster' };
-    const [what, fields] = args as readonly [string, readonly string[]];
+    const [table, fields] = args as readonly [string, readonly string[]];
     const cells = (row: Readonly<Record<string, unknown>>): unknown =>
       fields.map((field) => (field in row ? [0, row[field]] : [3, null]));
-    return { fields: [], data: (rows[what] ?? []).map(cells) };
+    return { fields: [], data: (rows[table] ?? []).map(cells) };
   };
 }
 
@@ -64,12 +66,12 @@ describe('the configured cluster', () => {
     });
   });
 
-  for (const [what, change] of [
+  for (const [title, change] of [
     ['without a primary node', { pnode: null }],
     ['in an unknown state', { admin_state: 'sleeping' }],
     ['whose tags are not a list', { tags: 'blue' }],
   ] as const) {
-    it(`leaves out only an instance ${what}`, async () => {
+    it(`leaves out only an instance ${title}`, async () => {
       const wrong = { ...INSTANCE, name: 'bad.lab.test', ...change };
       const read = await queryConfiguredCluster(luxid({ instance: [wrong, INSTANCE] }));
       assert.deepEqual(

@@ -1,3 +1,5 @@
+// Tests how jobs are submitted and their outcomes are read, with recorded answers of luxid.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -18,15 +20,19 @@ import {
 } from '../../../src/ganeti/opcodes.ts';
 import { isProtocolError, replay, replayed, tableOf } from './scripted-luxid.ts';
 
-const at = (nowMs: number): JobReason => ({ source: 'ocf:ganeti:ganeti-node', text: 'probe', nowMs });
+const reasonAt = (nowMs: number): JobReason => ({ source: 'ocf:ganeti:ganeti-node', text: 'probe', nowMs });
 
 const SUBMITTED: readonly (readonly [string, Opcode, number])[] = [
-  ['submit-offline', offlineNode('h3.lab.test', { autoPromote: false }, at(1_795_227_420_122)), 4],
-  ['submit-offline-promote', offlineNode('h2.lab.test', { autoPromote: true }, at(1_795_227_459_374)), 14],
-  ['submit-redist', redistributeConfig(at(1_795_227_424_697)), 9],
-  ['submit-powercycle', powercycleNode('h2.lab.test', at(1_795_227_544_205)), 30],
-  ['submit-poweroff', powerOffNode('h3.lab.test', at(1_795_227_536_478)), 27],
-  ['submit-poweroff-after', onlyAfter(powerOffNode('h3.lab.test', at(1_795_227_532_102)), 25), 26],
+  ['submit-offline', offlineNode('h3.lab.test', { autoPromote: false }, reasonAt(1_795_227_420_122)), 4],
+  [
+    'submit-offline-promote',
+    offlineNode('h2.lab.test', { autoPromote: true }, reasonAt(1_795_227_459_374)),
+    14,
+  ],
+  ['submit-redist', redistributeConfig(reasonAt(1_795_227_424_697)), 9],
+  ['submit-powercycle', powercycleNode('h2.lab.test', reasonAt(1_795_227_544_205)), 30],
+  ['submit-poweroff', powerOffNode('h3.lab.test', reasonAt(1_795_227_536_478)), 27],
+  ['submit-poweroff-after', onlyAfter(powerOffNode('h3.lab.test', reasonAt(1_795_227_532_102)), 25), 26],
 ];
 
 for (const [name, op, id] of SUBMITTED) {
@@ -36,7 +42,7 @@ for (const [name, op, id] of SUBMITTED) {
 }
 
 test('a drained queue refuses a job with an error class and a text', async () => {
-  const op = redistributeConfig(at(1_795_227_466_853));
+  const op = redistributeConfig(reasonAt(1_795_227_466_853));
   const result = await replay('refused-drained', (call) => submitJob(call, [op]));
   assert.ok(result.kind === 'failed' && result.error.failure.kind === 'rejected');
   assert.match(result.error.message, /GenericError: Queue drained/);

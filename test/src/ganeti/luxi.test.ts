@@ -1,3 +1,5 @@
+// Tests the client for LUXI, against a scripted luxid that also hangs or breaks the protocol.
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
@@ -38,13 +40,13 @@ it('an answer is complete however the stream is split, even inside a character',
       const bytes = Buffer.from(answerFrame(value));
       const server = await scriptedLuxid(async (_, socket) => {
         socket.setNoDelay();
-        let at = 0;
+        let offset = 0;
         for (const cut of cuts) {
-          socket.write(bytes.subarray(at, at + cut));
-          at += cut;
+          socket.write(bytes.subarray(offset, offset + cut));
+          offset += cut;
           await new Promise((resolve) => setImmediate(resolve));
         }
-        socket.write(bytes.subarray(at));
+        socket.write(bytes.subarray(offset));
       });
       const result = await server.ask(ping);
       assert.equal(JSON.stringify(result), JSON.stringify({ kind: 'ok', value }));
@@ -133,7 +135,7 @@ it('an answer without a request makes the next request fail, but not the one bef
   );
   const result = await server.ask(async (call) => [
     await call('A', []),
-    await call('B', []).catch((e: unknown) => e),
+    await call('B', []).catch((error: unknown) => error),
   ]);
   assert.ok(result.kind === 'ok');
   const [first, second] = result.value;
@@ -151,7 +153,7 @@ it('a connection that closes at once is reported as closed', async () => {
   assert.equal((await failureOf((_, socket) => socket.destroy())).kind, 'closed');
 });
 
-for (const [what, text] of [
+for (const [title, text] of [
   ['a text that is not JSON', 'HTTP/1.1 400 Bad Request\r\n'],
   ['an empty frame', ''],
   ['a list instead of an object', '[1,2]'],
@@ -159,7 +161,7 @@ for (const [what, text] of [
   ['a success flag that is a text', '{"success":"yes","result":1}'],
   ['an error without a class', '{"success":false,"result":[1,2]}'],
 ] as const) {
-  it(`${what} is a protocol error that quotes the start of the answer`, async () => {
+  it(`${title} is a protocol error that quotes the start of the answer`, async () => {
     const failure = await failureOf((_, socket) => socket.write(`${text}\x03`));
     assert.ok(failure.kind === 'protocol');
     assert.ok(failure.excerpt.startsWith(JSON.stringify(text).slice(0, 10)));

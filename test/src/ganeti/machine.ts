@@ -1,3 +1,5 @@
+// A stand-in for a Ganeti host, for tests that need real files and processes.
+
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {

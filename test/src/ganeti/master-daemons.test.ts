@@ -1,3 +1,5 @@
+// Tests the start and stop of the master daemons, and the call of `gnt-cluster master-failover`.
+
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, rmSync, unlinkSync } from 'node:fs';
 import { afterEach, beforeEach, describe, it } from 'node:test';
@@ -191,7 +193,10 @@ describe('daemons that are still starting', () => {
   }
 
   /** Runs endStartingDaemons. The processes in `ignoring` ignore SIGTERM. */
-  function end(budgetMs = 5_000, ignoring: readonly number[] = []): ReturnType<typeof endStartingDaemons> {
+  function endStarting(
+    budgetMs = 5_000,
+    ignoring: readonly number[] = [],
+  ): ReturnType<typeof endStartingDaemons> {
     const { env, root } = machine;
     const signal = (pid: number, how: 'SIGTERM' | 'SIGKILL'): boolean => {
       signals.push(`${how} ${pid}`);
@@ -212,7 +217,7 @@ describe('daemons that are still starting', () => {
     running(41, { comm: 'ganeti-wconfd' });
     machine.put(`${RUN}/ganeti-wconfd.pid`, '41\n');
     running(42, { comm: 'ganeti-luxid' });
-    const ended = await end();
+    const ended = await endStarting();
     assert.deepEqual(signals, ['SIGTERM 42']);
     assert.deepEqual(ended, { kind: 'done', how: 'stopped ganeti-luxid, which was still starting' });
   });
@@ -223,31 +228,31 @@ describe('daemons that are still starting', () => {
     running(43, { comm: 'ganeti-wconfd', uid: 33 });
     running(44, { comm: 'ganeti', cmdline: '/bin/sh\0./ganeti\0start\0x\0', uid: 105, groups });
     running(45, { comm: 'ganeti-luxid', uid: 105, groups });
-    assert.equal(summary(await end()), 'done: stopped ganeti-luxid, which was still starting');
+    assert.equal(summary(await endStarting()), 'done: stopped ganeti-luxid, which was still starting');
     assert.deepEqual(signals, ['SIGTERM 45']);
   });
 
   it('are killed when they ignore SIGTERM', async () => {
     running(42, { comm: 'ganeti-luxid' });
-    assert.equal((await end(5_000, [42])).kind, 'done');
+    assert.equal((await endStarting(5_000, [42])).kind, 'done');
     assert.deepEqual(signals, ['SIGTERM 42', 'SIGKILL 42']);
   });
 
-  for (const [what, process] of [
+  for (const [title, process] of [
     ['a process in a container, which may have its own Ganeti', { comm: 'ganeti-luxid', ids: '42\t7' }],
     ['a zombie', { comm: 'ganeti-luxid', state: 'Z' }],
     ['noded', { comm: 'ganeti-noded' }],
     ['an init script that stops Ganeti', { comm: 'ganeti', cmdline: '/bin/sh\0/etc/init.d/ganeti\0stop\0' }],
   ] as const)
-    it(`do not include ${what}`, async () => {
+    it(`do not include ${title}`, async () => {
       running(42, process);
-      assert.deepEqual(await end(), { kind: 'done', how: '' });
+      assert.deepEqual(await endStarting(), { kind: 'done', how: '' });
       assert.deepEqual(signals, []);
     });
 
   it('are waited for while the init script runs, and a timeout is reported', async () => {
     running(43, { comm: 'S20ganeti', cmdline: '/bin/sh\0/etc/rc2.d/S20ganeti\0start\0' });
-    assert.match(summary(await end(300)), /^failed: .*after 300 ms: \/etc\/init\.d\/ganeti$/);
+    assert.match(summary(await endStarting(300)), /^failed: .*after 300 ms: \/etc\/init\.d\/ganeti$/);
     assert.deepEqual(signals, []);
   });
 });

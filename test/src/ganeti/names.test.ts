@@ -1,3 +1,5 @@
+// Tests how node names are compared, and mapped between Ganeti and Pacemaker.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -38,15 +40,19 @@ describe('the Pacemaker node of a.example.com', () => {
     ['is ambiguous if two attributes name it', [node('x', A), node('y', A)], ABC, 'ambiguous'],
     ['is not a node with an empty attribute', [node('x', ' ')], ABC, 'none'],
   ];
-  for (const [what, nodes, names, expected] of cases)
-    it(what, () => {
+  for (const [title, nodes, names, expected] of cases)
+    it(title, () => {
       const found = match(nodes, names, A);
       assert.equal(found?.kind === 'mapped' ? `${found.how} ${found.pacemaker}` : found?.kind, expected);
     });
 });
 
 describe('two Pacemaker entries for one node whose id has changed', () => {
-  const entry = (name: string, id: string, online: boolean): NamedNode => ({ ...node(name), id, online });
+  const entry = (name: string, id: string, isOnline: boolean): NamedNode => ({
+    ...node(name),
+    id,
+    online: isOnline,
+  });
 
   for (const name of ['h3', 'H3', 'h3.example.com'])
     it(`named h3 and ${name}: the remedy removes the old entry by its id`, () => {

@@ -1,3 +1,5 @@
+// Gives a test, or a group of tests, a `Machine` that is closed afterwards.
+
 import { after, test } from 'node:test';
 import { type Machine, makeMachine } from './machine.ts';
 

@@ -1,4 +1,6 @@
+// Tests the opcodes that ganeti-ha builds.
 // jobs.test.ts compares the opcodes for dead nodes with requests that a real luxid has accepted.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
@@ -43,8 +45,8 @@ it('a node is drained or set online without force, and others are promoted only 
   assert.deepEqual([offline, drained, force, auto_promote], [undefined, true, false, false]);
   const promoting = setNodeFlags('h3.lab.test', { drained: true, auto_promote: true }, WHY);
   assert.equal(promoting.auto_promote, true);
-  const back = setNodeFlags('h3.lab.test', { offline: false, powered: true }, WHY);
-  assert.deepEqual([back.offline, back.powered, back.force], [false, true, false]);
+  const setOnline = setNodeFlags('h3.lab.test', { offline: false, powered: true }, WHY);
+  assert.deepEqual([setOnline.offline, setOnline.powered, setOnline.force], [false, true, false]);
 });
 
 it('tags and flags are changed on exactly one node', () => {
@@ -73,12 +75,12 @@ const MADE: Readonly<Record<string, (name: string) => readonly Opcode[]>> = {
 };
 
 describe('an opcode of a repair', () => {
-  for (const [what, make] of Object.entries(MADE)) {
-    it(`for ${what} has all parameters that Ganeti requires and no unknown ones`, () => {
+  for (const [title, make] of Object.entries(MADE)) {
+    it(`for ${title} has all parameters that Ganeti requires and no unknown ones`, () => {
       for (const op of [...make('web.lab.test'), delay(1.5, WHY)]) assert.equal(unparsable(op), undefined);
     });
 
-    it(`for ${what} is not built for an invalid name`, () => {
+    it(`for ${title} is not built for an invalid name`, () => {
       for (const name of ['', 'web db', 'web,db', '-web', '*'])
         assert.throws(() => make(name), OpcodeRefusedError);
     });

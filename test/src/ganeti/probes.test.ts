@@ -1,4 +1,6 @@
+// Tests the probes of Ganeti's daemons in unusual cases.
 // The scenarios in-full-mode-* have the usual cases: a daemon that is dead, hangs or answers with errors.
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';

@@ -1,3 +1,5 @@
+// Tests how luxid's answers about nodes and the cluster are read, also damaged ones.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readOwnershipTags } from '../../../src/ganeti/config.ts';
@@ -73,7 +75,7 @@ test('the row that the next tests damage is valid', async () => {
   assert.equal((await queryNodes(async () => ({ data: [GOOD] }))).length, 1);
 });
 
-for (const [what, data] of [
+for (const [title, data] of [
   ['a missing name', [GOOD.with(0, [2, null])]],
   ['an empty name', [GOOD.with(0, [0, ''])]],
   ['an unknown role', [GOOD.with(2, [0, 'X'])]],
@@ -84,7 +86,7 @@ for (const [what, data] of [
   ['a cell without a status', [GOOD.with(0, ['h1'])]],
   ['a missing list of rows', null],
 ] as const) {
-  test(`${what} makes the query fail`, async () => {
+  test(`${title} makes the query fail`, async () => {
     const error = await queryNodes(async () => ({ data })).catch((thrown) => thrown);
     assert.ok(isProtocolError(error));
     assert.equal(error.failure.method, 'Query');

@@ -1,3 +1,5 @@
+// A luxid on a real socket that answers from a script or from a recording.
+
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';

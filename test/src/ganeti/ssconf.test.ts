@@ -1,3 +1,5 @@
+// Tests how ssconf is read, also with missing and damaged files.
+
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -56,7 +58,7 @@ test('a file that cannot be read is reported as unreadable, with the reason', ()
   assert.ok(read.kind === 'unreadable' && read.message.includes('EISDIR'));
 });
 
-for (const [what, content] of [
+for (const [title, content] of [
   ['no text', ''],
   ['only a newline', '\n'],
   ["Ganeti's text for a missing master", 'NO MASTER\n'],
@@ -72,7 +74,7 @@ for (const [what, content] of [
   ['binary data', Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0xff, 0xfe])],
   ['a text longer than Ganeti allows', 'h'.repeat(131_073)],
 ] as const) {
-  test(`${what} in the file of the master is reported as garbage`, () => {
+  test(`${title} in the file of the master is reported as garbage`, () => {
     const read = masterFrom(content);
     assert.ok(read.kind === 'garbage');
     assert.ok(read.message.includes('ssconf_master_node') && read.message.length < 300);
@@ -86,8 +88,8 @@ test('an accepted name is a safe argument, whatever bytes the file contains', ()
   );
   fc.assert(
     fc.property(text, (content) => {
-      const one: Files = { ...files, read: () => ({ kind: 'text', text: content, mtimeMs: 0 }) };
-      const read = readMasterNode(one, '/d');
+      const withContent: Files = { ...files, read: () => ({ kind: 'text', text: content, mtimeMs: 0 }) };
+      const read = readMasterNode(withContent, '/d');
       assert.ok(read.kind === 'garbage' || (read.kind === 'ok' && /^[\w][\w.-]*$/.test(read.name)));
     }),
   );

@@ -1,3 +1,5 @@
+// Tests how an agent reads its call, its parameters and notifications from the environment.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -217,8 +219,8 @@ test('every returned name is in the list, is not empty and is returned once', ()
   const blanks = fc.stringMatching(/^[ \t\n]{0,4}$/);
   const list = fc.array(fc.tuple(blanks, fc.stringMatching(/^[a-z0-9.-]{0,6}$/)), { maxLength: 6 });
   fc.assert(
-    fc.property(list, blanks, (words, end) => {
-      const text = words.map(([blank, word]) => blank + word).join(' ') + end;
+    fc.property(list, blanks, (words, trailingBlanks) => {
+      const text = words.map(([blank, word]) => blank + word).join(' ') + trailingBlanks;
       const found = fenced({ stop_uname: text });
       assert.ok(found.every((name) => name !== '' && !/\s/.test(name) && text.includes(name)));
       assert.equal(new Set(found).size, found.length);

@@ -1,3 +1,5 @@
+// Tests the deadline of an action, and how it limits commands and network calls.
+
 import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { describe, it } from 'node:test';
@@ -35,14 +37,14 @@ describe('within a deadline', () => {
   const machine = scopedMachine();
   machine.program('crm_mon', 'hangs');
 
-  function within(ms: number): Env {
+  function envEndingIn(ms: number): Env {
     // Without a margin, the deadline is exactly `ms`.
     return boundedEnv(machine.env, deadlineIn(machine.env.clock, ms, 0));
   }
 
   it('a command is killed at the deadline, not at its own longer timeout', async () => {
     const started = performance.now();
-    const outcome = await within(500).run({ program: 'crm_mon', args: [], timeoutMs: LONG_MS });
+    const outcome = await envEndingIn(500).run({ program: 'crm_mon', args: [], timeoutMs: LONG_MS });
     const ms = performance.now() - started;
     assert.equal(outcome.kind, 'timed-out');
     assert.ok(ms > 400 && ms < 3000, String(ms));
@@ -51,7 +53,7 @@ describe('within a deadline', () => {
   it('several slow steps end at the deadline, and the last ones are not started', async () => {
     // Accepts connections but never answers, like a stopped process.
     await machine.listen(createServer(), address(1), 1811);
-    const env = within(600);
+    const env = envEndingIn(600);
     await fasterThan(3000, async () => {
       for (let step = 0; step < 4; step += 1) {
         const answer = await env.net.httpGet(`http://${address(1)}:1811/`, LONG_MS);
@@ -70,7 +72,7 @@ describe('within a deadline', () => {
   it('reading from a socket ends at the deadline', async () => {
     const path = '/run/slow';
     await machine.socket(path);
-    const connected = await within(400).net.connectUnix(path, LONG_MS);
+    const connected = await envEndingIn(400).net.connectUnix(path, LONG_MS);
     assert.ok(connected.kind === 'ok');
     const answer = await fasterThan(2000, () => connected.value.read(LONG_MS));
     assert.ok(answer.kind === 'failed' && answer.code === 'ETIMEDOUT');

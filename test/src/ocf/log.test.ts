@@ -1,3 +1,5 @@
+// Tests where the log lines of an agent go.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Command, Env, Log } from '../../../src/env/env.ts';

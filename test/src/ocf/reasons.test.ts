@@ -1,3 +1,5 @@
+// Compares the codes of the reasons with their pages in docs/reasons.
+
 import assert from 'node:assert/strict';
 import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Tests how an exit reason is formatted, and shortened for Pacemaker.
+
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Tests what every agent does with wrong calls and internal errors.
+
 import assert from 'node:assert/strict';
 import { chmodSync } from 'node:fs';
 import { describe, it } from 'node:test';
@@ -143,9 +145,9 @@ describe('metadata XML', () => {
     const { 'resource-agent': agent } = await parseStringPromise(xml);
     assert.equal(agent.shortdesc[0]._, AGENT.shortdesc);
     assert.equal(agent.longdesc[0]._, '\nfirst > one\n\nsecond\n');
-    const [p, q] = agent.parameters[0].parameter;
-    assert.deepEqual(p.content[0].$, { type: 'string', default: '"<&>"' });
-    assert.deepEqual(q.content[0].$, { type: 'integer' });
+    const [first, second] = agent.parameters[0].parameter;
+    assert.deepEqual(first.content[0].$, { type: 'string', default: '"<&>"' });
+    assert.deepEqual(second.content[0].$, { type: 'integer' });
     assert.deepEqual(
       agent.actions[0].action.map((action: { $: object }) => action.$),
       [

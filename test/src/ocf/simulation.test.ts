@@ -1,3 +1,5 @@
+// Tests when a file in simulate.d is active, expired or refused.
+
 import assert from 'node:assert/strict';
 import { chmodSync, chownSync, mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs';
 import { describe, type TestOptions, test } from 'node:test';
@@ -137,8 +139,8 @@ describe('a simulation file is refused, reported and has no effect', () => {
     ['it belongs to another user', FILE, (path) => chownSync(path, 65534, 65534), asRoot],
     ['its directory belongs to another user', FOLDER, (path) => chownSync(path, 65534, 65534), asRoot],
   ];
-  for (const [what, path, change, options = {}] of cases)
-    test(`when ${what}`, options, () => {
+  for (const [title, path, change, options = {}] of cases)
+    test(`when ${title}`, options, () => {
       const machine = machineWith();
       change(machine.root + path);
       const simulations = read(machine);

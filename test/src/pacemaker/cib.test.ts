@@ -1,3 +1,5 @@
+// Tests how Pacemaker's configuration and its fence devices are read.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { queryLostMonitors, readSetup } from '../../../src/check/read-cib.ts';

@@ -1,3 +1,5 @@
+// Tests how the output of crm_mon is read, with recordings of real clusters.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Outcome } from '../../../src/env/env.ts';
@@ -90,8 +92,8 @@ describe('invalid crm_mon output', () => {
     ['an unknown flag value', capture('crm_mon/fenced.xml').replace('online="false"', 'online="perhaps"')],
     ['a node without a name', capture('crm_mon/fenced.xml').replace('<node name="h3"', '<node name=""')],
   ];
-  for (const [what, xml] of broken) {
-    it(`is unavailable, with a reason: ${what}`, async () => {
+  for (const [title, xml] of broken) {
+    it(`is unavailable, with a reason: ${title}`, async () => {
       assert.match(summary(await parseClusterState(xml)), /^unavailable: .*could not be used: ./);
     });
   }
@@ -109,12 +111,12 @@ describe('the query with crm_mon on this host', () => {
     assert.partialDeepStrictEqual(dead, { name: 'h2', attributes: { 'ganeti-name': 'h2.lab.test' } });
   });
 
-  for (const [what, outcome, message] of [
+  for (const [title, outcome, message] of [
     ['fails', printed('', 1, 'no cluster\n'), /^unavailable: .*exit code 1 \(no cluster\)/],
     ['prints garbage', printed('garbage'), /^unavailable: .*could not be used/],
     ['is not installed', { kind: 'not-found', program: 'crm_mon' }, /^unavailable: .*pacemaker-cli-utils/],
   ] as const)
-    it(`says why there is no state if crm_mon ${what}`, async () => {
+    it(`says why there is no state if crm_mon ${title}`, async () => {
       assert.match(summary(await query(outcome)), message);
     });
 });
@@ -178,12 +180,12 @@ describe('the fencing history', () => {
 
   it('skips events without a target, an action or a known status', async () => {
     const whole = capture('crm_mon/fenced.xml');
-    for (const [what, by] of [
+    for (const [title, by] of [
       ['target="h3"', 'target=""'],
       ['action="off"', ''],
       ['status="success"', 'status="perhaps"'],
     ] as const) {
-      assert.equal((await idsOf(whole.replace(what, by))).length, (await idsOf(whole)).length - 1);
+      assert.equal((await idsOf(whole.replace(title, by))).length, (await idsOf(whole)).length - 1);
     }
   });
 });

@@ -1,3 +1,5 @@
+// Loads recorded output of Pacemaker's tools, for tests.
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Outcome } from '../../../src/env/env.ts';

@@ -1,3 +1,5 @@
+// Tests how Corosync's members, ring number and configuration are read.
+
 import assert from 'node:assert/strict';
 import { rmSync, utimesSync } from 'node:fs';
 import { describe, it } from 'node:test';
@@ -88,9 +90,9 @@ describe('change detection from the files of corosync and Pacemaker', () => {
   });
 
   it('uses the newest of several ring files, and none when it is unclear which is the newest', () => {
-    const other = '/var/lib/corosync/ringid_7';
+    const otherRingFile = '/var/lib/corosync/ringid_7';
     ring('0d00000000000000');
-    machine.put(other, Buffer.alloc(8));
+    machine.put(otherRingFile, Buffer.alloc(8));
     const nowS = Date.now() / 1000;
     for (const [seconds, sequence] of [
       [nowS - 100, 13],
@@ -98,12 +100,12 @@ describe('change detection from the files of corosync and Pacemaker', () => {
       [nowS + 100, undefined],
     ] as const) {
       utimesSync(machine.root + RING, nowS - 10, nowS - 10);
-      utimesSync(machine.root + other, seconds, seconds);
+      utimesSync(machine.root + otherRingFile, seconds, seconds);
       assert.equal(ringSequence(machine.env), sequence, `${seconds - nowS} s`);
     }
-    utimesSync(machine.root + other, nowS - 5, nowS - 5);
+    utimesSync(machine.root + otherRingFile, nowS - 5, nowS - 5);
     assert.equal(ringSequence(machine.env), 0);
-    rmSync(machine.root + other);
+    rmSync(machine.root + otherRingFile);
   });
 
   it('detects a changed CIB of the same size', () => {

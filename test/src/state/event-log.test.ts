@@ -1,3 +1,5 @@
+// Tests how the event log is written, read and rotated.
+
 import assert from 'node:assert/strict';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import fc from 'fast-check';

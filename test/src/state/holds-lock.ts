@@ -1,3 +1,5 @@
+// A process that competes for the pass lock, for lock.test.ts.
+
 import { appendFileSync } from 'node:fs';
 import { realEnv } from '../../../src/env/real.ts';
 import { withPassLock } from '../../../src/state/lock.ts';

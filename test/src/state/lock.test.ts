@@ -1,3 +1,5 @@
+// Tests the lock files, with real processes that compete for them.
+
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,3 +1,5 @@
+// Tests the file with the result of the last repair pass.
+
 import assert from 'node:assert/strict';
 import type { Env } from '../../../src/env/env.ts';
 import { ownerLine } from '../../../src/env/process.ts';

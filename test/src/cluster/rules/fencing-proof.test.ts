@@ -1,3 +1,5 @@
+// Tests which histories of observations prove a fencing, and which do not.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
@@ -59,8 +61,8 @@ function evidenceAfter(...history: readonly Seen[]): FencingEvidence {
 
 function table(title: string, kind: FencingEvidence['kind'], cases: readonly [string, ...Seen[]][]): void {
   describe(title, () => {
-    for (const [what, ...history] of cases)
-      it(what, () => assert.equal(evidenceAfter(...history).kind, kind));
+    for (const [caseTitle, ...history] of cases)
+      it(caseTitle, () => assert.equal(evidenceAfter(...history).kind, kind));
   });
 }
 
@@ -139,14 +141,14 @@ it('the text says why a fencing was not observed', () => {
 });
 
 describe('these events do not prove a fencing', () => {
-  for (const [what, event] of [
+  for (const [title, event] of [
     ['a failed fencing', { status: 'failed' }],
     ['a running fencing', { status: 'pending' }],
     ['power-on', { action: 'on' }],
     ['the fencing of another node', { target: 'me' }],
   ] as const) {
-    it(what, () => {
-      const fenceEvents = snapshotOf(FENCED).fenceEvents.map((each) => ({ ...each, ...event }));
+    it(title, () => {
+      const fenceEvents = snapshotOf(FENCED).fenceEvents.map((seenEvent) => ({ ...seenEvent, ...event }));
       assert.equal(evidenceAfter(MEMBER, [20, 13, 'offline', [], { fenceEvents }]).kind, 'none');
     });
   }
@@ -177,8 +179,8 @@ describe('the saved observations', () => {
 });
 
 it('unobserved changes of the ring do not matter for a remote node, which is not in the ring', () => {
-  const remote = (online: boolean) => ({
-    nodes: [{ name: 'x', type: 'remote', online, pending: false }],
+  const remote = (isOnline: boolean) => ({
+    nodes: [{ name: 'x', type: 'remote', online: isOnline, pending: false }],
     corosyncMembers: [],
   });
   const member: Seen = [0, 9, 'online', [], remote(true)];

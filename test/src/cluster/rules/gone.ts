@@ -1,3 +1,5 @@
+// An offline node and a healthy cluster, from which tests build their cases.
+
 import type { CrmMonNode } from '../../../../src/cluster/rules/node-state.ts';
 
 /** Returns an offline node as Pacemaker shows it, with all flags false. */

@@ -1,3 +1,5 @@
+// Tests when a node counts as healthy or as departed, and when its time starts again.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
@@ -28,10 +30,10 @@ describe('the departure of a node', () => {
     ['lost', 'lost gone-unfenced', 'none', false],
     ['unknown', 'unknown no-cluster-state', 'none', false],
   ];
-  for (const [what, state, kind, healthy] of cases) {
-    it(`${what}: ${kind === 'none' ? 'no departure' : kind}`, () => {
+  for (const [title, state, kind, isExpectedHealthy] of cases) {
+    it(`${title}: ${kind === 'none' ? 'no departure' : kind}`, () => {
       assert.equal(findDeparture(stateOf('c', state), false).kind, kind);
-      assert.equal(isHealthy(stateOf('c', state)), healthy);
+      assert.equal(isHealthy(stateOf('c', state)), isExpectedHealthy);
     });
   }
 
@@ -70,9 +72,9 @@ const breaks: readonly [string, (first: ConditionRecord) => ConditionRecord][] =
     (first) => observe(updateConditions(first, new Map(), 8, 11_000), 21_000),
   ],
 ];
-for (const [what, then] of breaks) {
-  it(`the time of a condition starts again if ${what}`, () => {
-    const last = then(observe(undefined, 1_000));
+for (const [title, observeAgain] of breaks) {
+  it(`the time of a condition starts again if ${title}`, () => {
+    const last = observeAgain(observe(undefined, 1_000));
     assert.notEqual(conditionSinceMs(last, 'a', 'healthy'), 1_000);
     assert.ok((conditionSinceMs(last, 'a', 'healthy') ?? Number.POSITIVE_INFINITY) <= last.atMs);
   });

@@ -1,3 +1,5 @@
+// Tests properties of the node states on random histories of a cluster.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -158,7 +160,10 @@ function hostIn(world: World, { observe = addObservation, membersOf = members }:
       notifiedFenced: [],
       simulatedUnproven: false,
     });
-    return world.nodes.map((one) => ({ ...one, state: states.find(({ node }) => node === one.name)?.state }));
+    return world.nodes.map((simulated) => ({
+      ...simulated,
+      state: states.find(({ node }) => node === simulated.name)?.state,
+    }));
   };
 }
 
@@ -203,7 +208,8 @@ function holds<T>(details: fc.RunDetails<T>): void {
 
 function withEvents(memory: Observations, change: (events: readonly KnownEvent[]) => KnownEvent[]) {
   const nodes = Object.entries(memory.nodes).map(
-    ([name, each]) => [name, { ...each, events: change(each.events) }] as const,
+    ([name, nodeObservations]) =>
+      [name, { ...nodeObservations, events: change(nodeObservations.events) }] as const,
   );
   return { ...memory, nodes: Object.fromEntries(nodes) };
 }

@@ -1,3 +1,5 @@
+// Tests the state of a node and its evidence, on a table of facts and on recorded output.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { collectEvidence } from '../../../../src/cluster/rules/evidence.ts';
@@ -126,8 +128,8 @@ type Case = readonly [string, Partial<NodeFacts>, string, Partial<ClusterFacts &
 
 function table(title: string, base: Partial<NodeFacts>, cases: readonly Case[]): void {
   describe(title, () => {
-    for (const [what, facts, expected, cluster] of cases)
-      it(`${what} is ${expected}`, () => {
+    for (const [title, facts, expected, cluster] of cases)
+      it(`${title} is ${expected}`, () => {
         const found = determineNodeState({ ...FACTS, ...base, ...facts }, { ...HEALTHY_CLUSTER, ...cluster });
         assert.equal(`${found.state} ${found.reasons[0]?.rule}`, expected);
         assert.ok(found.reasons.every(({ text }) => text !== ''));

@@ -1,3 +1,5 @@
+// Tests how pauses and lifted limits are stored, read back and ended.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';

@@ -1,3 +1,5 @@
+// Tests how parameters, cluster tags and defaults give the settings.
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';

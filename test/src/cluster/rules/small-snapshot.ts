@@ -1,3 +1,5 @@
+// Builds the snapshot of a small cluster, for the tests of decisions.
+
 import type { NodeCondition } from '../../../../src/cluster/rules/members.ts';
 import type {
   NodeStateName,

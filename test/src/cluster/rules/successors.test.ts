@@ -1,3 +1,5 @@
+// Tests to which nodes the master role can move, on recorded output of crm_mon.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { successorsOf, successorsText } from '../../../../src/cluster/rules/successors.ts';
@@ -38,8 +40,8 @@ describe('the nodes to which the master role can move', () => {
     ['is in standby', { standby: true }, ['h1', 'h2', 'h3'], 'h3 in standby'],
     ['is not a master candidate', {}, ['h1', 'h2'], 'h3 no master candidate'],
   ];
-  for (const [what, h3, candidates, why] of NOBODY)
-    it(`are none if one is banned and the other ${what}`, async () => {
+  for (const [title, h3, candidates, why] of NOBODY)
+    it(`are none if one is banned and the other ${title}`, async () => {
       assert.deepEqual(await targets(BANNED, h3, candidates), [
         `no node (h2 banned by cli-ban-ganeti-master-on-h2; ${why})`,
         'Run: pcs resource clear ganeti-master',

@@ -1,3 +1,5 @@
+// Tests how the answers of other candidates confirm or contradict a master.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -27,8 +29,8 @@ function noReply(peer: string): PeerAnswer {
 }
 
 /** Returns the result for h1. By default its ssconf names h1 as master, and its configuration has serial 10. */
-function state(peerAnswers: readonly PeerAnswer[], other: Partial<PeerAgreementInput> = {}): PeerAgreement {
-  return checkPeerAgreement({ me: ME, ssconfMaster: ME, mySerial: 10, peerAnswers, ...other });
+function state(peerAnswers: readonly PeerAnswer[], changes: Partial<PeerAgreementInput> = {}): PeerAgreement {
+  return checkPeerAgreement({ me: ME, ssconfMaster: ME, mySerial: 10, peerAnswers, ...changes });
 }
 
 describe('the master that ssconf names', () => {
@@ -46,8 +48,8 @@ describe('the master that ssconf names', () => {
     ['confirmed', 'it is another node that agrees', [vote('h2', 'h2', 10)], { ssconfMaster: 'h2' }],
     ['contradicted', 'it is another node that disagrees', [vote('h2', 'h3', 11)], { ssconfMaster: 'h2' }],
   ];
-  for (const [kind, what, peerAnswers, other] of cases)
-    it(`is ${kind} if ${what}`, () => assert.equal(state(peerAnswers, other).kind, kind));
+  for (const [kind, title, peerAnswers, changes] of cases)
+    it(`is ${kind} if ${title}`, () => assert.equal(state(peerAnswers, changes).kind, kind));
 });
 
 describe('the answers of the other candidates', () => {
@@ -167,8 +169,8 @@ function names(master: string, serial?: number): Report {
 /** Each row says why h1, with serial 12, must not start without the vote. By default all other nodes are fenced. */
 function objections(title: string, base: Excluded, cases: readonly Case[]): void {
   describe(title, () => {
-    for (const [what, reports, expected, more] of cases)
-      it(`is ${expected === ALLOWED ? 'allowed' : 'refused'} if ${what}`, () => {
+    for (const [title, reports, expected, more] of cases)
+      it(`is ${expected === ALLOWED ? 'allowed' : 'refused'} if ${title}`, () => {
         const all = { ...ALONE, ...base, ...more };
         const voters = Object.entries(reports).map(([peer, report]) => ({ peer, ...report }));
         const ssconf = { nodeList: ['h1', 'h2', 'h3', 'h4'], offlineNodes: all.offline };
