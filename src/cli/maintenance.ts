@@ -1,6 +1,7 @@
 // The loop of `gnt-ha maintenance` for one node: observes, takes the next step, and prints it.
 
 import { locateMaster } from '../cluster/self.ts';
+import type { Attempt } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import {
@@ -83,7 +84,7 @@ export async function maintain(
   run: string | undefined,
 ): Promise<Ending> {
   const { io, options } = session;
-  const settled = new Map<string, string | undefined>();
+  const settled = new Map<string, Attempt>();
   const ending = await repeat<Ending>(session, async () => {
     const place = await locateMaster(session);
     if (place.kind === 'unknown') return { wait: place.text };
@@ -106,7 +107,7 @@ export async function maintain(
       const step = wanted === 'on' ? decideOn(facts) : decideOff(facts);
       return await takeStep(call, session, { node, wanted, run, settled }, step);
     });
-    return typeof result === 'string' ? { wait: result } : result;
+    return result.kind === 'failed' ? { wait: result.message } : result.value;
   });
   return ending ?? 'failed';
 }
@@ -115,7 +116,7 @@ interface Task {
   readonly node: string;
   readonly wanted: 'on' | 'off';
   readonly run: string | undefined;
-  readonly settled: Map<string, string | undefined>;
+  readonly settled: Map<string, Attempt>;
 }
 
 const GO_ON = { wait: '' } as const;
@@ -137,18 +138,18 @@ async function takeStep(
       return { end: reportEnd(session, node, wanted, step.left) };
     case 'move': {
       const order = { node, mayStop: options.failover === true };
-      const errors = await moveInstances(call, session, order, step.moves, (line) => io.print(`${line}\n`));
-      for (const [instance, error] of errors) if (!isUnsynced(error)) settled.set(instance, error);
-      const unsynced = [...errors].flatMap(([name, error]) => (isUnsynced(error) ? [name] : []));
+      const attempts = await moveInstances(call, session, order, step.moves, (line) => io.print(`${line}\n`));
+      for (const [instance, attempt] of attempts) if (!isUnsynced(attempt)) settled.set(instance, attempt);
+      const unsynced = [...attempts].flatMap(([name, attempt]) => (isUnsynced(attempt) ? [name] : []));
       if (unsynced.length === 0) return GO_ON;
       await session.env.clock.sleep(SYNC_MS);
       return { wait: `the mirrors of ${unsynced.join(', ')} are updated first` };
     }
     default: {
       io.print(`${node}: ${step.text}\n`);
-      const failed = await changeNode(call, session, node, step, run);
-      if (failed === undefined) return GO_ON;
-      io.warn(`${node}: ${failed}. To try again, run the same command.\n`);
+      const changed = await changeNode(call, session, node, step, run);
+      if (changed.kind === 'done') return GO_ON;
+      io.warn(`${node}: ${changed.message}. To try again, run the same command.\n`);
       return { end: 'failed' };
     }
   }

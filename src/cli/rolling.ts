@@ -6,6 +6,7 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import { chooseNext, type RollingNode, rollingTag } from '../maintenance/rules.ts';
 import {
+  attemptOnMaster,
   findNodeProblem,
   forgetRun,
   queryRollingNodes,
@@ -34,16 +35,17 @@ export async function maintainAll(session: Session): Promise<Ending> {
     const { ssconf } = place;
     const nodes = await repeat(session, async () => {
       const answer = await withMaster(session, (call) => queryRollingNodes(call, ssconf));
-      return typeof answer === 'string' ? { wait: answer } : { end: answer };
+      return answer.kind === 'failed' ? { wait: answer.message } : { end: answer.value };
     });
     if (nodes === undefined) return 'failed';
     order ??= await askHroller(session);
-    const next = chooseNext(nodes, run, order);
-    if (typeof next === 'string') {
-      io.warn(`Nothing was done: ${next}\n`);
+    const choice = chooseNext(nodes, run, order);
+    if (choice.kind === 'refused') {
+      io.warn(`Nothing was done: ${choice.text}\n`);
       return 'failed';
     }
-    if (next === undefined) return await finish(session, nodes, run);
+    if (choice.kind === 'all-done') return await finish(session, nodes, run);
+    const next = choice.node;
     const isBegun = next.tags.includes(rollingTag('rolling', run));
     if (!isBegun && !(await isClusterHealthy(session))) return 'failed';
     const ending = await maintainNext(session, ssconf, next, run);
@@ -59,9 +61,11 @@ async function askHroller({ env, runDir }: Session): Promise<readonly string[]> 
 }
 
 async function finish(session: Session, nodes: readonly RollingNode[], run: string): Promise<Ending> {
-  const failed = await withMaster(session, (call) => forgetRun(call, session, nodes, run));
-  if (failed !== undefined) {
-    session.io.warn(`All nodes are done, but their tags stay: ${failed}. Run the same command again.\n`);
+  const forgotten = await attemptOnMaster(session, (call) => forgetRun(call, session, nodes, run));
+  if (forgotten.kind === 'failed') {
+    session.io.warn(
+      `All nodes are done, but their tags stay: ${forgotten.message}. Run the same command again.\n`,
+    );
     return 'failed';
   }
   session.io.print('All nodes are done.\n');
@@ -111,8 +115,8 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
   };
   const bootBefore = await readBoot(session, ssconf, node);
   if (bootBefore === undefined) return stop('this master has no connection to it by ssh');
-  const failed = await withMaster(session, (call) => rememberBoot(call, session, node, bootBefore));
-  if (failed !== undefined) return stop(failed);
+  const remembered = await attemptOnMaster(session, (call) => rememberBoot(call, session, node, bootBefore));
+  if (remembered.kind === 'failed') return stop(remembered.message);
   io.print(`${node}: runs ${words.join(' ')}\n`);
   const outcome = await runOnNode(env, dataDir, ssconf, {
     node,
@@ -137,7 +141,7 @@ const HEALTHY_MS = 30_000;
 /** Waits until the node has worked for half a minute. Returns its boot, or undefined if this takes too long. */
 async function waitUntilBack(session: Session, ssconf: Ssconf, node: string): Promise<string | undefined> {
   const { clock } = session.env;
-  let healthy: { readonly boot: string; readonly since: number } | undefined;
+  let healthy: { readonly boot: string; readonly sinceMs: number } | undefined;
   return await repeat(session, async () => {
     const problem = await findNodeProblem(session, ssconf, node);
     const boot = problem === undefined ? await readBoot(session, ssconf, node) : undefined;
@@ -145,8 +149,8 @@ async function waitUntilBack(session: Session, ssconf: Ssconf, node: string): Pr
       healthy = undefined;
       return { wait: `${node} has to be back` };
     }
-    if (healthy?.boot !== boot) healthy = { boot, since: clock.monotonic() };
-    return clock.monotonic() - healthy.since < HEALTHY_MS
+    if (healthy?.boot !== boot) healthy = { boot, sinceMs: clock.monotonic() };
+    return clock.monotonic() - healthy.sinceMs < HEALTHY_MS
       ? { wait: `${node} has to work for ${HEALTHY_MS / 1_000} s` }
       : { end: boot };
   });

@@ -1,9 +1,11 @@
 // What all subcommands share: their interface, common options, tables, and the parsing of times.
 
 import { type Command, Option } from 'commander';
+import { failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { SsconfResult } from '../ganeti/ssconf.ts';
+import type { InstanceSelection } from '../repair/facts.ts';
 
 /** A subcommand of `gnt-ha`. */
 export interface Subcommand {
@@ -119,14 +121,14 @@ export function operatorName({ vars, host }: Env): string {
   return `${user ?? `uid${host.uid}`}@${host.nodename}`.replaceAll(/[^\w.@-]/g, '_');
 }
 
-/** Limits a repair round to the typed instances. The returned function gives their full names, or an error. */
-export function selectInstances(
-  typed: readonly string[],
-): (names: readonly string[]) => readonly string[] | string {
+/** Limits a repair round to the typed instances. The returned function gives their full names. */
+export function selectInstances(typed: readonly string[]): (names: readonly string[]) => InstanceSelection {
   return (names) => {
     const wrong = typed.filter((name) => resolveName(name, names) === undefined);
     return wrong.length > 0
-      ? `Unknown or ambiguous instance name: ${wrong.map((name) => `"${name}"`).join(', ')}. Nothing was done. See: gnt-instance list`
-      : [...new Set(typed.flatMap((name) => resolveName(name, names) ?? []))];
+      ? failure(
+          `Unknown or ambiguous instance name: ${wrong.map((name) => `"${name}"`).join(', ')}. Nothing was done. See: gnt-instance list`,
+        )
+      : { kind: 'selected', names: [...new Set(typed.flatMap((name) => resolveName(name, names) ?? []))] };
   };
 }

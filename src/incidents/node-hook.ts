@@ -1,5 +1,6 @@
 // Runs on each node, called by noded: runs the administrator's diagnose scripts and repair commands.
 
+import { type Failure, failure } from '../env/attempt.ts';
 import type { Command, Env, Log, Outcome } from '../env/env.ts';
 import { NODE_DIAGNOSE_LOCK, NODE_REPAIR_LOCK, NODE_REPAIRS_DIR, UNKILLABLE_DIR } from '../env/paths.ts';
 import { checkProgramSafeToRun, checkSafeToRun, isOwnerRunning, ownerLine } from '../env/process.ts';
@@ -71,30 +72,37 @@ async function runScripts(env: Env): Promise<ScriptReports> {
   if (checked.kind === 'failed') return { reports: [], problems: [`No script was run: ${checked.message}`] };
   const scripts = env.files.list(DIAGNOSE_COMMANDS).filter((name) => COMMAND_NAME.test(name));
   const results = await Promise.all(
-    scripts.map(async (script) => ({ script, original: await runScript(env, script) })),
+    scripts.map(async (script) => ({ script, result: await runScript(env, script) })),
   );
   return {
-    reports: results.flatMap(({ script, original }) =>
-      typeof original === 'object' ? [{ script, original }] : [],
+    reports: results.flatMap(({ script, result }) =>
+      result.kind === 'fault' ? [{ script, original: result.report }] : [],
     ),
-    problems: results.flatMap(({ original }) => (typeof original === 'string' ? [original] : [])),
+    problems: results.flatMap(({ result }) => (result.kind === 'failed' ? [result.message] : [])),
   };
 }
 
-/** Returns the reported fault, or the text of a problem. Undefined if the script reports `Ok`. */
-async function runScript(env: Env, script: string): Promise<Report | string | undefined> {
+/** `failed`: the script itself has a problem, so it says nothing about the node. */
+type ScriptResult =
+  | { readonly kind: 'healthy' }
+  | { readonly kind: 'fault'; readonly report: Report }
+  | Failure;
+
+async function runScript(env: Env, script: string): Promise<ScriptResult> {
   const path = `${DIAGNOSE_COMMANDS}/${script}`;
   const checked = checkSafeToRun(env, path, 'file');
-  if (checked.kind === 'failed') return `${script} was not run: ${checked.message}`;
+  if (checked.kind === 'failed') return failure(`${script} was not run: ${checked.message}`);
   const unkillable = `${UNKILLABLE_DIR}/${script}`;
   if (isAnyRunning(env, unkillable))
-    return `${script} was not run: an earlier run cannot be killed, probably because a disk does not answer. Check the disks of that node, then reboot it.`;
+    return failure(
+      `${script} was not run: an earlier run cannot be killed, probably because a disk does not answer. Check the disks of that node, then reboot it.`,
+    );
   const command = commandIn(DIAGNOSE_COMMANDS, script, DIAGNOSE_TIMEOUT_MS);
   const outcome = await env.run({ ...command, maxOutputBytes: MAX_DIAGNOSE_OUTPUT_BYTES });
   if (outcome.kind === 'timed-out') recordSurvivors(env, unkillable, outcome.killed ?? []);
   const read = readReport(outcome);
-  return typeof read === 'string'
-    ? `${script} ${read}; its report was not used. Run on that node: ${path}`
+  return read.kind === 'failed'
+    ? failure(`${script} ${read.message}; its report was not used. Run on that node: ${path}`)
     : read;
 }
 
@@ -110,18 +118,18 @@ function isAnyRunning(env: Env, file: string): boolean {
 }
 
 /** Everything but a complete and valid report is a problem. It never makes Ganeti move instances. */
-function readReport(outcome: Outcome): Report | string | undefined {
-  if (outcome.kind !== 'exited') return describeFailure(outcome);
-  if (outcome.code !== 0) return `ended with code ${outcome.code}`;
+function readReport(outcome: Outcome): ScriptResult {
+  if (outcome.kind !== 'exited') return failure(describeFailure(outcome));
+  if (outcome.code !== 0) return failure(`ended with code ${outcome.code}`);
   const report = parseJson(outcome.stdout);
   if (!hasFields<{ status: string }>(report, { status: isText }))
-    return 'printed no JSON object with a status';
-  if (report.status === 'Ok') return undefined;
+    return failure('printed no JSON object with a status');
+  if (report.status === 'Ok') return { kind: 'healthy' };
   if (!INCIDENT_ACTIONS.some((action) => action === report.status))
-    return `reported the unknown status "${report.status.slice(0, 40)}"`;
+    return failure(`reported the unknown status "${report.status.slice(0, 40)}"`);
   if (asciiJson(report).length > MAX_REPORT_LENGTH)
-    return `reported more than ${MAX_REPORT_LENGTH} characters`;
-  return report;
+    return failure(`reported more than ${MAX_REPORT_LENGTH} characters`);
+  return { kind: 'fault', report };
 }
 
 /** The repair command ran. */

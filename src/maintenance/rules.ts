@@ -1,5 +1,7 @@
 // Decides the steps that empty a node and bring it back, and the order of a rolling maintenance.
 
+import { type Attempt, DONE } from '../env/attempt.ts';
+import type { UnfinishedJob } from '../ganeti/jobs.ts';
 import { isInMaintenance, maintenanceTag, PREFIX, rehearsalTag } from '../state/maintenance-tags.ts';
 
 /**
@@ -77,12 +79,24 @@ export interface MaintenanceFacts {
   readonly isNeeded: boolean;
   /** Another master candidate is a member, and not in standby. */
   readonly hasSuccessor: boolean;
-  /** Instances with which this call is finished. The text says what failed. Undefined if nothing did. */
-  readonly settled: ReadonlyMap<string, string | undefined>;
+  /** Instances with which this call is finished, and the result of their jobs. */
+  readonly settled: ReadonlyMap<string, Attempt>;
   /** `--failover`: an instance that cannot migrate may stop. */
   readonly mayStop: boolean;
   /** The node will be fenced, not shut down. So a remote node stays connected. */
   readonly isRehearsal?: boolean;
+}
+
+/** Returns `MaintenanceFacts.busy`. `names`: of the node and its instances. */
+export function findBusy(
+  names: readonly string[],
+  jobs: readonly UnfinishedJob[],
+  queueDrained: boolean,
+): string | undefined {
+  if (queueDrained)
+    return 'the job queue is drained. Unless the master role moves now: gnt-cluster queue undrain';
+  const job = jobs.find(({ about }) => about.some((subject) => names.includes(subject)));
+  return job === undefined ? undefined : `job ${job.id} (${job.summary.join(', ')}) has to end first`;
 }
 
 /** One job for one instance. Its tags change first, so an interrupted maintenance can find its original node. */
@@ -157,14 +171,15 @@ function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFac
   for (const instance of instances) {
     const { name, storage, isUp, primary, secondary, memory, tags } = instance;
     if (!isUp || primary !== node.name) continue;
-    const failure = settled.has(name) ? (settled.get(name) ?? 'it is still there after its job') : undefined;
+    const attempt = settled.get(name);
+    const problem = attempt?.kind === 'done' ? 'it is still there after its job' : attempt?.message;
     const possible = [...freeMemory].filter(([candidate, free]) =>
       storage === 'mirrored' ? candidate === secondary : storage === 'shared' && free >= memory,
     );
     const [target] = possible.toSorted(([, a], [, b]) => b - a)[0] ?? [];
     const isStopped = target === undefined && mayStop;
-    if (failure !== undefined || (target === undefined && !isStopped)) {
-      left.push(`${name} (${failure ?? describeObstacle(instance)})`);
+    if (problem !== undefined || (target === undefined && !isStopped)) {
+      left.push(`${name} (${problem ?? describeObstacle(instance)})`);
       continue;
     }
     if (target !== undefined) freeMemory.set(target, (freeMemory.get(target) ?? 0) - memory);
@@ -220,8 +235,8 @@ export function decideOff({ node, instances, busy, settled }: MaintenanceFacts):
     settled.has(instance.name) ? [] : (planReturn(instance, name) ?? []),
   );
   if (moves.length > 0) return { kind: 'move', moves };
-  const left = [...settled].flatMap(([instance, error]) =>
-    error === undefined ? [] : [`${instance} (${error})`],
+  const left = [...settled].flatMap(([instance, attempt]) =>
+    attempt.kind === 'done' ? [] : [`${instance} (${attempt.message})`],
   );
   // The tag stays until all instances are back, so that the same command can go on.
   return left.length > 0 ? { kind: 'done', left } : { kind: 'unmark', text: 'its maintenance ends' };
@@ -248,25 +263,37 @@ export interface RollingNode {
   readonly isMaster: boolean;
 }
 
+type RollingChoice =
+  | { readonly kind: 'next'; readonly node: RollingNode }
+  | { readonly kind: 'all-done' }
+  | { readonly kind: 'refused'; readonly text: string };
+
 /**
- * Returns the next node of a rolling maintenance. The master is the last one, so its role moves only once. Undefined:
- * all nodes are done. A text says why no node can be chosen. `order`: as hroller proposes it.
+ * Chooses the next node of a rolling maintenance. The master is the last one, so its role moves only once.
+ * `order`: as hroller proposes it.
  */
 export function chooseNext(
   nodes: readonly RollingNode[],
   run: string,
   order: readonly string[] = [],
-): RollingNode | string | undefined {
+): RollingChoice {
   const [begun, second] = nodes.filter(({ tags }) => isInMaintenance(tags));
   if (begun !== undefined && second !== undefined)
-    return `${begun.name} and ${second.name} are both in maintenance. End one: gnt-ha maintenance ${second.name} off`;
+    return {
+      kind: 'refused',
+      text: `${begun.name} and ${second.name} are both in maintenance. End one: gnt-ha maintenance ${second.name} off`,
+    };
   if (begun?.tags.includes(rollingTag('rolling', run)) === false)
-    return `${begun.name} is in maintenance. End this first: gnt-ha maintenance ${begun.name} off`;
-  if (begun !== undefined) return begun;
+    return {
+      kind: 'refused',
+      text: `${begun.name} is in maintenance. End this first: gnt-ha maintenance ${begun.name} off`,
+    };
+  if (begun !== undefined) return { kind: 'next', node: begun };
   const open = nodes
     .filter(({ tags }) => !tags.includes(rollingTag('done', run)))
     .toSorted((a, b) => order.indexOf(a.name) - order.indexOf(b.name));
-  return open.find(({ isMaster }) => !isMaster) ?? open[0];
+  const node = open.find(({ isMaster }) => !isMaster) ?? open[0];
+  return node === undefined ? { kind: 'all-done' } : { kind: 'next', node };
 }
 
 /** The facts after a successful step. So all steps can be shown before the first one is done. */
@@ -303,7 +330,7 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
         ...facts,
         others,
         instances: instances.filter(({ name }) => !moved.has(name)),
-        settled: new Map([...settled, ...[...moved.keys()].map((name) => [name, undefined] as const)]),
+        settled: new Map([...settled, ...[...moved.keys()].map((name) => [name, DONE] as const)]),
       };
     }
     case 'wait':

@@ -4,6 +4,7 @@ import { queryGanetiFacts } from '../cluster/luxid.ts';
 import { observeForCommand } from '../cluster/observe.ts';
 import { isFullMember } from '../cluster/rules/members.ts';
 import { type ClusterSnapshot, isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import {
   type ConfiguredCluster,
@@ -12,7 +13,7 @@ import {
   queryFreeResources,
 } from '../ganeti/instances.ts';
 import { type EndedOutcome, waitForJobs } from '../ganeti/job-wait.ts';
-import { queryJobOutcomes, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
+import { queryJobOutcomes, submitJob } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { askClock } from '../ganeti/noded.ts';
@@ -37,6 +38,7 @@ import { STORAGE } from '../repair/rules/diagnose.ts';
 import { REMOTE_PORT } from '../setup/rules/remote.ts';
 import { isInMaintenance, maintenanceTag, rehearsalTag } from '../state/maintenance-tags.ts';
 import {
+  findBusy,
   findNodeTags,
   type MaintainedInstance,
   type MaintainedNode,
@@ -58,14 +60,23 @@ export interface MaintenanceCall {
 
 const LUXI_TIMEOUT_MS = 30_000;
 
-/** Uses luxid on this host. Returns a text if it does not answer. */
+/** Uses luxid on this host. Fails if it does not answer. */
 export async function withMaster<T>(
   { env, runDir }: MaintenanceCall,
   use: (call: LuxiCall) => Promise<T>,
-): Promise<T | string> {
+): Promise<{ readonly kind: 'ok'; readonly value: T } | Failure> {
   const options = luxiOptions(luxiSocket(runDir), LUXI_TIMEOUT_MS, 2_000);
   const result = await withLuxi(env, options, use);
-  return result.kind === 'ok' ? result.value : result.error.message;
+  return result.kind === 'ok' ? result : failure(result.error.message);
+}
+
+/** Like `withMaster`, for a change that can fail by itself. */
+export async function attemptOnMaster(
+  maintenance: MaintenanceCall,
+  change: (call: LuxiCall) => Promise<Attempt>,
+): Promise<Attempt> {
+  const answer = await withMaster(maintenance, change);
+  return answer.kind === 'ok' ? answer.value : answer;
 }
 
 /** Observes one node for `decideOn` and `decideOff`. Throws LuxiError. */
@@ -192,29 +203,18 @@ async function queryOthers(
   return new Map([...free].map(([node, { memory }]) => [node, memory]));
 }
 
-function findBusy(
-  names: readonly string[],
-  jobs: readonly UnfinishedJob[],
-  queueDrained: boolean,
-): string | undefined {
-  if (queueDrained)
-    return 'the job queue is drained. Unless the master role moves now: gnt-cluster queue undrain';
-  const job = jobs.find(({ about }) => about.some((subject) => names.includes(subject)));
-  return job === undefined ? undefined : `job ${job.id} (${job.summary.join(', ')}) has to end first`;
-}
-
 export type ChangeStep = Exclude<MaintenanceStep, { readonly kind: 'wait' | 'refuse' | 'done' | 'move' }>;
 
 const PACEMAKER_TIMEOUT_MS = 10_000;
 
-/** Does a step that concerns the node itself. Returns what failed. Throws LuxiError. */
+/** Does a step that concerns the node itself. Throws LuxiError. */
 export async function changeNode(
   call: LuxiCall,
   maintenance: MaintenanceCall,
   node: string,
   step: ChangeStep,
   run: string | undefined,
-): Promise<string | undefined> {
+): Promise<Attempt> {
   const { env } = maintenance;
   const why = reasonOf(maintenance, node);
   const subject = { kind: 'node', name: node } as const;
@@ -227,7 +227,9 @@ export async function changeNode(
     }
     case 'undrain': {
       const entry = (await queryNodes(call)).find(({ name }) => name === node);
-      return entry === undefined ? `luxid does not know ${node}` : runJob(call, env, undrainOps(entry, why));
+      return entry === undefined
+        ? failure(`luxid does not know ${node}`)
+        : runJob(call, env, undrainOps(entry, why));
     }
     case 'end-rehearsal':
       return await runJob(call, env, [removeTags(subject, [rehearsalTag], why)]);
@@ -239,11 +241,9 @@ export async function changeNode(
     case 'unstandby': {
       const read = await observeForCommand(env, [node]);
       const name = pacemakerNameOf(read.names, node) ?? '';
-      const result =
-        step.kind === 'connect' || step.kind === 'disconnect'
-          ? await setConnection(env, name, step.kind === 'connect', PACEMAKER_TIMEOUT_MS)
-          : await setStandby(env, name, step.kind === 'standby', PACEMAKER_TIMEOUT_MS);
-      return result.kind === 'failed' ? result.message : undefined;
+      return step.kind === 'connect' || step.kind === 'disconnect'
+        ? await setConnection(env, name, step.kind === 'connect', PACEMAKER_TIMEOUT_MS)
+        : await setStandby(env, name, step.kind === 'standby', PACEMAKER_TIMEOUT_MS);
     }
     default:
       return step satisfies never;
@@ -264,13 +264,13 @@ async function endingOps(
 
 /**
  * Tells the repairs that the node is fenced only for a rehearsal. Before that, Ganeti must find each mirror there in
- * sync: the node may have the only good copy. Returns what failed. Throws LuxiError.
+ * sync: the node may have the only good copy. Throws LuxiError.
  */
 export async function markRehearsal(
   call: LuxiCall,
   maintenance: MaintenanceCall,
   node: string,
-): Promise<string | undefined> {
+): Promise<Attempt> {
   const why = reasonOf(maintenance, node);
   const { instances } = await queryConfiguredCluster(call);
   const mirrored = instances.filter(
@@ -288,7 +288,7 @@ export async function rememberBoot(
   maintenance: MaintenanceCall,
   node: string,
   boot: string,
-): Promise<string | undefined> {
+): Promise<Attempt> {
   const why = reasonOf(maintenance, node);
   const subject = { kind: 'node', name: node } as const;
   const tags = (await queryNodes(call)).find(({ name }) => name === node)?.tags ?? [];
@@ -314,12 +314,12 @@ export async function forgetRun(
   maintenance: MaintenanceCall,
   nodes: readonly RollingNode[],
   run: string,
-): Promise<string | undefined> {
+): Promise<Attempt> {
   const tag = rollingTag('done', run);
   const ops = nodes.flatMap(({ name, tags }) =>
     tags.includes(tag) ? [removeTags({ kind: 'node', name }, [tag], reasonOf(maintenance, 'all nodes'))] : [],
   );
-  return ops.length === 0 ? undefined : await runJob(call, maintenance.env, ops);
+  return ops.length === 0 ? DONE : await runJob(call, maintenance.env, ops);
 }
 
 function reasonOf({ env, operator }: MaintenanceCall, node: string): JobReason {
@@ -331,46 +331,43 @@ const POLL_MS = 500;
 /** luxid shows the result of a job up to half a second after its end. */
 const SETTLE_MS = 1_000;
 
-async function runJob(call: LuxiCall, env: Env, ops: readonly Opcode[]): Promise<string | undefined> {
+async function runJob(call: LuxiCall, env: Env, ops: readonly Opcode[]): Promise<Attempt> {
   const job = await submitJob(call, ops);
-  let failed: string | undefined;
-  await followJobs(call, env, new Map([[job, '']]), (_, error) => {
-    failed = error === undefined ? undefined : `job ${job} failed: ${error}`;
+  let result: Attempt = DONE;
+  await followJobs(call, env, new Map([[job, '']]), (_, attempt) => {
+    if (attempt.kind === 'failed') result = failure(`job ${job} failed: ${attempt.message}`);
   });
-  return failed;
+  return result;
 }
 
-/** Waits for all jobs, however long they take. Calls `ended` for each with its error, or undefined. */
+/** Waits for all jobs, however long they take. Calls `onEnded` for each. */
 async function followJobs(
   call: LuxiCall,
   env: Env,
   jobs: ReadonlyMap<number, string>,
-  ended: (name: string, error: string | undefined) => void,
+  onEnded: (name: string, attempt: Attempt) => void,
 ): Promise<void> {
   await waitForJobs(env.clock, (open) => queryJobOutcomes(call, open), [...jobs.keys()], {
     until: 'all',
     pollMs: POLL_MS,
-    onEnded: (job, outcome) => ended(jobs.get(job) ?? '', errorOf(outcome)),
+    onEnded: (job, outcome) => onEnded(jobs.get(job) ?? '', toAttempt(outcome)),
   });
   if (jobs.size > 0) await env.clock.sleep(SETTLE_MS);
 }
 
-function errorOf(outcome: EndedOutcome): string | undefined {
-  if (outcome.kind === 'success') return undefined;
-  return outcome.kind === 'failed' ? outcome.error : 'Ganeti no longer knows its job';
+function toAttempt(outcome: EndedOutcome): Attempt {
+  if (outcome.kind === 'success') return DONE;
+  return failure(outcome.kind === 'failed' ? outcome.error : 'Ganeti no longer knows its job');
 }
 
-/**
- * Submits one job for each instance, and waits for all. Returns the error of each instance, or undefined if its job
- * succeeded. Throws LuxiError.
- */
+/** Submits one job for each instance, and waits for all. Returns the result of each instance. Throws LuxiError. */
 export async function moveInstances(
   call: LuxiCall,
   maintenance: MaintenanceCall,
   { node, mayStop }: { readonly node: string; readonly mayStop: boolean },
   moves: readonly Move[],
   onProgress: (line: string) => void,
-): Promise<ReadonlyMap<string, string | undefined>> {
+): Promise<ReadonlyMap<string, Attempt>> {
   const why = reasonOf(maintenance, node);
   const jobs = new Map<number, string>();
   for (const move of moves) {
@@ -378,19 +375,18 @@ export async function moveInstances(
     jobs.set(job, move.instance);
     onProgress(`${move.instance} ${move.text} (job ${job})`);
   }
-  const errors = new Map<string, string | undefined>();
-  await followJobs(call, maintenance.env, jobs, (name, error) => {
-    errors.set(name, error);
-    onProgress(
-      `${name}: ${error === undefined ? 'done' : isUnsynced(error) ? 'its mirror is not in sync yet' : error}`,
-    );
+  const attempts = new Map<string, Attempt>();
+  await followJobs(call, maintenance.env, jobs, (name, attempt) => {
+    attempts.set(name, attempt);
+    const text = attempt.kind === 'done' ? 'done' : attempt.message;
+    onProgress(`${name}: ${isUnsynced(attempt) ? 'its mirror is not in sync yet' : text}`);
   });
-  return errors;
+  return attempts;
 }
 
 /** Ganeti migrates only an instance with two good copies (instance_migration.py, _ExecMigration). */
-export function isUnsynced(error: string | undefined): boolean {
-  return error?.includes('not fully synchronized') === true;
+export function isUnsynced(attempt: Attempt): boolean {
+  return attempt.kind === 'failed' && attempt.message.includes('not fully synchronized');
 }
 
 function buildMove(move: Move, allowFailover: boolean, why: JobReason): readonly Opcode[] {

@@ -1,3 +1,4 @@
+import type { Failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { ConfiguredInstance, InstanceJob } from '../ganeti/instances.ts';
 
@@ -263,11 +264,8 @@ export interface RepairRequest {
   readonly socket: string;
   /** What started the pass, for the event log: `repair` or `maintd`. */
   readonly trigger: string;
-  /**
-   * Selects the instances of the pass from the names of all instances. If it returns a string, that is an error
-   * message, and nothing is done.
-   */
-  readonly select?: (names: readonly string[]) => readonly string[] | string;
+  /** Selects the instances of the pass from the names of all instances. If it fails, nothing is done. */
+  readonly select?: (names: readonly string[]) => InstanceSelection;
   /** The operator's text for Ganeti's reason trail. */
   readonly reason?: string;
   /** How long each repair job waits before its first step, as with harep. */
@@ -298,3 +296,5 @@ export interface NotSubmitted extends Omit<Submitted, 'job'> {
   /** False: luxid did not confirm the job, so it may exist. The next pass finds it by its reason. */
   readonly known: boolean;
 }
+
+export type InstanceSelection = { readonly kind: 'selected'; readonly names: readonly string[] } | Failure;

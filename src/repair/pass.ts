@@ -98,8 +98,8 @@ async function observeWith(
   const { living, tagging, frozen, unreadable } = loaded;
   let { facts } = loaded;
   const selected = select?.(facts.instances.map(({ name }) => name));
-  if (typeof selected === 'string') return { ...refusal('GNH412', selected), usage: true };
-  const chosen = selected && new Set(selected);
+  if (selected?.kind === 'failed') return { ...refusal('GNH412', selected.message), usage: true };
+  const chosen = selected && new Set(selected.names);
   if (chosen !== undefined) {
     // Instances with running jobs of ganeti-ha count towards the limits.
     const ours = facts.jobs.filter(({ status, repair }) => status === 'unfinished' && repair !== undefined);

@@ -3,4 +3,4 @@ import type { Broken } from '../../broken/replace.ts';
 
 /** Each pass runs, but no instance is selected for it. */
 export const repairPass: Broken<typeof real.repairPass> = (repairPass) => (request) =>
-  repairPass({ ...request, select: () => [] });
+  repairPass({ ...request, select: () => ({ kind: 'selected', names: [] }) });

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { failure } from '../../../src/env/attempt.ts';
 import {
   chooseNext,
   decideOff,
@@ -134,7 +135,7 @@ describe('the end of a maintenance', () => {
   });
 
   it('stays open if an instance could not come back', () => {
-    const facts = { ...FACTS, node, settled: new Map([['web', 'no room']]) };
+    const facts = { ...FACTS, node, settled: new Map([['web', failure('no room')]]) };
     assert.deepEqual(stepsOf(decideOff, facts), [...before, 'done web (no room)']);
   });
 });
@@ -145,29 +146,34 @@ describe('a rolling maintenance', () => {
   const regular = { name: 'h2', tags: [], isMaster: false };
 
   it('visits the master last', () => {
-    assert.equal(chooseNext([master, regular], 'run'), regular);
-    assert.equal(chooseNext([master, { ...regular, tags: [doneTag] }], 'run'), master);
+    assert.deepEqual(chooseNext([master, regular], 'run'), { kind: 'next', node: regular });
+    assert.deepEqual(chooseNext([master, { ...regular, tags: [doneTag] }], 'run'), {
+      kind: 'next',
+      node: master,
+    });
   });
 
   it('ends when all nodes are done', () => {
     const nodes = [master, regular].map((node) => ({ ...node, tags: [doneTag] }));
-    assert.equal(chooseNext(nodes, 'run'), undefined);
-    assert.equal(typeof chooseNext(nodes, 'another command'), 'object');
+    assert.deepEqual(chooseNext(nodes, 'run'), { kind: 'all-done' });
+    assert.equal(chooseNext(nodes, 'another command').kind, 'next');
   });
 
   it('goes on with the node that it has begun', () => {
     const begun = { ...master, tags: [maintenanceTag, rollingTag('rolling', 'run')] };
-    assert.equal(chooseNext([regular, begun], 'run'), begun);
+    assert.deepEqual(chooseNext([regular, begun], 'run'), { kind: 'next', node: begun });
   });
 
   it('does not begin while another node is in maintenance', () => {
-    assert.match(String(chooseNext([master, { ...regular, tags: [maintenanceTag] }], 'run')), /^h2 is in/);
+    const choice = chooseNext([master, { ...regular, tags: [maintenanceTag] }], 'run');
+    assert.ok(choice.kind === 'refused');
+    assert.match(choice.text, /^h2 is in/);
   });
 });
 
 it('a rehearsal ends even if an instance cannot come home', () => {
   const node = { ...NODE, standby: true, tags: [maintenanceTag, rehearsalTag] };
-  const facts = { ...FACTS, node, settled: new Map([['web', 'no memory']]) };
+  const facts = { ...FACTS, node, settled: new Map([['web', failure('no memory')]]) };
   assert.deepEqual(stepsOf(decideOff, facts), ['end-rehearsal', 'unstandby', 'done web (no memory)']);
 });
 
@@ -182,7 +188,7 @@ it('a rehearsal fences only a drained and empty node that the cluster does not n
 
 it('a rolling maintenance takes the order of hroller, but the master last', () => {
   const nodes = ['h1', 'h2', 'h3'].map((name) => ({ name, tags: [], isMaster: name === 'h1' }));
-  assert.equal(chooseNext(nodes, 'run', ['h1', 'h3', 'h2']), nodes[2]);
+  assert.deepEqual(chooseNext(nodes, 'run', ['h1', 'h3', 'h2']), { kind: 'next', node: nodes[2] });
 });
 
 const ID = '0f9c6a52-1111-8222-8333-444455556666';
