@@ -5,6 +5,7 @@ import { observeForCheck } from '../check/observe.ts';
 import { answerQuestions, type CheckReport } from '../check/rules/all.ts';
 import type { CheckStatus } from '../check/rules/finding.ts';
 import { inspect } from './inspection.ts';
+import { formatJson } from './json.ts';
 import { formatSection, formatTable, outputOption, resourceDirs, type Subcommand } from './shared.ts';
 
 /** The exit codes of Nagios plugins. */
@@ -68,11 +69,7 @@ export const checkCommand: Subcommand = {
     }
     const { snapshot } = inspected.inspection;
     const report = answerQuestions(await observeForCheck(env, snapshot, inspected.parameters));
-    print(
-      output === 'json'
-        ? `${JSON.stringify(report, null, 2)}\n`
-        : checkText(report, snapshot.ssconf.masterNode),
-    );
+    print(output === 'json' ? formatJson('check', report) : checkText(report, snapshot.ssconf.masterNode));
     return CHECK_EXIT_CODES[report.status];
   },
 };

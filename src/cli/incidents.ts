@@ -8,6 +8,7 @@ import { queryTable } from '../ganeti/luxi-table.ts';
 import { removeTags, setTags } from '../ganeti/opcodes.ts';
 import { formatFinalTag, type Incident, readIncidentTags } from '../state/incident-tags.ts';
 import { readRepairState } from '../state/repair-state.ts';
+import { formatJson } from './json.ts';
 import {
   type CommandIo,
   formatTable,
@@ -87,7 +88,7 @@ export const incidentsCommand: Subcommand = {
     const incidents = readIncidents(env, io);
     if (incidents === undefined) return 1;
     if (command.opts<{ readonly output: string }>().output === 'json') {
-      io.print(`${JSON.stringify(incidents, null, 2)}\n`);
+      io.print(formatJson('incidents', incidents));
       return 0;
     }
     const rows = incidents.map(({ uuid, node, action, status, text }) => [

@@ -13,6 +13,7 @@ import { locateMaster } from '../cluster/self.ts';
 import { endPause, readOverrides, UPSTREAM_PAUSE_FILE, writePause } from '../cluster/stored-overrides.ts';
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { formatJson } from './json.ts';
 import {
   type CommandIo,
   dataDirOption,
@@ -165,7 +166,7 @@ async function listPauses(env: Env, { dataDir, output }: Options, io: CommandIo)
     return 3;
   }
   const active = activePauses(overrides.pauses, masterTime(env, await readMasterClock(env, dataDir)));
-  if (output === 'json') io.print(`${JSON.stringify(active, null, 2)}\n`);
+  if (output === 'json') io.print(formatJson('pause --list', active));
   else if (active.length === 0) io.print('No pause is active.\n');
   else for (const pause of active) io.print(`${pauseText([pause])}\n`);
   if (counting !== undefined) io.warn(`${counting.gap}\n`);

@@ -7,19 +7,17 @@ import { luxiSocket } from '../ganeti/luxi.ts';
 import type {
   HealthState,
   InstancePlan,
-  Policy,
-  PolicySource,
   RepairFacts,
   RepairInstance,
   RepairPlan,
   RepairRequest,
-  RepairType,
 } from '../repair/facts.ts';
 import { observeRepairs, type Refusal } from '../repair/pass.ts';
 import type { RoundReport, RoundWatcher } from '../repair/round.ts';
-import { type RepairOutcome, readRepairTagState } from '../repair/tags.ts';
+import { readRepairTagState } from '../repair/tags.ts';
 import { describeWait, HEALTH_STATES, STATE_TEXTS } from '../repair/texts.ts';
 import { OUTCOME_TEXTS } from '../state/event-texts.ts';
+import { formatJson } from './json.ts';
 import {
   type CommandIo,
   dataDirOption,
@@ -42,59 +40,13 @@ import {
   submittedText,
 } from './texts.ts';
 
-/** Output of `gnt-ha repair status`. This is also its JSON format. */
-export interface RepairView {
-  /** Milliseconds since the epoch. */
-  readonly at: number;
-  /** Why no new repair is started. Null if repairs may start. */
-  readonly stopped: string | null;
-  readonly counts: Readonly<Record<HealthState, number>>;
-  /** Instances that are not healthy or that need an action, the most important first. */
-  readonly instances: readonly InstanceView[];
-  /** Suspensions that have ended. The next round removes their tags. */
-  readonly expired: readonly { readonly on: PolicySource; readonly tag: string }[];
-  /** In sentences, for example about tags that cannot be read. */
-  readonly warnings: readonly string[];
-}
+/** Output of `gnt-ha repair status`. It lists the instances that are not healthy or that need an action. */
+export type RepairView = ReturnType<typeof repairView>;
 
-interface InstanceView {
-  readonly instance: string;
-  readonly state: HealthState;
-  /** Why the instance is in this state, and what an administrator has to do. */
-  readonly because: string;
-  /** What is wrong with the instance, regardless of the policy. */
-  readonly problem: {
-    readonly kind: 'healthy' | 'broken' | 'blocked';
-    readonly text: string;
-    /** The least risky repair type that is sufficient. The policy must allow it. */
-    readonly needs?: RepairType;
-    readonly rule?: string;
-  };
-  readonly policy: Policy;
-  readonly next: {
-    readonly kind: 'none' | 'wait' | 'tag' | 'repair';
-    readonly wait?: string;
-    readonly step?: string;
-    /** Tags to add and to remove. */
-    readonly set?: readonly string[];
-    readonly remove?: readonly string[];
-    /** Result of the repair, if it ends with this step. */
-    readonly outcome?: RepairOutcome;
-  };
-  readonly waitsFor: string;
-  /**
-   * When the pending repair was first requested, or when the failed repair ended. Null if there is neither.
-   * Milliseconds since the epoch.
-   */
-  readonly sinceMs: number | null;
-  /** Jobs of that repair, as listed in its tag. */
-  readonly jobs: readonly number[];
-  /** All unfinished jobs that work on the instance, also those of other users. */
-  readonly unfinished: readonly number[];
-}
+type InstanceView = RepairView['instances'][number];
 
 /** `facts` must be the input from which `plan` was made. */
-export function repairView(plan: RepairPlan, facts: RepairFacts): RepairView {
+export function repairView(plan: RepairPlan, facts: RepairFacts) {
   const instances = new Map(facts.instances.map((instance) => [instance.name, instance]));
   const unfinished = facts.jobs.filter(({ status }) => status === 'unfinished');
   const counts = { ...ZERO_COUNTS, healthy: plan.healthy };
@@ -136,15 +88,15 @@ const ZERO_COUNTS: Record<HealthState, number> = {
   unclear: 0,
 };
 
-function problemOf({ diagnosis }: InstancePlan): InstanceView['problem'] {
+function problemOf({ diagnosis }: InstancePlan) {
   const text = diagnosis.because;
-  if (diagnosis.kind === 'broken') return { kind: 'broken', text, needs: diagnosis.type };
+  if (diagnosis.kind === 'broken') return { kind: 'broken', text, needs: diagnosis.type } as const;
   return diagnosis.kind === 'blocked'
-    ? { kind: 'blocked', text, rule: diagnosis.rule }
-    : { kind: 'healthy', text };
+    ? ({ kind: 'blocked', text, rule: diagnosis.rule } as const)
+    : ({ kind: 'healthy', text } as const);
 }
 
-function nextOf({ action, ended, tags }: InstancePlan): InstanceView['next'] {
+function nextOf({ action, ended, tags }: InstancePlan) {
   switch (action.kind) {
     case 'none':
     case 'wait':
@@ -152,13 +104,14 @@ function nextOf({ action, ended, tags }: InstancePlan): InstanceView['next'] {
     case 'tag':
       return { ...action, ...(ended === undefined ? {} : { outcome: ended }) };
     case 'repair':
-      return { kind: 'repair', step: action.step, ...tags };
+      return { kind: 'repair', step: action.step, ...tags } as const;
     default:
       return action satisfies never;
   }
 }
 
-function repairOf(instance: RepairInstance | undefined): Pick<InstanceView, 'sinceMs' | 'jobs'> {
+/** When the pending repair was first requested, or when the failed repair ended. And the jobs in its tag. */
+function repairOf(instance: RepairInstance | undefined) {
   const { failures, active } = readRepairTagState(instance?.tags ?? []);
   const [failure] = failures;
   if (failure !== undefined) return { sinceMs: failure.at * 1_000, jobs: failure.jobs };
@@ -225,7 +178,7 @@ const repairStatusCommand: Subcommand = {
     const observed = await observeRepairs(request);
     if (observed.kind === 'refused') return printRefusal(observed, io);
     const view = repairView(observed.plan, observed.facts);
-    io.print(output === 'json' ? `${JSON.stringify(view, null, 2)}\n` : repairStatusText(view));
+    io.print(output === 'json' ? formatJson('repair status', view) : repairStatusText(view));
     return hasNoFailures(view) ? 0 : 1;
   },
 };
@@ -252,13 +205,14 @@ export function planText(view: RepairView): string {
 }
 
 function actionLines({ instance, policy, waitsFor, because, next }: InstanceView): readonly string[] {
-  const actionText =
-    next.outcome === undefined ? waitsFor.replace('the next pass: ', '') : OUTCOME_TEXTS[next.outcome];
+  const outcome = 'outcome' in next ? next.outcome : undefined;
+  const actionText = outcome === undefined ? waitsFor.replace('the next pass: ', '') : OUTCOME_TEXTS[outcome];
+  const { set = [], remove = [] } = 'set' in next ? next : {};
   return [
     `${instance}: ${actionText} (policy ${policyText(policy)})`,
     `  ${because}`,
-    ...(next.set ?? []).map((tag) => `  + ${tag}`),
-    ...(next.remove ?? []).map((tag) => `  - ${tag}`),
+    ...set.map((tag) => `  + ${tag}`),
+    ...remove.map((tag) => `  - ${tag}`),
   ];
 }
 
@@ -267,6 +221,16 @@ function roundText({ submitted, ended }: RoundReport, view: RepairView, wasShown
   const actions = [...submitted.flatMap((job) => submittedText(job) ?? []), ...ended.map(endedText)];
   const lines = actions.length === 0 ? ['Nothing to do.'] : wasShown ? [] : actions;
   return `${[...lines, ''].map((line) => `${line}\n`).join('')}${repairStatusText(view)}`;
+}
+
+/** `round` is undefined for a dry run. */
+function roundJson(round: RoundReport | undefined, view: RepairView, indent: number): string {
+  const { submitted = [], failures = [], ended = [], left = false } = round ?? {};
+  return formatJson(
+    'repair',
+    { dryRun: round === undefined, submitted, failures, ended, left, ...view },
+    indent,
+  );
 }
 
 /** Names the jobs that continue in Ganeti after a round has ended early. */
@@ -331,8 +295,7 @@ async function dryRun(request: RepairRequest, { output }: Options, io: CommandIo
   const observed = await observeRepairs(request);
   if (observed.kind === 'refused') return printRefusal(observed, io);
   const view = repairView(observed.plan, observed.facts);
-  const nothing = { dryRun: true, submitted: [], failures: [], ended: [], left: false };
-  io.print(output === 'json' ? `${JSON.stringify({ ...nothing, ...view }, null, 2)}\n` : planText(view));
+  io.print(output === 'json' ? roundJson(undefined, view, 2) : planText(view));
   return hasNoFailures(view) ? 0 : 1;
 }
 
@@ -359,16 +322,13 @@ async function printRound(
   io: CommandIo,
 ): Promise<number> {
   if (round.kind === 'refused') return printRefusal(round, io);
-  const { submitted, failures, ended, left } = round;
+  const { failures, ended, left } = round;
   const view = left ? await queryView(request, round) : repairView(round.plan, round.facts);
-  if (output === 'json') {
-    const complete = { dryRun: false, submitted, failures, ended, left, ...view };
-    io.print(`${JSON.stringify(complete, null, watch ? 0 : 2)}\n`);
-  } else io.print(roundText(round, view, watch));
+  io.print(output === 'json' ? roundJson(round, view, watch ? 0 : 2) : roundText(round, view, watch));
   for (const failure of watch ? [] : failures) io.warn(`${notSubmittedText(failure)}\n`);
   if (left) io.warn(ongoingJobsText(view));
   const hasFailed = failures.length > 0 || ended.some(({ outcome }) => outcome === 'failure');
-  const isStopped = view.instances.some(({ next }) => next.wait === 'stopped');
+  const isStopped = view.instances.some(({ next }) => next.kind === 'wait' && next.wait === 'stopped');
   return hasFailed || left || isStopped || !hasNoFailures(view) ? 1 : 0;
 }
 

@@ -6,6 +6,7 @@ import type { Refusal } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';
 import type { LogEntry } from '../state/event-log.ts';
 import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
+import { formatJson } from './json.ts';
 import type { CommandIo } from './shared.ts';
 
 /** Whether the event log entry concerns this node or this instance. */
@@ -113,22 +114,23 @@ export function endedText({ instance, outcome, because }: EndedRepair): string {
 
 /** The same event as one line of JSON. */
 export function eventJson(event: RepairEvent): string {
-  return `${JSON.stringify(toEventJson(event))}\n`;
+  return formatJson('repair --watch', toEventJson(event), 0);
 }
 
-function toEventJson(event: RepairEvent): unknown {
+function toEventJson(event: RepairEvent) {
   const { atMs } = event;
   switch (event.kind) {
     case 'submitted':
+      return { event: event.kind, atMs, ...event.what };
     case 'not-submitted':
       return { event: event.kind, atMs, ...event.what };
     case 'job': {
       const { id, status, instances, error } = event.job;
-      return { event: 'job', atMs, job: id, status, instances, error };
+      return { event: event.kind, atMs, job: id, status, instances, error };
     }
     case 'ended': {
       const { instance, outcome, because } = event;
-      return { event: 'ended', atMs, instance, outcome, because };
+      return { event: event.kind, atMs, instance, outcome, because };
     }
     default:
       return event satisfies never;

@@ -5,9 +5,6 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { CHECK_QUESTIONS } from '../../src/check/rules/all.ts';
 import { CHECK_EXIT_CODES } from '../../src/cli/check.ts';
-import { SUBCOMMANDS } from '../../src/cli/main.ts';
-import { EXIT_CODES } from '../../src/cli/status.ts';
-import { HEALTH_STATES } from '../../src/repair/texts.ts';
 import {
   CHECK_SHAPE,
   DECISION_SHAPE,
@@ -18,7 +15,10 @@ import {
   REPAIR_STATUS_SHAPE,
   STATUS_SHAPE,
   WHY_SHAPE,
-} from '../json-shapes.ts';
+} from '../../src/cli/json-shapes.ts';
+import { SUBCOMMANDS } from '../../src/cli/main.ts';
+import { EXIT_CODES } from '../../src/cli/status.ts';
+import { HEALTH_STATES } from '../../src/repair/texts.ts';
 import { filesOf } from '../runner/files.ts';
 import { findScenario } from '../scenarios/folders.ts';
 import { membersOf } from '../src/union.ts';

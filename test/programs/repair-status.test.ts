@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import * as v from 'valibot';
+import { REPAIR_SHAPE, REPAIR_STATUS_SHAPE, STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { NO_REPAIRS } from '../../src/state/repair-state.ts';
-import { REPAIR_SHAPE, REPAIR_STATUS_SHAPE, STATUS_SHAPE } from '../json-shapes.ts';
 import { assertExit } from './agent-run.ts';
 import { WEB, withRepairs } from './repair-world.ts';
 import { MAINTD_PID_FILE, TEST_PROCESS } from './world.ts';

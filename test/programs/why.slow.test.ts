@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import * as v from 'valibot';
-import { WHY_SHAPE } from '../json-shapes.ts';
+import { WHY_SHAPE } from '../../src/cli/json-shapes.ts';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { EVENTS, fence, monitor, onMaster } from './watching-master.ts';

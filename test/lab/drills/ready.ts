@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
 import { CHECK_EXIT_CODES } from '../../../src/cli/check.ts';
-import { CHECK_SHAPE } from '../../json-shapes.ts';
+import { CHECK_SHAPE } from '../../../src/cli/json-shapes.ts';
 import { instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { ranTwice, runsOn } from '../running.ts';

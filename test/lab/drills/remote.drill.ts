@@ -5,7 +5,7 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import * as v from 'valibot';
-import { STATUS_SHAPE } from '../../json-shapes.ts';
+import { STATUS_SHAPE } from '../../../src/cli/json-shapes.ts';
 import { setupCommand } from '../configure.ts';
 import { addInstances, masterOf } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';

@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as v from 'valibot';
 import { harepTable, notRepairedText } from '../../../src/cli/harep.ts';
+import { REPAIR_EVENT_SHAPE, REPAIR_STATUS_SHAPE } from '../../../src/cli/json-shapes.ts';
 import { type RepairView, repairStatusText, repairView } from '../../../src/cli/repair.ts';
 import { eventJson, eventText } from '../../../src/cli/texts.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import type { RepairEvent } from '../../../src/repair/round.ts';
-import { REPAIR_EVENT_SHAPE, REPAIR_STATUS_SHAPE } from '../../json-shapes.ts';
 import { clusterOf, instance, job, NOW, NOW_MS, P, planned, withNode } from '../repair/small-cluster.ts';
 
 const FAILOVER = `${P}failover`;
@@ -33,6 +33,10 @@ function untilMsOf(listed: RepairView['instances'][number] | undefined): number 
   return listed?.policy.kind === 'suspended' ? listed.policy.untilMs : assert.fail('not suspended');
 }
 
+function tagStepOf(listed: RepairView['instances'][number] | undefined) {
+  return listed?.next.kind === 'tag' ? listed.next : assert.fail('its next step writes no tags');
+}
+
 describe('the status of repairs', () => {
   it('shows whether the policy allows the repair of an instance', () => {
     const [refused] = view([{}]).instances;
@@ -45,10 +49,10 @@ describe('the status of repairs', () => {
       [allowed?.state, allowed?.next.kind, allowed?.waitsFor],
       ['needs-repair-allowed', 'tag', 'the next pass: a failover'],
     );
-    assert.deepEqual(allowed?.next.set, [`${P}pending:failover:id-1:${NOW}:`]);
+    assert.deepEqual(tagStepOf(allowed).set, [`${P}pending:failover:id-1:${NOW}:`]);
     const [tooLittle] = view([{ tags: [`${P}fix-storage`] }]).instances;
     assert.deepEqual(
-      [tooLittle?.state, tooLittle?.next.outcome, tooLittle?.waitsFor],
+      [tooLittle?.state, tagStepOf(tooLittle).outcome, tooLittle?.waitsFor],
       ['needs-repair-disallowed', 'enoperm', 'permission'],
     );
     const from = { object: 'cluster', name: 'cluster' };

@@ -1,15 +1,18 @@
-import * as v from 'valibot';
-import { CHECK_STATUSES } from '../src/check/rules/finding.ts';
-import { HEALTH_STATES } from '../src/repair/texts.ts';
-import { INCIDENT_ACTIONS } from '../src/state/incident-tags.ts';
+// The only definition of the JSON output of `gnt-ha`. Fields may be added, but never renamed or removed.
+// The compiler compares it with what is printed: see `formatJson`. docs/json.md explains the fields.
 
-/** The JSON output of `gnt-ha`, for other programs. Fields may be added, but never renamed or removed. */
+import * as v from 'valibot';
 
 const TIMESTAMP = v.pipe(v.number(), v.integer(), v.description('milliseconds since the epoch'));
 
-const REASON = v.strictObject({ rule: v.string(), text: v.string() });
+/** The name of a rule, or of a source of evidence. There are many, and docs/why.md lists those about nodes. */
+const NAME = v.string();
 
-const EVIDENCE = v.strictObject({ source: v.string(), what: v.string(), atMs: TIMESTAMP });
+const COUNT = v.pipe(v.number(), v.integer());
+
+const REASON = v.strictObject({ rule: NAME, text: v.string() });
+
+const EVIDENCE = v.strictObject({ source: NAME, what: v.string(), atMs: TIMESTAMP });
 
 /** One entry of the event log. Each event has its own fields. */
 const ENTRY = v.looseObject({ at: TIMESTAMP, trigger: v.string(), event: v.string() });
@@ -17,7 +20,7 @@ const ENTRY = v.looseObject({ at: TIMESTAMP, trigger: v.string(), event: v.strin
 export const DECISION_SHAPE = v.strictObject({
   about: v.picklist(['offline', 'readmit', 'drain']),
   kind: v.picklist(['offline', 'blocked', 'nothing', 'wait', 'readmit', 'drain', 'undrain']),
-  rule: v.optional(v.string()),
+  rule: v.optional(NAME),
   text: v.string(),
   untilMs: v.optional(TIMESTAMP),
 });
@@ -47,12 +50,19 @@ export const WHY_SHAPE = v.strictObject({
 export const INCIDENT_SHAPE = v.strictObject({
   uuid: v.string(),
   node: v.string(),
-  action: v.optional(v.picklist(INCIDENT_ACTIONS)),
+  action: v.optional(v.picklist(['live-repair', 'evacuate', 'evacuate-failover'])),
   status: v.picklist(['noted', 'pending', 'canceled', 'failed', 'completed']),
   original: v.optional(v.record(v.string(), v.unknown())),
   jobs: v.array(v.number()),
   tag: v.string(),
   text: v.string(),
+});
+
+const PAUSE = v.strictObject({
+  id: v.string(),
+  who: v.string(),
+  why: v.string(),
+  untilMs: v.optional(TIMESTAMP),
 });
 
 /** Null means unknown. */
@@ -69,7 +79,13 @@ export const STATUS_SHAPE = v.strictObject({
   successors: v.nullable(
     v.strictObject({
       able: v.array(v.string()),
-      unable: v.array(v.strictObject({ node: v.string(), kind: v.string(), why: v.string() })),
+      unable: v.array(
+        v.strictObject({
+          node: v.string(),
+          kind: v.picklist(['not-in-service', 'no-candidate', 'banned', 'failed']),
+          why: v.string(),
+        }),
+      ),
       stopped: v.nullable(v.string()),
       remedy: v.nullable(v.string()),
     }),
@@ -93,21 +109,22 @@ export const STATUS_SHAPE = v.strictObject({
       massFailure: v.picklist(['none', 'on', 'over']),
     }),
   ),
-  pauses: v.nullable(
+  pauses: v.nullable(v.array(PAUSE)),
+  jobs: v.nullable(
     v.array(
-      v.strictObject({ id: v.string(), who: v.string(), why: v.string(), untilMs: v.optional(TIMESTAMP) }),
+      v.strictObject({
+        id: v.number(),
+        status: v.picklist(['queued', 'waiting', 'canceling', 'running']),
+        summary: v.string(),
+      }),
     ),
   ),
-  jobs: v.nullable(v.array(v.strictObject({ id: v.number(), status: v.string(), summary: v.string() }))),
   repairs: v.nullable(
     v.strictObject({
       atMs: TIMESTAMP,
       open: v.boolean(),
       counts: v.strictObject(
-        v.entriesFromList(
-          ['pending', 'failed', 'suspended', 'blocked', 'disallowed', 'unclear'],
-          v.pipe(v.number(), v.integer()),
-        ),
+        v.entriesFromList(['pending', 'failed', 'suspended', 'blocked', 'disallowed', 'unclear'], COUNT),
       ),
       incidents: v.array(INCIDENT_SHAPE),
     }),
@@ -116,13 +133,15 @@ export const STATUS_SHAPE = v.strictObject({
   last: v.array(ENTRY),
 });
 
+const CHECK_STATUS = v.picklist(['ok', 'warning', 'failed', 'unknown']);
+
 /** `gnt-ha check`. */
 export const CHECK_SHAPE = v.strictObject({
-  status: v.picklist(CHECK_STATUSES),
+  status: CHECK_STATUS,
   results: v.array(
     v.strictObject({
       id: v.string(),
-      status: v.picklist(CHECK_STATUSES),
+      status: CHECK_STATUS,
       text: v.string(),
       remedy: v.string(),
     }),
@@ -130,21 +149,46 @@ export const CHECK_SHAPE = v.strictObject({
   onlyOnMaster: v.array(v.string()),
 });
 
+const INSTANCE_STATE = v.picklist([
+  'failed',
+  'unclear',
+  'pending',
+  'needs-repair-allowed',
+  'needs-repair-disallowed',
+  'suspended',
+  'healthy',
+]);
+
+const STEP = v.picklist(['replace-secondary', 'migrate', 'failover', 'move', 'reinstall']);
+
+const WAIT = v.picklist([
+  'jobs-running',
+  'other-job',
+  'retry-later',
+  'no-resources',
+  'limit-cluster',
+  'limit-node',
+  'stopped',
+]);
+
 const REPAIR_TYPE = v.picklist(['fix-storage', 'migrate', 'failover', 'reinstall']);
 
-const SOURCE = v.strictObject({ object: v.picklist(['instance', 'group', 'cluster']), name: v.string() });
+const SOURCE = v.strictObject({
+  object: v.picklist(['instance', 'node', 'group', 'cluster']),
+  name: v.string(),
+});
 
 const OUTCOME = v.picklist(['success', 'failure', 'enoperm']);
 
 export const INSTANCE_SHAPE = v.strictObject({
   instance: v.string(),
-  state: v.picklist(HEALTH_STATES),
+  state: INSTANCE_STATE,
   because: v.string(),
   problem: v.strictObject({
     kind: v.picklist(['healthy', 'broken', 'blocked']),
     text: v.string(),
     needs: v.optional(REPAIR_TYPE),
-    rule: v.optional(v.string()),
+    rule: v.optional(NAME),
   }),
   policy: v.strictObject({
     kind: v.picklist(['allowed', 'suspended', 'unclear', 'none']),
@@ -155,8 +199,8 @@ export const INSTANCE_SHAPE = v.strictObject({
   }),
   next: v.strictObject({
     kind: v.picklist(['none', 'wait', 'tag', 'repair']),
-    wait: v.optional(v.string()),
-    step: v.optional(v.string()),
+    wait: v.optional(WAIT),
+    step: v.optional(STEP),
     set: v.optional(v.array(v.string())),
     remove: v.optional(v.array(v.string())),
     outcome: v.optional(OUTCOME),
@@ -170,7 +214,7 @@ export const INSTANCE_SHAPE = v.strictObject({
 const VIEW = {
   at: TIMESTAMP,
   stopped: v.nullable(v.string()),
-  counts: v.strictObject(v.entriesFromList(HEALTH_STATES, v.pipe(v.number(), v.integer()))),
+  counts: v.strictObject(v.entriesFromList(INSTANCE_STATE.options, COUNT)),
   instances: v.array(INSTANCE_SHAPE),
   expired: v.array(v.strictObject({ on: SOURCE, tag: v.string() })),
   warnings: v.array(v.string()),
@@ -178,17 +222,19 @@ const VIEW = {
 
 export const REPAIR_STATUS_SHAPE = v.strictObject(VIEW);
 
+const JOB_KIND = v.picklist(['tags', 'step']);
+
 const SUBMITTED = v.strictObject({
-  what: v.string(),
+  what: JOB_KIND,
   on: SOURCE,
   job: v.number(),
-  step: v.optional(v.string()),
+  step: v.optional(STEP),
 });
 
 const NOT_SUBMITTED = v.strictObject({
-  what: v.string(),
+  what: JOB_KIND,
   on: SOURCE,
-  step: v.optional(v.string()),
+  step: v.optional(STEP),
   text: v.string(),
   known: v.boolean(),
 });
@@ -218,3 +264,16 @@ export const REPAIR_EVENT_SHAPE = v.variant('event', [
   }),
   v.strictObject({ event: v.literal('ended'), atMs: TIMESTAMP, ...ENDED.entries }),
 ]);
+
+/** The shape of each output, by its command. */
+export const JSON_SHAPES = {
+  status: STATUS_SHAPE,
+  check: CHECK_SHAPE,
+  why: WHY_SHAPE,
+  history: v.array(ENTRY),
+  'pause --list': v.array(PAUSE),
+  incidents: v.array(INCIDENT_SHAPE),
+  'repair status': REPAIR_STATUS_SHAPE,
+  repair: REPAIR_SHAPE,
+  'repair --watch': REPAIR_EVENT_SHAPE,
+};
