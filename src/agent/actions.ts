@@ -1,3 +1,5 @@
+// The actions of each agent. A module is loaded only when Pacemaker calls its action.
+
 import type { Agent } from '../ocf/run-agent.ts';
 
 /** The actions of `ocf:ganeti:ganeti-node`. The caller adds `meta-data` and `validate-all`. */

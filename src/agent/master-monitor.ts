@@ -1,3 +1,5 @@
+// The monitor of `ganeti-master`. It runs often, so it loads other modules only when needed.
+
 import { resolveMode } from '../cluster/rules/settings.ts';
 import { identifyNode } from '../cluster/self.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
@@ -21,12 +23,12 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   if (simulated !== undefined) return actionFailure('GNH009', simulated);
   const state = readRunState(env);
   const master = readMasterNode(env.files, parameters.dataDir);
-  const ours =
+  const isKnownMaster =
     !call.probe &&
     state === 'started' &&
     master.kind === 'ok' &&
     (await identifyNode(context, master.name)) === 'ours';
-  if (!ours) {
+  if (!isKnownMaster) {
     const { examineMasterRole: examine } = await import('./master.ts');
     // Many questions follow, each with its own timeout. If Pacemaker's timeout comes first, the reason is lost.
     const deadline = deadlineIn(env.clock, call.timeoutMs, FULL_CHECK_RESERVE_MS);

@@ -1,3 +1,5 @@
+// The stop of `ganeti-master`: this node steps down, and stops its master daemons if it must.
+
 import { forgetUnchanged } from '../cluster/changes.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import { decideStop, decideWithoutQuorum } from '../master/rules/stop.ts';

@@ -1,3 +1,5 @@
+// The start of `ganeti-master`, and the slow path of its monitor, which asks other nodes.
+
 import { forgetUnchanged } from '../cluster/changes.ts';
 import { askLuxid } from '../cluster/luxid.ts';
 import { masterReportText } from '../cluster/rules/votes.ts';
@@ -5,7 +7,7 @@ import { ganetiPresence, isOnRemoteNode } from '../cluster/self.ts';
 import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
 import { probeMasterIp } from '../ganeti/probes.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { runPassAsMaster, takeMasterRole } from '../master/failover.ts';
+import { runNewMasterPass, takeMasterRole } from '../master/failover.ts';
 import {
   clearMovedAttribute,
   forgetManualFailover,
@@ -171,9 +173,9 @@ async function monitorNonMaster(
       `A manual failover moved the master role to ${ssconf.masterNode}; this node is no longer master. Next time run: pcs resource move ${context.call.instance}`,
     );
   }
-  const candidate = ssconf.masterCandidates.includes(me);
+  const isCandidate = ssconf.masterCandidates.includes(me);
   const simulated = context.simulations.active('not-candidate');
-  if ((!candidate || simulated !== undefined) && context.parameters.nonCandidate === 'error') {
+  if ((!isCandidate || simulated !== undefined) && context.parameters.nonCandidate === 'error') {
     return actionFailure(
       'GNH101',
       simulated ??
@@ -209,10 +211,10 @@ export async function start(context: ActionContext): Promise<ActionResult> {
       'This is a Pacemaker Remote node; the master role was not taken. Run: gnt-ha check',
     );
   const deadline = deadlineIn(env.clock, call.timeoutMs, 5_000);
-  return await withStartMarker(env, () => startWithin(context, deadline));
+  return await withStartMarker(env, () => startBeforeDeadline(context, deadline));
 }
 
-async function startWithin(context: ActionContext, deadline: Deadline): Promise<ActionResult> {
+async function startBeforeDeadline(context: ActionContext, deadline: Deadline): Promise<ActionResult> {
   const { env } = context;
   const plan = await awaitStartPlan(context, deadline);
   const { master } = plan;
@@ -238,10 +240,10 @@ async function startWithin(context: ActionContext, deadline: Deadline): Promise<
   forgetUnchanged(env);
   // The remaining steps must end before Pacemaker's timeout, or this start counts as failed. The next monitor does
   // the rest.
-  const within = { ...context, env: boundedEnv(env, deadline) };
-  const view = await runPassAsMaster(within, deadline.cap(10_000));
-  await startMaintenanceDaemon(within);
-  await clearMovedAttribute(within, view?.answer);
+  const boundedContext = { ...context, env: boundedEnv(env, deadline) };
+  const view = await runNewMasterPass(boundedContext, deadline.cap(10_000));
+  await startMaintenanceDaemon(boundedContext);
+  await clearMovedAttribute(boundedContext, view?.answer);
   return await recheckLuxid(context, master.me, deadline);
 }
 

@@ -1,3 +1,5 @@
+// The monitor of `ganeti-node`. It runs often, so it loads other modules only when needed.
+
 import { unresolvedProblems } from '../cluster/changes.ts';
 import type { DaemonProblems } from '../cluster/own-daemons.ts';
 import { resolveMode } from '../cluster/rules/settings.ts';
@@ -74,15 +76,15 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   ]);
   if (daemons.failed !== undefined) return daemons.failed;
   // Ganeti sends no updates to an offline node, so its ConfD is always outdated. Do not report that.
-  const offline = passProblems.some(({ code }) => code === 'GNH206');
-  const optional = daemons.optional.filter(({ code }) => !(offline && code === 'GNH366'));
+  const isOffline = passProblems.some(({ code }) => code === 'GNH206');
+  const optional = daemons.optional.filter(({ code }) => !(isOffline && code === 'GNH366'));
   const repairs = readRepairState(env)?.reasons ?? [];
   return mergeReasons([...passProblems, ...ssconfProblems, ...optional, ...repairs]);
 }
 
 async function runMonitorPass(context: ActionContext): Promise<readonly Reason[]> {
-  const { runPass } = await import('./node-pass.ts');
-  return await runPass(context, { trigger: 'monitor', notifiedFenced: [], passWaitMs: 0 });
+  const { runNodePass } = await import('./node-pass.ts');
+  return await runNodePass(context, { trigger: 'monitor', notifiedFenced: [], passWaitMs: 0 });
 }
 
 function answerNotStarted({ env, parameters }: ActionContext): ActionResult {
@@ -118,7 +120,9 @@ function findSsconfProblems({ env, parameters }: ActionContext): readonly Reason
 
 function mergeReasons(reasons: readonly Reason[]): ActionResult {
   // Simulated problems come first, so that they are not taken for real ones.
-  const [first, ...more] = [...reasons].sort((a, b) => Number(isSimulated(b)) - Number(isSimulated(a)));
+  const [first, ...more] = [...reasons].sort(
+    (left, right) => Number(isSimulated(right)) - Number(isSimulated(left)),
+  );
   if (first === undefined) return SUCCESS;
   const codes = [...new Set(more.map(({ code }) => code))].filter((code) => code !== first.code);
   return degraded({ code: first.code, text: addFurtherCodes(first.text, codes) });

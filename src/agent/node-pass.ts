@@ -1,3 +1,5 @@
+// The pass of `ganeti-node` on every node. On the master it includes the pass over all nodes.
+
 import { forgetUnchanged, readChangeMarks, rememberUnchanged } from '../cluster/changes.ts';
 import { observeForAgent } from '../cluster/observe.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
@@ -13,7 +15,7 @@ import { observeAndDecide } from '../master/observe.ts';
 import type { Self } from '../master/rules/role.ts';
 import { decidePassRole, type PassRole, type PassRolePlan } from '../master/rules/stop.ts';
 import { applyStop } from '../master/stop-daemons.ts';
-import { runMasterPass } from '../nodes/pass.ts';
+import { type PassReport, runMasterPass } from '../nodes/pass.ts';
 import {
   checkFencingEnabled,
   checkMasterFencing,
@@ -44,13 +46,13 @@ interface PassOptions {
  * first. Never lets the node role fail, not even after an internal error. Such an error would occur on all nodes, and
  * `on-fail=fence` would fence them all.
  */
-export async function runPass(context: ActionContext, options: PassOptions): Promise<readonly Reason[]> {
+export async function runNodePass(context: ActionContext, options: PassOptions): Promise<readonly Reason[]> {
   const { env, call } = context;
   const deadline = options.deadline ?? deadlineIn(env.clock, call.timeoutMs);
   const passWaitMs = Math.min(options.passWaitMs, deadline.left() / 2);
   try {
-    const within = { ...context, env: boundedEnv(env, deadline) };
-    const reasons = await passWithin(within, { ...options, passWaitMs, deadline });
+    const boundedContext = { ...context, env: boundedEnv(env, deadline) };
+    const reasons = await runBoundedPass(boundedContext, { ...options, passWaitMs, deadline });
     if (deadline.left() > 0) return reasons;
     forgetUnchanged(env);
     return [describeTimeout(call.timeoutMs), ...reasons];
@@ -68,19 +70,19 @@ function describeTimeout(timeoutMs: number): Reason {
   return { code: 'GNH370', text };
 }
 
-async function passWithin(
-  within: ActionContext,
+async function runBoundedPass(
+  boundedContext: ActionContext,
   options: PassOptions & { readonly deadline: Deadline },
 ): Promise<readonly Reason[]> {
-  const { call, parameters } = within;
-  const changeMarks = readChangeMarks(within.env);
-  const read = readSsconf(within.env.files, parameters.dataDir);
+  const { call, parameters } = boundedContext;
+  const changeMarks = readChangeMarks(boundedContext.env);
+  const read = readSsconf(boundedContext.env.files, parameters.dataDir);
   if (read.kind !== 'ok') {
-    const what = read.kind === 'missing' ? 'is missing' : `cannot be used (${read.message})`;
+    const problem = read.kind === 'missing' ? 'is missing' : `cannot be used (${read.message})`;
     return [
       {
         code: read.kind === 'missing' ? 'GNH005' : 'GNH006',
-        text: `${read.file} ${what}; this node makes no decisions. Run on the master: gnt-cluster redist-conf`,
+        text: `${read.file} ${problem}; this node makes no decisions. Run on the master: gnt-cluster redist-conf`,
       },
     ];
   }
@@ -88,14 +90,14 @@ async function passWithin(
   const fenced = options.notifiedFenced.flatMap(
     (name) => ssconf.primaryIps.get(resolveName(name, ssconf.nodeList) ?? '') ?? [],
   );
-  const env = limitWaitFor(within.env, fenced);
-  const context = { ...within, env };
+  const env = limitWaitFor(boundedContext.env, fenced);
+  const context = { ...boundedContext, env };
   const me = await findOwnName(env, call, ssconf.nodeList);
   if (me.kind === 'unknown') return [{ code: 'GNH007', text: me.text }];
   if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.name))
     return options.trigger === 'notify' ? [] : await runRemotePass(context, ssconf, me.name);
-  const { reasons, recheck } = await runFullPass(context, ssconf, me.name, options);
-  if (recheck) forgetUnchanged(env);
+  const { reasons, needsRecheck } = await runFullPass(context, ssconf, me.name, options);
+  if (needsRecheck) forgetUnchanged(env);
   else rememberUnchanged(env, changeMarks, reasons);
   return reasons;
 }
@@ -106,31 +108,20 @@ async function runFullPass(
   ssconf: Ssconf,
   me: string,
   options: PassOptions,
-): Promise<{ readonly reasons: readonly Reason[]; readonly recheck: boolean }> {
+): Promise<{ readonly reasons: readonly Reason[]; readonly needsRecheck: boolean }> {
   const { env, call } = context;
-  const takeSnapshot = (): Promise<ClusterSnapshot> =>
-    observeForAgent(context, ssconf, options.notifiedFenced);
   const role = await reconcileRole(context, { me, ssconf });
   const status = role.master;
-  const outcome =
-    status.kind === 'master'
-      ? await runMasterPass(context, {
-          ssconf,
-          source: 'ocf:ganeti:ganeti-node',
-          trigger: options.trigger,
-          lockWaitMs: options.passWaitMs,
-          observe: takeSnapshot,
-        })
-      : await runNonMasterPass(context, ssconf, role, await takeSnapshot());
+  const outcome = await runPassForRole(context, ssconf, role, options);
   const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me);
-  const candidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
+  const isCandidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
   await publishCandidateAttribute(
     env,
-    candidate && context.simulations.active('not-candidate') === undefined,
+    isCandidate && context.simulations.active('not-candidate') === undefined,
     call.onNode ?? env.host.nodename,
     outcome.view?.answer,
   );
-  const confdProblems = candidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
+  const confdProblems = isCandidate ? await checkOwnConfd(context, ssconf.primaryIps.get(me)) : [];
   const reasons = [
     ...describeStaleMaster(status, offline),
     ...(await updateNoVoting(context, ssconf, status, outcome.view)),
@@ -143,9 +134,24 @@ async function runFullPass(
   ];
   // These problems can end without a change that this node notices. The next monitor must check again, or it would
   // report them for too long.
-  const recheck =
-    outcome.recheck || offline.length > 0 || confdProblems.length > 0 || hasRemoteNodes(outcome.view?.answer);
-  return { reasons, recheck };
+  const needsRecheck =
+    outcome.needsRecheck ||
+    offline.length > 0 ||
+    confdProblems.length > 0 ||
+    hasRemoteNodes(outcome.view?.answer);
+  return { reasons, needsRecheck };
+}
+
+async function runPassForRole(
+  context: ActionContext,
+  ssconf: Ssconf,
+  role: PassRolePlan,
+  { trigger, notifiedFenced, passWaitMs }: PassOptions,
+): Promise<PassReport> {
+  const observe = (): Promise<ClusterSnapshot> => observeForAgent(context, ssconf, notifiedFenced);
+  if (role.master.kind !== 'master') return await runNonMasterPass(context, ssconf, role, await observe());
+  const source = 'ocf:ganeti:ganeti-node';
+  return await runMasterPass(context, { ssconf, source, trigger, lockWaitMs: passWaitMs, observe });
 }
 
 /**
@@ -202,15 +208,15 @@ async function runNonMasterPass(
   ssconf: Ssconf,
   role: PassRolePlan,
   view: ClusterSnapshot,
-): Promise<{ reasons: readonly Reason[]; recheck: boolean; view: ClusterSnapshot }> {
+): Promise<PassReport> {
   const { env } = context;
   // For Pacemaker the master role is already stopped, and it may stop the node role only minutes later.
   const hasSteppedDown = role.master.kind === 'switchover' && !isRoleStarting(env);
   if (hasSteppedDown && view.answer.kind === 'ok' && !view.answer.state.quorum)
     await stopMasterWithoutQuorum(context);
   const reasons = [...checkMasterFencing(ssconf, view), ...(await checkNextMaster(env, ssconf, view))];
-  const masterLost = findNodeState(view, ssconf.masterNode) === 'lost';
-  return { reasons, recheck: masterLost || reasons.length > 0 || role.recheck, view };
+  const isMasterLost = findNodeState(view, ssconf.masterNode) === 'lost';
+  return { reasons, needsRecheck: isMasterLost || reasons.length > 0 || role.needsRecheck, view };
 }
 
 const ATTRIBUTE_TIMEOUT_MS = 5_000;
@@ -221,11 +227,11 @@ const ATTRIBUTE_TIMEOUT_MS = 5_000;
  */
 async function publishCandidateAttribute(
   env: Env,
-  candidate: boolean,
+  isCandidate: boolean,
   pacemakerName: string,
   answer: ClusterAnswer | undefined,
 ): Promise<void> {
-  const wanted = candidate && !isOnRemoteNode(env) ? 'true' : 'false';
+  const wanted = isCandidate && !isOnRemoteNode(env) ? 'true' : 'false';
   const own =
     answer?.kind === 'ok'
       ? answer.state.nodes.find(({ name }) => isSameNode(name, pacemakerName))

@@ -1,3 +1,5 @@
+// The actions start, stop, notify and validate-all of `ganeti-node`.
+
 import { forgetUnchanged } from '../cluster/changes.ts';
 import { resolveMode } from '../cluster/rules/settings.ts';
 import { findOwnName, ganetiPresence } from '../cluster/self.ts';
@@ -42,8 +44,8 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   }
   removeTemporaryFiles(env);
   forgetUnchanged(env);
-  const { runPass } = await import('./node-pass.ts');
-  await runPass(context, { trigger: 'start', notifiedFenced: [], passWaitMs: 0, deadline });
+  const { runNodePass } = await import('./node-pass.ts');
+  await runNodePass(context, { trigger: 'start', notifiedFenced: [], passWaitMs: 0, deadline });
   return SUCCESS;
 }
 
@@ -103,8 +105,8 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
   if (readMasterNode(env.files, parameters.dataDir).kind !== 'ok') return SUCCESS;
   forgetUnchanged(env);
   const notifiedFenced = fencedByNotification(notification);
-  const { runPass } = await import('./node-pass.ts');
-  const reasons = await runPass(context, { trigger: 'notify', notifiedFenced, passWaitMs: PASS_WAIT_MS });
+  const { runNodePass } = await import('./node-pass.ts');
+  const reasons = await runNodePass(context, { trigger: 'notify', notifiedFenced, passWaitMs: PASS_WAIT_MS });
   for (const { code, text } of reasons)
     env.log('info', `after ${notification.type}/${notification.operation}: ${code} ${text}`);
   return SUCCESS;

@@ -1,3 +1,5 @@
+// The monitor of `ganeti-master-promotable`. It runs often, so it loads other modules only when needed.
+
 import { identifyNode } from '../cluster/self.ts';
 import { QUEUE_DRAINED, SWITCHOVER_BEGUN } from '../env/paths.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
@@ -16,22 +18,28 @@ import { monitor as monitorMaster } from './master-monitor.ts';
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, parameters, simulations } = context;
-  const recurring = !call.probe;
+  const isRecurring = !call.probe;
   const state = readRunState(env);
   const master = readMasterNode(env.files, parameters.dataDir);
   const owner = master.kind === 'ok' ? await identifyNode(context, master.name) : 'unknown';
-  const simulated = simulations.active('monitor-fails') !== undefined;
-  if (recurring && !simulated && isPromotableStarted(env) && owner !== 'unknown' && state !== 'started') {
+  const isFailureSimulated = simulations.active('monitor-fails') !== undefined;
+  if (
+    isRecurring &&
+    !isFailureSimulated &&
+    isPromotableStarted(env) &&
+    owner !== 'unknown' &&
+    state !== 'started'
+  ) {
     const isUnpromoted = owner === 'another' || state === 'stepped-down';
     if (isUnpromoted) return await answerUnpromoted(context, owner === 'another');
   }
-  if (recurring && !simulated && state === 'started' && owner === 'another') {
+  if (isRecurring && !isFailureSimulated && state === 'started' && owner === 'another') {
     const { followManualFailover } = await import('../master/manual-failover.ts');
     return await followManualFailover(context);
   }
   // Decide this before the check below: it also records a role as started that it only found running.
-  const promoted = recurring && state === 'started' && owner === 'ours';
-  return await toPromotableResult(context, await monitorMaster(context), promoted);
+  const isPromoted = isRecurring && state === 'started' && owner === 'ours';
+  return await toPromotableResult(context, await monitorMaster(context), isPromoted);
 }
 
 async function answerUnpromoted(context: ActionContext, hasOtherMaster: boolean): Promise<ActionResult> {
@@ -48,13 +56,13 @@ async function answerUnpromoted(context: ActionContext, hasOtherMaster: boolean)
 }
 
 /**
- * Translates the result of `ganeti-master` into the exit codes of a promotable resource. `promoted`: this node
+ * Translates the result of `ganeti-master` into the exit codes of a promotable resource. `isPromoted`: this node
  * certainly has the master role.
  */
 async function toPromotableResult(
   context: ActionContext,
   result: ActionResult,
-  promoted: boolean,
+  isPromoted: boolean,
 ): Promise<ActionResult> {
   const { env, call } = context;
   switch (result.code) {
@@ -66,7 +74,7 @@ async function toPromotableResult(
       return await undrainThenAnswer(context, result);
     }
     case ExitCode.generic:
-      return promoted ? { ...result, code: ExitCode.failedPromoted } : result;
+      return isPromoted ? { ...result, code: ExitCode.failedPromoted } : result;
     case ExitCode.notRunning:
       if (!isPromotableStarted(env)) return result;
       if (!call.probe) await updatePromotionScore(context);

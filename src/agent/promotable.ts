@@ -1,3 +1,5 @@
+// The actions start, stop, promote and demote of `ganeti-master-promotable`.
+
 import { ganetiPresence, identifyNode, type NodeIdentity } from '../cluster/self.ts';
 import { stackOf } from '../env/format.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
@@ -94,18 +96,18 @@ const STOP_UNDRAIN_TIMEOUT_MS = 3_000;
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call } = context;
   const deadline = deadlineIn(env.clock, call.timeoutMs);
-  const scored = isPromotableStarted(env) || readPublishedScore(env) !== undefined;
+  const mayHaveScore = isPromotableStarted(env) || readPublishedScore(env) !== undefined;
   const [result] = await Promise.all([
     stopOfMaster(context),
-    scored ? removeOwnScore(context, SCORE_TIMEOUT_MS) : undefined,
+    mayHaveScore ? removeOwnScore(context, SCORE_TIMEOUT_MS) : undefined,
   ]);
   if (result.code !== 0) return result;
   const inactive = markPromotableStopped(env);
   if (inactive.kind === 'failed')
     env.log('warning', `GNH116 stopped, but the run state could not be deleted: ${inactive.message}`);
   if (readDrainRecord(env)?.leaving === false) {
-    const within = { ...context, env: boundedEnv(env, deadline) };
-    const undrained = await undrainQueue(within, STOP_UNDRAIN_TIMEOUT_MS);
+    const boundedContext = { ...context, env: boundedEnv(env, deadline) };
+    const undrained = await undrainQueue(boundedContext, STOP_UNDRAIN_TIMEOUT_MS);
     if (undrained.kind === 'failed')
       env.log('warning', `GNH357 the queue is still drained: ${undrained.message}`);
   }

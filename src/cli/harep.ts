@@ -105,8 +105,8 @@ async function runHarep(
     io.print(`${planText(repairView(observed.plan, observed.facts))}${harepTable(observed.plan)}`);
     return 0;
   }
-  const { repairRound } = await import('../repair/round.ts');
-  const round = await repairRound(request);
+  const { runRepairRound } = await import('../repair/round.ts');
+  const round = await runRepairRound(request);
   if (round.kind === 'refused') return refuse(round);
   for (const submitted of round.submitted) {
     const text = submittedText(submitted);

@@ -300,7 +300,7 @@ async function dryRun(request: RepairRequest, { output }: Options, io: CommandIo
 }
 
 async function runRound(request: RepairRequest, follow?: RoundWatcher): Promise<RoundReport | Refusal> {
-  return await (await import('../repair/round.ts')).repairRound(request, follow);
+  return await (await import('../repair/round.ts')).runRepairRound(request, follow);
 }
 
 async function watchRound(request: RepairRequest, options: Options, io: CommandIo): Promise<number> {

@@ -64,9 +64,9 @@ export function entryText(entry: LogEntry): string {
 export const REPAIR_USAGE_ERROR = 2;
 
 /** Prints why nothing was done, and returns the exit code. */
-export function printRefusal({ code, text, usage }: Refusal, io: CommandIo): number {
+export function printRefusal({ code, text, isUsageError }: Refusal, io: CommandIo): number {
   io.warn(`${code} ${text}\n`);
-  return usage === true ? REPAIR_USAGE_ERROR : 1;
+  return isUsageError === true ? REPAIR_USAGE_ERROR : 1;
 }
 
 /** One line for a user who watches a round. Undefined for jobs that only write tags. */

@@ -19,7 +19,7 @@ import type { Reason } from '../ocf/result.ts';
 import { roleConfiguration } from '../pacemaker/cib.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
 import type { RepairNode } from '../repair/facts.ts';
-import { type RepairPassReport, repairPass } from '../repair/pass.ts';
+import { type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { nextPassIn, summarizePass } from '../repair/summary.ts';
 import { REPAIR_OFF } from '../repair/tags.ts';
 import { appendEvents, readEntriesForPass } from '../state/event-log.ts';
@@ -141,7 +141,7 @@ async function workWhileMaster(
     if (!isWanted(env, owner)) return 0;
     if (!(await isMaster(env, parameters))) return EXIT_NOT_MASTER;
     const beganMs = clock.monotonic();
-    const { pass, ...result } = await runPass(env, parameters, state, memory);
+    const { pass, ...result } = await runMaintdPass(env, parameters, state, memory);
     logNewReasons(env, state, result.state);
     state = result.state;
     writeRepairState(env, owner, state);
@@ -194,7 +194,7 @@ async function isMaster(env: Env, parameters: Parameters): Promise<boolean> {
 }
 
 /** Repairs instances, then reacts to faults. An error in one part does not stop the other, or the daemon. */
-async function runPass(
+async function runMaintdPass(
   env: Env,
   { dataDir, runDir, evidence }: Parameters,
   last: RepairState,
@@ -205,7 +205,7 @@ async function runPass(
     return { state: { ...NO_REPAIRS, atMs, off: true } };
   const socket = luxiSocket(runDir);
   try {
-    const pass = await repairPass({
+    const pass = await runRepairPass({
       env,
       dataDir,
       evidence,

@@ -1,3 +1,5 @@
+// Observes how suitable this node is as the next master: its role, its serial and its noded.
+
 import { askPeers } from '../cluster/peers.ts';
 import { without } from '../cluster/rules/votes.ts';
 import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
@@ -7,11 +9,11 @@ import type { ActionContext } from '../ocf/run-agent.ts';
 import type { Candidacy } from './rules/role.ts';
 
 const NO_CANDIDATE: Candidacy = {
-  candidate: false,
+  isCandidate: false,
   wasMaster: false,
   mySerial: undefined,
   newestOther: undefined,
-  healthy: false,
+  isHealthy: false,
 };
 
 /**
@@ -38,7 +40,7 @@ export async function assessCandidacy(context: ActionContext): Promise<Candidacy
     ]),
     address === undefined ? { kind: 'ok' as const } : probeNoded(env, parameters, address),
   ]);
-  const candidate =
+  const isCandidate =
     role.kind === 'known'
       ? role.role === 'master' || role.role === 'candidate'
       : ssconf.masterCandidates.includes(me) && !ssconf.offlineNodes.includes(me);
@@ -47,10 +49,10 @@ export async function assessCandidacy(context: ActionContext): Promise<Candidacy
   );
   const report = peerAnswers.find(({ peer }) => peer === me)?.report;
   return {
-    candidate,
+    isCandidate,
     wasMaster: ssconf.masterNode === me,
     mySerial: report?.kind === 'answered' ? report.serial : undefined,
     newestOther: serials.length === 0 ? undefined : Math.max(...serials),
-    healthy: !isDown(noded),
+    isHealthy: !isDown(noded),
   };
 }

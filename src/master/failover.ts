@@ -1,3 +1,5 @@
+// Takes the master role with Ganeti's own failover, and runs the first pass of the new master.
+
 import { askLuxid } from '../cluster/luxid.ts';
 import { isStillValid, observeForAgent } from '../cluster/observe.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
@@ -25,7 +27,7 @@ const MAX_KNOWN_AGE_MS = 8_000;
  * while there was no master to notify. A problem here never makes the start fail. The next monitor continues. Returns
  * what the pass observed. `known`: the last snapshot, which is used again if it has not expired.
  */
-export async function runPassAsMaster(
+export async function runNewMasterPass(
   context: ActionContext,
   lockWaitMs: number,
   known?: ClusterSnapshot,
@@ -72,28 +74,28 @@ async function withEarlyPass<T>(
   deadline: Deadline,
   failover: () => Promise<T>,
 ): Promise<T> {
-  let failoverEnded = false;
-  let passEnded = false;
+  let hasFailoverEnded = false;
+  let hasPassEnded = false;
   // Catch errors here. An unhandled rejection would end this process during the failover.
-  runPassOnceMaster(context, request, () => failoverEnded)
+  runEarlyPass(context, request, () => hasFailoverEnded)
     .catch((error: unknown) => {
       context.env.log('error', `GNH011 the pass during the failover failed: ${messageOf(error)}`);
     })
     .finally(() => {
-      passEnded = true;
+      hasPassEnded = true;
     });
   try {
     return await failover();
   } finally {
-    failoverEnded = true;
+    hasFailoverEnded = true;
     // The pass may be left unfinished, because each of its steps is in the event log.
     const { clock } = context.env;
-    const end = clock.monotonic() + deadline.cap(EARLY_PASS_TIMEOUT_MS);
-    while (!passEnded && clock.monotonic() < end) await clock.sleep(ENDED_POLL_MS);
+    const endMs = clock.monotonic() + deadline.cap(EARLY_PASS_TIMEOUT_MS);
+    while (!hasPassEnded && clock.monotonic() < endMs) await clock.sleep(ENDED_POLL_MS);
   }
 }
 
-async function runPassOnceMaster(
+async function runEarlyPass(
   context: ActionContext,
   { me, ssconf, cluster }: FailoverRequest,
   hasFailoverEnded: () => boolean,
@@ -107,7 +109,7 @@ async function runPassOnceMaster(
       const luxid = await askLuxid(env, parameters.runDir, LUXID_TIMEOUT_MS);
       if (luxid.kind === 'answers' && luxid.masterNode === me) {
         saveFailoverRunning(env, ssconf.masterNode);
-        await runPassAsMaster(context, 0, cluster);
+        await runNewMasterPass(context, 0, cluster);
         // After the pass: on a busy host the start of the daemon would delay the offline job.
         await startMaintenanceDaemon(context);
         return;
@@ -135,8 +137,11 @@ export async function takeMasterRole(
   const { env } = context;
   const { me, ssconf, noVoting, cluster } = request;
   const oldMaster = ssconf.masterNode;
-  const how = noVoting ? " without Ganeti's vote" : '';
-  env.log('info', `taking the master role from ${oldMaster} (${findNodeState(cluster, oldMaster)})${how}`);
+  const voteText = noVoting ? " without Ganeti's vote" : '';
+  env.log(
+    'info',
+    `taking the master role from ${oldMaster} (${findNodeState(cluster, oldMaster)})${voteText}`,
+  );
   const timeoutMs = Math.max(deadline.left() - RESERVE_MS, deadline.left() / 2);
   const run = await withEarlyPass(context, request, deadline, () =>
     masterFailover(env, { noVoting, timeoutMs }),
@@ -155,7 +160,7 @@ export async function takeMasterRole(
   // `stale_config=allow` may have permitted this failover although the node was offline in Ganeti. From now on the
   // configuration here is the valid one.
   forgetOffline(env);
-  const text = noVoting ? `${outcome},${how}` : outcome;
+  const text = noVoting ? `${outcome},${voteText}` : outcome;
   openEventLog(env, 'master-start').add({ event: 'master-taken', from: oldMaster, to: me, text });
   return undefined;
 }
@@ -168,8 +173,8 @@ function checkFailover(
   output: string,
 ): ActionResult | undefined {
   if (output !== '') env.log('info', `gnt-cluster master-failover, ${outcome}: ${output}`);
-  const now = readMasterNode(env.files, parameters.dataDir);
-  if (now.kind !== 'ok' || now.name !== me) {
+  const master = readMasterNode(env.files, parameters.dataDir);
+  if (master.kind !== 'ok' || master.name !== me) {
     restoreVoting(env);
     return actionFailure(
       'GNH106',

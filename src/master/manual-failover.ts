@@ -1,3 +1,5 @@
+// Makes Pacemaker follow a failover that an administrator started with `gnt-cluster master-failover`.
+
 import type { Env } from '../env/env.ts';
 import { MANUAL_FAILOVER } from '../env/paths.ts';
 import { mapNames } from '../ganeti/names.ts';

@@ -1,3 +1,5 @@
+// Lets luxid and wconfd start without Ganeti's vote, under systemd or the init script, and ends that again.
+
 import { observeForAgent } from '../cluster/observe.ts';
 import { pollPeers } from '../cluster/peers.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
@@ -97,8 +99,9 @@ async function systemctl(
 ): Promise<{ readonly kind: 'done'; readonly stdout: string } | Failure> {
   const outcome = await env.run({ program: 'systemctl', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done', stdout: outcome.stdout };
-  const how = outcome.kind === 'exited' ? `exit ${outcome.code}: ${outcome.stderr.trim()}` : outcome.kind;
-  return { kind: 'failed', message: `systemctl ${args.join(' ')}, ${how}` };
+  const outcomeText =
+    outcome.kind === 'exited' ? `exit ${outcome.code}: ${outcome.stderr.trim()}` : outcome.kind;
+  return { kind: 'failed', message: `systemctl ${args.join(' ')}, ${outcomeText}` };
 }
 
 function hasDropIn(env: Env, unit: string): boolean {
@@ -146,8 +149,8 @@ ${VOTING_DAEMONS.map((name) => `EXTRA_${name}_ARGS="$EXTRA_${name}_ARGS ${NO_VOT
  * files may exist, but some way of starting the daemons ignores them.
  */
 export async function startWithoutVote(env: Env): Promise<Attempt> {
-  const systemd = isManagedBySystemd(env);
-  const configured = systemd ? await configureSystemd(env) : addDefaultsBlock(env);
+  const usesSystemd = isManagedBySystemd(env);
+  const configured = usesSystemd ? await configureSystemd(env) : addDefaultsBlock(env);
   if (configured.kind === 'failed') return configured;
   return hasContent(env, NO_VOTING, SCRIPT) ? configured : env.files.write(NO_VOTING, SCRIPT);
 }
@@ -172,10 +175,10 @@ function addDefaultsBlock(env: Env): Attempt {
   if (stat.kind !== 'missing' && (stat.kind !== 'file' || stat.uid !== env.host.uid)) {
     return { kind: 'failed', message: `${DEFAULTS_FILE} is not a regular file owned by root` };
   }
-  const end = before === '' || before.endsWith('\n') ? '' : '\n';
+  const newline = before === '' || before.endsWith('\n') ? '' : '\n';
   return env.files.write(
     DEFAULTS_FILE,
-    before + end + DEFAULTS_BLOCK,
+    before + newline + DEFAULTS_BLOCK,
     stat.kind === 'file' ? stat.mode : 0o644,
   );
 }
@@ -247,14 +250,16 @@ export async function keepNoVoting(
   // An unknown state changes nothing. If the master has lost quorum, Pacemaker stops it anyway.
   if (view === undefined || view.answer.kind === 'unavailable') return [];
   const proposal = decideNoVoting(view, ssconf, me);
-  const enough = canWinVote(ssconf.nodeList.length, countReachableVoters(view, ssconf, me));
-  const wanted = proposal.kind === 'needed' && !enough && hasMasterRole(env);
+  const hasEnoughVoters = canWinVote(ssconf.nodeList.length, countReachableVoters(view, ssconf, me));
+  const isWanted = proposal.kind === 'needed' && !hasEnoughVoters && hasMasterRole(env);
   const askVoters = (): Promise<Poll> => pollPeers(env, parameters.dataDir, ssconf, voterQuestions(proposal));
   // If no-voting is already active, the other nodes were asked when it began.
   const decision =
-    wanted && !isNoVoting(env) ? checkExcludedVoters(proposal, await askVoters(), { me, ssconf }) : proposal;
+    isWanted && !isNoVoting(env)
+      ? checkExcludedVoters(proposal, await askVoters(), { me, ssconf })
+      : proposal;
   // Asking the other nodes took time, so the role may be gone by now.
-  if (decision.kind !== 'needed' || !wanted || !hasMasterRole(env)) {
+  if (decision.kind !== 'needed' || !isWanted || !hasMasterRole(env)) {
     endNoVoting(env, decision.kind === 'refused' ? decision.reason.text : 'the vote can be won again');
     return [];
   }
@@ -270,13 +275,13 @@ export async function keepNoVoting(
  * Scenario: `on-the-survivor-of-two-nodes-luxid-and-wconfd-can-be-restarted-by-hand`.
  */
 async function persistNoVoting(env: Env, because: string): Promise<readonly Reason[]> {
-  const before = isNoVoting(env);
+  const wasActive = isNoVoting(env);
   const done = await startWithoutVote(env);
   if (done.kind === 'failed') {
     const text = `${because}, and later starts without it are not possible (${done.message}); luxid fails if another program restarts it. Check ${DEFAULTS_FILE}`;
     return [{ code: 'GNH365', text }];
   }
-  if (!before) env.log('warning', `${because}: luxid and wconfd skip it until enough nodes are back`);
+  if (!wasActive) env.log('warning', `${because}: luxid and wconfd skip it until enough nodes are back`);
   return [];
 }
 

@@ -127,8 +127,8 @@ async function readIdentity({ env, call, parameters }: ActionContext): Promise<A
   if (master.kind !== 'ok') return { kind: 'unreadable', message: master.message };
   const read = readSsconf(env.files, parameters.dataDir);
   if (read.kind !== 'ok') {
-    const what = read.kind === 'missing' ? 'is missing' : read.message;
-    return { kind: 'unreadable', message: `${read.file}: ${what}` };
+    const problem = read.kind === 'missing' ? 'is missing' : read.message;
+    return { kind: 'unreadable', message: `${read.file}: ${problem}` };
   }
   const own = await findOwnName(env, call, read.ssconf.nodeList);
   if (own.kind === 'unknown') return { kind: 'name-unknown', message: own.text };

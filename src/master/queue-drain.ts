@@ -1,3 +1,5 @@
+// Drains and undrains the job queue for a switchover, and keeps a drain by an administrator.
+
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { isoTime } from '../env/format.ts';
@@ -103,18 +105,18 @@ export type UndrainResult =
   | { readonly kind: 'undrained' }
   | { readonly kind: 'failed'; readonly message: string };
 
-/** Drains the job queue for a switchover, and records that our agent did it. `leaving`: see DrainRecord. */
-export async function drainQueue(context: ActionContext, leaving: boolean): Promise<DrainResult> {
+/** Drains the job queue for a switchover, and records that our agent did it. `isLeaving`: see DrainRecord. */
+export async function drainQueue(context: ActionContext, isLeaving: boolean): Promise<DrainResult> {
   const { env, parameters } = context;
   const before = await callLuxid(context, QUERY_TIMEOUT_MS, queryConfigValues);
   if (before.kind === 'failed') return { kind: 'not-drained', message: before.error.message };
   const drainRecord = readDrainRecord(env);
-  const ours = drainRecord !== undefined && !isSuperseded(env, parameters.dataDir, drainRecord);
-  if (before.value.queueDrained && !ours) {
+  const isOwnDrain = drainRecord !== undefined && !isSuperseded(env, parameters.dataDir, drainRecord);
+  if (before.value.queueDrained && !isOwnDrain) {
     deleteDrainRecord(env);
     return { kind: 'administrators' };
   }
-  const marked = writeDrainRecord(env, { why: 'switchover', leaving });
+  const marked = writeDrainRecord(env, { why: 'switchover', leaving: isLeaving });
   // Without the record the queue would stay drained after a crash.
   if (marked.kind === 'failed')
     return { kind: 'not-drained', message: `the drain cannot be recorded: ${marked.message}` };
@@ -140,13 +142,13 @@ export async function undrainQueue(
   const { env, call, parameters } = context;
   const drainRecord = readDrainRecord(env);
   if (drainRecord === undefined) return { kind: 'nothing' };
-  const now = await callLuxid(context, Math.min(timeoutMs, QUERY_TIMEOUT_MS), queryConfigValues);
-  if (now.kind === 'failed') return { kind: 'failed', message: now.error.message };
-  if (now.value.queueDrained && isSuperseded(env, parameters.dataDir, drainRecord)) {
+  const config = await callLuxid(context, Math.min(timeoutMs, QUERY_TIMEOUT_MS), queryConfigValues);
+  if (config.kind === 'failed') return { kind: 'failed', message: config.error.message };
+  if (config.value.queueDrained && isSuperseded(env, parameters.dataDir, drainRecord)) {
     deleteDrainRecord(env);
     return { kind: 'nothing' };
   }
-  if (now.value.queueDrained) {
+  if (config.value.queueDrained) {
     const set = await setDrainFlag(context, false, timeoutMs);
     if (set.kind === 'failed') return set;
     const text = `it was drained by the ${drainRecord.why} of ${isoTime(drainRecord.at)}`;
@@ -163,13 +165,13 @@ export async function undrainQueue(
  */
 async function setDrainFlag(
   context: ActionContext,
-  wanted: boolean,
+  isDrained: boolean,
   timeoutMs: number,
 ): Promise<{ readonly kind: 'done' } | { readonly kind: 'failed'; readonly message: string }> {
-  const set = await callLuxid(context, timeoutMs, (call) => setQueueDrained(call, wanted));
+  const set = await callLuxid(context, timeoutMs, (call) => setQueueDrained(call, isDrained));
   if (set.kind === 'ok') return { kind: 'done' };
-  const now = await callLuxid(context, Math.min(timeoutMs, QUERY_TIMEOUT_MS), queryConfigValues);
-  if (now.kind === 'ok' && now.value.queueDrained === wanted) return { kind: 'done' };
+  const config = await callLuxid(context, Math.min(timeoutMs, QUERY_TIMEOUT_MS), queryConfigValues);
+  if (config.kind === 'ok' && config.value.queueDrained === isDrained) return { kind: 'done' };
   return { kind: 'failed', message: set.error.message };
 }
 
@@ -223,9 +225,9 @@ export async function publishAdminDrain(
   me: string,
 ): Promise<void> {
   const { env } = context;
-  const published =
+  const isPublished =
     nodes.find(({ name }) => isSameNode(name, me))?.attributes[ADMIN_DRAIN_ATTRIBUTE] !== undefined;
-  if (published === isAdminDrain) return;
+  if (isPublished === isAdminDrain) return;
   const done = isAdminDrain
     ? await setNodeAttribute(env, ADMIN_DRAIN_ATTRIBUTE, 'administrator', TIMEOUT_MS)
     : await deleteAttributeOf(env, me, ADMIN_DRAIN_ATTRIBUTE, TIMEOUT_MS);

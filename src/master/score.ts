@@ -1,3 +1,5 @@
+// Publishes the promotion score of this node to Pacemaker, and remembers the last one.
+
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { PROMOTION_SCORE } from '../env/paths.ts';
@@ -33,7 +35,7 @@ interface StoredScore {
  * node that leaves the cluster, and that changes the Corosync ring. Before Pacemaker itself stops, it stops this
  * instance, which deletes our record.
  */
-export function readPublishedScore(env: Env): (PublishedScore & { readonly recent: boolean }) | undefined {
+export function readPublishedScore(env: Env): (PublishedScore & { readonly isRecent: boolean }) | undefined {
   const stored = readStateFile<StoredScore>(env, PROMOTION_SCORE, {
     at: isNumber,
     ring: isText,
@@ -47,7 +49,7 @@ export function readPublishedScore(env: Env): (PublishedScore & { readonly recen
     score: stored.score ?? undefined,
     newestOther: stored.newestOther ?? undefined,
     master: stored.master,
-    recent: ageMs >= 0 && ageMs < SCORE_VALID_MS,
+    isRecent: ageMs >= 0 && ageMs < SCORE_VALID_MS,
   };
 }
 
@@ -91,12 +93,14 @@ const PREVIOUS_MASTER_BONUS = 10;
  * as a newer configuration can be reached.
  */
 export function promotionScore(candidacy: Candidacy): number | undefined {
-  const { candidate, wasMaster, mySerial, newestOther, healthy } = candidacy;
-  if (!candidate) return undefined;
+  const { isCandidate, wasMaster, mySerial, newestOther, isHealthy } = candidacy;
+  if (!isCandidate) return undefined;
   if (mySerial === undefined) return UNKNOWN_SERIAL_SCORE;
-  const fresh = newestOther === undefined || mySerial >= newestOther;
-  const base = fresh ? CURRENT_CONFIG_SCORE + (wasMaster ? PREVIOUS_MASTER_BONUS : 0) : OLDER_CONFIG_SCORE;
-  return healthy ? base : base / 2;
+  const isCurrent = newestOther === undefined || mySerial >= newestOther;
+  const base = isCurrent
+    ? CURRENT_CONFIG_SCORE + (wasMaster ? PREVIOUS_MASTER_BONUS : 0)
+    : OLDER_CONFIG_SCORE;
+  return isHealthy ? base : base / 2;
 }
 
 const TIMEOUT_MS = 5_000;
@@ -116,7 +120,7 @@ export function nodeOf({ call, env }: ActionContext): string {
  */
 export async function updatePromotionScore(context: ActionContext): Promise<void> {
   const before = readPublishedScore(context.env);
-  if (before?.recent === true && before.master === masterOf(context)) return;
+  if (before?.isRecent === true && before.master === masterOf(context)) return;
   const { assessCandidacy } = await import('./candidacy.ts');
   const candidacy = await assessCandidacy(context);
   // Compare with the serials of the previous check. The newest change may still be on its way to this node.

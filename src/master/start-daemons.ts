@@ -1,3 +1,5 @@
+// Starts the missing master daemons on this node, and waits until they work.
+
 import { askLuxid, type LuxidAnswer } from '../cluster/luxid.ts';
 import type { MissingParts } from '../cluster/own-daemons.ts';
 import { findMissingParts } from '../cluster/own-daemons.ts';
@@ -30,12 +32,12 @@ export async function restoreMasterDaemons(
   deadline: Deadline,
 ): Promise<ActionResult | undefined> {
   const { env, parameters } = context;
-  const end = env.clock.monotonic() + START_TIMEOUT_MS;
+  const endMs = env.clock.monotonic() + START_TIMEOUT_MS;
   const budgetMs = deadline.cap(START_TIMEOUT_MS);
   const started = await startMissingMasterDaemons(env, parameters, { noVoting, budgetMs });
   if (started.kind === 'failed') env.log('warning', started.message);
   // Do not wait for the full time again: without quorum, Pacemaker stops the daemons only after this start.
-  const startTimeoutMs = Math.max(OPTIONAL_START_TIMEOUT_MS, end - env.clock.monotonic());
+  const startTimeoutMs = Math.max(OPTIONAL_START_TIMEOUT_MS, endMs - env.clock.monotonic());
   const left = await waitUntilComplete(context, ssconf, deadline, startTimeoutMs);
   return left.essentialParts.length === 0 ? undefined : incompleteStart(left);
 }
@@ -50,16 +52,16 @@ export async function waitUntilComplete(
   deadline: Deadline,
   startTimeoutMs = START_TIMEOUT_MS,
 ): Promise<MissingParts> {
-  const end = env.clock.monotonic() + deadline.cap(startTimeoutMs);
-  let optionalEnd: number | undefined;
+  const endMs = env.clock.monotonic() + deadline.cap(startTimeoutMs);
+  let optionalEndMs: number | undefined;
   for (;;) {
     const missing = await findMissingParts(env, parameters, ssconf.masterIp, PROBE_TIMEOUT_MS);
-    const now = env.clock.monotonic();
+    const nowMs = env.clock.monotonic();
     if (missing.essentialParts.length === 0) {
-      optionalEnd ??= Math.min(end, now + OPTIONAL_START_TIMEOUT_MS);
-      if (missing.optional.length === 0 || now >= optionalEnd) return missing;
+      optionalEndMs ??= Math.min(endMs, nowMs + OPTIONAL_START_TIMEOUT_MS);
+      if (missing.optional.length === 0 || nowMs >= optionalEndMs) return missing;
     }
-    if (now >= end) return missing;
+    if (nowMs >= endMs) return missing;
     await env.clock.sleep(POLL_MS);
   }
 }

@@ -1,3 +1,5 @@
+// Stops master daemons and removes the master IP on this node.
+
 import type { Env } from '../env/env.ts';
 import { MAINTD_PID_FILE } from '../env/paths.ts';
 import { type DaemonResult, stopDaemon } from '../ganeti/daemons.ts';

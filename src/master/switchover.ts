@@ -1,3 +1,5 @@
+// A planned move of the master role: waits for running jobs, and cleans up if the move fails.
+
 import { askMasterOf } from '../cluster/peers.ts';
 import { identifyNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
@@ -163,7 +165,7 @@ async function awaitRunningJobs(context: ActionContext, deadline: Deadline): Pro
   const { env, parameters } = context;
   const options = luxiOptions(luxiSocket(parameters.runDir), LUXI_TIMEOUT_MS);
   const ring = ringIdentity(env);
-  let idleSince: number | undefined;
+  let idleSinceMs: number | undefined;
   for (;;) {
     const jobs = await withLuxi(env, options, (call) => queryUnfinishedJobs(call, []));
     if (jobs.kind === 'failed') return { kind: 'unknown', message: jobs.error.message };
@@ -172,11 +174,11 @@ async function awaitRunningJobs(context: ActionContext, deadline: Deadline): Pro
     if (wconfd.kind === 'dead')
       return { kind: 'unknown', message: `${wconfd.message}; no job ends without wconfd` };
     const begun = jobs.value.filter(({ status }) => status !== 'queued');
-    const now = env.clock.monotonic();
-    idleSince = begun.length > 0 ? undefined : (idleSince ?? now);
-    const settled =
-      jobs.value.length === 0 || (idleSince !== undefined && now - idleSince >= MAX_JOB_START_MS);
-    if (settled) return { kind: 'none-running' };
+    const nowMs = env.clock.monotonic();
+    idleSinceMs = begun.length > 0 ? undefined : (idleSinceMs ?? nowMs);
+    const isSettled =
+      jobs.value.length === 0 || (idleSinceMs !== undefined && nowMs - idleSinceMs >= MAX_JOB_START_MS);
+    if (isSettled) return { kind: 'none-running' };
     if (deadline.left() <= 0)
       return begun.length === 0 ? { kind: 'none-running' } : { kind: 'still-running', jobs: begun };
     // A loss of quorum changes the Corosync ring. While the ring is unchanged, start no process to check quorum.
@@ -212,11 +214,12 @@ export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadli
     env.log('warning', `GNH356 the job queue was not drained for the switchover: ${drained.message}`);
     return;
   }
-  const before = env.clock.monotonic();
+  const beganMs = env.clock.monotonic();
   const awaited = await awaitRunningJobs(context, deadline);
   logJobWait(context, awaited);
-  const long = env.clock.monotonic() - before >= LONG_WAIT_MS;
-  if (long && drained.kind === 'ours' && awaited.kind !== 'quorum-lost') await renewDrainRecord(context);
+  const wasLongWait = env.clock.monotonic() - beganMs >= LONG_WAIT_MS;
+  if (wasLongWait && drained.kind === 'ours' && awaited.kind !== 'quorum-lost')
+    await renewDrainRecord(context);
 }
 
 function logJobWait({ env }: ActionContext, awaited: JobWaitResult): void {
@@ -247,9 +250,11 @@ async function renewDrainRecord(context: ActionContext): Promise<void> {
   const { env } = context;
   const drainRecord = readDrainRecord(env);
   if (drainRecord === undefined) return;
-  const now = drainRecord.leaving ? await queryClusterState(env, SWITCHOVER_CRM_MON_TIMEOUT_MS) : undefined;
-  const leaving = now?.kind === 'ok' ? isLeaving(context, now.state) : drainRecord.leaving;
-  const marked = writeDrainRecord(env, { why: 'switchover', leaving });
+  const cluster = drainRecord.leaving
+    ? await queryClusterState(env, SWITCHOVER_CRM_MON_TIMEOUT_MS)
+    : undefined;
+  const isStillLeaving = cluster?.kind === 'ok' ? isLeaving(context, cluster.state) : drainRecord.leaving;
+  const marked = writeDrainRecord(env, { why: 'switchover', leaving: isStillLeaving });
   if (marked.kind === 'failed')
     env.log('warning', `GNH357 the time of the drain could not be updated: ${marked.message}`);
 }
@@ -263,7 +268,7 @@ async function isMasterHere(context: ActionContext): Promise<boolean> {
 
 /** Whether this node is going to standby or shutting down, and Pacemaker can promote another node. */
 function isLeaving(context: ActionContext, state: ClusterState): boolean {
-  const here = state.nodes.find(({ name }) => isSameNode(name, nodeOf(context)));
-  const leaving = here !== undefined && (here.standby || here.shutdown);
-  return leaving && hasOtherCandidate(context, state);
+  const ownNode = state.nodes.find(({ name }) => isSameNode(name, nodeOf(context)));
+  const isGoingAway = ownNode !== undefined && (ownNode.standby || ownNode.shutdown);
+  return isGoingAway && hasOtherCandidate(context, state);
 }

@@ -47,8 +47,8 @@ export async function freeBlockedJobs(
 ): Promise<void> {
   const { env, ganeti } = request;
   const members = nodesWithState(request.cluster, 'member');
-  const overdueOf = (some: readonly UnfinishedJob[]): readonly OverdueJob[] =>
-    overdueJobs(some, eventLog.entries(), members, env.clock.now());
+  const overdueOf = (unfinished: readonly UnfinishedJob[]): readonly OverdueJob[] =>
+    overdueJobs(unfinished, eventLog.entries(), members, env.clock.now());
   let unreported = overdueOf(ganeti.jobs);
   if (unreported.length === 0) return;
   const dead = request.mayAct() ? await findStillDead(unreported, request) : [];
@@ -60,19 +60,22 @@ export async function freeBlockedJobs(
     const overdue = overdueOf(jobs);
     unreported = overdue;
     const locks = await queryLocks(call);
-    for (const one of overdue) {
-      const ids = findBlockers(one.job, locks);
+    for (const overdueJob of overdue) {
+      const ids = findBlockers(overdueJob.job, locks);
       const blockers = jobs.filter(({ id }) => ids.has(id));
-      if (dead.includes(one.node)) await cancelWaitingJobs(call, one, blockers, { request, freed }, eventLog);
+      if (dead.includes(overdueJob.node))
+        await cancelWaitingJobs(call, overdueJob, blockers, { request, freed }, eventLog);
       const queued =
-        one.status === 'queued' ? await explainQueued(call, one, jobs, locks, ganeti.nodes) : undefined;
-      if (queued === undefined) reportBlockers(one, blockers, freed, eventLog);
+        overdueJob.status === 'queued'
+          ? await explainQueued(call, overdueJob, jobs, locks, ganeti.nodes)
+          : undefined;
+      if (queued === undefined) reportBlockers(overdueJob, blockers, freed, eventLog);
       else eventLog.report(queued.code, queued.text);
-      unreported = unreported.filter((other) => other !== one);
+      unreported = unreported.filter((remaining) => remaining !== overdueJob);
     }
   } catch (error) {
     if (!(error instanceof LuxiError)) throw error;
-    for (const one of unreported) reportUnknownBlocker(one, error, eventLog);
+    for (const overdueJob of unreported) reportUnknownBlocker(overdueJob, error, eventLog);
     // luxid rejected only this question, because it does not know the lock owners without wconfd. So go on.
     if (error.failure.kind !== 'rejected') throw error;
   }
@@ -126,42 +129,47 @@ async function cancelWaitingJobs(
 
 /** Reports which jobs block this one. The text has the start time, not a duration, so that it is logged only once. */
 function reportBlockers(
-  one: OverdueJob,
+  overdueJob: OverdueJob,
   blockers: readonly UnfinishedJob[],
   freed: ReadonlySet<number>,
   eventLog: EventLog,
 ): void {
-  const { job, node } = one;
+  const { job, node } = overdueJob;
   const left = blockers.filter(({ id }) => !freed.has(id));
   const [first] = left;
   if (first !== undefined) {
     const blockingJobs = left.map(({ id, status, summary }) => `${id} (${summary.join(', ')}, ${status})`);
     eventLog.report(
       'GNH346',
-      `Job ${job} to mark ${node} offline has waited since ${timeOfDay(one.since)} for the locks of job ${blockingJobs.join(', job ')}. See: gnt-job info ${first.id}`,
+      `Job ${job} to mark ${node} offline has waited since ${timeOfDay(overdueJob.sinceMs)} for the locks of job ${blockingJobs.join(', job ')}. See: gnt-job info ${first.id}`,
     );
   } else if (blockers.length === 0) {
-    const why = one.status === 'queued' ? 'it is still in the job queue' : 'no known job owns its lock';
-    eventLog.report('GNH307', describeBlockedJob(one, why));
+    const why =
+      overdueJob.status === 'queued' ? 'it is still in the job queue' : 'no known job owns its lock';
+    eventLog.report('GNH307', describeBlockedJob(overdueJob, why));
   }
 }
 
-function reportUnknownBlocker(one: OverdueJob, { failure, message }: LuxiError, eventLog: EventLog): void {
-  const what =
+function reportUnknownBlocker(
+  overdueJob: OverdueJob,
+  { failure, message }: LuxiError,
+  eventLog: EventLog,
+): void {
+  const why =
     failure.kind === 'rejected'
       ? 'wconfd does not report which job owns its lock'
       : 'the job that blocks it could not be found or cancelled';
-  eventLog.report('GNH307', describeBlockedJob(one, `${what} (${message})`));
+  eventLog.report('GNH307', describeBlockedJob(overdueJob, `${why} (${message})`));
 }
 
 /** `why` is not used for a running job: it already has its locks. */
-function describeBlockedJob(one: OverdueJob, why: string): string {
-  const { job, node, status } = one;
-  const what =
+function describeBlockedJob(overdueJob: OverdueJob, why: string): string {
+  const { job, node, status } = overdueJob;
+  const statusText =
     status === 'running'
-      ? `is still running, since ${timeOfDay(one.since)}`
-      : `has not started since ${timeOfDay(one.since)}; ${why}`;
-  return `Job ${job} to mark ${node} offline ${what}. See: gnt-job info ${job}`;
+      ? `is still running, since ${timeOfDay(overdueJob.sinceMs)}`
+      : `has not started since ${timeOfDay(overdueJob.sinceMs)}; ${why}`;
+  return `Job ${job} to mark ${node} offline ${statusText}. See: gnt-job info ${job}`;
 }
 
 /** Returns why luxid does not start an offline job: no free job slot, or a job filter. Throws LuxiError. */
@@ -193,17 +201,17 @@ function explainFullSlots(
   { job, node }: Pick<OverdueJob, 'job' | 'node'>,
   slots: number,
   begun: readonly UnfinishedJob[],
-  atNode: ReadonlySet<number>,
+  jobsOnNode: ReadonlySet<number>,
 ): Reason {
-  const all = begun.map(({ id, summary, status }) => `${id} (${summary.join(', ')}, ${status})`);
-  const blocked = begun.flatMap(({ id }) => (atNode.has(id) ? [id] : []));
-  const those = blocked.length === 0 ? '' : `; of these ${blocked.join(', ')} wait for ${node}`;
+  const jobTexts = begun.map(({ id, summary, status }) => `${id} (${summary.join(', ')}, ${status})`);
+  const blocked = begun.flatMap(({ id }) => (jobsOnNode.has(id) ? [id] : []));
+  const blockedText = blocked.length === 0 ? '' : `; of these ${blocked.join(', ')} wait for ${node}`;
   // Ganeti cancels a waiting job at once, but a running job has to finish. So the message suggests a waiting one.
   const waiting = begun.filter(({ status, source }) => status === 'waiting' && !isAgentSource(source));
-  const free = waiting.findLast(({ id }) => atNode.has(id)) ?? waiting.at(-1);
+  const free = waiting.findLast(({ id }) => jobsOnNode.has(id)) ?? waiting.at(-1);
   const remedy = free === undefined ? 'See: gnt-job list --running' : `Run: gnt-job cancel ${free.id}`;
   return {
     code: 'GNH348',
-    text: `All ${slots} job slots are taken, so job ${job} does not mark ${node} offline; they are taken by job ${all.join(', job ')}${those}. ${remedy}`,
+    text: `All ${slots} job slots are taken, so job ${job} does not mark ${node} offline; they are taken by job ${jobTexts.join(', job ')}${blockedText}. ${remedy}`,
   };
 }

@@ -1,3 +1,5 @@
+// Blocks traffic to fenced nodes and closes connections to them, so that Ganeti does not wait for them.
+
 import { findAnsweringNodes } from '../cluster/peers.ts';
 import type { ObservedNodeState } from '../cluster/rules/node-state.ts';
 import type { Env } from '../env/env.ts';
@@ -255,6 +257,6 @@ export async function closeDeadConnections(
 }
 
 function addressesOf(node: string, ssconf: Ssconf): readonly string[] {
-  const all = [ssconf.primaryIps.get(node), ssconf.secondaryIps.get(node)];
-  return [...new Set(all.filter((address) => address !== undefined))];
+  const addresses = [ssconf.primaryIps.get(node), ssconf.secondaryIps.get(node)];
+  return [...new Set(addresses.filter((address) => address !== undefined))];
 }

@@ -1,3 +1,5 @@
+// Follows and cancels the jobs of earlier passes. Also has what all steps need to submit a job.
+
 import type { Env } from '../env/env.ts';
 import {
   cancelJob,
@@ -84,9 +86,9 @@ export async function cancelJobsOfOldMaster(
   for (const { id, offlines, powers, source } of jobs.toReversed()) {
     if (known.has(id)) continue;
     for (const node of [...offlines, ...powers]) {
-      const what = offlines.includes(node) ? 'offline' : 'powercycle';
+      const purpose = offlines.includes(node) ? 'offline' : 'powercycle';
       if (members.has(node) && isAgentSource(source))
-        await cancelOutdatedJob(call, { job: id, what, node, since: nowMs }, eventLog);
+        await cancelOutdatedJob(call, { job: id, what: purpose, node, sinceMs: nowMs }, eventLog);
     }
   }
 }
@@ -138,13 +140,13 @@ async function cancelOutdatedJob(call: LuxiCall, job: PendingJob, eventLog: Even
     );
     return;
   }
-  const then =
+  const remedy =
     job.what === 'offline'
       ? `When it is healthy, run: gnt-ha readmit ${job.node}`
       : `It may still lose power. See: gnt-job info ${job.job}`;
   eventLog.report(
     'GNH310',
-    `${job.node} is a member again, but its ${job.what} job ${job.job} could not be cancelled (${message}). ${then}`,
+    `${job.node} is a member again, but its ${job.what} job ${job.job} could not be cancelled (${message}). ${remedy}`,
   );
 }
 
@@ -206,8 +208,8 @@ export async function findUnacknowledgedJobs(
     ({ id, source }) => !known.has(id) && isAgentSource(source),
   );
   for (const { node, at, text: because, evidence } of open) {
-    const ours = jobs.filter((one) => one.node === node && one.receivedMs >= at);
-    for (const { id, autoPromote } of ours)
+    const ownJobs = jobs.filter((job) => job.node === node && job.receivedMs >= at);
+    for (const { id, autoPromote } of ownJobs)
       eventLog.add({
         event: 'offline-submitted',
         node,
@@ -224,7 +226,7 @@ export async function findUnacknowledgedJobs(
  * other LuxiError, because the connection cannot be used after it.
  */
 export async function submitOrReport(
-  what: string,
+  subject: string,
   eventLog: EventLog,
   submit: () => Promise<void>,
 ): Promise<void> {
@@ -234,7 +236,7 @@ export async function submitOrReport(
     if (!(error instanceof LuxiError) || error.failure.kind !== 'rejected') throw error;
     eventLog.report(
       'GNH302',
-      `${error.message}; not done: ${what}. It is tried again. See: gnt-cluster queue info`,
+      `${error.message}; not done: ${subject}. It is tried again. See: gnt-cluster queue info`,
     );
   }
 }

@@ -51,8 +51,8 @@ export interface Decided {
  */
 const SUBMIT_WINDOW_MS = 3_000;
 
-function nodesOf(some: readonly { readonly node: string }[]): readonly string[] {
-  return some.map(({ node }) => node);
+function nodesOf(items: readonly { readonly node: string }[]): readonly string[] {
+  return items.map(({ node }) => node);
 }
 
 /**
@@ -60,11 +60,11 @@ function nodesOf(some: readonly { readonly node: string }[]): readonly string[] 
  * node that is back must not be marked offline. Returns the last plan, even if it could not be carried out.
  */
 export async function runLuxidSteps(
-  worker: PassContext,
+  context: PassContext,
   first: Decided,
   eventLog: EventLog,
 ): Promise<Decided> {
-  const { env, simulations } = worker;
+  const { env, simulations } = context;
   let decided = first;
   const hangs = simulations.active('luxi-hangs');
   if (hangs !== undefined) {
@@ -72,18 +72,18 @@ export async function runLuxidSteps(
     return decided;
   }
   const decideAgain = (known: Partial<Snapshot>): Decided => {
-    const now = { entries: [...eventLog.entries()], nowMs: env.clock.now() };
-    const snapshot = { ...decided.snapshot, ...known, ...now };
+    const fresh = { entries: [...eventLog.entries()], nowMs: env.clock.now() };
+    const snapshot = { ...decided.snapshot, ...known, ...fresh };
     decided = { snapshot, plan: decide(snapshot) };
     return decided;
   };
-  const done = await worker.luxid.use(async (call) => {
-    const ganeti = await followThenQuery(call, worker, first, eventLog);
+  const done = await context.luxid.use(async (call) => {
+    const ganeti = await followThenQuery(call, context, first, eventLog);
     if (ganeti === undefined) return;
     logForeignJobs(toMark(decideAgain({}).plan), ganeti, eventLog);
     decideAgain({ ganeti });
-    if (await askBeforeMarking(worker, () => decided, decideAgain))
-      await submitJobs(call, worker, decided, ganeti, eventLog);
+    if (await askBeforeMarking(context, () => decided, decideAgain))
+      await submitJobs(call, context, decided, ganeti, eventLog);
   });
   if (done.kind === 'failed') {
     const pending = pendingJobs(eventLog.entries()).map(({ node }) => node);
@@ -97,18 +97,18 @@ export async function runLuxidSteps(
 /** Handles earlier jobs, then returns what luxid knows. Undefined if nothing may be submitted. Throws LuxiError. */
 async function followThenQuery(
   call: LuxiCall,
-  worker: PassContext,
+  context: PassContext,
   { snapshot: { cluster }, plan }: Decided,
   eventLog: EventLog,
 ): Promise<GanetiFacts | undefined> {
-  const { env, ssconf } = worker;
+  const { env, ssconf } = context;
   const members = nodesWithState(cluster, 'member');
   const config = await queryConfigValues(call);
   if (!agreesOnMaster(config, ssconf.masterNode, eventLog)) return undefined;
   await followJobs(call, members, eventLog);
   if (plan.master.isReplaced) return undefined;
   const queried = await queryGanetiFacts(call, config, ssconf);
-  const ganeti = { ...queried, jobs: await failJobsOfDeadMaster(call, worker, cluster, queried.jobs) };
+  const ganeti = { ...queried, jobs: await failJobsOfDeadMaster(call, context, cluster, queried.jobs) };
   await cancelJobsOfOldMaster(call, ganeti.jobs, members, env.clock.now(), eventLog);
   await findUnacknowledgedJobs(call, env.clock.now(), eventLog);
   return ganeti;
@@ -127,7 +127,7 @@ async function askBeforeMarking(
     const { snapshot, plan } = decided();
     const answers = await askNetwork(env, parameters.dataDir, plan.unasked, ssconf);
     decideAgain({ network: [...snapshot.network, ...answers] });
-    if (answers.some((one) => one.answers === undefined)) return false;
+    if (answers.some((answer) => answer.answers === undefined)) return false;
   }
   return true;
 }
@@ -135,16 +135,16 @@ async function askBeforeMarking(
 /** Submits all jobs of the plan that concern failed nodes, and then the other work. Throws LuxiError. */
 async function submitJobs(
   call: LuxiCall,
-  worker: PassContext,
+  context: PassContext,
   { snapshot, plan }: Decided,
   ganeti: GanetiFacts,
   eventLog: EventLog,
 ): Promise<void> {
-  const { env, parameters, ssconf } = worker;
+  const { env, parameters, ssconf } = context;
   const { settings, network, overrides, cluster } = snapshot;
   reportStrangers(network, ssconf, eventLog);
   if (!hasQuorum(cluster)) return;
-  const from = { source: worker.source, nowMs: env.clock.now() };
+  const from = { source: context.source, nowMs: env.clock.now() };
   const askedMs = env.clock.monotonic();
   const isExpired = (): boolean => env.clock.monotonic() - askedMs >= SUBMIT_WINDOW_MS;
   const wanted = nodesOf(toMark(plan));
@@ -207,9 +207,9 @@ function agreesOnMaster({ masterNode }: ConfigValues, expected: string, eventLog
 /** A drained queue rejects every job. It is only reported, because an administrator drained it on purpose. */
 function reportDrainedQueue({ snapshot, plan }: Decided, eventLog: EventLog): void {
   const waiting = nodesOf(toMark(plan)).join(', ');
-  const what = waiting === '' ? 'nothing is submitted' : `not marked offline: ${waiting}`;
+  const consequence = waiting === '' ? 'nothing is submitted' : `not marked offline: ${waiting}`;
   if (waiting !== '' || plan.master.outdated.length > 0 || needsMasterIp(snapshot))
-    eventLog.report('GNH115', `The job queue is drained; ${what}. Run: gnt-cluster queue undrain`);
+    eventLog.report('GNH115', `The job queue is drained; ${consequence}. Run: gnt-cluster queue undrain`);
 }
 
 /** Logs since when this master waits for an offline job that an administrator submitted. */
@@ -236,9 +236,9 @@ async function refreshStale(
     'GNH314',
     `${text}; its configuration is being refreshed (redist-conf). Nothing to do unless the problem stays.`,
   );
-  const pending = pendingJobs(eventLog.entries()).some(({ what }) => what === 'redist');
+  const isPending = pendingJobs(eventLog.entries()).some(({ what }) => what === 'redist');
   const last = eventLog.entries().findLast(({ event }) => event === 'redist-submitted');
-  if (pending || (last !== undefined && Math.abs(from.nowMs - last.at) < REPEAT_MS)) return;
+  if (isPending || (last !== undefined && Math.abs(from.nowMs - last.at) < REPEAT_MS)) return;
   await submitOrReport('refresh of the configuration', eventLog, async () => {
     const why = { source: from.source, text, nowMs: from.nowMs };
     const job = await submitJob(call, [redistributeConfig(why)]);

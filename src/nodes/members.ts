@@ -1,3 +1,5 @@
+// Submits the jobs for living nodes: drains them, undrains them, and sets them online again.
+
 import { checkNode } from '../cluster/luxid.ts';
 import { hasQuorum, type Snapshot } from '../cluster/rules/snapshot.ts';
 import { needsAutoPromote, readmittedTag, roleTag } from '../ganeti/config.ts';
@@ -25,21 +27,21 @@ import { decideReadmit, type ReadmitDecision } from './rules/readmit.ts';
  * changes.
  */
 export async function reconcileMembers(
-  worker: PassContext,
+  context: PassContext,
   { snapshot, plan }: Decided,
   eventLog: EventLog,
 ): Promise<boolean> {
   if (!hasQuorum(snapshot.cluster)) return false;
   const needsLuxid = needsLuxidForMembers(snapshot);
-  if (needsLuxid && (plan.master.isReplaced || worker.simulations.active('luxi-hangs') !== undefined))
+  if (needsLuxid && (plan.master.isReplaced || context.simulations.active('luxi-hangs') !== undefined))
     return true;
-  const drains = plan.nodes.filter((one) => one.about === 'drain');
-  const readmits = plan.nodes.filter((one) => one.about === 'readmit');
+  const drains = plan.nodes.filter((decision) => decision.about === 'drain');
+  const readmits = plan.nodes.filter((decision) => decision.about === 'readmit');
   for (const decision of drains) reportDrain(decision, eventLog);
-  await submitDrains(worker, { snapshot, plan }, eventLog);
+  await submitDrains(context, { snapshot, plan }, eventLog);
   for (const decision of readmits)
     if (actionsOf(plan, 'readmit').some(({ node }) => node === decision.node))
-      await checkAndSetOnline(worker, snapshot, decision.node, eventLog);
+      await checkAndSetOnline(context, snapshot, decision.node, eventLog);
     else reportReadmit(decision, eventLog);
   const isUnderWay = [...drains, ...readmits].some(
     ({ kind, rule }) =>
@@ -83,7 +85,7 @@ async function submitDrains(
   const done = await luxid.use(async (call) => {
     const poolSize = await queryCandidatePoolSize(call);
     for (const { do: kind, node: name, because: text } of wanted) {
-      const node = pool.find((one) => one.name === name);
+      const node = pool.find((entry) => entry.name === name);
       if (node === undefined) continue;
       const why = { source, text, nowMs: env.clock.now() };
       const isDrain = kind === 'drain';
@@ -99,20 +101,24 @@ async function submitDrains(
           because: text,
         });
         if (isDrain)
-          pool = pool.map((one) => (one === node ? { ...one, drained: true, masterCandidate: false } : one));
+          pool = pool.map((entry) =>
+            entry === node ? { ...entry, drained: true, masterCandidate: false } : entry,
+          );
       });
     }
   });
   if (done.kind === 'failed') {
-    const what = wanted.map(({ do: kind, node }) => `it is unknown whether ${node} was ${kind}ed`).join(', ');
-    reportNotDone(what, done.error.message, eventLog);
+    const consequence = wanted
+      .map(({ do: kind, node }) => `it is unknown whether ${node} was ${kind}ed`)
+      .join(', ');
+    reportNotDone(consequence, done.error.message, eventLog);
   }
 }
 
-function reportNotDone(what: string, message: string, eventLog: EventLog): void {
+function reportNotDone(consequence: string, message: string, eventLog: EventLog): void {
   eventLog.report(
     'GNH302',
-    `luxid on this master cannot be used (${message}); ${what}. Check: gnt-cluster master-ping`,
+    `luxid on this master cannot be used (${message}); ${consequence}. Check: gnt-cluster master-ping`,
   );
 }
 
@@ -145,14 +151,14 @@ export function undrainOps(
 
 /** Asks the rejoined node itself, and sets it online if there is still no objection. */
 async function checkAndSetOnline(
-  worker: PassContext,
+  context: PassContext,
   snapshot: Snapshot,
   name: string,
   eventLog: EventLog,
 ): Promise<void> {
-  const { luxid, env, source, ssconf, parameters } = worker;
-  const state = snapshot.cluster.states.find((one) => one.node === name);
-  const node = snapshot.ganeti?.nodes.find((one) => one.name === name);
+  const { luxid, env, source, ssconf, parameters } = context;
+  const state = snapshot.cluster.states.find((entry) => entry.node === name);
+  const node = snapshot.ganeti?.nodes.find((entry) => entry.name === name);
   if (state === undefined || node === undefined) return;
   const done = await luxid.use(async (call) => {
     const check = await checkNode(call, env, parameters.dataDir, ssconf, name);

@@ -1,3 +1,5 @@
+// Submits the jobs for a dead node: the offline flag, power off or power cycle, and the ownership tag.
+
 import type { Settings } from '../cluster/rules/settings.ts';
 import type { GanetiFacts } from '../cluster/rules/snapshot.ts';
 import { needsAutoPromote, type PoolNode, roleTag } from '../ganeti/config.ts';
@@ -66,7 +68,7 @@ export async function submitPowerJobs(
   const done: string[] = [];
   // No power job with an old snapshot (`isExpired`): the node may be starting again.
   for (const { node, power } of actionsOf(plan, 'power')) {
-    const offlineJob = offlined.find((one) => one.node === node)?.job;
+    const offlineJob = offlined.find((submitted) => submitted.node === node)?.job;
     if (offlineJob === undefined) continue;
     if (isExpired()) break;
     const why = { source: from.source, text: `tag ocf:node-offline:use-${power}`, nowMs: from.nowMs };
@@ -96,7 +98,7 @@ export async function submitOwnershipTags(
 ): Promise<readonly string[]> {
   const done: string[] = [];
   for (const { node, serial } of actionsOf(plan, 'tag-offline')) {
-    const job = offlined.find((one) => one.node === node)?.job;
+    const job = offlined.find((submitted) => submitted.node === node)?.job;
     if (job === undefined) continue;
     // luxid is slow, maybe because it waits for a dead node. Pacemaker may fence that node only after this call.
     if (isExpired()) break;
@@ -126,7 +128,7 @@ export function describeLuxidFailure(
     failure.method?.startsWith('Submit') === true;
   const lost = isLost ? waiting.filter((node) => tried.includes(node)) : [];
   const rest = waiting.filter((node) => !lost.includes(node));
-  const what = [
+  const consequences = [
     ...(lost.length === 0 ? [] : [`it is not known yet whether ${lost.join(', ')} is being marked offline`]),
     ...(rest.length === 0 ? [] : [`not marked offline: ${rest.join(', ')}`]),
   ];
@@ -134,7 +136,7 @@ export function describeLuxidFailure(
   const followed = isMidway ? 'not all jobs were checked' : 'jobs were not checked';
   const nothing = isLost ? 'luxid may still have accepted the job' : followed;
   const problem = isLost ? 'took too long' : 'cannot be used';
-  return `luxid on this master ${problem} (${message}); ${what.join('; ') || nothing}. ${CHECK}`;
+  return `luxid on this master ${problem} (${message}); ${consequences.join('; ') || nothing}. ${CHECK}`;
 }
 
 /** The nodes for which each kind of job was submitted. */

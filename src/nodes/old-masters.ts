@@ -1,3 +1,5 @@
+// What a new master does about the old one: stops its daemons, ends its jobs, and activates the master IP.
+
 import { askPeers, readOwnSerial } from '../cluster/peers.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import { otherOnlineCandidates, without } from '../cluster/rules/votes.ts';
@@ -47,9 +49,9 @@ export async function requestMasterIp(
     'GNH114',
     `${text}; its activation is tried again. If it stays missing, find its host: arping -D -c 3 ${ssconf.masterIp}`,
   );
-  const pending = pendingJobs(eventLog.entries()).some(({ what }) => what === 'master-ip');
+  const isPending = pendingJobs(eventLog.entries()).some(({ what }) => what === 'master-ip');
   const last = eventLog.entries().findLast(({ event }) => event === 'master-ip-submitted');
-  if (pending || (last !== undefined && Math.abs(from.nowMs - last.at) < MASTER_IP_RETRY_MS)) return;
+  if (isPending || (last !== undefined && Math.abs(from.nowMs - last.at) < MASTER_IP_RETRY_MS)) return;
   const job = await submitJob(call, [
     activateMasterIpAddress({ source: from.source, text, nowMs: from.nowMs }),
   ]);
@@ -71,9 +73,9 @@ const UNKNOWN_MASTER = '-';
 
 /** The rounds in which a new master asks the other candidates to stop their master daemons. */
 export interface StopRounds {
-  readonly due: boolean;
+  readonly isDue: boolean;
   /** True if the role was taken here: then the next round must come soon. Otherwise the next pass is soon enough. */
-  readonly urgent: boolean;
+  readonly isUrgent: boolean;
   /** The old master from which Ganeti's failover on this node took the role. Undefined if the role was found here. */
   readonly takenFrom: string | undefined;
   /** After the last round: the candidates that no round has reached. */
@@ -105,22 +107,22 @@ export function readStopRounds({ files, clock }: Env): StopRounds | undefined {
   if (file.kind === 'unreadable') return undefined;
   const text = file.kind === 'text' ? file.text : `0 ${STOP_ROUNDS_MS.length - 1} ${UNKNOWN_MASTER}`;
   const [taken, made, from = UNKNOWN_MASTER, ...unconfirmed] = text.trim().split(' ');
-  const at = Number(taken);
-  const atMs = Number.isFinite(at) && at <= clock.now() ? at : 0;
-  const before = Number.isSafeInteger(Number(made)) ? Number(made) : 0;
+  const storedMs = Number(taken);
+  const atMs = Number.isFinite(storedMs) && storedMs <= clock.now() ? storedMs : 0;
+  const roundsDone = Number.isSafeInteger(Number(made)) ? Number(made) : 0;
   const save = (unreached: readonly string[]): boolean => {
-    const count = Math.min(before + 1, STOP_ROUNDS_MS.length);
-    const more = count < STOP_ROUNDS_MS.length;
-    files.write(MASTER_TAKEN, `${[atMs, count, from, ...(more ? [] : unreached)].join(' ')}\n`);
-    return more;
+    const count = Math.min(roundsDone + 1, STOP_ROUNDS_MS.length);
+    const hasMoreRounds = count < STOP_ROUNDS_MS.length;
+    files.write(MASTER_TAKEN, `${[atMs, count, from, ...(hasMoreRounds ? [] : unreached)].join(' ')}\n`);
+    return hasMoreRounds;
   };
-  const next = STOP_ROUNDS_MS[before];
-  if (next === undefined && unconfirmed.length === 0) return undefined;
+  const nextMs = STOP_ROUNDS_MS[roundsDone];
+  if (nextMs === undefined && unconfirmed.length === 0) return undefined;
   return {
-    due: next !== undefined && clock.now() - atMs >= next,
-    urgent: next !== undefined && file.kind === 'text',
+    isDue: nextMs !== undefined && clock.now() - atMs >= nextMs,
+    isUrgent: nextMs !== undefined && file.kind === 'text',
     takenFrom: from === UNKNOWN_MASTER ? undefined : from,
-    unconfirmed: next === undefined ? unconfirmed : [],
+    unconfirmed: nextMs === undefined ? unconfirmed : [],
     save,
   };
 }
@@ -153,20 +155,20 @@ export async function failJobsOfDeadMaster(
  * Scenario: `a-successor-that-reboots-as-master-stops-the-old-master`.
  */
 export async function stopOldMasters(
-  worker: PassContext,
+  context: PassContext,
   reachable: ReadonlySet<string>,
-  masterIpMissing: boolean,
+  needsMasterIp: boolean,
   eventLog: EventLog,
 ): Promise<boolean> {
-  const { env, ssconf } = worker;
+  const { env, ssconf } = context;
   const rounds = readStopRounds(env);
-  const { due = false, urgent = false, unconfirmed = [], takenFrom } = rounds ?? {};
+  const { isDue = false, isUrgent = false, unconfirmed = [], takenFrom } = rounds ?? {};
   // No retry in the call for the master IP: it comes first, and must not delay marking dead nodes offline.
-  const isRetry = !due && !masterIpMissing;
-  if (isRetry && unconfirmed.length === 0) return urgent;
-  const luxid = await worker.luxid.use(queryConfigValues);
+  const isRetry = !isDue && !needsMasterIp;
+  if (isRetry && unconfirmed.length === 0) return isUrgent;
+  const luxid = await context.luxid.use(queryConfigValues);
   // ssconf may be stale. A luxid that answers has won its vote.
-  if (luxid.kind === 'failed' || luxid.value.masterNode !== ssconf.masterNode) return urgent;
+  if (luxid.kind === 'failed' || luxid.value.masterNode !== ssconf.masterNode) return isUrgent;
   const open = otherOnlineCandidates(ssconf).filter(
     (node) => !isRetry || (unconfirmed.includes(node) && ssconf.primaryIps.has(node)),
   );
@@ -175,13 +177,13 @@ export async function stopOldMasters(
     ? open
     : without(ssconf.masterCandidates, ssconf.masterNode).filter((node) => reachable.has(node));
   const targets = nodes.map((node) => ({ node, ssconf, isRetry, takenFrom }));
-  const stopped = await stopEach(worker, targets, isRetry || masterIpMissing, eventLog);
-  if (masterIpMissing && stopped.length > 0)
+  const stopped = await stopEach(context, targets, isRetry || needsMasterIp, eventLog);
+  if (needsMasterIp && stopped.length > 0)
     env.log(
       'info',
       `asked again to stop their master daemons and to remove the master IP: ${stopped.join(', ')}`,
     );
-  return due || isRetry ? rounds?.save(without(open, ...stopped)) === true : urgent;
+  return isDue || isRetry ? rounds?.save(without(open, ...stopped)) === true : isUrgent;
 }
 
 /**
@@ -189,16 +191,16 @@ export async function stopOldMasters(
  * the wait for a dead node.
  */
 async function stopEach(
-  worker: PassContext,
+  context: PassContext,
   targets: readonly OldMasterFacts[],
   withMasterIp: boolean,
   eventLog: EventLog,
 ): Promise<readonly string[]> {
-  const { env, parameters, luxid } = worker;
+  const { env, parameters, luxid } = context;
   let asked: Promise<LuxiResult<MasterNetwork>> | undefined;
   const stopOne = async (target: OldMasterFacts): Promise<readonly string[]> => {
     const { node, isRetry } = target;
-    const decision = await observeOldMaster(env, parameters.dataDir, worker.ssconf, target);
+    const decision = await observeOldMaster(env, parameters.dataDir, context.ssconf, target);
     if (decision.kind === 'wait') {
       if (decision.problem !== undefined) eventLog.report('GNH109', decision.problem);
       return [];
@@ -206,8 +208,8 @@ async function stopEach(
     if (withMasterIp) asked ??= luxid.use(queryMasterNetwork);
     const network = await asked;
     // The role may be moving to this very node at the moment.
-    if (!isStillMaster(worker)) return [];
-    const stopped = await stopOn(worker, node, network);
+    if (!isStillMaster(context)) return [];
+    const stopped = await stopOn(context, node, network);
     if (stopped.kind === 'failed')
       env.log('warning', `${node} may still have the master daemons or IP: ${stopped.message}`);
     else if (isRetry)

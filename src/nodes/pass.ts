@@ -1,3 +1,5 @@
+// The pass of the master over all nodes: it observes, decides and acts, under a lock.
+
 import { clockSetForward, recordHealthySince, rememberAnswered } from '../cluster/observe.ts';
 import { askOnlineCandidates } from '../cluster/peers.ts';
 import { isFullMember } from '../cluster/rules/members.ts';
@@ -40,14 +42,14 @@ interface MasterPassRequest {
   observe(): Promise<ClusterSnapshot>;
 }
 
-interface MasterPassReport {
+export interface PassReport {
   readonly view: ClusterSnapshot | undefined;
   readonly reasons: readonly Reason[];
   /** The next monitor must run a pass even if nothing has changed. */
-  readonly recheck: boolean;
+  readonly needsRecheck: boolean;
 }
 
-const NOTHING_DONE: MasterPassReport = { reasons: [], recheck: true, view: undefined };
+const NOTHING_DONE: PassReport = { reasons: [], needsRecheck: true, view: undefined };
 
 const CONNECT_TIMEOUT_MS = 2_000;
 
@@ -61,29 +63,29 @@ const REQUEST_TIMEOUT_MS = 5_000;
 export async function runMasterPass(
   { env, parameters, simulations }: ActionContext,
   request: MasterPassRequest,
-): Promise<MasterPassReport> {
+): Promise<PassReport> {
   const { ssconf, source, lockWaitMs } = request;
   const luxid = openLuxi(
     env,
     luxiOptions(luxiSocket(parameters.runDir), REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS),
   );
-  const worker = { env, source, parameters, simulations, ssconf, luxid };
+  const context = { env, source, parameters, simulations, ssconf, luxid };
   try {
-    return (await withPassLock(env, lockWaitMs, () => lockedMasterPass(worker, request))) ?? NOTHING_DONE;
+    return (await withPassLock(env, lockWaitMs, () => runLockedMasterPass(context, request))) ?? NOTHING_DONE;
   } finally {
     luxid.close();
   }
 }
 
-async function lockedMasterPass(worker: PassContext, request: MasterPassRequest): Promise<MasterPassReport> {
-  const { env } = worker;
+async function runLockedMasterPass(context: PassContext, request: MasterPassRequest): Promise<PassReport> {
+  const { env } = context;
   rotateEventLog(env);
   const eventLog = openEventLog(env, request.trigger);
   const beganMs = env.clock.now();
-  const observed = await takeSnapshot(worker, request, eventLog);
+  const observed = await takeSnapshot(context, request, eventLog);
   const { cluster, settings } = observed;
-  let recheck = true;
-  if (cluster.answer.kind === 'ok') recheck = await decideAndApply(worker, observed, beganMs, eventLog);
+  let needsRecheck = true;
+  if (cluster.answer.kind === 'ok') needsRecheck = await decideAndApply(context, observed, beganMs, eventLog);
   else
     eventLog.report(
       'GNH301',
@@ -91,43 +93,53 @@ async function lockedMasterPass(worker: PassContext, request: MasterPassRequest)
     );
   // Last, so that warnings do not hide urgent problems.
   for (const warning of settings.warnings) eventLog.report('GNH311', warning);
-  return { reasons: eventLog.reasons(), recheck, view: cluster };
+  return { reasons: eventLog.reasons(), needsRecheck, view: cluster };
 }
 
 /** Returns whether the next monitor must run a pass even if nothing has changed. */
 async function decideAndApply(
-  worker: PassContext,
+  context: PassContext,
   observed: Snapshot,
   beganMs: number,
   eventLog: EventLog,
 ): Promise<boolean> {
-  const { env } = worker;
+  const { env } = context;
   const { cluster } = observed;
   const first = { snapshot: observed, plan: decide(observed) };
-  const blocked = first.plan.master.isReplaced;
-  if (blocked) reportNewerConfigurations(first, eventLog);
-  const mayActAsMaster = hasQuorum(cluster) && !blocked;
+  const isReplaced = first.plan.master.isReplaced;
+  if (isReplaced) reportNewerConfigurations(first, eventLog);
+  const mayActAsMaster = hasQuorum(cluster) && !isReplaced;
   // First the other nodes must drop the master IP. Only then can it be activated here.
   const reachable = nodesWithState(cluster, 'member', 'left');
-  if (mayActAsMaster && needsMasterIp(observed)) await stopOldMasters(worker, reachable, true, eventLog);
+  if (mayActAsMaster && needsMasterIp(observed)) await stopOldMasters(context, reachable, true, eventLog);
   const hasOfflineWork = needsLuxidForJobs(observed, first.plan);
   const decided =
-    hasOfflineWork || (needsLuxidForMembers(observed) && !blocked)
-      ? await runLuxidSteps(worker, first, eventLog)
+    hasOfflineWork || (needsLuxidForMembers(observed) && !isReplaced)
+      ? await runLuxidSteps(context, first, eventLog)
       : first;
-  const isBlocked = await recordDecisions(worker, decided, { hasOfflineWork, beganMs }, eventLog);
+  const mayDecisionsChange = await recordDecisions(context, decided, { hasOfflineWork, beganMs }, eventLog);
   // In two cases the next pass handles nodes that left or rejoined. After a slow luxid, the snapshot has expired.
   // After an offline job, Ganeti may have made one of them a master candidate.
   const isExpired = env.clock.monotonic() - cluster.observedMs >= MAX_SNAPSHOT_AGE_MS;
   const isOutdated = isExpired || toMark(decided.plan).length > 0;
-  const membersPending = isOutdated || (await reconcileMembers(worker, decided, eventLog));
+  const hasMemberWork = isOutdated || (await reconcileMembers(context, decided, eventLog));
   // This step comes last, because a node that has just died delays it by some seconds.
-  const stopsPending = mayActAsMaster && (await stopOldMasters(worker, reachable, false, eventLog));
+  const hasPendingStops = mayActAsMaster && (await stopOldMasters(context, reachable, false, eventLog));
   // Pacemaker accepts a node some seconds after Corosync does. The check for changes does not notice this, so the
   // next monitor must check again.
-  const isJoining = cluster.states.some((one) => one.state === 'member' && !isFullMember(one));
+  const isJoining = cluster.states.some(
+    (nodeState) => nodeState.state === 'member' && !isFullMember(nodeState),
+  );
   const isIpMissing = observed.isMasterIpMissing === true;
-  return isIpMissing || isJoining || stopsPending || membersPending || hasOfflineWork || blocked || isBlocked;
+  return (
+    isIpMissing ||
+    isJoining ||
+    hasPendingStops ||
+    hasMemberWork ||
+    hasOfflineWork ||
+    isReplaced ||
+    mayDecisionsChange
+  );
 }
 
 /** Observes what costs little. luxid and failed nodes are asked later, and only if a decision needs their answers. */
@@ -231,7 +243,7 @@ export async function removeExpiredOverrides(
 ): Promise<void> {
   if (overrides.kind === 'unknown') return;
   const nowMs = env.clock.now();
-  const settled = new Set(decisions.flatMap((one) => (isDone(one) ? [one.node] : [])));
+  const settled = new Set(decisions.flatMap((decision) => (isDone(decision) ? [decision.node] : [])));
   const expired = [
     ...overrides.pauses
       .filter(({ untilMs }) => untilMs !== undefined && untilMs + KEEP_PAUSE_MS < nowMs)

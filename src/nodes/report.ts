@@ -1,3 +1,5 @@
+// Finds and reports problems of nodes: blocked or failed offline jobs, pauses, and faults of this node.
+
 import { askPeers, readKnownOfflineSerial } from '../cluster/peers.ts';
 import { activePauses, type Overrides, pauseText } from '../cluster/rules/overrides.ts';
 import { requiredEvidence } from '../cluster/rules/settings.ts';
@@ -26,22 +28,22 @@ const FENCING_GRACE_MS = 60_000;
 
 /**
  * Reports and logs nodes that have a problem but are not marked offline. Returns the nodes that are reported because
- * they still answer. `slotsUnknown`: luxid did not list the offline nodes, so the free slots are unknown. Then a node
- * that already waits for a slot is skipped.
+ * they still answer. `areSlotsUnknown`: luxid did not list the offline nodes, so the free slots are unknown. Then a
+ * node that already waits for a slot is skipped.
  */
 export function reportBlockedNodes(
   decisions: readonly OfflineDecision[],
   { names, evidence }: Pick<ClusterSnapshot, 'names' | 'evidence'>,
   eventLog: EventLog,
   nowMs: number,
-  slotsUnknown = false,
+  areSlotsUnknown = false,
 ): readonly string[] {
   const answering: string[] = [];
   for (const decision of decisions) {
     if (decision.kind !== 'blocked') continue;
     const { rule, node, text } = decision;
     const chain = evidence.get(node);
-    if (slotsUnknown && waitsForSlot(rule) && isWaitingForSlot(eventLog, node)) continue;
+    if (areSlotsUnknown && waitsForSlot(rule) && isWaitingForSlot(eventLog, node)) continue;
     eventLog.addOnce({
       event: 'blocked',
       node,
@@ -70,7 +72,12 @@ export function reportFailedOfflines(
   eventLog: EventLog,
 ): void {
   for (const { node, job, text, filter, againMs } of failed) {
-    if (!decisions.some((one) => one.node === node && one.kind === 'nothing' && one.rule === 'job-pending'))
+    if (
+      !decisions.some(
+        (decision) =>
+          decision.node === node && decision.kind === 'nothing' && decision.rule === 'job-pending',
+      )
+    )
       continue;
     if (filter !== undefined) {
       const rejected = describeFilter(job, node, filter);
@@ -147,11 +154,11 @@ export function reportPauses(overrides: Overrides, nowMs: number, eventLog: Even
     return;
   }
   const active = activePauses(overrides.pauses, nowMs);
-  const ours = active.filter(({ id }) => id !== UPSTREAM_PAUSE_FILE);
-  if (ours.length > 0)
+  const ownPauses = active.filter(({ id }) => id !== UPSTREAM_PAUSE_FILE);
+  if (ownPauses.length > 0)
     eventLog.report(
       'GNH320',
-      `Paused (${pauseText(ours)}); nothing new is done to any node. To end it: gnt-ha resume --all`,
+      `Paused (${pauseText(ownPauses)}); nothing new is done to any node. To end it: gnt-ha resume --all`,
     );
   for (const { who } of active.filter(({ id }) => id === UPSTREAM_PAUSE_FILE))
     eventLog.report(
@@ -174,11 +181,11 @@ export async function checkOwnOffline(
   const { role: answer } = await askPeers(env, parameters.dataDir, ssconf, [{ ask: 'role', nodes, of: me }]);
   if (answer.kind === 'known' && answer.role === 'offline') rememberOffline(env, answer.serial);
   else if (answer.kind === 'known') forgetOffline(env);
-  const offline =
+  const isOffline =
     answer.kind === 'known'
       ? answer.role === 'offline'
       : ssconf.offlineNodes.includes(me) || readKnownOfflineSerial(env, parameters.dataDir) !== undefined;
-  if (!offline) return [];
+  if (!isOffline) return [];
   return [
     {
       code: 'GNH206',
@@ -240,8 +247,8 @@ export async function checkNextMaster(
   view: ClusterSnapshot,
 ): Promise<readonly Reason[]> {
   const state = view.states.find(({ node }) => node === ssconf.masterNode)?.state;
-  const quorum = view.answer.kind === 'ok' && view.answer.state.quorum;
-  if (!quorum || (state !== 'fenced' && state !== 'left')) return [];
+  const hasQuorum = view.answer.kind === 'ok' && view.answer.state.quorum;
+  if (!hasQuorum || (state !== 'fenced' && state !== 'left')) return [];
   const successors = successorsOf(ssconf, view, await queryPlacement(env, PLACEMENT_TIMEOUT_MS));
   if (successors === undefined || successors.able.length > 0) return [];
   if (successors.unable.some(({ kind }) => kind === 'failed')) return [];

@@ -1,3 +1,5 @@
+// The types of repairs: the facts, the plan that follows from them, and the options of a pass.
+
 import type { Failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { ConfiguredInstance, InstanceJob } from '../ganeti/instances.ts';

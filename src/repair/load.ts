@@ -1,3 +1,5 @@
+// Loads the facts for a repair plan from luxid, Pacemaker and the other nodes.
+
 import { observeForCommand } from '../cluster/observe.ts';
 import { askNetwork, askOnlineCandidates } from '../cluster/peers.ts';
 import type { ObservedNodeState, StateRule } from '../cluster/rules/node-state.ts';
@@ -63,11 +65,11 @@ interface Preconditions {
   /** Key: Ganeti's name of the node. Empty without Pacemaker. */
   readonly states: ReadonlyMap<string, ObservedNodeState>;
   /** Pacemaker fences lost nodes, and only confirmed fencing proves that a node is down. */
-  readonly fencing: boolean;
+  readonly needsFencingProof: boolean;
   /** Why no new repair may start. Undefined if it may. */
   readonly stopped: string | undefined;
   /** Not even tags may be written, because another part of the cluster may have the real master. */
-  readonly frozen: boolean;
+  readonly isFrozen: boolean;
 }
 
 /** The state of all repairs, and what a pass would do now. */
@@ -87,10 +89,10 @@ export async function checkPreconditions(
   ssconf: Ssconf,
   { env, dataDir, evidence, unattended }: RepairRequest,
 ): Promise<Preconditions> {
-  const pacemaker = isInPacemaker(env);
+  const hasPacemaker = isInPacemaker(env);
   const [view, overrides] = await Promise.all([
-    pacemaker ? observeForCommand(env, ssconf.nodeList) : undefined,
-    pacemaker
+    hasPacemaker ? observeForCommand(env, ssconf.nodeList) : undefined,
+    hasPacemaker
       ? readOverrides(env, dataDir)
       : ({ kind: 'known', pauses: readUpstreamPause(env, dataDir), releases: [] } as const),
   ]);
@@ -100,25 +102,25 @@ export async function checkPreconditions(
   const peers = await askOnlineCandidates(env, dataDir, ssconf, new Set(living));
   // A self-proclaimed master also stops the repairs, because it may be in the middle of a failover. Instances that
   // move now would not be where its configuration has them.
-  const [other] = checkPeerAgreement({
+  const [newerPeer] = checkPeerAgreement({
     me: ssconf.masterNode,
     ssconfMaster: ssconf.masterNode,
     ...peers,
   }).newer;
-  const frozen =
-    other === undefined
+  const freezeReason =
+    newerPeer === undefined
       ? findFreezeReason(view)
-      : `${other.peer} names ${other.master} as master, with a newer configuration than this node's`;
+      : `${newerPeer.peer} names ${newerPeer.master} as master, with a newer configuration than this node's`;
   return {
     states,
-    fencing:
+    needsFencingProof:
       view?.answer.kind === 'ok' &&
       view.answer.state.stonithEnabled &&
       requiredEvidence(evidence, ssconf.clusterTags) === 'fenced',
     stopped:
-      frozen ??
+      freezeReason ??
       (isMaintained ? 'the cluster is in maintenance mode' : pauseReason(overrides, env.clock.now())),
-    frozen: frozen !== undefined,
+    isFrozen: freezeReason !== undefined,
   };
 }
 
@@ -140,11 +142,11 @@ export function readRepairId(source: string | undefined): string | undefined {
   return source?.startsWith(JOB_SOURCE_PREFIX) === true ? source.slice(JOB_SOURCE_PREFIX.length) : undefined;
 }
 
-/** `full` returns the complete name of an instance. An administrator may have typed a short one. */
-export function toRepairJob(job: InstanceJob, full: (name: string) => string): RepairJob {
+/** `fullNameOf` returns the complete name of an instance. An administrator may have typed a short one. */
+export function toRepairJob(job: InstanceJob, fullNameOf: (name: string) => string): RepairJob {
   const { source, instances, opcodes, others: _, failedAtTags: __, ...rest } = job;
   const step = opcodes.flatMap((id) => STEP_BY_OPCODE[id] ?? [])[0];
-  return { ...rest, repair: readRepairId(source), instances: instances.map(full), step };
+  return { ...rest, repair: readRepairId(source), instances: instances.map(fullNameOf), step };
 }
 
 const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
@@ -167,7 +169,7 @@ interface LivenessEvidence {
   /** The node state by Pacemaker. */
   readonly state: ObservedNodeState | undefined;
   /** Same as in `Preconditions`. */
-  readonly fencing: boolean;
+  readonly needsFencingProof: boolean;
   /** The node's own answer on the network. Undefined if it was not asked. */
   readonly answer: NetworkAnswer | undefined;
 }
@@ -213,7 +215,7 @@ function isMemberMissing(state: ObservedNodeState | undefined): boolean {
 
 function findLiveness(
   { offline }: ConfiguredNode,
-  { state, fencing, answer }: LivenessEvidence,
+  { state, needsFencingProof, answer }: LivenessEvidence,
 ): { readonly life: Liveness; readonly because: string } {
   const stateText = state?.reasons[0]?.text ?? 'Pacemaker reports nothing about it';
   const nodeState = state?.state;
@@ -230,7 +232,7 @@ function findLiveness(
   if (answer.answers !== false) return { life: 'running', because: answer.what };
   // The administrator who marked this node offline may be wrong. An isolated node still runs its instances and can
   // rejoin at any time.
-  if (fencing && state !== undefined && isUnproven(state))
+  if (needsFencingProof && state !== undefined && isUnproven(state))
     return { life: 'not-asked', because: `${stateText}; ${CONFIRM}` };
   return { life: 'no-reply', because: answer.what };
 }
@@ -242,7 +244,7 @@ export interface Loaded {
   /** Nodes, groups or the cluster whose tags an unfinished job will change. Named as by `taggedKey`. */
   readonly tagging: ReadonlySet<string>;
   /** Nothing may be submitted. `facts.stopped` contains the reason. */
-  readonly frozen: boolean;
+  readonly isFrozen: boolean;
   /** One sentence for each instance that luxid described incompletely. */
   readonly unreadable: readonly string[];
 }
@@ -261,14 +263,14 @@ export async function loadFacts(
   call: LuxiCall,
   { env, dataDir, tagJobs = [], offlining = new Map(), unattended }: RepairRequest,
   ssconf: Ssconf,
-  around: Promise<Preconditions>,
+  pendingPreconditions: Promise<Preconditions>,
   queueDrained: boolean,
 ): Promise<Loaded> {
   const running = await queryUnfinishedInstanceJobs(call);
   const askedMs = env.clock.now();
   const cluster = await queryConfiguredCluster(call);
-  const preconditions = await around;
-  const { states, stopped, frozen } = preconditions;
+  const preconditions = await pendingPreconditions;
+  const { states, stopped, isFrozen } = preconditions;
   const [jobs, nodes] = await Promise.all([
     loadJobs(call, env, cluster.instances, running, askedMs, tagJobs),
     loadNodes(env, dataDir, ssconf, cluster, preconditions, await onlyUnfinished(call, offlining)),
@@ -295,7 +297,7 @@ export async function loadFacts(
     facts,
     living: living.map(({ name }) => name),
     tagging: new Set(running.flatMap(({ others }) => others)),
-    frozen: frozen || queueDrained,
+    isFrozen: isFrozen || queueDrained,
     unreadable: cluster.unreadable,
   };
 }
@@ -310,7 +312,7 @@ async function onlyUnfinished(
 }
 
 function toRepairInstance({ template, secondaries, ...instance }: ConfiguredInstance): RepairInstance {
-  const known = TEMPLATES.find((one) => one === template);
+  const known = TEMPLATES.find((knownTemplate) => knownTemplate === template);
   return { ...instance, template: known ?? 'unknown', secondary: secondaries[0] };
 }
 
@@ -342,9 +344,9 @@ async function loadJobs(
   for (const job of running) found.set(job.id, job);
   const names = instances.map(({ name }) => name);
   const listed = new Set(names);
-  const full = (name: string): string => (listed.has(name) ? name : (resolveName(name, names) ?? name));
+  const fullNameOf = (name: string): string => (listed.has(name) ? name : (resolveName(name, names) ?? name));
   return [
-    ...[...found.values()].map((job) => toRepairJob(job, full)),
+    ...[...found.values()].map((job) => toRepairJob(job, fullNameOf)),
     ...named.gone.filter((id) => !tagJobs.includes(id)).map(createGoneJob),
   ];
 }
@@ -373,7 +375,7 @@ async function loadNodes(
   dataDir: string,
   ssconf: Ssconf,
   { nodes: configured, instances }: ConfiguredCluster,
-  { states, fencing }: Preconditions,
+  { states, needsFencingProof }: Preconditions,
   offlining: ReadonlyMap<string, number>,
 ): Promise<ReadonlyMap<string, RepairNode>> {
   // Nodes with an unfinished offline job are planned as offline, so that their repairs can be submitted at once.
@@ -393,7 +395,7 @@ async function loadNodes(
   return new Map(
     nodes.map((node) => {
       const { name, offlineBy } = node;
-      const evidence = { state: states.get(name), fencing, answer: answers.get(name) };
+      const evidence = { state: states.get(name), needsFencingProof, answer: answers.get(name) };
       return [name, { ...toRepairNode(node, evidence), offlineBy }];
     }),
   );

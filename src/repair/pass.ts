@@ -1,3 +1,5 @@
+// One repair pass: loads the facts, makes the plan, submits its jobs, and writes the event log.
+
 import type { Env } from '../env/env.ts';
 import { REPAIR_LOCK } from '../env/paths.ts';
 import { queryFailedInstanceJobs } from '../ganeti/instances.ts';
@@ -27,7 +29,7 @@ export interface Refusal {
   readonly code: ReasonCode;
   readonly text: string;
   /** The command line was wrong. */
-  readonly usage?: true;
+  readonly isUsageError?: true;
 }
 
 function refusal(code: ReasonCode, text: string): Refusal {
@@ -91,19 +93,21 @@ async function observeWith(
       'GNH410',
       `luxid names ${masterNode} as master, but ssconf names ${ssconf.masterNode}. Nothing was done. Run: gnt-cluster redist-conf`,
     );
-  const around = checkPreconditions(ssconf, request);
+  const preconditions = checkPreconditions(ssconf, request);
   // If luxid fails first, nothing awaits this promise. Its rejection must not end the process.
-  around.catch(() => {});
-  const loaded = await loadFacts(call, request, ssconf, around, queueDrained);
-  const { living, tagging, frozen, unreadable } = loaded;
+  preconditions.catch(() => {});
+  const loaded = await loadFacts(call, request, ssconf, preconditions, queueDrained);
+  const { living, tagging, isFrozen, unreadable } = loaded;
   let { facts } = loaded;
   const selected = select?.(facts.instances.map(({ name }) => name));
-  if (selected?.kind === 'failed') return { ...refusal('GNH412', selected.message), usage: true };
+  if (selected?.kind === 'failed') return { ...refusal('GNH412', selected.message), isUsageError: true };
   const chosen = selected && new Set(selected.names);
   if (chosen !== undefined) {
     // Instances with running jobs of ganeti-ha count towards the limits.
-    const ours = facts.jobs.filter(({ status, repair }) => status === 'unfinished' && repair !== undefined);
-    const busy = new Set(ours.flatMap((job) => job.instances));
+    const ownJobs = facts.jobs.filter(
+      ({ status, repair }) => status === 'unfinished' && repair !== undefined,
+    );
+    const busy = new Set(ownJobs.flatMap((job) => job.instances));
     facts = { ...facts, instances: facts.instances.filter(({ name }) => chosen.has(name) || busy.has(name)) };
   }
   const newId = (): string => env.host.uuid();
@@ -118,14 +122,14 @@ async function observeWith(
     facts,
     plan: chosen === undefined ? plan : onlySelected(plan, chosen),
     tagging,
-    frozen,
+    isFrozen,
     living,
     isComplete: unreadable.length === 0,
   };
 }
 
-function formatUnreadable(what: string): string {
-  return `luxid sent incomplete data about ${what}; it is not repaired. See: gnt-instance info`;
+function formatUnreadable(subject: string): string {
+  return `luxid sent incomplete data about ${subject}; it is not repaired. See: gnt-instance info`;
 }
 
 function refuseWithoutLuxid({ kind }: LuxiFailure, message: string, { masterNode }: Ssconf): Refusal {
@@ -158,15 +162,17 @@ export function logPass(
   canceled: readonly LogEvent[] = [],
 ): void {
   const made = new Map(
-    attempts.flatMap((one) => ('job' in one || !one.known ? [[one.on.name, one] as const] : [])),
+    attempts.flatMap((attempt) =>
+      'job' in attempt || !attempt.known ? [[attempt.on.name, attempt] as const] : [],
+    ),
   );
   const changed = plan.instances.flatMap((line) => {
     const attempt = made.get(line.instance);
     return attempt === undefined ? [] : [{ ...line, uncertainty: describeDoubt(attempt) }];
   });
   const blocked = blockedEvents(plan);
-  const since = env.clock.now() - LOG_AGAIN_MS;
-  const past = blocked.length === 0 ? [] : readEntriesSince(env, since);
+  const sinceMs = env.clock.now() - LOG_AGAIN_MS;
+  const past = blocked.length === 0 ? [] : readEntriesSince(env, sinceMs);
   const events = [
     ...canceled,
     ...startedEvents(changed),
@@ -267,8 +273,14 @@ const LOCK_WAIT_MS = 15_000;
  * next pass finds the submitted jobs. Two passes at the same time would start the same repair twice, so it takes a
  * lock.
  */
-export async function repairPass(request: RepairRequest): Promise<RepairPassReport | Refusal> {
-  const report = await withLock(request.env, REPAIR_LOCK, LOCK_WAIT_MS, () => passUnderLock(request), true);
+export async function runRepairPass(request: RepairRequest): Promise<RepairPassReport | Refusal> {
+  const report = await withLock(
+    request.env,
+    REPAIR_LOCK,
+    LOCK_WAIT_MS,
+    () => runLockedRepairPass(request),
+    true,
+  );
   return (
     report ??
     refusal(
@@ -278,20 +290,20 @@ export async function repairPass(request: RepairRequest): Promise<RepairPassRepo
   );
 }
 
-function passUnderLock(request: RepairRequest): Promise<RepairPassReport | Refusal> {
+function runLockedRepairPass(request: RepairRequest): Promise<RepairPassReport | Refusal> {
   const { env, trigger, reason, delaySeconds = 0, select } = request;
   return withPlan(request, async (call, snapshot) => {
-    const { facts, plan, frozen } = snapshot;
-    const canceled = frozen ? [] : await cancelObsoleteJobs(call, env, facts);
+    const { facts, plan, isFrozen } = snapshot;
+    const canceled = isFrozen ? [] : await cancelObsoleteJobs(call, env, facts);
     // An administrator who names an instance wants a new attempt now, even if its tags could not be written before.
     const failing =
-      frozen || select !== undefined ? new Map<string, string>() : await loadTagFailures(call, env, plan);
-    const attempts = frozen ? [] : await submitPlan(call, snapshot, { reason, delaySeconds, failing });
+      isFrozen || select !== undefined ? new Map<string, string>() : await loadTagFailures(call, env, plan);
+    const attempts = isFrozen ? [] : await submitPlan(call, snapshot, { reason, delaySeconds, failing });
     logPass(env, trigger, plan, attempts, canceled);
     return {
       ...snapshot,
-      submitted: attempts.filter((one) => 'job' in one),
-      failures: attempts.filter((one) => 'text' in one),
+      submitted: attempts.filter((attempt) => 'job' in attempt),
+      failures: attempts.filter((attempt) => 'text' in attempt),
     };
   });
 }

@@ -1,9 +1,11 @@
+// A round of `gnt-ha repair` or harep: repeats repair passes, and waits for jobs between them.
+
 import { isUnfinished, type JobWait, waitForJobs } from '../ganeti/job-wait.ts';
 import { type JobOutcome, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import type { NotSubmitted, PolicySource, RepairJob, RepairRequest, Submitted } from './facts.ts';
 import { CONFIG_RELOAD_MS } from './load.ts';
-import { type Refusal, type RepairPassReport, repairPass } from './pass.ts';
+import { type Refusal, type RepairPassReport, runRepairPass } from './pass.ts';
 
 /** Receives the events of a round, for `gnt-ha repair --watch`. */
 export interface RoundWatcher {
@@ -33,36 +35,36 @@ class RoundProgress {
   readonly ended: EndedRepair[] = [];
   readonly #known = new Map<number, RepairJob['status']>();
   readonly #now: () => number;
-  readonly #follow: RoundWatcher | undefined;
+  readonly #watcher: RoundWatcher | undefined;
 
-  constructor(now: () => number, follow: RoundWatcher | undefined) {
+  constructor(now: () => number, watcher: RoundWatcher | undefined) {
     this.#now = now;
-    this.#follow = follow;
+    this.#watcher = watcher;
   }
 
   /** Returns whether anything has changed since the previous pass. */
   add({ facts, plan, submitted, failures }: RepairPassReport): boolean {
     const atMs = this.#now();
-    let changed = submitted.length > 0;
+    let hasChanged = submitted.length > 0;
     for (const job of facts.jobs) {
       if (job.repair === undefined || job.tagsOnly || this.#known.get(job.id) === job.status) continue;
       this.#known.set(job.id, job.status);
-      changed = true;
-      this.#follow?.onProgress({ kind: 'job', atMs, job });
+      hasChanged = true;
+      this.#watcher?.onProgress({ kind: 'job', atMs, job });
     }
-    for (const what of submitted) {
-      this.submitted.push(what);
-      this.#follow?.onProgress({ kind: 'submitted', atMs, what });
+    for (const submission of submitted) {
+      this.submitted.push(submission);
+      this.#watcher?.onProgress({ kind: 'submitted', atMs, what: submission });
     }
-    for (const what of failures) this.#fail(what);
+    for (const failure of failures) this.#fail(failure);
     const tagged = new Set(submitted.flatMap(({ what, on }) => (what === 'tags' ? [on.name] : [])));
     for (const { instance, ended, because } of plan.instances) {
       if (ended === undefined || !tagged.has(instance)) continue;
       const end = { instance, outcome: ended, because };
       this.ended.push(end);
-      this.#follow?.onProgress({ kind: 'ended', atMs, ...end });
+      this.#watcher?.onProgress({ kind: 'ended', atMs, ...end });
     }
-    return changed;
+    return hasChanged;
   }
 
   /** A failed tag job leaves no trace on the instance, so its failure is kept here. */
@@ -72,12 +74,12 @@ class RoundProgress {
   }
 
   hasFailed(on: PolicySource): boolean {
-    return this.failures.some((one) => one.on.object === on.object && one.on.name === on.name);
+    return this.failures.some((failure) => failure.on.object === on.object && failure.on.name === on.name);
   }
 
-  #fail(what: NotSubmitted): void {
-    this.failures.push(what);
-    this.#follow?.onProgress({ kind: 'not-submitted', atMs: this.#now(), what });
+  #fail(failure: NotSubmitted): void {
+    this.failures.push(failure);
+    this.#watcher?.onProgress({ kind: 'not-submitted', atMs: this.#now(), what: failure });
   }
 }
 
@@ -116,21 +118,21 @@ const MAX_IDLE_MS = 600_000;
 const RETRY_POLL_MS = 10_000;
 
 /**
- * Runs passes until nothing more can be done at once. With `follow`, it continues until no job runs and no retry is
+ * Runs passes until nothing more can be done at once. With `watcher`, it continues until no job runs and no retry is
  * open. No lock is held between two passes, so it may be interrupted at any time.
  */
-export async function repairRound(
+export async function runRepairRound(
   request: RepairRequest,
-  follow?: RoundWatcher,
+  watcher?: RoundWatcher,
 ): Promise<RoundReport | Refusal> {
-  const first = await repairPass(request);
+  const first = await runRepairPass(request);
   if (first.kind === 'refused') return first;
   const { clock } = request.env;
-  const progress = new RoundProgress(() => clock.now(), follow);
-  let movedAt = clock.monotonic();
-  let stopped = false;
-  follow?.stopped.then(() => {
-    stopped = true;
+  const progress = new RoundProgress(() => clock.now(), watcher);
+  let changedMs = clock.monotonic();
+  let isStopped = false;
+  watcher?.stopped.then(() => {
+    isStopped = true;
   });
   let pass = first;
   const report = (left: boolean): RoundReport => {
@@ -138,16 +140,16 @@ export async function repairRound(
     return { ...pass, submitted, failures, ended, left };
   };
   for (;;) {
-    if (progress.add(pass)) movedAt = clock.monotonic();
-    const idle = clock.monotonic() - movedAt;
+    if (progress.add(pass)) changedMs = clock.monotonic();
+    const idleMs = clock.monotonic() - changedMs;
     const next =
-      follow === undefined
+      watcher === undefined
         ? await awaitTagJobs(request, pass, progress)
-        : await awaitChange(request, pass, follow, idle);
+        : await awaitChange(request, pass, watcher, idleMs);
     if (next === 'over') return report(false);
-    if (next === 'left' || stopped) return report(true);
+    if (next === 'left' || isStopped) return report(true);
     const tagJobs = pass.submitted.flatMap(({ what, job }) => (what === 'tags' ? [job] : []));
-    const later = await repairPass({ ...request, tagJobs });
+    const later = await runRepairPass({ ...request, tagJobs });
     if (later.kind === 'refused') return report(true);
     pass = later;
   }
@@ -169,7 +171,7 @@ async function awaitTagJobs(
   const tags = submitted.filter(({ what, on }) => what === 'tags' && !busy.has(on.name));
   const ids = tags.map(({ job }) => job);
   const outcomes = await pollJobs(request, ids, TAG_JOBS_WAIT);
-  for (const one of tags) progress.addOutcome(one, outcomes.get(one.job));
+  for (const tagJob of tags) progress.addOutcome(tagJob, outcomes.get(tagJob.job));
   if (ids.length > 0) await request.env.clock.sleep(CONFIG_RELOAD_MS);
   return ids.some((id) => isUnfinished(outcomes.get(id))) ? 'left' : 'pass';
 }
@@ -181,16 +183,16 @@ async function awaitChange(
   { stopped }: RoundWatcher,
   idleMs: number,
 ): Promise<Next> {
-  const ours = facts.jobs.filter(({ status, repair }) => status === 'unfinished' && repair !== undefined);
-  const ids = [...new Set([...submitted.map(({ job }) => job), ...ours.map(({ id }) => id)])];
+  const ownJobs = facts.jobs.filter(({ status, repair }) => status === 'unfinished' && repair !== undefined);
+  const ids = [...new Set([...submitted.map(({ job }) => job), ...ownJobs.map(({ id }) => id)])];
   if (ids.length > 0) {
     await pollJobs(request, ids, { ...WATCH_WAIT, stopped });
     return 'pass';
   }
-  const waits = plan.instances.some(
+  const isWaiting = plan.instances.some(
     ({ action }) => action.kind === 'wait' && (action.wait === 'retry-later' || action.wait === 'other-job'),
   );
-  if (!waits) return 'over';
+  if (!isWaiting) return 'over';
   if (idleMs >= MAX_IDLE_MS) return 'left';
   await Promise.race([request.env.clock.sleep(RETRY_POLL_MS), stopped]);
   return 'pass';

@@ -1,3 +1,5 @@
+// Turns a repair plan into Ganeti jobs and submits them. Cancels waiting jobs that are obsolete.
+
 import type { Env } from '../env/env.ts';
 import { timeOfDay } from '../env/format.ts';
 import type { InstanceJob } from '../ganeti/instances.ts';
@@ -164,7 +166,7 @@ const NO_REPAIR = 'tags';
 function buildTagOpcodes({ on, set, remove }: TagJob, because: string, nowMs: number): readonly Opcode[] {
   const id = [...set, ...remove].map(findRepairId).find((found) => found !== undefined);
   const why: JobReason = { source: formatJobSource(id ?? NO_REPAIR), text: because, nowMs };
-  const object = tagged(on);
+  const object = toTagTarget(on);
   return [
     ...(set.length > 0 ? [setTags(object, set, why)] : []),
     ...(remove.length > 0 ? [removeTags(object, remove, why)] : []),
@@ -173,12 +175,12 @@ function buildTagOpcodes({ on, set, remove }: TagJob, because: string, nowMs: nu
 
 /** Names an object in the same form as `instances` and `others` of `InstanceJob`. */
 function taggedKey(on: PolicySource): string {
-  const target = tagged(on);
+  const target = toTagTarget(on);
   if (target.kind === 'cluster') return target.kind;
   return target.kind === 'instance' ? target.name : `${target.kind} ${target.name}`;
 }
 
-function tagged({ object, name }: PolicySource): TagTarget {
+function toTagTarget({ object, name }: PolicySource): TagTarget {
   if (object === 'cluster') return { kind: object };
   return { kind: object === 'group' ? 'nodegroup' : object, name };
 }
@@ -236,10 +238,10 @@ function opcodesOf(
   why: JobReason,
 ): readonly Opcode[] {
   const { name, adminState, template } = instance;
-  const shared = STORAGE[template] === 'shared';
+  const isShared = STORAGE[template] === 'shared';
   const otherNode: Destination =
     target === undefined ? { kind: 'allocated', by: iallocator } : { kind: 'node', name: target };
-  const to: Destination = shared ? otherNode : { kind: 'secondary' };
+  const to: Destination = isShared ? otherNode : { kind: 'secondary' };
   switch (step) {
     case 'replace-secondary':
       return [replaceSecondary(name, iallocator, why)];
@@ -426,11 +428,11 @@ export function findTagFailures(jobs: readonly InstanceJob[], nowMs: number): Re
     .filter((job) => job.failedAtTags && readRepairId(job.source) !== undefined)
     .flatMap((job) => [...job.instances, ...job.others].map((key) => ({ key, job })));
   const waiting = new Map<string, string>();
-  for (const [key, those] of Map.groupBy(failed, (one) => one.key)) {
-    if (those.length < 2) continue;
-    const last = those.map(({ job }) => job).reduce((one, other) => (other.id > one.id ? other : one));
+  for (const [key, failures] of Map.groupBy(failed, (entry) => entry.key)) {
+    if (failures.length < 2) continue;
+    const last = failures.map(({ job }) => job).reduce((newest, job) => (job.id > newest.id ? job : newest));
     const { id, error = 'no reason is given', endedMs = nowMs } = last;
-    const waitMs = Math.min(MAX_TAG_RETRY_MS, TAG_RETRY_MS * TAG_RETRY_FACTOR ** (those.length - 2));
+    const waitMs = Math.min(MAX_TAG_RETRY_MS, TAG_RETRY_MS * TAG_RETRY_FACTOR ** (failures.length - 2));
     if (Math.abs(nowMs - endedMs) >= waitMs) continue;
     const next = timeOfDay(endedMs + waitMs);
     waiting.set(key, `job ${id} could not write its tags: ${error}; next attempt at ${next}`);

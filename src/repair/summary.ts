@@ -1,3 +1,5 @@
+// Sums up a repair pass for the monitor and the daemon: counts, problems, and the next pass.
+
 import type { ReasonCode } from '../ocf/reasons.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { RepairCounts, RepairState } from '../state/repair-state.ts';
@@ -6,7 +8,7 @@ import type { Refusal, RepairPassReport } from './pass.ts';
 import { isRepairRequested, selectReason } from './texts.ts';
 
 function countProblems({ instances }: RepairPlan): RepairCounts {
-  const count = (state: string): number => instances.filter((one) => one.state === state).length;
+  const count = (state: string): number => instances.filter((line) => line.state === state).length;
   return {
     pending: count('pending') + count('needs-repair-allowed'),
     failed: count('failed'),
@@ -104,19 +106,19 @@ export function summarizePass(
   atMs: number,
   faults: FaultSummary = { incidents: last.incidents, reasons: [] },
 ): RepairState {
-  const refused = pass.kind === 'refused';
-  const { open, counts, reasons } = refused
+  const isRefused = pass.kind === 'refused';
+  const { open, counts, reasons } = isRefused
     ? { ...last, open: true, reasons: last.reasons.filter(({ code }) => !NO_ANSWER_CODES.includes(code)) }
     : resultsOf(pass);
-  const problem = refused ? reasonForRefusal(pass) : findUnconfirmedJob(pass.failures);
-  const sinceMs = new Map(last.reasons.map((one) => [one.code, one.sinceMs]));
-  const all = [...(problem === undefined ? [] : [problem]), ...reasons, ...faults.reasons];
+  const problem = isRefused ? reasonForRefusal(pass) : findUnconfirmedJob(pass.failures);
+  const sinceMs = new Map(last.reasons.map((reason) => [reason.code, reason.sinceMs]));
+  const problems = [...(problem === undefined ? [] : [problem]), ...reasons, ...faults.reasons];
   return {
     atMs,
     counts,
     incidents: faults.incidents,
     open: open || faults.incidents.some(({ status }) => status === 'pending'),
-    reasons: all.map(({ code, text }) => ({ code, text, sinceMs: sinceMs.get(code) ?? atMs })),
+    reasons: problems.map(({ code, text }) => ({ code, text, sinceMs: sinceMs.get(code) ?? atMs })),
   };
 }
 
@@ -125,9 +127,9 @@ function resultsOf({
   submitted,
   failures,
 }: RepairPassReport): Pick<RepairState, 'open' | 'counts'> & { readonly reasons: readonly Reason[] } {
-  const waits = plan.instances.some(isWaitShort);
+  const hasShortWait = plan.instances.some(isWaitShort);
   return {
-    open: waits || submitted.length > 0 || failures.length > 0,
+    open: hasShortWait || submitted.length > 0 || failures.length > 0,
     counts: countProblems(plan),
     reasons: collectReasons(plan, failures),
   };

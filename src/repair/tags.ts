@@ -1,3 +1,5 @@
+// Reads and formats the tags for repairs: policies, records of repairs, priorities and limits.
+
 import { type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
 import {
   type PendingRepair,
@@ -120,10 +122,10 @@ export function readTag(tag: string): RepairTag | undefined {
 }
 
 function readSuspend(tag: string, fields: readonly string[]): RepairTag {
-  const [until = '', ...more] = fields;
-  if (more.length === 0 && until === '') return { kind: 'suspend', untilMs: undefined, tag };
-  if (more.length === 0 && SECONDS.test(until)) {
-    return { kind: 'suspend', untilMs: Number(until) * 1_000, tag };
+  const [endText = '', ...more] = fields;
+  if (more.length === 0 && endText === '') return { kind: 'suspend', untilMs: undefined, tag };
+  if (more.length === 0 && SECONDS.test(endText)) {
+    return { kind: 'suspend', untilMs: Number(endText) * 1_000, tag };
   }
   const because = 'the text after suspend is not a time in seconds since 1970';
   return { kind: 'unreadable-suspend', tag, because };
@@ -191,15 +193,15 @@ function appendJobs(start: string, jobs: readonly number[]): string {
  * fails in between, or two processes write at once, both tags remain. Together they list all jobs.
  */
 function mergeCopies(copies: readonly PendingRepair[]): PendingRepair[] {
-  return [...Map.groupBy(copies, ({ id }) => id).values()].map((ofOne) => ofOne.reduce(mergeTwo));
+  return [...Map.groupBy(copies, ({ id }) => id).values()].map((sameId) => sameId.reduce(mergeTwo));
 }
 
-function mergeTwo(one: PendingRepair, other: PendingRepair): PendingRepair {
-  const since = Math.min(one.since, other.since);
-  const jobs = [...new Set([...one.jobs, ...other.jobs])].sort((first, second) => first - second);
+function mergeTwo(left: PendingRepair, right: PendingRepair): PendingRepair {
+  const since = Math.min(left.since, right.since);
+  const jobs = [...new Set([...left.jobs, ...right.jobs])].sort((first, second) => first - second);
   // If one of the tags is complete, it stays as it is.
-  const complete = [one, other].find((copy) => copy.since === since && copy.jobs.length === jobs.length);
-  const { type, id } = one;
+  const complete = [left, right].find((copy) => copy.since === since && copy.jobs.length === jobs.length);
+  const { type, id } = left;
   return complete ?? { type, id, since, jobs, tag: formatPending({ type, id, since, jobs }) };
 }
 
@@ -208,9 +210,9 @@ function findContradictions(
   copies: readonly PendingRepair[],
 ): { readonly tag: string; readonly because: string }[] {
   return [...Map.groupBy(copies, ({ id }) => id).values()].flatMap(([first, ...others]) => {
-    const other = others.find(({ type }) => type !== first?.type);
-    if (first === undefined || other === undefined) return [];
-    return [{ tag: other.tag, because: `${first.tag} has the same id and another type` }];
+    const differing = others.find(({ type }) => type !== first?.type);
+    if (first === undefined || differing === undefined) return [];
+    return [{ tag: differing.tag, because: `${first.tag} has the same id and another type` }];
   });
 }
 
@@ -250,7 +252,7 @@ export interface RepairTagState {
   /** IDs of the repairs after which the instance must run. */
   readonly starts: ReadonlySet<string>;
   /** Whether the instance has any repair tag. */
-  readonly any: boolean;
+  readonly hasRepairTags: boolean;
 }
 
 /** Reads the repair state from the tags of one instance. */
@@ -268,7 +270,7 @@ export function readRepairTagState(tags: readonly string[]): RepairTagState {
     else if (read?.kind === 'result') results.push(read.result);
     else if (read?.kind === 'unclear' && read.about === 'record') unclear.push(read);
   }
-  const any = unclear.length + copies.length + results.length + startTags.length > 0;
+  const hasRepairTags = unclear.length + copies.length + results.length + startTags.length > 0;
   const ended = new Set(results.map(({ id }) => id));
   const open = copies.filter(({ id }) => !ended.has(id));
   unclear.push(...findContradictions(open));
@@ -282,17 +284,17 @@ export function readRepairTagState(tags: readonly string[]): RepairTagState {
     finished: results.filter(({ outcome }) => outcome !== 'failure').map(({ tag }) => tag),
     tidy: unclear.length > 0 ? undefined : planTagCleanup(copies, open, startTags),
     starts: new Set(startTags.map(({ id }) => id)),
-    any,
+    hasRepairTags,
   };
 }
 
 /** Repairs of the same time are ordered by ID, so that every pass starts with the same one. */
-function oldestFirst(one: PendingRepair, other: PendingRepair): number {
-  return one.since - other.since || (one.id < other.id ? -1 : 1);
+function oldestFirst(left: PendingRepair, right: PendingRepair): number {
+  return left.since - right.since || (left.id < right.id ? -1 : 1);
 }
 
-function newestFirst(one: Result, other: Result): number {
-  return other.at - one.at || (one.tag < other.tag ? -1 : 1);
+function newestFirst(left: Result, right: Result): number {
+  return right.at - left.at || (left.tag < right.tag ? -1 : 1);
 }
 
 /** Counts the repairs that run at the same time, including those that this pass starts. */

@@ -1,3 +1,5 @@
+// The texts that describe repairs to an administrator.
+
 import { STEP_TEXTS } from '../state/event-texts.ts';
 import type { BlockReason, HealthState, InstancePlan, WaitReason } from './facts.ts';
 

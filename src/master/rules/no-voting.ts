@@ -1,3 +1,5 @@
+// When luxid and wconfd need to start without Ganeti's vote, and when they may.
+
 import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
 import {
   canWinVote,
@@ -32,11 +34,11 @@ export type NoVotingProposal =
 export function decideNoVoting(view: ClusterSnapshot, ssconf: Ssconf, me: string): NoVotingProposal {
   const members = view.states.filter(({ state }) => state === 'member').map(({ node }) => node);
   const voters = filterVoters([me, ...members], ssconf, me);
-  const all = ssconf.nodeList.length;
-  if (canWinVote(all, voters.size)) return { kind: 'not-needed' };
+  const nodeCount = ssconf.nodeList.length;
+  if (canWinVote(nodeCount, voters.size)) return { kind: 'not-needed' };
   const offlineMembers = members.filter((node) => !voters.has(node));
-  const beside = offlineMembers.length === 0 ? '' : ` (${offlineMembers.join(', ')} offline in Ganeti)`;
-  const counted = `${voters.size} of ${all} nodes are up${beside}, too few for Ganeti's vote`;
+  const offlineText = offlineMembers.length === 0 ? '' : ` (${offlineMembers.join(', ')} offline in Ganeti)`;
+  const counted = `${voters.size} of ${nodeCount} nodes are up${offlineText}, too few for Ganeti's vote`;
   if (!hasQuorum(view)) {
     return refuse(`${counted}, and there is no quorum; luxid and wconfd do not start. Bring nodes back.`);
   }
@@ -74,11 +76,11 @@ function filterVoters(nodes: readonly string[], { offlineNodes }: Ssconf, me: st
 export function countReachableVoters(view: ClusterSnapshot, ssconf: Ssconf, me: string): number {
   const online = view.answer.kind === 'ok' ? view.answer.state.nodes.filter((node) => node.online) : [];
   const names = new Set(online.map(({ name }) => name));
-  const there = ssconf.nodeList.filter((node) => {
+  const reachable = ssconf.nodeList.filter((node) => {
     const name = pacemakerNameOf(view.names, node);
     return node === me || (name !== undefined && names.has(name));
   });
-  return filterVoters(there, ssconf, me).size;
+  return filterVoters(reachable, ssconf, me).size;
 }
 
 /** Nodes that have no vote, but may still run Ganeti's master daemons. */
@@ -130,7 +132,7 @@ export function checkExcludedVoters(proposal: NoVotingProposal, poll: Poll, { me
   const reports = excludedVoters(proposal).map(
     (peer): VoterReport => ({
       peer,
-      report: poll.peerAnswers.find((one) => one.peer === peer)?.report ?? {
+      report: poll.peerAnswers.find((answer) => answer.peer === peer)?.report ?? {
         kind: 'no-reply',
         reason: 'not asked',
       },
@@ -162,24 +164,24 @@ export function findObjection(
   }
   for (const peerReport of peerReports) {
     const isOfflineMember = offlineMembers.includes(peerReport.peer);
-    const what = isOfflineMember
-      ? checkOfflineMember(peerReport, me, living)
-      : checkNonMember(peerReport, inService);
+    const objection = isOfflineMember
+      ? findOfflineMemberObjection(peerReport, me, living)
+      : findNonMemberObjection(peerReport, inService);
     const remedy = inService.includes(peerReport.peer)
       ? `Start Pacemaker on ${peerReport.peer}.`
       : BRING_NEWEST;
-    if (what !== undefined) return { code: 'GNH105', what, remedy };
+    if (objection !== undefined) return { code: 'GNH105', what: objection, remedy };
   }
   const offlineReports = peerReports.filter(({ peer }) => !inService.includes(peer));
-  const what = findPossibleWinner(offlineReports, nodeList.length, me);
-  return what === undefined ? undefined : { code: 'GNH105', what, remedy: BRING_NEWEST };
+  const rivalText = findPossibleWinner(offlineReports, nodeList.length, me);
+  return rivalText === undefined ? undefined : { code: 'GNH105', what: rivalText, remedy: BRING_NEWEST };
 }
 
 /**
  * An offline member must show that it is not the master. Either its configuration is not newer than here, or its
  * noded names this node or a dead node.
  */
-function checkOfflineMember(
+function findOfflineMemberObjection(
   { peer, report, noded }: VoterReport,
   me: string,
   living: ReadonlySet<string>,
@@ -187,8 +189,8 @@ function checkOfflineMember(
   if (report.kind === 'answered') return undefined;
   if (noded.kind !== 'names') return `${peer} does not report which node is master`;
   const { master } = noded;
-  const works = master === peer || living.has(master);
-  return master !== me && works
+  const isMasterUp = master === peer || living.has(master);
+  return master !== me && isMasterUp
     ? `${peer} names ${master} as master, but does not report its serial`
     : undefined;
 }
@@ -198,7 +200,7 @@ function checkOfflineMember(
  * them as master, not even with an older configuration. This node may have a newer one only because it changed it
  * while isolated. The refusal of an offline node proves nothing: it knows only its old files.
  */
-function checkNonMember(peerReport: VoterReport, inService: readonly string[]): string | undefined {
+function findNonMemberObjection(peerReport: VoterReport, inService: readonly string[]): string | undefined {
   const { peer, report, noded } = peerReport;
   const isInService = inService.includes(peer);
   const hasAnswered = report.kind === 'answered';
@@ -223,16 +225,16 @@ function masterNamedIn({ report, noded }: VoterReport): string | undefined {
  */
 function findPossibleWinner(
   peerReports: readonly VoterReport[],
-  all: number,
+  nodeCount: number,
   me: string,
 ): string | undefined {
-  for (const other of new Set(peerReports.map(masterNamedIn))) {
-    if (other === undefined || other === me) continue;
+  for (const rival of new Set(peerReports.map(masterNamedIn))) {
+    if (rival === undefined || rival === me) continue;
     const voters = peerReports
-      .filter((peerReport) => masterNamedIn(peerReport) === other && peerReport.peer !== other)
+      .filter((peerReport) => masterNamedIn(peerReport) === rival && peerReport.peer !== rival)
       .map(({ peer }) => peer);
-    if (canWinVote(all, voters.length + 1))
-      return `${other} would win Ganeti's vote when it boots: ${masterReportText({ by: voters, master: other })} as master`;
+    if (canWinVote(nodeCount, voters.length + 1))
+      return `${rival} would win Ganeti's vote when it boots: ${masterReportText({ by: voters, master: rival })} as master`;
   }
   return undefined;
 }

@@ -141,7 +141,7 @@ export function stopAction(parts: StopAction['parts'], because: string): StopAct
 /** The facts behind the promotion score. */
 export interface Candidacy {
   /** False for a regular, drained or offline node. */
-  readonly candidate: boolean;
+  readonly isCandidate: boolean;
   /** ssconf still names this node as master, so no other node has taken the role since. */
   readonly wasMaster: boolean;
   /** Configuration serial of this node. Undefined if it is unknown. */
@@ -149,5 +149,5 @@ export interface Candidacy {
   /** Highest serial of the other candidates. Undefined if none of them answered. */
   readonly newestOther: number | undefined;
   /** noded works on this node. Ganeti's failover needs it. */
-  readonly healthy: boolean;
+  readonly isHealthy: boolean;
 }

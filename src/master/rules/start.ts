@@ -129,9 +129,9 @@ export function decideRestart(snapshot: RoleSnapshot, self: Self): StartSteps | 
 }
 
 function planRestart({ essentialParts, optional }: MissingParts, vote: NoVoting): StartSteps {
-  const all = [...essentialParts, ...optional];
-  if (all.length === 0) return { actions: skipVote(vote) };
-  const warning = `this node is master, but parts are missing: ${all.join('; ')}`;
+  const missingParts = [...essentialParts, ...optional];
+  if (missingParts.length === 0) return { actions: skipVote(vote) };
+  const warning = `this node is master, but parts are missing: ${missingParts.join('; ')}`;
   if (vote.kind === 'refused') return { actions: [], refusal: vote.reason, warning };
   const noVoting = vote.kind === 'needed' && essentialParts.length > 0;
   return { actions: [...skipVote(vote), { do: 'start-master-daemons', noVoting }], warning };

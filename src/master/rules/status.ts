@@ -1,3 +1,5 @@
+// Whether this node is really the master, by ssconf, luxid and the answers of other nodes.
+
 import {
   candidatesOf,
   checkPeerAgreement,
@@ -39,20 +41,24 @@ export function askAllNodes({ me, ssconf }: Self): Missing {
 }
 
 /** Like `decideMaster`, for a caller that has not read ssconf yet. */
-export function decideRole(snapshot: RoleSnapshot, thorough: boolean): Role | Missing {
+export function decideRole(snapshot: RoleSnapshot, isThorough: boolean): Role | Missing {
   const { identity } = snapshot;
   if (identity === undefined) return { missing: 'identity' };
   if (identity.kind !== 'known') return identity;
-  const status = decideMaster(snapshot, identity, thorough);
+  const status = decideMaster(snapshot, identity, isThorough);
   return isMissing(status) ? status : { ...identity, ...status };
 }
 
 /**
  * Decides whether this node is really the master. ssconf is not enough: after a failover in its absence, it still
  * names this node (Ganeti issue 1018). The other candidates decide, or else a working luxid, because it has won
- * Ganeti's vote. `thorough`: luxid alone is not enough, noded of all nodes is asked too.
+ * Ganeti's vote. `isThorough`: luxid alone is not enough, noded of all nodes is asked too.
  */
-export function decideMaster(snapshot: RoleSnapshot, self: Self, thorough: boolean): MasterStatus | Missing {
+export function decideMaster(
+  snapshot: RoleSnapshot,
+  self: Self,
+  isThorough: boolean,
+): MasterStatus | Missing {
   const { me, ssconf } = self;
   const { candidates, luxid, daemons, simulated } = snapshot;
   if (ssconf.masterNode !== me) return { kind: 'other' };
@@ -71,10 +77,10 @@ export function decideMaster(snapshot: RoleSnapshot, self: Self, thorough: boole
   if (luxid === undefined) return { missing: 'luxid' };
   const luxidWorks = luxid.masterNode === me;
   if (agreement.kind === 'contradicted') return checkContradiction(snapshot, self, agreement, luxidWorks);
-  if (luxidWorks) return thorough ? checkLuxid(snapshot, self, agreement) : CONFIRMED;
-  const here =
+  if (luxidWorks) return isThorough ? checkLuxid(snapshot, self, agreement) : CONFIRMED;
+  const luxidText =
     luxid.masterNode === undefined ? 'no luxid answers here' : `luxid here names ${luxid.masterNode}`;
-  return { kind: 'doubtful', message: `${describeUndecided(agreement)}, and ${here}` };
+  return { kind: 'doubtful', message: `${describeUndecided(agreement)}, and ${luxidText}` };
 }
 
 function describeUndecided({ unresponsive, confirming, contradicting }: PeerAgreement): string {

@@ -30,7 +30,7 @@ export function decideStop(snapshot: RoleSnapshot, before: RunState): readonly S
   const { owner, daemons, parameters } = snapshot;
   if (before !== 'started') {
     if (owner === undefined) return { missing: 'owner' };
-    if (owner.kind !== 'maybe-self' && !hadDaemons(snapshot)) return [];
+    if (owner.kind !== 'maybe-self' && !wereDaemonsSeen(snapshot)) return [];
     // They can come from a killed failover: its wconfd keeps running, and was started without a vote.
     if (owner.kind === 'another') return [stopAction('daemons', `ssconf names ${owner.master} as master`)];
   }
@@ -44,15 +44,20 @@ export function decideStop(snapshot: RoleSnapshot, before: RunState): readonly S
   ];
 }
 
-/** If the daemons end while the other nodes are asked, the master IP may still have to go. */
-function hadDaemons({ daemons, identity }: RoleSnapshot): boolean {
-  return daemons.length > 0 || identity !== undefined;
+/**
+ * Whether master daemons run here, or ran earlier in this stop. If they end while the other nodes are asked, the master
+ * IP may still have to go.
+ */
+function wereDaemonsSeen({ daemons, identity }: RoleSnapshot): boolean {
+  // `daemons` is read again for each decision, but `identity` stays. A stop asks for it only after it has seen daemons.
+  const wereSeenEarlier = identity !== undefined;
+  return daemons.length > 0 || wereSeenEarlier;
 }
 
 /** Returns why the daemons cannot wait for the failover on the next master, or undefined if they can. */
 function findReasonToStop(snapshot: RoleSnapshot): string | Missing | undefined {
   const { quorum, ownNoded, invalidPidFiles, parameters } = snapshot;
-  const hasDaemons = hadDaemons(snapshot);
+  const hasDaemons = wereDaemonsSeen(snapshot);
   const role = hasDaemons ? decideRole(snapshot, false) : undefined;
   if (isMissing(role)) return role;
   // The other nodes already have another master, so no further failover comes.
@@ -111,19 +116,19 @@ export interface PassRolePlan {
   readonly master: PassRole;
   readonly actions: readonly StopAction[];
   /** Parts of the master role may be left here, so the next monitor must check again. */
-  readonly recheck: boolean;
+  readonly needsRecheck: boolean;
 }
 
 /** Decides whether this node acts as master in a pass, and otherwise which leftover daemons are stopped. */
 export function decidePassRole(snapshot: RoleSnapshot, self: Self): PassRolePlan | Missing {
   const master = findPassRole(snapshot, self);
   if (isMissing(master)) return master;
-  if (master.kind === 'master') return { master, actions: [], recheck: false };
+  if (master.kind === 'master') return { master, actions: [], needsRecheck: false };
   const actions = findLeftovers(snapshot, self, master);
   if (isMissing(actions)) return actions;
   const hasLeftovers =
     snapshot.daemons.includes('ganeti-luxid') || actions.some(({ parts }) => parts === 'ip');
-  return { master, actions, recheck: hasLeftovers || master.kind !== 'other' };
+  return { master, actions, needsRecheck: hasLeftovers || master.kind !== 'other' };
 }
 
 function findPassRole(snapshot: RoleSnapshot, self: Self): PassRole | Missing {
@@ -150,11 +155,11 @@ function findPassRole(snapshot: RoleSnapshot, self: Self): PassRole | Missing {
 }
 
 function describeContradiction(stale: StaleMaster, me: string): string {
-  const what = `ssconf here names this node as master, but ${masterReportText(stale)}`;
-  const which = stale.hasOlderConfiguration ? me : 'the outdated master';
+  const contradiction = `ssconf here names this node as master, but ${masterReportText(stale)}`;
+  const outdatedMaster = stale.hasOlderConfiguration ? me : 'the outdated master';
   return stale.luxidWorks
-    ? `${what}, and luxid works here, too; it is stopped if most nodes name ${stale.master}. If both stay, run on ${which}: /usr/lib/ganeti/daemon-util stop-master`
-    : `${what}; this node does not act as master. Wait a minute; if the problem stays, run on ${stale.master}: gnt-cluster redist-conf`;
+    ? `${contradiction}, and luxid works here, too; it is stopped if most nodes name ${stale.master}. If both stay, run on ${outdatedMaster}: /usr/lib/ganeti/daemon-util stop-master`
+    : `${contradiction}; this node does not act as master. Wait a minute; if the problem stays, run on ${stale.master}: gnt-cluster redist-conf`;
 }
 
 /** A younger luxid is probably being stopped already, by the failover that moved the role. */

@@ -1,3 +1,5 @@
+// When a node that leaves the cluster is drained, and when it is undrained again.
+
 import {
   conditionSinceMs,
   findDeparture,
@@ -75,8 +77,8 @@ export function decideDrain(state: ObservedNodeState, snapshot: Snapshot): Drain
   }
   const { kind, text } = decision;
   if ((kind !== 'drain' && kind !== 'undrain') || !ganeti.queueDrained) return decision;
-  const blocked = `${text}, but ${state.node} is not ${kind}ed yet: the job queue accepts no new jobs`;
-  return makeDecision(state, 'blocked', 'queue-drained', blocked);
+  const blockedText = `${text}, but ${state.node} is not ${kind}ed yet: the job queue accepts no new jobs`;
+  return makeDecision(state, 'blocked', 'queue-drained', blockedText);
 }
 
 function makeDecision(
@@ -167,9 +169,9 @@ function undrain(node: GanetiNode, state: ObservedNodeState, snapshot: Snapshot)
 function hasLasted(
   node: string,
   condition: NodeCondition,
-  ms: number,
+  durationMs: number,
   { conditions, nowMs }: Snapshot,
 ): boolean {
-  const since = conditionSinceMs(conditions, node, condition);
-  return since !== undefined && nowMs - since >= ms;
+  const sinceMs = conditionSinceMs(conditions, node, condition);
+  return sinceMs !== undefined && nowMs - sinceMs >= durationMs;
 }

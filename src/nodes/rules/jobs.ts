@@ -1,3 +1,5 @@
+// What the event log and luxid show about jobs for nodes: pending, failed, overdue or unacknowledged.
+
 import type { GanetiFacts, Snapshot } from '../../cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { GanetiLock, JobFilter } from '../../ganeti/queries.ts';
@@ -9,7 +11,7 @@ export interface PendingJob {
   readonly what: JobPurpose;
   readonly node: string;
   /** Milliseconds since the epoch. */
-  readonly since: number;
+  readonly sinceMs: number;
 }
 
 const PURPOSES = {
@@ -24,21 +26,21 @@ export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[]
   for (const entry of entries) {
     switch (entry.event) {
       case 'offline-submitted':
-        pending.set(entry.job, { job: entry.job, what: 'offline', node: entry.node, since: entry.at });
+        pending.set(entry.job, { job: entry.job, what: 'offline', node: entry.node, sinceMs: entry.at });
         break;
       case 'power-submitted':
-        pending.set(entry.job, { job: entry.job, what: entry.power, node: entry.node, since: entry.at });
+        pending.set(entry.job, { job: entry.job, what: entry.power, node: entry.node, sinceMs: entry.at });
         break;
       case 'redist-submitted':
         pending.set(entry.job, {
           job: entry.job,
           what: 'redist',
           node: entry.nodes.join(','),
-          since: entry.at,
+          sinceMs: entry.at,
         });
         break;
       case 'master-ip-submitted':
-        pending.set(entry.job, { job: entry.job, what: 'master-ip', node: entry.node, since: entry.at });
+        pending.set(entry.job, { job: entry.job, what: 'master-ip', node: entry.node, sinceMs: entry.at });
         break;
       case 'drain-submitted':
       case 'undrain-submitted':
@@ -47,7 +49,7 @@ export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[]
           job: entry.job,
           what: PURPOSES[entry.event],
           node: entry.node,
-          since: entry.at,
+          sinceMs: entry.at,
         });
         break;
       case 'job-ended':
@@ -177,7 +179,7 @@ export interface OverdueJob {
    * When the job was submitted. For a job of another user: when this host decided to mark the node offline.
    * Milliseconds since the epoch.
    */
-  readonly since: number;
+  readonly sinceMs: number;
 }
 
 /** Returns the offline jobs that are not done after `OVERDUE_MS`, except for nodes that are members again. */
@@ -187,14 +189,14 @@ export function overdueJobs(
   members: ReadonlySet<string>,
   nowMs: number,
 ): readonly OverdueJob[] {
-  const submitted = new Map(pendingJobs(entries).map(({ job, since }) => [job, since]));
+  const submitted = new Map(pendingJobs(entries).map(({ job, sinceMs }) => [job, sinceMs]));
   return jobs.flatMap(({ id, status, offlines }) =>
     offlines.flatMap((node) => {
-      const decided = entries.findLast((entry) => entry.event === 'decided' && entry.node === node)?.at;
-      const since = submitted.get(id) ?? decided;
+      const decidedMs = entries.findLast((entry) => entry.event === 'decided' && entry.node === node)?.at;
+      const sinceMs = submitted.get(id) ?? decidedMs;
       // The distance to now is used: after the clock was set back, the job must still become overdue.
-      const overdue = since !== undefined && Math.abs(nowMs - since) > OVERDUE_MS;
-      return overdue && !members.has(node) ? [{ job: id, node, status, since }] : [];
+      const isOverdue = sinceMs !== undefined && Math.abs(nowMs - sinceMs) > OVERDUE_MS;
+      return isOverdue && !members.has(node) ? [{ job: id, node, status, sinceMs }] : [];
     }),
   );
 }
@@ -219,14 +221,17 @@ export function findBlockers(
  */
 const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 
-type Decided = Extract<LogEntry, { event: 'decided' }>;
+type DecidedEntry = Extract<LogEntry, { event: 'decided' }>;
 
 /**
  * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed before it
  * logged the job, or luxid did not answer in time. Decisions without evidence are left out: they wait for a job that
  * somebody else submitted.
  */
-export function findDecisionsWithoutJob(entries: readonly LogEntry[], nowMs: number): readonly Decided[] {
+export function findDecisionsWithoutJob(
+  entries: readonly LogEntry[],
+  nowMs: number,
+): readonly DecidedEntry[] {
   const last = new Map<string, LogEntry>();
   for (const entry of entries)
     if (

@@ -1,3 +1,5 @@
+// The offline limit: how many nodes may be marked offline, and the cooldown after a mass failure.
+
 import type { OfflineLimit } from '../../cluster/rules/settings.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../cluster/rules/settings.ts';
 import type { LogEntry, LogEvent } from '../../state/event-log.ts';
@@ -70,19 +72,20 @@ type Decision =
 
 /**
  * Returns the state after a pass with these decisions. A mass failure starts only if all slots were in use before the
- * pass (`full`). Until then the allowed nodes must still be marked, even if a job failed or luxid did not answer.
+ * pass (`isLimitReached`). Until then the allowed nodes must still be marked, even if a job failed or luxid did
+ * not answer.
  */
 export function nextMassFailure(
   before: MassFailure,
   decisions: readonly Decision[],
-  full: boolean,
+  isLimitReached: boolean,
   nowMs: number,
 ): MassFailure {
-  const blocked = (wanted: readonly string[]): boolean =>
-    decisions.some((one) => one.kind === 'blocked' && wanted.includes(one.rule));
+  const isAnyBlockedBy = (rules: readonly string[]): boolean =>
+    decisions.some((decision) => decision.kind === 'blocked' && rules.includes(decision.rule));
   // These nodes are blocked for another reason, so it is not known how many would be marked offline.
-  if (blocked(['pause', 'pause-unknown', 'no-quorum'])) return before;
-  if (blocked(['limit'])) return before.kind === 'on' || full ? { kind: 'on' } : before;
+  if (isAnyBlockedBy(['pause', 'pause-unknown', 'no-quorum'])) return before;
+  if (isAnyBlockedBy(['limit'])) return before.kind === 'on' || isLimitReached ? { kind: 'on' } : before;
   return before.kind === 'on' ? { kind: 'over', atMs: nowMs } : before;
 }
 
@@ -104,18 +107,18 @@ export function massFailureIn(entries: readonly LogEntry[]): MassFailure {
  */
 export function findMassFailureEvent(
   decisions: readonly Decision[],
-  full: boolean,
+  isLimitReached: boolean,
   nowMs: number,
   entries: readonly LogEntry[],
 ): LogEvent | undefined {
   const before = massFailureIn(entries);
-  const after = nextMassFailure(before, decisions, full, nowMs);
+  const after = nextMassFailure(before, decisions, isLimitReached, nowMs);
   if (after.kind === 'none') return undefined;
-  const at = lastMassFailureEntry(entries)?.at ?? nowMs;
-  if (after.kind === before.kind && (after.kind === 'over' || Math.abs(nowMs - at) < LOG_AGAIN_MS))
+  const loggedMs = lastMassFailureEntry(entries)?.at ?? nowMs;
+  if (after.kind === before.kind && (after.kind === 'over' || Math.abs(nowMs - loggedMs) < LOG_AGAIN_MS))
     return undefined;
-  const blocked = decisions.flatMap((one) =>
-    one.kind === 'blocked' && one.rule === 'limit' ? [one.node] : [],
+  const blocked = decisions.flatMap((decision) =>
+    decision.kind === 'blocked' && decision.rule === 'limit' ? [decision.node] : [],
   );
   return { event: 'mass-failure', state: after.kind, blocked };
 }

@@ -1,3 +1,5 @@
+// Which failed nodes are marked offline now, and which rule blocks the others.
+
 import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
 import {
   activePauses,
@@ -39,7 +41,7 @@ function hasEnoughCandidatesWithout(
   unfinished: readonly string[],
 ): boolean {
   if (!candidates.includes(node)) return true;
-  const others = candidatesAmong(unfinished, candidates).filter((other) => other !== node);
+  const others = candidatesAmong(unfinished, candidates).filter((candidate) => candidate !== node);
   return others.length === 0 || 2 * (candidates.length - others.length - 1) > candidates.length;
 }
 
@@ -55,31 +57,32 @@ type Wanted = Extract<OfflineDecision, { kind: 'offline' }>;
  * already have a slot.
  */
 function applyLimits(decisions: readonly OfflineDecision[], input: OfflineInput): readonly OfflineDecision[] {
-  const wanted = decisions.filter((one) => one.kind === 'offline');
-  const selected = new Map(selectWithinLimits(wanted, input).map((one) => [one.node, one]));
-  return decisions.map((one) => selected.get(one.node) ?? one);
+  const wanted = decisions.filter((decision) => decision.kind === 'offline');
+  const selected = new Map(selectWithinLimits(wanted, input).map((decision) => [decision.node, decision]));
+  return decisions.map((decision) => selected.get(decision.node) ?? decision);
 }
 
 function selectWithinLimits(wanted: readonly Wanted[], input: OfflineInput): readonly OfflineDecision[] {
   const forbidden = blockedByPause(input);
-  if (forbidden !== undefined) return wanted.map((one) => blockOffline(one, forbidden.rule, forbidden.text));
+  if (forbidden !== undefined)
+    return wanted.map((request) => blockOffline(request, forbidden.rule, forbidden.text));
   const exempt = nodesWithLiftedLimit(input.overrides, input.nowMs);
   const rank = ({ node }: Wanted): number => (exempt.has(node) ? 0 : input.retries.includes(node) ? 1 : 2);
   const taken = takenSlots(input);
   const slots = slotsOf(input);
   const unfinished = [...input.beingMarked];
   return wanted
-    .toSorted((a, b) => rank(a) - rank(b))
-    .map((one, index) => {
+    .toSorted((first, second) => rank(first) - rank(second))
+    .map((request, index) => {
       const decision =
-        rank(one) === 0
-          ? { ...one, text: `${one.text}; an administrator overrode the offline limit for it` }
+        rank(request) === 0
+          ? { ...request, text: `${request.text}; an administrator overrode the offline limit for it` }
           : taken.length + index >= slots
-            ? overLimit(one, slots, taken)
-            : (blockedByCooldown(one, rank(one) === 1, input) ??
-              blockedByCandidates(one, unfinished, input) ??
-              one);
-      if (decision.kind === 'offline') unfinished.push(one.node);
+            ? overLimit(request, slots, taken)
+            : (blockedByCooldown(request, rank(request) === 1, input) ??
+              blockedByCandidates(request, unfinished, input) ??
+              request);
+      if (decision.kind === 'offline') unfinished.push(request.node);
       return decision;
     });
 }
@@ -98,43 +101,43 @@ function blockedByPause({
   return pauses.length === 0 ? undefined : { rule: 'pause', text: `but paused: ${pauseText(pauses)}` };
 }
 
-function overLimit(one: Wanted, slots: number, taken: readonly string[]): OfflineDecision {
+function overLimit(request: Wanted, slots: number, taken: readonly string[]): OfflineDecision {
   const used = taken.length === 0 ? '' : ` (${taken.join(', ')})`;
   const minutes = OFFLINE_LIMIT_WINDOW_MS / 60_000;
   return blockOffline(
-    one,
+    request,
     'limit',
     `but no more than ${slots} may be marked offline within ${minutes} minutes${used}`,
   );
 }
 
 function blockedByCooldown(
-  one: Wanted,
-  again: boolean,
+  request: Wanted,
+  isRetry: boolean,
   { massFailure, cooldownMs, nowMs }: OfflineInput,
 ): OfflineDecision | undefined {
-  const until = again ? undefined : cooldownEnd(massFailure, cooldownMs, nowMs);
-  if (until === undefined) return undefined;
-  const end =
-    until === 'unknown'
+  const untilMs = isRetry ? undefined : cooldownEnd(massFailure, cooldownMs, nowMs);
+  if (untilMs === undefined) return undefined;
+  const endText =
+    untilMs === 'unknown'
       ? `until all failed nodes have a slot, and ${Math.round(cooldownMs / 1000)} s after that`
-      : `before ${timeOfDay(until)}`;
+      : `before ${timeOfDay(untilMs)}`;
   return blockOffline(
-    one,
+    request,
     'cooldown',
-    `but more nodes failed than the offline limit allows; no more are marked offline ${end}`,
+    `but more nodes failed than the offline limit allows; no more are marked offline ${endText}`,
   );
 }
 
 function blockedByCandidates(
-  one: Wanted,
+  request: Wanted,
   unfinished: readonly string[],
   { candidates }: OfflineInput,
 ): OfflineDecision | undefined {
-  if (hasEnoughCandidatesWithout(one.node, candidates, unfinished)) return undefined;
-  const others = candidatesAmong(unfinished, candidates).filter((node) => node !== one.node);
+  if (hasEnoughCandidatesWithout(request.node, candidates, unfinished)) return undefined;
+  const others = candidatesAmong(unfinished, candidates).filter((node) => node !== request.node);
   return blockOffline(
-    one,
+    request,
     'candidates',
     `but a majority of the ${candidates.length} master candidates must stay; it is marked offline after the job for ${others.join(', ')} has ended`,
   );

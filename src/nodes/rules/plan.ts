@@ -1,3 +1,5 @@
+// Makes the plan of a pass from a snapshot: one decision for each node, and the actions in order.
+
 import { isFullMember } from '../../cluster/rules/members.ts';
 import { applyNetworkAnswers, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
 import { type GanetiFacts, hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
@@ -63,8 +65,8 @@ export function decide(snapshot: Snapshot): Plan {
     kind: NodeDecision['kind'],
     asked: readonly { readonly node: string }[],
   ): readonly string[] =>
-    nodes.flatMap((one) =>
-      one.kind === kind && !asked.some(({ node }) => node === one.node) ? [one.node] : [],
+    nodes.flatMap((decision) =>
+      decision.kind === kind && !asked.some(({ node }) => node === decision.node) ? [decision.node] : [],
     );
   const { ssconf, peers = { peerAnswers: [], mySerial: undefined } } = snapshot;
   const master = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
@@ -175,8 +177,10 @@ function planTrafficBlock(
   ganeti: GanetiFacts,
 ): readonly PassAction[] {
   if (toMark(plan).length === 0 && nodesBeingMarked(ganeti).length === 0) return [];
-  const delaying = plan.offline.flatMap((one) =>
-    one.kind === 'offline' || (one.kind === 'blocked' && waitsForSlot(one.rule)) ? [one.node] : [],
+  const delaying = plan.offline.flatMap((decision) =>
+    decision.kind === 'offline' || (decision.kind === 'blocked' && waitsForSlot(decision.rule))
+      ? [decision.node]
+      : [],
   );
   const states = cluster.states.filter(({ node, state }) => state === 'fenced' && delaying.includes(node));
   return states.length === 0 ? [] : [{ do: 'block-traffic', states }];
@@ -188,11 +192,11 @@ function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFact
   const beingMarked = nodesBeingMarked(ganeti);
   const nodes = toMark(plan)
     .flatMap(({ node, text }) =>
-      ganeti.nodes.flatMap((one) => (one.name === node ? [{ ...one, node, text }] : [])),
+      ganeti.nodes.flatMap((entry) => (entry.name === node ? [{ ...entry, node, text }] : [])),
     )
     .filter(({ node, offline, role }) => !offline && role !== 'master' && !beingMarked.includes(node))
     // Master candidates last: Ganeti replaces each of them with an online node, which must not be a dead one.
-    .toSorted((one, other) => Number(one.masterCandidate) - Number(other.masterCandidate));
+    .toSorted((first, second) => Number(first.masterCandidate) - Number(second.masterCandidate));
   const actions = nodes.map(
     ({ node, text }): PassAction => ({
       do: 'mark-offline',
@@ -210,7 +214,7 @@ function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFact
 }
 
 function evidenceOf(node: string, { cluster, network }: Snapshot): readonly Evidence[] {
-  const answers = network.filter((one) => one.node === node);
+  const answers = network.filter((answer) => answer.node === node);
   return [
     ...(cluster.evidence.get(node) ?? []),
     ...answers.map(({ what, atMs }): Evidence => ({ source: 'network', what, atMs })),

@@ -1,3 +1,5 @@
+// When an offline node that has rejoined is set online again, and the objections against it.
+
 import { conditionSinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
 import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
 import { pauseReason } from '../../cluster/rules/overrides.ts';
@@ -71,15 +73,15 @@ export function decideReadmit(state: ObservedNodeState, snapshot: Snapshot): Rea
     );
   if (found !== undefined) return stays(found.rule, found.why);
   const { settings, conditions, nowMs } = snapshot;
-  const since = conditionSinceMs(conditions, node, 'healthy') ?? nowMs;
-  const untilMs = since + settings.readmitAfterMs;
+  const sinceMs = conditionSinceMs(conditions, node, 'healthy') ?? nowMs;
+  const untilMs = sinceMs + settings.readmitAfterMs;
   if (nowMs < untilMs) {
     const text = `${node} is back, but offline in Ganeti; it is set online at ${isoTime(untilMs)} if it stays healthy`;
     return { about: 'readmit', node, kind: 'wait', rule: 'delay', text, untilMs };
   }
   const [objection] = findReadmitObjections(node, snapshot);
   if (objection !== undefined) return stays('objection', `${objection.text}. ${objection.remedy}`);
-  const text = `${node} is set online: in Pacemaker it has been healthy since ${isoTime(since)}`;
+  const text = `${node} is set online: in Pacemaker it has been healthy since ${isoTime(sinceMs)}`;
   return { about: 'readmit', node, kind: 'readmit', rule: 'healthy-long-enough', text };
 }
 
@@ -111,8 +113,7 @@ function findNodeBlocker(
   if (offlinedSerial !== serial)
     return { rule: 'changed-since', why: 'it was changed in Ganeti since it was marked offline' };
   if (readmittedMs === undefined || nowMs - readmittedMs >= MIN_READMIT_INTERVAL_MS) return undefined;
-  const at = isoTime(readmittedMs);
-  return { rule: 'readmitted-before', why: `it was set online before, at ${at}` };
+  return { rule: 'readmitted-before', why: `it was set online before, at ${isoTime(readmittedMs)}` };
 }
 
 function unhealthy({ reasons }: ObservedNodeState): { readonly rule: ReadmitRule; readonly why: string } {
@@ -141,7 +142,7 @@ const MAX_CLOCK_SKEW_MS = 150_000;
 
 /** Returns all known reasons against setting the node online, the most serious first. */
 export function findReadmitObjections(node: string, snapshot: Snapshot): readonly ReadmitObjection[] {
-  const check = snapshot.checks.find((one) => one.node === node);
+  const check = snapshot.checks.find((nodeCheck) => nodeCheck.node === node);
   return [
     ...pacemakerObjections(node, snapshot),
     ...ganetiObjections(node, snapshot),
@@ -151,7 +152,7 @@ export function findReadmitObjections(node: string, snapshot: Snapshot): readonl
 
 function pacemakerObjections(node: string, { cluster }: Snapshot): readonly ReadmitObjection[] {
   const found: ReadmitObjection[] = [];
-  const state = cluster.states.find((one) => one.node === node);
+  const state = cluster.states.find((nodeState) => nodeState.node === node);
   const because = state?.reasons.map(({ text }) => text).join('; ') ?? 'nothing is known about it';
   if (state === undefined || !isFullMember(state))
     found.push({ text: `${node} is not a member of the cluster: ${because}`, remedy: 'See: crm_mon -1' });

@@ -1,3 +1,5 @@
+// The state machine for one instance: when its repair starts, waits, is tried again, or ends.
+
 import { isoTime } from '../../env/format.ts';
 import type {
   Diagnosis,
@@ -34,7 +36,7 @@ interface JobIndex {
 
 export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
   // By job ID, because Ganeti's answer may have any order.
-  const sorted = jobs.toSorted((one, other) => one.id - other.id);
+  const sorted = jobs.toSorted((left, right) => left.id - right.id);
   const unfinished = sorted.filter(({ status }) => status === 'unfinished');
   return {
     byId: new Map(sorted.map((job) => [job.id, job])),
@@ -100,9 +102,9 @@ function decideSkipped({ instance, policy, records }: InstanceCase): InstanceDec
     return doNothing('failed', because);
   }
   if (policy.kind === 'suspended') {
-    const until = policy.untilMs === undefined ? 'that tag is removed' : isoTime(policy.untilMs);
+    const endText = policy.untilMs === undefined ? 'that tag is removed' : isoTime(policy.untilMs);
     const on = describeSource(policy.from);
-    return doNothing('suspended', `repairs are suspended by ${policy.tag} on ${on}, until ${until}`);
+    return doNothing('suspended', `repairs are suspended by ${policy.tag} on ${on}, until ${endText}`);
   }
   const [unread] = records.unclear;
   const unclear =
@@ -136,9 +138,9 @@ export function findRepairJobs(
 ): RepairJobs {
   const { byId, byRepair } = jobs;
   // Somebody who sets `pending` tags by hand may use the same ID for several instances.
-  const ours = (byRepair.get(id) ?? []).filter(({ instances }) => instances.includes(instance.name));
+  const submitted = (byRepair.get(id) ?? []).filter(({ instances }) => instances.includes(instance.name));
   const named = listed.flatMap((number) => byId.get(number) ?? []);
-  const known = [...new Set([...ours, ...named])].sort((one, other) => one.id - other.id);
+  const known = [...new Set([...submitted, ...named])].sort((left, right) => left.id - right.id);
   const newest = Math.max(-1, ...listed);
   return {
     known,
@@ -149,12 +151,14 @@ export function findRepairJobs(
 }
 
 /** Finds a job that works on the instance, or whose outcome is not known. Nothing new starts before it has ended. */
-export function findRunningWork(its: InstanceCase): Wait | undefined {
-  const jobs = (its.jobs.unfinished.get(its.instance.name) ?? []).map(({ job }) => job);
+export function findRunningWork(instanceCase: InstanceCase): Wait | undefined {
+  const jobs = (instanceCase.jobs.unfinished.get(instanceCase.instance.name) ?? []).map(({ job }) => job);
   // Until such a job ends, the tags seen here are outdated.
   const writing = jobs.find(({ tagsOnly, repair }) => tagsOnly && repair !== undefined);
   if (writing !== undefined) return waitForJobs(`job ${writing.id} still has to write its tags`);
-  const [pending] = listPendingRepairs(its.records).flatMap((one) => findPendingJob(one, its) ?? []);
+  const [pending] = listPendingRepairs(instanceCase.records).flatMap(
+    (repair) => findPendingJob(repair, instanceCase) ?? [],
+  );
   const [job] = jobs;
   if (pending !== undefined || job === undefined) return pending;
   return job.repair === undefined
@@ -162,8 +166,8 @@ export function findRunningWork(its: InstanceCase): Wait | undefined {
     : waitForJobs(`job ${job.id} of its repair runs`);
 }
 
-function findPendingJob(pending: PendingRepair, its: InstanceCase): Wait | undefined {
-  const { known, unaccounted } = findRepairJobs(pending, its);
+function findPendingJob(pending: PendingRepair, instanceCase: InstanceCase): Wait | undefined {
+  const { known, unaccounted } = findRepairJobs(pending, instanceCase);
   const unfinished = known.filter(({ status }) => status === 'unfinished').map(({ id }) => id);
   if (unfinished.length > 0) return waitForJobs(`job ${unfinished.join(', ')} of its repair runs`);
   if (unaccounted.length === 0) return undefined;
@@ -176,23 +180,23 @@ function waitForJobs(because: string): Wait {
 
 /** Replaces `pending` tags by `result` tags in one job. It sets the new tags before it removes the old ones. */
 export function endRepairs(
-  its: InstanceCase,
+  instanceCase: InstanceCase,
   pendings: readonly PendingRepair[],
   outcome: RepairOutcome,
 ): TagChange {
-  const { instance, records, nowMs } = its;
-  const at = Math.floor(nowMs / 1_000);
+  const { instance, records, nowMs } = instanceCase;
+  const endedSeconds = Math.floor(nowMs / 1_000);
   const set = pendings.map((pending) => {
-    const jobs = [...pending.jobs, ...findRepairJobs(pending, its).unlisted];
-    return formatResult({ type: pending.type, id: pending.id, at, outcome, jobs });
+    const jobs = [...pending.jobs, ...findRepairJobs(pending, instanceCase).unlisted];
+    return formatResult({ type: pending.type, id: pending.id, at: endedSeconds, outcome, jobs });
   });
   const over = pendings.flatMap(({ tag, id }) => [tag, formatStartTag(id)]);
   return { set, remove: [...over, ...records.finished].filter((tag) => instance.tags.includes(tag)) };
 }
 
-function failRepair(its: InstanceCase, pending: PendingRepair, why: string): InstanceDecision {
+function failRepair(instanceCase: InstanceCase, pending: PendingRepair, why: string): InstanceDecision {
   const because = `the repair ${pending.id} failed: ${why}. No new repair starts until you remove its result tag`;
-  return changeTags('failed', endRepairs(its, [pending], 'failure'), because, 'failure');
+  return changeTags('failed', endRepairs(instanceCase, [pending], 'failure'), because, 'failure');
 }
 
 /** What the earlier jobs of a repair mean for its next step. */
@@ -259,23 +263,27 @@ function afterFailure(
   type: RepairType,
   nowMs: number,
 ): RetryDecision {
-  const what = describeOutcome(last);
-  const retryAfter = (ms: number, wait: Wait['wait']): RetryDecision =>
-    hasEndedWithin(last, ms, nowMs)
-      ? { kind: 'wait', wait, because: `${what}; the next attempt starts ${ms / 1_000} s after that` }
+  const outcomeText = describeOutcome(last);
+  const retryAfter = (delayMs: number, wait: Wait['wait']): RetryDecision =>
+    hasEndedWithin(last, delayMs, nowMs)
+      ? {
+          kind: 'wait',
+          wait,
+          because: `${outcomeText}; the next attempt starts ${delayMs / 1_000} s after that`,
+        }
       : { kind: 'go' };
   if (last.noResources) {
     const refusals = countTrailing(jobs, ({ noResources }) => noResources);
     const { soon, later } = RESOURCES_RETRY_MS;
     return retryAfter(refusals <= MAX_SOON_RETRIES ? soon : later, 'no-resources');
   }
-  if (mayHaveEmptyDisks(last, type)) return giveUp(`${what}, and its disks may be empty`);
+  if (mayHaveEmptyDisks(last, type)) return giveUp(`${outcomeText}, and its disks may be empty`);
   // A lack of free resources does not show whether the step itself works.
   const tried = jobs.filter(({ noResources }) => !noResources);
   const failures = countTrailing(tried, ({ status }) => status !== 'success');
-  const delay = RETRY_AFTER_MS[failures - 1];
-  if (delay === undefined) return giveUp(`${what}, after ${failures - 1} other failures`);
-  return retryAfter(delay, 'retry-later');
+  const retryMs = RETRY_AFTER_MS[failures - 1];
+  if (retryMs === undefined) return giveUp(`${outcomeText}, after ${failures - 1} other failures`);
+  return retryAfter(retryMs, 'retry-later');
 }
 
 /** If it is not known what a job did, assume the worst that its repair allows. */
@@ -295,13 +303,13 @@ function describeOutcome({ id, status, error, noResources }: RepairJob): string 
 }
 
 /** Also true if the job ended slightly in the future. The clock was set, or another node's clock is ahead. */
-function hasEndedWithin({ endedMs }: RepairJob, ms: number, nowMs: number): boolean {
-  return endedMs !== undefined && Math.abs(nowMs - endedMs) < ms;
+function hasEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs: number): boolean {
+  return endedMs !== undefined && Math.abs(nowMs - endedMs) < durationMs;
 }
 
 export function countTrailing(jobs: readonly RepairJob[], matches: (job: RepairJob) => boolean): number {
-  const other = jobs.findLastIndex((job) => !matches(job));
-  return jobs.length - 1 - other;
+  const lastMismatch = jobs.findLastIndex((job) => !matches(job));
+  return jobs.length - 1 - lastMismatch;
 }
 
 function giveUp(because: string): RetryDecision {
@@ -309,39 +317,39 @@ function giveUp(because: string): RetryDecision {
 }
 
 /** The instance is healthy and no job works on it. Its pending repairs are over, no matter who repaired it. */
-export function decideHealthy(its: InstanceCase): InstanceDecision {
-  const { diagnosis, records } = its;
+export function decideHealthy(instanceCase: InstanceCase): InstanceDecision {
+  const { diagnosis, records } = instanceCase;
   const pendings = listPendingRepairs(records);
   if (pendings.length === 0) return doNothing('healthy', diagnosis.because);
   for (const pending of pendings) {
-    const doubt = findDoubt(pending, its);
-    if (doubt !== undefined) return failRepair(its, pending, doubt);
+    const doubt = findDoubt(pending, instanceCase);
+    if (doubt !== undefined) return failRepair(instanceCase, pending, doubt);
   }
   const because = `${diagnosis.because}; ${pendings.length === 1 ? 'its repair is' : 'its repairs are'} done`;
-  return changeTags('healthy', endRepairs(its, pendings, 'success'), because, 'success');
+  return changeTags('healthy', endRepairs(instanceCase, pendings, 'success'), because, 'success');
 }
 
 /**
  * Returns why the instance may not be healthy although its nodes are online. An unfinished reinstallation leaves
  * empty disks.
  */
-function findDoubt(pending: PendingRepair, its: InstanceCase): string | undefined {
-  const { instance, records } = its;
-  const { known } = findRepairJobs(pending, its);
+function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string | undefined {
+  const { instance, records } = instanceCase;
+  const { known } = findRepairJobs(pending, instanceCase);
   const last = known.at(-1);
   if (last !== undefined && mayHaveEmptyDisks(last, pending.type))
     return `${describeOutcome(last)}, and its disks may be empty`;
   // Without a reinstallation, the instance is down because the administrator stopped it.
-  const tried = known.some((job) => mayReinstall(job, pending.type));
-  const isStopped = tried && instance.adminState !== 'up' && records.starts.has(pending.id);
+  const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
+  const isStopped = wasReinstallTried && instance.adminState !== 'up' && records.starts.has(pending.id);
   return isStopped ? 'it was up before its reinstallation, but it is down now' : undefined;
 }
 
 /** Decides about an instance that is not healthy and has no pending repair. */
-function decideNewRepair(its: InstanceCase, newId: () => string): InstanceDecision {
-  const { diagnosis, instance, policy, records, nowMs, stopped } = its;
+function decideNewRepair(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
+  const { diagnosis, instance, policy, records, nowMs, stopped } = instanceCase;
   const allowed = policy.kind === 'allowed' ? policy.type : undefined;
-  if (diagnosis.kind !== 'broken') return doNothing(deriveHealthState(its), diagnosis.because);
+  if (diagnosis.kind !== 'broken') return doNothing(deriveHealthState(instanceCase), diagnosis.because);
   const { step, type, because } = diagnosis;
   if (allowed === undefined) {
     const why = `that needs the tag ganeti:watcher:autorepair:${type} on the instance, its group or the cluster`;
@@ -351,8 +359,8 @@ function decideNewRepair(its: InstanceCase, newId: () => string): InstanceDecisi
     const why = `${because}; that needs the policy ${type}, but its policy is ${allowed}`;
     if (records.enoperm.some((result) => result.type === type))
       return doNothing('needs-repair-disallowed', why);
-    const at = Math.floor(nowMs / 1_000);
-    const result = formatResult({ type, id: newId(), at, outcome: 'enoperm', jobs: [] });
+    const endedSeconds = Math.floor(nowMs / 1_000);
+    const result = formatResult({ type, id: newId(), at: endedSeconds, outcome: 'enoperm', jobs: [] });
     return changeTags('needs-repair-disallowed', { set: [result], remove: records.finished }, why, 'enoperm');
   }
   if (stopped !== undefined) return waitUntilAllowed('needs-repair-allowed', because, stopped);
@@ -372,30 +380,31 @@ function waitUntilAllowed(state: HealthState, because: string, stopped: string):
 }
 
 /** Decides about an instance that is not healthy and has a pending repair, but no running job. */
-function decidePendingRepair(its: InstanceCase, pending: PendingRepair): InstanceDecision {
-  const { diagnosis, instance, records, nowMs, stopped, reinstallDelayMs = 0 } = its;
+function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair): InstanceDecision {
+  const { diagnosis, instance, records, nowMs, stopped, reinstallDelayMs = 0 } = instanceCase;
   if (diagnosis.kind !== 'broken') return doNothing('pending', diagnosis.because);
-  const { known } = findRepairJobs(pending, its);
+  const { known } = findRepairJobs(pending, instanceCase);
   const next = decideRetry(known, pending.type, diagnosis.step, nowMs);
-  if (next.kind === 'failure') return failRepair(its, pending, next.because);
+  if (next.kind === 'failure') return failRepair(instanceCase, pending, next.because);
   if (!permits(pending.type, stepType(diagnosis))) {
     const why = `that needs ${stepType(diagnosis)}, but the repair ${pending.id} only allows ${pending.type}`;
-    const state = deriveHealthState({ ...its, records: { ...records, active: records.later[0] } });
-    const change = endRepairs(its, [pending], 'enoperm');
+    const state = deriveHealthState({ ...instanceCase, records: { ...records, active: records.later[0] } });
+    const change = endRepairs(instanceCase, [pending], 'enoperm');
     return changeTags(state, change, `${diagnosis.because}; ${why}`, 'enoperm');
   }
   if (next.kind === 'wait') return waitFor('pending', next);
   const { step, because } = diagnosis;
   if (step === 'reinstall' && known.length === 0 && nowMs - pending.since * 1_000 < reinstallDelayMs) {
-    const until = `it starts ${reinstallDelayMs / 1_000} s after the repair began, because the node may come back with the data`;
-    return waitFor('pending', { wait: 'retry-later', because: `${because}; ${until}` });
+    const delayText = `it starts ${reinstallDelayMs / 1_000} s after the repair began, because the node may come back with the data`;
+    return waitFor('pending', { wait: 'retry-later', because: `${because}; ${delayText}` });
   }
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
-  const marked = records.starts.has(pending.id);
-  const up = instance.adminState === 'up';
-  const tried = known.some((job) => mayReinstall(job, pending.type));
-  if (step === 'reinstall' && up !== marked && (up || !tried)) return saveAdminState(pending, up, because);
-  const action = { kind: 'repair', step, pending, start: up || marked, target: undefined } as const;
+  const hasStartTag = records.starts.has(pending.id);
+  const isUp = instance.adminState === 'up';
+  const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
+  if (step === 'reinstall' && isUp !== hasStartTag && (isUp || !wasReinstallTried))
+    return saveAdminState(pending, isUp, because);
+  const action = { kind: 'repair', step, pending, start: isUp || hasStartTag, target: undefined } as const;
   return { state: 'pending', action, because, ended: undefined };
 }
 
@@ -403,30 +412,30 @@ function decidePendingRepair(its: InstanceCase, pending: PendingRepair): Instanc
  * Saves in a tag whether the instance is up. A reinstallation stops it first. After that, the admin state no longer
  * shows what the administrator wants.
  */
-function saveAdminState({ id }: PendingRepair, up: boolean, because: string): InstanceDecision {
+function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): InstanceDecision {
   const mark = [formatStartTag(id)];
-  const change = up ? { set: mark, remove: [] } : { set: [], remove: mark };
-  const what = up ? 'up' : 'down';
-  return changeTags('pending', change, `${because}; first its tags record that it is ${what} now`);
+  const change = isUp ? { set: mark, remove: [] } : { set: [], remove: mark };
+  const adminState = isUp ? 'up' : 'down';
+  return changeTags('pending', change, `${because}; first its tags record that it is ${adminState} now`);
 }
 
 /**
  * The state machine: decides what this pass does with one instance. The plan checks free resources and limits later.
  */
-export function decideInstance(its: InstanceCase, newId: () => string): InstanceDecision {
-  const settled = decideSkipped(its);
+export function decideInstance(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
+  const settled = decideSkipped(instanceCase);
   if (settled !== undefined) return settled;
-  const busy = findRunningWork(its);
-  const bookkeeping = busy === undefined ? correctTags(its) : undefined;
+  const busy = findRunningWork(instanceCase);
+  const bookkeeping = busy === undefined ? correctTags(instanceCase) : undefined;
   if (bookkeeping !== undefined) return bookkeeping;
-  const { active } = its.records;
+  const { active } = instanceCase.records;
   if (busy !== undefined && active !== undefined) return waitFor('pending', busy);
   const wanted =
-    its.diagnosis.kind === 'healthy'
-      ? decideHealthy(its)
+    instanceCase.diagnosis.kind === 'healthy'
+      ? decideHealthy(instanceCase)
       : active === undefined
-        ? decideNewRepair(its, newId)
-        : decidePendingRepair(its, active);
+        ? decideNewRepair(instanceCase, newId)
+        : decidePendingRepair(instanceCase, active);
   if (busy === undefined || wanted.action.kind === 'none') return wanted;
   return waitFor(wanted.state, busy);
 }
@@ -435,13 +444,13 @@ export function decideInstance(its: InstanceCase, newId: () => string): Instance
  * Cleans up outdated tags. Adds ended jobs of the oldest pending repair to its tag. A job cannot do that itself,
  * because the tag is written before its ID is known.
  */
-function correctTags(its: InstanceCase): InstanceDecision | undefined {
-  const { active, tidy } = its.records;
+function correctTags(instanceCase: InstanceCase): InstanceDecision | undefined {
+  const { active, tidy } = instanceCase.records;
   if (tidy !== undefined)
-    return changeTags(deriveHealthState(its), tidy, 'first its outdated tags are cleaned up');
+    return changeTags(deriveHealthState(instanceCase), tidy, 'first its outdated tags are cleaned up');
   // For a healthy instance, the `result` tag lists the jobs anyway.
-  if (active === undefined || its.diagnosis.kind === 'healthy') return undefined;
-  const { unlisted } = findRepairJobs(active, its);
+  if (active === undefined || instanceCase.diagnosis.kind === 'healthy') return undefined;
+  const { unlisted } = findRepairJobs(active, instanceCase);
   const tag = formatPending({ ...active, jobs: [...active.jobs, ...unlisted] });
   if (unlisted.length === 0 || tag === active.tag) return undefined;
   const because = `job ${unlisted.join(', ')} belongs to its repair ${active.id}, and is added to its tag`;

@@ -1,3 +1,5 @@
+// What is wrong with an instance, and which step repairs it.
+
 import { findEvacuation } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type {
@@ -30,7 +32,7 @@ export function groupOnlineNodes(nodes: RepairFacts['nodes']): OnlineNodes {
 
 /** Whether the node's group has another online node. */
 export function hasOtherOnlineNode(onlineNodes: OnlineNodes, { name, group }: RepairNode): boolean {
-  return onlineNodes.get(group)?.some((other) => other !== name) ?? false;
+  return onlineNodes.get(group)?.some((onlineNode) => onlineNode !== name) ?? false;
 }
 
 export const STORAGE = {
@@ -67,8 +69,8 @@ const STATE_TEXTS: Readonly<Record<RepairNodeState, string>> = {
 export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagnosis {
   const { primary, secondary } = nodes;
   if (primary === undefined) return blockUnlistedNode('primary', instance.primary);
-  const mirrored = instance.template === 'drbd';
-  if (secondary === undefined && (mirrored || (instance.template === 'unknown' && instance.secondary))) {
+  const isMirrored = instance.template === 'drbd';
+  if (secondary === undefined && (isMirrored || (instance.template === 'unknown' && instance.secondary))) {
     return blockUnlistedNode('secondary', instance.secondary ?? '');
   }
   const outcome = findOutcome(instance, primary, secondary);
@@ -77,7 +79,7 @@ export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagno
   if (rehearsed !== undefined) return rehearsed;
   const parts = [describeNode('primary', primary)];
   // Other disk templates do not use a secondary.
-  if (mirrored || instance.template === 'unknown') parts.push(describeNode('secondary', secondary));
+  if (isMirrored || instance.template === 'unknown') parts.push(describeNode('secondary', secondary));
   const found = parts.filter((part) => part !== '').join(', ');
   if (outcome.kind === 'blocked') {
     const because = `${found}: ${outcome.sentence}${describeRemedy(outcome.rule, primary, secondary)}`;
@@ -113,7 +115,7 @@ function findRehearsal(
   { primary, secondary }: InstanceNodes,
 ): Diagnosis | undefined {
   const node = [secondary, adminState === 'up' ? undefined : primary].find(
-    (one) => one?.tags?.includes(rehearsalTag) === true && findHostStatus(one) !== 'stays',
+    (host) => host?.tags?.includes(rehearsalTag) === true && findHostStatus(host) !== 'stays',
   );
   if (node === undefined) return undefined;
   const because = `${node.name} was fenced for a rehearsal. If it does not come back: gnt-node remove-tags ${node.name} ${rehearsalTag}`;
@@ -149,8 +151,8 @@ function describeNode(role: 'primary' | 'secondary', node: RepairNode | undefine
 }
 
 function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnosis {
-  const which = name === '' ? 'Ganeti names none' : `Ganeti does not list ${name}`;
-  const because = `its ${role} node is unknown (${which}): it is not repaired`;
+  const detail = name === '' ? 'Ganeti names none' : `Ganeti does not list ${name}`;
+  const because = `its ${role} node is unknown (${detail}): it is not repaired`;
   return { kind: 'blocked', rule: 'node-unknown', because };
 }
 

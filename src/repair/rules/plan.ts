@@ -1,3 +1,5 @@
+// Makes the repair plan for all instances, within the free resources and the limits.
+
 import type {
   Diagnosis,
   FreeResources,
@@ -40,14 +42,14 @@ interface RequiredResources {
 }
 
 /**
- * The free resources that a step needs, one entry for each node. `runs`: whether the instance runs after the step.
+ * The free resources that a step needs, one entry for each node. `willRun`: whether the instance runs after the step.
  */
 function listRequiredResources(
   step: StepKind,
   instance: RepairInstance,
-  runs: boolean,
+  willRun: boolean,
 ): readonly RequiredResources[] {
-  const memory = runs ? instance.memory : 0;
+  const memory = willRun ? instance.memory : 0;
   // Nodes report only the free space of their volume group. For files, Ganeti checks the space itself.
   const disk = instance.template === 'drbd' || instance.template === 'plain' ? instance.disk : 0;
   const { primary, secondary } = instance;
@@ -113,13 +115,13 @@ class ResourcePool {
     );
   }
 
-  /** Reserves everything or nothing. `known`: use only nodes that reported their free resources. */
-  reserve(group: string, requirements: readonly RequiredResources[], known: boolean): Reservation {
+  /** Reserves everything or nothing. `needsReport`: use only nodes that reported their free resources. */
+  reserve(group: string, requirements: readonly RequiredResources[], needsReport: boolean): Reservation {
     const chosen: FreeNode[] = [];
     for (const required of requirements) {
-      const node = this.#find(group, required, chosen, known);
+      const node = this.#find(group, required, chosen, needsReport);
       if (node === undefined)
-        return { kind: 'no-resources', because: this.#describeShortage(group, required, known) };
+        return { kind: 'no-resources', because: this.#describeShortage(group, required, needsReport) };
       chosen.push(node);
     }
     for (const [index, { left }] of chosen.entries()) {
@@ -135,7 +137,7 @@ class ResourcePool {
     group: string,
     required: RequiredResources,
     taken: readonly FreeNode[],
-    known: boolean,
+    needsReport: boolean,
   ): FreeNode | undefined {
     const free = this.#candidates(group, required).filter((node) => !taken.includes(node));
     // The resource that is usually scarce: disk space if the step creates disks, otherwise memory.
@@ -146,7 +148,7 @@ class ResourcePool {
       if (left === undefined || left.memory < required.memory || left.disk < required.disk) continue;
       if (best?.left === undefined || left[scarce] > best.left[scarce]) best = node;
     }
-    return best ?? (known ? undefined : free.find(({ left }) => left === undefined));
+    return best ?? (needsReport ? undefined : free.find(({ left }) => left === undefined));
   }
 
   #candidates(group: string, { on, not }: RequiredResources): readonly FreeNode[] {
@@ -155,21 +157,21 @@ class ResourcePool {
     );
   }
 
-  #describeShortage(group: string, required: RequiredResources, known: boolean): string {
+  #describeShortage(group: string, required: RequiredResources, needsReport: boolean): string {
     const nodes = this.#candidates(group, required);
     if (nodes.length === 0) return 'its group has too few other online nodes';
     const needs = [
       ...(required.memory > 0 ? [`${required.memory} MiB of memory`] : []),
       ...(required.disk > 0 ? [`${required.disk} MiB of disk`] : []),
     ].join(' and ');
-    if (known && nodes.every(({ left }) => left === undefined))
+    if (needsReport && nodes.every(({ left }) => left === undefined))
       return 'no possible node reports its free resources';
     return `no online node of its group has ${needs} free, apart from what more important instances need`;
   }
 }
 
 interface DecidedCase {
-  readonly its: InstanceCase;
+  readonly instanceCase: InstanceCase;
   readonly decided: InstanceDecision;
 }
 
@@ -181,21 +183,22 @@ function scheduleRepairs(
 ): readonly InstanceDecision[] {
   const pool = new ResourcePool(onlineNodes, facts.freeResources);
   const underWay = countRunning(cases, facts);
-  return cases.map(({ its, decided }) => {
-    const { instance, diagnosis } = its;
+  return cases.map(({ instanceCase, decided }) => {
+    const { instance, diagnosis } = instanceCase;
     const { action, state, because } = decided;
     if (diagnosis.kind !== 'broken') return decided;
     if (state === 'needs-repair-allowed' && action.kind === 'tag') {
       // This pass only announces the repair. The reservation keeps less important instances from taking its
       // resources.
-      const fit = reserve(diagnosis.step, instance, isRunningAfter(its));
+      const fit = reserve(diagnosis.step, instance, isRunningAfter(instanceCase));
       return fit.kind === 'fits'
         ? decided
         : { ...decided, because: `${because}; it will wait: ${fit.because}` };
     }
     if (action.kind !== 'repair') {
       // The repair starts later, or its job runs and does not show in the free resources yet.
-      if (isReservationNeeded(its, decided)) reserve(diagnosis.step, instance, isRunningAfter(its));
+      if (isReservationNeeded(instanceCase, decided))
+        reserve(diagnosis.step, instance, isRunningAfter(instanceCase));
       return decided;
     }
     const fit = reserve(action.step, instance, action.start);
@@ -206,17 +209,17 @@ function scheduleRepairs(
     // All failovers are submitted at once, so that Ganeti can start the next one without another pass. Ganeti itself
     // enforces their limits.
     const isFailover = action.step === 'failover';
-    const full = isFailover ? underWay.forbidden() : underWay.full(nodes);
-    if (full !== undefined)
-      return waitFor(state, { ...full, because: `${because}; it waits: ${full.because}` });
+    const limitWait = isFailover ? underWay.forbidden() : underWay.full(nodes);
+    if (limitWait !== undefined)
+      return waitFor(state, { ...limitWait, because: `${because}; it waits: ${limitWait.because}` });
     if (!isFailover) underWay.add(nodes);
     return { ...decided, action: { ...action, target } };
   });
 
-  function reserve(step: StepKind, instance: RepairInstance, runs: boolean): Reservation {
+  function reserve(step: StepKind, instance: RepairInstance, willRun: boolean): Reservation {
     const group = facts.nodes.get(instance.primary)?.group ?? '';
     // Only a move does not use Ganeti's allocator. So it needs a node whose free resources are known.
-    return pool.reserve(group, listRequiredResources(step, instance, runs), step === 'move');
+    return pool.reserve(group, listRequiredResources(step, instance, willRun), step === 'move');
   }
 }
 
@@ -230,8 +233,8 @@ function isTargetChosenHere(step: StepKind, { template }: RepairInstance): boole
 }
 
 /** Whether a repair runs, or will start as soon as possible. */
-function isReservationNeeded(its: InstanceCase, { state, action }: InstanceDecision): boolean {
-  if (action.kind === 'wait' && action.wait === 'no-resources' && countRefusals(its) >= MAX_REFUSALS)
+function isReservationNeeded(instanceCase: InstanceCase, { state, action }: InstanceDecision): boolean {
+  if (action.kind === 'wait' && action.wait === 'no-resources' && countRefusals(instanceCase) >= MAX_REFUSALS)
     return false;
   return (state === 'pending' || state === 'needs-repair-allowed') && action.kind !== 'none';
 }
@@ -242,9 +245,9 @@ function isReservationNeeded(its: InstanceCase, { state, action }: InstanceDecis
  */
 const MAX_REFUSALS = 3;
 
-function countRefusals(its: InstanceCase): number {
-  const { active } = its.records;
-  const known = active === undefined ? [] : findRepairJobs(active, its).known;
+function countRefusals(instanceCase: InstanceCase): number {
+  const { active } = instanceCase.records;
+  const known = active === undefined ? [] : findRepairJobs(active, instanceCase).known;
   return countTrailing(known, ({ noResources }) => noResources);
 }
 
@@ -266,10 +269,12 @@ function countRunning(
     if (job.step === 'failover') continue;
     for (const name of job.instances) running.add(name);
   }
-  for (const { its } of cases) {
-    const known = listPendingRepairs(its.records).flatMap((pending) => findRepairJobs(pending, its).known);
+  for (const { instanceCase } of cases) {
+    const known = listPendingRepairs(instanceCase.records).flatMap(
+      (pending) => findRepairJobs(pending, instanceCase).known,
+    );
     if (known.some(({ status, step }) => status === 'unfinished' && step !== 'failover'))
-      running.add(its.instance.name);
+      running.add(instanceCase.instance.name);
   }
   const underWay = new RunningRepairs(limits);
   for (const instance of instances) {
@@ -281,10 +286,13 @@ function countRunning(
 /** Makes one plan for the whole cluster. Pure: the same facts and the same IDs give the same plan. */
 export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
   const onlineNodes = groupOnlineNodes(facts.nodes);
-  const cases = buildCases(facts, onlineNodes).map((its) => ({ its, decided: decideInstance(its, newId) }));
+  const cases = buildCases(facts, onlineNodes).map((instanceCase) => ({
+    instanceCase,
+    decided: decideInstance(instanceCase, newId),
+  }));
   const scheduled = scheduleRepairs(cases, facts, onlineNodes);
-  const instances = cases.map(({ its, decided }, index): InstancePlan => {
-    const { instance, policy, diagnosis } = its;
+  const instances = cases.map(({ instanceCase, decided }, index): InstancePlan => {
+    const { instance, policy, diagnosis } = instanceCase;
     return { instance: instance.name, policy, diagnosis, ...(scheduled[index] ?? decided) };
   });
   return {
@@ -314,16 +322,19 @@ function buildCases(facts: RepairFacts, onlineNodes: OnlineNodes): readonly Inst
   const importanceOf = createImportanceLookup(facts);
   const { nowMs, stopped, reinstallDelayMs } = facts;
   const shared = { jobs: indexJobs(facts.jobs), nowMs, stopped, reinstallDelayMs };
-  const cases: { readonly its: InstanceCase; readonly importance: Importance }[] = [];
+  const cases: { readonly instanceCase: InstanceCase; readonly importance: Importance }[] = [];
   for (const instance of facts.instances) {
     const diagnosis = diagnoseInstance(instance, facts, onlineNodes);
     const records = readRepairTagState(instance.tags);
-    if (diagnosis.kind === 'healthy' && !records.any) continue;
+    if (diagnosis.kind === 'healthy' && !records.hasRepairTags) continue;
     const importance = importanceOf(instance, records.active?.since);
-    cases.push({ its: { ...shared, instance, diagnosis, records, policy: policyOf(instance) }, importance });
+    cases.push({
+      instanceCase: { ...shared, instance, diagnosis, records, policy: policyOf(instance) },
+      importance,
+    });
   }
-  cases.sort((one, other) => moreImportantFirst(one.importance, other.importance));
-  return cases.map(({ its }) => its);
+  cases.sort((left, right) => moreImportantFirst(left.importance, right.importance));
+  return cases.map(({ instanceCase }) => instanceCase);
 }
 
 function diagnoseInstance(
@@ -347,8 +358,8 @@ const MAX_TAG_ROUNDS = 4;
  * the tags and does the step, and no instance waits only for its tags. Pure.
  */
 export function planAhead(facts: RepairFacts, newId: () => string): RepairPlan {
-  const now = planPass(facts, newId);
-  let last = now;
+  const current = planPass(facts, newId);
+  let last = current;
   let instances = facts.instances;
   for (let round = 0; round < MAX_TAG_ROUNDS; round++) {
     const changes = new Map(last.instances.flatMap(tagChangeOf));
@@ -360,14 +371,14 @@ export function planAhead(facts: RepairFacts, newId: () => string): RepairPlan {
   const after = new Map(instances.map(({ name, tags }) => [name, tags]));
   const final = new Map(last.instances.map((line) => [line.instance, line]));
   return {
-    ...now,
-    instances: now.instances.map((line): InstancePlan => {
-      const then = final.get(line.instance);
-      if (then?.action.kind !== 'repair')
-        return then === undefined || tagChangeOf(line).length > 0 ? line : then;
-      if (then.action.step === 'reinstall') return deferReinstallation(line, facts);
+    ...current,
+    instances: current.instances.map((line): InstancePlan => {
+      const ahead = final.get(line.instance);
+      if (ahead?.action.kind !== 'repair')
+        return ahead === undefined || tagChangeOf(line).length > 0 ? line : ahead;
+      if (ahead.action.step === 'reinstall') return deferReinstallation(line, facts);
       const tags = compareTags(before.get(line.instance) ?? [], after.get(line.instance) ?? []);
-      return { ...then, state: line.state, ...(tags.set.length + tags.remove.length > 0 ? { tags } : {}) };
+      return { ...ahead, state: line.state, ...(tags.set.length + tags.remove.length > 0 ? { tags } : {}) };
     }),
   };
 }

@@ -1,3 +1,5 @@
+// What the tags allow for an instance, how important it is, and which tags have no effect.
+
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
   type BrokenDiagnosis,
@@ -72,14 +74,14 @@ export function tagWarnings(
 ): readonly string[] {
   const warnings: string[] = [];
   for (const { on, tags } of listTaggedObjects(facts)) {
-    warnings.push(...tags.flatMap((tag) => checkHarepTag(on, tag) ?? checkOwnTag(on, tag) ?? []));
+    warnings.push(...tags.flatMap((tag) => findHarepTagWarning(on, tag) ?? findOwnTagWarning(on, tag) ?? []));
     if (on.object === 'instance') warnings.push(...checkRecords(on, tags));
     warnings.push(...checkPriorities(on, tags));
   }
   return [...warnings, ...limitsFromTags(facts.clusterTags).warnings];
 }
 
-function checkHarepTag(on: PolicySource, tag: string): string | undefined {
+function findHarepTagWarning(on: PolicySource, tag: string): string | undefined {
   const read = readTag(tag);
   if (read?.kind === 'unreadable-suspend')
     return formatWarning(on, tag, `suspends repairs forever: ${read.because}`);
@@ -108,23 +110,24 @@ function checkPriorities(on: PolicySource, tags: readonly string[]): readonly st
 }
 
 /** An unknown tag with our prefix is probably misspelled, and somebody relies on it. */
-function checkOwnTag(on: PolicySource, tag: string): string | undefined {
+function findOwnTagWarning(on: PolicySource, tag: string): string | undefined {
   if (!tag.startsWith(OWN_PREFIX) || tag.startsWith(PRIORITY)) return undefined;
-  const ofCluster = tag === REPAIR_OFF || Object.values(LIMIT_TAGS).some((prefix) => tag.startsWith(prefix));
-  const known = ofCluster || readStartTag(tag) !== undefined;
-  if (!known) return formatWarning(on, tag, 'is not known and has no effect');
-  return on.object === (ofCluster ? 'cluster' : 'instance') ? undefined : formatMisplaced(on, tag);
+  const isClusterTag =
+    tag === REPAIR_OFF || Object.values(LIMIT_TAGS).some((prefix) => tag.startsWith(prefix));
+  const isKnown = isClusterTag || readStartTag(tag) !== undefined;
+  if (!isKnown) return formatWarning(on, tag, 'is not known and has no effect');
+  return on.object === (isClusterTag ? 'cluster' : 'instance') ? undefined : formatMisplaced(on, tag);
 }
 
 function formatMisplaced(on: PolicySource, tag: string): string {
   return formatWarning(on, tag, `has no effect on ${on.object === 'instance' ? 'an' : 'a'} ${on.object}`);
 }
 
-function formatWarning({ object, name }: PolicySource, tag: string, what: string): string {
+function formatWarning({ object, name }: PolicySource, tag: string, consequence: string): string {
   const owner = object === 'cluster' ? '' : ` of ${object} ${name}`;
   const arguments_ = object === 'cluster' ? tag : `${name} ${tag}`;
   const subject = object === 'cluster' ? 'The cluster tag' : 'The tag';
-  return `${subject} ${tag}${owner} ${what}. Remove it: gnt-${object} remove-tags ${arguments_}`;
+  return `${subject} ${tag}${owner} ${consequence}. Remove it: gnt-${object} remove-tags ${arguments_}`;
 }
 
 type TaggedInstance = Pick<RepairInstance, 'name' | 'primary' | 'tags'>;
@@ -214,8 +217,8 @@ export function readPolicy(tags: readonly string[], from: PolicySource, nowMs: n
 }
 
 /** Undefined means forever. */
-function isLonger(one: number | undefined, other: number | undefined): boolean {
-  return other !== undefined && (one === undefined || one > other);
+function isLonger(untilMs: number | undefined, otherUntilMs: number | undefined): boolean {
+  return otherUntilMs !== undefined && (untilMs === undefined || untilMs > otherUntilMs);
 }
 
 /** Decides which instance comes first if not all can be repaired at once. */
@@ -223,9 +226,9 @@ export interface Importance {
   /** 0 to 100. Higher comes first. */
   readonly priority: number;
   /** Whether the administrator wants the instance to run. */
-  readonly up: boolean;
+  readonly isUp: boolean;
   /** When the pending repair was requested, in seconds since the epoch. `MAX_SAFE_INTEGER` if none is pending. */
-  readonly since: number;
+  readonly sinceSeconds: number;
   readonly name: string;
 }
 
@@ -236,23 +239,26 @@ export const DEFAULT_PRIORITY = 50;
  */
 export function createImportanceLookup(
   facts: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
-): (instance: TaggedInstance & Pick<RepairInstance, 'adminState'>, since: number | undefined) => Importance {
+): (
+  instance: TaggedInstance & Pick<RepairInstance, 'adminState'>,
+  sinceSeconds: number | undefined,
+) => Importance {
   const priorityOf = createTagLookup(facts, findHighestPriority);
-  return (instance, since = Number.MAX_SAFE_INTEGER) => ({
+  return (instance, sinceSeconds = Number.MAX_SAFE_INTEGER) => ({
     priority: priorityOf(instance) ?? DEFAULT_PRIORITY,
-    up: instance.adminState === 'up',
-    since,
+    isUp: instance.adminState === 'up',
+    sinceSeconds,
     name: instance.name,
   });
 }
 
 /** For `sort`. At the same priority, instances that should run come first, then the oldest pending repair. */
-export function moreImportantFirst(one: Importance, other: Importance): number {
+export function moreImportantFirst(left: Importance, right: Importance): number {
   return (
-    other.priority - one.priority ||
-    Number(other.up) - Number(one.up) ||
-    one.since - other.since ||
-    (one.name < other.name ? -1 : one.name > other.name ? 1 : 0)
+    right.priority - left.priority ||
+    Number(right.isUp) - Number(left.isUp) ||
+    left.sinceSeconds - right.sinceSeconds ||
+    (left.name < right.name ? -1 : left.name > right.name ? 1 : 0)
   );
 }
 

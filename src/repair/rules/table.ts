@@ -1,3 +1,5 @@
+// The decision table: from the storage of an instance and the states of its nodes to a repair step.
+
 import type { BlockReason, RepairNodeState, RepairType, StepKind } from '../facts.ts';
 
 /** Where the data of an instance is. This decides how the instance can be repaired. */

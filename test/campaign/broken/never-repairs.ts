@@ -2,5 +2,5 @@ import type * as real from '../../../src/repair/pass.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 /** Each pass runs, but no instance is selected for it. */
-export const repairPass: Broken<typeof real.repairPass> = (repairPass) => (request) =>
-  repairPass({ ...request, select: () => ({ kind: 'selected', names: [] }) });
+export const runRepairPass: Broken<typeof real.runRepairPass> = (runRepairPass) => (request) =>
+  runRepairPass({ ...request, select: () => ({ kind: 'selected', names: [] }) });

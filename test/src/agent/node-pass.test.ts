@@ -1,6 +1,8 @@
+// The pass of `ganeti-node`: its errors, what it reports, and how much a new master asks.
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { runPass } from '../../../src/agent/node-pass.ts';
+import { runNodePass } from '../../../src/agent/node-pass.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import { CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
@@ -23,7 +25,7 @@ it('an internal error in a pass is returned as a reason and logged, not thrown',
     remove: () => ({ kind: 'done' }) as const,
   };
   const env: Env = { ...real, files };
-  const reasons = await runPass(
+  const reasons = await runNodePass(
     {
       env,
       call: readCall('ganeti-node', ['monitor'], {}),
@@ -51,11 +53,11 @@ const BLOCKED = {
 
 onMachine('a running fencing is logged at once and reported after a minute', ({ env }) => {
   assert.equal(isTemporaryBlock(BLOCKED), true);
-  const now = env.clock.now();
+  const nowMs = env.clock.now();
   const reportedAfter = (ageMs: number): readonly string[] => {
-    const then: Env = { ...env, clock: { ...env.clock, now: () => now + ageMs } };
-    const eventLog = openEventLog(then, 'monitor');
-    reportBlockedNodes([BLOCKED], { names: NAMES, evidence: new Map() }, eventLog, now + ageMs);
+    const laterEnv: Env = { ...env, clock: { ...env.clock, now: () => nowMs + ageMs } };
+    const eventLog = openEventLog(laterEnv, 'monitor');
+    reportBlockedNodes([BLOCKED], { names: NAMES, evidence: new Map() }, eventLog, nowMs + ageMs);
     assert.equal(eventLog.entries().filter(({ event }) => event === 'blocked').length, 1);
     return eventLog.reasons().map(({ code }) => code);
   };
@@ -145,7 +147,7 @@ async function questionsOfStart(commands: string): Promise<readonly string[]> {
 
 it('a new master asks Pacemaker at most twice and opens at most five connections to luxid', async () => {
   const asked = await questionsOfStart('+10s power-off h1\n');
-  const count = (what: string): number => asked.filter((one) => one === what).length;
+  const count = (wanted: string): number => asked.filter((question) => question === wanted).length;
   assert.ok(count('crm_mon') >= 1 && count('crm_mon') <= 2, asked.join('\n'));
   assert.ok(count('ganeti-query') >= 1 && count('ganeti-query') <= 5, asked.join('\n'));
 });
@@ -153,7 +155,7 @@ it('a new master asks Pacemaker at most twice and opens at most five connections
 it('a new master asks the living node once a round who is master, and never the fenced node', async () => {
   const asked = await questionsOfStart('+10s power-off h1\n');
   assert.deepEqual(
-    asked.filter((one) => /^(confd|noded|gnt-cluster)/.test(one)),
+    asked.filter((question) => /^(confd|noded|gnt-cluster)/.test(question)),
     [
       'confd 192.0.2.13', // the preconditions
       'gnt-cluster',

@@ -1,3 +1,5 @@
+// The files that let luxid and wconfd skip Ganeti's vote, and when a pass writes or removes them.
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
@@ -210,9 +212,9 @@ const ME = 'h1';
 const SMALL = snapshotOf();
 
 /** h1 is the master. h2, h3 and so on have these states. A node that has `left` is in standby. */
-function clusterOf(others: readonly NodeStateName[], quorum = true): ClusterSnapshot {
-  const states = ['member' as const, ...others].map((state, at) => ({
-    node: `h${at + 1}`,
+function clusterOf(others: readonly NodeStateName[], hasQuorum = true): ClusterSnapshot {
+  const states = ['member' as const, ...others].map((state, index) => ({
+    node: `h${index + 1}`,
     state,
     reasons: [],
   }));
@@ -225,7 +227,7 @@ function clusterOf(others: readonly NodeStateName[], quorum = true): ClusterSnap
   }));
   const answer = {
     kind: 'ok',
-    state: { ...HEALTHY_CLUSTER, quorum, dc: ME, nodes, fenceEvents: [] },
+    state: { ...HEALTHY_CLUSTER, quorum: hasQuorum, dc: ME, nodes, fenceEvents: [] },
   } as const;
   const nodeList = states.map(({ node }) => node);
   return { ...SMALL.cluster, answer, states, names: mapNames(nodes, nodeList) };
@@ -252,25 +254,25 @@ describe('no-voting, after a pass on the master', () => {
     return isNoVoting(machine.env);
   }
 
-  for (const [what, cluster, isStarted] of [
+  for (const [title, cluster, isStarted] of [
     ['the other of two nodes is fenced', DEAD, true],
     ['two of three nodes are up', clusterOf(['member', 'fenced']), false],
     ['two of four nodes are up', clusterOf(['member', 'fenced', 'fenced']), true],
     ['one of three nodes is up', clusterOf(['fenced', 'fenced']), true],
     ['the other node is in standby, because its noded still votes', clusterOf(['left']), false],
   ] as const)
-    it(`is ${isStarted ? 'started' : 'not started'} if ${what}`, async () => {
+    it(`is ${isStarted ? 'started' : 'not started'} if ${title}`, async () => {
       assert.equal(await keep(cluster, ssconfOf(cluster)), isStarted);
       assert.match(machine.read(DEFAULTS_FILE) ?? 'missing', isStarted ? /no-voting\.sh/ : /^missing$/);
     });
 
-  for (const [what, cluster] of [
+  for (const [title, cluster] of [
     ['the other node is back', clusterOf(['member'])],
     ['the other node is lost', clusterOf(['lost'])],
     ['the state of the other node is unknown', clusterOf(['unknown'])],
     ['there is no quorum', clusterOf(['fenced'], false)],
   ] as const)
-    it(`is ended, and the defaults file is restored, if ${what}`, async () => {
+    it(`is ended, and the defaults file is restored, if ${title}`, async () => {
       machine.put(DEFAULTS_FILE, OWN);
       assert.deepEqual([await keep(DEAD), await keep(cluster)], [true, false]);
       assert.equal(machine.read(DEFAULTS_FILE), OWN);

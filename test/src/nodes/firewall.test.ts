@@ -1,3 +1,5 @@
+// The nftables rules that block traffic to fenced nodes.
+
 import assert from 'node:assert/strict';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -73,8 +75,8 @@ describe('the block of traffic to fenced nodes', () => {
     const lines =
       /^( *(elements = \{ [0-9A-Fa-f.:, ]+ \}|set (ip6?_down|vacant) \{|type ipv[46]_addr; flags (dynamic, )?timeout; timeout \d+s|chain (in|out)put \{|type filter hook (in|out)put priority filter; policy accept;|ip6? daddr @ip6?_down tcp dport \{ \d+(, \d+)* \} (update @ip6?_down \{ ip6? daddr timeout \d+s \} )?reject with tcp reset|oifname != "lo" ip6? daddr @vacant tcp dport 1811 reject with icmpx type host-unreachable|iifname != "lo" ip6? saddr @ip6?_down delete @ip6?_down \{ ip6? saddr \}|\})|(add|delete) table inet ganeti_ha|table inet ganeti_ha \{|)$/;
     fc.assert(
-      fc.property(fc.array(nodes, { maxLength: 3 }), (all) => {
-        for (const line of (buildRuleset(all) ?? '').split('\n')) assert.match(line, lines);
+      fc.property(fc.array(nodes, { maxLength: 3 }), (blockedNodes) => {
+        for (const line of (buildRuleset(blockedNodes) ?? '').split('\n')) assert.match(line, lines);
       }),
     );
   });

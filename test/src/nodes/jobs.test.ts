@@ -1,3 +1,5 @@
+// How a pass finds and reports offline jobs that luxid did not acknowledge.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
@@ -33,7 +35,7 @@ const ENDED: LogEvent = {
 const POWERED: LogEvent = { ...ENDED, event: 'job-ended', what: 'powercycle' };
 const WAITING: LogEvent = { event: 'decided', node: 'h3', decision: 'offline', text: '' };
 
-for (const [what, nowMs, events, isListed] of [
+for (const [title, nowMs, events, isListed] of [
   ['at once', 1, [DECIDED], true],
   ['for ten minutes', 599_999, [DECIDED], true],
   ['after ten minutes', 600_000, [DECIDED], false],
@@ -43,7 +45,7 @@ for (const [what, nowMs, events, isListed] of [
   ['after another job for the same node has ended', 9, [DECIDED, POWERED], true],
   ["if it waits for another user's job", 1, [WAITING], false],
 ] as const)
-  test(`a decision ${isListed ? 'counts' : 'does not count'} as unacknowledged ${what}`, () => {
+  test(`a decision ${isListed ? 'counts' : 'does not count'} as unacknowledged ${title}`, () => {
     const entries = events.map((event, index): LogEntry => ({ at: index, trigger: 'monitor', ...event }));
     const nodes = findDecisionsWithoutJob(entries, nowMs).map(({ node }) => node);
     assert.deepEqual(nodes, isListed ? ['h3'] : []);
@@ -65,37 +67,37 @@ function luxid(...jobs: readonly { readonly id: number; readonly receivedMs: num
 
 onMachine('every unacknowledged job of a decision is logged, but only once', async ({ env }) => {
   appendEvents(env, 'monitor', [DECIDED]);
-  const at = readEntriesSince(env, 0)[0]?.at ?? 0;
-  const jobs = luxid({ id: 7, receivedMs: at + 5_000 }, { id: 8, receivedMs: at + 6_000 });
-  await findUnacknowledgedJobs(jobs, at + 9_000, openEventLog(env, 'monitor'));
+  const decidedMs = readEntriesSince(env, 0)[0]?.at ?? 0;
+  const jobs = luxid({ id: 7, receivedMs: decidedMs + 5_000 }, { id: 8, receivedMs: decidedMs + 6_000 });
+  await findUnacknowledgedJobs(jobs, decidedMs + 9_000, openEventLog(env, 'monitor'));
   const logged = (): readonly unknown[] =>
     readEntriesSince(env, 0).flatMap((entry) => (entry.event === 'offline-submitted' ? [entry.job] : []));
   assert.deepEqual(logged(), [7, 8]);
   appendEvents(env, 'monitor', [ENDED, DECIDED]);
-  await findUnacknowledgedJobs(jobs, at + 9_000, openEventLog(env, 'monitor'));
+  await findUnacknowledgedJobs(jobs, decidedMs + 9_000, openEventLog(env, 'monitor'));
   assert.deepEqual(logged(), [7, 8]);
 });
 
 onMachine(
   "an unchanged decision is logged again after five minutes, unless it waits for another user's job",
   async ({ env }) => {
-    const now = env.clock.now();
+    const nowMs = env.clock.now();
     const countLogged = (
       ageMs: number,
       ...events: readonly Extract<LogEvent, { event: 'decided' }>[]
     ): number => {
       const before = readEntriesSince(env, 0).length;
-      const then = { ...env, clock: { ...env.clock, now: () => now + ageMs } };
-      const eventLog = openEventLog(then, 'monitor');
+      const laterEnv = { ...env, clock: { ...env.clock, now: () => nowMs + ageMs } };
+      const eventLog = openEventLog(laterEnv, 'monitor');
       for (const event of events) eventLog.addOnce(event);
       return readEntriesSince(env, 0).length - before;
     };
     const waits = { event: 'decided', node: 'h3', decision: 'offline', text: '' } as const;
-    const ours = { ...waits, evidence: [] };
+    const ownDecision = { ...waits, evidence: [] };
     assert.equal(countLogged(0, waits, waits), 1);
-    assert.equal(countLogged(1, ours, ours, waits), 1);
-    assert.equal(countLogged(299_999, ours, waits), 0);
-    assert.equal(countLogged(300_002, waits, ours), 1);
+    assert.equal(countLogged(1, ownDecision, ownDecision, waits), 1);
+    assert.equal(countLogged(299_999, ownDecision, waits), 0);
+    assert.equal(countLogged(300_002, waits, ownDecision), 1);
   },
 );
 

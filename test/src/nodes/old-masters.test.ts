@@ -1,3 +1,5 @@
+// When a new master asks the other candidates to stop their master daemons.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
@@ -8,60 +10,60 @@ import { onMachine } from '../ganeti/on-machine.ts';
 
 const START_MS = 1_753_000_000_000;
 
-function at({ env }: Machine, seconds: number): Env {
+function envAt({ env }: Machine, seconds: number): Env {
   return { ...env, clock: { ...env.clock, now: () => START_MS + seconds * 1_000 } };
 }
 
 describe('after a failover', () => {
   onMachine('other masters are stopped in three rounds: at once, after 20 s and after 60 s', (machine) => {
-    saveFailoverDone(at(machine, 0), 'h1');
-    assert.equal(readStopRounds(at(machine, 0))?.due, true);
-    assert.equal(readStopRounds(at(machine, 0))?.save(['h3']), true);
-    assert.equal(readStopRounds(at(machine, 0))?.due, false);
-    assert.equal(readStopRounds(at(machine, 20))?.due, true);
-    assert.equal(readStopRounds(at(machine, 20))?.save([]), true);
-    assert.equal(readStopRounds(at(machine, 59))?.due, false);
-    assert.equal(readStopRounds(at(machine, 60))?.save([]), false);
-    assert.equal(readStopRounds(at(machine, 60)), undefined);
+    saveFailoverDone(envAt(machine, 0), 'h1');
+    assert.equal(readStopRounds(envAt(machine, 0))?.isDue, true);
+    assert.equal(readStopRounds(envAt(machine, 0))?.save(['h3']), true);
+    assert.equal(readStopRounds(envAt(machine, 0))?.isDue, false);
+    assert.equal(readStopRounds(envAt(machine, 20))?.isDue, true);
+    assert.equal(readStopRounds(envAt(machine, 20))?.save([]), true);
+    assert.equal(readStopRounds(envAt(machine, 59))?.isDue, false);
+    assert.equal(readStopRounds(envAt(machine, 60))?.save([]), false);
+    assert.equal(readStopRounds(envAt(machine, 60)), undefined);
   });
 
   onMachine('the first round is skipped while the failover still runs', (machine) => {
-    saveFailoverRunning(at(machine, 0), 'h1');
-    assert.equal(readStopRounds(at(machine, 0))?.due, false);
-    assert.equal(readStopRounds(at(machine, 20))?.due, true);
+    saveFailoverRunning(envAt(machine, 0), 'h1');
+    assert.equal(readStopRounds(envAt(machine, 0))?.isDue, false);
+    assert.equal(readStopRounds(envAt(machine, 20))?.isDue, true);
   });
 
   onMachine('candidates that the last round did not reach are listed until they are reached', (machine) => {
-    saveFailoverDone(at(machine, 0), 'h1');
-    for (let round = 0; round < 3; round++) readStopRounds(at(machine, 60))?.save(['h1', 'h3']);
-    assert.deepEqual(readStopRounds(at(machine, 60))?.unconfirmed, ['h1', 'h3']);
-    assert.equal(readStopRounds(at(machine, 60))?.takenFrom, 'h1');
-    assert.equal(readStopRounds(at(machine, 60))?.due, false);
-    readStopRounds(at(machine, 60))?.save(['h1']);
-    assert.deepEqual(readStopRounds(at(machine, 60))?.unconfirmed, ['h1']);
-    readStopRounds(at(machine, 60))?.save([]);
-    assert.equal(readStopRounds(at(machine, 60)), undefined);
+    saveFailoverDone(envAt(machine, 0), 'h1');
+    for (let round = 0; round < 3; round++) readStopRounds(envAt(machine, 60))?.save(['h1', 'h3']);
+    assert.deepEqual(readStopRounds(envAt(machine, 60))?.unconfirmed, ['h1', 'h3']);
+    assert.equal(readStopRounds(envAt(machine, 60))?.takenFrom, 'h1');
+    assert.equal(readStopRounds(envAt(machine, 60))?.isDue, false);
+    readStopRounds(envAt(machine, 60))?.save(['h1']);
+    assert.deepEqual(readStopRounds(envAt(machine, 60))?.unconfirmed, ['h1']);
+    readStopRounds(envAt(machine, 60))?.save([]);
+    assert.equal(readStopRounds(envAt(machine, 60)), undefined);
   });
 
   onMachine('a clock that was set back does not delay the next round', (machine) => {
-    saveFailoverDone(at(machine, 0), 'h1');
-    assert.equal(readStopRounds(at(machine, -3600))?.due, true);
+    saveFailoverDone(envAt(machine, 0), 'h1');
+    assert.equal(readStopRounds(envAt(machine, -3600))?.isDue, true);
   });
 });
 
 describe('without a valid record of a failover', () => {
   onMachine('one round is due if the record is missing, and the old master is unknown', (machine) => {
-    assert.equal(readStopRounds(at(machine, 0))?.due, true);
-    assert.equal(readStopRounds(at(machine, 0))?.takenFrom, undefined);
-    assert.equal(readStopRounds(at(machine, 0))?.save([]), false);
-    assert.equal(readStopRounds(at(machine, 0)), undefined);
+    assert.equal(readStopRounds(envAt(machine, 0))?.isDue, true);
+    assert.equal(readStopRounds(envAt(machine, 0))?.takenFrom, undefined);
+    assert.equal(readStopRounds(envAt(machine, 0))?.save([]), false);
+    assert.equal(readStopRounds(envAt(machine, 0)), undefined);
   });
 
   onMachine('all rounds are due if the record is damaged', (machine) => {
     machine.put(MASTER_TAKEN, '');
-    assert.equal(readStopRounds(at(machine, 0))?.due, true);
+    assert.equal(readStopRounds(envAt(machine, 0))?.isDue, true);
     machine.put(MASTER_TAKEN, 'garbage');
-    assert.equal(readStopRounds(at(machine, 0))?.due, true);
-    assert.equal(readStopRounds(at(machine, 0))?.save([]), true);
+    assert.equal(readStopRounds(envAt(machine, 0))?.isDue, true);
+    assert.equal(readStopRounds(envAt(machine, 0))?.save([]), true);
   });
 });

@@ -1,3 +1,5 @@
+// When a repair is tried again after its jobs, and when it fails.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { RepairJob, RepairType, StepKind } from '../../../src/repair/facts.ts';
@@ -43,14 +45,27 @@ describe('a repair', () => {
   });
 
   it('is retried without limit if resources are missing: after one minute, later after five', () => {
-    const full = { noResources: true };
-    assert.equal(after([{ ...full, ...ago(59) }]), 'no-resources');
-    assert.equal(after([{ ...full, ...ago(61) }]), 'go');
-    assert.equal(after([full, full, { ...full, ...ago(61) }]), 'go');
-    assert.equal(after([full, full, full, { ...full, ...ago(299) }]), 'no-resources');
-    assert.equal(after([full, full, full, full, full, full]), 'go');
-    assert.equal(after([FAILED, FAILED, full]), 'go');
-    assert.equal(after([FAILED, full, FAILED, full, FAILED]), 'failure');
+    const withoutResources = { noResources: true };
+    assert.equal(after([{ ...withoutResources, ...ago(59) }]), 'no-resources');
+    assert.equal(after([{ ...withoutResources, ...ago(61) }]), 'go');
+    assert.equal(after([withoutResources, withoutResources, { ...withoutResources, ...ago(61) }]), 'go');
+    assert.equal(
+      after([withoutResources, withoutResources, withoutResources, { ...withoutResources, ...ago(299) }]),
+      'no-resources',
+    );
+    assert.equal(
+      after([
+        withoutResources,
+        withoutResources,
+        withoutResources,
+        withoutResources,
+        withoutResources,
+        withoutResources,
+      ]),
+      'go',
+    );
+    assert.equal(after([FAILED, FAILED, withoutResources]), 'go');
+    assert.equal(after([FAILED, withoutResources, FAILED, withoutResources, FAILED]), 'failure');
   });
 
   it('counts a cancelled job as failed', () => {

@@ -1,3 +1,5 @@
+// Which waiting repair jobs are cancelled when a node is back.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
@@ -61,13 +63,13 @@ describe('a reinstallation that waits in the job queue', () => {
 
   it('is not cancelled if it has started or if the job reinstalls nothing', async () => {
     const tags = { ...WAITING, reinstalls: false, untouched: false };
-    for (const other of [{ ...WAITING, untouched: false }, tags])
-      assert.deepEqual((await cancelled(cluster('online', other))).jobs, []);
+    for (const keptJob of [{ ...WAITING, untouched: false }, tags])
+      assert.deepEqual((await cancelled(cluster('online', keptJob))).jobs, []);
   });
 
   it('is not cancelled if ganeti-ha did not submit it', async () => {
-    const theirs = { ...WAITING, repair: undefined };
-    assert.deepEqual((await cancelled(cluster('online', theirs))).jobs, []);
+    const foreignJob = { ...WAITING, repair: undefined };
+    assert.deepEqual((await cancelled(cluster('online', foreignJob))).jobs, []);
   });
 
   it('is reported if it starts before luxid can cancel it', async () => {

@@ -1,5 +1,6 @@
 // Plans repairs for every combination of disk template, node states, admin state, policy, suspension and tags.
 // `UPDATE_GOLDEN=1` writes the table again. Read the difference before you commit it.
+
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -43,10 +44,10 @@ function section(
   name: string,
   columns: readonly string[],
   rows: readonly TableRow[],
-  all: readonly TableRow[],
+  allRows: readonly TableRow[],
 ): string {
   const every = columns.map(
-    (_, index) => new Set(all.map(({ cells }) => cells[index]).filter((value) => value !== '-')).size,
+    (_, index) => new Set(allRows.map(({ cells }) => cells[index]).filter((value) => value !== '-')).size,
   );
   const lines = compact(rows).map(({ cells, outcome }) =>
     [

@@ -1,5 +1,6 @@
 // The decision table as data. The location of an instance leads to a situation. A situation and the tags lead to an
 // action.
+
 import { type InstancePlan, REPAIR_TYPES } from '../../../src/repair/facts.ts';
 import { type Case, everyCase, NOW_S, type Placed, type TagCase } from './every-case.ts';
 
@@ -22,14 +23,17 @@ export interface Situation {
 }
 
 export function decisions(): Decisions {
-  const all = situations();
-  const [first, ...others] = all;
+  const allSituations = situations();
+  const [first, ...others] = allSituations;
   const same = (first?.tagged ?? []).map(({ outcome }, index) =>
     others.every(({ tagged }) => tagged[index]?.outcome === outcome),
   );
   return {
     everywhere: first?.tagged.filter((_, index) => same[index]) ?? [],
-    situations: all.map((one) => ({ ...one, tagged: one.tagged.filter((_, index) => !same[index]) })),
+    situations: allSituations.map((situation) => ({
+      ...situation,
+      tagged: situation.tagged.filter((_, index) => !same[index]),
+    })),
   };
 }
 
@@ -52,10 +56,10 @@ function situations(): readonly Situation[] {
     situation.placed.push({ cells: placedCells(placed), outcome: withoutNodes(diagnosis.because) });
     situation.admins.add(placed.admin);
   }
-  const all = [...found.values()];
-  return all.map(({ base, placed, admins, tagged }) => {
-    const alone = all.filter((other) => other.base === base).length === 1;
-    return { name: alone ? base : `${base}, ${[...admins].join(' or ')}`, placed, tagged };
+  const groups = [...found.values()];
+  return groups.map(({ base, placed, admins, tagged }) => {
+    const isUnique = groups.filter((group) => group.base === base).length === 1;
+    return { name: isUnique ? base : `${base}, ${[...admins].join(' or ')}`, placed, tagged };
   });
 }
 
@@ -146,8 +150,8 @@ export function compact(
   if (first === undefined) return [];
   if (first.cells.length === 0) return [{ cells: [], outcome: theOnly(rows) }];
   const byValue = Map.groupBy(rows, ({ cells }) => cells[0] ?? '');
-  const blocks = [...byValue].map(([value, its]) => {
-    const below = compact(its.map(({ cells, outcome }) => ({ cells: cells.slice(1), outcome })));
+  const blocks = [...byValue].map(([value, rowsOfValue]) => {
+    const below = compact(rowsOfValue.map(({ cells, outcome }) => ({ cells: cells.slice(1), outcome })));
     return { value, below, same: JSON.stringify(below) };
   });
   return [...Map.groupBy(blocks, ({ same }) => same).values()].flatMap((joined) => {

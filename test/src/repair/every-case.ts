@@ -167,10 +167,10 @@ function planOf(instances: readonly RepairInstance[]): readonly InstancePlan[] {
   const states = (['primary', 'secondary'] as const).flatMap((role) =>
     REPAIR_NODE_STATES.map((state) => [nodeName(role, state), state] as const),
   );
-  const all = { ...Object.fromEntries(states), 'h9.lab.test': 'online' } as const;
-  const freeResources = new Map(Object.keys(all).map((name) => [name, { memory: 1e12, disk: 1e12 }]));
+  const nodeStates = { ...Object.fromEntries(states), 'h9.lab.test': 'online' } as const;
+  const freeResources = new Map(Object.keys(nodeStates).map((name) => [name, { memory: 1e12, disk: 1e12 }]));
   const limits = { cluster: Number.POSITIVE_INFINITY, node: Number.POSITIVE_INFINITY };
-  const facts = clusterOf(instances, { nowMs: NOW_S * 1_000, jobs: JOBS, freeResources, limits }, all);
+  const facts = clusterOf(instances, { nowMs: NOW_S * 1_000, jobs: JOBS, freeResources, limits }, nodeStates);
   return planPass(facts, () => 'ID').instances;
 }
 

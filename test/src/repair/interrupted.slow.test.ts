@@ -1,8 +1,9 @@
 // Lets a repair round die before or after each call to luxid. The next round must complete each repair exactly once.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { repairRound } from '../../../src/repair/round.ts';
+import { runRepairRound } from '../../../src/repair/round.ts';
 import type { LuxiCluster } from '../../luxi-cluster/server.ts';
 import type { World } from '../../programs/world.ts';
 import { DeadError, mortal, onMaster, REQUEST } from './on-master.ts';
@@ -25,8 +26,8 @@ const REPAIRS: Readonly<Record<string, readonly string[]>> = {
   'file.lab.test': ['INSTANCE_SHUTDOWN', 'INSTANCE_RECREATE_DISKS', 'INSTANCE_REINSTALL', 'INSTANCE_STARTUP'],
 };
 
-function round(env: ReturnType<typeof mortal>['env']): ReturnType<typeof repairRound> {
-  return repairRound({ ...REQUEST, env });
+function round(env: ReturnType<typeof mortal>['env']): ReturnType<typeof runRepairRound> {
+  return runRepairRound({ ...REQUEST, env });
 }
 
 /** Runs a round that dies at this call. Returns false if the round made fewer calls. */
@@ -37,18 +38,18 @@ async function dieAt(
   luxid: LuxiCluster,
 ): Promise<boolean> {
   const process = mortal(world.root);
-  let died = false;
+  let hasDied = false;
   luxid[when] = async (_, count) => {
     if (count !== number) return undefined;
     process.die();
-    died = true;
+    hasDied = true;
     return 'hang-up';
   };
   await round(process.env).catch((error: unknown) => {
     if (!(error instanceof DeadError)) throw error;
   });
   luxid[when] = undefined;
-  return died;
+  return hasDied;
 }
 
 async function isRepairedOnce(world: World, luxid: LuxiCluster, moment: string): Promise<void> {
@@ -74,9 +75,9 @@ async function isRepairedOnce(world: World, luxid: LuxiCluster, moment: string):
 for (const when of ['before', 'after'] as const) {
   test(`the next round completes each repair once if a round dies ${when} any luxid call`, async () => {
     let number = 1;
-    for (let died = true; died; number += 1) {
+    for (let hasDied = true; hasDied; number += 1) {
       await onMaster(CLUSTER, async (world, luxid) => {
-        died = await dieAt(number, when, world, luxid);
+        hasDied = await dieAt(number, when, world, luxid);
         await isRepairedOnce(world, luxid, `${when} call ${number}`);
       });
     }
@@ -86,13 +87,13 @@ for (const when of ['before', 'after'] as const) {
 
 test('each repair completes exactly once if a round dies and more rounds run during its jobs', async () => {
   let number = 1;
-  for (let died = true; died; number += 1) {
+  for (let hasDied = true; hasDied; number += 1) {
     await onMaster(CLUSTER, async (world, luxid) => {
       luxid.queue.script = ({ OP_ID: id }) =>
         id === 'OP_INSTANCE_FAILOVER' || id === 'OP_INSTANCE_RECREATE_DISKS'
           ? { kind: 'running' }
           : undefined;
-      died = await dieAt(number, 'after', world, luxid);
+      hasDied = await dieAt(number, 'after', world, luxid);
       await round(mortal(world.root).env);
       await round(mortal(world.root).env);
       luxid.queue.script = undefined;

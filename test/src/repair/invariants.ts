@@ -24,17 +24,17 @@ const REACHABLE = ['online', 'drained', 'not-vm-capable'];
 /** Returns one sentence for each thing in the plan that must never be done. */
 export function checkPlan(facts: RepairFacts, plan: RepairPlan): readonly string[] {
   const byName = new Map(facts.instances.map((instance) => [instance.name, instance]));
-  return plan.instances.flatMap((its) => {
-    const instance = byName.get(its.instance);
-    if (instance === undefined) return [`a plan for ${its.instance}, which does not exist`];
+  return plan.instances.flatMap((instancePlan) => {
+    const instance = byName.get(instancePlan.instance);
+    if (instance === undefined) return [`a plan for ${instancePlan.instance}, which does not exist`];
     const state: Begun['state'] = (node) => facts.nodes.get(node ?? '')?.state ?? 'not listed';
     const found = [
-      ...checkTags(instance, its),
-      ...checkPermission(instance, its),
-      ...(facts.stopped === undefined ? [] : checkStopped(its)),
-      ...checkUnfinished(facts, instance, its),
-      ...(its.action.kind === 'repair'
-        ? checkStep({ step: its.action.step, instance, plan: its, state }, facts)
+      ...checkTags(instance, instancePlan),
+      ...checkPermission(instance, instancePlan),
+      ...(facts.stopped === undefined ? [] : checkStopped(instancePlan)),
+      ...checkUnfinished(facts, instance, instancePlan),
+      ...(instancePlan.action.kind === 'repair'
+        ? checkStep({ step: instancePlan.action.step, instance, plan: instancePlan, state }, facts)
         : []),
     ];
     return found.map((text) => `${instance.name}: ${text}`);
@@ -48,14 +48,14 @@ function checkStep(begun: Begun, facts: RepairFacts): readonly string[] {
   if (instance.adminState === 'offline')
     found.push('a step for an instance that its administrator has set offline');
   const { lost, kept } = copiesAfter(begun);
-  const last = kept.every((node) => !REACHABLE.includes(state(node)));
+  const isLastCopy = kept.every((node) => !REACHABLE.includes(state(node)));
   for (const node of lost) {
-    if (last && state(node) !== 'offline')
+    if (isLastCopy && state(node) !== 'offline')
       found.push(`${step} destroys the last good copy, on ${state(node)} ${node}`);
   }
   const runsAt = state(instance.primary);
-  const elsewhere = step !== 'replace-secondary';
-  if (elsewhere && runsAt !== 'offline' && !REACHABLE.includes(runsAt)) {
+  const changesPrimary = step !== 'replace-secondary';
+  if (changesPrimary && runsAt !== 'offline' && !REACHABLE.includes(runsAt)) {
     found.push(`${step} starts it elsewhere although it may run on its primary, ${runsAt}`);
   }
   if ((step === 'failover' || step === 'reinstall') && REACHABLE.includes(runsAt)) {
@@ -73,9 +73,9 @@ function copiesAfter({ step, instance }: Begun): {
   readonly kept: readonly string[];
 } {
   const { template, primary } = instance;
-  const local = template === 'plain' || template === 'file';
+  const isLocal = template === 'plain' || template === 'file';
   const secondary = template === 'drbd' ? (instance.secondary ?? '') : undefined;
-  if (!local && secondary === undefined) return { lost: [], kept: [] };
+  if (!isLocal && secondary === undefined) return { lost: [], kept: [] };
   switch (step) {
     case 'replace-secondary':
       return { lost: secondary === undefined ? [] : [secondary], kept: [primary] };
@@ -95,8 +95,8 @@ function copiesAfter({ step, instance }: Begun): {
 function checkTarget({ step, instance, plan, state }: Begun, { nodes }: RepairFacts): readonly string[] {
   if (plan.action.kind !== 'repair') return [];
   const { target } = plan.action;
-  const local = ['drbd', 'plain', 'file', 'unknown'].includes(instance.template);
-  const mayName = (step === 'failover' || step === 'migrate') && !local;
+  const isLocal = ['drbd', 'plain', 'file', 'unknown'].includes(instance.template);
+  const mayName = (step === 'failover' || step === 'migrate') && !isLocal;
   if (step !== 'move' && target !== undefined && !mayName) return [`${step} names a target`];
   if (step !== 'move' && target === undefined) return [];
   if (target === undefined || state(target) !== 'online')
@@ -128,18 +128,18 @@ function checkPermission(
   return change.set
     .map((tag) => tag.split(':'))
     .filter(
-      ([, , , what, type = '', id]) => what === 'pending' && !known.has(id) && RISK.indexOf(type) > allowed,
+      ([, , , word, type = '', id]) => word === 'pending' && !known.has(id) && RISK.indexOf(type) > allowed,
     )
     .map(([, , , , type]) => `a repair of the type ${type} starts, which policy does not allow`);
 }
 
 function checkStopped({ action }: InstancePlan): readonly string[] {
   if (action.kind === 'repair') return ['a step starts although repairs are stopped'];
-  const begins =
+  const isNewRepair =
     action.kind === 'tag' &&
     action.set.some((tag) => /:pending:.*:$/.test(tag)) &&
     action.remove.length === 0;
-  return begins ? ['a repair starts although repairs are stopped'] : [];
+  return isNewRepair ? ['a repair starts although repairs are stopped'] : [];
 }
 
 /** Checks that no other job, of this repair or of anybody else, may still work on the instance. */
@@ -158,19 +158,19 @@ function checkUnfinished(
 }
 
 function checkTags({ tags }: RepairInstance, { action, tags: withStep }: InstancePlan): readonly string[] {
-  const starts = (what: string) => (tag: string) => tag.startsWith(P + what);
+  const starts = (word: string) => (tag: string) => tag.startsWith(P + word);
   const found: string[] = [];
-  const suspended = tags.some((tag) => tag === `${P}suspend` || tag === `${P}suspend:`);
-  const failed = tags.some((tag) =>
+  const isSuspended = tags.some((tag) => tag === `${P}suspend` || tag === `${P}suspend:`);
+  const hasFailed = tags.some((tag) =>
     /^ganeti:watcher:autorepair:result:[a-z-]+:[^:]+:\d+:failure:[\d+]*$/.test(tag),
   );
-  if (suspended && (action.kind === 'repair' || action.kind === 'tag'))
+  if (isSuspended && (action.kind === 'repair' || action.kind === 'tag'))
     found.push('something is done although it is suspended');
-  if (failed && (action.kind === 'repair' || action.kind === 'tag'))
+  if (hasFailed && (action.kind === 'repair' || action.kind === 'tag'))
     found.push('something is done although it has a failure tag');
   const change = action.kind === 'tag' ? action : withStep;
-  const then = [...tags.filter((tag) => change?.remove.includes(tag) !== true), ...(change?.set ?? [])];
-  if (action.kind === 'repair' && !then.some(starts('pending:')))
+  const tagsAfter = [...tags.filter((tag) => change?.remove.includes(tag) !== true), ...(change?.set ?? [])];
+  if (action.kind === 'repair' && !tagsAfter.some(starts('pending:')))
     found.push('a step starts without a pending tag');
   if (change === undefined) return found;
   const { set, remove } = change;
@@ -213,8 +213,8 @@ export function checkLimits(facts: RepairFacts, { instances }: RepairPlan): read
   );
   const running = facts.instances.filter((instance) => isRunning(instance, facts));
   const found: string[] = [];
-  const failsOver = instances.some(({ action }) => action.kind === 'repair' && action.step === 'failover');
-  if (failsOver && Math.min(facts.limits.cluster, facts.limits.node) === 0)
+  const hasFailover = instances.some(({ action }) => action.kind === 'repair' && action.step === 'failover');
+  if (hasFailover && Math.min(facts.limits.cluster, facts.limits.node) === 0)
     found.push('a failover starts although a limit is 0');
   if (begun.length > 0 && begun.length + running.length > facts.limits.cluster) {
     found.push(`${begun.length} repairs start beside ${running.length}, and ${facts.limits.cluster} may run`);
@@ -223,7 +223,7 @@ export function checkLimits(facts: RepairFacts, { instances }: RepairPlan): read
     // A dead node has no load.
     if (state === 'offline') continue;
     const on = (name: string): boolean => {
-      const instance = facts.instances.find((one) => one.name === name);
+      const instance = facts.instances.find((candidate) => candidate.name === name);
       return instance !== undefined && (instance.primary === node || mirror(instance) === node);
     };
     const more = begun.filter(({ instance, target }) => target === node || on(instance)).length;
@@ -239,9 +239,9 @@ function mirror({ template, secondary }: RepairInstance): string | undefined {
 }
 
 function isRunning({ name, tags }: RepairInstance, { jobs }: RepairFacts): boolean {
-  const fieldsOf = (what: string): string[][] =>
+  const fieldsOf = (word: string): string[][] =>
     tags
-      .filter((tag) => tag.startsWith(`ganeti:watcher:autorepair:${what}:`))
+      .filter((tag) => tag.startsWith(`ganeti:watcher:autorepair:${word}:`))
       .map((tag) => tag.split(':').slice(5));
   const over = new Set(fieldsOf('result').map(([id]) => id));
   // A repair with a result tag has ended, even if its pending tag still lists a running job.

@@ -1,4 +1,5 @@
 // Which repairs start if limits or free resources do not allow all of them.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { RepairInstance, RepairJob } from '../../../src/repair/facts.ts';
@@ -72,17 +73,17 @@ describe('free resources for only one of two instances', () => {
     ['has a failed repair', [`${P}result:failover:x:1:failure:7`], [], 'none'],
     ['needs more than its pending repair allows', [`${P}pending:migrate:x:1:`], [], 'tag'],
   ];
-  for (const [are, rows, other] of [
+  for (const [are, rows, otherAction] of [
     ['are', reserved, 'no-resources'],
     ['are not', notReserved, 'repair'],
   ] as const)
-    for (const [what, tags, jobs, action] of rows)
-      it(`${are} reserved for a more important instance that ${what}`, () => {
+    for (const [title, tags, jobs, action] of rows)
+      it(`${are} reserved for a more important instance that ${title}`, () => {
         for (const disks of [{}, { template: 'drbd', secondary: 'h3.lab.test' }] as const) {
           const important = instance('web1', { ...disks, tags: ['ocf:repair:priority:90', ...tags] });
           const free = resources(['h3', 1_500, 0], ['h4', 100, 0]);
           const found = actions([wanted('other', disks), important], { jobs, freeResources: free });
-          assert.equal(found, `web1 ${action}, other ${other}`);
+          assert.equal(found, `web1 ${action}, other ${otherAction}`);
         }
       });
 });

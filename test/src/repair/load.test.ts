@@ -36,9 +36,20 @@ function loading(title: string, body: (load: Load, luxid: LuxiCluster, world: Wo
         const states = new Map(
           Object.entries(given).map(([host, kind]) => [`${host}.lab.test`, state(host, kind)]),
         );
-        const around = Promise.resolve({ states, fencing: false, stopped: undefined, frozen: false });
+        const preconditions = Promise.resolve({
+          states,
+          needsFencingProof: false,
+          stopped: undefined,
+          isFrozen: false,
+        });
         const done = await withLuxi(env, options, (call) =>
-          loadFacts(call, { ...REQUEST, env, tagJobs, offlining }, read.ssconf, around, luxid.flags.drained),
+          loadFacts(
+            call,
+            { ...REQUEST, env, tagJobs, offlining },
+            read.ssconf,
+            preconditions,
+            luxid.flags.drained,
+          ),
         );
         return done.kind === 'ok' ? done.value : assert.fail(done.error.message);
       };
@@ -93,10 +104,10 @@ loading(
 
 loading('an ended job of a repair is found by its reason, although no tag names it', async (load, luxid) => {
   luxid.cluster.instance('web').tags = [PENDING];
-  const ours = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
+  const ownJob = submit(luxid, 'OP_INSTANCE_FAILOVER', 'web.lab.test');
   submit(luxid, 'OP_INSTANCE_SHUTDOWN', 'web.lab.test', 'gnt:client');
   await sleep(5);
-  assert.deepEqual(jobsOf(await load(), 'id', 'status', 'repair'), [[ours, 'success', 'once']]);
+  assert.deepEqual(jobsOf(await load(), 'id', 'status', 'repair'), [[ownJob, 'success', 'once']]);
 });
 
 loading('a job that Ganeti no longer knows is "gone", but an archived job is not', async (load, luxid) => {
@@ -145,7 +156,7 @@ loading("a lack of resources is detected by Ganeti's error code, not by its text
   assert.deepEqual(jobsOf(await load(), 'status', 'noResources'), [['failed', true]]);
 });
 
-for (const [what, states, answers, state] of [
+for (const [title, states, answers, state] of [
   ['fenced and does not answer', { h3: 'fenced' }, false, 'offline'],
   ['fenced but answers', { h3: 'fenced' }, true, 'offline-running'],
   ['a member', { h3: 'member' }, false, 'offline-running'],
@@ -154,7 +165,7 @@ for (const [what, states, answers, state] of [
   ['unknown to Pacemaker and does not answer', {}, false, 'offline'],
   ['unknown to Pacemaker but answers', {}, true, 'offline-running'],
 ] as const)
-  loading(`a node that is marked offline counts as ${state} if it is ${what}`, async (load, _, world) => {
+  loading(`a node that is marked offline counts as ${state} if it is ${title}`, async (load, _, world) => {
     if (answers) await world.confd('h3');
     const { facts } = await load(states);
     assert.equal(facts.nodes.get('h3.lab.test')?.state, state);
@@ -162,8 +173,8 @@ for (const [what, states, answers, state] of [
 
 loading('a drained job queue stops all repairs', async (load, luxid) => {
   luxid.flags.drained = true;
-  const { facts, frozen } = await load();
-  assert.deepEqual([frozen, /queue is drained/.test(facts.stopped ?? '')], [true, true]);
+  const { facts, isFrozen } = await load();
+  assert.deepEqual([isFrozen, /queue is drained/.test(facts.stopped ?? '')], [true, true]);
 });
 
 loading('only members of the cluster are asked for their free resources', async (load) => {
@@ -210,11 +221,11 @@ loading('no repair starts while another node may become master', async (_load, l
     const snapshot = await observeRepairs({ ...REQUEST, env });
     return snapshot.kind === 'refused' ? assert.fail(snapshot.text) : snapshot;
   };
-  assert.equal((await observe()).frozen, false);
+  assert.equal((await observe()).isFrozen, false);
   const newer = { master: 'h2.lab.test', serial: 1_000_000 };
   world.confdNow('h2', newer);
   await world.confd('h3');
-  const { facts, frozen } = await observe();
-  assert.equal(frozen, true);
+  const { facts, isFrozen } = await observe();
+  assert.equal(isFrozen, true);
   assert.match(facts.stopped ?? '', /^h2\.lab\.test names h2\.lab\.test as master, with a newer/);
 });

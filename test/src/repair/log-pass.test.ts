@@ -1,3 +1,5 @@
+// What a repair pass writes into the event log.
+
 import assert from 'node:assert/strict';
 import type { RepairPlan } from '../../../src/repair/facts.ts';
 import { logPass } from '../../../src/repair/pass.ts';
@@ -38,15 +40,15 @@ onMachine(
 
 onMachine('a repair is not logged as started if its job was not submitted', (machine) => {
   const plan = planned(clusterOf(many(2), POLICY));
-  const its = { what: 'tags', on: { object: 'instance', name: 'web1000' } } as const;
-  logPass(machine.env, 'monitor', plan, [{ ...its, text: 'no', known: true }]);
+  const tagJob = { what: 'tags', on: { object: 'instance', name: 'web1000' } } as const;
+  logPass(machine.env, 'monitor', plan, [{ ...tagJob, text: 'no', known: true }]);
   assert.deepEqual(logged(machine), []);
 });
 
 onMachine('a submission that luxid did not answer is logged as not confirmed', (machine) => {
   const denied = { clusterTags: [`${P}fix-storage`] };
-  const its = { what: 'tags', on: { object: 'instance', name: 'web1000' } } as const;
-  const attempt = { ...its, text: 'no answer within 5 s', known: false } as const;
+  const tagJob = { what: 'tags', on: { object: 'instance', name: 'web1000' } } as const;
+  const attempt = { ...tagJob, text: 'no answer within 5 s', known: false } as const;
   for (const policy of [POLICY, denied])
     logPass(machine.env, 'monitor', planned(clusterOf(many(1), policy)), [attempt]);
   const entries = readEntriesSince(machine.env, 0);

@@ -1,3 +1,5 @@
+// The state of a node for repairs, from Ganeti's flags, Pacemaker and its answer on the network.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeStateName, ObservedNodeState, StateRule } from '../../../src/cluster/rules/node-state.ts';
@@ -28,9 +30,9 @@ function stateOf(
   node: typeof ONLINE,
   state?: ObservedNodeState,
   answer?: NetworkAnswer,
-  fencing = false,
+  needsFencingProof = false,
 ): RepairNodeState {
-  return toRepairNode(node, { state, fencing, answer }).state;
+  return toRepairNode(node, { state, needsFencingProof, answer }).state;
 }
 
 describe('a node without the offline flag', () => {
@@ -70,7 +72,11 @@ describe('a node without the offline flag', () => {
     ['unknown', 'maintenance'],
   ] as const)
     it(`is unknown if it has left without a clean shutdown, or may have: ${state}, ${rule}`, () => {
-      const node = toRepairNode(ONLINE, { state: observed(state, rule), fencing: true, answer: undefined });
+      const node = toRepairNode(ONLINE, {
+        state: observed(state, rule),
+        needsFencingProof: true,
+        answer: undefined,
+      });
       assert.deepEqual([node.state, node.because], ['unknown', `Pacemaker reports: ${rule}`]);
       assert.equal(stateOf(DRAINED, observed(state, rule)), 'unknown');
     });
@@ -115,7 +121,11 @@ describe('a node with the offline flag', () => {
       observed('unknown', 'fenced-but-unclean'),
       observed('unknown', 'membership-not-known'),
     ]) {
-      const { state, because } = toRepairNode(OFFLINE, { state: lost, fencing: true, answer: answer(false) });
+      const { state, because } = toRepairNode(OFFLINE, {
+        state: lost,
+        needsFencingProof: true,
+        answer: answer(false),
+      });
       assert.equal(state, 'unknown');
       assert.match(because, /^Pacemaker reports: .*pcs stonith confirm NODE$/);
       assert.equal(stateOf(OFFLINE, lost, answer(true), true), 'offline-running');

@@ -1,3 +1,5 @@
+// A master with a simulated luxid for tests of repair passes, and a process that can die on it.
+
 import type { Env } from '../../../src/env/env.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import { luxiSocket } from '../../../src/ganeti/luxi.ts';
@@ -18,7 +20,7 @@ export class DeadError extends Error {}
 let pids = 5_000_000;
 
 export function mortal(root: string): Mortal {
-  let dead = false;
+  let isDead = false;
   const real = realEnv({ GANETI_HA_ROOT: root }, () => {});
   const pid = pids++;
   /** After the death of the process, each of its calls has no effect and throws. */
@@ -28,19 +30,19 @@ export function mortal(root: string): Mortal {
         const value: unknown = Reflect.get(target, name);
         if (typeof value !== 'function') return value;
         return (...args: readonly unknown[]): unknown => {
-          if (dead) throw new DeadError();
+          if (isDead) throw new DeadError();
           return Reflect.apply(value, target, args);
         };
       },
     });
-  let ahead = 0;
+  let aheadMs = 0;
   // A sleep moves this clock by its full time, but takes the test only some milliseconds.
   const clock = {
-    now: () => real.clock.now() + ahead,
-    monotonic: () => real.clock.monotonic() + ahead,
+    now: () => real.clock.now() + aheadMs,
+    monotonic: () => real.clock.monotonic() + aheadMs,
     sleep: async (ms: number) => {
       await real.clock.sleep(Math.min(ms, 5));
-      ahead += ms;
+      aheadMs += ms;
     },
   };
   // The test does not wait long for nodes that are dead anyway.
@@ -53,7 +55,7 @@ export function mortal(root: string): Mortal {
   return {
     env,
     die: () => {
-      dead = true;
+      isDead = true;
     },
   };
 }

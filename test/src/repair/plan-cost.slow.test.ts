@@ -1,4 +1,5 @@
 // Measures the CPU time of a plan. Other programs on the machine hardly change it.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { RepairFacts, RepairInstance, RepairJob, RepairNodeState } from '../../../src/repair/facts.ts';

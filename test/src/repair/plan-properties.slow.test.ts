@@ -1,3 +1,5 @@
+// Checks the properties of repair plans on random clusters, and that they catch each wrong variant.
+
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

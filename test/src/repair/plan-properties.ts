@@ -1,5 +1,6 @@
 // Properties that every plan must have. If a plan does not have one, the property throws and shows the smallest
 // cluster.
+
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import {
@@ -52,10 +53,10 @@ export const PROPERTIES = {
     randomCluster,
     fc.infiniteStream(fc.nat()),
     (facts, keys) => {
-      const shuffled = <Each>(all: Iterable<Each>): Each[] =>
-        [...all]
-          .map((each) => ({ each, key: keys.next().value }))
-          .sort((a, b) => a.key - b.key)
+      const shuffled = <Each>(items: Iterable<Each>): Each[] =>
+        [...items]
+          .map((item) => ({ each: item, key: keys.next().value }))
+          .sort((left, right) => left.key - right.key)
           .map(({ each }) => each);
       const { instances, healthy } = planned({
         ...facts,
@@ -73,15 +74,15 @@ export const PROPERTIES = {
     fc.nat(6),
     fc.uniqueArray(anyTag, { maxLength: 6 }),
     fc.constantFrom(...HOSTILE),
-    (drawn, which, tags, odd) => {
+    (drawn, changedIndex, tags, odd) => {
       // Only free resources and limits are shared between instances, so they are unlimited here.
       const facts = { ...drawn, freeResources: undefined, limits: { cluster: 99, node: 99 } };
-      const instances = facts.instances.map((one, index) =>
-        index === which ? { ...one, ...odd, tags } : one,
+      const instances = facts.instances.map((instance, index) =>
+        index === changedIndex ? { ...instance, ...odd, tags } : instance,
       );
-      const name = facts.instances[which]?.name;
-      const others = (of: RepairFacts) =>
-        planPass(of, () => 'ID').instances.filter(({ instance }) => instance !== name);
+      const name = facts.instances[changedIndex]?.name;
+      const others = (cluster: RepairFacts) =>
+        planPass(cluster, () => 'ID').instances.filter(({ instance }) => instance !== name);
       assert.deepEqual(others({ ...facts, instances }), others(facts));
     },
   ),
@@ -89,9 +90,9 @@ export const PROPERTIES = {
   'repeated passes end in a stable state without duplicate or unfinished repairs': fc.property(
     randomCluster,
     course,
-    (facts, its) => {
-      const rest = runToEnd(facts, its, planAhead, (now, plan) => {
-        assert.deepEqual([...checkPlan(now, plan), ...checkLimits(now, plan)], []);
+    (facts, drawnCourse) => {
+      const rest = runToEnd(facts, drawnCourse, planAhead, (current, plan) => {
+        assert.deepEqual([...checkPlan(current, plan), ...checkLimits(current, plan)], []);
       });
       assert.ok(rest !== undefined, 'the passes never end');
       assert.deepEqual(checkRest(facts, rest.facts, rest.plan), []);
@@ -105,10 +106,10 @@ function checkRest(start: RepairFacts, end: RepairFacts, plan: RepairPlan): read
   return end.instances.flatMap((instance) => {
     const left = pendingIds(instance);
     const most = Math.max(1, before.get(instance.name) ?? 0);
-    const healthy = (states.get(instance.name) ?? 'healthy') === 'healthy';
+    const isHealthy = (states.get(instance.name) ?? 'healthy') === 'healthy';
     return [
       ...(left > most ? [`${instance.name} has ${left} pending repairs`] : []),
-      ...(healthy && left > 0 ? [`${instance.name} is healthy, and a repair of it is pending`] : []),
+      ...(isHealthy && left > 0 ? [`${instance.name} is healthy, and a repair of it is pending`] : []),
     ];
   });
 }

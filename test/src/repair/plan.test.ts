@@ -1,4 +1,5 @@
 // Facts about one instance, and the plan for it. decision-table.golden has all combinations of single tags and jobs.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { InstancePlan, RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
@@ -37,8 +38,8 @@ function table(subject: string, sentences: Table, planner = planPass): void {
   });
 }
 
-const pending = (id: string, jobs = '', type = 'failover', since = NOW - 100) =>
-  `${P}pending:${type}:${id}:${since}:${jobs}`;
+const pending = (id: string, jobs = '', type = 'failover', sinceSeconds = NOW - 100) =>
+  `${P}pending:${type}:${id}:${sinceSeconds}:${jobs}`;
 const result = (id: string, outcome: string, jobs = '', type = 'failover') =>
   `${P}result:${type}:${id}:${NOW}:${outcome}:${jobs}`;
 const retag = (set: readonly string[], remove: readonly string[] = []) =>

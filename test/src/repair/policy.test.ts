@@ -1,3 +1,5 @@
+// What the tags allow for an instance, the order of instances, and the warnings about tags.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -34,10 +36,10 @@ const WEB = { object: 'instance', name: 'web.lab.test' } as const;
 describe('the policy of an instance', () => {
   it("follows the example in Ganeti's design: I1 has failover, the cluster fix-storage and reinstall", () => {
     const cluster = [`${P}reinstall`, `${P}fix-storage`];
-    const one = policy({ instance: [`${P}failover`], cluster });
-    const other = policy({ instance: [], cluster });
-    assert.equal(one.kind === 'allowed' && one.type, 'failover');
-    assert.equal(other.kind === 'allowed' && other.type, 'fix-storage');
+    const withTag = policy({ instance: [`${P}failover`], cluster });
+    const withoutTag = policy({ instance: [], cluster });
+    assert.equal(withTag.kind === 'allowed' && withTag.type, 'failover');
+    assert.equal(withoutTag.kind === 'allowed' && withoutTag.type, 'fix-storage');
   });
 
   it('uses the group of the primary node, and no group if Ganeti does not list that node', () => {
@@ -135,12 +137,12 @@ describe('the policy for random tags', () => {
   });
 
   it('does not depend on the tags of other instances', () => {
-    forAll([tags, tags, tags], (mine, group, cluster) => {
+    forAll([tags, tags, tags], (ownTags, group, cluster) => {
       const policyOf = createPolicyLookup(taggedCluster({ group, cluster }));
-      const other = { name: 'db.lab.test', primary: 'h1.lab.test', tags: [] };
-      const before = policyOf(other);
-      policyOf({ name: 'web.lab.test', primary: 'h1.lab.test', tags: mine });
-      assert.deepEqual(policyOf(other), before);
+      const untagged = { name: 'db.lab.test', primary: 'h1.lab.test', tags: [] };
+      const before = policyOf(untagged);
+      policyOf({ name: 'web.lab.test', primary: 'h1.lab.test', tags: ownTags });
+      assert.deepEqual(policyOf(untagged), before);
     });
   });
 });
@@ -151,11 +153,11 @@ describe('an expired suspension', () => {
   it('is found on the cluster, on a group and on an instance', () => {
     const tags = [`${SUSPEND}:${NOW - 1}`];
     const facts = taggedCluster({ cluster: tags, group: tags, instances: { web: tags } });
-    const of = (object: string, name: string): object => ({ on: { object, name }, tag: tags[0] });
+    const expiredOn = (object: string, name: string): object => ({ on: { object, name }, tag: tags[0] });
     assert.deepEqual(findExpiredSuspensions(facts), [
-      of('cluster', 'cluster'),
-      of('group', 'red'),
-      of('instance', 'web'),
+      expiredOn('cluster', 'cluster'),
+      expiredOn('group', 'red'),
+      expiredOn('instance', 'web'),
     ]);
   });
 
@@ -210,11 +212,14 @@ describe('the order of instances', () => {
   });
 
   it('uses the priority of the group, then of the cluster, if an instance has none', () => {
-    const one = { name: 'own', tags: [`${PRIORITY}20`] };
-    const other = { name: 'inherits' };
-    assert.deepEqual(order([other, one], { cluster: [`${PRIORITY}10`] }), ['own', 'inherits']);
-    const both = { group: [`${PRIORITY}30`], cluster: [`${PRIORITY}10`] };
-    assert.deepEqual(order([one, other], both), ['inherits', 'own']);
+    const withPriority = { name: 'own', tags: [`${PRIORITY}20`] };
+    const withoutPriority = { name: 'inherits' };
+    assert.deepEqual(order([withoutPriority, withPriority], { cluster: [`${PRIORITY}10`] }), [
+      'own',
+      'inherits',
+    ]);
+    const inherited = { group: [`${PRIORITY}30`], cluster: [`${PRIORITY}10`] };
+    assert.deepEqual(order([withPriority, withoutPriority], inherited), ['inherits', 'own']);
   });
 
   it('uses the higher of two priorities on one object, and ignores invalid ones', () => {
@@ -326,10 +331,10 @@ describe('a warning about a tag', () => {
   });
 
   it('does not depend on the tags of other instances', () => {
-    forAll([fc.array(anyTag), fc.array(anyTag)], (mine, others) => {
-      const alone = tagWarnings(taggedCluster({ instances: { web: mine } }));
-      const both = tagWarnings(taggedCluster({ instances: { web: mine, db: others } }));
-      assert.deepEqual(both.slice(0, alone.length), alone);
+    forAll([fc.array(anyTag), fc.array(anyTag)], (ownTags, others) => {
+      const alone = tagWarnings(taggedCluster({ instances: { web: ownTags } }));
+      const warningsOfBoth = tagWarnings(taggedCluster({ instances: { web: ownTags, db: others } }));
+      assert.deepEqual(warningsOfBoth.slice(0, alone.length), alone);
     });
   });
 });

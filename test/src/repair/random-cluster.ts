@@ -1,4 +1,5 @@
 // Random tags and clusters for property tests.
+
 import fc from 'fast-check';
 import {
   REPAIR_NODE_STATES,
@@ -25,13 +26,13 @@ const type = fc.constantFrom(...REPAIR_TYPES);
 const seconds = fc.integer({ min: NOW - 5, max: NOW + 5 });
 // Only three ids, so that two records often have the same one.
 const id = fc.constantFrom('a', 'b', 'c');
-const jobs = fc.subarray([7, 12, 1_300]).map((each) => each.join('+'));
+const jobs = fc.subarray([7, 12, 1_300]).map((ids) => ids.join('+'));
 
 export const policyTag = type.map((word) => P + word);
 
 const suspendTag = fc.oneof(
   fc.constantFrom(`${P}suspend`, `${P}suspend:`, `${P}suspend:tomorrow`, `${P}suspend:1:2`),
-  seconds.map((until) => `${P}suspend:${until}`),
+  seconds.map((endSeconds) => `${P}suspend:${endSeconds}`),
 );
 
 const unclearPolicyTag = fc.constantFrom(P, `${P}Failover`, `${P}failover:`, `${P}suspended`);
@@ -41,7 +42,7 @@ const pendingTag = fc.tuple(type, id, seconds, jobs).map((fields) => `${P}pendin
 /** Pending tags with the same id have the same type, as on a cluster where nobody made a mistake. */
 export const agreeingPendingTag = fc
   .tuple(id, seconds, jobs)
-  .map(([of, ...rest]) => `${P}pending:failover:${of}:${rest.join(':')}`);
+  .map(([repairId, ...rest]) => `${P}pending:failover:${repairId}:${rest.join(':')}`);
 
 export const resultTag = fc
   .tuple(type, id, seconds, fc.constantFrom(...OUTCOMES), jobs)
@@ -55,7 +56,7 @@ const brokenRecordTag = fc.constantFrom(
   `${P}result:failover:a:soon:failure:`,
 );
 
-export const startTag = id.map((of) => `ocf:repair:start:${of}`);
+export const startTag = id.map((repairId) => `ocf:repair:start:${repairId}`);
 
 const strangeTag = fc.constantFrom('production', 'ocf:repair:priority:9', 'ganeti:watcher:other');
 
@@ -110,7 +111,7 @@ const orderlyTags = fc
 const tags = fc.oneof(
   { weight: 6, arbitrary: orderlyTags },
   { weight: 1, arbitrary: fc.uniqueArray(anyTag, { maxLength: 4 }) },
-  { weight: 1, arbitrary: fc.tuple(policyTag, resultTag).map((both): string[] => both) },
+  { weight: 1, arbitrary: fc.tuple(policyTag, resultTag).map((pair): string[] => pair) },
 );
 
 const node = (name: string): fc.Arbitrary<RepairNode> =>
@@ -210,6 +211,6 @@ export const randomCluster: fc.Arbitrary<RepairFacts> = fc
     groups: new Map(
       groups.map((group): [string, RepairGroup] => [group.name, { ...group, uuid: group.name }]),
     ),
-    nodes: new Map(nodes.map((one) => [one.name, one])),
+    nodes: new Map(nodes.map((drawnNode) => [drawnNode.name, drawnNode])),
     freeResources: freeResources === undefined ? undefined : new Map(Object.entries(freeResources)),
   }));

@@ -1,3 +1,5 @@
+// How the repair state of an instance is read from its pending and result tags.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -66,9 +68,9 @@ describe('two pending tags with the same id', () => {
   });
 
   it('are unclear if their types are different', () => {
-    const other = `${P}pending:reinstall:a:10:`;
-    const { unclear, tidy } = readRepairTagState([old, other]);
-    assert.deepEqual(unclear, [{ tag: other, because: `${old} has the same id and another type` }]);
+    const reinstallTag = `${P}pending:reinstall:a:10:`;
+    const { unclear, tidy } = readRepairTagState([old, reinstallTag]);
+    assert.deepEqual(unclear, [{ tag: reinstallTag, because: `${old} has the same id and another type` }]);
     assert.equal(tidy, undefined);
   });
 });

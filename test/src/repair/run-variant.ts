@@ -1,4 +1,5 @@
 // Tests the property that must catch the variant named in the first argument, and prints how the property failed.
+
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { replaceDeclarations } from '../../broken/replace.ts';

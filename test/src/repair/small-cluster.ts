@@ -1,3 +1,5 @@
+// Builds the facts of a small cluster, and its repair plans, for tests.
+
 import assert from 'node:assert/strict';
 import type {
   InstancePlan,
@@ -122,7 +124,7 @@ export function passOf(facts: RepairFacts): RepairPassReport {
     facts,
     plan: planned(facts),
     tagging: new Set(),
-    frozen: false,
+    isFrozen: false,
     living: [],
     isComplete: true,
     submitted: [],

@@ -79,12 +79,12 @@ export function runToEnd(
   let quiet = 0;
   let running: readonly Running[] = [];
   for (let pass = 0; pass < PASSES_AT_MOST; pass += 1) {
-    for (const { pass: at, node, state } of course.events)
-      if (at === pass) facts = withNode(facts, node, { state });
+    for (const { pass: eventPass, node, state } of course.events)
+      if (eventPass === pass) facts = withNode(facts, node, { state });
     const plan = planPass(facts, () => UUID + String(id++).padStart(12, '0'));
     check(facts, plan);
     const begun: Running[] = [];
-    const busy = facts.jobs.some(({ status }) => status === 'unfinished');
+    const isBusy = facts.jobs.some(({ status }) => status === 'unfinished');
     for (const { instance, action, tags } of plan.instances) {
       if (action.kind === 'tag') {
         const fate = course.tagFates[tagJobs++] ?? 'done';
@@ -98,9 +98,9 @@ export function runToEnd(
       begun.push({ id: FIRST_JOB + jobs, fate, instance, action });
       if (tags !== undefined) facts = withTags(facts, instance, tags.set, tags.remove);
     }
-    const active =
-      busy || plan.instances.some(({ action }) => action.kind === 'tag' || action.kind === 'repair');
-    quiet = active || pass <= lastEvent ? 0 : quiet + 1;
+    const isActive =
+      isBusy || plan.instances.some(({ action }) => action.kind === 'tag' || action.kind === 'repair');
+    quiet = isActive || pass <= lastEvent ? 0 : quiet + 1;
     if (quiet === 2) return { facts, plan };
     facts = ended(facts, running);
     running = begun;
@@ -130,7 +130,10 @@ function changed(
   name: string,
   change: (instance: RepairInstance) => RepairInstance,
 ): RepairFacts {
-  return { ...facts, instances: facts.instances.map((one) => (one.name === name ? change(one) : one)) };
+  return {
+    ...facts,
+    instances: facts.instances.map((current) => (current.name === name ? change(current) : current)),
+  };
 }
 
 function unfinished({ id, instance, action: { step, pending } }: Running): RepairJob {
@@ -142,10 +145,10 @@ function unfinished({ id, instance, action: { step, pending } }: Running): Repai
 function ended(start: RepairFacts, running: readonly Running[]): RepairFacts {
   let facts = start;
   for (const { fate, instance, action } of running) {
-    if (fate === 'success') facts = changed(facts, instance, (one) => repaired(one, action, start));
+    if (fate === 'success') facts = changed(facts, instance, (current) => repaired(current, action, start));
     // A reinstallation stops the instance before Ganeti finds out that no node has enough free resources.
     else if (action.step === 'reinstall')
-      facts = changed(facts, instance, (one) => ({ ...one, adminState: 'down' }));
+      facts = changed(facts, instance, (current) => ({ ...current, adminState: 'down' }));
   }
   const fates = new Map(running.map(({ id, fate }) => [id, fate]));
   const jobs = facts.jobs.map((job) =>
@@ -188,20 +191,20 @@ function repaired(
     .filter((node) => node.state === 'online' && node.group === group)
     .map(({ name }) => name)
     .filter((name) => name !== primary && name !== secondary);
-  const mirrored = instance.template === 'drbd';
+  const isMirrored = instance.template === 'drbd';
   switch (step) {
     case 'replace-secondary':
       return { ...instance, secondary: first ?? secondary };
     case 'migrate':
     case 'failover':
-      if (mirrored) return { ...instance, primary: secondary ?? primary, secondary: primary };
+      if (isMirrored) return { ...instance, primary: secondary ?? primary, secondary: primary };
       return { ...instance, primary: target ?? first ?? primary };
     case 'move':
       return { ...instance, primary: target ?? primary };
     case 'reinstall': {
-      if (first === undefined || (mirrored && second === undefined)) return instance;
+      if (first === undefined || (isMirrored && second === undefined)) return instance;
       const adminState = start ? 'up' : 'down';
-      return { ...instance, primary: first, secondary: mirrored ? second : undefined, adminState };
+      return { ...instance, primary: first, secondary: isMirrored ? second : undefined, adminState };
     }
   }
 }

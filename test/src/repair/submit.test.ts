@@ -1,3 +1,5 @@
+// The jobs of a repair pass: their opcodes, their order, and what happens if luxid rejects them.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { InstanceJob } from '../../../src/ganeti/instances.ts';
@@ -94,7 +96,9 @@ function jobRequest(name: string): JobRequest {
 }
 
 function shown(attempts: Awaited<ReturnType<typeof submitAll>>): readonly unknown[] {
-  return attempts.map((one) => ('job' in one ? [one.on.name, one.job] : [one.on.name, one.known, one.text]));
+  return attempts.map((attempt) =>
+    'job' in attempt ? [attempt.on.name, attempt.job] : [attempt.on.name, attempt.known, attempt.text],
+  );
 }
 
 const refused = (method: string): LuxiError =>
@@ -146,7 +150,7 @@ describe('several jobs', () => {
     };
     const attempts = await submitAll(call, ['a', 'b'].map(jobRequest));
     assert.deepEqual(
-      attempts.map((one) => 'known' in one && one.known),
+      attempts.map((attempt) => 'known' in attempt && attempt.known),
       [false, false],
     );
   });
@@ -175,13 +179,17 @@ const TAG_JOB: InstanceJob = {
 };
 
 function failed(...secondsAgo: readonly number[]): readonly InstanceJob[] {
-  return secondsAgo.map((ago, index) => ({ ...TAG_JOB, id: index + 1, endedMs: NOW_MS - ago * 1_000 }));
+  return secondsAgo.map((agesSeconds, index) => ({
+    ...TAG_JOB,
+    id: index + 1,
+    endedMs: NOW_MS - agesSeconds * 1_000,
+  }));
 }
 
 const waits = (jobs: readonly InstanceJob[]): boolean => findTagFailures(jobs, NOW_MS).has('web1');
 
 describe('after jobs have failed to write tags', () => {
-  for (const [ago, waiting] of [
+  for (const [agesSeconds, isWaiting] of [
     [[0], false],
     [[100, 59], true],
     [[100, 61], false],
@@ -191,8 +199,8 @@ describe('after jobs have failed to write tags', () => {
     [[20_000, 10_000, 5_000, 4_000, 3_599], true],
     [[20_000, 10_000, 5_000, 4_000, 3_601], false],
   ] as const)
-    it(`${waiting ? 'no new job' : 'a new job'} is submitted if they failed ${ago.join(', ')} s ago`, () => {
-      assert.equal(waits(failed(...ago)), waiting);
+    it(`${isWaiting ? 'no new job' : 'a new job'} is submitted if they failed ${agesSeconds.join(', ')} s ago`, () => {
+      assert.equal(waits(failed(...agesSeconds)), isWaiting);
     });
 
   it('other jobs do not count: those of other programs, and those that failed at another opcode', () => {

@@ -1,3 +1,5 @@
+// The summary of a repair pass: which problems it reports, and when the next pass is due.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { exitReasonLine, MAX_EXIT_REASON_BYTES } from '../../../src/ocf/result.ts';
@@ -62,8 +64,8 @@ describe('the reasons of a pass contain', () => {
     ['an unknown tag', 'GNH405', passOver({ tags: [`${P}sometimes`] })],
     ['a repair that waits for the end of a pause', 'GNH407', passOver({}, PAUSED)],
   ];
-  for (const [what, code, pass] of cases)
-    it(what, () => {
+  for (const [title, code, pass] of cases)
+    it(title, () => {
       const [only, ...more] = reasonsOf(pass);
       assert.deepEqual(more, []);
       assert.match(only ?? '', new RegExp(`^${code} (.* )?web1[ :].*\\. See: gnt-ha repair status$`));
@@ -167,10 +169,10 @@ describe('after a complete pass', () => {
     ['repairs are paused', false, 20_000, passOver({}, PAUSED)],
     ['no node has free resources', false, 60_000, passOver(PENDING, { freeResources: FULL })],
   ];
-  for (const [what, open, waitMs, pass] of cases)
-    it(`the next one is due after ${waitMs / 1_000} s if ${what}`, () => {
+  for (const [title, isOpen, waitMs, pass] of cases)
+    it(`the next one is due after ${waitMs / 1_000} s if ${title}`, () => {
       const state = summarizePass(LAST, pass, NOW_MS);
-      assert.deepEqual([state.open, nextPassIn(state, pass.plan)], [open, waitMs]);
+      assert.deepEqual([state.open, nextPassIn(state, pass.plan)], [isOpen, waitMs]);
     });
 
   it('each instance is counted by its problem', () => {

@@ -1,3 +1,5 @@
+// How each tag for repairs is read and formatted.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -31,8 +33,13 @@ function because(rest: string): string {
 describe('an autorepair tag', () => {
   it('starts with the prefix that harep uses', () => {
     assert.equal(AUTOREPAIR_PREFIX, 'ganeti:watcher:autorepair:');
-    for (const other of ['production', 'ganeti:watcher:other', 'ganeti:watcher:autorepair', 'ocf:repair:off'])
-      assert.equal(readTag(other), undefined);
+    for (const foreignTag of [
+      'production',
+      'ganeti:watcher:other',
+      'ganeti:watcher:autorepair',
+      'ocf:repair:off',
+    ])
+      assert.equal(readTag(foreignTag), undefined);
   });
 
   it('suspends repairs forever, with and without a colon, or until a given time', () => {
@@ -46,10 +53,10 @@ describe('an autorepair tag', () => {
     });
   });
 
-  for (const until of ['tomorrow', '-5', '1.5', '1700000000000', '1:2', '0x10', '1e9'])
-    it(`suspends repairs also with the invalid time "${until}"`, () => {
-      assert.equal(read(`suspend:${until}`)?.kind, 'unreadable-suspend');
-      assert.match(because(`suspend:${until}`), /not a time in seconds/);
+  for (const endText of ['tomorrow', '-5', '1.5', '1700000000000', '1:2', '0x10', '1e9'])
+    it(`suspends repairs also with the invalid time "${endText}"`, () => {
+      assert.equal(read(`suspend:${endText}`)?.kind, 'unreadable-suspend');
+      assert.match(because(`suspend:${endText}`), /not a time in seconds/);
     });
 
   it('can have any id of harep with up to 40 characters', () => {

@@ -1,4 +1,5 @@
 // The decisions on the master role, as tables of what is true in the cluster and what follows on the node `a`.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -37,7 +38,7 @@ interface Case extends Partial<AskedFacts> {
 
 function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {} }: Case): Poll {
   const asked = (daemon: string): readonly string[] => {
-    const nodes = questions.flatMap((one) => (one.ask === daemon ? one.nodes : []));
+    const nodes = questions.flatMap((question) => (question.ask === daemon ? question.nodes : []));
     assert.equal(new Set(nodes).size, nodes.length, 'each daemon is asked once a round');
     return nodes;
   };
@@ -104,8 +105,8 @@ function table(
   cases: readonly [string, Case, string | RegExp][],
 ): void {
   describe(title, () => {
-    for (const [what, given, expected] of cases)
-      it(what, () => {
+    for (const [sentence, given, expected] of cases)
+      it(sentence, () => {
         const shown = show({ ...base, ...given });
         if (typeof expected === 'string') assert.equal(shown, expected);
         else assert.match(shown, expected);
@@ -144,7 +145,9 @@ table('an unconfirmed master without luxid reports', role, NO_LUXID, [
 function start(given: Case): string {
   const limits = { confirmation: 0, manualFailover: 0, preconditions: 0, ...given.limits };
   const { actions, refusal, wait } = decided(given, (snapshot) => decideStart(snapshot, limits));
-  const steps = actions.map((one) => ('noVoting' in one && one.noVoting ? `${one.do} --no-voting` : one.do));
+  const steps = actions.map((action) =>
+    'noVoting' in action && action.noVoting ? `${action.do} --no-voting` : action.do,
+  );
   if (refusal !== undefined) steps.push(refusal.code, refusal.text);
   if (wait !== undefined) steps.push('wait', wait.for);
   return steps.join(' ');
@@ -252,11 +255,11 @@ table('a pass on the master', pass, { confd: { b: ['a', 10], c: ['a', 10] } }, [
 ]);
 
 const HEALTHY: Candidacy = {
-  candidate: true,
+  isCandidate: true,
   wasMaster: false,
   mySerial: 10,
   newestOther: 10,
-  healthy: true,
+  isHealthy: true,
 };
 
 function score(change: Partial<Candidacy>): number | undefined {
@@ -264,11 +267,11 @@ function score(change: Partial<Candidacy>): number | undefined {
 }
 
 const anyCandidacy: fc.Arbitrary<Candidacy> = fc.record({
-  candidate: fc.boolean(),
+  isCandidate: fc.boolean(),
   wasMaster: fc.boolean(),
   mySerial: fc.option(fc.nat(20), { nil: undefined }),
   newestOther: fc.option(fc.nat(20), { nil: undefined }),
-  healthy: fc.boolean(),
+  isHealthy: fc.boolean(),
 });
 
 describe('the promotion score', () => {
@@ -278,15 +281,15 @@ describe('the promotion score', () => {
     assert.equal(score({ newestOther: 11 }), 10);
     assert.equal(score({ newestOther: undefined }), 100);
     assert.equal(score({ mySerial: undefined }), 1);
-    assert.equal(score({ healthy: false }), 50);
-    assert.equal(score({ candidate: false }), undefined);
+    assert.equal(score({ isHealthy: false }), 50);
+    assert.equal(score({ isCandidate: false }), undefined);
   });
 
   it('exists only for candidates, and is a positive integer below the score of the master', () => {
     fc.assert(
       fc.property(anyCandidacy, (candidacy) => {
         const found = promotionScore(candidacy);
-        if (!candidacy.candidate) return found === undefined;
+        if (!candidacy.isCandidate) return found === undefined;
         return found !== undefined && Number.isInteger(found) && found > 0 && found < PROMOTED_SCORE;
       }),
     );
@@ -294,11 +297,11 @@ describe('the promotion score', () => {
 
   it('is always higher for the newest configuration than for an older one', () => {
     fc.assert(
-      fc.property(anyCandidacy, anyCandidacy, fc.nat(20), (one, other, newest) => {
-        const fresh = promotionScore({ ...one, candidate: true, mySerial: newest, newestOther: newest });
+      fc.property(anyCandidacy, anyCandidacy, fc.nat(20), (first, second, newest) => {
+        const fresh = promotionScore({ ...first, isCandidate: true, mySerial: newest, newestOther: newest });
         const older = promotionScore({
-          ...other,
-          candidate: true,
+          ...second,
+          isCandidate: true,
           mySerial: newest - 1,
           newestOther: newest,
         });

@@ -1,3 +1,5 @@
+// Properties of the offline decision for random clusters, and mistakes that these properties must catch.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -22,7 +24,7 @@ type Decide = typeof decideOffline;
 const NOW = 50_000_000;
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
 const name = fc.constantFrom(...NAMES, '', 'stranger');
-const some = fc.uniqueArray(fc.constantFrom(...NAMES), { maxLength: 4 });
+const someNodes = fc.uniqueArray(fc.constantFrom(...NAMES), { maxLength: 4 });
 const limit: fc.Arbitrary<OfflineLimit | undefined> = fc.oneof(
   fc.constant(undefined),
   fc.record({ kind: fc.constant('count' as const), count: fc.nat({ max: 4 }) }),
@@ -34,7 +36,7 @@ const state = fc.record({
   reasons: fc.constant([{ rule: 'fencing-proven' as const, text: 'as drawn' }]),
 });
 
-const around = fc.integer({ min: NOW - 900_000, max: NOW + 900_000 });
+const nearbyMs = fc.integer({ min: NOW - 900_000, max: NOW + 900_000 });
 const known: fc.Arbitrary<Overrides> = fc.record({
   kind: fc.constant('known' as const),
   pauses: fc.array(
@@ -42,12 +44,12 @@ const known: fc.Arbitrary<Overrides> = fc.record({
       id: fc.constant('1a2b3c'),
       who: fc.constant('root@a'),
       why: fc.constant('as drawn'),
-      untilMs: fc.option(around, { nil: undefined }),
+      untilMs: fc.option(nearbyMs, { nil: undefined }),
     }),
     { maxLength: 2 },
   ),
   releases: fc.array(
-    fc.record({ node: fc.constantFrom(...NAMES), who: fc.constant('root@a'), untilMs: around }),
+    fc.record({ node: fc.constantFrom(...NAMES), who: fc.constant('root@a'), untilMs: nearbyMs }),
     { maxLength: 2 },
   ),
 });
@@ -59,7 +61,7 @@ const overrides = fc.oneof(
 const massFailure: fc.Arbitrary<MassFailure> = fc.oneof(
   { weight: 3, arbitrary: fc.constant(NO_MASS_FAILURE) },
   { weight: 1, arbitrary: fc.constant<MassFailure>({ kind: 'on' }) },
-  { weight: 1, arbitrary: around.map((atMs): MassFailure => ({ kind: 'over', atMs })) },
+  { weight: 1, arbitrary: nearbyMs.map((atMs): MassFailure => ({ kind: 'over', atMs })) },
 );
 
 const input: fc.Arbitrary<OfflineInput> = fc.record({
@@ -67,9 +69,9 @@ const input: fc.Arbitrary<OfflineInput> = fc.record({
   quorum: fc.oneof({ weight: 4, arbitrary: fc.constant(true) }, { weight: 1, arbitrary: fc.constant(false) }),
   evidenceWanted: fc.constantFrom('fenced' as const, 'lost' as const),
   master: fc.option(name, { nil: undefined }),
-  offlineInGaneti: some,
-  pendingJobs: some,
-  beingMarked: some,
+  offlineInGaneti: someNodes,
+  pendingJobs: someNodes,
+  beingMarked: someNodes,
   retries: fc.uniqueArray(fc.constantFrom(...NAMES), { maxLength: 2 }),
   recentOfflinings: fc.array(
     fc.record({
@@ -79,7 +81,7 @@ const input: fc.Arbitrary<OfflineInput> = fc.record({
     { maxLength: 4 },
   ),
   limit,
-  massFailure: massFailure,
+  massFailure,
   cooldownMs: fc.constantFrom(0, 600_000),
   candidates: fc.uniqueArray(fc.constantFrom(...NAMES)),
   overrides,
@@ -89,9 +91,11 @@ const input: fc.Arbitrary<OfflineInput> = fc.record({
 
 /** Invariants 1 and 6: a node is marked offline only if every rule allows it. */
 function safe(candidate: Decide, drawn: OfflineInput): void {
-  const offlined = candidate(drawn).flatMap((each) => (each.kind === 'offline' ? [each.node] : []));
+  const offlined = candidate(drawn).flatMap((decided) => (decided.kind === 'offline' ? [decided.node] : []));
   for (const node of offlined) {
-    const states = drawn.states.filter((each) => each.node === node).map((each) => each.state);
+    const states = drawn.states
+      .filter((nodeState) => nodeState.node === node)
+      .map((nodeState) => nodeState.state);
     const enough = drawn.evidenceWanted === 'lost' ? ['fenced', 'lost'] : ['fenced'];
     assert.ok(states.length === 1 && enough.includes(states[0] ?? ''), 'evidence');
     assert.ok(drawn.quorum, 'quorum');
@@ -100,11 +104,11 @@ function safe(candidate: Decide, drawn: OfflineInput): void {
     assert.ok(![...drawn.offlineInGaneti, ...drawn.pendingJobs].includes(node), 'idempotent');
   }
   const counting = drawn.recentOfflinings.filter(
-    (each) =>
-      NOW - each.atMs < OFFLINE_LIMIT_WINDOW_MS &&
-      [...drawn.offlineInGaneti, ...drawn.pendingJobs].includes(each.node),
+    (event) =>
+      NOW - event.atMs < OFFLINE_LIMIT_WINDOW_MS &&
+      [...drawn.offlineInGaneti, ...drawn.pendingJobs].includes(event.node),
   );
-  const total = new Set([...counting.map((each) => each.node), ...offlined]).size;
+  const total = new Set([...counting.map((event) => event.node), ...offlined]).size;
   const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
   const released = nodesWithLiftedLimit(drawn.overrides, NOW);
   const unasked = offlined.filter((node) => !released.has(node));
@@ -119,10 +123,13 @@ function safe(candidate: Decide, drawn: OfflineInput): void {
   const going = new Set([...drawn.beingMarked, ...offlined]);
   const leaving = drawn.candidates.filter((node) => going.has(node));
   const left = drawn.candidates.length - leaving.length;
-  const alone = leaving.length <= 1;
-  const chosen = unasked.some((node) => drawn.candidates.includes(node));
-  const freely = ![...released].some((node) => leaving.includes(node));
-  assert.ok(!chosen || !freely || alone || 2 * left > drawn.candidates.length, 'candidates');
+  const isAlone = leaving.length <= 1;
+  const isCandidateChosen = unasked.some((node) => drawn.candidates.includes(node));
+  const isNoneReleased = ![...released].some((node) => leaving.includes(node));
+  assert.ok(
+    !isCandidateChosen || !isNoneReleased || isAlone || 2 * left > drawn.candidates.length,
+    'candidates',
+  );
 }
 
 /** Invariant 2, as far as decisions go: a fenced node is marked offline, or the decision says why not. */
@@ -135,18 +142,18 @@ function complete(candidate: Decide, drawn: OfflineInput): void {
   );
   const waiting = ['cooldown', 'candidates'];
   const placed = decisions.filter(
-    (each) => each.kind === 'offline' || (each.kind === 'blocked' && waiting.includes(each.rule)),
+    (decided) => decided.kind === 'offline' || (decided.kind === 'blocked' && waiting.includes(decided.rule)),
   ).length;
   for (const decision of decisions) {
     assert.notEqual(decision.text, '');
-    const states = drawn.states.filter((each) => each.node === decision.node);
-    if (decision.kind === 'nothing' && states.some((each) => each.state === 'fenced')) {
+    const states = drawn.states.filter((nodeState) => nodeState.node === decision.node);
+    if (decision.kind === 'nothing' && states.some((nodeState) => nodeState.state === 'fenced')) {
       const [list, why] = [[...drawn.offlineInGaneti, ...drawn.pendingJobs], decision.rule];
       assert.ok(list.includes(decision.node) && ['already-offline', 'job-pending'].includes(why));
     }
     if (decision.kind === 'blocked' && decision.rule === 'limit') {
       const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
-      const before = new Set(drawn.recentOfflinings.map((each) => each.node)).size;
+      const before = new Set(drawn.recentOfflinings.map((event) => event.node)).size;
       assert.ok(before + placed >= capacity, 'blocked although a slot was free');
     }
   }
@@ -154,7 +161,7 @@ function complete(candidate: Decide, drawn: OfflineInput): void {
 
 /** If all decisions of a pass have been carried out, the next pass marks no further node offline. */
 function settles(candidate: Decide, drawn: OfflineInput): void {
-  const offlined = candidate(drawn).flatMap((each) => (each.kind === 'offline' ? [each.node] : []));
+  const offlined = candidate(drawn).flatMap((decided) => (decided.kind === 'offline' ? [decided.node] : []));
   const next = candidate({
     ...drawn,
     pendingJobs: [...drawn.pendingJobs, ...offlined],
@@ -173,12 +180,12 @@ function check(invariant: typeof safe, candidate: Decide): fc.RunDetails<[Offlin
 }
 
 describe('for all clusters and node states', () => {
-  for (const [what, property] of [
+  for (const [title, property] of [
     ['a node is marked offline only if every rule allows it', safe],
     ['every node gets one decision with a reason, and the limit blocks it only if no slot is free', complete],
     ['after all decisions were carried out, no further node is marked offline', settles],
   ] as const) {
-    it(what, () => {
+    it(title, () => {
       const details = check(property, decideOffline);
       assert.ok(!details.failed, fc.defaultReportMessage(details) ?? '');
     });
@@ -210,8 +217,8 @@ describe('these properties fail for a decision', () => {
     ['never marks a node offline', complete, () => ({ limit: { kind: 'count', count: 0 } })],
     ['forgets its own jobs', settles, () => ({ pendingJobs: [] })],
   ];
-  for (const [what, property, mistake] of broken)
-    it(`that ${what}`, () => {
+  for (const [title, property, mistake] of broken)
+    it(`that ${title}`, () => {
       assert.ok(check(property, (drawn) => decideOffline({ ...drawn, ...mistake(drawn) })).failed);
     });
 });

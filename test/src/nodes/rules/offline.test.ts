@@ -1,4 +1,5 @@
 // Which nodes are marked offline. Each row is a change of the facts, and the decisions that follow.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type {
@@ -56,10 +57,12 @@ const BASE: OfflineInput = {
 /** A pattern in a row must match the texts of the decisions, one in each line. */
 function table(title: string, base: Changes, cases: readonly [string, Changes, string | RegExp][]): void {
   describe(title, () => {
-    for (const [what, changes, expected] of cases)
-      it(what, () => {
+    for (const [sentence, changes, expected] of cases)
+      it(sentence, () => {
         const decisions = decideOffline({ ...BASE, ...base, ...changes });
-        const shown = decisions.map((one) => `${one.node} ${one.kind}${'rule' in one ? ` ${one.rule}` : ''}`);
+        const shown = decisions.map(
+          (decision) => `${decision.node} ${decision.kind}${'rule' in decision ? ` ${decision.rule}` : ''}`,
+        );
         if (typeof expected === 'string') assert.equal(shown.join(', '), expected);
         else assert.match(decisions.map(({ text }) => text).join('\n'), expected);
       });
@@ -266,14 +269,14 @@ describe('the number of offline slots', () => {
 });
 
 describe('an offline slot', () => {
-  for (const [what, node, agesMs, used] of [
+  for (const [sentence, node, agesMs, used] of [
     ['is used for ten minutes', 'a', [OFFLINE_LIMIT_WINDOW_MS - 1], ['a']],
     ['is free after that', 'a', [OFFLINE_LIMIT_WINDOW_MS], []],
     ['is free again if an administrator has set the node online', 'c', [1_000], []],
     ['is used only once by a node that was marked offline twice', 'b', [5, 9], ['b']],
     ['stays in use if the clock was set back', 'a', [-86_400_000], ['a']],
   ] as const)
-    it(what, () => {
+    it(sentence, () => {
       const events = agesMs.map((ageMs) => ({ node, atMs: NOW - ageMs }));
       assert.deepEqual(usedSlots(events, new Set(['a', 'b']), NOW), used);
     });

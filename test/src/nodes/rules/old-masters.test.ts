@@ -1,4 +1,5 @@
 // What the master `a` does about master daemons on the candidate `b`.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Peers } from '../../../../src/cluster/rules/votes.ts';
@@ -49,8 +50,8 @@ const CASES: readonly [string, Partial<OldMasterFacts>, RegExp][] = [
 ];
 
 describe('another candidate', () => {
-  for (const [what, given, expected] of CASES)
-    it(what, () =>
+  for (const [title, given, expected] of CASES)
+    it(title, () =>
       assert.match(Object.values(decideOldMaster({ ...REJOINED, ...given })).join(' '), expected),
     );
 });

@@ -30,12 +30,12 @@ function runCases(
   base: SnapshotChanges,
   cases: readonly (readonly [string, SnapshotChanges, string])[],
 ): void {
-  for (const [what, changes, expected] of cases)
-    it(`${what}: ${expected}`, () => assert.equal(decided({ ...base, ...changes }), expected));
+  for (const [title, changes, expected] of cases)
+    it(`${title}: ${expected}`, () => assert.equal(decided({ ...base, ...changes }), expected));
 }
 
 /** An event log with one failed job for each of these ages. */
-function jobFailed(what: 'readmit' | 'drain' | 'offline', ...agesMs: readonly number[]): SnapshotChanges {
+function jobFailed(purpose: 'readmit' | 'drain' | 'offline', ...agesMs: readonly number[]): SnapshotChanges {
   const entries = agesMs.map(
     (ageMs, job): LogEntry => ({
       at: NOW - ageMs,
@@ -43,7 +43,7 @@ function jobFailed(what: 'readmit' | 'drain' | 'offline', ...agesMs: readonly nu
       event: 'job-ended',
       node: 'b',
       job,
-      what,
+      what: purpose,
       outcome: 'failed',
       text: 'no reason',
     }),
@@ -139,8 +139,8 @@ describe('an objection against setting a node online', () => {
       /^b runs instances that belong to other nodes: moved \(its primary is c\)$/,
     ],
   ];
-  for (const [what, changes, check, text] of cases) {
-    it(what, () => {
+  for (const [title, changes, check, text] of cases) {
+    it(title, () => {
       const checks = [{ ...HEALTHY_CHECK, ...check }];
       const [first, ...more] = findReadmitObjections('b', snapshotOf({ ...base, ...changes, checks }));
       assert.deepEqual(more, []);
@@ -181,7 +181,7 @@ describe('a node that leaves the cluster', () => {
 });
 
 describe('a drained node', () => {
-  const since = ['healthy', NOW - 30_000] as const;
+  const condition = ['healthy', NOW - 30_000] as const;
   const byUs: LogEntry = {
     at: NOW,
     trigger: 'notify',
@@ -190,25 +190,28 @@ describe('a drained node', () => {
     job: 1,
     because: '',
   };
-  runCases({ node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true }, since }, [
-    ['is undrained when it was healthy for half a minute', {}, 'drain undrain back'],
-    ['waits until then', { since: ['healthy', NOW - 29_999] }, 'drain wait settling'],
-    ['waits during a pause', PAUSED, 'drain wait pause'],
-    ['stays drained without quorum', { quorum: false }, 'drain blocked no-quorum'],
-    ['stays drained in standby', { state: 'member online standby' }, 'drain nothing not-back'],
-    ['stays drained while it is gone', { state: 'left clean-stop' }, 'drain nothing not-back'],
-    ['stays drained in maintenance mode', { maintenanceMode: true }, 'drain blocked maintenance-mode'],
-    ['stays drained if an administrator drained it', { tags: {} }, 'drain nothing drained-by-others'],
-    ['keeps that reason without quorum', { tags: {}, quorum: false }, 'drain nothing drained-by-others'],
-    ['stays drained after a later change', { tags: { drainedSerial: 6 } }, 'drain blocked changed-since'],
-    ['stays drained without the tag', { set: {} }, 'drain nothing tag-gone'],
+  runCases(
+    { node: { drained: true }, tags: { drainedSerial: 7 }, set: { drainOnLeave: true }, since: condition },
     [
-      'is undrained without the tag if this host has drained a node before',
-      { set: {}, entries: [byUs] },
-      'drain undrain back',
+      ['is undrained when it was healthy for half a minute', {}, 'drain undrain back'],
+      ['waits until then', { since: ['healthy', NOW - 29_999] }, 'drain wait settling'],
+      ['waits during a pause', PAUSED, 'drain wait pause'],
+      ['stays drained without quorum', { quorum: false }, 'drain blocked no-quorum'],
+      ['stays drained in standby', { state: 'member online standby' }, 'drain nothing not-back'],
+      ['stays drained while it is gone', { state: 'left clean-stop' }, 'drain nothing not-back'],
+      ['stays drained in maintenance mode', { maintenanceMode: true }, 'drain blocked maintenance-mode'],
+      ['stays drained if an administrator drained it', { tags: {} }, 'drain nothing drained-by-others'],
+      ['keeps that reason without quorum', { tags: {}, quorum: false }, 'drain nothing drained-by-others'],
+      ['stays drained after a later change', { tags: { drainedSerial: 6 } }, 'drain blocked changed-since'],
+      ['stays drained without the tag', { set: {} }, 'drain nothing tag-gone'],
+      [
+        'is undrained without the tag if this host has drained a node before',
+        { set: {}, entries: [byUs] },
+        'drain undrain back',
+      ],
+      ['is marked offline when it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
     ],
-    ['is marked offline when it was fenced', { state: 'fenced fencing-proven' }, 'offline offline -'],
-  ]);
+  );
 });
 
 describe('a node to mark offline', () => {
@@ -274,8 +277,8 @@ describe('the actions of a pass', () => {
     ['while Ganeti may still activate it', { isMasterIpMissing: true, trigger: 'master-start' }, ''],
     ['for a node that has left', { state: 'left clean-stop', set: { drainOnLeave: true } }, 'drain'],
   ];
-  for (const [what, changes, expected] of cases)
-    it(`${what} are: ${expected || 'none'}`, () => {
+  for (const [title, changes, expected] of cases)
+    it(`${title} are: ${expected || 'none'}`, () => {
       const { actions } = decide(snapshotOf(changes));
       assert.equal(actions.map((action) => action.do).join(' '), expected);
     });
@@ -286,9 +289,9 @@ describe('the slots of offline nodes', () => {
   const seen = (atMs: number, source: 'own-memory' | 'fencing-history' = 'own-memory'): SnapshotChanges => ({
     evidence: [{ source, what: 'off of b', atMs }],
   });
-  const taken = (at: number): SnapshotChanges => ({
+  const taken = (atMs: number): SnapshotChanges => ({
     trigger: 'monitor',
-    entries: [{ at, trigger: 'master-start', event: 'master-taken', from: 'c', to: 'a', text: '' }],
+    entries: [{ at: atMs, trigger: 'master-start', event: 'master-taken', from: 'c', to: 'a', text: '' }],
   });
   const job = { node: 'b', job: 1, because: '', autoPromote: false };
   const submitted: LogEntry = { at: NOW - 1_000, trigger: 'monitor', event: 'offline-submitted', ...job };
@@ -303,8 +306,8 @@ describe('the slots of offline nodes', () => {
     ['do not count long after a failover', old, { ...seen(NOW - 1_000), ...taken(old) }, []],
     ['do not count for a node that is not offline', undefined, seen(NOW - 1_000), []],
   ];
-  for (const [what, changedMs, changes, expected] of cases)
-    it(what, () => {
+  for (const [title, changedMs, changes, expected] of cases)
+    it(title, () => {
       const node = { offline: changedMs !== undefined, changedMs };
       const { input } = decide(snapshotOf({ trigger: 'master-start', node, ...changes }));
       assert.deepEqual(takenSlots(input), expected);
