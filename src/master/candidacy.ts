@@ -6,7 +6,7 @@ import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
 import { isDown, probeNoded } from '../ganeti/probes.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import type { Candidacy } from './rules/role.ts';
+import type { Candidacy } from './rules/score.ts';
 
 const NO_CANDIDATE: Candidacy = {
   isCandidate: false,

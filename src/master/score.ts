@@ -8,7 +8,6 @@ import type { ActionContext } from '../ocf/run-agent.ts';
 import { deletePromotionScore, setPromotionScore } from '../pacemaker/attributes.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
 import { isNumber, isOptional, isText, readStateFile } from '../state/state-file.ts';
-import type { Candidacy } from './rules/role.ts';
 
 /** The promotion score that this node last sent to Pacemaker. */
 interface PublishedScore {
@@ -75,34 +74,6 @@ function currentRing(env: Env): string {
 /** Higher than the score of every candidate, so that the role stays on its node. */
 export const PROMOTED_SCORE = 1000;
 
-const CURRENT_CONFIG_SCORE = 100;
-
-const OLDER_CONFIG_SCORE = 10;
-
-const UNKNOWN_SERIAL_SCORE = 1;
-
-/**
- * Added for the previous master. After a failed monitor the role should restart on the same node, because that needs
- * no failover.
- */
-const PREVIOUS_MASTER_BONUS = 10;
-
-/**
- * Returns the promotion score of this node. Undefined means no score: Pacemaker then does not promote it. A node with
- * an older configuration or an unknown serial gets a small score, as a last resort. Its promote still fails as long
- * as a newer configuration can be reached.
- */
-export function promotionScore(candidacy: Candidacy): number | undefined {
-  const { isCandidate, wasMaster, mySerial, newestOther, isHealthy } = candidacy;
-  if (!isCandidate) return undefined;
-  if (mySerial === undefined) return UNKNOWN_SERIAL_SCORE;
-  const isCurrent = newestOther === undefined || mySerial >= newestOther;
-  const base = isCurrent
-    ? CURRENT_CONFIG_SCORE + (wasMaster ? PREVIOUS_MASTER_BONUS : 0)
-    : OLDER_CONFIG_SCORE;
-  return isHealthy ? base : base / 2;
-}
-
 const TIMEOUT_MS = 5_000;
 
 /** Pacemaker's name of the resource, without the instance number of a unique clone. */
@@ -122,6 +93,7 @@ export async function updatePromotionScore(context: ActionContext): Promise<void
   const before = readPublishedScore(context.env);
   if (before?.isRecent === true && before.master === masterOf(context)) return;
   const { assessCandidacy } = await import('./candidacy.ts');
+  const { promotionScore } = await import('./rules/score.ts');
   const candidacy = await assessCandidacy(context);
   // Compare with the serials of the previous check. The newest change may still be on its way to this node.
   const newestOther = before === undefined ? candidacy.newestOther : before.newestOther;

@@ -17,7 +17,7 @@ import type { Parameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { Simulations } from '../ocf/simulation.ts';
 import type { EventLog } from '../state/event-log.ts';
-import { findDecisionsWithoutJob, type PendingJob, pendingJobs } from './rules/jobs.ts';
+import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } from './rules/jobs.ts';
 
 /** The message for the administrator: which filter stops the job, and how to delete the filter. */
 export function describeFilter(job: number, node: string, { uuid, action, why }: JobFilter): string {
@@ -91,10 +91,6 @@ export async function cancelJobsOfOldMaster(
         await cancelOutdatedJob(call, { job: id, what: purpose, node, sinceMs: nowMs }, eventLog);
     }
   }
-}
-
-function isOutdated({ what, node }: PendingJob, members: ReadonlySet<string>): boolean {
-  return (what === 'offline' || what === 'powercycle' || what === 'poweroff') && members.has(node);
 }
 
 type JobEnd = { readonly outcome: 'success' | 'failed' | 'gone'; readonly text: string };

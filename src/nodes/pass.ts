@@ -3,7 +3,7 @@
 import { clockSetForward, recordHealthySince, rememberAnswered } from '../cluster/observe.ts';
 import { askOnlineCandidates } from '../cluster/peers.ts';
 import { isFullMember } from '../cluster/rules/members.ts';
-import { liftedLimitProperty, type Overrides, pauseProperty } from '../cluster/rules/overrides.ts';
+import type { Overrides } from '../cluster/rules/overrides.ts';
 import { resolveSettings } from '../cluster/rules/settings.ts';
 import { type ClusterSnapshot, hasQuorum, nodesWithState, type Snapshot } from '../cluster/rules/snapshot.ts';
 import { readOverrides, WRITE_TIMEOUT_MS } from '../cluster/stored-overrides.ts';
@@ -20,11 +20,12 @@ import type { PassContext } from './jobs.ts';
 import { type Decided, runLuxidSteps } from './luxid-steps.ts';
 import { reconcileMembers } from './members.ts';
 import { isMasterIpMissing, stopOldMasters } from './old-masters.ts';
-import { isTemporaryBlock, reportBlockedNodes, reportFailedOfflines, reportPauses } from './report.ts';
+import { reportBlockedNodes, reportFailedOfflines, reportPauses } from './report.ts';
 import { findWaitingRetries } from './rules/jobs.ts';
 import { findMassFailureEvent } from './rules/limits.ts';
 import type { OfflineDecision } from './rules/offline.ts';
-import { isLimitReached } from './rules/offline.ts';
+import { isLimitReached, isTemporaryBlock } from './rules/offline.ts';
+import { findExpiredOverrides } from './rules/overrides.ts';
 import { decide, needsLuxidForJobs, needsLuxidForMembers, needsMasterIp, toMark } from './rules/plan.ts';
 
 /** A snapshot of this age has expired. Even if crm_mon needs its full timeout, the snapshot is newer than this. */
@@ -225,39 +226,14 @@ function reportNewerConfigurations({ snapshot: { ssconf, peers }, plan }: Decide
   );
 }
 
-/**
- * An expired pause is kept for this time. Otherwise a master with a fast clock could delete a pause that is still
- * active.
- */
-const KEEP_PAUSE_MS = 3_600_000;
-
-/**
- * Removes pauses and lifted limits that have expired. A lifted limit is also removed once its node is offline or
- * a member again. It is for one failure only. Errors are only logged: what stays has no effect or expires by
- * itself.
- */
+/** Removes pauses and lifted limits that have expired. Errors are only logged: what stays has no effect or expires. */
 export async function removeExpiredOverrides(
   env: Env,
   overrides: Overrides,
   decisions: readonly OfflineDecision[],
 ): Promise<void> {
-  if (overrides.kind === 'unknown') return;
-  const nowMs = env.clock.now();
-  const settled = new Set(decisions.flatMap((decision) => (isDone(decision) ? [decision.node] : [])));
-  const expired = [
-    ...overrides.pauses
-      .filter(({ untilMs }) => untilMs !== undefined && untilMs + KEEP_PAUSE_MS < nowMs)
-      .map(({ id }) => pauseProperty(id)),
-    ...overrides.releases
-      .filter(({ node, untilMs }) => untilMs <= nowMs || settled.has(node))
-      .map(({ node }) => liftedLimitProperty(node)),
-  ];
-  for (const name of expired) {
+  for (const name of findExpiredOverrides(overrides, decisions, env.clock.now())) {
     const removed = await deleteProperty(env, name, WRITE_TIMEOUT_MS);
     if (removed.kind === 'failed') env.log('warning', removed.message);
   }
-}
-
-function isDone(decision: OfflineDecision): boolean {
-  return decision.kind === 'nothing' && decision.rule !== 'job-pending';
 }

@@ -94,14 +94,6 @@ export function reportFailedOfflines(
   }
 }
 
-/**
- * Whether a blocked node can become free without a change that this node notices. A wrong name stays wrong until an
- * administrator corrects it.
- */
-export function isTemporaryBlock(decision: OfflineDecision): boolean {
-  return decision.kind === 'blocked' && decision.rule !== 'name';
-}
-
 function isWaitingForSlot(eventLog: EventLog, node: string): boolean {
   const last = lastEntryOn(node, eventLog.entries());
   return last?.event === 'blocked' && waitsForSlot(last.rule);

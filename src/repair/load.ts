@@ -2,18 +2,16 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { askNetwork, askOnlineCandidates } from '../cluster/peers.ts';
-import type { ObservedNodeState, StateRule } from '../cluster/rules/node-state.ts';
-import { isUnproven } from '../cluster/rules/node-state.ts';
+import type { ObservedNodeState } from '../cluster/rules/node-state.ts';
 import { pauseReason } from '../cluster/rules/overrides.ts';
 import { requiredEvidence } from '../cluster/rules/settings.ts';
-import { type ClusterSnapshot, isInMaintenanceMode, type NetworkAnswer } from '../cluster/rules/snapshot.ts';
+import { type ClusterSnapshot, isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
 import { checkPeerAgreement } from '../cluster/rules/votes.ts';
 import { readOverrides, readUpstreamPause } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
 import {
   type ConfiguredCluster,
   type ConfiguredInstance,
-  type ConfiguredNode,
   type InstanceJob,
   queryConfiguredCluster,
   queryFreeResources,
@@ -32,33 +30,14 @@ import {
   type RepairInstance,
   type RepairJob,
   type RepairNode,
-  type RepairNodeState,
   type RepairPlan,
   type RepairRequest,
   type StepKind,
   TEMPLATES,
 } from './facts.ts';
+import { readRepairId } from './rules/jobs.ts';
+import { isNodeQueryNeeded, toRepairNode } from './rules/node-state.ts';
 import { keepFreeSlots, limitsFromTags, readRepairTagState } from './tags.ts';
-
-/**
- * `down`: fencing is confirmed. `running`: a member in Pacemaker, or it answers on the network. `no-reply`: it does not
- * answer, or Pacemaker lost it. `not-asked`: nothing is known.
- */
-type Liveness = 'running' | 'down' | 'no-reply' | 'not-asked';
-
-/**
- * The offline flag alone does not prove that a node is down. It counts only if the node is fenced or does not answer.
- * Without the flag, a node that is not running is `unknown`: it may still be marked offline.
- */
-export function deriveNodeState(
-  { offline, drained, vmCapable }: Pick<ConfiguredNode, 'offline' | 'drained' | 'vmCapable'>,
-  life: Liveness,
-): RepairNodeState {
-  if (offline) return life === 'running' ? 'offline-running' : life === 'not-asked' ? 'unknown' : 'offline';
-  if (life === 'down' || life === 'no-reply') return 'unknown';
-  if (drained) return 'drained';
-  return vmCapable ? 'online' : 'not-vm-capable';
-}
 
 /** What a pass depends on, besides Ganeti's own configuration. */
 interface Preconditions {
@@ -130,18 +109,6 @@ function findFreezeReason(view: ClusterSnapshot | undefined): string | undefined
   return view.answer.state.quorum ? undefined : 'this partition has no quorum';
 }
 
-/** Prefix of the repair ID in the reason of each job. Ganeti keeps the reason, so later passes find the job. */
-const JOB_SOURCE_PREFIX = 'gnt-ha:repair:';
-
-export function formatJobSource(repair: string): string {
-  return JOB_SOURCE_PREFIX + repair;
-}
-
-/** Returns undefined if ganeti-ha did not submit the job. */
-export function readRepairId(source: string | undefined): string | undefined {
-  return source?.startsWith(JOB_SOURCE_PREFIX) === true ? source.slice(JOB_SOURCE_PREFIX.length) : undefined;
-}
-
 /** `fullNameOf` returns the complete name of an instance. An administrator may have typed a short one. */
 export function toRepairJob(job: InstanceJob, fullNameOf: (name: string) => string): RepairJob {
   const { source, instances, opcodes, others: _, failedAtTags: __, ...rest } = job;
@@ -162,79 +129,6 @@ const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
 function createGoneJob(id: number): RepairJob {
   const unknown = { repair: undefined, endedMs: undefined, error: undefined };
   return { id, status: 'gone', instances: [], tagsOnly: false, noResources: false, ...unknown };
-}
-
-/** What is known about whether a node runs. */
-interface LivenessEvidence {
-  /** The node state by Pacemaker. */
-  readonly state: ObservedNodeState | undefined;
-  /** Same as in `Preconditions`. */
-  readonly needsFencingProof: boolean;
-  /** The node's own answer on the network. Undefined if it was not asked. */
-  readonly answer: NetworkAnswer | undefined;
-}
-
-/** Combines Ganeti's flags, the node state by Pacemaker, and the node's answer on the network. */
-export function toRepairNode(node: ConfiguredNode, evidence: LivenessEvidence): RepairNode {
-  const { life, because } = findLiveness(node, evidence);
-  const { name, group, tags } = node;
-  return { name, group, state: deriveNodeState(node, life), because, tags };
-}
-
-/**
- * Whether an offline node must be asked over the network. It may have been marked offline by hand and still run its
- * instances. It may also have rejoined after fencing, with the only copy of their data. Pacemaker's `left` only means
- * that Pacemaker was stopped cleanly there.
- */
-export function isNodeQueryNeeded(
-  { offline }: ConfiguredNode,
-  state: ObservedNodeState | undefined,
-): boolean {
-  return offline && state?.state !== 'member';
-}
-
-/** Rules that mean: Pacemaker knows nothing about the node. Then only Ganeti's flags are left. */
-const NOT_IN_PACEMAKER_RULES: ReadonlySet<StateRule> = new Set([
-  'no-cluster-state',
-  'not-mapped',
-  'ambiguous-name',
-  'not-in-pacemaker',
-  'not-a-cluster-node',
-]);
-
-const CONFIRM = 'if you know that it is off, run: pcs stonith confirm NODE';
-
-/**
- * Whether a cluster member is missing. It may be marked offline soon, so until then its instances do not count as
- * healthy.
- */
-function isMemberMissing(state: ObservedNodeState | undefined): boolean {
-  if (state?.state !== 'unknown') return state?.state === 'lost';
-  return !state.reasons.some(({ rule }) => NOT_IN_PACEMAKER_RULES.has(rule));
-}
-
-function findLiveness(
-  { offline }: ConfiguredNode,
-  { state, needsFencingProof, answer }: LivenessEvidence,
-): { readonly life: Liveness; readonly because: string } {
-  const stateText = state?.reasons[0]?.text ?? 'Pacemaker reports nothing about it';
-  const nodeState = state?.state;
-  if (nodeState === 'member') return { life: 'running', because: stateText };
-  if (nodeState === 'fenced')
-    return answer?.answers === true
-      ? { life: 'running', because: answer.what }
-      : { life: 'down', because: stateText };
-  if (!offline) return { life: isMemberMissing(state) ? 'no-reply' : 'not-asked', because: stateText };
-  if (answer === undefined) return { life: 'not-asked', because: 'it was not asked over the network' };
-  if (answer.answers === undefined) return { life: 'not-asked', because: answer.what };
-  // An answer without the cluster's certificate counts too. Without proof that the node is down, it may be the node
-  // itself, which hangs.
-  if (answer.answers !== false) return { life: 'running', because: answer.what };
-  // The administrator who marked this node offline may be wrong. An isolated node still runs its instances and can
-  // rejoin at any time.
-  if (needsFencingProof && state !== undefined && isUnproven(state))
-    return { life: 'not-asked', because: `${stateText}; ${CONFIRM}` };
-  return { life: 'no-reply', because: answer.what };
 }
 
 export interface Loaded {

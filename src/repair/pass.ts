@@ -18,8 +18,9 @@ import type {
   WaitReason,
 } from './facts.ts';
 import { checkPreconditions, loadFacts, loadFreeResources, type RepairSnapshot } from './load.ts';
+import { findTagFailures } from './rules/jobs.ts';
 import { needsFreeResources, planAhead } from './rules/plan.ts';
-import { cancelObsoleteJobs, findTagFailures, type PassAttempt, submitPlan } from './submit.ts';
+import { cancelObsoleteJobs, type PassAttempt, submitPlan } from './submit.ts';
 import { readTag } from './tags.ts';
 import { isRepairRequested, selectReason } from './texts.ts';
 

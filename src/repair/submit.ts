@@ -1,8 +1,6 @@
 // Turns a repair plan into Ganeti jobs and submits them. Cancels waiting jobs that are obsolete.
 
 import type { Env } from '../env/env.ts';
-import { timeOfDay } from '../env/format.ts';
-import type { InstanceJob } from '../ganeti/instances.ts';
 import { cancelJob, submitManyJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
@@ -27,19 +25,18 @@ import type { LogEvent } from '../state/event-log.ts';
 import { openEvacuations } from '../state/incident-tags.ts';
 import type {
   Action,
-  Diagnosis,
   NotSubmitted,
   PolicySource,
   RepairFacts,
   RepairInstance,
-  RepairJob,
   RepairLimits,
   RepairPlan,
   Submitted,
   TagChange,
 } from './facts.ts';
-import { formatJobSource, type RepairSnapshot, readRepairId } from './load.ts';
+import type { RepairSnapshot } from './load.ts';
 import { diagnose, STORAGE } from './rules/diagnose.ts';
+import { formatJobSource, isObsolete } from './rules/jobs.ts';
 import { permits } from './rules/policy.ts';
 import { readStartTag, readTag } from './tags.ts';
 
@@ -72,22 +69,6 @@ export async function cancelObsoleteJobs(
     canceled.push({ event: 'repair-cancelled', instance: name, job: job.id, done, text });
   }
   return canceled;
-}
-
-/**
- * Whether a waiting job must not run any more. An unknown node state is no reason to cancel, because it is temporary.
- */
-function isObsolete({ reinstalls }: RepairJob, diagnosis: Diagnosis): boolean {
-  switch (diagnosis.kind) {
-    case 'healthy':
-      return true;
-    case 'broken':
-      return reinstalls === true && diagnosis.step !== 'reinstall';
-    case 'blocked':
-      return diagnosis.rule === 'node-running' || (reinstalls === true && diagnosis.rule === 'last-copy');
-    default:
-      return diagnosis satisfies never;
-  }
 }
 
 async function tryCancel(call: LuxiCall, job: number): ReturnType<typeof cancelJob> {
@@ -406,36 +387,4 @@ function requestTagJobs(
     writesTags: true,
     ops: () => buildTagOpcodes(change, withOperatorReason(change.because), nowMs),
   }));
-}
-
-/**
- * Delay after the second failure. Each further failure makes it four times longer, up to `MAX_TAG_RETRY_MS`. The
- * first failure causes no delay: perhaps the master failed while it ran the job.
- */
-const TAG_RETRY_MS = 60_000;
-
-const TAG_RETRY_FACTOR = 4;
-
-const MAX_TAG_RETRY_MS = 3_600_000;
-
-/**
- * Finds objects whose tag jobs failed, and returns why the next job must wait. Key: `taggedKey`. Without this delay,
- * every pass would submit another failing job, until Ganeti's queue is full. `jobs`: all failed jobs that Ganeti has
- * not archived yet (six hours).
- */
-export function findTagFailures(jobs: readonly InstanceJob[], nowMs: number): ReadonlyMap<string, string> {
-  const failed = jobs
-    .filter((job) => job.failedAtTags && readRepairId(job.source) !== undefined)
-    .flatMap((job) => [...job.instances, ...job.others].map((key) => ({ key, job })));
-  const waiting = new Map<string, string>();
-  for (const [key, failures] of Map.groupBy(failed, (entry) => entry.key)) {
-    if (failures.length < 2) continue;
-    const last = failures.map(({ job }) => job).reduce((newest, job) => (job.id > newest.id ? job : newest));
-    const { id, error = 'no reason is given', endedMs = nowMs } = last;
-    const waitMs = Math.min(MAX_TAG_RETRY_MS, TAG_RETRY_MS * TAG_RETRY_FACTOR ** (failures.length - 2));
-    if (Math.abs(nowMs - endedMs) >= waitMs) continue;
-    const next = timeOfDay(endedMs + waitMs);
-    waiting.set(key, `job ${id} could not write its tags: ${error}; next attempt at ${next}`);
-  }
-  return waiting;
 }

@@ -137,17 +137,3 @@ export interface StopAction {
 export function stopAction(parts: StopAction['parts'], because: string): StopAction {
   return { do: 'stop-master-daemons', parts, because };
 }
-
-/** The facts behind the promotion score. */
-export interface Candidacy {
-  /** False for a regular, drained or offline node. */
-  readonly isCandidate: boolean;
-  /** ssconf still names this node as master, so no other node has taken the role since. */
-  readonly wasMaster: boolean;
-  /** Configuration serial of this node. Undefined if it is unknown. */
-  readonly mySerial: number | undefined;
-  /** Highest serial of the other candidates. Undefined if none of them answered. */
-  readonly newestOther: number | undefined;
-  /** noded works on this node. Ganeti's failover needs it. */
-  readonly isHealthy: boolean;
-}

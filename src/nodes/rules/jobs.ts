@@ -245,3 +245,8 @@ export function findDecisionsWithoutJob(
     return Math.abs(nowMs - entry.at) < SEARCH_WINDOW_MS ? [entry] : [];
   });
 }
+
+/** Whether the job acts against a node that is a member again. */
+export function isOutdated({ what, node }: PendingJob, members: ReadonlySet<string>): boolean {
+  return (what === 'offline' || what === 'powercycle' || what === 'poweroff') && members.has(node);
+}

@@ -198,6 +198,14 @@ export function waitsForSlot(rule: string): boolean {
   return rule === 'limit' || rule === 'cooldown' || rule === 'candidates';
 }
 
+/**
+ * Whether a blocked node can become free without a change that this node notices. A wrong name stays wrong until an
+ * administrator corrects it.
+ */
+export function isTemporaryBlock(decision: OfflineDecision): boolean {
+  return decision.kind === 'blocked' && decision.rule !== 'name';
+}
+
 /** The code of the page that explains this reason. */
 export function codeOfBlocker(rule: OfflineBlocker): ReasonCode {
   switch (rule) {

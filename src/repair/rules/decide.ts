@@ -23,33 +23,8 @@ import {
   type RepairOutcome,
   type RepairTagState,
 } from '../tags.ts';
+import type { JobIndex } from './jobs.ts';
 import { mayStart, permits, stepType } from './policy.ts';
-
-/** The jobs of a pass, indexed once. Otherwise every instance would search the complete list. */
-interface JobIndex {
-  readonly byId: ReadonlyMap<number, RepairJob>;
-  /** Key: ID of the repair. Without jobs that only change tags. */
-  readonly byRepair: ReadonlyMap<string | undefined, readonly RepairJob[]>;
-  /** Key: name of the instance. */
-  readonly unfinished: ReadonlyMap<string, readonly { readonly job: RepairJob }[]>;
-}
-
-export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
-  // By job ID, because Ganeti's answer may have any order.
-  const sorted = jobs.toSorted((left, right) => left.id - right.id);
-  const unfinished = sorted.filter(({ status }) => status === 'unfinished');
-  return {
-    byId: new Map(sorted.map((job) => [job.id, job])),
-    byRepair: Map.groupBy(
-      sorted.filter(({ tagsOnly }) => !tagsOnly),
-      ({ repair }) => repair,
-    ),
-    unfinished: Map.groupBy(
-      unfinished.flatMap((job) => job.instances.map((name) => ({ name, job }))),
-      ({ name }) => name,
-    ),
-  };
-}
 
 /** Everything that is known about one instance before the decision. */
 export interface InstanceCase extends Pick<RepairFacts, 'nowMs' | 'stopped' | 'reinstallDelayMs'> {

@@ -18,11 +18,11 @@ import {
   findRepairJobs,
   type InstanceCase,
   type InstanceDecision,
-  indexJobs,
   listPendingRepairs,
   waitFor,
 } from './decide.ts';
 import { diagnose, groupOnlineNodes, hasOtherOnlineNode, type OnlineNodes, STORAGE } from './diagnose.ts';
+import { indexJobs } from './jobs.ts';
 import {
   createImportanceLookup,
   createPolicyLookup,

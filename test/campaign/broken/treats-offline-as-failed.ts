@@ -1,4 +1,4 @@
-import type * as real from '../../../src/repair/load.ts';
+import type * as real from '../../../src/repair/rules/node-state.ts';
 import type { Broken } from '../../broken/replace.ts';
 
 export const deriveNodeState: Broken<typeof real.deriveNodeState> = (deriveNodeState) => (flags, life) =>

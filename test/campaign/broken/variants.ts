@@ -227,7 +227,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'treats-offline-as-failed',
-    replaces: ['src/repair/load.ts'],
+    replaces: ['src/repair/rules/node-state.ts'],
     invariant: 8,
     message: 'runs on h\\d and h\\d|gets empty disks while',
     sentence: 'a node that is marked offline counts as failed although it still runs',

@@ -7,14 +7,9 @@ import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import { failover } from '../../../src/ganeti/opcodes.ts';
 import type { RepairFacts, RepairInstance, RepairType, StepKind } from '../../../src/repair/facts.ts';
 import { toRepairJob } from '../../../src/repair/load.ts';
+import { findTagFailures } from '../../../src/repair/rules/jobs.ts';
 import { planAhead } from '../../../src/repair/rules/plan.ts';
-import {
-  buildStepOpcodes,
-  findTagFailures,
-  type JobRequest,
-  submitAll,
-  submitPlan,
-} from '../../../src/repair/submit.ts';
+import { buildStepOpcodes, type JobRequest, submitAll, submitPlan } from '../../../src/repair/submit.ts';
 import { clusterOf, instance, job, NOW_MS, offliningBy, P, planned } from './small-cluster.ts';
 
 const tags = [`${P}failover`];

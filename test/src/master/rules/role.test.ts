@@ -8,17 +8,17 @@ import type { PeerAnswer, PeerQuestion, Poll } from '../../../../src/cluster/rul
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
 import {
   type AskedFacts,
-  type Candidacy,
   isMissing,
   type LocalFacts,
   type Missing,
   type RoleSnapshot,
   type Self,
 } from '../../../../src/master/rules/role.ts';
+import { type Candidacy, promotionScore } from '../../../../src/master/rules/score.ts';
 import { decideStart, type WaitLimits } from '../../../../src/master/rules/start.ts';
 import { decideRole } from '../../../../src/master/rules/status.ts';
 import { decidePassRole, decideStop, decideWithoutQuorum } from '../../../../src/master/rules/stop.ts';
-import { PROMOTED_SCORE, promotionScore } from '../../../../src/master/score.ts';
+import { PROMOTED_SCORE } from '../../../../src/master/score.ts';
 import { readParameters } from '../../../../src/ocf/call.ts';
 import { type StateText, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 

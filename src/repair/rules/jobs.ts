@@ -1,0 +1,91 @@
+// Which jobs belong to a repair, which of them are obsolete, and when failed tag jobs are tried again.
+
+import { timeOfDay } from '../../env/format.ts';
+import type { InstanceJob } from '../../ganeti/instances.ts';
+import type { Diagnosis, RepairJob } from '../facts.ts';
+
+/** Prefix of the repair ID in the reason of each job. Ganeti keeps the reason, so later passes find the job. */
+const JOB_SOURCE_PREFIX = 'gnt-ha:repair:';
+
+export function formatJobSource(repair: string): string {
+  return JOB_SOURCE_PREFIX + repair;
+}
+
+/** Returns undefined if ganeti-ha did not submit the job. */
+export function readRepairId(source: string | undefined): string | undefined {
+  return source?.startsWith(JOB_SOURCE_PREFIX) === true ? source.slice(JOB_SOURCE_PREFIX.length) : undefined;
+}
+
+/** The jobs of a pass, indexed once. Otherwise every instance would search the complete list. */
+export interface JobIndex {
+  readonly byId: ReadonlyMap<number, RepairJob>;
+  /** Key: ID of the repair. Without jobs that only change tags. */
+  readonly byRepair: ReadonlyMap<string | undefined, readonly RepairJob[]>;
+  /** Key: name of the instance. */
+  readonly unfinished: ReadonlyMap<string, readonly { readonly job: RepairJob }[]>;
+}
+
+export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
+  // By job ID, because Ganeti's answer may have any order.
+  const sorted = jobs.toSorted((left, right) => left.id - right.id);
+  const unfinished = sorted.filter(({ status }) => status === 'unfinished');
+  return {
+    byId: new Map(sorted.map((job) => [job.id, job])),
+    byRepair: Map.groupBy(
+      sorted.filter(({ tagsOnly }) => !tagsOnly),
+      ({ repair }) => repair,
+    ),
+    unfinished: Map.groupBy(
+      unfinished.flatMap((job) => job.instances.map((name) => ({ name, job }))),
+      ({ name }) => name,
+    ),
+  };
+}
+
+/**
+ * Whether a waiting job must not run any more. An unknown node state is no reason to cancel, because it is temporary.
+ */
+export function isObsolete({ reinstalls }: RepairJob, diagnosis: Diagnosis): boolean {
+  switch (diagnosis.kind) {
+    case 'healthy':
+      return true;
+    case 'broken':
+      return reinstalls === true && diagnosis.step !== 'reinstall';
+    case 'blocked':
+      return diagnosis.rule === 'node-running' || (reinstalls === true && diagnosis.rule === 'last-copy');
+    default:
+      return diagnosis satisfies never;
+  }
+}
+
+/**
+ * Delay after the second failure. Each further failure makes it four times longer, up to `MAX_TAG_RETRY_MS`. The
+ * first failure causes no delay: perhaps the master failed while it ran the job.
+ */
+const TAG_RETRY_MS = 60_000;
+
+const TAG_RETRY_FACTOR = 4;
+
+const MAX_TAG_RETRY_MS = 3_600_000;
+
+/**
+ * Finds objects whose tag jobs failed, and returns why the next job must wait. Key: `taggedKey`. Without this delay,
+ * every pass would submit another failing job, until Ganeti's queue is full. `jobs`: all failed jobs that Ganeti has
+ * not archived yet (six hours).
+ */
+export function findTagFailures(jobs: readonly InstanceJob[], nowMs: number): ReadonlyMap<string, string> {
+  const failed = jobs
+    .filter((job) => job.failedAtTags && readRepairId(job.source) !== undefined)
+    .flatMap((job) => [...job.instances, ...job.others].map((key) => ({ key, job })));
+  const waiting = new Map<string, string>();
+  for (const [key, failures] of Map.groupBy(failed, (entry) => entry.key)) {
+    if (failures.length < 2) continue;
+    const last = failures.map(({ job }) => job).reduce((newest, job) => (job.id > newest.id ? job : newest));
+    const { id, error = 'no reason is given', endedMs = nowMs } = last;
+    const waitMs = Math.min(MAX_TAG_RETRY_MS, TAG_RETRY_MS * TAG_RETRY_FACTOR ** (failures.length - 2));
+    if (Math.abs(nowMs - endedMs) >= waitMs) continue;
+    const next = timeOfDay(endedMs + waitMs);
+    waiting.set(key, `job ${id} could not write its tags: ${error}; next attempt at ${next}`);
+  }
+  return waiting;
+}
