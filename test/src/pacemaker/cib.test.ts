@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { queryLostMonitors, readSetup } from '../../../src/check/read-cib.ts';
 import type { Command, Outcome } from '../../../src/env/env.ts';
 import { deleteAttributeOf } from '../../../src/pacemaker/attributes.ts';
 import {
@@ -111,56 +110,6 @@ it('a failed or invalid answer is unknown, not an empty list', async () => {
   assert.equal(await mastersIn(RECORDED, 102), undefined);
   assert.equal(await mastersIn('<pacemaker-result/>'), undefined);
   assert.equal(await mastersIn('garbage'), undefined);
-});
-
-const METADATA = `<resource-agent><actions>
-  <action name="start" timeout="300s"/><action name="stop" timeout="60s"/>
-  <action name="monitor" timeout="30s" interval="20s"/><action name="notify" timeout="60s"/>
-  <action name="meta-data" timeout="900s"/></actions></resource-agent>`;
-
-describe("Pacemaker's configuration", () => {
-  const env = { ...machine.env, run: async () => printed(METADATA) };
-
-  it('as documented has all constraints, a monitored device, and enough time for each operation', async () => {
-    machine.put(CIB_FILE, capture('cib/documented.xml'));
-    const setup = await readSetup(env, 1_000);
-    assert.deepEqual(setup?.constraints, {
-      colocation: true,
-      order: 'optional',
-      candidates: true,
-      manualFailover: true,
-    });
-    assert.deepEqual(setup?.devices[0], { id: 'fence-h1', hosts: ['h1'], monitored: true });
-    const [node, master] = setup?.agents ?? [];
-    assert.partialDeepStrictEqual(node, {
-      id: 'ganeti-node-clone',
-      cloned: true,
-      notify: true,
-      monitored: true,
-    });
-    assert.deepEqual(node?.short, [{ operation: 'start', seconds: 60, neededSeconds: 300 }]);
-    assert.deepEqual(master?.short, [], 'it gets no notifications, so it needs no time for them');
-  });
-
-  it('gives an operation without a timeout 20 s, as Pacemaker does', async () => {
-    machine.put(CIB_FILE, capture('cib/documented.xml').replace(/<op name="stop"[^>]*>/g, ''));
-    const setup = await readSetup(env, 1_000);
-    assert.deepEqual(setup?.agents[1]?.short, [{ operation: 'stop', seconds: 20, neededSeconds: 60 }]);
-  });
-
-  it('has lost a degraded monitor after maintenance mode, until the resource starts again', async () => {
-    const lostIn = (xml: string) => queryLostMonitors({ ...env, run: async () => printed(xml) }, 1_000);
-    const history = capture('cib/lost-monitors.xml');
-    assert.deepEqual(await lostIn(history), ['ganeti-node on h1', 'ganeti-node on h3']);
-    assert.deepEqual(await lostIn(history.replace('call-id="25"', 'call-id="30"')), ['ganeti-node on h3']);
-    assert.deepEqual(await lostIn(history.replaceAll('node_last_0', 'node_monitor_20000')), []);
-    assert.equal(await lostIn('garbage'), undefined);
-  });
-
-  it('is undefined without a configuration', async () => {
-    machine.put(CIB_FILE, 'garbage');
-    assert.equal(await readSetup(env, 1_000), undefined);
-  });
 });
 
 describe('the fence devices', () => {

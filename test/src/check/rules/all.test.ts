@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { AgentSetup, DeviceSetup } from '../../../../src/check/read-cib.ts';
-import { answerQuestions } from '../../../../src/check/rules/all.ts';
+import { answerQuestions, CHECK_QUESTIONS } from '../../../../src/check/rules/all.ts';
 import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { NodeReport } from '../../../../src/ganeti/noded.ts';
@@ -11,6 +11,7 @@ import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import { goneNode } from '../../cluster/rules/gone.ts';
 import { NOW, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
+import { FAULTS } from '../lab-faults.ts';
 
 type Changes = Partial<CheckFacts>;
 
@@ -262,4 +263,8 @@ describe('the check of a cluster', () => {
     assert.match(remedyFor('--max-buffers 8000') ?? '', /'--max-buffers 8000 --after-sb-1pri disconnect'$/);
     assert.match(remedyFor("x'; reboot '") ?? '', /net-custom='--after-sb-1pri disconnect'$/);
   });
+});
+
+it('each line has a fault that the drill causes in a real cluster', () => {
+  assert.deepEqual(new Set(FAULTS.map(({ id }) => id)), new Set(Object.keys(CHECK_QUESTIONS)));
 });
