@@ -82,7 +82,7 @@ describe('completion for bash', () => {
   it('offers the Ganeti nodes from ssconf on this host', () => {
     const lists = { node_list: 'h1.lab.test\nh2.lab.test' };
     assert.deepEqual(offered(['gnt-ha', 'why', 'h2'], lists), ['h2.lab.test']);
-    assert.deepEqual(offered(['gnt-ha', 'simulate', '--fail', ''], lists), ['h1.lab.test', 'h2.lab.test']);
+    assert.deepEqual(offered(['gnt-ha', 'readmit', ''], lists), ['h1.lab.test', 'h2.lab.test']);
   });
 
   it('offers subcommands together with instances, and then only the options that fit', () => {
