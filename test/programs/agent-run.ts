@@ -44,7 +44,8 @@ export function startProgram(
   [file = '', ...words]: readonly string[],
   env: NodeJS.ProcessEnv,
 ): RunningProgram {
-  const child = spawn(file, words, { env: { ...env }, cwd: '/' });
+  // When Node measures coverage, it adds its variable unless it is named here.
+  const child = spawn(file, words, { env: { NODE_V8_COVERAGE: undefined, ...env }, cwd: '/' });
   const output = { stdout: '', stderr: '' };
   for (const stream of ['stdout', 'stderr'] as const)
     child[stream].setEncoding('utf8').on('data', (text: string) => {
