@@ -1,3 +1,5 @@
+// Tests when the figures of a monitor meet its budget.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { missed, type Row, timesCheaper } from './budget.ts';
@@ -30,8 +32,8 @@ test('a monitor at exactly both limits meets the budget', () => {
 test('each exceeded limit is reported', () => {
   const large = row('agent', { anonMiB: 6.1 });
   assert.match(missed(large, [UPSTREAM]).join('\n'), /^agent: 6\.1 MiB[^\n]*$/);
-  const dear = row('agent', { cpuMs: 50.1 });
-  assert.match(missed(dear, [UPSTREAM]).join('\n'), /^agent: upstream needs 3\.0 times[^\n]*$/);
+  const expensive = row('agent', { cpuMs: 50.1 });
+  assert.match(missed(expensive, [UPSTREAM]).join('\n'), /^agent: upstream needs 3\.0 times[^\n]*$/);
 });
 
 test('a missing figure misses the budget', () => {

@@ -1,3 +1,5 @@
+// What a monitor may cost, and which of these limits a measurement misses.
+
 import type { Case } from './cases.ts';
 import type { Figures } from './measure.ts';
 

@@ -1,3 +1,5 @@
+// The monitors that the benchmark measures: ours, upstream's and Pacemaker's Dummy.
+
 import { UNCHANGED_FILE } from '../../src/env/paths.ts';
 import { type CallEnv, cloneCall, monitorCall, PROBE } from './pacemaker-call.ts';
 
@@ -33,44 +35,44 @@ const UPSTREAM_NODE = 'upstream, asks who is master';
  * A monitor makes a full pass only once in 60 s, or when something has changed. All other monitors must be cheap, so
  * these have a budget.
  */
-export function casesOf(master: string, other: string, hosts: number): readonly Case[] {
+export function casesOf(master: string, otherHost: string, hosts: number): readonly Case[] {
   return [
     ...nodeCases(master, hosts, 'on the master'),
-    ...nodeCases(other, hosts, 'elsewhere'),
+    ...nodeCases(otherHost, hosts, 'elsewhere'),
     {
       ...agentCase(master, 'ganeti-master'),
       title: 'ganeti-master on the master',
       budget: { kind: 'kept', upstream: UPSTREAM_MASTER },
     },
     {
-      ...agentCase(other, 'ganeti-master', PROBE),
+      ...agentCase(otherHost, 'ganeti-master', PROBE),
       title: 'ganeti-master elsewhere (probe)',
       code: 7,
       budget: { kind: 'kept', upstream: UPSTREAM_MASTER },
     },
-    ...[master, other].flatMap((host) => comparisons(host, host === master)),
+    ...[master, otherHost].flatMap((host) => comparisons(host, host === master)),
   ];
 }
 
-function nodeCases(host: string, hosts: number, where: string): readonly Case[] {
+function nodeCases(host: string, hosts: number, place: string): readonly Case[] {
   const agent = agentCase(host, 'ganeti-node', cloneCall(hosts));
   // The full pass comes first in each round. It leaves the record that lets the next monitor skip the pass.
   return [
     {
       ...agent,
-      title: `ganeti-node ${where}, looking around`,
+      title: `ganeti-node ${place}, looking around`,
       forget: [UNCHANGED_FILE],
       budget: { kind: 'compared', upstream: UPSTREAM_NODE },
     },
-    { ...agent, title: `ganeti-node ${where}`, budget: { kind: 'kept', upstream: UPSTREAM_NODE } },
+    { ...agent, title: `ganeti-node ${place}`, budget: { kind: 'kept', upstream: UPSTREAM_NODE } },
   ];
 }
 
-function agentCase(host: string, agent: string, more: CallEnv = {}): Omit<Case, 'title' | 'budget'> {
+function agentCase(host: string, agent: string, extraVars: CallEnv = {}): Omit<Case, 'title' | 'budget'> {
   return {
     host,
     argv: [`${AGENTS}/ganeti/${agent}`, 'monitor'],
-    env: { ...monitorCall(host, agent, 'ganeti'), ...more },
+    env: { ...monitorCall(host, agent, 'ganeti'), ...extraVars },
     forget: [],
     code: 0,
   };

@@ -1,4 +1,5 @@
 // What the maintenance daemon costs while nothing happens.
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lab } from '../lab/lab.ts';
 
@@ -23,6 +24,6 @@ async function readUsage(lab: Lab, master: string) {
   const megabytes = (name: string): number =>
     Math.round((Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(stdout)?.[1]) * 1024) / 1e6);
   // proc(5): utime, stime, cutime and cstime.
-  const ticks = fields.slice(13, 17).reduce((sum, one) => sum + one);
+  const ticks = fields.slice(13, 17).reduce((sum, field) => sum + field);
   return { pid: fields[0], ticks, residentMB: megabytes('VmRSS'), anonymousMB: megabytes('RssAnon') };
 }

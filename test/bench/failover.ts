@@ -1,3 +1,5 @@
+// The benchmark of failovers in a real lab, with our agents and with agents like upstream's.
+
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,10 +30,10 @@ interface Kill {
   readonly offline: number | undefined;
 }
 
-export async function benchFailover(only?: string, count?: string, rounds?: string): Promise<number> {
+export async function benchFailover(selected?: string, count?: string, rounds?: string): Promise<number> {
   await makePackage();
   for (const agents of ['ganeti-ha', 'upstream'] as const) {
-    if (only !== undefined && only !== agents) continue;
+    if (selected !== undefined && selected !== agents) continue;
     const plain: Kill[] = [];
     const master: Kill[] = [];
     for (let round = 0; round < ROUNDS; round++) {
@@ -43,7 +45,7 @@ export async function benchFailover(only?: string, count?: string, rounds?: stri
     console.log(`  a dead master is replaced      ${list(master.map(({ masterUp }) => masterUp))}`);
     console.log(`  the dead master is offline     ${list(master.map(({ offline }) => offline))}`);
   }
-  if (only === undefined || only === 'instances')
+  if (selected === undefined || selected === 'instances')
     await benchInstances(count, rounds === undefined ? undefined : Number(rounds));
   return 0;
 }

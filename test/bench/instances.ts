@@ -1,5 +1,6 @@
 // Measures the time from confirmed fencing until the instances run again. Compares our agents with Ganeti's own
 // commands, run without a pause between them.
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -34,9 +35,9 @@ interface Recovery {
   readonly fencing: number;
 }
 
-/** Kills a node in each round, for each number of instances and each way. `only` selects one number of instances. */
-export async function benchInstances(only?: string, rounds: number = ROUNDS): Promise<void> {
-  const counts = only === undefined ? COUNTS : [Number(only)];
+/** Kills a node in each round, for each number of instances and each way. `selected` selects one number of instances. */
+export async function benchInstances(selected?: string, rounds: number = ROUNDS): Promise<void> {
+  const counts = selected === undefined ? COUNTS : [Number(selected)];
   for (const count of counts) {
     const taken = new Map<Way, Recovery[]>();
     for (let round = 0; round < rounds; round++) {
@@ -54,11 +55,11 @@ export async function benchInstances(only?: string, rounds: number = ROUNDS): Pr
 function tableOf(count: number, taken: ReadonlyMap<Way, readonly Recovery[]>): readonly string[] {
   const row = (...cells: readonly string[]): string =>
     [cells[0]?.padEnd(30), ...cells.slice(1).map((cell) => cell.padStart(20))].join('');
-  const line = (title: string, pick: (one: Recovery) => number, digits = 1): string => {
-    const [ours = [], theirs = []] = [taken.get('ganeti-ha')?.map(pick), taken.get('by hand')?.map(pick)];
+  const line = (title: string, pick: (recovery: Recovery) => number, digits = 1): string => {
+    const [ours = [], byHand = []] = [taken.get('ganeti-ha')?.map(pick), taken.get('by hand')?.map(pick)];
     const list = (values: readonly number[]): string =>
       values.map((value) => value.toFixed(digits)).join(' ');
-    return row(title, list(ours), list(theirs), (median(ours) / median(theirs)).toFixed(2));
+    return row(title, list(ours), list(byHand), (median(ours) / median(byHand)).toFixed(2));
   };
   return [
     '',
@@ -74,15 +75,15 @@ function tableOf(count: number, taken: ReadonlyMap<Way, readonly Recovery[]>): r
 
 function compareWithBefore(before: number | undefined, ours: readonly Recovery[]): readonly string[] {
   if (before === undefined) return [];
-  const now = median(ours.map(({ fencing, allRun }) => fencing + allRun));
-  const ratio = (now / before).toFixed(2);
+  const ourSeconds = median(ours.map(({ fencing, allRun }) => fencing + allRun));
+  const ratio = (ourSeconds / before).toFixed(2);
   return [
-    `power cut -> all run: ${now.toFixed(1)} s, ${ratio} of the ${before} s recorded before the daemon, on another machine`,
+    `power cut -> all run: ${ourSeconds.toFixed(1)} s, ${ratio} of the ${before} s recorded before the daemon, on another machine`,
   ];
 }
 
 function median(values: readonly number[]): number {
-  return values.toSorted((one, other) => one - other)[Math.floor(values.length / 2)] ?? Number.NaN;
+  return values.toSorted((left, right) => left - right)[Math.floor(values.length / 2)] ?? Number.NaN;
 }
 
 async function recover(way: Way, count: number): Promise<Recovery> {
@@ -125,18 +126,18 @@ async function recover(way: Way, count: number): Promise<Recovery> {
 
 /** Runs both commands as soon as fencing is confirmed. Returns a function that stops this. */
 function workByHand(lab: Lab): () => Promise<void> {
-  let over = false;
+  let isOver = false;
   const work = async (): Promise<void> => {
     await lab.exec('h1', ['gnt-node', 'modify', '--offline=yes', '--auto-promote', VICTIM], {
       timeoutMs: 120_000,
     });
-    while (!over) await lab.exec('h1', ['harep'], { timeoutMs: 120_000, check: false });
+    while (!isOver) await lab.exec('h1', ['harep'], { timeoutMs: 120_000, check: false });
   };
   const done = work();
   // Only printed. The wait for the instances then fails.
   done.catch((error: unknown) => console.error(String(error)));
   return async () => {
-    over = true;
+    isOver = true;
     await done.catch(() => {});
   };
 }

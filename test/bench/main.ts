@@ -1,3 +1,5 @@
+// npm run bench: measures the monitors in a real lab, or starts one of the other benchmarks.
+
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { configurePcs } from '../lab/configure.ts';
@@ -38,10 +40,10 @@ async function bench(): Promise<number> {
 
 async function measureAndCheck(lab: Lab): Promise<number> {
   const master = await lab.ganetiMaster();
-  const other = lab.hosts.find((host) => host !== master);
-  if (master === undefined || other === undefined) throw new Error('no Ganeti master answers');
-  const cases = casesOf(master, other, lab.hosts.length);
-  await prepare(lab, [master, other]);
+  const otherHost = lab.hosts.find((host) => host !== master);
+  if (master === undefined || otherHost === undefined) throw new Error('no Ganeti master answers');
+  const cases = casesOf(master, otherHost, lab.hosts.length);
+  await prepare(lab, [master, otherHost]);
   let problems: readonly string[] = [];
   for (const attempt of ['first', 'second'] as const) {
     const rows = await measureAll(lab, cases);
@@ -62,12 +64,12 @@ async function measureAndCheck(lab: Lab): Promise<number> {
 /** Measures one host after the other. At the same time, they would slow each other down. */
 async function measureAll(lab: Lab, cases: readonly Case[]): Promise<readonly Row[]> {
   const rows: Row[] = [];
-  for (const host of new Set(cases.map((one) => one.host))) {
+  for (const host of new Set(cases.map((benchCase) => benchCase.host))) {
     rows.push(
       ...(await measure(
         lab,
         host,
-        cases.filter((one) => one.host === host),
+        cases.filter((benchCase) => benchCase.host === host),
       )),
     );
   }

@@ -1,3 +1,5 @@
+// Runs the cases of the benchmark on a host of the lab, and computes their figures.
+
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../lab/lab.ts';
@@ -19,12 +21,12 @@ export class OtherOutcome extends Error {
   readonly code: number;
   readonly said: string;
 
-  constructor(title: string, code: number, said: string) {
-    super(`${title}: exit code ${code}, so something else was measured; it said: ${said.trim()}`);
+  constructor(title: string, code: number, output: string) {
+    super(`${title}: exit code ${code}, so something else was measured; it said: ${output.trim()}`);
     this.name = 'OtherOutcome';
     this.title = title;
     this.code = code;
-    this.said = said;
+    this.said = output;
   }
 }
 
@@ -63,14 +65,14 @@ export async function measure(
     timeoutMs: 300_000,
   });
   const measured = JSON.parse(stdout) as readonly Measured[];
-  return cases.map((one, at) => ({ ...one, ...figuresOf(one, measured[at]) }));
+  return cases.map((benchCase, index) => ({ ...benchCase, ...figuresOf(benchCase, measured[index]) }));
 }
 
-function figuresOf(one: Case, measured: Measured | undefined): Figures {
-  if (measured === undefined) throw new Error(`${one.title} was not measured`);
+function figuresOf(benchCase: Case, measured: Measured | undefined): Figures {
+  if (measured === undefined) throw new Error(`${benchCase.title} was not measured`);
   const { runs, samples } = measured;
-  const other = runs.find(({ code }) => code !== one.code);
-  if (other !== undefined) throw new OtherOutcome(one.title, other.code, other.said);
+  const unexpected = runs.find(({ code }) => code !== benchCase.code);
+  if (unexpected !== undefined) throw new OtherOutcome(benchCase.title, unexpected.code, unexpected.said);
   return {
     cpuMs: median(runs.map(({ cpuMs }) => cpuMs)),
     wallMs: median(runs.map(({ wallMs }) => wallMs)),

@@ -1,3 +1,5 @@
+// The environment variables with which Pacemaker calls a monitor.
+
 /** The environment variables of an agent that Pacemaker calls. */
 export type CallEnv = Readonly<Record<string, string>>;
 

@@ -1,3 +1,5 @@
+// Tests that a monitor which finds no change loads only the modules that it needs.
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';

@@ -1,5 +1,6 @@
 // Loaded with --import in front of an agent that runs from source: writes down what it evaluates, the project's files
 // and packages by address, Node's own modules by name.
+
 import { writeFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 

@@ -1,3 +1,5 @@
+// Tests the repair plan of a large cluster, and that healthy instances cause no further calls of luxid.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ON_THE_LOST } from './repair-cluster.ts';
@@ -34,9 +36,9 @@ test('the plan contains each instance of the lost node and no other', async () =
   const { said } = await planned(NODES, 3 * ON_THE_LOST);
   // Matches whole names, because the random id of a repair may contain a text like db061819.
   const named = new Set(said.match(/\b(?:lost|half|web|db)\d+\.lab\.test\b/g));
-  const expected = Array.from({ length: ON_THE_LOST }, (_, at) => [
-    `lost${at}.lab.test`,
-    `half${ON_THE_LOST + at}.lab.test`,
+  const expected = Array.from({ length: ON_THE_LOST }, (_, index) => [
+    `lost${index}.lab.test`,
+    `half${ON_THE_LOST + index}.lab.test`,
   ]).flat();
   assert.deepEqual([...named].sort(), [...expected].sort());
 });

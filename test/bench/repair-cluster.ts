@@ -1,3 +1,5 @@
+// Describes a cluster of any size with one failed node, for the benchmark of repairs.
+
 import type { ClusterDescription, InstanceDescription } from '../luxi-cluster/description.ts';
 
 /**
@@ -15,29 +17,30 @@ const GROUPS = 10;
  * cluster.
  */
 export function clusterThatLost(nodes: number, instances: number): ClusterDescription {
-  const groups = Array.from({ length: GROUPS }, (_, at) => ({ name: `group${at}` }));
+  const groups = Array.from({ length: GROUPS }, (_, index) => ({ name: `group${index}` }));
   const groupOf = (number: number): number => number % GROUPS;
-  const living = Array.from({ length: nodes }, (_, at) => at + 1).filter((number) => number !== LOST);
-  const beside = living.filter((number) => groupOf(number) === groupOf(LOST));
-  const pick = (from: readonly number[], at: number): number => from[at % from.length] ?? 1;
-  const broken = Array.from({ length: 2 * ON_THE_LOST }, (_, at): InstanceDescription => {
-    const other = pick(beside, at);
-    return at < ON_THE_LOST ? drbd(`lost${at}`, LOST, other) : drbd(`half${at}`, other, LOST);
+  const living = Array.from({ length: nodes }, (_, index) => index + 1).filter((number) => number !== LOST);
+  const sameGroup = living.filter((number) => groupOf(number) === groupOf(LOST));
+  const pick = (from: readonly number[], index: number): number => from[index % from.length] ?? 1;
+  const broken = Array.from({ length: 2 * ON_THE_LOST }, (_, index): InstanceDescription => {
+    const partner = pick(sameGroup, index);
+    return index < ON_THE_LOST ? drbd(`lost${index}`, LOST, partner) : drbd(`half${index}`, partner, LOST);
   });
-  const healthy = Array.from({ length: instances - broken.length }, (_, at): InstanceDescription => {
-    const primary = pick(living, at);
+  const healthy = Array.from({ length: instances - broken.length }, (_, index): InstanceDescription => {
+    const primary = pick(living, index);
     const near = living.filter((number) => number !== primary && groupOf(number) === groupOf(primary));
-    if (at % 2 === 0) return drbd(`web${at}`, primary, pick(near, at >> 3));
-    const template = (['plain', 'rbd', 'file', 'sharedfile', 'diskless'] as const)[(at >> 1) % 5] ?? 'plain';
-    return { name: `db${at}.lab.test`, template, pnode: nodeName(primary) };
+    if (index % 2 === 0) return drbd(`web${index}`, primary, pick(near, index >> 3));
+    const template =
+      (['plain', 'rbd', 'file', 'sharedfile', 'diskless'] as const)[(index >> 1) % 5] ?? 'plain';
+    return { name: `db${index}.lab.test`, template, pnode: nodeName(primary) };
   });
   return {
     tags: ['ganeti:watcher:autorepair:failover'],
     groups,
-    nodes: Array.from({ length: nodes }, (_, at) => ({
-      name: nodeName(at + 1),
-      group: `group${groupOf(at + 1)}`,
-      offline: at + 1 === LOST,
+    nodes: Array.from({ length: nodes }, (_, index) => ({
+      name: nodeName(index + 1),
+      group: `group${groupOf(index + 1)}`,
+      offline: index + 1 === LOST,
     })),
     instances: [...broken, ...healthy],
   };

@@ -1,3 +1,5 @@
+// The master of a large cluster with one failed node, on which the real gnt-ha can plan repairs.
+
 import { realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
@@ -24,9 +26,9 @@ export async function worldThatLost(nodes: number, instances: number): Promise<R
     fencings: [{ target: lost, completed: new Date(Date.now() - 60_000) }],
     masterOn: 'h1',
   });
-  const address = (name: string, at: number): string =>
-    at < ADDRESSES ? world.address(name) : `127.99.${at >> 8}.${at & 255}`;
-  const addresses = world.nodes.map((name, at) => `${name} ${address(name, at)}\n`).join('');
+  const address = (name: string, index: number): string =>
+    index < ADDRESSES ? world.address(name) : `127.99.${index >> 8}.${index & 255}`;
+  const addresses = world.nodes.map((name, index) => `${name} ${address(name, index)}\n`).join('');
   for (const key of ['node_primary_ips', 'node_secondary_ips'])
     world.put(`/var/lib/ganeti/ssconf_${key}`, addresses);
   world.put('/var/lib/ganeti/ssconf_offline_nodes', `${nodeName(LOST)}\n`);

@@ -1,3 +1,5 @@
+// The benchmark of repair plans for a large cluster, compared with the real harep.
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';

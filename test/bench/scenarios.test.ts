@@ -1,3 +1,5 @@
+// Tests when a run of all scenarios meets its budget.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { countsIn, missedBySuite, SUITE_BUDGET } from './scenarios.ts';

@@ -1,3 +1,5 @@
+// The benchmark of the simulator: how long all scenarios take.
+
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -54,8 +56,8 @@ function typical(rounds: readonly Suite[]): Suite {
 }
 
 function runAll(): Suite {
-  const started = performance.now();
-  const before = cpuOfChildren();
+  const startedMs = performance.now();
+  const cpuBeforeSeconds = cpuOfChildren();
   const { stdout } = spawnSync(process.execPath, ['--test', '--test-reporter=tap', SUITE], {
     cwd: PROJECT,
     encoding: 'utf8',
@@ -63,8 +65,8 @@ function runAll(): Suite {
     // With UPDATE_GOLDEN the suite would overwrite the golden logs, and so find no difference.
     env: { ...process.env, UPDATE_GOLDEN: '' },
   });
-  const wallS = (performance.now() - started) / 1000;
-  return { ...countsIn(stdout), wallS, cpuS: cpuOfChildren() - before };
+  const wallS = (performance.now() - startedMs) / 1000;
+  return { ...countsIn(stdout), wallS, cpuS: cpuOfChildren() - cpuBeforeSeconds };
 }
 
 /** Returns the CPU seconds of all ended child processes: `cutime` and `cstime` of proc(5), in ticks of 10 ms. */

@@ -1,3 +1,5 @@
+// Formats the figures of the monitors as a table.
+
 import { type Row, timesCheaper } from './budget.ts';
 
 /** Returns one line per row. The last two columns are ratios of CPU times from the same run. */
@@ -9,10 +11,10 @@ export function tableOf(rows: readonly Row[]): readonly string[] {
   ];
   for (const host of new Set(rows.map((row) => row.host))) {
     lines.push('', `on ${host}`);
-    const here = rows.filter((row) => row.host === host);
-    const dummy = here.find(({ title }) => title === 'ocf:pacemaker:Dummy');
-    for (const row of here) {
-      const times = timesCheaper(row, here);
+    const rowsOfHost = rows.filter((row) => row.host === host);
+    const dummy = rowsOfHost.find(({ title }) => title === 'ocf:pacemaker:Dummy');
+    for (const row of rowsOfHost) {
+      const times = timesCheaper(row, rowsOfHost);
       lines.push(
         line(
           row.title,

@@ -1,4 +1,5 @@
 // Runs the program with some of its functions replaced by faulty ones. This proves that the tests can fail.
+
 import { existsSync, readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 

@@ -1,5 +1,7 @@
 // Runs one block: random schedules from one seed, until one of them breaks an invariant.
+
 import * as fc from 'fast-check';
+import { type Attempt, DONE, failure } from '../../src/env/attempt.ts';
 import { asScenario, type Checked, checkSchedule } from './check-schedule.ts';
 import { instanceSchedules } from './instance-schedule.ts';
 import { type Schedule, schedules } from './schedule.ts';
@@ -33,11 +35,8 @@ export interface Block {
   readonly subject: Subject;
 }
 
-/**
- * Returns the smallest schedule found that breaks an invariant, as a readable scenario. Returns undefined if there is
- * none.
- */
-export async function runBlock({ runs, seed, subject }: Block): Promise<string | undefined> {
+/** The message of a failure is the smallest schedule found that breaks an invariant, as a readable scenario. */
+export async function runBlock({ runs, seed, subject }: Block): Promise<Attempt> {
   const property = fc.asyncProperty(
     SUBJECTS[subject],
     async (schedule) => (await checkSchedule(schedule)).violations.length === 0,
@@ -46,11 +45,13 @@ export async function runBlock({ runs, seed, subject }: Block): Promise<string |
     numRuns: runs,
     seed,
   });
-  if (!failed) return undefined;
-  const again = `run again: npm run campaign -- ${runs} ${seed}${subject === 'hosts' ? '' : ` ${subject}`}`;
+  if (!failed) return DONE;
+  const rerunHint = `run again: npm run campaign -- ${runs} ${seed}${subject === 'hosts' ? '' : ` ${subject}`}`;
   const [smallest] = counterexample ?? [];
-  if (smallest === undefined) return `${again}\n${String(errorInstance)}`;
-  return `schedule ${numRuns} of its block, reduced; ${again}\n${await describeFailure(smallest)}`;
+  if (smallest === undefined) return failure(`${rerunHint}\n${String(errorInstance)}`);
+  return failure(
+    `schedule ${numRuns} of its block, reduced; ${rerunHint}\n${await describeFailure(smallest)}`,
+  );
 }
 
 async function describeFailure(schedule: Schedule): Promise<string> {

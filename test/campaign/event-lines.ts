@@ -1,5 +1,5 @@
-// Reports each entry that a host writes to its event log. The time is the scenario's, because the clock of the host
-// may be wrong.
+// Reports each entry that a host writes to its event log. The time is the scenario's: a host's clock may be wrong.
+
 import { EVENT_LOG_FILE } from '../../src/env/paths.ts';
 import type { LogEntry } from '../../src/state/event-log.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
@@ -11,7 +11,10 @@ export interface EventLine {
   readonly entry: LogEntry;
 }
 
-export function watchEventLogs({ world }: SimCluster, see: (host: SimHost, line: EventLine) => void): void {
+export function watchEventLogs(
+  { world }: SimCluster,
+  onLine: (host: SimHost, line: EventLine) => void,
+): void {
   for (const host of world.hosts) {
     const { appended } = host.disk;
     host.disk.appended = (path, text) => {
@@ -19,7 +22,7 @@ export function watchEventLogs({ world }: SimCluster, see: (host: SimHost, line:
       if (path !== EVENT_LOG_FILE) return;
       for (const line of text.split('\n'))
         if (line.startsWith('{'))
-          see(host, { ms: world.clock.now(), by: host.name, entry: JSON.parse(line) as LogEntry });
+          onLine(host, { ms: world.clock.now(), by: host.name, entry: JSON.parse(line) as LogEntry });
     };
   }
 }

@@ -1,4 +1,5 @@
 // When each host was fenced and when it was a member. This comes from the simulated world, not from the agents.
+
 import { defaultTokenMs } from '../simulator/pacemaker/corosync.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import type { LogLine } from '../simulator/world/world.ts';
@@ -88,6 +89,6 @@ export function isFencingFailing(lines: readonly LogLine[], names: readonly stri
  * Returns the last log line that says that fencing the host was given up or ended. `ends` is a pattern for the end.
  */
 function lastOfFencing(lines: readonly LogLine[], name: string, ends: string): LogLine | undefined {
-  const about = new RegExp(`^fencing: (?:${name} given up |(?:off|reboot) ${name} (?:${ends}))`);
-  return lines.findLast(({ text }) => about.test(text));
+  const pattern = new RegExp(`^fencing: (?:${name} given up |(?:off|reboot) ${name} (?:${ends}))`);
+  return lines.findLast(({ text }) => pattern.test(text));
 }

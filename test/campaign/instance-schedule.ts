@@ -1,4 +1,5 @@
 // Random clusters with instances that may be repaired, and random events in them.
+
 import * as fc from 'fast-check';
 import { commandsOf, happeningOf, KINDS, type Kind, type Schedule } from './schedule.ts';
 
@@ -77,12 +78,12 @@ export const instanceSchedules: fc.Arbitrary<Schedule> = fc
       ],
       ...(small ? { node_memory: 2_048 } : {}),
       instances: instances.map(({ template, nodes: [first = 0, second = 1], down }, index) => {
-        const other = node(first) === node(second) ? node(first + 1) : node(second);
+        const otherNode = node(first) === node(second) ? node(first + 1) : node(second);
         return {
           name: INSTANCES[index],
           template,
           primary: node(first),
-          ...(template === 'drbd' ? { secondary: other } : {}),
+          ...(template === 'drbd' ? { secondary: otherNode } : {}),
           ...(down ? { admin: 'down' } : {}),
         };
       }),

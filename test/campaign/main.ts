@@ -1,6 +1,8 @@
 // `npm run campaign -- RUNS SEED SUBJECT` runs random schedules on all cores. The default is 100,000 runs with a
 // random seed. SUBJECT is `hosts` or `instances`. Without it, one block in ten has instances that are repaired.
+
 import { availableParallelism } from 'node:os';
+import type { Attempt } from '../../src/env/attempt.ts';
 import { runOnAllCores } from './on-all-cores.ts';
 
 const REPORT_EVERY = 5_000;
@@ -10,14 +12,14 @@ const ENOUGH = 10;
 const [runs = '100000', seed = String(Math.floor(Math.random() * 2 ** 31)), subject] = process.argv.slice(2);
 const subjects = subject === 'instances' || subject === 'hosts' ? subject : 'mixed';
 const threads = availableParallelism();
-const started = performance.now();
-const seconds = (): string => ((performance.now() - started) / 1000).toFixed(0);
+const startedMs = performance.now();
+const seconds = (): string => ((performance.now() - startedMs) / 1000).toFixed(0);
 console.log(`${runs} random schedules on ${threads} cores, seed ${seed}`);
-const report = (count: number, failure?: string): void => {
-  if (failure !== undefined) console.log(failure);
+const report = (count: number, result: Attempt): void => {
+  if (result.kind === 'failed') console.log(result.message);
   if (count % REPORT_EVERY === 0) console.log(`${count} in ${seconds()} s`);
 };
-const { finished, about, failures } = await runOnAllCores(
+const { finished, bySubject, failures } = await runOnAllCores(
   Number(runs),
   Number(seed),
   threads,
@@ -28,6 +30,6 @@ const { finished, about, failures } = await runOnAllCores(
 const found =
   failures.length === 0 ? 'no invariant was broken' : `invariants were broken in ${failures.length} blocks`;
 console.log(
-  `${finished} of ${runs} schedules (${about.instances} with instances) in ${seconds()} s: ${found}`,
+  `${finished} of ${runs} schedules (${bySubject.instances} with instances) in ${seconds()} s: ${found}`,
 );
 process.exitCode = failures.length === 0 ? 0 : 1;

@@ -1,4 +1,5 @@
 // Reports what luxid is asked to do, and when it accepts the jobs. That may be seconds later.
+
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import type { SimHost } from '../simulator/world/world.ts';
 
@@ -6,8 +7,8 @@ export type Ops = readonly Readonly<Record<string, unknown>>[];
 
 export interface LuxidObserver {
   /** Called when a request reaches luxid, with the opcodes of all its jobs. */
-  readonly asked?: (by: SimHost, ops: Ops) => void;
-  readonly taken?: (by: SimHost, ops: Ops, job: number) => void;
+  readonly asked?: (submitter: SimHost, ops: Ops) => void;
+  readonly taken?: (submitter: SimHost, ops: Ops, job: number) => void;
 }
 
 /** Adds an observer. Earlier observers stay active. */

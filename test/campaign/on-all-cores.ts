@@ -1,18 +1,20 @@
 // Spreads the schedules over worker threads.
+
 import { Worker } from 'node:worker_threads';
+import type { Attempt } from '../../src/env/attempt.ts';
 import { BLOCK, type Block, type Subject, type Subjects, subjectOf } from './campaign.ts';
 
 export interface Outcome {
   readonly finished: number;
   /** Number of completed schedules, by subject. */
-  readonly about: Readonly<Record<Subject, number>>;
+  readonly bySubject: Readonly<Record<Subject, number>>;
   /** One scenario for each failed block, reduced to the smallest that still fails. */
   readonly failures: readonly string[];
 }
 
 /**
  * Runs `runs` schedules, or fewer if `enough` blocks fail. After each block it calls `report` with the number of
- * completed schedules, and with the failure if there is one.
+ * completed schedules, and with the result of the block.
  */
 export async function runOnAllCores(
   runs: number,
@@ -20,10 +22,10 @@ export async function runOnAllCores(
   threads: number,
   subjects: Subjects,
   enough: number,
-  report: (finished: number, failure?: string) => void = () => {},
+  report: (finished: number, result: Attempt) => void = () => {},
 ): Promise<Outcome> {
   const failures: string[] = [];
-  const about: Record<Subject, number> = { hosts: 0, instances: 0 };
+  const bySubject: Record<Subject, number> = { hosts: 0, instances: 0 };
   let given = 0;
   let finished = 0;
   const nextBlock = (): Block | undefined => {
@@ -45,11 +47,11 @@ export async function runOnAllCores(
         if (block === undefined) void worker.terminate().then(() => resolve());
         else worker.postMessage(block);
       };
-      worker.on('message', (failure: string | undefined) => {
-        if (failure !== undefined) failures.push(failure);
-        if (block !== undefined) about[block.subject] += block.runs;
+      worker.on('message', (result: Attempt) => {
+        if (result.kind === 'failed') failures.push(result.message);
+        if (block !== undefined) bySubject[block.subject] += block.runs;
         finished += block?.runs ?? 0;
-        report(finished, failure);
+        report(finished, result);
         block = nextBlock();
         give();
       });
@@ -59,5 +61,5 @@ export async function runOnAllCores(
       give();
     });
   await Promise.all(Array.from({ length: threads }, runAll));
-  return { finished, about, failures };
+  return { finished, bySubject, failures };
 }

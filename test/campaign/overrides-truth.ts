@@ -1,4 +1,5 @@
 // What an administrator has configured in Pacemaker, read from the CIB file on a host's own disk.
+
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import { SCENARIO_START_MS } from '../simulator/world/process.ts';
 import type { SimHost } from '../simulator/world/world.ts';

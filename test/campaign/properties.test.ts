@@ -1,4 +1,5 @@
 // Checks the invariants in 5,000 random scenarios, always the same ones. `npm run campaign` runs others.
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { runOnAllCores } from './on-all-cores.ts';

@@ -1,4 +1,5 @@
 // Random clusters and random events in them. fast-check creates them, and reduces those that fail.
+
 import * as fc from 'fast-check';
 import {
   parseCluster,
@@ -70,7 +71,7 @@ export const KINDS: readonly Kind[] = [
   { weight: 1, verb: 'hang-daemon', words: daemonOf },
   { weight: 2, verb: 'jobs', words: (_, detail) => ['slow', 'failing', 'normal'][detail % 3] ?? 'slow' },
   { weight: 1, verb: 'delay-job', words: (hosts, detail) => `${first(hosts)} ${(detail % 120) + 1}s` },
-  { weight: 1, verb: 'fence', words: ([host = 'h1', by = 'h2']) => `${host} ${by}` },
+  { weight: 1, verb: 'fence', words: ([host = 'h1', requester = 'h2']) => `${host} ${requester}` },
   { weight: 1, verb: 'maintenance', words: first },
   { weight: 1, verb: 'unmaintenance', words: first },
   { weight: 1, verb: 'cleanup', words: () => 'ganeti-master' },
@@ -79,12 +80,12 @@ export const KINDS: readonly Kind[] = [
   {
     weight: 2,
     verb: 'gnt-ha',
-    words: ([host = 'h1', about = host], detail) =>
+    words: ([host = 'h1', subject = host], detail) =>
       [
         `${host} pause --for ${(detail % 20) + 1}m --reason=work`,
         `${host} resume --all`,
-        `${host} release ${about} --yes`,
-        `${host} readmit ${about}`,
+        `${host} release ${subject} --yes`,
+        `${host} readmit ${subject}`,
       ][detail % 4] ?? '',
   },
   { weight: 1, verb: 'hang-pacemaker', words: first },

@@ -1,4 +1,5 @@
 // Invariants 3, 4, 5 and 7, checked when an action of an agent ends.
+
 import { MASTER_STEPPED_DOWN } from '../../src/env/paths.ts';
 import type { CallFacts, EndedCall } from '../simulator/pacemaker/model.ts';
 import type { SimHost } from '../simulator/world/world.ts';
@@ -92,26 +93,26 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
     const before = truth.get(keyOf(call));
     if (host === undefined || before === undefined || !host.on) return;
     const { node, resource, action, how, code, reason } = call;
-    const what = `${resource} ${action} on ${node}`;
-    if (how === 'timed-out') return report(7, `${what} was killed at its time limit`);
+    const description = `${resource} ${action} on ${node}`;
+    if (how === 'timed-out') return report(7, `${description} was killed at its time limit`);
     // A killed agent has no result of its own. The scenario kills it at a step, or it dies with its Pacemaker.
     if (how === 'killed') return;
     endedMs.set(node, world.clock.now());
     const after = truthOf(host);
     switch (action) {
       case 'stop':
-        stop(call, what, before);
+        stop(call, description, before);
         if (resource === 'ganeti-node') started.delete(node);
         return;
       case 'start':
       case 'promote':
         if (!FINE.includes(code)) return;
         if (resource === 'ganeti-node') started.set(node, host.boot);
-        else if (action === 'promote' || !isPromotable()) success(call, what, after);
+        else if (action === 'promote' || !isPromotable()) success(call, description, after);
         return;
       case 'monitor':
-        if (resource === 'ganeti-node') nodeMonitor(call, what, host);
-        else masterMonitor(call, `${what} (${reason})`, host, before, after);
+        if (resource === 'ganeti-node') nodeMonitor(call, description, host);
+        else masterMonitor(call, `${description} (${reason})`, host, before, after);
         return;
     }
   };
@@ -120,26 +121,28 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
     return rules.masterForm === 'promotable';
   }
 
-  function stop({ code, reason, beganMs }: EndedCall, what: string, before: Truth): void {
-    if (code !== 0) report(3, `${what} failed: ${code} ${reason}`);
+  function stop({ code, reason, beganMs }: EndedCall, description: string, before: Truth): void {
+    if (code !== 0) report(3, `${description} failed: ${code} ${reason}`);
     const tookMs = world.clock.now() - beganMs;
     if (tookMs > QUICK_MS && !before.daemons)
-      report(3, `${what} took ${tookMs} ms although there was no daemon to stop`);
+      report(3, `${description} took ${tookMs} ms although there was no daemon to stop`);
   }
 
-  function success({ beganMs }: EndedCall, what: string, after: Truth): void {
+  function success({ beganMs }: EndedCall, description: string, after: Truth): void {
     // Another node may take the master role and stop luxid here just before this start ends. If the start failed
     // because of that, Pacemaker would ban the node. The next monitor notices the new master.
     if (!after.names && movedMs >= beganMs) return;
-    if (!after.works) report(5, `${what} succeeded, but luxid does not work there`);
-    if (!after.names) report(5, `${what} succeeded, but the Ganeti configuration there names another master`);
+    if (!after.works) report(5, `${description} succeeded, but luxid does not work there`);
+    if (!after.names)
+      report(5, `${description} succeeded, but the Ganeti configuration there names another master`);
   }
 
-  function nodeMonitor({ code, intervalMs }: EndedCall, what: string, { name, boot }: SimHost): void {
+  function nodeMonitor({ code, intervalMs }: EndedCall, description: string, { name, boot }: SimHost): void {
     const isStarted = started.get(name) === boot;
-    if (code === NOT_RUNNING && intervalMs > 0) report(4, `${what} returned 7 although it was started`);
+    if (code === NOT_RUNNING && intervalMs > 0)
+      report(4, `${description} returned 7 although it was started`);
     if (FINE.includes(code) && intervalMs === 0 && !isStarted)
-      report(4, `${what} returned ${code} although it was not started since the last boot`);
+      report(4, `${description} returned ${code} although it was not started since the last boot`);
   }
 
   /** What an exit code says about the master role. `none` includes a healthy instance that is not promoted. */
@@ -150,7 +153,7 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
 
   function masterMonitor(
     { code }: EndedCall,
-    what: string,
+    description: string,
     host: SimHost,
     before: Truth,
     after: Truth,
@@ -160,7 +163,7 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
     if (!pacemaker.hasQuorum(host.name) || sinceMovedMs < MOVED_MS) return;
     // Ganeti cannot write the new master to a faulty disk.
     if (host.disk.fault !== undefined) return;
-    const released = host.disk.stat(MASTER_STEPPED_DOWN).kind === 'file';
+    const hasSteppedDown = host.disk.stat(MASTER_STEPPED_DOWN).kind === 'file';
     // If a failover died half-way, Ganeti's vote may choose the master with the lower serial. A failover first
     // distributes its configuration. If it waits for a hanging node, it stops the old master only minutes later.
     const isMoving = sinceMovedMs < FAILOVER_MS;
@@ -178,14 +181,14 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
     // This is rare. It is tested first, because `isStandoff` searches the whole log.
     const isFalse = masterStatusOf(code) === 'master' && !before.holds && !after.holds;
     if (isFalse && !isUninformed && !isAlone() && isNewMasterKnown(host) && !isStandoff(host))
-      report(4, `${what} returned ${code}, but Ganeti's master is ${master}`);
-    const running = before.holds && after.holds && before.works && after.works;
+      report(4, `${description} returned ${code}, but Ganeti's master is ${master}`);
+    const isRunning = before.holds && after.holds && before.works && after.works;
     // After a step-down the answer `not running` is correct, although the daemons run until the next master takes
     // over. While two failovers compete, neither has won if Ganeti's files here name another host.
     const isContested = (): boolean =>
-      isMoving && world.hosts.some((other) => other !== host && isByFiles(host, other));
-    if (masterStatusOf(code) === 'none' && running && !released && !isContested())
-      report(4, `${what} returned ${code}, but this node is the master and its luxid works`);
+      isMoving && world.hosts.some((peer) => peer !== host && isByFiles(host, peer));
+    if (masterStatusOf(code) === 'none' && isRunning && !hasSteppedDown && !isContested())
+      report(4, `${description} returned ${code}, but this node is the master and its luxid works`);
   }
 
   /**
@@ -225,12 +228,12 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
    */
   function isNewMasterKnown(host: SimHost): boolean {
     const holder = world.hosts.find(({ ganetiName }) => ganetiName === master);
-    return world.hosts.some((other) => {
-      const config = ganeti.configOf(other.name);
+    return world.hosts.some((peer) => {
+      const config = ganeti.configOf(peer.name);
       const names = config?.nodes[config.cluster.master_node]?.name;
-      const speaks = other === host || (world.connected(host, other) && isUpFor(other, MOVED_MS));
-      const votes = holder !== undefined && isByFiles(other, holder);
-      return other.on && names === master && votes && speaks;
+      const canAnswer = peer === host || (world.connected(host, peer) && isUpFor(peer, MOVED_MS));
+      const isVoteForHolder = holder !== undefined && isByFiles(peer, holder);
+      return peer.on && names === master && isVoteForHolder && canAnswer;
     });
   }
 

@@ -1,4 +1,5 @@
 // Invariant 2: each fenced node is marked offline, or the master shows why not.
+
 import { isUnfinished } from '../simulator/ganeti/queue.ts';
 import { DATA_DIR } from '../simulator/ganeti/state.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
@@ -29,9 +30,9 @@ export function forgotten(
   eventLogs: readonly EventLine[],
 ): readonly Violation[] {
   const { world, ganeti, pacemaker } = simCluster;
-  const now = world.clock.now();
-  const [master, another] = ganeti.hostsWithLuxid();
-  if (master === undefined || another !== undefined || !pacemaker.hasQuorum(master.name)) return [];
+  const nowMs = world.clock.now();
+  const [master, secondMaster] = ganeti.hostsWithLuxid();
+  if (master === undefined || secondMaster !== undefined || !pacemaker.hasQuorum(master.name)) return [];
   if (!pacemaker.masterOn().includes(master.name)) return [];
   // Pacemaker runs no agents there.
   if (isInMaintenance(master)) return [];
@@ -39,12 +40,12 @@ export function forgotten(
   // while one fencing fails, no agent starts on a master that has just booted. No agent runs either if its start was
   // killed, which Pacemaker shows.
   const died = `pacemaker: ganeti-node start failed: 1 the agent died`;
-  const waits =
+  const isWaiting =
     isFencingFailing(
       world.lines,
       world.hosts.map(({ name }) => name),
     ) || world.lines.some(({ host, text }) => host === master.name && text.startsWith(died));
-  if (waits && !pacemaker.cloneOn().includes(master.name)) return [];
+  if (isWaiting && !pacemaker.cloneOn().includes(master.name)) return [];
   const sinceMs = servesSince(simCluster, master);
   // Pacemaker tried to fence the master itself and has given up. It runs no agents there any more.
   if (isGivenUp(world.lines, master.name)) return [];
@@ -54,13 +55,13 @@ export function forgotten(
   return [...truth.fencedAt].flatMap(([name, atMs]): readonly Violation[] => {
     const host = world.host(name);
     if (host === undefined || offline.has(host.ganetiName)) return [];
-    if (truth.isBack(name) || now - Math.max(atMs, sinceMs) < BOUND_MS) return [];
+    if (truth.isBack(name) || nowMs - Math.max(atMs, sinceMs) < BOUND_MS) return [];
     if (isStillOfflineByFiles(simCluster, master, host)) return [];
     if (isReported(simCluster, eventLogs, master, host, atMs)) return [];
     return [
       {
         invariant: 2,
-        atMs: now,
+        atMs: nowMs,
         text: `${name} was fenced but is not marked offline, and the master reports no reason`,
       },
     ];
@@ -97,10 +98,10 @@ function shownBy({ world }: SimCluster, { name }: SimHost): readonly string[] {
     ({ host, text }) => host === name && /^pacemaker: ganeti-node (?:fine again|degraded: )/.test(text),
   );
   const sinceMs = world.clock.now() - BOUND_MS;
-  const still = states.filter(
+  const remaining = states.filter(
     ({ ms }, index) => ms > sinceMs || (states[index + 1]?.ms ?? Infinity) > sinceMs,
   );
-  return still.map(({ text }) => text.replace('pacemaker: ganeti-node degraded:', 'warning:'));
+  return remaining.map(({ text }) => text.replace('pacemaker: ganeti-node degraded:', 'warning:'));
 }
 
 /** Reasons for a blocked node that end when its fencing succeeds. */
@@ -127,13 +128,14 @@ function isReported(
     entry.event === 'problem' ? [{ ms, text: `warning: ${entry.code} ${entry.text}` }] : [],
   );
   const logged = simCluster.world.lines.filter(({ host: by }) => by === master.name);
-  const about = new RegExp(`(?<![\\w.-])(?:${ganetiName}|${name})(?![\\w-])`);
+  const pattern = new RegExp(`(?<![\\w.-])(?:${ganetiName}|${name})(?![\\w-])`);
   const isLogged = [...logged, ...problems].some(({ ms, text }) => {
     const code = /^(?:warning|error): (GNH\d{3}) /.exec(text)?.[1];
     if (ms < sinceMs || code === undefined || !shown.has(code)) return false;
     // The text in brackets names other nodes, which use a slot or are down.
     return (
-      BLOCKS_ALL_NODES.test(text) || (code.startsWith('GNH3') && about.test(text.replace(/\([^()]*\)/g, '')))
+      BLOCKS_ALL_NODES.test(text) ||
+      (code.startsWith('GNH3') && pattern.test(text.replace(/\([^()]*\)/g, '')))
     );
   });
   if (isLogged) return true;

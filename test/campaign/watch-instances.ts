@@ -1,5 +1,4 @@
-// Invariant 8: no data is lost, and no instance runs twice. The checks use the simulated world, not what Ganeti
-// reports.
+// Invariant 8: no data is lost, and no instance runs twice. Checked in the simulated world, not by asking Ganeti.
 
 import type { SimGaneti } from '../simulator/ganeti/administrator.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
@@ -30,32 +29,33 @@ const CHANGE = /^(\S+?):? (?:runs here|empty disks|reinstalled|the copy here is 
 export function watchInstances({ simCluster, report }: Watched): (text: string) => void {
   const { ganeti, world } = simCluster;
   const known = new Map<string, Truth>();
-  for (const one of ganeti.instances()) known.set(one.entry.name, one);
+  for (const instance of ganeti.instances()) known.set(instance.entry.name, instance);
   /** For each host that booted during the scenario: when it joined a membership with each other host. */
-  const metMs = new Map<string, Map<string, number>>();
-  world.hooks.push({ booted: ({ name }) => void metMs.set(name, new Map()) });
+  const joinedMs = new Map<string, Map<string, number>>();
+  world.hooks.push({ booted: ({ name }) => void joinedMs.set(name, new Map()) });
   /** By instance: when luxid was asked for new disks, and on which master. */
   const asked = new Map<unknown, { readonly ms: number; readonly by: SimHost }>();
   observeLuxid(simCluster, {
-    asked: (by, ops) => {
+    asked: (submitter, ops) => {
       for (const { OP_ID: id, instance_name: name } of ops)
-        if (id === 'OP_INSTANCE_RECREATE_DISKS') asked.set(name, { ms: world.clock.now(), by });
+        if (id === 'OP_INSTANCE_RECREATE_DISKS') asked.set(name, { ms: world.clock.now(), by: submitter });
     },
   });
   const isUnseen = (host: SimHost, name: string): boolean => {
     const job = asked.get(name);
-    const met = metMs.get(host.name);
-    if (job === undefined || met === undefined) return false;
-    const seen = met.get(job.by.name);
+    const joinedMsByPeer = joinedMs.get(host.name);
+    if (job === undefined || joinedMsByPeer === undefined) return false;
+    const seen = joinedMsByPeer.get(job.by.name);
     // The host was fenced and is on again, but the master cannot reach it.
     if (seen === undefined && !world.connected(job.by, host)) return true;
     return (seen === undefined || seen > job.ms - SNAPSHOT_AGE_MS) && world.clock.now() - job.ms < AT_ONCE_MS;
   };
   return (text) => {
     const ring = RING.exec(text)?.[1]?.trim().split(' ') ?? [];
-    for (const on of ring) {
-      const met = metMs.get(on);
-      for (const other of ring) if (met?.has(other) === false) met.set(other, world.clock.now());
+    for (const hostName of ring) {
+      const joinedMsByPeer = joinedMs.get(hostName);
+      for (const peer of ring)
+        if (joinedMsByPeer?.has(peer) === false) joinedMsByPeer.set(peer, world.clock.now());
     }
     const [, name] = CHANGE.exec(text) ?? GIVEN_UP.exec(text) ?? [];
     if (name === undefined) return;
@@ -67,14 +67,17 @@ export function watchInstances({ simCluster, report }: Watched): (text: string) 
     const runsOn = instance.runsOn.filter((host) => !isGivenUp(simCluster, host));
     if (runsOn.length > 1) report(DATA, `${name} runs on ${runsOn.join(' and ')}`);
     const kept = goodCopies(instance);
-    const lost = goodCopies(before).filter((on) => !kept.includes(on));
+    const lost = goodCopies(before).filter((hostName) => !kept.includes(hostName));
     if (lost.length > 0 && kept.length === 0)
       report(DATA, `${name}: the last good copy of its data, on ${lost.join(' ')}, is lost`);
     if (!text.endsWith('empty disks')) return;
     // Uses the copies from before the change. Afterwards Ganeti no longer counts the old copies on other nodes.
-    const living = goodCopies(before).filter((on) => {
-      const host = world.host(on);
-      return on === 'shared' || (host?.on === true && !isUnseen(host, name) && !isGivenUp(simCluster, on));
+    const living = goodCopies(before).filter((hostName) => {
+      const host = world.host(hostName);
+      return (
+        hostName === 'shared' ||
+        (host?.on === true && !isUnseen(host, name) && !isGivenUp(simCluster, hostName))
+      );
     });
     if (living.length > 0) report(DATA, `${name} gets empty disks while ${living.join(' ')} has a good copy`);
   };

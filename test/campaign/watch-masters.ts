@@ -1,4 +1,5 @@
 // Invariant 3: there is no split brain, and a master that lost quorum stops.
+
 import type { SimHost } from '../simulator/world/world.ts';
 import { isGivenUp } from './fencing-truth.ts';
 import { isInMaintenance } from './overrides-truth.ts';
@@ -54,60 +55,65 @@ export function watchMasters(
    * Whether the old master can be stopped only through its noded, which does not answer. The new master must have
    * reported that.
    */
-  const isNodedProblemReported = (host: SimHost, by: SimHost, sinceMs: number): boolean =>
+  const isNodedProblemReported = (host: SimHost, observer: SimHost, sinceMs: number): boolean =>
     isUnattended(host) &&
     ganeti.daemonState(host.name, 'ganeti-noded') !== 'running' &&
-    ganeti.masterByConfig() === by.ganetiName &&
+    ganeti.masterByConfig() === observer.ganetiName &&
     world.lines.some(
       ({ ms, host: reporter, text }) =>
         ms >= sinceMs &&
-        reporter === by.name &&
+        reporter === observer.name &&
         text.startsWith(`warning: GNH109 ${host.ganetiName} is up, but its noded does not answer`),
     );
   const twoSince = new Map<string, number>();
   const aloneSince = new Map<string, number>();
   const sample = (): void => {
     world.clock.after(SAMPLE_MS, sample);
-    const now = world.clock.now();
+    const nowMs = world.clock.now();
     recordForced();
     const masters = ganeti.hostsWithLuxid().filter(({ on }) => on);
-    const pairs = masters.flatMap((one, index) =>
-      masters.slice(index + 1).map((other) => [one, other] as const),
+    const pairs = masters.flatMap((first, index) =>
+      masters.slice(index + 1).map((second) => [first, second] as const),
     );
     const seen = new Set<string>();
-    for (const [one, other] of pairs) {
-      const without = [one, other].filter(isUnattended).length;
-      const unattended = without > 0;
+    for (const [first, second] of pairs) {
+      const unattendedCount = [first, second].filter(isUnattended).length;
+      const isAnyUnattended = unattendedCount > 0;
       // The other master cannot stop it either, if the two are not connected or no agent of ours runs there.
-      const unreachable = without === 2 || !world.connected(one, other);
-      if ((unattended && unreachable) || forced.has(one) || forced.has(other)) continue;
-      const both = `${one.name} and ${other.name}`;
-      seen.add(both);
+      const isUnreachable = unattendedCount === 2 || !world.connected(first, second);
+      if ((isAnyUnattended && isUnreachable) || forced.has(first) || forced.has(second)) continue;
+      const pair = `${first.name} and ${second.name}`;
+      seen.add(pair);
       // While Pacemaker runs the master role nowhere, no agent stops the old master. This time does not count.
-      const lostMs = unattended && pacemaker.masterOn().length === 0 ? SAMPLE_MS : 0;
-      const since = (twoSince.get(both) ?? now) + lostMs;
-      twoSince.set(both, since);
-      if (isNodedProblemReported(one, other, since) || isNodedProblemReported(other, one, since)) continue;
-      if (now - since < SPLIT_BRAIN_MS + rules.monitorMs + (unattended ? UNCHANGED_MS : 0)) continue;
-      twoSince.set(both, Number.POSITIVE_INFINITY);
-      report(3, `luxid works on ${both} at the same time`);
+      const lostMs = isAnyUnattended && pacemaker.masterOn().length === 0 ? SAMPLE_MS : 0;
+      const countedFromMs = (twoSince.get(pair) ?? nowMs) + lostMs;
+      twoSince.set(pair, countedFromMs);
+      if (
+        isNodedProblemReported(first, second, countedFromMs) ||
+        isNodedProblemReported(second, first, countedFromMs)
+      )
+        continue;
+      if (nowMs - countedFromMs < SPLIT_BRAIN_MS + rules.monitorMs + (isAnyUnattended ? UNCHANGED_MS : 0))
+        continue;
+      twoSince.set(pair, Number.POSITIVE_INFINITY);
+      report(3, `luxid works on ${pair} at the same time`);
     }
-    for (const both of twoSince.keys()) if (!seen.has(both)) twoSince.delete(both);
+    for (const pair of twoSince.keys()) if (!seen.has(pair)) twoSince.delete(pair);
     for (const host of world.hosts) {
       const { name } = host;
       // Only a running Pacemaker can stop the master, even if it does not list the role on this host. After the role
       // has stepped down, the daemons run until the next master stops them. Without quorum there is no next master.
-      const works = masters.some((one) => one.name === name);
-      const hasQuorum = works && pacemaker.hasQuorum(name);
-      if (hasQuorum) quorumMs.set(name, now);
-      const alone = works && !hasQuorum && pacemaker.dcOf(name) !== undefined;
-      if (!alone || isExcused(host)) aloneSince.delete(name);
-      else if (!aloneSince.has(name)) aloneSince.set(name, now);
-      const sinceMs = aloneSince.get(name) ?? now;
+      const isWorking = masters.some((master) => master.name === name);
+      const hasQuorum = isWorking && pacemaker.hasQuorum(name);
+      if (hasQuorum) quorumMs.set(name, nowMs);
+      const isAlone = isWorking && !hasQuorum && pacemaker.dcOf(name) !== undefined;
+      if (!isAlone || isExcused(host)) aloneSince.delete(name);
+      else if (!aloneSince.has(name)) aloneSince.set(name, nowMs);
+      const sinceMs = aloneSince.get(name) ?? nowMs;
       // If none of our agents was active when quorum was lost, Pacemaker calls none that could stop luxid. Standby is
       // an example.
-      const called = (endedMs(name) ?? 0) > sinceMs;
-      if (now - sinceMs === NO_QUORUM_MS && called)
+      const wasCalled = (endedMs(name) ?? 0) > sinceMs;
+      if (nowMs - sinceMs === NO_QUORUM_MS && wasCalled)
         report(3, `luxid works on ${name}, which has had no quorum for ${NO_QUORUM_MS / 1_000} s`);
     }
   };

@@ -1,4 +1,5 @@
 // No switchover leaves the job queue drained. In a random scenario only our own agent drains it.
+
 import { isInMaintenance } from './overrides-truth.ts';
 import { QUEUE, type Violation, type Watched } from './violation.ts';
 
@@ -44,8 +45,8 @@ export function watchQueue({ simCluster }: Watched): () => readonly Violation[] 
 
   return () => {
     const atMs = world.clock.now();
-    const [master, another] = ganeti.hostsWithLuxid();
-    if (master === undefined || another !== undefined || !pacemaker.hasQuorum(master.name)) return [];
+    const [master, secondMaster] = ganeti.hostsWithLuxid();
+    if (master === undefined || secondMaster !== undefined || !pacemaker.hasQuorum(master.name)) return [];
     const { name, disk } = master;
     if (!pacemaker.masterOn().includes(name) || isInMaintenance(master)) return [];
     // A switchover waits for running jobs, as long as its action may take.

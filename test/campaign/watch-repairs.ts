@@ -53,28 +53,30 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
   const atMs = world.clock.now();
   const violation = (text: string): Violation => ({ invariant: REPAIR, atMs, text });
   const instances = ganeti.instances();
-  const twice = instances.flatMap(({ entry: { name, tags } }) => {
+  const duplicates = instances.flatMap(({ entry: { name, tags } }) => {
     // While its tag is replaced, one repair has two pending tags with the same id. Ids that begin with `once` are
     // requests of an administrator, which are allowed in addition.
     const ids = tags.flatMap((tag) => /:pending:[^:]+:(?!once)([^:]+)/.exec(tag)?.[1] ?? []);
     const count = new Set(ids).size;
     return count > 1 ? [violation(`${name} has ${count} pending repairs`)] : [];
   });
-  const [master, another] = ganeti.hostsWithLuxid();
-  if (master === undefined || another !== undefined || !pacemaker.hasQuorum(master.name)) return twice;
-  const calm = pacemaker.masterOn().includes(master.name) && pacemaker.cloneOn().includes(master.name);
-  if (!calm || isInMaintenance(master) || atMs - servesSince(simCluster, master) < BOUND_MS) return twice;
-  const allowed = ganeti.newestConfig().cluster.tags.some((tag) => ALLOWS_FAILOVER.includes(tag));
+  const [master, secondMaster] = ganeti.hostsWithLuxid();
+  if (master === undefined || secondMaster !== undefined || !pacemaker.hasQuorum(master.name))
+    return duplicates;
+  const isCalm = pacemaker.masterOn().includes(master.name) && pacemaker.cloneOn().includes(master.name);
+  if (!isCalm || isInMaintenance(master) || atMs - servesSince(simCluster, master) < BOUND_MS)
+    return duplicates;
+  const isAllowed = ganeti.newestConfig().cluster.tags.some((tag) => ALLOWS_FAILOVER.includes(tag));
   const forgotten = instances.filter(({ entry }) => {
     const { name, tags, disk_template: template, primary_node: primary, admin_state: admin } = entry;
-    if (!allowed || admin === 'offline' || !SHARED.includes(template)) return false;
+    if (!isAllowed || admin === 'offline' || !SHARED.includes(template)) return false;
     if (tags.some((tag) => tag.startsWith('ganeti:watcher:autorepair:'))) return false;
     // The repair job may wait for the job that marks the node offline.
     if (unfinishedRepairs(ganeti, name).length > 0) return false;
     return ganeti.isOffline(primary) && !isUnreachable(master, primary) && !isReported(master, name);
   });
   return [
-    ...twice,
+    ...duplicates,
     ...forgotten.map(({ entry }) =>
       violation(`${entry.name} is on an offline node and is not repaired, and the master reports no reason`),
     ),
@@ -84,25 +86,26 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
    * Whether the master's own files do not yet list the node as offline. The job that marks it may wait for a hanging
    * noded, and the files change only when it ends. Until then only the check every five minutes notices the node.
    */
-  function isUnreachable(by: SimHost, node: string): boolean {
+  function isUnreachable(reporter: SimHost, node: string): boolean {
     const markedMs = world.lines.findLast(({ text }) => text === `offline: ${node}`)?.ms ?? 0;
     const isSeen = atMs - markedMs > PERIOD_MS + BOUND_MS;
-    return !isSeen && ganeti.jobsOn(by.name).some(isUnfinished) && !isOfflineByFiles(by, node);
+    return !isSeen && ganeti.jobsOn(reporter.name).some(isUnfinished) && !isOfflineByFiles(reporter, node);
   }
 
   /** Whether the message covers all instances. It names one and counts the others: `(and 1 more)`. */
   function countsAll(text: string): boolean {
-    const more = Number(/\(and (\d+) more\)/.exec(text)?.[1] ?? 0);
+    const unlistedCount = Number(/\(and (\d+) more\)/.exec(text)?.[1] ?? 0);
     return (
-      more > 0 && more + 1 >= instances.filter(({ entry }) => ganeti.isOffline(entry.primary_node)).length
+      unlistedCount > 0 &&
+      unlistedCount + 1 >= instances.filter(({ entry }) => ganeti.isOffline(entry.primary_node)).length
     );
   }
 
   /** Searches the whole log, because an unchanged problem is logged only once in several hours. */
-  function isReported(by: SimHost, name: string): boolean {
+  function isReported(reporter: SimHost, name: string): boolean {
     return world.lines.some(
       ({ host, text }) =>
-        host === by.name &&
+        host === reporter.name &&
         (/repair-blocked|GNH4/.test(text)
           ? text.includes(name) || countsAll(text)
           : BLOCKS_ALL_NODES.test(text) || BLOCKS_REPAIRS.test(text)),

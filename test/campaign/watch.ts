@@ -1,5 +1,5 @@
-// Checks the invariants while a scenario runs. The checks use the state of the simulated world, not what the agents
-// believe.
+// Checks the invariants while a scenario runs, by the state of the simulated world and not by what the agents report.
+
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import { type EventLine, watchEventLogs } from './event-lines.ts';
 import { fencingTruth } from './fencing-truth.ts';
@@ -63,11 +63,11 @@ function watchPrograms({ world }: SimCluster, empty: (program: string) => void):
   }
 }
 
-function watchLines({ world }: SimCluster, see: (text: string) => void): void {
+function watchLines({ world }: SimCluster, onLine: (text: string) => void): void {
   const { log } = world;
   world.log = (host, text) => {
     log(host, text);
-    see(text);
+    onLine(text);
   };
 }
 
@@ -77,8 +77,8 @@ function watchBalancing({ simCluster, report }: Watched): void {
     asked: (_, ops) => {
       for (const { reason, instance_name: name } of ops) {
         if (!JSON.stringify(reason).startsWith('[["hbal"')) continue;
-        const entry = ganeti.instances().find((one) => one.entry.name === name)?.entry;
-        const node = ganeti.nodes().find((one) => one.name === entry?.primary_node);
+        const entry = ganeti.instances().find((instance) => instance.entry.name === name)?.entry;
+        const node = ganeti.nodes().find((nodeEntry) => nodeEntry.name === entry?.primary_node);
         const isBlocked = entry?.tags.some((tag) => /autorepair:(?:suspend|.*:failure:)/.test(tag));
         if (node?.offline !== false || node.drained || isBlocked !== false)
           report(BALANCE, `hbal moves ${String(name)}, which must stay where it is`);

@@ -1,4 +1,5 @@
 // A worker thread. It runs one block for each message.
+
 import { parentPort } from 'node:worker_threads';
 import { type Block, runBlock } from './campaign.ts';
 

@@ -1,4 +1,5 @@
 // Types a command in the real shells, and lets them complete it.
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { inLayer } from '../lab/layer/in-layer.ts';

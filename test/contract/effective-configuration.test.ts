@@ -1,4 +1,5 @@
 // Runs Pacemaker's own tools on a configuration with templates, a group, a rule, and the same agent twice.
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -31,17 +32,17 @@ describe("the resource configuration from Pacemaker's own tools", { skip: needsR
   const machine = makeMachine();
   after(() => machine.close());
   machine.put(CIB_FILE, CIB);
-  const on = (nodename: string): Env => ({ ...machine.withHost({ nodename }), run: ask });
+  const envOf = (nodename: string): Env => ({ ...machine.withHost({ nodename }), run: ask });
 
   it('has the parameters of the active clone for each host', async () => {
-    const h1 = await roleConfiguration(on('h1'));
+    const h1 = await roleConfiguration(envOf('h1'));
     assert.deepEqual(h1?.nodeParameters, { max_offline: '1', evidence: 'lost' });
-    const h2 = await roleConfiguration(on('h2'));
+    const h2 = await roleConfiguration(envOf('h2'));
     assert.deepEqual(h2?.nodeParameters, { max_offline: '3', evidence: 'lost' }, 'a rule is for h2 alone');
   });
 
   it('shows the master resource in a group, with its type in a template', async () => {
-    const placement = await queryPlacement(on('h1'), 30_000);
+    const placement = await queryPlacement(envOf('h1'), 30_000);
     assert.ok(placement !== undefined);
     assert.deepEqual(findPacemakerMasters(placement), ['h1']);
     const [role] = placement.instances.filter(({ type }) => type === 'ganeti-master');

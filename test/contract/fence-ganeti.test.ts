@@ -1,3 +1,5 @@
+// Tests which out-of-band programs fence_ganeti uses, and which it refuses.
+
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
 import { inLayer } from '../lab/layer/in-layer.ts';
@@ -25,7 +27,7 @@ until (exec 3<> /dev/tcp/10.9.9.2/2222) 2> /dev/null; do sleep 0.1; done
 
 /** Uses a real kernel, the real nft and the installed package. */
 describe('fence_ganeti', { skip: needsRoot }, () => {
-  const said = new Map<string, string>();
+  const outputs = new Map<string, string>();
   before(async () => {
     const calls = Object.entries(PROGRAMS).map(
       ([name, text]) => `cat > /etc/oob/${name} << 'END'
@@ -39,18 +41,18 @@ echo "${name}: $(fence_ganeti -o monitor --data-dir=/tmp/data --oob-program=/etc
     const others = `(exec 3<> /dev/tcp/10.9.9.2/2222) && echo 'others: connected'\nkill %1\n`;
     const input = `${HOST}${calls.join('')}${others}`;
     const { stdout } = await inLayer(['bash', '-s'], { agents: true, input, timeoutMs: 60_000 });
-    for (const line of stdout.split('\n')) said.set(line.split(': ')[0] ?? '', line);
+    for (const line of stdout.split('\n')) outputs.set(line.split(': ')[0] ?? '', line);
   });
 
   it('uses a program that asks the BMC', () =>
-    assert.equal(said.get('bmc'), 'bmc: 2 of 2 nodes can be fenced.'));
+    assert.equal(outputs.get('bmc'), 'bmc: 2 of 2 nodes can be fenced.'));
 
   it('refuses a program that asks the node itself', () =>
-    assert.match(said.get('asks') ?? '', /is no fencing: it works only if it can connect to the nodes/));
+    assert.match(outputs.get('asks') ?? '', /is no fencing: it works only if it can connect to the nodes/));
 
   it('refuses a program that takes silence for "off"', () =>
-    assert.match(said.get('silence') ?? '', /is no fencing: it says that no-such-node\.invalid is off/));
+    assert.match(outputs.get('silence') ?? '', /is no fencing: it says that no-such-node\.invalid is off/));
 
   it('does not disturb the connections of other programs', () =>
-    assert.equal(said.get('others'), 'others: connected'));
+    assert.equal(outputs.get('others'), 'others: connected'));
 });

@@ -1,3 +1,5 @@
+// Tests that the schemas, pcs and crmsh accept the metadata of the installed fence_ganeti.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FENCE_PARAMETERS, fenceMetadata } from '../../src/fencing/parameters.ts';

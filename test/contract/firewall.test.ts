@@ -1,3 +1,5 @@
+// Tests the traffic block for a fenced node, with the real nftables and a real kernel.
+
 import assert from 'node:assert/strict';
 import { realpathSync } from 'node:fs';
 import { relative } from 'node:path';

@@ -1,3 +1,5 @@
+// The type of one comparison between harep and gnt-ha harep.
+
 import type { ClusterDescription } from '../luxi-cluster/description.ts';
 import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import type { Outcome } from './harep-outcome.ts';

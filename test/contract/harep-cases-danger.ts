@@ -1,3 +1,5 @@
+// Comparisons with harep: cases in which harep destroys data or stops working.
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobQueue } from '../luxi-cluster/queue.ts';
 import { runsLong } from '../luxi-cluster/queue.ts';
@@ -11,7 +13,6 @@ const REPLACE = {
   iallocator: 'hail',
 };
 
-/** Cases in which harep destroys data or stops working. */
 export const DANGERS: readonly HarepCase[] = [
   {
     title: 'reinstalls a stopped DRBD instance although its drained secondary has the data',
@@ -183,8 +184,9 @@ export const DANGERS: readonly HarepCase[] = [
       queue.script = runsLong('OP_INSTANCE_REPLACE_DISKS');
       queue.submit([REPLACE]);
       queue.script = undefined;
-      luxid.after = async ({ method, args: [what] }) => {
-        if (method === 'Query' && what === 'instance' && queue.find(1)?.status === 'running') queue.finish(1);
+      luxid.after = async ({ method, args: [table] }) => {
+        if (method === 'Query' && table === 'instance' && queue.find(1)?.status === 'running')
+          queue.finish(1);
         return undefined;
       };
     },

@@ -1,3 +1,5 @@
+// Comparisons with harep: cases in which harep does too little, or not what Ganeti's design document says.
+
 import { fails, runsLong } from '../luxi-cluster/queue.ts';
 import type { HarepCase } from './harep-case.ts';
 import { clusterWith, drbd, instance, pending } from './harep-cluster.ts';
@@ -5,7 +7,6 @@ import { clusterWith, drbd, instance, pending } from './harep-cluster.ts';
 const SHARED = ['ext', 'rbd', 'sharedfile', 'gluster', 'blockdev', 'diskless'] as const;
 const REDIST = { OP_ID: 'OP_CLUSTER_REDIST_CONF' };
 
-/** Cases in which harep does too little, or not what Ganeti's design document says. */
 export const OTHERS: readonly HarepCase[] = [
   {
     title: 'treats each step as a new repair, so the result tag lists only the last job',

@@ -1,3 +1,5 @@
+// Comparisons with harep: cases in which gnt-ha does the same.
+
 import { runsLong } from '../luxi-cluster/queue.ts';
 import type { HarepCase } from './harep-case.ts';
 import { clusterWith, drbd, ended, instance, pending } from './harep-cluster.ts';
@@ -131,5 +133,4 @@ const CASES: readonly Omit<HarepCase, 'ours'>[] = [
   },
 ];
 
-/** Cases in which gnt-ha does the same as harep. */
-export const SAME = CASES.map((one): HarepCase => ({ ...one, ours: 'same' }));
+export const SAME = CASES.map((harepCase): HarepCase => ({ ...harepCase, ours: 'same' }));

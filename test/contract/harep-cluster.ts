@@ -1,3 +1,5 @@
+// The nodes, instances and tags of which the comparisons with harep are made.
+
 import type { ClusterDescription, InstanceDescription } from '../luxi-cluster/description.ts';
 
 export const PREFIX = 'ganeti:watcher:autorepair:';
@@ -25,17 +27,22 @@ export function clusterWith(
 }
 
 /** `tags` are without PREFIX. All other fields are the same as in InstanceDescription. */
-export type More = Omit<Partial<InstanceDescription>, 'name' | 'template' | 'pnode' | 'snode'>;
+export type InstanceFields = Omit<Partial<InstanceDescription>, 'name' | 'template' | 'pnode' | 'snode'>;
 
-export function drbd(name: string, pnode: string, snode: string, more: More = {}): InstanceDescription {
-  return instance('drbd', name, pnode, { ...more, snode: `${snode}.lab.test` });
+export function drbd(
+  name: string,
+  pnode: string,
+  snode: string,
+  fields: InstanceFields = {},
+): InstanceDescription {
+  return instance('drbd', name, pnode, { ...fields, snode: `${snode}.lab.test` });
 }
 
 export function instance(
   template: InstanceDescription['template'],
   name: string,
   pnode: string,
-  { tags = [], ...more }: More & { readonly snode?: string } = {},
+  { tags = [], ...more }: InstanceFields & { readonly snode?: string } = {},
 ): InstanceDescription {
   return {
     name: `${name}.lab.test`,

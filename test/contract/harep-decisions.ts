@@ -1,3 +1,5 @@
+// Reads the dry runs of harep and of gnt-ha into the same form.
+
 import { PREFIX } from './harep-cluster.ts';
 
 /** How a run would change the tags of an instance. This shows what it has decided. */
@@ -9,9 +11,9 @@ export interface Decision {
 }
 
 /** Parses the output of `harep --dry-run`. Key: instance name. */
-export function decisionsOfHarep(said: string): ReadonlyMap<string, Decision> {
+export function decisionsOfHarep(output: string): ReadonlyMap<string, Decision> {
   const found = new Map<string, Decision>();
-  for (const [, verb, name = '', quoted = ''] of said.matchAll(
+  for (const [, verb, name = '', quoted = ''] of output.matchAll(
     /^>>> (Adding|Removing) the following tags? (?:to|from) (\S+):\n((?:"[^"\n]*"\n)+)/gm,
   )) {
     const tags = [...quoted.matchAll(/"([^"]*)"/g)].map(([, tag = '']) => tag);
@@ -36,7 +38,7 @@ export function ourDecisions(json: string): ReadonlyMap<string, Decision> {
   const { instances } = JSON.parse(json) as { readonly instances: readonly OurInstance[] };
   return new Map(
     instances.flatMap(({ instance, next: { set = [], remove = [] } }) => {
-      const [tag] = set.filter((one) => one.startsWith(PREFIX));
+      const [tag] = set.filter((text) => text.startsWith(PREFIX));
       if (tag === undefined && remove.length === 0) return [];
       return [[instance, { set: tag === undefined ? undefined : gist(tag), removed: [...remove].sort() }]];
     }),

@@ -1,3 +1,5 @@
+// Runs gnt-ha harep on each case of the comparison with harep.
+
 import { before, describe, it } from 'node:test';
 import { masterOf, ourHarep, socketOf, useBinary } from './harep-ours.ts';
 import { assertOutcome, CASES, runCase } from './harep-run.ts';
@@ -6,15 +8,15 @@ import { assertOutcome, CASES, runCase } from './harep-run.ts';
 describe('gnt-ha harep, compared with the real harep', { concurrency: 2 }, () => {
   before(useBinary);
 
-  for (const one of CASES) {
-    it(`harep ${one.title}; gnt-ha: ${one.differs ?? 'the same'}`, async () => {
-      const world = await masterOf(one.cluster.nodes, one.alive);
+  for (const harepCase of CASES) {
+    it(`harep ${harepCase.title}; gnt-ha: ${harepCase.differs ?? 'the same'}`, async () => {
+      const world = await masterOf(harepCase.cluster.nodes, harepCase.alive);
       try {
-        const found = await runCase(one, socketOf(world), async () => {
+        const found = await runCase(harepCase, socketOf(world), async () => {
           const { code } = await ourHarep(world);
           return code;
         });
-        assertOutcome(found, one.ours === 'same' ? one.harep : one.ours);
+        assertOutcome(found, harepCase.ours === 'same' ? harepCase.harep : harepCase.ours);
       } finally {
         await world.close();
       }

@@ -1,3 +1,5 @@
+// Runs the built gnt-ha harep on the master of a simulated cluster.
+
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';

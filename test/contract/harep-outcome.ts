@@ -1,3 +1,5 @@
+// Describes what harep or gnt-ha has done to a cluster, so that both can be compared.
+
 import type { ClusterInstance } from '../luxi-cluster/cluster.ts';
 import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import { PREFIX } from './harep-cluster.ts';
@@ -39,8 +41,8 @@ function lineOf(luxid: LuxiCluster, instance: ClusterInstance): string {
     ' ',
   );
   const done = opcodesOn(luxid, name).join(', ');
-  const said = tags.map(tagWords).sort().join(', ');
-  return `${words}: ${done === '' ? 'nothing' : done}; ${said === '' ? 'no tag' : said}`;
+  const tagText = tags.map(tagWords).sort().join(', ');
+  return `${words}: ${done === '' ? 'nothing' : done}; ${tagText === '' ? 'no tag' : tagText}`;
 }
 
 /**
@@ -49,12 +51,12 @@ function lineOf(luxid: LuxiCluster, instance: ClusterInstance): string {
  */
 function opcodesOn({ queue, cluster }: LuxiCluster, name: string): readonly string[] {
   return queue.jobs.flatMap(({ ops, opstatus }) =>
-    ops.flatMap(({ OP_ID: id, instance_name: on, iallocator, dry_run: dry }, at) => {
+    ops.flatMap(({ OP_ID: id, instance_name: on, iallocator, dry_run: dry }, index) => {
       if (on !== name) return [];
-      const mark = { success: '', error: '!', canceled: '!' }[String(opstatus[at])] ?? '…';
-      const other = typeof iallocator === 'string' && iallocator !== cluster.defaultIallocator;
+      const mark = { success: '', error: '!', canceled: '!' }[String(opstatus[index])] ?? '…';
+      const hasOtherAllocator = typeof iallocator === 'string' && iallocator !== cluster.defaultIallocator;
       const word = `${dry === true ? 'asks ' : ''}${id.replace('OP_INSTANCE_', '')}`;
-      return [`${word}${mark}${other ? ` by ${iallocator}` : ''}`];
+      return [`${word}${mark}${hasOtherAllocator ? ` by ${iallocator}` : ''}`];
     }),
   );
 }

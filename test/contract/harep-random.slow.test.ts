@@ -1,3 +1,5 @@
+// Tests on random clusters that gnt-ha decides like the real harep, where harep is right.
+
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { Cluster, ClusterInstance } from '../luxi-cluster/cluster.ts';
@@ -44,8 +46,10 @@ function harepIsRight(instance: ClusterInstance, cluster: Cluster): boolean {
  */
 function expected(harep: Decision, { tags }: ClusterInstance): Decision {
   const [kind, type, outcome] = harep.set?.split(' ') ?? [];
-  const stands = tags.some((tag) => tag.startsWith(`${PREFIX}result:${type}:`) && tag.includes(':enoperm:'));
-  return kind === 'result' && outcome === 'enoperm' && stands ? { set: undefined, removed: [] } : harep;
+  const hasResult = tags.some(
+    (tag) => tag.startsWith(`${PREFIX}result:${type}:`) && tag.includes(':enoperm:'),
+  );
+  return kind === 'result' && outcome === 'enoperm' && hasResult ? { set: undefined, removed: [] } : harep;
 }
 
 describe('gnt-ha repair --dry-run on random clusters', { skip: needsRoot }, () => {
@@ -61,16 +65,20 @@ describe('gnt-ha repair --dry-run on random clusters', { skip: needsRoot }, () =
       await using luxid = await luxiCluster(socketOf(world), randomCluster(INSTANCES, seed));
       const { code, stdout } = await realHarep(luxid.socket, '--dry-run');
       assert.equal(code, 0);
-      const theirs = decisionsOfHarep(stdout);
+      const ofHarep = decisionsOfHarep(stdout);
       const ours = ourDecisions((await world.gntHa('repair', '--dry-run', '-o', 'json')).stdout);
       const nothing: Decision = { set: undefined, removed: [] };
-      const compared = luxid.cluster.instances.filter((one) => harepIsRight(one, luxid.cluster));
+      const compared = luxid.cluster.instances.filter((instance) => harepIsRight(instance, luxid.cluster));
       for (const instance of compared) {
         const { name, tags, pnode, snode = '', template, adminState } = instance;
-        const what = `${name}: ${template} ${adminState} on ${pnode} ${snode}, ${tags.join(' ')}`;
-        assert.deepEqual(ours.get(name) ?? nothing, expected(theirs.get(name) ?? nothing, instance), what);
+        const description = `${name}: ${template} ${adminState} on ${pnode} ${snode}, ${tags.join(' ')}`;
+        assert.deepEqual(
+          ours.get(name) ?? nothing,
+          expected(ofHarep.get(name) ?? nothing, instance),
+          description,
+        );
       }
-      assert.ok(compared.filter(({ name }) => theirs.has(name)).length > INSTANCES / 10);
+      assert.ok(compared.filter(({ name }) => ofHarep.has(name)).length > INSTANCES / 10);
       assert.deepEqual(luxid.queue.jobs, []);
     });
   }

@@ -1,3 +1,5 @@
+// Makes random clusters with repair tags from a seed.
+
 import type { ClusterDescription, DiskTemplate, InstanceDescription } from '../luxi-cluster/description.ts';
 import { ended, NODES, PREFIX } from './harep-cluster.ts';
 
@@ -32,7 +34,7 @@ export function randomCluster(
 ): ClusterDescription {
   const next = numbersFrom(seed);
   const pick = <T>(from: readonly T[]): T => from[Math.floor(next() * from.length)] as T;
-  const chance = (of: number): boolean => next() < of;
+  const chance = (probability: number): boolean => next() < probability;
   const nowS = Math.floor(Date.now() / 1000);
   const policy = (likely: number): readonly string[] => [
     ...(chance(likely) ? [pick(POLICIES)] : []),
@@ -46,26 +48,26 @@ export function randomCluster(
       ? [ended(pick(POLICIES), pick(['success', 'enoperm', 'failure']), chance(0.5) ? [1, 2] : [])]
       : [];
   const names = nodes.map(({ name }) => name);
-  const instance = (_: unknown, at: number): InstanceDescription => {
+  const instance = (_: unknown, index: number): InstanceDescription => {
     const place = Math.floor(next() * names.length);
     const pnode = names[place] ?? '';
     // Ganeti requires that both nodes are in the same group.
-    const beside = names.filter(
-      (_, other) => other !== place && other % GROUPS.length === place % GROUPS.length,
+    const sameGroup = names.filter(
+      (_, otherPlace) => otherPlace !== place && otherPlace % GROUPS.length === place % GROUPS.length,
     );
     const common = {
-      name: `i${at}.lab.test`,
+      name: `i${index}.lab.test`,
       pnode,
       adminState: pick(['up', 'down'] as const),
       tags: prefixed([...policy(0.4), ...records()]),
     };
     if (chance(0.3)) return { ...common, template: pick(templates) };
-    return { ...common, template: 'drbd', snode: pick(beside) };
+    return { ...common, template: 'drbd', snode: pick(sameGroup) };
   };
   return {
     tags: prefixed(policy(0.8)),
     groups: GROUPS.map((name) => ({ name, tags: prefixed(policy(0.3)) })),
-    nodes: nodes.map((node, at) => ({ ...node, group: GROUPS[at % GROUPS.length] ?? GROUPS[0] })),
+    nodes: nodes.map((node, index) => ({ ...node, group: GROUPS[index % GROUPS.length] ?? GROUPS[0] })),
     instances: Array.from({ length: size }, instance),
   };
 }

@@ -1,3 +1,5 @@
+// Runs Debian's harep against a simulated luxid.
+
 import { dirname } from 'node:path';
 import type { CommandResult } from '../lab/command.ts';
 import { inLayer } from '../lab/layer/in-layer.ts';

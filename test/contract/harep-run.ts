@@ -1,3 +1,5 @@
+// Lists all comparisons with harep, runs one of them, and checks its outcome.
+
 import assert from 'node:assert/strict';
 import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
 import type { HarepCase } from './harep-case.ts';
@@ -13,14 +15,14 @@ const RUNS = 3;
 /** Runs harep or gnt-ha once and returns the exit code. */
 export type Run = (luxid: LuxiCluster) => Promise<number | undefined>;
 
-export async function runCase(one: HarepCase, socket: string, run: Run): Promise<Outcome> {
-  await using luxid = await luxiCluster(socket, one.cluster);
-  one.prepare?.(luxid);
+export async function runCase(harepCase: HarepCase, socket: string, run: Run): Promise<Outcome> {
+  await using luxid = await luxiCluster(socket, harepCase.cluster);
+  harepCase.prepare?.(luxid);
   const exits: (number | undefined)[] = [];
-  for (let number = 1; number <= (one.runs ?? RUNS); number++) {
-    if (number > 1) one.between?.(luxid, number);
-    const together = Array.from({ length: one.together ?? 1 }, () => run(luxid));
-    exits.push(...(await Promise.all(together)).sort());
+  for (let number = 1; number <= (harepCase.runs ?? RUNS); number++) {
+    if (number > 1) harepCase.between?.(luxid, number);
+    const parallelRuns = Array.from({ length: harepCase.together ?? 1 }, () => run(luxid));
+    exits.push(...(await Promise.all(parallelRuns)).sort());
   }
   return outcomeOf(luxid, exits);
 }

@@ -1,3 +1,5 @@
+// Tests that gnt-ha and the real harep can continue each other's repairs.
+
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { InstanceDescription } from '../luxi-cluster/description.ts';

@@ -1,3 +1,5 @@
+// Tests that the real harep does what each case of the comparison says.
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,15 +12,15 @@ import { needsRoot } from './needs-root.ts';
 const AT_A_TIME = 6;
 
 describe('the real harep', { skip: needsRoot, concurrency: AT_A_TIME }, () => {
-  for (const one of CASES) {
-    it(one.title, async () => {
+  for (const harepCase of CASES) {
+    it(harepCase.title, async () => {
       const folder = mkdtempSync(join(tmpdir(), 'harep-'));
       try {
-        const found = await runCase(one, join(folder, 'ganeti-query'), async ({ socket }) => {
+        const found = await runCase(harepCase, join(folder, 'ganeti-query'), async ({ socket }) => {
           const { code } = await realHarep(socket);
           return code;
         });
-        assertOutcome(found, one.harep);
+        assertOutcome(found, harepCase.harep);
       } finally {
         rmSync(folder, { recursive: true });
       }

@@ -1,3 +1,5 @@
+// Tests that the schemas, pcs and crmsh accept the metadata of the installed resource agents.
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
 // The alert rules and the dashboard for Prometheus and Grafana.
+
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

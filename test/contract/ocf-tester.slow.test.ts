@@ -1,3 +1,5 @@
+// Tests the installed resource agents with ocf-tester.
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
@@ -27,9 +29,9 @@ describe('ocf-tester', { skip: needsRoot }, () => {
       assert.ok(lab);
       const words = ['ocf-tester', '-v', '-n', name, `/usr/lib/ocf/resource.d/ganeti/${name}`];
       const { code, stdout, stderr } = await lab.exec('h1', words, { check: false, timeoutMs: 180_000 });
-      const said = `${stdout}\n${stderr}`.split('\n').filter((line) => !/^\s*<|^$/.test(line));
-      assert.equal(code, 0, said.join('\n'));
-      assert.ok(stdout.includes(`${name} passed all tests`), said.join('\n'));
+      const lines = `${stdout}\n${stderr}`.split('\n').filter((line) => !/^\s*<|^$/.test(line));
+      assert.equal(code, 0, lines.join('\n'));
+      assert.ok(stdout.includes(`${name} passed all tests`), lines.join('\n'));
     });
   }
 });

@@ -1,3 +1,5 @@
+// Tests the Debian package with Debian's tools: lintian, apt and the programs for man pages.
+
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
 import { before, describe, it } from 'node:test';

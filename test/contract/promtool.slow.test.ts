@@ -1,4 +1,5 @@
 // Debian's Prometheus reads the metrics and the alert rules.
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

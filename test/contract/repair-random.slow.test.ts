@@ -1,3 +1,5 @@
+// Tests on random clusters that gnt-ha makes only needed and allowed repairs, also when connections or jobs fail.
+
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
@@ -7,7 +9,7 @@ import { masterOf, ourHarep, socketOf, useBinary } from './harep-ours.ts';
 import { numbersFrom, randomCluster } from './harep-random.ts';
 import { realHarep } from './harep-real.ts';
 import { needsRoot } from './needs-root.ts';
-import { objection } from './repair-rules.ts';
+import { checkRepair } from './repair-rules.ts';
 
 const INSTANCES = 60;
 const SEEDS = [11, 12, 13];
@@ -42,21 +44,21 @@ describe('gnt-ha harep on random clusters of all disk templates', () => {
   async function live(luxid: LuxiCluster, seed: number, faults: Faults): Promise<readonly string[]> {
     const next = numbersFrom(seed);
     const objections: string[] = [];
-    let faulty = true;
+    let isFaulty = true;
     const cut = async (): Promise<'hang-up' | undefined> =>
-      faulty && next() < faults.hangUp ? 'hang-up' : undefined;
+      isFaulty && next() < faults.hangUp ? 'hang-up' : undefined;
     luxid.before = cut;
     luxid.after = cut;
     luxid.queue.script = (op) => {
-      const wrong = objection(op, luxid.cluster, Date.now());
-      if (wrong !== undefined) objections.push(wrong);
-      const fails = faulty && op.OP_ID.startsWith('OP_INSTANCE_') && next() < faults.fails;
-      return fails ? { kind: 'error', text: 'as the seed has it' } : undefined;
+      const checked = checkRepair(op, luxid.cluster, Date.now());
+      if (checked.kind === 'failed') objections.push(checked.message);
+      const shouldFail = isFaulty && op.OP_ID.startsWith('OP_INSTANCE_') && next() < faults.fails;
+      return shouldFail ? { kind: 'error', text: 'as the seed has it' } : undefined;
     };
     for (let round = 0; round < ROUNDS_WITH_FAULTS + QUIET_ROUNDS; round++) {
-      faulty = round < ROUNDS_WITH_FAULTS;
+      isFaulty = round < ROUNDS_WITH_FAULTS;
       const { code } = await ourHarep(world);
-      assert.ok(code === 0 || (faulty && code === 1), `exit code ${code} in round ${round}`);
+      assert.ok(code === 0 || (isFaulty && code === 1), `exit code ${code} in round ${round}`);
     }
     return objections;
   }
@@ -72,11 +74,13 @@ describe('gnt-ha harep on random clusters of all disk templates', () => {
   for (const seed of SEEDS) {
     it(`makes only needed and allowed repairs, and completes them although connections fail (seed ${seed})`, async () => {
       await using luxid = await luxiCluster(socketOf(world), drawn(seed));
-      const up = new Set(luxid.cluster.instances.filter(({ running }) => running).map(({ name }) => name));
+      const runningNames = new Set(
+        luxid.cluster.instances.filter(({ running }) => running).map(({ name }) => name),
+      );
       assert.deepEqual(await live(luxid, seed, { hangUp: 0.1, fails: 0 }), []);
       for (const { name, blank, running, tags } of luxid.cluster.instances) {
         assert.equal(blank, false, name);
-        assert.equal(running, up.has(name), name);
+        assert.equal(running, runningNames.has(name), name);
         assert.equal(pendings(tags), 0, `${name}: ${tags.join(' ')}`);
       }
       assert.ok(luxid.cluster.instances.some(({ history }) => history.length > 0));
@@ -98,14 +102,14 @@ describe('gnt-ha harep on random clusters of all disk templates', () => {
     });
     const objections: string[] = [];
     luxid.queue.script = (op) => {
-      const wrong = objection(op, luxid.cluster, Date.now());
-      if (wrong !== undefined) objections.push(wrong);
+      const checked = checkRepair(op, luxid.cluster, Date.now());
+      if (checked.kind === 'failed') objections.push(checked.message);
       return undefined;
     };
     await realHarep(luxid.socket, '--job-delay=0');
-    const said = objections.join('\n');
-    assert.match(said, /RECREATE_DISKS of \S+: its primary lives and has its data/);
-    assert.match(said, /RECREATE_DISKS of \S+: its secondary lives and has its data/);
-    assert.match(said, /FAILOVER of \S+: it runs, and could be migrated/);
+    const objectionText = objections.join('\n');
+    assert.match(objectionText, /RECREATE_DISKS of \S+: its primary lives and has its data/);
+    assert.match(objectionText, /RECREATE_DISKS of \S+: its secondary lives and has its data/);
+    assert.match(objectionText, /FAILOVER of \S+: it runs, and could be migrated/);
   });
 });

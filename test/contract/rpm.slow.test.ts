@@ -1,3 +1,5 @@
+// Tests the rpm with rpmlint, and its installation, upgrade and removal.
+
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

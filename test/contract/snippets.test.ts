@@ -1,4 +1,5 @@
 // Runs the documented pcs commands on an empty configuration. Checks the warnings of pcs and the new configuration.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { childOf, parseXml } from '../../src/pacemaker/tools.ts';

@@ -1,3 +1,5 @@
+// Tests the start and stop of Ganeti's master daemons under the real systemd.
+
 import assert from 'node:assert/strict';
 import { realpathSync } from 'node:fs';
 import { relative } from 'node:path';
@@ -23,27 +25,27 @@ describe("Ganeti's daemons under systemd", { skip: needsRoot }, () => {
     seen = JSON.parse(stdout) as Seen;
   });
 
-  function votersHave(when: string, args: string): void {
+  function votersHave(occasion: string, args: string): void {
     const all = { 'ganeti-wconfd': args, 'ganeti-luxid': args, 'ganeti-rapi': RAPI };
-    assert.deepEqual(seen.arguments[when], all, when);
+    assert.deepEqual(seen.arguments[occasion], all, occasion);
   }
-  function asked(about: readonly Asked[], text: string): Asked {
-    const found = about.find((one) => one.text === text);
+  function asked(questions: readonly Asked[], text: string): Asked {
+    const found = questions.find((question) => question.text === text);
     assert.ok(found, text);
     return found;
   }
 
   it('start without a vote, including rapi, even if their pid files appear late', () => {
-    const how = 'started ganeti-wconfd, started ganeti-luxid, started ganeti-rapi';
-    assert.deepEqual([seen.started, seen.log], [{ kind: 'done', how }, []]);
+    const expectedStarts = 'started ganeti-wconfd, started ganeti-luxid, started ganeti-rapi';
+    assert.deepEqual([seen.started, seen.log], [{ kind: 'done', how: expectedStarts }, []]);
     votersHave('started without a vote', `-f|${SKIPS}`);
   });
 
   it('vote again at their next start by default', () => votersHave('restarted', '-f'));
 
   it('skip the vote at every later start if that is persistent, also after a crash', () => {
-    for (const when of ['restarted', 'all restarted', 'crashed', 'reloaded by another'])
-      votersHave(`overridden, ${when}`, `-f|${SKIPS}`);
+    for (const occasion of ['restarted', 'all restarted', 'crashed', 'reloaded by another'])
+      votersHave(`overridden, ${occasion}`, `-f|${SKIPS}`);
   });
 
   it('vote again when the persistent setting is removed, and skip the vote when it is made again', () => {

@@ -1,3 +1,5 @@
+// Tests the check of the agents' parameters through the real crm_resource --validate.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { AGENTS } from '../../ocf-metadata/agents.ts';

@@ -1,4 +1,5 @@
 // The pages about gnt-ha must agree with its code. Each example of output must be in the log of a scenario.
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -198,10 +199,10 @@ describe('the documentation shows real output of gnt-ha', () => {
         const same = printed.filter((run) => run.command === command);
         assert.ok(same.length > 0, `${SCENARIO} has no such command`);
         // Three dots at the end mean that the page leaves out the rest.
-        const whole = same.some((run) => run.output === output);
+        const isComplete = same.some((run) => run.output === output);
         const begin = /^([\s\S]*\n)\.\.\.$/.exec(output)?.[1];
-        const part = begin !== undefined && same.some((run) => run.output.startsWith(begin));
-        if (!whole && !part) assert.equal(output, same[0]?.output);
+        const isBeginning = begin !== undefined && same.some((run) => run.output.startsWith(begin));
+        if (!isComplete && !isBeginning) assert.equal(output, same[0]?.output);
       });
     }
   }

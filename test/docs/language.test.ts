@@ -1,4 +1,6 @@
+// Tests the words and the length of sentences in pages, comments and names.
 // Administrators read these pages during incidents, and many of them in a foreign language.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { filesOf } from '../runner/files.ts';

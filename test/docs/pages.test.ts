@@ -1,3 +1,5 @@
+// Tests the links, titles and lengths of the pages, and what the README names.
+
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -1,3 +1,5 @@
+// Reads files of the project for the tests of the documentation.
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 

@@ -1,3 +1,5 @@
+// Tests that the reference, and the pages on operation and on the simulator, agree with the code.
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -154,8 +156,8 @@ function indented(text: string): string {
 describe('docs/simulator-commands.md', () => {
   it('lists every command with its arguments and its effect, in the order of the code', () => {
     const rows = COMMANDS.split('\n').filter((line) => line.startsWith('| `'));
-    const verbs = Object.entries(VERBS).map(([name, { usage, does }]) => {
-      const cells = [`\`${name} ${usage}\``, does].map((cell) => cell.replaceAll('|', '\\|'));
+    const verbs = Object.entries(VERBS).map(([name, { usage, description }]) => {
+      const cells = [`\`${name} ${usage}\``, description].map((cell) => cell.replaceAll('|', '\\|'));
       return `| ${cells.join(' | ')} |`;
     });
     assert.match(rows[0] ?? '', /^\| `end` \|/);

@@ -1,3 +1,5 @@
+// Tests that the pages on repairs agree with the code.
+
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
 import { settingsFromTags } from '../../src/cluster/rules/settings.ts';
@@ -53,14 +55,14 @@ describe('docs/repair-tags.md', () => {
     const heading = 'Order and limits';
     assert.equal(first(heading).length, 5);
     for (const [tag = '', objects = ''] of rows(heading)) {
-      const on = objects.split(', ');
+      const objectKinds = objects.split(', ');
       const warned = {
         cluster: tagWarnings(taggedCluster({ cluster: [tag] })),
         group: tagWarnings(taggedCluster({ group: [tag] })),
         instance: tagWarnings(taggedCluster({ instances: { web: [tag] } })),
       };
       for (const [object, warnings] of Object.entries(warned))
-        assert.equal(warnings.length, on.includes(object) ? 0 : 1, `${tag} on ${object}`);
+        assert.equal(warnings.length, objectKinds.includes(object) ? 0 : 1, `${tag} on ${object}`);
     }
   });
 
@@ -110,10 +112,10 @@ test('a test case names a difference exactly if gnt-ha must behave differently f
 });
 
 test('a test case with a difference expects different results from gnt-ha and harep', () => {
-  const alike = CASES.filter(({ ours, harep }) => {
+  const sameCases = CASES.filter(({ ours, harep }) => {
     if (ours === 'same') return false;
     const keys = Object.keys(ours) as (keyof typeof ours)[];
     return keys.every((key) => JSON.stringify(ours[key]) === JSON.stringify(harep[key]));
   });
-  assert.deepEqual(alike, []);
+  assert.deepEqual(sameCases, []);
 });

@@ -52,7 +52,7 @@ export function marksOn(lab: Lab, host: string): readonly string[] {
 async function diskPath(lab: Lab, name: string): Promise<string> {
   const { stdout } = await lab.exec(await masterOf(lab), ['cat', '/var/lib/ganeti/config.data']);
   const { instances, disks } = JSON.parse(stdout) as Configuration;
-  const instance = Object.values(instances).find((candidate) => candidate.name === `${name}.${domain}`);
+  const instance = Object.values(instances).find((entry) => entry.name === `${name}.${domain}`);
   const disk = disks[instance?.disks[0] ?? ''];
   if (disk === undefined) throw new Error(`${name} has no disk`);
   // A DRBD disk has two children. The first has the data, the second is the meta device.

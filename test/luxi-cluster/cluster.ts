@@ -1,3 +1,5 @@
+// The groups, nodes and instances of the cluster behind this luxid, and the resources that they use.
+
 import type {
   ClusterDescription,
   DiskTemplate,
@@ -66,9 +68,13 @@ const NODE_DISK_MIB = 4_194_304;
 export function makeCluster(description: ClusterDescription): Cluster {
   const { groups: given = [{ name: 'default' }], tags = [], defaultIallocator = 'hail' } = description;
   const groups = given.map(
-    (one, at): ClusterGroup => ({ uuid: uuid('a', at), name: one.name, tags: [...(one.tags ?? [])] }),
+    (group, index): ClusterGroup => ({
+      uuid: uuid('a', index),
+      name: group.name,
+      tags: [...(group.tags ?? [])],
+    }),
   );
-  const nodes = description.nodes.map((one, at) => makeNode(one, at, groups));
+  const nodes = description.nodes.map((node, index) => makeNode(node, index, groups));
   const instances = (description.instances ?? []).map(makeInstance);
   const nodesByName = byName(nodes);
   const instancesByName = byName(instances);
@@ -90,30 +96,30 @@ export function makeCluster(description: ClusterDescription): Cluster {
   };
 }
 
-function makeNode(one: NodeDescription, at: number, groups: readonly ClusterGroup[]): ClusterNode {
-  const { name, offline = false, drained = false, vmCapable = true } = one;
-  const group = one.group === undefined ? groups[0] : groups.find((group) => group.name === one.group);
-  if (group === undefined) throw new Error(`${name} is in group ${one.group}, which does not exist`);
+function makeNode(node: NodeDescription, index: number, groups: readonly ClusterGroup[]): ClusterNode {
+  const { name, offline = false, drained = false, vmCapable = true } = node;
+  const group = node.group === undefined ? groups[0] : groups.find((group) => group.name === node.group);
+  if (group === undefined) throw new Error(`${name} is in group ${node.group}, which does not exist`);
   return {
-    uuid: uuid('b', at),
+    uuid: uuid('b', index),
     name,
     group,
     offline,
     drained,
     vmCapable,
     unresponsive: false,
-    tags: [...(one.tags ?? [])],
-    memory: one.memory ?? NODE_MEMORY_MIB,
-    disk: one.disk ?? NODE_DISK_MIB,
+    tags: [...(node.tags ?? [])],
+    memory: node.memory ?? NODE_MEMORY_MIB,
+    disk: node.disk ?? NODE_DISK_MIB,
   };
 }
 
-function makeInstance(one: InstanceDescription, at: number): ClusterInstance {
-  const { name, template, pnode, snode, adminState = 'up', memory = 128 } = one;
+function makeInstance(instance: InstanceDescription, index: number): ClusterInstance {
+  const { name, template, pnode, snode, adminState = 'up', memory = 128 } = instance;
   if ((template === 'drbd') !== (snode !== undefined))
     throw new Error(`${name}: only drbd has a secondary, and it needs one`);
   return {
-    uuid: uuid('c', at),
+    uuid: uuid('c', index),
     name,
     template,
     pnode,
@@ -121,7 +127,7 @@ function makeInstance(one: InstanceDescription, at: number): ClusterInstance {
     adminState,
     memory,
     running: adminState === 'up',
-    tags: [...(one.tags ?? [])],
+    tags: [...(instance.tags ?? [])],
     disks: template === 'diskless' ? [] : [1024],
     blank: false,
     history: [],
@@ -130,7 +136,7 @@ function makeInstance(one: InstanceDescription, at: number): ClusterInstance {
 
 function byName<T extends { readonly name: string }>(all: readonly T[]): ReadonlyMap<string, T> {
   return new Map(
-    all.flatMap((one) => [[one.name, one] as const, [one.name.split('.')[0] ?? '', one] as const]),
+    all.flatMap((item) => [[item.name, item] as const, [item.name.split('.')[0] ?? '', item] as const]),
   );
 }
 
@@ -147,8 +153,8 @@ function known<T>(found: T | undefined, name: string): T {
   return found;
 }
 
-function uuid(kind: string, at: number): string {
-  return `${kind.repeat(8)}-0000-4000-8000-${String(at).padStart(12, '0')}`;
+function uuid(kind: string, index: number): string {
+  return `${kind.repeat(8)}-0000-4000-8000-${String(index).padStart(12, '0')}`;
 }
 
 /** Memory of all instances whose primary node this is, in MiB. */

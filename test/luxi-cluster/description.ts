@@ -1,3 +1,5 @@
+// The types with which a test describes the cluster behind this luxid.
+
 /** Describes a Ganeti cluster. Everything has a default, except names, disk templates and the nodes of instances. */
 export interface ClusterDescription {
   readonly tags?: readonly string[];

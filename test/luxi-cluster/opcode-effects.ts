@@ -1,3 +1,5 @@
+// What each opcode checks, and what it changes in the cluster.
+
 import { OpcodeError } from '../simulator/ganeti/state.ts';
 import {
   type Cluster,
@@ -82,9 +84,9 @@ function recreateDisks(cluster: Cluster, instance: ClusterInstance, op: ClusterO
   if (!cluster.node(instance.pnode).offline && instance.adminState === 'up')
     throw wrongState(`Instance '${instance.name}' is marked to be up, cannot recreate disks`);
   if (typeof op.iallocator !== 'string') throw wrongInput('the described cluster needs an iallocator');
-  const not = [instance.pnode, instance.snode ?? ''];
-  const primary = place(cluster, instance, 'primary', not).name;
-  const secondary = instance.snode && place(cluster, instance, 'secondary', [...not, primary]).name;
+  const excluded = [instance.pnode, instance.snode ?? ''];
+  const primary = place(cluster, instance, 'primary', excluded).name;
+  const secondary = instance.snode && place(cluster, instance, 'secondary', [...excluded, primary]).name;
   if (op.dry_run === true) return null;
   instance.pnode = primary;
   instance.snode = secondary;
@@ -154,16 +156,16 @@ function move(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): u
 
 function targetOf(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): ClusterNode {
   const { target_node: target, iallocator } = op;
-  const named = typeof target === 'string' && target !== '';
-  const allocated = typeof iallocator === 'string' && iallocator !== '';
+  const hasTarget = typeof target === 'string' && target !== '';
+  const hasAllocator = typeof iallocator === 'string' && iallocator !== '';
   if (instance.template === 'drbd') {
-    if (named || allocated)
+    if (hasTarget || hasAllocator)
       throw wrongInput(`Disk template 'drbd' does not allow a target node or an iallocator`);
     return usable(cluster.findNode(instance.snode), instance.snode);
   }
-  if (named && allocated) throw wrongInput('Do not specify both, iallocator and node');
-  if (named) return usable(cluster.findNode(target), target);
-  if (!allocated && cluster.defaultIallocator === '')
+  if (hasTarget && hasAllocator) throw wrongInput('Do not specify both, iallocator and node');
+  if (hasTarget) return usable(cluster.findNode(target), target);
+  if (!hasAllocator && cluster.defaultIallocator === '')
     throw wrongInput('No iallocator or node given and no cluster-wide default iallocator found');
   return place(cluster, instance, 'primary', [instance.pnode]);
 }
@@ -221,7 +223,7 @@ function place(
   cluster: Cluster,
   instance: ClusterInstance,
   role: 'primary' | 'secondary',
-  not: readonly string[],
+  excluded: readonly string[],
 ): ClusterNode {
   const group = cluster.node(instance.pnode).group;
   const free = (node: ClusterNode): number => node.memory - memoryInUse(cluster, node);
@@ -230,7 +232,7 @@ function place(
     (!onNode(instance.template) || node.disk - diskInUse(cluster, node) >= diskUsage(instance));
   const [best] = cluster.nodes
     .filter(
-      (node) => node.group === group && isUsable(node) && !node.unresponsive && !not.includes(node.name),
+      (node) => node.group === group && isUsable(node) && !node.unresponsive && !excluded.includes(node.name),
     )
     .filter(fits)
     .sort((a, b) => free(b) - free(a));

@@ -1,3 +1,7 @@
+// The parameters that Ganeti allows and requires for each opcode.
+
+import { type Attempt, DONE, failure } from '../../src/env/attempt.ts';
+
 /** Parameters that every opcode accepts. */
 const COMMON = ['OP_ID', 'comment', 'debug_level', 'depends', 'dry_run', 'priority', 'reason'];
 
@@ -112,21 +116,23 @@ const NEEDED: Readonly<Record<string, readonly string[]>> = {
   OP_INSTANCE_REPLACE_DISKS: ['mode'],
 };
 
-/** Returns luxid's error message for an opcode that it cannot parse. Otherwise returns undefined. */
-export function unparsable(op: Readonly<Record<string, unknown>>): string | undefined {
+/** Fails with luxid's error message for an opcode that it cannot parse. */
+export function checkParameters(op: Readonly<Record<string, unknown>>): Attempt {
   const id = op.OP_ID;
-  if (typeof id !== 'string') return "key 'OP_ID' not found";
+  if (typeof id !== 'string') return failure("key 'OP_ID' not found");
   const own = OWN[id];
-  if (own === undefined) return `Invalid value '${id}' for OP_ID`;
+  if (own === undefined) return failure(`Invalid value '${id}' for OP_ID`);
   const allowed = [...COMMON, ...own].sort();
   const surplus = Object.keys(op).filter((key) => !allowed.includes(key));
   if (surplus.length > 0)
-    return `Superfluous dictionary keys: ${JSON.stringify(surplus)}, but only ${JSON.stringify(allowed)} allowed.`;
+    return failure(
+      `Superfluous dictionary keys: ${JSON.stringify(surplus)}, but only ${JSON.stringify(allowed)} allowed.`,
+    );
   const needed = [
     'reason',
     ...(id.startsWith('OP_INSTANCE_') ? ['instance_name'] : []),
     ...(NEEDED[id] ?? []),
   ];
   const missing = needed.find((key) => !(key in op));
-  return missing === undefined ? undefined : `key '${missing}' not found`;
+  return missing === undefined ? DONE : failure(`key '${missing}' not found`);
 }

@@ -1,5 +1,7 @@
+// Parses submitted opcodes, and names their summary and their instance.
+
 import { OpcodeError } from '../simulator/ganeti/state.ts';
-import { unparsable } from './opcode-parameters.ts';
+import { checkParameters } from './opcode-parameters.ts';
 
 export interface ClusterOpcode {
   readonly OP_ID: string;
@@ -10,10 +12,11 @@ export interface ClusterOpcode {
 export function parseOpcodes(given: unknown): readonly ClusterOpcode[] {
   const ops: readonly unknown[] = Array.isArray(given) ? given : [];
   if (ops.length === 0) throw new Error('Failed to parse request: SubmitJob: no opcodes');
-  return ops.map((one) => {
-    const op: Readonly<Record<string, unknown>> = typeof one === 'object' && one !== null ? { ...one } : {};
-    const wrong = unparsable(op);
-    if (wrong !== undefined) throw new Error(`Failed to parse request: SubmitJob: ${wrong}`);
+  return ops.map((given) => {
+    const op: Readonly<Record<string, unknown>> =
+      typeof given === 'object' && given !== null ? { ...given } : {};
+    const checked = checkParameters(op);
+    if (checked.kind === 'failed') throw new Error(`Failed to parse request: SubmitJob: ${checked.message}`);
     if (/[^\x00-\x7f]/.test(JSON.stringify(op.reason)))
       throw new OpcodeError('GenericError', 'commitBuffer: invalid argument (invalid character)');
     return { ...op, OP_ID: String(op.OP_ID) };

@@ -27,12 +27,17 @@ const OFFLINE: Cell = [4, null];
 /** Returns a field of one object. */
 type Row = (field: string) => Cell;
 
-export function queryRows(cluster: Cluster, queue: JobQueue, what: unknown, filter: unknown): readonly Row[] {
-  return table(cluster, queue, what, filter).filter((row) => matches(row, filter));
+export function queryRows(
+  cluster: Cluster,
+  queue: JobQueue,
+  tableName: unknown,
+  filter: unknown,
+): readonly Row[] {
+  return table(cluster, queue, tableName, filter).filter((row) => matches(row, filter));
 }
 
-function table(cluster: Cluster, queue: JobQueue, what: unknown, filter: unknown): readonly Row[] {
-  switch (what) {
+function table(cluster: Cluster, queue: JobQueue, tableName: unknown, filter: unknown): readonly Row[] {
+  switch (tableName) {
     case 'node':
       return cluster.nodes.map((node) => nodeRow(node, cluster));
     case 'instance':

@@ -1,4 +1,5 @@
 // If this luxid accepted more than Ganeti does, the tests that use it would pass with wrong jobs.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { makeCluster } from './cluster.ts';

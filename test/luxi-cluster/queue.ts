@@ -1,3 +1,6 @@
+// The job queue of this luxid. A test decides how each opcode ends.
+
+import { type Attempt, DONE, failure } from '../../src/env/attempt.ts';
 import { OpcodeError } from '../simulator/ganeti/state.ts';
 import type { Cluster } from './cluster.ts';
 import { type ClusterOpcode, instanceOf } from './opcode.ts';
@@ -56,63 +59,66 @@ export function makeQueue(cluster: Cluster): JobQueue {
 
   /** Runs the next opcode of a job. Returns false if the job has to wait. */
   const step = (job: ClusterJob, forced?: Outcome): boolean => {
-    const at = job.opstatus.findIndex((status) => status !== 'success');
-    const op = job.ops[at];
-    if (op === undefined || (job.opstatus[at] === 'running' && forced === undefined)) return false;
+    const index = job.opstatus.findIndex((status) => status !== 'success');
+    const op = job.ops[index];
+    if (op === undefined || (job.opstatus[index] === 'running' && forced === undefined)) return false;
     const instance = instanceOf(op);
-    const locked = state.jobs.some(
-      (other) => other !== job && instance !== undefined && holds(other) === instance,
+    const isLocked = state.jobs.some(
+      (otherJob) => otherJob !== job && instance !== undefined && holds(otherJob) === instance,
     );
-    if (locked) {
+    if (isLocked) {
       if (job.status === 'queued') job.status = 'waiting';
       return false;
     }
     const outcome = forced ?? state.script?.(op, job) ?? { kind: 'done' };
     if (outcome.kind === 'running') {
       job.status = 'running';
-      job.opstatus[at] = 'running';
+      job.opstatus[index] = 'running';
       return true;
     }
     try {
-      job.opresult[at] = carryOut(cluster, op, outcome);
-      job.opstatus[at] = 'success';
-      if (at === job.ops.length - 1) end(job, 'success');
+      job.opresult[index] = carryOut(cluster, op, outcome);
+      job.opstatus[index] = 'success';
+      if (index === job.ops.length - 1) end(job, 'success');
     } catch (error) {
       if (!(error instanceof OpcodeError)) throw error;
-      failFrom(job, at, error);
+      failFrom(job, index, error);
     }
     return true;
   };
 
   const advance = (): void => {
-    for (let moved = true; moved; ) {
-      moved = false;
+    for (let hasMoved = true; hasMoved; ) {
+      hasMoved = false;
       for (const job of state.jobs) {
         if (isEnded(job)) continue;
-        const unmet = dependency(job);
-        if (unmet === 'not-yet') {
+        const dependencies = checkDependencies(job);
+        if (dependencies.kind === 'waiting') {
           job.status = 'waiting';
           continue;
         }
-        if (unmet !== undefined) failFrom(job, 0, new OpcodeError('OpExecError', unmet));
+        if (dependencies.kind === 'failed')
+          failFrom(job, 0, new OpcodeError('OpExecError', dependencies.message));
         else if (!step(job)) continue;
-        moved = true;
+        hasMoved = true;
       }
     }
   };
 
-  /** Returns `not-yet` if the job has to wait, or an error if it can never run. Otherwise returns undefined. */
-  const dependency = (job: ClusterJob): string | undefined => {
+  /** Fails if the job can never run, because of a job that it depends on. */
+  const checkDependencies = (job: ClusterJob): Attempt | { readonly kind: 'waiting' } => {
     const all = job.ops.flatMap(({ depends }) => (Array.isArray(depends) ? depends : []));
     for (const [id, wanted] of all) {
-      const other = find(Number(id));
-      if (other === undefined) return `Dependency job ${String(id)} not found`;
-      if (!isEnded(other)) return 'not-yet';
+      const required = find(Number(id));
+      if (required === undefined) return failure(`Dependency job ${String(id)} not found`);
+      if (!isEnded(required)) return { kind: 'waiting' };
       const statuses: readonly unknown[] = Array.isArray(wanted) ? wanted : [];
-      if (statuses.length > 0 && !statuses.includes(other.status))
-        return `Dependency job ${other.id} finished with status '${other.status}', not one of '${statuses.join(', ')}' as required`;
+      if (statuses.length > 0 && !statuses.includes(required.status))
+        return failure(
+          `Dependency job ${required.id} finished with status '${required.status}', not one of '${statuses.join(', ')}' as required`,
+        );
     }
-    return undefined;
+    return DONE;
   };
 
   return Object.assign(state, {
@@ -122,7 +128,7 @@ export function makeQueue(cluster: Cluster): JobQueue {
       state.jobs.push({
         id,
         status: 'queued',
-        ops: ops.map((op, at) => accepted(op, id, at)),
+        ops: ops.map((op, index) => accepted(op, id, index)),
         opstatus: ops.map(() => 'queued'),
         opresult: ops.map(() => null),
         receivedMs: Date.now(),
@@ -146,8 +152,8 @@ export function makeQueue(cluster: Cluster): JobQueue {
       return true;
     },
     forget: (id: number) => {
-      const at = state.jobs.findIndex((job) => job.id === id);
-      if (at >= 0) state.jobs.splice(at, 1);
+      const index = state.jobs.findIndex((job) => job.id === id);
+      if (index >= 0) state.jobs.splice(index, 1);
       // Ganeti never uses a job id again.
       state.last = Math.max(state.last, id);
     },
@@ -155,20 +161,20 @@ export function makeQueue(cluster: Cluster): JobQueue {
 }
 
 /** luxid adds an entry to the reason trail of each opcode that it accepts (JQueue.hs, extendJobReasonTrail). */
-function accepted(op: ClusterOpcode, id: number, at: number): ClusterOpcode {
+function accepted(op: ClusterOpcode, id: number, index: number): ClusterOpcode {
   const source = `gnt:opcode:${op.OP_ID.replace('OP_', '').toLowerCase()}`;
   const trail: readonly unknown[] = Array.isArray(op.reason) ? op.reason : [];
-  return { ...op, reason: [...trail, [source, `job=${id};index=${at}`, Date.now() * 1_000_000]] };
+  return { ...op, reason: [...trail, [source, `job=${id};index=${index}`, Date.now() * 1_000_000]] };
 }
 
 export function isEnded({ status }: ClusterJob): boolean {
   return status === 'success' || status === 'error' || status === 'canceled';
 }
 
-function failFrom(job: ClusterJob, at: number, { encoded }: OpcodeError): void {
-  job.opresult[at] = encoded;
-  job.opstatus.fill('error', at);
-  job.opresult.fill(['OpExecError', ['Preceding opcode failed']], at + 1);
+function failFrom(job: ClusterJob, index: number, { encoded }: OpcodeError): void {
+  job.opresult[index] = encoded;
+  job.opstatus.fill('error', index);
+  job.opresult.fill(['OpExecError', ['Preceding opcode failed']], index + 1);
   end(job, 'error');
 }
 

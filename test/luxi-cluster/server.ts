@@ -1,4 +1,5 @@
 // A luxid for real processes, such as the real harep. The simulator's luxid has no socket and runs in virtual time.
+
 import { mkdirSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { dirname } from 'node:path';
@@ -141,8 +142,8 @@ function carryOut({ cluster, queue, flags }: Luxid, { method, args }: LuxiReques
     case 'SubmitManyJobs':
       return (Array.isArray(first) ? first : []).map(parseOpcodes).map((ops) => [true, queue.submit(ops)]);
     case 'CancelJob': {
-      const cancelled = queue.cancel(Number(first));
-      return [cancelled, `Job ${first} ${cancelled ? 'canceled' : 'is no longer waiting in the queue'}`];
+      const isCancelled = queue.cancel(Number(first));
+      return [isCancelled, `Job ${first} ${isCancelled ? 'canceled' : 'is no longer waiting in the queue'}`];
     }
     default:
       throw new Error(`Unknown method ${method}`);

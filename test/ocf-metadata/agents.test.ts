@@ -1,3 +1,5 @@
+// Tests the descriptions of the agents, and that generated files are up to date.
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

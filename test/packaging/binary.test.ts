@@ -1,3 +1,5 @@
+// Tests that the built binary runs alone, for any user and in any environment.
+
 import assert from 'node:assert/strict';
 import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import {
@@ -18,7 +20,7 @@ import { after, before, describe, it } from 'node:test';
 import { buildRoot, ROOT } from '../../packaging/binary/build.ts';
 import { BINARY, PROGRAMS } from '../../packaging/binary/programs.ts';
 
-const root = process.getuid?.() === 0;
+const isRoot = process.getuid?.() === 0;
 const METADATA = join(import.meta.dirname, '../../ocf-metadata/ganeti-node.xml');
 
 describe('the standalone binary', () => {
@@ -46,13 +48,13 @@ describe('the standalone binary', () => {
   });
 
   for (const name of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'])
-    it(`prints the metadata of ${name} as the user nobody`, { skip: root ? false : 'needs root' }, () => {
+    it(`prints the metadata of ${name} as the user nobody`, { skip: isRoot ? false : 'needs root' }, () => {
       const asNobody = { argv0: name, uid: 65534, gid: 65534 };
       assert.equal(metadataWith({}, asNobody), readFileSync(join(METADATA, `../${name}.xml`), 'utf8'));
     });
 
   it('needs no files except its shared libraries', {
-    skip: root ? false : 'chroot needs root',
+    skip: isRoot ? false : 'chroot needs root',
   }, () => {
     const jail = join(folder, 'jail');
     const libraries = spawnSync('ldd', [agent], { encoding: 'utf8' }).stdout.matchAll(/(\/\S+) \(0x/g);

@@ -1,3 +1,5 @@
+// Tests what the bundled code contains, and what a monitor and a stop load of it.
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';

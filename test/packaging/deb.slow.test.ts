@@ -1,3 +1,5 @@
+// Tests the files and the control data of the Debian package.
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -110,7 +112,9 @@ describe('the Debian package', () => {
     const newest = (name: string): string =>
       [
         ...new Set(
-          [...symbols.matchAll(new RegExp(`\\0${name}_(\\d[\\d.]*)(?=\\0)`, 'g'))].map(([, v]) => v ?? ''),
+          [...symbols.matchAll(new RegExp(`\\0${name}_(\\d[\\d.]*)(?=\\0)`, 'g'))].map(
+            ([, found]) => found ?? '',
+          ),
         ),
       ]
         .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
@@ -128,10 +132,10 @@ describe('the Debian package', () => {
   it('is identical, byte for byte, when it is packed again', () => {
     const folder = mkdtempSync(join(tmpdir(), 'deb-test-'));
     try {
-      const again = join(folder, 'again.deb');
-      packInto(again);
+      const secondDeb = join(folder, 'again.deb');
+      packInto(secondDeb);
       const hash = (path: string): string => createHash('sha256').update(readFileSync(path)).digest('hex');
-      assert.equal(hash(again), hash(deb));
+      assert.equal(hash(secondDeb), hash(deb));
     } finally {
       rmSync(folder, { recursive: true });
     }

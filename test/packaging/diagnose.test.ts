@@ -1,4 +1,5 @@
 // Runs the shipped diagnose scripts as a node runs them. Only the hardware and the tools that ask it are made up.
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import {
@@ -53,10 +54,10 @@ function makeHost(files: Files, tools: Files = {}): Host {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), content, { mode });
   };
-  const put = (contents: Files): void => {
+  const writeFiles = (contents: Files): void => {
     for (const [path, content] of Object.entries(contents)) write(path, content, 0o644);
   };
-  put(files);
+  writeFiles(files);
   for (const [name, code] of Object.entries(tools)) write(`tools/${name}`, `#!/bin/sh\n${code}\n`, 0o755);
   mkdirSync(join(root, 'tools'), { recursive: true });
   for (const name of ESSENTIAL) {
@@ -64,12 +65,12 @@ function makeHost(files: Files, tools: Files = {}): Host {
     symlinkSync(program, join(root, 'tools', name));
   }
   return {
-    put,
+    put: writeFiles,
     diagnose: (script) => diagnose(root, script),
     pass: (minutes) => {
       for (const file of readdirSync(run).map((name) => join(run, name))) {
-        const then = statSync(file).mtimeMs / 1000 - minutes * 60;
-        utimesSync(file, then, then);
+        const olderSeconds = statSync(file).mtimeMs / 1000 - minutes * 60;
+        utimesSync(file, olderSeconds, olderSeconds);
       }
     },
     reboot: () => {
@@ -199,8 +200,8 @@ describe('the diagnose script memory', () => {
   });
 
   it('reports Ok for counters that it cannot read', () => {
-    for (const odd of ['', 'many', '-1', '"'])
-      assert.deepEqual(makeHost(controller('mc0', odd, '0', 500)).diagnose('memory'), {
+    for (const invalid of ['', 'many', '-1', '"'])
+      assert.deepEqual(makeHost(controller('mc0', invalid, '0', 500)).diagnose('memory'), {
         status: 'Ok',
         details: 'mc0 cannot be read',
         code: 0,

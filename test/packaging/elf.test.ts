@@ -1,3 +1,5 @@
+// Tests the stripping of ELF files.
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -27,10 +29,11 @@ describe('stripping an ELF file', () => {
     const namesAt = Number(stripped.readBigUInt64LE(40));
     const loaded = Math.min(namesAt, stripped.length) - 512;
     const differing = [];
-    for (let at = 0; at < loaded; at++) if (stripped[at] !== original[at]) differing.push(at);
+    for (let offset = 0; offset < loaded; offset++)
+      if (stripped[offset] !== original[offset]) differing.push(offset);
     assert.ok(
-      differing.every((at) => at >= 40 && at < 64),
-      `byte ${differing.find((at) => at < 40 || at >= 64)} differs`,
+      differing.every((offset) => offset >= 40 && offset < 64),
+      `byte ${differing.find((offset) => offset < 40 || offset >= 64)} differs`,
     );
   });
 
@@ -46,9 +49,9 @@ describe('stripping an ELF file', () => {
   });
 
   it('rejects a file with a loaded section outside all segments', () => {
-    const odd = Buffer.from(original);
-    const table = Number(odd.readBigUInt64LE(40));
-    odd.writeBigUInt64LE(BigInt(original.length), table + 64 + 24);
-    assert.throws(() => stripElf(odd), /outside every segment/);
+    const damaged = Buffer.from(original);
+    const table = Number(damaged.readBigUInt64LE(40));
+    damaged.writeBigUInt64LE(BigInt(original.length), table + 64 + 24);
+    assert.throws(() => stripElf(damaged), /outside every segment/);
   });
 });

@@ -1,3 +1,5 @@
+// Tests the shell scripts that the package installs as Ganeti's hooks.
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, symlinkSync } from 'node:fs';

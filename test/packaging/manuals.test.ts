@@ -1,4 +1,5 @@
 // The man pages, and the completion script in a real bash.
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { describe, it, test } from 'node:test';
@@ -14,11 +15,11 @@ const PAGE = gntHaPage({ version: '0.1.0', date: '2026-11-21' });
 /** Returns all commands and subcommands with their options. */
 function commands(
   verbs: readonly Subcommand[],
-  above: string,
+  parentPath: string,
 ): readonly (readonly [string, readonly string[]])[] {
   return verbs.flatMap(({ describe: reported, subcommands: below = [] }) => {
     const command = reported();
-    const name = `${above} ${command.name()}`;
+    const name = `${parentPath} ${command.name()}`;
     const flags = command.options.map((option) => option.flags);
     return [[name, flags] as const, ...commands(below, name)];
   });
@@ -32,7 +33,7 @@ describe('the man page of gnt-ha', () => {
         (part) => part.startsWith(`${escaped} [`) || part.startsWith(`${escaped}\n`),
       );
       assert.ok(section !== undefined);
-      for (const one of flags) assert.ok(section.includes(`.B ${one.replaceAll('-', '\\-')}\n`), one);
+      for (const flag of flags) assert.ok(section.includes(`.B ${flag.replaceAll('-', '\\-')}\n`), flag);
     });
   }
 });

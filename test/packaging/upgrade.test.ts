@@ -1,4 +1,5 @@
 // A package upgrade must not disturb a monitor that is running. dpkg renames the new binary over the old one.
+
 import assert from 'node:assert/strict';
 import { copyFileSync, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

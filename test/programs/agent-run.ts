@@ -1,3 +1,5 @@
+// Starts our programs as real child processes, and checks how they end.
+
 import assert from 'node:assert/strict';
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -64,11 +66,11 @@ export async function runAgent(
   vars: Readonly<Record<string, string>>,
   wrapper: readonly string[] = [],
 ): Promise<AgentRun> {
-  const started = performance.now();
+  const startedMs = performance.now();
   const { child, output, ended } = startProgram([...wrapper, ...programCommand(agent), ...args], vars);
-  let killed = false;
+  let wasKilled = false;
   const limit = setTimeout(() => {
-    killed = true;
+    wasKilled = true;
     child.kill('SIGKILL');
   }, HARD_LIMIT_MS);
   const code = (await ended) ?? undefined;
@@ -77,11 +79,11 @@ export async function runAgent(
   const reason = /(?:.*^ocf-exit-reason:)([^\n]*)/ms.exec(output.stderr)?.[1] ?? '';
   const logged = output.stderr.match(/(?<=^WARNING: )(SIMULATED )?GNH\d{3} .*$/gm) ?? [];
   return {
-    code: killed ? undefined : code,
+    code: wasKilled ? undefined : code,
     ...output,
     reason,
     reported: logged.findLast((line) => reason !== '' && line.startsWith(reason.slice(0, 20))) ?? reason,
-    ms: performance.now() - started,
+    ms: performance.now() - startedMs,
   };
 }
 

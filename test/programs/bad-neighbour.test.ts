@@ -1,4 +1,5 @@
 // Attacks by another user of this host, or by another machine. None of them may make a node fail, stop or get fenced.
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';

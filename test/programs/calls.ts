@@ -1,3 +1,5 @@
+// Reads the calls that the stubs have recorded, and checks the rules for child processes.
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -32,8 +34,8 @@ function readCall(base: string): Call {
     args,
     environment: Object.fromEntries(
       words(`${base}.environ`).map((word) => {
-        const at = word.indexOf('=');
-        return [word.slice(0, at), word.slice(at + 1)];
+        const index = word.indexOf('=');
+        return [word.slice(0, index), word.slice(index + 1)];
       }),
     ),
     stdin: readFileSync(`${base}.stdin`, 'utf8').trim(),

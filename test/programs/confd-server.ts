@@ -1,3 +1,5 @@
+// A ConfD on a real UDP socket, with answers that a test sets.
+
 import { createHmac } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 

@@ -1,3 +1,5 @@
+// Tests that the demo without root runs to its end.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { runStubDemo } from '../lab/demo-stubs.ts';

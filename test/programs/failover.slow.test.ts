@@ -1,4 +1,5 @@
 // The start of ganeti-master with real processes and files. Its decisions are in test/src/master/rules/role.test.ts.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
@@ -122,12 +123,12 @@ async function takenAlone(world: World): Promise<void> {
 }
 
 function isNoVoting(world: World): boolean {
-  const marked = world.read(MARKER) !== undefined;
+  const isMarked = world.read(MARKER) !== undefined;
   assert.ok(
-    !marked || (world.read(DEFAULTS) ?? '').includes(MARKER),
+    !isMarked || (world.read(DEFAULTS) ?? '').includes(MARKER),
     'the defaults file does not read the marker',
   );
-  return marked;
+  return isMarked;
 }
 
 describe("the setting to start daemons without Ganeti's vote", { concurrency: 3 }, () => {

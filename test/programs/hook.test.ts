@@ -1,3 +1,5 @@
+// Tests which jobs the hook refuses before Ganeti marks a cluster member offline.
+
 import assert from 'node:assert/strict';
 import { runAgent } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
@@ -14,13 +16,13 @@ async function beforeOffline(world: World, source: string, text: string): Promis
     .code;
 }
 
-for (const [what, source, text, code] of [
+for (const [title, source, text, code] of [
   ['refuses the job of an administrator', 'gnt:user', 'new disk', 65],
   ['allows a forced job', 'gnt:user', 'ha-force', 0],
   ['allows the job of an agent', 'ocf:ganeti:ganeti-node', '', 0],
   ['allows the job of an evacuation', 'gnt-ha:incident', '', 0],
 ] as const)
-  inWorld(`the hook ${what}`, {}, async (world) => {
+  inWorld(`the hook ${title}`, {}, async (world) => {
     world.pacemaker({});
     assert.equal(await beforeOffline(world, source, text), code);
   });

@@ -1,3 +1,5 @@
+// Defines a test that gets a simulated host of its own.
+
 import { test } from 'node:test';
 import { makeWorld, type World, type WorldOptions } from './world.ts';
 

@@ -1,3 +1,5 @@
+// A luxid on a real Unix socket. Its jobs stay queued until a test changes them.
+
 import { createServer, type Socket } from 'node:net';
 
 export interface LuxidNode {
@@ -163,10 +165,10 @@ function answer(state: State, method: string, args: unknown, master: string): un
       });
     case 'SubmitJob': {
       if (state.drained) return { success: false, result: ['GenericError', ['Queue drained']] };
-      const refused = (first as LuxidJob['ops']).some(({ node_name: name }) =>
+      const isRefused = (first as LuxidJob['ops']).some(({ node_name: name }) =>
         state.refuses.includes(String(name)),
       );
-      if (refused) return { success: false, result: ['JobQueueFull', ['no more jobs']] };
+      if (isRefused) return { success: false, result: ['JobQueueFull', ['no more jobs']] };
       const id = state.jobs.length + 1;
       const ops = first as LuxidJob['ops'];
       state.jobs.push({ id, status: 'queued', ops, results: [], receivedMs: Date.now() });
@@ -189,22 +191,22 @@ function answer(state: State, method: string, args: unknown, master: string): un
 
 function rows(
   state: State,
-  what: unknown,
+  tableName: unknown,
   fields: readonly string[],
   filter: unknown,
   master: string,
 ): unknown {
   const jobs = (): readonly LuxidJob[] => state.jobs.filter((job) => matches(job, filter));
   const table: readonly Readonly<Record<string, unknown>>[] =
-    what === 'node'
+    tableName === 'node'
       ? state.nodes.map((node) => nodeRow(node, master))
-      : what === 'instance'
+      : tableName === 'instance'
         ? state.instances.map((instance) => ({ ...SHARED_INSTANCE, ...instance }))
-        : what === 'lock'
+        : tableName === 'lock'
           ? state.locks.map((lock) => ({ ...lock }))
-          : what === 'filter'
+          : tableName === 'filter'
             ? state.filters
-            : what === 'group'
+            : tableName === 'group'
               ? [{ uuid: GROUP, name: 'default', tags: [] }]
               : jobs().map(jobRow);
   // 3 is Ganeti's RS_UNAVAIL, for fields that are undefined.
@@ -238,14 +240,14 @@ function nodeRow(node: LuxidNode, master: string): Readonly<Record<string, unkno
     tags = [],
   } = node;
   const role = name === master ? 'M' : offline ? 'O' : drained ? 'D' : candidate ? 'C' : 'R';
-  const masterCandidate = candidate && !offline && !drained;
+  const isMasterCandidate = candidate && !offline && !drained;
   return {
     name,
     uuid: `uuid-of-${name}`,
     role,
     offline,
     drained,
-    master_candidate: masterCandidate,
+    master_candidate: isMasterCandidate,
     master_capable: capable,
     serial_no: serial,
     tags,

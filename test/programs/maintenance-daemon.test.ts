@@ -1,4 +1,5 @@
 // When the maintenance daemon starts and when it ends. What it repairs: repair-daemon.slow.test.ts.
+
 import assert from 'node:assert/strict';
 import { hostname } from 'node:os';
 import { describe } from 'node:test';

@@ -1,3 +1,5 @@
+// Runs the maintenance daemon as a real process, for a test.
+
 import { programCommand, startProgram } from './agent-run.ts';
 
 /** There are no other nodes that could confirm who is master. */

@@ -1,3 +1,5 @@
+// The stop of ganeti-master, with real processes and files.
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { copyFileSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -74,12 +76,12 @@ describe('stop of ganeti-master', { concurrency: 3 }, () => {
     ['stops', 'if noded is down', (world) => world.remove('/var/run/ganeti/ganeti-noded.pid')],
     ['stops', 'if stop_mode=daemons', () => {}, { parameters: { stop_mode: 'daemons' } }],
   ];
-  for (const [does, when, prepare, options] of CASES)
-    inWorld(`${does} the master daemons ${when}`, {}, async (world) => {
+  for (const [effect, occasion, prepare, options] of CASES)
+    inWorld(`${effect} the master daemons ${occasion}`, {}, async (world) => {
       const pids = await startDaemons(world);
       prepare(world);
       assertExit(await world.run('ganeti-master', 'stop', { ...STOP, ...options }), 0, /^$/);
-      assert.deepEqual(living(pids), does === 'stops' ? [] : pids);
+      assert.deepEqual(living(pids), effect === 'stops' ? [] : pids);
       assertExit(await world.run('ganeti-master', 'monitor'), 7);
     });
 
@@ -119,23 +121,23 @@ describe('stop of ganeti-master', { concurrency: 3 }, () => {
     assert.deepEqual(living(pids), []);
   });
 
-  for (const [title, daemon, quorum, options] of [
+  for (const [title, daemon, hasQuorum, options] of [
     ['stops a luxid that is still voting, with quorum', 'ganeti-luxid', true, {}],
     ['stops a wconfd that is still voting, with quorum', 'ganeti-wconfd', true, {}],
     ['stops a luxid that is still voting, without quorum', 'ganeti-luxid', false, {}],
     ['leaves a luxid that is still voting if stop_mode=release', 'ganeti-luxid', true, RELEASE],
   ] as const) {
-    const ended = options !== RELEASE;
+    const hasEnded = options !== RELEASE;
     inWorld(title, {}, async (world) => {
       world.put('/run/ganeti-ha/master.started', '1\n');
       world.put('/var/lib/ganeti/ssconf_master_ip', '192.0.2.7\n');
       const voting = await startProcess(world, daemon);
       const bystander = await startProcess(world, 'ganeti-noded');
-      world.pacemaker({ quorum });
+      world.pacemaker({ quorum: hasQuorum });
       assertExit(await world.run('ganeti-master', 'stop', { ...STOP, ...options }), 0, /^$/);
-      assert.deepEqual(living([voting, bystander]), ended ? [bystander] : [voting, bystander]);
-      const reported = eventLog(world).includes(`stopped ${daemon}, which was still starting`);
-      assert.equal(reported, ended && quorum);
+      assert.deepEqual(living([voting, bystander]), hasEnded ? [bystander] : [voting, bystander]);
+      const isReported = eventLog(world).includes(`stopped ${daemon}, which was still starting`);
+      assert.equal(isReported, hasEnded && hasQuorum);
     });
   }
 

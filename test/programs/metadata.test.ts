@@ -1,3 +1,5 @@
+// The action meta-data of each agent as a real process, and the refusal of an unsafe test root.
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';

@@ -1,4 +1,5 @@
 // Monitors while daemons hang or are busy. Pacemaker kills a monitor at its timeout, and its result is then lost.
+
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';

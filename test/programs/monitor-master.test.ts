@@ -1,3 +1,5 @@
+// The monitor of the master role, with real processes and files.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
@@ -10,15 +12,15 @@ import { TEST_PROCESS, type World } from './world.ts';
 
 for (const agent of ['ganeti-master', 'ganeti-master-promotable'] as const)
   describe(`the monitor of ${agent} without a confirmed master role`, { concurrency: 3 }, () => {
-    for (const [what, reason, prepare] of DOUBT)
-      inWorld(`a probe fails with a reason if ${what}`, {}, async (world) => {
+    for (const [title, reason, prepare] of DOUBT)
+      inWorld(`a probe fails with a reason if ${title}`, {}, async (world) => {
         await prepare(world);
         assertExit(await world.run(agent, 'monitor', PROBE), 1, reason);
         assert.deepEqual(scores(world), []);
       });
 
-    for (const [what, reason, prepare] of DOUBT.slice(0, 5))
-      inWorld(`a recurring monitor fails with a reason if ${what}`, {}, async (world) => {
+    for (const [title, reason, prepare] of DOUBT.slice(0, 5))
+      inWorld(`a recurring monitor fails with a reason if ${title}`, {}, async (world) => {
         promotedHere(world);
         await prepare(world);
         assertExit(await world.run(agent, 'monitor'), 1, reason);
@@ -138,10 +140,10 @@ inWorld('recurring monitors of both agents start no process if nothing has chang
   await votesFor(world);
   assertExit(await world.run('ganeti-master', 'monitor'), 0);
   assertExit(await world.run('ganeti-node', 'start'), 0);
-  const before = world.calls().length;
+  const callsBefore = world.calls().length;
   assertExit(await monitor(world), 0);
   assertExit(await world.run('ganeti-master', 'monitor'), 0);
-  assert.deepEqual(world.calls().slice(before), []);
+  assert.deepEqual(world.calls().slice(callsBefore), []);
 });
 
 for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'] as const) {

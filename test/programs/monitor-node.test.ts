@@ -1,3 +1,5 @@
+// The monitor of ganeti-node, with real processes and files.
+
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
@@ -20,13 +22,13 @@ function withoutNotify(world: World): void {
 }
 
 describe('the monitor of ganeti-node', { concurrency: 3 }, () => {
-  for (const [what, , prepare] of DOUBT) {
-    inWorld(`never returns "not running" for a started node if ${what}`, {}, async (world) => {
+  for (const [title, , prepare] of DOUBT) {
+    inWorld(`never returns "not running" for a started node if ${title}`, {}, async (world) => {
       await markNode(world);
       await prepare(world);
       const run = await monitor(world);
       assert.ok(run.code === 0 || run.code === 190 || run.code === 1, run.stderr);
-      if (/ssconf|node list/.test(what)) {
+      if (/ssconf|node list/.test(title)) {
         assertExit(run, 190);
         assert.match(run.reason, /^GNH00[56] /);
       }
@@ -50,8 +52,8 @@ describe('the monitor of ganeti-node', { concurrency: 3 }, () => {
     ['crm_mon prints invalid output', 1, /^GNH301 /, (world) => world.behave('crm_mon', 'prints-garbage')],
     ['its Ganeti name is unknown', 1, /^GNH007 .*somebody/, () => {}, { meta: { on_node: 'somebody' } }],
   ];
-  for (const [what, me, reason, prepare, options] of DEGRADED)
-    inWorld(`returns "degraded" with a reason if ${what}`, { me }, async (world) => {
+  for (const [title, ownNumber, reason, prepare, options] of DEGRADED)
+    inWorld(`returns "degraded" with a reason if ${title}`, { me: ownNumber }, async (world) => {
       await markNode(world);
       await votesFor(world);
       await prepare(world);
@@ -102,8 +104,8 @@ describe('full mode of ganeti-node never fails for an optional part', { concurre
       /^GNH371 No file can be written below \/var\/lib .*(EISDIR|EPERM|ENOTEMPTY)/,
     ],
   ];
-  for (const [what, prepare, reason] of problems)
-    inWorld(`it reports ${what}`, {}, async (world) => {
+  for (const [title, prepare, reason] of problems)
+    inWorld(`it reports ${title}`, {}, async (world) => {
       await markNode(world);
       await votesFor(world);
       await world.luxid();

@@ -1,3 +1,5 @@
+// Brings a simulated host into the states in which the tests run a monitor.
+
 import type { RunOptions, World } from './world.ts';
 
 const SSCONF = '/var/lib/ganeti/ssconf_master_node';

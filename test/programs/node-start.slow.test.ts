@@ -1,3 +1,5 @@
+// The start of ganeti-node, with real processes and files.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';

@@ -1,3 +1,5 @@
+// A noded on a real TLS socket, with answers that a test sets.
+
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import { join } from 'node:path';

@@ -1,13 +1,15 @@
+// What ganeti-node does at Pacemaker's notifications.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
-import type { MonPicture } from './pacemaker-xml.ts';
+import type { MonState } from './pacemaker-xml.ts';
 import { fence, monitor, offlined, onMaster, postStop } from './watching-master.ts';
 
-const H3_CLEANLY_GONE: Partial<MonPicture> = { nodes: [{ name: 'h3', online: false }] };
+const H3_CLEANLY_GONE: Partial<MonState> = { nodes: [{ name: 'h3', online: false }] };
 
 describe('notify of ganeti-node', { concurrency: 3 }, () => {
-  for (const [what, list] of [
+  for (const [title, list] of [
     ['only h3', 'h3'],
     ['no node (a blank)', ' '],
     ['h3 twice', 'h3 h3'],
@@ -17,7 +19,7 @@ describe('notify of ganeti-node', { concurrency: 3 }, () => {
     ['only an unknown node', 'nobody'],
     ['this node', 'h1'],
   ] as const) {
-    onMaster(`marks the fenced h3 offline once if it names ${what}`, {}, async (world, luxid) => {
+    onMaster(`marks the fenced h3 offline once if it names ${title}`, {}, async (world, luxid) => {
       fence(world, 'h3');
       assertExit(await world.run('ganeti-node', 'notify', { meta: postStop(list) }), 0, /^$/);
       assert.deepEqual(offlined(luxid), ['h3.lab.test']);
@@ -25,7 +27,7 @@ describe('notify of ganeti-node', { concurrency: 3 }, () => {
       assert.equal(luxid.jobs.length, 1);
     });
 
-    onMaster(`marks no member offline if it names ${what}`, {}, async (world, luxid) => {
+    onMaster(`marks no member offline if it names ${title}`, {}, async (world, luxid) => {
       assertExit(await world.run('ganeti-node', 'notify', { meta: postStop(list) }), 0);
       assert.deepEqual(luxid.jobs, []);
     });
@@ -53,17 +55,17 @@ describe('notify of ganeti-node', { concurrency: 3 }, () => {
     assert.deepEqual(luxid.jobs, []);
   });
 
-  for (const [how, options] of [
+  for (const [occasion, options] of [
     ['on a pre-notification', { meta: { ...postStop('h3'), notify_type: 'pre' } }],
     ['without notify variables', {}],
     ['without any variable', { bare: true }],
   ] as const) {
-    onMaster(`succeeds and does nothing ${how}`, {}, async (world, luxid) => {
+    onMaster(`succeeds and does nothing ${occasion}`, {}, async (world, luxid) => {
       fence(world, 'h3');
-      const before = world.calls().length;
+      const callsBefore = world.calls().length;
       const run = await world.run('ganeti-node', 'notify', options);
       assert.deepEqual([run.code, run.stdout, run.reason], [0, '', '']);
-      assert.equal(world.calls().length, before);
+      assert.equal(world.calls().length, callsBefore);
       assert.deepEqual(luxid.jobs, []);
     });
   }

@@ -1,3 +1,5 @@
+// When a new master stops leftover master daemons on other nodes.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { Preparation } from './monitor-states.ts';
@@ -41,8 +43,8 @@ describe('a new master and leftover master daemons on other nodes', { concurrenc
     ['without quorum', (world) => world.pacemaker({ quorum: false }), / 0\n$/],
     ['on a lost node', (world) => world.pacemaker(LOST), / 1 -\n$/],
   ];
-  for (const [when, prepare, rounds] of NO_STOP)
-    onMaster(`requests no stop ${when}`, {}, async (world) => {
+  for (const [occasion, prepare, rounds] of NO_STOP)
+    onMaster(`requests no stop ${occasion}`, {}, async (world) => {
       const noded = await world.noded('h2.lab.test');
       world.pacemaker({});
       prepare(world);

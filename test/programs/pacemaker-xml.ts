@@ -1,3 +1,5 @@
+// Makes the XML that the stubs of Pacemaker's tools print.
+
 /** A node in a simulated answer of `crm_mon`. The default of each field is its value on a healthy node. */
 export interface MonNode {
   readonly name: string;
@@ -18,7 +20,7 @@ export interface MonFencing {
   readonly completed?: Date;
 }
 
-export interface MonPicture {
+export interface MonState {
   readonly nodes: readonly MonNode[];
   readonly fencings?: readonly MonFencing[];
   readonly quorum?: boolean;
@@ -36,7 +38,7 @@ export function crmMonXml({
   quorum = true,
   stonith = true,
   masterOn,
-}: MonPicture): string {
+}: MonState): string {
   return `<?xml version="1.0"?>
 <pacemaker-result api-version="2.25" request="crm_mon --output-as=xml">
   <summary>

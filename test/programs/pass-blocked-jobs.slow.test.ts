@@ -1,4 +1,5 @@
 // Offline jobs that do not run. For example, a job that hangs on the dead node owns the lock.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { inWorld } from './in-world.ts';
@@ -109,9 +110,9 @@ describe('an offline job that waits for the lock of another job', { concurrency:
     world.put('/answers/ss', 'ESTAB 0 0 192.0.2.11:50932 192.0.2.13:1811\n');
     await blockedBy(world, 'running');
     await monitor(world);
-    const [first, ...more] = world.calls('ss').map(({ args }) => args.join(' '));
+    const [first, ...laterCalls] = world.calls('ss').map(({ args }) => args.join(' '));
     assert.equal(first, `--kill --tcp --numeric --no-header dst ${world.address('h3')} dport = 1811`);
-    assert.ok(more.length > 0 && more.every((args) => args === first), more.join('\n'));
+    assert.ok(laterCalls.length > 0 && laterCalls.every((args) => args === first), laterCalls.join('\n'));
     assert.match(eventLog(world), /"event":"connections-closed","nodes":\["h3\.lab\.test"\]/);
   });
 
@@ -123,26 +124,26 @@ describe('an offline job that waits for the lock of another job', { concurrency:
       (world) => world.pacemaker({ nodes: gone('h3'), fencings: [{ target: 'h3' }], quorum: false }),
     ],
   ];
-  for (const [when, change, logged] of FORBIDDEN)
-    inWorld(`no job is cancelled and no connection is closed ${when}`, {}, async (world) => {
+  for (const [occasion, change, logged] of FORBIDDEN)
+    inWorld(`no job is cancelled and no connection is closed ${occasion}`, {}, async (world) => {
       const luxid = await blockedBy(world, 'waiting');
-      const before = world.calls('ss').length;
+      const callsBefore = world.calls('ss').length;
       change(world);
       const run = await monitor(world);
-      assert.deepEqual([luxid.cancelled, world.calls('ss').length], [[], before]);
+      assert.deepEqual([luxid.cancelled, world.calls('ss').length], [[], callsBefore]);
       if (logged !== undefined) assert.match(run.stderr, logged);
     });
 
   inWorld('is only reported if luxid accepts the next job slowly', { size: 5 }, async (world) => {
     const luxid = await blockedBy(world, 'waiting');
-    const before = world.calls('ss').length;
+    const callsBefore = world.calls('ss').length;
     fence(world, 'h3', 'h4');
     luxid.submitDelayMs = 3_200;
     const run = await monitor(world);
     assert.deepEqual(offlined(luxid), ['h3.lab.test', 'h4.lab.test']);
     assert.match(run.reported, /^GNH346 Job 2 /);
     assert.deepEqual(luxid.cancelled, []);
-    const ended = JSON.stringify(world.calls('ss').slice(before));
+    const ended = JSON.stringify(world.calls('ss').slice(callsBefore));
     assert.ok(!ended.includes(world.address('h3')), ended);
   });
 

@@ -1,4 +1,5 @@
 // How a pass submits, follows and cancels offline jobs.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
@@ -35,9 +36,9 @@ describe('the pass that submits jobs', { concurrency: 3 }, () => {
     await monitor(world);
     const [job] = luxid.jobs;
     assert.ok(job !== undefined);
-    const by = (source: string): typeof job.ops =>
+    const opsFrom = (source: string): typeof job.ops =>
       job.ops.map((op) => ({ ...op, reason: [[source, '', 1]] }));
-    luxid.jobs.splice(0, 1, { ...job, ops: by('gnt:client:gnt-node') });
+    luxid.jobs.splice(0, 1, { ...job, ops: opsFrom('gnt:client:gnt-node') });
     luxid.jobs.push({ ...job, id: 2, receivedMs: Date.now() - 60_000 });
     luxid.swallows = undefined;
     assert.doesNotMatch((await monitor(world)).reported, /GNH302/);
@@ -102,8 +103,8 @@ describe('the jobs for a node that rejoins after fencing', { concurrency: 3 }, (
   onMaster('jobs of an old master are cancelled, but not jobs of other clients', {}, async (world, luxid) => {
     const op = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3.lab.test', offline: true };
     luxid.jobs.push({ id: 1, status: 'queued', ops: [{ ...op, reason: OURS }], results: [] });
-    const theirs = [['gnt:client:gnt-node', 'modify', 1]];
-    luxid.jobs.push({ id: 2, status: 'queued', ops: [{ ...op, reason: theirs }], results: [] });
+    const foreignReason = [['gnt:client:gnt-node', 'modify', 1]];
+    luxid.jobs.push({ id: 2, status: 'queued', ops: [{ ...op, reason: foreignReason }], results: [] });
     rejoin(world, 'h2');
     await monitor(world);
     assert.deepEqual(luxid.cancelled, [1]);

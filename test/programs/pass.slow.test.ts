@@ -1,4 +1,5 @@
 // The pass on the master, in cases that the simulator cannot run. Its decisions are in test/src/nodes/rules/plan.test.ts.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { LogEntry } from '../../src/state/event-log.ts';
@@ -169,17 +170,17 @@ describe('a pause', { concurrency: 3 }, () => {
 
 describe('an override of the offline limit', { concurrency: 3 }, () => {
   onMaster('is removed when its offline job has succeeded', { size: 5 }, async (world, luxid) => {
-    const one = { parameters: { max_offline: '1' } };
+    const limitOfOne = { parameters: { max_offline: '1' } };
     fence(world, 'h4', 'h5');
-    const blockedOne = await monitor(world, one);
+    const blockedOne = await monitor(world, limitOfOne);
     assert.match(blockedOne.reported, /^GNH304 .* gnt-ha release h5\.lab\.test$/);
     setOverrides(world, { 'ganeti-ha-release-h5.lab.test': endingAt(Date.now() + 600_000) });
-    await monitor(world, one);
+    await monitor(world, limitOfOne);
     assert.deepEqual(offlined(luxid), ['h4.lab.test', 'h5.lab.test']);
     assert.deepEqual(removed(world), [], 'its job may still fail');
     world.put('/var/lib/ganeti/ssconf_offline_nodes', 'h4.lab.test\nh5.lab.test\n');
     for (const job of luxid.jobs) job.status = 'success';
-    await monitor(world, one);
+    await monitor(world, limitOfOne);
     assert.deepEqual(removed(world), ['ganeti-ha-release-h5.lab.test']);
   });
 

@@ -1,3 +1,5 @@
+// The monitor of ganeti-master-promotable, and the promotion score that it sets.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
@@ -22,7 +24,8 @@ describe('the monitor of ganeti-master-promotable', { concurrency: 3 }, () => {
   inWorld('a started instance is unpromoted if another node is master', { master: 2 }, async (world) => {
     world.put(STARTED, '1\n');
     await votesFor(world);
-    for (const how of [RECURRING, ONCE]) assert.deepEqual((await world.run(AGENT, 'monitor', how)).code, 0);
+    for (const options of [RECURRING, ONCE])
+      assert.deepEqual((await world.run(AGENT, 'monitor', options)).code, 0);
     // noded does not answer in this test, which halves the score.
     assert.deepEqual(scores(world), ['h1=50']);
   });
@@ -53,19 +56,19 @@ describe('the monitor of ganeti-master-promotable', { concurrency: 3 }, () => {
 
 describe('the promotion score', { concurrency: 3 }, () => {
   inWorld('is lowered if the configuration is older at two checks in a row', { master: 2 }, async (world) => {
-    const mine = await world.confd('h1');
-    const other = await world.confd('h2');
+    const ownConfd = await world.confd('h1');
+    const peerConfd = await world.confd('h2');
     await world.confd('h3');
     assertExit(await world.run(AGENT, 'start', ONCE), 0);
     assert.deepEqual(scores(world), ['h1=50']);
-    other.serial = 11;
+    peerConfd.serial = 11;
     agePast(world, 61_000, SCORE);
     await world.run(AGENT, 'monitor', RECURRING);
     assert.deepEqual(scores(world), ['h1=50'], 'the change may be on its way');
     agePast(world, 61_000, SCORE);
     await world.run(AGENT, 'monitor', RECURRING);
     assert.deepEqual(scores(world), ['h1=50', 'h1=5']);
-    mine.serial = 11;
+    ownConfd.serial = 11;
     await world.run(AGENT, 'monitor', RECURRING);
     assert.equal(scores(world).length, 2, 'it is checked once a minute');
     agePast(world, 61_000, SCORE);
@@ -91,10 +94,10 @@ describe('the promotion score', { concurrency: 3 }, () => {
   inWorld('needs no process in a monitor if nothing has changed', { master: 2 }, async (world) => {
     await votesFor(world);
     await world.run(AGENT, 'start', ONCE);
-    const before = world.calls().length;
+    const callsBefore = world.calls().length;
     assertExit(await world.run(AGENT, 'monitor', RECURRING), 0);
     agePast(world, 61_000, SCORE);
     assertExit(await world.run(AGENT, 'monitor', RECURRING), 0);
-    assert.equal(world.calls().length, before);
+    assert.equal(world.calls().length, callsBefore);
   });
 });

@@ -1,3 +1,5 @@
+// The actions start, stop and promote of ganeti-master-promotable.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
@@ -139,9 +141,9 @@ describe('start and stop of an instance', { concurrency: 3 }, () => {
     await candidate(world);
     assertExit(await world.run(AGENT, 'stop', ONCE), 0);
     assert.equal(scores(world).at(-1), 'h2 deleted');
-    const before = scores(world).length;
+    const scoresBefore = scores(world).length;
     assertExit(await world.run(AGENT, 'stop', ONCE), 0);
-    assert.equal(scores(world).length, before, 'a stopped instance has no score to delete');
+    assert.equal(scores(world).length, scoresBefore, 'a stopped instance has no score to delete');
     assertExit(await world.run(AGENT, 'monitor', ONCE), 7);
   });
 });
@@ -195,12 +197,12 @@ describe('a promote that fails', { concurrency: 3 }, () => {
     assert.deepEqual(noded.functions, UNDRAINED);
   });
 
-  for (const [who, act] of [
+  for (const [action, act] of [
     ['monitor', RECURRING],
     ['start', ONCE],
   ] as const) {
     inWorld(
-      `is followed by an undrain by the ${who} after five minutes if it was killed`,
+      `is followed by an undrain by the ${action} after five minutes if it was killed`,
       SUCCESSOR,
       async (world) => {
         const noded = await switchedOver(world);
@@ -209,12 +211,12 @@ describe('a promote that fails', { concurrency: 3 }, () => {
         assert.notEqual((await world.run(AGENT, 'promote', { ...PROMOTE, wrapper })).code, 0);
         assert.equal(world.calls('gnt-cluster').length, 1);
         assert.notEqual(world.read(ATTEMPT), undefined);
-        assertExit(await world.run(AGENT, who, act), 0);
+        assertExit(await world.run(AGENT, action, act), 0);
         assert.deepEqual(noded.functions, []);
         age(world);
-        assertExit(await world.run(AGENT, who, act), 0);
+        assertExit(await world.run(AGENT, action, act), 0);
         assert.deepEqual(noded.functions, UNDRAINED);
-        assertExit(await world.run(AGENT, who, act), 0);
+        assertExit(await world.run(AGENT, action, act), 0);
         assert.deepEqual(noded.functions, UNDRAINED, 'once');
       },
     );
@@ -242,8 +244,8 @@ describe('a promote that fails', { concurrency: 3 }, () => {
     ['the queue is not drained', (_, noded) => delete noded.files[FLAG], ASKED],
     ['the old master names another one', (_, noded) => (noded.master = 'h3.lab.test'), ['master_node_name']],
   ];
-  for (const [why, change, asked] of UNCHANGED)
-    inWorld(`undrains nothing if ${why}`, SUCCESSOR, async (world) => {
+  for (const [title, change, asked] of UNCHANGED)
+    inWorld(`undrains nothing if ${title}`, SUCCESSOR, async (world) => {
       const noded = await switchedOver(world);
       change(world, noded);
       await failedPromote(world);

@@ -1,3 +1,5 @@
+// The demote of ganeti-master-promotable, and the job queue that a switchover has drained.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
@@ -134,24 +136,28 @@ describe('a queue that a switchover has drained', { concurrency: 3 }, () => {
     assert.equal(luxid.drained, false);
   });
 
-  for (const [what, leaving] of [
+  for (const [title, leaving] of [
     ['are in standby', { standby: true }],
     ['are shutting down', { shutdown: true }],
     ['are in maintenance', { maintenance: true }],
   ] as const) {
-    inWorld(`is undrained by the stop of a node in standby if the other nodes ${what}`, {}, async (world) => {
-      const scored = { ...leaving, attributes: { 'master-ganeti-master': '100' } };
-      world.pacemaker({
-        nodes: [
-          { name: 'h1', standby: true },
-          { name: 'h2', ...scored },
-          { name: 'h3', ...scored },
-        ],
-      });
-      const luxid = await demoted(world);
-      assertExit(await world.run(AGENT, 'stop', ONCE), 0);
-      assert.deepEqual([luxid.drained, world.read(DRAIN_RECORD)], [false, undefined]);
-    });
+    inWorld(
+      `is undrained by the stop of a node in standby if the other nodes ${title}`,
+      {},
+      async (world) => {
+        const scored = { ...leaving, attributes: { 'master-ganeti-master': '100' } };
+        world.pacemaker({
+          nodes: [
+            { name: 'h1', standby: true },
+            { name: 'h2', ...scored },
+            { name: 'h3', ...scored },
+          ],
+        });
+        const luxid = await demoted(world);
+        assertExit(await world.run(AGENT, 'stop', ONCE), 0);
+        assert.deepEqual([luxid.drained, world.read(DRAIN_RECORD)], [false, undefined]);
+      },
+    );
   }
 
   inWorld('stays drained if an administrator has drained it since', {}, async (world) => {

@@ -1,3 +1,5 @@
+// Names, files and helper functions that the tests of ganeti-master-promotable share.
+
 import type { RunOptions, World } from './world.ts';
 
 export const AGENT = 'ganeti-master-promotable';

@@ -1,4 +1,5 @@
 // Jobs for living nodes: they are set online again, drained or undrained.
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -146,8 +147,8 @@ describe('gnt-ha readmit', { concurrency: 3 }, () => {
       /about to be fenced/,
     ],
   ];
-  for (const [why, make, reported] of REFUSED) {
-    inWorld(`refuses if ${why}`, {}, async (world) => {
+  for (const [title, make, reported] of REFUSED) {
+    inWorld(`refuses if ${title}`, {}, async (world) => {
       const made = await rejoined(world);
       await make(made, world);
       const run = await world.gntHa('readmit', H3);
@@ -190,8 +191,8 @@ describe('the second monitor in an unchanged cluster', () => {
   onMaster('starts no process, also with the tag drain-on-leave', DRAIN, async (world) => {
     world.put('/var/lib/pacemaker/cib/cib.xml', '<cib><configuration><nodes/></configuration></cib>');
     await monitor(world);
-    const before = world.calls().length;
+    const callsBefore = world.calls().length;
     assertExit(await monitor(world), 0);
-    assert.equal(world.calls().length, before);
+    assert.equal(world.calls().length, callsBefore);
   });
 });

@@ -1,4 +1,5 @@
 // Repairs by the maintenance daemon, which runs as a real process with a simulated Ganeti cluster.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';

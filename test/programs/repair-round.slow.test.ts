@@ -1,4 +1,5 @@
 // Runs `gnt-ha repair` and `gnt-ha harep` as real processes, with a simulated Ganeti cluster.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import * as v from 'valibot';
@@ -124,12 +125,12 @@ function killAtWork(world: World): void {
 }
 
 describe('the next gnt-ha repair', { concurrency: 2 }, () => {
-  for (const [submission, what] of [
+  for (const [submission, occasion] of [
     [1, 'after it had set the pending tag'],
     [2, 'after it had submitted the repair'],
     [3, 'after it had written the job id into the tag'],
   ] as const)
-    withRepairs(`repeats no step if the first one was killed ${what}`, {}, async (world, luxid) => {
+    withRepairs(`repeats no step if the first one was killed ${occasion}`, {}, async (world, luxid) => {
       let seen = 0;
       luxid.after = async ({ method }) => {
         if (method !== 'SubmitManyJobs') return undefined;

@@ -1,5 +1,5 @@
-// Runs `gnt-ha repair status`, `gnt-ha repair --dry-run` and `gnt-ha status` as real processes, with a simulated
-// Ganeti cluster.
+// Runs `gnt-ha repair status`, `repair --dry-run` and `status` as real processes, with a simulated Ganeti cluster.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import * as v from 'valibot';
@@ -20,9 +20,9 @@ describe('gnt-ha repair status', { concurrency: 2 }, () => {
       assertExit(run, 0);
       const shown = v.parse(REPAIR_STATUS_SHAPE, JSON.parse(run.stdout));
       assert.equal(shown.counts.healthy, 1);
-      const [one, ...more] = shown.instances;
+      const [first, ...others] = shown.instances;
       assert.deepEqual(
-        [one?.instance, one?.state, one?.policy.type, one?.waitsFor, more],
+        [first?.instance, first?.state, first?.policy.type, first?.waitsFor, others],
         ['web.lab.test', 'needs-repair-allowed', 'failover', 'the next pass: a failover', []],
       );
       assert.deepEqual(luxid.queue.jobs, []);
@@ -63,8 +63,8 @@ describe('gnt-ha repair --dry-run', { concurrency: 2 }, () => {
 });
 
 describe('gnt-ha status', { concurrency: 2 }, () => {
-  const state = (more: Readonly<Record<string, unknown>>): string =>
-    JSON.stringify({ owner: TEST_PROCESS, atMs: Date.now(), ...NO_REPAIRS, ...more });
+  const state = (fields: Readonly<Record<string, unknown>>): string =>
+    JSON.stringify({ owner: TEST_PROCESS, atMs: Date.now(), ...NO_REPAIRS, ...fields });
   const FILE = '/run/ganeti-ha/repair.json';
 
   withRepairs('prints the state of the repairs at the last pass in one line', {}, async (world) => {

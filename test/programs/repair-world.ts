@@ -1,3 +1,5 @@
+// A master with a dead node and instances to repair, and the steps that the tests of repairs share.
+
 import assert from 'node:assert/strict';
 import { CIB_FILE as CIB } from '../../src/pacemaker/cib.ts';
 import type { RepairState } from '../../src/state/repair-state.ts';

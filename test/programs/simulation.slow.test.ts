@@ -1,3 +1,5 @@
+// How the files in simulate.d change what the real programs do.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { type AgentRun, assertExit } from './agent-run.ts';

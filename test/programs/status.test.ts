@@ -1,4 +1,5 @@
 // Runs `gnt-ha status`, `gnt-ha snapshot` and `gnt-ha metrics` as real processes.
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -120,11 +121,11 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
       env: { ...process.env, GANETI_HA_ROOT: world.root },
     });
     let shown = '';
-    let interrupted = false;
+    let wasInterrupted = false;
     for await (const text of child.stdout.setEncoding('utf8')) {
       shown += text;
-      if (interrupted || shown.split('\x1b[H').length <= 2) continue;
-      interrupted = true;
+      if (wasInterrupted || shown.split('\x1b[H').length <= 2) continue;
+      wasInterrupted = true;
       child.stdin.write('\x03');
     }
     const [, first = ''] = shown.split('\x1b[H');
@@ -155,11 +156,11 @@ describe('gnt-ha snapshot', { concurrency: 3 }, () => {
     const read = (path: string): string => readFileSync(join(world.root, path), 'utf8');
     for (const secret of [read('var/lib/ganeti/hmac.key').trim(), 'BEGIN'])
       assert.ok(!read(SNAPSHOT).includes(secret), 'the snapshot has a secret');
-    const there = await world.gntHa('why', 'h3', '--from', SNAPSHOT);
+    const fromSnapshot = await world.gntHa('why', 'h3', '--from', SNAPSHOT);
     rmSync(join(world.root, 'var/lib/ganeti'), { recursive: true });
     const elsewhere = await world.gntHa('why', 'h3', '--from', SNAPSHOT);
     assert.match(elsewhere.stdout, /^h3\.lab\.test: fenced, to be marked offline\n/);
-    assert.deepEqual([elsewhere.code, elsewhere.stdout], [0, there.stdout]);
+    assert.deepEqual([elsewhere.code, elsewhere.stdout], [0, fromSnapshot.stdout]);
   });
 
   onMaster('refuses to replace a symbolic link', {}, async (world) => {
@@ -170,13 +171,13 @@ describe('gnt-ha snapshot', { concurrency: 3 }, () => {
     assert.match(refused.stderr, /^\/link is no plain file/);
   });
 
-  for (const [what, damage] of [
+  for (const [title, damage] of [
     ['is truncated', (text: string) => text.slice(0, 1000)],
     ['contains an unknown state', (text: string) => text.replaceAll('fencing-proven', 'nonsense')],
     ['has no evidence', (text: string) => text.replace('"evidence"', '"nothing"')],
     ['is empty', () => ''],
   ] as const) {
-    inWorld(`saves a file that gnt-ha why rejects if it ${what}`, {}, async (world) => {
+    inWorld(`saves a file that gnt-ha why rejects if it ${title}`, {}, async (world) => {
       await saveSnapshot(world);
       const path = join(world.root, SNAPSHOT);
       writeFileSync(path, damage(readFileSync(path, 'utf8')));

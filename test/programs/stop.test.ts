@@ -1,3 +1,5 @@
+// The stop of each agent must succeed, also on a full or read-only disk.
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
@@ -67,14 +69,14 @@ const STATES: readonly State[] = [
 
 for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'] as const) {
   for (const { name, world: worldOptions = {}, options, prepare } of STATES) {
-    for (const started of [true, false]) {
+    for (const isStarted of [true, false]) {
       inWorld(
-        `${agent} stop succeeds within a second ${name}, ${started ? 'started' : 'not started'}`,
+        `${agent} stop succeeds within a second ${name}, ${isStarted ? 'started' : 'not started'}`,
         worldOptions,
         async (world) => {
           await prepare?.(world);
           const stop = await withinLimit(world, agent, STOP_LIMIT_MS, () => {
-            if (started) world.put(STARTED[agent], '1\n');
+            if (isStarted) world.put(STARTED[agent], '1\n');
             return world.run(agent, 'stop', options);
           });
           assert.deepEqual([stop.code, stop.stdout, stop.reason], [0, '', '']);

@@ -1,3 +1,5 @@
+// Checks that an action ends in time, also on a busy machine.
+
 import assert from 'node:assert/strict';
 import type { AgentRun } from './agent-run.ts';
 import type { AgentName, World } from './world.ts';
@@ -13,12 +15,12 @@ export async function withinLimit(
   limitMs: number,
   attempt: () => Promise<AgentRun>,
 ): Promise<AgentRun> {
-  const took: string[] = [];
+  const durations: string[] = [];
   for (let tries = 0; tries < 3; tries++) {
     const bare = await world.run(agent, 'usage');
     const run = await attempt();
     if (run.ms - bare.ms < limitMs) return run;
-    took.push(`${Math.round(run.ms)} ms (bare start ${Math.round(bare.ms)} ms)`);
+    durations.push(`${Math.round(run.ms)} ms (bare start ${Math.round(bare.ms)} ms)`);
   }
-  return assert.fail(`over the limit of ${limitMs} ms each time: ${took.join(', ')}`);
+  return assert.fail(`over the limit of ${limitMs} ms each time: ${durations.join(', ')}`);
 }

@@ -1,3 +1,5 @@
+// A master on which ganeti-node runs, and the steps that the tests of its passes share.
+
 import assert from 'node:assert/strict';
 import type { AgentRun } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
@@ -65,7 +67,7 @@ export function eventLog(world: World): string {
 /** Moves all timestamps in one of our files `ms` into the past. */
 export function agePast(world: World, ms: number, path = EVENTS): void {
   const text = world.read(path) ?? assert.fail(`${path} is missing`);
-  const aged = text.replace(/(?<="(?:at|sinceMs)":)\d+/g, (at) => String(Number(at) - ms));
+  const aged = text.replace(/(?<="(?:at|sinceMs)":)\d+/g, (stamp) => String(Number(stamp) - ms));
   world.put(path, aged);
 }
 
@@ -81,9 +83,9 @@ export function setOverrides(world: World, properties: Readonly<Record<string, s
 }
 
 /** Returns the value of an override that ends at `untilMs`. It was set one hour before that. */
-export function endingAt(untilMs: number, why = ''): string {
+export function endingAt(untilMs: number, reason = ''): string {
   const iso = (ms: number): string => new Date(ms).toISOString();
-  return `${iso(untilMs)} ${iso(untilMs - 3_600_000)} root@h2 ${why}`.trim();
+  return `${iso(untilMs)} ${iso(untilMs - 3_600_000)} root@h2 ${reason}`.trim();
 }
 
 /** Meta attributes of a post-stop notification, as Pacemaker sends them. An empty list is sent as one blank. */

@@ -1,4 +1,5 @@
 // Runs `gnt-ha why` and `gnt-ha history` as real processes.
+
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import * as v from 'valibot';

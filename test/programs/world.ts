@@ -1,3 +1,5 @@
+// A simulated host for real processes: a folder with Ganeti's files, stub programs and simulated daemons.
+
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import {
@@ -21,7 +23,7 @@ import { type ConfdScript, confdServer } from './confd-server.ts';
 import { type LuxidServer, luxidServer } from './luxid-server.ts';
 import { type DaemonRun, runDaemon } from './maintenance-daemon.ts';
 import { CERTIFICATES, type NodedScript, type NodedServer, nodedServer } from './noded-server.ts';
-import { cibNodesXml, crmMonXml, type MonNode, type MonPicture } from './pacemaker-xml.ts';
+import { cibNodesXml, crmMonXml, type MonNode, type MonState } from './pacemaker-xml.ts';
 
 /** A simulated host. A folder stands for `/`, with Ganeti's files and with stubs for all programs. */
 export interface World {
@@ -41,7 +43,7 @@ export interface World {
    * Sets Pacemaker's answers, with matching members and quorum for crm_node. Nodes that are not listed are online.
    * ConfD stops answering on nodes that are not online.
    */
-  pacemaker(picture: Partial<MonPicture>): void;
+  pacemaker(state: Partial<MonState>): void;
   /** Starts ConfD on a node, with these answers. Most tests do not need ConfD on this node itself. */
   confd(node: string, script?: Partial<ConfdScript>): Promise<ConfdScript>;
   /** Changes the answers of ConfD on a node. Does nothing if it was not started. */
@@ -149,15 +151,15 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
       rmSync(`${root}/behaviour/${program}`, { force: true });
       if (behaviour !== undefined) link(join(STUBS, behaviour), `${root}/behaviour/${program}`);
     },
-    pacemaker: (picture) => {
-      const given = picture.nodes ?? [];
+    pacemaker: (state) => {
+      const given = state.nodes ?? [];
       const all: MonNode[] = numbers.map(
         (number) => given.find(({ name }) => name === `h${number}`) ?? { name: `h${number}` },
       );
-      const shown = [...all, ...given.filter(({ name }) => all.every((one) => one.name !== name))];
-      world.put('/answers/crm_mon', crmMonXml({ ...picture, nodes: shown }));
+      const shown = [...all, ...given.filter(({ name }) => all.every((node) => node.name !== name))];
+      world.put('/answers/crm_mon', crmMonXml({ ...state, nodes: shown }));
       for (const { name, online = true } of shown) world.confdNow(name, { unresponsive: !online });
-      world.put('/answers/quorum', picture.quorum === false ? '0\n' : '1\n');
+      world.put('/answers/quorum', state.quorum === false ? '0\n' : '1\n');
       const member = ({ online = true }: MonNode): string => (online ? 'member' : 'lost');
       world.put(
         '/answers/members',

@@ -1,6 +1,7 @@
 #!/bin/bash
 # box.sh FOLDER: packs the root in which it runs as FOLDER/box, for vagrant-libvirt. main.ts runs it in a temporary
 # overlay. It needs no loop device.
+
 set -euo pipefail
 cd "$1"
 

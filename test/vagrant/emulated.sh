@@ -1,6 +1,7 @@
 #!/bin/bash
 # emulated.sh COMMAND...: starts a libvirt of its own, and runs the command. main.ts runs it in a temporary overlay with
 # an empty network. So nothing of it stays on this computer.
+
 set -euo pipefail
 mkdir /dev/net /mnt/proc
 mknod -m 666 /dev/net/tun c 10 200

@@ -1,4 +1,5 @@
 // npm run vagrant -- COMMAND: the Vagrant lab on a computer without Vagrant. All tools are in the lab's layers.
+
 import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { layerWith, packageLayer, readPackages } from '../lab/layer/build.ts';

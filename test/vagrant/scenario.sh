@@ -1,5 +1,6 @@
 #!/bin/bash
 # What docs/lab.md promises, from `vagrant up` to `vagrant destroy`.
+
 set -euo pipefail
 cd "$(dirname "$0")"
 vagrant up

@@ -1,4 +1,5 @@
 // What the Vagrantfile does on this computer, before and after each machine.
+
 import { chmodSync, cpSync, existsSync, lstatSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
@@ -55,7 +56,7 @@ async function prepare(count: number, storage: string): Promise<void> {
 async function started(host: string, pacemaker: string): Promise<void> {
   const mark = (name: string): string => join(lab.paths.run, `${name}.started`);
   writeFileSync(mark(host), '');
-  if (!lab.hosts.every((one) => existsSync(mark(one)))) return;
+  if (!lab.hosts.every((name) => existsSync(mark(name)))) return;
   await startHolder(lab.paths, { lower: [], tied: false });
   if (existsSync(mark('cluster'))) return;
   console.log('forming the Ganeti cluster');

@@ -1,5 +1,5 @@
-// Proves that the campaign can fail. It must catch each variant within 1,000 random schedules, or in the variant's
-// own scenario.
+// Proves that the campaign can fail: it must catch each variant within 1,000 random schedules, or in its own scenario.
+
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -10,12 +10,19 @@ import { VARIANTS } from './variants.ts';
 
 const RUNS = 1_000;
 const SEED = 2;
-const here = (name: string): string => join(import.meta.dirname, name);
+const pathOf = (name: string): string => join(import.meta.dirname, name);
 
 describe('the campaign catches', { concurrency: 2 }, () => {
   for (const { name, invariant, sentence } of VARIANTS) {
     it(`a violation of invariant ${invariant}: ${sentence}`, { timeout: 300_000 }, async () => {
-      const args = ['--import', here('redirect.ts'), here('child.ts'), sentence, String(RUNS), String(SEED)];
+      const args = [
+        '--import',
+        pathOf('redirect.ts'),
+        pathOf('child.ts'),
+        sentence,
+        String(RUNS),
+        String(SEED),
+      ];
       const env = { ...process.env, BROKEN_VARIANT: name };
       const { stdout } = await promisify(execFile)(process.execPath, args, { env }).catch((error) => error);
       assert.match(String(stdout), /^schedule \d+: /);

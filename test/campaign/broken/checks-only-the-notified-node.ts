@@ -1,3 +1,5 @@
+// A deliberate mistake: a pass handles only the node that the notification names.
+
 import type * as real from '../../../src/cluster/observe.ts';
 import type { Broken } from '../../broken/replace.ts';
 

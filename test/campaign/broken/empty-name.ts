@@ -1,3 +1,5 @@
+// A deliberate mistake: a command is run with an empty node name.
+
 import type * as real from '../../../src/pacemaker/attributes.ts';
 import type { Broken } from '../../broken/replace.ts';
 

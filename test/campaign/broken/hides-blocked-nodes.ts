@@ -1,3 +1,5 @@
+// A deliberate mistake: a node that the offline limit blocks is in the event log, but no monitor reports it.
+
 import type * as real from '../../../src/nodes/report.ts';
 import type { Broken } from '../../broken/replace.ts';
 

@@ -1,3 +1,5 @@
+// A deliberate mistake: every second node is ignored.
+
 import type * as real from '../../../src/nodes/rules/offline.ts';
 import type { Broken } from '../../broken/replace.ts';
 

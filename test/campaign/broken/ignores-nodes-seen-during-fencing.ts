@@ -1,3 +1,5 @@
+// A deliberate mistake: a node that was seen during its fencing is ignored from then on.
+
 import type * as real from '../../../src/nodes/rules/offline.ts';
 import type { Broken } from '../../broken/replace.ts';
 
@@ -8,6 +10,7 @@ export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) 
     ...input,
     states: input.states.filter(({ node }) => !seen.has(node)),
   });
-  for (const one of decisions) if (one.kind === 'blocked' && one.rule === 'fencing') seen.add(one.node);
+  for (const decision of decisions)
+    if (decision.kind === 'blocked' && decision.rule === 'fencing') seen.add(decision.node);
   return decisions;
 };

@@ -1,3 +1,5 @@
+// A deliberate mistake: more nodes are marked offline than the offline limit allows.
+
 import type * as real from '../../../src/nodes/rules/offline.ts';
 import type { Broken } from '../../broken/replace.ts';
 

@@ -1,3 +1,5 @@
+// A deliberate mistake: nodes are marked offline during a pause.
+
 import type * as real from '../../../src/nodes/rules/offline.ts';
 import type { Broken } from '../../broken/replace.ts';
 

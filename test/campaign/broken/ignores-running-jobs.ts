@@ -1,3 +1,5 @@
+// A deliberate mistake: a repair starts although a job for the same instance is running.
+
 import type * as real from '../../../src/repair/rules/decide.ts';
 import type { Broken } from '../../broken/replace.ts';
 

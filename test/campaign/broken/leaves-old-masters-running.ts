@@ -1,3 +1,5 @@
+// A deliberate mistake: no node stops an old master that keeps running.
+
 import type * as real from '../../../src/master/rules/stop.ts';
 import type * as oldMasters from '../../../src/nodes/old-masters.ts';
 import type { Broken } from '../../broken/replace.ts';

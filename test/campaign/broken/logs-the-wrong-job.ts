@@ -1,3 +1,5 @@
+// A deliberate mistake: the event log names the wrong job.
+
 import type * as real from '../../../src/ganeti/jobs.ts';
 import type { Broken } from '../../broken/replace.ts';
 

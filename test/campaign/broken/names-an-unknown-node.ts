@@ -1,3 +1,5 @@
+// A deliberate mistake: a job names a node that does not exist.
+
 import type * as real from '../../../src/ganeti/opcodes.ts';
 import type { Broken } from '../../broken/replace.ts';
 

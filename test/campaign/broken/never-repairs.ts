@@ -1,3 +1,5 @@
+// A deliberate mistake: no instance is repaired.
+
 import type * as real from '../../../src/repair/pass.ts';
 import type { Broken } from '../../broken/replace.ts';
 

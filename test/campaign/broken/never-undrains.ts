@@ -1,3 +1,5 @@
+// A deliberate mistake: the job queue stays drained after a switchover that no other node completed.
+
 import type * as real from '../../../src/master/queue-drain.ts';
 import type { Broken } from '../../broken/replace.ts';
 

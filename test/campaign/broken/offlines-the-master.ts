@@ -1,3 +1,5 @@
+// A deliberate mistake: the master marks itself offline.
+
 import type * as real from '../../../src/nodes/rules/offline.ts';
 import type * as realPlan from '../../../src/nodes/rules/plan.ts';
 import type { Broken } from '../../broken/replace.ts';
@@ -6,7 +8,9 @@ export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) 
   decideOffline({
     ...input,
     master: 'somebody',
-    states: input.states.map((one) => (one.node === input.master ? { ...one, state: 'fenced' } : one)),
+    states: input.states.map((observed) =>
+      observed.node === input.master ? { ...observed, state: 'fenced' } : observed,
+    ),
   });
 
 export const decide: Broken<typeof realPlan.decide> = (decide) => (snapshot) => {

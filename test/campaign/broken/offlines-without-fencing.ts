@@ -1,3 +1,5 @@
+// A deliberate mistake: a lost node is marked offline without confirmed fencing.
+
 import type * as real from '../../../src/nodes/rules/offline.ts';
 import type { Broken } from '../../broken/replace.ts';
 

@@ -1,3 +1,5 @@
+// A deliberate mistake: every instance of the promotable clone reports that it is promoted.
+
 import type * as real from '../../../src/agent/promotable-monitor.ts';
 import { ExitCode } from '../../../src/ocf/result.ts';
 import type { Broken } from '../../broken/replace.ts';

@@ -1,4 +1,5 @@
 // Replaces functions of the program by those of the variant in BROKEN_VARIANT.
+
 import { replaceFunctions } from '../../broken/replace.ts';
 import { VARIANTS } from './variants.ts';
 

@@ -1,3 +1,5 @@
+// A deliberate mistake: the master monitor returns "not running" instead of an error.
+
 import type * as real from '../../../src/agent/master-monitor.ts';
 import { NOT_RUNNING } from '../../../src/ocf/result.ts';
 import type { Broken } from '../../broken/replace.ts';

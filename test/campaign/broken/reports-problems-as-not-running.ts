@@ -1,3 +1,5 @@
+// A deliberate mistake: the monitor reports a started ganeti-node with a problem as not running.
+
 import type * as real from '../../../src/agent/node-monitor.ts';
 import { NOT_RUNNING } from '../../../src/ocf/result.ts';
 import type { Broken } from '../../broken/replace.ts';

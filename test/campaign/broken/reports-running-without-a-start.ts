@@ -1,3 +1,5 @@
+// A deliberate mistake: a probe reports ganeti-node as running although it was not started.
+
 import type * as real from '../../../src/agent/node-monitor.ts';
 import { SUCCESS } from '../../../src/ocf/result.ts';
 import type { Broken } from '../../broken/replace.ts';

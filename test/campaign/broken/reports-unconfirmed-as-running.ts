@@ -1,3 +1,5 @@
+// A deliberate mistake: the master monitor returns "running" although it cannot confirm the role.
+
 import type * as real from '../../../src/agent/master.ts';
 import type { Broken } from '../../broken/replace.ts';
 

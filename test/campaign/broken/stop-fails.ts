@@ -1,3 +1,5 @@
+// A deliberate mistake: the stop of a master without quorum fails.
+
 import type * as real from '../../../src/agent/master-stop.ts';
 import { actionFailure } from '../../../src/ocf/result.ts';
 import { queryQuorum } from '../../../src/pacemaker/membership.ts';

@@ -1,3 +1,5 @@
+// A deliberate mistake: a stop takes three seconds.
+
 import type * as real from '../../../src/agent/node.ts';
 import type { Broken } from '../../broken/replace.ts';
 

@@ -1,3 +1,5 @@
+// A deliberate mistake: a master that has lost quorum keeps running.
+
 import type * as real from '../../../src/ganeti/master-daemons.ts';
 import type { Broken } from '../../broken/replace.ts';
 

@@ -1,3 +1,5 @@
+// A deliberate mistake: instances on a drained node are repaired as if the node had failed.
+
 import type * as real from '../../../src/repair/rules/table.ts';
 import type { Broken } from '../../broken/replace.ts';
 

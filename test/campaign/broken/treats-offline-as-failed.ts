@@ -1,3 +1,5 @@
+// A deliberate mistake: a node that is marked offline counts as failed although it still runs.
+
 import type * as real from '../../../src/repair/rules/node-state.ts';
 import type { Broken } from '../../broken/replace.ts';
 

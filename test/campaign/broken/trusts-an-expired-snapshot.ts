@@ -1,3 +1,5 @@
+// A deliberate mistake: a reinstallation uses a snapshot from before the node rejoined.
+
 import type * as real from '../../../src/cluster/observe.ts';
 import type * as peers from '../../../src/cluster/peers.ts';
 import type { ClusterSnapshot } from '../../../src/cluster/rules/snapshot.ts';

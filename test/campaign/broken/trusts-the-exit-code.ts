@@ -1,3 +1,5 @@
+// A deliberate mistake: a start trusts the exit code of the failover and does not check the result.
+
 import type * as real from '../../../src/master/failover.ts';
 import type { Broken } from '../../broken/replace.ts';
 

@@ -1,5 +1,6 @@
 // Wrong versions of the program. The campaign must catch each of them. A variant is a module in this folder that
 // replaces functions of the program.
+
 import type { Subject } from '../campaign.ts';
 import type { Schedule } from '../schedule.ts';
 

@@ -1,3 +1,5 @@
+// A deliberate mistake: a monitor waits until the job that it submitted has ended.
+
 import type * as real from '../../../src/agent/node-monitor.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
 import type { Broken } from '../../broken/replace.ts';

@@ -1,4 +1,5 @@
 // Runs in an overlay with its own network, and tests the nftables rules on a real kernel.
+
 import { spawn, spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -34,15 +35,15 @@ async function tryConnect(port: number, host = NODE): Promise<string> {
     socket.once('connect', () => resolve('connected'));
     socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? 'error'));
   });
-  const said = await Promise.race([ended, sleep(700, 'no answer')]);
+  const answer = await Promise.race([ended, sleep(700, 'no answer')]);
   socket.destroy();
-  return said;
+  return answer;
 }
 
 async function observePort(port: number): Promise<Observation> {
-  const said = await tryConnect(port);
+  const answer = await tryConnect(port);
   const set = run('nft', ['list', 'set', 'inet', 'ganeti_ha', 'ip_down']);
-  return { connect: said, blocked: set.includes(NODE) ? [NODE] : [] };
+  return { connect: answer, blocked: set.includes(NODE) ? [NODE] : [] };
 }
 
 // A network namespace behind a virtual cable stands for the node. While its link is down, the node is dead.

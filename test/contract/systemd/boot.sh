@@ -1,7 +1,10 @@
 #!/bin/bash
+# Boots the real systemd for the contract tests.
+
 # Boots the real systemd on a unit set of our own and runs a command beside it. For a throw-away root in namespaces of
 # its own (layer/in-layer.ts); nothing outlives it but the empty cgroup of a run that was killed, which a later one
 # removes. Arguments: the command.
+
 set -euo pipefail
 here=$(dirname "$0")
 

@@ -1,3 +1,5 @@
+// Examples of /etc/default/ganeti that ganeti-ha must understand or refuse.
+
 import { DEFAULTS_BLOCK } from '../../../src/master/no-voting.ts';
 
 /** Possible contents of /etc/default/ganeti that ganeti-ha must read in the same way as systemd. */

@@ -1,4 +1,5 @@
 // Controls the systemd that boot.sh has started. It has Ganeti's units, but scripts stand for the daemons.
+
 import { execFileSync } from 'node:child_process';
 import { chmodSync, copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -42,10 +43,10 @@ export function restart(...units: readonly string[]): void {
 
 /** Kills the daemon and waits until systemd has started it again. */
 export async function crash(name: Service): Promise<void> {
-  const before = mainPid(name);
+  const oldPid = mainPid(name);
   systemctl('reset-failed');
-  process.kill(before, 'SIGKILL');
-  await until(`${name} to be started again`, () => ![0, before].includes(mainPid(name)));
+  process.kill(oldPid, 'SIGKILL');
+  await until(`${name} to be started again`, () => ![0, oldPid].includes(mainPid(name)));
 }
 
 /** Returns the arguments of the running daemon, joined with `|`. Waits until systemd has really started it. */
@@ -71,10 +72,11 @@ function wordsOf(pid: number): readonly string[] {
   }
 }
 
-async function until(what: string, isSo: () => boolean): Promise<void> {
-  const end = performance.now() + WAIT_LIMIT_MS;
+async function until(description: string, isSo: () => boolean): Promise<void> {
+  const deadlineMs = performance.now() + WAIT_LIMIT_MS;
   while (!isSo()) {
-    if (performance.now() > end) throw new Error(`waited ${WAIT_LIMIT_MS} ms in vain for ${what}`);
+    if (performance.now() > deadlineMs)
+      throw new Error(`waited ${WAIT_LIMIT_MS} ms in vain for ${description}`);
     await sleep(POLL_MS);
   }
 }

@@ -1,4 +1,5 @@
 // Runs next to the real systemd, with real files and processes. Prints the results as JSON.
+
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Attempt } from '../../../src/env/attempt.ts';
@@ -49,9 +50,9 @@ const env = realEnv({}, (severity, text) => log.push(`${severity} ${text}`));
 async function runSteps(): Promise<Seen> {
   installGaneti();
   const seen: Record<string, Arguments> = {};
-  const observe = async (when: string): Promise<void> => {
+  const observe = async (occasion: string): Promise<void> => {
     const [wconfd, luxid, rapi] = await Promise.all(SERVICES.map(argumentsOf));
-    seen[when] = { [WCONFD]: wconfd ?? '', [LUXID]: luxid ?? '', 'ganeti-rapi': rapi ?? '' };
+    seen[occasion] = { [WCONFD]: wconfd ?? '', [LUXID]: luxid ?? '', 'ganeti-rapi': rapi ?? '' };
   };
   const started = await startMasterDaemons(env, DIRS, { noVoting: true, budgetMs: 20_000 });
   await observe('started without a vote');
@@ -112,10 +113,10 @@ async function edits(): Promise<readonly Asked[]> {
   mkdirSync(folder);
   writeFileSync('/etc/default/another', 'LUXID_ARGS=-d\n');
   const own = '[Service]\nEnvironmentFile=\nEnvironmentFile=/etc/default/another\n';
-  const without = `[Service]\nExecStart=\nExecStart=/usr/sbin/${LUXID} -f -d\n`;
+  const dropIn = `[Service]\nExecStart=\nExecStart=/usr/sbin/${LUXID} -f -d\n`;
   const asOneWord = `[Service]\nExecStart=\nExecStart=/usr/sbin/${LUXID} -f \${LUXID_ARGS}\n`;
   const asked: Asked[] = [];
-  for (const text of [own, without, asOneWord]) {
+  for (const text of [own, dropIn, asOneWord]) {
     const edit = (): void => {
       writeFileSync(`${folder}/override.conf`, text);
       systemctl('daemon-reload');

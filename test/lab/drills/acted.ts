@@ -36,11 +36,11 @@ function isDying({ host, at }: Action, cuts: readonly PowerCut[]): boolean {
  */
 const PERSISTENT: readonly (string | undefined)[] = ['GNH371'];
 
-function isCompared(candidate: Action): boolean {
-  const { action, reason } = candidate;
+function isCompared(result: Action): boolean {
+  const { action, reason } = result;
   if (action !== 'monitor') return true;
   // A successful monitor runs at every interval, and a scenario does not log it.
-  if (isFine(candidate)) return PERSISTENT.includes(reason);
+  if (isFine(result)) return PERSISTENT.includes(reason);
   // With GNH108 the agent has already reported to Pacemaker where the role is. Pacemaker then usually cancels the
   // monitor before its result arrives.
   return reason !== 'GNH108';

@@ -1,3 +1,5 @@
+// The commands and views with which scenarios and tests act as Ganeti's administrator.
+
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
@@ -51,9 +53,9 @@ interface GanetiCommands {
   /** Submits a job on the master. Returns the job id, or undefined if no luxid accepts the job. */
   submit(ops: readonly Opcode[]): number | undefined;
   cancel(job: number): void;
-  setOffline(node: string, on: boolean): number | undefined;
-  setDrained(node: string, on: boolean): number | undefined;
-  setCandidate(node: string, on: boolean): number | undefined;
+  setOffline(node: string, isOn: boolean): number | undefined;
+  setDrained(node: string, isOn: boolean): number | undefined;
+  setCandidate(node: string, isOn: boolean): number | undefined;
   addClusterTag(tag: string): number | undefined;
   removeClusterTag(tag: string): number | undefined;
   addNodeTag(node: string, tag: string): number | undefined;
@@ -67,7 +69,7 @@ interface GanetiCommands {
   /** Submits a job that holds the locks of these nodes. If one of them dies, the job waits for an hour. */
   delayJob(seconds: number, nodes?: readonly string[]): number | undefined;
   redistribute(): number | undefined;
-  drainQueue(on: boolean): void;
+  drainQueue(isOn: boolean): void;
   readd(node: string): void;
   /** Runs `gnt-cluster master-failover` on this host. */
   masterFailover(host: string, options?: { readonly noVoting?: boolean }): void;
@@ -79,7 +81,7 @@ interface HostActions {
   startDaemon(host: string, daemon: string): void;
   stopDaemon(host: string, daemon: string): void;
   killDaemon(host: string, daemon: string): void;
-  hangDaemon(host: string, daemon: string, how?: 'refusing' | 'stuck' | 'suspended'): void;
+  hangDaemon(host: string, daemon: string, manner?: 'refusing' | 'stuck' | 'suspended'): void;
   wakeDaemon(host: string, daemon: string): void;
   removePidFile(host: string, daemon: string): void;
   corruptSsconf(host: string, key: string, text: string): void;
@@ -127,7 +129,7 @@ function hostOf(ganeti: Ganeti, name: string): GanetiHost {
 function newestConfig(ganeti: Ganeti): Configuration {
   const [first] = ganeti.hosts
     .map(readConfig)
-    .sort((one, other) => (other?.serial_no ?? -1) - (one?.serial_no ?? -1));
+    .sort((left, right) => (right?.serial_no ?? -1) - (left?.serial_no ?? -1));
   return mustExist(first, 'a configuration');
 }
 
@@ -144,20 +146,26 @@ function commands(ganeti: Ganeti): GanetiCommands {
   return {
     submit: (ops) => submitAsAdministrator(ganeti, ops),
     cancel: (job) => void callMasterLuxid(ganeti, 'CancelJob', [job, false]),
-    setOffline: (name, on) => modify(name, { offline: on }),
-    setDrained: (name, on) => modify(name, { drained: on }),
-    setCandidate: (name, on) => modify(name, { master_candidate: on }),
+    setOffline: (name, isOn) => modify(name, { offline: isOn }),
+    setDrained: (name, isOn) => modify(name, { drained: isOn }),
+    setCandidate: (name, isOn) => modify(name, { master_candidate: isOn }),
     addClusterTag: (text) => tag('OP_TAGS_SET', 'cluster', '', text),
     removeClusterTag: (text) => tag('OP_TAGS_DEL', 'cluster', '', text),
     addNodeTag: (name, text) => tag('OP_TAGS_SET', 'node', full(name), text),
     changeTags: (kind, name, opId, tags) =>
       submitAsAdministrator(ganeti, [{ OP_ID: opId, kind, name, tags }]),
-    delayJob: (duration, nodes = []) =>
+    delayJob: (seconds, nodes = []) =>
       submitAsAdministrator(ganeti, [
-        { OP_ID: 'OP_TEST_DELAY', duration, on_master: false, on_nodes: nodes.map(full), no_locks: false },
+        {
+          OP_ID: 'OP_TEST_DELAY',
+          duration: seconds,
+          on_master: false,
+          on_nodes: nodes.map(full),
+          no_locks: false,
+        },
       ]),
     redistribute: () => submitAsAdministrator(ganeti, [{ OP_ID: 'OP_CLUSTER_REDIST_CONF' }]),
-    drainQueue: (on) => void callMasterLuxid(ganeti, 'SetDrainFlag', [on]),
+    drainQueue: (isOn) => void callMasterLuxid(ganeti, 'SetDrainFlag', [isOn]),
     readd: (name) => readd(ganeti, full(name)),
     masterFailover: (name, { noVoting = false } = {}) =>
       runInBackground(masterFailover(ganeti, createTask(ganeti, hostOf(ganeti, name)), noVoting)),
@@ -173,8 +181,8 @@ function hostActions(ganeti: Ganeti): HostActions {
     stopDaemon: (name, daemon) =>
       runInBackground(stopDaemon(ganeti, createTask(ganeti, hostOf(ganeti, name)), daemonOf(daemon))),
     killDaemon: (name, daemon) => endDaemon(ganeti, hostOf(ganeti, name), daemonOf(daemon), 'killed'),
-    hangDaemon: (name, daemon, how = 'suspended') =>
-      setDaemonState(ganeti, hostOf(ganeti, name), daemonOf(daemon), how),
+    hangDaemon: (name, daemon, manner = 'suspended') =>
+      setDaemonState(ganeti, hostOf(ganeti, name), daemonOf(daemon), manner),
     wakeDaemon: (name, daemon) => setDaemonState(ganeti, hostOf(ganeti, name), daemonOf(daemon), 'working'),
     removePidFile: (name, daemon) =>
       void hostOf(ganeti, name).host.disk.remove(`${RUN_DIR}/${daemonOf(daemon)}.pid`),
@@ -222,7 +230,7 @@ function views(ganeti: Ganeti): GanetiViews {
     isStarting: (name) => hostOf(ganeti, name).starting.size > 0,
     jobs: () => {
       const [first] = ganeti.hosts.toSorted(
-        (one, other) => other.lastJob - one.lastJob || configSerial(other) - configSerial(one),
+        (left, right) => right.lastJob - left.lastJob || configSerial(right) - configSerial(left),
       );
       return [...(first?.jobs.values() ?? [])];
     },
@@ -260,7 +268,7 @@ const ROLE_CHANGE_SAVES = 2;
 function findActingMaster(ganeti: Ganeti): GanetiHost | undefined {
   const [first] = ganeti.hosts
     .filter((ganetiHost) => ganetiHost.host.on && isActingAsMaster(ganetiHost))
-    .sort((one, other) => configSerial(other) - configSerial(one));
+    .sort((left, right) => configSerial(right) - configSerial(left));
   return first;
 }
 
@@ -314,17 +322,17 @@ async function readdFrom(ganeti: Ganeti, task: Task, target: GanetiHost): Promis
   const { memory } = ganetiHost;
   const node = memory === undefined ? undefined : findNode(memory, target.host.ganetiName);
   if (memory === undefined || node === undefined) return { code: 1, text: 'wconfd does not answer' };
-  const now = wallClockSeconds(ganetiHost.host, world.clock.now(), SCENARIO_START_MS);
+  const nowSeconds = wallClockSeconds(ganetiHost.host, world.clock.now(), SCENARIO_START_MS);
   const reset = withNode(
     memory,
     node,
     { offline: false, drained: false, powered: true },
-    now,
+    nowSeconds,
     ROLE_CHANGE_SAVES,
   );
   const stats = candidateStats(reset);
-  const promoted = node.master_candidate || stats.now < stats.desired;
-  const next = withNode(reset, node, { master_candidate: promoted }, now, 1);
+  const isPromoted = node.master_candidate || stats.now < stats.desired;
+  const next = withNode(reset, node, { master_candidate: isPromoted }, nowSeconds, 1);
   writeConfigFiles(target, next);
   await startDaemon(ganeti, createTask(ganeti, target), 'ganeti-noded', {
     noVoting: false,
@@ -342,17 +350,17 @@ async function runWatcher(ganeti: Ganeti, ganetiHost: GanetiHost): Promise<void>
   const task = createTask(ganeti, ganetiHost);
   const master: readonly Daemon[] = ['ganeti-luxid', 'ganeti-rapi', 'ganeti-wconfd'];
   const wanted: readonly Daemon[] = ['ganeti-noded', 'ganeti-confd', 'ganeti-mond'];
-  const mine = readSsconfMaster(ganetiHost) === ganetiHost.host.ganetiName;
+  const isMaster = readSsconfMaster(ganetiHost) === ganetiHost.host.ganetiName;
   // rapi is the only daemon that it asks for an answer (lib/watcher/__init__.py, IsRapiResponding).
   const rapi = ganetiHost.daemons.get('ganeti-rapi');
-  if (mine && rapi !== undefined && rapi.state !== 'working')
+  if (isMaster && rapi !== undefined && rapi.state !== 'working')
     endDaemon(ganeti, ganetiHost, 'ganeti-rapi', rapi.state === 'refusing' ? 'terminated' : 'killed');
-  for (const daemon of mine ? [...wanted, ...master] : wanted) {
+  for (const daemon of isMaster ? [...wanted, ...master] : wanted) {
     if (ganetiHost.daemons.has(daemon)) continue;
     const started = await startDaemon(ganeti, task, daemon, { noVoting: false, forceNode: false });
     ganeti.world.log(ganetiHost.host, `watcher: start ${daemon}: exit ${started.code}`);
   }
-  if (mine) watchInstances(ganeti, ganetiHost);
+  if (isMaster) watchInstances(ganeti, ganetiHost);
 }
 
 /** Starts instances that should run but run nowhere. Reconnects DRBD mirrors that a reboot has separated. */
@@ -369,8 +377,8 @@ function watchInstances(ganeti: Ganeti, ganetiHost: GanetiHost): void {
     const { name, primary_node: primary, secondary_node: secondary } = entry;
     if (entry.admin_state !== 'up' || !answers(primary)) return [];
     if (runsOn.length === 0) return [{ OP_ID: 'OP_INSTANCE_STARTUP', instance_name: name }];
-    const behind = copies.some(({ copy: { state } }) => state === 'behind' || state === 'incomplete');
-    if (!behind || secondary === undefined || !answers(secondary)) return [];
+    const isBehind = copies.some(({ copy: { state } }) => state === 'behind' || state === 'incomplete');
+    if (!isBehind || secondary === undefined || !answers(secondary)) return [];
     return [{ OP_ID: 'OP_INSTANCE_ACTIVATE_DISKS', instance_name: name }];
   });
   for (const op of todo) submitAsAdministrator(ganeti, [op]);

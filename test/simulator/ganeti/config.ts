@@ -163,13 +163,13 @@ export function withGroup(config: Configuration, entry: GroupEntry, nowSeconds: 
 
 /**
  * Returns how many master candidates there are and how many there should be (lib/config, GetMasterCandidateStats).
- * The node `without` is not counted.
+ * The node `excluded` is not counted.
  */
 export function candidateStats(
   config: Configuration,
-  without?: NodeEntry,
+  excluded?: NodeEntry,
 ): { readonly now: number; readonly desired: number } {
-  const others = Object.values(config.nodes).filter(({ uuid }) => uuid !== without?.uuid);
+  const others = Object.values(config.nodes).filter(({ uuid }) => uuid !== excluded?.uuid);
   const eligible = others.filter((node) => !node.offline && !node.drained && node.master_capable).length;
   return {
     now: others.filter((node) => node.master_candidate).length,
@@ -239,7 +239,7 @@ function renderSsconf(config: Configuration): SsconfSet {
   const candidates = nodes.filter(
     ({ master_candidate: candidate, uuid }) => candidate || uuid === cluster.master_node,
   );
-  const names = (some: readonly NodeEntry[]): readonly string[] => some.map(({ name }) => name);
+  const names = (entries: readonly NodeEntry[]): readonly string[] => entries.map(({ name }) => name);
   const addresses = nodes.map(({ name, primary_ip: address }) => `${name} ${address}`);
   const files: Readonly<Record<string, readonly string[]>> = {
     cluster_name: [cluster.cluster_name],

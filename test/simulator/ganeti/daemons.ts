@@ -1,3 +1,5 @@
+// How Ganeti's daemons start and stop, and the vote on who is master.
+
 import { NO_VOTING } from '../../../src/env/paths.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { bringUpMasterIp, callNode, LIMIT_MS, readConfig, readSsconfMaster } from './network.ts';
@@ -29,16 +31,17 @@ const VOTE_PAUSE_MS = 10_000;
 async function isVoteWon(ganeti: Ganeti, task: Task): Promise<boolean> {
   const config = readConfig(task.ganetiHost);
   if (config === undefined) return false;
-  const me = task.ganetiHost.host.ganetiName;
+  const ownName = task.ganetiHost.host.ganetiName;
   const names = Object.values(config.nodes).map(({ name }) => name);
   for (let asked = 1; ; asked++) {
     const answers = await Promise.all(
       names.map((name) => callNode(ganeti, task, ganeti.findHost(name), readSsconfMaster, LIMIT_MS.slow)),
     );
     const given = answers.flatMap((answer) => (answer.kind === 'ok' ? [answer.value] : []));
-    const mine = given.filter((name) => name === me).length;
-    if (2 * mine > names.length) return true;
-    if (2 * (mine + names.length - given.length) <= names.length || asked >= MAX_VOTE_ATTEMPTS) return false;
+    const ownVotes = given.filter((name) => name === ownName).length;
+    if (2 * ownVotes > names.length) return true;
+    if (2 * (ownVotes + names.length - given.length) <= names.length || asked >= MAX_VOTE_ATTEMPTS)
+      return false;
     await task.sleep(VOTE_PAUSE_MS);
   }
 }
@@ -64,7 +67,7 @@ export async function pollNodes(ganeti: Ganeti, task: Task, names: readonly stri
     answered++;
     counts.set(answer.value, (counts.get(answer.value) ?? 0) + 1);
   }
-  const [first] = [...counts].sort(([, one], [, other]) => other - one);
+  const [first] = [...counts].sort(([, left], [, right]) => right - left);
   return { asked: names.length, answered, winner: first?.[0] };
 }
 
@@ -121,7 +124,7 @@ export async function startDaemon(
   const { ganetiHost } = task;
   const { disk } = ganetiHost.host;
   const pidFile = `${RUN_DIR}/${daemon}.pid`;
-  const running = ganetiHost.daemons.has(daemon);
+  const isRunning = ganetiHost.daemons.has(daemon);
   if (disk.stat(pidFile).kind !== 'missing' && NON_ROOT_DAEMONS.includes(daemon)) {
     await task.sleep(NOTHING_DONE_MS);
     return {
@@ -129,7 +132,7 @@ export async function startDaemon(
       text: `start-stop-daemon: matching only on non-root pidfile /var${pidFile} is insecure`,
     };
   }
-  if (running) return OK;
+  if (isRunning) return OK;
   if (
     isMasterDaemon(daemon) &&
     !args.forceNode &&
@@ -177,8 +180,8 @@ async function holdVote(ganeti: Ganeti, task: Task, daemon: Daemon): Promise<Pro
   try {
     const won = await Promise.race([voted, process?.killed ?? voted]);
     if (won === true) return undefined;
-    const why = won === 'killed' ? 'it was terminated' : 'the vote is not won';
-    ganeti.world.log(ganetiHost.host, `${shortName(daemon)} not started: ${why}`);
+    const reason = won === 'killed' ? 'it was terminated' : 'the vote is not won';
+    ganeti.world.log(ganetiHost.host, `${shortName(daemon)} not started: ${reason}`);
     return { code: 1, text: `Voting cannot be won by ${ganetiHost.host.ganetiName}` };
   } finally {
     removeStartingProcess(ganetiHost, pid);
@@ -257,9 +260,9 @@ export async function startAtBoot(ganeti: Ganeti, ganetiHost: GanetiHost): Promi
   const task = createTask(ganeti, ganetiHost);
   await task.sleep(BOOT_MS);
   const script = addStartingProcess(ganetiHost, 'ganeti', '/bin/sh\0/etc/init.d/ganeti\0start\0');
-  const mond = ganetiHost.host.disk.stat('/usr/sbin/ganeti-mond').kind === 'file';
+  const hasMond = ganetiHost.host.disk.stat('/usr/sbin/ganeti-mond').kind === 'file';
   for (const daemon of BOOT_DAEMONS) {
-    if (daemon === 'ganeti-mond' && !mond) continue;
+    if (daemon === 'ganeti-mond' && !hasMond) continue;
     await startDaemon(ganeti, task, daemon, { noVoting: false, forceNode: false });
   }
   removeStartingProcess(ganetiHost, script);

@@ -1,3 +1,5 @@
+// The simulated `gnt-cluster master-failover`.
+
 import { SCENARIO_START_MS } from '../world/process.ts';
 import { findNode, withCluster } from './config.ts';
 import {
@@ -38,21 +40,28 @@ const STOP_MASTER_TIMEOUT_MS = 60_000;
 const START_MASTER_TIMEOUT_MS = 300_000;
 
 /** `gnt-cluster master-failover` on this host, with the same steps as in lib/bootstrap.py. */
-export async function masterFailover(ganeti: Ganeti, task: Task, noVoting: boolean): Promise<ProgramResult> {
+export async function masterFailover(
+  ganeti: Ganeti,
+  task: Task,
+  isNoVoting: boolean,
+): Promise<ProgramResult> {
   const { world } = ganeti;
   const { host } = task.ganetiHost;
-  const begun = world.clock.now();
-  world.log(host, `master-failover started${noVoting ? ' without a vote' : ''}`);
-  const ended = await failover(ganeti, task, noVoting);
-  const seconds = ((world.clock.now() - begun) / 1000).toFixed(1);
-  const [why] = ended.text.split('\n');
-  world.log(host, `master-failover: exit ${ended.code} after ${seconds} s${why === '' ? '' : `: ${why}`}`);
+  const beganMs = world.clock.now();
+  world.log(host, `master-failover started${isNoVoting ? ' without a vote' : ''}`);
+  const ended = await failover(ganeti, task, isNoVoting);
+  const seconds = ((world.clock.now() - beganMs) / 1000).toFixed(1);
+  const [reason] = ended.text.split('\n');
+  world.log(
+    host,
+    `master-failover: exit ${ended.code} after ${seconds} s${reason === '' ? '' : `: ${reason}`}`,
+  );
   return ended;
 }
 
-async function failover(ganeti: Ganeti, task: Task, noVoting: boolean): Promise<ProgramResult> {
+async function failover(ganeti: Ganeti, task: Task, isNoVoting: boolean): Promise<ProgramResult> {
   const { ganetiHost } = task;
-  const me = ganetiHost.host.ganetiName;
+  const ownName = ganetiHost.host.ganetiName;
   const fault = ganeti.faults.failover?.(ganetiHost.host);
   await task.sleep(FAILOVER_START_MS);
   const list = (key: string): readonly string[] => {
@@ -61,18 +70,18 @@ async function failover(ganeti: Ganeti, task: Task, noVoting: boolean): Promise<
   };
   const [oldMaster] = list('master_node');
   if (oldMaster === undefined) return { code: 2, text: 'Failure: configuration error: no master node' };
-  if (!noVoting) {
+  if (!isNoVoting) {
     const poll = await pollNodes(ganeti, task, list('online_nodes'));
     // Ganeti also counts offline nodes in the total (run on a real cluster).
     if (2 * poll.answered <= list('node_list').length) return failed(NO_MAJORITY);
   }
-  if (oldMaster === me)
+  if (oldMaster === ownName)
     return failed(
-      `This commands must be run on the node where you want the new master to be. ${me} is already the master`,
+      `This commands must be run on the node where you want the new master to be. ${ownName} is already the master`,
     );
-  if (!list('master_candidates').includes(me))
+  if (!list('master_candidates').includes(ownName))
     return failed('This node is not among the nodes marked as master candidates.');
-  if (!noVoting) {
+  if (!isNoVoting) {
     const { winner } = await pollNodes(ganeti, task, list('node_list'));
     if (winner !== undefined && winner !== oldMaster) {
       return failed(
@@ -85,7 +94,7 @@ async function failover(ganeti: Ganeti, task: Task, noVoting: boolean): Promise<
   const moved = await moveRole(ganeti, task, oldMaster, warnings);
   if (moved !== undefined) return moved;
   if (fault === 'dies') return { code: 1, text: 'Killed' };
-  const isComplete = await startNewMaster(ganeti, task, noVoting, warnings);
+  const isComplete = await startNewMaster(ganeti, task, isNoVoting, warnings);
   return { code: isComplete && fault !== 'exit-1-after' ? 0 : 1, text: warnings.join('\n') };
 }
 
@@ -93,30 +102,32 @@ async function failover(ganeti: Ganeti, task: Task, noVoting: boolean): Promise<
 async function startNewMaster(
   ganeti: Ganeti,
   task: Task,
-  noVoting: boolean,
+  isNoVoting: boolean,
   warnings: string[],
 ): Promise<boolean> {
   const { ganetiHost } = task;
-  const me = ganetiHost.host.ganetiName;
-  const before = warnings.length;
+  const ownName = ganetiHost.host.ganetiName;
+  const warningsBefore = warnings.length;
   if (!(await waitForMasterIp(ganeti, task, false))) {
     warnings.push(
       'The master IP is still reachable after 30 seconds, continuing but activating the master IP on the current node will probably fail',
     );
   }
   if (isQueueDrained(ganetiHost)) setQueueDrained(ganeti, ganetiHost, false);
-  const started = await runThroughNoded(ganeti, task, ganetiHost, START_MASTER_TIMEOUT_MS, (there) =>
-    startMaster(ganeti, there, { noVoting, forceNode: false }),
+  const started = await runThroughNoded(ganeti, task, ganetiHost, START_MASTER_TIMEOUT_MS, (remoteTask) =>
+    startMaster(ganeti, remoteTask, { noVoting: isNoVoting, forceNode: false }),
   );
   if (started.code !== 0) {
-    warnings.push(`Could not start the master role on the new master ${me}, please check: ${started.text}`);
+    warnings.push(
+      `Could not start the master role on the new master ${ownName}, please check: ${started.text}`,
+    );
   }
   if (!(await waitForMasterIp(ganeti, task, true))) {
     warnings.push(
-      `The master IP did not come up within 30 seconds; the cluster should still be working and reachable via ${me}, but not via the master IP address`,
+      `The master IP did not come up within 30 seconds; the cluster should still be working and reachable via ${ownName}, but not via the master IP address`,
     );
   }
-  return warnings.length === before;
+  return warnings.length === warningsBefore;
 }
 
 /**
@@ -130,30 +141,30 @@ async function moveRole(
   warnings: string[],
 ): Promise<ProgramResult | undefined> {
   const { ganetiHost } = task;
-  const begun = await startDaemon(ganeti, task, 'ganeti-wconfd', { noVoting: true, forceNode: true });
+  const beganMs = await startDaemon(ganeti, task, 'ganeti-wconfd', { noVoting: true, forceNode: true });
   const config = ganetiHost.memory ?? readConfig(ganetiHost);
-  if (begun.code !== 0 || config === undefined) {
-    return failed(`Could not start the configuration daemon: ${begun.text}`);
+  if (beganMs.code !== 0 || config === undefined) {
+    return failed(`Could not start the configuration daemon: ${beganMs.text}`);
   }
-  const mine = findNode(config, ganetiHost.host.ganetiName);
+  const ownEntry = findNode(config, ganetiHost.host.ganetiName);
   const old = ganeti.findHost(oldMaster);
   try {
-    if (mine === undefined) return failed('Could not find new master node in cluster configuration.');
-    const now = wallClockSeconds(ganetiHost.host, ganeti.world.clock.now(), SCENARIO_START_MS);
-    const saved = commit(ganeti, ganetiHost, withCluster(config, { master_node: mine.uuid }, now));
+    if (ownEntry === undefined) return failed('Could not find new master node in cluster configuration.');
+    const nowSeconds = wallClockSeconds(ganetiHost.host, ganeti.world.clock.now(), SCENARIO_START_MS);
+    const saved = commit(ganeti, ganetiHost, withCluster(config, { master_node: ownEntry.uuid }, nowSeconds));
     if (saved.kind === 'failed') return failed(`Error while trying to set the new master: ${saved.message}`);
     await ganetiHost.distributing?.catch(() => {});
     await task.sleep(0);
     const ip = masterIpOf(ganetiHost);
-    const dropped = await callNode(ganeti, task, old, (there) => {
-      if (ip !== undefined) removeAddress(ganeti, there, ip);
+    const dropped = await callNode(ganeti, task, old, (remoteHost) => {
+      if (ip !== undefined) removeAddress(ganeti, remoteHost, ip);
     });
     if (dropped.kind === 'failed') warnings.push(`Could not disable the master IP: ${dropped.message}`);
     const stopped =
       old === undefined
         ? failed('unknown')
-        : await runThroughNoded(ganeti, task, old, STOP_MASTER_TIMEOUT_MS, (there) =>
-            stopMaster(ganeti, there),
+        : await runThroughNoded(ganeti, task, old, STOP_MASTER_TIMEOUT_MS, (remoteTask) =>
+            stopMaster(ganeti, remoteTask),
           );
     if (stopped.code !== 0) {
       warnings.push(
@@ -172,37 +183,38 @@ async function runThroughNoded(
   task: Task,
   to: GanetiHost,
   limitMs: number,
-  act: (there: Task) => Promise<ProgramResult>,
+  act: (remoteTask: Task) => Promise<ProgramResult>,
 ): Promise<ProgramResult> {
   let ended: ProgramResult | undefined;
-  const asked = await callNode(ganeti, task, to, (there) => {
-    const work = act(createTask(ganeti, there)).then((result) => {
+  const asked = await callNode(ganeti, task, to, (remoteHost) => {
+    const work = act(createTask(ganeti, remoteHost)).then((result) => {
       ended = result;
     });
     runInBackground(work);
   });
   if (asked.kind === 'failed') return { code: 1, text: asked.message };
-  const end = ganeti.world.clock.now() + limitMs;
+  const deadlineMs = ganeti.world.clock.now() + limitMs;
   while (ended === undefined) {
-    if (ganeti.world.clock.now() >= end) return { code: 1, text: 'Error while executing the RPC: timed out' };
+    if (ganeti.world.clock.now() >= deadlineMs)
+      return { code: 1, text: 'Error while executing the RPC: timed out' };
     await task.sleep(50);
   }
   return ended;
 }
 
 /**
- * Waits until the master IP is reachable from here, or no longer reachable if `wanted` is false. Returns false after
+ * Waits until the master IP is reachable from here, or no longer reachable if `shouldBeUp` is false. Returns false after
  * the time limit.
  */
-async function waitForMasterIp(ganeti: Ganeti, task: Task, wanted: boolean): Promise<boolean> {
+async function waitForMasterIp(ganeti: Ganeti, task: Task, shouldBeUp: boolean): Promise<boolean> {
   const { clock } = ganeti.world;
-  const end = clock.now() + MASTER_IP_TIMEOUT_MS;
+  const deadlineMs = clock.now() + MASTER_IP_TIMEOUT_MS;
   const ip = masterIpOf(task.ganetiHost);
   for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 1.5, MAX_PAUSE_MS)) {
     const owner = ip === undefined ? undefined : findAddressOwner(ganeti, task.ganetiHost, ip);
     if (owner === undefined) await task.sleep(ARP_TIMEOUT_MS);
-    if ((owner !== undefined) === wanted) return true;
-    if (clock.now() + pause >= end) return false;
+    if ((owner !== undefined) === shouldBeUp) return true;
+    if (clock.now() + pause >= deadlineMs) return false;
     await task.sleep(pause);
   }
 }

@@ -1,3 +1,5 @@
+// Puts the simulated Ganeti together, and installs it on the hosts.
+
 import type { Env, Outcome } from '../../../src/env/env.ts';
 import { runMaintenanceDaemon } from '../../../src/maintd/daemon.ts';
 import type { SimHost, World } from '../world/world.ts';

@@ -97,14 +97,17 @@ function createNodeEntries(
   options: GanetiOptions,
   poolSize: number,
 ): { readonly master: SimHost; readonly nodes: readonly NodeEntry[] } {
-  const is = (names: readonly string[] | undefined, host: SimHost): boolean =>
+  const isListed = (names: readonly string[] | undefined, host: SimHost): boolean =>
     names?.some((name) => name === host.name || name === host.ganetiName) ?? false;
-  const isUnavailable = (host: SimHost): boolean => is(options.offline, host) || is(options.drained, host);
-  const able = world.hosts.filter((host) => !isUnavailable(host) && !is(options.notMasterCapable, host));
+  const isUnavailable = (host: SimHost): boolean =>
+    isListed(options.offline, host) || isListed(options.drained, host);
+  const able = world.hosts.filter(
+    (host) => !isUnavailable(host) && !isListed(options.notMasterCapable, host),
+  );
   const candidates = options.candidates ?? able.slice(0, poolSize).map(({ ganetiName }) => ganetiName);
   const master = mustExist(
     world.hosts.find((host) =>
-      options.master === undefined ? !isUnavailable(host) : is([options.master], host),
+      options.master === undefined ? !isUnavailable(host) : isListed([options.master], host),
     ),
     options.master ?? 'master',
   );
@@ -116,11 +119,11 @@ function createNodeEntries(
       primary_ip: host.address,
       serial_no: 1,
       mtime: INITIAL_MTIME_SECONDS,
-      master_candidate: host === master || (is(candidates, host) && !isUnavailable(host)),
-      master_capable: !is(options.notMasterCapable, host),
-      vm_capable: !is(options.notVmCapable, host),
-      offline: is(options.offline, host),
-      drained: is(options.drained, host),
+      master_candidate: host === master || (isListed(candidates, host) && !isUnavailable(host)),
+      master_capable: !isListed(options.notMasterCapable, host),
+      vm_capable: !isListed(options.notVmCapable, host),
+      offline: isListed(options.offline, host),
+      drained: isListed(options.drained, host),
       powered: true,
       oob_program: options.oob === true ? OOB_PROGRAM : '',
       tags,

@@ -1,3 +1,5 @@
+// The opcodes that change instances, such as failover, migration and the replacement of disks.
+
 import { type InstanceEntry, withInstance } from './config.ts';
 import {
   allocate,
@@ -40,12 +42,12 @@ async function failover(operation: Operation): Promise<null> {
 async function migrate(operation: Operation): Promise<null> {
   const { op } = operation;
   const entry = instanceOf(operation);
-  const fallback = op.allow_failover === true;
-  const live = entry.admin_state === 'up' || !fallback;
-  const target = await chooseTarget(operation, entry, live ? 'migrations' : 'failovers');
-  if (live) await checkMemory(operation, target, entry, 'migrating instance');
+  const mayFailOver = op.allow_failover === true;
+  const isLive = entry.admin_state === 'up' || !mayFailOver;
+  const target = await chooseTarget(operation, entry, isLive ? 'migrations' : 'failovers');
+  if (isLive) await checkMemory(operation, target, entry, 'migrating instance');
   checkNotDrained(operation, target);
-  const runs = live
+  const runs = isLive
     ? await callInstanceNode(operation, entry.primary_node, (ganetiHost) =>
         ganetiHost.instances.has(entry.name),
       )
@@ -54,9 +56,9 @@ async function migrate(operation: Operation): Promise<null> {
     await executeMigration(operation, entry, target);
     return null;
   }
-  if (!fallback) {
-    const why = runs?.kind === 'failed' ? runs.message : `Instance ${entry.name} is not running`;
-    throw prerequisiteError(`Can't migrate, please use failover: ${why}`, 'wrong_state');
+  if (!mayFailOver) {
+    const reason = runs?.kind === 'failed' ? runs.message : `Instance ${entry.name} is not running`;
+    throw prerequisiteError(`Can't migrate, please use failover: ${reason}`, 'wrong_state');
   }
   await executeFailover(operation, entry, target);
   return null;
@@ -69,23 +71,26 @@ async function migrate(operation: Operation): Promise<null> {
 async function chooseTarget(
   operation: Operation,
   entry: InstanceEntry,
-  what: 'failovers' | 'migrations',
+  kindOfMove: 'failovers' | 'migrations',
 ): Promise<string> {
   const { op } = operation;
   const { disk_template: template, primary_node: source, secondary_node: secondary } = entry;
   if (template === 'drbd') {
     const given = typeof op.target_node === 'string' ? op.target_node : undefined;
-    const allocated = typeof op.iallocator === 'string' && op.iallocator !== '';
-    if (secondary === undefined || allocated || (given !== undefined && given !== secondary)) {
+    const hasAllocator = typeof op.iallocator === 'string' && op.iallocator !== '';
+    if (secondary === undefined || hasAllocator || (given !== undefined && given !== secondary)) {
       throw prerequisiteError(
-        `Instances with disk types drbd cannot be ${what === 'failovers' ? 'failed over' : 'migrated'} to arbitrary nodes (neither an iallocator nor a target node can be passed)`,
+        `Instances with disk types drbd cannot be ${kindOfMove === 'failovers' ? 'failed over' : 'migrated'} to arbitrary nodes (neither an iallocator nor a target node can be passed)`,
         'wrong_input',
       );
     }
     return secondary;
   }
   if (hasLocalDisks(entry)) {
-    throw prerequisiteError(`Instance's disk layout '${template}' does not allow ${what}`, 'wrong_state');
+    throw prerequisiteError(
+      `Instance's disk layout '${template}' does not allow ${kindOfMove}`,
+      'wrong_state',
+    );
   }
   const allocator = allocatorOf(operation, 'target_node');
   const [chosen] =
@@ -105,8 +110,8 @@ async function executeFailover(operation: Operation, entry: InstanceEntry, targe
   const { ganeti, config, op, now } = operation;
   const { name, primary_node: source, disk_template: template } = entry;
   const isSourceOffline = nodeEntryOf(operation, source).offline;
-  const up = entry.admin_state === 'up';
-  if (template === 'drbd' && up && !isSourceOffline && op.ignore_consistency !== true) {
+  const isUp = entry.admin_state === 'up';
+  if (template === 'drbd' && isUp && !isSourceOffline && op.ignore_consistency !== true) {
     const copy = await callOrFail(
       operation,
       target,
@@ -128,7 +133,7 @@ async function executeFailover(operation: Operation, entry: InstanceEntry, targe
   }
   const moved = withPrimary(entry, target);
   await operation.save(withInstance(config(), moved, now()));
-  if (up) await startOnPrimary(operation, moved);
+  if (isUp) await startOnPrimary(operation, moved);
 }
 
 async function executeMigration(operation: Operation, entry: InstanceEntry, target: string): Promise<void> {
@@ -151,8 +156,8 @@ async function executeMigration(operation: Operation, entry: InstanceEntry, targ
   await task.sleep(MIGRATE_MS);
   const [from, to] = [ganeti.findHost(source), ganeti.findHost(target)];
   // The two nodes migrate the instance themselves, so they must reach each other.
-  const met = from !== undefined && to !== undefined && ganeti.world.connected(from.host, to.host);
-  if (!met || !from.instances.has(name)) {
+  const isConnected = from !== undefined && to !== undefined && ganeti.world.connected(from.host, to.host);
+  if (!isConnected || !from.instances.has(name)) {
     throw new OpcodeError('OpExecError', `Could not migrate instance ${name}: hypervisor returned failure`);
   }
   from.instances.delete(name);
@@ -163,11 +168,11 @@ async function executeMigration(operation: Operation, entry: InstanceEntry, targ
 
 /** With DRBD, the old primary node becomes the secondary node. */
 function withPrimary(entry: InstanceEntry, target: string): InstanceEntry {
-  const mirrored = entry.disk_template === 'drbd';
+  const isMirrored = entry.disk_template === 'drbd';
   return {
     ...entry,
     primary_node: target,
-    secondary_node: mirrored ? entry.primary_node : entry.secondary_node,
+    secondary_node: isMirrored ? entry.primary_node : entry.secondary_node,
   };
 }
 
@@ -194,8 +199,8 @@ async function moveInstance(operation: Operation): Promise<null> {
   checkOnline(operation, target);
   checkNotDrained(operation, target);
   checkVmCapable(operation, target);
-  const up = entry.admin_state === 'up';
-  if (up) await checkMemory(operation, target, entry, 'failing over instance');
+  const isUp = entry.admin_state === 'up';
+  if (isUp) await checkMemory(operation, target, entry, 'failing over instance');
   await callOrFail(operation, source, `Could not shutdown instance ${name} on node ${source}`, (ganetiHost) =>
     stopOnHost(ganeti, ganetiHost, name),
   );
@@ -214,7 +219,7 @@ async function moveInstance(operation: Operation): Promise<null> {
   await operation.save(withInstance(config(), { ...entry, primary_node: target }, now()));
   setMirror(ganeti, name, [target]);
   await callInstanceNode(operation, source, (ganetiHost) => removeCopy(ganeti, ganetiHost, name));
-  if (up) await startOnPrimary(operation, { ...entry, primary_node: target });
+  if (isUp) await startOnPrimary(operation, { ...entry, primary_node: target });
   return null;
 }
 
@@ -237,31 +242,31 @@ async function replaceDisks(operation: Operation): Promise<null> {
   const fresh = await newSecondary(operation, entry, old);
   checkNewSecondary(operation, entry, fresh);
   checkOnline(operation, primary);
-  const early = op.early_release === true || nodeEntryOf(operation, old).offline;
-  const mine = await callOrFail(
+  const isEarlyRelease = op.early_release === true || nodeEntryOf(operation, old).offline;
+  const primaryCopy = await callOrFail(
     operation,
     primary,
     `Error checking disk/0 on node ${primary}`,
     (ganetiHost) => ganetiHost.copies.get(name),
   );
   // A copy that is `behind` is accepted. The instance runs on it, so there is no better copy.
-  if (mine === undefined || mine.state === 'incomplete' || mine.state === 'blank') {
+  if (primaryCopy === undefined || primaryCopy.state === 'incomplete' || primaryCopy.state === 'blank') {
     throw new OpcodeError(
       'OpExecError',
       `Node ${primary} has degraded storage, unsafe to replace disks for instance ${name}`,
     );
   }
   await callOrFail(operation, fresh, "Can't create block device", (ganetiHost) =>
-    ganetiHost.copies.set(name, { ...mine, state: 'incomplete' }),
+    ganetiHost.copies.set(name, { ...primaryCopy, state: 'incomplete' }),
   );
   await operation.save(withInstance(config(), { ...entry, secondary_node: fresh }, now()));
   setMirror(ganeti, name, [primary, fresh]);
   const releaseOld = async (): Promise<void> => {
     await callInstanceNode(operation, old, (ganetiHost) => removeCopy(ganeti, ganetiHost, name));
   };
-  if (early) await releaseOld();
+  if (isEarlyRelease) await releaseOld();
   await synchronise(operation, name, primary, fresh);
-  if (!early) await releaseOld();
+  if (!isEarlyRelease) await releaseOld();
   return null;
 }
 
@@ -333,8 +338,8 @@ async function recreateDisks(operation: Operation): Promise<null> {
   if (entry.disk_template === 'diskless') {
     throw prerequisiteError(`Instance '${name}' has no disks`, 'wrong_input');
   }
-  const moves = allocator !== undefined || given.length > 0;
-  if (!(moves && nodeEntryOf(operation, primary).offline)) {
+  const isMoving = allocator !== undefined || given.length > 0;
+  if (!(isMoving && nodeEntryOf(operation, primary).offline)) {
     await checkDown(operation, entry, ['down', 'offline'], 'cannot recreate disks');
   }
   const nodes =
@@ -369,9 +374,16 @@ async function activateDisks(operation: Operation): Promise<null> {
   checkOnline(operation, primary);
   await callOrFail(operation, primary, "Can't assemble the disks", () => {});
   if (template !== 'drbd' || secondary === undefined) return null;
-  const there = await callInstanceNode(operation, secondary, (ganetiHost) => ganetiHost.copies.get(name));
-  const mine = ganeti.findHost(primary)?.copies.get(name);
-  if (there.kind === 'failed' || there.value?.state === 'good' || mine?.state !== 'good') return null;
+  const secondaryCopy = await callInstanceNode(operation, secondary, (ganetiHost) =>
+    ganetiHost.copies.get(name),
+  );
+  const primaryCopy = ganeti.findHost(primary)?.copies.get(name);
+  if (
+    secondaryCopy.kind === 'failed' ||
+    secondaryCopy.value?.state === 'good' ||
+    primaryCopy?.state !== 'good'
+  )
+    return null;
   setMirror(ganeti, name, [primary, secondary]);
   beginSync(operation, name, primary, secondary);
   return null;
@@ -400,8 +412,8 @@ async function reinstall(operation: Operation): Promise<null> {
       ganetiHost.copies.set(name, fresh);
       const peer = secondary === undefined ? undefined : ganeti.findHost(secondary);
       if (peer?.copies.has(name) === true) {
-        const reached = ganeti.world.connected(ganetiHost.host, peer.host);
-        peer.copies.set(name, reached ? fresh : { ...fresh, state: 'behind' });
+        const isReached = ganeti.world.connected(ganetiHost.host, peer.host);
+        peer.copies.set(name, isReached ? fresh : { ...fresh, state: 'behind' });
       }
     }
     ganeti.world.log(ganetiHost.host, `${name}: reinstalled`);

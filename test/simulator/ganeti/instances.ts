@@ -1,3 +1,5 @@
+// Where instances really run and have their data, and the checks and the allocator that their opcodes use.
+
 import {
   type Configuration,
   findNode,
@@ -80,8 +82,8 @@ export function startOnHost(ganeti: Ganeti, ganetiHost: GanetiHost, entry: Insta
   if (ganetiHost.instances.has(entry.name)) return;
   ganetiHost.instances.add(entry.name);
   const state = copyOf(ganeti, ganetiHost, entry)?.state ?? 'good';
-  const on = state === 'good' ? '' : ` on disks that are ${state}`;
-  ganeti.world.log(ganetiHost.host, `${entry.name} runs here${on}`);
+  const diskNote = state === 'good' ? '' : ` on disks that are ${state}`;
+  ganeti.world.log(ganetiHost.host, `${entry.name} runs here${diskNote}`);
   markOutdatedCopies(ganeti);
 }
 
@@ -114,13 +116,13 @@ export function markOutdatedCopies(ganeti: Ganeti): void {
     for (const name of ganetiHost.instances) {
       const mirror = mirrors.get(name) ?? [];
       const own = ganetiHost.copies.get(name);
-      for (const other of hosts) {
-        const copy = other === ganetiHost ? undefined : other.copies.get(name);
+      for (const peer of hosts) {
+        const copy = peer === ganetiHost ? undefined : peer.copies.get(name);
         // A copy from before a reinstallation is no longer written, so it cannot fall behind.
         if (copy?.state !== 'good' || copy.installation !== own?.installation) continue;
-        if (mirror.includes(other.host.ganetiName) && world.connected(ganetiHost.host, other.host)) continue;
-        other.copies.set(name, { ...copy, state: 'behind' });
-        world.log(other.host, `${name}: the copy here falls behind`);
+        if (mirror.includes(peer.host.ganetiName) && world.connected(ganetiHost.host, peer.host)) continue;
+        peer.copies.set(name, { ...copy, state: 'behind' });
+        world.log(peer.host, `${name}: the copy here falls behind`);
       }
     }
   }
@@ -155,12 +157,12 @@ export function freeMemory({ nodeMemory }: Ganeti, config: Configuration, ganeti
  * iallocator (lib/masterd/iallocator.py:688).
  */
 function reservedMemory(config: Configuration, ganetiHost: GanetiHost): number {
-  const mine = Object.values(config.instances).filter(
+  const hosted = Object.values(config.instances).filter(
     (entry) =>
       ganetiHost.instances.has(entry.name) ||
       (entry.admin_state === 'up' && entry.primary_node === ganetiHost.host.ganetiName),
   );
-  return mine.reduce((sum, { memory }) => sum + memory, 0);
+  return hosted.reduce((sum, { memory }) => sum + memory, 0);
 }
 
 /** Returns the free disk space in MiB. */
@@ -237,20 +239,23 @@ export async function checkDown(
 
 export async function checkMemory(
   operation: Operation,
-  on: string,
+  nodeName: string,
   { name, memory }: InstanceEntry,
-  doing: string,
+  purpose: string,
 ): Promise<void> {
-  const nodeAnswer = await callInstanceNode(operation, on, (ganetiHost) =>
+  const nodeAnswer = await callInstanceNode(operation, nodeName, (ganetiHost) =>
     freeMemory(operation.ganeti, operation.config(), ganetiHost),
   );
   if (nodeAnswer.kind === 'failed') {
-    throw prerequisiteError(`Can't get data from node ${on}: ${nodeAnswer.message}`, 'environment_error');
+    throw prerequisiteError(
+      `Can't get data from node ${nodeName}: ${nodeAnswer.message}`,
+      'environment_error',
+    );
   }
   if (nodeAnswer.value >= memory) return;
   throw new OpcodeError(
     'OpPrereqError',
-    `Not enough memory on node ${on} for ${doing} ${name}: needed ${memory} MiB, available ${nodeAnswer.value} MiB`,
+    `Not enough memory on node ${nodeName} for ${purpose} ${name}: needed ${memory} MiB, available ${nodeAnswer.value} MiB`,
     'insufficient_resources',
   );
 }
@@ -287,11 +292,12 @@ export function allocatorOf(
   nodeSlot: 'target_node' | 'remote_node',
 ): string | undefined {
   const { op, config } = operation;
-  const named = typeof op.iallocator === 'string' && op.iallocator !== '';
-  const node = typeof op[nodeSlot] === 'string';
-  if (named && node) throw prerequisiteError('Do not specify both, iallocator and node', 'wrong_input');
-  if (node) return undefined;
-  const name = named ? String(op.iallocator) : config().cluster.default_iallocator;
+  const hasAllocator = typeof op.iallocator === 'string' && op.iallocator !== '';
+  const hasNode = typeof op[nodeSlot] === 'string';
+  if (hasAllocator && hasNode)
+    throw prerequisiteError('Do not specify both, iallocator and node', 'wrong_input');
+  if (hasNode) return undefined;
+  const name = hasAllocator ? String(op.iallocator) : config().cluster.default_iallocator;
   if (name !== '') return name;
   throw prerequisiteError(
     'No iallocator or node given and no cluster-wide default iallocator found; please specify either an iallocator or a node, or set a cluster-wide default iallocator',
@@ -327,10 +333,10 @@ export async function allocate(
   const others = usable.filter(({ node }) => !without.includes(node.name));
   const fitting = others
     .filter(({ memory, disk }) => memory >= needed.memory && disk >= needed.disk)
-    .toSorted((one, other) => other.memory - one.memory || other.disk - one.disk);
+    .toSorted((left, right) => right.memory - left.memory || right.disk - left.disk);
   if (fitting.length >= count) return fitting.slice(0, count).map(({ node }) => node.name);
-  const why = (memory: number): string => (memory < needed.memory ? 'FailMem' : 'FailDisk');
-  const failures = others.map(({ node, memory }) => `Node ${node.name} failed: ${why(memory)};`);
+  const failureOf = (memory: number): string => (memory < needed.memory ? 'FailMem' : 'FailDisk');
+  const failures = others.map(({ node, memory }) => `Node ${node.name} failed: ${failureOf(memory)};`);
   throw new OpcodeError(
     'OpPrereqError',
     `Can't compute nodes using iallocator '${allocator}': Request failed: Can't find any good node: ${failures.join(' ')}`,
@@ -343,19 +349,19 @@ export async function startInstance(operation: Operation): Promise<null> {
   const entry = instanceOf(operation);
   if (entry.admin_state === 'offline') throw markedOfflineError(entry.name);
   const isPrimaryOffline = nodeEntryOf(operation, entry.primary_node).offline;
-  const up = { ...entry, admin_state: 'up' as const };
+  const started = { ...entry, admin_state: 'up' as const };
   if (!isPrimaryOffline || op.ignore_offline_nodes !== true) {
     checkOnline(operation, entry.primary_node);
-    const running = await callOrFail(
+    const isRunning = await callOrFail(
       operation,
       entry.primary_node,
       `Error checking node ${entry.primary_node}`,
       (ganetiHost) => ganetiHost.instances.has(entry.name),
     );
-    if (!running) await checkMemory(operation, entry.primary_node, entry, 'starting instance');
+    if (!isRunning) await checkMemory(operation, entry.primary_node, entry, 'starting instance');
   }
-  if (entry.admin_state !== 'up') await operation.save(withInstance(config(), up, now()));
-  if (!isPrimaryOffline) await startOnPrimary(operation, up);
+  if (entry.admin_state !== 'up') await operation.save(withInstance(config(), started, now()));
+  if (!isPrimaryOffline) await startOnPrimary(operation, started);
   return null;
 }
 

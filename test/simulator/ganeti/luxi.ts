@@ -1,3 +1,5 @@
+// The Unix sockets of Ganeti's daemons, and luxid's answer to each request.
+
 import type { NetResult, Stream } from '../../../src/env/env.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
@@ -32,8 +34,8 @@ function assertLocksKnown(ganetiHost: GanetiHost): void {
 
 /** Returns how long luxid waits for wconfd before it can answer this request, in milliseconds. */
 function locksDelayMs(ganetiHost: GanetiHost, frame: string): number {
-  const asks = frame.includes('"Query"') && frame.includes('"lock"');
-  return asks && ganetiHost.daemons.has('ganeti-wconfd') && !isWorking(ganetiHost, 'ganeti-wconfd')
+  const isLockQuery = frame.includes('"Query"') && frame.includes('"lock"');
+  return isLockQuery && ganetiHost.daemons.has('ganeti-wconfd') && !isWorking(ganetiHost, 'ganeti-wconfd')
     ? WCONFD_TIMEOUT_MS
     : 0;
 }
@@ -130,14 +132,14 @@ function changeQueue(
 }
 
 function queryPlain(
-  what: 'node' | 'instance',
+  kind: 'node' | 'instance',
   names: readonly string[],
   fields: readonly string[],
   config: Configuration,
   ganetiHost: GanetiHost,
 ): readonly unknown[] {
   const filter = names.length === 0 ? null : ['|', ...names.map((name) => ['==', 'name', name])];
-  return plainRows(queryRows(what, fields, filter, config, ganetiHost.jobs.values()));
+  return plainRows(queryRows(kind, fields, filter, config, ganetiHost.jobs.values()));
 }
 
 function clusterInfo(config: Configuration): unknown {
@@ -162,10 +164,10 @@ function clusterInfo(config: Configuration): unknown {
 
 function tagsOf(config: Configuration, kind: unknown, name: unknown): readonly string[] {
   if (kind === 'cluster') return config.cluster.tags;
-  const among = { node: config.nodes, instance: config.instances, nodegroup: config.nodegroups };
+  const byKind = { node: config.nodes, instance: config.instances, nodegroup: config.nodegroups };
   const all: Readonly<Record<string, { readonly name: string; readonly tags: readonly string[] }>> =
-    kind === 'node' || kind === 'instance' || kind === 'nodegroup' ? among[kind] : {};
-  return Object.values(all).find((one) => one.name === name)?.tags ?? [];
+    kind === 'node' || kind === 'instance' || kind === 'nodegroup' ? byKind[kind] : {};
+  return Object.values(all).find((item) => item.name === name)?.tags ?? [];
 }
 
 /** Accepts several jobs in one call. A dependency on `-1` means the previous job of this call (Types.hs:750). */
@@ -304,11 +306,11 @@ class DaemonStream implements Stream {
       return;
     }
     if (process.state !== 'working') {
-      const again = (): void => {
-        process.listeners.delete(again);
+      const retry = (): void => {
+        process.listeners.delete(retry);
         this.#handle(frame);
       };
-      process.listeners.add(again);
+      process.listeners.add(retry);
       return;
     }
     clock.after(answerDelayMs(ganeti, ganetiHost, process.daemon, frame), () => {
@@ -379,14 +381,14 @@ function answerDelayMs(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon, f
  */
 function replicationDelayMs(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon, frame: string): number {
   if (!isSubmission(daemon, frame)) return 0;
-  const waits = Object.values(readConfig(ganetiHost)?.nodes ?? {}).some(
+  const mustWait = Object.values(readConfig(ganetiHost)?.nodes ?? {}).some(
     ({ name, master_candidate: candidate, offline }) =>
       candidate &&
       !offline &&
       name !== ganetiHost.host.ganetiName &&
       isUnreachable(ganeti, ganetiHost, ganeti.findHost(name)),
   );
-  return waits ? CONNECT_MS : 0;
+  return mustWait ? CONNECT_MS : 0;
 }
 
 function isSubmission(daemon: Daemon, frame: string): boolean {

@@ -1,3 +1,6 @@
+// What goes between Ganeti's nodes: calls of noded, copies of the configuration, and the master IP.
+
+import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
 import {
   type Configuration,
   certificateOf,
@@ -35,9 +38,9 @@ export type NodedAnswer<T> =
 const BLOCK_RENEWAL_MS = 5_000;
 
 export function isBlocked({ world }: Ganeti, from: GanetiHost, { host }: GanetiHost): boolean {
-  const now = world.clock.now();
-  const isRefused = now < (from.blocked.get(host.address) ?? 0) && !world.connected(from.host, host);
-  if (isRefused) from.blocked.set(host.address, now + BLOCK_RENEWAL_MS);
+  const nowMs = world.clock.now();
+  const isRefused = nowMs < (from.blocked.get(host.address) ?? 0) && !world.connected(from.host, host);
+  if (isRefused) from.blocked.set(host.address, nowMs + BLOCK_RENEWAL_MS);
   else from.blocked.delete(host.address);
   return isRefused;
 }
@@ -103,21 +106,21 @@ export async function waitForAnswer(
   answer?: { readonly afterMs: number; readonly given: () => boolean },
 ): Promise<CallEnd> {
   const { calls } = task.ganetiHost;
-  const how = await new Promise<CallEnd>((resolve) => {
-    const call: OpenCall = { address: host.address, end: () => over('aborted') };
-    const limit = world.clock.after(ms, () => over('timed out'));
-    const over = (result: CallEnd): void => {
+  const callEnd = await new Promise<CallEnd>((resolve) => {
+    const call: OpenCall = { address: host.address, end: () => finish('aborted') };
+    const limit = world.clock.after(ms, () => finish('timed out'));
+    const finish = (result: CallEnd): void => {
       limit.cancel();
       calls.delete(call);
       resolve(result);
     };
     calls.add(call);
     if (answer !== undefined) {
-      world.clock.after(answer.afterMs, () => answer.given() && over('answered'));
+      world.clock.after(answer.afterMs, () => answer.given() && finish('answered'));
     }
   });
   await task.sleep(0);
-  return how;
+  return callEnd;
 }
 
 type CallEnd = 'answered' | 'timed out' | 'aborted';
@@ -128,9 +131,9 @@ async function waitForTimeout(
   to: GanetiHost,
   ms: number,
 ): Promise<NodedAnswer<never>> {
-  const how = await waitForAnswer(ganeti, task, to, ms);
-  const why = how === 'aborted' ? 'Software caused connection abort' : 'Operation timed out';
-  return { kind: 'failed', message: `Error while executing the RPC: ${why}` };
+  const callEnd = await waitForAnswer(ganeti, task, to, ms);
+  const reason = callEnd === 'aborted' ? 'Software caused connection abort' : 'Operation timed out';
+  return { kind: 'failed', message: `Error while executing the RPC: ${reason}` };
 }
 
 async function waitForConnectTimeout(task: Task, ms: number): Promise<NodedAnswer<never>> {
@@ -265,8 +268,8 @@ async function sendSsconf(ganeti: Ganeti, task: Task, config: Configuration): Pr
       ),
     ),
   );
-  const reachedAll = answers.every((answer) => answer.kind === 'ok' && answer.value);
-  task.ganetiHost.distributedSsconf = reachedAll ? text : undefined;
+  const hasReachedAll = answers.every((answer) => answer.kind === 'ok' && answer.value);
+  task.ganetiHost.distributedSsconf = hasReachedAll ? text : undefined;
 }
 
 function logChanges(
@@ -294,10 +297,10 @@ function describeChange(
   old: NodeEntry,
   now: NodeEntry,
   flag: 'offline' | 'drained' | 'master_candidate',
-  on: string,
-  off: string,
+  onText: string,
+  offText: string,
 ): string | undefined {
-  return old[flag] === now[flag] ? undefined : now[flag] ? on : off;
+  return old[flag] === now[flag] ? undefined : now[flag] ? onText : offText;
 }
 
 /** noded's script first checks whether another host has the address. On real clusters this takes 2 to 3 s. */
@@ -319,25 +322,25 @@ export function findAddressOwner(
   { host }: GanetiHost,
   ip: string,
 ): GanetiHost['host'] | undefined {
-  return world.hosts.find((other) => world.connected(host, other) && other.addresses.has(ip));
+  return world.hosts.find((peer) => world.connected(host, peer) && peer.addresses.has(ip));
 }
 
-/** Activates the master IP through noded on this host. Returns undefined on success, otherwise the error. */
-export async function bringUpMasterIp(ganeti: Ganeti, task: Task): Promise<string | undefined> {
+/** Activates the master IP through noded on this host. */
+export async function bringUpMasterIp(ganeti: Ganeti, task: Task): Promise<Attempt> {
   const { ganetiHost } = task;
-  if (!isWorking(ganetiHost, 'ganeti-noded')) return 'noded does not answer';
+  if (!isWorking(ganetiHost, 'ganeti-noded')) return failure('noded does not answer');
   const ip = masterIpOf(ganetiHost);
-  if (ip === undefined || ganetiHost.host.addresses.has(ip)) return undefined;
+  if (ip === undefined || ganetiHost.host.addresses.has(ip)) return DONE;
   await task.sleep(ADDRESS_CHECK_MS);
-  if (ganetiHost.host.addresses.has(ip)) return undefined;
+  if (ganetiHost.host.addresses.has(ip)) return DONE;
   const owner = findAddressOwner(ganeti, ganetiHost, ip);
   if (owner !== undefined) {
     ganeti.world.log(ganetiHost.host, `master IP not up: ${owner.name} has it`);
-    return `${ip} is in use by another host`;
+    return failure(`${ip} is in use by another host`);
   }
   ganetiHost.host.addresses.add(ip);
   ganeti.world.log(ganetiHost.host, 'master IP up');
-  return undefined;
+  return DONE;
 }
 
 export async function takeDownMasterIp(ganeti: Ganeti, task: Task): Promise<void> {

@@ -1,3 +1,5 @@
+// Executes opcodes. Those that change instances are in instance-jobs.ts.
+
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import {
@@ -78,9 +80,9 @@ function checkRequest({ op, config }: Operation, node: NodeEntry): void {
       'wrong_state',
     );
   }
-  const leavesPool =
+  const isLeavingPool =
     node.master_candidate && (op.offline === true || op.drained === true || op.master_candidate === false);
-  if (!leavesPool || op.auto_promote === true) return;
+  if (!isLeavingPool || op.auto_promote === true) return;
   const { now, desired } = candidateStats(config(), node);
   if (now < desired) {
     throw new OpcodeError(
@@ -122,22 +124,22 @@ async function resolveFlags({ ganeti, task, op, config }: Operation, node: NodeE
     }
   }
   // Ganeti promotes the node even if it is not master capable (Ganeti issue 1682).
-  const returns = (node.offline && flags.offline === false) || (node.drained && flags.drained === false);
+  const isReturning = (node.offline && flags.offline === false) || (node.drained && flags.drained === false);
   const { now, desired } = candidateStats({
     ...config(),
     nodes: { ...config().nodes, [node.uuid]: { ...node, ...flags } },
   });
-  return returns && now < desired ? { ...flags, master_candidate: true } : flags;
+  return isReturning && now < desired ? { ...flags, master_candidate: true } : flags;
 }
 
 /** Promotes nodes to master candidates until there are enough, in the order of the configuration. */
-function promoteCandidates(config: Configuration, now: number): Configuration {
+function promoteCandidates(config: Configuration, nowSeconds: number): Configuration {
   let next = config;
   for (const node of Object.values(config.nodes)) {
     const stats = candidateStats(next);
     if (stats.now >= stats.desired) break;
     if (node.master_candidate || node.offline || node.drained || !node.master_capable) continue;
-    next = withNode(next, node, { master_candidate: true }, now);
+    next = withNode(next, node, { master_candidate: true }, nowSeconds);
   }
   return next;
 }
@@ -157,16 +159,16 @@ async function changeTags(operation: Operation): Promise<null> {
   const given: readonly unknown[] = Array.isArray(op.tags) ? op.tags : [];
   const tags = given.map(String);
   const tagged = findTagged(operation);
-  const removes = op.OP_ID === 'OP_TAGS_DEL';
+  const isRemoval = op.OP_ID === 'OP_TAGS_DEL';
   const missing = tags.filter((tag) => !tagged.tags.includes(tag));
-  if (removes && missing.length > 0) {
+  if (isRemoval && missing.length > 0) {
     throw new OpcodeError('OpPrereqError', `Tag(s) ${missing.join(', ')} not found`, 'unknown_entity');
   }
   const wrong = tags.find((tag) => !TAG.test(tag));
   if (wrong !== undefined)
     throw new OpcodeError('OpPrereqError', `Tag '${wrong}' is not valid`, 'wrong_input');
   const left = tagged.tags.filter((tag) => !tags.includes(tag));
-  await save(tagged.with(removes ? left : [...tagged.tags, ...new Set(missing)]));
+  await save(tagged.with(isRemoval ? left : [...tagged.tags, ...new Set(missing)]));
   return null;
 }
 
@@ -254,9 +256,9 @@ async function executeOpcode(operation: Operation): Promise<unknown> {
       return null;
     }
     case 'OP_CLUSTER_ACTIVATE_MASTER_IP': {
-      const problem = await bringUpMasterIp(ganeti, task);
-      if (problem !== undefined)
-        throw new OpcodeError('OpExecError', `Could not activate the master IP: ${problem}`);
+      const activated = await bringUpMasterIp(ganeti, task);
+      if (activated.kind === 'failed')
+        throw new OpcodeError('OpExecError', `Could not activate the master IP: ${activated.message}`);
       return null;
     }
     case 'OP_CLUSTER_DEACTIVATE_MASTER_IP':
@@ -317,9 +319,9 @@ async function runOobCommand(operation: Operation): Promise<unknown> {
   const { ganeti, task, op, config } = operation;
   const names: readonly unknown[] = Array.isArray(op.node_names) ? op.node_names : [];
   const nodes = names.map((name) => nodeOf(config(), name));
-  const down = op.command === 'power-off' || op.command === 'power-cycle';
+  const isPoweringDown = op.command === 'power-off' || op.command === 'power-cycle';
   for (const node of nodes) {
-    if (down && node.uuid === masterOf(config())?.uuid) {
+    if (isPoweringDown && node.uuid === masterOf(config())?.uuid) {
       throw new OpcodeError(
         'OpPrereqError',
         `${String(op.command)} is not allowed on the master node`,
@@ -345,9 +347,9 @@ async function runOobCommand(operation: Operation): Promise<unknown> {
       continue;
     }
     await task.sleep(OOB_MS);
-    const done = ganeti.faults.oob?.(target.host) !== false;
-    if (done) await switchPower(operation, target, node);
-    results.push([[0, node.name], done ? [0, null] : [2, null]]);
+    const isDone = ganeti.faults.oob?.(target.host) !== false;
+    if (isDone) await switchPower(operation, target, node);
+    results.push([[0, node.name], isDone ? [0, null] : [2, null]]);
   }
   return results;
 }
@@ -369,9 +371,9 @@ async function switchPower(operation: Operation, target: GanetiHost, node: NodeE
     default:
       return;
   }
-  const powered = op.command === 'power-on';
-  if (node.powered !== powered) {
-    await operation.save(withNode(operation.config(), node, { powered }, operation.now()));
+  const isPowered = op.command === 'power-on';
+  if (node.powered !== isPowered) {
+    await operation.save(withNode(operation.config(), node, { powered: isPowered }, operation.now()));
   }
 }
 
@@ -390,7 +392,7 @@ async function runTestDelay({ ganeti, task, op, config }: Operation): Promise<nu
       return waitForAnswer(ganeti, task, target, LIMIT_MS.slow, { afterMs, given });
     }),
   );
-  const bad = ends.find((how) => how !== 'answered');
+  const bad = ends.find((callEnd) => callEnd !== 'answered');
   if (bad !== undefined) throw new OpcodeError('OpExecError', `Error during test delay: ${bad}`);
   return null;
 }

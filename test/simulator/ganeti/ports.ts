@@ -52,17 +52,17 @@ export function answerTcp(
   const process = to.daemons.get(daemon);
   if (process === undefined) return { kind: 'refuses' };
   if (!isResponding(process)) return { kind: 'hangs' };
-  const refuses = process.state === 'refusing';
+  const isRefusing = process.state === 'refusing';
   switch (daemon) {
     case 'ganeti-mond':
-      return { kind: 'accepts', tls: false, http: refuses ? HTTP_ERROR : { status: 200, body: '[1]' } };
+      return { kind: 'accepts', tls: false, http: isRefusing ? HTTP_ERROR : { status: 200, body: '[1]' } };
     case 'ganeti-rapi':
-      return { kind: 'accepts', tls: true, http: refuses ? HTTP_ERROR : { status: 401, body: '' } };
+      return { kind: 'accepts', tls: true, http: isRefusing ? HTTP_ERROR : { status: 401, body: '' } };
     default:
       return {
         kind: 'accepts',
         tls: true,
-        post: (path, body) => (refuses ? HTTP_ERROR : answerNoded(ganeti, to, from, path, body)),
+        post: (path, body) => (isRefusing ? HTTP_ERROR : answerNoded(ganeti, to, from, path, body)),
       };
   }
 }
@@ -167,8 +167,8 @@ export function answerConfdPacket(
     payload.slice(CONFD_MAGIC.length),
   );
   if (simulatedHmac(key.text, salt + msg) !== hmac) return undefined;
-  const now = (SCENARIO_START_MS + world.clock.now() + to.host.skewMs) / 1000;
-  if (Math.abs(now - Number(salt)) > MAX_CLOCK_SKEW_SECONDS) return undefined;
+  const nowSeconds = (SCENARIO_START_MS + world.clock.now() + to.host.skewMs) / 1000;
+  if (Math.abs(nowSeconds - Number(salt)) > MAX_CLOCK_SKEW_SECONDS) return undefined;
   const { type, query, rsalt }: { type: number; query: string | null; rsalt: string } = JSON.parse(msg);
   const config = readConfig(to);
   const answer = answerConfdQuery(config, type, query);
@@ -201,7 +201,7 @@ function answerConfdQuery(config: Configuration | undefined, type: number, query
 
 /** Returns ConfD's number for a role: 0 master, 1 candidate, 2 offline, 3 drained, 4 regular. */
 function roleNumber(config: Configuration, name: string | null): number | undefined {
-  const node = Object.values(config.nodes).find((one) => one.name === name);
+  const node = Object.values(config.nodes).find((entry) => entry.name === name);
   if (node === undefined) return undefined;
   if (masterOf(config)?.uuid === node.uuid) return 0;
   if (node.master_candidate) return 1;

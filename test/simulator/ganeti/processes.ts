@@ -20,7 +20,7 @@ const FIRST_STARTING_PID = 50_001;
 export function addStartingProcess(ganetiHost: GanetiHost, comm: string, cmdline: string): number {
   const { host } = ganetiHost;
   const pid = FIRST_STARTING_PID + ganetiHost.startingCount++;
-  let resolveKilled: (how: 'killed') => void = () => {};
+  let resolveKilled: (ending: 'killed') => void = () => {};
   const killed = new Promise<'killed'>((resolve) => {
     resolveKilled = resolve;
   });
@@ -93,7 +93,7 @@ export function endDaemon(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
   daemon: Daemon,
-  how: 'killed' | 'terminated',
+  ending: 'killed' | 'terminated',
 ): void {
   const running = ganetiHost.daemons.get(daemon);
   if (running === undefined) return;
@@ -102,7 +102,7 @@ export function endDaemon(
   ganetiHost.daemons.delete(daemon);
   host.pids.delete(running.pid);
   for (const file of ['comm', 'cmdline', 'stat']) host.disk.remove(`/proc/${running.pid}/${file}`);
-  if (how === 'terminated') host.disk.remove(`${RUN_DIR}/${daemon}.pid`);
+  if (ending === 'terminated') host.disk.remove(`${RUN_DIR}/${daemon}.pid`);
   else ganetiHost.staleSockets.add(daemon);
   if (daemon === 'ganeti-wconfd') {
     ganetiHost.memory = undefined;

@@ -31,9 +31,9 @@ export function ganetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
   const program =
     (run: Run): Program =>
     async (host: SimHost, command: Command): Promise<Outcome> => {
-      const begun = ganeti.world.clock.now();
+      const beganMs = ganeti.world.clock.now();
       // At its time limit the program is killed with all its child processes.
-      const inTime = (): boolean => ganeti.world.clock.now() < begun + command.timeoutMs;
+      const inTime = (): boolean => ganeti.world.clock.now() < beganMs + command.timeoutMs;
       try {
         const { code, text, out } = await run(
           ganeti,
@@ -41,7 +41,7 @@ export function ganetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
           command,
         );
         const stderr = text === '' ? '' : `${text}\n`;
-        const durationMs = ganeti.world.clock.now() - begun;
+        const durationMs = ganeti.world.clock.now() - beganMs;
         return { kind: 'exited', code, stdout: out ?? '', stderr, durationMs };
       } catch (error) {
         if (!(error instanceof TaskEndedError)) throw error;
@@ -64,10 +64,10 @@ async function gntCluster(ganeti: Ganeti, task: Task, { args }: Command): Promis
   const [verb] = args;
   switch (verb) {
     case 'master-failover': {
-      const noVoting = args.includes('--no-voting');
+      const isNoVoting = args.includes('--no-voting');
       // The command asks for confirmation. Without a terminal the answer is no, and nothing is printed.
-      if (noVoting && !args.includes('--yes-do-it')) return { code: 1, text: '' };
-      return await masterFailover(ganeti, task, noVoting);
+      if (isNoVoting && !args.includes('--yes-do-it')) return { code: 1, text: '' };
+      return await masterFailover(ganeti, task, isNoVoting);
     }
     case 'activate-master-ip':
       return await activateMasterIp(ganeti, task);
@@ -200,7 +200,7 @@ export async function hbal(
       const own = all.filter(({ primary_node: primary }) => primary === name);
       return { name, own, isOnline: !offline && !drained };
     })
-    .sort((one, other) => other.own.length - one.own.length);
+    .sort((left, right) => right.own.length - left.own.length);
   const to = loads.findLast(({ isOnline }) => isOnline);
   const from = loads.find(({ own, isOnline }) => own.length > 0 && !isOnline) ?? loads[0];
   const moved = from?.own.find(({ name }) => !excluded.includes(name));

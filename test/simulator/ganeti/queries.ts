@@ -110,19 +110,19 @@ interface QuerySources {
 
 /** Returns the rows of a Query answer. Each row is `[[status, value], …]`. */
 export function queryRows(
-  what: unknown,
+  tableName: unknown,
   fields: readonly string[],
   filter: unknown,
   config: Configuration,
   jobs: Iterable<SimJob>,
   { locks = [], live }: QuerySources = {},
 ): readonly unknown[] {
-  const all: readonly Fields[] = what === 'lock' ? locks : tableOf(what, config, jobs);
+  const all: readonly Fields[] = tableName === 'lock' ? locks : tableOf(tableName, config, jobs);
   const table = all.filter((row) => matches(row, filter));
   return table.map((row) =>
     fields.map((field) => {
-      const liveField = LIVE_FIELDS.find((one) => one === field);
-      if (liveField !== undefined && what === 'node' && live !== undefined) {
+      const liveField = LIVE_FIELDS.find((name) => name === field);
+      if (liveField !== undefined && tableName === 'node' && live !== undefined) {
         const liveValue = live(String(row.name), liveField);
         return typeof liveValue === 'number'
           ? [RS_NORMAL, liveValue]
@@ -141,8 +141,8 @@ export function plainRows(rows: readonly unknown[]): readonly unknown[] {
   );
 }
 
-function tableOf(what: unknown, config: Configuration, jobs: Iterable<SimJob>): readonly Fields[] {
-  switch (what) {
+function tableOf(tableName: unknown, config: Configuration, jobs: Iterable<SimJob>): readonly Fields[] {
+  switch (tableName) {
     case 'node':
       return Object.values(config.nodes).map((node) => nodeRow(config, node));
     case 'job':

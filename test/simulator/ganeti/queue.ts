@@ -1,3 +1,5 @@
+// Ganeti's job queue: locks, running and cancelled jobs, and the drain flag.
+
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { describeException } from '../../../src/ganeti/luxi.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
@@ -55,7 +57,7 @@ function nodesOf(op: Opcode, config: Configuration): readonly unknown[] | undefi
   const entry = config.instances[String(op.instance_name)];
   if (entry === undefined) return [];
   const own = [entry.primary_node, entry.secondary_node];
-  const allocated = typeof op.iallocator === 'string' && op.iallocator !== '';
+  const hasAllocator = typeof op.iallocator === 'string' && op.iallocator !== '';
   switch (op.OP_ID) {
     case 'OP_INSTANCE_FAILOVER':
     case 'OP_INSTANCE_MIGRATE':
@@ -65,9 +67,9 @@ function nodesOf(op: Opcode, config: Configuration): readonly unknown[] | undefi
     case 'OP_INSTANCE_MOVE':
       return [entry.primary_node, op.target_node];
     case 'OP_INSTANCE_REPLACE_DISKS':
-      return allocated ? undefined : [...own, op.remote_node];
+      return hasAllocator ? undefined : [...own, op.remote_node];
     case 'OP_INSTANCE_RECREATE_DISKS':
-      return allocated ? undefined : Array.isArray(op.nodes) && op.nodes.length > 0 ? op.nodes : own;
+      return hasAllocator ? undefined : Array.isArray(op.nodes) && op.nodes.length > 0 ? op.nodes : own;
     default:
       return [];
   }
@@ -95,21 +97,21 @@ export function isQueueDrained({ host: { disk } }: GanetiHost): boolean {
  * Drains or undrains the job queue. The flag is a file on the master and on the other master candidates. Returns
  * false if the file on this host could not be created or removed.
  */
-export function setQueueDrained(ganeti: Ganeti, ganetiHost: GanetiHost, drained: boolean): boolean {
-  const already = drained === isQueueDrained(ganetiHost);
-  if (already && !drained) return false;
+export function setQueueDrained(ganeti: Ganeti, ganetiHost: GanetiHost, isDrained: boolean): boolean {
+  const isUnchanged = isDrained === isQueueDrained(ganetiHost);
+  if (isUnchanged && !isDrained) return false;
   for (const { host } of [ganetiHost, ...otherCandidates(ganeti, ganetiHost)]) {
-    const done = drained ? host.disk.write(DRAIN_FILE, '') : host.disk.remove(DRAIN_FILE);
+    const done = isDrained ? host.disk.write(DRAIN_FILE, '') : host.disk.remove(DRAIN_FILE);
     if (done.kind === 'failed' && host === ganetiHost.host) return false;
   }
-  if (!already) ganeti.world.log(ganetiHost.host, drained ? 'queue drained' : 'queue undrained');
+  if (!isUnchanged) ganeti.world.log(ganetiHost.host, isDrained ? 'queue drained' : 'queue undrained');
   return true;
 }
 
 /** Changes the flag on this host only, as noded does. luxid reads only the flag of its own host. */
-export function setLocalDrainFlag(ganeti: Ganeti, { host }: GanetiHost, drained: boolean): void {
-  const done = drained ? host.disk.write(DRAIN_FILE, '') : host.disk.remove(DRAIN_FILE);
-  if (done.kind === 'done') ganeti.world.log(host, drained ? 'queue drained' : 'queue undrained');
+export function setLocalDrainFlag(ganeti: Ganeti, { host }: GanetiHost, isDrained: boolean): void {
+  const done = isDrained ? host.disk.write(DRAIN_FILE, '') : host.disk.remove(DRAIN_FILE);
+  if (done.kind === 'done') ganeti.world.log(host, isDrained ? 'queue drained' : 'queue undrained');
 }
 
 /** Adds a job to the queue and starts it. Returns the job id. */
@@ -135,21 +137,22 @@ export function addJob(ganeti: Ganeti, ganetiHost: GanetiHost, ops: readonly Opc
 /** Returns Ganeti's one-line summary of an opcode. */
 export function summaryOf({ OP_ID: opId, ...op }: Opcode): string {
   const { node_name: node, node_names: nodes, instance_name: instance, name } = op;
-  const of = [node, nodes, instance, name].find((one) => one !== undefined && one !== null);
-  const object = of === undefined ? '' : `(${Array.isArray(of) ? of.join(',') : String(of)})`;
+  const subject = [node, nodes, instance, name].find((value) => value !== undefined && value !== null);
+  const object =
+    subject === undefined ? '' : `(${Array.isArray(subject) ? subject.join(',') : String(subject)})`;
   return `${opId.replace('OP_', '')}${object}`;
 }
 
 /** Returns the summary and what the opcode changes. */
 function describeOpcode(op: Opcode): string {
   const { tags, command, on_nodes: onNodes } = op;
-  const on = Array.isArray(onNodes) ? `(${onNodes.join(',')})` : '';
+  const nodesText = Array.isArray(onNodes) ? `(${onNodes.join(',')})` : '';
   const flags = ['offline', 'drained', 'master_candidate']
     .filter((flag) => typeof op[flag] === 'boolean')
     .map((flag) => ` ${flag}=${String(op[flag])}`);
   const detail = typeof command === 'string' ? ` ${command}` : '';
-  const what = Array.isArray(tags) ? ` ${tags.join(' ')}` : '';
-  return `${summaryOf(op)}${on}${flags.join('')}${detail}${what}`;
+  const tagsText = Array.isArray(tags) ? ` ${tags.join(' ')}` : '';
+  return `${summaryOf(op)}${nodesText}${flags.join('')}${detail}${tagsText}`;
 }
 
 /** Cancels a job. Returns the answer of luxid's CancelJob. */
@@ -157,16 +160,16 @@ export function cancelJob(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
   id: number,
-  kill: boolean,
+  shouldKill: boolean,
 ): readonly [boolean, string] {
   const job = ganetiHost.jobs.get(id);
   if (job === undefined) return [false, `Job ${id} not found`];
   const process = ganetiHost.running.get(id);
-  if (kill && process === undefined && isUnfinished(job)) {
+  if (shouldKill && process === undefined && isUnfinished(job)) {
     finishJob(ganeti, ganetiHost, job, 'error', 'Job process died');
     return [true, `Job ${id} has been already dead`];
   }
-  if (job.status === 'queued' || job.status === 'waiting' || (kill && job.status === 'running')) {
+  if (job.status === 'queued' || job.status === 'waiting' || (shouldKill && job.status === 'running')) {
     if (process !== undefined) process.cancelled = true;
     releaseLocks(ganetiHost, id);
     finishJob(ganeti, ganetiHost, job, 'canceled', 'Job canceled by request');
@@ -200,12 +203,12 @@ export function resumeQueue(ganeti: Ganeti, ganetiHost: GanetiHost): void {
 export function handleDaemonEnd(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon): void {
   for (const [id, process] of [...ganetiHost.running]) {
     const job = ganetiHost.jobs.get(id);
-    const queued = job?.status === 'queued';
-    if (daemon !== (queued ? 'ganeti-luxid' : 'ganeti-wconfd')) continue;
+    const isQueued = job?.status === 'queued';
+    if (daemon !== (isQueued ? 'ganeti-luxid' : 'ganeti-wconfd')) continue;
     process.cancelled = true;
     ganetiHost.running.delete(id);
     releaseLocks(ganetiHost, id);
-    if (job !== undefined && !queued)
+    if (job !== undefined && !isQueued)
       finishJob(ganeti, ganetiHost, job, 'error', 'wconfd does not answer any more');
   }
 }
@@ -220,12 +223,12 @@ function startJob(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
   ganetiHost.running.set(id, process);
   ganetiHost.host.disk.write(livelockOf(id), '');
   const task = createTask(ganeti, ganetiHost, () => !process.cancelled);
-  const over = runJob(ganeti, task, id).finally(() => {
+  const jobEnded = runJob(ganeti, task, id).finally(() => {
     if (ganetiHost.running.get(id) === process) ganetiHost.running.delete(id);
     ganetiHost.host.disk.remove(livelockOf(id));
     releaseLocks(ganetiHost, id);
   });
-  runInBackground(over);
+  runInBackground(jobEnded);
 }
 
 async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
@@ -270,16 +273,16 @@ async function waitForDependencies(ganeti: Ganeti, task: Task, id: number): Prom
   const { ganetiHost } = task;
   for (const op of ganetiHost.jobs.get(id)?.ops ?? []) {
     for (const dependency of Array.isArray(op.depends) ? op.depends : []) {
-      const [on, wanted]: readonly unknown[] = Array.isArray(dependency) ? dependency : [];
-      const other = (): SimJob | undefined => ganetiHost.jobs.get(Number(on));
-      for (let job = other(); job !== undefined && isUnfinished(job); job = other())
+      const [requiredId, wanted]: readonly unknown[] = Array.isArray(dependency) ? dependency : [];
+      const requiredJob = (): SimJob | undefined => ganetiHost.jobs.get(Number(requiredId));
+      for (let job = requiredJob(); job !== undefined && isUnfinished(job); job = requiredJob())
         await task.sleep(LOCK_POLL_MS);
-      const ended = other()?.status;
+      const ended = requiredJob()?.status;
       const accepted: readonly unknown[] = Array.isArray(wanted) ? wanted : [];
       if (ended !== undefined && !accepted.includes(ended)) {
         const job = ganetiHost.jobs.get(id);
-        const wants = accepted.map((one) => `'${String(one)}'`).join(', ');
-        const detail = `Dependency job ${String(on)} finished with status '${ended}', not one of ${wants} as required`;
+        const acceptedText = accepted.map((name) => `'${String(name)}'`).join(', ');
+        const detail = `Dependency job ${String(requiredId)} finished with status '${ended}', not one of ${acceptedText} as required`;
         if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'error', detail);
         return false;
       }
@@ -346,10 +349,10 @@ function finishJob(
   status: JobStatus,
   text?: string,
 ): void {
-  const open = (one: JobStatus): boolean => UNFINISHED.includes(one);
-  const opstatus = job.opstatus.map((one) => (open(one) ? status : one));
-  const opresult = job.opresult.map((one, index) =>
-    text !== undefined && open(job.opstatus[index] ?? 'success') ? ['OpExecError', [text]] : one,
+  const isOpen = (opStatus: JobStatus): boolean => UNFINISHED.includes(opStatus);
+  const opstatus = job.opstatus.map((opStatus) => (isOpen(opStatus) ? status : opStatus));
+  const opresult = job.opresult.map((opResult, index) =>
+    text !== undefined && isOpen(job.opstatus[index] ?? 'success') ? ['OpExecError', [text]] : opResult,
   );
   storeJob(ganeti, ganetiHost, { ...job, status, opstatus, opresult, endedMs: wallMs(ganeti, ganetiHost) });
   ganeti.world.log(ganetiHost.host, `job ${job.id} ${status}${text === undefined ? '' : `: ${text}`}`);
@@ -363,19 +366,19 @@ function wallMs({ world }: Ganeti, { host }: GanetiHost): number {
 function storeJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
   const ops = job.opstatus.map((status) => ({ status }));
   const text = JSON.stringify({ id: job.id, ops, livelock: livelockOf(job.id) });
-  for (const other of [ganetiHost, ...otherCandidates(ganeti, ganetiHost)]) {
-    other.jobs.set(job.id, job);
-    other.host.disk.write(`${DATA_DIR}/queue/job-${job.id}`, text);
-    other.lastJob = Math.max(other.lastJob, job.id);
+  for (const peer of [ganetiHost, ...otherCandidates(ganeti, ganetiHost)]) {
+    peer.jobs.set(job.id, job);
+    peer.host.disk.write(`${DATA_DIR}/queue/job-${job.id}`, text);
+    peer.lastJob = Math.max(peer.lastJob, job.id);
   }
 }
 
 function otherCandidates(ganeti: Ganeti, ganetiHost: GanetiHost): readonly GanetiHost[] {
   const config = ganetiHost.memory ?? readConfig(ganetiHost);
   return Object.values(config?.nodes ?? {}).flatMap((node) => {
-    const other = node.master_candidate && !node.offline ? ganeti.findHost(node.name) : undefined;
-    if (other === undefined || other === ganetiHost || !ganeti.world.connected(ganetiHost.host, other.host))
+    const peer = node.master_candidate && !node.offline ? ganeti.findHost(node.name) : undefined;
+    if (peer === undefined || peer === ganetiHost || !ganeti.world.connected(ganetiHost.host, peer.host))
       return [];
-    return other.daemons.get('ganeti-noded')?.state === 'working' ? [other] : [];
+    return peer.daemons.get('ganeti-noded')?.state === 'working' ? [peer] : [];
   });
 }

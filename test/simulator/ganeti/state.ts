@@ -1,3 +1,5 @@
+// The state that all parts of the simulated Ganeti share, its faults, and work that ends with its host.
+
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { SimHost, World } from '../world/world.ts';
@@ -199,9 +201,9 @@ export function isWorking(ganetiHost: GanetiHost, daemon: Daemon): boolean {
  * Returns the object, or throws an Error if it does not exist. A scenario with a wrong name must stop, because its
  * result would be useless.
  */
-export function mustExist<T>(thing: T | undefined, name: string): T {
-  if (thing === undefined) throw new Error(`there is no ${name} in the simulated world`);
-  return thing;
+export function mustExist<T>(value: T | undefined, name: string): T {
+  if (value === undefined) throw new Error(`there is no ${name} in the simulated world`);
+  return value;
 }
 
 /** The error of a failed opcode. `encoded` is the form in which Ganeti stores it with the job. */

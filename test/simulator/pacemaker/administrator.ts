@@ -1,3 +1,5 @@
+// The commands and views with which scenarios and tests act as Pacemaker's administrator.
+
 import { resetFailures } from './controller.ts';
 import { crmMonText, writeCib } from './crm-tools.ts';
 import { updateMonitors } from './executor.ts';
@@ -21,10 +23,10 @@ export interface SimPacemaker extends ConfigurationCommands, NodeCommands, Statu
 }
 
 interface ConfigurationCommands {
-  setStandby(node: string, on: boolean): void;
-  setNodeMaintenance(node: string, on: boolean): void;
-  setMaintenanceMode(on: boolean): void;
-  setStonithEnabled(on: boolean): void;
+  setStandby(node: string, isOn: boolean): void;
+  setNodeMaintenance(node: string, isOn: boolean): void;
+  setMaintenanceMode(isOn: boolean): void;
+  setStonithEnabled(isOn: boolean): void;
   setNoQuorumPolicy(policy: Configuration['noQuorumPolicy']): void;
   /** Adds the resources, if `configured` was false. */
   configure(): void;
@@ -49,10 +51,10 @@ interface NodeCommands {
   killWithCorosync(node: string): void;
   /** Shuts down Pacemaker, then corosync, then the host. */
   shutdownHost(node: string): void;
-  /** Runs `stonith_admin --fence` or `--reboot` on the member `by`. */
-  fence(node: string, by: string, action?: 'off' | 'reboot' | 'on'): void;
-  /** Runs `stonith_admin --confirm TYPED` on the member `by`. */
-  confirm(node: string, by: string, typed?: string): void;
+  /** Runs `stonith_admin --fence` or `--reboot` on the member `requester`. */
+  fence(node: string, requester: string, action?: 'off' | 'reboot' | 'on'): void;
+  /** Runs `stonith_admin --confirm TYPED` on the member `requester`. */
+  confirm(node: string, requester: string, typed?: string): void;
 }
 
 /** Commands that change the status section of the CIB. */
@@ -117,8 +119,8 @@ function configurationCommands(
   const addRule = (resource: ResourceId, node: string, score: 'prefer' | 'ban'): void =>
     set({ rules: [...configuration.rules, { resource, node: findMember(cluster, node).name, score }] });
   return {
-    setStandby: (node, on) => setPermanent(node, 'standby', on ? 'on' : undefined),
-    setNodeMaintenance: (node, on) => setPermanent(node, 'maintenance', on ? 'on' : undefined),
+    setStandby: (node, isOn) => setPermanent(node, 'standby', isOn ? 'on' : undefined),
+    setNodeMaintenance: (node, isOn) => setPermanent(node, 'maintenance', isOn ? 'on' : undefined),
     setPermanentAttribute: setPermanent,
     setMaintenanceMode: (maintenanceMode) => set({ maintenanceMode }),
     setStonithEnabled: (stonithEnabled) => set({ stonithEnabled }),
@@ -145,7 +147,7 @@ function publishConfiguration(cluster: Cluster, changed: (partition: Partition) 
   for (const partition of partitionsOf(cluster)) {
     markChanged(partition);
     // If resources become managed or unmanaged, their monitors start or end at once.
-    for (const one of runningMembers(partition, members)) updateMonitors(cluster, one, changed);
+    for (const member of runningMembers(partition, members)) updateMonitors(cluster, member, changed);
   }
   for (const partition of partitionsOf(cluster)) changed(partition);
 }
@@ -173,16 +175,16 @@ function nodeCommands(
         cluster.world.powerOff(member.host);
       });
     },
-    fence: (node, by, action = 'off') => {
-      const origin = findMember(cluster, by);
+    fence: (node, requester, action = 'off') => {
+      const origin = findMember(cluster, requester);
       const client = `stonith_admin.${origin.host.nextPid()}`;
       // `stonith_admin` finds no daemon to talk to.
       if (origin.partition === undefined)
         return cluster.world.log(origin.host, `fencing: ${action} ${node} not requested: no Pacemaker here`);
       void fence(cluster, { origin, target: findMember(cluster, node), action, client }, watcher);
     },
-    confirm: (node, by, typed = node) =>
-      confirmFenced(cluster, findMember(cluster, by), findMember(cluster, node), typed, watcher),
+    confirm: (node, requester, typed = node) =>
+      confirmFenced(cluster, findMember(cluster, requester), findMember(cluster, node), typed, watcher),
   };
 }
 
@@ -211,9 +213,9 @@ function views(cluster: Cluster): PacemakerViews {
     members
       .filter(({ host, history, pacemaker }) => {
         const { active, promoted } = getRecord(history, resource);
-        const counts =
+        const isCounted =
           resource === 'ganeti-master' && configuration.masterForm === 'promotable' ? promoted : active;
-        return host.on && pacemaker === 'running' && counts;
+        return host.on && pacemaker === 'running' && isCounted;
       })
       .map(({ name }) => name);
 

@@ -1,3 +1,5 @@
+// The controller on the DC, which decides when a new transition begins.
+
 import { update } from '../world/world.ts';
 import { updateMonitors } from './executor.ts';
 import {
@@ -90,7 +92,7 @@ export class Controller {
   /** A transition starts only after the actions of earlier transitions have ended. */
   async #underWay(partition: Partition): Promise<void> {
     for (;;) {
-      const calls = runningMembers(partition, this.#cluster.members).flatMap((one) => [...one.calls]);
+      const calls = runningMembers(partition, this.#cluster.members).flatMap((member) => [...member.calls]);
       const waits = [...calls, ...partition.fencingNow.values()];
       if (waits.length === 0 || partition.over) return;
       // Actions on a node that has left meanwhile are not waited for.
@@ -100,16 +102,16 @@ export class Controller {
   }
 
   #startMonitoring(partition: Partition): void {
-    for (const one of runningMembers(partition, this.#cluster.members))
-      updateMonitors(this.#cluster, one, this.changed);
+    for (const member of runningMembers(partition, this.#cluster.members))
+      updateMonitors(this.#cluster, member, this.changed);
     this.#scheduleRecheck(partition);
   }
 
   #forgetOldFailures(partition: Partition): void {
-    const now = this.#cluster.world.clock.now();
+    const nowMs = this.#cluster.world.clock.now();
     for (const { history } of partition.nodes.values()) {
       const recorded = getRecord(history, 'ganeti-master');
-      if (recorded.failCount === 0 || now - recorded.lastFailureMs < FAILURE_TIMEOUT_MS) continue;
+      if (recorded.failCount === 0 || nowMs - recorded.lastFailureMs < FAILURE_TIMEOUT_MS) continue;
       recorded.failCount = 0;
     }
   }
@@ -118,27 +120,31 @@ export class Controller {
   #scheduleRecheck(partition: Partition, withinMs?: number): void {
     const { world } = this.#cluster;
     partition.recheck?.cancel();
-    const now = world.clock.now();
+    const nowMs = world.clock.now();
     const dues = [...partition.nodes.values()]
       .map(({ history }) => getRecord(history, 'ganeti-master'))
       .filter(({ failCount }) => failCount > 0)
       .map(({ lastFailureMs }) => lastFailureMs + FAILURE_TIMEOUT_MS);
-    if (withinMs !== undefined) dues.push(now + withinMs);
+    if (withinMs !== undefined) dues.push(nowMs + withinMs);
     if (dues.length === 0) return;
-    partition.recheck = world.clock.after(Math.min(...dues) - now, () => this.changed(partition));
+    partition.recheck = world.clock.after(Math.min(...dues) - nowMs, () => this.changed(partition));
   }
 }
 
 /**
- * Simulates `crm_resource --cleanup`: forgets failures, and probes failed resources again. With `all` it simulates
+ * Simulates `crm_resource --cleanup`: forgets failures, and probes failed resources again. With `isRefresh` it simulates
  * `--refresh`, which probes all resources again.
  */
-export function resetFailures(partition: Partition, only: ResourceId | undefined, all: boolean): void {
+export function resetFailures(
+  partition: Partition,
+  selected: ResourceId | undefined,
+  isRefresh: boolean,
+): void {
   for (const { history } of partition.nodes.values()) {
-    for (const resource of only === undefined ? RESOURCES : [only]) {
+    for (const resource of selected === undefined ? RESOURCES : [selected]) {
       const recorded = getRecord(history, resource);
       const { failed, failCount, banned, fatal, stopFailed } = recorded;
-      if (!all && !failed && failCount === 0 && !banned && !fatal && !stopFailed) continue;
+      if (!isRefresh && !failed && failCount === 0 && !banned && !fatal && !stopFailed) continue;
       const noFailures = {
         probed: false,
         failCount: 0,

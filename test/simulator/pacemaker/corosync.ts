@@ -1,3 +1,5 @@
+// The simulated corosync: memberships, their timeouts, and quorum.
+
 import { COROSYNC_CONF } from '../../../src/pacemaker/membership.ts';
 import type { SimHost, Timer, World } from '../world/world.ts';
 import { update } from '../world/world.ts';
@@ -9,14 +11,14 @@ interface VoteOptions {
   readonly lastManStanding: boolean;
 }
 
-/** Whether these votes are a quorum. `allSeen`: `wait_for_all` is satisfied, all nodes were members together once. */
+/** Whether these votes are a quorum. `hasSeenAll`: `wait_for_all` is satisfied, all nodes were members together once. */
 export function hasQuorum(
   options: VoteOptions,
   votes: number,
   expectedVotes: number,
-  allSeen: boolean,
+  hasSeenAll: boolean,
 ): boolean {
-  if (options.waitForAll && !allSeen) return false;
+  if (options.waitForAll && !hasSeenAll) return false;
   const needed = options.twoNode && expectedVotes === 2 ? 1 : Math.floor(expectedVotes / 2) + 1;
   return votes >= needed;
 }
@@ -27,7 +29,7 @@ function buildCorosyncConf(
   tokenMs: number,
   names: readonly string[],
 ): string {
-  const flag = (name: string, on: boolean): readonly string[] => (on ? [`  ${name}: 1`] : []);
+  const flag = (name: string, isOn: boolean): readonly string[] => (isOn ? [`  ${name}: 1`] : []);
   return [
     'totem {',
     `  token: ${tokenMs}`,
@@ -139,8 +141,8 @@ export class SimCorosync implements Corosync {
     const open = new Set(this.#daemons.filter(isUp));
     const found: Daemon[][] = [];
     for (const first of open) {
-      const component = [...open].filter((other) => this.#world.connected(first.host, other.host));
-      for (const one of component) open.delete(one);
+      const component = [...open].filter((peer) => this.#world.connected(first.host, peer.host));
+      for (const daemon of component) open.delete(daemon);
       found.push(component);
     }
     return found;
@@ -152,23 +154,23 @@ export class SimCorosync implements Corosync {
    */
   #dueOf(component: readonly Daemon[]): number | undefined {
     if (isSettled(component)) return undefined;
-    const now = this.#world.clock.now();
-    const unresponsive = component.some(({ membership }) =>
+    const nowMs = this.#world.clock.now();
+    const hasUnresponsive = component.some(({ membership }) =>
       membership?.hosts.some(
-        (host) => !this.#cleanlyStopped.has(host) && !component.some((one) => one.host === host),
+        (host) => !this.#cleanlyStopped.has(host) && !component.some((daemon) => daemon.host === host),
       ),
     );
-    if (!unresponsive) return now + AGREEMENT_MS;
+    if (!hasUnresponsive) return nowMs + AGREEMENT_MS;
     const known = component.flatMap(({ due }) => due ?? []);
-    if (known.length === 0) return now + Math.round(2.2 * this.#options.tokenMs);
-    const news = component.some(({ due }) => due === undefined);
-    return Math.min(...known, ...(news ? [now + Math.round(1.2 * this.#options.tokenMs)] : []));
+    if (known.length === 0) return nowMs + Math.round(2.2 * this.#options.tokenMs);
+    const hasNewcomer = component.some(({ due }) => due === undefined);
+    return Math.min(...known, ...(hasNewcomer ? [nowMs + Math.round(1.2 * this.#options.tokenMs)] : []));
   }
 
   #updateDueTimes(): void {
     for (const component of this.#components()) {
       const due = this.#dueOf(component);
-      for (const one of component) one.due = due;
+      for (const daemon of component) daemon.due = due;
     }
     this.#setTimer();
   }
@@ -183,9 +185,9 @@ export class SimCorosync implements Corosync {
   }
 
   #formDueMemberships(): void {
-    const now = this.#world.clock.now();
+    const nowMs = this.#world.clock.now();
     for (const component of this.#components()) {
-      if (component.some(({ due }) => due !== undefined && due <= now)) this.#form(component);
+      if (component.some(({ due }) => due !== undefined && due <= nowMs)) this.#form(component);
     }
     this.#setTimer();
   }
@@ -196,20 +198,25 @@ export class SimCorosync implements Corosync {
       .map(({ host }) => host);
     const sequence = Math.max(...component.map(({ lastSequence }) => lastSequence)) + 4;
     const runs = new Map(component.map(({ host, run }) => [host, run]));
-    const allSeen = component.length === this.#daemons.length || component.some((one) => one.allSeen);
-    const expectedVotes = Math.max(component.length, ...component.map((one) => one.expectedVotes));
-    const quorate = hasQuorum(this.#options, component.length, expectedVotes, allSeen);
-    const membership: CorosyncMembership = { sequence, hosts: component.map(({ host }) => host), quorate };
-    for (const one of component) {
-      update(one, {
+    const hasSeenAll =
+      component.length === this.#daemons.length || component.some((daemon) => daemon.allSeen);
+    const expectedVotes = Math.max(component.length, ...component.map((daemon) => daemon.expectedVotes));
+    const isQuorate = hasQuorum(this.#options, component.length, expectedVotes, hasSeenAll);
+    const membership: CorosyncMembership = {
+      sequence,
+      hosts: component.map(({ host }) => host),
+      quorate: isQuorate,
+    };
+    for (const daemon of component) {
+      update(daemon, {
         membership,
         runs,
         due: undefined,
-        allSeen,
+        allSeen: hasSeenAll,
         expectedVotes,
         lastSequence: sequence,
       });
-      storeSequence(one, this.#world.hosts.indexOf(one.host) + 1);
+      storeSequence(daemon, this.#world.hosts.indexOf(daemon.host) + 1);
     }
     this.#listener.formed(membership, restarted);
     if (this.#options.lastManStanding)
@@ -217,9 +224,9 @@ export class SimCorosync implements Corosync {
   }
 
   #lowerExpectedVotes(membership: CorosyncMembership): void {
-    const still = this.#runningOf(membership.hosts).filter((one) => one.membership === membership);
-    if (!membership.quorate || still.length !== membership.hosts.length || still.length < 2) return;
-    for (const one of still) one.expectedVotes = still.length;
+    const remaining = this.#runningOf(membership.hosts).filter((daemon) => daemon.membership === membership);
+    if (!membership.quorate || remaining.length !== membership.hosts.length || remaining.length < 2) return;
+    for (const daemon of remaining) daemon.expectedVotes = remaining.length;
   }
 
   #stopDaemon(host: SimHost): void {
@@ -277,7 +284,9 @@ function isUp({ running, host }: Daemon): boolean {
 function isSettled(component: readonly Daemon[]): boolean {
   const membership = component[0]?.membership;
   if (membership === undefined || membership.hosts.length !== component.length) return false;
-  return component.every((one) => one.membership === membership && one.runs.get(one.host) === one.run);
+  return component.every(
+    (daemon) => daemon.membership === membership && daemon.runs.get(daemon.host) === daemon.run,
+  );
 }
 
 /** Stores the ring id as corosync does (exec/main.c): a uint64 in the machine's byte order. */

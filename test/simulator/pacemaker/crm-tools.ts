@@ -1,3 +1,5 @@
+// Pacemaker's command line programs and its CIB file, as the agents see them.
+
 import type { Outcome } from '../../../src/env/env.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
@@ -93,23 +95,27 @@ const FLAGS =
 
 /** The output of `crm_mon --exclude=all --include=resources,bans,failcounts` (2.1.5) in this partition. */
 function crmMonResourcesXml({ nodes }: Partition, configuration: Configuration): string {
-  const promotable = configuration.masterForm === 'promotable';
+  const isPromotable = configuration.masterForm === 'promotable';
   const active = (resource: ResourceId): readonly NodeStatus[] =>
     [...nodes.values()].filter(({ history }) => getRecord(history, resource).active);
   const roleOf = ({ history }: NodeStatus): string => {
-    if (!promotable) return 'Started';
+    if (!isPromotable) return 'Started';
     return getRecord(history, 'ganeti-master').promoted ? 'Promoted' : 'Unpromoted';
   };
-  const clones = active('ganeti-node').map((one) => instance('ganeti-node', 'ganeti-node', 'Started', one));
-  const agent = promotable ? 'ganeti-master-promotable' : 'ganeti-master';
+  const clones = active('ganeti-node').map((nodeStatus) =>
+    instance('ganeti-node', 'ganeti-node', 'Started', nodeStatus),
+  );
+  const agent = isPromotable ? 'ganeti-master-promotable' : 'ganeti-master';
   const disabled = configuration.disabled.has('ganeti-master') ? '" target_role="Stopped' : '';
   const stopped = instance('ganeti-master', agent, `Stopped${disabled}`, undefined);
-  const found = active('ganeti-master').map((one) => instance('ganeti-master', agent, roleOf(one), one));
+  const found = active('ganeti-master').map((nodeStatus) =>
+    instance('ganeti-master', agent, roleOf(nodeStatus), nodeStatus),
+  );
   const masters = found.length === 0 ? [stopped] : found;
   return `<pacemaker-result api-version="2.25" request="crm_mon --one-shot --output-as=xml --exclude=all --include=resources,bans,failcounts">
   <resources>
 ${clone('ganeti-node-clone', false, clones)}
-${promotable ? clone('ganeti-master-clone', true, masters) : masters.join('\n')}
+${isPromotable ? clone('ganeti-master-clone', true, masters) : masters.join('\n')}
   </resources>
 ${failuresXml([...nodes.values()], configuration)}${bansXml(configuration)}  <status code="0" message="OK"/>
 </pacemaker-result>
@@ -136,16 +142,16 @@ function failuresXml(nodes: readonly NodeStatus[], { migrationThreshold }: Confi
   return `  <node_history>\n${lines.join('')}  </node_history>\n`;
 }
 
-function clone(id: string, multiState: boolean, instances: readonly string[]): string {
-  return `    <clone id="${id}" multi_state="${multiState}" unique="false" managed="true" disabled="false" failed="false" failure_ignored="false">
+function clone(id: string, isMultiState: boolean, instances: readonly string[]): string {
+  return `    <clone id="${id}" multi_state="${isMultiState}" unique="false" managed="true" disabled="false" failed="false" failure_ignored="false">
 ${instances.join('\n')}
     </clone>`;
 }
 
-function instance(id: ResourceId, agent: string, role: string, on: NodeStatus | undefined): string {
-  const head = `<resource id="${id}" resource_agent="ocf:ganeti:${agent}" role="${role}" active="${on !== undefined}"`;
-  if (on === undefined) return `    ${head} ${FLAGS}="0"/>`;
-  const { name, id: number } = on.member;
+function instance(id: ResourceId, agent: string, role: string, location: NodeStatus | undefined): string {
+  const head = `<resource id="${id}" resource_agent="ocf:ganeti:${agent}" role="${role}" active="${location !== undefined}"`;
+  if (location === undefined) return `    ${head} ${FLAGS}="0"/>`;
+  const { name, id: number } = location.member;
   return `    ${head} ${FLAGS}="1">
       <node name="${name}" id="${number}" cached="true"/>
     </resource>`;
@@ -265,7 +271,7 @@ export function addCrmPrograms(
 ): void {
   const { world, members, faults } = cluster;
   const memberOf = (host: SimHost): Member | undefined =>
-    members.find((one) => one.host === host && one.pacemaker === 'running');
+    members.find((peer) => peer.host === host && peer.pacemaker === 'running');
 
   const program = (
     name: string,
@@ -315,7 +321,7 @@ function runCrmNode({ cluster, member, partition, args }: ProgramCall): Outcome 
     case '-l':
       return exited(
         0,
-        cluster.members.map((one) => (one.isRemote ? '' : crmNodeLine(partition, one))).join(''),
+        cluster.members.map((peer) => (peer.isRemote ? '' : crmNodeLine(partition, peer))).join(''),
       );
     case '--quorum':
     case '-q':
@@ -334,9 +340,9 @@ function runAttrdUpdater(call: ProgramCall): Outcome {
   const name = options.get('--name') ?? options.get('-n');
   const node = options.get('--node') ?? options.get('-N') ?? member.name;
   const value = options.get('--update') ?? options.get('-U');
-  const deleting = args.includes('--delete') || args.includes('-D');
-  if (name === undefined || (value === undefined && !deleting)) return exited(EXIT_USAGE, '', 'usage');
-  setAttribute(call, node, name, deleting ? undefined : value);
+  const isDeleting = args.includes('--delete') || args.includes('-D');
+  if (name === undefined || (value === undefined && !isDeleting)) return exited(EXIT_USAGE, '', 'usage');
+  setAttribute(call, node, name, isDeleting ? undefined : value);
   return exited(0, '');
 }
 
@@ -346,14 +352,14 @@ function runCrmAttribute(call: ProgramCall): Outcome {
   const promotion = options.get('--promotion');
   const name = promotion === undefined ? options.get('--name') : `master-${promotion}`;
   const value = options.get('--update');
-  const deleting = args.includes('--delete');
-  if (name === undefined || (value === undefined && !deleting)) return exited(EXIT_USAGE, '', 'usage');
+  const isDeleting = args.includes('--delete');
+  if (name === undefined || (value === undefined && !isDeleting)) return exited(EXIT_USAGE, '', 'usage');
   if (options.get('--type') === 'crm_config') {
     const set = options.get('--set-name') ?? 'cib-bootstrap-options';
     const now = member.partition ?? partition;
     const sharing = runningMembers(now, cluster.members);
     setProperty(sharing, set, name, value);
-    for (const one of sharing) writeCib(cluster, one);
+    for (const peer of sharing) writeCib(cluster, peer);
     changed(now);
   } else if (name === 'standby') setPermanent(options.get('--node') ?? member.name, name, value);
   else setAttribute(call, options.get('--node') ?? member.name, name, value);
@@ -370,7 +376,7 @@ function runCibadmin({ cluster, member, partition, args }: ProgramCall): Outcome
 }
 
 function runCrmResource({ cluster, args }: ProgramCall): Outcome {
-  const resource = RESOURCES.find((one) => one === optionsOf(args).get('--resource'));
+  const resource = RESOURCES.find((id) => id === optionsOf(args).get('--resource'));
   if (!args.includes('--digests') || resource === undefined) return exited(EXIT_USAGE, '', 'usage');
   const given = Object.entries(cluster.configuration.parameters[resource]);
   const parameters = given.map(([name, value]) => ` ${name}="${escapeXml(value)}"`).join('');
@@ -385,7 +391,7 @@ function setAttribute(
   name: string,
   value: string | undefined,
 ): void {
-  const target = cluster.members.find((one) => one.name === node);
+  const target = cluster.members.find((peer) => peer.name === node);
   if (target?.partition !== partition || target.attributes.get(name) === value) return;
   if (value === undefined) target.attributes.delete(name);
   else target.attributes.set(name, value);

@@ -90,10 +90,10 @@ export async function callAgent(
     },
   });
   began?.(handle);
-  const how = await handle.ended;
-  const reason = how === 'timed-out' ? 'timed out' : 'the agent died';
-  const ended = how === 'finished' && result !== undefined ? result : { code: GENERIC_ERROR, reason };
-  faults.ended?.({ ...facts, ...ended, how, beganMs });
+  const ending = await handle.ended;
+  const reason = ending === 'timed-out' ? 'timed out' : 'the agent died';
+  const ended = ending === 'finished' && result !== undefined ? result : { code: GENERIC_ERROR, reason };
+  faults.ended?.({ ...facts, ...ended, how: ending, beganMs });
   return ended;
 }
 
@@ -115,16 +115,16 @@ export async function notifyAll(
   partition: Partition,
   round: NotificationBatch,
 ): Promise<void> {
-  const here = runningMembers(partition, cluster.members);
+  const running = runningMembers(partition, cluster.members);
   const { to, ...lists } = round;
   const all = [...partition.nodes.values()].map(({ member }) => member.name);
   const inactive = [...partition.nodes.values()]
     .filter(({ history }) => !getRecord(history, 'ganeti-node').active)
     .map(({ member }) => member.name);
-  const available = here.map(({ name }) => name);
+  const available = running.map(({ name }) => name);
   const allLists: NotifyLists = { ...lists, inactive, available, all };
   await Promise.all(
-    here.filter(({ name }) => to.includes(name)).map((member) => notifyMember(cluster, member, allLists)),
+    running.filter(({ name }) => to.includes(name)).map((member) => notifyMember(cluster, member, allLists)),
   );
 }
 
@@ -155,11 +155,12 @@ type ChangeCallback = (partition: Partition) => void;
  */
 export function updateMonitors(cluster: Cluster, member: Member, changed: ChangeCallback): void {
   const { configuration } = cluster;
-  const unmanaged = configuration.maintenanceMode || isAttributeOn(configuration, member.name, 'maintenance');
+  const isUnmanaged =
+    configuration.maintenanceMode || isAttributeOn(configuration, member.name, 'maintenance');
   for (const resource of RESOURCES) {
     const { active, failed: broken } = getRecord(member.history, resource);
-    const wanted = active && !broken && !unmanaged && configuration.configured;
-    if (!wanted) stopMonitor(member, resource);
+    const isWanted = active && !broken && !isUnmanaged && configuration.configured;
+    if (!isWanted) stopMonitor(member, resource);
     else if (!member.monitors.has(resource)) scheduleMonitor(cluster, member, resource, changed);
   }
 }
@@ -217,9 +218,9 @@ function requestTransition({ partition }: Member, changed: ChangeCallback): void
 /** The two roles of a promotable clone must have different monitor intervals (documented: 20 s and 25 s). */
 function monitorInterval({ configuration }: Cluster, { history }: Member, resource: ResourceId): number {
   const { monitorMs, masterForm } = configuration;
-  const unpromoted =
+  const isUnpromoted =
     resource === 'ganeti-master' && masterForm === 'promotable' && !getRecord(history, resource).promoted;
-  return unpromoted ? monitorMs * 1.25 : monitorMs;
+  return isUnpromoted ? monitorMs * 1.25 : monitorMs;
 }
 
 /** Logs a degraded state only when its reason changes. */
@@ -254,15 +255,15 @@ function callVariables(
     on_node_uuid: String(id),
     ...(call.intervalMs > 0 || call.action === 'monitor' ? { interval: String(call.intervalMs) } : {}),
   };
-  const promotable = resource === 'ganeti-master' && configuration.masterForm === 'promotable';
-  if (resource === 'ganeti-node' || promotable) {
+  const isPromotable = resource === 'ganeti-master' && configuration.masterForm === 'promotable';
+  if (resource === 'ganeti-node' || isPromotable) {
     update(meta, {
       clone: String(id - 1),
       clone_max: String(configuration.permanent.size),
       clone_node_max: '1',
-      notify: String(configuration.cloneNotify && !promotable),
+      notify: String(configuration.cloneNotify && !isPromotable),
       globally_unique: 'false',
-      ...(promotable ? { promotable: 'true', promoted_max: '1', promoted_node_max: '1' } : {}),
+      ...(isPromotable ? { promotable: 'true', promoted_max: '1', promoted_node_max: '1' } : {}),
     });
   }
   const parameters = Object.entries(configuration.parameters[resource]);
@@ -302,9 +303,9 @@ function notifyVariables(lists: NotifyLists, instanceOf: (node: string) => strin
   return prefixed('notify_', variables);
 }
 
-function prefixed(what: string, values: Readonly<Record<string, string>>): Record<string, string> {
+function prefixed(prefix: string, values: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(
-    Object.entries(values).map(([key, value]) => [`OCF_RESKEY_CRM_meta_${what}${key}`, value]),
+    Object.entries(values).map(([key, value]) => [`OCF_RESKEY_CRM_meta_${prefix}${key}`, value]),
   );
 }
 

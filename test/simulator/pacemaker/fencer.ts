@@ -1,3 +1,5 @@
+// Pacemaker's fencer: it switches the power, and keeps the fencing history.
+
 import { isSameNode } from '../../../src/ganeti/names.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import { update } from '../world/world.ts';
@@ -59,14 +61,15 @@ export async function fence(
   const { run } = origin;
   const observers =
     partitionBefore === undefined ? [origin] : runningMembers(partitionBefore, cluster.members);
-  for (const one of observers) addEvent(one, event);
+  for (const member of observers) addEvent(member, event);
   world.log(origin.host, `fencing: ${action} ${target.name} requested`);
   const outcome = faults.fence?.(target.name, attempt) ?? { ok: true };
   await world.clock.sleep(outcome.ms ?? (outcome.ok ? fenceMs : Math.max(fenceMs, 1_000)));
   // If the member that asked has died or restarted, its fencing operation is lost.
-  const lost = (origin.run !== run || !origin.host.on) && origin !== target;
-  if (lost) {
-    for (const one of cluster.members) one.fencings = one.fencings.filter((other) => other !== event);
+  const isLost = (origin.run !== run || !origin.host.on) && origin !== target;
+  if (isLost) {
+    for (const member of cluster.members)
+      member.fencings = member.fencings.filter((known) => known !== event);
     return false;
   }
   event.status = outcome.ok ? 'success' : 'failed';
@@ -83,7 +86,7 @@ export async function fence(
 /** Adds `stonith_admin --fence NODE` and `--unfence NODE` to the programs of the hosts. */
 export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void {
   cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node] }) => {
-    const origin = cluster.members.find((one) => one.host === host);
+    const origin = cluster.members.find((member) => member.host === host);
     const target = cluster.members.find(({ name }) => name === node);
     const action = { '--fence': 'off', '--unfence': 'on' }[option];
     if (origin === undefined || target === undefined || action === undefined)
@@ -112,7 +115,7 @@ export function confirmFenced(
   };
   const { partition } = origin;
   const observers = partition === undefined ? [origin] : runningMembers(partition, cluster.members);
-  for (const one of observers) addEvent(one, event);
+  for (const member of observers) addEvent(member, event);
   cluster.world.log(origin.host, `fencing: off ${target.name} confirmed by an administrator`);
   reportResult(cluster, event, true, observers, watcher);
 }
@@ -121,7 +124,7 @@ export function confirmFenced(
 export function shareHistory(members: readonly Member[]): void {
   const all = [...new Set(members.flatMap(({ fencings }) => fencings))];
   all.sort((a, b) => (a.completedMs ?? Number.MAX_VALUE) - (b.completedMs ?? Number.MAX_VALUE));
-  for (const one of members) one.fencings = [...all];
+  for (const member of members) member.fencings = [...all];
 }
 
 /** After a successful fencing, the status section looks the same as after a clean shutdown. */
@@ -136,20 +139,21 @@ function markFenced(partition: Partition, target: Member): void {
 function reportResult(
   cluster: Cluster,
   event: FencingEvent,
-  ok: boolean,
+  hasSucceeded: boolean,
   observers: readonly Member[],
   watcher: FencingWatcher,
 ): void {
   const target = cluster.members.find(({ name }) => isSameNode(name, event.target));
-  const fenced = ok && event.action !== 'on';
+  const isFenced = hasSucceeded && event.action !== 'on';
   const living = observers.filter(({ host, pacemaker }) => host.on && pacemaker === 'running');
-  for (const partition of new Set(living.flatMap((one) => one.partition ?? []))) {
-    if (fenced && target !== undefined) markFenced(partition, target);
-    else if (!ok) partition.attempts.set(event.target, (partition.attempts.get(event.target) ?? 0) + 1);
+  for (const partition of new Set(living.flatMap((member) => member.partition ?? []))) {
+    if (isFenced && target !== undefined) markFenced(partition, target);
+    else if (!hasSucceeded)
+      partition.attempts.set(event.target, (partition.attempts.get(event.target) ?? 0) + 1);
     markChanged(partition);
     watcher.changed(partition);
   }
-  if (fenced && target !== undefined && living.includes(target)) {
+  if (isFenced && target !== undefined && living.includes(target)) {
     cluster.world.log(target.host, 'pacemaker: allegedly just fenced');
     watcher.fencedButRunning(target);
   }
@@ -170,7 +174,7 @@ function delegateOf(cluster: Cluster, { origin, target }: FencingOrder): Member 
   const { partition } = origin;
   const others = partition === undefined ? [] : fullMembers(partition, cluster.members);
   return (
-    others.find((one) => one !== target && one !== origin) ??
+    others.find((member) => member !== target && member !== origin) ??
     (origin === target ? (others[0] ?? origin) : origin)
   );
 }

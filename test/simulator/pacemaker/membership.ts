@@ -1,3 +1,5 @@
+// How hosts join and leave Pacemaker's partitions, and which of them is the DC.
+
 import { update } from '../world/world.ts';
 import type { Corosync, CorosyncMembership } from './corosync.ts';
 import { shareProperties, writeCib } from './crm-tools.ts';
@@ -41,10 +43,10 @@ export class Membership {
     const inRing = members.filter(({ host }) => ring.hosts.includes(host));
     const before = [...new Set(inRing.flatMap(({ partition }) => partition ?? []))];
     const base = selectPartition(before, inRing);
-    const known = new Set(inRing.filter((one) => one.partition === base && base !== undefined));
+    const known = new Set(inRing.filter((member) => member.partition === base && base !== undefined));
     const seen = base === undefined ? undefined : previousSnapshot(base, inRing);
     const hostsBefore = seen?.hosts ?? [];
-    const gained = ring.quorate && base?.quorate === false;
+    const hasGainedQuorum = ring.quorate && base?.quorate === false;
     const partition =
       base === undefined || seen === undefined
         ? this.#newPartition()
@@ -58,19 +60,20 @@ export class Membership {
     const lost = [...partition.nodes.values()].filter(
       ({ member }) => !inRing.includes(member) && hostsBefore.includes(member.host),
     );
-    for (const one of inRing) one.partition = partition;
+    for (const member of inRing) member.partition = partition;
     for (const status of lost) markLost(partition, status);
-    for (const one of restarted) {
-      const status = partition.nodes.get(one.name);
+    for (const member of restarted) {
+      const status = partition.nodes.get(member.name);
       if (status?.inCcm === true) markLost(partition, status);
     }
-    const fresh = inRing.filter((one) => !known.has(one) || restarted.includes(one));
+    const fresh = inRing.filter((member) => !known.has(member) || restarted.includes(member));
     this.#synchronize(runningMembers(partition, members));
     if (!hasDc(partition, inRing)) this.#electDc(partition);
-    else for (const one of fresh) if (one.pacemaker === 'running') this.#join(partition, one);
+    else for (const member of fresh) if (member.pacemaker === 'running') this.#join(partition, member);
     markChanged(partition);
     // If a join ends earlier, it triggers a transition itself.
-    if (gained && lost.length === 0) world.clock.after(QUORUM_GAINED_MS, () => this.#changed(partition));
+    if (hasGainedQuorum && lost.length === 0)
+      world.clock.after(QUORUM_GAINED_MS, () => this.#changed(partition));
     else this.#changed(partition);
   }
 
@@ -85,10 +88,10 @@ export class Membership {
     successor.hosts = seen.hosts;
     successor.devices = base.devices;
     for (const [name, status] of seen.nodes) {
-      const here = inRing.includes(status.member) && status.history === status.member.history;
+      const isInRing = inRing.includes(status.member) && status.history === status.member.history;
       successor.nodes.set(name, {
         ...status,
-        history: here ? status.history : copyHistory(status.history),
+        history: isInRing ? status.history : copyHistory(status.history),
       });
     }
     for (const [name, count] of base.attempts) successor.attempts.set(name, count);
@@ -98,7 +101,7 @@ export class Membership {
   /** Hosts on the other side of a split continue to use the old partition. */
   #hasOtherSide(old: Partition, inRing: readonly Member[]): boolean {
     return this.#cluster.members.some(
-      (one) => one.partition === old && !one.isRemote && !inRing.includes(one) && one.host.on,
+      (member) => member.partition === old && !member.isRemote && !inRing.includes(member) && member.host.on,
     );
   }
 
@@ -108,9 +111,9 @@ export class Membership {
     markChanged(partition);
     const voters = fullMembers(partition, members);
     if (voters.length === 0) return;
-    const established = [...partition.nodes.values()].some(({ join: joinState }) => joinState === 'member');
-    const begun = Math.min(...voters.map(({ startedMs }) => startedMs)) + this.#cluster.dcDeadtimeMs;
-    const waitMs = established ? ELECTION_MS : Math.max(ELECTION_MS, begun - world.clock.now());
+    const isEstablished = [...partition.nodes.values()].some(({ join: joinState }) => joinState === 'member');
+    const beganMs = Math.min(...voters.map(({ startedMs }) => startedMs)) + this.#cluster.dcDeadtimeMs;
+    const waitMs = isEstablished ? ELECTION_MS : Math.max(ELECTION_MS, beganMs - world.clock.now());
     world.clock.after(waitMs, () => {
       if (partition.over || partition.dc !== undefined) return;
       const [winner] = fullMembers(partition, members).toSorted(
@@ -119,10 +122,10 @@ export class Membership {
       if (winner === undefined) return;
       partition.dc = winner;
       world.log(winner.host, 'pacemaker: DC');
-      for (const one of fullMembers(partition, members)) {
-        const status = partition.nodes.get(one.name);
-        const stays = status?.join === 'member' && status.crmd && status.history === one.history;
-        if (!stays) this.#join(partition, one);
+      for (const member of fullMembers(partition, members)) {
+        const status = partition.nodes.get(member.name);
+        const isStaying = status?.join === 'member' && status.crmd && status.history === member.history;
+        if (!isStaying) this.#join(partition, member);
       }
       markChanged(partition);
       this.#changed(partition);
@@ -162,7 +165,7 @@ export class Membership {
   #synchronize(all: readonly Member[]): void {
     shareHistory(all);
     shareProperties(all);
-    for (const one of all) writeCib(this.#cluster, one);
+    for (const member of all) writeCib(this.#cluster, member);
   }
 
   /** Pacemaker has started on a host that is in a corosync membership. */
@@ -225,8 +228,8 @@ export class Membership {
 
 /** Returns what these hosts knew in their old partition. After a split, the other side may have changed it. */
 function previousSnapshot(base: Partition, inRing: readonly Member[]): PartitionSnapshot {
-  const stayed = inRing.some((one) => one.partition === base && base.hosts.includes(one.host));
-  return stayed || base.split === undefined ? base : base.split;
+  const hasStayed = inRing.some((member) => member.partition === base && base.hosts.includes(member.host));
+  return hasStayed || base.split === undefined ? base : base.split;
 }
 
 function end(old: Partition): void {
@@ -250,9 +253,11 @@ function unseenStatus(member: Member): NodeStatus {
 /** If several partitions merge, the one with a DC, quorum and most hosts continues. The others join it. */
 function selectPartition(before: readonly Partition[], inRing: readonly Member[]): Partition | undefined {
   const weight = (partition: Partition): number => {
-    const dcHere = hasDc(partition, inRing);
-    const here = inRing.filter((one) => one.partition === partition && one.pacemaker === 'running').length;
-    return (dcHere ? 10_000 : 0) + (partition.quorate ? 1_000 : 0) + here;
+    const isDcInRing = hasDc(partition, inRing);
+    const runningCount = inRing.filter(
+      (member) => member.partition === partition && member.pacemaker === 'running',
+    ).length;
+    return (isDcInRing ? 10_000 : 0) + (partition.quorate ? 1_000 : 0) + runningCount;
   };
   const [best] = before.filter(({ over }) => !over).toSorted((a, b) => weight(b) - weight(a));
   return best;
@@ -342,10 +347,10 @@ export class Daemons {
     const { run } = member;
     world.clock.after(STOPPING_MS, () => {
       if (member.run !== run || member.pacemaker !== 'running') return;
-      const then = this.#afterStop.get(member);
+      const onStopped = this.#afterStop.get(member);
       this.#endMembership(member, true);
       world.log(member.host, 'pacemaker: stopped cleanly');
-      then?.();
+      onStopped?.();
     });
   }
 
@@ -354,14 +359,14 @@ export class Daemons {
     this.#membership.pacemakerEnded(member, isClean);
   }
 
-  /** Clean shutdown: stops the resources, then Pacemaker, then calls `then`. */
-  stop(member: Member, then: () => void): void {
+  /** Clean shutdown: stops the resources, then Pacemaker, then calls `onStopped`. */
+  stop(member: Member, onStopped: () => void): void {
     if (member.pacemaker !== 'running') {
       this.#endPacemaker(member);
-      then();
+      onStopped();
       return;
     }
-    this.#afterStop.set(member, then);
+    this.#afterStop.set(member, onStopped);
     const status = member.partition?.nodes.get(member.name);
     if (status?.join === 'member' && member.partition !== undefined) {
       status.shutdown = true;

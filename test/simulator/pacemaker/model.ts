@@ -1,3 +1,5 @@
+// The state that all parts of the simulated Pacemaker share, its options and its faults.
+
 import type { Agent } from '../../../src/ocf/run-agent.ts';
 import type { SimHost, SimProcess, Timer, World } from '../world/world.ts';
 
@@ -252,7 +254,9 @@ export function markChanged(partition: Partition): void {
 
 /** Members of the partition on which Pacemaker runs. */
 export function runningMembers(partition: Partition, members: readonly Member[]): readonly Member[] {
-  return members.filter((one) => one.partition === partition && one.pacemaker === 'running' && one.host.on);
+  return members.filter(
+    (member) => member.partition === partition && member.pacemaker === 'running' && member.host.on,
+  );
 }
 
 /** The same without remote nodes. Only these can be DC or fence a node. */
@@ -367,22 +371,22 @@ export interface NodeFlags {
 export function flagsOf(status: NodeStatus, configuration: Configuration): NodeFlags {
   const { stonithEnabled, startupFencing } = configuration;
   const { inCcm, crmd, join, expected, seen } = status;
-  const stoppedCleanly = inCcm && !crmd && expected === 'down';
-  const member = inCcm && crmd && join === 'member';
-  const stopFailed = RESOURCES.some((resource) => getRecord(status.history, resource).stopFailed);
-  const gone = seen ? !(inCcm && crmd) && expected === 'member' : startupFencing;
-  const unclean = stonithEnabled && (gone || stopFailed);
+  const hasStoppedCleanly = inCcm && !crmd && expected === 'down';
+  const isMember = inCcm && crmd && join === 'member';
+  const hasFailedStop = RESOURCES.some((resource) => getRecord(status.history, resource).stopFailed);
+  const isGone = seen ? !(inCcm && crmd) && expected === 'member' : startupFencing;
+  const isUnclean = stonithEnabled && (isGone || hasFailedStop);
   return {
-    online: stonithEnabled ? inCcm : member,
-    pending: stoppedCleanly || (inCcm && crmd && join !== 'member'),
-    unclean,
+    online: stonithEnabled ? inCcm : isMember,
+    pending: hasStoppedCleanly || (inCcm && crmd && join !== 'member'),
+    unclean: isUnclean,
     // Pacemaker 2.1.5 also shows standby for a node on which Pacemaker is stopped (pacemaker-stopped.xml).
-    standby: stoppedCleanly || isAttributeOn(configuration, status.member.name, 'standby'),
+    standby: hasStoppedCleanly || isAttributeOn(configuration, status.member.name, 'standby'),
     maintenance: isAttributeOn(configuration, status.member.name, 'maintenance'),
     shutdown: status.shutdown,
     expectedUp: expected === 'member' && !status.member.isRemote,
-    usable: member && !unclean,
-    counts: member || unclean,
+    usable: isMember && !isUnclean,
+    counts: isMember || isUnclean,
   };
 }
 

@@ -1,3 +1,5 @@
+// Puts the simulated corosync and Pacemaker together.
+
 import type { SimHost, World } from '../world/world.ts';
 import { makeSimPacemaker, type SimPacemaker } from './administrator.ts';
 import { Controller } from './controller.ts';
@@ -52,13 +54,13 @@ function addCorosync(
   options: PacemakerOptions,
   membership: Membership,
 ): SimCorosync {
-  const twoNode = options.twoNode ?? hosts.length === 2;
+  const isTwoNode = options.twoNode ?? hosts.length === 2;
   return new SimCorosync(
     world,
     {
       hosts,
-      twoNode,
-      waitForAll: options.waitForAll ?? (twoNode || options.lastManStanding === true),
+      twoNode: isTwoNode,
+      waitForAll: options.waitForAll ?? (isTwoNode || options.lastManStanding === true),
       lastManStanding: options.lastManStanding ?? false,
       tokenMs: options.tokenMs ?? defaultTokenMs(hosts.length),
     },
@@ -73,7 +75,7 @@ function addCorosync(
 }
 
 function memberOf({ members }: Cluster, host: SimHost): Member {
-  const member = members.find((one) => one.host === host);
+  const member = members.find((known) => known.host === host);
   if (member === undefined) throw new Error(`${host.name} is no host of this cluster`);
   return member;
 }

@@ -1,3 +1,5 @@
+// Pacemaker Remote nodes, and the connections to them.
+
 import { update } from '../world/world.ts';
 import {
   type Cluster,
@@ -26,13 +28,13 @@ export function watchRemoteNodes(cluster: Cluster, changed: (partition: Partitio
   const { world, members } = cluster;
   const remote = members.filter(({ isRemote }) => isRemote);
   const check = (): void => {
-    const running = members.filter((one) => !one.isRemote && one.pacemaker === 'running');
-    for (const partition of new Set(running.flatMap((one) => one.partition ?? []))) {
-      const here = running.filter((one) => one.partition === partition);
+    const running = members.filter((member) => !member.isRemote && member.pacemaker === 'running');
+    for (const partition of new Set(running.flatMap((member) => member.partition ?? []))) {
+      const inPartition = running.filter((member) => member.partition === partition);
       for (const status of remote.flatMap(({ name }) => partition.nodes.get(name) ?? [])) {
-        const via = here.find(({ host }) => world.connected(host, status.member.host));
+        const connector = inPartition.find(({ host }) => world.connected(host, status.member.host));
         const step = status.inCcm ? keepConnection : tryConnection;
-        if (step(cluster, partition, status, status.member.pacemaker === 'running' ? via : undefined))
+        if (step(cluster, partition, status, status.member.pacemaker === 'running' ? connector : undefined))
           changed(partition);
       }
     }
@@ -41,22 +43,22 @@ export function watchRemoteNodes(cluster: Cluster, changed: (partition: Partitio
   if (remote.length > 0) check();
 }
 
-/** Returns whether the connection has ended. `via`: a member that reaches the daemon on the remote node. */
+/** Returns whether the connection has ended. `connector`: a member that reaches the daemon on the remote node. */
 function keepConnection(
   { world }: Cluster,
   partition: Partition,
   status: NodeStatus,
-  via: Member | undefined,
+  connector: Member | undefined,
 ): boolean {
   const { member, connection } = status;
-  const now = world.clock.now();
-  if (via !== undefined && connection?.run === member.run) {
+  const nowMs = world.clock.now();
+  if (connector !== undefined && connection?.run === member.run) {
     member.partition = partition;
-    update(status, { history: member.history, connection: { run: member.run, answeredMs: now } });
+    update(status, { history: member.history, connection: { run: member.run, answeredMs: nowMs } });
     return false;
   }
   if (member.partition === partition) member.partition = undefined;
-  if (status.crmd && now - (connection?.answeredMs ?? 0) < DETECTION_MS) return false;
+  if (status.crmd && nowMs - (connection?.answeredMs ?? 0) < DETECTION_MS) return false;
   update(status, { inCcm: false, crmd: false, join: 'down', history: copyHistory(status.history) });
   world.log(partition.dc?.host, `pacemaker: connection to ${member.name} ended`);
   return true;
@@ -67,21 +69,21 @@ function tryConnection(
   { world, configuration }: Cluster,
   partition: Partition,
   status: NodeStatus,
-  via: Member | undefined,
+  connector: Member | undefined,
 ): boolean {
   const { member, connection } = status;
-  const now = world.clock.now();
-  const isDue = (now - (connection?.answeredMs ?? 0)) % (RECONNECT_MS + ATTEMPT_MS) >= RECONNECT_MS;
-  const connecting =
+  const nowMs = world.clock.now();
+  const isDue = (nowMs - (connection?.answeredMs ?? 0)) % (RECONNECT_MS + ATTEMPT_MS) >= RECONNECT_MS;
+  const isConnecting =
     partition.quorate && (!status.seen || (isDue && !flagsOf(status, configuration).unclean));
-  if (connecting !== status.connecting) markChanged(partition);
-  status.connecting = connecting;
-  if (!connecting || via === undefined) return false;
-  update(member, { partition, fencings: [...via.fencings], properties: via.properties });
+  if (isConnecting !== status.connecting) markChanged(partition);
+  status.connecting = isConnecting;
+  if (!isConnecting || connector === undefined) return false;
+  update(member, { partition, fencings: [...connector.fencings], properties: connector.properties });
   update(status, { seen: true, inCcm: true, crmd: true, join: 'member', expected: 'member' });
   update(status, { fenced: false, connecting: false, history: member.history });
-  status.connection = { run: member.run, answeredMs: now };
-  world.log(via.host, `pacemaker: connected to ${member.name}`);
+  status.connection = { run: member.run, answeredMs: nowMs };
+  world.log(connector.host, `pacemaker: connected to ${member.name}`);
   return true;
 }
 

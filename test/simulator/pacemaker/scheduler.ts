@@ -1,3 +1,5 @@
+// Pacemaker's scheduler: which nodes to fence, and where to start, stop and promote the resources.
+
 import {
   type Configuration,
   flagsOf,
@@ -49,9 +51,9 @@ const NO_MASTER_WORK: MasterPlan = {
  * lost without `freeze`.
  */
 function mayContinue({ nodes, configuration, quorum }: SchedulerInput, resource: ResourceId): boolean {
-  const fatal = nodes.some(({ status }) => getRecord(status.history, resource).fatal);
-  const keep = quorum || configuration.noQuorumPolicy === 'freeze';
-  return keep && !fatal && !configuration.disabled.has(resource);
+  const isFatal = nodes.some(({ status }) => getRecord(status.history, resource).fatal);
+  const mayKeep = quorum || configuration.noQuorumPolicy === 'freeze';
+  return mayKeep && !isFatal && !configuration.disabled.has(resource);
 }
 
 function mayRun(
@@ -80,7 +82,7 @@ function planClone(situation: SchedulerInput): {
 } {
   const { nodes, configuration, quorum, fence } = situation;
   const resource = 'ganeti-node';
-  const continues = mayContinue(situation, resource);
+  const canContinue = mayContinue(situation, resource);
   const wanted = new Set<string>();
   const cloneStops: { node: string; gone: boolean }[] = [];
   const cloneStarts: string[] = [];
@@ -91,20 +93,20 @@ function planClone(situation: SchedulerInput): {
       if (recorded.active && flags.usable) wanted.add(name);
       continue;
     }
-    const allowed = continues && mayRun(node, resource, recorded, configuration);
+    const isAllowed = canContinue && mayRun(node, resource, recorded, configuration);
     if (recorded.active && flags.counts) {
       if (flags.unclean) cloneStops.push({ node: name, gone: true });
       else if (!configuration.stonithEnabled && recorded.stopFailed) continue;
-      else if (!allowed || recorded.failed) cloneStops.push({ node: name, gone: false });
+      else if (!isAllowed || recorded.failed) cloneStops.push({ node: name, gone: false });
     }
-    if (!allowed || (!quorum && !recorded.active)) continue;
+    if (!isAllowed || (!quorum && !recorded.active)) continue;
     if (!recorded.probed && !recorded.active) continue;
     wanted.add(name);
     if (!recorded.active || recorded.failed) cloneStarts.push(name);
   }
   // A dead node that cannot be fenced causes no stop alone. It is included if other instances stop (quorum lost).
-  const real = cloneStops.some(({ node, gone }) => !gone || fence.includes(node));
-  return { actions: { cloneStops: real ? cloneStops : [], cloneStarts }, wanted };
+  const hasRealStop = cloneStops.some(({ node, gone }) => !gone || fence.includes(node));
+  return { actions: { cloneStops: hasRealStop ? cloneStops : [], cloneStarts }, wanted };
 }
 
 /**
@@ -135,27 +137,27 @@ export function placeDevices(
 }
 
 export function countDevices(placed: ReadonlyMap<string, string>, node: string): number {
-  return [...placed.values()].filter((where) => where === node).length;
+  return [...placed.values()].filter((place) => place === node).length;
 }
 
 /** The promotable clone runs on every node that allows it. It is promoted where the agent's score is highest. */
 function planPromotable(situation: SchedulerInput): MasterPlan {
   const { nodes, configuration, quorum, fence } = situation;
   const resource = 'ganeti-master';
-  const continues = mayContinue(situation, resource);
+  const canContinue = mayContinue(situation, resource);
   const stops: string[] = [];
   const starts: string[] = [];
-  const stays = new Set<string>();
+  const isStaying = new Set<string>();
   const records = nodes.map((node) => ({ node, recorded: getRecord(node.status.history, resource) }));
   for (const { node, recorded } of records) {
     const { flags, name } = node;
     if (flags.maintenance || (!configuration.stonithEnabled && recorded.stopFailed)) continue;
-    const allowed = continues && mayRun(node, resource, recorded, configuration);
-    const here = recorded.active && flags.counts && !flags.unclean;
-    if (here && (!allowed || recorded.failed)) stops.push(name);
-    else if (here) stays.add(name);
-    const missing = !recorded.active || recorded.failed;
-    if (allowed && missing && quorum && recorded.probed) starts.push(name);
+    const isAllowed = canContinue && mayRun(node, resource, recorded, configuration);
+    const isActiveHere = recorded.active && flags.counts && !flags.unclean;
+    if (isActiveHere && (!isAllowed || recorded.failed)) stops.push(name);
+    else if (isActiveHere) isStaying.add(name);
+    const isMissing = !recorded.active || recorded.failed;
+    if (isAllowed && isMissing && quorum && recorded.probed) starts.push(name);
   }
   const promoted = records.filter(({ node, recorded }) => recorded.promoted && node.flags.counts);
   const living = promoted.filter(({ node }) => !node.flags.unclean).map(({ node }) => node.name);
@@ -165,16 +167,16 @@ function planPromotable(situation: SchedulerInput): MasterPlan {
       masterStops: stops.filter((name) => !living.includes(name)),
       masterStarts: starts,
     };
-  const target = quorum ? selectPromoted(situation, stays) : undefined;
+  const target = quorum ? selectPromoted(situation, isStaying) : undefined;
   const demotes = living.filter((name) => name !== target || stops.includes(name));
-  const unfenced = promoted.some(({ node }) => node.flags.unclean && !fence.includes(node.name));
-  const unprobed = records.some(({ node, recorded }) => node.flags.usable && !recorded.probed);
-  const promote = target !== undefined && !living.includes(target) && !unfenced && !unprobed;
+  const hasUnfenced = promoted.some(({ node }) => node.flags.unclean && !fence.includes(node.name));
+  const hasUnprobed = records.some(({ node, recorded }) => node.flags.usable && !recorded.probed);
+  const shouldPromote = target !== undefined && !living.includes(target) && !hasUnfenced && !hasUnprobed;
   return {
-    masterDemotes: quorum || !continues ? demotes : [],
+    masterDemotes: quorum || !canContinue ? demotes : [],
     masterStops: stops,
     masterStarts: starts,
-    masterPromote: promote ? target : undefined,
+    masterPromote: shouldPromote ? target : undefined,
   };
 }
 
@@ -184,7 +186,7 @@ function planPromotable(situation: SchedulerInput): MasterPlan {
  */
 function selectPromoted(
   { nodes, configuration, devices }: SchedulerInput,
-  stays: ReadonlySet<string>,
+  isStaying: ReadonlySet<string>,
 ): string | undefined {
   const resource = 'ganeti-master';
   const scoreOf = (node: PlanNode): number => {
@@ -195,7 +197,7 @@ function selectPromoted(
     return own + promoted + (isPreferred(node, resource, configuration) ? INFINITY : 0);
   };
   const [best] = nodes
-    .filter(({ name }) => stays.has(name))
+    .filter(({ name }) => isStaying.has(name))
     .map((node) => ({ name: node.name, score: scoreOf(node) }))
     .filter(({ score }) => score >= 0)
     .sort(
@@ -220,10 +222,10 @@ function planMaster(situation: SchedulerInput, cloneWanted: ReadonlySet<string>)
   const idle = NO_MASTER_WORK;
   if (active.some(({ node }) => node.flags.maintenance && node.flags.usable)) return idle;
   if (!configuration.stonithEnabled && active.some(({ recorded }) => recorded.stopFailed)) return idle;
-  const continues = mayContinue(situation, resource);
+  const canContinue = mayContinue(situation, resource);
   const candidates = records.filter(
     ({ node, recorded }) =>
-      continues && cloneWanted.has(node.name) && !node.flags.maintenance && mayRunMaster(node, recorded),
+      canContinue && cloneWanted.has(node.name) && !node.flags.maintenance && mayRunMaster(node, recorded),
   );
   const [best] = candidates
     .map(({ node, recorded }) => ({ name: node.name, score: scoreOf(node, recorded, configuration) }))
@@ -234,16 +236,16 @@ function planMaster(situation: SchedulerInput, cloneWanted: ReadonlySet<string>)
         (a.name < b.name ? -1 : 1),
     );
   const target = best?.name;
-  const several = active.length > 1;
+  const hasSeveral = active.length > 1;
   const living = active.filter(({ node }) => !node.flags.unclean);
   const masterStops = living
-    .filter(({ node, recorded }) => several || recorded.failed || node.name !== target)
+    .filter(({ node, recorded }) => hasSeveral || recorded.failed || node.name !== target)
     .map(({ node }) => node.name);
-  const unprobed = records.some(({ node, recorded }) => node.flags.usable && !recorded.probed);
-  const stays = living.some(({ node }) => node.name === target) && masterStops.length === 0;
-  const unfenced = active.some(({ node }) => node.flags.unclean && !fence.includes(node.name));
-  const start = target !== undefined && !stays && !unprobed && !unfenced && quorum;
-  return { ...NO_MASTER_WORK, masterStops, masterStarts: start ? [target] : [] };
+  const hasUnprobed = records.some(({ node, recorded }) => node.flags.usable && !recorded.probed);
+  const isStaying = living.some(({ node }) => node.name === target) && masterStops.length === 0;
+  const hasUnfenced = active.some(({ node }) => node.flags.unclean && !fence.includes(node.name));
+  const shouldStart = target !== undefined && !isStaying && !hasUnprobed && !hasUnfenced && quorum;
+  return { ...NO_MASTER_WORK, masterStops, masterStarts: shouldStart ? [target] : [] };
 
   function mayRunMaster(node: PlanNode, recorded: ResourceRecord): boolean {
     if (!mayRun(node, resource, recorded, configuration)) return false;
@@ -252,10 +254,12 @@ function planMaster(situation: SchedulerInput, cloneWanted: ReadonlySet<string>)
 }
 
 function scoreOf(node: PlanNode, recorded: ResourceRecord, configuration: Configuration): number {
-  const preferred = isPreferred(node, 'ganeti-master', configuration);
-  const moved = attributeOf(node, 'ganeti-master-moved') === 'true';
+  const hasPreference = isPreferred(node, 'ganeti-master', configuration);
+  const wasMoved = attributeOf(node, 'ganeti-master-moved') === 'true';
   return (
-    (recorded.active ? STICKINESS : 0) + (moved ? MANUAL_FAILOVER_SCORE : 0) + (preferred ? INFINITY : 0)
+    (recorded.active ? STICKINESS : 0) +
+    (wasMoved ? MANUAL_FAILOVER_SCORE : 0) +
+    (hasPreference ? INFINITY : 0)
   );
 }
 
@@ -280,9 +284,9 @@ export function computePlan(partition: Partition, configuration: Configuration):
   const nodes = [...partition.nodes.values()].map(
     (status): PlanNode => ({ name: status.member.name, status, flags: flagsOf(status, configuration) }),
   );
-  const quorum = partition.quorate || configuration.noQuorumPolicy === 'ignore';
-  const managed = !configuration.maintenanceMode && configuration.configured;
-  const fence = nodesToFence(nodes, configuration, quorum);
+  const hasQuorum = partition.quorate || configuration.noQuorumPolicy === 'ignore';
+  const isManaged = !configuration.maintenanceMode && configuration.configured;
+  const fence = nodesToFence(nodes, configuration, hasQuorum);
   const probes = !configuration.configured
     ? []
     : nodes
@@ -293,12 +297,12 @@ export function computePlan(partition: Partition, configuration: Configuration):
             resource,
           })),
         );
-  if (!managed) {
+  if (!isManaged) {
     const { devices } = partition;
     return { ...NO_ACTIONS, fence, probes, devices, leaving: findLeavingNodes(partition, configuration, []) };
   }
-  const devices = planDevices(nodes, partition, configuration, quorum);
-  const situation = { nodes, configuration, quorum, fence, devices };
+  const devices = planDevices(nodes, partition, configuration, hasQuorum);
+  const situation = { nodes, configuration, quorum: hasQuorum, fence, devices };
   const clone = planClone(situation);
   const master =
     configuration.masterForm === 'promotable'
@@ -315,28 +319,28 @@ export function isEmpty(plan: Plan): boolean {
   const { fence, probes, cloneStops, cloneStarts, masterDemotes, masterStops, masterStarts } = plan;
   const lists = [fence, probes, cloneStarts, masterDemotes, masterStops, masterStarts, plan.leaving];
   // If a dead node cannot be fenced, its stop waits forever. Such a stop does not count as an action.
-  const stops = cloneStops.some(({ gone }) => !gone);
-  return lists.every(({ length }) => length === 0) && !stops && plan.masterPromote === undefined;
+  const hasStops = cloneStops.some(({ gone }) => !gone);
+  return lists.every(({ length }) => length === 0) && !hasStops && plan.masterPromote === undefined;
 }
 
 /** Without quorum only members of this partition are fenced (pe_can_fence). In maintenance mode no node is fenced. */
 function nodesToFence(
   nodes: readonly PlanNode[],
   { stonithEnabled, maintenanceMode }: Configuration,
-  quorum: boolean,
+  hasQuorum: boolean,
 ): readonly string[] {
   if (!stonithEnabled || maintenanceMode) return [];
-  return nodes.filter(({ flags }) => flags.unclean && (quorum || flags.online)).map(({ name }) => name);
+  return nodes.filter(({ flags }) => flags.unclean && (hasQuorum || flags.online)).map(({ name }) => name);
 }
 
 function planDevices(
   nodes: readonly PlanNode[],
   partition: Partition,
   configuration: Configuration,
-  quorum: boolean,
+  hasQuorum: boolean,
 ): ReadonlyMap<string, string> {
-  const may = ({ flags, status }: PlanNode): boolean =>
-    quorum &&
+  const isEligible = ({ flags, status }: PlanNode): boolean =>
+    hasQuorum &&
     !status.member.isRemote &&
     flags.usable &&
     !flags.standby &&
@@ -346,7 +350,7 @@ function planDevices(
   return placeDevices(
     devices,
     partition.devices,
-    nodes.filter(may).map(({ name }) => name),
+    nodes.filter(isEligible).map(({ name }) => name),
   );
 }
 

@@ -1,3 +1,5 @@
+// Runs the actions of one plan of the scheduler, in Pacemaker's order.
+
 import { callAgent, type NotificationBatch, notifyAll, stopMonitor } from './executor.ts';
 import { type FencingWatcher, fence } from './fencer.ts';
 import {
@@ -66,15 +68,15 @@ export class Transition {
   }
 
   #memberOf(name: string): Member | undefined {
-    return runningMembers(this.#partition, this.#cluster.members).find((one) => one.name === name);
+    return runningMembers(this.#partition, this.#cluster.members).find((member) => member.name === name);
   }
 
-  #notify(some: Omit<NotificationBatch, 'start' | 'stop'> & Partial<NotificationBatch>): Promise<void> {
+  #notify(batch: Omit<NotificationBatch, 'start' | 'stop'> & Partial<NotificationBatch>): Promise<void> {
     return this.#cluster.configuration.cloneNotify
       ? notifyAll(this.#cluster, this.#partition, {
           start: this.#plan.cloneStarts,
           stop: this.#plan.cloneStops.map(({ node }) => node),
-          ...some,
+          ...batch,
         })
       : Promise.resolve();
   }
@@ -84,11 +86,11 @@ export class Transition {
     const targets = this.#plan.fence.toSorted((a, b) => this.#rank(a) - this.#rank(b));
     const orders = targets.map((name) => () => this.#fenceOne(name));
     if (!this.#cluster.configuration.concurrentFencing) {
-      let all = true;
-      for (const order of orders) all = (await order()) && all;
-      return all;
+      let isAllDone = true;
+      for (const order of orders) isAllDone = (await order()) && isAllDone;
+      return isAllDone;
     }
-    return (await Promise.all(orders.map((order) => order()))).every((done) => done);
+    return (await Promise.all(orders.map((order) => order()))).every((isDone) => isDone);
   }
 
   #rank(name: string): number {
@@ -98,7 +100,7 @@ export class Transition {
   async #fenceOne(name: string): Promise<boolean> {
     const partition = this.#partition;
     const { dc } = partition;
-    const target = this.#cluster.members.find((one) => one.name === name);
+    const target = this.#cluster.members.find((member) => member.name === name);
     const underWay = partition.fencingNow.get(name);
     if (underWay !== undefined) return await underWay;
     if (dc === undefined || target === undefined) return false;
@@ -106,19 +108,22 @@ export class Transition {
     const order = { origin: dc, target, action: this.#cluster.configuration.stonithAction, client };
     const done = fence(this.#cluster, order, {
       // The transition continues, because it requested this fencing itself. Other partitions must react to it.
-      changed: (other) => {
-        if (other !== partition) this.#watcher.changed(other);
+      changed: (changedPartition) => {
+        if (changedPartition !== partition) this.#watcher.changed(changedPartition);
       },
       fencedButRunning: this.#watcher.fencedButRunning,
     });
     partition.fencingNow.set(name, done);
-    const ok = await done;
+    const hasSucceeded = await done;
     partition.fencingNow.delete(name);
-    return ok;
+    return hasSucceeded;
   }
 
-  async #allowShutdown(which: (name: string) => boolean, first: readonly Promise<void>[]): Promise<void> {
-    const names = this.#plan.leaving.filter(which);
+  async #allowShutdown(
+    isSelected: (name: string) => boolean,
+    first: readonly Promise<void>[],
+  ): Promise<void> {
+    const names = this.#plan.leaving.filter(isSelected);
     await Promise.all(first);
     if (!this.#mayContinue()) return;
     for (const name of names) {
@@ -140,11 +145,11 @@ export class Transition {
   async #notifyAndStartClone({ probed, fenced, cloneStopped }: FirstActions): Promise<void> {
     const plan = this.#plan;
     await cloneStopped;
-    const allFenced = await fenced;
+    const areAllFenced = await fenced;
     if (this.#plan.cloneStops.length > 0) {
       const gone = this.#plan.cloneStops.filter((stop) => stop.gone).map(({ node }) => node);
       // The notifications wait for all fencings. If a dead node cannot be fenced, they are not sent.
-      if (!allFenced || !this.#mayContinue() || !gone.every((node) => plan.fence.includes(node))) return;
+      if (!areAllFenced || !this.#mayContinue() || !gone.every((node) => plan.fence.includes(node))) return;
       // Pacemaker names only one dead node, and no node that stops at the same time (measured).
       const named = gone.length === 0 ? this.#livingStops : gone.toSorted().slice(0, 1);
       const to = this.#living(this.#activeBefore).filter((node) => !this.#livingStops.includes(node));

@@ -1,3 +1,5 @@
+// Parses `cluster.json` and `commands` of a scenario, and has the parts of which its commands are made.
+
 import * as v from 'valibot';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { ADMIN_STATES, DISK_TEMPLATES } from '../ganeti/config.ts';
@@ -19,8 +21,8 @@ export class ScenarioError extends Error {
   readonly file: string;
   readonly line: number | undefined;
 
-  constructor(file: string, line: number | undefined, what: string) {
-    super(`${file}${line === undefined ? '' : `, line ${line}`}: ${what}; nothing was simulated`);
+  constructor(file: string, line: number | undefined, problem: string) {
+    super(`${file}${line === undefined ? '' : `, line ${line}`}: ${problem}; nothing was simulated`);
     this.name = 'ScenarioError';
     this.file = file;
     this.line = line;
@@ -48,18 +50,18 @@ export function parseCommands(text: string, file: string): readonly ScenarioComm
   const commands: ScenarioCommand[] = [];
   for (const [index, whole] of text.split('\n').entries()) {
     const line = index + 1;
-    const [when = '', verb, ...words] = whole
+    const [time = '', verb, ...words] = whole
       .replace(/(^|\s)#.*$/, '')
       .split(/\s+/)
       .filter((word) => word !== '');
-    if (when === '') continue;
-    const before = commands.at(-1)?.atMs ?? 0;
-    const duration = parseDuration(when.replace(/^\+/, ''));
+    if (time === '') continue;
+    const previousMs = commands.at(-1)?.atMs ?? 0;
+    const duration = parseDuration(time.replace(/^\+/, ''));
     if (duration === undefined) {
-      throw new ScenarioError(file, line, `"${when}" is not a time such as 90s, 1m30s or +10s`);
+      throw new ScenarioError(file, line, `"${time}" is not a time such as 90s, 1m30s or +10s`);
     }
-    const atMs = when.startsWith('+') ? before + duration : duration;
-    if (atMs < before) throw new ScenarioError(file, line, `${when} is before the line above it`);
+    const atMs = time.startsWith('+') ? previousMs + duration : duration;
+    if (atMs < previousMs) throw new ScenarioError(file, line, `${time} is before the line above it`);
     if (verb === undefined) throw new ScenarioError(file, line, 'a time without a command');
     commands.push({ atMs, verb, words, line, text: [verb, ...words].join(' ') });
   }
@@ -181,13 +183,13 @@ export function parseCluster(text: string, file: string): ScenarioCluster {
         .slice(0, given.candidate_pool_size),
     two_node: given.two_node ?? hosts.length - given.remote.length === 2,
   };
-  const problem = findContradiction(cluster);
+  const [problem] = contradictionsIn(cluster);
   if (problem !== undefined) throw new ScenarioError(file, undefined, problem);
   return cluster;
 }
 
-/** Returns the first field that does not fit the hosts or another field, and why. */
-function findContradiction(cluster: ScenarioCluster): string | undefined {
+/** Describes each field that does not fit the hosts or another field. */
+function* contradictionsIn(cluster: ScenarioCluster): Generator<string> {
   const { hosts } = cluster;
   const named = {
     master: [cluster.master],
@@ -200,32 +202,28 @@ function findContradiction(cluster: ScenarioCluster): string | undefined {
   };
   for (const [field, names] of Object.entries(named)) {
     const unknownHost = names.find((name) => !hosts.includes(name));
-    if (unknownHost !== undefined) return `${field}: ${unknownHost} is not one of the hosts`;
+    if (unknownHost !== undefined) yield `${field}: ${unknownHost} is not one of the hosts`;
   }
-  const wrong = cluster.instances
-    .map((one) => findInstanceProblem(one, hosts))
-    .find((why) => why !== undefined);
-  if (wrong !== undefined) return `instances: ${wrong}`;
+  for (const instance of cluster.instances)
+    for (const problem of problemsOf(instance, hosts)) yield `instances: ${problem}`;
   const unable = cluster.candidates.find((host) => cluster.not_master_capable.includes(host));
-  if (unable !== undefined) return `candidates: ${unable} is not master capable`;
+  if (unable !== undefined) yield `candidates: ${unable} is not master capable`;
   if (!cluster.candidates.includes(cluster.master)) {
-    return `master: ${cluster.master} is not one of the candidates`;
+    yield `master: ${cluster.master} is not one of the candidates`;
   }
-  return undefined;
 }
 
-function findInstanceProblem(
+function* problemsOf(
   { name, template, primary, secondary }: v.InferOutput<typeof INSTANCE>,
   hosts: readonly string[],
-): string | undefined {
+): Generator<string> {
   const nodes = secondary === undefined ? [primary] : [primary, secondary];
   const unknownHost = nodes.find((node) => !hosts.includes(node));
-  if (unknownHost !== undefined) return `${name}: ${unknownHost} is not one of the hosts`;
-  if (primary === secondary) return `${name}: both copies are on ${primary}`;
+  if (unknownHost !== undefined) yield `${name}: ${unknownHost} is not one of the hosts`;
+  if (primary === secondary) yield `${name}: both copies are on ${primary}`;
   if ((template === 'drbd') !== (secondary !== undefined)) {
-    return `${name}: drbd needs a secondary, and no other template can have one`;
+    yield `${name}: drbd needs a secondary, and no other template can have one`;
   }
-  return undefined;
 }
 
 interface Crash {
@@ -272,15 +270,15 @@ export interface SimCluster {
 
 /** Wrong words after the name of a command. The caller adds the correct usage. */
 export class VerbError extends Error {
-  constructor(what: string) {
-    super(what);
+  constructor(problem: string) {
+    super(problem);
     this.name = 'VerbError';
   }
 }
 
 export interface Verb {
   readonly usage: string;
-  readonly does: string;
+  readonly description: string;
   readonly act: (simCluster: SimCluster, words: readonly string[]) => void;
 }
 
@@ -288,22 +286,22 @@ export type Verbs = Readonly<Record<string, Verb>>;
 
 export function forEachHost(
   usage: string,
-  does: string,
+  description: string,
   act: (simCluster: SimCluster, host: SimHost) => void,
 ): Verb {
-  return forHosts(usage, does, (simCluster, hosts) => {
+  return forHosts(usage, description, (simCluster, hosts) => {
     for (const host of hosts) act(simCluster, host);
   });
 }
 
 export function forHosts(
   usage: string,
-  does: string,
+  description: string,
   act: (simCluster: SimCluster, hosts: readonly SimHost[]) => void,
 ): Verb {
   return {
     usage,
-    does,
+    description,
     act: (simCluster, words) => {
       if (words.length === 0) throw new VerbError('no host was given');
       act(
@@ -314,10 +312,10 @@ export function forHosts(
   };
 }
 
-export function onOff(does: string, act: (simCluster: SimCluster, on: boolean) => void): Verb {
+export function onOff(description: string, act: (simCluster: SimCluster, isOn: boolean) => void): Verb {
   return {
     usage: 'on|off',
-    does,
+    description,
     act: (simCluster, [word]) => {
       if (word !== 'on' && word !== 'off') throw new VerbError(`"${word ?? ''}" is neither on nor off`);
       act(simCluster, word === 'on');
@@ -326,7 +324,7 @@ export function onOff(does: string, act: (simCluster: SimCluster, on: boolean) =
 }
 
 export function hostOf(world: World, name: string | undefined): SimHost {
-  const host = world.hosts.find((one) => one.name === name);
+  const host = world.hosts.find((known) => known.name === name);
   if (host === undefined) throw new VerbError(`"${name ?? ''}" is not one of the hosts`);
   return host;
 }

@@ -45,15 +45,15 @@ export function connectFaults(pacemaker: SimPacemaker, ganeti: SimGaneti, fenceM
     return crash.step;
   };
   faults.program = ({ name }, program) => {
-    const hangs =
+    const isHanging =
       scenario.hangingPacemaker.has(name) || (program === 'cibadmin' && scenario.hangingCibadmin.has(name));
-    return hangs ? 'hang' : undefined;
+    return isHanging ? 'hang' : undefined;
   };
   faults.fence = (target) => {
     const ms = scenario.fencingTakes.get(target);
     if (scenario.fencingFails.has(target)) return { ok: false, ms: ms ?? FENCING_FAILURE_MS };
-    const effect = !scenario.fencingLies.has(target);
-    return { ok: true, effect, ms: Math.max(ms ?? fenceMs, fenceMs) };
+    const hasEffect = !scenario.fencingLies.has(target);
+    return { ok: true, effect: hasEffect, ms: Math.max(ms ?? fenceMs, fenceMs) };
   };
   ganeti.faults.job = ({ OP_ID: opId }) =>
     JOB_FAULTS[
@@ -82,23 +82,24 @@ export const faultVerbs: Verbs = {
   }),
   'fencing-takes': {
     usage: 'HOST DURATION',
-    does: 'its fence device needs this time',
-    act: ({ world, faults }, [name, by = '']) => {
-      faults.fencingTakes.set(hostOf(world, name).name, durationOf(by));
+    description: 'its fence device needs this time',
+    act: ({ world, faults }, [name, duration = '']) => {
+      faults.fencingTakes.set(hostOf(world, name).name, durationOf(duration));
     },
   },
   notifies: {
     usage: 'delivered|lost|twice',
-    does: 'what happens to notifications of the clone',
-    act: ({ faults }, [how]) => {
-      if (how !== 'delivered' && how !== 'lost' && how !== 'twice')
-        throw new VerbError(`"${how ?? ''}" is not an allowed value`);
-      faults.notifies = how;
+    description: 'what happens to notifications of the clone',
+    act: ({ faults }, [mode]) => {
+      if (mode !== 'delivered' && mode !== 'lost' && mode !== 'twice')
+        throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
+      faults.notifies = mode;
     },
   },
   'crash-agent': {
     usage: 'HOST STEP [ACTION]',
-    does: 'the next action there (such as start) is killed at this step; each write, program and request is a step',
+    description:
+      'the next action there (such as start) is killed at this step; each write, program and request is a step',
     act: ({ world, faults }, [name, step, action]) => {
       if (!/^[1-9]\d*$/.test(step ?? '')) throw new VerbError(`"${step ?? ''}" is not a step`);
       faults.crash.set(hostOf(world, name).name, { step: Number(step), action });
@@ -118,20 +119,20 @@ export const faultVerbs: Verbs = {
   }),
   jobs: {
     usage: 'normal|slow|failing|stuck',
-    does: 'how jobs end from now on',
-    act: ({ faults }, [how]) => {
-      if (how !== 'normal' && how !== 'slow' && how !== 'failing' && how !== 'stuck')
-        throw new VerbError(`"${how ?? ''}" is not an allowed value`);
-      faults.jobs = how;
+    description: 'how jobs end from now on',
+    act: ({ faults }, [mode]) => {
+      if (mode !== 'normal' && mode !== 'slow' && mode !== 'failing' && mode !== 'stuck')
+        throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
+      faults.jobs = mode;
     },
   },
   failovers: {
     usage: 'normal|exit-1-after|dies',
-    does: 'how gnt-cluster master-failover ends from now on',
-    act: ({ faults }, [how]) => {
-      if (how !== 'normal' && how !== 'exit-1-after' && how !== 'dies')
-        throw new VerbError(`"${how ?? ''}" is not an allowed value`);
-      faults.failover = how;
+    description: 'how gnt-cluster master-failover ends from now on',
+    act: ({ faults }, [mode]) => {
+      if (mode !== 'normal' && mode !== 'exit-1-after' && mode !== 'dies')
+        throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
+      faults.failover = mode;
     },
   },
 };

@@ -1,3 +1,5 @@
+// Reads a scenario folder, runs the scenario, and formats its log.
+
 import { runCommandLine } from '../../../src/cli/main.ts';
 import type { Env, Files } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
@@ -193,7 +195,7 @@ function ganetiOptions(cluster: ScenarioCluster, ganetiName: (name: string) => s
     candidatePoolSize: cluster.candidate_pool_size,
     clusterTags: cluster.tags,
     groupTags: cluster.group_tags,
-    instances: cluster.instances.map((one) => ({ ...one, name: ganetiName(one.name) })),
+    instances: cluster.instances.map((instance) => ({ ...instance, name: ganetiName(instance.name) })),
     nodeMemory: cluster.node_memory,
     nodeDisk: cluster.node_disk,
     iallocator: cluster.iallocator,
@@ -271,13 +273,13 @@ function pathIn(folder: string | undefined, name: string): string {
 /** Returns the final state. So the golden log shows it even if nothing happened. */
 function describeEnd({ world, pacemaker, ganeti }: SimCluster): string {
   const names = (hosts: readonly string[]): string => (hosts.length === 0 ? 'none' : hosts.join(' '));
-  const on = world.hosts.filter((host) => host.on).map(({ name }) => name);
+  const hostsOn = world.hosts.filter((host) => host.on).map(({ name }) => name);
   const nodes = Object.values(ganeti.newestConfig().nodes);
-  const named = (is: (node: (typeof nodes)[number]) => boolean): string =>
-    names(nodes.filter(is).map(({ name }) => world.host(name)?.name ?? name));
+  const named = (isSelected: (node: (typeof nodes)[number]) => boolean): string =>
+    names(nodes.filter(isSelected).map(({ name }) => world.host(name)?.name ?? name));
   return [
     '',
-    `on: ${names(on)}`,
+    `on: ${names(hostsOn)}`,
     `master role: ${names(pacemaker.masterOn())}; luxid: ${names(ganeti.hostsWithLuxid().map(({ name }) => name))}; by configuration: ${ganeti.masterByConfig()}`,
     `offline: ${named(({ offline }) => offline)}; drained: ${named(({ drained }) => drained)}`,
     ...instanceLines(ganeti),
@@ -333,6 +335,6 @@ export function readScenarioFolder(files: Files, folder: string): ScenarioFolder
 function readRequired(files: Files, path: string): string {
   const read = files.read(path);
   if (read.kind === 'text') return read.text;
-  const why = read.kind === 'missing' ? 'this file does not exist' : `it cannot be read (${read.message})`;
-  throw new ScenarioError(path, undefined, why);
+  const reason = read.kind === 'missing' ? 'this file does not exist' : `it cannot be read (${read.message})`;
+  throw new ScenarioError(path, undefined, reason);
 }

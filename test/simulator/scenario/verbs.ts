@@ -1,3 +1,5 @@
+// The commands of a scenario. Those that inject faults are in faults.ts.
+
 import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { DIAGNOSE_DIR } from '../ganeti/ports.ts';
@@ -33,21 +35,21 @@ const hostVerbs: Verbs = {
   }),
   skew: {
     usage: 'HOST DURATION|-DURATION',
-    does: 'its clock is wrong by this time',
-    act: ({ world }, [name, by = '']) => {
-      const ms = durationOf(by.replace(/^-/, ''));
-      hostOf(world, name).skewMs = by.startsWith('-') ? -ms : ms;
+    description: 'its clock is wrong by this time',
+    act: ({ world }, [name, duration = '']) => {
+      const ms = durationOf(duration.replace(/^-/, ''));
+      hostOf(world, name).skewMs = duration.startsWith('-') ? -ms : ms;
     },
   },
   simulate: {
     usage: 'HOST CONDITION',
-    does: 'creates this file in simulate.d',
+    description: 'creates this file in simulate.d',
     act: ({ world }, [name, condition = '']) =>
       hostOf(world, name).disk.put(`/etc/ganeti-ha/simulate.d/${checkName(condition)}`, ''),
   },
   'stop-simulating': {
     usage: 'HOST CONDITION',
-    does: 'the file is removed',
+    description: 'the file is removed',
     act: ({ world }, [name, condition = '']) => {
       hostOf(world, name).disk.remove(`/etc/ganeti-ha/simulate.d/${checkName(condition)}`);
     },
@@ -58,7 +60,7 @@ const hostVerbs: Verbs = {
   }),
   report: {
     usage: 'HOST SCRIPT ok|live-repair|evacuate|evacuate-failover',
-    does: 'its diagnose script reports this from now on',
+    description: 'its diagnose script reports this from now on',
     act: ({ world }, [name, script, status]) => {
       const { disk } = hostOf(world, name);
       const file = `${DIAGNOSE_DIR}/${checkName(script ?? '')}`;
@@ -73,7 +75,7 @@ const hostVerbs: Verbs = {
   },
   'gnt-ha': {
     usage: 'HOST|master WORD…',
-    does: 'runs gnt-ha there, or on the node that is the Ganeti master then',
+    description: 'runs gnt-ha there, or on the node that is the Ganeti master then',
     act: ({ world, ganeti, gntHa }, [name, ...words]) => {
       const master = name === 'master' ? world.host(ganeti.masterByConfig()) : undefined;
       gntHa(master ?? hostOf(world, name), words);
@@ -114,55 +116,59 @@ const pacemakerVerbs: Verbs = {
   unmaintenance: forEachHost('HOST…', 'the maintenance mode of the node ends', ({ pacemaker }, { name }) =>
     pacemaker.setNodeMaintenance(name, false),
   ),
-  'maintenance-mode': onOff('maintenance mode of the whole cluster', ({ pacemaker }, on) =>
-    pacemaker.setMaintenanceMode(on),
+  'maintenance-mode': onOff('maintenance mode of the whole cluster', ({ pacemaker }, isOn) =>
+    pacemaker.setMaintenanceMode(isOn),
   ),
-  'stonith-enabled': onOff('whether Pacemaker fences nodes', ({ pacemaker }, on) =>
-    pacemaker.setStonithEnabled(on),
+  'stonith-enabled': onOff('whether Pacemaker fences nodes', ({ pacemaker }, isOn) =>
+    pacemaker.setStonithEnabled(isOn),
   ),
   disable: {
     usage: 'RESOURCE',
-    does: 'pcs resource disable',
+    description: 'pcs resource disable',
     act: ({ pacemaker }, [resource]) => pacemaker.disable(resourceOf(resource)),
   },
   enable: {
     usage: 'RESOURCE',
-    does: 'pcs resource enable',
+    description: 'pcs resource enable',
     act: ({ pacemaker }, [resource]) => pacemaker.enable(resourceOf(resource)),
   },
   move: {
     usage: 'RESOURCE HOST',
-    does: 'pcs resource move',
+    description: 'pcs resource move',
     act: ({ world, pacemaker }, [resource, name]) =>
       pacemaker.move(resourceOf(resource), hostOf(world, name).name),
   },
   ban: {
     usage: 'RESOURCE HOST',
-    does: 'pcs resource ban',
+    description: 'pcs resource ban',
     act: ({ world, pacemaker }, [resource, name]) =>
       pacemaker.ban(resourceOf(resource), hostOf(world, name).name),
   },
   clear: {
     usage: 'RESOURCE',
-    does: 'pcs resource clear',
+    description: 'pcs resource clear',
     act: ({ pacemaker }, [resource]) => pacemaker.clear(resourceOf(resource)),
   },
   cleanup: {
     usage: 'RESOURCE',
-    does: 'pcs resource cleanup',
+    description: 'pcs resource cleanup',
     act: ({ pacemaker }, [resource]) => pacemaker.cleanup(resourceOf(resource)),
   },
   fence: {
     usage: 'HOST BY [reboot]',
-    does: 'an administrator on BY fences it',
-    act: ({ world, pacemaker }, [name, by, how]) =>
-      pacemaker.fence(hostOf(world, name).name, hostOf(world, by).name, how === 'reboot' ? how : 'off'),
+    description: 'an administrator on BY fences it',
+    act: ({ world, pacemaker }, [name, requester, mode]) =>
+      pacemaker.fence(
+        hostOf(world, name).name,
+        hostOf(world, requester).name,
+        mode === 'reboot' ? mode : 'off',
+      ),
   },
   'confirm-fencing': {
     usage: 'HOST BY [TYPED]',
-    does: 'an administrator on BY confirms that it is off, and types this name',
-    act: ({ world, pacemaker }, [name, by, typed]) =>
-      pacemaker.confirm(hostOf(world, name).name, hostOf(world, by).name, typed),
+    description: 'an administrator on BY confirms that it is off, and types this name',
+    act: ({ world, pacemaker }, [name, requester, typed]) =>
+      pacemaker.confirm(hostOf(world, name).name, hostOf(world, requester).name, typed),
   },
 };
 
@@ -178,9 +184,9 @@ const PAUSE_FILE = `${DATA_DIR}/ha_node_role_config`;
 const ganetiVerbs: Verbs = {
   'master-failover': {
     usage: 'HOST [no-voting]',
-    does: 'an administrator runs gnt-cluster master-failover there',
-    act: ({ world, ganeti }, [name, how]) =>
-      ganeti.masterFailover(hostOf(world, name).name, { noVoting: how === 'no-voting' }),
+    description: 'an administrator runs gnt-cluster master-failover there',
+    act: ({ world, ganeti }, [name, mode]) =>
+      ganeti.masterFailover(hostOf(world, name).name, { noVoting: mode === 'no-voting' }),
   },
   'set-offline': forEachHost('HOST…', 'gnt-node modify -O yes --reason=ha-force', ({ ganeti }, { name }) =>
     ganeti.setOffline(name, true),
@@ -203,22 +209,22 @@ const ganetiVerbs: Verbs = {
   readd: forEachHost('HOST…', 'gnt-node add --readd', ({ ganeti }, { name }) => ganeti.readd(name)),
   'add-tag': {
     usage: 'TAG',
-    does: 'gnt-cluster add-tags',
+    description: 'gnt-cluster add-tags',
     act: ({ ganeti }, [tag = '']) => ganeti.addClusterTag(tag),
   },
   'remove-tag': {
     usage: 'TAG',
-    does: 'gnt-cluster remove-tags',
+    description: 'gnt-cluster remove-tags',
     act: ({ ganeti }, [tag = '']) => ganeti.removeClusterTag(tag),
   },
   'delay-job': {
     usage: 'HOST DURATION',
-    does: 'a job has the lock of the node for this time',
-    act: ({ world, ganeti }, [name, by = '']) => {
-      ganeti.delayJob(durationOf(by) / 1_000, [hostOf(world, name).name]);
+    description: 'a job has the lock of the node for this time',
+    act: ({ world, ganeti }, [name, duration = '']) => {
+      ganeti.delayJob(durationOf(duration) / 1_000, [hostOf(world, name).name]);
     },
   },
-  'drain-queue': onOff('gnt-cluster queue drain', ({ ganeti }, on) => ganeti.drainQueue(on)),
+  'drain-queue': onOff('gnt-cluster queue drain', ({ ganeti }, isOn) => ganeti.drainQueue(isOn)),
   'start-daemon': daemonVerb('it is started', (ganeti, host, daemon) => ganeti.startDaemon(host, daemon)),
   'stop-daemon': daemonVerb('it is stopped', (ganeti, host, daemon) => ganeti.stopDaemon(host, daemon)),
   'kill-daemon': daemonVerb('it is killed', (ganeti, host, daemon) => ganeti.killDaemon(host, daemon)),
@@ -235,13 +241,13 @@ const ganetiVerbs: Verbs = {
   ),
   'corrupt-ssconf': {
     usage: 'HOST FILE',
-    does: 'this ssconf file is damaged',
+    description: 'this ssconf file is damaged',
     act: ({ world, ganeti }, [name, key = '']) =>
       ganeti.corruptSsconf(hostOf(world, name).name, key, '\u0000\u0001'),
   },
   'remove-ssconf': {
     usage: 'HOST FILE',
-    does: 'this ssconf file is removed',
+    description: 'this ssconf file is removed',
     act: ({ world, ganeti }, [name, key = '']) => ganeti.removeSsconf(hostOf(world, name).name, key),
   },
   'put-pause-file': forEachHost(
@@ -267,10 +273,13 @@ const ganetiVerbs: Verbs = {
   watcher: forEachHost('HOST…', 'ganeti-watcher runs', ({ ganeti }, { name }) => ganeti.runWatcher(name)),
 };
 
-function daemonVerb(does: string, act: (ganeti: SimGaneti, host: string, daemon: string) => void): Verb {
+function daemonVerb(
+  description: string,
+  act: (ganeti: SimGaneti, host: string, daemon: string) => void,
+): Verb {
   return {
     usage: 'HOST DAEMON',
-    does,
+    description,
     act: ({ world, ganeti }, [name, daemon = '']) => act(ganeti, hostOf(world, name).name, checkName(daemon)),
   };
 }
@@ -285,7 +294,7 @@ const instanceVerbs: Verbs = {
   'untag-group': tagVerb('GROUP TAG…', 'gnt-group remove-tags', 'nodegroup', 'OP_TAGS_DEL'),
   'forget-results': {
     usage: 'INSTANCE',
-    does: 'gnt-instance remove-tags for all result tags of autorepair',
+    description: 'gnt-instance remove-tags for all result tags of autorepair',
     act: ({ ganeti }, [name]) => {
       const full = findInstance(ganeti, name);
       const tags = ganeti.instances().find(({ entry }) => entry.name === full)?.entry.tags ?? [];
@@ -302,17 +311,18 @@ const instanceVerbs: Verbs = {
   ),
   'instance-jobs': {
     usage: 'normal|slow|failing|stuck|waiting|without-resources',
-    does: 'how jobs that change instances end from now on; jobs that only change tags succeed; waiting: they have the locks of their nodes, and wait for a job that makes a mirror',
-    act: ({ faults }, [how]) => {
+    description:
+      'how jobs that change instances end from now on; jobs that only change tags succeed; waiting: they have the locks of their nodes, and wait for a job that makes a mirror',
+    act: ({ faults }, [mode]) => {
       const known = ['normal', 'slow', 'failing', 'stuck', 'waiting', 'without-resources'] as const;
-      const chosen = known.find((one) => one === how);
-      if (chosen === undefined) throw new VerbError(`"${how ?? ''}" is not an allowed value`);
+      const chosen = known.find((word) => word === mode);
+      if (chosen === undefined) throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
       faults.instanceJobs = chosen;
     },
   },
   instances: {
     usage: '',
-    does: 'the log shows where each instance really runs, and where its data really is',
+    description: 'the log shows where each instance really runs, and where its data really is',
     act: ({ world, ganeti }) => {
       for (const line of instanceLines(ganeti)) world.log(undefined, line);
     },
@@ -321,13 +331,13 @@ const instanceVerbs: Verbs = {
 
 function tagVerb(
   usage: string,
-  does: string,
+  description: string,
   kind: 'instance' | 'nodegroup',
   opId: 'OP_TAGS_SET' | 'OP_TAGS_DEL',
 ): Verb {
   return {
     usage,
-    does,
+    description,
     act: ({ ganeti }, [name, ...tags]) => {
       if (tags.length === 0) throw new VerbError('no tag was given');
       const full = kind === 'instance' ? findInstance(ganeti, name) : (name ?? '');
@@ -336,10 +346,10 @@ function tagVerb(
   };
 }
 
-function instanceVerb(does: string, opId: string): Verb {
+function instanceVerb(description: string, opId: string): Verb {
   return {
     usage: 'INSTANCE',
-    does,
+    description,
     act: ({ ganeti }: SimCluster, [name]) => {
       ganeti.submit([{ OP_ID: opId, instance_name: findInstance(ganeti, name) }]);
     },
@@ -349,7 +359,7 @@ function instanceVerb(does: string, opId: string): Verb {
 /** Finds an instance by its full or short name. Throws VerbError. */
 function findInstance(ganeti: SimGaneti, name: string | undefined): string {
   const names = ganeti.instances().map(({ entry }) => entry.name);
-  const found = names.find((one) => one === name) ?? names.find((one) => one.split('.')[0] === name);
+  const found = names.find((full) => full === name) ?? names.find((full) => full.split('.')[0] === name);
   if (found === undefined) throw new VerbError(`"${name ?? ''}" is not one of the instances`);
   return found;
 }
@@ -374,22 +384,22 @@ export function instanceLines(ganeti: SimGaneti): readonly string[] {
 /** For events that depend on an earlier step. A fixed time would be wrong when that step becomes faster or slower. */
 const when: Verb = {
   usage: 'DURATION TEXT… then COMMAND WORD…',
-  does: 'runs the command once, this time after the next log line with this text',
+  description: 'runs the command once, this time after the next log line with this text',
   act: (simCluster, [delay = '', ...words]) => {
     const { world } = simCluster;
-    const at = words.indexOf('then');
-    const [verb = '', ...rest] = words.slice(at + 1);
-    const known = at > 0 && Object.hasOwn(VERBS, verb) ? VERBS[verb] : undefined;
+    const thenIndex = words.indexOf('then');
+    const [verb = '', ...rest] = words.slice(thenIndex + 1);
+    const known = thenIndex > 0 && Object.hasOwn(VERBS, verb) ? VERBS[verb] : undefined;
     if (known === undefined)
       throw new VerbError(`"${words.join(' ')}" has no text, or no command after "then"`);
     const ms = durationOf(delay);
-    const wanted = words.slice(0, at).join(' ');
+    const wanted = words.slice(0, thenIndex).join(' ');
     const { log } = world;
-    let waits = true;
+    let isWaiting = true;
     world.log = (host, text, entry) => {
       log(host, text, entry);
-      if (!waits || !text.includes(wanted)) return;
-      waits = false;
+      if (!isWaiting || !text.includes(wanted)) return;
+      isWaiting = false;
       world.clock.after(ms, () => {
         world.log(undefined, `> ${verb} ${rest.join(' ')}`);
         known.act(simCluster, rest);

@@ -1,3 +1,5 @@
+// Tests the memberships and the quorum of the simulated corosync.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type CorosyncMembership, hasQuorum, SimCorosync } from '../pacemaker/corosync.ts';
@@ -16,11 +18,11 @@ async function ringsAfter({ size = 3, lastManStanding = false }, ...events: Even
   const options = { twoNode: false, waitForAll: lastManStanding, lastManStanding, tokenMs: 3_650 };
   const corosync = new SimCorosync(world, options, { formed });
   const start = world.hosts.map(({ name }): Event => [0, 'boots', name]);
-  for (const [second, what, name] of [...start, ...events]) {
+  for (const [second, event, name] of [...start, ...events]) {
     await world.runUntil(second * 1_000);
-    if (what === 'fails') world.powerOff(host(name));
-    else if (what === 'is cut off') world.cut([host(name)]);
-    else if (what === 'is back') world.heal([host(name)]);
+    if (event === 'fails') world.powerOff(host(name));
+    else if (event === 'is cut off') world.cut([host(name)]);
+    else if (event === 'is back') world.heal([host(name)]);
     else {
       world.powerOn(host(name));
       corosync.start(host(name));
@@ -57,15 +59,15 @@ describe('simulated corosync', () => {
 
 describe('quorum', () => {
   const plain = { twoNode: false, waitForAll: false, lastManStanding: false };
-  for (const [votes, expected, quorum] of [
+  for (const [votes, expected, isQuorate] of [
     [2, 3, true],
     [1, 3, false],
     [2, 4, false],
     [3, 4, true],
     [1, 2, false],
   ] as const) {
-    it(`${votes} of ${expected} votes are ${quorum ? 'enough' : 'not enough'}`, () => {
-      assert.equal(hasQuorum(plain, votes, expected, true), quorum);
+    it(`${votes} of ${expected} votes are ${isQuorate ? 'enough' : 'not enough'}`, () => {
+      assert.equal(hasQuorum(plain, votes, expected, true), isQuorate);
     });
   }
 });

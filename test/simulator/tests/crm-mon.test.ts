@@ -1,3 +1,5 @@
+// Compares the simulated crm_mon with recorded answers of the real one.
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -104,8 +106,8 @@ describe('the simulated crm_mon reports the same as the real one', () => {
       assert.deepEqual(common(simulated), common(real));
       const newest = ({ fenceEvents: [first] }: ClusterState): string =>
         `${first?.target} ${first?.action} ${first?.status}`;
-      const sameHistory = !/healthy|stopped|killed|shutdown|standby|maintenance/.test(fixture);
-      if (sameHistory) assert.equal(newest(simulated), newest(real));
+      const hasSameHistory = !/healthy|stopped|killed|shutdown|standby|maintenance/.test(fixture);
+      if (hasSameHistory) assert.equal(newest(simulated), newest(real));
     });
   }
 

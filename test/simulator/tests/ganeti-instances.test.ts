@@ -1,3 +1,5 @@
+// Tests what happens to instances and their data in the simulated Ganeti.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { SimGaneti } from '../ganeti/administrator.ts';
@@ -5,13 +7,13 @@ import type { GanetiOptions, InitialInstance } from '../ganeti/initial.ts';
 import { instanceLines } from '../scenario/verbs.ts';
 import { type GanetiWorld, ganetiWorld } from './ganeti-world.ts';
 
-type Some = Partial<InitialInstance> & Pick<InitialInstance, 'template' | 'primary'>;
+type InstanceFields = Partial<InitialInstance> & Pick<InitialInstance, 'template' | 'primary'>;
 
 const NAME = 'web1.lab.test';
 
 /** Starts a cluster with four hosts and one instance. By default the instance is up. */
-async function withInstance(some: Some, options: GanetiOptions = {}): Promise<GanetiWorld> {
-  const instance = { name: NAME, admin: 'up' as const, memory: 1_024, disk: 10_240, tags: [], ...some };
+async function withInstance(fields: InstanceFields, options: GanetiOptions = {}): Promise<GanetiWorld> {
+  const instance = { name: NAME, admin: 'up' as const, memory: 1_024, disk: 10_240, tags: [], ...fields };
   const world = await ganetiWorld(4, { ...options, instances: [instance] });
   await world.pass(1);
   return world;
@@ -19,10 +21,10 @@ async function withInstance(some: Some, options: GanetiOptions = {}): Promise<Ga
 
 /** Submits a job with this opcode, and waits 30 s. Returns the status of the job, or its error. */
 async function job({ ganeti, pass }: GanetiWorld, opId: string, parameters: object = {}): Promise<string> {
-  const before = ganeti.jobs().length;
+  const jobsBefore = ganeti.jobs().length;
   ganeti.submit([{ OP_ID: `OP_INSTANCE_${opId}`, instance_name: NAME, ...parameters }]);
   await pass(30);
-  const { status, opresult } = ganeti.jobs()[before] ?? assert.fail('no job');
+  const { status, opresult } = ganeti.jobs()[jobsBefore] ?? assert.fail('no job');
   return status === 'error' ? JSON.stringify(opresult[0]) : status;
 }
 
@@ -33,9 +35,9 @@ function line(ganeti: SimGaneti): string {
   return first.replace(`${NAME}: `, '');
 }
 
-async function killed(world: GanetiWorld, name: string, offline = true): Promise<void> {
+async function killed(world: GanetiWorld, name: string, isMarkedOffline = true): Promise<void> {
   world.world.powerOff(world.host(name));
-  if (offline) world.ganeti.setOffline(name, true);
+  if (isMarkedOffline) world.ganeti.setOffline(name, true);
   await world.pass(10);
 }
 
@@ -141,8 +143,8 @@ describe('an instance of the simulated Ganeti', () => {
     world.ganeti.removePidFile('h1', 'wconfd');
     world.ganeti.startDaemon('h1', 'wconfd');
     await world.pass(20);
-    const again = { mode: 'replace_new_secondary', remote_node: 'h2.lab.test' };
-    world.ganeti.submit([{ OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: NAME, ...again }]);
+    const replaceDisks = { mode: 'replace_new_secondary', remote_node: 'h2.lab.test' };
+    world.ganeti.submit([{ OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: NAME, ...replaceDisks }]);
     await world.pass(4);
     await killed(world, 'h3');
     await world.pass(30);

@@ -1,3 +1,5 @@
+// A simulated Ganeti without Pacemaker, for the tests of the simulator.
+
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { addGaneti } from '../ganeti/ganeti.ts';
 import type { GanetiOptions } from '../ganeti/initial.ts';
@@ -15,7 +17,7 @@ export async function ganetiWorld(size: number, options: GanetiOptions = {}): Pr
   const { world } = hosts;
   const ganeti = addGaneti(world, options);
   const pass = (seconds: number): Promise<void> => hosts.run(seconds * 1_000);
-  for (const one of world.hosts) world.powerOn(one);
+  for (const simHost of world.hosts) world.powerOn(simHost);
   await pass(30);
   return { ...hosts, ganeti, pass };
 }

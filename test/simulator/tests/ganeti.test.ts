@@ -1,4 +1,5 @@
 // Behaviour of the simulated Ganeti that no scenario shows, mostly because the agents avoid it.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
@@ -94,8 +95,8 @@ describe('a simulated job', () => {
 });
 
 describe('the simulated master-failover', () => {
-  const failover = (env: Env, ...more: readonly string[]): Promise<unknown> =>
-    env.run({ program: 'gnt-cluster', args: ['master-failover', ...more], timeoutMs: 300_000 });
+  const failover = (env: Env, ...extraArgs: readonly string[]): Promise<unknown> =>
+    env.run({ program: 'gnt-cluster', args: ['master-failover', ...extraArgs], timeoutMs: 300_000 });
 
   it('to a node with a leftover rapi exits with 1 and starts no luxid, but moves the role', async () => {
     const { ganeti, host, on, world } = await ganetiWorld(3);
@@ -153,9 +154,9 @@ describe('the simulated master-failover', () => {
     ganeti.hangDaemon('h2', 'noded');
     world.cut([host('h1')]);
     await pass(1);
-    const begun = world.clock.now();
+    const beganMs = world.clock.now();
     assert.partialDeepStrictEqual(await on('h3', failover), { kind: 'exited', code: 1 });
-    const seconds = (world.clock.now() - begun) / 1000;
+    const seconds = (world.clock.now() - beganMs) / 1000;
     assert.ok(seconds > 60 && seconds < 62, `${seconds} s`);
     assert.equal(ganeti.configOf('h3')?.cluster.master_node, 'uuid-h1.lab.test');
   });

@@ -1,3 +1,5 @@
+// Simulated hosts without a cluster, for the tests of the simulator.
+
 import assert from 'node:assert/strict';
 import type { Env } from '../../../src/env/env.ts';
 import { makeWorld } from '../world/make-world.ts';

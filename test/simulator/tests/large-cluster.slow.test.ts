@@ -1,3 +1,5 @@
+// Tests the agents in a simulated cluster of 137 nodes, of which four die.
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { parseCluster, parseCommands } from '../scenario/cluster.ts';

@@ -1,3 +1,5 @@
+// Runs `npm run simulate` as a real process.
+
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,7 +30,7 @@ describe('npm run simulate', { concurrency: 2 }, () => {
     assert.match(run.stderr, /story\.md: this file does not exist; nothing was simulated/);
   });
 
-  for (const [line, what] of [
+  for (const [line, message] of [
     ['1s nonsense', '"nonsense" is not known'],
     ['1s power-off h9', '.*h9.*; usage: power-off HOST…'],
     ['soon power-off h1', '"soon" is not a time .*'],
@@ -43,7 +45,7 @@ describe('npm run simulate', { concurrency: 2 }, () => {
         assert.equal(run.code, 64);
         assert.match(
           run.stderr,
-          new RegExp(`^${folder}/commands, line 1: ${what}; nothing was simulated\n$`),
+          new RegExp(`^${folder}/commands, line 1: ${message}; nothing was simulated\n$`),
         );
       } finally {
         rmSync(folder, { recursive: true });

@@ -1,3 +1,5 @@
+// Tests the processes, hosts and network of the simulated world.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
@@ -23,8 +25,8 @@ async function runOn(
 ): Promise<readonly [string, number]> {
   let ended: readonly [string, number] = ['still running', world.clock.now()];
   const process = world.start(host, { vars: {}, timeoutMs: 60_000, ...spec, run });
-  void process.ended.then((how) => {
-    ended = [how, world.clock.now()];
+  void process.ended.then((ending) => {
+    ended = [ending, world.clock.now()];
   });
   await world.runUntil(world.clock.now() + 120_000);
   return ended;
@@ -63,20 +65,20 @@ describe('a simulated process', () => {
     };
     assert.deepEqual(await runOn(world, h1, write, { dieAtStep: 3 }), ['killed', 0]);
     assert.deepEqual(h1.disk.list('/etc'), ['a', 'b']);
-    const begun = world.clock.now();
+    const beganMs = world.clock.now();
     const slow = await runOn(world, h1, (env) => env.clock.sleep(90_000), { timeoutMs: 30_000 });
-    assert.deepEqual(slow, ['timed-out', begun + 30_000]);
+    assert.deepEqual(slow, ['timed-out', beganMs + 30_000]);
   });
 
   it('runs simulated programs, which are killed at their timeout, and reports missing programs', async () => {
     const { world, h1 } = twoHosts();
     world.programs.set('hangs', () => new Promise(() => {}));
     const kinds: string[] = [];
-    const [how, ms] = await runOn(world, h1, async (env) => {
+    const [ending, ms] = await runOn(world, h1, async (env) => {
       for (const program of ['hangs', 'absent'])
         kinds.push((await env.run({ program, args: [], timeoutMs: 5_000 })).kind);
     });
-    assert.deepEqual([how, ms, kinds], ['finished', 5_000, ['timed-out', 'not-found']]);
+    assert.deepEqual([ending, ms, kinds], ['finished', 5_000, ['timed-out', 'not-found']]);
   });
 });
 

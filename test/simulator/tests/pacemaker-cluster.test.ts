@@ -1,3 +1,5 @@
+// Tests membership, quorum, fencing and the CIB of the simulated Pacemaker.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
@@ -175,41 +177,41 @@ describe('the simulated cluster', () => {
 });
 
 /**
- * Returns a cluster in which only h1 is up, without quorum. `since` is the current time: older log lines do not
+ * Returns a cluster in which only h1 is up, without quorum. `sinceMs` is the current time: older log lines do not
  * count.
  */
-async function alone(): Promise<{ readonly cluster: ScriptedCluster; readonly since: number }> {
+async function alone(): Promise<{ readonly cluster: ScriptedCluster; readonly sinceMs: number }> {
   const cluster = await scriptedCluster(3);
   for (const name of ['h2', 'h3']) cluster.world.powerOff(cluster.host(name));
   await cluster.run(60_000);
   assert.equal(cluster.pacemaker.hasQuorum('h1'), false);
-  return { cluster, since: cluster.world.clock.now() };
+  return { cluster, sinceMs: cluster.world.clock.now() };
 }
 
-function requests({ world }: ScriptedCluster, since: number): readonly string[] {
-  const asked = world.lines.filter(({ ms, text }) => ms >= since && /^fencing: .* requested$/.test(text));
+function requests({ world }: ScriptedCluster, sinceMs: number): readonly string[] {
+  const asked = world.lines.filter(({ ms, text }) => ms >= sinceMs && /^fencing: .* requested$/.test(text));
   return asked.map(({ text }) => text);
 }
 
 describe('a simulated partition that gains quorum', () => {
   it('fences a node that stays away as soon as the first node has joined', async () => {
-    const { cluster, since } = await alone();
+    const { cluster, sinceMs } = await alone();
     cluster.world.powerOn(cluster.host('h2'));
     await cluster.run(30_000);
-    assert.deepEqual(requests(cluster, since), ['fencing: off h3 requested']);
+    assert.deepEqual(requests(cluster, sinceMs), ['fencing: off h3 requested']);
     assert.ok(cluster.pacemaker.isMember('h2', 'h1'));
   });
 
   it('waits five seconds for a node to join, then fences it', async () => {
-    const { cluster, since } = await alone();
+    const { cluster, sinceMs } = await alone();
     cluster.world.powerOn(cluster.host('h2'));
     // After 1.5 s corosync runs on h2, but Pacemaker does not yet.
     await cluster.run(1_500);
     cluster.pacemaker.stop('h2', { corosync: false });
     await cluster.run(4_000);
-    assert.deepEqual(requests(cluster, since), []);
+    assert.deepEqual(requests(cluster, sinceMs), []);
     await cluster.run(5_000);
-    assert.deepEqual(requests(cluster, since).toSorted(), [
+    assert.deepEqual(requests(cluster, sinceMs).toSorted(), [
       'fencing: off h2 requested',
       'fencing: off h3 requested',
     ]);

@@ -1,3 +1,5 @@
+// Tests that the simulated Pacemaker recovers from random failures.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -76,10 +78,10 @@ describe('the simulated cluster after random failures', () => {
         fc.integer({ min: 2, max: 5 }),
         fc.boolean(),
         fc.array(event, { maxLength: 12 }),
-        async (size, reboot, events) => {
+        async (size, isRebooting, events) => {
           const refusing = new Set<string>();
           const cluster = await scriptedCluster(size, {
-            stonithAction: reboot ? 'reboot' : 'off',
+            stonithAction: isRebooting ? 'reboot' : 'off',
             faults: { fence: (target) => (refusing.has(target) ? { ok: false } : undefined) },
           });
           for (const [afterMs, verb, node] of events) {

@@ -1,14 +1,16 @@
+// Tests that the simulated Pacemaker sends the same notifications as the real one.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { readNotification } from '../../../src/ocf/call.ts';
 import { type ScriptedCluster, scriptedCluster } from './scripted-cluster.ts';
 
 /** Runs `happens` on an idle cluster. Returns the notifications of the next `ms` milliseconds. */
-async function after(cluster: ScriptedCluster, happens: () => void, ms = 20_000): Promise<readonly string[]> {
-  const since = cluster.world.clock.now();
-  happens();
+async function after(cluster: ScriptedCluster, act: () => void, ms = 20_000): Promise<readonly string[]> {
+  const sinceMs = cluster.world.clock.now();
+  act();
   await cluster.run(ms);
-  return cluster.notifies(since);
+  return cluster.notifies(sinceMs);
 }
 
 function kill({ world, host }: ScriptedCluster, ...names: readonly string[]): () => void {
@@ -20,7 +22,7 @@ function kill({ world, host }: ScriptedCluster, ...names: readonly string[]): ()
 describe('the simulated Pacemaker notifies the clone like the real one', () => {
   it('about a fenced node: pre-stop before the fencing, post-stop after it', async () => {
     const cluster = await scriptedCluster(3, { fenceMs: 5_000 });
-    const since = cluster.world.clock.now();
+    const sinceMs = cluster.world.clock.now();
     const reported = await after(cluster, kill(cluster, 'h3'));
     assert.deepEqual(reported, [
       'h1 pre/stop start=[ ] stop=[h3] stop',
@@ -28,7 +30,7 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
       'h1 post/stop start=[ ] stop=[h3] stonith',
       'h2 post/stop start=[ ] stop=[h3] stonith',
     ]);
-    const [pre, , post] = cluster.calls.filter(({ ms, action }) => ms >= since && action === 'notify');
+    const [pre, , post] = cluster.calls.filter(({ ms, action }) => ms >= sinceMs && action === 'notify');
     assert.ok(pre !== undefined && post !== undefined);
     assert.ok(post.ms - pre.ms >= 5_000, 'it waits for the fencing');
     assert.equal(post.vars.OCF_RESKEY_CRM_meta_notify_active_uname, 'h1 h2 h3', 'the state before');
@@ -44,7 +46,9 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
     ] as const) {
       const cluster = await scriptedCluster(size);
       const reported = await after(cluster, kill(cluster, ...dead));
-      const survivors = ['h1', 'h2', 'h3', 'h4', 'h5'].filter((name) => !dead.some((one) => one === name));
+      const survivors = ['h1', 'h2', 'h3', 'h4', 'h5'].filter(
+        (name) => !dead.some((deadName) => deadName === name),
+      );
       assert.deepEqual(reported, [
         ...survivors.map((name) => `${name} pre/stop start=[ ] stop=[${dead.join(' ')}] stop`),
         ...survivors.map((name) => `${name} post/stop start=[ ] stop=[${named}] stonith`),
@@ -73,9 +77,9 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
   });
 
   it('about a failed fencing: pre-stop at each attempt, post-stop only after a success', async () => {
-    let refuses = true;
+    let isRefusing = true;
     const cluster = await scriptedCluster(3, {
-      faults: { fence: () => (refuses ? { ok: false, ms: 1_000 } : undefined) },
+      faults: { fence: () => (isRefusing ? { ok: false, ms: 1_000 } : undefined) },
     });
     const before = await after(cluster, kill(cluster, 'h3'), 18_000);
     const pre = before.filter((line) => line.startsWith('h1 pre/stop'));
@@ -84,19 +88,19 @@ describe('the simulated Pacemaker notifies the clone like the real one', () => {
       before.filter((line) => line.includes('post')),
       [],
     );
-    refuses = false;
-    const then = await after(cluster, () => {}, 5_000);
-    assert.deepEqual(then.at(-1), 'h2 post/stop start=[ ] stop=[h3] stonith');
+    isRefusing = false;
+    const later = await after(cluster, () => {}, 5_000);
+    assert.deepEqual(later.at(-1), 'h2 post/stop start=[ ] stop=[h3] stonith');
   });
 
-  for (const [what, happens] of [
+  for (const [title, act] of [
     ['standby', ({ pacemaker }: ScriptedCluster) => pacemaker.setStandby('h3', true)],
     ['a clean shutdown', ({ pacemaker }: ScriptedCluster) => pacemaker.stop('h3')],
     ['a ban', ({ pacemaker }: ScriptedCluster) => pacemaker.ban('ganeti-node', 'h3')],
   ] as const) {
-    it(`about ${what}: post-stop has the key operation stopped`, async () => {
+    it(`about ${title}: post-stop has the key operation stopped`, async () => {
       const cluster = await scriptedCluster(3);
-      const reported = await after(cluster, () => happens(cluster));
+      const reported = await after(cluster, () => act(cluster));
       assert.deepEqual(reported, [
         'h1 pre/stop start=[ ] stop=[h3] stop',
         'h2 pre/stop start=[ ] stop=[h3] stop',

@@ -1,4 +1,5 @@
 // Behaviour of the simulated Pacemaker that no scenario shows.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { countDevices, placeDevices } from '../pacemaker/scheduler.ts';
@@ -8,18 +9,21 @@ describe('the master role in the simulated Pacemaker', () => {
   it('starts on another node after the fencing, without waiting for the post-stop notification', async () => {
     const cluster = await scriptedCluster(3);
     cluster.takes.set('h2 ganeti-node notify', 4_000);
-    const since = cluster.world.clock.now();
+    const sinceMs = cluster.world.clock.now();
     cluster.world.powerOff(cluster.host('h1'));
     await cluster.run(30_000);
     assert.deepEqual(cluster.pacemaker.masterOn(), ['h2']);
-    const of = (action: string, type?: string): number =>
+    const indexOf = (action: string, type?: string): number =>
       cluster.calls.find(
         (call) =>
-          call.ms >= since &&
+          call.ms >= sinceMs &&
           call.action === action &&
           (type === undefined || call.vars.OCF_RESKEY_CRM_meta_notify_type === type),
       )?.ms ?? assert.fail(`no ${action}`);
-    assert.ok(of('start') < of('notify', 'post'), 'a slow pre-stop holds the post-stop, but not the start');
+    assert.ok(
+      indexOf('start') < indexOf('notify', 'post'),
+      'a slow pre-stop holds the post-stop, but not the start',
+    );
   });
 
   it('does not start on another node while fencing fails', async () => {
@@ -57,12 +61,12 @@ describe('the master role in the simulated Pacemaker', () => {
 
   it('is neither stopped nor started by a refresh of all resources', async () => {
     const cluster = await scriptedCluster(3);
-    const since = cluster.world.clock.now();
+    const sinceMs = cluster.world.clock.now();
     cluster.pacemaker.refresh();
     await cluster.run(5_000);
-    assert.equal(cluster.actions(since).length, 6);
+    assert.equal(cluster.actions(sinceMs).length, 6);
     assert.deepEqual(
-      cluster.actions(since).filter((text) => !text.endsWith('monitor')),
+      cluster.actions(sinceMs).filter((text) => !text.endsWith('monitor')),
       [],
     );
   });
@@ -70,10 +74,10 @@ describe('the master role in the simulated Pacemaker', () => {
   it('that runs on two nodes is stopped on both and started on one', async () => {
     const cluster = await scriptedCluster(3);
     cluster.host('h2').disk.write('/run/ganeti-master', '1\n');
-    const since = cluster.world.clock.now();
+    const sinceMs = cluster.world.clock.now();
     cluster.pacemaker.refresh('ganeti-master');
     await cluster.run(5_000);
-    const reported = cluster.actions(since).filter((text) => /start|stop/.test(text));
+    const reported = cluster.actions(sinceMs).filter((text) => /start|stop/.test(text));
     assert.deepEqual(reported.toSorted(), [
       'h1 ganeti-master start',
       'h1 ganeti-master stop',
@@ -83,11 +87,11 @@ describe('the master role in the simulated Pacemaker', () => {
 
   it('is monitored one interval after the end of the last monitor, but not in maintenance', async () => {
     const cluster = await scriptedCluster(3, { monitorMs: 10_000 });
-    const monitors = (since: number): readonly number[] =>
+    const monitors = (sinceMs: number): readonly number[] =>
       cluster.calls
         .filter(({ ms, action, node, resource, vars }) => {
-          const recurring = action === 'monitor' && vars.OCF_RESKEY_CRM_meta_interval === '10000';
-          return ms >= since && node === 'h1' && resource === 'ganeti-master' && recurring;
+          const isRecurring = action === 'monitor' && vars.OCF_RESKEY_CRM_meta_interval === '10000';
+          return ms >= sinceMs && node === 'h1' && resource === 'ganeti-master' && isRecurring;
         })
         .map(({ ms }) => ms);
     await cluster.run(25_000);
@@ -97,12 +101,12 @@ describe('the master role in the simulated Pacemaker', () => {
       Array.from({ length: times.length - 1 }, () => 10_015),
     );
     cluster.pacemaker.setNodeMaintenance('h1', true);
-    const since = cluster.world.clock.now();
+    const sinceMs = cluster.world.clock.now();
     await cluster.run(25_000);
-    assert.deepEqual(monitors(since), []);
+    assert.deepEqual(monitors(sinceMs), []);
     cluster.pacemaker.setNodeMaintenance('h1', false);
     await cluster.run(25_000);
-    assert.equal(monitors(since).length, 2);
+    assert.equal(monitors(sinceMs).length, 2);
   });
 });
 
@@ -116,12 +120,12 @@ describe('a clean shutdown of a node in the simulated Pacemaker', () => {
     await cluster.run(5_000);
     cluster.takes.set('h1 ganeti-master start', 10_000);
     cluster.pacemaker.clear('ganeti-master');
-    const since = cluster.world.clock.now();
+    const sinceMs = cluster.world.clock.now();
     cluster.pacemaker.stop('h2');
     await cluster.run(20_000);
-    assert.ok(leftAt(cluster) - since < 500);
+    assert.ok(leftAt(cluster) - sinceMs < 500);
     assert.deepEqual(cluster.pacemaker.masterOn(), ['h1']);
-    const reported = cluster.notifies(since).filter((text) => text.includes('post'));
+    const reported = cluster.notifies(sinceMs).filter((text) => text.includes('post'));
     assert.deepEqual(
       reported,
       ['h1', 'h3'].map((name) => `${name} post/stop start=[ ] stop=[h2] stopped`),
@@ -154,16 +158,16 @@ async function promotable(): Promise<ScriptedCluster> {
   return cluster;
 }
 
-const ofMaster = (cluster: ScriptedCluster, since: number): readonly string[] =>
-  cluster.actions(since).filter((text) => text.includes('master'));
+const ofMaster = (cluster: ScriptedCluster, sinceMs: number): readonly string[] =>
+  cluster.actions(sinceMs).filter((text) => text.includes('master'));
 
 describe('the promotable master role in the simulated Pacemaker', () => {
   it('is demoted before it is promoted on another node with a better score', async () => {
     const cluster = await promotable();
-    const since = cluster.world.clock.now();
+    const sinceMs = cluster.world.clock.now();
     cluster.pacemaker.setAttribute('h2', 'master-ganeti-master', '200');
     await cluster.run(5_000);
-    assert.deepEqual(ofMaster(cluster, since), ['h1 ganeti-master demote', 'h2 ganeti-master promote']);
+    assert.deepEqual(ofMaster(cluster, sinceMs), ['h1 ganeti-master demote', 'h2 ganeti-master promote']);
     cluster.pacemaker.setAttribute('h1', 'master-ganeti-master', '200');
     await cluster.run(5_000);
     assert.deepEqual(cluster.pacemaker.masterOn(), ['h2'], 'a tie moves nothing');
@@ -195,11 +199,11 @@ describe('the promotable master role in the simulated Pacemaker', () => {
   it('is recovered with demote, stop, start and promote', async () => {
     const cluster = await promotable();
     cluster.fails.set('h1 ganeti-master monitor', 9);
-    const since = cluster.world.clock.now();
+    const sinceMs = cluster.world.clock.now();
     await cluster.run(20_000);
     cluster.fails.clear();
     await cluster.run(3_000);
-    assert.deepEqual(ofMaster(cluster, since).slice(0, 3), [
+    assert.deepEqual(ofMaster(cluster, sinceMs).slice(0, 3), [
       'h1 ganeti-master demote',
       'h1 ganeti-master stop',
       'h1 ganeti-master start',

@@ -1,3 +1,5 @@
+// Tests how `cluster.json` and `commands` of a scenario are parsed.
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { parseCluster, parseCommands, parseDuration, ScenarioError } from '../scenario/cluster.ts';
@@ -33,12 +35,12 @@ describe('cluster.json', () => {
       not_vm_capable: ['h2'],
     });
     const { ganeti } = await startCluster(cluster, undefined);
-    const those = (flag: 'master_capable' | 'vm_capable' | 'drained' | 'master_candidate') =>
+    const nodesWith = (flag: 'master_capable' | 'vm_capable' | 'drained' | 'master_candidate') =>
       ganeti.nodes().flatMap((node) => (node[flag] ? [node.name.split('.')[0]] : []));
-    assert.deepEqual(those('master_capable'), ['h1', 'h2', 'h4']);
-    assert.deepEqual(those('vm_capable'), ['h1', 'h3', 'h4']);
-    assert.deepEqual(those('drained'), ['h4']);
-    assert.deepEqual(those('master_candidate'), ['h1', 'h2']);
+    assert.deepEqual(nodesWith('master_capable'), ['h1', 'h2', 'h4']);
+    assert.deepEqual(nodesWith('vm_capable'), ['h1', 'h3', 'h4']);
+    assert.deepEqual(nodesWith('drained'), ['h4']);
+    assert.deepEqual(nodesWith('master_candidate'), ['h1', 'h2']);
     assert.equal(ganeti.newestConfig().cluster.candidate_pool_size, 2);
   });
 });
@@ -55,13 +57,13 @@ describe('the commands of a scenario', () => {
     );
   });
 
-  for (const [text, line, why] of [
+  for (const [text, line, problem] of [
     ['soon power-off h3', 1, '"soon" is not a time such as 90s, 1m30s or +10s'],
     ['10s a\n5s b', 2, '5s is before the line above it'],
     ['10s', 1, 'a time without a command'],
   ] as const)
-    it(`are refused with the line number and the reason: ${why}`, () => {
-      const message = `commands, line ${line}: ${why}; nothing was simulated`;
+    it(`are refused with the line number and the reason: ${problem}`, () => {
+      const message = `commands, line ${line}: ${problem}; nothing was simulated`;
       assert.throws(() => parseCommands(text, 'commands'), { constructor: ScenarioError, line, message });
     });
 

@@ -1,3 +1,5 @@
+// A simulated Pacemaker with scripted agents and without Ganeti, for the tests of the simulator.
+
 import type { Env } from '../../../src/env/env.ts';
 import { ExitCode, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
 import type { Agent } from '../../../src/ocf/run-agent.ts';
@@ -24,9 +26,9 @@ export interface ScriptedCluster extends Hosts {
   /** The duration of actions in milliseconds, with the same keys. Default: 5. */
   readonly takes: Map<string, number>;
   /** The notifications after this time, as `NODE TYPE/OPERATION start=[NODES] stop=[NODES] KEY`. */
-  notifies(since: number): readonly string[];
+  notifies(sinceMs: number): readonly string[];
   /** The other calls after this time, as `NODE RESOURCE ACTION`. Recurring monitors are left out. */
-  actions(since: number): readonly string[];
+  actions(sinceMs: number): readonly string[];
 }
 
 /** Long enough for the election of the first DC, the joins, the probes and the starts. */
@@ -40,7 +42,7 @@ export async function scriptedCluster(
   const { world } = hosts;
   const calls: SeenCall[] = [];
   const fails = new Map<string, 1 | 2 | 5 | 6 | 9>();
-  const takes = new Map<string, number>();
+  const durationsMs = new Map<string, number>();
   const agents = { 'ganeti-node': agentOf('ganeti-node'), 'ganeti-master': agentOf('ganeti-master') };
   const pacemaker = addPacemaker(world, { agents, ...options });
   for (const host of world.hosts) world.powerOn(host);
@@ -49,11 +51,12 @@ export async function scriptedCluster(
     pacemaker,
     calls,
     fails,
-    takes,
-    notifies: (since) => calls.filter(({ ms, action }) => ms >= since && action === 'notify').map(notifyText),
-    actions: (since) =>
+    takes: durationsMs,
+    notifies: (sinceMs) =>
+      calls.filter(({ ms, action }) => ms >= sinceMs && action === 'notify').map(notifyText),
+    actions: (sinceMs) =>
       calls
-        .filter(({ ms, action, vars }) => ms >= since && action !== 'notify' && !isRecurring(vars))
+        .filter(({ ms, action, vars }) => ms >= sinceMs && action !== 'notify' && !isRecurring(vars))
         .map(({ node, resource, action }) => `${node} ${resource} ${action}`),
   };
   await cluster.run(FORMED_MS);
@@ -65,7 +68,7 @@ export async function scriptedCluster(
       const node = env.vars.OCF_RESKEY_CRM_meta_on_node ?? '';
       calls.push({ ms: world.clock.now(), node, resource, action: name, vars: env.vars });
       const key = `${node} ${resource} ${name}`;
-      await env.clock.sleep(takes.get(key) ?? 5);
+      await env.clock.sleep(durationsMs.get(key) ?? 5);
       const code = fails.get(key);
       if (code !== undefined) return { code, reason: { code: 'GNH009', text: 'scripted failure' } } as const;
       const file = `/run/${resource}`;
@@ -89,6 +92,6 @@ function isRecurring(vars: SeenCall['vars']): boolean {
 }
 
 function notifyText({ node, vars }: SeenCall): string {
-  const of = (name: string): string => vars[`OCF_RESKEY_CRM_meta_notify_${name}`] ?? '';
-  return `${node} ${of('type')}/${of('operation')} start=[${of('start_uname')}] stop=[${of('stop_uname')}] ${of('key_operation')}`;
+  const listOf = (name: string): string => vars[`OCF_RESKEY_CRM_meta_notify_${name}`] ?? '';
+  return `${node} ${listOf('type')}/${listOf('operation')} start=[${listOf('start_uname')}] stop=[${listOf('stop_uname')}] ${listOf('key_operation')}`;
 }

@@ -1,4 +1,5 @@
 // The files of a simulated host.
+
 import type { Attempt } from '../../../src/env/attempt.ts';
 import type { Files, StatResult } from '../../../src/env/env.ts';
 
@@ -35,10 +36,10 @@ const FAULTS = {
 export function makeDisk(wallClock: () => number): Disk {
   const tree = fileTree(wallClock);
   const { files, put, unset } = tree;
-  const faultOf = (path: string, removing = false): Attempt | undefined => {
+  const faultOf = (path: string, isRemoving = false): Attempt | undefined => {
     const { fault } = disk;
     // /run and /proc are not on the disk, so its faults do not matter there. A full disk still allows removing.
-    if (fault === undefined || /^\/(run|proc)\//.test(realPath(path)) || (removing && fault === 'full'))
+    if (fault === undefined || /^\/(run|proc)\//.test(realPath(path)) || (isRemoving && fault === 'full'))
       return undefined;
     return FAULTS[fault];
   };
@@ -64,7 +65,7 @@ interface FileTree {
   readonly folders: ReadonlyMap<string, ReadonlyMap<string, number>>;
   set(path: string, entry: DiskEntry): void;
   unset(path: string): void;
-  put(path: string, text: string, base64?: boolean, mode?: number): void;
+  put(path: string, text: string, isBase64?: boolean, mode?: number): void;
 }
 
 function fileTree(wallClock: () => number): FileTree {
@@ -77,8 +78,8 @@ function fileTree(wallClock: () => number): FileTree {
   const unset = (path: string): void => {
     if (files.delete(path)) countNames(folders, path, -1);
   };
-  const put = (path: string, text: string, base64 = false, mode = 0o644): void =>
-    set(realPath(path), { text, base64, mtimeMs: wallClock(), mode });
+  const put = (path: string, text: string, isBase64 = false, mode = 0o644): void =>
+    set(realPath(path), { text, base64: isBase64, mtimeMs: wallClock(), mode });
   return { files, folders, set, unset, put };
 }
 
@@ -123,7 +124,7 @@ function readAccess(
 
 function writeAccess(
   { files, set, unset, put }: FileTree,
-  faultOf: (path: string, removing?: boolean) => Attempt | undefined,
+  faultOf: (path: string, isRemoving?: boolean) => Attempt | undefined,
   appended: (path: string, text: string) => void,
 ): Pick<Disk, 'write' | 'create' | 'append' | 'remove' | 'rename'> {
   return {
@@ -168,13 +169,13 @@ function realPath(path: string): string {
   return path.startsWith('/var/run/') ? path.slice('/var'.length) : path;
 }
 
-function countNames(folders: Map<string, Map<string, number>>, path: string, by: 1 | -1): void {
+function countNames(folders: Map<string, Map<string, number>>, path: string, change: 1 | -1): void {
   for (let end = path.lastIndexOf('/'); end >= 0; end = path.lastIndexOf('/', end - 1)) {
     const folder = path.slice(0, end);
     const [name = ''] = path.slice(end + 1).split('/', 1);
     const names = folders.get(folder) ?? new Map<string, number>();
     folders.set(folder, names);
-    const count = (names.get(name) ?? 0) + by;
+    const count = (names.get(name) ?? 0) + change;
     if (count > 0) names.set(name, count);
     else names.delete(name);
     if (end === 0) return;

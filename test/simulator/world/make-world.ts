@@ -1,3 +1,5 @@
+// Makes the simulated world: its virtual clock, its hosts, and their power and cables.
+
 import { makeDisk } from './disk.ts';
 import { SCENARIO_START_MS, startProcess, type TrackedProcess } from './process.ts';
 import type { Hooks, LogLine, Program, Service, SimHost, Timer, VirtualClock, World } from './world.ts';
@@ -18,11 +20,11 @@ interface DrivenClock extends VirtualClock {
 /** Time passes only when `advanceTo` is called. A heap keeps the callbacks by time, then by order of request. */
 function virtualClock(): DrivenClock {
   const heap: ScheduledCall[] = [];
-  let now = 0;
+  let nowMs = 0;
   let order = 0;
   const after = (ms: number, call: () => void): Timer => {
     const entry: ScheduledCall = {
-      ms: now + Math.max(0, Number.isFinite(ms) ? ms : 0),
+      ms: nowMs + Math.max(0, Number.isFinite(ms) ? ms : 0),
       order: order++,
       call,
     };
@@ -37,7 +39,7 @@ function virtualClock(): DrivenClock {
     while (heap[0] !== undefined && heap[0].call === undefined) pop(heap);
   };
   return {
-    now: () => now,
+    now: () => nowMs,
     after,
     sleep: (ms) => new Promise((resolve) => after(ms, resolve)),
     next: () => {
@@ -45,13 +47,13 @@ function virtualClock(): DrivenClock {
       return heap[0]?.ms;
     },
     advanceTo: (ms) => {
-      now = Math.max(now, ms);
+      nowMs = Math.max(nowMs, ms);
       const last = order;
       for (;;) {
         dropCancelled();
         const [first] = heap;
         // New callbacks have to wait for the next call. The code that was just woken must run first.
-        if (first === undefined || first.ms > now || first.order >= last) return;
+        if (first === undefined || first.ms > nowMs || first.order >= last) return;
         pop(heap);
         first.call?.();
       }
@@ -64,34 +66,34 @@ function before(a: ScheduledCall, b: ScheduledCall): boolean {
 }
 
 function push(heap: ScheduledCall[], entry: ScheduledCall): void {
-  let at = heap.length;
+  let position = heap.length;
   heap.push(entry);
-  while (at > 0) {
-    const parent = (at - 1) >> 1;
-    const above = heap[parent];
-    if (above === undefined || !before(entry, above)) break;
-    heap[at] = above;
-    at = parent;
+  while (position > 0) {
+    const parent = (position - 1) >> 1;
+    const parentEntry = heap[parent];
+    if (parentEntry === undefined || !before(entry, parentEntry)) break;
+    heap[position] = parentEntry;
+    position = parent;
   }
-  heap[at] = entry;
+  heap[position] = entry;
 }
 
 function pop(heap: ScheduledCall[]): void {
   const last = heap.pop();
   if (last === undefined || heap.length === 0) return;
-  let at = 0;
+  let position = 0;
   for (;;) {
-    const left = heap[2 * at + 1];
-    const right = heap[2 * at + 2];
+    const left = heap[2 * position + 1];
+    const right = heap[2 * position + 2];
     const [child, index] =
       left !== undefined && right !== undefined && before(right, left)
-        ? [right, 2 * at + 2]
-        : [left, 2 * at + 1];
+        ? [right, 2 * position + 2]
+        : [left, 2 * position + 1];
     if (child === undefined || before(last, child)) break;
-    heap[at] = child;
-    at = index;
+    heap[position] = child;
+    position = index;
   }
-  heap[at] = last;
+  heap[position] = last;
 }
 
 interface HostSpec {
@@ -128,10 +130,10 @@ export function makeWorld(specs: readonly HostSpec[]): World {
     connected: (from, to) => from.on && to.on && (from === to || from.segment === to.segment),
     ...switches(hooks, tracked),
     start: (host, spec) => {
-      const one = startProcess(world, host, spec);
-      tracked.add(one);
-      void one.handle.ended.then(() => tracked.delete(one));
-      return one.handle;
+      const started = startProcess(world, host, spec);
+      tracked.add(started);
+      void started.handle.ended.then(() => tracked.delete(started));
+      return started.handle;
     },
     log: (host, text, entry) => {
       lines.push({ ms: clock.now(), host: host?.name, text, ...(entry === undefined ? {} : { entry }) });
@@ -156,7 +158,7 @@ export function makeWorld(specs: readonly HostSpec[]): World {
 async function waitUntilIdle(tracked: ReadonlySet<TrackedProcess>): Promise<void> {
   for (let turns = 0; turns < MAX_TURNS; turns++) {
     await new Promise((resolve) => setImmediate(resolve));
-    if (![...tracked].some((one) => one.busy())) return;
+    if (![...tracked].some((started) => started.busy())) return;
   }
   throw new Error('a simulated process waits for something outside the simulated world');
 }
@@ -171,19 +173,19 @@ function switches(
     for (const hook of hooks) hook.networkChanged?.();
   };
   return {
-    cut: (some) => {
+    cut: (hosts) => {
       segments++;
-      for (const host of some) host.segment = segments;
+      for (const host of hosts) host.segment = segments;
       networkChanged();
     },
-    heal: (some) => {
-      for (const host of some) host.segment = 0;
+    heal: (hosts) => {
+      for (const host of hosts) host.segment = 0;
       networkChanged();
     },
     powerOff: (host) => {
       if (!host.on) return;
       host.on = false;
-      for (const one of tracked) if (one.handle.host === host) one.handle.kill();
+      for (const started of tracked) if (started.handle.host === host) started.handle.kill();
       host.pids.clear();
       host.addresses.clear();
       host.disk.clearRun();

@@ -1,3 +1,5 @@
+// The network part of a simulated `Env`.
+
 import type { Net, NetResult, Stream, UdpQuestion } from '../../../src/env/env.ts';
 import type { ProcessLife, SimHost, TcpAnswer, World } from './world.ts';
 
@@ -102,20 +104,20 @@ function answerOf(world: World, to: SimHost, port: number, from: SimHost): TcpAn
 
 function askUdp(world: World, from: SimHost, question: UdpQuestion): Promise<void> {
   return new Promise((resolve) => {
-    let over = false;
+    let isOver = false;
     const end = (): void => {
-      over = true;
+      isOver = true;
       resolve();
     };
     const send = (index: number): void => {
-      const one = question.to[index];
-      const to = one === undefined ? undefined : reachable(world, from, one.address);
-      if (one === undefined || to === undefined) return;
+      const recipient = question.to[index];
+      const to = recipient === undefined ? undefined : reachable(world, from, recipient.address);
+      if (recipient === undefined || to === undefined) return;
       for (const service of world.services) {
-        const reply = service.udp?.(to, one.port, one.payload);
+        const reply = service.udp?.(to, recipient.port, recipient.payload);
         if (reply === undefined) continue;
         world.clock.after(reply.afterMs + ROUND_TRIP_MS, () => {
-          if (over || !world.connected(from, to)) return;
+          if (isOver || !world.connected(from, to)) return;
           if (question.onDatagram(reply.payload)) end();
         });
         return;
@@ -126,14 +128,14 @@ function askUdp(world: World, from: SimHost, question: UdpQuestion): Promise<voi
     });
     for (const atMs of question.again?.atMs ?? []) {
       world.clock.after(atMs, () => {
-        if (over) return;
+        if (isOver) return;
         question.to.forEach((_, index) => {
           if (question.again?.isUnanswered(index) === true) send(index);
         });
       });
     }
     world.clock.after(question.timeoutMs, () => {
-      if (!over) end();
+      if (!isOver) end();
     });
   });
 }

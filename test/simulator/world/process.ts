@@ -1,3 +1,5 @@
+// A simulated process, and the `Env` in which it runs.
+
 import type { Env, Files, Outcome } from '../../../src/env/env.ts';
 import type { Disk } from './disk.ts';
 import { simulatedNet } from './network.ts';
@@ -24,12 +26,12 @@ export function startProcess(world: World, host: SimHost, spec: ProcessSpec): Tr
   const pid = host.nextPid();
   let end: End | undefined;
   const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<End>();
-  const finish = (how: End): void => {
+  const finish = (ending: End): void => {
     if (end !== undefined) return;
-    end = how;
+    end = ending;
     limit.cancel();
     host.pids.delete(pid);
-    resolveEnded(how);
+    resolveEnded(ending);
   };
   const limit = world.clock.after(spec.timeoutMs, () => finish('timed-out'));
   const kill = (): void => finish('killed');

@@ -1,10 +1,12 @@
+// The types of the simulated world: hosts, processes and a network with virtual time.
+
 import type { Command, Env, NetResult, Outcome, Stream } from '../../../src/env/env.ts';
 import type { LogEvent } from '../../../src/state/event-log.ts';
 import type { Disk } from './disk.ts';
 
 /**
- * The simulated world: hosts with virtual time. The real agents run in it, with an `Env` that reaches nothing
- * outside. Pacemaker (pacemaker-*.ts) and Ganeti (ganeti-*.ts) are added to it as programs, services and hooks.
+ * The real agents run in the world, with an `Env` that reaches nothing outside. Pacemaker and Ganeti are added to it
+ * as programs, services and hooks.
  */
 export interface World {
   readonly clock: VirtualClock;
@@ -33,7 +35,7 @@ export interface World {
    * Adds a line to the golden log. `host`: undefined for the world itself. `entry`: set if the line shows an entry of
    * an event log.
    */
-  log: (host: SimHost | undefined, what: string, entry?: LogEvent) => void;
+  log: (host: SimHost | undefined, text: string, entry?: LogEvent) => void;
   readonly lines: readonly LogLine[];
   /** Runs all events up to and including this time, in milliseconds since the scenario began. */
   runUntil(ms: number): Promise<void>;

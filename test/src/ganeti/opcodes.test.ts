@@ -20,7 +20,7 @@ import {
   setNodeFlags,
   setTags,
 } from '../../../src/ganeti/opcodes.ts';
-import { unparsable } from '../../luxi-cluster/opcode-parameters.ts';
+import { checkParameters } from '../../luxi-cluster/opcode-parameters.ts';
 
 const WHY: JobReason = { source: 'ocf:ganeti:ganeti-node', text: 'h3 was fenced', nowMs: 1_753_000_000_123 };
 
@@ -77,7 +77,8 @@ const MADE: Readonly<Record<string, (name: string) => readonly Opcode[]>> = {
 describe('an opcode of a repair', () => {
   for (const [title, make] of Object.entries(MADE)) {
     it(`for ${title} has all parameters that Ganeti requires and no unknown ones`, () => {
-      for (const op of [...make('web.lab.test'), delay(1.5, WHY)]) assert.equal(unparsable(op), undefined);
+      for (const op of [...make('web.lab.test'), delay(1.5, WHY)])
+        assert.deepEqual(checkParameters(op), { kind: 'done' });
     });
 
     it(`for ${title} is not built for an invalid name`, () => {

@@ -1,5 +1,6 @@
 #!/bin/bash
 # Runs at each boot of a virtual machine, before the clusters start.
+
 set -euo pipefail
 number=${HOSTNAME#h}
 

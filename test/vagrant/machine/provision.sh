@@ -1,5 +1,6 @@
 #!/bin/bash
 # provision.sh HOST setup|empty: adds what only a virtual machine needs to the lab's own provisioning.
+
 set -euo pipefail
 cd "$(dirname "$0")/.."
 host=$1 pacemaker=$2

@@ -1,5 +1,6 @@
 #!/bin/bash
 # In an emulated machine one monitor takes up to ten seconds. With the documented intervals, Ganeti would get no CPU.
+
 set -euo pipefail
 [ "$(systemd-detect-virt)" = qemu ] || exit 0
 cibadmin --query --scope resources |

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Makes the system of the KVM instances: this node's kernel, and busybox in an initrd. It only answers ping, at the
 # address of the kernel argument `address=`.
+
 set -euo pipefail
 root=$(mktemp -d)
 trap 'rm -r "$root"' EXIT
