@@ -1,7 +1,7 @@
 // A deliberate mistake: a pass handles only the node that the notification names.
 
 import type * as real from '../../../src/cluster/observe.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const observeForAgent: Broken<typeof real.observeForAgent> =
   (observeForAgent) =>

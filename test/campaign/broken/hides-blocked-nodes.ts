@@ -1,7 +1,7 @@
 // A deliberate mistake: a node that the offline limit blocks is in the event log, but no monitor reports it.
 
 import type * as real from '../../../src/nodes/report.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const reportBlockedNodes: Broken<typeof real.reportBlockedNodes> =
   (reportBlockedNodes) =>

@@ -1,7 +1,7 @@
 // A deliberate mistake: a node that was seen during its fencing is ignored from then on.
 
 import type * as real from '../../../src/nodes/rules/offline.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 const seen = new Set<string>();
 

@@ -1,7 +1,7 @@
 // A deliberate mistake: more nodes are marked offline than the offline limit allows.
 
 import type * as real from '../../../src/nodes/rules/offline.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
   decideOffline({ ...input, limit: { kind: 'count', count: 99 }, massFailure: { kind: 'none' } });

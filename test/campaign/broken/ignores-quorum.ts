@@ -2,7 +2,7 @@
 
 import type * as realWork from '../../../src/nodes/luxid-steps.ts';
 import type * as real from '../../../src/nodes/rules/offline.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
   decideOffline({

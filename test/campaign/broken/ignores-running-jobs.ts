@@ -1,6 +1,6 @@
 // A deliberate mistake: a repair starts although a job for the same instance is running.
 
 import type * as real from '../../../src/repair/rules/decide.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const findRunningWork: Broken<typeof real.findRunningWork> = () => () => undefined;

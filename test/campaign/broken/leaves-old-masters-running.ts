@@ -2,7 +2,7 @@
 
 import type * as real from '../../../src/master/rules/stop.ts';
 import type * as oldMasters from '../../../src/nodes/old-masters.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const decidePassRole: Broken<typeof real.decidePassRole> = (decidePassRole) => (snapshot, self) =>
   decidePassRole({ ...snapshot, luxidAgeMs: 0 }, self);

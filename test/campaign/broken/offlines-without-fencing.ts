@@ -1,7 +1,7 @@
 // A deliberate mistake: a lost node is marked offline without confirmed fencing.
 
 import type * as real from '../../../src/nodes/rules/offline.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
   decideOffline({ ...input, evidenceWanted: 'lost' });

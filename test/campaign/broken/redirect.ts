@@ -1,6 +1,6 @@
 // Replaces functions of the program by those of the variant in BROKEN_VARIANT.
 
-import { replaceFunctions } from '../../broken/replace.ts';
+import { replaceFunctions } from './replace.ts';
 import { VARIANTS } from './variants.ts';
 
 const variant = VARIANTS.find(({ name }) => name === process.env.BROKEN_VARIANT);

@@ -2,7 +2,7 @@
 
 import type * as real from '../../../src/agent/node-monitor.ts';
 import { NOT_RUNNING } from '../../../src/ocf/result.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const monitor: Broken<typeof real.monitor> = (monitor) => async (context) => {
   const result = await monitor(context);

@@ -3,7 +3,7 @@
 import type * as real from '../../../src/agent/master-stop.ts';
 import { actionFailure } from '../../../src/ocf/result.ts';
 import { queryQuorum } from '../../../src/pacemaker/membership.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const stop: Broken<typeof real.stop> = (stop) => async (context) => {
   const quorum = await queryQuorum(context.env, 500);

@@ -1,7 +1,7 @@
 // A deliberate mistake: a master that has lost quorum keeps running.
 
 import type * as real from '../../../src/ganeti/master-daemons.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const stopMasterDaemons: Broken<typeof real.stopMasterDaemons> = () => () =>
   Promise.resolve({ kind: 'done', how: '' });

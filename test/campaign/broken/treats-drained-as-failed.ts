@@ -1,7 +1,7 @@
 // A deliberate mistake: instances on a drained node are repaired as if the node had failed.
 
 import type * as real from '../../../src/repair/rules/table.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const HOST_STATUS: Broken<typeof real.HOST_STATUS> = (HOST_STATUS) => ({
   ...HOST_STATUS,

@@ -1,7 +1,7 @@
 // A deliberate mistake: a node that is marked offline counts as failed although it still runs.
 
 import type * as real from '../../../src/repair/rules/node-state.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const deriveNodeState: Broken<typeof real.deriveNodeState> = (deriveNodeState) => (flags, life) =>
   flags.offline ? 'offline' : deriveNodeState(flags, life);

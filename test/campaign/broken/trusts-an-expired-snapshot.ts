@@ -3,7 +3,7 @@
 import type * as real from '../../../src/cluster/observe.ts';
 import type * as peers from '../../../src/cluster/peers.ts';
 import type { ClusterSnapshot } from '../../../src/cluster/rules/snapshot.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 let old: ClusterSnapshot | undefined;
 

@@ -1,7 +1,7 @@
 // A deliberate mistake: a start trusts the exit code of the failover and does not check the result.
 
 import type * as real from '../../../src/master/failover.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from './replace.ts';
 
 export const takeMasterRole: Broken<typeof real.takeMasterRole> =
   (takeMasterRole) => async (context, request, deadline) => {

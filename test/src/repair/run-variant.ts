@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import { replaceDeclarations } from '../../broken/replace.ts';
+import { replaceDeclarations } from '../../campaign/broken/replace.ts';
 import { VARIANTS } from './variants.ts';
 
 const [sentence = ''] = process.argv.slice(2);

@@ -7,7 +7,7 @@ import type * as diagnose from '../../../src/repair/rules/diagnose.ts';
 import type * as policy from '../../../src/repair/rules/policy.ts';
 import type * as table from '../../../src/repair/rules/table.ts';
 import type * as tags from '../../../src/repair/tags.ts';
-import type { Broken } from '../../broken/replace.ts';
+import type { Broken } from '../../campaign/broken/replace.ts';
 import type { PROPERTIES } from './plan-properties.ts';
 
 type Code = typeof decide & typeof diagnose & typeof policy & typeof table & typeof tags;
