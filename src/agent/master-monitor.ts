@@ -50,9 +50,9 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
 /** Without this daemon no instance is repaired. But it never moves the master role. */
 async function restartMaintenanceDaemon(context: ActionContext): Promise<ActionResult> {
   if (context.parameters.maintenanceDaemon === 'off') return SUCCESS;
-  const { startMaintenanceDaemon } = await import('../master/stop-daemons.ts');
-  const failed = await startMaintenanceDaemon(context);
-  if (failed === undefined) return SUCCESS;
-  const text = `ganeti-maintd does not start (${failed}); no instance is repaired. See ${MAINTD_LOG}`;
+  const { startMaintenanceDaemon } = await import('../master/maintd.ts');
+  const started = await startMaintenanceDaemon(context);
+  if (started.kind === 'done') return SUCCESS;
+  const text = `ganeti-maintd does not start (${started.message}); no instance is repaired. See ${MAINTD_LOG}`;
   return degraded({ code: 'GNH408', text });
 }

@@ -1,9 +1,10 @@
 // The stop of `ganeti-master`: this node steps down, and stops its master daemons if it must.
 
 import { forgetUnchanged } from '../cluster/changes.ts';
+import { stopMaintenanceDaemon } from '../master/maintd.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import { decideStop, decideWithoutQuorum } from '../master/rules/stop.ts';
-import { applyStop, stopMaintenanceDaemon } from '../master/stop-daemons.ts';
+import { applyStop } from '../master/stop-daemons.ts';
 import { deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, actionFailure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';

@@ -8,6 +8,7 @@ import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
 import { probeMasterIp } from '../ganeti/probes.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { runNewMasterPass, takeMasterRole } from '../master/failover.ts';
+import { startMaintenanceDaemon } from '../master/maintd.ts';
 import {
   clearMovedAttribute,
   forgetManualFailover,
@@ -28,7 +29,7 @@ import {
 } from '../master/rules/start.ts';
 import { decideRole } from '../master/rules/status.ts';
 import { refuseIfRoleMoved, restoreMasterDaemons, waitUntilComplete } from '../master/start-daemons.ts';
-import { applyStop, startMaintenanceDaemon } from '../master/stop-daemons.ts';
+import { applyStop } from '../master/stop-daemons.ts';
 import { blockFenced } from '../nodes/firewall.ts';
 import { saveMasterIpState } from '../nodes/old-masters.ts';
 import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
@@ -222,11 +223,11 @@ async function startBeforeDeadline(context: ActionContext, deadline: Deadline): 
     return failureFor(
       describeUnidentified(master, context.parameters.dataDir, 'the master role was not taken'),
     );
-  const failed =
-    (await applyStart(context, master, plan, deadline)) ??
-    // A failover has just asked luxid itself.
-    (master.kind === 'other' ? undefined : await checkNotMoved(context, master.me));
-  if (failed !== undefined) return failed;
+  const applied = await applyStart(context, master, plan, deadline);
+  if (applied.code !== ExitCode.success) return applied;
+  // A failover has just asked luxid itself.
+  const checked = master.kind === 'other' ? SUCCESS : await checkNotMoved(context, master.me);
+  if (checked.code !== ExitCode.success) return checked;
   saveMasterIpState(env, master.ssconf);
   const address = probeMasterIp(env, master.ssconf.masterIp);
   if (address.kind !== 'ok') env.log('warning', `the role is started, but ${address.message}`);
@@ -259,7 +260,7 @@ async function recheckLuxid(context: ActionContext, me: string, deadline: Deadli
   if (read.kind !== 'ok' || read.ssconf.masterNode !== me) return SUCCESS;
   const self = { me, ssconf: read.ssconf };
   const steps = await observeAndDecide(context, (snapshot) => decideRestart(snapshot, self));
-  return (await applyStart(context, self, steps, deadline)) ?? SUCCESS;
+  return await applyStart(context, self, steps, deadline);
 }
 
 /** Observes and decides until the plan no longer waits. Each kind of wait is limited from its first round on. */
@@ -295,18 +296,18 @@ async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promi
   }
 }
 
-/** Carries out the actions in their order. Returns the first failure, or undefined. */
+/** Carries out the actions in their order. Ends at the first failure. */
 async function applyStart(
   context: ActionContext,
   { me, ssconf }: Self,
   { warning, refusal, actions }: StartSteps,
   deadline: Deadline,
-): Promise<ActionResult | undefined> {
+): Promise<ActionResult> {
   const { env, parameters } = context;
   if (warning !== undefined) env.log('warning', warning);
   if (refusal !== undefined) return failureFor(refusal);
   for (const action of actions) {
-    let failed: ActionResult | undefined;
+    let result = SUCCESS;
     switch (action.do) {
       case 'block-traffic':
         await blockFenced(
@@ -324,22 +325,22 @@ async function applyStart(
         await persistNoVotingOrWarn(context, action.because);
         break;
       case 'take-master-role':
-        failed = await takeMasterRole(context, { ...action, me, ssconf }, deadline);
+        result = await takeMasterRole(context, { ...action, me, ssconf }, deadline);
         break;
       case 'start-master-daemons':
-        failed = await restoreMasterDaemons(context, ssconf, action.noVoting, deadline);
+        result = await restoreMasterDaemons(context, ssconf, action.noVoting, deadline);
         break;
       default:
         action satisfies never;
     }
-    if (failed !== undefined) return failed;
+    if (result.code !== ExitCode.success) return result;
   }
-  return undefined;
+  return SUCCESS;
 }
 
 const LUXID_TIMEOUT_MS = 2_000;
 
-async function checkNotMoved(context: ActionContext, me: string): Promise<ActionResult | undefined> {
+async function checkNotMoved(context: ActionContext, me: string): Promise<ActionResult> {
   const luxid = await askLuxid(context.env, context.parameters.runDir, LUXID_TIMEOUT_MS);
   return refuseIfRoleMoved(context, luxid, me);
 }

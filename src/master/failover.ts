@@ -10,14 +10,14 @@ import { readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
 import { saveFailoverDone, saveFailoverRunning } from '../nodes/old-masters.ts';
 import { runMasterPass } from '../nodes/pass.ts';
 import type { Deadline } from '../ocf/deadline.ts';
-import { type ActionResult, actionFailure } from '../ocf/result.ts';
+import { type ActionResult, actionFailure, ExitCode, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { forgetOffline, restoreVoting } from '../state/run-state.ts';
+import { startMaintenanceDaemon } from './maintd.ts';
 import type { Self } from './rules/role.ts';
 import type { StartAction } from './rules/start.ts';
 import { completeMasterRole } from './start-daemons.ts';
-import { startMaintenanceDaemon } from './stop-daemons.ts';
 
 /** Ganeti's failover needs 3 to 6 s until luxid answers. */
 const MAX_KNOWN_AGE_MS = 8_000;
@@ -127,13 +127,13 @@ const RESERVE_MS = 20_000;
 /**
  * Takes the master role from another node with Ganeti's own failover. The resulting
  * state decides, not the exit code. The command returns 1 after a successful failover if the master IP is slow
- * (lib/bootstrap.py). Returns undefined if this node is master at the end.
+ * (lib/bootstrap.py). Succeeds if this node is master at the end.
  */
 export async function takeMasterRole(
   context: ActionContext,
   request: FailoverRequest,
   deadline: Deadline,
-): Promise<ActionResult | undefined> {
+): Promise<ActionResult> {
   const { env } = context;
   const { me, ssconf, noVoting, cluster } = request;
   const oldMaster = ssconf.masterNode;
@@ -147,22 +147,17 @@ export async function takeMasterRole(
     masterFailover(env, { noVoting, timeoutMs }),
   );
   const outcome = run.kind === 'exited' ? `exit ${run.code}` : run.kind;
-  const notMoved = checkFailover(
-    context,
-    request,
-    outcome,
-    'output' in run ? run.output.trim() : run.message,
-  );
-  if (notMoved !== undefined) return notMoved;
-  const incomplete = await completeMasterRole(context, request, noVoting, deadline);
-  if (incomplete !== undefined) return incomplete;
+  const moved = checkFailover(context, request, outcome, 'output' in run ? run.output.trim() : run.message);
+  if (moved.code !== ExitCode.success) return moved;
+  const completed = await completeMasterRole(context, request, noVoting, deadline);
+  if (completed.code !== ExitCode.success) return completed;
   saveFailoverDone(env, oldMaster);
   // `stale_config=allow` may have permitted this failover although the node was offline in Ganeti. From now on the
   // configuration here is the valid one.
   forgetOffline(env);
   const text = noVoting ? `${outcome},${voteText}` : outcome;
   openEventLog(env, 'master-start').add({ event: 'master-taken', from: oldMaster, to: me, text });
-  return undefined;
+  return SUCCESS;
 }
 
 /** Logs the output of Ganeti's failover. Returns an error if the role has not moved here. */
@@ -171,7 +166,7 @@ function checkFailover(
   { me, ssconf }: Self,
   outcome: string,
   output: string,
-): ActionResult | undefined {
+): ActionResult {
   if (output !== '') env.log('info', `gnt-cluster master-failover, ${outcome}: ${output}`);
   const master = readMasterNode(env.files, parameters.dataDir);
   if (master.kind !== 'ok' || master.name !== me) {
@@ -181,7 +176,7 @@ function checkFailover(
       `${lastMessage(output)} (gnt-cluster master-failover, ${outcome}); ${ssconf.masterNode} is still master. Correct this, then run: pcs resource cleanup ganeti-master`,
     );
   }
-  return undefined;
+  return SUCCESS;
 }
 
 /** The last message of the command, because it contains the reason. */

@@ -6,7 +6,7 @@ import { findMissingParts } from '../cluster/own-daemons.ts';
 import { startMasterDaemons, startMissingMasterDaemons } from '../ganeti/master-start.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { Deadline } from '../ocf/deadline.ts';
-import { type ActionResult, actionFailure } from '../ocf/result.ts';
+import { type ActionResult, actionFailure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { restoreVoting } from '../state/run-state.ts';
 import type { Self } from './rules/role.ts';
@@ -22,7 +22,7 @@ const START_TIMEOUT_MS = 60_000;
 const OPTIONAL_START_TIMEOUT_MS = 5_000;
 
 /**
- * Starts what is missing of the master role on this node. Returns undefined if luxid and wconfd work at the end. A
+ * Starts what is missing of the master role on this node. Succeeds if luxid and wconfd work at the end. A
  * missing rapi or master IP does not fail the start.
  */
 export async function restoreMasterDaemons(
@@ -30,7 +30,7 @@ export async function restoreMasterDaemons(
   ssconf: Ssconf,
   noVoting: boolean,
   deadline: Deadline,
-): Promise<ActionResult | undefined> {
+): Promise<ActionResult> {
   const { env, parameters } = context;
   const endMs = env.clock.monotonic() + START_TIMEOUT_MS;
   const budgetMs = deadline.cap(START_TIMEOUT_MS);
@@ -39,7 +39,7 @@ export async function restoreMasterDaemons(
   // Do not wait for the full time again: without quorum, Pacemaker stops the daemons only after this start.
   const startTimeoutMs = Math.max(OPTIONAL_START_TIMEOUT_MS, endMs - env.clock.monotonic());
   const left = await waitUntilComplete(context, ssconf, deadline, startTimeoutMs);
-  return left.essentialParts.length === 0 ? undefined : incompleteStart(left);
+  return left.essentialParts.length === 0 ? SUCCESS : incompleteStart(left);
 }
 
 /**
@@ -89,7 +89,7 @@ export async function completeMasterRole(
   { ssconf, me }: Self,
   noVoting: boolean,
   deadline: Deadline,
-): Promise<ActionResult | undefined> {
+): Promise<ActionResult> {
   const { env, parameters } = context;
   const luxid = await askLuxid(env, parameters.runDir, FINAL_LUXID_TIMEOUT_MS);
   if (luxid.kind === 'answers') return refuseIfRoleMoved(context, luxid, me);
@@ -113,12 +113,8 @@ export async function completeMasterRole(
  * The daemons then vote again when they next start. If luxid does not answer, this is no failure.
  * Scenario: `after-two-manual-failovers-at-the-same-time-there-is-one-master`.
  */
-export function refuseIfRoleMoved(
-  { env }: ActionContext,
-  luxid: LuxidAnswer,
-  me: string,
-): ActionResult | undefined {
-  if (luxid.kind !== 'answers' || luxid.masterNode === me) return undefined;
+export function refuseIfRoleMoved({ env }: ActionContext, luxid: LuxidAnswer, me: string): ActionResult {
+  if (luxid.kind !== 'answers' || luxid.masterNode === me) return SUCCESS;
   restoreVoting(env);
   return actionFailure(
     'GNH106',

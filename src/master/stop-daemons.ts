@@ -1,7 +1,5 @@
 // Stops master daemons and removes the master IP on this node.
 
-import type { Env } from '../env/env.ts';
-import { MAINTD_PID_FILE } from '../env/paths.ts';
 import { type DaemonResult, stopDaemon } from '../ganeti/daemons.ts';
 import {
   deactivateMasterIp,
@@ -10,8 +8,6 @@ import {
   stopMasterDaemons,
 } from '../ganeti/master-daemons.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { describeOutcome } from '../pacemaker/tools.ts';
-import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 import type { StopAction } from './rules/role.ts';
 
 /**
@@ -63,33 +59,4 @@ function stopParts(
     default:
       return parts satisfies never;
   }
-}
-
-/**
- * The program returns as soon as the daemon runs in the background. A timeout kills the daemon, too. With a short one
- * it would never start on a starved node.
- */
-const START_TIMEOUT_MS = 20_000;
-
-/** The agent has made sure that this node is the master. The other nodes need not be asked again. */
-const ARGS = ['--no-voting', '--yes-do-it'];
-
-/** Starts the maintenance daemon if it is wanted and does not run. Returns why it cannot start, or undefined. */
-export async function startMaintenanceDaemon({
-  env,
-  parameters,
-  call,
-}: Pick<ActionContext, 'env' | 'parameters' | 'call'>): Promise<string | undefined> {
-  if (parameters.maintenanceDaemon === 'off' || isMaintenanceDaemonRunning(env)) return undefined;
-  // A full monitor needs the rest of its time for Ganeti's daemons.
-  const timeoutMs = Math.min(START_TIMEOUT_MS, call.timeoutMs / 4);
-  const outcome = await env.run({ program: 'ganeti-maintd', args: ARGS, timeoutMs });
-  // 11: the role has just moved.
-  const isFine = outcome.kind === 'exited' && (outcome.code === 0 || outcome.code === 11);
-  return isFine ? undefined : describeOutcome(outcome);
-}
-
-/** The daemon ends when its file is gone. Nobody waits for that: a pass does no harm during a switchover. */
-export function stopMaintenanceDaemon({ files }: Env): void {
-  files.remove(MAINTD_PID_FILE);
 }

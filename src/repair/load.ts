@@ -158,7 +158,7 @@ export async function loadFacts(
   { env, dataDir, tagJobs = [], offlining = new Map(), unattended }: RepairRequest,
   ssconf: Ssconf,
   pendingPreconditions: Promise<Preconditions>,
-  queueDrained: boolean,
+  isQueueDrained: boolean,
 ): Promise<Loaded> {
   const running = await queryUnfinishedInstanceJobs(call);
   const askedMs = env.clock.now();
@@ -180,7 +180,7 @@ export async function loadFacts(
     freeResources: undefined,
     limits: keepFreeSlots(limitsFromTags(cluster.tags).limits, cluster.maxRunningJobs),
     reinstallDelayMs: unattended === true ? REINSTALL_DELAY_MS : 0,
-    stopped: stopped ?? (queueDrained ? 'the job queue is drained (gnt-cluster queue undrain)' : undefined),
+    stopped: stopped ?? (isQueueDrained ? 'the job queue is drained (gnt-cluster queue undrain)' : undefined),
   };
   const living = [...nodes.values()].filter(
     ({ name, state }) =>
@@ -191,7 +191,7 @@ export async function loadFacts(
     facts,
     living: living.map(({ name }) => name),
     tagging: new Set(running.flatMap(({ others }) => others)),
-    isFrozen: isFrozen || queueDrained,
+    isFrozen: isFrozen || isQueueDrained,
     unreadable: cluster.unreadable,
   };
 }

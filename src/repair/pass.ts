@@ -203,7 +203,7 @@ function startedEvents(changed: readonly Changed[]): readonly LogEvent[] {
     const pending = tags.map(readTag).find((read) => read?.kind === 'pending')?.pending;
     return pending === undefined || pending.jobs.length > 0
       ? []
-      : [{ instance, what: pending.type, text: diagnosis.because + uncertainty }];
+      : [{ instance, category: pending.type, text: diagnosis.because + uncertainty }];
   });
   return groupByText(begun, (type, named, text) => ({ event: 'repair-started', ...named, type, text }));
 }
@@ -237,19 +237,21 @@ function blockedEvents({ instances }: RepairPlan): readonly BlockedEvent[] {
     // Such a node is soon fenced, or answers again.
     return rule === undefined || rule === 'node-unknown' || !isRepairRequested(line)
       ? []
-      : [{ instance, what: rule, text: selectReason(line) }];
+      : [{ instance, category: rule, text: selectReason(line) }];
   });
   return groupByText(blocked, (rule, named, text) => ({ event: 'repair-blocked', rule, ...named, text }));
 }
 
 /** Makes one event for all instances with the same message. */
-function groupByText<What extends string, Event>(
-  lines: readonly { readonly instance: string; readonly what: What; readonly text: string }[],
-  toEvent: (what: What, named: Pick<BlockedEvent, 'instances' | 'count'>, text: string) => Event,
+function groupByText<Category extends string, Event>(
+  lines: readonly { readonly instance: string; readonly category: Category; readonly text: string }[],
+  toEvent: (category: Category, named: Pick<BlockedEvent, 'instances' | 'count'>, text: string) => Event,
 ): readonly Event[] {
-  return [...Map.groupBy(lines, ({ what, text }) => `${what} ${text}`).values()].flatMap((group) => {
+  return [...Map.groupBy(lines, ({ category, text }) => `${category} ${text}`).values()].flatMap((group) => {
     const instances = group.slice(0, MAX_NAMED_INSTANCES).map(({ instance }) => instance);
-    return group.slice(0, 1).map(({ what, text }) => toEvent(what, { instances, count: group.length }, text));
+    return group
+      .slice(0, 1)
+      .map(({ category, text }) => toEvent(category, { instances, count: group.length }, text));
   });
 }
 

@@ -60,9 +60,9 @@ class RoundProgress {
     const tagged = new Set(submitted.flatMap(({ what, on }) => (what === 'tags' ? [on.name] : [])));
     for (const { instance, ended, because } of plan.instances) {
       if (ended === undefined || !tagged.has(instance)) continue;
-      const end = { instance, outcome: ended, because };
-      this.ended.push(end);
-      this.#watcher?.onProgress({ kind: 'ended', atMs, ...end });
+      const endedRepair = { instance, outcome: ended, because };
+      this.ended.push(endedRepair);
+      this.#watcher?.onProgress({ kind: 'ended', atMs, ...endedRepair });
     }
     return hasChanged;
   }
@@ -135,9 +135,9 @@ export async function runRepairRound(
     isStopped = true;
   });
   let pass = first;
-  const report = (left: boolean): RoundReport => {
+  const report = (hasOpenWork: boolean): RoundReport => {
     const { submitted, failures, ended } = progress;
-    return { ...pass, submitted, failures, ended, left };
+    return { ...pass, submitted, failures, ended, left: hasOpenWork };
   };
   for (;;) {
     if (progress.add(pass)) changedMs = clock.monotonic();

@@ -124,8 +124,9 @@ async function submitValid(call: LuxiCall, jobs: readonly BuiltJob[]): Promise<r
     });
   } catch (error) {
     if (!(error instanceof LuxiError)) throw error;
-    const known = error.failure.kind === 'rejected';
-    if (!known || jobs.length === 1) return jobs.map(({ of }) => ({ ...of, text: error.message, known }));
+    const isKnown = error.failure.kind === 'rejected';
+    if (!isKnown || jobs.length === 1)
+      return jobs.map(({ of }) => ({ ...of, text: error.message, known: isKnown }));
   }
   // luxid checks all jobs before it accepts any, so one bad job rejects all. One by one, the good jobs are accepted.
   const attempts: PassAttempt[] = [];
