@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { InstancePlan, RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
-import { needsFreeResources, planAhead, planPass } from '../../../src/repair/rules/plan.ts';
-import { clusterOf, instance, job, NOW, offliningBy, P, plans, taggedCluster } from './small-cluster.ts';
+import type { InstancePlan, RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
+import { needsFreeResources, planAhead, planPass } from '../../../../src/repair/rules/plan.ts';
+import { clusterOf, instance, job, NOW, offliningBy, P, plans, taggedCluster } from '../small-cluster.ts';
 
 /** web1 and its cluster. By default web1 needs a failover, because its node is dead. */
 type Given = Partial<RepairInstance> &

@@ -2,10 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { NodeStateName, ObservedNodeState, StateRule } from '../../../src/cluster/rules/node-state.ts';
-import type { NetworkAnswer } from '../../../src/cluster/rules/snapshot.ts';
-import type { RepairNodeState } from '../../../src/repair/facts.ts';
-import { isNodeQueryNeeded, toRepairNode } from '../../../src/repair/rules/node-state.ts';
+import type {
+  NodeStateName,
+  ObservedNodeState,
+  StateRule,
+} from '../../../../src/cluster/rules/node-state.ts';
+import type { NetworkAnswer } from '../../../../src/cluster/rules/snapshot.ts';
+import type { RepairNodeState } from '../../../../src/repair/facts.ts';
+import { isNodeQueryNeeded, toRepairNode } from '../../../../src/repair/rules/node-state.ts';
 
 const ONLINE = {
   name: 'h2.lab.test',

@@ -2,9 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { RepairFacts, RepairInstance, RepairJob, RepairNodeState } from '../../../src/repair/facts.ts';
-import { planPass } from '../../../src/repair/rules/plan.ts';
-import { clusterOf, instance, job, NOW, P } from './small-cluster.ts';
+import type {
+  RepairFacts,
+  RepairInstance,
+  RepairJob,
+  RepairNodeState,
+} from '../../../../src/repair/facts.ts';
+import { planPass } from '../../../../src/repair/rules/plan.ts';
+import { clusterOf, instance, job, NOW, P } from '../small-cluster.ts';
 
 const NODES = 500;
 const INSTANCES = 10_000;

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { RepairJob, RepairType, StepKind } from '../../../src/repair/facts.ts';
-import { decideRetry } from '../../../src/repair/rules/decide.ts';
-import { job, NOW } from './small-cluster.ts';
+import type { RepairJob, RepairType, StepKind } from '../../../../src/repair/facts.ts';
+import { decideRetry } from '../../../../src/repair/rules/decide.ts';
+import { job, NOW } from '../small-cluster.ts';
 
 function after(
   jobs: readonly Partial<RepairJob>[],

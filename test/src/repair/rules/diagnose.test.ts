@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { RepairInstance, RepairNodeState } from '../../../src/repair/facts.ts';
-import { diagnose } from '../../../src/repair/rules/diagnose.ts';
-import { rehearsalTag } from '../../../src/state/maintenance-tags.ts';
-import { instance } from './small-cluster.ts';
+import type { RepairInstance, RepairNodeState } from '../../../../src/repair/facts.ts';
+import { diagnose } from '../../../../src/repair/rules/diagnose.ts';
+import { rehearsalTag } from '../../../../src/state/maintenance-tags.ts';
+import { instance } from '../small-cluster.ts';
 
 function found(
   given: Partial<RepairInstance>,

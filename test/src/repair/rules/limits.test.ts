@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { RepairInstance, RepairJob } from '../../../src/repair/facts.ts';
-import { limitsFromTags } from '../../../src/repair/tags.ts';
-import { clusterOf, instance, job, NOW_MS, P, planned, plans, STATES } from './small-cluster.ts';
+import type { RepairInstance, RepairJob } from '../../../../src/repair/facts.ts';
+import { limitsFromTags } from '../../../../src/repair/tags.ts';
+import { clusterOf, instance, job, NOW_MS, P, planned, plans, STATES } from '../small-cluster.ts';
 
 const PENDING = `${P}pending:reinstall:once:1600000000:`;
 const wanted = (name: string, given: Partial<RepairInstance> = {}) =>

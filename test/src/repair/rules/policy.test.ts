@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { type AdminState, type Policy, REPAIR_TYPES } from '../../../src/repair/facts.ts';
+import { type AdminState, type Policy, REPAIR_TYPES } from '../../../../src/repair/facts.ts';
 import {
   createImportanceLookup,
   createPolicyLookup,
@@ -11,9 +11,9 @@ import {
   moreImportantFirst,
   readPolicy,
   tagWarnings,
-} from '../../../src/repair/rules/policy.ts';
-import { anyTag, forAll, policyTag } from './random-cluster.ts';
-import { NOW, NOW_MS, P, taggedCluster, withNode } from './small-cluster.ts';
+} from '../../../../src/repair/rules/policy.ts';
+import { anyTag, forAll, policyTag } from '../random-cluster.ts';
+import { NOW, NOW_MS, P, taggedCluster, withNode } from '../small-cluster.ts';
 
 interface Tags {
   readonly instance: readonly string[];
