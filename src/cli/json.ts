@@ -7,7 +7,7 @@ type Shapes = typeof JSON_SHAPES;
 
 /**
  * Formats the output of a command. `_command` is only for the compiler. If the type of `value` differs from the
- * command's shape, the compiler refuses this argument, and its message names each difference.
+ * command's shape, the compiler refuses this argument. Its message names each difference.
  *
  * Functions that build an output declare no return type. It would hide fields that they really return.
  */
