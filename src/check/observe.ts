@@ -131,7 +131,7 @@ async function countNodesWithoutResources(env: Env): Promise<Answer<number>> {
 const SHARED = ['server.pem', 'rapi.pem'] as const;
 
 /** Returns when each of the cluster's certificates ends, in milliseconds since the epoch. */
-export function readCertificateEnds(
+function readCertificateEnds(
   env: Pick<Env, 'files'>,
   dataDir: string,
 ): readonly { readonly file: string; readonly endsMs: number | undefined }[] {

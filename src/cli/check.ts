@@ -29,7 +29,7 @@ function summaryOf({ status, results }: CheckReport): string {
 }
 
 /** Problems come first, each with its remedy on the next line. */
-export function checkText(report: CheckReport, master: string): string {
+function checkText(report: CheckReport, master: string): string {
   const { results, onlyOnMaster } = report;
   const rows = [...PROBLEMS, 'ok' as const].flatMap((wanted) =>
     results

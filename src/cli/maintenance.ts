@@ -48,7 +48,7 @@ const MAX_WAIT_MS = 30 * 60_000;
 const POLL_MS = 2_000;
 
 /** `wait` says what has to happen first. An empty text: go on at once. */
-export type Progress<T> = { readonly wait: string } | { readonly end: T };
+type Progress<T> = { readonly wait: string } | { readonly end: T };
 
 /** Repeats until there is a result. Prints what it waits for. Undefined if the same wait lasts for half an hour. */
 export async function repeat<T>(

@@ -339,6 +339,6 @@ async function queryView(request: RepairRequest, { plan, facts }: RoundReport): 
 }
 
 /** A failure from an earlier round counts until an administrator removes its tag. */
-export function hasNoFailures({ counts }: RepairView): boolean {
+function hasNoFailures({ counts }: RepairView): boolean {
   return counts.failed === 0 && counts.unclear === 0;
 }

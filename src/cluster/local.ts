@@ -15,7 +15,7 @@ import { findOwnName } from './self.ts';
 import { readOverrides, UPSTREAM_PAUSE_FILE } from './stored-overrides.ts';
 
 /** What this host knows of the cluster by itself. */
-export interface LocalSnapshot {
+interface LocalSnapshot {
   readonly snapshot: Snapshot;
   /** What this host cannot know, in sentences. */
   readonly gaps: readonly string[];

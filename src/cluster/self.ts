@@ -100,7 +100,7 @@ export function isOnRemoteNode({ vars }: Pick<Env, 'vars'>): boolean {
 }
 
 /** Where the master is, according to the ssconf of this host. */
-export type MasterLocation =
+type MasterLocation =
   | { readonly kind: 'self' | 'other'; readonly ssconf: Ssconf }
   | { readonly kind: 'unknown'; readonly text: string; readonly read: SsconfResult };
 

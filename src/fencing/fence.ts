@@ -11,7 +11,7 @@ import { askPower, callOob, rejectNodes } from './oob-program.ts';
 import type { FenceSettings } from './parameters.ts';
 
 /** 2 means for `status` that the node is off. Every failure is 1. */
-export interface FenceResult {
+interface FenceResult {
   readonly code: 0 | 1 | 2;
   readonly text: string;
 }

@@ -52,7 +52,7 @@ ${rules.join('')}  }
   return failure(`nft failed: ${'stderr' in outcome ? firstLine(outcome.stderr) : outcome.message}`);
 }
 
-export interface OobCall {
+interface OobCall {
   readonly program: string;
   /** A name in Ganeti. */
   readonly node: string;
@@ -95,9 +95,7 @@ export async function callOob(
   }
 }
 
-export type Power =
-  | { readonly power: 'on' | 'off' }
-  | { readonly power: 'unknown'; readonly message: string };
+type Power = { readonly power: 'on' | 'off' } | { readonly power: 'unknown'; readonly message: string };
 
 const POWER_STATUS = v.object({ powered: v.boolean() });
 

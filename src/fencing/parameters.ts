@@ -9,7 +9,7 @@ import { escapeXml } from '../ocf/metadata.ts';
  * A parameter of the fence agent. Pacemaker sends `name=value` on standard input. Administrators use the option. All
  * names are those of the other fence agents, where these have the same parameter.
  */
-export interface FenceParameter {
+interface FenceParameter {
   readonly name: string;
   /** As in the help of the other fence agents: `-n, --plug=[name]`. */
   readonly option: string;

@@ -176,7 +176,7 @@ function protocolError(method: string, detail: string, text: string): LuxiError 
   return new LuxiError({ kind: 'protocol', method, detail, excerpt: JSON.stringify(text.slice(0, 120)) });
 }
 
-export interface LuxiOptions {
+interface LuxiOptions {
   /** Path of luxid's socket, see `luxiSocket`. */
   readonly socket: string;
   readonly connectTimeoutMs: number;

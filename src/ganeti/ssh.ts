@@ -8,7 +8,7 @@ export const SSH_FAILED = 255;
 
 const CONNECT_SECONDS = 10;
 
-export interface SshCommand {
+interface SshCommand {
   /** Ganeti's name of the node. */
   readonly node: string;
   readonly words: readonly string[];

@@ -42,7 +42,7 @@ type Report = Readonly<Record<string, unknown>>;
  * What a node knows about its own faults. If `problems` is empty, every script has reported. Otherwise a fault that is
  * not in `reports` may still exist, so the master must not end its incident.
  */
-export interface ScriptReports {
+interface ScriptReports {
   /** The JSON objects that the scripts printed. Contains none with the status `Ok`. */
   readonly reports: readonly { readonly script: string; readonly original: Report }[];
   /** Says for each script without a valid report what happened and what to do. */

@@ -46,7 +46,7 @@ const MAX_REST_MS = 20_000;
 /** How often the nodes diagnose themselves. A node with a new fault is asked again sooner. */
 const DIAGNOSE_MS = { normal: 60_000, newFault: 10_000 } as const;
 
-export interface DaemonOptions {
+interface DaemonOptions {
   /** The caller has made sure that this node is the master. So the other nodes need not confirm it. */
   readonly noVoting?: boolean;
   /** Receives what the daemon shows over HTTP, after each pass. */

@@ -203,7 +203,7 @@ async function queryOthers(
   return new Map([...free].map(([node, { memory }]) => [node, memory]));
 }
 
-export type ChangeStep = Exclude<MaintenanceStep, { readonly kind: 'wait' | 'refuse' | 'done' | 'move' }>;
+type ChangeStep = Exclude<MaintenanceStep, { readonly kind: 'wait' | 'refuse' | 'done' | 'move' }>;
 
 const PACEMAKER_TIMEOUT_MS = 10_000;
 

@@ -22,7 +22,7 @@ interface Sample {
 }
 
 /** What the maintenance daemon knows about instances and faults. */
-export interface RepairsView {
+interface RepairsView {
   readonly repairs: RepairState;
   /** Only the daemon itself knows these numbers. */
   readonly instances?: { readonly healthy: number; readonly problems: number };
@@ -49,7 +49,7 @@ interface RepairMetric extends MetricHead {
   samples(view: RepairsView): readonly Sample[];
 }
 
-export type Metric = ClusterMetric | RepairMetric;
+type Metric = ClusterMetric | RepairMetric;
 
 const toNumber = (flag: boolean): number => (flag ? 1 : 0);
 
@@ -369,7 +369,7 @@ function failedFencings(view: ClusterView): readonly Sample[] {
 }
 
 /** The facts for the metrics. Metrics without facts are left out. */
-export interface MetricsInput {
+interface MetricsInput {
   /** Name of the Ganeti cluster. */
   readonly cluster: string;
   readonly view: ClusterView | undefined;

@@ -227,7 +227,7 @@ function reportNewerConfigurations({ snapshot: { ssconf, peers }, plan }: Decide
 }
 
 /** Removes pauses and lifted limits that have expired. Errors are only logged: what stays has no effect or expires. */
-export async function removeExpiredOverrides(
+async function removeExpiredOverrides(
   env: Env,
   overrides: Overrides,
   decisions: readonly OfflineDecision[],

@@ -296,20 +296,11 @@ async function changeProperty(
   };
 }
 
-/** The part of the configuration that decides what happens after a node failure. */
-export interface RoleConfiguration {
+/** How our two agents are configured in Pacemaker. */
+interface RoleConfiguration {
   /** `notify=true` on the clone of ganeti-node. */
   readonly notify: boolean;
-  /** Interval of the recurring monitor of ganeti-node. */
-  readonly monitorSeconds: number | undefined;
-  readonly stonithEnabled: boolean;
-  readonly stonithAction: 'off' | 'reboot';
-  readonly concurrentFencing: boolean;
   readonly promotable: boolean;
-  /** Pacemaker's names. */
-  readonly remoteNodes: readonly string[];
-  /** Of the master role. Undefined if it is not set: then failures never move the role to another node for good. */
-  readonly migrationThreshold: number | undefined;
   readonly nodeParameters: Readonly<Record<string, string>>;
   readonly masterParameters: Readonly<Record<string, string>>;
 }
@@ -341,22 +332,10 @@ export async function roleConfiguration(env: Env): Promise<RoleConfiguration | u
     parametersOf(isNodeAgent, node),
     parametersOf(isMasterAgent, master),
   ]);
-  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
-  const monitor = childrenOf(node?.settings, 'operations')
-    .toReversed()
-    .flatMap((operations) => childrenOf(operations, 'op'))
-    .find(({ attributes }) => attributes.name === 'monitor');
-  const defaults = childOf(configuration, 'rsc_defaults');
   return {
     notify:
       node?.containers.some((container) => isTrue(pairsOf(container, 'meta_attributes').notify)) === true,
-    monitorSeconds: parseSeconds(monitor?.attributes.interval),
-    stonithEnabled: properties['stonith-enabled'] === undefined || isTrue(properties['stonith-enabled']),
-    stonithAction: properties['stonith-action'] === 'off' ? 'off' : 'reboot',
-    concurrentFencing: isTrue(properties['concurrent-fencing']),
     promotable: master?.type === 'ganeti-master-promotable',
-    remoteNodes: configuredConnections(configuration).map(({ id }) => id),
-    migrationThreshold: parsePositiveInteger(metaOf(master, defaults)['migration-threshold']),
     nodeParameters,
     masterParameters,
   };
@@ -368,18 +347,6 @@ function isNodeAgent(type: string): boolean {
 
 function isMasterAgent(type: string): boolean {
   return type.startsWith('ganeti-master');
-}
-
-/** As in Pacemaker, the innermost setting wins. */
-function metaOf(
-  agent: ConfiguredResource | undefined,
-  defaults: XmlElement | undefined,
-): Readonly<Record<string, string>> {
-  if (agent === undefined) return {};
-  const sets = [defaults, ...agent.containers, agent.settings].map((element) =>
-    pairsOf(element, 'meta_attributes'),
-  );
-  return Object.assign({}, ...sets);
 }
 
 /** Skips sets that have a rule: only Pacemaker can evaluate it. */
@@ -397,11 +364,6 @@ export function pairsOf(element: XmlElement | undefined, set: string): Readonly<
 /** All values that Pacemaker accepts as true. */
 export function isTrue(value: string | undefined): boolean {
   return value !== undefined && /^(?:true|on|yes|y|1)$/i.test(value);
-}
-
-/** Undefined for 0, which disables the threshold. */
-function parsePositiveInteger(value: string | undefined): number | undefined {
-  return value !== undefined && /^[1-9]\d*$/.test(value) ? Number(value) : undefined;
 }
 
 /** Reads `20`, `20s` and `1min`. Undefined for any other form. */

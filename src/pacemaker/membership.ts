@@ -117,13 +117,11 @@ export async function queryQuorum(env: Env, timeoutMs: number): Promise<QuorumAn
 
 export const COROSYNC_CONF = '/etc/corosync/corosync.conf';
 
-/** The settings that decide when a lost node is noticed, and which partition then has quorum. */
+/** The settings that decide which partition has quorum. */
 export interface CorosyncConf {
-  /** Includes the time that `token_coefficient` adds. */
-  readonly tokenMs: number;
   readonly twoNode: boolean;
   readonly nodes: number;
-  /** Further settings that change one of the two, by their names in corosync.conf(5), such as `quorum.device`. */
+  /** Further settings that change this, by their names in corosync.conf(5), such as `quorum.device`. */
   readonly others: readonly string[];
 }
 
@@ -131,13 +129,7 @@ export type CorosyncConfAnswer =
   | { readonly kind: 'known'; readonly conf: CorosyncConf }
   | { readonly kind: 'unknown'; readonly message: string };
 
-/** Defaults of corosync.conf(5). */
-const TOKEN_MS = 3_000;
-
-const COEFFICIENT_MS = 650;
-
 const OTHER_SETTINGS = [
-  'totem.consensus',
   'quorum.device',
   'quorum.last_man_standing',
   'quorum.auto_tie_breaker',
@@ -155,17 +147,12 @@ export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAns
     return { kind: 'unknown', message: `${COROSYNC_CONF} ${message}` };
   }
   const settings = settingsOf(file.text);
-  const number = (name: string, fallback: number): number => {
-    const value = settings.find(([path]) => path === name)?.[1] ?? '';
-    return /^\d+$/.test(value) ? Number(value) : fallback;
-  };
+  const twoNode = settings.find(([path]) => path === 'quorum.two_node')?.[1];
   const nodes = settings.filter(([path]) => path === 'nodelist.node').length;
-  const added = number('totem.token_coefficient', COEFFICIENT_MS) * Math.max(0, nodes - 2);
   return {
     kind: 'known',
     conf: {
-      tokenMs: number('totem.token', TOKEN_MS) + added,
-      twoNode: number('quorum.two_node', 0) === 1,
+      twoNode: Number(twoNode) === 1,
       nodes,
       others: [
         ...OTHER_SETTINGS.filter((name) => settings.some(([path, value]) => path === name && value !== '0')),
@@ -176,7 +163,7 @@ export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAns
   };
 }
 
-/** Returns each setting by its path, such as `totem.token`, and each section with an empty value. */
+/** Returns each setting by its path, such as `quorum.two_node`, and each section with an empty value. */
 function settingsOf(text: string): readonly (readonly [path: string, value: string])[] {
   const sections: string[] = [];
   return text.split('\n').flatMap((line): readonly (readonly [string, string])[] => {
@@ -199,7 +186,7 @@ export function countTolerableFailures(env: Pick<Env, 'files'>, answer: ClusterA
   const corosync = readCorosyncConf(env);
   if (answer.kind === 'unavailable' || corosync.kind === 'unknown') return null;
   const { nodes, twoNode, others } = corosync.conf;
-  if (nodes === 0 || others.some((name) => !name.startsWith('totem.'))) return null;
+  if (nodes === 0 || others.length > 0) return null;
   const membersUp = answer.state.nodes.filter(
     ({ type, online, pending }) => type === 'member' && (online || pending),
   ).length;

@@ -9,7 +9,7 @@ const DEFAULT_COOLDOWN_MS = 600_000;
  * Reads `2` or `1/3`. Returns undefined for anything else, also for fractions above 1 and numbers with more than four
  * digits.
  */
-export function parseLimit(text: string): OfflineLimit | undefined {
+function parseLimit(text: string): OfflineLimit | undefined {
   const match = /^(\d{1,4})(?:\/(\d{1,4}))?$/.exec(text);
   if (match === null) return undefined;
   const first = Number(match[1]);

@@ -82,7 +82,7 @@ export type PeerAgreement = Votes &
       }
   );
 
-export interface MasterReport {
+interface MasterReport {
   readonly peer: string;
   readonly master: string;
   readonly serial: number;

@@ -132,7 +132,7 @@ function hasFailedReadmit({ entries }: Snapshot, node: string): boolean {
 }
 
 /** Why the node cannot be set online now, and what to do about it. */
-export interface ReadmitObjection {
+interface ReadmitObjection {
   readonly text: string;
   readonly remedy: string;
 }

@@ -50,7 +50,7 @@ function deriveHealthState({ records, diagnosis, policy }: InstanceCase): Health
   return mayStart(policy, diagnosis) ? 'needs-repair-allowed' : 'needs-repair-disallowed';
 }
 
-export function doNothing(state: HealthState, because: string): InstanceDecision {
+function doNothing(state: HealthState, because: string): InstanceDecision {
   return { state, action: { kind: 'none' }, because, ended: undefined };
 }
 

@@ -17,7 +17,7 @@ export function readNodeChange(vars: Readonly<Record<string, string | undefined>
   return isDemoted || vars.GANETI_DRAINED === 'True' ? 'demote' : undefined;
 }
 
-export interface HookFacts {
+interface HookFacts {
   readonly nodes: readonly Pick<GanetiNode, 'name' | 'role' | 'masterCapable'>[];
   /** By Ganeti's names. Empty if Pacemaker does not answer, and then nothing is refused. */
   readonly members: ReadonlySet<string>;

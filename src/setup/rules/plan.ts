@@ -137,7 +137,7 @@ export function areAllNodesOwn(facts: SetupFacts): boolean {
 }
 
 /** Whether `gnt-ha setup` made the cluster of this node. */
-export function isOwnCluster(report: HostReport | undefined): boolean {
+function isOwnCluster(report: HostReport | undefined): boolean {
   return report?.corosyncConf.startsWith(HEADER) === true;
 }
 

@@ -104,7 +104,6 @@ function withMaster(scenario: Scenario, master: string | undefined): Scenario {
       drained: cluster.drained.map(swapped),
       offline: cluster.offline.map(swapped),
       not_master_capable: cluster.not_master_capable.map(swapped),
-      not_vm_capable: cluster.not_vm_capable.map(swapped),
       instances: cluster.instances.map(({ primary, secondary, ...instance }) => ({
         ...instance,
         primary: swapped(primary),

@@ -22,7 +22,6 @@ import {
   readConfig,
   readSsconfMaster,
   removeAddress,
-  replaceConfigEverywhere,
   uuidOf,
   writeConfigFiles,
 } from './network.ts';
@@ -58,7 +57,6 @@ interface GanetiCommands {
   setCandidate(node: string, isOn: boolean): number | undefined;
   addClusterTag(tag: string): number | undefined;
   removeClusterTag(tag: string): number | undefined;
-  addNodeTag(node: string, tag: string): number | undefined;
   /** `name`: the full name of an instance or a node, or the name of a node group. */
   changeTags(
     kind: 'instance' | 'node' | 'nodegroup',
@@ -86,11 +84,7 @@ interface HostActions {
   removePidFile(host: string, daemon: string): void;
   corruptSsconf(host: string, key: string, text: string): void;
   removeSsconf(host: string, key: string): void;
-  corruptConfig(host: string, text: string): void;
-  /** Sets the time of the node's last change in the newest configuration, in milliseconds since the epoch. */
-  setChanged(node: string, atMs: number): void;
   removeMasterIp(host: string): void;
-  addMasterIp(host: string): void;
   runWatcher(host: string): void;
 }
 
@@ -151,7 +145,6 @@ function commands(ganeti: Ganeti): GanetiCommands {
     setCandidate: (name, isOn) => modify(name, { master_candidate: isOn }),
     addClusterTag: (text) => tag('OP_TAGS_SET', 'cluster', '', text),
     removeClusterTag: (text) => tag('OP_TAGS_DEL', 'cluster', '', text),
-    addNodeTag: (name, text) => tag('OP_TAGS_SET', 'node', full(name), text),
     changeTags: (kind, name, opId, tags) =>
       submitAsAdministrator(ganeti, [{ OP_ID: opId, kind, name, tags }]),
     delayJob: (seconds, nodes = []) =>
@@ -189,20 +182,9 @@ function hostActions(ganeti: Ganeti): HostActions {
     corruptSsconf: (name, key, text) =>
       hostOf(ganeti, name).host.disk.put(ssconf(key), text, { mode: 0o444 }),
     removeSsconf: (name, key) => void hostOf(ganeti, name).host.disk.remove(ssconf(key)),
-    corruptConfig: (name, text) => hostOf(ganeti, name).host.disk.put(`${DATA_DIR}/config.data`, text),
-    setChanged: (name, atMs) => {
-      const old = newestConfig(ganeti);
-      const entry = mustExist(old.nodes[uuidOf(hostOf(ganeti, name))], name);
-      const nodes = { ...old.nodes, [entry.uuid]: { ...entry, mtime: atMs / 1000 } };
-      replaceConfigEverywhere(ganeti, old, { ...old, nodes });
-    },
     removeMasterIp: (name) => {
       const ganetiHost = hostOf(ganeti, name);
       removeAddress(ganeti, ganetiHost, masterIpOf(ganetiHost) ?? '');
-    },
-    addMasterIp: (name) => {
-      const ganetiHost = hostOf(ganeti, name);
-      ganetiHost.host.addresses.add(masterIpOf(ganetiHost) ?? '');
     },
     runWatcher: (name) => runInBackground(runWatcher(ganeti, hostOf(ganeti, name))),
   };

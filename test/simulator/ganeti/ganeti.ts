@@ -63,7 +63,7 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
   };
   const config = createInitialConfiguration(world, options);
   for (const ganetiHost of hosts) {
-    install(ganeti, ganetiHost, config, options.mond ?? true);
+    install(ganeti, ganetiHost, config);
     ganetiHost.daemonEnded = (daemon) => handleDaemonEnd(ganeti, ganetiHost, daemon);
   }
   createCopies(ganeti, config);
@@ -140,9 +140,9 @@ function makeHost(host: SimHost): GanetiHost {
   };
 }
 
-function install(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configuration, mond: boolean): void {
+function install(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configuration): void {
   const { disk, ganetiName } = ganetiHost.host;
-  for (const program of ['gnt-cluster', 'ganeti-noded', ...(mond ? ['ganeti-mond'] : [])]) {
+  for (const program of ['gnt-cluster', 'ganeti-noded', 'ganeti-mond']) {
     disk.put(`/usr/sbin/${program}`, '', { mode: 0o755 });
   }
   disk.put(`${DATA_DIR}/hmac.key`, KEY, { base64: true, mode: 0o440 });

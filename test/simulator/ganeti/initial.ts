@@ -14,14 +14,10 @@ export interface GanetiOptions {
   readonly candidates?: readonly string[];
   readonly offline?: readonly string[];
   readonly drained?: readonly string[];
-  readonly notVmCapable?: readonly string[];
   readonly notMasterCapable?: readonly string[];
   readonly clusterTags?: readonly string[];
-  readonly nodeTags?: Readonly<Record<string, readonly string[]>>;
   /** Whether the nodes have an out-of-band program. Default: false. */
   readonly oob?: boolean;
-  /** Whether MonD is installed. Default: true. */
-  readonly mond?: boolean;
   /** Default: 192.0.2.200. */
   readonly masterIp?: string;
   /** Default: 10. */
@@ -112,7 +108,6 @@ function createNodeEntries(
     options.master ?? 'master',
   );
   const nodes = world.hosts.map((host): NodeEntry => {
-    const tags = options.nodeTags?.[host.name] ?? options.nodeTags?.[host.ganetiName] ?? [];
     return {
       uuid: uuidOf({ host }),
       name: host.ganetiName,
@@ -121,12 +116,12 @@ function createNodeEntries(
       mtime: INITIAL_MTIME_SECONDS,
       master_candidate: host === master || (isListed(candidates, host) && !isUnavailable(host)),
       master_capable: !isListed(options.notMasterCapable, host),
-      vm_capable: !isListed(options.notVmCapable, host),
+      vm_capable: true,
       offline: isListed(options.offline, host),
       drained: isListed(options.drained, host),
       powered: true,
       oob_program: options.oob === true ? OOB_PROGRAM : '',
-      tags,
+      tags: [],
     };
   });
   return { master, nodes };

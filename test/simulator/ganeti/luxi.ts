@@ -209,8 +209,6 @@ function configValue(ganetiHost: GanetiHost, config: Configuration, field: strin
 
 function acceptJob(ganeti: Ganeti, ganetiHost: GanetiHost, given: unknown): number {
   const ops = parseOps(given);
-  const detail = ganeti.faults.submissionError?.(ops);
-  if (detail !== undefined) throw new OpcodeError('GenericError', detail);
   if (ganetiHost.jobs.size >= MAX_JOBS) throw new OpcodeError('JobQueueFull', `Job queue is full`);
   const kept = ganetiHost.host.disk.write(`${DATA_DIR}/queue/serial`, `${ganetiHost.lastJob + 1}\n`);
   if (kept.kind === 'failed') throw new OpcodeError('GenericError', kept.message);
@@ -367,11 +365,7 @@ function answerDelayMs(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon, f
   const config = readConfig(ganetiHost);
   const nodesMs = config === undefined ? 0 : liveDelayMs(ganeti, ganetiHost, config, frame);
   const waitsMs = nodesMs + locksDelayMs(ganetiHost, frame);
-  return (
-    (ganeti.faults.luxiDelayMs?.(ganetiHost.host) ?? SOCKET_ANSWER_MS) +
-    waitsMs +
-    replicationDelayMs(ganeti, ganetiHost, daemon, frame)
-  );
+  return SOCKET_ANSWER_MS + waitsMs + replicationDelayMs(ganeti, ganetiHost, daemon, frame);
 }
 
 /**

@@ -168,15 +168,6 @@ export function writeConfigFiles(ganetiHost: GanetiHost, config: Configuration):
   }
 }
 
-/** Replaces the old configuration on all disks and in every wconfd, without a log line. Ignores disk faults. */
-export function replaceConfigEverywhere(ganeti: Ganeti, old: Configuration, config: Configuration): void {
-  for (const ganetiHost of ganeti.hosts) {
-    if (readConfig(ganetiHost)?.serial_no === old.serial_no)
-      ganetiHost.host.disk.put(`${DATA_DIR}/config.data`, configText(config), { mode: 0o640 });
-    if (ganetiHost.memory?.serial_no === old.serial_no) ganetiHost.memory = config;
-  }
-}
-
 function writeSsconf({ host: { disk } }: GanetiHost, config: Configuration): void {
   for (const [key, text] of getSsconf(config).set) {
     disk.put(`${DATA_DIR}/ssconf_${key}`, text, { mode: 0o444 });

@@ -185,7 +185,7 @@ const MIN_DIFFERENCE = 2;
  * Ganeti's hbal, as the maintenance daemon calls it: it submits one migration from the fullest to the emptiest node.
  * Like the real one, it also empties nodes that are offline or drained, unless their instances are excluded.
  */
-export async function hbal(
+async function hbal(
   ganeti: Ganeti,
   { ganetiHost, sleep }: Task,
   { args }: Command,

@@ -116,11 +116,7 @@ export interface GanetiFaults {
   /** These two cause no fault. They are called when luxid receives a submission, and when it accepts a job. */
   onSubmission?: (host: SimHost, request: unknown) => void;
   onJobAccepted?: (host: SimHost, ops: readonly Opcode[], job: number) => void;
-  /** Returns the error with which luxid rejects the job. Undefined: luxid accepts it. */
-  submissionError?: (ops: readonly Opcode[]) => string | undefined;
   failover?: (host: SimHost) => 'exit-1-after' | 'dies' | 'refused' | undefined;
-  /** How long luxid needs for each answer, in milliseconds. */
-  luxiDelayMs?: (host: SimHost) => number | undefined;
   /** If false, the out-of-band program fails. */
   oob?: (target: SimHost) => boolean;
 }

@@ -27,7 +27,6 @@ interface ConfigurationCommands {
   setNodeMaintenance(node: string, isOn: boolean): void;
   setMaintenanceMode(isOn: boolean): void;
   setStonithEnabled(isOn: boolean): void;
-  setNoQuorumPolicy(policy: Configuration['noQuorumPolicy']): void;
   /** Adds the resources, if `configured` was false. */
   configure(): void;
   disable(resource: ResourceId): void;
@@ -36,7 +35,6 @@ interface ConfigurationCommands {
   ban(resource: ResourceId, node: string): void;
   /** Removes the constraints that `move` and `ban` have added. */
   clear(resource: ResourceId): void;
-  updateParameters(resource: ResourceId, parameters: Readonly<Record<string, string>>): void;
   setPermanentAttribute(node: string, name: string, value: string | undefined): void;
 }
 
@@ -124,17 +122,12 @@ function configurationCommands(
     setPermanentAttribute: setPermanent,
     setMaintenanceMode: (maintenanceMode) => set({ maintenanceMode }),
     setStonithEnabled: (stonithEnabled) => set({ stonithEnabled }),
-    setNoQuorumPolicy: (noQuorumPolicy) => set({ noQuorumPolicy }),
     configure: () => set({ configured: true }),
     disable: (resource) => edit(() => configuration.disabled.add(resource)),
     enable: (resource) => edit(() => configuration.disabled.delete(resource)),
     move: (resource, node) => addRule(resource, node, 'prefer'),
     ban: (resource, node) => addRule(resource, node, 'ban'),
     clear: (resource) => set({ rules: configuration.rules.filter((rule) => rule.resource !== resource) }),
-    updateParameters: (resource, parameters) =>
-      edit(() => {
-        configuration.parameters[resource] = parameters;
-      }),
   };
 }
 

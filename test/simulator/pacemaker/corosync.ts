@@ -61,8 +61,6 @@ export interface Corosync {
   stop(host: SimHost): void;
   /** A sudden death: the other hosts notice it only after the token timeout. */
   kill(host: SimHost): void;
-  /** The membership of this host. Undefined if corosync does not run there. */
-  membershipOfHost(host: SimHost): CorosyncMembership | undefined;
 }
 
 interface CorosyncOptions extends VoteOptions {
@@ -254,11 +252,6 @@ export class SimCorosync implements Corosync {
   kill(host: SimHost): void {
     this.#stopDaemon(host);
     this.#updateDueTimes();
-  }
-
-  membershipOfHost(host: SimHost): CorosyncMembership | undefined {
-    const daemon = this.#byHost.get(host);
-    return daemon !== undefined && isUp(daemon) ? daemon.membership : undefined;
   }
 }
 

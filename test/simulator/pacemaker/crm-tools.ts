@@ -48,7 +48,7 @@ function crmConfigXml(configuration: Configuration, { properties }: Member): str
   const options = {
     'stonith-enabled': String(configuration.stonithEnabled),
     'stonith-action': configuration.stonithAction,
-    'no-quorum-policy': configuration.noQuorumPolicy,
+    'no-quorum-policy': 'stop',
     'maintenance-mode': String(configuration.maintenanceMode),
   };
   const sets = [...properties.sets].map(([id, set]) => propertySet(id, [...set]));
@@ -192,7 +192,7 @@ function crmMonXml(
   <pacemakerd sys_from="pacemakerd" state="running" last_updated="${timeText(SCENARIO_START_MS + nowMs)}"/>
   <summary>
     ${currentDc}
-    <cluster_options stonith-enabled="${configuration.stonithEnabled}" symmetric-cluster="true" no-quorum-policy="${configuration.noQuorumPolicy}" maintenance-mode="${configuration.maintenanceMode}" stop-all-resources="false" stonith-timeout-ms="60000" priority-fencing-delay-ms="0"/>
+    <cluster_options stonith-enabled="${configuration.stonithEnabled}" symmetric-cluster="true" no-quorum-policy="stop" maintenance-mode="${configuration.maintenanceMode}" stop-all-resources="false" stonith-timeout-ms="60000" priority-fencing-delay-ms="0"/>
   </summary>
   <nodes>
 ${nodes.map((status) => nodeLine(status, configuration, partition)).join('\n')}

@@ -136,7 +136,6 @@ export interface Configuration {
   stonithAction: 'off' | 'reboot';
   concurrentFencing: boolean;
   startupFencing: boolean;
-  noQuorumPolicy: 'stop' | 'ignore' | 'freeze';
   maintenanceMode: boolean;
   configured: boolean;
   masterForm: 'primitive' | 'promotable';
@@ -298,7 +297,6 @@ export interface PacemakerOptions {
   readonly twoNode?: boolean;
   readonly waitForAll?: boolean;
   readonly lastManStanding?: boolean;
-  readonly tokenMs?: number;
   readonly dcDeadtimeMs?: number;
   /** How long a fence device takes. */
   readonly fenceMs?: number;
@@ -317,7 +315,6 @@ export function makeConfiguration(options: PacemakerOptions, hosts: readonly Sim
     stonithAction: options.stonithAction ?? 'off',
     concurrentFencing: options.concurrentFencing ?? true,
     startupFencing: options.startupFencing ?? true,
-    noQuorumPolicy: 'stop',
     maintenanceMode: false,
     configured: options.configured ?? true,
     masterForm: options.masterForm ?? 'primitive',

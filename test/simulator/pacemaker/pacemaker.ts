@@ -62,7 +62,7 @@ function addCorosync(
       twoNode: isTwoNode,
       waitForAll: options.waitForAll ?? (isTwoNode || options.lastManStanding === true),
       lastManStanding: options.lastManStanding ?? false,
-      tokenMs: options.tokenMs ?? defaultTokenMs(hosts.length),
+      tokenMs: defaultTokenMs(hosts.length),
     },
     {
       formed: (ring, restarted) =>

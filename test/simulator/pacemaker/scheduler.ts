@@ -46,14 +46,10 @@ const NO_MASTER_WORK: MasterPlan = {
   masterPromote: undefined,
 };
 
-/**
- * Whether running instances may continue. They stop if the resource is disabled or misconfigured, or if quorum is
- * lost without `freeze`.
- */
+/** Whether running instances may continue. They stop if the resource is disabled or misconfigured, or without quorum. */
 function mayContinue({ nodes, configuration, quorum }: SchedulerInput, resource: ResourceId): boolean {
   const isFatal = nodes.some(({ status }) => getRecord(status.history, resource).fatal);
-  const mayKeep = quorum || configuration.noQuorumPolicy === 'freeze';
-  return mayKeep && !isFatal && !configuration.disabled.has(resource);
+  return quorum && !isFatal && !configuration.disabled.has(resource);
 }
 
 function mayRun(
@@ -284,7 +280,7 @@ export function computePlan(partition: Partition, configuration: Configuration):
   const nodes = [...partition.nodes.values()].map(
     (status): PlanNode => ({ name: status.member.name, status, flags: flagsOf(status, configuration) }),
   );
-  const hasQuorum = partition.quorate || configuration.noQuorumPolicy === 'ignore';
+  const hasQuorum = partition.quorate;
   const isManaged = !configuration.maintenanceMode && configuration.configured;
   const fence = nodesToFence(nodes, configuration, hasQuorum);
   const probes = !configuration.configured

@@ -102,8 +102,6 @@ export const CLUSTER_JSON = v.strictObject({
   offline: v.optional(v.array(hostName), []),
   /** These nodes cannot be master candidates. */
   not_master_capable: v.optional(v.array(hostName), []),
-  /** These nodes cannot run instances. */
-  not_vm_capable: v.optional(v.array(hostName), []),
   /** How many master candidates Ganeti wants. */
   candidate_pool_size: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1)), 10),
   /** Tags of the Ganeti cluster. */
@@ -130,22 +128,14 @@ export const CLUSTER_JSON = v.strictObject({
   concurrent_fencing: v.optional(v.boolean(), true),
   /** How long a fence device needs. */
   fencing_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 1),
-  /** Corosync's token timeout. Default: Corosync's own value for this number of hosts. */
-  token_seconds: v.optional(v.pipe(v.number(), v.minValue(0.1))),
-  /** Corosync's `two_node` and `wait_for_all`. Default: true for two hosts. */
-  two_node: v.optional(v.boolean()),
   node_parameters: parameters,
   master_parameters: parameters,
 });
 
-export type ScenarioCluster = Omit<
-  v.InferOutput<typeof CLUSTER_JSON>,
-  'hosts' | 'master' | 'candidates' | 'two_node'
-> & {
+export type ScenarioCluster = Omit<v.InferOutput<typeof CLUSTER_JSON>, 'hosts' | 'master' | 'candidates'> & {
   readonly hosts: readonly string[];
   readonly master: string;
   readonly candidates: readonly string[];
-  readonly two_node: boolean;
 };
 
 /** Parses `cluster.json`. Throws ScenarioError with the name of the wrong field. */
@@ -181,7 +171,6 @@ export function parseCluster(text: string, file: string): ScenarioCluster {
       hosts
         .filter((host) => ![...given.offline, ...given.not_master_capable, ...given.remote].includes(host))
         .slice(0, given.candidate_pool_size),
-    two_node: given.two_node ?? hosts.length - given.remote.length === 2,
   };
   const [problem] = contradictionsIn(cluster);
   if (problem !== undefined) throw new ScenarioError(file, undefined, problem);
@@ -198,7 +187,6 @@ function* contradictionsIn(cluster: ScenarioCluster): Generator<string> {
     drained: cluster.drained,
     offline: cluster.offline,
     not_master_capable: cluster.not_master_capable,
-    not_vm_capable: cluster.not_vm_capable,
   };
   for (const [field, names] of Object.entries(named)) {
     const unknownHost = names.find((name) => !hosts.includes(name));

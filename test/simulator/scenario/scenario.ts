@@ -3,7 +3,6 @@
 import { runCommandLine } from '../../../src/cli/main.ts';
 import type { Env, Files } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
-import { parseEntry } from '../../../src/state/event-log.ts';
 import { addGaneti } from '../ganeti/ganeti.ts';
 import type { GanetiOptions } from '../ganeti/initial.ts';
 import type { PacemakerOptions } from '../pacemaker/model.ts';
@@ -27,8 +26,7 @@ function logEventLogs(world: World): void {
   for (const host of world.hosts) {
     host.disk.appended = (path, text) => {
       if (path !== EVENT_LOG_FILE) return;
-      for (const line of text.split('\n'))
-        if (line !== '') world.log(host, `event: ${formatEntry(line)}`, parseEntry(line));
+      for (const line of text.split('\n')) if (line !== '') world.log(host, `event: ${formatEntry(line)}`);
     };
   }
 }
@@ -173,8 +171,7 @@ function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
     stonithEnabled: cluster.stonith_enabled,
     stonithAction: cluster.stonith_action,
     concurrentFencing: cluster.concurrent_fencing,
-    twoNode: cluster.two_node,
-    ...(cluster.token_seconds === undefined ? {} : { tokenMs: cluster.token_seconds * 1_000 }),
+    twoNode: cluster.hosts.length - cluster.remote.length === 2,
     cloneNotify: cluster.notify,
     masterForm: cluster.master_form,
     monitorMs: cluster.monitor_seconds * 1_000,
@@ -191,7 +188,6 @@ function ganetiOptions(cluster: ScenarioCluster, ganetiName: (name: string) => s
     drained: cluster.drained.map(ganetiName),
     offline: cluster.offline.map(ganetiName),
     notMasterCapable: cluster.not_master_capable.map(ganetiName),
-    notVmCapable: cluster.not_vm_capable.map(ganetiName),
     candidatePoolSize: cluster.candidate_pool_size,
     clusterTags: cluster.tags,
     groupTags: cluster.group_tags,

@@ -396,8 +396,8 @@ const when: Verb = {
     const wanted = words.slice(0, thenIndex).join(' ');
     const { log } = world;
     let isWaiting = true;
-    world.log = (host, text, entry) => {
-      log(host, text, entry);
+    world.log = (host, text) => {
+      log(host, text);
       if (!isWaiting || !text.includes(wanted)) return;
       isWaiting = false;
       world.clock.after(ms, () => {

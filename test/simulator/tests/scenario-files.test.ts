@@ -20,10 +20,7 @@ describe('cluster.json', () => {
       () => parsed({ hosts: 3, candidates: ['h1', 'h2'], not_master_capable: ['h2'] }),
       /candidates: h2 is not master capable/,
     );
-    assert.throws(
-      () => parsed({ hosts: 3, not_vm_capable: ['h4'] }),
-      /not_vm_capable: h4 is not one of the hosts/,
-    );
+    assert.throws(() => parsed({ hosts: 3, drained: ['h4'] }), /drained: h4 is not one of the hosts/);
   });
 
   it('sets the node flags and the pool size of the simulated Ganeti', async () => {
@@ -32,13 +29,11 @@ describe('cluster.json', () => {
       candidate_pool_size: 2,
       drained: ['h4'],
       not_master_capable: ['h3'],
-      not_vm_capable: ['h2'],
     });
-    const { ganeti } = await startCluster(cluster, undefined);
-    const nodesWith = (flag: 'master_capable' | 'vm_capable' | 'drained' | 'master_candidate') =>
+    const { ganeti } = await startCluster(cluster);
+    const nodesWith = (flag: 'master_capable' | 'drained' | 'master_candidate') =>
       ganeti.nodes().flatMap((node) => (node[flag] ? [node.name.split('.')[0]] : []));
     assert.deepEqual(nodesWith('master_capable'), ['h1', 'h2', 'h4']);
-    assert.deepEqual(nodesWith('vm_capable'), ['h1', 'h3', 'h4']);
     assert.deepEqual(nodesWith('drained'), ['h4']);
     assert.deepEqual(nodesWith('master_candidate'), ['h1', 'h2']);
     assert.equal(ganeti.newestConfig().cluster.candidate_pool_size, 2);

@@ -135,8 +135,8 @@ export function makeWorld(specs: readonly HostSpec[]): World {
       void started.handle.ended.then(() => tracked.delete(started));
       return started.handle;
     },
-    log: (host, text, entry) => {
-      lines.push({ ms: clock.now(), host: host?.name, text, ...(entry === undefined ? {} : { entry }) });
+    log: (host, text) => {
+      lines.push({ ms: clock.now(), host: host?.name, text });
     },
     runUntil: async (ms) => {
       for (;;) {

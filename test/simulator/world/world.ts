@@ -1,7 +1,6 @@
 // The types of the simulated world: hosts, processes and a network with virtual time.
 
 import type { Command, Env, NetResult, Outcome, Stream } from '../../../src/env/env.ts';
-import type { LogEvent } from '../../../src/state/event-log.ts';
 import type { Disk } from './disk.ts';
 
 /**
@@ -31,11 +30,8 @@ export interface World {
    * Runs code as a process on the host. It ends by itself, at its time limit, by `kill`, or when the host goes off.
    */
   start(host: SimHost, spec: ProcessSpec): SimProcess;
-  /**
-   * Adds a line to the golden log. `host`: undefined for the world itself. `entry`: set if the line shows an entry of
-   * an event log.
-   */
-  log: (host: SimHost | undefined, text: string, entry?: LogEvent) => void;
+  /** Adds a line to the golden log. `host`: undefined for the world itself. */
+  log: (host: SimHost | undefined, text: string) => void;
   readonly lines: readonly LogLine[];
   /** Runs all events up to and including this time, in milliseconds since the scenario began. */
   runUntil(ms: number): Promise<void>;
@@ -45,8 +41,6 @@ export interface LogLine {
   readonly ms: number;
   readonly host: string | undefined;
   readonly text: string;
-  /** Set if the line shows an entry of an event log. */
-  readonly entry?: LogEvent;
 }
 
 export interface VirtualClock {

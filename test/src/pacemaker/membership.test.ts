@@ -132,30 +132,18 @@ describe('the configuration of corosync', () => {
     assert.equal(summary(readCorosyncConf(machine.env)), 'unknown: /etc/corosync/corosync.conf is missing');
   });
 
-  it('has the token timeout of corosync, which grows with each node beyond two', () => {
-    assert.equal(read('', '', 2).tokenMs, 3_000);
-    assert.equal(read('', '', 3).tokenMs, 3_650);
-    assert.equal(read('  token: 5000', '', 4).tokenMs, 6_300);
-    assert.equal(read('token:5000\n  token_coefficient: 0', '', 4).tokenMs, 5_000);
-    assert.equal(read('  token: soon', '', 2).tokenMs, 3_000, 'corosync would not start with it');
-  });
-
   it('ignores settings in the wrong section', () => {
-    assert.equal(read('', '  token: 9000', 2).tokenMs, 3_000);
     assert.equal(read('  two_node: 1', '', 2).twoNode, false);
-    assert.equal(read('  interface {\n    token: 9000\n  }\n  token: 4000', '', 2).tokenMs, 4_000);
+    assert.equal(read('', '  device {\n    two_node: 1\n  }', 2).twoNode, false);
+    assert.equal(read('', '  device {\n    two_node: 0\n  }\n  two_node:1', 2).twoNode, true);
   });
 
-  it('has two_node and the names of other settings that affect quorum and timeouts', () => {
+  it('has two_node and the names of other settings that affect quorum', () => {
     assert.equal(read('', '  two_node: 1', 2).twoNode, true);
     const off = read('', '  two_node: 0\n  last_man_standing: 0');
-    assert.deepEqual(off, { tokenMs: 3_650, twoNode: false, nodes: 3, others: [] });
+    assert.deepEqual(off, { twoNode: false, nodes: 3, others: [] });
     const device = '  device {\n    votes: 1\n    net {\n      host: q1\n    }\n  }\n  last_man_standing: 1';
-    assert.deepEqual(read('  consensus: 6000', device).others, [
-      'totem.consensus',
-      'quorum.device',
-      'quorum.last_man_standing',
-    ]);
+    assert.deepEqual(read('  consensus: 6000', device).others, ['quorum.device', 'quorum.last_man_standing']);
     assert.deepEqual(read('', '  two_node: 1\n  wait_for_all: 1', 2).others, []);
     const apart = '  two_node: 1\n  wait_for_all: 0\n  expected_votes: 3';
     assert.deepEqual(read('', apart, 2).others, ['quorum.expected_votes', 'quorum.wait_for_all']);

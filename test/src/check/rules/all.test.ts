@@ -76,7 +76,7 @@ const HEALTHY: CheckFacts = {
   snapshot: withState({}),
   placement: PLACEMENT,
   roleHolders: ['a'],
-  corosync: { kind: 'known', conf: { tokenMs: 3650, twoNode: false, nodes: 3, others: [] } },
+  corosync: { kind: 'known', conf: { twoNode: false, nodes: 3, others: [] } },
   mayFail: 1,
   setup: SETUP,
   lostMonitors: [],
@@ -102,7 +102,7 @@ function fenced(status: 'success' | 'failed', completedMs: number): State['fence
 }
 
 const corosync = (nodes: number, twoNode: boolean, others: readonly string[] = []): Changes => ({
-  corosync: { kind: 'known', conf: { tokenMs: 3000, twoNode, nodes, others } },
+  corosync: { kind: 'known', conf: { twoNode, nodes, others } },
 });
 
 const setup = (changes: Partial<typeof SETUP>): Changes => ({ setup: { ...SETUP, ...changes } });
