@@ -85,7 +85,9 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   },
   'repairs start while the cluster is paused': {
     file: 'rules/decide.ts',
-    replace: { decideInstance: (real) => (its, newId) => real({ ...its, stopped: undefined }, newId) },
+    replace: {
+      decideInstance: (real) => (instanceCase, newId) => real({ ...instanceCase, stopped: undefined }, newId),
+    },
     caughtBy: [SAFE, /although repairs are stopped/],
   },
   'a policy of the cluster overrides the suspension of an instance': {
@@ -114,8 +116,8 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'a job removes a tag that does not exist, and fails completely': {
     file: 'rules/decide.ts',
     replace: {
-      endRepairs: (real) => (its, pendings, outcome) => {
-        const { set, remove } = real(its, pendings, outcome);
+      endRepairs: (real) => (instanceCase, pendings, outcome) => {
+        const { set, remove } = real(instanceCase, pendings, outcome);
         return { set, remove: [...remove, ...pendings.map(({ id }) => `ocf:repair:start:${id}`)] };
       },
     },
@@ -163,7 +165,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   },
   'the order of repairs depends on the order in which Ganeti lists the instances': {
     file: 'rules/policy.ts',
-    replace: { moreImportantFirst: () => (one, other) => other.priority - one.priority },
+    replace: { moreImportantFirst: () => (left, right) => right.priority - left.priority },
     caughtBy: [ORDER, /deep-equal/],
   },
   'an unreadable tag of one instance blocks all repairs, as in harep': {
