@@ -1,8 +1,9 @@
-// Where the hooks start that diagnose and repair a node.
+// Where the hooks start that diagnose a node, repair it, and report its guests.
 
 import { realEnv } from '../src/env/real.ts';
 import { asciiJson } from '../src/ganeti/json.ts';
 import { diagnoseNode, repairNode } from '../src/incidents/node-hook.ts';
+import { reportGuests } from '../src/instances/node-hook.ts';
 
 /** Answers the maintenance daemon of the master, which calls this program through noded on each node. */
 export async function main([task = '']: readonly string[]): Promise<void> {
@@ -15,8 +16,11 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     case 'repair':
       process.stdout.write(`${asciiJson(await repairNode(env))}\n`);
       return;
+    case 'guests':
+      process.stdout.write(`${asciiJson(await reportGuests(env))}\n`);
+      return;
     default:
-      process.stderr.write('usage: ganeti-ha ganeti-node-hook {diagnose|repair}; nothing was done\n');
+      process.stderr.write('usage: ganeti-ha ganeti-node-hook {diagnose|repair|guests}; nothing was done\n');
       process.exitCode = 64;
   }
 }

@@ -98,7 +98,7 @@ type OwnConfiguration =
   | { readonly kind: 'unreadable'; readonly message: string };
 
 /** Ganeti's configuration needs about 3 KB for each instance. */
-const MAX_CONFIG_BYTES = 256 * 1024 * 1024;
+export const MAX_CONFIG_BYTES = 256 * 1024 * 1024;
 
 /**
  * Reads the master and the serial from `<dataDir>/config.data`. The file can be 10 MB long, so a `monitor` should not

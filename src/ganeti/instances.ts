@@ -15,6 +15,8 @@ export interface InstanceJob {
   readonly opcodes: readonly string[];
   /** Instance names as they were submitted. They can be short names. */
   readonly instances: readonly string[];
+  /** The node to which it moves an instance, as it was submitted. Undefined if the job names none. */
+  readonly target?: string | undefined;
   /** Other objects whose tags the job changes: `cluster`, `nodegroup NAME` or `node NAME`. */
   readonly others: readonly string[];
   readonly tagsOnly: boolean;
@@ -81,7 +83,16 @@ export function queryRepairJobs(
   call: LuxiCall,
   instances: readonly string[],
 ): Promise<readonly InstanceJob[]> {
-  const summaries = instances.flatMap((name) => REPAIR_OPCODES.map((opcode) => `${opcode}(${name})`));
+  return queryJobsOnInstances(call, instances, [...REPAIR_OPCODES, 'INSTANCE_STARTUP']);
+}
+
+/** Returns the jobs with one of these opcodes on one of these instances, until they are archived. Throws LuxiError. */
+export function queryJobsOnInstances(
+  call: LuxiCall,
+  instances: readonly string[],
+  opcodeNames: readonly string[],
+): Promise<readonly InstanceJob[]> {
+  const summaries = instances.flatMap((name) => opcodeNames.map((opcode) => `${opcode}(${name})`));
   return queryInstanceJobs(
     call,
     summaries.map((summary) => ['=[]', 'summary', summary]),
@@ -147,6 +158,7 @@ function jobOf(row: JobRow): InstanceJob | undefined {
       source: ops.map(opcodeSource).find((source) => source !== undefined),
       opcodes: ops.flatMap(({ OP_ID: id }) => (typeof id === 'string' ? [id] : [])),
       instances: [...new Set(ops.flatMap((op) => instanceIn(op) ?? []))],
+      target: ops.map(({ target_node: node }) => node).find((node) => typeof node === 'string'),
       others: [...new Set(ops.flatMap((op) => otherTagTargetIn(op) ?? []))],
       tagsOnly: ops.every(isTagChange),
       failedAtTags:

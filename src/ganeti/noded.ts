@@ -292,7 +292,7 @@ type RpcResult<T> =
       readonly isRefused?: boolean;
     };
 
-function toAttempt(result: RpcResult<unknown>): Attempt {
+export function toAttempt(result: RpcResult<unknown>): Attempt {
   return result.kind === 'ok' ? { kind: 'done' } : { kind: 'failed', message: result.message };
 }
 
@@ -300,7 +300,7 @@ function toAttempt(result: RpcResult<unknown>): Attempt {
  * Sends `POST /FUNCTION` with a list of arguments. noded answers `[true, payload]` or `[false, message]`
  * (lib/server/noded.py:172).
  */
-async function callFunction<S extends v.GenericSchema>(
+export async function callFunction<S extends v.GenericSchema>(
   env: Env,
   dataDir: string,
   address: string,

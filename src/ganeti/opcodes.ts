@@ -285,6 +285,15 @@ export function migrate(
   });
 }
 
+/**
+ * Makes the node on which the guest runs its primary node, and gives DRBD a single primary again. Only one node may
+ * have a process of the instance. With two, Ganeti kills the target and wakes the source (instance_migration.py,
+ * _ExecCleanup). It has high priority, because ganeti-watcher would start the instance on its old primary node.
+ */
+export function cleanUpMigration(instance: string, to: Destination, why: JobReason): Opcode {
+  return { ...migrate(instance, to, { allowFailover: false }, why), cleanup: true, priority: PRIORITY.high };
+}
+
 /** Moves an instance, even if it is down. Ganeti then starts it only if its configured state is `up`. */
 export function failover(instance: string, to: Destination, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_FAILOVER', instance, why, {

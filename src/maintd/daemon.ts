@@ -12,6 +12,7 @@ import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts
 import { type NodeWatch, watchNodes } from '../incidents/ask-nodes.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
 import type { IncidentJobs } from '../incidents/rules.ts';
+import { InstanceWatch } from '../instances/watch.ts';
 import { type MaintenanceView, viewOf } from '../monitoring/daemon-view.ts';
 import { pendingJobs } from '../nodes/rules/jobs.ts';
 import { type Parameters, readParameters } from '../ocf/call.ts';
@@ -105,6 +106,7 @@ async function isConfirmed(env: Env, dataDir: string): Promise<boolean> {
 /** What the daemon remembers between two passes. It can be lost: the nodes and luxid report it again. */
 interface Memory {
   readonly watch: NodeWatch;
+  readonly instances: InstanceWatch;
   readonly jobs: IncidentJobs;
   /** Nodes that can be asked, by the last pass. */
   nodes: readonly RepairNode[];
@@ -126,9 +128,9 @@ async function workWhileMaster(
   let parameters = configured;
   let state: RepairState = { ...NO_REPAIRS, atMs: clock.now() };
   let cib = cibIdentity(env);
-  const watch = watchNodes(env, parameters.dataDir);
   const memory: Memory = {
-    watch,
+    watch: watchNodes(env, parameters.dataDir),
+    instances: new InstanceWatch(env),
     jobs: new Map(),
     nodes: [],
     askedMs: Number.NEGATIVE_INFINITY,
@@ -137,7 +139,7 @@ async function workWhileMaster(
   };
   for (;;) {
     // Read the marks first, so that no change is missed.
-    const marks = readMarks(env, parameters, watch);
+    const marks = readMarks(env, parameters, memory);
     if (!isWanted(env, owner)) return 0;
     if (!(await isMaster(env, parameters))) return EXIT_NOT_MASTER;
     const beganMs = clock.monotonic();
@@ -146,14 +148,16 @@ async function workWhileMaster(
     state = result.state;
     writeRepairState(env, owner, state);
     publish?.(viewOf(env, parameters.dataDir, state, pass));
-    const tookMs = clock.monotonic() - beganMs;
+    // Waiting for the nodes takes no CPU time. A rest after a node that has just died would delay its failovers.
+    const tookMs = clock.monotonic() - beganMs - (pass?.observation.waitedMs ?? 0);
     env.log('debug', `pass of ${Math.round(tookMs)} ms: ${JSON.stringify(state)}`);
     const restEndMs = clock.monotonic() + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
     const endMs = restEndMs + nextPassIn(state, pass?.plan);
     const isUnchanged = (): boolean =>
-      clock.monotonic() < endMs && readMarks(env, parameters, watch) === marks;
+      clock.monotonic() < endMs && readMarks(env, parameters, memory) === marks;
     do {
       diagnoseNodes(env, parameters, memory);
+      memory.instances.askIfDue();
       await clock.sleep(POLL_MS[state.open ? 'busy' : 'idle']);
     } while (isWanted(env, owner) && (clock.monotonic() < restEndMs || isUnchanged()));
     const newCib = cibIdentity(env);
@@ -213,8 +217,10 @@ async function runMaintdPass(
       socket,
       unattended: true,
       offlining: offliningJobs(env),
+      reachability: memory.instances,
     });
     if (pass.kind === 'refused') return { state: summarizePass(last, pass, atMs) };
+    memory.instances.follow(pass.observation);
     memory.nodes = [...pass.facts.nodes.values()].filter(({ name }) => pass.living.includes(name));
     const { watch, jobs: submitted } = memory;
     const faults = await reactToFaults(env, { socket, dataDir }, pass, {
@@ -273,10 +279,10 @@ function offliningJobs(env: Env): ReadonlyMap<string, number> {
  * Changes when there may be work: with Ganeti's configuration, with Corosync's membership, with each decision of the
  * agents, and with each answer of a node.
  */
-function readMarks(env: Env, { dataDir }: Parameters, { changes }: NodeWatch): string {
+function readMarks(env: Env, { dataDir }: Parameters, { watch, instances }: Memory): string {
   // Ganeti writes ssconf after config.data. So a new master may be missing when config.data has changed.
   const ssconf = ['master_node', 'cluster_tags'].map((key) => `${dataDir}/ssconf_${key}`);
   const files = [`${dataDir}/config.data`, ...ssconf, EVENT_LOG_FILE].map((file) => env.files.stat(file));
   const marks = files.map((stat) => (stat.kind === 'file' ? `${stat.size}:${stat.mtimeMs}` : stat.kind));
-  return [...marks, ringIdentity(env), changes].join(' ');
+  return [...marks, ringIdentity(env), watch.changes, instances.changes].join(' ');
 }

@@ -156,11 +156,15 @@ export type CloseResult =
 const SS_TIMEOUT_MS = 3_000;
 
 /**
- * Closes this host's connections to noded at these addresses. Call it only for nodes that are proven dead. A job that
+ * Closes this host's connections to these addresses, by default to noded. Call it only for nodes that are proven dead. A job that
  * waits for a dead node would hang for up to an hour and keep its locks. `blockTraffic` does not help here, because a
  * waiting job sends nothing.
  */
-export async function closeConnections(env: Env, addresses: readonly string[]): Promise<CloseResult> {
+export async function closeConnections(
+  env: Env,
+  addresses: readonly string[],
+  port = NODED_PORT,
+): Promise<CloseResult> {
   const own = new Set(env.host.addresses());
   let count = 0;
   for (const address of addresses) {
@@ -168,7 +172,7 @@ export async function closeConnections(env: Env, addresses: readonly string[]): 
     if (addressFamily(address) === undefined || own.has(address)) continue;
     const outcome = await env.run({
       program: 'ss',
-      args: ['--kill', '--tcp', '--numeric', '--no-header', 'dst', address, 'dport', '=', `${NODED_PORT}`],
+      args: ['--kill', '--tcp', '--numeric', '--no-header', 'dst', address, 'dport', '=', `${port}`],
       timeoutMs: SS_TIMEOUT_MS,
     });
     if (outcome.kind !== 'exited') return { kind: 'failed', message: `ss: ${outcome.kind}` };

@@ -104,6 +104,13 @@ export const REASONS = {
   GNH412: 'instance name unknown or ambiguous',
   GNH420: 'a node reports a fault',
   GNH421: 'a node cannot diagnose itself',
+  GNH430: 'an instance runs twice',
+  GNH431: 'a migration was interrupted',
+  GNH432: 'not known where an instance runs',
+  GNH433: 'an instance does not run',
+  GNH434: 'no failover: the other copy is old',
+  GNH435: 'a mirror is behind',
+  GNH436: 'Ganeti has no runtime file of a guest',
 } as const;
 
 export type ReasonCode = keyof typeof REASONS;

@@ -3,6 +3,8 @@
 import type { Failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { ConfiguredInstance, InstanceJob } from '../ganeti/instances.ts';
+import type { ObservedInstance } from '../instances/facts.ts';
+import type { Reachability } from '../instances/watch.ts';
 
 /** The kinds of repair in order of risk (Ganeti's Types.hs:410). Each kind allows those before it as well. */
 export const REPAIR_TYPES = ['fix-storage', 'migrate', 'failover', 'reinstall'] as const;
@@ -79,6 +81,8 @@ export interface RepairNode {
   readonly tags?: readonly string[];
   /** The job that will mark this node offline. Until it succeeds, Ganeti has the node as online. */
   readonly offlineBy?: number | undefined;
+  /** Why an instance that is down must not be started here now. Undefined if it may. */
+  readonly noStart?: string | undefined;
 }
 
 export interface RepairInstance extends Omit<ConfiguredInstance, 'template' | 'secondaries'> {
@@ -86,6 +90,10 @@ export interface RepairInstance extends Omit<ConfiguredInstance, 'template' | 's
   readonly template: Template | 'unknown';
   /** Only DRBD instances have one. Ganeti 3 never has more than one. */
   readonly secondary: string | undefined;
+  /** What the nodes say about it. */
+  readonly observed: Pick<ObservedInstance, 'state' | 'mirror'>;
+  /** A person or a tag allows a failover to a copy that is behind. */
+  readonly mayUseOldCopy?: boolean;
 }
 
 /** A Ganeti job that is unfinished, is listed in a `pending` tag, or looks like a repair. */
@@ -95,6 +103,8 @@ export interface RepairJob
   readonly status: InstanceJob['status'] | 'gone';
   /** ID of the repair, from the job's reason. Undefined if ganeti-ha did not submit the job. */
   readonly repair: string | undefined;
+  /** ganeti-ha submitted it for a mirror or an interrupted migration. */
+  readonly isCare?: boolean;
   /** The repair step that the opcodes do. Undefined if they do none. */
   readonly step?: StepKind | undefined;
   /** Whether the job creates disks or installs an operating system. Undefined if not known. */
@@ -115,6 +125,8 @@ export interface RepairLimits {
 
 /** One step of a repair. Each step is a separate job. */
 export type StepKind =
+  /** Starts an instance that should run, on its primary node. */
+  | 'start'
   /** DRBD: creates a new secondary in place of one that is offline or drained. */
   | 'replace-secondary'
   /** Live migration. An instance that is down is moved and stays down. */
@@ -150,9 +162,30 @@ export type BlockReason =
   /** `gnt-ha rehearse` has fenced one of its nodes. */
   | 'rehearsal'
   | 'unknown-template'
-  | 'no-target';
+  | 'no-target'
+  /** Its primary node is dead, and the copy on its secondary node misses writes. */
+  | 'old-copy'
+  | ObservedBlockReason;
 
-/** The states of Ganeti's doc/design-autorepair.rst, and `unclear`: a tag cannot be read. */
+/** What the nodes say about an instance is not healthy, and no repair step mends that. */
+export const OBSERVED_BLOCK_REASONS = [
+  'runs-twice',
+  /** An interrupted migration, see `src/instances`. */
+  'migration',
+  'not-observed',
+  'busy',
+  /** It is paused, or it is down and may not be started now. */
+  'not-running',
+  'user-down',
+  'mirror-behind',
+] as const;
+
+export type ObservedBlockReason = (typeof OBSERVED_BLOCK_REASONS)[number];
+
+/**
+ * The states of Ganeti's doc/design-autorepair.rst, and two more. `unclear`: a tag cannot be read. `not-healthy`: see
+ * `ObservedBlockReason`.
+ */
 export type HealthState =
   | 'healthy'
   | 'suspended'
@@ -160,6 +193,7 @@ export type HealthState =
   | 'needs-repair-allowed'
   | 'pending'
   | 'failed'
+  | 'not-healthy'
   | 'unclear';
 
 /** What the tags allow for an instance, and which object has the tag that decides. */
@@ -283,6 +317,10 @@ export interface RepairRequest {
    * that may come back with the data.
    */
   readonly unattended?: true;
+  /** From the rounds of the maintenance daemon. */
+  readonly reachability?: Reachability;
+  /** A person allows the selected instances to fail over to a copy that is behind. */
+  readonly acceptsOldCopy?: boolean;
 }
 
 /** A submitted job. It only changes tags, or it does a repair step and changes the tags for it. */

@@ -2,7 +2,6 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { askNetwork, askOnlineCandidates } from '../cluster/peers.ts';
-import type { ObservedNodeState } from '../cluster/rules/node-state.ts';
 import { pauseReason } from '../cluster/rules/overrides.ts';
 import { requiredEvidence } from '../cluster/rules/settings.ts';
 import { type ClusterSnapshot, isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
@@ -11,18 +10,21 @@ import { readOverrides, readUpstreamPause } from '../cluster/stored-overrides.ts
 import type { Env } from '../env/env.ts';
 import {
   type ConfiguredCluster,
-  type ConfiguredInstance,
   type InstanceJob,
-  queryConfiguredCluster,
   queryFreeResources,
   queryInstanceJobsById,
   queryRepairJobs,
-  queryUnfinishedInstanceJobs,
 } from '../ganeti/instances.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
-import { resolveName } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
+import {
+  createNameExpander,
+  type Membership,
+  type Observation,
+  observeInstances,
+} from '../instances/observe.ts';
+import { isCareSource } from '../instances/rules/care.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
 import {
   type FreeResources,
@@ -36,15 +38,11 @@ import {
   TEMPLATES,
 } from './facts.ts';
 import { readRepairId } from './rules/jobs.ts';
-import { isNodeQueryNeeded, toRepairNode } from './rules/node-state.ts';
-import { keepFreeSlots, limitsFromTags, readRepairTagState } from './tags.ts';
+import { findStartObstacle, isNodeQueryNeeded, toRepairNode } from './rules/node-state.ts';
+import { keepFreeSlots, limitsFromTags, PREFER_AVAILABILITY, readRepairTagState } from './tags.ts';
 
 /** What a pass depends on, besides Ganeti's own configuration. */
-interface Preconditions {
-  /** Key: Ganeti's name of the node. Empty without Pacemaker. */
-  readonly states: ReadonlyMap<string, ObservedNodeState>;
-  /** Pacemaker fences lost nodes, and only confirmed fencing proves that a node is down. */
-  readonly needsFencingProof: boolean;
+interface Preconditions extends Membership {
   /** Why no new repair may start. Undefined if it may. */
   readonly stopped: string | undefined;
   /** Not even tags may be written, because another part of the cluster may have the real master. */
@@ -109,11 +107,10 @@ function findFreezeReason(view: ClusterSnapshot | undefined): string | undefined
   return view.answer.state.quorum ? undefined : 'this partition has no quorum';
 }
 
-/** `fullNameOf` returns the complete name of an instance. An administrator may have typed a short one. */
-export function toRepairJob(job: InstanceJob, fullNameOf: (name: string) => string): RepairJob {
-  const { source, instances, opcodes, others: _, failedAtTags: __, ...rest } = job;
+export function toRepairJob(job: InstanceJob): RepairJob {
+  const { source, opcodes, others: _, failedAtTags: __, target: ___, ...rest } = job;
   const step = opcodes.flatMap((id) => STEP_BY_OPCODE[id] ?? [])[0];
-  return { ...rest, repair: readRepairId(source), instances: instances.map(fullNameOf), step };
+  return { ...rest, repair: readRepairId(source), isCare: isCareSource(source), step };
 }
 
 const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
@@ -123,6 +120,7 @@ const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
   OP_INSTANCE_MOVE: 'move',
   OP_INSTANCE_RECREATE_DISKS: 'reinstall',
   OP_INSTANCE_REINSTALL: 'reinstall',
+  OP_INSTANCE_STARTUP: 'start',
 };
 
 /** Ganeti has deleted the file of this job, or lost it. */
@@ -133,6 +131,8 @@ function createGoneJob(id: number): RepairJob {
 
 export interface Loaded {
   readonly facts: RepairFacts;
+  readonly observation: Observation;
+  readonly membership: Membership;
   /** Nodes that run and can be asked: members in Pacemaker, or all online nodes without Pacemaker. */
   readonly living: readonly string[];
   /** Nodes, groups or the cluster whose tags an unfinished job will change. Named as by `taggedKey`. */
@@ -149,24 +149,26 @@ const REINSTALL_DELAY_MS = 60_000;
 /** Ganeti's own allocator, for clusters without a default allocator. */
 const IALLOCATOR = 'hail';
 
-/**
- * Loads everything that a plan needs, except free resources. It queries the running jobs before the configuration. So
- * a job that ends in between counts as running, and its effect does not look like a new problem. Throws LuxiError.
- */
+/** Loads everything that a plan needs, except free resources. Throws LuxiError. */
 export async function loadFacts(
   call: LuxiCall,
-  { env, dataDir, tagJobs = [], offlining = new Map(), unattended }: RepairRequest,
+  request: RepairRequest,
   ssconf: Ssconf,
   pendingPreconditions: Promise<Preconditions>,
   isQueueDrained: boolean,
 ): Promise<Loaded> {
-  const running = await queryUnfinishedInstanceJobs(call);
-  const askedMs = env.clock.now();
-  const cluster = await queryConfiguredCluster(call);
+  const { env, dataDir, tagJobs = [], offlining = new Map(), unattended, reachability } = request;
+  const observation = await observeInstances(call, {
+    env,
+    dataDir,
+    reachability,
+    membership: pendingPreconditions,
+  });
+  const { cluster } = observation;
   const preconditions = await pendingPreconditions;
   const { states, stopped, isFrozen } = preconditions;
   const [jobs, nodes] = await Promise.all([
-    loadJobs(call, env, cluster.instances, running, askedMs, tagJobs),
+    loadJobs(call, env, observation, tagJobs),
     loadNodes(env, dataDir, ssconf, cluster, preconditions, await onlyUnfinished(call, offlining)),
   ]);
   const facts: RepairFacts = {
@@ -175,7 +177,7 @@ export async function loadFacts(
     iallocator: cluster.iallocator ?? IALLOCATOR,
     groups: new Map(cluster.groups.map((group) => [group.uuid, group])),
     nodes,
-    instances: cluster.instances.map(toRepairInstance),
+    instances: toRepairInstances(observation, request),
     jobs,
     freeResources: undefined,
     limits: keepFreeSlots(limitsFromTags(cluster.tags).limits, cluster.maxRunningJobs),
@@ -189,8 +191,10 @@ export async function loadFacts(
   );
   return {
     facts,
+    observation,
+    membership: preconditions,
     living: living.map(({ name }) => name),
-    tagging: new Set(running.flatMap(({ others }) => others)),
+    tagging: new Set(observation.jobs.flatMap(({ others }) => others)),
     isFrozen: isFrozen || isQueueDrained,
     unreadable: cluster.unreadable,
   };
@@ -205,23 +209,36 @@ async function onlyUnfinished(
   return new Map([...jobs].filter(([, id]) => outcomes.get(id)?.kind === 'unfinished'));
 }
 
-function toRepairInstance({ template, secondaries, ...instance }: ConfiguredInstance): RepairInstance {
-  const known = TEMPLATES.find((knownTemplate) => knownTemplate === template);
-  return { ...instance, template: known ?? 'unknown', secondary: secondaries[0] };
+function toRepairInstances(
+  { cluster, instances }: Observation,
+  { acceptsOldCopy = false }: RepairRequest,
+): readonly RepairInstance[] {
+  const prefers = ({ tags }: { readonly tags: readonly string[] }): boolean =>
+    tags.includes(PREFER_AVAILABILITY);
+  const groups = new Set(cluster.groups.filter(prefers).map(({ uuid }) => uuid));
+  const nodes = new Set(cluster.nodes.filter(({ group }) => groups.has(group)).map(({ name }) => name));
+  const isAlwaysAccepted = acceptsOldCopy || prefers(cluster);
+  return cluster.instances.map(({ template, secondaries, ...instance }) => ({
+    ...instance,
+    template: TEMPLATES.find((knownTemplate) => knownTemplate === template) ?? 'unknown',
+    secondary: secondaries[0],
+    observed: instances.get(instance.name) ?? NOT_OBSERVED,
+    mayUseOldCopy: isAlwaysAccepted || nodes.has(instance.primary) || prefers(instance),
+  }));
 }
+
+const NOT_OBSERVED = { state: { kind: 'unknown', because: 'no node was asked' }, mirror: 'unknown' } as const;
 
 /** Loads unfinished jobs and jobs that `pending` tags list. Also loads repair jobs that are missing in these tags. */
 async function loadJobs(
   call: LuxiCall,
   env: Env,
-  instances: readonly ConfiguredInstance[],
-  running: readonly InstanceJob[],
-  askedMs: number,
+  { cluster, jobs: running, askedMs }: Observation,
   tagJobs: readonly number[],
 ): Promise<readonly RepairJob[]> {
   const ids = new Set(tagJobs);
   const repaired: string[] = [];
-  for (const { name, tags } of instances) {
+  for (const { name, tags } of cluster.instances) {
     const { active, later } = readRepairTagState(tags);
     if (active === undefined) continue;
     repaired.push(name);
@@ -236,11 +253,8 @@ async function loadJobs(
     [...others, ...named.jobs].map((job) => [job.id, hideRecentEnd(job, askedMs, nowMs)]),
   );
   for (const job of running) found.set(job.id, job);
-  const names = instances.map(({ name }) => name);
-  const listed = new Set(names);
-  const fullNameOf = (name: string): string => (listed.has(name) ? name : (resolveName(name, names) ?? name));
   return [
-    ...[...found.values()].map((job) => toRepairJob(job, fullNameOf)),
+    ...[...found.values()].map(createNameExpander(cluster)).map(toRepairJob),
     ...named.gone.filter((id) => !tagJobs.includes(id)).map(createGoneJob),
   ];
 }
@@ -286,13 +300,22 @@ async function loadNodes(
   const answers = new Map(
     (await askNetwork(env, dataDir, names, ssconf)).map((answer) => [answer.node, answer]),
   );
+  const isWatcherOff = isWatcherPaused(env, dataDir);
   return new Map(
     nodes.map((node) => {
       const { name, offlineBy } = node;
+      const isMember = states.size === 0 || states.get(name)?.state === 'member';
+      const noStart = findStartObstacle(node, isMember, isWatcherOff);
       const evidence = { state: states.get(name), needsFencingProof, answer: answers.get(name) };
-      return [name, { ...toRepairNode(node, evidence), offlineBy }];
+      return [name, { ...toRepairNode(node, evidence), offlineBy, noStart }];
     }),
   );
+}
+
+/** `gnt-cluster watcher pause` writes the end of the pause into this file, in seconds since the epoch. */
+function isWatcherPaused({ files, clock }: Env, dataDir: string): boolean {
+  const read = files.read(`${dataDir}/watcher.pause`);
+  return read.kind === 'text' && Number(read.text) * 1_000 > clock.now();
 }
 
 /** A node that runs answers within tenths of a second. Without an answer, Ganeti's allocator finds out by itself. */

@@ -6,8 +6,15 @@ import { queryFailedInstanceJobs } from '../ganeti/instances.ts';
 import { type LuxiCall, type LuxiFailure, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { queryConfigValues } from '../ganeti/queries.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { careForInstances } from '../instances/care.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
-import { appendEvents, type LogEntry, type LogEvent, readEntriesSince } from '../state/event-log.ts';
+import {
+  appendEvents,
+  type InstanceEvent,
+  type LogEntry,
+  type LogEvent,
+  readEntriesSince,
+} from '../state/event-log.ts';
 import { withLock } from '../state/lock.ts';
 import type {
   InstancePlan,
@@ -18,8 +25,10 @@ import type {
   WaitReason,
 } from './facts.ts';
 import { checkPreconditions, loadFacts, loadFreeResources, type RepairSnapshot } from './load.ts';
-import { findTagFailures } from './rules/jobs.ts';
+import { findTagFailures, isUrgent } from './rules/jobs.ts';
+import { isBlockedByObservation } from './rules/observed.ts';
 import { needsFreeResources, planAhead } from './rules/plan.ts';
+import { createPolicyLookup } from './rules/policy.ts';
 import { cancelObsoleteJobs, type PassAttempt, submitPlan } from './submit.ts';
 import { readTag } from './tags.ts';
 import { isRepairRequested, selectReason } from './texts.ts';
@@ -124,6 +133,8 @@ async function observeWith(
     plan: chosen === undefined ? plan : onlySelected(plan, chosen),
     tagging,
     isFrozen,
+    observation: loaded.observation,
+    membership: loaded.membership,
     living,
     isComplete: unreadable.length === 0,
   };
@@ -181,6 +192,10 @@ export function logPass(
     ...changed.flatMap(endedEvent),
     ...blocked.filter((event) => !past.some((entry) => isSame(entry, event))),
   ];
+  logEvents(env, trigger, events);
+}
+
+function logEvents(env: Env, trigger: string, events: readonly LogEvent[]): void {
   const written = appendEvents(env, trigger, events);
   if (written.kind === 'failed')
     env.log('warning', `GNH313 The event log could not be written: ${written.message}`);
@@ -234,8 +249,11 @@ function blockedEvents({ instances }: RepairPlan): readonly BlockedEvent[] {
           : action.kind === 'wait' && LOGGED_WAITS.includes(action.wait)
             ? action.wait
             : undefined;
-    // Such a node is soon fenced, or answers again.
-    return rule === undefined || rule === 'node-unknown' || !isRepairRequested(line)
+    // Such a node is soon fenced, or answers again. What the nodes say is reported as a problem if it lasts.
+    return rule === undefined ||
+      rule === 'node-unknown' ||
+      isBlockedByObservation(diagnosis) ||
+      !isRepairRequested(line)
       ? []
       : [{ instance, category: rule, text: selectReason(line) }];
   });
@@ -267,6 +285,8 @@ function isSame(entry: LogEntry, { rule, instances, count }: BlockedEvent): bool
 export interface RepairPassReport extends RepairSnapshot {
   readonly submitted: readonly Submitted[];
   readonly failures: readonly NotSubmitted[];
+  /** What was done about interrupted migrations and mirrors. */
+  readonly care: { readonly events: readonly InstanceEvent[]; readonly isOpen: boolean };
 }
 
 const LOCK_WAIT_MS = 15_000;
@@ -305,10 +325,45 @@ function runLockedRepairPass(request: RepairRequest): Promise<RepairPassReport |
     logPass(env, trigger, plan, attempts, canceled);
     return {
       ...snapshot,
+      care: isFrozen ? { events: [], isOpen: false } : await runCare(call, request, snapshot, attempts),
       submitted: attempts.filter((attempt) => 'job' in attempt),
       failures: attempts.filter((attempt) => 'text' in attempt),
     };
   });
+}
+
+/** It comes after the repairs, so that an instance in doubt holds up no other. It needs no tag that allows repairs. */
+async function runCare(
+  call: LuxiCall,
+  { env, dataDir, trigger }: RepairRequest,
+  { facts, observation, membership }: RepairSnapshot,
+  attempts: readonly PassAttempt[],
+): Promise<RepairPassReport['care']> {
+  const policyOf = createPolicyLookup(facts);
+  const selected = new Map(facts.instances.map((instance) => [instance.name, instance]));
+  const events: InstanceEvent[] = [];
+  const isOpen = await careForInstances(call, observation, {
+    env,
+    dataDir,
+    membership,
+    instances: observation.cluster.instances.filter(({ name }) => selected.has(name)),
+    mayAct: (name) => {
+      const instance = selected.get(name);
+      const policy = instance && policyOf(instance).kind;
+      return facts.stopped === undefined && (policy === 'allowed' || policy === 'none');
+    },
+    failovers: [
+      ...facts.jobs.flatMap(({ id, status, step }) =>
+        status === 'unfinished' && isUrgent(step) ? [id] : [],
+      ),
+      ...attempts.flatMap((attempt) => ('job' in attempt && isUrgent(attempt.step) ? [attempt.job] : [])),
+    ],
+    log: (done) => {
+      events.push(...done);
+      logEvents(env, trigger, done);
+    },
+  });
+  return { events, isOpen };
 }
 
 async function loadTagFailures(

@@ -17,6 +17,7 @@ import {
   removeTags,
   replaceSecondary,
   setTags,
+  startup,
   type TagTarget,
   withDependencies,
   withReasonElement,
@@ -36,7 +37,7 @@ import type {
 } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
 import { diagnose, STORAGE } from './rules/diagnose.ts';
-import { formatJobSource, isObsolete } from './rules/jobs.ts';
+import { formatJobSource, isObsolete, isUrgent } from './rules/jobs.ts';
 import { permits } from './rules/policy.ts';
 import { readStartTag, readTag } from './tags.ts';
 
@@ -194,19 +195,19 @@ export function buildStepOpcodes(
     source: formatJobSource(pending.id),
     text: `${step} of ${instance.name}: ${context.because}`,
     nowMs: context.nowMs,
-    ...(step === 'failover' ? { limits: failoverLimits(action, instance, context.limits) } : {}),
+    ...(isUrgent(step) ? { limits: failoverLimits(action, instance, context.limits) } : {}),
   };
   const ops = opcodesOf(action, instance, context.iallocator, why);
   return context.delaySeconds > 0 ? [delay(context.delaySeconds, why), ...ops] : ops;
 }
 
-/** Ganeti's rate limits for failovers: in the whole cluster, and to the node that takes the instance. */
+/** Ganeti's rate limits for failovers and starts: in the whole cluster, and to the node that takes the instance. */
 function failoverLimits(
-  { target }: RepairAction,
-  { template, secondary }: RepairInstance,
+  { step, target }: RepairAction,
+  { template, primary, secondary }: RepairInstance,
   { cluster, node }: RepairLimits,
 ): Readonly<Record<string, number>> {
-  const to = template === 'drbd' ? secondary : target;
+  const to = step === 'start' ? primary : template === 'drbd' ? secondary : target;
   return {
     'gnt-ha failovers': cluster,
     ...(to === undefined ? {} : { [`gnt-ha failovers to ${to}`]: node }),
@@ -225,11 +226,13 @@ function opcodesOf(
     target === undefined ? { kind: 'allocated', by: iallocator } : { kind: 'node', name: target };
   const to: Destination = isShared ? otherNode : { kind: 'secondary' };
   switch (step) {
+    case 'start':
+      return [startup(name, why)];
     case 'replace-secondary':
       return [replaceSecondary(name, iallocator, why)];
     case 'migrate': {
-      // Ganeti migrates only running instances. A failover moves an instance that is down, and does not start it.
-      if (adminState !== 'up') return [failover(name, to, why)];
+      // Ganeti migrates only running instances. A failover moves one that is down, and starts it if it should run.
+      if (adminState !== 'up' || instance.observed.state.kind === 'down') return [failover(name, to, why)];
       return [migrate(name, to, { allowFailover: permits(pending.type, 'failover') }, why)];
     }
     case 'failover':
@@ -284,7 +287,7 @@ export async function submitPlan(
     requestStepJob(step, order, facts, withOperatorReason, delaySeconds);
 
   const steps = stepsOf(facts, plan);
-  const failovers = steps.filter(({ action }) => action.step === 'failover');
+  const failovers = steps.filter(({ action }) => isUrgent(action.step));
   const ordered = failovers.map((step) =>
     requestFor(step, { needs: findOfflineJobs(step, facts), after: [] }),
   );
@@ -292,9 +295,9 @@ export async function submitPlan(
   const begun = attempts.flatMap((attempt) => ('job' in attempt ? [attempt.job] : []));
   if (!(await submit(requestTagJobs(facts, plan, tagging, withOperatorReason).slice(0, MAX_TAG_JOBS))))
     return attempts;
-  const open = facts.jobs.filter(({ status, step }) => status === 'unfinished' && step === 'failover');
+  const open = facts.jobs.filter(({ status, step }) => status === 'unfinished' && isUrgent(step));
   const after = [...open.map(({ id }) => id), ...begun];
-  const others = steps.filter(({ action }) => action.step !== 'failover');
+  const others = steps.filter(({ action }) => !isUrgent(action.step));
   await submit(others.map((step) => requestFor(step, { needs: findOfflineJobs(step, facts), after })));
   return attempts;
 }

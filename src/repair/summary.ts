@@ -3,8 +3,9 @@
 import type { ReasonCode } from '../ocf/reasons.ts';
 import type { Reason } from '../ocf/result.ts';
 import type { RepairCounts, RepairState } from '../state/repair-state.ts';
-import type { BlockReason, InstancePlan, NotSubmitted, RepairPlan } from './facts.ts';
+import type { BlockReason, InstancePlan, NotSubmitted, RepairFacts, RepairPlan } from './facts.ts';
 import type { Refusal, RepairPassReport } from './pass.ts';
+import { isBlockedByObservation } from './rules/observed.ts';
 import { isRepairRequested, selectReason } from './texts.ts';
 
 function countProblems({ instances }: RepairPlan): RepairCounts {
@@ -13,7 +14,11 @@ function countProblems({ instances }: RepairPlan): RepairCounts {
     pending: count('pending') + count('needs-repair-allowed'),
     failed: count('failed'),
     suspended: count('suspended'),
-    blocked: instances.filter(({ diagnosis }) => diagnosis.kind === 'blocked').length,
+    blocked: instances.filter(
+      ({ diagnosis }) => diagnosis.kind === 'blocked' && !isBlockedByObservation(diagnosis),
+    ).length,
+    unhealthy: instances.filter((line) => isBlockedByObservation(line.diagnosis) && findObservedCode(line))
+      .length,
     disallowed: count('needs-repair-disallowed'),
     unclear: count('unclear'),
   };
@@ -25,10 +30,39 @@ const BLOCK_REASON_CODES: Partial<Readonly<Record<BlockReason, ReasonCode>>> = {
   'node-running': 'GNH402',
   'last-copy': 'GNH403',
   'no-target': 'GNH404',
+  'old-copy': 'GNH434',
 };
 
+/** What the nodes say about an instance is reported also if no tag allows a repair. */
+const OBSERVED_CODES: Partial<Readonly<Record<BlockReason, ReasonCode>>> = {
+  'runs-twice': 'GNH430',
+  migration: 'GNH431',
+  'not-observed': 'GNH432',
+  'not-running': 'GNH433',
+  'mirror-behind': 'GNH435',
+};
+
+function findObservedCode({ diagnosis }: InstancePlan): ReasonCode | undefined {
+  if (diagnosis.kind === 'blocked') return OBSERVED_CODES[diagnosis.rule];
+  return diagnosis.kind === 'broken' && diagnosis.step === 'start' ? 'GNH433' : undefined;
+}
+
 /** Most urgent first. */
-const CODES_BY_URGENCY = ['GNH406', 'GNH401', 'GNH402', 'GNH403', 'GNH405', 'GNH404', 'GNH407'] as const;
+const CODES_BY_URGENCY = [
+  'GNH430',
+  'GNH406',
+  'GNH401',
+  'GNH434',
+  'GNH431',
+  'GNH402',
+  'GNH403',
+  'GNH432',
+  'GNH433',
+  'GNH405',
+  'GNH404',
+  'GNH407',
+  'GNH435',
+] as const;
 
 /** What the monitor reports after a pass: one reason per code, with the most important instance. */
 export function collectReasons(plan: RepairPlan, failures: readonly NotSubmitted[]): readonly Reason[] {
@@ -39,6 +73,10 @@ export function collectReasons(plan: RepairPlan, failures: readonly NotSubmitted
     ...plan.instances.flatMap((line) => {
       const code = findReasonCode(line);
       return code === undefined ? [] : [{ code, text: `${line.instance}: ${selectReason(line)}` }];
+    }),
+    ...plan.instances.flatMap((line) => {
+      const code = findObservedCode(line);
+      return code === undefined ? [] : [{ code, text: `${line.instance}: ${line.diagnosis.because}` }];
     }),
     ...plan.warnings.map((text) => ({ code: 'GNH405', text }) as const),
   ];
@@ -75,7 +113,7 @@ function findReasonCode(line: InstancePlan): ReasonCode | undefined {
 /** While repairs are open. A job that fails changes nothing that the daemon notices at once. */
 const OPEN_INTERVAL_MS = 5_000;
 
-/** While repairs are paused: the end of a pause changes nothing either. */
+/** While repairs are paused, or a guest is not well. The end of a pause, or a QEMU that goes on, changes nothing either. */
 const PAUSED_INTERVAL_MS = 20_000;
 
 /** While a repair waits for free resources. Other repairs may free some. */
@@ -87,7 +125,8 @@ const MAX_INTERVAL_MS = 300_000;
 export function nextPassIn({ open }: Pick<RepairState, 'open'>, plan: RepairPlan | undefined): number {
   if (open) return OPEN_INTERVAL_MS;
   const waits = plan?.instances.flatMap(({ action }) => (action.kind === 'wait' ? [action.wait] : [])) ?? [];
-  if (waits.includes('stopped')) return PAUSED_INTERVAL_MS;
+  const isUnwell = plan?.instances.some(({ diagnosis }) => isBlockedByObservation(diagnosis)) === true;
+  if (isUnwell || waits.includes('stopped')) return PAUSED_INTERVAL_MS;
   return waits.includes('no-resources') ? RESOURCES_INTERVAL_MS : MAX_INTERVAL_MS;
 }
 
@@ -123,16 +162,29 @@ export function summarizePass(
 }
 
 function resultsOf({
+  facts,
+  care,
   plan,
   submitted,
   failures,
 }: RepairPassReport): Pick<RepairState, 'open' | 'counts'> & { readonly reasons: readonly Reason[] } {
   const hasShortWait = plan.instances.some(isWaitShort);
   return {
-    open: hasShortWait || submitted.length > 0 || failures.length > 0,
+    open: hasShortWait || care.isOpen || submitted.length > 0 || failures.length > 0,
     counts: countProblems(plan),
-    reasons: collectReasons(plan, failures),
+    reasons: [...collectReasons(plan, failures), ...findMissingRuntimes(facts)],
   };
+}
+
+/** The file was lost with the source of a migration. Only a new start writes it again. */
+function findMissingRuntimes({ instances }: RepairFacts): readonly Reason[] {
+  const [first, ...others] = instances.filter(
+    ({ observed: { state } }) => state.kind === 'running' && !state.hasRuntime,
+  );
+  if (first === undefined) return [];
+  const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
+  const text = `${first.name} runs, but Ganeti lists it as down and cannot migrate it${more}. When it may restart, run: gnt-instance reboot ${first.name}`;
+  return [{ code: 'GNH436', text }];
 }
 
 function reasonForRefusal({ code, text }: Refusal): Reason | undefined {
@@ -149,6 +201,7 @@ function reasonForRefusal({ code, text }: Refusal): Reason | undefined {
 function isWaitShort(line: InstancePlan): boolean {
   const { action, diagnosis } = line;
   if (action.kind === 'wait' && action.wait !== 'stopped' && action.wait !== 'no-resources') return true;
+  if (diagnosis.kind === 'blocked' && diagnosis.rule === 'migration') return true;
   // Such a node is soon fenced, or answers again.
   return isRepairRequested(line) && diagnosis.kind === 'blocked' && diagnosis.rule === 'node-unknown';
 }

@@ -15,6 +15,9 @@ import {
 /** With this cluster tag, the maintenance daemon repairs nothing. `gnt-ha repair` still does. */
 export const REPAIR_OFF = 'ocf:repair:off';
 
+/** On an instance, its group or the cluster: better run on a copy that is behind than stay down. */
+export const PREFER_AVAILABILITY = 'ocf:repair:prefer-availability';
+
 export const LIMIT_TAGS = { cluster: 'ocf:repair:max:', node: 'ocf:repair:max-node:' } as const;
 
 export const DEFAULT_LIMITS: RepairLimits = { cluster: 8, node: 2 };

@@ -11,6 +11,7 @@ export const STATE_TEXTS: Readonly<Record<HealthState, string>> = {
   'needs-repair-allowed': 'needs repair',
   pending: 'pending',
   failed: 'FAILED',
+  'not-healthy': 'not healthy',
   unclear: 'UNCLEAR',
 };
 
@@ -18,6 +19,7 @@ export const STATE_TEXTS: Readonly<Record<HealthState, string>> = {
 export const HEALTH_STATES = [
   'failed',
   'unclear',
+  'not-healthy',
   'pending',
   'needs-repair-allowed',
   'needs-repair-disallowed',
@@ -43,6 +45,14 @@ const BLOCKER_TEXTS: Readonly<Record<BlockReason, string>> = {
   rehearsal: 'the end of the rehearsal',
   'unknown-template': 'an administrator',
   'no-target': 'another online node',
+  'old-copy': 'its primary node, or an administrator',
+  'runs-twice': 'an administrator',
+  migration: 'the end of its migration',
+  'not-observed': 'an answer of a node',
+  busy: 'another job',
+  'not-running': 'an administrator',
+  'user-down': 'ganeti-watcher',
+  'mirror-behind': 'its mirror',
 };
 
 /** If nothing is done about an instance. */

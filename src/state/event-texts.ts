@@ -5,6 +5,7 @@ import type { LogEntry } from './event-log.ts';
 /** The steps of a repair. */
 export const STEP_TEXTS = {
   'replace-secondary': 'a new secondary',
+  start: 'a start',
   migrate: 'a migration',
   failover: 'a failover',
   move: 'a move with its data',
@@ -71,6 +72,8 @@ function maintenanceEventText(entry: LogEntry): string | undefined {
       return `${entry.instance}: job ${entry.job} ${entry.done ? 'cancelled' : 'could not be cancelled'}: ${entry.text}`;
     case 'repair-blocked':
       return `${instancesText(entry)}: not repaired (${entry.rule}): ${entry.text}`;
+    case 'instance':
+      return `${entry.instance}: ${entry.job === undefined ? '' : `job ${entry.job}: `}${entry.text}`;
     case 'balanced':
       return `jobs ${entry.jobs.join(', ')}: instances move to nodes with less load`;
     case 'incident':

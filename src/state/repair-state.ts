@@ -30,12 +30,17 @@ export interface UnresolvedProblem extends Reason {
 
 /**
  * How long a problem must last before it is reported. luxid may be busy or restarting, and a node that is gone is
- * fenced within seconds. Others are reported at once.
+ * fenced within seconds. A guest is started or adopted as quickly. Others are reported at once.
  */
 const REPORT_AFTER_MS: Readonly<Partial<Record<Reason['code'], number>>> = {
   GNH400: 60_000,
   GNH402: 30_000,
   GNH406: 60_000,
+  GNH431: 30_000,
+  GNH432: 30_000,
+  GNH433: 30_000,
+  GNH435: 60_000,
+  GNH436: 30_000,
 };
 
 export interface RepairCounts {
@@ -45,11 +50,13 @@ export interface RepairCounts {
   readonly blocked: number;
   readonly disallowed: number;
   readonly unclear: number;
+  /** What the nodes say about them is not healthy, and no repair step mends that. */
+  readonly unhealthy: number;
 }
 
 export const NO_REPAIRS: Omit<RepairState, 'atMs'> = {
   open: false,
-  counts: { pending: 0, failed: 0, suspended: 0, blocked: 0, disallowed: 0, unclear: 0 },
+  counts: { pending: 0, failed: 0, suspended: 0, blocked: 0, disallowed: 0, unclear: 0, unhealthy: 0 },
   reasons: [],
   incidents: [],
 };

@@ -18,6 +18,7 @@ const SRC_FOLDERS = [
   'nodes',
   'master',
   'agent',
+  'instances',
   'repair',
   'incidents',
   'check',

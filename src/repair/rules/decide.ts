@@ -24,6 +24,7 @@ import {
   type RepairTagState,
 } from '../tags.ts';
 import type { JobIndex } from './jobs.ts';
+import { isBlockedByObservation } from './observed.ts';
 import { mayStart, permits, stepType } from './policy.ts';
 
 /** Everything that is known about one instance before the decision. */
@@ -47,6 +48,7 @@ export type InstanceDecision = Pick<InstancePlan, 'state' | 'action' | 'because'
 function deriveHealthState({ records, diagnosis, policy }: InstanceCase): HealthState {
   if (records.active !== undefined) return 'pending';
   if (diagnosis.kind === 'healthy') return 'healthy';
+  if (isBlockedByObservation(diagnosis)) return 'not-healthy';
   return mayStart(policy, diagnosis) ? 'needs-repair-allowed' : 'needs-repair-disallowed';
 }
 
@@ -136,6 +138,7 @@ export function findRunningWork(instanceCase: InstanceCase): Wait | undefined {
   );
   const [job] = jobs;
   if (pending !== undefined || job === undefined) return pending;
+  if (job.isCare === true) return waitForJobs(`job ${job.id} of ganeti-ha works on it`);
   return job.repair === undefined
     ? { wait: 'other-job', because: `job ${job.id} works on it, and ganeti-ha did not submit that job` }
     : waitForJobs(`job ${job.id} of its repair runs`);

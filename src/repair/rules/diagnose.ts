@@ -11,6 +11,7 @@ import type {
   RepairNodeState,
   Template,
 } from '../facts.ts';
+import { applyObservation } from './observed.ts';
 import {
   HOST_STATUS,
   type HostStatus,
@@ -73,13 +74,20 @@ export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagno
   if (secondary === undefined && (isMirrored || (instance.template === 'unknown' && instance.secondary))) {
     return blockUnlistedNode('secondary', instance.secondary ?? '');
   }
+  return applyObservation(diagnoseByNodes(instance, primary, nodes), instance, primary);
+}
+
+/** The diagnosis if the instance runs where Ganeti expects it. */
+function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: InstanceNodes): Diagnosis {
+  const { secondary } = nodes;
   const outcome = findOutcome(instance, primary, secondary);
   if (outcome.kind === 'healthy') return { kind: 'healthy', because: 'all its nodes are online' };
   const rehearsed = findRehearsal(instance, nodes);
   if (rehearsed !== undefined) return rehearsed;
   const parts = [describeNode('primary', primary)];
   // Other disk templates do not use a secondary.
-  if (isMirrored || instance.template === 'unknown') parts.push(describeNode('secondary', secondary));
+  if (instance.template === 'drbd' || instance.template === 'unknown')
+    parts.push(describeNode('secondary', secondary));
   const found = parts.filter((part) => part !== '').join(', ');
   if (outcome.kind === 'blocked') {
     const because = `${found}: ${outcome.sentence}${describeRemedy(outcome.rule, primary, secondary)}`;

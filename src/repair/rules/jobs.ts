@@ -2,7 +2,7 @@
 
 import { timeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
-import type { Diagnosis, RepairJob } from '../facts.ts';
+import type { Diagnosis, RepairJob, StepKind } from '../facts.ts';
 
 /** Prefix of the repair ID in the reason of each job. Ganeti keeps the reason, so later passes find the job. */
 const JOB_SOURCE_PREFIX = 'gnt-ha:repair:';
@@ -14,6 +14,11 @@ export function formatJobSource(repair: string): string {
 /** Returns undefined if ganeti-ha did not submit the job. */
 export function readRepairId(source: string | undefined): string | undefined {
   return source?.startsWith(JOB_SOURCE_PREFIX) === true ? source.slice(JOB_SOURCE_PREFIX.length) : undefined;
+}
+
+/** These steps bring back an instance that is down. They are submitted all at once, and before all others. */
+export function isUrgent(step: StepKind | undefined): boolean {
+  return step === 'failover' || step === 'start';
 }
 
 /** The jobs of a pass, indexed once. Otherwise every instance would search the complete list. */
@@ -52,7 +57,9 @@ export function isObsolete({ reinstalls }: RepairJob, diagnosis: Diagnosis): boo
     case 'broken':
       return reinstalls === true && diagnosis.step !== 'reinstall';
     case 'blocked':
-      return diagnosis.rule === 'node-running' || (reinstalls === true && diagnosis.rule === 'last-copy');
+      // `busy` and `mirror-behind` are only diagnosed if its nodes are online.
+      if (['node-running', 'runs-twice', 'busy', 'mirror-behind'].includes(diagnosis.rule)) return true;
+      return reinstalls === true && diagnosis.rule === 'last-copy';
     default:
       return diagnosis satisfies never;
   }

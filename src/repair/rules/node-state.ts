@@ -3,6 +3,7 @@
 import { isUnproven, type ObservedNodeState, type StateRule } from '../../cluster/rules/node-state.ts';
 import type { NetworkAnswer } from '../../cluster/rules/snapshot.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
+import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import type { RepairNode, RepairNodeState } from '../facts.ts';
 
 /**
@@ -52,6 +53,18 @@ export function isNodeQueryNeeded(
   state: ObservedNodeState | undefined,
 ): boolean {
   return offline && state?.state !== 'member';
+}
+
+/** Returns why an instance that is down must not be started on this node now. Undefined if it may. */
+export function findStartObstacle(
+  { name, tags }: ConfiguredNode,
+  isMember: boolean,
+  isWatcherPaused: boolean,
+): string | undefined {
+  if (isWatcherPaused) return 'ganeti-watcher is paused';
+  if (isInMaintenance(tags)) return `${name} is in maintenance`;
+  // A node that shuts down leaves Pacemaker first, and then stops its guests.
+  return isMember ? undefined : `${name} is not a member of the cluster`;
 }
 
 /** Rules that mean: Pacemaker knows nothing about the node. Then only Ganeti's flags are left. */

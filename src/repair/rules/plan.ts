@@ -22,7 +22,7 @@ import {
   waitFor,
 } from './decide.ts';
 import { diagnose, groupOnlineNodes, hasOtherOnlineNode, type OnlineNodes, STORAGE } from './diagnose.ts';
-import { indexJobs } from './jobs.ts';
+import { indexJobs, isUrgent } from './jobs.ts';
 import {
   createImportanceLookup,
   createPolicyLookup,
@@ -54,6 +54,9 @@ function listRequiredResources(
   const disk = instance.template === 'drbd' || instance.template === 'plain' ? instance.disk : 0;
   const { primary, secondary } = instance;
   switch (step) {
+    case 'start':
+      // It has run there before. Ganeti checks the memory itself.
+      return [];
     case 'replace-secondary':
       return [{ memory: 0, disk, on: undefined, not: both(primary, secondary) }];
     case 'migrate':
@@ -206,13 +209,12 @@ function scheduleRepairs(
       return waitFor(state, { wait: 'no-resources', because: `${because}; it waits: ${fit.because}` });
     const target = isTargetChosenHere(action.step, instance) ? fit.nodes[0] : undefined;
     const nodes = [...findNodesUnderLoad(instance, facts.nodes), ...(target === undefined ? [] : [target])];
-    // All failovers are submitted at once, so that Ganeti can start the next one without another pass. Ganeti itself
+    // All failovers and starts are submitted at once, so that Ganeti can start the next one without another pass. Ganeti itself
     // enforces their limits.
-    const isFailover = action.step === 'failover';
-    const limitWait = isFailover ? underWay.forbidden() : underWay.full(nodes);
+    const limitWait = isUrgent(action.step) ? underWay.forbidden() : underWay.full(nodes);
     if (limitWait !== undefined)
       return waitFor(state, { ...limitWait, because: `${because}; it waits: ${limitWait.because}` });
-    if (!isFailover) underWay.add(nodes);
+    if (!isUrgent(action.step)) underWay.add(nodes);
     return { ...decided, action: { ...action, target } };
   });
 
@@ -257,7 +259,7 @@ function isRunningAfter({ instance, records: { active, starts } }: InstanceCase)
 }
 
 /**
- * Counts running repairs, except failovers. Repairs by harep or a script count if a `pending` tag lists their jobs.
+ * Counts running repairs, except the urgent ones. Repairs by harep or a script count if a `pending` tag lists their jobs.
  */
 function countRunning(
   cases: readonly DecidedCase[],
@@ -266,14 +268,14 @@ function countRunning(
   const running = new Set<string>();
   for (const job of jobs) {
     if (job.status !== 'unfinished' || job.tagsOnly || job.repair === undefined) continue;
-    if (job.step === 'failover') continue;
+    if (isUrgent(job.step)) continue;
     for (const name of job.instances) running.add(name);
   }
   for (const { instanceCase } of cases) {
     const known = listPendingRepairs(instanceCase.records).flatMap(
       (pending) => findRepairJobs(pending, instanceCase).known,
     );
-    if (known.some(({ status, step }) => status === 'unfinished' && step !== 'failover'))
+    if (known.some(({ status, step }) => status === 'unfinished' && !isUrgent(step)))
       running.add(instanceCase.instance.name);
   }
   const underWay = new RunningRepairs(limits);

@@ -35,7 +35,7 @@ export function permits(allowed: RepairType, needed: RepairType): boolean {
  * may save the data.
  */
 export function stepType({ step, type }: BrokenDiagnosis): RepairType {
-  return step === 'replace-secondary' ? 'fix-storage' : type;
+  return step === 'replace-secondary' || step === 'start' ? 'fix-storage' : type;
 }
 
 /** Whether policy allows at least the first step, as far as that step is known. */

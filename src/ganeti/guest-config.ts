@@ -1,0 +1,168 @@
+// What noded must be told about instances and their DRBD disks, read from config.data.
+
+import * as v from 'valibot';
+import type { Failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { MAX_CONFIG_BYTES } from './config.ts';
+import { parseJson } from './json.ts';
+import type { Hypervisors } from './noded.ts';
+
+/** An object in the form that Ganeti's `FromDict` reads (lib/objects.py). */
+export type GanetiObject = Readonly<Record<string, unknown>>;
+
+export interface GuestConfig {
+  readonly kind: 'known';
+  readonly hypervisors: Hypervisors;
+  /** The nodes that can run instances, also the offline ones. Key: name. */
+  readonly nodes: ReadonlyMap<string, GuestNode>;
+  /** Returns undefined if there is no such instance. */
+  instance(name: string): GuestInstance | undefined;
+}
+
+export interface GuestNode {
+  readonly name: string;
+  readonly primaryIp: string;
+  /** Migrations and DRBD use this address. */
+  readonly secondaryIp: string;
+  readonly offline: boolean;
+  /** Whether it is the primary node of a KVM instance. */
+  readonly hasKvmInstances: boolean;
+  /** One end of each DRBD disk that the node has. */
+  readonly drbdDisks: readonly { readonly instance: string; readonly disk: GanetiObject }[];
+}
+
+export interface GuestInstance {
+  readonly hypervisor: string;
+  /** The TCP port on which a target receives its migration. */
+  readonly migrationPort: number | undefined;
+  /** The instance as Ganeti sends it to noded, with the defaults of the cluster (lib/rpc/node.py, _InstDict). */
+  readonly object: GanetiObject & { readonly hvparams: GanetiObject };
+}
+
+const PARAMETERS = v.optional(v.record(v.string(), v.unknown()), {});
+
+const PARAMETER_SETS = v.optional(v.record(v.string(), PARAMETERS), {});
+
+const CONFIG = v.object({
+  cluster: v.object({
+    enabled_hypervisors: v.array(v.string()),
+    hvparams: PARAMETER_SETS,
+    beparams: PARAMETER_SETS,
+  }),
+  nodes: v.record(
+    v.string(),
+    v.object({
+      name: v.string(),
+      primary_ip: v.string(),
+      secondary_ip: v.string(),
+      offline: v.boolean(),
+      vm_capable: v.boolean(),
+    }),
+  ),
+  instances: v.optional(v.record(v.string(), v.unknown()), {}),
+  disks: v.optional(v.record(v.string(), v.unknown()), {}),
+});
+
+type Config = v.InferOutput<typeof CONFIG>;
+
+/** An instance that is only planned has no name or node yet. It does not match, and is left out. */
+const INSTANCE = v.looseObject({
+  name: v.string(),
+  primary_node: v.string(),
+  hypervisor: v.string(),
+  hvparams: PARAMETERS,
+  beparams: PARAMETERS,
+  disks: v.optional(v.array(v.string()), []),
+});
+
+type Instance = v.InferOutput<typeof INSTANCE>;
+
+/** `logical_id`: both nodes, the port, and the minor on each node. The secret after them is not read. */
+const DRBD_DISK = v.object({
+  dev_type: v.literal('drbd'),
+  size: v.number(),
+  logical_id: v.tuple([v.string(), v.string(), v.number(), v.number(), v.number()]),
+});
+
+/** Reads `<dataDir>/config.data`. With 10,000 instances that takes some tenths of a second. */
+export function readGuestConfig({ files }: Pick<Env, 'files'>, dataDir: string): GuestConfig | Failure {
+  const path = `${dataDir}/config.data`;
+  const read = files.read(path, MAX_CONFIG_BYTES);
+  if (read.kind === 'missing') return { kind: 'failed', message: `${path} is missing` };
+  if (read.kind === 'unreadable') return { kind: 'failed', message: read.message };
+  const parsed = v.safeParse(CONFIG, parseJson(read.text));
+  if (!parsed.success) return { kind: 'failed', message: `${path} has an unknown format` };
+  const config = parsed.output;
+  const instances = Object.values(config.instances).flatMap((entry) => {
+    const instance = v.safeParse(INSTANCE, entry);
+    return instance.success ? [instance.output] : [];
+  });
+  const byName = new Map(instances.map((instance) => [instance.name, instance]));
+  return {
+    kind: 'known',
+    hypervisors: { enabled: config.cluster.enabled_hypervisors, parameters: config.cluster.hvparams },
+    nodes: listNodes(config, instances),
+    instance: (name) => {
+      const instance = byName.get(name);
+      return instance && fillInstance(instance, config);
+    },
+  };
+}
+
+function listNodes(config: Config, instances: readonly Instance[]): GuestConfig['nodes'] {
+  const ends = Map.groupBy(
+    instances.flatMap((instance) => instance.disks.flatMap((uuid) => listEnds(instance.name, uuid, config))),
+    ({ node }) => node,
+  );
+  const withKvm = new Set(
+    instances.filter(({ hypervisor }) => hypervisor === 'kvm').map((instance) => instance.primary_node),
+  );
+  const nodes = Object.entries(config.nodes).filter(([, node]) => node.vm_capable);
+  return new Map(
+    nodes.map(([uuid, { name, primary_ip: primaryIp, secondary_ip: secondaryIp, offline }]) => [
+      name,
+      {
+        name,
+        primaryIp,
+        secondaryIp,
+        offline,
+        hasKvmInstances: withKvm.has(uuid),
+        drbdDisks: ends.get(uuid) ?? [],
+      },
+    ]),
+  );
+}
+
+/**
+ * Returns both ends of a DRBD disk (lib/objects.py, UpdateDynamicDiskParams). The volumes below it are left out. Then
+ * noded only reads /proc/drbd, and runs no LVM command.
+ */
+function listEnds(instance: string, uuid: string, { disks, nodes }: Config) {
+  const parsed = v.safeParse(DRBD_DISK, disks[uuid]);
+  if (!parsed.success) return [];
+  const { size, logical_id: id } = parsed.output;
+  const first = { node: id[0], minor: id[3] };
+  const second = { node: id[1], minor: id[4] };
+  const toEnd = (local: typeof first, remote: typeof first) => {
+    const addresses = {
+      'local-ip': nodes[local.node]?.secondary_ip,
+      'remote-ip': nodes[remote.node]?.secondary_ip,
+      'local-minor': local.minor,
+      'remote-minor': remote.minor,
+    };
+    const disk = { uuid, dev_type: 'drbd', size, logical_id: [...id, null], dynamic_params: addresses };
+    return { node: local.node, instance, disk };
+  };
+  return [toEnd(first, second), toEnd(second, first)];
+}
+
+function fillInstance(instance: Instance, { cluster, disks }: Config): GuestInstance {
+  const hvparams = { ...cluster.hvparams[instance.hypervisor], ...instance.hvparams };
+  const beparams = { ...cluster.beparams.default, ...instance.beparams };
+  const { migration_port: port } = hvparams;
+  return {
+    hypervisor: instance.hypervisor,
+    migrationPort: typeof port === 'number' ? port : undefined,
+    object: { ...instance, hvparams, beparams, disks_info: instance.disks.map((uuid) => disks[uuid]) },
+  };
+}

@@ -1,0 +1,94 @@
+// The calls of noded that list guests, read DRBD's state, and end what a migration left.
+
+import * as v from 'valibot';
+import type { Attempt, Failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import type { GanetiObject, GuestInstance } from './guest-config.ts';
+import { callFunction, type Hypervisors, toAttempt } from './noded.ts';
+
+/** The noded of one node. */
+export interface Noded {
+  readonly env: Env;
+  readonly dataDir: string;
+  readonly address: string;
+}
+
+/** For calls that start programs on the node, or wait for a process to end. */
+export const SLOW_CALL_MS = 15_000;
+
+/** Returns the instances that have a process on the node. A paused process counts, too (lib/backend.py). */
+export async function listGuestsOn(
+  { env, dataDir, address }: Noded,
+  { enabled, parameters }: Hypervisors,
+): Promise<{ readonly kind: 'ok'; readonly value: readonly string[] } | Failure> {
+  return await callFunction(env, dataDir, address, 'instance_list', [enabled, parameters], NAMES);
+}
+
+const NAMES = v.array(v.string());
+
+/**
+ * One end of a DRBD disk. `disconnected`: its own copy is up to date, but it has no peer. `bad`: its own copy is not
+ * up to date. `inactive`: the node has no such device, for example after a boot.
+ */
+export type DrbdEnd = 'in-sync' | 'syncing' | 'disconnected' | 'bad' | 'inactive';
+
+/** Ganeti's numbers for the state of the local disk (Constants.hs, ldsOkay and ldsSync). */
+const LOCAL_DISK = { okay: 1, syncing: 2 } as const;
+
+const DRBD_STATUS = v.object({
+  is_degraded: v.boolean(),
+  ldisk_status: v.nullish(v.number()),
+  sync_percent: v.nullish(v.number()),
+});
+
+const DRBD_ANSWERS = v.array(
+  v.union([v.tuple([v.literal(true), DRBD_STATUS]), v.tuple([v.literal(false), v.unknown()])]),
+);
+
+/** Returns the state of each disk, in the order of `disks` (lib/storage/drbd.py, GetSyncStatus). */
+export async function askDrbdOn(
+  { env, dataDir, address }: Noded,
+  disks: readonly GanetiObject[],
+): Promise<{ readonly kind: 'ok'; readonly value: readonly DrbdEnd[] } | Failure> {
+  const name = 'blockdev_getmirrorstatus_multi';
+  const answer = await callFunction(env, dataDir, address, name, [disks], DRBD_ANSWERS, SLOW_CALL_MS);
+  if (answer.kind === 'failed') return answer;
+  return { kind: 'ok', value: answer.value.map((end) => (end[0] ? toDrbdEnd(end[1]) : 'inactive')) };
+}
+
+function toDrbdEnd(status: v.InferOutput<typeof DRBD_STATUS>): DrbdEnd {
+  if (!status.is_degraded) return 'in-sync';
+  if (status.ldisk_status === LOCAL_DISK.syncing || typeof status.sync_percent === 'number') return 'syncing';
+  return status.ldisk_status === LOCAL_DISK.okay ? 'disconnected' : 'bad';
+}
+
+/**
+ * Kills the process of an instance on the node, and removes its runtime files. Without ACPI the guest gets no time to
+ * write anything more (lib/hypervisor/hv_kvm, _StopInstance). It is also a success if there was no process.
+ */
+export async function killGuestOn(
+  { env, dataDir, address }: Noded,
+  { object }: GuestInstance,
+): Promise<Attempt> {
+  const args = [{ ...object, hvparams: { ...object.hvparams, acpi: false } }, 0, []];
+  return toAttempt(
+    await callFunction(env, dataDir, address, 'instance_shutdown', args, v.unknown(), SLOW_CALL_MS),
+  );
+}
+
+/**
+ * Gives the target of a finished migration the runtime file of the source, and its routes. Without that file luxid
+ * lists the running guest as ERROR_down, and it cannot migrate again (run, 3.0.2).
+ */
+export async function finalizeTarget(
+  source: Noded,
+  target: Noded,
+  { object }: GuestInstance,
+): Promise<Attempt> {
+  const { env, dataDir } = source;
+  const runtime = await callFunction(env, dataDir, source.address, 'migration_info', [object], v.string());
+  if (runtime.kind === 'failed') return toAttempt(runtime);
+  const name = 'instance_finalize_migration_dst';
+  const args = [object, runtime.value, true];
+  return toAttempt(await callFunction(env, dataDir, target.address, name, args, v.unknown(), SLOW_CALL_MS));
+}

@@ -1,0 +1,97 @@
+// Asks the nodes for their guests and mirrors, all at the same time.
+
+import * as v from 'valibot';
+import type { Failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import type { GuestConfig, GuestNode } from '../ganeti/guest-config.ts';
+import { parseJson } from '../ganeti/json.ts';
+import { runHookOn } from '../ganeti/noded.ts';
+import { askDrbdOn, type DrbdEnd, listGuestsOn, type Noded, SLOW_CALL_MS } from '../ganeti/noded-guests.ts';
+import type { Guest, NodeAnswer } from './facts.ts';
+import { GUESTS_HOOK, GUESTS_REPORT, type GuestsReport } from './node-hook.ts';
+import { worseEnd } from './rules/mirror.ts';
+import { toActivity } from './rules/state.ts';
+
+/** How the nodes are reached. */
+export interface NodeAccess {
+  readonly env: Env;
+  readonly dataDir: string;
+  readonly config: GuestConfig;
+}
+
+export function nodedOf({ env, dataDir }: NodeAccess, { primaryIp }: GuestNode): Noded {
+  return { env, dataDir, address: primaryIp };
+}
+
+/** `list` only notices changes. `inspect` also asks each QEMU, which starts a program on the node. */
+export type Depth = 'list' | 'inspect';
+
+/** Asks one node. A node that is down costs 4 s. Never returns `dead`, because silence proves nothing. */
+export async function askNode(access: NodeAccess, node: GuestNode, depth: Depth): Promise<NodeAnswer> {
+  const { config } = access;
+  const noded = nodedOf(access, node);
+  const listed = await listGuestsOn(noded, config.hypervisors);
+  if (listed.kind === 'failed') return { kind: 'no-reply', message: listed.message };
+  const names = listed.value.map(toInstanceName);
+  const hasKvm = node.hasKvmInstances || (names.length > 0 && config.hypervisors.enabled.includes('kvm'));
+  const [inspection, drbd] = await Promise.all([
+    depth === 'inspect' && hasKvm ? runGuestsHook(noded, {}) : NOT_INSPECTED,
+    askMirrors(noded, node),
+  ]);
+  const report = inspection.kind === 'ok' ? inspection.report : undefined;
+  const states = new Map(report?.guests.map((state) => [state.name, state]));
+  const toGuest = (name: string): Guest => {
+    const state = states.get(name);
+    if (state !== undefined) {
+      const { status, transferMs, hasRuntime } = state;
+      return { node: node.name, activity: toActivity(state), detail: status, transferMs, hasRuntime };
+    }
+    if (inspection.kind === 'skipped' || config.instance(name)?.hypervisor !== 'kvm')
+      return { node: node.name, activity: 'listed', detail: 'listed' };
+    const detail = inspection.kind === 'failed' ? inspection.message : 'QEMU does not answer';
+    return { node: node.name, activity: 'unknown', detail };
+  };
+  return {
+    kind: 'answered',
+    guests: new Map(names.map((name) => [name, toGuest(name)])),
+    userDown: inspection.kind === 'failed' ? undefined : new Set(report?.userDown),
+    drbd,
+  };
+}
+
+/** Xen renames an instance during a migration (lib/cmdlib/instance_migration.py, _FindInstanceLocations). */
+function toInstanceName(listed: string): string {
+  return listed.replace(/--(?:incoming|migratedaway)$/, '');
+}
+
+type Inspection = { readonly kind: 'ok'; readonly report: GuestsReport } | Failure;
+
+const NOT_INSPECTED = { kind: 'skipped' } as const;
+
+/** Runs the hook of `node-hook.ts` on a node, with these variables. */
+export async function runGuestsHook(
+  { env, dataDir, address }: Noded,
+  vars: Readonly<Record<string, string>>,
+): Promise<Inspection> {
+  const ran = await runHookOn(env, dataDir, address, GUESTS_HOOK, vars, SLOW_CALL_MS);
+  if (ran.kind === 'failed') return ran;
+  if (ran.output === undefined)
+    return { kind: 'failed', message: `the hook ${GUESTS_HOOK} is missing. Install ganeti-ha there` };
+  const parsed = v.safeParse(GUESTS_REPORT, parseJson(ran.output));
+  return parsed.success
+    ? { kind: 'ok', report: parsed.output }
+    : { kind: 'failed', message: `the hook ${GUESTS_HOOK} gave an unknown answer` };
+}
+
+async function askMirrors(noded: Noded, { drbdDisks }: GuestNode): Promise<ReadonlyMap<string, DrbdEnd>> {
+  const ends = new Map<string, DrbdEnd>();
+  if (drbdDisks.length === 0) return ends;
+  const answer = await askDrbdOn(
+    noded,
+    drbdDisks.map(({ disk }) => disk),
+  );
+  if (answer.kind === 'failed' || answer.value.length !== drbdDisks.length) return ends;
+  for (const [index, { instance }] of drbdDisks.entries())
+    ends.set(instance, worseEnd(ends.get(instance) ?? 'in-sync', answer.value[index] ?? 'inactive'));
+  return ends;
+}

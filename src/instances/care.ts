@@ -1,0 +1,225 @@
+// Acts on an observation: ends interrupted migrations, reconnects mirrors, and keeps the tags of mirrors true.
+
+import { isoSeconds } from '../env/format.ts';
+import {
+  type ConfiguredInstance,
+  type InstanceJob,
+  queryFailedInstanceJobs,
+  queryJobsOnInstances,
+} from '../ganeti/instances.ts';
+import { submitManyJobs } from '../ganeti/jobs.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import {
+  activateDisks,
+  cleanUpMigration,
+  type JobReason,
+  type Opcode,
+  removeTags,
+  setTags,
+  withDependencies,
+} from '../ganeti/opcodes.ts';
+import type { InstanceEvent } from '../state/event-log.ts';
+import type { Remedy } from './facts.ts';
+import { endTransfersToDeadNodes, killLeftovers } from './migrations.ts';
+import { type Observation, type ObserveRequest, observeInstances } from './observe.ts';
+import { type CareKind, decideMirrorJob, findRetryDelayMs, formatCareSource } from './rules/care.ts';
+import { findBehindTags, formatBehindTag, readBehindSince } from './rules/mirror.ts';
+
+export interface CareRequest extends Omit<ObserveRequest, 'reachability'> {
+  /** The instances to look after. */
+  readonly instances: readonly ConfiguredInstance[];
+  /** False during a pause or a suspension. Then only the tag of its mirror is kept true. */
+  mayAct(instance: string): boolean;
+  /** Unfinished failovers. Their instances are down, so jobs for mirrors wait for them. */
+  readonly failovers: readonly number[];
+  /** Gets each event at once, so that none is lost if luxid fails later. */
+  log(events: readonly InstanceEvent[]): void;
+}
+
+interface CareJob {
+  readonly kind: CareKind;
+  readonly instance: ConfiguredInstance;
+  /** Only for `cleanup`: the node on which the guest runs, if that is not its primary node. */
+  readonly adopt?: string | undefined;
+  /** It waits for these jobs without taking one of Ganeti's job slots. */
+  readonly after: readonly number[];
+}
+
+/** More jobs at once would delay the repairs. The next pass submits the rest. */
+const MAX_JOBS = 100;
+
+/** A wait that is shorter keeps the passes frequent. */
+const SOON_MS = 60_000;
+
+/**
+ * Does what is due, and waits for no job. Returns whether something is under way, so that the next pass should come
+ * soon. Throws LuxiError.
+ */
+export async function careForInstances(
+  call: LuxiCall,
+  observation: Observation,
+  request: CareRequest,
+): Promise<boolean> {
+  const selected = new Set(request.instances.map(({ name }) => name));
+  const mayAct = (name: string): boolean => selected.has(name) && request.mayAct(name);
+  request.log(await endTransfersToDeadNodes(observation, mayAct));
+  const mirrorJobs = planMirrorJobs(observation, request);
+  const interrupted = request.instances.filter(({ name }) => mayAct(name) && findRemedy(observation, name));
+  if (mirrorJobs.length + interrupted.length === 0) return false;
+  const delayOf = await loadRetryDelays(call, mirrorJobs, request.env.clock.now());
+  const dueJobs = mirrorJobs.filter(({ kind, instance }) => delayOf(kind, instance) === 0);
+  await submitJobs(call, dueJobs.slice(0, MAX_JOBS), request);
+  const dueInstances = interrupted.filter((instance) => delayOf('cleanup', instance) === 0);
+  if (dueInstances.length > 0) await settleMigrations(call, observation, dueInstances, request);
+  return interrupted.length > 0 || mirrorJobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS);
+}
+
+function findRemedy({ instances }: Observation, name: string): Remedy | undefined {
+  const state = instances.get(name)?.state;
+  return state?.kind === 'interrupted' ? state.remedy : undefined;
+}
+
+/** Tags first, because they protect the data. */
+function planMirrorJobs(observation: Observation, request: CareRequest): readonly CareJob[] {
+  const isReachable = createReachableTest(observation);
+  const jobsOf = Map.groupBy(
+    observation.jobs.flatMap((job) => job.instances.map((name) => ({ name, job }))),
+    ({ name }) => name,
+  );
+  const planned = request.instances.flatMap((instance): readonly CareJob[] => {
+    const observed = observation.instances.get(instance.name);
+    if (observed === undefined || (observed.mirror === 'none' && instance.tags.length === 0)) return [];
+    const jobs = (jobsOf.get(instance.name) ?? []).map(({ job }) => job);
+    const mayAct = observed.mirror === 'behind' && request.mayAct(instance.name);
+    const kind = decideMirrorJob({ ...observed, instance, jobs, mayAct, isReachable: isReachable(instance) });
+    if (kind === undefined) return [];
+    return [
+      { kind, instance, after: kind === 'mark' ? [...request.failovers, ...jobs.map(({ id }) => id)] : [] },
+    ];
+  });
+  return planned.toSorted((left, right) => Number(right.kind === 'mark') - Number(left.kind === 'mark'));
+}
+
+function createReachableTest({ answers, cluster }: Observation): (instance: ConfiguredInstance) => boolean {
+  const online = new Set(cluster.nodes.flatMap(({ name, offline }) => (offline ? [] : [name])));
+  return ({ primary, secondaries }) =>
+    [primary, ...secondaries].every((node) => online.has(node) && answers.get(node)?.kind === 'answered');
+}
+
+/** Failed jobs did not help. Neither did a reconnection after which the mirror is still behind. */
+async function loadRetryDelays(
+  call: LuxiCall,
+  jobs: readonly CareJob[],
+  nowMs: number,
+): Promise<(kind: CareKind, instance: ConfiguredInstance) => number> {
+  const reconnected = jobs.flatMap(({ kind, instance }) => (kind === 'reconnect' ? [instance.name] : []));
+  const [failed, activations] = await Promise.all([
+    queryFailedInstanceJobs(call),
+    queryJobsOnInstances(call, reconnected, ['INSTANCE_ACTIVATE_DISKS']),
+  ]);
+  return (kind, { name, tags }) => {
+    const isEarlier = ({ source, instances }: InstanceJob): boolean =>
+      source === formatCareSource(kind) && instances.includes(name);
+    if (kind !== 'reconnect') return findRetryDelayMs(failed.filter(isEarlier), nowMs);
+    const sinceMs = readBehindSince(tags) ?? 0;
+    const earlier = activations.filter((job) => isEarlier(job) && (job.endedMs ?? nowMs) >= sinceMs);
+    return findRetryDelayMs(earlier, nowMs);
+  };
+}
+
+/** Long enough for a target to start its guest after the transfer, and for luxid to show the end of a job. */
+const SECOND_LOOK_AFTER_MS = 1_000;
+
+/**
+ * No lock of Ganeti protects these steps. So all nodes are asked again, also those that count as dead. A step is only
+ * done if both observations call for the same remedy.
+ */
+async function settleMigrations(
+  call: LuxiCall,
+  first: Observation,
+  instances: readonly ConfiguredInstance[],
+  request: CareRequest,
+): Promise<void> {
+  const { env, dataDir, membership } = request;
+  await env.clock.sleep(SECOND_LOOK_AFTER_MS);
+  const second = await observeInstances(call, { env, dataDir, membership });
+  const { access } = second;
+  if (access === undefined) return;
+  const isReachable = createReachableTest(second);
+  const settle = async (instance: ConfiguredInstance): Promise<void> => {
+    const remedy = findRemedy(second, instance.name);
+    if (remedy === undefined || JSON.stringify(remedy) !== JSON.stringify(findRemedy(first, instance.name)))
+      return;
+    const guests = second.instances.get(instance.name)?.guests ?? [];
+    const { events, isDone } = await killLeftovers(access, instance.name, guests, remedy);
+    request.log(events);
+    // During a migration both ends of a mirror are primary. The cleanup ends that.
+    const isMirrorOpen =
+      instance.template === 'drbd' && guests.length > remedy.kill.length && isReachable(instance);
+    if (isDone && (remedy.adopt !== undefined || isMirrorOpen))
+      await submitJobs(call, [{ kind: 'cleanup', instance, adopt: remedy.adopt, after: [] }], request);
+  };
+  await Promise.all(instances.map(settle));
+}
+
+async function submitJobs(
+  call: LuxiCall,
+  jobs: readonly CareJob[],
+  { env, log }: CareRequest,
+): Promise<void> {
+  const nowMs = env.clock.now();
+  const built = jobs.map((job) => {
+    const text = describeJob(job, nowMs);
+    const opcode = buildOpcode(job, { source: formatCareSource(job.kind), text, nowMs });
+    return { job, text, ops: withDependencies([opcode], { needs: [], after: job.after }) };
+  });
+  const answers = await submitManyJobs(
+    call,
+    built.map(({ ops }) => ops),
+  );
+  const events = built.flatMap(({ job: { kind, instance }, text }, index): readonly InstanceEvent[] => {
+    const answer = answers[index];
+    if (answer?.kind === 'submitted')
+      return [{ event: 'instance', instance: instance.name, did: kind, job: answer.job, text }];
+    env.log('warning', `GNH406 ${instance.name}: ${text}. Its job was not submitted: ${answer?.text}`);
+    return [];
+  });
+  log(events);
+}
+
+function describeJob({ kind, instance: { primary, secondaries }, adopt }: CareJob, nowMs: number): string {
+  const secondary = secondaries[0] ?? 'its secondary node';
+  switch (kind) {
+    case 'mark':
+      return `its copy on ${secondary} is behind since ${isoSeconds(nowMs)}`;
+    case 'unmark':
+      return `its copy on ${secondary} is in sync again`;
+    case 'reconnect':
+      return `its mirror to ${secondary} is reconnected`;
+    case 'cleanup':
+      return adopt === undefined
+        ? `it stays on ${primary}, and its migration is cleaned up`
+        : `it has arrived on ${adopt}, which becomes its primary node`;
+    default:
+      return kind satisfies never;
+  }
+}
+
+function buildOpcode({ kind, instance: { name, tags, template }, adopt }: CareJob, why: JobReason): Opcode {
+  switch (kind) {
+    case 'mark':
+      return setTags({ kind: 'instance', name }, [formatBehindTag(why.nowMs)], why);
+    case 'unmark':
+      return removeTags({ kind: 'instance', name }, findBehindTags(tags), why);
+    case 'reconnect':
+      return activateDisks(name, why);
+    case 'cleanup':
+      return cleanUpMigration(
+        name,
+        template === 'drbd' || adopt === undefined ? { kind: 'secondary' } : { kind: 'node', name: adopt },
+        why,
+      );
+    default:
+      return kind satisfies never;
+  }
+}

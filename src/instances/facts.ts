@@ -1,0 +1,83 @@
+// The types of this subject: what the nodes answer, and the state of an instance that follows from it.
+
+import type { DrbdEnd } from '../ganeti/noded-guests.ts';
+
+/** What the process of an instance does on one node. */
+export type Activity =
+  | 'running'
+  /** QEMU has stopped the guest, for example after an error of its disk. */
+  | 'paused'
+  /** The source of a migration, while the transfer goes on. */
+  | 'sending'
+  /** The target of a migration. The guest has not run here yet. */
+  | 'receiving'
+  /** The source after the transfer. Its memory is old, so it must never run again. */
+  | 'sent'
+  /** The guest runs on the target, and a part of its memory is still on the source. */
+  | 'postcopy'
+  /** The hypervisor lists it, and cannot be asked for more. */
+  | 'listed'
+  /** QEMU did not answer. */
+  | 'unknown';
+
+/** The process of an instance on one node. */
+export interface Guest {
+  readonly node: string;
+  readonly activity: Activity;
+  /** The hypervisor's own word for its state, or why that is not known. */
+  readonly detail: string;
+  readonly transferMs?: number | undefined;
+  /** False if Ganeti has no runtime file for it on this node. */
+  readonly hasRuntime?: boolean | undefined;
+}
+
+export type NodeAnswer =
+  | {
+      readonly kind: 'answered';
+      /** Key: name of the instance. */
+      readonly guests: ReadonlyMap<string, Guest>;
+      /** Instances that their users have shut down. Undefined if the node could not tell. */
+      readonly userDown: ReadonlySet<string> | undefined;
+      /** The worst end among the DRBD disks of each instance. Empty if the node could not tell. */
+      readonly drbd: ReadonlyMap<string, DrbdEnd>;
+    }
+  /** The node is proven to be down, so nothing runs there. */
+  | { readonly kind: 'dead' }
+  | { readonly kind: 'no-reply'; readonly message: string };
+
+/** How an interrupted migration is ended. The steps are done in this order. */
+export interface Remedy {
+  /** The guest runs on this node, which is not its primary node yet. */
+  readonly adopt: string | undefined;
+  /** Nodes whose processes must end. None of them runs the guest. */
+  readonly kill: readonly string[];
+}
+
+/** Where an instance really runs. `because` is a clause for the administrator, without the name of the instance. */
+export type InstanceState =
+  /** On its primary node, and only there. */
+  | { readonly kind: 'running'; readonly hasRuntime: boolean }
+  /** It should not run, and it does not. */
+  | { readonly kind: 'stopped' }
+  /** Its user has shut it down. ganeti-watcher has not recorded that yet. */
+  | { readonly kind: 'user-down' }
+  /** It should run, and runs on no node. */
+  | { readonly kind: 'down' }
+  | { readonly kind: 'paused'; readonly because: string }
+  /** A job works on it, so what the nodes say is about to change. */
+  | { readonly kind: 'busy'; readonly because: string }
+  /** A migration has lost its job. Without a remedy, it has to wait for QEMU or for a node. */
+  | { readonly kind: 'interrupted'; readonly because: string; readonly remedy: Remedy | undefined }
+  | { readonly kind: 'twice'; readonly because: string; readonly nodes: readonly string[] }
+  /** A node did not answer, or the answers allow no safe conclusion. */
+  | { readonly kind: 'unknown'; readonly because: string };
+
+/** Whether the secondary node has all writes. `none`: the instance has no mirror, or nothing writes to it. */
+export type MirrorState = 'none' | 'in-sync' | 'syncing' | 'behind' | 'unknown';
+
+export interface ObservedInstance {
+  readonly state: InstanceState;
+  readonly mirror: MirrorState;
+  /** Its processes, on all nodes that answered. */
+  readonly guests: readonly Guest[];
+}

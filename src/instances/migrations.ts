@@ -1,0 +1,106 @@
+// Ends what an interrupted migration has left: transfers to dead nodes, leftover processes, a wrong primary node.
+
+import type { Attempt } from '../env/attempt.ts';
+import type { GuestNode } from '../ganeti/guest-config.ts';
+import { finalizeTarget, killGuestOn } from '../ganeti/noded-guests.ts';
+import type { InstanceEvent } from '../state/event-log.ts';
+import { type NodeAccess, nodedOf, runGuestsHook } from './ask-nodes.ts';
+import type { Guest, Remedy } from './facts.ts';
+import type { Observation } from './observe.ts';
+
+/**
+ * Closes the connections of migrations whose targets are dead. QEMU would wait for a quarter of an hour, and its job
+ * would keep the lock of the dead node. Ganeti then aborts the job by itself, and the guest runs on.
+ * Scenario: `a-migration-to-a-dead-node-is-ended-and-its-instances-fail-over`.
+ */
+export async function endTransfersToDeadNodes(
+  { instances, answers, access }: Observation,
+  mayAct: (instance: string) => boolean,
+): Promise<readonly InstanceEvent[]> {
+  const dead = [...(access?.config.nodes.values() ?? [])].filter(
+    ({ name }) => answers.get(name)?.kind === 'dead',
+  );
+  if (access === undefined || dead.length === 0) return [];
+  const stuck = [...instances].flatMap(([instance, { guests }]) => {
+    const [source, ...others] = guests;
+    return source?.activity === 'sending' && others.length === 0 && mayAct(instance)
+      ? [{ instance, source }]
+      : [];
+  });
+  return (
+    await Promise.all(stuck.map(({ instance, source }) => endTransfer(access, instance, source, dead)))
+  ).flat();
+}
+
+async function endTransfer(
+  access: NodeAccess,
+  instance: string,
+  source: Guest,
+  dead: readonly GuestNode[],
+): Promise<readonly InstanceEvent[]> {
+  const node = access.config.nodes.get(source.node);
+  const port = access.config.instance(instance)?.migrationPort;
+  if (node === undefined || port === undefined) return [];
+  const ran = await runGuestsHook(nodedOf(access, node), {
+    GANETI_MAINTD_DEAD: dead.map(({ secondaryIp }) => secondaryIp).join(' '),
+    GANETI_MAINTD_PORT: String(port),
+  });
+  const closed = ran.kind === 'ok' ? (ran.report.closed ?? 0) : ran.message;
+  if (typeof closed === 'string') {
+    access.env.log('warning', `GNH431 ${instance}: its transfer from ${node.name} was not ended: ${closed}`);
+    return [];
+  }
+  const text = `its migration from ${node.name} was ended, because the target is dead`;
+  return closed === 0 ? [] : [{ event: 'instance', instance, did: 'transfer-ended', text }];
+}
+
+/**
+ * Does the steps of a remedy that need no job. It stops at the first process that does not end. Ganeti's own cleanup
+ * must wait for this: with two processes it kills the running guest, and wakes the old one.
+ * Scenario: `a-migration-that-loses-its-master-is-adopted-on-its-target`.
+ */
+export async function killLeftovers(
+  access: NodeAccess,
+  instance: string,
+  guests: readonly Guest[],
+  { adopt, kill }: Remedy,
+): Promise<{ readonly events: readonly InstanceEvent[]; readonly isDone: boolean }> {
+  const events: InstanceEvent[] = [];
+  const warn = (text: string): void => access.env.log('warning', `GNH431 ${instance}: ${text}`);
+  const source = guests.find(({ activity, hasRuntime }) => activity === 'sent' && hasRuntime === true);
+  if (adopt !== undefined && source !== undefined) {
+    const copied = await copyRuntime(access, instance, source.node, adopt);
+    // The guest runs without that file. A source that can be woken is the greater danger.
+    if (copied.kind === 'failed') warn(`${adopt} did not get its runtime file: ${copied.message}`);
+  }
+  for (const node of kill) {
+    const killed = await killGuest(access, instance, node);
+    if (killed.kind === 'failed') {
+      warn(`its leftover process on ${node} was not ended: ${killed.message}`);
+      return { events, isDone: false };
+    }
+    const status = guests.find((guest) => guest.node === node)?.detail;
+    const text = `its leftover process on ${node} was ended, with the status ${status}`;
+    events.push({ event: 'instance', instance, did: 'leftover-ended', text });
+  }
+  return { events, isDone: true };
+}
+
+const NOT_CONFIGURED = {
+  kind: 'failed',
+  message: 'config.data does not have the instance or the node',
+} as const;
+
+async function copyRuntime(access: NodeAccess, name: string, from: string, to: string): Promise<Attempt> {
+  const { nodes } = access.config;
+  const [instance, source, target] = [access.config.instance(name), nodes.get(from), nodes.get(to)];
+  if (instance === undefined || source === undefined || target === undefined) return NOT_CONFIGURED;
+  return await finalizeTarget(nodedOf(access, source), nodedOf(access, target), instance);
+}
+
+/** Kills the process of an instance on one node, also on a node that is offline. */
+export async function killGuest(access: NodeAccess, name: string, nodeName: string): Promise<Attempt> {
+  const [instance, node] = [access.config.instance(name), access.config.nodes.get(nodeName)];
+  if (instance === undefined || node === undefined) return NOT_CONFIGURED;
+  return await killGuestOn(nodedOf(access, node), instance);
+}

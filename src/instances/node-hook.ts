@@ -1,0 +1,120 @@
+// The hook on a node that asks each QEMU for its state. noded only knows that a process exists.
+
+import * as v from 'valibot';
+import type { Env, Stream } from '../env/env.ts';
+import { parseJson } from '../ganeti/json.ts';
+import { closeConnections } from '../nodes/firewall.ts';
+
+/** The name of the hook, below `/etc/ganeti/hooks`. */
+export const GUESTS_HOOK = 'maintd-guests';
+
+/** The files of Ganeti's KVM hypervisor (lib/hypervisor/hv_kvm, _ROOT_DIR). */
+const KVM_DIR = '/var/run/ganeti/kvm-hypervisor';
+
+const QEMU_STATE = v.object({
+  name: v.string(),
+  /** `status` of QMP's `query-status`, such as `running`, `inmigrate` or `postmigrate`. */
+  status: v.string(),
+  /** `status` of `query-migrate`. Missing if this process never took part in a migration. */
+  migration: v.optional(v.string()),
+  /** How long it has been sending its memory. */
+  transferMs: v.optional(v.number()),
+  /** Whether Ganeti has its runtime file on this node. */
+  hasRuntime: v.boolean(),
+});
+
+export type QemuState = v.InferOutput<typeof QEMU_STATE>;
+
+/** What the hook prints. A QEMU that does not answer is missing in `guests`. */
+export const GUESTS_REPORT = v.object({
+  guests: v.array(QEMU_STATE),
+  /** Instances that their users have shut down, as ganeti-kvmd noted it. */
+  userDown: v.array(v.string()),
+  /** Only after a call with `GANETI_MAINTD_DEAD`: how many connections were closed, or why none could be. */
+  closed: v.optional(v.union([v.number(), v.string()])),
+});
+
+export type GuestsReport = v.InferOutput<typeof GUESTS_REPORT>;
+
+/**
+ * Reports the guests of this node. With the variables `GANETI_MAINTD_DEAD` (addresses) and `GANETI_MAINTD_PORT`, it
+ * first closes the connections of migrations to these dead nodes. Ends within `QMP_TIMEOUT_MS` after that.
+ */
+export async function reportGuests(env: Env): Promise<GuestsReport> {
+  const closed = await closeTransfers(env);
+  const files = env.files.list(`${KVM_DIR}/ctrl`);
+  const namesWith = (ending: string): readonly string[] =>
+    files.filter((file) => file.endsWith(ending)).map((file) => file.slice(0, -ending.length));
+  const guests = await Promise.all(namesWith('.qmp').map((name) => askQemu(env, name)));
+  return {
+    guests: guests.filter((guest) => guest !== undefined),
+    userDown: [...namesWith('.shutdown')],
+    ...(closed === undefined ? {} : { closed }),
+  };
+}
+
+/**
+ * `migrate_cancel` would end any transfer. At its very end the guest could then go on running on both nodes. Closing
+ * by address touches only transfers whose target is dead.
+ */
+async function closeTransfers(env: Env): Promise<GuestsReport['closed']> {
+  const { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port = '' } = env.vars;
+  if (dead === undefined || !/^[1-9]\d{0,4}$/.test(port)) return undefined;
+  const result = await closeConnections(env, dead.split(' '), Number(port));
+  return result.kind === 'ended' ? result.count : result.message;
+}
+
+/** QEMU serves one QMP client at a time. Ganeti's own calls take milliseconds. */
+const QMP_TIMEOUT_MS = 3_000;
+
+/** A guest that has broken into its QEMU can write anything to the socket. */
+const MAX_QMP_LENGTH = 100_000;
+
+const COMMANDS = ['qmp_capabilities', 'query-migrate', 'query-status'] as const;
+
+const WORD = v.pipe(v.string(), v.regex(/^[a-z-]{1,40}$/));
+
+const RETURNS = v.tuple([
+  v.unknown(),
+  v.object({ status: v.optional(WORD), 'total-time': v.optional(v.number()) }),
+  v.object({ status: WORD }),
+]);
+
+async function askQemu(env: Env, name: string): Promise<QemuState | undefined> {
+  const endMs = env.clock.monotonic() + QMP_TIMEOUT_MS;
+  const connected = await env.net.connectUnix(`${KVM_DIR}/ctrl/${name}.qmp`, QMP_TIMEOUT_MS);
+  if (connected.kind === 'failed') return undefined;
+  connected.value.write(COMMANDS.map((command) => `{"execute":"${command}"}\n`).join(''));
+  const parsed = v.safeParse(RETURNS, await readReturns(env, connected.value, endMs));
+  connected.value.close();
+  if (!parsed.success) return undefined;
+  const [, { status: migration, 'total-time': transferMs }, { status }] = parsed.output;
+  return {
+    name,
+    status,
+    ...(migration === undefined ? {} : { migration }),
+    ...(transferMs === undefined ? {} : { transferMs }),
+    hasRuntime: env.files.stat(`${KVM_DIR}/conf/${name}.runtime`).kind === 'file',
+  };
+}
+
+const RETURN_LINE = v.object({ return: v.record(v.string(), v.unknown()) });
+
+/** Returns the results of the commands, without the greeting and events. Fewer if the time or the length is over. */
+async function readReturns({ clock }: Env, stream: Stream, endMs: number): Promise<readonly unknown[]> {
+  const returns: unknown[] = [];
+  let unfinished = '';
+  let length = 0;
+  while (returns.length < COMMANDS.length && length < MAX_QMP_LENGTH && clock.monotonic() < endMs) {
+    const chunk = await stream.read(endMs - clock.monotonic());
+    if (chunk.kind === 'failed') break;
+    length += chunk.value.length;
+    const lines = (unfinished + chunk.value).split('\n');
+    unfinished = lines.pop() ?? '';
+    for (const line of lines) {
+      const answer = v.safeParse(RETURN_LINE, parseJson(line));
+      if (answer.success) returns.push(answer.output.return);
+    }
+  }
+  return returns;
+}

@@ -1,0 +1,196 @@
+// Finds out where each instance really runs. Everything that starts, stops or moves an instance asks this first.
+
+import { isUnproven, type ObservedNodeState } from '../cluster/rules/node-state.ts';
+import type { Env } from '../env/env.ts';
+import { type GuestNode, readGuestConfig } from '../ganeti/guest-config.ts';
+import {
+  type ConfiguredCluster,
+  type InstanceJob,
+  queryConfiguredCluster,
+  queryInstanceJobsById,
+  queryMoves,
+  queryUnfinishedInstanceJobs,
+} from '../ganeti/instances.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { resolveName } from '../ganeti/names.ts';
+import { askNode, type NodeAccess } from './ask-nodes.ts';
+import type { Guest, NodeAnswer, ObservedInstance } from './facts.ts';
+import { decideMirrorState } from './rules/mirror.ts';
+import { decideInstanceState, type Sighting } from './rules/state.ts';
+import type { Reachability } from './watch.ts';
+
+/** What Pacemaker says about the nodes. */
+export interface Membership {
+  /** Key: Ganeti's name of the node. Empty without Pacemaker. */
+  readonly states: ReadonlyMap<string, ObservedNodeState>;
+  /** Pacemaker fences lost nodes, and only confirmed fencing proves that a node is down. */
+  readonly needsFencingProof: boolean;
+}
+
+export interface ObserveRequest {
+  readonly env: Env;
+  readonly dataDir: string;
+  /** May still be on its way. luxid is asked meanwhile. */
+  readonly membership: Membership | Promise<Membership>;
+  /** Only the maintenance daemon has it. */
+  readonly reachability?: Reachability | undefined;
+}
+
+export interface Observation {
+  readonly cluster: ConfiguredCluster;
+  /** When luxid was asked for `cluster`, by the wall clock. */
+  readonly askedMs: number;
+  /** Jobs that were unfinished at some moment of this observation. They have the full names of their instances. */
+  readonly jobs: readonly InstanceJob[];
+  /** Key: name of the instance. It has every instance of `cluster`. */
+  readonly instances: ReadonlyMap<string, ObservedInstance>;
+  /** Key: name of the node. */
+  readonly answers: ReadonlyMap<string, NodeAnswer>;
+  /** Undefined if config.data cannot be read. Then no node was asked. */
+  readonly access: NodeAccess | undefined;
+  /** How long the nodes took to answer. */
+  readonly waitedMs: number;
+}
+
+/**
+ * Asks luxid for its jobs and its configuration, and then the nodes. Changes nothing. A job that ends meanwhile counts
+ * as unfinished, so its effect does not look like a new problem. Throws LuxiError.
+ */
+export async function observeInstances(call: LuxiCall, request: ObserveRequest): Promise<Observation> {
+  const { env, dataDir } = request;
+  const lastJob = readLastJobId(request);
+  const unfinished = await queryUnfinishedInstanceJobs(call);
+  const askedMs = env.clock.now();
+  const cluster = await queryConfiguredCluster(call);
+  const membership = await request.membership;
+  const offline = new Set(cluster.nodes.filter((node) => node.offline).map(({ name }) => name));
+  const config = readGuestConfig(env, dataDir);
+  const access = config.kind === 'known' ? { env, dataDir, config } : undefined;
+  const beganMs = env.clock.monotonic();
+  const answers =
+    config.kind === 'known'
+      ? await askAllNodes({ env, dataDir, config }, membership, offline, request.reachability)
+      : new Map(
+          cluster.nodes.map(({ name }) => [name, { kind: 'no-reply', message: config.message } as const]),
+        );
+  const waitedMs = env.clock.monotonic() - beganMs;
+  const withFullNames = createNameExpander(cluster);
+  const begun = await queryJobsAfter(call, lastJob, readLastJobId(request));
+  const jobs = [...new Map([...begun, ...unfinished].map((job) => [job.id, withFullNames(job)])).values()];
+  const unanswered = [...answers].flatMap(([node, { kind }]) => (kind === 'no-reply' ? [node] : []));
+  const missing = cluster.nodes.flatMap(({ name, offline: isOffline }) =>
+    isOffline || (answers.get(name)?.kind ?? 'answered') === 'answered' ? [] : [name],
+  );
+  // Old migrations matter only if their targets cannot be asked.
+  const moves = unanswered.length === 0 ? [] : (await queryMoves(call, 0)).map(withFullNames);
+  const instances = decideAll(cluster, { answers, unanswered, missing, offline }, jobs, moves);
+  return { cluster, askedMs, jobs, instances, answers, access, waitedMs };
+}
+
+/** luxid writes the id of each new job into this file (lib/pathutils.py, JOB_QUEUE_SERIAL_FILE). */
+function readLastJobId({ env, dataDir }: ObserveRequest): number | undefined {
+  const read = env.files.read(`${dataDir}/queue/serial`);
+  return read.kind === 'text' && /^\d{1,12}\s*$/.test(read.text) ? Number(read.text) : undefined;
+}
+
+const MAX_NEW_JOBS = 1_000;
+
+/** An administrator may have stopped an instance while the nodes were asked. It must not be started again. */
+async function queryJobsAfter(
+  call: LuxiCall,
+  before: number | undefined,
+  now: number | undefined,
+): Promise<readonly InstanceJob[]> {
+  if (before === undefined || now === undefined) return [];
+  const ids = Array.from({ length: Math.min(now - before, MAX_NEW_JOBS) }, (_, index) => before + 1 + index);
+  const { jobs } = await queryInstanceJobsById(call, ids);
+  return jobs.map((job) => ({ ...job, status: 'unfinished', endedMs: undefined }));
+}
+
+/** An administrator may have typed short names. */
+export function createNameExpander({
+  instances,
+  nodes,
+}: ConfiguredCluster): (job: InstanceJob) => InstanceJob {
+  const expanderOf = (objects: readonly { readonly name: string }[]) => {
+    const names = objects.map(({ name }) => name);
+    const listed = new Set(names);
+    return (name: string): string | undefined => (listed.has(name) ? name : resolveName(name, names));
+  };
+  const [expandInstance, expandNode] = [expanderOf(instances), expanderOf(nodes)];
+  return (job) => ({
+    ...job,
+    instances: job.instances.map((name) => expandInstance(name) ?? name),
+    target: job.target === undefined ? undefined : expandNode(job.target),
+  });
+}
+
+async function askAllNodes(
+  access: NodeAccess,
+  { states, needsFencingProof }: Membership,
+  offline: ReadonlySet<string>,
+  reachability: Reachability | undefined,
+): Promise<ReadonlyMap<string, NodeAnswer>> {
+  const ask = async (node: GuestNode): Promise<NodeAnswer> => {
+    const state = states.get(node.name);
+    const known = findKnownSilence(node.name, state, reachability);
+    const answer = known ?? (await askNode(access, node, 'inspect'));
+    if (answer.kind === 'answered' || state?.state === 'member') return answer;
+    // The administrator who marked a node offline may be wrong. An isolated node still runs its instances.
+    const isDoubted = needsFencingProof && state !== undefined && isUnproven(state);
+    return state?.state === 'fenced' || (offline.has(node.name) && !isDoubted) ? { kind: 'dead' } : answer;
+  };
+  const nodes = [...access.config.nodes.values()];
+  return new Map(await Promise.all(nodes.map(async (node) => [node.name, await ask(node)] as const)));
+}
+
+/** Waiting for these nodes would delay each failover by seconds. The rounds of the daemon go on asking them. */
+function findKnownSilence(
+  node: string,
+  state: ObservedNodeState | undefined,
+  reachability: Reachability | undefined,
+): NodeAnswer | undefined {
+  if (reachability === undefined || reachability.returned.has(node)) return undefined;
+  if (state?.state === 'fenced' || state?.state === 'lost')
+    return { kind: 'no-reply', message: 'it has left the cluster' };
+  const message = reachability.noReply.get(node);
+  return message === undefined ? undefined : { kind: 'no-reply', message };
+}
+
+function decideAll(
+  { instances }: ConfiguredCluster,
+  nodes: Pick<Sighting, 'answers' | 'unanswered' | 'missing' | 'offline'>,
+  jobs: readonly InstanceJob[],
+  moves: readonly InstanceJob[],
+): ReadonlyMap<string, ObservedInstance> {
+  const guestsOf = new Map<string, Guest[]>();
+  for (const answer of nodes.answers.values()) {
+    if (answer.kind !== 'answered') continue;
+    for (const [name, guest] of answer.guests) guestsOf.set(name, [...(guestsOf.get(name) ?? []), guest]);
+  }
+  const working = findNewestJobs(jobs.filter(({ tagsOnly }) => !tagsOnly));
+  // A job that failed before its move has changed nothing, and must not hide the migration before it.
+  const lastMoves = findNewestJobs(moves.filter((job) => job.status === 'success' || isFailedMigration(job)));
+  return new Map(
+    instances.map((instance) => {
+      const guests = guestsOf.get(instance.name) ?? [];
+      const move = lastMoves.get(instance.name);
+      const failedMigration = move?.status === 'failed' ? { job: move.id, target: move.target } : undefined;
+      const sighting = { ...nodes, instance, guests, job: working.get(instance.name)?.id, failedMigration };
+      return [
+        instance.name,
+        { state: decideInstanceState(sighting), mirror: decideMirrorState(sighting), guests },
+      ];
+    }),
+  );
+}
+
+function isFailedMigration({ status, opcodes, untouched }: InstanceJob): boolean {
+  return status === 'failed' && !untouched && opcodes.includes('OP_INSTANCE_MIGRATE');
+}
+
+/** Key: name of the instance. */
+function findNewestJobs(jobs: readonly InstanceJob[]): ReadonlyMap<string, InstanceJob> {
+  const oldestFirst = jobs.toSorted((left, right) => left.id - right.id);
+  return new Map(oldestFirst.flatMap((job) => job.instances.map((name) => [name, job] as const)));
+}

@@ -1,0 +1,62 @@
+// Which jobs keep mirrors connected and their tags true, and when a job that did not help is tried again.
+
+import type { ConfiguredInstance, InstanceJob } from '../../ganeti/instances.ts';
+import type { ObservedInstance } from '../facts.ts';
+import { readBehindSince } from './mirror.ts';
+
+/** `mark` and `unmark` change the tag of a mirror. `cleanup` tells Ganeti where a migration has ended. */
+export type CareKind = 'mark' | 'unmark' | 'reconnect' | 'cleanup';
+
+const SOURCE_PREFIX = 'gnt-ha:instances:';
+
+/** The source in the reason of a job. By it later passes find the job. */
+export function formatCareSource(kind: CareKind): string {
+  return SOURCE_PREFIX + kind;
+}
+
+export function isCareSource(source: string | undefined): boolean {
+  return source?.startsWith(SOURCE_PREFIX) === true;
+}
+
+export interface MirrorFacts extends Pick<ObservedInstance, 'state' | 'mirror'> {
+  readonly instance: Pick<ConfiguredInstance, 'template' | 'tags'>;
+  /** Its unfinished jobs. */
+  readonly jobs: readonly InstanceJob[];
+  /** Both of its nodes answer, and are online in Ganeti. */
+  readonly isReachable: boolean;
+  /** False during a pause or a suspension. Then only its tag is kept true. */
+  readonly mayAct: boolean;
+}
+
+/** Decides the next job for the mirror of one instance. */
+export function decideMirrorJob(facts: MirrorFacts): CareKind | undefined {
+  const { instance, state, mirror, jobs } = facts;
+  const isMarked = readBehindSince(instance.tags) !== undefined;
+  if (!isMarked && (mirror === 'behind' || mirror === 'syncing'))
+    return jobs.some(({ source }) => source === formatCareSource('mark')) ? undefined : 'mark';
+  // A job that has to wait would remove the tag later, when the mirror may be behind again.
+  if (jobs.length > 0) return undefined;
+  if (isMarked && (mirror === 'in-sync' || instance.template !== 'drbd')) return 'unmark';
+  const isDue = mirror === 'behind' && state.kind === 'running' && facts.isReachable && facts.mayAct;
+  return isDue ? 'reconnect' : undefined;
+}
+
+/** The wait after the first job. Each further job makes it four times longer. */
+const RETRY_MS = 15_000;
+
+const RETRY_FACTOR = 4;
+
+/** Older jobs do not count. So there are about five jobs in an hour. */
+const FORGET_AFTER_MS = 3_600_000;
+
+/**
+ * Returns how long the next job has to wait, in milliseconds. `earlier`: ended jobs of this kind that did not help.
+ * Without this wait, a mirror with a split brain would fill Ganeti's queue.
+ */
+export function findRetryDelayMs(earlier: readonly InstanceJob[], nowMs: number): number {
+  const agesMs = earlier
+    .map(({ endedMs = nowMs }) => Math.abs(nowMs - endedMs))
+    .filter((ageMs) => ageMs < FORGET_AFTER_MS);
+  if (agesMs.length === 0) return 0;
+  return Math.max(0, RETRY_MS * RETRY_FACTOR ** (agesMs.length - 1) - Math.min(...agesMs));
+}

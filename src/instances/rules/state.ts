@@ -1,0 +1,158 @@
+// The one function that turns the answers of the nodes into the state of an instance.
+
+import type { ConfiguredInstance } from '../../ganeti/instances.ts';
+import type { Activity, Guest, InstanceState, NodeAnswer } from '../facts.ts';
+import type { QemuState } from '../node-hook.ts';
+
+/** Everything that is known about one instance. */
+export interface Sighting {
+  readonly instance: Pick<ConfiguredInstance, 'name' | 'template' | 'adminState' | 'primary' | 'secondaries'>;
+  /** Its processes, on all nodes that answered. */
+  readonly guests: readonly Guest[];
+  /** Key: name of the node. */
+  readonly answers: ReadonlyMap<string, NodeAnswer>;
+  /** The nodes with `no-reply` in `answers`. */
+  readonly unanswered: readonly string[];
+  /** Nodes that are offline in Ganeti. No job reaches them. */
+  readonly offline: ReadonlySet<string>;
+  /** Nodes without an answer that are still online in Ganeti. Its cleanup of a migration fails because of them. */
+  readonly missing: readonly string[];
+  /** An unfinished job that works on it, and changes more than tags. */
+  readonly job: number | undefined;
+  /** Its last move, if that was a migration which did not succeed. Without a target, an allocator chose one. */
+  readonly failedMigration: { readonly job: number; readonly target: string | undefined } | undefined;
+}
+
+const TRANSFER_STATUSES = ['setup', 'active', 'pre-switchover', 'device', 'cancelling', 'wait-unplug'];
+
+/** Reads QEMU's `RunState` and `MigrationStatus` (qapi/run-state.json, qapi/migration.json). */
+export function toActivity({ status, migration = '' }: QemuState): Activity {
+  if (migration.startsWith('postcopy')) return 'postcopy';
+  if (status === 'inmigrate') return 'receiving';
+  if (status === 'finish-migrate' || TRANSFER_STATUSES.includes(migration)) return 'sending';
+  // A paused guest also has this status after a migration that failed. Then it has run on no other node.
+  if (status === 'postmigrate' && migration === 'completed') return 'sent';
+  return status === 'running' ? 'running' : 'paused';
+}
+
+/** Such a process does not run the guest, and it is the only kind that is ever killed without a person. */
+function isLeftover({ activity }: Guest): boolean {
+  return activity === 'receiving' || activity === 'sent';
+}
+
+/**
+ * Decides the state of an instance. Ganeti's configuration only says where it should run. A migration goes on without
+ * its job, and then the guest runs where Ganeti does not expect it.
+ */
+export function decideInstanceState(sighting: Sighting): InstanceState {
+  const { instance, guests, job } = sighting;
+  const owners = guests.filter((guest) => !isLeftover(guest));
+  if (isRunningTwice(owners, sighting)) {
+    const nodes = owners.map(({ node }) => node);
+    return { kind: 'twice', nodes, because: `it runs on ${nodes.join(' and on ')} at the same time` };
+  }
+  const [only] = guests;
+  const isAtHome = guests.length === 1 && only?.node === instance.primary;
+  if (isAtHome && (only.activity === 'running' || only.activity === 'listed'))
+    return { kind: 'running', hasRuntime: only.hasRuntime !== false };
+  if (job !== undefined) return { kind: 'busy', because: `job ${job} works on it` };
+  if (isAtHome && only.activity === 'paused')
+    return { kind: 'paused', because: `QEMU on ${only.node} has stopped it, with the status ${only.detail}` };
+  return findMissingAnswer(sighting, owners) ?? decideByAnswers(sighting, owners);
+}
+
+/**
+ * The nodes answer at different moments, and some hypervisors list both ends of a migration. So two processes prove
+ * nothing while a transfer or a job goes on, unless one of them is on a node that no job reaches.
+ */
+function isRunningTwice(owners: readonly Guest[], { job, offline }: Sighting): boolean {
+  if (owners.length < 2) return false;
+  if (owners.some(({ node }) => offline.has(node))) return true;
+  const writers = owners.filter(({ activity }) => activity === 'running' || activity === 'listed');
+  return job === undefined && writers.length > 1;
+}
+
+/** Returns `unknown` if the guest may run on a node that did not answer, or in a QEMU that did not answer. */
+function findMissingAnswer(sighting: Sighting, owners: readonly Guest[]): InstanceState | undefined {
+  const { answers, guests, failedMigration } = sighting;
+  const unasked = guests.find(({ activity }) => activity === 'unknown');
+  if (unasked !== undefined)
+    return { kind: 'unknown', because: `its state on ${unasked.node} is not known: ${unasked.detail}` };
+  for (const node of listPossibleNodes(sighting, owners)) {
+    const answer = answers.get(node);
+    if (answer?.kind !== 'no-reply') continue;
+    const migration =
+      failedMigration === undefined ? '' : ` after the migration of job ${failedMigration.job}`;
+    const because = `it may run on ${node}${migration}, and that node does not answer: ${answer.message}`;
+    return { kind: 'unknown', because };
+  }
+  return undefined;
+}
+
+/**
+ * Returns the nodes whose answers are needed. Only a migration takes a guest to another node behind Ganeti's back.
+ * Without a trace of one, a node that is switched off must not hold up the failovers of the whole cluster.
+ */
+function listPossibleNodes(
+  { instance, guests, unanswered, failedMigration }: Sighting,
+  owners: readonly Guest[],
+): readonly string[] {
+  const { primary, secondaries, adminState, template } = instance;
+  if (owners.length > 0) return [primary];
+  const hasTrace = guests.length > 0 || failedMigration !== undefined;
+  if (!hasTrace) return adminState === 'up' ? [primary] : [];
+  if (template === 'drbd') return [primary, ...secondaries];
+  return failedMigration?.target === undefined ? unanswered : [primary, failedMigration.target];
+}
+
+function decideByAnswers(sighting: Sighting, owners: readonly Guest[]): InstanceState {
+  const { guests } = sighting;
+  if (guests.length === 0) return decideWithoutGuest(sighting);
+  const found = guests.map(({ node, detail }) => `${detail} on ${node}`).join(', ');
+  const interrupted = { kind: 'interrupted', because: `a migration has lost its job: ${found}` } as const;
+  // The target first. If it were still to start, the guest would run with nobody expecting it.
+  const kill = ['receiving', 'sent'].flatMap((activity) =>
+    guests.flatMap((guest) => (guest.activity === activity ? [guest.node] : [])),
+  );
+  if (guests.some(({ activity }) => activity === 'sending' || activity === 'postcopy')) {
+    const isEndless = guests.some((guest) => guest.activity === 'sending' && isOverdue(guest));
+    return { ...interrupted, remedy: isEndless && kill.length > 0 ? { adopt: undefined, kill } : undefined };
+  }
+  const [owner, ...others] = owners;
+  if (owner === undefined) return { ...interrupted, remedy: { adopt: undefined, kill } };
+  const isAtHome = owner.node === sighting.instance.primary;
+  if (others.length > 0 || owner.activity !== 'running' || !(isAtHome || canAdopt(owner.node, sighting)))
+    return { kind: 'unknown', because: `the nodes report what no safe step can end: ${found}` };
+  if (isAtHome) return { ...interrupted, remedy: { adopt: undefined, kill } };
+  // Until Ganeti knows the new primary node, only the process on the source keeps ganeti-watcher from a second start.
+  const [missing] = sighting.missing;
+  if (missing === undefined) return { ...interrupted, remedy: { adopt: owner.node, kill } };
+  const because = `${interrupted.because}; first ${missing} must answer, or be offline`;
+  return { ...interrupted, because, remedy: undefined };
+}
+
+/** The guest runs during a transfer, so waiting costs nothing. But a guest that writes fast may never arrive. */
+const MAX_TRANSFER_MS = 600_000;
+
+function isOverdue({ transferMs = 0 }: Guest): boolean {
+  return transferMs > MAX_TRANSFER_MS;
+}
+
+/** Whether Ganeti can make this node the primary node. */
+function canAdopt(node: string, { instance: { template, secondaries }, offline }: Sighting): boolean {
+  if (offline.has(node) || template === 'plain' || template === 'file') return false;
+  return template !== 'drbd' || secondaries.includes(node);
+}
+
+function decideWithoutGuest({ instance: { name, primary, adminState }, answers }: Sighting): InstanceState {
+  if (adminState !== 'up') return { kind: 'stopped' };
+  const answer = answers.get(primary);
+  if (answer === undefined) return { kind: 'unknown', because: `its primary node ${primary} was not asked` };
+  if (answer.kind !== 'answered') return { kind: 'down' };
+  if (answer.userDown === undefined)
+    return {
+      kind: 'unknown',
+      because: `it does not run, and ${primary} cannot tell whether its user shut it down`,
+    };
+  return { kind: answer.userDown.has(name) ? 'user-down' : 'down' };
+}

@@ -1,0 +1,83 @@
+// The maintenance daemon's round over all nodes. It notices that a guest or a mirror has changed.
+
+import type { Env } from '../env/env.ts';
+import { stackOf } from '../env/format.ts';
+import type { GuestNode } from '../ganeti/guest-config.ts';
+import { ringIdentity } from '../pacemaker/membership.ts';
+import { askNode, type NodeAccess } from './ask-nodes.ts';
+import type { NodeAnswer } from './facts.ts';
+
+/** The daemon looks at its clock once a second. So each node is asked at least every 10 s. */
+const ROUND_MS = 8_000;
+
+/** What the rounds know about who answers. With it a pass does not wait for nodes that are down. */
+export interface Reachability {
+  /** Nodes whose last round got no answer, and why. */
+  readonly noReply: ReadonlyMap<string, string>;
+  /** Nodes that answered although they were offline in Ganeti. */
+  readonly returned: ReadonlySet<string>;
+}
+
+/** Decides nothing: a change starts a pass, and that pass asks again. */
+export class InstanceWatch implements Reachability {
+  /** Grows with each answer that differs from the one before. */
+  changes = 0;
+  readonly noReply = new Map<string, string>();
+  readonly returned = new Set<string>();
+  readonly #env: Env;
+  readonly #lastAnswers = new Map<string, string>();
+  readonly #beingAsked = new Set<string>();
+  #access: NodeAccess | undefined;
+  #dueMs = 0;
+  #ring: ReturnType<typeof ringIdentity> | undefined;
+
+  constructor(env: Env) {
+    this.#env = env;
+  }
+
+  /** Takes the configuration and the answers of a pass. So a change is found by comparing with what the pass saw. */
+  follow({
+    access,
+    answers,
+  }: {
+    readonly access: NodeAccess | undefined;
+    readonly answers: ReadonlyMap<string, NodeAnswer>;
+  }): void {
+    this.#access = access;
+    for (const [node, answer] of answers) this.#lastAnswers.set(node, summarize(answer));
+  }
+
+  /** Begins a round if one is due or the membership has changed, and does not wait for it. Offline nodes are asked, too. */
+  askIfDue(): void {
+    const access = this.#access;
+    const nowMs = this.#env.clock.monotonic();
+    const ring = ringIdentity(this.#env);
+    if (access === undefined || (nowMs < this.#dueMs && ring === this.#ring)) return;
+    this.#ring = ring;
+    this.#dueMs = nowMs + ROUND_MS;
+    for (const node of access.config.nodes.values()) {
+      if (this.#beingAsked.has(node.name)) continue;
+      this.#beingAsked.add(node.name);
+      void askNode(access, node, 'list')
+        .then((answer) => this.#note(node, answer))
+        .catch((error: unknown) => this.#env.log('error', `GNH011 a round failed: ${stackOf(error)}`))
+        .finally(() => this.#beingAsked.delete(node.name));
+    }
+  }
+
+  #note({ name, offline }: GuestNode, answer: NodeAnswer): void {
+    if (answer.kind === 'no-reply') this.noReply.set(name, answer.message);
+    else this.noReply.delete(name);
+    if (offline && answer.kind === 'answered') this.returned.add(name);
+    else this.returned.delete(name);
+    const summary = summarize(answer);
+    if (this.#lastAnswers.get(name) !== summary) this.changes += 1;
+    this.#lastAnswers.set(name, summary);
+  }
+}
+
+function summarize(answer: NodeAnswer): string {
+  return answer.kind === 'answered'
+    ? JSON.stringify([[...answer.guests.keys()].sort(), [...answer.drbd]])
+    : '';
+}

@@ -1,0 +1,109 @@
+// Corrects the diagnosis by node states with what the nodes say about the instance itself.
+
+import { formatTime } from '../../env/format.ts';
+import { readBehindSince } from '../../instances/rules/mirror.ts';
+import {
+  type BlockReason,
+  type Diagnosis,
+  OBSERVED_BLOCK_REASONS,
+  type RepairInstance,
+  type RepairNode,
+} from '../facts.ts';
+
+export function isBlockedByObservation(diagnosis: Diagnosis): boolean {
+  return diagnosis.kind === 'blocked' && OBSERVED_BLOCK_REASONS.some((rule) => rule === diagnosis.rule);
+}
+
+function block(rule: BlockReason, because: string): Diagnosis {
+  return { kind: 'blocked', rule, because };
+}
+
+/**
+ * `expected`: the diagnosis if the instance ran where Ganeti expects it. Nothing is healthy, and no step is planned,
+ * before the nodes have said where it runs.
+ */
+export function applyObservation(
+  expected: Diagnosis,
+  instance: RepairInstance,
+  primary: RepairNode,
+): Diagnosis {
+  const { state } = instance.observed;
+  if (state.kind === 'twice') {
+    const copy = state.nodes.find((node) => node !== instance.primary);
+    const remedy = `Ganeti expects it on ${instance.primary}. To end the other copy: gnt-ha repair stop-copy ${instance.name} ${copy}`;
+    return block('runs-twice', `${state.because}. ${remedy}`);
+  }
+  if (state.kind === 'interrupted') return block('migration', state.because);
+  if (expected.kind === 'blocked') return expected;
+  switch (state.kind) {
+    case 'unknown':
+      return block('not-observed', state.because);
+    case 'busy':
+      // A broken instance waits for the job anyway, and keeps its free resources meanwhile.
+      return expected.kind === 'broken' ? expected : block('busy', state.because);
+    case 'paused':
+      return expected.kind === 'broken' ? expected : block('not-running', state.because);
+    case 'user-down':
+      if (expected.kind === 'healthy') return { kind: 'healthy', because: 'its user has shut it down' };
+      // Ganeti would start it on the other node.
+      return isMove(expected)
+        ? block(
+            'user-down',
+            `${expected.because}; first ganeti-watcher must record that its user shut it down`,
+          )
+        : expected;
+    case 'down':
+      return isMove(expected) ? checkCopy(expected, instance, primary) : diagnoseDown(expected, primary);
+    case 'stopped':
+    case 'running':
+      return expected.kind === 'broken' ? checkCopy(expected, instance, primary) : checkMirror(instance);
+    default:
+      return state satisfies never;
+  }
+}
+
+function isMove(diagnosis: Diagnosis): boolean {
+  return diagnosis.kind === 'broken' && diagnosis.step !== 'replace-secondary';
+}
+
+/** It is started before it gets a new secondary, because copying its disks may take hours. */
+function diagnoseDown(expected: Diagnosis, { name, noStart }: RepairNode): Diagnosis {
+  const found = `it should run on ${name}, but runs on no node`;
+  if (noStart !== undefined) return block('not-running', `${found}; it is not started, because ${noStart}`);
+  const type = expected.kind === 'broken' ? expected.type : 'fix-storage';
+  return { kind: 'broken', step: 'start', type, because: found };
+}
+
+/**
+ * Once the primary node is offline, Ganeti ignores the state of the mirror (instance_migration.py, _ExecFailover). The
+ * instance would start on old data, and the new mirror would be made from them.
+ * Scenario: `an-instance-does-not-fail-over-to-an-old-copy`.
+ */
+function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: RepairNode): Diagnosis {
+  const { name, template, secondary, tags, mayUseOldCopy } = instance;
+  const sinceMs = template === 'drbd' ? readBehindSince(tags) : undefined;
+  const isFailover =
+    expected.kind === 'broken' && expected.step === 'failover' && primary.state === 'offline';
+  if (sinceMs === undefined || !isFailover) return expected;
+  const found = `its primary node ${primary.name} is offline, and its copy on ${secondary} has no write since ${formatTime(sinceMs)}`;
+  if (mayUseOldCopy === true)
+    return { ...expected, because: `${found}; it fails over all the same, as allowed` };
+  const remedy = `Bring ${primary.name} back, or give up these writes: gnt-ha repair --accept-old-copy ${name}`;
+  return block('old-copy', `${found}: it does not fail over. ${remedy}`);
+}
+
+function checkMirror({ observed: { state, mirror }, primary, secondary, tags }: RepairInstance): Diagnosis {
+  if (state.kind === 'stopped') return { kind: 'healthy', because: 'it is stopped, as it should be' };
+  if (mirror === 'none') return { kind: 'healthy', because: `it runs on ${primary}` };
+  if (mirror === 'in-sync')
+    return { kind: 'healthy', because: `it runs on ${primary}, and its mirror is in sync` };
+  if (mirror === 'unknown')
+    return block('not-observed', `it runs, but ${primary} and ${secondary} do not both report its mirror`);
+  const sinceMs = readBehindSince(tags);
+  const since = sinceMs === undefined ? '' : ` since ${formatTime(sinceMs)}`;
+  const progress = mirror === 'syncing' ? ', and is catching up' : '';
+  return block(
+    'mirror-behind',
+    `its copy on ${secondary} is behind${since}${progress}; it could not fail over now`,
+  );
+}
