@@ -45,6 +45,7 @@ const STATES = {
 type Shown = keyof typeof STATES;
 
 const STEPS: Readonly<Record<StepKind, string>> = {
+  start: 'start',
   'replace-secondary': 'new mirror',
   migrate: 'live migration',
   failover: 'start on another node',
@@ -52,7 +53,8 @@ const STEPS: Readonly<Record<StepKind, string>> = {
   reinstall: 'empty disks, new system',
 };
 
-const BLOCK_TEXTS: Readonly<Record<BlockReason, string>> = {
+/** The tables show an instance that runs where Ganeti expects it, with a mirror in sync. So no other reason occurs. */
+const BLOCK_TEXTS: Readonly<Partial<Record<BlockReason, string>>> = {
   'node-unknown': 'wait',
   'node-running': 'nothing: it may run',
   'last-copy': 'nothing: undrain the secondary',
@@ -65,7 +67,9 @@ const BLOCK_TEXTS: Readonly<Record<BlockReason, string>> = {
 const END = `## Exceptions
 
 - An instance whose admin state is \`offline\` is never repaired.
-- An instance that is down stays down.
+- An instance that you have stopped stays stopped.
+- An instance that should run, and runs on no node, is started. Any repair tag allows that.
+- [What the nodes say](instances.md) about an instance can block each step, and so can an old copy.
 - To copy an instance to another node, Ganeti stops it.
 - "It may run" means: fence the node, or set it online with \`gnt-ha readmit NODE\`.
 - "Undrain the secondary" means: only that node has a good copy, and Ganeti starts nothing on it while it is drained.
@@ -105,6 +109,7 @@ function cell(template: Template, primary: Shown, secondary: Shown | undefined):
     tags: [],
     memory: 0,
     disk: 0,
+    observed: { state: { kind: 'running', hasRuntime: true }, mirror: 'in-sync' },
   };
   const diagnosis = diagnose(instance, {
     primary: node('primary', primary),
@@ -117,7 +122,7 @@ function cell(template: Template, primary: Shown, secondary: Shown | undefined):
     case 'broken':
       return `${STEPS[diagnosis.step]} (\`${diagnosis.type}\`)`;
     case 'blocked':
-      return BLOCK_TEXTS[diagnosis.rule];
+      return BLOCK_TEXTS[diagnosis.rule] ?? diagnosis.rule;
     default:
       return diagnosis satisfies never;
   }

@@ -124,7 +124,10 @@ export const STATUS_SHAPE = v.strictObject({
       atMs: TIMESTAMP,
       open: v.boolean(),
       counts: v.strictObject(
-        v.entriesFromList(['pending', 'failed', 'suspended', 'blocked', 'disallowed', 'unclear'], COUNT),
+        v.entriesFromList(
+          ['pending', 'failed', 'suspended', 'blocked', 'disallowed', 'unclear', 'unhealthy'],
+          COUNT,
+        ),
       ),
       incidents: v.array(INCIDENT_SHAPE),
     }),
@@ -152,6 +155,7 @@ export const CHECK_SHAPE = v.strictObject({
 const INSTANCE_STATE = v.picklist([
   'failed',
   'unclear',
+  'not-healthy',
   'pending',
   'needs-repair-allowed',
   'needs-repair-disallowed',
@@ -159,7 +163,7 @@ const INSTANCE_STATE = v.picklist([
   'healthy',
 ]);
 
-const STEP = v.picklist(['replace-secondary', 'migrate', 'failover', 'move', 'reinstall']);
+const STEP = v.picklist(['start', 'replace-secondary', 'migrate', 'failover', 'move', 'reinstall']);
 
 const WAIT = v.picklist([
   'jobs-running',

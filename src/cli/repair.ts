@@ -85,6 +85,7 @@ const ZERO_COUNTS: Record<HealthState, number> = {
   'needs-repair-allowed': 0,
   pending: 0,
   failed: 0,
+  'not-healthy': 0,
   unclear: 0,
 };
 

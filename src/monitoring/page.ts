@@ -217,6 +217,7 @@ function incidentSection({ repairs: { incidents } }: MaintenanceView): Html {
 const REPAIR_TONES: Readonly<Record<HealthState, Tone>> = {
   failed: 'bad',
   unclear: 'bad',
+  'not-healthy': 'warn',
   pending: 'busy',
   'needs-repair-allowed': 'busy',
   'needs-repair-disallowed': 'warn',

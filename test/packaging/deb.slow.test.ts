@@ -14,6 +14,7 @@ const PROJECT = join(import.meta.dirname, '../..');
 const DIAGNOSE = './usr/share/ganeti-ha/node-diagnose-commands/';
 const HOOKS = [
   '/etc/ganeti/hooks/maintd-diagnose-post.d/ganeti-ha',
+  '/etc/ganeti/hooks/maintd-guests-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-repair-post.d/ganeti-ha',
   '/etc/ganeti/hooks/master-ip-turnup-post.d/ganeti-maintd',
 ];

@@ -105,6 +105,8 @@ function decisionOf(entry: EventLine): Decision | undefined {
     case 'repair-blocked':
     case 'repair-cancelled':
     case 'balanced':
+    // It is about an instance, and no decision on a node.
+    case 'instance':
       return undefined;
     default:
       event satisfies never;
