@@ -14,17 +14,10 @@ import {
 } from './config.ts';
 import { type ProgramResult, startDaemon, stopDaemon } from './daemons.ts';
 import { masterFailover } from './failover.ts';
+import { killGuest, shutDownFromInside } from './guests.ts';
 import { listRealInstances, type RealInstance } from './instances.ts';
 import { answerLuxi } from './luxi.ts';
-import {
-  commit,
-  masterIpOf,
-  readConfig,
-  readSsconfMaster,
-  removeAddress,
-  uuidOf,
-  writeConfigFiles,
-} from './network.ts';
+import { commit, masterIpOf, readConfig, removeAddress, uuidOf, writeConfigFiles } from './network.ts';
 import { endDaemon, setDaemonState } from './processes.ts';
 import { findDaemon } from './programs.ts';
 import {
@@ -35,15 +28,17 @@ import {
   type GanetiHost,
   isWorking,
   mustExist,
+  type Qemu,
   RUN_DIR,
   runInBackground,
   type SimJob,
   type Task,
   wallClockSeconds,
 } from './state.ts';
+import { pauseWatcher, runWatcher } from './watcher.ts';
 
 /** What an administrator can do and see. Actions return at once. Their effects follow in simulated time. */
-export interface SimGaneti extends GanetiCommands, HostActions, GanetiViews {
+export interface SimGaneti extends GanetiCommands, HostActions, GuestActions, GanetiViews {
   readonly faults: GanetiFaults;
 }
 
@@ -69,6 +64,7 @@ interface GanetiCommands {
   redistribute(): number | undefined;
   drainQueue(isOn: boolean): void;
   readd(node: string): void;
+  pauseWatcher(ms: number): void;
   /** Runs `gnt-cluster master-failover` on this host. */
   masterFailover(host: string, options?: { readonly noVoting?: boolean }): void;
 }
@@ -86,6 +82,14 @@ interface HostActions {
   removeSsconf(host: string, key: string): void;
   removeMasterIp(host: string): void;
   runWatcher(host: string): void;
+}
+
+/** What happens to a guest, wherever it runs. Each takes the full name of the instance. */
+interface GuestActions {
+  killGuest(name: string): void;
+  shutDownFromInside(name: string): void;
+  /** QEMU stops the guest, as after an error of its disk. */
+  pauseGuest(name: string): void;
 }
 
 interface GanetiViews {
@@ -113,7 +117,13 @@ interface GanetiViews {
 }
 
 export function administrator(ganeti: Ganeti): SimGaneti {
-  return { faults: ganeti.faults, ...commands(ganeti), ...hostActions(ganeti), ...views(ganeti) };
+  return {
+    faults: ganeti.faults,
+    ...commands(ganeti),
+    ...hostActions(ganeti),
+    ...guestActions(ganeti),
+    ...views(ganeti),
+  };
 }
 
 function hostOf(ganeti: Ganeti, name: string): GanetiHost {
@@ -159,6 +169,7 @@ function commands(ganeti: Ganeti): GanetiCommands {
       ]),
     redistribute: () => submitAsAdministrator(ganeti, [{ OP_ID: 'OP_CLUSTER_REDIST_CONF' }]),
     drainQueue: (isOn) => void callMasterLuxid(ganeti, 'SetDrainFlag', [isOn]),
+    pauseWatcher: (ms) => pauseWatcher(ganeti, ms),
     readd: (name) => readd(ganeti, full(name)),
     masterFailover: (name, { noVoting = false } = {}) =>
       runInBackground(masterFailover(ganeti, createTask(ganeti, hostOf(ganeti, name)), noVoting)),
@@ -186,7 +197,24 @@ function hostActions(ganeti: Ganeti): HostActions {
       const ganetiHost = hostOf(ganeti, name);
       removeAddress(ganeti, ganetiHost, masterIpOf(ganetiHost) ?? '');
     },
-    runWatcher: (name) => runInBackground(runWatcher(ganeti, hostOf(ganeti, name))),
+    runWatcher: (name) =>
+      runInBackground(runWatcher(ganeti, hostOf(ganeti, name), (op) => submitAsAdministrator(ganeti, [op]))),
+  };
+}
+
+function guestActions(ganeti: Ganeti): GuestActions {
+  const whereItRuns = (act: (ganetiHost: GanetiHost, name: string, qemu: Qemu) => void) => (name: string) => {
+    for (const ganetiHost of ganeti.hosts) {
+      const qemu = ganetiHost.guests.get(name);
+      if (qemu?.status === 'running') act(ganetiHost, name, qemu);
+    }
+  };
+  return {
+    killGuest: whereItRuns((ganetiHost, name) => killGuest(ganeti, ganetiHost, name, 'is killed')),
+    shutDownFromInside: whereItRuns((ganetiHost, name) => shutDownFromInside(ganeti, ganetiHost, name)),
+    pauseGuest: whereItRuns((_, __, qemu) => {
+      qemu.status = 'io-error';
+    }),
   };
 }
 
@@ -325,43 +353,4 @@ async function readdFrom(ganeti: Ganeti, task: Task, target: GanetiHost): Promis
   if (saved.kind === 'failed') return { code: 1, text: saved.message };
   await ganetiHost.distributing?.catch(() => {});
   return { code: 0, text: '' };
-}
-
-/** ganeti-watcher starts daemons that do not run. It treats a daemon that hangs as running. */
-async function runWatcher(ganeti: Ganeti, ganetiHost: GanetiHost): Promise<void> {
-  const task = createTask(ganeti, ganetiHost);
-  const master: readonly Daemon[] = ['ganeti-luxid', 'ganeti-rapi', 'ganeti-wconfd'];
-  const wanted: readonly Daemon[] = ['ganeti-noded', 'ganeti-confd', 'ganeti-mond'];
-  const isMaster = readSsconfMaster(ganetiHost) === ganetiHost.host.ganetiName;
-  // rapi is the only daemon that it asks for an answer (lib/watcher/__init__.py, IsRapiResponding).
-  const rapi = ganetiHost.daemons.get('ganeti-rapi');
-  if (isMaster && rapi !== undefined && rapi.state !== 'working')
-    endDaemon(ganeti, ganetiHost, 'ganeti-rapi', rapi.state === 'refusing' ? 'terminated' : 'killed');
-  for (const daemon of isMaster ? [...wanted, ...master] : wanted) {
-    if (ganetiHost.daemons.has(daemon)) continue;
-    const started = await startDaemon(ganeti, task, daemon, { noVoting: false, forceNode: false });
-    ganeti.world.log(ganetiHost.host, `watcher: start ${daemon}: exit ${started.code}`);
-  }
-  if (isMaster) watchInstances(ganeti, ganetiHost);
-}
-
-/** Starts instances that should run but run nowhere. Reconnects DRBD mirrors that a reboot has separated. */
-function watchInstances(ganeti: Ganeti, ganetiHost: GanetiHost): void {
-  const config = ganetiHost.memory;
-  if (config === undefined) return;
-  const answers = (name: string): boolean => {
-    const to = findNode(config, name)?.offline === true ? undefined : ganeti.findHost(name);
-    return (
-      to !== undefined && isWorking(to, 'ganeti-noded') && ganeti.world.connected(ganetiHost.host, to.host)
-    );
-  };
-  const todo = listRealInstances(ganeti, config).flatMap(({ entry, runsOn, copies }): readonly Opcode[] => {
-    const { name, primary_node: primary, secondary_node: secondary } = entry;
-    if (entry.admin_state !== 'up' || !answers(primary)) return [];
-    if (runsOn.length === 0) return [{ OP_ID: 'OP_INSTANCE_STARTUP', instance_name: name }];
-    const isBehind = copies.some(({ copy: { state } }) => state === 'behind' || state === 'incomplete');
-    if (!isBehind || secondary === undefined || !answers(secondary)) return [];
-    return [{ OP_ID: 'OP_INSTANCE_ACTIVATE_DISKS', instance_name: name }];
-  });
-  for (const op of todo) submitAsAdministrator(ganeti, [op]);
 }

@@ -1,6 +1,6 @@
 // Ganeti's configuration, and the ssconf files that are made from it.
 
-/** Ganeti's configuration in the format of `config.data`, with only the fields that are needed here. */
+/** Ganeti's configuration, with only the fields that are needed here. config-file.ts makes `config.data` from it. */
 export interface Configuration {
   readonly serial_no: number;
   readonly mtime: number;
@@ -23,6 +23,8 @@ interface ClusterEntry {
   readonly candidate_pool_size: number;
   /** Empty if there is none. */
   readonly default_iallocator: string;
+  readonly enabled_hypervisors: readonly string[];
+  readonly hvparams: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
   readonly tags: readonly string[];
 }
 
@@ -36,6 +38,7 @@ export interface NodeEntry {
   readonly uuid: string;
   readonly name: string;
   readonly primary_ip: string;
+  readonly secondary_ip: string;
   readonly serial_no: number;
   /** In seconds since the epoch. */
   readonly mtime: number;
@@ -177,45 +180,6 @@ export function candidateStats(
   };
 }
 
-const configTextCache = new WeakMap<Configuration, string>();
-
-/** Returns the text of `config.data`. */
-export function configText(config: Configuration): string {
-  const known = configTextCache.get(config);
-  if (known !== undefined) return known;
-  const text = JSON.stringify(config);
-  configTextCache.set(config, text);
-  parsedConfigCache.set(text, config);
-  if (parsedConfigCache.size > MAX_CACHED_TEXTS) parsedConfigCache.clear();
-  return text;
-}
-
-const MAX_CACHED_TEXTS = 200;
-
-/** Cache of parsed texts. The same text is on many disks, and almost every request reads it. */
-const parsedConfigCache = new Map<string, Configuration | undefined>();
-
-/** Parses `config.data`. Returns undefined if Ganeti could not load it either. */
-export function parseConfig(text: string): Configuration | undefined {
-  if (parsedConfigCache.has(text)) return parsedConfigCache.get(text);
-  let config: Configuration | undefined;
-  try {
-    const json: unknown = JSON.parse(text);
-    config = isConfiguration(json) ? json : undefined;
-  } catch {
-    config = undefined;
-  }
-  if (parsedConfigCache.size > MAX_CACHED_TEXTS) parsedConfigCache.clear();
-  parsedConfigCache.set(text, config);
-  return config;
-}
-
-function isConfiguration(json: unknown): json is Configuration {
-  if (typeof json !== 'object' || json === null) return false;
-  const { serial_no: serial, cluster, nodes }: Readonly<Record<string, unknown>> = { ...json };
-  return typeof serial === 'number' && typeof cluster === 'object' && typeof nodes === 'object';
-}
-
 type SsconfSet = readonly (readonly [key: string, text: string])[];
 
 const ssconfCache = new WeakMap<Configuration, { readonly set: SsconfSet; readonly text: string }>();
@@ -244,9 +208,9 @@ function renderSsconf(config: Configuration): SsconfSet {
   const files: Readonly<Record<string, readonly string[]>> = {
     cluster_name: [cluster.cluster_name],
     cluster_tags: cluster.tags,
-    enabled_user_shutdown: ['False'],
+    enabled_user_shutdown: ['True'],
     file_storage_dir: [''],
-    hypervisor_list: ['fake'],
+    hypervisor_list: cluster.enabled_hypervisors,
     instance_list: Object.values(config.instances).map(({ name }) => name),
     maintain_node_health: ['False'],
     master_candidates: names(candidates),

@@ -6,9 +6,11 @@ import type { SimHost, World } from '../world/world.ts';
 import { administrator, type SimGaneti } from './administrator.ts';
 import type { Configuration } from './config.ts';
 import { startAtBoot } from './daemons.ts';
+import { endGuests, startInitialGuests } from './guests.ts';
 import { createInitialConfiguration, type GanetiOptions } from './initial.ts';
-import { createCopies, endInstances, markOutdatedCopies, startInitialInstances } from './instances.ts';
+import { createCopies } from './instances.ts';
 import { openSocket } from './luxi.ts';
+import { settleMirrors } from './mirrors.ts';
 import { writeConfigFiles } from './network.ts';
 import { answerConfdPacket, answerTcp } from './ports.ts';
 import { addComputedProcFiles, endAllDaemons } from './processes.ts';
@@ -54,6 +56,8 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
     faults,
     shared: new Map(),
     mirrors: new Map(),
+    resyncs: new Map(),
+    damages: new Map(),
     nodeMemory: options.nodeMemory ?? NODE_MEMORY,
     nodeDisk: options.nodeDisk ?? NODE_DISK,
     startAtBoot: options.startAtBoot ?? true,
@@ -84,13 +88,14 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
     booted: (host) => {
       const ganetiHost = ganeti.hostState(host);
       ganetiHost.bootedMs = world.clock.now();
-      if (host.boot === 1) world.clock.after(FIRST_RUN_MS, () => startInitialInstances(ganetiHost, config));
+      if (host.boot === 1)
+        world.clock.after(FIRST_RUN_MS, () => startInitialGuests(ganeti, ganetiHost, config));
       if (ganeti.startAtBoot) runInBackground(startAtBoot(ganeti, ganetiHost));
     },
     poweredOff: (host) => {
       const ganetiHost = ganeti.hostState(host);
       endAllDaemons(ganetiHost);
-      endInstances(ganeti, ganetiHost);
+      endGuests(ganeti, ganetiHost);
       for (const gone of [
         ganetiHost.running,
         ganetiHost.locks,
@@ -100,7 +105,7 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
       ])
         gone.clear();
     },
-    networkChanged: () => markOutdatedCopies(ganeti),
+    networkChanged: () => settleMirrors(ganeti),
   });
 }
 
@@ -131,7 +136,10 @@ function makeHost(host: SimHost): GanetiHost {
     jobs: new Map(),
     lastJob: 0,
     running: new Map(),
-    instances: new Set(),
+    guests: new Map(),
+    runtimes: new Set(),
+    userDown: new Set(),
+    drbd: new Set(),
     copies: new Map(),
     calls: new Set(),
     blocked: new Map(),
@@ -148,6 +156,7 @@ function install(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configuration):
   disk.put(`${DATA_DIR}/hmac.key`, KEY, { base64: true, mode: 0o440 });
   disk.put(`${DATA_DIR}/server.pem`, 'server certificate\n', { mode: 0o440 });
   disk.put(`${DATA_DIR}/client.pem`, `certificate of ${ganetiName}\n`, { mode: 0o440 });
+  disk.put(`${DATA_DIR}/queue/serial`, '0\n');
   writeConfigFiles(ganetiHost, config);
   addComputedProcFiles(ganeti, ganetiHost);
 }

@@ -3,6 +3,7 @@
 import { SCENARIO_START_MS } from '../world/process.ts';
 import type { SimHost, World } from '../world/world.ts';
 import type { Configuration, InstanceEntry, NodeEntry } from './config.ts';
+import { MIGRATION_PORT } from './config-file.ts';
 import { uuidOf } from './network.ts';
 import { mustExist } from './state.ts';
 
@@ -78,6 +79,8 @@ export function createInitialConfiguration(world: World, options: GanetiOptions)
       master_netdev: 'eth0',
       candidate_pool_size: poolSize,
       default_iallocator: options.iallocator ?? 'hail',
+      enabled_hypervisors: ['kvm'],
+      hvparams: { kvm: { migration_port: MIGRATION_PORT } },
       tags: options.clusterTags ?? [],
     },
     nodes: Object.fromEntries(nodes.map((node) => [node.uuid, node])),
@@ -112,6 +115,7 @@ function createNodeEntries(
       uuid: uuidOf({ host }),
       name: host.ganetiName,
       primary_ip: host.address,
+      secondary_ip: host.address,
       serial_no: 1,
       mtime: INITIAL_MTIME_SECONDS,
       master_candidate: host === master || (isListed(candidates, host) && !isUnavailable(host)),

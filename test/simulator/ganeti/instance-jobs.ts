@@ -1,9 +1,11 @@
-// The opcodes that change instances, such as failover, migration and the replacement of disks.
+// The opcodes that change instances, such as the replacement of disks. Migrations are in migration-jobs.ts.
 
 import { type InstanceEntry, withInstance } from './config.ts';
+import { stopGuest } from './guests.ts';
 import {
   allocate,
   allocatorOf,
+  assembleDisks,
   callInstanceNode,
   callOrFail,
   checkDown,
@@ -16,165 +18,14 @@ import {
   instanceOf,
   nodeEntryOf,
   prerequisiteError,
-  removeCopy,
-  setMirror,
+  shutDownDisks,
   startInstance,
-  startOnHost,
   startOnPrimary,
   stopInstance,
-  stopOnHost,
-  synchroniseCopy,
 } from './instances.ts';
+import { failover, migrate } from './migration-jobs.ts';
+import { activateDrbd, removeCopy, SYNC_MS, setMirror } from './mirrors.ts';
 import { type DiskCopy, OpcodeError, type Operation } from './state.ts';
-
-/** For a small instance and a fast network. */
-const MIGRATE_MS = 5_000;
-
-async function failover(operation: Operation): Promise<null> {
-  const entry = instanceOf(operation);
-  const target = await chooseTarget(operation, entry, 'failovers');
-  if (entry.admin_state === 'up') await checkMemory(operation, target, entry, 'migrating instance');
-  checkNotDrained(operation, target);
-  await executeFailover(operation, entry, target);
-  return null;
-}
-
-async function migrate(operation: Operation): Promise<null> {
-  const { op } = operation;
-  const entry = instanceOf(operation);
-  const mayFailOver = op.allow_failover === true;
-  const isLive = entry.admin_state === 'up' || !mayFailOver;
-  const target = await chooseTarget(operation, entry, isLive ? 'migrations' : 'failovers');
-  if (isLive) await checkMemory(operation, target, entry, 'migrating instance');
-  checkNotDrained(operation, target);
-  const runs = isLive
-    ? await callInstanceNode(operation, entry.primary_node, (ganetiHost) =>
-        ganetiHost.instances.has(entry.name),
-      )
-    : undefined;
-  if (runs?.kind === 'ok' && runs.value) {
-    await executeMigration(operation, entry, target);
-    return null;
-  }
-  if (!mayFailOver) {
-    const reason = runs?.kind === 'failed' ? runs.message : `Instance ${entry.name} is not running`;
-    throw prerequisiteError(`Can't migrate, please use failover: ${reason}`, 'wrong_state');
-  }
-  await executeFailover(operation, entry, target);
-  return null;
-}
-
-/**
- * Returns the node to which the instance moves. With DRBD this can only be the secondary node. With shared storage
- * the opcode names the node, or the iallocator chooses it. Throws OpcodeError.
- */
-async function chooseTarget(
-  operation: Operation,
-  entry: InstanceEntry,
-  kindOfMove: 'failovers' | 'migrations',
-): Promise<string> {
-  const { op } = operation;
-  const { disk_template: template, primary_node: source, secondary_node: secondary } = entry;
-  if (template === 'drbd') {
-    const given = typeof op.target_node === 'string' ? op.target_node : undefined;
-    const hasAllocator = typeof op.iallocator === 'string' && op.iallocator !== '';
-    if (secondary === undefined || hasAllocator || (given !== undefined && given !== secondary)) {
-      throw prerequisiteError(
-        `Instances with disk types drbd cannot be ${kindOfMove === 'failovers' ? 'failed over' : 'migrated'} to arbitrary nodes (neither an iallocator nor a target node can be passed)`,
-        'wrong_input',
-      );
-    }
-    return secondary;
-  }
-  if (hasLocalDisks(entry)) {
-    throw prerequisiteError(
-      `Instance's disk layout '${template}' does not allow ${kindOfMove}`,
-      'wrong_state',
-    );
-  }
-  const allocator = allocatorOf(operation, 'target_node');
-  const [chosen] =
-    allocator === undefined
-      ? [nodeEntryOf(operation, String(op.target_node)).name]
-      : await allocate(operation, allocator, entry, { count: 1, without: [source] });
-  if (chosen === undefined || chosen === source) {
-    throw prerequisiteError(
-      `Cannot migrate instance ${entry.name} to its primary (${source})`,
-      'wrong_state',
-    );
-  }
-  return chosen;
-}
-
-async function executeFailover(operation: Operation, entry: InstanceEntry, target: string): Promise<void> {
-  const { ganeti, config, op, now } = operation;
-  const { name, primary_node: source, disk_template: template } = entry;
-  const isSourceOffline = nodeEntryOf(operation, source).offline;
-  const isUp = entry.admin_state === 'up';
-  if (template === 'drbd' && isUp && !isSourceOffline && op.ignore_consistency !== true) {
-    const copy = await callOrFail(
-      operation,
-      target,
-      `Can't check disk consistency on node ${target}`,
-      (ganetiHost) => ganetiHost.copies.get(name),
-    );
-    if (copy?.state !== 'good') {
-      throw new OpcodeError('OpExecError', 'Disk 0 is degraded on target node, aborting failover');
-    }
-  }
-  const stopped = await callInstanceNode(operation, source, (ganetiHost) =>
-    stopOnHost(ganeti, ganetiHost, name),
-  );
-  if (stopped.kind === 'failed' && !isSourceOffline && op.ignore_consistency !== true) {
-    throw new OpcodeError(
-      'OpExecError',
-      `Could not shutdown instance ${name} on node ${source}: ${stopped.message}`,
-    );
-  }
-  const moved = withPrimary(entry, target);
-  await operation.save(withInstance(config(), moved, now()));
-  if (isUp) await startOnPrimary(operation, moved);
-}
-
-async function executeMigration(operation: Operation, entry: InstanceEntry, target: string): Promise<void> {
-  const { ganeti, task, config, now } = operation;
-  const { name, primary_node: source, disk_template: template } = entry;
-  if (template === 'drbd') {
-    const copy = await callOrFail(
-      operation,
-      target,
-      `Can't check disk consistency on node ${target}`,
-      (ganetiHost) => ganetiHost.copies.get(name),
-    );
-    if (copy?.state !== 'good') {
-      throw new OpcodeError(
-        'OpExecError',
-        'Disk 0 is degraded or not fully synchronized on target node, aborting migration',
-      );
-    }
-  }
-  await task.sleep(MIGRATE_MS);
-  const [from, to] = [ganeti.findHost(source), ganeti.findHost(target)];
-  // The two nodes migrate the instance themselves, so they must reach each other.
-  const isConnected = from !== undefined && to !== undefined && ganeti.world.connected(from.host, to.host);
-  if (!isConnected || !from.instances.has(name)) {
-    throw new OpcodeError('OpExecError', `Could not migrate instance ${name}: hypervisor returned failure`);
-  }
-  from.instances.delete(name);
-  ganeti.world.log(from.host, `${name} migrates live to ${to.host.name}`);
-  startOnHost(ganeti, to, entry);
-  await operation.save(withInstance(config(), withPrimary(entry, target), now()));
-}
-
-/** With DRBD, the old primary node becomes the secondary node. */
-function withPrimary(entry: InstanceEntry, target: string): InstanceEntry {
-  const isMirrored = entry.disk_template === 'drbd';
-  return {
-    ...entry,
-    primary_node: target,
-    secondary_node: isMirrored ? entry.primary_node : entry.secondary_node,
-  };
-}
 
 /** For a small disk and a fast network. */
 const COPY_MS = 8_000;
@@ -202,7 +53,7 @@ async function moveInstance(operation: Operation): Promise<null> {
   const isUp = entry.admin_state === 'up';
   if (isUp) await checkMemory(operation, target, entry, 'failing over instance');
   await callOrFail(operation, source, `Could not shutdown instance ${name} on node ${source}`, (ganetiHost) =>
-    stopOnHost(ganeti, ganetiHost, name),
+    stopGuest(ganeti, ganetiHost, name),
   );
   await callOrFail(operation, target, "Can't create block device", (ganetiHost) =>
     ganetiHost.copies.set(name, { installation: 0, state: 'blank', disk: entry.disk }),
@@ -219,12 +70,9 @@ async function moveInstance(operation: Operation): Promise<null> {
   await operation.save(withInstance(config(), { ...entry, primary_node: target }, now()));
   setMirror(ganeti, name, [target]);
   await callInstanceNode(operation, source, (ganetiHost) => removeCopy(ganeti, ganetiHost, name));
-  if (isUp) await startOnPrimary(operation, { ...entry, primary_node: target });
+  if (isUp) await startOnPrimary(operation, { ...entry, primary_node: target }, { needsSecondary: false });
   return null;
 }
-
-/** For a small disk and a fast network. */
-const SYNC_MS = 10_000;
 
 /** Supports only the mode `replace_new_secondary`. */
 async function replaceDisks(operation: Operation): Promise<null> {
@@ -247,7 +95,10 @@ async function replaceDisks(operation: Operation): Promise<null> {
     operation,
     primary,
     `Error checking disk/0 on node ${primary}`,
-    (ganetiHost) => ganetiHost.copies.get(name),
+    (ganetiHost) => {
+      activateDrbd(ganeti, ganetiHost, name);
+      return ganetiHost.copies.get(name);
+    },
   );
   // A copy that is `behind` is accepted. The instance runs on it, so there is no better copy.
   if (primaryCopy === undefined || primaryCopy.state === 'incomplete' || primaryCopy.state === 'blank') {
@@ -256,17 +107,19 @@ async function replaceDisks(operation: Operation): Promise<null> {
       `Node ${primary} has degraded storage, unsafe to replace disks for instance ${name}`,
     );
   }
-  await callOrFail(operation, fresh, "Can't create block device", (ganetiHost) =>
-    ganetiHost.copies.set(name, { ...primaryCopy, state: 'incomplete' }),
-  );
+  await callOrFail(operation, fresh, "Can't create block device", (ganetiHost) => {
+    ganetiHost.copies.set(name, { ...primaryCopy, state: 'incomplete' });
+    activateDrbd(ganeti, ganetiHost, name);
+  });
   await operation.save(withInstance(config(), { ...entry, secondary_node: fresh }, now()));
   setMirror(ganeti, name, [primary, fresh]);
   const releaseOld = async (): Promise<void> => {
     await callInstanceNode(operation, old, (ganetiHost) => removeCopy(ganeti, ganetiHost, name));
   };
   if (isEarlyRelease) await releaseOld();
-  await synchronise(operation, name, primary, fresh);
+  await waitForSync(operation, name, fresh);
   if (!isEarlyRelease) await releaseOld();
+  if (entry.admin_state !== 'up') await shutDownDisks(operation, { ...entry, secondary_node: fresh });
   return null;
 }
 
@@ -300,23 +153,9 @@ async function newSecondary(operation: Operation, entry: InstanceEntry, old: str
   return chosen ?? entry.primary_node;
 }
 
-/** DRBD copies the data even if the job has ended. If a host goes down meanwhile, the copy keeps its old state. */
-function beginSync({ ganeti }: Operation, name: string, from: string, to: string): void {
-  ganeti.world.clock.after(SYNC_MS, () => {
-    const [source, target] = [ganeti.findHost(from), ganeti.findHost(to)];
-    const mirror = ganeti.mirrors.get(name) ?? [];
-    if (source === undefined || target === undefined || !mirror.includes(from) || !mirror.includes(to))
-      return;
-    if (target.copies.has(name) && ganeti.world.connected(source.host, target.host)) {
-      synchroniseCopy(ganeti, source, target, name);
-    }
-  });
-}
-
-async function synchronise(operation: Operation, name: string, from: string, to: string): Promise<void> {
-  beginSync(operation, name, from, to);
+async function waitForSync(operation: Operation, name: string, to: string): Promise<void> {
   await operation.task.sleep(SYNC_MS);
-  if (operation.ganeti.findHost(to)?.copies.get(name)?.state === 'good') return;
+  if (operation.ganeti.findHost(to)?.copies.get(name)?.state !== 'incomplete') return;
   throw new OpcodeError('OpExecError', 'Cannot resync disks: DRBD device is degraded');
 }
 
@@ -364,28 +203,9 @@ async function recreateDisks(operation: Operation): Promise<null> {
 
 /** Reconnects the DRBD mirror. DRBD then brings an outdated copy up to date. */
 async function activateDisks(operation: Operation): Promise<null> {
-  const { ganeti } = operation;
-  const {
-    name,
-    disk_template: template,
-    primary_node: primary,
-    secondary_node: secondary,
-  } = instanceOf(operation);
-  checkOnline(operation, primary);
-  await callOrFail(operation, primary, "Can't assemble the disks", () => {});
-  if (template !== 'drbd' || secondary === undefined) return null;
-  const secondaryCopy = await callInstanceNode(operation, secondary, (ganetiHost) =>
-    ganetiHost.copies.get(name),
-  );
-  const primaryCopy = ganeti.findHost(primary)?.copies.get(name);
-  if (
-    secondaryCopy.kind === 'failed' ||
-    secondaryCopy.value?.state === 'good' ||
-    primaryCopy?.state !== 'good'
-  )
-    return null;
-  setMirror(ganeti, name, [primary, secondary]);
-  beginSync(operation, name, primary, secondary);
+  const entry = instanceOf(operation);
+  checkOnline(operation, entry.primary_node);
+  await assembleDisks(operation, entry, { needsSecondary: true });
   return null;
 }
 
@@ -406,7 +226,11 @@ async function reinstall(operation: Operation): Promise<null> {
   await callOrFail(operation, primary, errorText, (ganetiHost) => {
     const old = copyOf(ganeti, ganetiHost, entry);
     if (old === undefined) throw new OpcodeError('OpExecError', `${errorText}: no disk`);
-    const fresh: DiskCopy = { ...old, installation: newestInstallation(operation, name) + 1, state: 'good' };
+    const fresh: DiskCopy = {
+      disk: old.disk,
+      installation: newestInstallation(operation, name) + 1,
+      state: 'good',
+    };
     if (!hasLocalDisks(entry)) ganeti.shared.set(name, fresh);
     else {
       ganetiHost.copies.set(name, fresh);

@@ -8,14 +8,18 @@ import {
   type NodeEntry,
   withInstance,
 } from './config.ts';
+import { startGuest, stopGuest } from './guests.ts';
+import { activateDrbd, findConnectedEnds, settleMirrors } from './mirrors.ts';
 import { callNode, LIMIT_MS, type NodedAnswer } from './network.ts';
 import {
+  type Damage,
   type DiskCopy,
   type Ganeti,
   type GanetiHost,
   mustExist,
   OpcodeError,
   type Operation,
+  type Qemu,
 } from './state.ts';
 
 const LOCAL_TEMPLATES: readonly string[] = ['plain', 'file', 'drbd'];
@@ -30,21 +34,36 @@ export interface RealInstance {
   readonly entry: InstanceEntry;
   /** Pacemaker names. An instance that runs on more than one host damages its data. */
   readonly runsOn: readonly string[];
+  /** All its processes, also those in which the guest does not run. `on`: Pacemaker name. */
+  readonly processes: readonly { readonly on: string; readonly qemu: Readonly<Qemu> }[];
+  readonly isUserDown: boolean;
+  /** Both ends of its DRBD mirror are connected, and have all writes. */
+  readonly isInSync: boolean;
+  readonly damages: readonly Damage[];
   /** Pacemaker name, or `shared` for shared storage. */
   readonly copies: readonly { readonly on: string; readonly copy: DiskCopy }[];
 }
 
 /** Returns the real state of all instances in the configuration. */
-export function listRealInstances({ hosts, shared }: Ganeti, config: Configuration): readonly RealInstance[] {
+export function listRealInstances(ganeti: Ganeti, config: Configuration): readonly RealInstance[] {
+  const { hosts, shared, damages } = ganeti;
   return Object.values(config.instances).map((entry) => {
     const common = shared.get(entry.name);
     const own = hosts.flatMap(({ host, copies }) => {
       const copy = copies.get(entry.name);
       return copy === undefined ? [] : [{ on: host.name, copy }];
     });
+    const processes = hosts.flatMap(({ host, guests }) => {
+      const qemu = guests.get(entry.name);
+      return qemu === undefined ? [] : [{ on: host.name, qemu }];
+    });
     return {
       entry,
-      runsOn: hosts.filter(({ instances }) => instances.has(entry.name)).map(({ host }) => host.name),
+      runsOn: processes.filter(({ qemu }) => qemu.status === 'running').map(({ on }) => on),
+      processes,
+      isUserDown: hosts.some(({ userDown }) => userDown.has(entry.name)),
+      isInSync: findConnectedEnds(ganeti, entry.name).length > 0 && !ganeti.resyncs.has(entry.name),
+      damages: [...(damages.get(entry.name) ?? [])],
       copies: common === undefined ? own : [{ on: 'shared', copy: common }, ...own],
     };
   });
@@ -68,35 +87,6 @@ function nodesOf(ganeti: Ganeti, entry: InstanceEntry): readonly GanetiHost[] {
   return names.flatMap((name) => ganeti.findHost(name) ?? []);
 }
 
-/** Starts the instances after the first boot of their host. Later, Ganeti or an administrator must start them. */
-export function startInitialInstances(ganetiHost: GanetiHost, config: Configuration): void {
-  for (const entry of Object.values(config.instances)) {
-    if (entry.admin_state !== 'up' || entry.primary_node !== ganetiHost.host.ganetiName) continue;
-    const node = Object.values(config.nodes).find(({ name }) => name === entry.primary_node);
-    if (node?.offline !== true) ganetiHost.instances.add(entry.name);
-  }
-}
-
-/** Starts the instance here, if it does not run here yet. Copies that it cannot reach are outdated from now on. */
-export function startOnHost(ganeti: Ganeti, ganetiHost: GanetiHost, entry: InstanceEntry): void {
-  if (ganetiHost.instances.has(entry.name)) return;
-  ganetiHost.instances.add(entry.name);
-  const state = copyOf(ganeti, ganetiHost, entry)?.state ?? 'good';
-  const diskNote = state === 'good' ? '' : ` on disks that are ${state}`;
-  ganeti.world.log(ganetiHost.host, `${entry.name} runs here${diskNote}`);
-  markOutdatedCopies(ganeti);
-}
-
-export function stopOnHost(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
-  if (ganetiHost.instances.delete(name)) ganeti.world.log(ganetiHost.host, `${name} is stopped here`);
-}
-
-/** Ends all instances of a host that has lost its power. */
-export function endInstances({ world }: Ganeti, ganetiHost: GanetiHost): void {
-  for (const name of ganetiHost.instances) world.log(ganetiHost.host, `${name} dies with its host`);
-  ganetiHost.instances.clear();
-}
-
 /** Returns the data that the instance uses when it runs on this host. */
 export function copyOf(
   { shared }: Ganeti,
@@ -106,49 +96,9 @@ export function copyOf(
   return hasLocalDisks(entry) ? ganetiHost.copies.get(entry.name) : shared.get(entry.name);
 }
 
-/**
- * Marks copies as `behind` that miss the writes of a running instance. The instance cannot reach them, or its mirror
- * no longer includes them.
- */
-export function markOutdatedCopies(ganeti: Ganeti): void {
-  const { world, hosts, mirrors } = ganeti;
-  for (const ganetiHost of hosts) {
-    for (const name of ganetiHost.instances) {
-      const mirror = mirrors.get(name) ?? [];
-      const own = ganetiHost.copies.get(name);
-      for (const peer of hosts) {
-        const copy = peer === ganetiHost ? undefined : peer.copies.get(name);
-        // A copy from before a reinstallation is no longer written, so it cannot fall behind.
-        if (copy?.state !== 'good' || copy.installation !== own?.installation) continue;
-        if (mirror.includes(peer.host.ganetiName) && world.connected(ganetiHost.host, peer.host)) continue;
-        peer.copies.set(name, { ...copy, state: 'behind' });
-        world.log(peer.host, `${name}: the copy here falls behind`);
-      }
-    }
-  }
-}
-
-/** Sets the nodes between which DRBD replicates the instance from now on. */
-export function setMirror(ganeti: Ganeti, name: string, nodes: readonly string[]): void {
-  ganeti.mirrors.set(name, nodes);
-  markOutdatedCopies(ganeti);
-}
-
-/** Makes the copy on `to` equal to the copy on `from`. */
-export function synchroniseCopy({ world }: Ganeti, from: GanetiHost, to: GanetiHost, name: string): void {
-  const copy = from.copies.get(name);
-  if (copy === undefined) return;
-  to.copies.set(name, copy);
-  world.log(to.host, `${name}: the copy here is in sync`);
-}
-
-export function removeCopy({ world }: Ganeti, ganetiHost: GanetiHost, name: string): void {
-  if (ganetiHost.copies.delete(name)) world.log(ganetiHost.host, `${name}: the copy here is removed`);
-}
-
 /** Returns the memory that is free at this moment, in MiB. */
 export function freeMemory({ nodeMemory }: Ganeti, config: Configuration, ganetiHost: GanetiHost): number {
-  const running = [...ganetiHost.instances].flatMap((name) => config.instances[name] ?? []);
+  const running = [...ganetiHost.guests.keys()].flatMap((name) => config.instances[name] ?? []);
   return running.reduce((rest, { memory }) => rest - memory, nodeMemory);
 }
 
@@ -159,7 +109,7 @@ export function freeMemory({ nodeMemory }: Ganeti, config: Configuration, ganeti
 function reservedMemory(config: Configuration, ganetiHost: GanetiHost): number {
   const hosted = Object.values(config.instances).filter(
     (entry) =>
-      ganetiHost.instances.has(entry.name) ||
+      ganetiHost.guests.has(entry.name) ||
       (entry.admin_state === 'up' && entry.primary_node === ganetiHost.host.ganetiName),
   );
   return hosted.reduce((sum, { memory }) => sum + memory, 0);
@@ -225,7 +175,7 @@ export async function checkDown(
   }
   if (nodeEntryOf(operation, entry.primary_node).offline) return;
   const nodeAnswer = await callInstanceNode(operation, entry.primary_node, (ganetiHost) =>
-    ganetiHost.instances.has(entry.name),
+    ganetiHost.guests.has(entry.name),
   );
   if (nodeAnswer.kind === 'failed') {
     throw prerequisiteError(
@@ -356,12 +306,12 @@ export async function startInstance(operation: Operation): Promise<null> {
       operation,
       entry.primary_node,
       `Error checking node ${entry.primary_node}`,
-      (ganetiHost) => ganetiHost.instances.has(entry.name),
+      (ganetiHost) => ganetiHost.guests.has(entry.name),
     );
     if (!isRunning) await checkMemory(operation, entry.primary_node, entry, 'starting instance');
   }
   if (entry.admin_state !== 'up') await operation.save(withInstance(config(), started, now()));
-  if (!isPrimaryOffline) await startOnPrimary(operation, started);
+  if (!isPrimaryOffline) await startOnPrimary(operation, started, { needsSecondary: true });
   return null;
 }
 
@@ -384,24 +334,73 @@ export async function stopInstance(operation: Operation): Promise<null> {
   }
   if (!isPrimaryOffline) {
     await callOrFail(operation, on, `Could not shutdown instance '${name}'`, (ganetiHost) =>
-      stopOnHost(ganeti, ganetiHost, name),
+      stopGuest(ganeti, ganetiHost, name),
     );
+    await shutDownDisks(operation, entry);
   }
   return null;
 }
 
+/** `needsSecondary`: a secondary node that is online must answer. */
+interface Assembly {
+  readonly needsSecondary: boolean;
+}
+
+/** Ganeti's AssembleInstanceDisks. DRBD then connects the devices by itself. Throws OpcodeError. */
+export async function assembleDisks(
+  operation: Operation,
+  entry: InstanceEntry,
+  { needsSecondary }: Assembly,
+): Promise<void> {
+  const { ganeti } = operation;
+  const { name, primary_node: primary, secondary_node: secondary } = entry;
+  const activate = (ganetiHost: GanetiHost): void => {
+    activateDrbd(ganeti, ganetiHost, name);
+    settleMirrors(ganeti);
+  };
+  const errorText = "Can't activate the instance's disks";
+  if (secondary !== undefined && !nodeEntryOf(operation, secondary).offline) {
+    const activated = await callInstanceNode(operation, secondary, activate);
+    if (activated.kind === 'failed' && needsSecondary) throw new OpcodeError('OpExecError', errorText);
+  }
+  const hasData = await callOrFail(operation, primary, errorText, (ganetiHost) => {
+    activate(ganetiHost);
+    // An end that is being synchronised reads from its peer.
+    return ganetiHost.copies.get(name)?.state !== 'incomplete' || findConnectedEnds(ganeti, name).length > 0;
+  });
+  if (!hasData) throw new OpcodeError('OpExecError', errorText);
+}
+
+/** Removes the DRBD devices of an instance. A device stays if a process has it open, or its node does not answer. */
+export async function shutDownDisks(operation: Operation, entry: InstanceEntry): Promise<void> {
+  const { name, primary_node: primary, secondary_node: secondary } = entry;
+  if (secondary === undefined) return;
+  for (const node of [primary, secondary]) {
+    await callInstanceNode(operation, node, ({ guests, drbd }) => {
+      if (!guests.has(name)) drbd.delete(name);
+      settleMirrors(operation.ganeti);
+    });
+  }
+}
+
 /** Starts the instance on its primary node. Throws OpcodeError. */
-export async function startOnPrimary(operation: Operation, entry: InstanceEntry): Promise<void> {
+export async function startOnPrimary(
+  operation: Operation,
+  entry: InstanceEntry,
+  assembly: Assembly,
+): Promise<void> {
   const { ganeti } = operation;
   const { name, primary_node: on } = entry;
-  const copy = await callOrFail(operation, on, "Can't activate the instance's disks", (ganetiHost) =>
-    ganetiHost.copies.get(name),
-  );
-  if (copy?.state === 'incomplete')
-    throw new OpcodeError('OpExecError', "Can't activate the instance's disks");
-  await callOrFail(operation, on, `Could not start instance ${name} on node ${on}`, (ganetiHost) =>
-    startOnHost(ganeti, ganetiHost, entry),
-  );
+  await assembleDisks(operation, entry, assembly);
+  const errorText = `Could not start instance ${name} on node ${on}`;
+  const hasFailed = await callOrFail(operation, on, errorText, (ganetiHost) => {
+    if (!ganetiHost.guests.has(name) && ganeti.faults.startFails?.(ganetiHost.host) === true) return true;
+    startGuest(ganeti, ganetiHost, entry);
+    return false;
+  });
+  if (!hasFailed) return;
+  await shutDownDisks(operation, entry);
+  throw new OpcodeError('OpExecError', `${errorText}: Hypervisor error: simulated`);
 }
 
 /** Returns the only node group of the simulated cluster. */

@@ -1,15 +1,8 @@
 // What goes between Ganeti's nodes: calls of noded, copies of the configuration, and the master IP.
 
 import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
-import {
-  type Configuration,
-  certificateOf,
-  configText,
-  getSsconf,
-  masterOf,
-  type NodeEntry,
-  parseConfig,
-} from './config.ts';
+import { type Configuration, certificateOf, getSsconf, masterOf, type NodeEntry } from './config.ts';
+import { configText, parseConfig } from './config-file.ts';
 import {
   createTask,
   DATA_DIR,

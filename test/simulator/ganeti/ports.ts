@@ -3,11 +3,13 @@
 import { NODE_REPAIRS_DIR } from '../../../src/env/paths.ts';
 import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
+import { GUESTS_HOOK } from '../../../src/instances/node-hook.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
 import type { TcpAnswer } from '../world/world.ts';
 import { type Configuration, masterOf } from './config.ts';
 import { stopMaster } from './daemons.ts';
 import { readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
+import { executeGuestCall, runGuestsHook } from './noded-guests.ts';
 import { setLocalDrainFlag } from './queue.ts';
 import {
   createTask,
@@ -86,12 +88,8 @@ function answerNoded(
   };
 }
 
-function executeNodedCall(
-  ganeti: Ganeti,
-  path: string,
-  to: GanetiHost,
-  [argument, , vars]: readonly unknown[],
-): unknown {
+function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: readonly unknown[]): unknown {
+  const [argument, , vars] = args;
   const wallMs = SCENARIO_START_MS + ganeti.world.clock.now() + to.host.skewMs;
   switch (path) {
     // Answers at once, then does the work. The real noded also finishes it if the caller has timed out.
@@ -112,16 +110,17 @@ function executeNodedCall(
       return readSsconfMaster(to);
     case '/node_verify':
       return { time: [Math.floor(wallMs / 1000), (wallMs % 1000) * 1000] };
-    case '/instance_list':
-      return [...to.instances];
     case '/hooks_runner': {
-      const output = runHook(ganeti, to, String(argument), vars);
+      const output =
+        argument === GUESTS_HOOK
+          ? runGuestsHook(ganeti, to, vars)
+          : runHook(ganeti, to, String(argument), vars);
       return output === undefined
         ? []
         : [[`${String(argument)}-post.d/ganeti-ha`, 2, JSON.stringify(output)]];
     }
     default:
-      return undefined;
+      return executeGuestCall(ganeti, path, to, args);
   }
 }
 

@@ -270,7 +270,7 @@ function instanceRows(config: Configuration): readonly Fields[] {
       'be/memory': entry.memory,
       'be/vcpus': 1,
       os: 'noop+default',
-      hypervisor: 'fake',
+      hypervisor: 'kvm',
       forthcoming: false,
     };
   });

@@ -370,6 +370,7 @@ function storeJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
     peer.jobs.set(job.id, job);
     peer.host.disk.write(`${DATA_DIR}/queue/job-${job.id}`, text);
     peer.lastJob = Math.max(peer.lastJob, job.id);
+    if (job.id === peer.lastJob) peer.host.disk.write(`${DATA_DIR}/queue/serial`, `${job.id}\n`);
   }
 }
 

@@ -2,7 +2,7 @@
 
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
-import type { SimHost, World } from '../world/world.ts';
+import type { SimHost, Timer, World } from '../world/world.ts';
 import type { Configuration } from './config.ts';
 
 export const DATA_DIR = '/var/lib/ganeti';
@@ -46,13 +46,30 @@ export interface DiskCopy {
   /** Increases by one when the instance is reinstalled, because this deletes the old data. */
   readonly installation: number;
   /**
-   * `behind`: outdated, because the instance ran without this copy. `incomplete`: a new mirror that is not
-   * synchronised yet. DRBD starts no instance on it. `blank`: empty.
+   * `behind`: outdated, because the instance ran without this copy. `incomplete`: its synchronisation has
+   * not ended. DRBD starts no instance on it. `diverged`: it has writes that were given up. `blank`: empty.
    */
-  readonly state: 'good' | 'behind' | 'incomplete' | 'blank';
+  readonly state: 'good' | 'behind' | 'incomplete' | 'diverged' | 'blank';
+  /** It misses writes that a client has seen acknowledged. */
+  readonly lacksWrites?: boolean;
   /** In MiB. */
   readonly disk: number;
 }
+
+/** The process of an instance on one host. */
+export interface Qemu {
+  /** QEMU's `RunState`. `inmigrate`: the target of a transfer. `postmigrate`: the source after the transfer. */
+  status: 'running' | 'inmigrate' | 'postmigrate' | 'paused' | 'io-error';
+  /** QEMU's `MigrationStatus`. */
+  migration?: 'active' | 'completed' | 'failed';
+  /** Only while it sends its memory. */
+  transfer?: { readonly to: GanetiHost; readonly beganMs: number } | undefined;
+  /** The guest has run in another process since this one was paused. */
+  hasOldMemory?: boolean;
+}
+
+/** Harm to the data of an instance. It is never undone. */
+export type Damage = 'old-memory' | 'old-copy' | 'two-writers';
 
 /** The state of Ganeti on one host. */
 export interface GanetiHost {
@@ -82,8 +99,14 @@ export interface GanetiHost {
   lastJob: number;
   /** Jobs that have a running process on this host. */
   readonly running: Map<number, { cancelled: boolean }>;
-  /** Names of the instances that run here. */
-  readonly instances: Set<string>;
+  /** The processes of instances, by instance name. */
+  readonly guests: Map<string, Qemu>;
+  /** Instances that have a runtime file here. The target of a migration gets it only at the very end. */
+  readonly runtimes: Set<string>;
+  /** Instances that their users have shut down here. */
+  readonly userDown: Set<string>;
+  /** Instances that have a DRBD device here. */
+  readonly drbd: Set<string>;
   /** Instance data on the disks of this host, by instance name. It survives a power failure. */
   readonly copies: Map<string, DiskCopy>;
   /** Calls to noded on other hosts that have no answer yet. */
@@ -117,6 +140,10 @@ export interface GanetiFaults {
   onSubmission?: (host: SimHost, request: unknown) => void;
   onJobAccepted?: (host: SimHost, ops: readonly Opcode[], job: number) => void;
   failover?: (host: SimHost) => 'exit-1-after' | 'dies' | 'refused' | undefined;
+  /** If true, no instance starts on this host. */
+  startFails?: (host: SimHost) => boolean;
+  /** How long the transfers of live migrations take that begin from now on. */
+  transferMs?: number;
   /** If false, the out-of-band program fails. */
   oob?: (target: SimHost) => boolean;
 }
@@ -129,6 +156,10 @@ export interface Ganeti {
   readonly shared: Map<string, DiskCopy>;
   /** The nodes between which DRBD replicates an instance, as last configured. Key: instance name. */
   readonly mirrors: Map<string, readonly string[]>;
+  /** The synchronisations that DRBD runs now. Key: instance name. */
+  readonly resyncs: Map<string, { readonly target: GanetiHost; readonly timer: Timer }>;
+  /** Key: instance name. */
+  readonly damages: Map<string, ReadonlySet<Damage>>;
   /** Memory and disk space of each node, in MiB. */
   readonly nodeMemory: number;
   readonly nodeDisk: number;

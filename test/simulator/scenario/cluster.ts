@@ -235,6 +235,8 @@ export interface ScenarioFaults {
   readonly hangingPacemaker: Set<string>;
   /** Hosts on which only cibadmin hangs. */
   readonly hangingCibadmin: Set<string>;
+  /** Hosts on which no instance can start. */
+  readonly startsFail: Set<string>;
   /** What happens to jobs that start from now on. */
   jobs: 'normal' | 'slow' | 'failing' | 'stuck';
   /** What happens to instance jobs that start from now on. Jobs that only change tags succeed. */

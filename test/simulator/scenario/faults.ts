@@ -32,6 +32,7 @@ export function connectFaults(pacemaker: SimPacemaker, ganeti: SimGaneti, fenceM
     crash: new Map(),
     hangingPacemaker: new Set(),
     hangingCibadmin: new Set(),
+    startsFail: new Set(),
     jobs: 'normal',
     instanceJobs: 'normal',
     failover: 'normal',
@@ -61,6 +62,7 @@ export function connectFaults(pacemaker: SimPacemaker, ganeti: SimGaneti, fenceM
     ];
   ganeti.faults.waitsForLock = ({ OP_ID: opId }) =>
     opId.startsWith('OP_INSTANCE_') && scenario.instanceJobs === 'waiting';
+  ganeti.faults.startFails = ({ name }) => scenario.startsFail.has(name);
   ganeti.faults.failover = () => (scenario.failover === 'normal' ? undefined : scenario.failover);
   return scenario;
 }

@@ -19,7 +19,8 @@ import {
   VerbError,
 } from './cluster.ts';
 import { connectFaults } from './faults.ts';
-import { instanceLines, VERBS } from './verbs.ts';
+import { instanceLines } from './instance-verbs.ts';
+import { VERBS } from './verbs.ts';
 
 /** Copies the event logs to the scenario log. They say what was decided and done, or why nothing was done. */
 function logEventLogs(world: World): void {

@@ -1,4 +1,4 @@
-// The commands of a scenario. Those that inject faults are in faults.ts.
+// The commands of a scenario. Those for faults and for instances are in faults.ts and instance-verbs.ts.
 
 import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
@@ -11,12 +11,12 @@ import {
   forHosts,
   hostOf,
   onOff,
-  type SimCluster,
   type Verb,
   VerbError,
   type Verbs,
 } from './cluster.ts';
 import { faultVerbs } from './faults.ts';
+import { instanceVerbs } from './instance-verbs.ts';
 
 /** Commands for hosts: power, network, disks, clocks and `gnt-ha`. */
 const hostVerbs: Verbs = {
@@ -282,103 +282,6 @@ function daemonVerb(
     description,
     act: ({ world, ganeti }, [name, daemon = '']) => act(ganeti, hostOf(world, name).name, checkName(daemon)),
   };
-}
-
-const RESULT_TAG_PREFIX = 'ganeti:watcher:autorepair:result:';
-
-/** Commands for instances, their tags and their jobs. */
-const instanceVerbs: Verbs = {
-  'tag-instance': tagVerb('INSTANCE TAG…', 'gnt-instance add-tags', 'instance', 'OP_TAGS_SET'),
-  'untag-instance': tagVerb('INSTANCE TAG…', 'gnt-instance remove-tags', 'instance', 'OP_TAGS_DEL'),
-  'tag-group': tagVerb('GROUP TAG…', 'gnt-group add-tags', 'nodegroup', 'OP_TAGS_SET'),
-  'untag-group': tagVerb('GROUP TAG…', 'gnt-group remove-tags', 'nodegroup', 'OP_TAGS_DEL'),
-  'forget-results': {
-    usage: 'INSTANCE',
-    description: 'gnt-instance remove-tags for all result tags of autorepair',
-    act: ({ ganeti }, [name]) => {
-      const full = findInstance(ganeti, name);
-      const tags = ganeti.instances().find(({ entry }) => entry.name === full)?.entry.tags ?? [];
-      const results = tags.filter((tag) => tag.startsWith(RESULT_TAG_PREFIX));
-      if (results.length > 0) ganeti.changeTags('instance', full, 'OP_TAGS_DEL', results);
-    },
-  },
-  'start-instance': instanceVerb('gnt-instance startup', 'OP_INSTANCE_STARTUP'),
-  'stop-instance': instanceVerb('gnt-instance shutdown', 'OP_INSTANCE_SHUTDOWN'),
-  'migrate-instance': instanceVerb('gnt-instance migrate', 'OP_INSTANCE_MIGRATE'),
-  'activate-disks': instanceVerb(
-    'gnt-instance activate-disks: DRBD updates a copy that is behind',
-    'OP_INSTANCE_ACTIVATE_DISKS',
-  ),
-  'instance-jobs': {
-    usage: 'normal|slow|failing|stuck|waiting|without-resources',
-    description:
-      'how jobs that change instances end from now on; jobs that only change tags succeed; waiting: they have the locks of their nodes, and wait for a job that makes a mirror',
-    act: ({ faults }, [mode]) => {
-      const known = ['normal', 'slow', 'failing', 'stuck', 'waiting', 'without-resources'] as const;
-      const chosen = known.find((word) => word === mode);
-      if (chosen === undefined) throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
-      faults.instanceJobs = chosen;
-    },
-  },
-  instances: {
-    usage: '',
-    description: 'the log shows where each instance really runs, and where its data really is',
-    act: ({ world, ganeti }) => {
-      for (const line of instanceLines(ganeti)) world.log(undefined, line);
-    },
-  },
-};
-
-function tagVerb(
-  usage: string,
-  description: string,
-  kind: 'instance' | 'nodegroup',
-  opId: 'OP_TAGS_SET' | 'OP_TAGS_DEL',
-): Verb {
-  return {
-    usage,
-    description,
-    act: ({ ganeti }, [name, ...tags]) => {
-      if (tags.length === 0) throw new VerbError('no tag was given');
-      const full = kind === 'instance' ? findInstance(ganeti, name) : (name ?? '');
-      ganeti.changeTags(kind, full, opId, tags);
-    },
-  };
-}
-
-function instanceVerb(description: string, opId: string): Verb {
-  return {
-    usage: 'INSTANCE',
-    description,
-    act: ({ ganeti }: SimCluster, [name]) => {
-      ganeti.submit([{ OP_ID: opId, instance_name: findInstance(ganeti, name) }]);
-    },
-  };
-}
-
-/** Finds an instance by its full or short name. Throws VerbError. */
-function findInstance(ganeti: SimGaneti, name: string | undefined): string {
-  const names = ganeti.instances().map(({ entry }) => entry.name);
-  const found = names.find((full) => full === name) ?? names.find((full) => full.split('.')[0] === name);
-  if (found === undefined) throw new VerbError(`"${name ?? ''}" is not one of the instances`);
-  return found;
-}
-
-/** Returns one line for each instance: its configuration, where it really runs, its data and its tags. */
-export function instanceLines(ganeti: SimGaneti): readonly string[] {
-  return ganeti.instances().map(({ entry, runsOn, copies }) => {
-    const nodes = [entry.primary_node, ...(entry.secondary_node === undefined ? [] : [entry.secondary_node])];
-    const runs = runsOn.length === 0 ? 'runs nowhere' : `runs on ${runsOn.join(' and ')}`;
-    const data = copies.map(({ on, copy: { state, installation } }) => {
-      const words = [state, ...(installation > 1 && state !== 'blank' ? ['reinstalled'] : [])];
-      return `${on} ${words.join(', ')}`;
-    });
-    return [
-      `${entry.name}: ${entry.disk_template} on ${nodes.map((node) => node.split('.')[0]).join(' ')}, ${entry.admin_state}, ${runs}`,
-      `data: ${data.join('; ')}`,
-      ...(entry.tags.length === 0 ? [] : [`tags: ${entry.tags.join(' ')}`]),
-    ].join('; ');
-  });
 }
 
 /** For events that depend on an earlier step. A fixed time would be wrong when that step becomes faster or slower. */

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import type { GanetiOptions, InitialInstance } from '../ganeti/initial.ts';
-import { instanceLines } from '../scenario/verbs.ts';
+import { instanceLines } from '../scenario/instance-verbs.ts';
 import { type GanetiWorld, ganetiWorld } from './ganeti-world.ts';
 
 type InstanceFields = Partial<InitialInstance> & Pick<InitialInstance, 'template' | 'primary'>;

@@ -1,0 +1,107 @@
+// The file `config.data`. Its instances and disks have the real format, because ganeti-ha reads them.
+
+import type { Configuration, InstanceEntry } from './config.ts';
+
+export const MIGRATION_PORT = 8102;
+
+const DISK_PREFIX = 'disk-of-';
+
+/** Returns the name of the instance that has the disk with this uuid. */
+export function instanceOfDisk(uuid: string): string {
+  return uuid.slice(DISK_PREFIX.length);
+}
+
+interface ConfigFile extends Omit<Configuration, 'instances'> {
+  /** Key: uuid. */
+  readonly instances: Readonly<Record<string, StoredInstance>>;
+  /** Key: uuid. */
+  readonly disks: Readonly<Record<string, StoredDisk>>;
+}
+
+interface StoredInstance extends Omit<InstanceEntry, 'secondary_node' | 'memory' | 'disk'> {
+  readonly hypervisor: 'kvm';
+  readonly beparams: { readonly maxmem: number };
+  readonly disks: readonly [string];
+}
+
+interface StoredDisk {
+  readonly dev_type: string;
+  readonly size: number;
+  /** For DRBD: both nodes, the port, both minors, and the secret. */
+  readonly logical_id: readonly (string | number | undefined)[];
+}
+
+const FIRST_DRBD_PORT = 11_000;
+
+function toFile(config: Configuration): ConfigFile {
+  const uuids = new Map(Object.values(config.nodes).map(({ name, uuid }) => [name, uuid]));
+  const instances: Record<string, StoredInstance> = {};
+  const disks: Record<string, StoredDisk> = {};
+  for (const [minor, entry] of Object.values(config.instances).entries()) {
+    const { secondary_node: secondary, memory, disk: size, ...kept } = entry;
+    const primary = uuids.get(entry.primary_node) ?? '';
+    const disk = DISK_PREFIX + entry.name;
+    const stored = { hypervisor: 'kvm', beparams: { maxmem: memory }, disks: [disk] } as const;
+    instances[entry.uuid] = { ...kept, ...stored, primary_node: primary };
+    const id =
+      secondary === undefined
+        ? []
+        : [primary, uuids.get(secondary), FIRST_DRBD_PORT + minor, minor, minor, 'secret'];
+    disks[disk] = { dev_type: entry.disk_template, size, logical_id: id };
+  }
+  return { ...config, instances, disks };
+}
+
+function fromFile({ instances, disks, ...config }: ConfigFile): Configuration {
+  const entries = Object.values(instances).map((stored): InstanceEntry => {
+    const { hypervisor: _, beparams, disks: diskIds, ...kept } = stored;
+    const disk = disks[diskIds[0]];
+    return {
+      ...kept,
+      primary_node: config.nodes[stored.primary_node]?.name ?? '',
+      secondary_node: config.nodes[disk?.logical_id[1] ?? '']?.name,
+      memory: beparams.maxmem,
+      disk: disk?.size ?? 0,
+    };
+  });
+  return { ...config, instances: Object.fromEntries(entries.map((entry) => [entry.name, entry])) };
+}
+
+const configTextCache = new WeakMap<Configuration, string>();
+
+/** Returns the text of `config.data`. */
+export function configText(config: Configuration): string {
+  const known = configTextCache.get(config);
+  if (known !== undefined) return known;
+  const text = JSON.stringify(toFile(config));
+  configTextCache.set(config, text);
+  parsedConfigCache.set(text, config);
+  if (parsedConfigCache.size > MAX_CACHED_TEXTS) parsedConfigCache.clear();
+  return text;
+}
+
+const MAX_CACHED_TEXTS = 200;
+
+/** Cache of parsed texts. The same text is on many disks, and almost every request reads it. */
+const parsedConfigCache = new Map<string, Configuration | undefined>();
+
+/** Parses `config.data`. Returns undefined if Ganeti could not load it either. */
+export function parseConfig(text: string): Configuration | undefined {
+  if (parsedConfigCache.has(text)) return parsedConfigCache.get(text);
+  let config: Configuration | undefined;
+  try {
+    const json: unknown = JSON.parse(text);
+    config = isConfigFile(json) ? fromFile(json) : undefined;
+  } catch {
+    config = undefined;
+  }
+  if (parsedConfigCache.size > MAX_CACHED_TEXTS) parsedConfigCache.clear();
+  parsedConfigCache.set(text, config);
+  return config;
+}
+
+function isConfigFile(json: unknown): json is ConfigFile {
+  if (typeof json !== 'object' || json === null) return false;
+  const { serial_no: serial, cluster, nodes }: Readonly<Record<string, unknown>> = { ...json };
+  return typeof serial === 'number' && typeof cluster === 'object' && typeof nodes === 'object';
+}

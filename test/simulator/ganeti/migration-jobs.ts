@@ -1,0 +1,265 @@
+// The opcodes for failover and live migration, step by step as in lib/cmdlib/instance_migration.py.
+
+import { type InstanceEntry, withInstance } from './config.ts';
+import { beginTransfer, killGuest, stopGuest, wakeGuest } from './guests.ts';
+import {
+  allocate,
+  allocatorOf,
+  callInstanceNode,
+  callOrFail,
+  checkMemory,
+  checkNotDrained,
+  hasLocalDisks,
+  instanceOf,
+  nodeEntryOf,
+  prerequisiteError,
+  shutDownDisks,
+  startOnPrimary,
+} from './instances.ts';
+import { readDrbdStatus } from './mirrors.ts';
+import type { NodedAnswer } from './network.ts';
+import { mustExist, OpcodeError, type Operation } from './state.ts';
+
+export async function failover(operation: Operation): Promise<null> {
+  const entry = instanceOf(operation);
+  const target = await chooseTarget(operation, entry, 'failovers');
+  if (entry.admin_state === 'up') await checkMemory(operation, target, entry, 'migrating instance');
+  checkNotDrained(operation, target);
+  await executeFailover(operation, entry, target);
+  return null;
+}
+
+export async function migrate(operation: Operation): Promise<null> {
+  const { op } = operation;
+  const entry = instanceOf(operation);
+  if (op.cleanup === true) {
+    await cleanUp(operation, entry, await chooseTarget(operation, entry, 'migrations'));
+    return null;
+  }
+  const mayFailOver = op.allow_failover === true;
+  const isLive = entry.admin_state === 'up' || !mayFailOver;
+  const target = await chooseTarget(operation, entry, isLive ? 'migrations' : 'failovers');
+  if (isLive) await checkMemory(operation, target, entry, 'migrating instance');
+  checkNotDrained(operation, target);
+  const runs = isLive
+    ? await callInstanceNode(operation, entry.primary_node, (ganetiHost) => ganetiHost.guests.has(entry.name))
+    : undefined;
+  if (runs?.kind === 'ok' && runs.value) {
+    await executeMigration(operation, entry, target);
+    return null;
+  }
+  if (!mayFailOver) {
+    const reason = runs?.kind === 'failed' ? runs.message : `Instance ${entry.name} is not running`;
+    throw prerequisiteError(`Can't migrate, please use failover: ${reason}`, 'wrong_state');
+  }
+  await executeFailover(operation, entry, target);
+  return null;
+}
+
+/**
+ * Returns the node to which the instance moves. With DRBD this can only be the secondary node. With shared storage
+ * the opcode names the node, or the iallocator chooses it. Throws OpcodeError.
+ */
+async function chooseTarget(
+  operation: Operation,
+  entry: InstanceEntry,
+  kindOfMove: 'failovers' | 'migrations',
+): Promise<string> {
+  const { op } = operation;
+  const { disk_template: template, primary_node: source, secondary_node: secondary } = entry;
+  if (template === 'drbd') {
+    const given = typeof op.target_node === 'string' ? op.target_node : undefined;
+    const hasAllocator = typeof op.iallocator === 'string' && op.iallocator !== '';
+    if (secondary === undefined || hasAllocator || (given !== undefined && given !== secondary)) {
+      throw prerequisiteError(
+        `Instances with disk types drbd cannot be ${kindOfMove === 'failovers' ? 'failed over' : 'migrated'} to arbitrary nodes (neither an iallocator nor a target node can be passed)`,
+        'wrong_input',
+      );
+    }
+    return secondary;
+  }
+  if (hasLocalDisks(entry)) {
+    throw prerequisiteError(
+      `Instance's disk layout '${template}' does not allow ${kindOfMove}`,
+      'wrong_state',
+    );
+  }
+  const allocator = allocatorOf(operation, 'target_node');
+  const [chosen] =
+    allocator === undefined
+      ? [nodeEntryOf(operation, String(op.target_node)).name]
+      : await allocate(operation, allocator, entry, { count: 1, without: [source] });
+  if (chosen === undefined || chosen === source) {
+    throw prerequisiteError(
+      `Cannot migrate instance ${entry.name} to its primary (${source})`,
+      'wrong_state',
+    );
+  }
+  return chosen;
+}
+
+/** The primary node changes before the start. So a start that fails leaves the instance down on its new node. */
+async function executeFailover(operation: Operation, entry: InstanceEntry, target: string): Promise<void> {
+  const { ganeti, config, op, now } = operation;
+  const { name, primary_node: source } = entry;
+  const isForced = nodeEntryOf(operation, source).offline || op.ignore_consistency === true;
+  const isUp = entry.admin_state === 'up';
+  if (isUp && !isForced)
+    await checkMirror(operation, entry, target, 'Disk 0 is degraded on target node, aborting failover');
+  const stopped = await callInstanceNode(operation, source, (ganetiHost) =>
+    stopGuest(ganeti, ganetiHost, name),
+  );
+  if (stopped.kind === 'failed' && !isForced) {
+    throw new OpcodeError(
+      'OpExecError',
+      `Could not shutdown instance ${name} on node ${source}: ${stopped.message}`,
+    );
+  }
+  await shutDownDisks(operation, entry);
+  const moved = withPrimary(entry, target);
+  await operation.save(withInstance(config(), moved, now()));
+  if (isUp) await startOnPrimary(operation, moved, { needsSecondary: false });
+}
+
+/** Throws OpcodeError unless the target's end of a DRBD mirror is connected and up to date. */
+async function checkMirror(
+  operation: Operation,
+  entry: InstanceEntry,
+  target: string,
+  errorText: string,
+): Promise<void> {
+  if (entry.disk_template !== 'drbd') return;
+  const status = await callOrFail(
+    operation,
+    target,
+    `Can't check disk consistency on node ${target}`,
+    (ganetiHost) => readDrbdStatus(operation.ganeti, ganetiHost, entry.name),
+  );
+  if (status?.is_degraded !== false) throw new OpcodeError('OpExecError', errorText);
+}
+
+async function executeMigration(operation: Operation, entry: InstanceEntry, target: string): Promise<void> {
+  const { ganeti, config, now } = operation;
+  const { name, primary_node: source } = entry;
+  const degraded = 'Disk 0 is degraded or not fully synchronized on target node, aborting migration';
+  await checkMirror(operation, entry, target, degraded);
+  await readRuntime(operation, entry);
+  const error = await transfer(operation, entry, target);
+  if (error !== undefined) {
+    await abort(operation, entry, target);
+    throw new OpcodeError('OpExecError', error);
+  }
+  const finalized = [
+    await callInstanceNode(operation, source, (ganetiHost) => stopGuest(ganeti, ganetiHost, name)),
+    await callInstanceNode(operation, target, ({ runtimes }) => runtimes.add(name)),
+  ];
+  const failed = finalized.find((answer) => answer.kind === 'failed');
+  if (failed !== undefined)
+    throw new OpcodeError('OpExecError', `Could not finalize instance migration: ${failed.message}`);
+  await operation.save(withInstance(config(), withPrimary(entry, target), now()));
+}
+
+/** Throws OpcodeError if the source has no runtime file. */
+async function readRuntime(
+  operation: Operation,
+  { name, primary_node: source }: InstanceEntry,
+): Promise<void> {
+  const errorText = `Failed fetching source migration information from ${source}`;
+  if (!(await callOrFail(operation, source, errorText, ({ runtimes }) => runtimes.has(name))))
+    throw new OpcodeError('OpExecError', `${errorText}: Failed to load KVM runtime file`);
+}
+
+const STATUS_POLL_MS = 1_000;
+
+/**
+ * Starts QEMU on the target, and waits for the end of the transfer. Returns the error, or undefined on success. Only
+ * the source is asked, so a dead target keeps the job and its locks waiting.
+ */
+async function transfer(
+  operation: Operation,
+  entry: InstanceEntry,
+  target: string,
+): Promise<string | undefined> {
+  const { ganeti, task } = operation;
+  const { name, primary_node: source } = entry;
+  const errorOf = (answer: NodedAnswer<string | undefined>): string | undefined =>
+    answer.kind === 'failed' ? answer.message : answer.value;
+  const accepted = await callInstanceNode(operation, target, ({ guests }) => {
+    if (guests.has(name))
+      return `Failed to accept instance: Failed to start instance ${name}: already running`;
+    guests.set(name, { status: 'inmigrate' });
+    return undefined;
+  });
+  if (errorOf(accepted) !== undefined) return `Could not pre-migrate instance ${name}: ${errorOf(accepted)}`;
+  const to = mustExist(ganeti.findHost(target), target);
+  const begun = await callInstanceNode(operation, source, (from) => beginTransfer(ganeti, from, to, name));
+  if (errorOf(begun) !== undefined) return `Could not migrate instance ${name}: ${errorOf(begun)}`;
+  for (;;) {
+    const status = await callInstanceNode(operation, source, ({ guests }) => guests.get(name)?.migration);
+    if (status.kind === 'failed') return `Could not migrate instance ${name}: ${status.message}`;
+    if (status.value === 'completed') return undefined;
+    if (status.value !== 'active') return `Could not migrate instance ${name}: hypervisor returned failure`;
+    await task.sleep(STATUS_POLL_MS);
+  }
+}
+
+/** Kills the target and wakes the source, without a look at their states (run, 3.0.2). */
+async function abort(
+  operation: Operation,
+  { name, primary_node: source }: InstanceEntry,
+  target: string,
+): Promise<void> {
+  const { ganeti, task } = operation;
+  ganeti.world.log(task.ganetiHost.host, `${name}: Ganeti aborts its migration`);
+  await callInstanceNode(operation, target, (to) => killGuest(ganeti, to, name, 'is killed by the abort'));
+  await callInstanceNode(operation, source, (from) => wakeGuest(ganeti, from, name));
+}
+
+/** `gnt-instance migrate --cleanup`. With a process on both nodes it is the abort. */
+async function cleanUp(operation: Operation, entry: InstanceEntry, target: string): Promise<void> {
+  const { config, now } = operation;
+  const { name, primary_node: source } = entry;
+  let found = await findProcesses(operation, name);
+  if (found.includes(source) && found.includes(target)) {
+    await readRuntime(operation, entry);
+    await abort(operation, entry, target);
+    found = await findProcesses(operation, name);
+  }
+  if (found.includes(source) && found.includes(target))
+    throw new OpcodeError(
+      'OpExecError',
+      'Instance seems to be running on two nodes, or the hypervisor is confused',
+    );
+  const primary =
+    [source, target].find((node) => found.includes(node)) ?? (found.length === 1 ? found[0] : undefined);
+  if (primary === undefined)
+    throw new OpcodeError('OpExecError', 'Instance does not seem to be running at all');
+  if (primary !== source) await operation.save(withInstance(config(), withPrimary(entry, primary), now()));
+  if (entry.disk_template !== 'drbd') return;
+  for (const node of [source, target]) {
+    const errorText = `Cannot disconnect disks node ${node}`;
+    if (!(await callOrFail(operation, node, errorText, ({ drbd }) => drbd.has(name))))
+      throw new OpcodeError('OpExecError', `${errorText}: Can't find device`);
+  }
+}
+
+/** Returns the online nodes that have a process of the instance. Throws OpcodeError if one of them does not answer. */
+async function findProcesses(operation: Operation, name: string): Promise<readonly string[]> {
+  const found: string[] = [];
+  for (const { name: node, offline } of Object.values(operation.config().nodes)) {
+    if (offline) continue;
+    if (await callOrFail(operation, node, `Can't contact node ${node}`, ({ guests }) => guests.has(name)))
+      found.push(node);
+  }
+  return found;
+}
+
+/** With DRBD, the old primary node becomes the secondary node. */
+function withPrimary(entry: InstanceEntry, target: string): InstanceEntry {
+  const isMirrored = entry.disk_template === 'drbd';
+  return {
+    ...entry,
+    primary_node: target,
+    secondary_node: isMirrored ? entry.primary_node : entry.secondary_node,
+  };
+}

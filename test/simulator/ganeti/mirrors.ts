@@ -1,0 +1,151 @@
+// DRBD: which copies get the writes of an instance, when they catch up, and what each end reports.
+
+import type { DiskCopy, Ganeti, GanetiHost } from './state.ts';
+
+/** For a small disk and a fast network. */
+export const SYNC_MS = 10_000;
+
+/** A guest acknowledges a write this often. A shorter gap loses nothing. */
+const WRITE_MS = 250;
+
+/** Sets the nodes between which DRBD replicates the instance from now on. */
+export function setMirror(ganeti: Ganeti, name: string, nodes: readonly string[]): void {
+  ganeti.mirrors.set(name, nodes);
+  settleMirrors(ganeti);
+}
+
+/** Creates the DRBD device on a host. A boot does not do that. Call `settleMirrors` afterwards. */
+export function activateDrbd({ mirrors }: Ganeti, { copies, drbd }: GanetiHost, name: string): void {
+  if (copies.has(name) && mirrors.get(name)?.length === 2) drbd.add(name);
+}
+
+/**
+ * Returns both ends, if they are connected. DRBD connects two devices by itself as soon as the network allows it. It
+ * refuses if both have writes that the other lacks.
+ */
+export function findConnectedEnds(ganeti: Ganeti, name: string): readonly GanetiHost[] {
+  const ends = (ganeti.mirrors.get(name) ?? []).flatMap((node) => ganeti.findHost(node) ?? []);
+  const [first, second] = ends;
+  if (first === undefined || second === undefined || !ganeti.world.connected(first.host, second.host))
+    return [];
+  const isReady = ({ drbd, copies }: GanetiHost): boolean =>
+    drbd.has(name) && copies.has(name) && copies.get(name)?.state !== 'diverged';
+  return ends.every(isReady) ? ends : [];
+}
+
+/** Call this after each change of guests, devices or the network. Copies fall behind, or begin to catch up. */
+export function settleMirrors(ganeti: Ganeti): void {
+  for (const name of ganeti.mirrors.keys()) {
+    if (ganeti.shared.has(name)) continue;
+    settleResync(ganeti, name);
+    for (const peer of findSkippedPeers(ganeti, name, () => true)) {
+      if (peer.copies.get(name)?.state !== 'good') continue;
+      changeCopy(peer, name, { state: 'behind' });
+      ganeti.world.log(peer.host, `${name}: the copy here falls behind`);
+    }
+    if (findPeersLosingWrites(ganeti, name).length === 0) continue;
+    ganeti.world.clock.after(WRITE_MS, () => {
+      for (const peer of findPeersLosingWrites(ganeti, name)) changeCopy(peer, name, { lacksWrites: true });
+    });
+  }
+}
+
+/** Returns the hosts whose copies do not get the writes of a guest on one of the selected hosts. */
+function findSkippedPeers(
+  ganeti: Ganeti,
+  name: string,
+  isSelected: (writer: GanetiHost) => boolean,
+): readonly GanetiHost[] {
+  const connected = findConnectedEnds(ganeti, name);
+  return ganeti.hosts.flatMap((writer) => {
+    const own = writer.copies.get(name);
+    if (writer.guests.get(name)?.status !== 'running' || own?.state !== 'good' || !isSelected(writer))
+      return [];
+    // A copy from before a reinstallation is no longer written, so it cannot fall behind.
+    const peers = ganeti.hosts.filter(({ copies }) => copies.get(name)?.installation === own.installation);
+    return peers.filter(
+      (peer) => peer !== writer && !(connected.includes(writer) && connected.includes(peer)),
+    );
+  });
+}
+
+/** The clients are in the common network. They hear no acknowledgement from a host that is cut off. */
+function findPeersLosingWrites(ganeti: Ganeti, name: string): readonly GanetiHost[] {
+  const skipped = findSkippedPeers(ganeti, name, ({ host }) => host.segment === 0);
+  return skipped.filter(({ copies }) => copies.get(name)?.lacksWrites !== true);
+}
+
+function changeCopy({ copies }: GanetiHost, name: string, change: Partial<DiskCopy>): void {
+  const copy = copies.get(name);
+  if (copy !== undefined) copies.set(name, { ...copy, ...change });
+}
+
+const NEWEST_FIRST: readonly DiskCopy['state'][] = ['good', 'behind', 'blank', 'incomplete'];
+
+/** DRBD copies the data without any job. Until it has finished, the copy of the target is of no use. */
+function settleResync(ganeti: Ganeti, name: string): void {
+  const { world, resyncs } = ganeti;
+  const ends = findConnectedEnds(ganeti, name);
+  const rankOf = ({ copies }: GanetiHost): number => NEWEST_FIRST.indexOf(copies.get(name)?.state ?? 'blank');
+  const [source, other] = ends.toSorted((left, right) => rankOf(left) - rankOf(right));
+  const target =
+    source !== undefined && other !== undefined && rankOf(other) > rankOf(source) ? other : undefined;
+  const running = resyncs.get(name);
+  if (running !== undefined && running.target === target) return;
+  running?.timer.cancel();
+  resyncs.delete(name);
+  if (source === undefined || target === undefined) return;
+  changeCopy(target, name, { state: 'incomplete' });
+  const timer = world.clock.after(SYNC_MS, () => {
+    resyncs.delete(name);
+    const copy = source.copies.get(name);
+    if (copy === undefined || !target.copies.has(name)) return;
+    target.copies.set(name, copy);
+    world.log(target.host, `${name}: the copy here is in sync`);
+  });
+  resyncs.set(name, { target, timer });
+}
+
+/** A guest runs on a copy that was behind. The copy with the newer writes can never join it again: a split brain. */
+export function adoptOldCopy({ world, hosts }: Ganeti, ganetiHost: GanetiHost, name: string): void {
+  const { installation } = ganetiHost.copies.get(name) ?? {};
+  const newer = hosts.filter(({ copies }) => {
+    const copy = copies.get(name);
+    return copy?.state === 'good' && copy.installation === installation;
+  });
+  changeCopy(ganetiHost, name, { state: 'good', lacksWrites: false });
+  for (const peer of newer) {
+    changeCopy(peer, name, { state: 'diverged' });
+    world.log(peer.host, `${name}: the copy here has diverged`);
+  }
+}
+
+export function removeCopy(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
+  ganetiHost.drbd.delete(name);
+  if (ganetiHost.copies.delete(name)) ganeti.world.log(ganetiHost.host, `${name}: the copy here is removed`);
+}
+
+/** Ganeti's numbers for the state of the local disk (Constants.hs, ldsOkay and the following). */
+const LOCAL_DISK = { okay: 1, syncing: 2, unknown: 3 } as const;
+
+export interface DrbdStatus {
+  readonly is_degraded: boolean;
+  readonly ldisk_status: number;
+  readonly sync_percent: number | null;
+}
+
+/**
+ * What noded reads in /proc/drbd (lib/storage/drbd.py, GetSyncStatus). Undefined if there is no device. An end without
+ * a peer calls its copy up to date, however old it is.
+ */
+export function readDrbdStatus(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): DrbdStatus | undefined {
+  if (!ganetiHost.drbd.has(name)) return undefined;
+  const isConnected = findConnectedEnds(ganeti, name).includes(ganetiHost);
+  const isSyncing = isConnected && ganeti.resyncs.has(name);
+  const isUpToDate = ganetiHost.copies.get(name)?.state !== 'incomplete';
+  return {
+    is_degraded: !isConnected || isSyncing || !isUpToDate,
+    ldisk_status: isUpToDate ? LOCAL_DISK.okay : isSyncing ? LOCAL_DISK.syncing : LOCAL_DISK.unknown,
+    sync_percent: isSyncing ? 50 : null,
+  };
+}

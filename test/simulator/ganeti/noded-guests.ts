@@ -1,0 +1,58 @@
+// What noded and our hook answer when ganeti-ha asks about guests and mirrors, or ends what a migration left.
+
+import type { GuestsReport } from '../../../src/instances/node-hook.ts';
+import { instanceOfDisk, MIGRATION_PORT } from './config-file.ts';
+import { failTransfer, stopGuest } from './guests.ts';
+import { readDrbdStatus } from './mirrors.ts';
+import type { Ganeti, GanetiHost } from './state.ts';
+
+/** Returns the payload of the answer. Undefined if the call fails, or if it is none of these calls. */
+export function executeGuestCall(
+  ganeti: Ganeti,
+  path: string,
+  to: GanetiHost,
+  [argument, , isSuccess]: readonly unknown[],
+): unknown {
+  const name = String(Object(argument).name);
+  switch (path) {
+    case '/instance_list':
+      return [...to.guests.keys()];
+    case '/blockdev_getmirrorstatus_multi':
+      return (Array.isArray(argument) ? argument : []).map(({ uuid }: { readonly uuid: string }) => {
+        const status = readDrbdStatus(ganeti, to, instanceOfDisk(uuid));
+        return status === undefined ? [false, `Can't find device ${uuid}`] : [true, status];
+      });
+    case '/instance_shutdown':
+      stopGuest(ganeti, to, name);
+      return null;
+    case '/migration_info':
+      return to.runtimes.has(name) ? `runtime of ${name}` : undefined;
+    case '/instance_finalize_migration_dst':
+      if (isSuccess !== true) return undefined;
+      to.runtimes.add(name);
+      return null;
+    default:
+      return undefined;
+  }
+}
+
+/** What src/instances/node-hook.ts prints on this host. */
+export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unknown): GuestsReport {
+  const { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port } = Object(vars);
+  const addresses = typeof dead === 'string' && port === String(MIGRATION_PORT) ? dead.split(' ') : [];
+  const closed = [...ganetiHost.guests].filter(([, { transfer }]) =>
+    addresses.includes(transfer?.to.host.address ?? ''),
+  );
+  for (const [name] of closed) failTransfer(ganeti, ganetiHost, name);
+  return {
+    guests: [...ganetiHost.guests].map(([name, { status, migration, transfer }]) => ({
+      name,
+      status,
+      ...(migration === undefined ? {} : { migration }),
+      ...(transfer === undefined ? {} : { transferMs: ganeti.world.clock.now() - transfer.beganMs }),
+      hasRuntime: ganetiHost.runtimes.has(name),
+    })),
+    userDown: [...ganetiHost.userDown],
+    ...(dead === undefined ? {} : { closed: closed.length }),
+  };
+}

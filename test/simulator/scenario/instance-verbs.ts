@@ -1,0 +1,152 @@
+// The commands of a scenario for instances and their guests, and the lines that show their real state.
+
+import type { Opcode } from '../../../src/ganeti/opcodes.ts';
+import type { SimGaneti } from '../ganeti/administrator.ts';
+import { DAMAGE_TEXTS } from '../ganeti/guests.ts';
+import { durationOf, forEachHost, hostOf, type Verb, VerbError, type Verbs } from './cluster.ts';
+
+const RESULT_TAG_PREFIX = 'ganeti:watcher:autorepair:result:';
+
+/** Commands for instances, their tags and their jobs. */
+export const instanceVerbs: Verbs = {
+  'tag-instance': tagVerb('INSTANCE TAG…', 'gnt-instance add-tags', 'instance', 'OP_TAGS_SET'),
+  'untag-instance': tagVerb('INSTANCE TAG…', 'gnt-instance remove-tags', 'instance', 'OP_TAGS_DEL'),
+  'tag-group': tagVerb('GROUP TAG…', 'gnt-group add-tags', 'nodegroup', 'OP_TAGS_SET'),
+  'untag-group': tagVerb('GROUP TAG…', 'gnt-group remove-tags', 'nodegroup', 'OP_TAGS_DEL'),
+  'forget-results': {
+    usage: 'INSTANCE',
+    description: 'gnt-instance remove-tags for all result tags of autorepair',
+    act: ({ ganeti }, [name]) => {
+      const full = findInstance(ganeti, name);
+      const tags = ganeti.instances().find(({ entry }) => entry.name === full)?.entry.tags ?? [];
+      const results = tags.filter((tag) => tag.startsWith(RESULT_TAG_PREFIX));
+      if (results.length > 0) ganeti.changeTags('instance', full, 'OP_TAGS_DEL', results);
+    },
+  },
+  'start-instance': instanceVerb('gnt-instance startup', 'OP_INSTANCE_STARTUP'),
+  'stop-instance': instanceVerb('gnt-instance shutdown', 'OP_INSTANCE_SHUTDOWN'),
+  'migrate-instance': moveVerb('gnt-instance migrate, to this host if one is given', {
+    OP_ID: 'OP_INSTANCE_MIGRATE',
+  }),
+  'clean-up-migration': moveVerb('gnt-instance migrate --cleanup', {
+    OP_ID: 'OP_INSTANCE_MIGRATE',
+    cleanup: true,
+  }),
+  'fail-over-instance': moveVerb('gnt-instance failover', { OP_ID: 'OP_INSTANCE_FAILOVER' }),
+  'transfers-take': {
+    usage: 'DURATION',
+    description: 'live migrations that begin from now on need this time to send the memory; at first 5s',
+    act: ({ ganeti }, [duration = '']) => {
+      ganeti.faults.transferMs = durationOf(duration);
+    },
+  },
+  'kill-guest': guestVerb('its QEMU is killed', (ganeti, name) => ganeti.killGuest(name)),
+  'pause-guest': guestVerb('QEMU stops the guest, as after an error of its disk', (ganeti, name) =>
+    ganeti.pauseGuest(name),
+  ),
+  'user-shutdown': guestVerb('the guest switches itself off', (ganeti, name) =>
+    ganeti.shutDownFromInside(name),
+  ),
+  'starts-fail': forEachHost('HOST…', 'no instance can start there', ({ faults }, { name }) =>
+    faults.startsFail.add(name),
+  ),
+  'starts-work': forEachHost('HOST…', 'instances can start there again', ({ faults }, { name }) =>
+    faults.startsFail.delete(name),
+  ),
+  'pause-watcher': {
+    usage: 'DURATION',
+    description: 'gnt-cluster watcher pause',
+    act: ({ ganeti }, [duration = '']) => ganeti.pauseWatcher(durationOf(duration)),
+  },
+  'activate-disks': instanceVerb(
+    'gnt-instance activate-disks: DRBD updates a copy that is behind',
+    'OP_INSTANCE_ACTIVATE_DISKS',
+  ),
+  'instance-jobs': {
+    usage: 'normal|slow|failing|stuck|waiting|without-resources',
+    description:
+      'how jobs that change instances end from now on; jobs that only change tags succeed; waiting: they have the locks of their nodes, and wait for a job that makes a mirror',
+    act: ({ faults }, [mode]) => {
+      const known = ['normal', 'slow', 'failing', 'stuck', 'waiting', 'without-resources'] as const;
+      const chosen = known.find((word) => word === mode);
+      if (chosen === undefined) throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
+      faults.instanceJobs = chosen;
+    },
+  },
+  instances: {
+    usage: '',
+    description: 'the log shows where each instance really runs, and where its data really is',
+    act: ({ world, ganeti }) => {
+      for (const line of instanceLines(ganeti)) world.log(undefined, line);
+    },
+  },
+};
+
+function tagVerb(
+  usage: string,
+  description: string,
+  kind: 'instance' | 'nodegroup',
+  opId: 'OP_TAGS_SET' | 'OP_TAGS_DEL',
+): Verb {
+  return {
+    usage,
+    description,
+    act: ({ ganeti }, [name, ...tags]) => {
+      if (tags.length === 0) throw new VerbError('no tag was given');
+      const full = kind === 'instance' ? findInstance(ganeti, name) : (name ?? '');
+      ganeti.changeTags(kind, full, opId, tags);
+    },
+  };
+}
+
+function guestVerb(description: string, act: (ganeti: SimGaneti, name: string) => void): Verb {
+  return {
+    usage: 'INSTANCE',
+    description,
+    act: ({ ganeti }, [name]) => act(ganeti, findInstance(ganeti, name)),
+  };
+}
+
+function instanceVerb(description: string, opId: string): Verb {
+  return guestVerb(description, (ganeti, name) => ganeti.submit([{ OP_ID: opId, instance_name: name }]));
+}
+
+function moveVerb(description: string, op: Opcode): Verb {
+  return {
+    usage: 'INSTANCE [HOST]',
+    description,
+    act: ({ world, ganeti }, [name, host]) => {
+      const target = host === undefined ? {} : { target_node: hostOf(world, host).ganetiName };
+      ganeti.submit([{ ...op, instance_name: findInstance(ganeti, name), ...target }]);
+    },
+  };
+}
+
+/** Finds an instance by its full or short name. Throws VerbError. */
+function findInstance(ganeti: SimGaneti, name: string | undefined): string {
+  const names = ganeti.instances().map(({ entry }) => entry.name);
+  const found = names.find((full) => full === name) ?? names.find((full) => full.split('.')[0] === name);
+  if (found === undefined) throw new VerbError(`"${name ?? ''}" is not one of the instances`);
+  return found;
+}
+
+/** Returns one line for each instance: its configuration, where it really runs, its data and its tags. */
+export function instanceLines(ganeti: SimGaneti): readonly string[] {
+  return ganeti.instances().map(({ entry, runsOn, processes, copies, damages }) => {
+    const nodes = [entry.primary_node, ...(entry.secondary_node === undefined ? [] : [entry.secondary_node])];
+    const runs = runsOn.length === 0 ? 'runs nowhere' : `runs on ${runsOn.join(' and ')}`;
+    const data = copies.map(({ on, copy: { state, installation } }) => {
+      const words = [state, ...(installation > 1 && state !== 'blank' ? ['reinstalled'] : [])];
+      return `${on} ${words.join(', ')}`;
+    });
+    return [
+      `${entry.name}: ${entry.disk_template} on ${nodes.map((node) => node.split('.')[0]).join(' ')}, ${entry.admin_state}, ${runs}`,
+      ...processes.flatMap(({ on, qemu: { status } }) =>
+        status === 'running' ? [] : [`${status} on ${on}`],
+      ),
+      `data: ${data.join('; ')}`,
+      ...damages.map((damage) => `DAMAGE: ${DAMAGE_TEXTS[damage]}`),
+      ...(entry.tags.length === 0 ? [] : [`tags: ${entry.tags.join(' ')}`]),
+    ].join('; ');
+  });
+}
