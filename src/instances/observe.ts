@@ -46,7 +46,7 @@ export interface Observation {
   readonly instances: ReadonlyMap<string, ObservedInstance>;
   /** Key: name of the node. */
   readonly answers: ReadonlyMap<string, NodeAnswer>;
-  /** Undefined if config.data cannot be read. Then no node was asked. */
+  /** Undefined if config.data cannot be read, or if there is no instance. Then no node was asked. */
   readonly access: NodeAccess | undefined;
   /** How long the nodes took to answer. */
   readonly waitedMs: number;
@@ -63,6 +63,8 @@ export async function observeInstances(call: LuxiCall, request: ObserveRequest):
   const askedMs = env.clock.now();
   const cluster = await queryConfiguredCluster(call);
   const membership = await request.membership;
+  // Without instances there is nothing to ask, and a node that is down must not delay the pass.
+  if (cluster.instances.length === 0) return { ...NOTHING_ASKED, cluster, askedMs, jobs: unfinished };
   const offline = new Set(cluster.nodes.filter((node) => node.offline).map(({ name }) => name));
   const config = readGuestConfig(env, dataDir);
   const access = config.kind === 'known' ? { env, dataDir, config } : undefined;
@@ -86,6 +88,8 @@ export async function observeInstances(call: LuxiCall, request: ObserveRequest):
   const instances = decideAll(cluster, { answers, unanswered, missing, offline }, jobs, moves);
   return { cluster, askedMs, jobs, instances, answers, access, waitedMs };
 }
+
+const NOTHING_ASKED = { instances: new Map(), answers: new Map(), access: undefined, waitedMs: 0 } as const;
 
 /** luxid writes the id of each new job into this file (lib/pathutils.py, JOB_QUEUE_SERIAL_FILE). */
 function readLastJobId({ env, dataDir }: ObserveRequest): number | undefined {
