@@ -47,8 +47,16 @@ export class Lab {
 
   /** h1, h2, ... Empty if there is no lab. */
   get hosts(): readonly string[] {
+    return this.#readConfig()?.hosts ?? [];
+  }
+
+  get hasRealGuests(): boolean {
+    return this.#readConfig()?.realGuests ?? false;
+  }
+
+  #readConfig(): LabConfig | undefined {
     const file = join(this.paths.run, 'config.json');
-    return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as LabConfig).hosts : [];
+    return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as LabConfig) : undefined;
   }
 
   async status(): Promise<HolderStatus> {
@@ -64,7 +72,7 @@ export class Lab {
     return this.hosts.filter((host) => hosts[host]?.on);
   }
 
-  /** Cuts the power. Returns false if the host was off. */
+  /** Cuts the power. No peer sees a connection close. Returns false if the host was off. */
   async kill(host: string): Promise<boolean> {
     return (await askHolder(this.paths, { op: 'kill', host })).changed;
   }

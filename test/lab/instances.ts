@@ -1,8 +1,9 @@
-// Creates, lists and removes instances in a lab. They use the cluster's hypervisor, which is `fake` without KVM.
+// Creates, lists and removes instances in a lab. They use the cluster's hypervisor, which is `fake` without real guests.
 
 import { isVagrant } from './backend.ts';
 import type { Lab } from './cluster.ts';
 import { diskMiB, hasKvm } from './form.ts';
+import { kernelArguments } from './guests/hypervisor.ts';
 import { fullName, guestAddresses, shortName } from './network.ts';
 
 /** plain and drbd need withBlockStorage first. */
@@ -54,11 +55,15 @@ export async function withBlockStorage(lab: Lab): Promise<void> {
 export async function addInstances(lab: Lab, wanted: readonly NewInstance[]): Promise<void> {
   const master = await masterOf(lab);
   const file = '/root/instances.json';
-  const isKvm = await hasKvm(lab, master);
+  const hasNestedKvm = await hasKvm(lab, master);
+  const parametersOf = ({ name }: NewInstance): object => {
+    if (lab.hasRealGuests) return { kernel_args: kernelArguments(name) };
+    return hasNestedKvm ? { kernel_args: `address=${guestAddresses.get(name) ?? ''}` } : {};
+  };
   // An emulated master cannot start several jobs within Ganeti's time limit.
   for (const batch of isVagrant ? wanted.map((instance) => [instance]) : [wanted]) {
     await lab.exec(master, ['tee', file], {
-      input: JSON.stringify(batch.map((instance) => created(instance, isKvm))),
+      input: JSON.stringify(batch.map((instance) => created(instance, parametersOf(instance)))),
     });
     await lab.exec(master, ['gnt-instance', 'batch-create', file], {
       timeoutMs: 60_000 + batch.length * 15_000,
@@ -66,7 +71,7 @@ export async function addInstances(lab: Lab, wanted: readonly NewInstance[]): Pr
   }
 }
 
-function created(wanted: NewInstance, isKvm: boolean): object {
+function created(wanted: NewInstance, hvparams: object): object {
   const { name, template, host, secondary, up = true, memory = 128, tags = [] } = wanted;
   return {
     mode: 'create',
@@ -79,7 +84,7 @@ function created(wanted: NewInstance, isKvm: boolean): object {
     ...(secondary === undefined ? {} : { snode: fullName(secondary) }),
     os_type: 'noop+default',
     beparams: { maxmem: memory, minmem: memory, vcpus: 1 },
-    hvparams: isKvm ? { kernel_args: `address=${guestAddresses.get(name) ?? ''}` } : {},
+    hvparams,
     start: up,
     name_check: false,
     ip_check: false,

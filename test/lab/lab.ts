@@ -6,9 +6,10 @@ import { isVagrant } from './backend.ts';
 import { Lab } from './cluster.ts';
 import { runCommand, userEnvironment } from './command.ts';
 import { formGaneti, waitForGaneti, waitForMembers } from './form.ts';
+import { switchToKvm } from './guests/hypervisor.ts';
 import { findHolder, startHolder, stopHolder } from './holder/client.ts';
 import type { LabConfig } from './holder/messages.ts';
-import { agentsLayer, builtPackage, type Layer, packageLayer } from './layer/build.ts';
+import { agentsLayer, builtPackage, guestLayer, type Layer, packageLayer } from './layer/build.ts';
 import { withLock } from './lock.ts';
 import { hostNames, mostHosts } from './network.ts';
 import { type LabPaths, labPaths, vagrantDir } from './paths.ts';
@@ -26,6 +27,8 @@ export interface UpOptions {
   readonly dir?: string;
   /** True (default): install our package. It must have been built. */
   readonly agents?: boolean;
+  /** Instances are Linux guests under QEMU: see guests/guests.ts. Default: Ganeti's hypervisor `fake`. */
+  readonly realGuests?: boolean;
   /** Form the clusters now, without the cached snapshot. */
   readonly fresh?: boolean;
   /** True (default): start corosync, Pacemaker and Ganeti. False: hosts without clusters. */
@@ -107,6 +110,7 @@ async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
     report('Ganeti cluster formed');
   }
   await waitForGaneti(lab);
+  if (lab.hasRealGuests) await switchToKvm(lab);
   report('Ganeti works on all hosts');
   return lab;
 }
@@ -125,13 +129,13 @@ async function prepare(
   const file = join(paths.run, 'config.json');
   // Disks kept by `down --keep` need the layers on which they were made.
   const hasKeptDisks = existsSync(file) && existsSync(paths.disks);
-  const lowerLayers = hasKeptDisks
-    ? (JSON.parse(readFileSync(file, 'utf8')) as KeptConfig).below
-    : await layersBelow(base, hosts, options, report);
+  const { below, realGuests = false } = hasKeptDisks
+    ? (JSON.parse(readFileSync(file, 'utf8')) as KeptConfig)
+    : { ...options, below: await layersBelow(base, hosts, options, report) };
   const layers = Object.fromEntries(
-    hosts.map((host) => [host, [...(top?.lower ?? []), ...(lowerLayers[host] ?? base.lower)]]),
+    hosts.map((host) => [host, [...(top?.lower ?? []), ...(below[host] ?? base.lower)]]),
   );
-  const config: KeptConfig = { hosts, layers, below: lowerLayers, services: options.services ?? true };
+  const config: KeptConfig = { hosts, layers, below, realGuests, services: options.services ?? true };
   writeFileSync(file, JSON.stringify(config, null, 2));
   await provisionHosts(paths, hosts, base.lower);
 }
@@ -147,11 +151,15 @@ async function layersBelow(
   options: UpOptions,
   report: (line: string) => void,
 ): Promise<LabConfig['layers']> {
-  if (options.fresh || options.services === false)
-    return Object.fromEntries(hosts.map((host) => [host, base.lower]));
-  const layers = await snapshotLayers(base, hosts, options.say);
-  report('snapshot ready');
-  return layers;
+  const needsSnapshot = !options.fresh && options.services !== false;
+  const [guests, snapshot] = await Promise.all([
+    options.realGuests ? guestLayer(base) : undefined,
+    needsSnapshot ? snapshotLayers(base, hosts, options.say) : undefined,
+  ]);
+  if (needsSnapshot) report('snapshot ready');
+  return Object.fromEntries(
+    hosts.map((host) => [host, [...(guests?.lower ?? []), ...(snapshot?.[host] ?? base.lower)]]),
+  );
 }
 
 async function agents(base: Layer): Promise<Layer> {

@@ -16,6 +16,16 @@ export const guestAddresses: ReadonlyMap<string, string> = new Map(
   ['shop', 'wiki', 'mail', 'blog'].map((name, index) => [name, `192.0.2.${201 + index}`]),
 );
 
+/** Real guests have a network of their own. guests/image/ has the same numbers. */
+export const guestNetwork = {
+  clientAddress: '203.0.113.1',
+  broadcastAddress: '203.0.113.255',
+  acknowledgementPort: 7777,
+  orderPort: 7778,
+  /** On the address of the BMCs. */
+  consolePort: 7779,
+} as const;
+
 /** All BMCs have this address. Each has its own port. */
 export const bmcAddress = '192.0.2.1';
 /** For host/lab-bmc. */

@@ -1,4 +1,4 @@
-// Writes the files for each host. Some are installed at every boot, some are used only at the first one.
+// Writes the files that each host gets at its first boot.
 
 import { copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
 import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
 import type { ConfigureOptions } from '../configure.ts';
-import { configureCrmsh, configurePcs, startedOn } from '../configure.ts';
+import { configureBySetup, configureCrmsh, configurePcs, startedOn } from '../configure.ts';
 import { findHolder } from '../holder/client.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { fullName } from '../network.ts';
@@ -16,8 +16,11 @@ import { outcomeSince } from './outcome.ts';
 
 export interface DrillOptions {
   readonly hosts: number;
-  /** The documented snippet that configures the resources. Default: pcs. */
-  readonly snippet?: 'pcs' | 'crmsh' | 'pcs-promotable';
+  /** Instances are Linux guests under QEMU: see guests/guests.ts. */
+  readonly realGuests?: boolean;
+  /** The documented snippet that configures the resources. `setup` is the README's `gnt-ha setup`. Default: pcs. */
+  readonly snippet?: 'pcs' | 'crmsh' | 'pcs-promotable' | 'setup';
+  /** Not for `setup`. */
   readonly configure?: ConfigureOptions;
 }
 
@@ -95,7 +98,7 @@ export function ownFolder(): string {
 }
 
 async function openDrillLab(options: DrillOptions): Promise<Lab> {
-  const { hosts, snippet = 'pcs', configure } = options;
+  const { hosts, realGuests = false, snippet = 'pcs', configure } = options;
   const dir = ownFolder();
   const old = labAt(dir);
   if (findHolder(old.paths) !== undefined)
@@ -104,9 +107,10 @@ async function openDrillLab(options: DrillOptions): Promise<Lab> {
     );
   // A killed run may have left disks, and the new lab would use them.
   await closeLab(old);
-  const lab = await openLab({ hosts, dir, tied: true });
+  const lab = await openLab({ hosts, realGuests, dir, tied: true });
   try {
-    if (snippet === 'crmsh') await configureCrmsh(lab, configure);
+    if (snippet === 'setup') await configureBySetup(lab);
+    else if (snippet === 'crmsh') await configureCrmsh(lab, configure);
     else await configurePcs(lab, configure, snippet);
     await waitUntilHealthy(lab);
   } catch (error) {

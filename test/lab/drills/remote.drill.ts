@@ -22,8 +22,8 @@ const FORGET = `svc stop pacemaker; svc stop corosync
 rm -rf /etc/corosync/corosync.conf /etc/corosync/authkey /var/lib/pacemaker/cib/* /var/lib/corosync/*
 head -c 4096 /dev/urandom >/etc/pacemaker/authkey`;
 
-/** A lab host boots as a member. */
-const AFTER_BOOT = `svc stop corosync; rm /etc/corosync/corosync.conf; setsid -w service pacemaker_remote start
+/** A lab host has no systemd, which would start pacemaker_remote. */
+const AFTER_BOOT = `setsid -w service pacemaker_remote start
 until ss -Hltn sport = :3121 | grep -q .; do sleep 0.5; done`;
 
 const SETUP = `${setupCommand(hostNames(6))} --members 3`;

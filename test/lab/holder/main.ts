@@ -9,6 +9,7 @@ import { createInterface } from 'node:readline';
 import { isVagrant } from '../backend.ts';
 import { labPaths } from '../paths.ts';
 import { Bmc } from './bmc.ts';
+import { GuestReports } from './guest-reports.ts';
 import { Machines } from './machines.ts';
 import type { HolderAnswer, HolderRequest } from './messages.ts';
 import { Namespaces } from './namespaces.ts';
@@ -18,6 +19,7 @@ if (dir === undefined) throw new Error('usage: holder/main.ts LAB_DIR');
 const paths = labPaths(dir);
 const power = isVagrant ? new Machines(paths) : new Namespaces(paths);
 const bmc = new Bmc(power);
+const guestReports = power.config().realGuests ? new GuestReports(paths) : undefined;
 
 async function perform(request: HolderRequest): Promise<boolean> {
   switch (request.op) {
@@ -35,6 +37,9 @@ async function perform(request: HolderRequest): Promise<boolean> {
     case 'thaw':
       if (!power.isOn(request.host)) throw new Error(`${request.host} is off`);
       await power.setFrozen(request.host, request.op === 'freeze');
+      return true;
+    case 'shut-down-guest':
+      guestReports?.askToShutDown(request.guest);
       return true;
     case 'bmc': {
       const { fail = bmc.state.fail, delaySeconds = bmc.state.delaySeconds } = request;
@@ -69,4 +74,5 @@ process.chdir(paths.run);
 rmSync('control.sock', { force: true });
 await power.prepare();
 await bmc.start(paths.bmc);
+await guestReports?.start();
 createServer(serve).listen('control.sock');

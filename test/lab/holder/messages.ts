@@ -11,6 +11,7 @@ export type HolderRequest =
   | { readonly op: 'status' }
   | { readonly op: 'boot' | 'kill' | 'heal' | 'freeze' | 'thaw'; readonly host: string }
   | { readonly op: 'cut'; readonly host: string; readonly carrier: boolean }
+  | { readonly op: 'shut-down-guest'; readonly guest: string }
   | ({ readonly op: 'bmc' } & Partial<BmcState>);
 
 export type Link = 'up' | 'cut' | 'no-carrier';
@@ -39,4 +40,6 @@ export interface LabConfig {
   readonly layers: Readonly<Record<string, readonly string[]>>;
   /** Start corosync, Pacemaker and Ganeti at boot. */
   readonly services: boolean;
+  /** The hosts have QEMU, and Ganeti uses the hypervisor `kvm`. */
+  readonly realGuests?: boolean;
 }

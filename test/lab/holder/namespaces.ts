@@ -2,16 +2,16 @@
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { plainEnvironment, runCommand } from '../command.ts';
-import { bmcAddress, hostAddress, hostNumber } from '../network.ts';
+import { bmcAddress, guestNetwork, hostAddress, hostNumber } from '../network.ts';
 import { baseRoot, labSourceDir, mountPoint, overlayPath, projectDir } from '../paths.ts';
 import type { Link } from './messages.ts';
 import { Power } from './power.ts';
-import { childrenOf } from './processes.ts';
+import { childrenOf, startedAt } from './processes.ts';
 
 interface Running {
   readonly unshare: ChildProcess;
@@ -24,13 +24,14 @@ interface Running {
 /** A root with the lab's packages, because the machine may not have them. start.sh mounts it. */
 const TOOLS = join(mountPoint, 'tools');
 
-/** Each host has a port in two switches: one for the cluster, and one for the BMCs. */
-const SWITCHES = [
+/** A cut separates a host from these two switches: that of the cluster, and that of the guests. */
+const DATA_SWITCHES = [
   { bridge: 'br0', port: 'p', device: 'eth0' },
-  { bridge: 'br1', port: 'b', device: 'bmc0' },
+  { bridge: 'br2', port: 'g', device: 'guest0' },
 ] as const;
 
-const PORT_SETTINGS = { up: ['master', 'br0', 'up'], cut: ['nomaster'], 'no-carrier': ['down'] } as const;
+/** Each host also has a port in the switch of the BMCs. */
+const SWITCHES = [...DATA_SWITCHES, { bridge: 'br1', port: 'b', device: 'bmc0' }] as const;
 
 export class Namespaces extends Power {
   readonly bmcPrefix = ['chroot', TOOLS, 'env', '-C', '/mnt'];
@@ -44,6 +45,10 @@ export class Namespaces extends Power {
     for (const [index, { bridge }] of SWITCHES.entries())
       await ip(['link', 'add', bridge, 'up', 'address', macAddress(index, 0), ...settings]);
     await ip(['address', 'add', `${bmcAddress}/24`, 'dev', 'br1']);
+    await ip(['address', 'add', `${guestNetwork.clientAddress}/24`, 'dev', 'br2']);
+    // Otherwise we would still hear a guest through the port of a host that is cut off.
+    for (const device of ['all', 'default'])
+      writeFileSync(`/proc/sys/net/ipv4/conf/${device}/rp_filter`, '1');
     await runCommand(['mount', '--bind', this.paths.bmc, join(TOOLS, 'mnt')]);
   }
 
@@ -85,17 +90,27 @@ export class Namespaces extends Power {
       throw new Error(`${host} ended while booting: see ${host}.console in ${this.paths.run}`);
   }
 
-  /** SIGKILL for the init of the host's pid namespace ends every process in it. */
+  /**
+   * SIGKILL for the init of the host's pid namespace ends every process in it. The kernel then closes their TCP
+   * connections. After a real power cut no peer hears that, so the network is cut first.
+   */
   protected async stop(host: string): Promise<void> {
     const running = this.#running.get(host);
     if (running === undefined) return;
-    process.kill(running.init, 'SIGKILL');
+    // A host that switches itself off at this moment has no ports any more.
+    await this.setLink(host, 'cut').catch(() => undefined);
+    if (startedAt(running.init) !== undefined) process.kill(running.init, 'SIGKILL');
     await running.ended;
   }
 
   /** Without its bridge, a port loses packets silently. */
   protected async setLink(host: string, link: Link): Promise<void> {
-    await ip(['link', 'set', `p-${host}`, ...PORT_SETTINGS[link]]);
+    await Promise.all(
+      DATA_SWITCHES.map(({ bridge, port }) => {
+        const settings = { up: ['master', bridge, 'up'], cut: ['nomaster'], 'no-carrier': ['down'] };
+        return ip(['link', 'set', `${port}-${host}`, ...settings[link]]);
+      }),
+    );
   }
 
   async #spawnHost(host: string, env: Record<string, string>): Promise<Running> {

@@ -7,7 +7,7 @@
 export PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin
 hostname "$LAB_HOST"
 ip link set lo up
-# The holder creates eth0, then bmc0, as soon as it knows our pid.
+# The holder creates eth0, guest0, then bmc0, as soon as it knows our pid.
 for _ in $(seq 500); do
   [ -e /sys/class/net/bmc0 ] && break
   sleep 0.01
@@ -20,6 +20,7 @@ ip route add "$LAB_BMC" dev bmc0 src "$LAB_ADDRESS"
 # For the network cards of instances.
 ip link add gnt-br0 type bridge
 ip link set gnt-br0 up
+ip link set guest0 master gnt-br0 up
 
 echo ready >&3
 exec 3>&-

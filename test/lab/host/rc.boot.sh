@@ -13,7 +13,8 @@ if [ -e /lab-pool/lvm ]; then block-storage; fi
 mkdir -p /run/sshd
 /usr/sbin/sshd
 if [ "$1" = yes ]; then
-  svc start cluster &
+  # As in Debian's unit, corosync does not start without its configuration.
+  if [ -e /etc/corosync/corosync.conf ]; then svc start cluster & fi
   svc start ganeti
 fi
 echo "=== booted $EPOCHREALTIME"

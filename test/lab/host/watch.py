@@ -19,7 +19,8 @@ WATCHED = ("master_node", "offline_nodes", "master_candidates")
 LUXID = "/run/ganeti/socket/ganeti-query"
 QUESTION = json.dumps({"method": "QueryConfigValues", "args": [["master_node"]]}).encode() + b"\3"
 # Ganeti's hypervisor has a file here for each running instance.
-RUNNING = "/run/ganeti/" + ("kvm-hypervisor/pid" if os.path.exists("/boot/guest-initrd") else "fake-hypervisor")
+IS_KVM = os.path.exists("/boot/guest-initrd")
+RUNNING = "/run/ganeti/" + ("kvm-hypervisor/pid" if IS_KVM else "fake-hypervisor")
 PCMK_LOG = "/var/log/pacemaker/pacemaker.log"
 LOG_LINE = re.compile(r"(\w{3} \d\d \d\d:\d\d:\d\d)(\.\d+)? .*? (pacemaker-\w+) .*?: (.*)")
 # "Operation 'off' targeting h3 by h2 for pacemaker-controld.151@h1: OK (complete) | id=626a24b5"
@@ -50,9 +51,18 @@ def ssconf(name):
         return None
 
 
+def has_process(name):
+    """A QEMU that was killed leaves its pid file."""
+    try:
+        with open(os.path.join(RUNNING, name)) as file:
+            return os.path.exists("/proc/%d" % int(file.read()))
+    except (OSError, ValueError):
+        return False
+
+
 def instances():
     try:
-        return " ".join(sorted(os.listdir(RUNNING)))
+        return " ".join(sorted(name for name in os.listdir(RUNNING) if not IS_KVM or has_process(name)))
     except OSError:
         return ""
 

@@ -1,0 +1,103 @@
+// A client of the lab's guests. It waits for their acknowledgements, and compares them with their disks.
+
+import { closeSync, existsSync, fstatSync, openSync, readdirSync, readSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Lab } from '../cluster.ts';
+import { fullName, shortName } from '../network.ts';
+import { NotYet } from '../wait.ts';
+import { type Report, reportsFile, SECTOR_BYTES } from './records.ts';
+import { decideVerdict, type Verdict } from './verdict.ts';
+
+export interface HearingOptions {
+  /** The host that must have written the record. Default: any. */
+  readonly on?: string;
+  /** Default: 120 s. */
+  readonly timeoutMs?: number;
+}
+
+/** The client knows only what happens from now on. A lab may have several clients. */
+export function listenToGuests(lab: Lab): GuestClient {
+  return new GuestClient(lab, 'now');
+}
+
+export class GuestClient {
+  readonly #lab: Lab;
+  readonly #file: number;
+  readonly #fromSeconds: number;
+  readonly #reports: Report[] = [];
+  #offset: number;
+
+  constructor(lab: Lab, since: 'now' | 'first report') {
+    if (!lab.hasRealGuests) throw new Error('this lab has no real guests: open it with `realGuests`');
+    this.#lab = lab;
+    this.#file = openSync(reportsFile(lab.paths), 'r');
+    this.#offset = since === 'now' ? fstatSync(this.#file).size : 0;
+    this.#fromSeconds = this.#readReports()[0]?.atSeconds ?? Date.now() / 1000;
+  }
+
+  /** Waits for a record that is written and acknowledged after this call. Returns the host that wrote it. */
+  async waitUntilHeard(name: string, options: HearingOptions = {}): Promise<string> {
+    const { on, timeoutMs = 120_000 } = options;
+    const known = this.#readReports().length;
+    const findWriter = (): string | NotYet => {
+      const news = this.#readReports()
+        .slice(known)
+        .filter(({ record }) => record.guest === name);
+      const heard = new Set(
+        news.filter(({ kind }) => kind === 'acknowledged').map(({ record }) => record.text),
+      );
+      const written = news.filter((report) => report.kind === 'written');
+      const wanted = written.findLast(
+        ({ record, copy }) => heard.has(record.text) && copy.host === (on ?? copy.host),
+      );
+      const writers = [...new Set(written.map(({ copy }) => copy.host))].join(' ');
+      return wanted?.copy.host ?? new NotYet(`${heard.size} acknowledgements, written on [${writers}]`);
+    };
+    return await this.#lab.waitFor(`${name} heard on ${on ?? 'any host'}`, findWriter, timeoutMs);
+  }
+
+  /** Covers the time since `listenToGuests`. The guests may go on writing. */
+  verdict(): Verdict {
+    const untilSeconds = Date.now() / 1000;
+    const reports = this.#readReports();
+    const sectors = reports.reduce((highest, { record }) => Math.max(highest, record.number + 1), 0);
+    const disks = readDisks(this.#lab, sectors * SECTOR_BYTES);
+    return decideVerdict({ fromSeconds: this.#fromSeconds, untilSeconds, reports, disks });
+  }
+
+  close(): void {
+    closeSync(this.#file);
+  }
+
+  /** Reads only the new lines, so that a wait stays cheap after an hour. */
+  #readReports(): readonly Report[] {
+    const bytes = readBytes(this.#file, this.#offset, fstatSync(this.#file).size - this.#offset);
+    const completeLength = bytes.lastIndexOf('\n') + 1;
+    this.#offset += completeLength;
+    for (const line of bytes.toString('utf8', 0, completeLength).split('\n')) {
+      // The first line may have been half written when the client began.
+      if (line.startsWith('{"kind"')) this.#reports.push(JSON.parse(line) as Report);
+    }
+    return this.#reports;
+  }
+}
+
+/** Reads the start of each disk on the shared storage. That needs no host. */
+function readDisks(lab: Lab, length: number): ReadonlyMap<string, Buffer> {
+  const storage = join(lab.paths.shared, 'storage');
+  const disks = new Map<string, Buffer>();
+  for (const name of existsSync(storage) ? readdirSync(storage).map(shortName) : []) {
+    const folder = join(storage, fullName(name));
+    const [disk] = readdirSync(folder);
+    if (disk === undefined) continue;
+    const file = openSync(join(folder, disk), 'r');
+    disks.set(name, readBytes(file, 0, length));
+    closeSync(file);
+  }
+  return disks;
+}
+
+function readBytes(file: number, position: number, length: number): Buffer {
+  const bytes = Buffer.alloc(length);
+  return bytes.subarray(0, readSync(file, bytes, 0, length, position));
+}

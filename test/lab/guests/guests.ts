@@ -1,0 +1,52 @@
+// Real Linux guests in a lab that was opened with `realGuests`. Drills need only this file.
+
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Lab } from '../cluster.ts';
+import { askHolder } from '../holder/client.ts';
+import { addInstances, masterOf, type NewInstance } from '../instances.ts';
+import { NotYet } from '../wait.ts';
+import { listenToGuests } from './client.ts';
+import { qemuStates } from './qemu.ts';
+
+export { type GuestClient, listenToGuests } from './client.ts';
+export { qemuStates, waitForTransfer } from './qemu.ts';
+export { assertNothingLost, formatVerdict, type GuestVerdict, type Verdict } from './verdict.ts';
+
+export type NewGuest = Pick<NewInstance, 'name' | 'host' | 'tags'>;
+
+/** Creates and starts all guests at the same time, on shared storage. Returns when each is heard. */
+export async function addGuests(lab: Lab, guests: readonly NewGuest[]): Promise<void> {
+  const client = listenToGuests(lab);
+  try {
+    await addInstances(
+      lab,
+      guests.map((guest) => ({ ...guest, template: 'sharedfile' })),
+    );
+    await Promise.all(guests.map(({ name, host }) => client.waitUntilHeard(name, { on: host })));
+  } finally {
+    client.close();
+  }
+}
+
+/** Makes a live migration last about 20 s, so that a drill can hit it. With less downtime it may never finish. */
+export async function slowMigrations(lab: Lab): Promise<void> {
+  const parameters = '--hypervisor-parameters=kvm:migration_bandwidth=5,migration_downtime=500';
+  await lab.exec(await masterOf(lab), ['gnt-cluster', 'modify', parameters], { timeoutMs: 60_000 });
+}
+
+/** Each QEMU that starts from now on locks its disk, as on NFS with locking. That hides a second writer. */
+export function lockImages(lab: Lab): void {
+  writeFileSync(join(lab.paths.shared, 'pool', 'image-locks'), '');
+}
+
+/** The guest switches itself off, as if its user had typed `poweroff`. Returns when it runs nowhere. */
+export async function shutDownFromInside(lab: Lab, name: string): Promise<void> {
+  const isOff = async (): Promise<true | NotYet> => {
+    const states = await qemuStates(lab, name);
+    if (Object.values(states).every((status) => status === 'shutdown')) return true;
+    await askHolder(lab.paths, { op: 'shut-down-guest', guest: name });
+    return new NotYet(JSON.stringify(states));
+  };
+  await lab.waitFor(`${name} switched off from inside`, isOff, 30_000);
+}

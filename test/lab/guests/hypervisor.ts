@@ -1,0 +1,26 @@
+// Ganeti's hypervisor `kvm` in a lab with real guests, and its parameters.
+
+import type { Lab } from '../cluster.ts';
+
+const PARAMETERS = [
+  'kvm_path=/usr/local/sbin/lab-qemu',
+  'kernel_path=/boot/guest-kernel',
+  'initrd_path=/boot/guest-initrd',
+  'serial_console=false',
+  'vga=none',
+  // Ganeti 3.1 would open /dev/vhost-net, which a host does not have.
+  'vhost_net=false',
+];
+
+/** The snapshot has the hypervisor `fake`. So one snapshot serves labs with and without real guests. */
+export async function switchToKvm(lab: Lab): Promise<void> {
+  const { stdout } = await lab.exec('h1', ['cat', '/var/lib/ganeti/ssconf_hypervisor_list']);
+  if (stdout.trim() === 'kvm') return;
+  const settings = ['--enabled-hypervisors=kvm', `--hypervisor-parameters=kvm:${PARAMETERS.join(',')}`];
+  await lab.exec('h1', ['gnt-cluster', 'modify', ...settings], { timeoutMs: 60_000 });
+}
+
+/** The words after `quiet` save seconds of an emulated boot, or keep it from failing on a busy machine. */
+export function kernelArguments(name: string): string {
+  return `name=${name} console=ttyS0 quiet mitigations=off no_timer_check cryptomgr.notests`;
+}

@@ -1,0 +1,174 @@
+// The one checker for guests: records lost, two writers, and absences as a client sees them. It is a pure function.
+
+import assert from 'node:assert/strict';
+import { type Report, SECTOR_BYTES } from './records.ts';
+
+/** All times are seconds since the epoch. */
+export interface Observation {
+  readonly fromSeconds: number;
+  readonly untilSeconds: number;
+  /** The oldest first. */
+  readonly reports: readonly Report[];
+  /** The start of each guest's disk. It must be read after the last report. */
+  readonly disks: ReadonlyMap<string, Buffer>;
+}
+
+export interface Verdict {
+  readonly fromSeconds: number;
+  /** By name, sorted. */
+  readonly guests: ReadonlyMap<string, GuestVerdict>;
+}
+
+export interface GuestVerdict {
+  /** Records that a client has heard of. */
+  readonly acknowledged: number;
+  /** Those of them that are not on the disk. */
+  readonly lost: number;
+  /** Seconds in which a copy wrote although another copy had written since its own last record. */
+  readonly twoWritersSeconds: number;
+  readonly absences: readonly Absence[];
+  /** In the order of their first records. */
+  readonly runs: readonly Run[];
+}
+
+export interface Absence {
+  /** When the client heard the guest last. */
+  readonly fromSeconds: number;
+  readonly seconds: number;
+  /** False: the guest is still away. */
+  readonly hasEnded: boolean;
+}
+
+/** What one QEMU process has written. Two runs with the same `boot` are a live migration. */
+export interface Run {
+  readonly host: string;
+  readonly boot: string;
+  readonly firstRecord: number;
+  readonly lastRecord: number;
+  readonly fromSeconds: number;
+  readonly untilSeconds: number;
+}
+
+type Written = Extract<Report, { kind: 'written' }>;
+
+/** A guest acknowledges four records a second. On a busy machine it may pause for a second. */
+const MIN_ABSENCE_SECONDS = 2;
+
+export function decideVerdict(observation: Observation): Verdict {
+  const { fromSeconds, reports, disks } = observation;
+  const names = new Set([...disks.keys(), ...reports.map(({ record }) => record.guest)]);
+  const guests = new Map([...names].sort().map((name) => [name, decideGuest(name, observation)]));
+  return { fromSeconds, guests };
+}
+
+function decideGuest(name: string, observation: Observation): GuestVerdict {
+  const reports = observation.reports.filter(({ record }) => record.guest === name);
+  const acknowledged = reports.filter((report) => report.kind === 'acknowledged');
+  const written = reports.filter((report) => report.kind === 'written');
+  const disk = observation.disks.get(name) ?? Buffer.alloc(0);
+  const runs = findRuns(written);
+  return {
+    acknowledged: acknowledged.length,
+    lost: acknowledged.filter((report) => !isStored(report, disk)).length,
+    twoWritersSeconds: countTwoWritersSeconds(written, runs),
+    absences: findAbsences(acknowledged, observation),
+    runs: [...runs.values()],
+  };
+}
+
+function isStored({ record }: Report, disk: Buffer): boolean {
+  const start = record.number * SECTOR_BYTES;
+  return disk.toString('latin1', start, start + record.text.length) === record.text;
+}
+
+/** A guest that reboots from inside stays in its process, but that is a new run. */
+function runKey({ copy, record }: Written): string {
+  return `${copy.id} ${record.boot}`;
+}
+
+function findRuns(written: readonly Written[]): ReadonlyMap<string, Run> {
+  const runs = new Map<string, Run>();
+  for (const report of written) {
+    const { copy, record, atSeconds } = report;
+    const start = { host: copy.host, boot: record.boot, firstRecord: record.number, fromSeconds: atSeconds };
+    const soFar = runs.get(runKey(report)) ?? start;
+    runs.set(runKey(report), { ...soFar, lastRecord: record.number, untilSeconds: atSeconds });
+  }
+  return runs;
+}
+
+/** After a failover or a migration the old copy never writes again. So each return to an earlier copy counts. */
+function countTwoWritersSeconds(written: readonly Written[], runs: ReadonlyMap<string, Run>): number {
+  const seconds = new Set<number>();
+  const begun: string[] = [];
+  let lastWriter: string | undefined;
+  for (const report of written) {
+    const writer = runKey(report);
+    if (!begun.includes(writer)) begun.push(writer);
+    else if (writer !== lastWriter) {
+      const successors = begun.slice(begun.indexOf(writer) + 1).flatMap((key) => runs.get(key) ?? []);
+      if (isOnlyReportedLate(report, successors)) continue;
+      seconds.add(Math.floor(report.atSeconds));
+    }
+    lastWriter = writer;
+  }
+  return seconds.size;
+}
+
+/** Two consoles may be read in the wrong order. If all later copies began behind a record, it was written before. */
+function isOnlyReportedLate({ record }: Written, successors: readonly Run[]): boolean {
+  return successors.length > 0 && successors.every(({ firstRecord }) => firstRecord > record.number);
+}
+
+function findAbsences(acknowledged: readonly Report[], observation: Observation): readonly Absence[] {
+  const times = acknowledged.map(({ atSeconds }) => atSeconds);
+  return [observation.fromSeconds, ...times].flatMap((fromSeconds, index) => {
+    const seconds = (times[index] ?? observation.untilSeconds) - fromSeconds;
+    return seconds > MIN_ABSENCE_SECONDS ? [{ fromSeconds, seconds, hasEnded: index < times.length }] : [];
+  });
+}
+
+/** Throws if a record is lost, or if a guest had two writers. Without any record nothing is proved, so it throws, too. */
+export function assertNothingLost(verdict: Verdict): void {
+  const { acknowledged, lost, twoWritersSeconds } = totalsOf(verdict);
+  assert.ok(acknowledged > 0 && lost === 0 && twoWritersSeconds === 0, formatVerdict(verdict));
+}
+
+function totalsOf(verdict: Verdict): Pick<GuestVerdict, 'acknowledged' | 'lost' | 'twoWritersSeconds'> {
+  const sum = (field: 'acknowledged' | 'lost' | 'twoWritersSeconds') =>
+    [...verdict.guests.values()].reduce((total, guest) => total + guest[field], 0);
+  return {
+    acknowledged: sum('acknowledged'),
+    lost: sum('lost'),
+    twoWritersSeconds: sum('twoWritersSeconds'),
+  };
+}
+
+/** A line for each guest, and the sum as the last line. A guest that came to harm also gets a line for each run. */
+export function formatVerdict(verdict: Verdict): string {
+  const lines = [...verdict.guests].flatMap(([name, guest]) => {
+    const hosts = guest.runs.map(({ host }) => host).join(', ') || 'no host';
+    const line = `${name} ran on ${hosts} and was ${formatAbsences(guest.absences)}`;
+    if (guest.lost === 0 && guest.twoWritersSeconds === 0) return [line];
+    const runs = guest.runs.map((run) => formatRun(run, verdict.fromSeconds));
+    return [`${line}: ${formatCounts(guest)}`, ...runs];
+  });
+  return [...lines, formatCounts(totalsOf(verdict))].join('\n');
+}
+
+function formatAbsences(absences: readonly Absence[]): string {
+  const lengths = absences.map(
+    ({ seconds, hasEnded }) => `${seconds.toFixed(1)} s${hasEnded ? '' : ' so far'}`,
+  );
+  return lengths.length === 0 ? 'never away' : `away for ${lengths.join(', ')}`;
+}
+
+function formatCounts({ acknowledged, lost, twoWritersSeconds }: ReturnType<typeof totalsOf>): string {
+  const writers = twoWritersSeconds === 0 ? 'never two writers' : `two writers for ${twoWritersSeconds} s`;
+  return `${acknowledged} records acknowledged, ${lost} lost, ${writers}`;
+}
+
+function formatRun(run: Run, zeroSeconds: number): string {
+  const [from, until] = [run.fromSeconds, run.untilSeconds].map((time) => (time - zeroSeconds).toFixed(1));
+  return `  ${run.host}, boot ${run.boot}: records ${run.firstRecord} to ${run.lastRecord}, from ${from} s to ${until} s`;
+}

@@ -1,0 +1,58 @@
+// Notes what the guests report: on their network, as a client hears it, and on their consoles.
+
+import { randomUUID } from 'node:crypto';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { appendFileSync, openSync } from 'node:fs';
+import { createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { parseRecord, type Report, reportsFile } from '../guests/records.ts';
+import { bmcAddress, guestNetwork, hostAddress, hostNames, mostHosts } from '../network.ts';
+import type { LabPaths } from '../paths.ts';
+
+export class GuestReports {
+  readonly #paths: LabPaths;
+  readonly #file: number;
+  readonly #network = createSocket('udp4');
+
+  constructor(paths: LabPaths) {
+    this.#paths = paths;
+    this.#file = openSync(reportsFile(paths), 'a');
+  }
+
+  async start(): Promise<void> {
+    this.#network.on('message', (message) => {
+      const record = parseRecord(message.toString('latin1'));
+      if (record !== undefined) this.#note({ kind: 'acknowledged', atSeconds: Date.now() / 1000, record });
+    });
+    await once(this.#network.bind(guestNetwork.acknowledgementPort), 'listening');
+    this.#network.setBroadcast(true);
+    const consoles = createServer((socket) => this.#readConsole(socket));
+    await once(consoles.listen(guestNetwork.consolePort, bmcAddress), 'listening');
+  }
+
+  /** The guest does not get the message if its host is cut off. */
+  askToShutDown(guest: string): void {
+    this.#network.send(`off ${guest}`, guestNetwork.orderPort, guestNetwork.broadcastAddress);
+  }
+
+  /** Each QEMU process connects once: see guests/image/lab-qemu. */
+  #readConsole(socket: Socket): void {
+    const host = hostNames(mostHosts).find((name) => hostAddress(name) === socket.remoteAddress) ?? 'unknown';
+    const copy = { id: randomUUID().slice(0, 8), host };
+    socket.on('error', () => undefined);
+    const lines = createInterface({ input: socket }).on('error', () => undefined);
+    lines.on('line', (line) => {
+      const atSeconds = Date.now() / 1000;
+      const record = parseRecord(line);
+      if (record !== undefined) this.#note({ kind: 'written', atSeconds, record, copy });
+      else
+        appendFileSync(join(this.#paths.run, 'guest-consoles'), `${atSeconds} ${host} ${copy.id} ${line}\n`);
+    });
+  }
+
+  #note(report: Report): void {
+    appendFileSync(this.#file, `${JSON.stringify(report)}\n`);
+  }
+}
