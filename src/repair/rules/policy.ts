@@ -1,5 +1,6 @@
 // What the tags allow for an instance, how important it is, and which tags have no effect.
 
+import { BEHIND_TAG } from '../../instances/rules/mirror.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
   type BrokenDiagnosis,
@@ -17,6 +18,7 @@ import {
   LIMIT_TAGS,
   limitsFromTags,
   listTaggedObjects,
+  PREFER_AVAILABILITY,
   PRIORITY,
   REPAIR_OFF,
   readPriorities,
@@ -111,10 +113,11 @@ function checkPriorities(on: PolicySource, tags: readonly string[]): readonly st
 
 /** An unknown tag with our prefix is probably misspelled, and somebody relies on it. */
 function findOwnTagWarning(on: PolicySource, tag: string): string | undefined {
-  if (!tag.startsWith(OWN_PREFIX) || tag.startsWith(PRIORITY)) return undefined;
+  if (!tag.startsWith(OWN_PREFIX) || tag.startsWith(PRIORITY) || tag === PREFER_AVAILABILITY)
+    return undefined;
   const isClusterTag =
     tag === REPAIR_OFF || Object.values(LIMIT_TAGS).some((prefix) => tag.startsWith(prefix));
-  const isKnown = isClusterTag || readStartTag(tag) !== undefined;
+  const isKnown = isClusterTag || tag.startsWith(BEHIND_TAG) || readStartTag(tag) !== undefined;
   if (!isKnown) return formatWarning(on, tag, 'is not known and has no effect');
   return on.object === (isClusterTag ? 'cluster' : 'instance') ? undefined : formatMisplaced(on, tag);
 }
