@@ -57,7 +57,7 @@ export function isObsolete({ reinstalls }: RepairJob, diagnosis: Diagnosis): boo
     case 'broken':
       return reinstalls === true && diagnosis.step !== 'reinstall';
     case 'blocked':
-      // `busy` and `mirror-behind` are only diagnosed if its nodes are online.
+      // `busy` and `mirror-behind` are only diagnosed if its primary node runs.
       if (['node-running', 'runs-twice', 'busy', 'mirror-behind'].includes(diagnosis.rule)) return true;
       return reinstalls === true && diagnosis.rule === 'last-copy';
     default:

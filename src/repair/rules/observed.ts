@@ -35,6 +35,11 @@ export function applyObservation(
   }
   if (state.kind === 'interrupted') return block('migration', state.because);
   if (expected.kind === 'blocked') return expected;
+  // Ganeti stops nothing on an offline node. So a step would start the instance a second time.
+  if ((state.kind === 'running' || state.kind === 'paused') && primary.state === 'offline') {
+    const remedy = `If that node is well, run: gnt-ha readmit ${primary.name}`;
+    return block('node-running', `it still runs on ${primary.name}, which is marked offline. ${remedy}`);
+  }
   switch (state.kind) {
     case 'unknown':
       return block('not-observed', state.because);
@@ -82,10 +87,18 @@ function diagnoseDown(expected: Diagnosis, { name, noStart }: RepairNode): Diagn
 function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: RepairNode): Diagnosis {
   const { name, template, secondary, tags, mayUseOldCopy } = instance;
   const sinceMs = template === 'drbd' ? readBehindSince(tags) : undefined;
-  const isFailover =
-    expected.kind === 'broken' && expected.step === 'failover' && primary.state === 'offline';
-  if (sinceMs === undefined || !isFailover) return expected;
-  const found = `its primary node ${primary.name} is offline, and its copy on ${secondary} has no write since ${formatTime(sinceMs)}`;
+  const isToSecondary =
+    expected.kind === 'broken' && (expected.step === 'failover' || expected.step === 'migrate');
+  if (sinceMs === undefined || !isToSecondary) return expected;
+  const behind = `its copy on ${secondary} has no write since ${formatTime(sinceMs)}`;
+  if (primary.state !== 'offline') {
+    // Ganeti checks the mirror only while the disks are active. The good copy is at hand, so nobody is asked.
+    const remedy = `To update that copy, run: gnt-instance activate-disks ${name}`;
+    return instance.observed.state.kind === 'running'
+      ? expected
+      : block('mirror-behind', `it does not run, and ${behind}: it is not moved. ${remedy}`);
+  }
+  const found = `its primary node ${primary.name} is offline, and ${behind}`;
   if (mayUseOldCopy === true)
     return { ...expected, because: `${found}; it fails over all the same, as allowed` };
   const remedy = `Bring ${primary.name} back, or give up these writes: gnt-ha repair --accept-old-copy ${name}`;
