@@ -2,12 +2,10 @@
 
 import { realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
+import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
+import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import { makeWorld, type World } from '../programs/world.ts';
 import { clusterThatLost, LOST, nodeName } from './repair-cluster.ts';
-
-/** The test harness has addresses only for this many nodes. */
-const ADDRESSES = 20;
 
 export interface RepairWorld {
   readonly world: World;
@@ -26,11 +24,6 @@ export async function worldThatLost(nodes: number, instances: number): Promise<R
     fencings: [{ target: lost, completed: new Date(Date.now() - 60_000) }],
     masterOn: 'h1',
   });
-  const address = (name: string, index: number): string =>
-    index < ADDRESSES ? world.address(name) : `127.99.${index >> 8}.${index & 255}`;
-  const addresses = world.nodes.map((name, index) => `${name} ${address(name, index)}\n`).join('');
-  for (const key of ['node_primary_ips', 'node_secondary_ips'])
-    world.put(`/var/lib/ganeti/ssconf_${key}`, addresses);
   world.put('/var/lib/ganeti/ssconf_offline_nodes', `${nodeName(LOST)}\n`);
   world.put(
     '/var/lib/ganeti/ssconf_online_nodes',
@@ -48,8 +41,7 @@ export async function worldThatLost(nodes: number, instances: number): Promise<R
   }
   // `gnt-ha repair` asks the other candidates whether one of them has a newer configuration.
   for (const candidate of ['h2', 'h3']) await world.confd(candidate);
-  const socket = join(world.root, 'var/run/ganeti/socket/ganeti-query');
-  const luxid = await luxiCluster(socket, clusterThatLost(nodes, instances), { remembered: true });
+  const luxid = await clusterOnWorld(world, clusterThatLost(nodes, instances), { remembered: true });
   return {
     world,
     luxid,

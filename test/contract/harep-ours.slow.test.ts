@@ -1,7 +1,8 @@
 // Runs gnt-ha harep on each case of the comparison with harep.
 
 import { before, describe, it } from 'node:test';
-import { masterOf, ourHarep, socketOf, useBinary } from './harep-ours.ts';
+import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
+import { masterOf, ourHarep, useBinary } from './harep-ours.ts';
 import { assertOutcome, CASES, runCase } from './harep-run.ts';
 
 /** harep.slow.test.ts runs the same cases with the real harep. */
@@ -12,7 +13,8 @@ describe('gnt-ha harep, compared with the real harep', { concurrency: 2 }, () =>
     it(`harep ${harepCase.title}; gnt-ha: ${harepCase.differs ?? 'the same'}`, async () => {
       const world = await masterOf(harepCase.cluster.nodes, harepCase.alive);
       try {
-        const found = await runCase(harepCase, socketOf(world), async () => {
+        await using luxid = await clusterOnWorld(world, harepCase.cluster);
+        const found = await runCase(harepCase, luxid, async () => {
           const { code } = await ourHarep(world);
           return code;
         });

@@ -1,13 +1,11 @@
 // Runs the built gnt-ha harep on the master of a simulated cluster.
 
-import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
+import { LUXI_SOCKET } from '../luxi-cluster/on-world.ts';
 import type { AgentRun } from '../programs/agent-run.ts';
 import { makeWorld, type World } from '../programs/world.ts';
 import { NODES } from './harep-cluster.ts';
-
-const SOCKET = '/var/run/ganeti/socket/ganeti-query';
 
 /** Call it in `before`. The tests then run the built binary, because users run that one in place of harep. */
 export async function useBinary(): Promise<void> {
@@ -35,10 +33,6 @@ export async function masterOf(nodes = NODES, alive: readonly string[] = []): Pr
   return world;
 }
 
-export function socketOf(world: World): string {
-  return join(world.root, SOCKET);
-}
-
 export function ourHarep(world: World): Promise<AgentRun> {
-  return world.gntHa('harep', `-L${SOCKET}`);
+  return world.gntHa('harep', `-L${LUXI_SOCKET}`);
 }

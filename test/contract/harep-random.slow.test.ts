@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { Cluster, ClusterInstance } from '../luxi-cluster/cluster.ts';
-import { luxiCluster } from '../luxi-cluster/server.ts';
+import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
 import type { World } from '../programs/world.ts';
 import { PREFIX } from './harep-cluster.ts';
 import { type Decision, decisionsOfHarep, ourDecisions } from './harep-decisions.ts';
-import { masterOf, socketOf, useBinary } from './harep-ours.ts';
+import { masterOf, useBinary } from './harep-ours.ts';
 import { randomCluster } from './harep-random.ts';
 import { realHarep } from './harep-real.ts';
 import { needsRoot } from './needs-root.ts';
@@ -62,7 +62,7 @@ describe('gnt-ha repair --dry-run on random clusters', { skip: needsRoot }, () =
 
   for (const seed of SEEDS) {
     it(`decides like harep if the nodes that harep treats as offline are really offline (seed ${seed})`, async () => {
-      await using luxid = await luxiCluster(socketOf(world), randomCluster(INSTANCES, seed));
+      await using luxid = await clusterOnWorld(world, randomCluster(INSTANCES, seed));
       const { code, stdout } = await realHarep(luxid.socket, '--dry-run');
       assert.equal(code, 0);
       const ofHarep = decisionsOfHarep(stdout);

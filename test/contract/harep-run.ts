@@ -1,7 +1,7 @@
 // Lists all comparisons with harep, runs one of them, and checks its outcome.
 
 import assert from 'node:assert/strict';
-import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
+import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import type { HarepCase } from './harep-case.ts';
 import { DANGERS } from './harep-cases-danger.ts';
 import { OTHERS } from './harep-cases-other.ts';
@@ -15,8 +15,9 @@ const RUNS = 3;
 /** Runs harep or gnt-ha once and returns the exit code. */
 export type Run = (luxid: LuxiCluster) => Promise<number | undefined>;
 
-export async function runCase(harepCase: HarepCase, socket: string, run: Run): Promise<Outcome> {
-  await using luxid = await luxiCluster(socket, harepCase.cluster);
+/** `luxid` has the cluster of the case. */
+export async function runCase(harepCase: HarepCase, luxid: LuxiCluster, run: Run): Promise<Outcome> {
+  for (const node of harepCase.alive ?? []) luxid.cluster.node(node).runsOffline = true;
   harepCase.prepare?.(luxid);
   const exits: (number | undefined)[] = [];
   for (let number = 1; number <= (harepCase.runs ?? RUNS); number++) {

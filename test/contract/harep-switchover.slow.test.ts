@@ -3,11 +3,12 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { InstanceDescription } from '../luxi-cluster/description.ts';
+import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
 import { fails, runsLong } from '../luxi-cluster/queue.ts';
-import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
+import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import type { World } from '../programs/world.ts';
 import { clusterWith, drbd } from './harep-cluster.ts';
-import { masterOf, ourHarep, socketOf, useBinary } from './harep-ours.ts';
+import { masterOf, ourHarep, useBinary } from './harep-ours.ts';
 import { outcomeOf } from './harep-outcome.ts';
 import { realHarep } from './harep-real.ts';
 import { needsRoot } from './needs-root.ts';
@@ -20,8 +21,7 @@ describe('gnt-ha and the real harep on the same cluster', { skip: needsRoot }, (
   });
   after(() => world.close());
 
-  const start = (instances: readonly InstanceDescription[]) =>
-    luxiCluster(socketOf(world), clusterWith(instances));
+  const start = (instances: readonly InstanceDescription[]) => clusterOnWorld(world, clusterWith(instances));
   async function theirs({ socket }: LuxiCluster): Promise<void> {
     const { code, stderr } = await realHarep(socket);
     assert.equal(code, 0, stderr);

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { luxiCluster } from '../luxi-cluster/server.ts';
 import { realHarep } from './harep-real.ts';
 import { assertOutcome, CASES, runCase } from './harep-run.ts';
 import { needsRoot } from './needs-root.ts';
@@ -16,7 +17,8 @@ describe('the real harep', { skip: needsRoot, concurrency: AT_A_TIME }, () => {
     it(harepCase.title, async () => {
       const folder = mkdtempSync(join(tmpdir(), 'harep-'));
       try {
-        const found = await runCase(harepCase, join(folder, 'ganeti-query'), async ({ socket }) => {
+        await using luxid = await luxiCluster(join(folder, 'ganeti-query'), harepCase.cluster);
+        const found = await runCase(harepCase, luxid, async ({ socket }) => {
           const { code } = await realHarep(socket);
           return code;
         });

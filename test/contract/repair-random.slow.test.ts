@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
+import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
+import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import type { World } from '../programs/world.ts';
 import { drbd, NODES, PREFIX } from './harep-cluster.ts';
-import { masterOf, ourHarep, socketOf, useBinary } from './harep-ours.ts';
+import { masterOf, ourHarep, useBinary } from './harep-ours.ts';
 import { numbersFrom, randomCluster } from './harep-random.ts';
 import { realHarep } from './harep-real.ts';
 import { needsRoot } from './needs-root.ts';
@@ -73,7 +74,7 @@ describe('gnt-ha harep on random clusters of all disk templates', () => {
 
   for (const seed of SEEDS) {
     it(`makes only needed and allowed repairs, and completes them although connections fail (seed ${seed})`, async () => {
-      await using luxid = await luxiCluster(socketOf(world), drawn(seed));
+      await using luxid = await clusterOnWorld(world, drawn(seed));
       const runningNames = new Set(
         luxid.cluster.instances.filter(({ running }) => running).map(({ name }) => name),
       );
@@ -87,7 +88,7 @@ describe('gnt-ha harep on random clusters of all disk templates', () => {
     });
 
     it(`makes no wrong repair if jobs fail, too, and leaves at most one pending tag (seed ${seed})`, async () => {
-      await using luxid = await luxiCluster(socketOf(world), drawn(seed));
+      await using luxid = await clusterOnWorld(world, drawn(seed));
       assert.deepEqual(await live(luxid, seed, { hangUp: 0.05, fails: 0.3 }), []);
       for (const { name, tags } of luxid.cluster.instances) assert.ok(pendings(tags) <= 1, name);
     });
@@ -96,7 +97,7 @@ describe('gnt-ha harep on random clusters of all disk templates', () => {
   it('is checked by rules that also find mistakes of the real harep', { skip: needsRoot }, async () => {
     const random = randomCluster(HAREPS, SEED_OF_HAREP, { nodes: MANY_NODES });
     const last = drbd('last', 'h3', 'h4', { tags: ['reinstall'] });
-    await using luxid = await luxiCluster(socketOf(world), {
+    await using luxid = await clusterOnWorld(world, {
       ...random,
       instances: [last, ...(random.instances ?? [])],
     });

@@ -1,5 +1,6 @@
 // The groups, nodes and instances of the cluster behind this luxid, and the resources that they use.
 
+import type { QemuState } from '../../src/instances/node-hook.ts';
 import type {
   ClusterDescription,
   DiskTemplate,
@@ -13,6 +14,7 @@ export interface Cluster {
   master: string;
   tags: string[];
   defaultIallocator: string;
+  readonly hypervisor: 'fake' | 'kvm';
   readonly groups: readonly ClusterGroup[];
   readonly nodes: readonly ClusterNode[];
   readonly instances: readonly ClusterInstance[];
@@ -39,6 +41,8 @@ export interface ClusterNode {
   vmCapable: boolean;
   /** The node does not answer queries, whatever its flags are. */
   unresponsive: boolean;
+  /** It also answers while it is marked offline. Other offline nodes are dead. */
+  runsOffline: boolean;
   tags: string[];
   readonly memory: number;
   readonly disk: number;
@@ -53,6 +57,10 @@ export interface ClusterInstance {
   adminState: 'up' | 'down' | 'offline';
   /** Whether the instance runs on its primary node. This does not change when that node becomes unresponsive or offline. */
   running: boolean;
+  /** What a migration has left, by full node name. On the primary node it replaces `running`. */
+  readonly processes: Map<string, Qemu>;
+  /** DRBD has lost its connection, although both nodes may run. */
+  isMirrorCut: boolean;
   tags: string[];
   readonly disks: readonly number[];
   readonly memory: number;
@@ -60,6 +68,13 @@ export interface ClusterInstance {
   blank: boolean;
   /** Summaries of all successful opcodes on this instance, in their order, without tag opcodes. */
   readonly history: string[];
+}
+
+/** The state of a process, in QEMU's words. */
+export type Qemu = Omit<QemuState, 'name'>;
+
+export function isAnswering({ unresponsive, offline, runsOffline }: ClusterNode): boolean {
+  return !unresponsive && (!offline || runsOffline);
 }
 
 const NODE_MEMORY_MIB = 65_536;
@@ -86,6 +101,7 @@ export function makeCluster(description: ClusterDescription): Cluster {
     master: nodes.find((node) => !node.offline && !node.drained)?.name ?? '',
     tags: [...tags],
     defaultIallocator,
+    hypervisor: description.hypervisor ?? 'fake',
     groups,
     nodes,
     instances,
@@ -108,6 +124,7 @@ function makeNode(node: NodeDescription, index: number, groups: readonly Cluster
     drained,
     vmCapable,
     unresponsive: false,
+    runsOffline: false,
     tags: [...(node.tags ?? [])],
     memory: node.memory ?? NODE_MEMORY_MIB,
     disk: node.disk ?? NODE_DISK_MIB,
@@ -127,6 +144,8 @@ function makeInstance(instance: InstanceDescription, index: number): ClusterInst
     adminState,
     memory,
     running: adminState === 'up',
+    processes: new Map(),
+    isMirrorCut: false,
     tags: [...(instance.tags ?? [])],
     disks: template === 'diskless' ? [] : [1024],
     blank: false,

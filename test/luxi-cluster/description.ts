@@ -5,6 +5,8 @@ export interface ClusterDescription {
   readonly tags?: readonly string[];
   /** Empty if the cluster has none. Default: `hail`. */
   readonly defaultIallocator?: string;
+  /** Of all instances. Default: `fake`. */
+  readonly hypervisor?: 'fake' | 'kvm';
   /** Default: one group with the name `default`. */
   readonly groups?: readonly GroupDescription[];
   readonly nodes: readonly NodeDescription[];

@@ -43,7 +43,7 @@ function performOn(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcod
     case 'OP_INSTANCE_FAILOVER':
       return failover(cluster, instance, op);
     case 'OP_INSTANCE_MIGRATE':
-      return migrate(cluster, instance, op);
+      return op.cleanup === true ? cleanUp(cluster, instance, op) : migrate(cluster, instance, op);
     case 'OP_INSTANCE_MOVE':
       return move(cluster, instance, op);
     case 'OP_INSTANCE_REPLACE_DISKS':
@@ -52,6 +52,10 @@ function performOn(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcod
       return recreateDisks(cluster, instance, op);
     case 'OP_INSTANCE_REINSTALL':
       return reinstall(cluster, instance);
+    case 'OP_INSTANCE_ACTIVATE_DISKS':
+      needsPrimary(cluster, instance);
+      instance.isMirrorCut = false;
+      return null;
     case 'OP_INSTANCE_STARTUP':
       needsPrimary(cluster, instance);
       instance.adminState = 'up';
@@ -76,6 +80,7 @@ function replaceSecondary(cluster: Cluster, instance: ClusterInstance, op: Clust
     throw wrongInput('Can only run replace disks for DRBD8-based instances');
   needsPrimary(cluster, instance);
   instance.snode = place(cluster, instance, 'secondary', [instance.pnode, instance.snode ?? '']).name;
+  instance.isMirrorCut = false;
   return null;
 }
 
@@ -137,6 +142,19 @@ function migrate(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode)
     throw wrongState(`Can't migrate, please use failover`);
   }
   arrive(instance, targetOf(cluster, instance, op));
+  return null;
+}
+
+/** With a process on both nodes Ganeti aborts: it kills the target and wakes the source (_ExecCleanup). */
+function cleanUp(cluster: Cluster, instance: ClusterInstance, op: ClusterOpcode): unknown {
+  const target = targetOf(cluster, instance, op);
+  const isOnSource = instance.running || instance.processes.has(instance.pnode);
+  if (!isOnSource && !instance.processes.has(target.name))
+    throw new OpcodeError('OpExecError', 'Instance does not seem to be running at all');
+  instance.processes.delete(instance.pnode);
+  instance.processes.delete(target.name);
+  if (!isOnSource) arrive(instance, target);
+  instance.running = true;
   return null;
 }
 

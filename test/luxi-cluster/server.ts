@@ -36,6 +36,8 @@ export interface LuxiCluster extends AsyncDisposable {
 export interface LuxiClusterOptions {
   /** Repeats earlier answers until a request changes something. For benchmarks of the client, not of luxid. */
   readonly remembered?: boolean;
+  /** Awaited before each answer that may show a change. */
+  readonly onCall?: () => Promise<void>;
 }
 
 const CHANGING = /^(Submit|Cancel|Set)/;
@@ -43,7 +45,7 @@ const CHANGING = /^(Submit|Cancel|Set)/;
 export async function luxiCluster(
   socketPath: string,
   description: ClusterDescription,
-  { remembered = false }: LuxiClusterOptions = {},
+  { remembered = false, onCall }: LuxiClusterOptions = {},
 ): Promise<LuxiCluster> {
   const cluster = makeCluster(description);
   const queue = makeQueue(cluster);
@@ -72,6 +74,7 @@ export async function luxiCluster(
     const number = state.requests.push(request);
     if ((await state.before?.(request, number)) === 'hang-up') return void socket.destroy();
     const text = answer(frame, request);
+    if (!remembered || CHANGING.test(request.method)) await onCall?.();
     if ((await state.after?.(request, number)) === 'hang-up') return void socket.destroy();
     if (!socket.destroyed) socket.write(`${text}\x03`);
   };

@@ -1,9 +1,13 @@
 // A noded on a real TLS socket, with answers that a test sets.
 
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
+
+/** Success and the result, or failure and a message. */
+export type NodedAnswer = readonly [boolean, unknown];
 
 /** The answers of a simulated noded. A test may change them at any time. */
 export interface NodedScript {
@@ -14,6 +18,8 @@ export interface NodedScript {
   readonly files: Record<string, number>;
   /** Logical volumes on this node, as `GROUP/NAME`. */
   readonly volumes: string[];
+  /** Asked first. If it returns undefined, the fields above decide. */
+  answer?: ((name: string, args: unknown) => NodedAnswer | undefined) | undefined;
 }
 
 export interface NodedServer extends NodedScript {
@@ -21,6 +27,8 @@ export interface NodedServer extends NodedScript {
   readonly functions: string[];
   /** The arguments of these calls, in the same order. */
   readonly given: unknown[];
+  /** Listens again after `close`. Does nothing if it still listens. */
+  open(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -57,8 +65,9 @@ export async function nodedServer(address: string, script: Partial<NodedScript> 
         // answers.
         if (body.length < Number(request.headers['content-length'])) return;
         state.given.push(JSON.parse(body));
-        if (!Array.isArray(state.given.at(-1)) || request.method !== 'POST') response.writeHead(400).end();
-        else response.end(`${JSON.stringify(answer(state, name, state.given.at(-1)))}\n`);
+        const args = state.given.at(-1);
+        if (!Array.isArray(args) || request.method !== 'POST') return void response.writeHead(400).end();
+        response.end(`${JSON.stringify(state.answer?.(name, args) ?? answer(state, name, args))}\n`);
       });
     },
   );
@@ -66,11 +75,12 @@ export async function nodedServer(address: string, script: Partial<NodedScript> 
     socket.on('error', () => {});
     if (fingerprint(socket.getPeerX509Certificate()?.toString() ?? '') !== candidate) socket.destroy();
   });
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject);
-    server.listen(1811, address, resolve);
-  });
+  const open = async (): Promise<void> => {
+    if (!server.listening) await once(server.listen(1811, address), 'listening');
+  };
+  await open();
   return Object.assign(state, {
+    open,
     close: async () => {
       server.closeAllConnections();
       await new Promise((resolve) => server.close(resolve));

@@ -68,7 +68,7 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
   const FILE = '/run/ganeti-ha/repair.json';
 
   withRepairs('prints the state of the repairs at the last pass in one line', {}, async (world) => {
-    const counts = { pending: 2, failed: 0, suspended: 1, blocked: 0, disallowed: 0, unclear: 0 };
+    const counts = { ...NO_REPAIRS.counts, pending: 2, suspended: 1 };
     world.put(FILE, state({ open: true, counts }));
     const text = (await world.gntHa('status')).stdout;
     assert.match(text, /^cluster {2}acting/m);

@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { CIB_FILE as CIB } from '../../src/pacemaker/cib.ts';
 import type { RepairState } from '../../src/state/repair-state.ts';
 import type { ClusterDescription, InstanceDescription } from '../luxi-cluster/description.ts';
-import { type LuxiCluster, luxiCluster } from '../luxi-cluster/server.ts';
+import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
+import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import { inWorld } from './in-world.ts';
 import type { DaemonRun } from './maintenance-daemon.ts';
 import { until } from './until.ts';
@@ -48,8 +49,7 @@ export function withRepairs(
     const agent = '<primitive id="ganeti-master" class="ocf" provider="ganeti" type="ganeti-master"/>';
     const resources = `<resources>${agent}</resources>`;
     world.put(CIB, `<cib><configuration><nodes/>${resources}</configuration></cib>`);
-    const socket = `${world.root}/var/run/ganeti/socket/ganeti-query`;
-    const luxid = await luxiCluster(socket, describedCluster(change));
+    const luxid = await clusterOnWorld(world, describedCluster(change));
     try {
       await body(world, luxid);
     } finally {

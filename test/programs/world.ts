@@ -119,6 +119,8 @@ const PROGRAMS = [
 ];
 /** No process can have this id: the kernel's limit is 4194304. */
 const NOBODY = 4_999_999;
+/** The most nodes for which a world has addresses of its own. */
+const SMALL_NETWORK = 10;
 let worlds = 0;
 
 /** Creates one host of a healthy cluster. Each test then breaks the part that it is about. */
@@ -126,7 +128,7 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
   const { size = 3, me = 1, master = 1, ganeti = 'cluster', maintained = true } = options;
   const root = mkdtempSync(join(tmpdir(), 'gha-'));
   chmodSync(root, 0o755);
-  const network = nextNetwork();
+  const network = size > SMALL_NETWORK ? largeNetwork : nextNetwork();
   const address = (node: string): string => network(/\d+/.exec(node)?.[0] ?? '0');
   const numbers = Array.from({ length: size }, (_, index) => index + 1);
   const nodes = numbers.map(ganetiName);
@@ -340,8 +342,14 @@ function putConfiguration(
  * process id. So test files can run in parallel.
  */
 function nextNetwork(): (number: string) => string {
-  const block = (worlds++ % 24) * 10;
+  const block = (worlds++ % 24) * SMALL_NETWORK;
   return (number) => `127.${64 + ((process.pid >> 8) & 63)}.${process.pid & 255}.${block + Number(number)}`;
+}
+
+/** The same for up to 511 nodes, in 127.1.0.0 to 127.62.255.255. A process has one such world at a time. */
+function largeNetwork(number: string): string {
+  const block = process.pid % (62 * 128);
+  return `127.${1 + (block >> 7)}.${(block & 127) * 2 + (Number(number) >> 8)}.${Number(number) & 255}`;
 }
 
 function ganetiName(number: number): string {

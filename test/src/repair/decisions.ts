@@ -2,9 +2,10 @@
 // action.
 
 import { type InstancePlan, REPAIR_TYPES } from '../../../src/repair/facts.ts';
+import { isBlockedByObservation } from '../../../src/repair/rules/observed.ts';
 import { type Case, everyCase, NOW_S, type Placed, type TagCase } from './every-case.ts';
 
-export const PLACED_COLUMNS = ['template', 'primary', 'secondary', 'admin state'] as const;
+export const PLACED_COLUMNS = ['template', 'primary', 'secondary', 'admin state', 'the nodes say'] as const;
 export const TAGGED_COLUMNS = ['suspended', 'tag', 'its jobs', 'policy'] as const;
 
 /** Rows that are the same in all situations are listed only once, in `everywhere`. */
@@ -67,17 +68,20 @@ function situations(): readonly Situation[] {
 function withoutNodes(because: string): string {
   return because
     .replace(/^its primary node .*?\): |^its secondary node .*?\): /, '')
-    .replaceAll(/[PS]-[a-z-]+/g, 'NODE');
+    .replaceAll(/[PS]-[a-z-]+/g, 'NODE')
+    .replaceAll(/\bi\d+\b/g, 'NAME')
+    .replace(/ since \d[^:]*(?::\d[^:;]*)*/, ' since WHEN');
 }
 
 function baseName(diagnosis: InstancePlan['diagnosis']): string {
+  if (isBlockedByObservation(diagnosis)) return 'not healthy';
   if (diagnosis.kind !== 'broken') return diagnosis.kind;
   const { step, type } = diagnosis;
   return step === type ? step : `${step} (${type})`;
 }
 
-function placedCells({ template, primary, secondary, admin }: Placed): readonly string[] {
-  return [template, primary, secondary ?? '-', admin];
+function placedCells({ template, primary, secondary, admin, nodesSay }: Placed): readonly string[] {
+  return [template, primary, secondary ?? '-', admin, nodesSay];
 }
 
 function taggedRow({ tagged, plan }: Case): TableRow {

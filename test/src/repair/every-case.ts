@@ -14,7 +14,7 @@ import {
   type Template,
 } from '../../../src/repair/facts.ts';
 import { planPass } from '../../../src/repair/rules/plan.ts';
-import { clusterOf, job, P } from './small-cluster.ts';
+import { clusterOf, INSTANCE_STATES, instance, job, P, withObserved } from './small-cluster.ts';
 
 /** The time of every case, in seconds since the epoch. */
 export const NOW_S = 2_000_000_000;
@@ -115,6 +115,8 @@ export interface Placed {
   /** Only for DRBD. */
   readonly secondary: RepairNodeState | undefined;
   readonly admin: AdminState;
+  /** A key of SIGHTINGS, or AS_EXPECTED. */
+  readonly nodesSay: string;
 }
 
 export interface Tagged {
@@ -132,11 +134,49 @@ export interface Case {
 
 const ADMIN_STATES = ['up', 'down', 'offline'] as const;
 
+const AS_EXPECTED = 'as expected';
+
+interface Sighting {
+  readonly observed: RepairInstance['observed'];
+  readonly isMarked?: true;
+  readonly mayUseOldCopy?: true;
+}
+
+const { running, down, stopped } = INSTANCE_STATES;
+
+const GUEST_SIGHTINGS: Readonly<Record<string, Sighting>> = Object.fromEntries(
+  Object.values(INSTANCE_STATES).map((state) => [state.kind, { observed: { state, mirror: 'none' } }]),
+);
+
+const MIRROR_SIGHTINGS: Readonly<Record<string, Sighting>> = {
+  'running (mirror unknown)': { observed: { state: running, mirror: 'unknown' } },
+  'running (mirror behind)': { observed: { state: running, mirror: 'behind' }, isMarked: true },
+  'stopped (old copy)': { observed: { state: stopped, mirror: 'none' }, isMarked: true },
+  'down (old copy)': { observed: { state: down, mirror: 'none' }, isMarked: true },
+  'down (old copy accepted)': {
+    observed: { state: down, mirror: 'none' },
+    isMarked: true,
+    mayUseOldCopy: true,
+  },
+};
+
+const SIGHTINGS = { ...GUEST_SIGHTINGS, ...MIRROR_SIGHTINGS };
+
+/** What else the nodes may say, for one template on shared storage and for DRBD. */
+const SIGHTED: readonly Placed[] = (['online', 'drained', 'offline'] as const).flatMap((primary) =>
+  Object.entries(SIGHTINGS).map(([nodesSay, { observed }]): Placed => {
+    const admin = observed.state.kind === 'stopped' ? 'down' : 'up';
+    return nodesSay in MIRROR_SIGHTINGS
+      ? { template: 'drbd', primary, secondary: 'online', admin, nodesSay }
+      : { template: 'sharedfile', primary, secondary: undefined, admin, nodesSay };
+  }),
+);
+
 /** All possible locations of an instance. */
 const PLACED: readonly Placed[] = [...TEMPLATES, 'unknown' as const].flatMap((template) =>
   REPAIR_NODE_STATES.flatMap((primary) =>
     (template === 'drbd' ? REPAIR_NODE_STATES : [undefined]).flatMap((secondary) =>
-      ADMIN_STATES.map((admin) => ({ template, primary, secondary, admin })),
+      ADMIN_STATES.map((admin) => ({ template, primary, secondary, admin, nodesSay: AS_EXPECTED })),
     ),
   ),
 );
@@ -153,17 +193,20 @@ const TAGGED: readonly Tagged[] = (Object.keys(SUSPENSIONS) as (keyof typeof SUS
  * there are very many cases.
  */
 export function* everyCase(): Generator<{ readonly placed: Placed; readonly cases: readonly Case[] }> {
-  for (const placed of PLACED) yield { placed, cases: casesAt(placed) };
+  for (const placed of [...PLACED, ...SIGHTED]) yield { placed, cases: casesAt(placed) };
 }
 
 function casesAt(placed: Placed): readonly Case[] {
   const instances = TAGGED.map((tagged, index) => instanceOf(`i${index}`, placed, tagged));
-  const plans = new Map(planOf(instances).map((plan) => [plan.instance, plan]));
+  const plans = new Map(planOf(instances, SIGHTINGS[placed.nodesSay]).map((plan) => [plan.instance, plan]));
   return TAGGED.map((tagged, index) => ({ placed, tagged, plan: plans.get(`i${index}`) }));
 }
 
 /** Free resources and limits are unlimited here. So each instance is planned as if it were the only one. */
-function planOf(instances: readonly RepairInstance[]): readonly InstancePlan[] {
+function planOf(
+  instances: readonly RepairInstance[],
+  sighting: Sighting | undefined,
+): readonly InstancePlan[] {
   const states = (['primary', 'secondary'] as const).flatMap((role) =>
     REPAIR_NODE_STATES.map((state) => [nodeName(role, state), state] as const),
   );
@@ -171,14 +214,15 @@ function planOf(instances: readonly RepairInstance[]): readonly InstancePlan[] {
   const freeResources = new Map(Object.keys(nodeStates).map((name) => [name, { memory: 1e12, disk: 1e12 }]));
   const limits = { cluster: Number.POSITIVE_INFINITY, node: Number.POSITIVE_INFINITY };
   const facts = clusterOf(instances, { nowMs: NOW_S * 1_000, jobs: JOBS, freeResources, limits }, nodeStates);
-  return planPass(facts, () => 'ID').instances;
+  return planPass(sighting === undefined ? facts : withObserved(facts, sighting.observed), () => 'ID')
+    .instances;
 }
 
 function instanceOf(name: string, placed: Placed, { suspend, tags, policy }: Tagged): RepairInstance {
   const { template, primary, secondary, admin } = placed;
   const suspension = SUSPENSIONS[suspend];
-  return {
-    name,
+  const { isMarked = false, mayUseOldCopy = false } = SIGHTINGS[placed.nodesSay] ?? {};
+  return instance(name, {
     template,
     adminState: admin,
     primary: nodeName('primary', primary),
@@ -187,10 +231,10 @@ function instanceOf(name: string, placed: Placed, { suspend, tags, policy }: Tag
       ...(policy === 'none' ? [] : [`ganeti:watcher:autorepair:${policy}`]),
       ...(suspension === undefined ? [] : [suspension]),
       ...tags.tags,
+      ...(isMarked ? [`ocf:repair:mirror-behind:${BEGAN_S}`] : []),
     ],
-    memory: 1_024,
-    disk: 10_240,
-  };
+    mayUseOldCopy,
+  });
 }
 
 function nodeName(role: 'primary' | 'secondary', state: RepairNodeState): string {

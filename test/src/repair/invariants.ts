@@ -32,6 +32,7 @@ export function checkPlan(facts: RepairFacts, plan: RepairPlan): readonly string
       ...checkTags(instance, instancePlan),
       ...checkPermission(instance, instancePlan),
       ...(facts.stopped === undefined ? [] : checkStopped(instancePlan)),
+      ...checkHealth(instance, instancePlan),
       ...checkUnfinished(facts, instance, instancePlan),
       ...(instancePlan.action.kind === 'repair'
         ? checkStep({ step: instancePlan.action.step, instance, plan: instancePlan, state }, facts)
@@ -54,7 +55,7 @@ function checkStep(begun: Begun, facts: RepairFacts): readonly string[] {
       found.push(`${step} destroys the last good copy, on ${state(node)} ${node}`);
   }
   const runsAt = state(instance.primary);
-  const changesPrimary = step !== 'replace-secondary';
+  const changesPrimary = step !== 'replace-secondary' && step !== 'start';
   if (changesPrimary && runsAt !== 'offline' && !REACHABLE.includes(runsAt)) {
     found.push(`${step} starts it elsewhere although it may run on its primary, ${runsAt}`);
   }
@@ -64,7 +65,41 @@ function checkStep(begun: Begun, facts: RepairFacts): readonly string[] {
   if ((step === 'move' || step === 'replace-secondary') && !REACHABLE.includes(runsAt)) {
     found.push(`${step} copies from its primary, which is ${runsAt}`);
   }
-  return [...found, ...checkTarget(begun, facts)];
+  return [...found, ...checkTarget(begun, facts), ...checkObserved(begun, facts), ...checkOldCopy(begun)];
+}
+
+/** Checks a step against what the nodes say about the instance. */
+function checkObserved({ step, instance, state }: Begun, { nodes }: RepairFacts): readonly string[] {
+  const { kind } = instance.observed.state;
+  const primary = state(instance.primary);
+  if (kind === 'unknown' || kind === 'twice' || kind === 'interrupted')
+    return [`${step} although its state is ${kind}`];
+  if (primary === 'offline' && (kind === 'running' || kind === 'paused'))
+    return [`${step} although it is ${kind} on its offline primary`];
+  if (kind === 'user-down' && step !== 'replace-secondary') return [`${step} although its user shut it down`];
+  if (step !== 'start') return [];
+  if (kind !== 'down') return [`start although it is ${kind}`];
+  const obstacle = REACHABLE.includes(primary) ? nodes.get(instance.primary)?.noStart : primary;
+  return obstacle === undefined ? [] : [`start on a node that may start nothing: ${obstacle}`];
+}
+
+/** Ganeti itself refuses a mirror that is behind only if the instance runs. */
+function checkOldCopy({ step, instance, state }: Begun): readonly string[] {
+  const { template, tags, observed, mayUseOldCopy, primary } = instance;
+  const isBehind = template === 'drbd' && tags.some((tag) => tag.startsWith('ocf:repair:mirror-behind:'));
+  if (!isBehind || (step !== 'failover' && step !== 'migrate')) return [];
+  if (state(primary) === 'offline') return mayUseOldCopy ? [] : [`${step} to an old copy without consent`];
+  return observed.state.kind === 'running' ? [] : [`${step} to an old copy beside a good one`];
+}
+
+/** Healthy and success are said only of an instance that runs with a good mirror, or that should not run. */
+function checkHealth({ observed }: RepairInstance, { state, ended }: InstancePlan): readonly string[] {
+  if (state !== 'healthy' && ended !== 'success') return [];
+  const { kind } = observed.state;
+  if (kind === 'stopped' || kind === 'user-down') return [];
+  if (kind !== 'running') return [`it counts as repaired although it is ${kind}`];
+  const isMirrorWell = observed.mirror === 'none' || observed.mirror === 'in-sync';
+  return isMirrorWell ? [] : [`it counts as repaired although its mirror is ${observed.mirror}`];
 }
 
 /** Returns the nodes whose copies are lost by a step, and those whose copies stay good. */
@@ -84,6 +119,7 @@ function copiesAfter({ step, instance }: Begun): {
       return { lost: [primary], kept: secondary === undefined ? [] : [secondary] };
     case 'reinstall':
       return { lost: secondary === undefined ? [primary] : [primary, secondary], kept: [] };
+    case 'start':
     case 'migrate':
     case 'move':
       return { lost: [], kept: [primary] };
@@ -118,7 +154,7 @@ function checkPermission(
     const { step, pending } = action;
     // A move stops a running instance.
     const move = adminState === 'up' ? 2 : 1;
-    const risk = { 'replace-secondary': 0, migrate: 1, move, failover: 2, reinstall: 3 }[step];
+    const risk = { start: 0, 'replace-secondary': 0, migrate: 1, move, failover: 2, reinstall: 3 }[step];
     if (risk > RISK.indexOf(pending.type)) return [`${step} although only ${pending.type} is allowed`];
   }
   const change = action.kind === 'tag' ? action : tags;
@@ -204,18 +240,20 @@ function ids(pendings: readonly string[]): ReadonlySet<string> {
 }
 
 /**
- * Counts the repairs that run after a plan. Returns one sentence for each limit that the plan exceeds. Failovers are
- * not counted, because Ganeti's job scheduler limits them.
+ * Counts the repairs that run after a plan. Returns one sentence for each limit that the plan exceeds. Failovers and
+ * starts are not counted, because Ganeti's job scheduler limits them.
  */
 export function checkLimits(facts: RepairFacts, { instances }: RepairPlan): readonly string[] {
   const begun = instances.flatMap(({ instance, action }) =>
-    action.kind === 'repair' && action.step !== 'failover' ? [{ instance, target: action.target }] : [],
+    action.kind === 'repair' && !isLimitedByGaneti(action.step) ? [{ instance, target: action.target }] : [],
   );
   const running = facts.instances.filter((instance) => isRunning(instance, facts));
   const found: string[] = [];
-  const hasFailover = instances.some(({ action }) => action.kind === 'repair' && action.step === 'failover');
+  const hasFailover = instances.some(
+    ({ action }) => action.kind === 'repair' && isLimitedByGaneti(action.step),
+  );
   if (hasFailover && Math.min(facts.limits.cluster, facts.limits.node) === 0)
-    found.push('a failover starts although a limit is 0');
+    found.push('a failover or a start begins although a limit is 0');
   if (begun.length > 0 && begun.length + running.length > facts.limits.cluster) {
     found.push(`${begun.length} repairs start beside ${running.length}, and ${facts.limits.cluster} may run`);
   }
@@ -234,6 +272,10 @@ export function checkLimits(facts: RepairFacts, { instances }: RepairPlan): read
   return found;
 }
 
+function isLimitedByGaneti(step: StepKind | undefined): boolean {
+  return step === 'failover' || step === 'start';
+}
+
 function mirror({ template, secondary }: RepairInstance): string | undefined {
   return template === 'drbd' ? secondary : undefined;
 }
@@ -250,7 +292,7 @@ function isRunning({ name, tags }: RepairInstance, { jobs }: RepairFacts): boole
     ({ id, status, repair, instances, tagsOnly, step }) =>
       status === 'unfinished' &&
       !tagsOnly &&
-      step !== 'failover' &&
+      !isLimitedByGaneti(step) &&
       ((repair !== undefined && instances.includes(name)) ||
         repairs.some(([, , listed = '']) => listed.split('+').includes(String(id)))),
   );

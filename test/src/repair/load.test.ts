@@ -192,7 +192,7 @@ loading(
 loading(
   'a node counts as offline while the job that marks it offline runs, but not if that job has failed',
   async (load, luxid) => {
-    luxid.cluster.node('h3').offline = false;
+    Object.assign(luxid.cluster.node('h3'), { offline: false, unresponsive: true });
     luxid.queue.script = () => ({ kind: 'running' });
     const job = luxid.queue.submit([
       { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h3.lab.test', offline: true },

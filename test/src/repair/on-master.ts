@@ -4,7 +4,7 @@ import type { Env } from '../../../src/env/env.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import { luxiSocket } from '../../../src/ganeti/luxi.ts';
 import type { ClusterDescription } from '../../luxi-cluster/description.ts';
-import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
+import { type ClusterOnWorld, clusterOnWorld } from '../../luxi-cluster/on-world.ts';
 import { makeWorld, type World } from '../../programs/world.ts';
 
 /** A simulated process on the machine below `root`. It can die at any time, and then has no effect any more. */
@@ -72,13 +72,13 @@ export const REQUEST = {
  */
 export async function onMaster(
   cluster: Partial<ClusterDescription>,
-  body: (world: World, luxid: LuxiCluster) => Promise<void>,
+  body: (world: World, luxid: ClusterOnWorld) => Promise<void>,
 ): Promise<void> {
   const world = await makeWorld();
   world.remove('/var/lib/pacemaker/cib/cib.xml');
   await world.confd('h2');
   const nodes = [{ name: 'h1.lab.test' }, { name: 'h2.lab.test' }, { name: 'h3.lab.test', offline: true }];
-  const luxid = await luxiCluster(world.root + REQUEST.socket, { nodes, ...cluster });
+  const luxid = await clusterOnWorld(world, { nodes, ...cluster });
   try {
     await body(world, luxid);
   } finally {

@@ -25,7 +25,7 @@ const HOSTILE: readonly Partial<RepairInstance>[] = [
 
 const course: fc.Arbitrary<Course> = fc.record({
   fates: fc.array(fc.constantFrom(...FATES), { maxLength: 12 }),
-  afterThese: fc.constantFrom('success', 'success', 'failed', 'canceled', 'no-effect'),
+  afterThese: fc.constantFrom('success', 'success', 'failed', 'canceled', 'no-effect', 'not-started'),
   tagFates: fc.array(fc.constantFrom('done', ...TAG_FATES), { maxLength: 12 }),
   events: fc.array(
     fc.record({

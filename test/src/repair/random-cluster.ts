@@ -12,7 +12,7 @@ import {
   TEMPLATES,
 } from '../../../src/repair/facts.ts';
 import { OUTCOMES } from '../../../src/repair/tags.ts';
-import { NOW, P } from './small-cluster.ts';
+import { INSTANCE_STATES, NOW, observeAsExpected, P } from './small-cluster.ts';
 
 /** Calls `check` with many random values, the same ones in each run. */
 export function forAll<Values extends [unknown, ...unknown[]]>(
@@ -131,9 +131,18 @@ const node = (name: string): fc.Arbitrary<RepairNode> =>
     ),
     because: fc.constant('drawn'),
     tags: fc.constant([]),
+    noStart: fc.constantFrom(undefined, undefined, undefined, 'it is in maintenance'),
   });
 
-const instance = (name: string): fc.Arbitrary<RepairInstance> =>
+const anyObserved: fc.Arbitrary<RepairInstance['observed']> = fc.record({
+  state: fc.constantFrom(...Object.values(INSTANCE_STATES)),
+  mirror: fc.constantFrom('none', 'in-sync', 'syncing', 'behind', 'unknown'),
+});
+
+/** Without `observed`, the nodes say what the state of its primary node suggests. */
+type DrawnInstance = Omit<RepairInstance, 'observed'> & { observed: RepairInstance['observed'] | undefined };
+
+const instance = (name: string): fc.Arbitrary<DrawnInstance> =>
   fc
     .record({
       template: fc.constantFrom('drbd', 'drbd', 'drbd', 'drbd', 'plain', ...TEMPLATES, 'unknown'),
@@ -149,11 +158,15 @@ const instance = (name: string): fc.Arbitrary<RepairInstance> =>
         },
       ),
       tags,
+      mirrorTags: fc.constantFrom([], [], [], [`ocf:repair:mirror-behind:${NOW - 1_200}`]),
+      mayUseOldCopy: fc.constantFrom(false, false, true),
+      observed: fc.oneof(fc.constant(undefined), anyObserved),
       memory: fc.constantFrom(128, 512, 4_096),
       disk: fc.constantFrom(0, 1_024, 20_480),
     })
-    .map(({ both, ...rest }) => ({
+    .map(({ both, mirrorTags, ...rest }) => ({
       ...rest,
+      tags: [...rest.tags, ...mirrorTags],
       name,
       primary: both[0] ?? '',
       secondary: rest.template === 'drbd' ? both[1] : undefined,
@@ -204,8 +217,13 @@ export const randomCluster: fc.Arbitrary<RepairFacts> = fc
     limits: fc.record({ cluster: fc.constantFrom(0, 1, 2, 3, 99), node: fc.constantFrom(1, 2, 99) }),
     stopped: fc.constantFrom(undefined, undefined, undefined, 'the queue is drained'),
   })
-  .map(({ groups, nodes, freeResources, ...rest }) => ({
+  .map(({ groups, nodes, instances, freeResources, ...rest }) => ({
     ...rest,
+    instances: instances.map(({ observed, ...configured }) =>
+      observed === undefined
+        ? observeAsExpected(configured, nodes.find(({ name }) => name === configured.primary)?.state)
+        : { ...configured, observed },
+    ),
     nowMs: NOW * 1_000,
     iallocator: 'hail',
     groups: new Map(

@@ -1,7 +1,9 @@
 // Builds the facts of a small cluster, and its repair plans, for tests.
 
 import assert from 'node:assert/strict';
+import type { InstanceState } from '../../../src/instances/facts.ts';
 import type {
+  AdminState,
   InstancePlan,
   RepairFacts,
   RepairInstance,
@@ -26,6 +28,7 @@ export const STATES: Readonly<Record<string, RepairNodeState>> = {
   'h4.lab.test': 'online',
 };
 
+/** The nodes say of each instance what the state of its primary node suggests. `withObserved` changes that. */
 export function clusterOf(
   instances: readonly RepairInstance[],
   rest: Partial<RepairFacts> = {},
@@ -43,7 +46,7 @@ export function clusterOf(
     iallocator: 'hail',
     groups: new Map([['uuid', { uuid: 'uuid', name: 'default', tags: [] }]]),
     nodes: new Map(nodes.map((node) => [node.name, node])),
-    instances,
+    instances: instances.map((given) => observeAsExpected(given, states[given.primary])),
     jobs: [],
     freeResources: undefined,
     limits: { cluster: 8, node: 8 },
@@ -54,7 +57,7 @@ export function clusterOf(
 
 /** By default the instance uses shared storage, and its node is dead. */
 export function instance(name: string, given: Partial<RepairInstance> = {}): RepairInstance {
-  return {
+  const configured: Omit<RepairInstance, 'observed'> = {
     name,
     template: 'rbd',
     adminState: 'up',
@@ -65,6 +68,41 @@ export function instance(name: string, given: Partial<RepairInstance> = {}): Rep
     disk: 10_240,
     ...given,
   };
+  return { ...observeAsExpected(configured, STATES[configured.primary]), ...given };
+}
+
+/** Adds what the nodes say if the instance does what it should, as far as its primary node lets it. */
+export function observeAsExpected(
+  configured: Omit<RepairInstance, 'observed'>,
+  primary: RepairNodeState | undefined,
+): RepairInstance {
+  const state = expectState(configured.adminState, primary);
+  const mirror = configured.template === 'drbd' && state.kind === 'running' ? 'in-sync' : 'none';
+  return { ...configured, observed: { state, mirror } };
+}
+
+function expectState(adminState: AdminState, primary: RepairNodeState | undefined): InstanceState {
+  if (adminState !== 'up') return INSTANCE_STATES.stopped;
+  if (primary === undefined || primary === 'unknown') return INSTANCE_STATES.unknown;
+  return primary === 'offline' ? INSTANCE_STATES.down : INSTANCE_STATES.running;
+}
+
+/** One example of each state. */
+export const INSTANCE_STATES: { readonly [Kind in InstanceState['kind']]: InstanceState & { kind: Kind } } = {
+  running: { kind: 'running', hasRuntime: true },
+  stopped: { kind: 'stopped' },
+  'user-down': { kind: 'user-down' },
+  down: { kind: 'down' },
+  paused: { kind: 'paused', because: 'QEMU has stopped it' },
+  busy: { kind: 'busy', because: 'a job works on it' },
+  interrupted: { kind: 'interrupted', because: 'a migration has lost its job', remedy: undefined },
+  twice: { kind: 'twice', because: 'it runs on two nodes', nodes: ['h8.lab.test', 'h9.lab.test'] },
+  unknown: { kind: 'unknown', because: 'a node does not answer' },
+};
+
+/** Returns the same cluster, in which the nodes say this of all instances. */
+export function withObserved(facts: RepairFacts, observed: RepairInstance['observed']): RepairFacts {
+  return { ...facts, instances: facts.instances.map((given) => ({ ...given, observed })) };
 }
 
 /** By default a repair job for web1 that failed ten minutes ago. */
@@ -82,9 +120,13 @@ export function job(id: number, given: Partial<RepairJob> = {}): RepairJob {
   };
 }
 
+/** A new state of the node also changes what the nodes say of its instances. */
 export function withNode(facts: RepairFacts, name: string, changes: Partial<RepairNode>): RepairFacts {
   const node = facts.nodes.get(name) ?? assert.fail(`there is no node ${name}`);
-  return { ...facts, nodes: new Map(facts.nodes).set(name, { ...node, ...changes }) };
+  const instances = facts.instances.map((given) =>
+    changes.state !== undefined && given.primary === name ? observeAsExpected(given, changes.state) : given,
+  );
+  return { ...facts, instances, nodes: new Map(facts.nodes).set(name, { ...node, ...changes }) };
 }
 
 /** Returns the same cluster, but with h1 not yet marked offline: job `jobId` still has to do that. */
@@ -117,6 +159,24 @@ export function plans(facts: RepairFacts, plan = planPass): Readonly<Record<stri
   return Object.fromEntries(planned(facts, plan).instances.map((line) => [line.instance, line]));
 }
 
+const NO_OBSERVATION: RepairPassReport['observation'] = {
+  cluster: {
+    tags: [],
+    groups: [],
+    nodes: [],
+    instances: [],
+    unreadable: [],
+    iallocator: 'hail',
+    maxRunningJobs: 20,
+  },
+  askedMs: NOW_MS,
+  jobs: [],
+  instances: new Map(),
+  answers: new Map(),
+  access: undefined,
+  waitedMs: 0,
+};
+
 /** Returns the report of a complete pass that has submitted nothing. */
 export function passOf(facts: RepairFacts): RepairPassReport {
   return {
@@ -129,5 +189,8 @@ export function passOf(facts: RepairFacts): RepairPassReport {
     isComplete: true,
     submitted: [],
     failures: [],
+    care: { events: [], isOpen: false },
+    membership: { states: new Map(), needsFencingProof: false },
+    observation: NO_OBSERVATION,
   };
 }

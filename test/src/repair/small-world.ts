@@ -9,7 +9,7 @@ import type {
   RepairNodeState,
   RepairPlan,
 } from '../../../src/repair/facts.ts';
-import { job, withNode } from './small-cluster.ts';
+import { INSTANCE_STATES, job, observeAsExpected, withNode } from './small-cluster.ts';
 
 /** How the job of a repair ends. */
 export const FATES = [
@@ -22,6 +22,8 @@ export const FATES = [
   'gone',
   /** The job succeeds but changes nothing. */
   'no-effect',
+  /** The job succeeds and Ganeti has the new nodes, but the instance runs nowhere. */
+  'not-started',
 ] as const;
 
 export type Fate = (typeof FATES)[number];
@@ -145,7 +147,10 @@ function unfinished({ id, instance, action: { step, pending } }: Running): Repai
 function ended(start: RepairFacts, running: readonly Running[]): RepairFacts {
   let facts = start;
   for (const { fate, instance, action } of running) {
-    if (fate === 'success') facts = changed(facts, instance, (current) => repaired(current, action, start));
+    if (fate === 'success' || fate === 'not-started')
+      facts = changed(facts, instance, (current) =>
+        observeAfter(fate, repaired(current, action, start), start),
+      );
     // A reinstallation stops the instance before Ganeti finds out that no node has enough free resources.
     else if (action.step === 'reinstall')
       facts = changed(facts, instance, (current) => ({ ...current, adminState: 'down' }));
@@ -155,6 +160,12 @@ function ended(start: RepairFacts, running: readonly Running[]): RepairFacts {
     job.status === 'unfinished' ? outcome(job, fates.get(job.id), facts.nowMs) : job,
   );
   return { ...facts, jobs };
+}
+
+function observeAfter(fate: Fate, instance: RepairInstance, { nodes }: RepairFacts): RepairInstance {
+  return fate === 'not-started' && instance.adminState === 'up'
+    ? { ...instance, observed: { state: INSTANCE_STATES.down, mirror: 'none' } }
+    : observeAsExpected(instance, nodes.get(instance.primary)?.state);
 }
 
 function outcome(job: RepairJob, fate: Fate | undefined, endedMs: number): RepairJob {
@@ -193,6 +204,8 @@ function repaired(
     .filter((name) => name !== primary && name !== secondary);
   const isMirrored = instance.template === 'drbd';
   switch (step) {
+    case 'start':
+      return instance;
     case 'replace-secondary':
       return { ...instance, secondary: first ?? secondary };
     case 'migrate':

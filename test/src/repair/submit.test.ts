@@ -226,7 +226,9 @@ function ops(
 ): readonly Readonly<Record<string, unknown>>[] {
   const pending = { type, id: 'x', since: 1, jobs: [], tag: 'p' };
   const { start = false, target, delaySeconds = 0 } = rest;
-  return buildStepOpcodes({ kind: 'repair', step, pending, start, target }, instance('web1', given), {
+  // Instances migrate from the drained h2.
+  const web1 = instance('web1', step === 'migrate' ? { primary: 'h2.lab.test', ...given } : given);
+  return buildStepOpcodes({ kind: 'repair', step, pending, start, target }, web1, {
     ...CONTEXT,
     delaySeconds,
   });
@@ -245,8 +247,8 @@ describe('a repair step', () => {
 
   it('is recognized by the opcodes of its job, also after a delay', () => {
     const stepOf = (opcodes: readonly unknown[]) =>
-      toRepairJob({ ...TAG_JOB, tagsOnly: false, opcodes: opcodes.map(String) }, (name) => name).step;
-    for (const step of ['replace-secondary', 'migrate', 'failover', 'move', 'reinstall'] as const)
+      toRepairJob({ ...TAG_JOB, tagsOnly: false, opcodes: opcodes.map(String) }).step;
+    for (const step of ['replace-secondary', 'migrate', 'failover', 'move', 'reinstall', 'start'] as const)
       for (const delaySeconds of [0, 60]) {
         const made = ops(step, {}, 'reinstall', { start: true, target: 'h3.lab.test', delaySeconds });
         assert.equal(stepOf(ids(made)), step);
@@ -268,6 +270,11 @@ describe('a repair step', () => {
 
   it('uses a failover instead of a migration for an instance that is down', () => {
     assert.deepEqual(ids(ops('migrate', { adminState: 'down' }, 'migrate')), ['OP_INSTANCE_FAILOVER']);
+  });
+
+  it('uses a failover instead of a migration for an instance that should run but does not', () => {
+    const observed = { state: { kind: 'down' }, mirror: 'none' } as const;
+    assert.deepEqual(ids(ops('migrate', { observed }, 'migrate')), ['OP_INSTANCE_FAILOVER']);
   });
 
   it('moves local data to the target node of the plan, and is not built without a target', () => {

@@ -1,16 +1,18 @@
 // Wrong versions of the repair code. The properties of plans must catch each of them. This module may import only
 // types, because it is loaded before the code that it changes.
 
+import type { InstanceState } from '../../../src/instances/facts.ts';
 import type { RepairFacts } from '../../../src/repair/facts.ts';
 import type * as decide from '../../../src/repair/rules/decide.ts';
 import type * as diagnose from '../../../src/repair/rules/diagnose.ts';
+import type * as observed from '../../../src/repair/rules/observed.ts';
 import type * as policy from '../../../src/repair/rules/policy.ts';
 import type * as table from '../../../src/repair/rules/table.ts';
 import type * as tags from '../../../src/repair/tags.ts';
 import type { Broken } from '../../campaign/broken/replace.ts';
 import type { PROPERTIES } from './plan-properties.ts';
 
-type Code = typeof decide & typeof diagnose & typeof policy & typeof table & typeof tags;
+type Code = typeof decide & typeof diagnose & typeof observed & typeof policy & typeof table & typeof tags;
 
 interface Variant {
   /** A path below src/repair. */
@@ -27,7 +29,63 @@ const REST = 'repeated passes end in a stable state without duplicate or unfinis
 
 const GONE = { name: 'gone', group: 'east', state: 'offline', because: 'it is not listed' } as const;
 
+/** A variant that takes one state of an instance for another. */
+function mistake(kind: InstanceState['kind'], state: InstanceState, message: RegExp): Variant {
+  return {
+    file: 'rules/observed.ts',
+    replace: {
+      applyObservation: (real) => (expected, instance, primary) => {
+        const isMistaken = instance.observed.state.kind === kind;
+        const seen = isMistaken ? { ...instance, observed: { ...instance.observed, state } } : instance;
+        return real(expected, seen, primary);
+      },
+    },
+    caughtBy: [SAFE, message],
+  };
+}
+
+const DOWN = { kind: 'down' } as const;
+
 export const VARIANTS: Readonly<Record<string, Variant>> = {
+  'an instance counts as down if a node does not answer': mistake('unknown', DOWN, /its state is unknown/),
+  'an instance that runs twice is repaired': mistake('twice', DOWN, /its state is twice/),
+  'an interrupted migration is tried again': mistake('interrupted', DOWN, /its state is interrupted/),
+  'an instance is started although its user shut it down': mistake(
+    'user-down',
+    DOWN,
+    /its user shut it down/,
+  ),
+  'a repair succeeds although the instance does not run': mistake(
+    'down',
+    { kind: 'stopped' },
+    /counts as repaired although it is down/,
+  ),
+  'an instance fails over although it still runs on its offline node': {
+    file: 'rules/observed.ts',
+    replace: {
+      applyObservation: (real) => (expected, instance, primary) => {
+        const isRunning = instance.observed.state.kind === 'running';
+        return real(expected, instance, isRunning ? { ...primary, state: 'online' } : primary);
+      },
+    },
+    caughtBy: [SAFE, /it is running on its offline primary/],
+  },
+  'an instance fails over to an old copy without consent': {
+    file: 'rules/observed.ts',
+    replace: {
+      applyObservation: (real) => (expected, instance, primary) =>
+        real(expected, { ...instance, mayUseOldCopy: true }, primary),
+    },
+    caughtBy: [SAFE, /failover to an old copy without consent/],
+  },
+  'a stopped instance moves from its good copy to an old one': {
+    file: 'rules/observed.ts',
+    replace: {
+      applyObservation: (real) => (expected, instance, primary) =>
+        real(expected, primary.state === 'offline' ? instance : { ...instance, tags: [] }, primary),
+    },
+    caughtBy: [SAFE, /to an old copy beside a good one/],
+  },
   'a drained secondary counts as lost, as in harep': {
     file: 'rules/table.ts',
     replace: { MIRRORED: ({ dead, ...others }) => ({ ...others, dead: { ...dead, leaves: dead.dead } }) },

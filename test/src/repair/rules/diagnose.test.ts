@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import type { RepairInstance, RepairNodeState } from '../../../../src/repair/facts.ts';
 import { diagnose } from '../../../../src/repair/rules/diagnose.ts';
 import { rehearsalTag } from '../../../../src/state/maintenance-tags.ts';
-import { instance } from '../small-cluster.ts';
+import { instance, observeAsExpected } from '../small-cluster.ts';
 
 function found(
   given: Partial<RepairInstance>,
@@ -16,7 +16,7 @@ function found(
   const node = (name: string, state: RepairNodeState | undefined) =>
     state && { name, group: 'uuid', state, because: 'so reported' };
   const web1 = instance('web1', { secondary: secondary && 'h2.lab.test', ...given });
-  return diagnose(web1, {
+  return diagnose(observeAsExpected(web1, primary), {
     primary: node('h1.lab.test', primary),
     secondary: node('h2.lab.test', secondary),
     hasOtherNode,
