@@ -18,6 +18,7 @@ import {
   setTags,
   withDependencies,
 } from '../ganeti/opcodes.ts';
+import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import type { Remedy } from './facts.ts';
 import { endTransfersToDeadNodes, killLeftovers } from './migrations.ts';
@@ -67,11 +68,27 @@ export async function careForInstances(
   const interrupted = request.instances.filter(({ name }) => mayAct(name) && findRemedy(observation, name));
   if (mirrorJobs.length + interrupted.length === 0) return false;
   const delayOf = await loadRetryDelays(call, mirrorJobs, request.env.clock.now());
-  const dueJobs = mirrorJobs.filter(({ kind, instance }) => delayOf(kind, instance) === 0);
+  const dueJobs = (await isFencingAboutToEnd(request))
+    ? []
+    : mirrorJobs.filter(({ kind, instance }) => delayOf(kind, instance) === 0);
   await submitJobs(call, dueJobs.slice(0, MAX_JOBS), request);
   const dueInstances = interrupted.filter((instance) => delayOf('cleanup', instance) === 0);
   if (dueInstances.length > 0) await settleMigrations(call, observation, dueInstances, request);
   return interrupted.length > 0 || mirrorJobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS);
+}
+
+/** Most fence devices need less. With a slower one, the tag of a mirror must not wait any longer. */
+const QUICK_FENCING_MS = 10_000;
+
+/**
+ * luxid copies each new job to the master candidates, and waits 5 s for a dead one. After the fencing it is refused at
+ * once. So a job for a mirror would only delay the failovers.
+ * Scenario: `instances-of-a-fenced-node-are-repaired-only-as-their-tags-allow`.
+ */
+async function isFencingAboutToEnd({ env, membership }: CareRequest): Promise<boolean> {
+  const states = [...(await membership).states.values()];
+  const isFencing = states.some(({ reasons }) => reasons.some(({ rule }) => rule === 'fencing-under-way'));
+  return isFencing && hasRingChangedWithin(env, QUICK_FENCING_MS);
 }
 
 function findRemedy({ instances }: Observation, name: string): Remedy | undefined {

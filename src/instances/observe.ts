@@ -1,5 +1,6 @@
 // Finds out where each instance really runs. Everything that starts, stops or moves an instance asks this first.
 
+import { askNetwork } from '../cluster/peers.ts';
 import { isUnproven, type ObservedNodeState } from '../cluster/rules/node-state.ts';
 import type { Env } from '../env/env.ts';
 import { type GuestNode, readGuestConfig } from '../ganeti/guest-config.ts';
@@ -48,7 +49,7 @@ export interface Observation {
   readonly answers: ReadonlyMap<string, NodeAnswer>;
   /** Undefined if config.data cannot be read, or if there is no instance. Then no node was asked. */
   readonly access: NodeAccess | undefined;
-  /** How long the nodes took to answer. */
+  /** How long the nodes took to answer, also about the membership. */
   readonly waitedMs: number;
 }
 
@@ -62,7 +63,9 @@ export async function observeInstances(call: LuxiCall, request: ObserveRequest):
   const unfinished = await queryUnfinishedInstanceJobs(call);
   const askedMs = env.clock.now();
   const cluster = await queryConfiguredCluster(call);
+  const membershipAskedMs = env.clock.monotonic();
   const membership = await request.membership;
+  const membershipMs = env.clock.monotonic() - membershipAskedMs;
   // Without instances there is nothing to ask, and a node that is down must not delay the pass.
   if (cluster.instances.length === 0) return { ...NOTHING_ASKED, cluster, askedMs, jobs: unfinished };
   const offline = new Set(cluster.nodes.filter((node) => node.offline).map(({ name }) => name));
@@ -75,7 +78,7 @@ export async function observeInstances(call: LuxiCall, request: ObserveRequest):
       : new Map(
           cluster.nodes.map(({ name }) => [name, { kind: 'no-reply', message: config.message } as const]),
         );
-  const waitedMs = env.clock.monotonic() - beganMs;
+  const waitedMs = membershipMs + env.clock.monotonic() - beganMs;
   const withFullNames = createNameExpander(cluster);
   const begun = await queryJobsAfter(call, lastJob, readLastJobId(request));
   const jobs = [...new Map([...begun, ...unfinished].map((job) => [job.id, withFullNames(job)])).values()];
@@ -137,7 +140,10 @@ async function askAllNodes(
 ): Promise<ReadonlyMap<string, NodeAnswer>> {
   const ask = async (node: GuestNode): Promise<NodeAnswer> => {
     const state = states.get(node.name);
-    const known = findKnownSilence(node.name, state, reachability);
+    const known =
+      reachability === undefined
+        ? await probeAbsentNode(access, node, state)
+        : findKnownSilence(node.name, state, reachability);
     const answer = known ?? (await askNode(access, node, 'inspect'));
     if (answer.kind === 'answered' || state?.state === 'member') return answer;
     // The administrator who marked a node offline may be wrong. An isolated node still runs its instances.
@@ -148,17 +154,33 @@ async function askAllNodes(
   return new Map(await Promise.all(nodes.map(async (node) => [node.name, await ask(node)] as const)));
 }
 
+const HAS_LEFT = { kind: 'no-reply', message: 'it has left the cluster' } as const;
+
+function hasLeft(state: ObservedNodeState | undefined): boolean {
+  return state?.state === 'fenced' || state?.state === 'lost';
+}
+
 /** Waiting for these nodes would delay each failover by seconds. The rounds of the daemon go on asking them. */
 function findKnownSilence(
   node: string,
   state: ObservedNodeState | undefined,
-  reachability: Reachability | undefined,
+  { returned, noReply }: Reachability,
 ): NodeAnswer | undefined {
-  if (reachability === undefined || reachability.returned.has(node)) return undefined;
-  if (state?.state === 'fenced' || state?.state === 'lost')
-    return { kind: 'no-reply', message: 'it has left the cluster' };
-  const message = reachability.noReply.get(node);
+  if (returned.has(node)) return undefined;
+  if (hasLeft(state)) return HAS_LEFT;
+  const message = noReply.get(node);
   return message === undefined ? undefined : { kind: 'no-reply', message };
+}
+
+/** A command has no rounds. It makes the short probe with which the agents check a fenced node. */
+async function probeAbsentNode(
+  { env, dataDir }: NodeAccess,
+  { name, primaryIp }: GuestNode,
+  state: ObservedNodeState | undefined,
+): Promise<NodeAnswer | undefined> {
+  if (!hasLeft(state)) return undefined;
+  const [probe] = await askNetwork(env, dataDir, [name], { primaryIps: new Map([[name, primaryIp]]) });
+  return probe?.answers === false ? HAS_LEFT : undefined;
 }
 
 function decideAll(

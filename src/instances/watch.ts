@@ -20,7 +20,7 @@ export interface Reachability {
 
 /** Decides nothing: a change starts a pass, and that pass asks again. */
 export class InstanceWatch implements Reachability {
-  /** Grows with each answer that differs from the one before. */
+  /** Grows with each round in which an answer differs from the one before. */
   changes = 0;
   readonly noReply = new Map<string, string>();
   readonly returned = new Set<string>();
@@ -29,6 +29,7 @@ export class InstanceWatch implements Reachability {
   readonly #beingAsked = new Set<string>();
   #access: NodeAccess | undefined;
   #dueMs = 0;
+  #hasNews = false;
   #ring: ReturnType<typeof ringIdentity> | undefined;
 
   constructor(env: Env) {
@@ -50,9 +51,10 @@ export class InstanceWatch implements Reachability {
   /** Begins a round if one is due or the membership has changed, and does not wait for it. Offline nodes are asked, too. */
   askIfDue(): void {
     const access = this.#access;
+    if (access === undefined) return;
     const nowMs = this.#env.clock.monotonic();
     const ring = ringIdentity(this.#env);
-    if (access === undefined || (nowMs < this.#dueMs && ring === this.#ring)) return;
+    if (nowMs < this.#dueMs && ring === this.#ring) return;
     this.#ring = ring;
     this.#dueMs = nowMs + ROUND_MS;
     for (const node of access.config.nodes.values()) {
@@ -61,8 +63,19 @@ export class InstanceWatch implements Reachability {
       void askNode(access, node, 'list')
         .then((answer) => this.#note(node, answer))
         .catch((error: unknown) => this.#env.log('error', `GNH011 a round failed: ${stackOf(error)}`))
-        .finally(() => this.#beingAsked.delete(node.name));
+        .finally(() => this.#endQuestion(node.name));
     }
+  }
+
+  /**
+   * A change counts when the round is over. The peer of a dead node answers first. A pass that began then would wait
+   * for the dead node, and delay its failovers by seconds.
+   */
+  #endQuestion(node: string): void {
+    this.#beingAsked.delete(node);
+    if (!this.#hasNews || !this.#beingAsked.isSubsetOf(this.noReply)) return;
+    this.#hasNews = false;
+    this.changes += 1;
   }
 
   #note({ name, offline }: GuestNode, answer: NodeAnswer): void {
@@ -71,7 +84,7 @@ export class InstanceWatch implements Reachability {
     if (offline && answer.kind === 'answered') this.returned.add(name);
     else this.returned.delete(name);
     const summary = summarize(answer);
-    if (this.#lastAnswers.get(name) !== summary) this.changes += 1;
+    if (this.#lastAnswers.get(name) !== summary) this.#hasNews = true;
     this.#lastAnswers.set(name, summary);
   }
 }

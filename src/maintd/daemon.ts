@@ -149,7 +149,8 @@ async function workWhileMaster(
     writeRepairState(env, owner, state);
     publish?.(viewOf(env, parameters.dataDir, state, pass));
     // Waiting for the nodes takes no CPU time. A rest after a node that has just died would delay its failovers.
-    const tookMs = clock.monotonic() - beganMs - (pass?.observation.waitedMs ?? 0);
+    const waitedMs = (pass?.observation.waitedMs ?? 0) + (pass?.care.tookMs ?? 0);
+    const tookMs = clock.monotonic() - beganMs - waitedMs;
     env.log('debug', `pass of ${Math.round(tookMs)} ms: ${JSON.stringify(state)}`);
     const restEndMs = clock.monotonic() + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
     const endMs = restEndMs + nextPassIn(state, pass?.plan);

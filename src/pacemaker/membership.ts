@@ -18,6 +18,11 @@ export function ringIdentity(env: Env): string | undefined {
   return parts.length === 0 ? undefined : parts.join(' ');
 }
 
+/** Whether Corosync's membership has changed within this time, in milliseconds. */
+export function hasRingChangedWithin(env: Env, durationMs: number): boolean {
+  return ringFiles(env).some(({ mtimeMs }) => Math.abs(env.clock.now() - mtimeMs) < durationMs);
+}
+
 /**
  * Returns the ring sequence number. Each new ring adds at least 4 (totemsrp.c:
  * `ring_id.seq = token_ring_id_seq + 4`). So the difference of two values limits how often the membership can have

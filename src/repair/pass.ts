@@ -286,7 +286,12 @@ export interface RepairPassReport extends RepairSnapshot {
   readonly submitted: readonly Submitted[];
   readonly failures: readonly NotSubmitted[];
   /** What was done about interrupted migrations and mirrors. */
-  readonly care: { readonly events: readonly InstanceEvent[]; readonly isOpen: boolean };
+  readonly care: {
+    readonly events: readonly InstanceEvent[];
+    readonly isOpen: boolean;
+    /** Nearly all of it is waiting: for nodes, or for a luxid that waits for a dead master candidate. */
+    readonly tookMs?: number;
+  };
 }
 
 const LOCK_WAIT_MS = 15_000;
@@ -342,6 +347,7 @@ async function runCare(
   const policyOf = createPolicyLookup(facts);
   const selected = new Map(facts.instances.map((instance) => [instance.name, instance]));
   const events: InstanceEvent[] = [];
+  const beganMs = env.clock.monotonic();
   const isOpen = await careForInstances(call, observation, {
     env,
     dataDir,
@@ -363,7 +369,7 @@ async function runCare(
       logEvents(env, trigger, done);
     },
   });
-  return { events, isOpen };
+  return { events, isOpen, tookMs: env.clock.monotonic() - beganMs };
 }
 
 async function loadTagFailures(
