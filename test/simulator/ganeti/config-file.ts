@@ -27,6 +27,8 @@ interface StoredInstance extends Omit<InstanceEntry, 'secondary_node' | 'memory'
 interface StoredDisk {
   readonly dev_type: string;
   readonly size: number;
+  /** Uuids. */
+  readonly nodes: readonly (string | undefined)[];
   /** For DRBD: both nodes, the port, both minors, and the secret. */
   readonly logical_id: readonly (string | number | undefined)[];
 }
@@ -43,11 +45,9 @@ function toFile(config: Configuration): ConfigFile {
     const disk = DISK_PREFIX + entry.name;
     const stored = { hypervisor: 'kvm', beparams: { maxmem: memory }, disks: [disk] } as const;
     instances[entry.uuid] = { ...kept, ...stored, primary_node: primary };
-    const id =
-      secondary === undefined
-        ? []
-        : [primary, uuids.get(secondary), FIRST_DRBD_PORT + minor, minor, minor, 'secret'];
-    disks[disk] = { dev_type: entry.disk_template, size, logical_id: id };
+    const nodes = secondary === undefined ? [primary] : [primary, uuids.get(secondary)];
+    const id = secondary === undefined ? [] : [...nodes, FIRST_DRBD_PORT + minor, minor, minor, 'secret'];
+    disks[disk] = { dev_type: entry.disk_template, size, nodes, logical_id: id };
   }
   return { ...config, instances, disks };
 }

@@ -22,6 +22,9 @@ export function executeGuestCall(
         const status = readDrbdStatus(ganeti, to, instanceOfDisk(uuid));
         return status === undefined ? [false, `Can't find device ${uuid}`] : [true, status];
       });
+    // The simulated disks have no logical volumes.
+    case '/lv_list':
+      return {};
     case '/instance_shutdown':
       stopGuest(ganeti, to, name);
       return null;

@@ -301,7 +301,7 @@ const when: Verb = {
     let isWaiting = true;
     world.log = (host, text) => {
       log(host, text);
-      if (!isWaiting || !text.includes(wanted)) return;
+      if (!isWaiting || !text.includes(wanted) || text.startsWith('> when ')) return;
       isWaiting = false;
       world.clock.after(ms, () => {
         world.log(undefined, `> ${verb} ${rest.join(' ')}`);

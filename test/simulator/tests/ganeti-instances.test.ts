@@ -63,7 +63,7 @@ describe('an instance of the simulated Ganeti', () => {
     world.ganeti.setOffline('h3', true);
     await world.pass(5);
     assert.equal(await job(world, 'FAILOVER'), 'success');
-    assert.match(line(world.ganeti), /runs on h1 and h3; data: shared good$/);
+    assert.match(line(world.ganeti), /runs on h1 and h3; data: shared good; DAMAGE: two guests have written/);
   });
 
   it('migrates live when it is up, and when it is down only if a failover is allowed', async () => {
@@ -163,5 +163,106 @@ describe('an instance of the simulated Ganeti', () => {
     await world.pass(20);
     assert.deepEqual(states(), ['success', 'success']);
     assert.match(line(world.ganeti), /tags: a:b$/);
+  });
+});
+
+/** Begins a migration from h3 to h2. Its job dies with wconfd during the transfer, which then ends alone. */
+async function withOrphanedMigration(): Promise<GanetiWorld> {
+  const world = await withInstance({ template: 'sharedfile', primary: 'h3' });
+  world.ganeti.submit([{ OP_ID: 'OP_INSTANCE_MIGRATE', instance_name: NAME, ...to('h2') }]);
+  await world.pass(2);
+  world.ganeti.killDaemon('h1', 'wconfd');
+  world.ganeti.removePidFile('h1', 'wconfd');
+  world.ganeti.startDaemon('h1', 'wconfd');
+  await world.pass(20);
+  return world;
+}
+
+describe('a live migration of the simulated Ganeti', () => {
+  const OLD_MEMORY = /on h3, up, runs on h3; data: shared good; DAMAGE: .* old memory was woken$/;
+
+  it('goes on without its job, and leaves a paused source', async () => {
+    const { ganeti } = await withOrphanedMigration();
+    assert.equal(line(ganeti), 'sharedfile on h3, up, runs on h2; postmigrate on h3; data: shared good');
+  });
+
+  it('that is tried again kills the guest and wakes the old memory', async () => {
+    const world = await withOrphanedMigration();
+    assert.match(await job(world, 'MIGRATE', to('h2')), /already running/);
+    assert.match(line(world.ganeti), OLD_MEMORY);
+  });
+
+  it('that is cleaned up with a process on both nodes also wakes the old memory', async () => {
+    const world = await withOrphanedMigration();
+    assert.equal(await job(world, 'MIGRATE', { ...to('h2'), cleanup: true }), 'success');
+    assert.match(line(world.ganeti), OLD_MEMORY);
+  });
+
+  it('to a dead target keeps its locks for a quarter of an hour', async () => {
+    const world = await withInstance({ template: 'sharedfile', primary: 'h3' });
+    world.ganeti.submit([{ OP_ID: 'OP_INSTANCE_MIGRATE', instance_name: NAME, ...to('h2') }]);
+    await world.pass(2);
+    await killed(world, 'h2');
+    await world.pass(850);
+    const states = (): readonly string[] => world.ganeti.jobs().map(({ status }) => status);
+    assert.deepEqual(states(), ['running', 'waiting']);
+    await world.pass(120);
+    assert.deepEqual(states(), ['error', 'success']);
+    assert.equal(line(world.ganeti), 'sharedfile on h3, up, runs on h3; data: shared good');
+  });
+
+  it('that loses its source and its job leaves a process, in which a failover starts nothing', async () => {
+    const world = await withInstance({ template: 'sharedfile', primary: 'h3' });
+    world.ganeti.submit([{ OP_ID: 'OP_INSTANCE_MIGRATE', instance_name: NAME, ...to('h2') }]);
+    await world.pass(2);
+    world.ganeti.killDaemon('h1', 'wconfd');
+    world.world.powerOff(world.host('h3'));
+    world.ganeti.removePidFile('h1', 'wconfd');
+    world.ganeti.startDaemon('h1', 'wconfd');
+    await world.pass(20);
+    world.ganeti.setOffline('h3', true);
+    await world.pass(60);
+    assert.equal(await job(world, 'FAILOVER', to('h2')), 'success');
+    assert.equal(
+      line(world.ganeti),
+      'sharedfile on h2, up, runs nowhere; inmigrate on h2; data: shared good',
+    );
+  });
+});
+
+describe('a mirror of the simulated DRBD', () => {
+  const MIRRORED = { template: 'drbd', primary: 'h3', secondary: 'h2' };
+
+  it('catches up by itself after a network failure', async () => {
+    const { world, ganeti, host, pass } = await withInstance(MIRRORED);
+    world.cut([host('h2')]);
+    await pass(30);
+    assert.match(line(ganeti), /data: h2 behind; h3 good$/);
+    world.heal([host('h2')]);
+    await pass(30);
+    assert.match(line(ganeti), /data: h2 good; h3 good$/);
+  });
+
+  it('stays behind after a reboot, until its disks are activated', async () => {
+    const world = await withInstance(MIRRORED);
+    await killed(world, 'h2', false);
+    world.world.powerOn(world.host('h2'));
+    await world.pass(60);
+    assert.match(line(world.ganeti), /data: h2 behind; h3 good$/);
+    assert.equal(await job(world, 'ACTIVATE_DISKS'), 'success');
+    assert.match(line(world.ganeti), /data: h2 good; h3 good$/);
+  });
+
+  it('that is behind does not stop a failover from an offline node, and writes are lost', async () => {
+    const world = await withInstance(MIRRORED);
+    await killed(world, 'h2', false);
+    world.world.powerOn(world.host('h2'));
+    await killed(world, 'h3');
+    await world.pass(60);
+    assert.equal(await job(world, 'FAILOVER'), 'success');
+    assert.match(
+      line(world.ganeti),
+      /runs on h2; data: h2 good; h3 diverged; DAMAGE: .* an old copy was used$/,
+    );
   });
 });
