@@ -22,6 +22,8 @@ export interface DrillOptions {
   readonly snippet?: 'pcs' | 'crmsh' | 'pcs-promotable' | 'setup';
   /** Not for `setup`. */
   readonly configure?: ConfigureOptions;
+  /** False: the drills are not compared with scenarios, because they check the data of their instances. */
+  readonly hasScenarios?: false;
 }
 
 /** What a drill can use. */
@@ -60,7 +62,7 @@ export function drillsOn(options: DrillOptions): Drills {
       if (opened === undefined || failed !== undefined)
         return t.skip(`"${failed}" left the lab in no known state`);
       failed = title;
-      await runDrill(opened, t, title, steps);
+      await runDrill(opened, t, title, steps, options);
       failed = undefined;
     });
   };
@@ -72,6 +74,7 @@ async function runDrill(
   t: TestContext,
   title: string,
   steps: (scene: Scene) => Promise<Expected | undefined>,
+  { hasScenarios }: DrillOptions,
 ): Promise<void> {
   const beganSeconds = Date.now() / 1000;
   try {
@@ -81,6 +84,7 @@ async function runDrill(
     const check = (expected: Expected = {}) => checkInvariants(lab, mark, expected);
     const expected = await steps({ lab, t, mark, check });
     await check(expected);
+    if (hasScenarios === false) return;
     await agreesWithScenario(expected?.scenario ?? title, master, outcomeSince(lab, mark), expected?.decided);
   } catch (error) {
     const isSaved = error instanceof Error && error.message.includes('; evidence in ');

@@ -16,7 +16,7 @@ describe('a scenario of its name', () => {
   for (const file of filesOf('test/lab/drills/*.drill.ts').map((path) => basename(path))) {
     const source = readFileSync(join(FOLDER, file), 'utf8');
     // Only these drills are compared with a scenario.
-    if (!source.includes('drillsOn(')) continue;
+    if (!source.includes('drillsOn(') || source.includes('hasScenarios: false')) continue;
     const titles = titlesIn(source);
     it(`is there for each drill of ${file}`, () => {
       assert.notEqual(titles.length, 0, 'no drill found');

@@ -1,0 +1,191 @@
+// One round of `npm run chaos`: an administrator begins something, faults come, and the hosts are mended.
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { maintenanceTag } from '../../../src/state/maintenance-tags.ts';
+import { forgetFailures, waitUntilHealthy } from '../drills/drill-lab.ts';
+import { killQemu, migrateByHand, waitUntilSettled } from '../drills/guest-drills.ts';
+import { type GuestClient, qemuStates } from '../guests/guests.ts';
+import { instances, masterOf } from '../instances.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { fullName } from '../network.ts';
+import { choose, type Fault, type FaultKind, type Round } from './schedule.ts';
+
+export interface Chaos {
+  readonly lab: Lab;
+  readonly client: GuestClient;
+  readonly guests: readonly string[];
+  report(line: string): void;
+  /** Called for each fault that hit something. */
+  count(kind: FaultKind): void;
+}
+
+/** Throws if the cluster or a guest does not come back. Nobody helps a guest: only hosts and daemons are mended. */
+export async function runRound(chaos: Chaos, round: Round): Promise<void> {
+  const { lab, client, guests, report, count } = chaos;
+  const { ended } = await beginActivity(chaos, round);
+  const frozen = new Set<string>();
+  for (const fault of round.faults) {
+    await sleep(fault.afterMs);
+    const hit = await causeFault(chaos, fault, frozen);
+    if (hit === undefined) continue;
+    report(`${fault.kind}: ${hit}`);
+    count(fault.kind);
+  }
+  await sleep(round.lastsMs);
+  await mendHosts(chaos, frozen);
+  await ended;
+  await lab.waitFor('all nodes in service', () => bringNodesIntoService(chaos), 420_000, 2_000);
+  await waitUntilHealthy(lab, 180_000);
+  await waitUntilSettled(lab, client, guests, 480_000);
+  await restartGuestsWithoutRuntime(chaos);
+}
+
+/** `ended` resolves when the administrator's command has ended, with any result. */
+async function beginActivity(
+  { lab, guests, report }: Chaos,
+  { activity, choice }: Round,
+): Promise<{ readonly ended?: Promise<unknown> }> {
+  const master = await masterOf(lab);
+  const guest = choose(guests, choice);
+  const source = (await instances(lab, master)).get(guest)?.host ?? master;
+  const others = lab.hosts.filter((host) => host !== source);
+  // Ganeti drains no master.
+  if (activity === 'migration' || (activity === 'drain' && source === master)) {
+    const target = choose(others, (choice * guests.length) % 1);
+    report(`${guest} migrates from ${source} to ${target}; the master is ${master}`);
+    await migrateByHand(lab, master, guest, target);
+    return {};
+  }
+  if (activity === 'nothing') return {};
+  report(`${activity} of ${source}; the master is ${master}`);
+  const command =
+    activity === 'drain'
+      ? ['gnt-node', 'modify', '-f', '--drained=yes', source]
+      : ['gnt-ha', 'maintenance', source, 'on'];
+  return { ended: lab.exec(master, command, { check: false, timeoutMs: 240_000 }).catch(() => undefined) };
+}
+
+const DAEMONS = ['ganeti-maintd', 'ganeti-luxid', 'ganeti-wconfd', 'ganeti-noded'] as const;
+
+/** Returns what was hit. Undefined if there was nothing to hit. */
+async function causeFault(
+  { lab, guests }: Chaos,
+  { kind, choice }: Fault,
+  frozen: Set<string>,
+): Promise<string | undefined> {
+  const hosts = (await lab.hostsOn()).filter((name) => !frozen.has(name));
+  const host = choose(hosts, choice);
+  switch (kind) {
+    case 'power cut':
+      return (await lab.kill(host)) ? host : undefined;
+    case 'network cut':
+      return (await lab.cut(host)) ? host : undefined;
+    case 'freeze':
+      await lab.freeze(host);
+      frozen.add(host);
+      return host;
+    case 'failing BMC':
+      // The delay keeps Pacemaker below its limit of attempts.
+      await lab.bmc({ fail: true, delaySeconds: 2 });
+      return 'all BMCs';
+    case 'killed guest': {
+      const guest = choose(guests, choice);
+      const running = Object.keys(await qemuStates(lab, guest)).filter((name) => hosts.includes(name));
+      if (running.length === 0) return undefined;
+      const on = choose(running, (choice * guests.length) % 1);
+      return await killQemu(lab, on, guest).then(
+        () => `${guest} on ${on}`,
+        () => undefined,
+      );
+    }
+    case 'killed job':
+      return await killFirst(lab, hosts, 'jqueue/exec[.]py');
+    case 'killed daemon': {
+      const daemon = choose(DAEMONS, (choice * hosts.length) % 1);
+      const on = await killFirst(lab, [host, ...hosts], `(^|/)${daemon}( |$)`);
+      return on && `${daemon} on ${on}`;
+    }
+    default:
+      return kind satisfies never;
+  }
+}
+
+/** Kills the matching processes on the first of these hosts that has one. A host only sees its own processes. */
+async function killFirst(lab: Lab, hosts: readonly string[], pattern: string): Promise<string | undefined> {
+  for (const host of hosts) {
+    const result = await lab
+      .exec(host, ['pkill', '-KILL', '-f', pattern], { check: false })
+      .catch(() => undefined);
+    if (result?.code === 0) return host;
+  }
+  return undefined;
+}
+
+async function mendHosts({ lab, report }: Chaos, frozen: ReadonlySet<string>): Promise<void> {
+  report('the faults end');
+  await lab.bmc({ fail: false, delaySeconds: 0 });
+  for (const host of lab.hosts) {
+    if (frozen.has(host) && (await lab.isOn(host))) await lab.thaw(host);
+    await lab.heal(host);
+  }
+  await restartDaemons(lab);
+}
+
+/** As ganeti-watcher would, but without its start of instances. Pacemaker looks after the maintenance daemon. */
+async function restartDaemons(lab: Lab): Promise<void> {
+  const script = `start() { /usr/lib/ganeti/daemon-util check-and-start "ganeti-$1"; }
+    start noded
+    if [ -e /run/ganeti-ha/master.started ]; then start wconfd; start luxid; fi`;
+  const hosts = await lab.hostsOn();
+  await Promise.allSettled(hosts.map((host) => lab.exec(host, script, { check: false, timeoutMs: 20_000 })));
+}
+
+/** Does the administrator's next step. A host may be fenced late, so each call looks at all hosts again. */
+async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | NotYet> {
+  const hostsOn = await lab.hostsOn();
+  for (const host of lab.hosts.filter((name) => !hostsOn.includes(name))) {
+    report(`${host} is switched on`);
+    await lab.boot(host);
+  }
+  const members = await lab.membersOnline();
+  const master = await lab.ganetiMaster();
+  if (master === undefined || members.length < lab.hosts.length) {
+    await restartDaemons(lab);
+    return new NotYet(`master: ${master}, members: ${members.join(' ')}`);
+  }
+  const { stdout: tagged } = await lab.exec(master, ['gnt-cluster', 'search-tags', `^${maintenanceTag}$`], {
+    check: false,
+  });
+  for (const [host, { role }] of await lab.gntNodeFlags(master)) {
+    const command = findRemedy(host, role, tagged.includes(fullName(host)));
+    if (command === undefined) continue;
+    const { code, stderr } = await lab.exec(master, command, { check: false, timeoutMs: 240_000 });
+    if (code === 0) report(command.join(' '));
+    return new NotYet(`${command.join(' ')}: exit code ${code} ${stderr}`);
+  }
+  await forgetFailures(lab, master);
+  return (await lab.hostsOn()).length === lab.hosts.length || new NotYet('a host was fenced late');
+}
+
+function findRemedy(host: string, role: string, isInMaintenance: boolean): readonly string[] | undefined {
+  if (role === 'offline') return ['gnt-ha', 'readmit', host];
+  if (isInMaintenance) return ['gnt-ha', 'maintenance', host, 'off'];
+  if (role === 'drained') return ['gnt-node', 'modify', '-f', '--drained=no', host];
+  return role === 'regular' ? ['gnt-node', 'modify', '-f', '--master-candidate=yes', host] : undefined;
+}
+
+/** As GNH436 advises. These guests run, but could not take part in another migration. */
+async function restartGuestsWithoutRuntime({ lab, client, guests, report }: Chaos): Promise<void> {
+  const master = await masterOf(lab);
+  const configured = await instances(lab, master);
+  for (const guest of guests) {
+    const file = `/run/ganeti/kvm-hypervisor/conf/${fullName(guest)}.runtime`;
+    const { code } = await lab.exec(configured.get(guest)?.host ?? '', ['test', '-e', file], {
+      check: false,
+    });
+    if (code === 0) continue;
+    report(`${guest} has no runtime file, and is rebooted`);
+    await lab.exec(master, ['gnt-instance', 'reboot', '--shutdown-timeout=0', guest], { timeoutMs: 90_000 });
+    await client.waitUntilHeard(guest);
+  }
+}

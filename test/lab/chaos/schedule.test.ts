@@ -1,0 +1,29 @@
+// Tests the random rounds of `npm run chaos`.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { ACTIVITIES, HOST_FAULTS, listRounds, type Round, SMALL_FAULTS } from './schedule.ts';
+
+function firstRounds(seed: number): readonly Round[] {
+  const rounds = listRounds(seed);
+  return Array.from({ length: 200 }, () => rounds.next().value);
+}
+
+it('a seed repeats its rounds, and another seed gives others', () => {
+  assert.deepEqual(firstRounds(1), firstRounds(1));
+  assert.notDeepEqual(firstRounds(1), firstRounds(2));
+});
+
+it('each kind of fault comes during each activity', () => {
+  const seen = new Set(
+    firstRounds(1).flatMap(({ activity, faults }) => faults.map(({ kind }) => `${kind} during ${activity}`)),
+  );
+  assert.equal(seen.size, (HOST_FAULTS.length + SMALL_FAULTS.length + 1) * ACTIVITIES.length);
+});
+
+it('each round has a fault, and takes at most one host away', () => {
+  for (const { faults } of firstRounds(1)) {
+    assert.ok(faults.length > 0);
+    assert.ok(faults.filter(({ kind }) => HOST_FAULTS.some((hostFault) => hostFault === kind)).length <= 1);
+  }
+});

@@ -1,0 +1,70 @@
+// The random rounds of `npm run chaos`. The same seed gives the same rounds.
+
+import { createHash } from 'node:crypto';
+
+/** What the administrator has begun when the faults come. */
+export const ACTIVITIES = ['nothing', 'migration', 'drain', 'maintenance'] as const;
+
+export type Activity = (typeof ACTIVITIES)[number];
+
+/** These take a host away. A round has at most one, because three hosts keep quorum only with two. */
+export const HOST_FAULTS = ['power cut', 'network cut', 'freeze'] as const;
+
+export const SMALL_FAULTS = ['killed guest', 'killed job', 'killed daemon'] as const;
+
+/** `failing BMC` comes only with a host fault. Alone nobody would notice it. */
+export type FaultKind = (typeof HOST_FAULTS)[number] | (typeof SMALL_FAULTS)[number] | 'failing BMC';
+
+export interface Fault {
+  readonly kind: FaultKind;
+  /** The wait before it, in milliseconds. */
+  readonly afterMs: number;
+  /** From 0 to 1. It selects the host, the guest or the daemon among those that exist then. */
+  readonly choice: number;
+}
+
+export interface Round {
+  readonly activity: Activity;
+  /** As in `Fault`. */
+  readonly choice: number;
+  readonly faults: readonly Fault[];
+  /** How long the faults stay, before the administrator begins to mend the hosts. */
+  readonly lastsMs: number;
+}
+
+export function choose<T>(options: readonly T[], choice: number): T {
+  const chosen = options[Math.floor(choice * options.length)];
+  if (chosen === undefined) throw new Error('there is nothing to choose from');
+  return chosen;
+}
+
+/** A slow migration takes about 20 s. So the first fault may come before, during or after its transfer. */
+const FIRST_FAULT_MS = 26_000;
+
+const NEXT_FAULT_MS = 12_000;
+
+/** Corosync needs 8 s to notice a fault. So some faults are over before that, and some after the failover. */
+const MAX_LASTS_MS = 35_000;
+
+export function* listRounds(seed: number): Generator<Round, never> {
+  const random = createRandom(seed);
+  for (;;) {
+    const activity = choose([...ACTIVITIES, 'migration', 'migration'] as const, random());
+    const hostFaults = random() < 0.7 ? [choose(HOST_FAULTS, random())] : [];
+    const bmc = hostFaults.length > 0 && random() < 0.25 ? (['failing BMC'] as const) : [];
+    const small = (): readonly FaultKind[] => [choose(SMALL_FAULTS, random())];
+    const before = hostFaults.length === 0 || random() < 0.4 ? small() : [];
+    const kinds = [...bmc, ...before, ...hostFaults, ...(random() < 0.6 ? small() : [])];
+    const faults = kinds.map((kind, index) => {
+      const maxMs = index === 0 && activity !== 'nothing' ? FIRST_FAULT_MS : NEXT_FAULT_MS;
+      return { kind, afterMs: Math.round(random() * maxMs), choice: random() };
+    });
+    yield { activity, choice: random(), faults, lastsMs: Math.round(random() * MAX_LASTS_MS) };
+  }
+}
+
+/** Returns numbers from 0 to 1, without 1. */
+function createRandom(seed: number): () => number {
+  let count = 0;
+  return () => createHash('sha256').update(`${seed} ${count++}`).digest().readUInt32BE() / 2 ** 32;
+}

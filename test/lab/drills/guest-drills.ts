@@ -1,0 +1,155 @@
+// Drills with real guests. Each must end with nothing lost, one writer, and each guest back.
+
+import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
+import {
+  addGuests,
+  assertNothingLost,
+  formatVerdict,
+  type GuestClient,
+  listenToGuests,
+  qemuStates,
+  slowMigrations,
+} from '../guests/guests.ts';
+import { instances, masterOf } from '../instances.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { fullName } from '../network.ts';
+import { drillsOn, type Scene } from './drill-lab.ts';
+import type { Expected } from './invariants.ts';
+
+/** The three hosts when a drill begins. */
+export interface Hosts {
+  readonly master: string;
+  readonly second: string;
+  readonly third: string;
+}
+
+/** Key: name of the guest. */
+export type Placement = Readonly<Record<string, keyof Hosts>>;
+
+export interface GuestScene extends Hosts {
+  readonly lab: Lab;
+  readonly client: GuestClient;
+}
+
+interface GuestDrills {
+  drill(title: string, placement: Placement, steps: (scene: Scene & GuestScene) => Promise<Expected>): void;
+}
+
+/** Like `drillsOn`, in a cluster that the README's `gnt-ha setup` has made. The checker replaces the scenario. */
+export function guestDrillsOn(options: { readonly hasSlowMigrations: boolean }): GuestDrills {
+  const drills = drillsOn({ hosts: 3, realGuests: true, snippet: 'setup', hasScenarios: false });
+  return {
+    drill: (title, placement, steps) =>
+      drills.drill(title, async (scene) => {
+        if (options.hasSlowMigrations) await slowMigrations(scene.lab);
+        return await withGuests(scene.lab, scene.t, placement, (guests) => steps({ ...scene, ...guests }));
+      }),
+  };
+}
+
+/** Places the guests, runs the steps, and then checks the guests. Prints the verdict, also after a failure. */
+export async function withGuests<T>(
+  lab: Lab,
+  t: TestContext,
+  placement: Placement,
+  steps: (scene: GuestScene) => Promise<T>,
+): Promise<T> {
+  const hosts = await placeGuests(lab, placement);
+  const client = listenToGuests(lab);
+  try {
+    await Promise.all(Object.keys(placement).map((name) => client.waitUntilHeard(name)));
+    const result = await steps({ lab, client, ...hosts });
+    await waitUntilSettled(lab, client, Object.keys(placement));
+    assertNothingLost(client.verdict());
+    return result;
+  } finally {
+    for (const line of formatVerdict(client.verdict()).split('\n')) t.diagnostic(line);
+    client.close();
+  }
+}
+
+/** Creates the guests that do not exist yet, and restarts the others on their hosts. */
+export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts> {
+  const master = await masterOf(lab);
+  const [second = '', third = ''] = lab.hosts.filter((host) => host !== master);
+  const hosts = { master, second, third };
+  const existing = await instances(lab, master);
+  const wanted = Object.entries(placement).map(([name, role]) => ({ name, host: hosts[role] }));
+  const created = wanted.filter(({ name }) => !existing.has(name));
+  if (created.length > 0) await addGuests(lab, created);
+  for (const { name, host } of wanted) {
+    if ((existing.get(name)?.host ?? host) === host) continue;
+    const failover = ['gnt-instance', 'failover', '-f', '--shutdown-timeout=0', '-n', fullName(host)];
+    await lab.exec(master, [...failover, fullName(name)], { timeoutMs: 90_000 });
+  }
+  return hosts;
+}
+
+/** Waits until each guest is heard and has one process, on its primary node. ganeti-ha must say the same. */
+export async function waitUntilSettled(
+  lab: Lab,
+  client: GuestClient,
+  names: readonly string[],
+  timeoutMs = 180_000,
+): Promise<void> {
+  await Promise.all(names.map((name) => client.waitUntilHeard(name, { timeoutMs })));
+  const findDifference = async (): Promise<true | NotYet> => {
+    const master = await masterOf(lab);
+    const configured = await instances(lab, master);
+    for (const name of names) {
+      const [states, primary] = [
+        JSON.stringify(await qemuStates(lab, name)),
+        configured.get(name)?.host ?? '',
+      ];
+      if (states !== JSON.stringify({ [primary]: 'running' }))
+        return new NotYet(`${name} belongs on ${primary}, and QEMU says ${states}`);
+    }
+    const { stdout } = await lab.exec(master, ['gnt-ha', 'repair', 'status'], { check: false });
+    return stdout.startsWith(`instances: ${configured.size} healthy\n`) || new NotYet(stdout);
+  };
+  await lab.waitFor('each guest on its primary node, and healthy', findDifference, timeoutMs, 2_000);
+}
+
+/** A live migration keeps the boot. So one boot shows that the guest was never restarted. */
+export function assertNeverRestarted(client: GuestClient, name: string): void {
+  const { runs = [] } = client.verdict().guests.get(name) ?? {};
+  assert.equal(new Set(runs.map(({ boot }) => boot)).size, 1, `boots of ${name}`);
+}
+
+/** A client hears four records a second. A migration pauses them for a second, or for a few on a busy machine. */
+const MAX_PAUSE_SECONDS = 6;
+
+export function assertNeverAway(client: GuestClient, name: string): void {
+  assertNeverRestarted(client, name);
+  const { absences = [] } = client.verdict().guests.get(name) ?? {};
+  assert.deepEqual(
+    absences.filter(({ seconds }) => seconds > MAX_PAUSE_SECONDS),
+    [],
+    `absences of ${name}`,
+  );
+}
+
+/** Submits a live migration as an administrator would, and does not wait for it. */
+export async function migrateByHand(lab: Lab, master: string, name: string, target: string): Promise<void> {
+  await lab.exec(master, ['gnt-instance', 'migrate', '--submit', '-f', '-n', target, name]);
+}
+
+/** Kills the processes of all running jobs, as the kernel does when memory runs out. */
+export async function killJobs(lab: Lab, master: string): Promise<void> {
+  await lab.exec(master, ['pkill', '-KILL', '-f', 'jqueue/exec[.]py'], { check: false });
+}
+
+/** Kills the guest's QEMU, as a crash would. */
+export async function killQemu(lab: Lab, host: string, name: string): Promise<void> {
+  await lab.exec(host, ['pkill', '-KILL', '-F', `/run/ganeti/kvm-hypervisor/pid/${fullName(name)}`]);
+}
+
+/** Waits until `gnt-ha status` on the master shows this. Returns its output. */
+export async function waitForStatus(lab: Lab, wanted: RegExp, timeoutMs = 90_000): Promise<string> {
+  const ask = async (): Promise<string | NotYet> => {
+    const { stdout } = await lab.exec(await masterOf(lab), ['gnt-ha', 'status'], { check: false });
+    return wanted.test(stdout) ? stdout : new NotYet(stdout);
+  };
+  return await lab.waitFor(`${wanted} in gnt-ha status`, ask, timeoutMs, 2_000);
+}

@@ -1,0 +1,78 @@
+// Real guests on a node that does not stay off: fencing only reboots it, or the administrator does without fencing.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { configureBySetup } from '../configure.ts';
+import { listenToGuests, qemuStates } from '../guests/guests.ts';
+import { masterOf } from '../instances.ts';
+import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
+import { fullName } from '../network.ts';
+import { bootAndWait, ownFolder, readmit, waitUntilHealthy } from './drill-lab.ts';
+import { assertNeverAway, placeGuests, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
+
+let lab: Lab;
+
+before(async () => {
+  lab = await openLab({ hosts: 3, realGuests: true, dir: ownFolder(), tied: true });
+  await configureBySetup(lab);
+  await waitUntilHealthy(lab);
+});
+
+after(() => closeLab(lab));
+
+test('a guest comes back if fencing reboots its node, whether or not the node is marked offline', async (t) => {
+  await withGuests(lab, t, { shop: 'third' }, async ({ master, third }) => {
+    await lab.exec(master, ['pcs', 'property', 'set', 'stonith-action=reboot']);
+    await lab.kill(third);
+    await lab.waitFor(`the reboot of ${third}`, () => lab.isOn(third), 60_000);
+    await bootAndWait(lab, third);
+    // An offline node that runs may have the guest. So ganeti-ha waits until a person sets it online.
+    if ((await lab.gntNodeFlags()).get(third)?.role === 'offline') await readmit(lab, third);
+  });
+});
+
+test('without fencing, a guest runs on if only Corosync dies on its node', async (t) => {
+  await withGuests(lab, t, { shop: 'third' }, async ({ client, master, third }) => {
+    await lab.exec(master, ['pcs', 'property', 'set', 'stonith-enabled=false']);
+    const tags = ['ocf:node-offline:evidence:lost', 'ocf:node-offline:use-powercycle'];
+    await lab.exec(master, ['gnt-cluster', 'add-tags', ...tags]);
+    await lab.exec(third, ['pkill', '-KILL', '-x', 'corosync']);
+    await waitForStatus(lab, /GNH345|answers/);
+    await lab.exec(third, 'pkill -KILL pacemaker; svc stop corosync; svc start cluster', { check: false });
+    await waitUntilHealthy(lab);
+    assertNeverAway(client, 'shop');
+  });
+});
+
+// Two writers are the documented risk of doing without fencing. So this drill cannot demand that nothing is lost.
+test('without fencing, a second copy on a node that returns is the first problem, and its command ends it', async () => {
+  const { master, third } = await placeGuests(lab, { shop: 'third' });
+  const client = listenToGuests(lab);
+  try {
+    await lab.cut(third);
+    await lab.waitFor(
+      'shop on two hosts',
+      async () => {
+        const states = await qemuStates(lab, 'shop');
+        return Object.keys(states).length === 2 || new NotYet(JSON.stringify(states));
+      },
+      120_000,
+    );
+    await client.waitUntilHeard('shop');
+    await lab.heal(third);
+    const status = await waitForStatus(lab, /GNH430/, 30_000);
+    const [, first = ''] = /^problems:?\n(.*)$/m.exec(status) ?? [];
+    const command = `gnt-ha repair stop-copy ${fullName('shop')} ${fullName(third)}`;
+    assert.ok(first.includes('GNH430') && first.includes(command), status);
+    assert.ok(
+      (client.verdict().guests.get('shop')?.twoWritersSeconds ?? 0) > 0,
+      'the checker sees both copies',
+    );
+
+    assert.equal(await masterOf(lab), master);
+    await lab.exec(master, command.split(' '), { timeoutMs: 60_000 });
+    await waitUntilSettled(lab, client, ['shop']);
+  } finally {
+    client.close();
+  }
+});
