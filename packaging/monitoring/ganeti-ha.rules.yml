@@ -113,6 +113,37 @@ groups:
           description: "They are not repaired again without you. Run on the master: gnt-ha repair status"
           page: docs/reasons/GNH401.md
 
+      - alert: GanetiHaInstanceRunsTwice
+        expr: max by (cluster, name) (ganeti_ha_instance_runs_twice) == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.name }} runs on two nodes"
+          description: "Both copies may write to its disks. The first problem names the command that ends one. Run on the master: gnt-ha status"
+          page: docs/reasons/GNH430.md
+
+      - alert: GanetiHaInstancesDown
+        # A failover passes through several of these states, and ends within this time.
+        expr: sum by (cluster) (max by (cluster, state) (ganeti_ha_observed_instances{state=~"down|paused|unknown"})) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} instances of {{ $labels.cluster }} should run, but no node says that they do"
+          description: "Run on the master: gnt-ha repair status"
+          page: docs/reasons/GNH433.md
+
+      - alert: GanetiHaMirrorBehind
+        # A reboot of the secondary node ends within this time.
+        expr: time() - min by (cluster, name) (ganeti_ha_mirror_behind_timestamp_seconds) > 1800
+        labels:
+          severity: warning
+        annotations:
+          summary: "The DRBD copy of {{ $labels.name }} has been behind for more than 30 minutes"
+          description: "If its primary node fails now, it does not fail over. Run on the master: gnt-ha repair status"
+          page: docs/reasons/GNH435.md
+
       - alert: GanetiHaIncident
         expr: sum by (cluster) (max by (cluster, status) (ganeti_ha_incidents{status=~"noted|pending|failed"})) > 0
         labels:
@@ -123,7 +154,7 @@ groups:
           page: docs/reasons/GNH420.md
 
       - alert: GanetiHaProblem
-        expr: max by (cluster, code, reason) (ganeti_ha_problem{code!~"GNH401|GNH420"}) == 1
+        expr: max by (cluster, code, reason) (ganeti_ha_problem{code!~"GNH401|GNH420|GNH430|GNH433|GNH435"}) == 1
         for: 10m
         labels:
           severity: warning

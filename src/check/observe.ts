@@ -9,7 +9,7 @@ import { findPacemakerMasters, queryPlacement, roleConfiguration } from '../pace
 import { queryFencing } from '../pacemaker/fencing.ts';
 import { countTolerableFailures, readCorosyncConf } from '../pacemaker/membership.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
-import { readRepairState } from '../state/repair-state.ts';
+import { isAboutGuests, readRepairState } from '../state/repair-state.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 import { queryLostMonitors, readSetup } from './read-cib.ts';
 import type { Answer, CheckFacts, MasterFacts } from './rules/finding.ts';
@@ -84,9 +84,10 @@ async function askAsMaster(
       maintenanceDaemonState(env),
     ]);
   // The daemon reads the tags of repairs and balancing. It warns about each that has no effect.
-  const reasons = readRepairState(env)?.reasons ?? [];
+  const reasons = readRepairState(env, isAboutGuests)?.reasons ?? [];
   const tagWarnings = reasons.filter(({ code }) => code === 'GNH405').map(({ text }) => text);
-  return { nodes, programs, withoutResources, maxRunningJobs, drbdOptions, maintenanceDaemon, tagWarnings };
+  const fromDaemon = { maintenanceDaemon, tagWarnings, instanceProblems: reasons.filter(isAboutGuests) };
+  return { nodes, programs, withoutResources, maxRunningJobs, drbdOptions, ...fromDaemon };
 }
 
 /** Asks all nodes that are online in Ganeti. */

@@ -5,6 +5,7 @@ import type { Env } from '../env/env.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import type { InstancePlan, RepairPlan } from '../repair/facts.ts';
 import { observeRepairs, type Refusal } from '../repair/pass.ts';
+import { instanceEventText } from '../state/event-texts.ts';
 import { planText, repairView } from './repair.ts';
 import type { CommandIo, Subcommand } from './shared.ts';
 import { endedText, notSubmittedText, REPAIR_USAGE_ERROR, submittedText } from './texts.ts';
@@ -112,6 +113,7 @@ async function runHarep(
     const text = submittedText(submitted);
     if (text !== undefined) io.print(`Executing repair on ${text}\n`);
   }
+  for (const event of round.care.events) io.print(`${instanceEventText(event)}\n`);
   for (const ended of round.ended) io.print(`${endedText(ended)}\n`);
   for (const failure of round.failures) io.warn(`${notSubmittedText(failure)}\n`);
   for (const warning of round.plan.warnings) io.warn(`${warning}\n`);

@@ -188,6 +188,18 @@ export const INSTANCE_SHAPE = v.strictObject({
   instance: v.string(),
   state: INSTANCE_STATE,
   because: v.string(),
+  observed: v.picklist([
+    'twice',
+    'interrupted',
+    'unknown',
+    'down',
+    'paused',
+    'busy',
+    'user-down',
+    'stopped',
+    'running',
+  ]),
+  mirror: v.picklist(['none', 'in-sync', 'syncing', 'behind', 'unknown']),
   problem: v.strictObject({
     kind: v.picklist(['healthy', 'broken', 'blocked']),
     text: v.string(),
@@ -245,11 +257,27 @@ const NOT_SUBMITTED = v.strictObject({
 
 const ENDED = v.strictObject({ instance: v.string(), outcome: OUTCOME, because: v.string() });
 
+const CARE = v.strictObject({
+  instance: v.string(),
+  did: v.picklist([
+    'transfer-ended',
+    'leftover-ended',
+    'copy-ended',
+    'cleanup',
+    'mark',
+    'unmark',
+    'reconnect',
+  ]),
+  job: v.optional(v.number()),
+  text: v.string(),
+});
+
 export const REPAIR_SHAPE = v.strictObject({
   dryRun: v.boolean(),
   submitted: v.array(SUBMITTED),
   failures: v.array(NOT_SUBMITTED),
   ended: v.array(ENDED),
+  care: v.array(CARE),
   left: v.boolean(),
   ...VIEW,
 });
@@ -266,6 +294,7 @@ export const REPAIR_EVENT_SHAPE = v.variant('event', [
     instances: v.array(v.string()),
     error: v.optional(v.string()),
   }),
+  v.strictObject({ event: v.literal('care'), atMs: TIMESTAMP, ...CARE.entries }),
   v.strictObject({ event: v.literal('ended'), atMs: TIMESTAMP, ...ENDED.entries }),
 ]);
 

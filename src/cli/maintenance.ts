@@ -4,6 +4,8 @@ import { locateMaster } from '../cluster/self.ts';
 import type { Attempt } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { isUnsynced, moveInstances } from '../maintenance/moves.ts';
 import {
   decideOff,
   decideOn,
@@ -11,14 +13,7 @@ import {
   type MaintenanceStep,
   predictStep,
 } from '../maintenance/rules.ts';
-import {
-  changeNode,
-  isUnsynced,
-  type MaintenanceCall,
-  moveInstances,
-  observeNode,
-  withMaster,
-} from '../maintenance/steps.ts';
+import { changeNode, type MaintenanceCall, observeNode, withMaster } from '../maintenance/steps.ts';
 import type { CommandIo } from './shared.ts';
 
 export interface Options {
@@ -105,7 +100,7 @@ export async function maintain(
       };
       if (options.dryRun === true) return { end: showSteps(session, facts, wanted) };
       const step = wanted === 'on' ? decideOn(facts) : decideOff(facts);
-      return await takeStep(call, session, { node, wanted, run, settled }, step);
+      return await takeStep(call, session, { ssconf, node, wanted, run, settled }, step);
     });
     return result.kind === 'failed' ? { wait: result.message } : result.value;
   });
@@ -113,6 +108,7 @@ export async function maintain(
 }
 
 interface Task {
+  readonly ssconf: Ssconf;
   readonly node: string;
   readonly wanted: 'on' | 'off';
   readonly run: string | undefined;
@@ -124,7 +120,7 @@ const GO_ON = { wait: '' } as const;
 async function takeStep(
   call: LuxiCall,
   session: Session,
-  { node, wanted, run, settled }: Task,
+  { ssconf, node, wanted, run, settled }: Task,
   step: MaintenanceStep,
 ): Promise<Progress<Ending>> {
   const { io, options } = session;
@@ -137,7 +133,7 @@ async function takeStep(
     case 'done':
       return { end: reportEnd(session, node, wanted, step.left) };
     case 'move': {
-      const order = { node, mayStop: options.failover === true };
+      const order = { ssconf, node, mayStop: options.failover === true };
       const attempts = await moveInstances(call, session, order, step.moves, (line) => io.print(`${line}\n`));
       for (const [instance, attempt] of attempts) if (!isUnsynced(attempt)) settled.set(instance, attempt);
       const unsynced = [...attempts].flatMap(([name, attempt]) => (isUnsynced(attempt) ? [name] : []));

@@ -4,6 +4,7 @@ import { Command, Option } from 'commander';
 import type { Env } from '../env/env.ts';
 import { formatTime } from '../env/format.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
+import { isObservedHealthy } from '../instances/rules/health.ts';
 import type {
   HealthState,
   InstancePlan,
@@ -16,7 +17,7 @@ import { observeRepairs, type Refusal } from '../repair/pass.ts';
 import type { RoundReport, RoundWatcher } from '../repair/round.ts';
 import { readRepairTagState } from '../repair/tags.ts';
 import { describeWait, HEALTH_STATES, STATE_TEXTS } from '../repair/texts.ts';
-import { OUTCOME_TEXTS } from '../state/event-texts.ts';
+import { instanceEventText, OUTCOME_TEXTS } from '../state/event-texts.ts';
 import { formatJson } from './json.ts';
 import {
   type CommandIo,
@@ -28,6 +29,7 @@ import {
   type Subcommand,
   selectInstances,
 } from './shared.ts';
+import { stopCopyCommand } from './stop-copy.ts';
 import {
   endedText,
   eventJson,
@@ -38,6 +40,7 @@ import {
   REPAIR_USAGE_ERROR,
   sourceText,
   submittedText,
+  toCareJson,
 } from './texts.ts';
 
 /** Output of `gnt-ha repair status`. It lists the instances that are not healthy or that need an action. */
@@ -59,6 +62,7 @@ export function repairView(plan: RepairPlan, facts: RepairFacts) {
       instance: instancePlan.instance,
       state: instancePlan.state,
       because: instancePlan.because,
+      ...observedOf(instances.get(instancePlan.instance)),
       problem: problemOf(instancePlan),
       policy: instancePlan.policy,
       next: nextOf(instancePlan),
@@ -88,6 +92,11 @@ const ZERO_COUNTS: Record<HealthState, number> = {
   'not-healthy': 0,
   unclear: 0,
 };
+
+function observedOf(instance: RepairInstance | undefined) {
+  const { state, mirror = 'unknown' } = instance?.observed ?? {};
+  return { observed: state?.kind ?? 'unknown', mirror };
+}
 
 function problemOf({ diagnosis }: InstancePlan) {
   const text = diagnosis.because;
@@ -140,11 +149,20 @@ export function repairStatusText(view: RepairView): string {
     ...stopText(view),
     ...(instances.length === 0
       ? []
-      : ['', head, ...lines.flatMap((line, index) => [line, `  ${instances[index]?.because ?? ''}`])]),
+      : ['', head, ...lines.flatMap((line, index) => [line, ...reasonLines(instances[index])])]),
     ...endedSuspensions(view),
     ...formatSection('warnings', warnings),
     '',
   ].join('\n');
+}
+
+/** The tags of an instance may explain its state. They must not hide what the nodes say about it. */
+function reasonLines(instance: InstanceView | undefined): readonly string[] {
+  if (instance === undefined) return [];
+  const { state, because, problem, observed, mirror } = instance;
+  const isSkipped = state === 'failed' || state === 'suspended' || state === 'unclear';
+  const isHidden = isSkipped && !isObservedHealthy(observed, mirror);
+  return [`  ${because}`, ...(isHidden ? [`  ${problem.text}`] : [])];
 }
 
 function stopText({ stopped }: RepairView): readonly string[] {
@@ -168,7 +186,7 @@ const repairStatusCommand: Subcommand = {
   describe: () =>
     new Command('status')
       .description(
-        'show the instances that are not healthy: their state, their policy and its source, and what they wait for. Changes nothing. Exit code 0: no repair has failed, 1: a repair has failed or the state is unknown, 2: wrong command line',
+        'show the instances that are not healthy: their state, their policy and its source, and what they wait for. Changes nothing. Exit code 0: the nodes report every instance as healthy, and no repair has failed, 1: otherwise, 2: wrong command line',
       )
       .addOption(outputOption())
       .addOption(dataDirOption())
@@ -180,7 +198,7 @@ const repairStatusCommand: Subcommand = {
     if (observed.kind === 'refused') return printRefusal(observed, io);
     const view = repairView(observed.plan, observed.facts);
     io.print(output === 'json' ? formatJson('repair status', view) : repairStatusText(view));
-    return hasNoFailures(view) ? 0 : 1;
+    return isAllWell(view) ? 0 : 1;
   },
 };
 
@@ -218,8 +236,12 @@ function actionLines({ instance, policy, waitsFor, because, next }: InstanceView
 }
 
 /** What a round did, and the state after it. `shown`: its actions were already printed line by line. */
-function roundText({ submitted, ended }: RoundReport, view: RepairView, wasShown: boolean): string {
-  const actions = [...submitted.flatMap((job) => submittedText(job) ?? []), ...ended.map(endedText)];
+function roundText({ submitted, ended, care }: RoundReport, view: RepairView, wasShown: boolean): string {
+  const actions = [
+    ...submitted.flatMap((job) => submittedText(job) ?? []),
+    ...care.events.map(instanceEventText),
+    ...ended.map(endedText),
+  ];
   const lines = actions.length === 0 ? ['Nothing to do.'] : wasShown ? [] : actions;
   return `${[...lines, ''].map((line) => `${line}\n`).join('')}${repairStatusText(view)}`;
 }
@@ -227,9 +249,10 @@ function roundText({ submitted, ended }: RoundReport, view: RepairView, wasShown
 /** `round` is undefined for a dry run. */
 function roundJson(round: RoundReport | undefined, view: RepairView, indent: number): string {
   const { submitted = [], failures = [], ended = [], left = false } = round ?? {};
+  const care = round?.care.events.map(toCareJson) ?? [];
   return formatJson(
     'repair',
-    { dryRun: round === undefined, submitted, failures, ended, left, ...view },
+    { dryRun: round === undefined, submitted, failures, ended, care, left, ...view },
     indent,
   );
 }
@@ -245,6 +268,7 @@ function ongoingJobsText({ instances }: RepairView): string {
 interface Options {
   readonly dryRun?: boolean;
   readonly watch?: boolean;
+  readonly acceptOldCopy?: boolean;
   readonly reason?: string;
   readonly output: string;
   readonly dataDir: string;
@@ -253,7 +277,7 @@ interface Options {
 
 export const repairCommand: Subcommand = {
   usageCode: REPAIR_USAGE_ERROR,
-  subcommands: [repairStatusCommand],
+  subcommands: [repairStatusCommand, stopCopyCommand],
   describe: () =>
     new Command('repair')
       .description(
@@ -267,12 +291,22 @@ export const repairCommand: Subcommand = {
           'follow the jobs until all have ended; Ctrl-C leaves them running',
         ).conflicts('dryRun'),
       )
+      .option(
+        '--accept-old-copy',
+        'let the named instances fail over to a DRBD copy that is behind; their newer writes are lost',
+      )
       .option('-r, --reason <text>', "text for the jobs' reason trail")
       .addOption(outputOption())
       .addOption(dataDirOption())
       .addOption(runDirOption()),
   run: async (env, command, io) => {
     const options = command.opts<Options>();
+    if (options.acceptOldCopy === true && command.args.length === 0) {
+      io.warn(
+        'Nothing was done. Name each instance that may lose writes: gnt-ha repair --accept-old-copy INSTANCE\n',
+      );
+      return REPAIR_USAGE_ERROR;
+    }
     const request = requestOf(env, options, command.args);
     if (options.dryRun === true) return await dryRun(request, options, io);
     return options.watch === true
@@ -281,12 +315,14 @@ export const repairCommand: Subcommand = {
   },
 };
 
-function requestOf(env: Env, { dataDir, runDir, reason }: Options, typed: readonly string[]): RepairRequest {
+function requestOf(env: Env, options: Options, typed: readonly string[]): RepairRequest {
+  const { dataDir, runDir, reason, acceptOldCopy = false } = options;
   return {
     env,
     dataDir,
     socket: luxiSocket(runDir),
     trigger: 'repair',
+    acceptsOldCopy: acceptOldCopy,
     ...(typed.length === 0 ? {} : { select: selectInstances(typed) }),
     ...(reason === undefined || reason.trim() === '' ? {} : { reason }),
   };
@@ -337,6 +373,13 @@ async function printRound(
 async function queryView(request: RepairRequest, { plan, facts }: RoundReport): Promise<RepairView> {
   const observed = await observeRepairs(request);
   return observed.kind === 'refused' ? repairView(plan, facts) : repairView(observed.plan, observed.facts);
+}
+
+/** Whether `repair status` ends with the exit code 0. An instance that is not listed was observed healthy. */
+export function isAllWell(view: RepairView): boolean {
+  return (
+    hasNoFailures(view) && view.instances.every(({ observed, mirror }) => isObservedHealthy(observed, mirror))
+  );
 }
 
 /** A failure from an earlier round counts until an administrator removes its tag. */

@@ -4,7 +4,7 @@ import { activePauses, pauseText } from '../cluster/rules/overrides.ts';
 import { obstaclesText, type Successors } from '../cluster/rules/successors.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { NodeDecision } from '../nodes/rules/plan.ts';
-import type { RepairState } from '../state/repair-state.ts';
+import type { ObservedSummary, RepairState } from '../state/repair-state.ts';
 import type { Inspection } from './inspection.ts';
 
 /** `acting`: a job is unfinished, or these agents are about to act. */
@@ -21,12 +21,17 @@ interface Redundancy {
 export function assessHealth(
   inspection: Inspection,
   { mastersAgree, successors, mayFail }: Redundancy,
-  repairs: Pick<RepairState, 'open' | 'reasons'> | undefined,
+  repairs: Pick<RepairState, 'open' | 'reasons' | 'observed'> | undefined,
 ): { readonly health: Health; readonly problems: readonly string[] } {
   const { cluster } = inspection.snapshot;
   const { input } = inspection.plan;
-  if (cluster.answer.kind === 'unavailable') return { health: 'unknown', problems: [cluster.answer.message] };
-  const problems = [
+  const reasons = repairs?.reasons ?? [];
+  // Each second of it may damage data.
+  const secondCopies = reasons.filter(({ code }) => code === 'GNH430').map(formatReason);
+  if (cluster.answer.kind === 'unavailable')
+    return { health: 'unknown', problems: [...secondCopies, cluster.answer.message] };
+  const named = [
+    ...secondCopies,
     ...(input.quorum ? [] : ['This partition has no quorum, so no node is marked offline.']),
     ...(mastersAgree === false ? ['Pacemaker and Ganeti name different masters.'] : []),
     ...(successors === null || successors.able.length > 0
@@ -37,10 +42,34 @@ export function assessHealth(
       : []),
     ...overrideProblems(inspection),
     ...nodeProblems(inspection),
-    ...(repairs?.reasons ?? []).map(({ code, text }) => `${code} ${text}`),
+    ...findBlockedOfflineJobs(inspection.snapshot).map(formatReason),
+    ...reasons.filter(({ code }) => code !== 'GNH430').map(formatReason),
   ];
+  const problems = named.length > 0 ? named : describeUnwell(repairs?.observed);
   if (isActing(inspection) || repairs?.open === true) return { health: 'acting', problems };
   return { health: problems.length === 0 ? 'healthy' : 'degraded', problems };
+}
+
+function formatReason({ code, text }: { readonly code: string; readonly text: string }): string {
+  return `${code} ${text}`;
+}
+
+/** An instance on a drained node has no reason code, if no tag allows its repair. It may still be down. */
+function describeUnwell(observed: ObservedSummary | undefined): readonly string[] {
+  return (['unknown', 'down', 'paused'] as const).flatMap((state) => {
+    const count = observed?.counts[state] ?? 0;
+    return count === 0 ? [] : [`Instances that are ${state}: ${count}. See: gnt-ha repair status`];
+  });
+}
+
+/** Only a pass of the agents finds out which job has the locks. Its last report counts while the offline job waits. */
+function findBlockedOfflineJobs({ ganeti, entries }: Inspection['snapshot']) {
+  const reports = entries.flatMap((entry) =>
+    entry.event === 'problem' && entry.code === 'GNH346' ? [entry] : [],
+  );
+  return (ganeti?.jobs ?? []).flatMap(({ id, status }) =>
+    status === 'running' ? [] : (reports.findLast(({ text }) => text.startsWith(`Job ${id} `)) ?? []),
+  );
 }
 
 function overrideProblems({ snapshot }: Inspection): readonly string[] {

@@ -4,8 +4,8 @@ import { formatTime } from '../env/format.ts';
 import type { NotSubmitted, Policy, PolicySource, Submitted } from '../repair/facts.ts';
 import type { Refusal } from '../repair/pass.ts';
 import type { EndedRepair, RepairEvent } from '../repair/round.ts';
-import type { LogEntry } from '../state/event-log.ts';
-import { logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
+import type { InstanceEvent, LogEntry } from '../state/event-log.ts';
+import { instanceEventText, logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
 import { formatJson } from './json.ts';
 import type { CommandIo } from './shared.ts';
 
@@ -25,6 +25,7 @@ export function isAbout(entry: LogEntry, node: string): boolean {
       return entry.instance === node;
     case 'repair-ended':
     case 'repair-cancelled':
+    case 'instance':
       return entry.instance === node || entry.text.includes(node);
     case 'problem':
       return entry.text.includes(node);
@@ -88,6 +89,8 @@ function describeEvent(event: RepairEvent): string | undefined {
       const how = status === 'unfinished' ? 'is under way' : `ended: ${status}${why}`;
       return `${event.job.instances.join(', ')}: job ${id} ${how}`;
     }
+    case 'care':
+      return instanceEventText(event.what);
     case 'ended':
       return endedText(event);
     default:
@@ -117,6 +120,10 @@ export function eventJson(event: RepairEvent): string {
   return formatJson('repair --watch', toEventJson(event), 0);
 }
 
+export function toCareJson({ instance, did, job, text }: InstanceEvent) {
+  return { instance, did, job, text };
+}
+
 function toEventJson(event: RepairEvent) {
   const { atMs } = event;
   switch (event.kind) {
@@ -128,6 +135,8 @@ function toEventJson(event: RepairEvent) {
       const { id, status, instances, error } = event.job;
       return { event: event.kind, atMs, job: id, status, instances, error };
     }
+    case 'care':
+      return { event: event.kind, atMs, ...toCareJson(event.what) };
     case 'ended': {
       const { instance, outcome, because } = event;
       return { event: event.kind, atMs, instance, outcome, because };

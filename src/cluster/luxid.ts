@@ -4,7 +4,8 @@ import type { Env } from '../env/env.ts';
 import { pingConfd } from '../ganeti/confd.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
-import { askClockAndInstances } from '../ganeti/noded.ts';
+import { askClock, type Hypervisors } from '../ganeti/noded.ts';
+import { listGuestsOn, type Noded } from '../ganeti/noded-guests.ts';
 import { luxiProblemKind, type Problem } from '../ganeti/probes.ts';
 import {
   type ConfigValues,
@@ -41,10 +42,25 @@ export async function checkNode(
     return { node, daemons, confd: false, primaries };
   }
   const [daemons, confd] = await Promise.all([
-    askClockAndInstances(env, dataDir, address, hypervisors),
+    askClockAndGuests({ env, dataDir, address }, hypervisors),
     pingConfd(env, dataDir, address),
   ]);
   return { node, daemons, confd: confd.kind === 'answered', primaries };
+}
+
+/**
+ * Asks noded directly, because luxid does not contact nodes that are offline. If noded accepts the certificate of this
+ * master, Ganeti can also set the node online again.
+ */
+async function askClockAndGuests(noded: Noded, hypervisors: Hypervisors): Promise<NodeCheck['daemons']> {
+  const { env, dataDir, address } = noded;
+  const [clock, listed] = await Promise.all([
+    askClock(env, dataDir, address),
+    listGuestsOn(noded, hypervisors),
+  ]);
+  if (clock.kind === 'failed') return clock;
+  if (listed.kind === 'failed') return listed;
+  return { kind: 'answered', clockMs: clock.clockMs, running: listed.value };
 }
 
 /** The answer of luxid on this node. `no-reply`: luxid is dead, hangs, or sends an invalid answer. */

@@ -65,39 +65,6 @@ export function isFromNoded(answer: HttpAnswer): boolean {
 /** A call normally takes 0.1 s. The tools of a hypervisor can take seconds on a busy node. */
 const TIMEOUT_MS = 4_000;
 
-/** What a node's noded reports. It is also `failed` if noded rejects the certificate of this master. */
-type NodedReport =
-  | {
-      readonly kind: 'answered';
-      /**
-       * How far the node's clock is ahead of this host's clock, in milliseconds. A slow call makes the value less
-       * exact.
-       */
-      readonly clockMs: number;
-      /** Names of the instances that run on the node. Ganeti may expect some of them on another node. */
-      readonly running: readonly string[];
-    }
-  | Failure;
-
-/**
- * Asks noded directly, because luxid does not contact nodes that are offline. The two calls change nothing. If noded
- * accepts the certificate of this master, Ganeti can also set the node online again.
- */
-export async function askClockAndInstances(
-  env: Env,
-  dataDir: string,
-  address: string,
-  { enabled, parameters }: Hypervisors,
-): Promise<NodedReport> {
-  const [clock, listed] = await Promise.all([
-    askClock(env, dataDir, address),
-    callFunction(env, dataDir, address, 'instance_list', [enabled, parameters], v.array(v.string())),
-  ]);
-  if (clock.kind === 'failed') return clock;
-  if (listed.kind === 'failed') return listed;
-  return { kind: 'answered', clockMs: clock.clockMs, running: listed.value };
-}
-
 /** Returns how far the node's clock is ahead of this host's clock, in milliseconds. */
 export async function askClock(
   env: Env,

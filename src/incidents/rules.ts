@@ -1,7 +1,7 @@
 // Decides the next step for each node that reports a fault.
 
 import { offlineSlots } from '../nodes/rules/limits.ts';
-import type { InstancePlan, RepairNode } from '../repair/facts.ts';
+import type { BlockReason, InstancePlan, RepairNode } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import {
   type FaultReport,
@@ -270,8 +270,13 @@ const MAX_NAMED = 5;
 function continueEvacuation(
   { name, state }: RepairNode,
   open: readonly OpenIncident[],
-  { facts: { instances }, plan, isComplete }: RepairSnapshot,
+  snapshot: RepairSnapshot,
 ): IncidentStep | Wait {
+  const {
+    facts: { instances },
+    plan,
+    isComplete,
+  } = snapshot;
   if (state === 'online' || state === 'not-vm-capable')
     return endIncidents(open, 'canceled', `somebody undrained ${name}, so its instances stay`);
   const left = new Set(
@@ -283,7 +288,7 @@ function continueEvacuation(
     return wait('luxid described an instance incompletely, which may be there');
   if (left.size === 0) {
     const step = endIncidents(open, 'completed', `${name} is empty`);
-    return state === 'drained' ? { ...step, flag: 'offline' } : step;
+    return state === 'drained' ? (findRemainingGuest(name, snapshot) ?? { ...step, flag: 'offline' }) : step;
   }
   const lines = plan.instances.filter(({ instance }) => left.has(instance));
   const blocked = lines.filter(isBlocked);
@@ -294,10 +299,33 @@ function continueEvacuation(
   return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${why.join('; ')}`);
 }
 
+/** Ganeti's configuration does not prove that a node is empty. Once it is offline, no job reaches a guest there. */
+function findRemainingGuest(name: string, { observation }: RepairSnapshot): IncidentStep | Wait | undefined {
+  const answer = observation.answers.get(name);
+  if (answer?.kind === 'no-reply') return wait(`${name} does not list its instances: ${answer.message}`);
+  const guests = answer?.kind === 'answered' ? [...answer.guests.keys()] : [];
+  const foreign = guests.find((guest) => !observation.instances.has(guest));
+  if (foreign !== undefined)
+    return {
+      kind: 'blocked',
+      text: `${name} is not marked offline: it runs ${foreign}, which Ganeti does not know. Stop it there`,
+    };
+  return guests.length === 0 ? undefined : wait(`${name} still has a process of ${guests.join(', ')}`);
+}
+
+/** These end without an administrator. */
+const PASSING_BLOCKS: readonly BlockReason[] = [
+  'node-unknown',
+  'not-observed',
+  'migration',
+  'busy',
+  'user-down',
+];
+
 /** Nothing moves this instance until an administrator does something. */
 function isBlocked({ state, diagnosis, policy }: InstancePlan): boolean {
   if (policy.kind === 'suspended') return policy.untilMs === undefined;
-  if (diagnosis.kind === 'blocked') return diagnosis.rule !== 'node-unknown';
+  if (diagnosis.kind === 'blocked') return !PASSING_BLOCKS.includes(diagnosis.rule);
   return state === 'failed' || state === 'unclear' || state === 'needs-repair-disallowed';
 }
 

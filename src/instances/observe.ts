@@ -2,6 +2,8 @@
 
 import { askNetwork } from '../cluster/peers.ts';
 import { isUnproven, type ObservedNodeState } from '../cluster/rules/node-state.ts';
+import type { Settings } from '../cluster/rules/settings.ts';
+import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { type GuestNode, readGuestConfig } from '../ganeti/guest-config.ts';
 import {
@@ -26,6 +28,15 @@ export interface Membership {
   readonly states: ReadonlyMap<string, ObservedNodeState>;
   /** Pacemaker fences lost nodes, and only confirmed fencing proves that a node is down. */
   readonly needsFencingProof: boolean;
+}
+
+/** `view`: undefined without Pacemaker. `evidence`: see `requiredEvidence`. */
+export function toMembership(view: ClusterSnapshot | undefined, evidence: Settings['evidence']): Membership {
+  return {
+    states: new Map(view?.states.map((state) => [state.node, state])),
+    needsFencingProof:
+      view?.answer.kind === 'ok' && view.answer.state.stonithEnabled && evidence === 'fenced',
+  };
 }
 
 export interface ObserveRequest {

@@ -1,6 +1,7 @@
 // Reads the settings of balancing from the cluster tags, and decides when hbal runs and what it may move.
 
 import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
+import { isObservedHealthy } from '../instances/rules/health.ts';
 import type { RepairFacts, RepairInstance, RepairPlan } from '../repair/facts.ts';
 import { groupOnlineNodes, STORAGE } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
@@ -146,6 +147,11 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
     if (state === 'offline' && settings.load !== undefined)
       return `${name} is offline, and hbal needs the load of all nodes`;
   }
+  // hbal knows only Ganeti's configuration. It would migrate an instance whose last migration is half done.
+  const unwell = facts.instances.find(
+    ({ observed }) => !isObservedHealthy(observed.state.kind, observed.mirror),
+  );
+  if (unwell !== undefined) return `the nodes do not report ${unwell.name} as healthy`;
   // The clock may have been set back.
   return Math.abs(nowMs - lastMs) < settings.intervalSeconds * 1_000
     ? `the last balancing, or the start of the daemon, was less than ${settings.intervalSeconds} s ago`
@@ -159,13 +165,18 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
 function createMoveCheck({ facts, moved }: BalancingFacts): (instance: RepairInstance) => boolean {
   const policyOf = createPolicyLookup(facts);
   return (instance) => {
-    const { name, template, primary, secondary = primary, tags } = instance;
+    const { name, template, primary, secondary = primary, tags, observed } = instance;
+    // Ganeti lists both as down. So hbal would fail them over, which starts or restarts them.
+    const isMistaken =
+      observed.state.kind === 'user-down' ||
+      (observed.state.kind === 'running' && !observed.state.hasRuntime);
     const { failures, unclear } = readRepairTagState(tags);
     const policy = policyOf(instance).kind;
     return (
       template !== 'unknown' &&
       STORAGE[template] !== 'local' &&
       [primary, secondary].every((node) => facts.nodes.get(node)?.state === 'online') &&
+      !isMistaken &&
       !moved.has(name) &&
       policy !== 'suspended' &&
       policy !== 'unclear' &&

@@ -2,6 +2,8 @@
 
 import { type Attempt, DONE } from '../env/attempt.ts';
 import type { UnfinishedJob } from '../ganeti/jobs.ts';
+import type { InstanceState } from '../instances/facts.ts';
+import { describeState, isStopped } from '../instances/rules/health.ts';
 import { isInMaintenance, maintenanceTag, PREFIX, rehearsalTag } from '../state/maintenance-tags.ts';
 
 /**
@@ -54,14 +56,18 @@ export interface MaintainedNode {
   readonly connection?: 'open' | 'closing' | 'closed' | undefined;
   /** Why it does not work, for example because it still boots. Undefined if it is a member and noded answers. */
   readonly problem: string | undefined;
+  /** The instances that have a process there, by its own answer. Ganeti may expect them elsewhere, or not know them. */
+  readonly guests: readonly string[];
 }
 
 export interface MaintainedInstance {
   readonly name: string;
   /** Where its data is: on two nodes, on storage of all nodes, or only on its primary node. */
   readonly storage: 'mirrored' | 'shared' | 'local';
-  /** Its configured state. An instance that is down stays where it is. */
-  readonly isUp: boolean;
+  /** What the nodes say. Only an instance that runs is moved. */
+  readonly state: InstanceState;
+  /** Its admin state is up. */
+  readonly shouldRun: boolean;
   readonly primary: string;
   readonly secondary: string | undefined;
   readonly memory: number;
@@ -85,6 +91,11 @@ export interface MaintenanceFacts {
   readonly mayStop: boolean;
   /** The node will be fenced, not shut down. So a remote node stays connected. */
   readonly isRehearsal?: boolean;
+}
+
+/** Whether it has disks on the node, or comes back to it after the maintenance. */
+export function belongsTo({ primary, secondary, tags }: MaintainedInstance, node: string): boolean {
+  return primary === node || secondary === node || readAway(tags)?.home === node;
 }
 
 /** Returns `MaintenanceFacts.busy`. `names`: of the node and its instances. */
@@ -139,12 +150,51 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   if (isMaster) return { kind: 'standby', text: 'it goes to standby, and the master role moves' };
   const { moves, left } = planMoves(facts);
   if (moves.length > 0) return { kind: 'move', moves };
+  const unsettled = findUnsettledDeparture(facts);
+  if (unsettled !== undefined) return unsettled;
   if (!standby) return { kind: 'standby', text: 'it goes to standby' };
   // Pacemaker 2.1.5 fences a connected remote node that shuts down. But a node with instances must stay watched.
   if (node.connection === 'open' && left.length === 0 && facts.isRehearsal !== true)
     return { kind: 'disconnect', text: 'Pacemaker disconnects from it' };
   if (node.connection === 'closing') return { kind: 'wait', text: `the connection to ${name} has to end` };
   return { kind: 'done', left };
+}
+
+/** Waits for a job or an interrupted migration. A second migration on top of that could wake an old copy. */
+function findWait(instances: readonly MaintainedInstance[]): MaintenanceStep | undefined {
+  const open = instances.find(({ state }) => state.kind === 'busy' || state.kind === 'interrupted');
+  if (open === undefined) return undefined;
+  const { name, state } = open;
+  const remedy =
+    state.kind === 'interrupted'
+      ? `. If the maintenance daemon does not end that: gnt-ha repair ${name}`
+      : '';
+  return { kind: 'wait', text: `${name}: ${describeState(state)}${remedy}` };
+}
+
+/** Waiting does not help, and no move is safe. */
+function isInDoubt({ state: { kind } }: MaintainedInstance): boolean {
+  return kind === 'twice' || kind === 'unknown' || kind === 'paused';
+}
+
+/** After the moves: returns what keeps the node from being empty, although no further instance can migrate. */
+function findUnsettledDeparture({ node, instances, settled }: MaintenanceFacts): MaintenanceStep | undefined {
+  const concerned = instances.filter(
+    ({ name, primary }) => primary === node.name || node.guests.includes(name) || settled.has(name),
+  );
+  const known = new Set(instances.map(({ name }) => name));
+  const doubts = [
+    ...concerned
+      .filter(
+        (instance) => isInDoubt(instance) || (instance.state.kind === 'down' && settled.has(instance.name)),
+      )
+      .map(({ name, state }) => `${name}: ${describeState(state)}`),
+    ...node.guests.flatMap((name) =>
+      known.has(name) ? [] : [`${name} runs on ${node.name}, but Ganeti does not know it`],
+    ),
+  ];
+  const refusal = { kind: 'refuse', text: `${doubts.join('; ')}. See: gnt-ha repair status` } as const;
+  return findWait(concerned) ?? (doubts.length === 0 ? undefined : refusal);
 }
 
 /** Returns why a rehearsal must not cut the power of the node now. */
@@ -154,8 +204,11 @@ export function findFencingObstacle({
   isNeeded,
   busy,
 }: Pick<MaintenanceFacts, 'node' | 'instances' | 'isNeeded' | 'busy'>): string | undefined {
-  const running = instances.find(({ isUp, primary }) => isUp && primary === node.name);
-  if (running !== undefined) return `${running.name} runs on ${node.name}`;
+  if (node.guests.length > 0) return `${node.guests.join(', ')} runs on ${node.name}`;
+  // The repairs would take its fencing for a real failure of this instance.
+  const expected = instances.find(({ shouldRun, primary }) => shouldRun && primary === node.name);
+  if (expected !== undefined)
+    return `Ganeti expects ${expected.name} to run on ${node.name}. If it may stay down: gnt-instance shutdown ${expected.name}`;
   // A drained node gets neither instances nor the master role.
   if (!node.drained) return `${node.name} is no longer drained`;
   return isNeeded ? `without ${node.name} the cluster has no quorum` : (node.problem ?? busy);
@@ -169,16 +222,16 @@ function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFac
   const moves: Move[] = [];
   const left: string[] = [];
   for (const instance of instances) {
-    const { name, storage, isUp, primary, secondary, memory, tags } = instance;
-    if (!isUp || primary !== node.name) continue;
+    const { name, storage, state, primary, secondary, memory, tags } = instance;
+    if (state.kind !== 'running' || primary !== node.name) continue;
     const attempt = settled.get(name);
     const problem = attempt?.kind === 'done' ? 'it is still there after its job' : attempt?.message;
     const possible = [...freeMemory].filter(([candidate, free]) =>
       storage === 'mirrored' ? candidate === secondary : storage === 'shared' && free >= memory,
     );
     const [target] = possible.toSorted(([, a], [, b]) => b - a)[0] ?? [];
-    const isStopped = target === undefined && mayStop;
-    if (problem !== undefined || (target === undefined && !isStopped)) {
+    const mustStop = target === undefined && mayStop;
+    if (problem !== undefined || (target === undefined && !mustStop)) {
       left.push(`${name} (${problem ?? describeObstacle(instance)})`);
       continue;
     }
@@ -188,7 +241,7 @@ function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFac
     const set = awayTags(away);
     moves.push({
       instance: name,
-      ...(isStopped
+      ...(mustStop
         ? { kind: 'stop', text: `stops (${describeObstacle(instance)})` }
         : { kind: 'migrate', text: `migrates to ${target}` }),
       target: storage === 'shared' ? target : undefined,
@@ -235,15 +288,25 @@ export function decideOff({ node, instances, busy, settled }: MaintenanceFacts):
     settled.has(instance.name) ? [] : (planReturn(instance, name) ?? []),
   );
   if (moves.length > 0) return { kind: 'move', moves };
-  const left = [...settled].flatMap(([instance, attempt]) =>
-    attempt.kind === 'done' ? [] : [`${instance} (${attempt.message})`],
-  );
+  const away = instances.filter((instance) => readAway(instance.tags)?.home === name);
+  const wait = findWait(away);
+  if (wait !== undefined) return wait;
+  const left = [
+    ...[...settled].flatMap(([instance, attempt]) =>
+      attempt.kind === 'done' ? [] : [`${instance} (${attempt.message})`],
+    ),
+    ...away
+      .filter((instance) => isInDoubt(instance) && !settled.has(instance.name))
+      .map((instance) => `${instance.name} (${describeState(instance.state)})`),
+  ];
   // The tag stays until all instances are back, so that the same command can go on.
   return left.length > 0 ? { kind: 'done', left } : { kind: 'unmark', text: 'its maintenance ends' };
 }
 
 function planReturn(instance: MaintainedInstance, node: string): Move | undefined {
-  const { name, storage, isUp, primary, secondary, tags } = instance;
+  const { name, storage, state, primary, secondary, tags } = instance;
+  const isUp = state.kind === 'running';
+  if (!isUp && !isStopped(state)) return undefined;
   const away = readAway(tags);
   const connects = storage === 'mirrored' && isUp && (primary === node || secondary === node);
   const move = { instance: name, target: undefined, connects, set: [], remove: findAwayTags(tags) };
@@ -329,6 +392,7 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
       return {
         ...facts,
         others,
+        node: { ...node, guests: node.guests.filter((name) => !moved.has(name)) },
         instances: instances.filter(({ name }) => !moved.has(name)),
         settled: new Map([...settled, ...[...moved.keys()].map((name) => [name, DONE] as const)]),
       };

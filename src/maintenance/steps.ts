@@ -3,6 +3,7 @@
 import { queryGanetiFacts } from '../cluster/luxid.ts';
 import { observeForCommand } from '../cluster/observe.ts';
 import { isFullMember } from '../cluster/rules/members.ts';
+import { requiredEvidence } from '../cluster/rules/settings.ts';
 import { type ClusterSnapshot, isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -17,18 +18,11 @@ import { queryJobOutcomes, submitJob } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { askClock } from '../ganeti/noded.ts';
-import {
-  activateDisks,
-  type JobReason,
-  migrate,
-  type Opcode,
-  removeTags,
-  setTags,
-  shutdown,
-  startup,
-} from '../ganeti/opcodes.ts';
+import { activateDisks, type JobReason, type Opcode, removeTags, setTags } from '../ganeti/opcodes.ts';
 import { queryConfigValues, queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { InstanceState, NodeAnswer } from '../instances/facts.ts';
+import { type Observation, observeInstances, toMembership } from '../instances/observe.ts';
 import { prepareDrain, undrainOps } from '../nodes/members.ts';
 import { isConnectionDisabled, setConnection, setStandby } from '../pacemaker/attributes.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
@@ -38,13 +32,13 @@ import { STORAGE } from '../repair/rules/diagnose.ts';
 import { REMOTE_PORT } from '../setup/rules/remote.ts';
 import { isInMaintenance, maintenanceTag, rehearsalTag } from '../state/maintenance-tags.ts';
 import {
+  belongsTo,
   findBusy,
   findNodeTags,
   type MaintainedInstance,
   type MaintainedNode,
   type MaintenanceFacts,
   type MaintenanceStep,
-  type Move,
   type RollingNode,
   rollingTag,
 } from './rules.ts';
@@ -90,11 +84,14 @@ export async function observeNode(
   const cluster = await observeForCommand(env, ssconf.nodeList);
   // Jobs are read first. So each job either counts as running, or its effect is in the configuration.
   const { jobs, queueDrained } = await queryGanetiFacts(call, await queryConfigValues(call), ssconf);
-  const configured = await queryConfiguredCluster(call);
+  const observation = await observeGuests(call, maintenance, ssconf, cluster);
+  const { cluster: configured } = observation;
   const entry = configured.nodes.find((node) => node.name === name);
-  const instances = configured.instances.map(toMaintainedInstance);
-  const hosted = instances.filter(({ primary, secondary }) => primary === name || secondary === name);
-  const problem = await findNodeProblem(maintenance, ssconf, name, cluster);
+  const instances = configured.instances.map((instance) => toMaintainedInstance(instance, observation));
+  const hosted = instances.filter((instance) => belongsTo(instance, name));
+  const answer = observation.answers.get(name);
+  const problem =
+    (await findNodeProblem(maintenance, ssconf, name, cluster)) ?? describeMissingList(name, answer);
   const pacemakerNode = findInPacemaker(cluster, name);
   const candidates = ssconf.masterCandidates.flatMap(
     (candidate) => findInPacemaker(cluster, candidate) ?? [],
@@ -107,6 +104,7 @@ export async function observeNode(
     drained: entry?.drained === true,
     standby: pacemakerNode?.standby === true,
     problem,
+    guests: answer?.kind === 'answered' ? [...answer.guests.keys()] : [],
     connection: await readConnection(env, pacemakerNode),
   };
   return {
@@ -125,7 +123,27 @@ export async function observeNode(
   };
 }
 
-function toMaintainedInstance(instance: ConfiguredInstance): MaintainedInstance {
+export function observeGuests(
+  call: LuxiCall,
+  { env, dataDir }: MaintenanceCall,
+  { clusterTags }: Ssconf,
+  cluster: ClusterSnapshot,
+): Promise<Observation> {
+  const membership = toMembership(cluster, requiredEvidence(undefined, clusterTags));
+  return observeInstances(call, { env, dataDir, membership });
+}
+
+/** Only the node itself can say that it is empty. A node that is not vm_capable is not asked. */
+function describeMissingList(node: string, answer: NodeAnswer | undefined): string | undefined {
+  if (answer === undefined || answer.kind === 'answered') return undefined;
+  return `${node} does not list its instances: ${answer.kind === 'dead' ? 'it is down' : answer.message}`;
+}
+
+export function findState({ instances }: Observation, name: string): InstanceState {
+  return instances.get(name)?.state ?? { kind: 'unknown', because: 'Ganeti does not list it' };
+}
+
+function toMaintainedInstance(instance: ConfiguredInstance, observation: Observation): MaintainedInstance {
   const { name, template, adminState, primary, secondaries, memory, tags } = instance;
   const knownTemplate = TEMPLATES.find((candidate) => candidate === template);
   return {
@@ -134,7 +152,8 @@ function toMaintainedInstance(instance: ConfiguredInstance): MaintainedInstance 
     memory,
     tags,
     secondary: secondaries[0],
-    isUp: adminState === 'up',
+    state: findState(observation, name),
+    shouldRun: adminState === 'up',
     // Ganeti cannot move an instance whose disks are unknown here.
     storage: knownTemplate === undefined ? 'local' : STORAGE[knownTemplate],
   };
@@ -322,7 +341,7 @@ export async function forgetRun(
   return ops.length === 0 ? DONE : await runJob(call, maintenance.env, ops);
 }
 
-function reasonOf({ env, operator }: MaintenanceCall, node: string): JobReason {
+export function reasonOf({ env, operator }: MaintenanceCall, node: string): JobReason {
   return { source: 'gnt-ha', text: `maintenance of ${node} by ${operator}`, nowMs: env.clock.now() };
 }
 
@@ -333,74 +352,27 @@ const SETTLE_MS = 1_000;
 
 async function runJob(call: LuxiCall, env: Env, ops: readonly Opcode[]): Promise<Attempt> {
   const job = await submitJob(call, ops);
-  let result: Attempt = DONE;
-  await followJobs(call, env, new Map([[job, '']]), (_, attempt) => {
-    if (attempt.kind === 'failed') result = failure(`job ${job} failed: ${attempt.message}`);
-  });
-  return result;
+  const attempt = (await awaitEndedJobs(call, env, [job])).get(job);
+  return attempt?.kind === 'failed' ? failure(`job ${job} failed: ${attempt.message}`) : DONE;
 }
 
-/** Waits for all jobs, however long they take. Calls `onEnded` for each. */
-async function followJobs(
+/** Waits until at least one job has ended, however long that takes. Returns the results of those that have. */
+export async function awaitEndedJobs(
   call: LuxiCall,
-  env: Env,
-  jobs: ReadonlyMap<number, string>,
-  onEnded: (name: string, attempt: Attempt) => void,
-): Promise<void> {
-  await waitForJobs(env.clock, (open) => queryJobOutcomes(call, open), [...jobs.keys()], {
-    until: 'all',
+  { clock }: Env,
+  jobs: readonly number[],
+): Promise<ReadonlyMap<number, Attempt>> {
+  const ended = new Map<number, Attempt>();
+  await waitForJobs(clock, (open) => queryJobOutcomes(call, open), jobs, {
+    until: 'any',
     pollMs: POLL_MS,
-    onEnded: (job, outcome) => onEnded(jobs.get(job) ?? '', toAttempt(outcome)),
+    onEnded: (job, outcome) => ended.set(job, toAttempt(outcome)),
   });
-  if (jobs.size > 0) await env.clock.sleep(SETTLE_MS);
+  await clock.sleep(SETTLE_MS);
+  return ended;
 }
 
 function toAttempt(outcome: EndedOutcome): Attempt {
   if (outcome.kind === 'success') return DONE;
   return failure(outcome.kind === 'failed' ? outcome.error : 'Ganeti no longer knows its job');
-}
-
-/** Submits one job for each instance, and waits for all. Returns the result of each instance. Throws LuxiError. */
-export async function moveInstances(
-  call: LuxiCall,
-  maintenance: MaintenanceCall,
-  { node, mayStop }: { readonly node: string; readonly mayStop: boolean },
-  moves: readonly Move[],
-  onProgress: (line: string) => void,
-): Promise<ReadonlyMap<string, Attempt>> {
-  const why = reasonOf(maintenance, node);
-  const jobs = new Map<number, string>();
-  for (const move of moves) {
-    const job = await submitJob(call, buildMove(move, mayStop, why));
-    jobs.set(job, move.instance);
-    onProgress(`${move.instance} ${move.text} (job ${job})`);
-  }
-  const attempts = new Map<string, Attempt>();
-  await followJobs(call, maintenance.env, jobs, (name, attempt) => {
-    attempts.set(name, attempt);
-    const text = attempt.kind === 'done' ? 'done' : attempt.message;
-    onProgress(`${name}: ${isUnsynced(attempt) ? 'its mirror is not in sync yet' : text}`);
-  });
-  return attempts;
-}
-
-/** Ganeti migrates only an instance with two good copies (instance_migration.py, _ExecMigration). */
-export function isUnsynced(attempt: Attempt): boolean {
-  return attempt.kind === 'failed' && attempt.message.includes('not fully synchronized');
-}
-
-function buildMove(move: Move, allowFailover: boolean, why: JobReason): readonly Opcode[] {
-  const { instance, kind, target, connects, set, remove } = move;
-  const subject = { kind: 'instance', name: instance } as const;
-  const to =
-    target === undefined ? ({ kind: 'secondary' } as const) : ({ kind: 'node', name: target } as const);
-  const untag = remove.length === 0 ? [] : [removeTags(subject, remove, why)];
-  return [
-    ...(set.length === 0 ? [] : [setTags(subject, set, why), ...untag]),
-    ...(connects ? [activateDisks(instance, why)] : []),
-    ...(kind === 'migrate' ? [migrate(instance, to, { allowFailover }, why)] : []),
-    ...(kind === 'stop' ? [shutdown(instance, why)] : []),
-    ...(kind === 'start' ? [startup(instance, why)] : []),
-    ...(set.length === 0 ? untag : []),
-  ];
 }

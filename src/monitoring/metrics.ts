@@ -295,8 +295,39 @@ const REPAIR_METRICS: readonly RepairMetric[] = [
           ],
   },
   {
+    name: 'ganeti_ha_observed_instances',
+    help: 'Number of instances by the state that the nodes report, such as running, down or unknown.',
+    type: 'gauge',
+    labels: ['state'],
+    knownBy: 'daemon',
+    samples: ({ repairs: { observed } }) =>
+      Object.entries(observed?.counts ?? {}).map(([state, value]) => ({ labels: { state }, value })),
+  },
+  {
+    name: 'ganeti_ha_instance_runs_twice',
+    help: 'Always 1: an instance that runs on two nodes.',
+    type: 'gauge',
+    // Prometheus uses the label `instance` for the host that it asks.
+    labels: ['name'],
+    knownBy: 'daemon',
+    samples: ({ repairs: { observed } }) =>
+      (observed?.twice ?? []).map((name) => ({ labels: { name }, value: 1 })),
+  },
+  {
+    name: 'ganeti_ha_mirror_behind_timestamp_seconds',
+    help: 'Since when the DRBD copy of an instance misses writes, in seconds since 1970.',
+    type: 'gauge',
+    labels: ['name'],
+    knownBy: 'daemon',
+    samples: ({ repairs: { observed } }) =>
+      (observed?.behind ?? []).map(({ instance, sinceMs }) => ({
+        labels: { name: instance },
+        value: sinceMs / 1_000,
+      })),
+  },
+  {
     name: 'ganeti_ha_repairs',
-    help: 'Number of instances by the state of their repair. A blocked repair may have a second state.',
+    help: 'Number of instances by the state of their repair. A blocked instance may also be suspended or disallowed.',
     type: 'gauge',
     labels: ['state'],
     knownBy: 'daemon',

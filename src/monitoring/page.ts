@@ -2,6 +2,8 @@
 
 import { isoTime } from '../env/format.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
+import type { InstanceState } from '../instances/facts.ts';
+import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { REASONS } from '../ocf/reasons.ts';
 import type { HealthState, InstancePlan, RepairNode, RepairNodeState } from '../repair/facts.ts';
@@ -34,6 +36,7 @@ ${incidentSection(view)}
 ${repairSection(view)}
 </div>
 <div>
+${instanceSection(view)}
 ${nodeSection(view)}
 ${eventSection(view, nowMs)}
 </div>
@@ -118,6 +121,9 @@ function findHeadline(view: MaintenanceView, nowMs: number): Headline {
   if (repairs.open) return { tone: 'busy', text: 'Repairs are under way, and nothing needs attention.' };
   const broken = instances.filter(isBroken).length;
   const total = healthyInstances + instances.length;
+  // Everything else that the nodes report has a reason code, and is a problem above.
+  if (broken > 0 && instances.filter(isBroken).every(({ state }) => state === 'not-healthy'))
+    return { tone: 'busy', text: `${broken} of ${total} instances wait for a job, or for ganeti-watcher.` };
   return broken > 0
     ? { tone: 'warn', text: `${broken} of ${total} instances are not healthy, and no repair is allowed.` }
     : { tone: 'good', text: 'All instances are healthy.' };
@@ -241,6 +247,29 @@ function repairSection({ instances, repairs }: MaintenanceView): Html {
   return listSection('Repairs', broken.map(toItem), none);
 }
 
+const OBSERVED_TONES: Readonly<Record<InstanceState['kind'], Tone>> = {
+  twice: 'bad',
+  interrupted: 'warn',
+  unknown: 'bad',
+  down: 'bad',
+  paused: 'bad',
+  busy: 'busy',
+  'user-down': 'idle',
+  stopped: 'idle',
+  running: 'good',
+};
+
+/** What the nodes say, whatever the repairs do about it. */
+function instanceSection({ repairs: { observed } }: MaintenanceView): Html {
+  const items = INSTANCE_STATES.flatMap((state): readonly Item[] => {
+    const count = observed?.counts[state] ?? 0;
+    const name = `${count} ${count === 1 ? 'instance' : 'instances'}`;
+    const details = state === 'twice' ? (observed?.twice.join(', ') ?? '') : '';
+    return count === 0 ? [] : [{ name, state, tone: OBSERVED_TONES[state], details }];
+  });
+  return listSection('Instances', items, observed === undefined ? 'Not known' : 'None');
+}
+
 const NODE_STATES: Readonly<Record<RepairNodeState, readonly [text: string, tone: Tone]>> = {
   online: ['online', 'good'],
   drained: ['drained', 'warn'],
@@ -253,10 +282,10 @@ const NODE_STATES: Readonly<Record<RepairNodeState, readonly [text: string, tone
 /** Online nodes share one entry and have short names, so that the others stand out. */
 function nodeSection({ nodes }: MaintenanceView): Html {
   const online = nodes.filter(({ state }) => state === 'online').map(({ name }) => name.split('.')[0]);
-  const toItem = ({ name, state, because, offlineBy }: RepairNode): Item => {
+  const toItem = ({ name, state, isFenced, because, offlineBy }: RepairNode): Item => {
     const [text, tone] = NODE_STATES[state];
     const job = offlineBy === undefined ? '' : `; job ${offlineBy} marks it offline`;
-    return { name, state: text, tone, details: because + job };
+    return { name, state: isFenced === true ? 'fenced' : text, tone, details: because + job };
   };
   const others = nodes.filter(({ state }) => state !== 'online').map(toItem);
   const name = `${online.length} ${online.length === 1 ? 'node' : 'nodes'}`;

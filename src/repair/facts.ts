@@ -76,6 +76,8 @@ export interface RepairNode {
   readonly group: string;
   /** Ganeti's flags, combined with what is known about whether the node is running. */
   readonly state: RepairNodeState;
+  /** Only with the state `unknown`: the node is proven to be down, but Ganeti still has it as online. */
+  readonly isFenced?: true;
   /** One sentence: the evidence for this state. */
   readonly because: string;
   readonly tags?: readonly string[];

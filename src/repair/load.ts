@@ -23,6 +23,7 @@ import {
   type Membership,
   type Observation,
   observeInstances,
+  toMembership,
 } from '../instances/observe.ts';
 import { isCareSource } from '../instances/rules/care.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
@@ -74,7 +75,7 @@ export async function checkPreconditions(
       : ({ kind: 'known', pauses: readUpstreamPause(env, dataDir), releases: [] } as const),
   ]);
   const isMaintained = unattended === true && view !== undefined && isInMaintenanceMode(view);
-  const states = new Map(view?.states.map((state) => [state.node, state]));
+  const { states, needsFencingProof } = toMembership(view, requiredEvidence(evidence, ssconf.clusterTags));
   const living = ssconf.nodeList.filter((node) => view === undefined || states.get(node)?.state === 'member');
   const peers = await askOnlineCandidates(env, dataDir, ssconf, new Set(living));
   // A self-proclaimed master also stops the repairs, because it may be in the middle of a failover. Instances that
@@ -90,10 +91,7 @@ export async function checkPreconditions(
       : `${newerPeer.peer} names ${newerPeer.master} as master, with a newer configuration than this node's`;
   return {
     states,
-    needsFencingProof:
-      view?.answer.kind === 'ok' &&
-      view.answer.state.stonithEnabled &&
-      requiredEvidence(evidence, ssconf.clusterTags) === 'fenced',
+    needsFencingProof,
     stopped:
       freezeReason ??
       (isMaintained ? 'the cluster is in maintenance mode' : pauseReason(overrides, env.clock.now())),

@@ -195,7 +195,7 @@ export function logPass(
   logEvents(env, trigger, events);
 }
 
-function logEvents(env: Env, trigger: string, events: readonly LogEvent[]): void {
+export function logEvents(env: Env, trigger: string, events: readonly LogEvent[]): void {
   const written = appendEvents(env, trigger, events);
   if (written.kind === 'failed')
     env.log('warning', `GNH313 The event log could not be written: ${written.message}`);

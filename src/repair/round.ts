@@ -3,6 +3,7 @@
 import { isUnfinished, type JobWait, waitForJobs } from '../ganeti/job-wait.ts';
 import { type JobOutcome, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import type { InstanceEvent } from '../state/event-log.ts';
 import type { NotSubmitted, PolicySource, RepairJob, RepairRequest, Submitted } from './facts.ts';
 import { CONFIG_RELOAD_MS } from './load.ts';
 import { type Refusal, type RepairPassReport, runRepairPass } from './pass.ts';
@@ -19,6 +20,8 @@ export type RepairEvent =
   | { readonly kind: 'not-submitted'; readonly atMs: number; readonly what: NotSubmitted }
   /** The state of a repair job has changed. */
   | { readonly kind: 'job'; readonly atMs: number; readonly job: RepairJob }
+  /** Something was done about an interrupted migration or a mirror. */
+  | { readonly kind: 'care'; readonly atMs: number; readonly what: InstanceEvent }
   | ({ readonly kind: 'ended'; readonly atMs: number } & EndedRepair);
 
 /** A repair that has ended, with its result. */
@@ -33,6 +36,7 @@ class RoundProgress {
   readonly submitted: Submitted[] = [];
   readonly failures: NotSubmitted[] = [];
   readonly ended: EndedRepair[] = [];
+  readonly care: InstanceEvent[] = [];
   readonly #known = new Map<number, RepairJob['status']>();
   readonly #now: () => number;
   readonly #watcher: RoundWatcher | undefined;
@@ -43,9 +47,9 @@ class RoundProgress {
   }
 
   /** Returns whether anything has changed since the previous pass. */
-  add({ facts, plan, submitted, failures }: RepairPassReport): boolean {
+  add({ facts, plan, submitted, failures, care }: RepairPassReport): boolean {
     const atMs = this.#now();
-    let hasChanged = submitted.length > 0;
+    let hasChanged = submitted.length + care.events.length > 0;
     for (const job of facts.jobs) {
       if (job.repair === undefined || job.tagsOnly || this.#known.get(job.id) === job.status) continue;
       this.#known.set(job.id, job.status);
@@ -57,6 +61,8 @@ class RoundProgress {
       this.#watcher?.onProgress({ kind: 'submitted', atMs, what: submission });
     }
     for (const failure of failures) this.#fail(failure);
+    this.care.push(...care.events);
+    for (const what of care.events) this.#watcher?.onProgress({ kind: 'care', atMs, what });
     const tagged = new Set(submitted.flatMap(({ what, on }) => (what === 'tags' ? [on.name] : [])));
     for (const { instance, ended, because } of plan.instances) {
       if (ended === undefined || !tagged.has(instance)) continue;
@@ -137,7 +143,8 @@ export async function runRepairRound(
   let pass = first;
   const report = (hasOpenWork: boolean): RoundReport => {
     const { submitted, failures, ended } = progress;
-    return { ...pass, submitted, failures, ended, left: hasOpenWork };
+    const care = { ...pass.care, events: progress.care };
+    return { ...pass, submitted, failures, ended, care, left: hasOpenWork };
   };
   for (;;) {
     if (progress.add(pass)) changedMs = clock.monotonic();
@@ -146,7 +153,9 @@ export async function runRepairRound(
       watcher === undefined
         ? await awaitTagJobs(request, pass, progress)
         : await awaitChange(request, pass, watcher, idleMs);
-    if (next === 'over') return report(false);
+    // The end of a leftover process allows the failover that has waited for it.
+    const isFreed = pass === first && pass.care.events.some(({ did }) => did === 'leftover-ended');
+    if (next === 'over' && !isFreed) return report(false);
     if (next === 'left' || isStopped) return report(true);
     const tagJobs = pass.submitted.flatMap(({ what, job }) => (what === 'tags' ? [job] : []));
     const later = await runRepairPass({ ...request, tagJobs });
@@ -179,12 +188,15 @@ async function awaitTagJobs(
 /** With `--watch`: waits until a job has ended or a retry is due. */
 async function awaitChange(
   request: RepairRequest,
-  { submitted, facts, plan }: RepairPassReport,
+  { submitted, facts, plan, care }: RepairPassReport,
   { stopped }: RoundWatcher,
   idleMs: number,
 ): Promise<Next> {
-  const ownJobs = facts.jobs.filter(({ status, repair }) => status === 'unfinished' && repair !== undefined);
-  const ids = [...new Set([...submitted.map(({ job }) => job), ...ownJobs.map(({ id }) => id)])];
+  const ownJobs = facts.jobs.filter(
+    ({ status, repair, isCare }) => status === 'unfinished' && (repair !== undefined || isCare === true),
+  );
+  const newJobs = [...submitted, ...care.events].flatMap(({ job }) => job ?? []);
+  const ids = [...new Set([...newJobs, ...ownJobs.map(({ id }) => id)])];
   if (ids.length > 0) {
     await pollJobs(request, ids, { ...WATCH_WAIT, stopped });
     return 'pass';
@@ -192,7 +204,7 @@ async function awaitChange(
   const isWaiting = plan.instances.some(
     ({ action }) => action.kind === 'wait' && (action.wait === 'retry-later' || action.wait === 'other-job'),
   );
-  if (!isWaiting) return 'over';
+  if (!isWaiting && !care.isOpen) return 'over';
   if (idleMs >= MAX_IDLE_MS) return 'left';
   await Promise.race([request.env.clock.sleep(RETRY_POLL_MS), stopped]);
   return 'pass';

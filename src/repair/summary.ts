@@ -1,8 +1,10 @@
 // Sums up a repair pass for the monitor and the daemon: counts, problems, and the next pass.
 
+import { INSTANCE_STATES } from '../instances/rules/health.ts';
+import { readBehindSince } from '../instances/rules/mirror.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
 import type { Reason } from '../ocf/result.ts';
-import type { RepairCounts, RepairState } from '../state/repair-state.ts';
+import type { ObservedSummary, RepairCounts, RepairState } from '../state/repair-state.ts';
 import type { BlockReason, InstancePlan, NotSubmitted, RepairFacts, RepairPlan } from './facts.ts';
 import type { Refusal, RepairPassReport } from './pass.ts';
 import { isBlockedByObservation } from './rules/observed.ts';
@@ -11,7 +13,7 @@ import { isRepairRequested, selectReason } from './texts.ts';
 function countProblems({ instances }: RepairPlan): RepairCounts {
   const count = (state: string): number => instances.filter((line) => line.state === state).length;
   return {
-    pending: count('pending') + count('needs-repair-allowed'),
+    pending: instances.filter(isPending).length,
     failed: count('failed'),
     suspended: count('suspended'),
     blocked: instances.filter(
@@ -21,6 +23,27 @@ function countProblems({ instances }: RepairPlan): RepairCounts {
       .length,
     disallowed: count('needs-repair-disallowed'),
     unclear: count('unclear'),
+  };
+}
+
+/** A blocked repair is counted as that, although its tag may say `pending`. */
+function isPending({ state, diagnosis }: InstancePlan): boolean {
+  return (state === 'pending' || state === 'needs-repair-allowed') && diagnosis.kind !== 'blocked';
+}
+
+/** Every monitor on the master reads the state of the repairs, so it must stay small. */
+const MAX_LISTED = 200;
+
+function summarizeObserved({ instances }: RepairFacts): ObservedSummary {
+  const byState = Map.groupBy(instances, ({ observed }) => observed.state.kind);
+  const behind = instances.flatMap(({ name, tags }) => {
+    const sinceMs = readBehindSince(tags);
+    return sinceMs === undefined ? [] : [{ instance: name, sinceMs }];
+  });
+  return {
+    counts: Object.fromEntries(INSTANCE_STATES.map((state) => [state, byState.get(state)?.length ?? 0])),
+    twice: (byState.get('twice') ?? []).slice(0, MAX_LISTED).map(({ name }) => name),
+    behind: behind.toSorted((left, right) => left.sinceMs - right.sinceMs).slice(0, MAX_LISTED),
   };
 }
 
@@ -155,6 +178,7 @@ export function summarizePass(
   return {
     atMs,
     counts,
+    observed: isRefused ? last.observed : summarizeObserved(pass.facts),
     incidents: faults.incidents,
     open: open || faults.incidents.some(({ status }) => status === 'pending'),
     reasons: problems.map(({ code, text }) => ({ code, text, sinceMs: sinceMs.get(code) ?? atMs })),

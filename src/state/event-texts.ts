@@ -1,6 +1,6 @@
 // The entries of the event log as text, for commands and for the status page.
 
-import type { LogEntry } from './event-log.ts';
+import type { InstanceEvent, LogEntry } from './event-log.ts';
 
 /** The steps of a repair. */
 export const STEP_TEXTS = {
@@ -73,7 +73,7 @@ function maintenanceEventText(entry: LogEntry): string | undefined {
     case 'repair-blocked':
       return `${instancesText(entry)}: not repaired (${entry.rule}): ${entry.text}`;
     case 'instance':
-      return `${entry.instance}: ${entry.job === undefined ? '' : `job ${entry.job}: `}${entry.text}`;
+      return instanceEventText(entry);
     case 'balanced':
       return `jobs ${entry.jobs.join(', ')}: instances move to nodes with less load`;
     case 'incident':
@@ -110,4 +110,8 @@ function otherEventText({ at: _at, trigger: _trigger, event, ...facts }: LogEntr
     key === 'text' ? String(value) : `${key}=${JSON.stringify(value)}`,
   );
   return [event, ...parts].join(' ');
+}
+
+export function instanceEventText({ instance, job, text }: InstanceEvent): string {
+  return job === undefined ? `${instance}: ${text}` : `${instance}: job ${job}: ${text}`;
 }

@@ -17,10 +17,22 @@ export interface RepairState {
   readonly open: boolean;
   /** Number of instances with each kind of problem. */
   readonly counts: RepairCounts;
+  /** Missing until a pass has asked the nodes. */
+  readonly observed?: ObservedSummary | undefined;
   /** Unresolved problems, most urgent first. */
   readonly reasons: readonly UnresolvedProblem[];
   /** Faults that nodes reported. */
   readonly incidents: readonly Incident[];
+}
+
+/** What the nodes said about the instances. */
+export interface ObservedSummary {
+  /** Number of instances in each state of `src/instances`, the worst state first. */
+  readonly counts: Readonly<Record<string, number>>;
+  /** Instances that run on two nodes. */
+  readonly twice: readonly string[];
+  /** Instances whose copy on the secondary node is behind, the oldest copy first. */
+  readonly behind: readonly { readonly instance: string; readonly sinceMs: number }[];
 }
 
 /** A problem, and since when each pass has found one with this code. */
@@ -66,14 +78,26 @@ interface OwnedState extends RepairState {
   readonly owner: string;
 }
 
-/** Undefined if no maintenance daemon runs here, so on every node but the master. */
-export function readRepairState(env: Env): RepairState | undefined {
+/** Whether the problem comes from what the nodes say about an instance. */
+export function isAboutGuests({ code }: Reason): boolean {
+  return code.startsWith('GNH43');
+}
+
+/**
+ * Undefined if no maintenance daemon runs here, so on every node but the master. It has only the problems that have
+ * lasted, and those that `isShownAtOnce` selects.
+ */
+export function readRepairState(
+  env: Env,
+  isShownAtOnce?: (problem: Reason) => boolean,
+): RepairState | undefined {
   const state = readStateFile<OwnedState>(env, REPAIR_STATE, {
     owner: isText,
     off: isOptional(isFlag),
     atMs: isNumber,
     open: isFlag,
     counts: isObject,
+    observed: isOptional(isObject),
     reasons: Array.isArray,
     incidents: Array.isArray,
   });
@@ -81,7 +105,10 @@ export function readRepairState(env: Env): RepairState | undefined {
   const nowMs = env.clock.now();
   const lasts = ({ code, sinceMs }: UnresolvedProblem): boolean =>
     Math.abs(nowMs - sinceMs) >= (REPORT_AFTER_MS[code] ?? 0);
-  return { ...state, reasons: state.reasons.filter(lasts) };
+  return {
+    ...state,
+    reasons: state.reasons.filter((problem) => lasts(problem) || isShownAtOnce?.(problem) === true),
+  };
 }
 
 export function writeRepairState(env: Env, owner: string, state: RepairState): void {

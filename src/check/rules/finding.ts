@@ -2,6 +2,7 @@
 
 import type { Snapshot } from '../../cluster/rules/snapshot.ts';
 import type { NodeReport } from '../../ganeti/noded.ts';
+import type { Reason } from '../../ocf/result.ts';
 import type { Placement } from '../../pacemaker/cib.ts';
 import type { FencingAnswer } from '../../pacemaker/fencing.ts';
 import type { CorosyncConfAnswer } from '../../pacemaker/membership.ts';
@@ -49,6 +50,8 @@ export interface MasterFacts {
   readonly maintenanceDaemon: 'runs' | 'off' | 'missing';
   /** Warnings of the maintenance daemon about tags. */
   readonly tagWarnings: readonly string[];
+  /** What the maintenance daemon has heard from the nodes about instances, the most urgent first. */
+  readonly instanceProblems: readonly Reason[];
 }
 
 export const CHECK_STATUSES = ['ok', 'warning', 'failed', 'unknown'] as const;

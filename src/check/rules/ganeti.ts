@@ -1,6 +1,7 @@
 // The questions of `gnt-ha check` about Ganeti: job queue, free resources, clocks, certificates and versions.
 
 import type { NodeReport } from '../../ganeti/noded.ts';
+import { REASONS } from '../../ocf/reasons.ts';
 import {
   type Answer,
   type CheckFacts,
@@ -52,10 +53,10 @@ function assessQueue({ maxRunningJobs }: MasterFacts, { snapshot: { ganeti } }: 
     : ok(`${free} of ${maxRunningJobs.value} job slots are free`);
 }
 
-function assessDaemon({ maintenanceDaemon }: MasterFacts): Finding {
+function assessDaemon({ maintenanceDaemon, instanceProblems }: MasterFacts): Finding {
   switch (maintenanceDaemon) {
     case 'runs':
-      return ok('ganeti-maintd runs');
+      return assessInstances(instanceProblems);
     case 'off':
       return ok('you have switched ganeti-maintd off');
     case 'missing':
@@ -66,6 +67,12 @@ function assessDaemon({ maintenanceDaemon }: MasterFacts): Finding {
     default:
       return maintenanceDaemon satisfies never;
   }
+}
+
+function assessInstances([problem]: MasterFacts['instanceProblems']): Finding {
+  if (problem === undefined) return ok('ganeti-maintd runs');
+  const report = problem.code === 'GNH430' ? failed : warning;
+  return report(`ganeti-maintd reports ${problem.code}: ${REASONS[problem.code]}`, 'See: gnt-ha status');
 }
 
 function assessFreeResources({ withoutResources }: MasterFacts): Finding {

@@ -198,7 +198,7 @@ function nodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonl
     const where = twice.map((name) => `${name} (its primary is ${primaries.get(name)})`).join(', ');
     found.push({
       text: `${node} runs instances that belong to other nodes: ${where}`,
-      remedy: `Stop them on ${node} without Ganeti, or reboot it`,
+      remedy: `Reboot ${node}, or end each second copy: gnt-ha repair stop-copy ${twice[0]} ${node}`,
     });
   }
   if (!(Math.abs(daemons.clockMs) <= MAX_CLOCK_SKEW_MS)) {

@@ -90,7 +90,10 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
     parts.push(describeNode('secondary', secondary));
   const found = parts.filter((part) => part !== '').join(', ');
   if (outcome.kind === 'blocked') {
-    const because = `${found}: ${outcome.sentence}${describeRemedy(outcome.rule, primary, secondary)}`;
+    const unknown = [primary, secondary].filter((node) => node?.state === 'unknown');
+    const isFenced = outcome.rule === 'node-unknown' && unknown.every((node) => node?.isFenced === true);
+    const sentence = isFenced ? 'its repair begins when that node is marked offline' : outcome.sentence;
+    const because = `${found}: ${sentence}${describeRemedy(outcome.rule, primary, secondary)}`;
     return { kind: 'blocked', rule: outcome.rule, because };
   }
   if (instance.adminState === 'offline') {
@@ -155,7 +158,8 @@ function findHostStatus({ state, tags }: RepairNode): HostStatus {
 
 function describeNode(role: 'primary' | 'secondary', node: RepairNode | undefined): string {
   if (node === undefined || node.state === 'online') return '';
-  return `its ${role} node ${node.name} is ${STATE_TEXTS[node.state]} (${node.because})`;
+  const state = node.isFenced === true ? 'fenced' : STATE_TEXTS[node.state];
+  return `its ${role} node ${node.name} is ${state} (${node.because})`;
 }
 
 function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnosis {

@@ -40,7 +40,8 @@ interface LivenessEvidence {
 export function toRepairNode(node: ConfiguredNode, evidence: LivenessEvidence): RepairNode {
   const { life, because } = findLiveness(node, evidence);
   const { name, group, tags } = node;
-  return { name, group, state: deriveNodeState(node, life), because, tags };
+  const isFenced = life === 'down' && !node.offline;
+  return { name, group, state: deriveNodeState(node, life), because, tags, ...(isFenced && { isFenced }) };
 }
 
 /**

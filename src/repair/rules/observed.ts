@@ -1,6 +1,7 @@
 // Corrects the diagnosis by node states with what the nodes say about the instance itself.
 
 import { formatTime } from '../../env/format.ts';
+import { formatStopCopy } from '../../instances/rules/health.ts';
 import { readBehindSince } from '../../instances/rules/mirror.ts';
 import {
   type BlockReason,
@@ -29,8 +30,8 @@ export function applyObservation(
 ): Diagnosis {
   const { state } = instance.observed;
   if (state.kind === 'twice') {
-    const copy = state.nodes.find((node) => node !== instance.primary);
-    const remedy = `Ganeti expects it on ${instance.primary}. To end the other copy: gnt-ha repair stop-copy ${instance.name} ${copy}`;
+    const copy = state.nodes.find((node) => node !== instance.primary) ?? instance.primary;
+    const remedy = `Ganeti expects it on ${instance.primary}. To end the other copy: ${formatStopCopy(instance.name, copy)}`;
     return block('runs-twice', `${state.because}. ${remedy}`);
   }
   if (state.kind === 'interrupted') return block('migration', state.because);

@@ -317,3 +317,63 @@ tests:
               summary: "c1: repair waits for free resources"
               description: "The page of GNH404 says what to do. Run on the master: gnt-ha status"
               page: "docs/reasons/GNH404.md"
+  - name: an instance runs twice
+    interval: 15s
+    input_series:
+      - series: 'ganeti_ha_instance_runs_twice{cluster="c1",name="web"}'
+        values: '1x80'
+      - series: 'ganeti_ha_problem{cluster="c1",code="GNH430",reason="an instance runs twice"}'
+        values: '1x80'
+    alert_rule_test:
+      - alertname: GanetiHaInstanceRunsTwice
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {cluster: c1, name: web, severity: critical}
+            exp_annotations:
+              summary: "web runs on two nodes"
+              description: "Both copies may write to its disks. The first problem names the command that ends one. Run on the master: gnt-ha status"
+              page: "docs/reasons/GNH430.md"
+      - alertname: GanetiHaProblem
+        eval_time: 15m
+        exp_alerts: []
+  - name: a failover and a migration are no reason for an alert, but instances that stay down are
+    interval: 1m
+    input_series:
+      - series: 'ganeti_ha_observed_instances{cluster="c1",state="unknown"}'
+        values: '0 3 0x30'
+      - series: 'ganeti_ha_observed_instances{cluster="c1",state="down"}'
+        values: '0 0 3 1 0x5 2x20'
+      - series: 'ganeti_ha_observed_instances{cluster="c1",state="busy"}'
+        values: '1x30'
+    alert_rule_test:
+      - alertname: GanetiHaInstancesDown
+        eval_time: 3m
+        exp_alerts: []
+      - alertname: GanetiHaInstancesDown
+        eval_time: 9m
+        exp_alerts: []
+      - alertname: GanetiHaInstancesDown
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {cluster: c1, severity: critical}
+            exp_annotations:
+              summary: "2 instances of c1 should run, but no node says that they do"
+              description: "Run on the master: gnt-ha repair status"
+              page: "docs/reasons/GNH433.md"
+  - name: a mirror is behind for longer than a reboot takes
+    interval: 1m
+    input_series:
+      - series: 'ganeti_ha_mirror_behind_timestamp_seconds{cluster="c1",name="db"}'
+        values: '60x40'
+    alert_rule_test:
+      - alertname: GanetiHaMirrorBehind
+        eval_time: 30m
+        exp_alerts: []
+      - alertname: GanetiHaMirrorBehind
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {cluster: c1, name: db, severity: warning}
+            exp_annotations:
+              summary: "The DRBD copy of db has been behind for more than 30 minutes"
+              description: "If its primary node fails now, it does not fail over. Run on the master: gnt-ha repair status"
+              page: "docs/reasons/GNH435.md"

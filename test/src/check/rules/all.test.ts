@@ -67,6 +67,7 @@ const MASTER: MasterFacts = {
   drbdOptions: known(new Map([['default', '--after-sb-1pri disconnect']])),
   maintenanceDaemon: 'runs',
   tagWarnings: [],
+  instanceProblems: [],
 };
 
 const PLACEMENT = { instances: [instance('ganeti-node', NODES), instance('ganeti-master', ['a'])], bans: [] };

@@ -1,0 +1,89 @@
+// Moves, stops and starts the instances of a maintenance, and checks that they run afterwards.
+
+import { observeForCommand } from '../cluster/observe.ts';
+import { type Attempt, failure } from '../env/attempt.ts';
+import { submitJob } from '../ganeti/jobs.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import {
+  activateDisks,
+  type JobReason,
+  migrate,
+  type Opcode,
+  removeTags,
+  setTags,
+  shutdown,
+  startup,
+} from '../ganeti/opcodes.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { InstanceState } from '../instances/facts.ts';
+import { describeState } from '../instances/rules/health.ts';
+import type { Move } from './rules.ts';
+import { awaitEndedJobs, findState, type MaintenanceCall, observeGuests, reasonOf } from './steps.ts';
+
+interface MoveOrder {
+  readonly ssconf: Ssconf;
+  readonly node: string;
+  readonly mayStop: boolean;
+}
+
+/** Submits one job for each instance, and waits for all. Returns the result of each instance. Throws LuxiError. */
+export async function moveInstances(
+  call: LuxiCall,
+  maintenance: MaintenanceCall,
+  { ssconf, node, mayStop }: MoveOrder,
+  moves: readonly Move[],
+  onProgress: (line: string) => void,
+): Promise<ReadonlyMap<string, Attempt>> {
+  const { env } = maintenance;
+  const why = reasonOf(maintenance, node);
+  const open = new Map<number, Move>();
+  for (const move of moves) {
+    const job = await submitJob(call, buildMove(move, mayStop, why));
+    open.set(job, move);
+    onProgress(`${move.instance} ${move.text} (job ${job})`);
+  }
+  const attempts = new Map<string, Attempt>();
+  while (open.size > 0) {
+    const ended = await awaitEndedJobs(call, env, [...open.keys()]);
+    const cluster = await observeForCommand(env, ssconf.nodeList);
+    const observation = await observeGuests(call, maintenance, ssconf, cluster);
+    for (const [job, move] of open) {
+      const result = ended.get(job);
+      if (result === undefined) continue;
+      open.delete(job);
+      const attempt = checkMove(move, result, findState(observation, move.instance));
+      attempts.set(move.instance, attempt);
+      const text = attempt.kind === 'done' ? 'done' : attempt.message;
+      onProgress(`${move.instance}: ${isUnsynced(attempt) ? 'its mirror is not in sync yet' : text}`);
+    }
+  }
+  return attempts;
+}
+
+/** Ganeti's job also succeeds if it finds a leftover process, and starts no guest. */
+export function checkMove({ kind }: Pick<Move, 'kind'>, job: Attempt, after: InstanceState): Attempt {
+  const mustRun = kind === 'migrate' || kind === 'start';
+  if (job.kind === 'failed' || !mustRun || after.kind === 'running') return job;
+  return failure(`after its job ${describeState(after)}`);
+}
+
+/** Ganeti migrates only an instance with two good copies (instance_migration.py, _ExecMigration). */
+export function isUnsynced(attempt: Attempt): boolean {
+  return attempt.kind === 'failed' && attempt.message.includes('not fully synchronized');
+}
+
+function buildMove(move: Move, allowFailover: boolean, why: JobReason): readonly Opcode[] {
+  const { instance, kind, target, connects, set, remove } = move;
+  const subject = { kind: 'instance', name: instance } as const;
+  const to =
+    target === undefined ? ({ kind: 'secondary' } as const) : ({ kind: 'node', name: target } as const);
+  const untag = remove.length === 0 ? [] : [removeTags(subject, remove, why)];
+  return [
+    ...(set.length === 0 ? [] : [setTags(subject, set, why), ...untag]),
+    ...(connects ? [activateDisks(instance, why)] : []),
+    ...(kind === 'migrate' ? [migrate(instance, to, { allowFailover }, why)] : []),
+    ...(kind === 'stop' ? [shutdown(instance, why)] : []),
+    ...(kind === 'start' ? [startup(instance, why)] : []),
+    ...(set.length === 0 ? untag : []),
+  ];
+}
