@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { failure } from '../../../src/env/attempt.ts';
+import { DONE, failure } from '../../../src/env/attempt.ts';
+import { checkMove } from '../../../src/maintenance/moves.ts';
 import {
   chooseNext,
   decideOff,
@@ -30,6 +31,7 @@ const NODE: MaintenanceFacts['node'] = {
   drained: false,
   standby: false,
   problem: undefined,
+  guests: [],
 };
 
 const REMOTE = { ...NODE, connection: 'open' } as const;
@@ -45,9 +47,18 @@ const FACTS: MaintenanceFacts = {
   hasSuccessor: true,
 };
 
+const RUNNING = { kind: 'running', hasRuntime: true } as const;
+const STOPPED = { state: { kind: 'stopped' }, shouldRun: false } as const;
+const INTERRUPTED = {
+  kind: 'interrupted',
+  because: 'a migration has lost its job',
+  remedy: undefined,
+} as const;
+const UNKNOWN = { kind: 'unknown', because: 'QEMU does not answer' } as const;
+
 function instance(change: Partial<MaintainedInstance>): MaintainedInstance {
   const place = { storage: 'shared', primary: 'h1', secondary: undefined } as const;
-  return { name: 'web', isUp: true, memory: 128, tags: [], ...place, ...change };
+  return { name: 'web', state: RUNNING, shouldRun: true, memory: 128, tags: [], ...place, ...change };
 }
 
 /** Returns what all steps say, until the last one. */
@@ -83,7 +94,7 @@ describe('the maintenance of a node', () => {
     ],
     ['moves the master role first', master, ['mark', 'standby', 'mark', 'done']],
     ['refuses a master without a successor', { ...master, hasSuccessor: false }, ['refuse']],
-    ['leaves stopped instances', { instances: [instance({ isUp: false })] }, ['mark', 'standby', 'done']],
+    ['leaves stopped instances', { instances: [instance({ ...STOPPED })] }, ['mark', 'standby', 'done']],
     [
       'stops an instance with local disks only with --failover',
       { ...local, mayStop: true },
@@ -97,6 +108,62 @@ describe('the maintenance of a node', () => {
     ['is refused if the quorum needs it', { isNeeded: true }, ['refuse']],
     ['is refused while it is down', { node: { ...NODE, problem: 'down' } }, ['refuse']],
     ['waits for other jobs', { busy: 'job 7' }, ['wait']],
+    [
+      'leaves a guest that its user shut down',
+      { instances: [instance({ state: { kind: 'user-down' } })] },
+      ['mark', 'standby', 'done'],
+    ],
+    [
+      'leaves a guest that has crashed',
+      { instances: [instance({ state: { kind: 'down' } })] },
+      ['mark', 'standby', 'done'],
+    ],
+    [
+      'moves a guest that runs although Ganeti has it as stopped',
+      { node: { ...NODE, guests: ['web'] }, instances: [instance({ shouldRun: false })] },
+      ['mark', 'web migrates to h2', 'standby', 'done'],
+    ],
+    [
+      'sends no migration after an interrupted one, and moves the others meanwhile',
+      { instances: [instance({ state: INTERRUPTED }), instance({ name: 'wiki' })] },
+      ['mark', 'wiki migrates to h2', 'wait'],
+    ],
+    [
+      'waits for an interrupted migration whose target is this node',
+      { node: { ...NODE, guests: ['web'] }, instances: [instance({ primary: 'h2', state: INTERRUPTED })] },
+      ['mark', 'wait'],
+    ],
+    [
+      'does not wait for an interrupted migration between other nodes',
+      { instances: [instance({ primary: 'h2', state: INTERRUPTED })] },
+      ['mark', 'standby', 'done'],
+    ],
+    [
+      'fails at an instance in an unknown state, after the others have left',
+      { instances: [instance({ state: UNKNOWN }), instance({ name: 'wiki' })], mayStop: true },
+      ['mark', 'wiki migrates to h2', 'refuse'],
+    ],
+    [
+      'fails while the node has a second copy',
+      {
+        node: { ...NODE, guests: ['web'] },
+        instances: [instance({ primary: 'h2', state: { kind: 'twice', nodes: ['h1', 'h2'], because: '' } })],
+      },
+      ['mark', 'refuse'],
+    ],
+    [
+      'fails while the node runs a guest that Ganeti does not know',
+      { node: { ...NODE, guests: ['test'] } },
+      ['mark', 'refuse'],
+    ],
+    [
+      'fails if an instance has left, but does not run',
+      {
+        instances: [instance({ primary: 'h2', state: { kind: 'down' } })],
+        settled: new Map([['web', failure('down')]]),
+      },
+      ['mark', 'refuse'],
+    ],
   ];
   for (const [title, change, expected] of cases)
     it(title, () => {
@@ -112,6 +179,11 @@ describe('the end of a maintenance', () => {
   const cases: readonly [string, MaintainedInstance, string[]][] = [
     ['brings an instance back', instance({ primary: 'h2', tags: away }), ['web migrates back to h1']],
     ['leaves one that was moved since', instance({ primary: 'h3', tags: away }), ['web stays where it is']],
+    [
+      'leaves one that its user has shut down since',
+      instance({ primary: 'h2', tags: away, state: { kind: 'user-down' } }),
+      ['web stays where it is'],
+    ],
     ['leaves one that never was there', instance({ primary: 'h2' }), []],
     [
       'leaves one whose mirror is elsewhere now',
@@ -120,7 +192,7 @@ describe('the end of a maintenance', () => {
     ],
     [
       'starts an instance that was stopped for it',
-      instance({ storage: 'local', isUp: false, tags: ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h1'] }),
+      instance({ storage: 'local', ...STOPPED, tags: ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h1'] }),
       ['web starts again'],
     ],
   ];
@@ -129,6 +201,19 @@ describe('the end of a maintenance', () => {
       const reported = stepsOf(decideOff, { ...FACTS, node, instances: [web] });
       assert.deepEqual(reported, [...before, ...expected, ...after]);
     });
+
+  it('sends no migration after an interrupted one, and keeps the tags', () => {
+    const instances = [instance({ primary: 'h2', tags: away, state: INTERRUPTED })];
+    assert.deepEqual(stepsOf(decideOff, { ...FACTS, node, instances }), [...before, 'wait']);
+  });
+
+  it('stays open while it is not known where an instance runs', () => {
+    const instances = [instance({ primary: 'h2', tags: away, state: UNKNOWN })];
+    assert.deepEqual(stepsOf(decideOff, { ...FACTS, node, instances }), [
+      ...before,
+      'done web (QEMU does not answer)',
+    ]);
+  });
 
   it('waits until the node is back', () => {
     assert.deepEqual(stepsOf(decideOff, { ...FACTS, node: { ...node, problem: 'down' } }), ['wait']);
@@ -178,12 +263,35 @@ it('a rehearsal ends even if an instance cannot come home', () => {
 });
 
 it('a rehearsal fences only a drained and empty node that the cluster does not need', () => {
-  const empty = { ...FACTS, node: { ...NODE, drained: true }, instances: [instance({ isUp: false })] };
-  const changes = [{}, { instances: [instance({})] }, { node: NODE }, { isNeeded: true }, { busy: 'a job' }];
+  const empty = { ...FACTS, node: { ...NODE, drained: true }, instances: [instance({ ...STOPPED })] };
+  const changes = [
+    {},
+    { node: { ...empty.node, guests: ['web'] } },
+    { node: NODE },
+    { isNeeded: true },
+    { busy: 'a job' },
+  ];
   assert.deepEqual(
     changes.map((change) => findFencingObstacle({ ...empty, ...change })),
     [undefined, 'web runs on h1', 'h1 is no longer drained', 'without h1 the cluster has no quorum', 'a job'],
   );
+});
+
+it('a rehearsal does not fence the node of an instance that is down, but should run', () => {
+  const facts = {
+    ...FACTS,
+    node: { ...NODE, drained: true },
+    instances: [instance({ state: { kind: 'down' } })],
+  };
+  assert.match(findFencingObstacle(facts) ?? '', /^Ganeti expects web to run on h1/);
+});
+
+it('a migration or a start is done only if the guest then runs', () => {
+  const down = failure('after its job it should run, but runs on no node');
+  assert.deepEqual(checkMove({ kind: 'migrate' }, DONE, RUNNING), DONE);
+  assert.deepEqual(checkMove({ kind: 'migrate' }, DONE, { kind: 'down' }), down);
+  assert.deepEqual(checkMove({ kind: 'start' }, DONE, { kind: 'down' }), down);
+  assert.deepEqual(checkMove({ kind: 'stop' }, DONE, STOPPED.state), DONE);
 });
 
 it('a rolling maintenance takes the order of hroller, but the master last', () => {
