@@ -46,6 +46,8 @@ export interface ObserveRequest {
   readonly membership: Membership | Promise<Membership>;
   /** Only the maintenance daemon has it. */
   readonly reachability?: Reachability | undefined;
+  /** Asks the nodes even if Ganeti has no instance. They may run guests that it does not know. */
+  readonly needsAnswers?: boolean;
 }
 
 export interface Observation {
@@ -78,7 +80,7 @@ export async function observeInstances(call: LuxiCall, request: ObserveRequest):
   const membership = await request.membership;
   const membershipMs = env.clock.monotonic() - membershipAskedMs;
   // Without instances there is nothing to ask, and a node that is down must not delay the pass.
-  if (cluster.instances.length === 0) return { ...NOTHING_ASKED, cluster, askedMs, jobs: unfinished };
+  if (cluster.instances.length === 0 && request.needsAnswers !== true) return { ...NOTHING_ASKED, cluster, askedMs, jobs: unfinished };
   const offline = new Set(cluster.nodes.filter((node) => node.offline).map(({ name }) => name));
   const config = readGuestConfig(env, dataDir);
   const access = config.kind === 'known' ? { env, dataDir, config } : undefined;

@@ -130,7 +130,7 @@ export function observeGuests(
   cluster: ClusterSnapshot,
 ): Promise<Observation> {
   const membership = toMembership(cluster, requiredEvidence(undefined, clusterTags));
-  return observeInstances(call, { env, dataDir, membership });
+  return observeInstances(call, { env, dataDir, membership, needsAnswers: true });
 }
 
 /** Only the node itself can say that it is empty. A node that is not vm_capable is not asked. */
