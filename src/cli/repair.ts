@@ -378,7 +378,9 @@ async function queryView(request: RepairRequest, { plan, facts }: RoundReport): 
 /** Whether `repair status` ends with the exit code 0. An instance that is not listed was observed healthy. */
 export function isAllWell(view: RepairView): boolean {
   return (
-    hasNoFailures(view) && view.instances.every(({ observed, mirror }) => isObservedHealthy(observed, mirror))
+    hasNoFailures(view) &&
+    view.counts['not-healthy'] === 0 &&
+    view.instances.every(({ observed, mirror }) => isObservedHealthy(observed, mirror))
   );
 }
 

@@ -26,7 +26,7 @@ export function nodedOf({ env, dataDir }: NodeAccess, { primaryIp }: GuestNode):
 /** `list` only notices changes. `inspect` also asks each QEMU, which starts a program on the node. */
 export type Depth = 'list' | 'inspect';
 
-/** Asks one node. A node that is down costs 4 s. Never returns `dead`, because silence proves nothing. */
+/** Asks one node. A node that is down costs 4 s. Never returns `dead`, because no reply proves nothing. */
 export async function askNode(access: NodeAccess, node: GuestNode, depth: Depth): Promise<NodeAnswer> {
   const { config } = access;
   const noded = nodedOf(access, node);

@@ -144,7 +144,7 @@ async function loadRetryDelays(
   };
 }
 
-/** Long enough for a target to start its guest after the transfer, and for luxid to show the end of a job. */
+/** In this time a target starts its guest after the transfer, and luxid shows the end of a job. */
 const SECOND_LOOK_AFTER_MS = 1_000;
 
 /**

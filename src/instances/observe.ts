@@ -80,7 +80,8 @@ export async function observeInstances(call: LuxiCall, request: ObserveRequest):
   const membership = await request.membership;
   const membershipMs = env.clock.monotonic() - membershipAskedMs;
   // Without instances there is nothing to ask, and a node that is down must not delay the pass.
-  if (cluster.instances.length === 0 && request.needsAnswers !== true) return { ...NOTHING_ASKED, cluster, askedMs, jobs: unfinished };
+  if (cluster.instances.length === 0 && request.needsAnswers !== true)
+    return { ...NOTHING_ASKED, cluster, askedMs, jobs: unfinished };
   const offline = new Set(cluster.nodes.filter((node) => node.offline).map(({ name }) => name));
   const config = readGuestConfig(env, dataDir);
   const access = config.kind === 'known' ? { env, dataDir, config } : undefined;
@@ -155,8 +156,8 @@ async function askAllNodes(
     const state = states.get(node.name);
     const known =
       reachability === undefined
-        ? await probeAbsentNode(access, node, state)
-        : findKnownSilence(node.name, state, reachability);
+        ? await probeLeftNode(access, node, state)
+        : findKnownNoReply(node.name, state, reachability);
     const answer = known ?? (await askNode(access, node, 'inspect'));
     if (answer.kind === 'answered' || state?.state === 'member') return answer;
     // The administrator who marked a node offline may be wrong. An isolated node still runs its instances.
@@ -174,7 +175,7 @@ function hasLeft(state: ObservedNodeState | undefined): boolean {
 }
 
 /** Waiting for these nodes would delay each failover by seconds. The rounds of the daemon go on asking them. */
-function findKnownSilence(
+function findKnownNoReply(
   node: string,
   state: ObservedNodeState | undefined,
   { returned, noReply }: Reachability,
@@ -186,7 +187,7 @@ function findKnownSilence(
 }
 
 /** A command has no rounds. It makes the short probe with which the agents check a fenced node. */
-async function probeAbsentNode(
+async function probeLeftNode(
   { env, dataDir }: NodeAccess,
   { name, primaryIp }: GuestNode,
   state: ObservedNodeState | undefined,

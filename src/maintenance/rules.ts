@@ -56,7 +56,7 @@ export interface MaintainedNode {
   readonly connection?: 'open' | 'closing' | 'closed' | undefined;
   /** Why it does not work, for example because it still boots. Undefined if it is a member and noded answers. */
   readonly problem: string | undefined;
-  /** The instances that have a process there, by its own answer. Ganeti may expect them elsewhere, or not know them. */
+  /** The instances that have a process there, by its own answer. Ganeti may expect them on other nodes. */
   readonly guests: readonly string[];
 }
 

@@ -169,7 +169,7 @@ export function summarizePass(
   faults: FaultSummary = { incidents: last.incidents, reasons: [] },
 ): RepairState {
   const isRefused = pass.kind === 'refused';
-  const { open, counts, reasons } = isRefused
+  const { open, counts, observed, reasons } = isRefused
     ? { ...last, open: true, reasons: last.reasons.filter(({ code }) => !NO_ANSWER_CODES.includes(code)) }
     : resultsOf(pass);
   const problem = isRefused ? reasonForRefusal(pass) : findUnconfirmedJob(pass.failures);
@@ -178,7 +178,7 @@ export function summarizePass(
   return {
     atMs,
     counts,
-    observed: isRefused ? last.observed : summarizeObserved(pass.facts),
+    ...(observed && { observed }),
     incidents: faults.incidents,
     open: open || faults.incidents.some(({ status }) => status === 'pending'),
     reasons: problems.map(({ code, text }) => ({ code, text, sinceMs: sinceMs.get(code) ?? atMs })),
@@ -191,11 +191,14 @@ function resultsOf({
   plan,
   submitted,
   failures,
-}: RepairPassReport): Pick<RepairState, 'open' | 'counts'> & { readonly reasons: readonly Reason[] } {
+}: RepairPassReport): Pick<RepairState, 'open' | 'counts' | 'observed'> & {
+  readonly reasons: readonly Reason[];
+} {
   const hasShortWait = plan.instances.some(isWaitShort);
   return {
     open: hasShortWait || care.isOpen || submitted.length > 0 || failures.length > 0,
     counts: countProblems(plan),
+    observed: summarizeObserved(facts),
     reasons: [...collectReasons(plan, failures), ...findMissingRuntimes(facts)],
   };
 }

@@ -1,4 +1,4 @@
-// Whether the secondary node of a DRBD instance has all writes, and the tag that remembers since when it has not.
+// Whether the DRBD copy of an instance has all writes. A tag remembers since when it has not.
 
 import type { DrbdEnd } from '../../ganeti/noded-guests.ts';
 import type { MirrorState } from '../facts.ts';
@@ -13,7 +13,7 @@ export function worseEnd(left: DrbdEnd, right: DrbdEnd): DrbdEnd {
 
 /**
  * Only the primary node knows that it writes alone. The secondary node says "up to date, no peer" after a second and
- * after a month, and also if the primary node has just died.
+ * after a month. It says the same if the primary node has just died.
  */
 export function decideMirrorState({ instance, guests, answers }: Sighting): MirrorState {
   const { name, template, primary, secondaries } = instance;

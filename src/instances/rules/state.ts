@@ -35,7 +35,7 @@ export function toActivity({ status, migration = '' }: QemuState): Activity {
   return status === 'running' ? 'running' : 'paused';
 }
 
-/** Such a process does not run the guest, and it is the only kind that is ever killed without a person. */
+/** Such a process does not run the guest. No other kind is ever killed without a person. */
 function isLeftover({ activity }: Guest): boolean {
   return activity === 'receiving' || activity === 'sent';
 }
@@ -63,7 +63,7 @@ export function decideInstanceState(sighting: Sighting): InstanceState {
 
 /**
  * The nodes answer at different moments, and some hypervisors list both ends of a migration. So two processes prove
- * nothing while a transfer or a job goes on, unless one of them is on a node that no job reaches.
+ * nothing while a transfer or a job goes on. The exception is a node that no job reaches.
  */
 function isRunningTwice(owners: readonly Guest[], { job, offline }: Sighting): boolean {
   if (owners.length < 2) return false;
@@ -72,7 +72,7 @@ function isRunningTwice(owners: readonly Guest[], { job, offline }: Sighting): b
   return job === undefined && writers.length > 1;
 }
 
-/** Returns `unknown` if the guest may run on a node that did not answer, or in a QEMU that did not answer. */
+/** Returns `unknown` if the guest may run on a node, or in a QEMU, that did not answer. */
 function findMissingAnswer(sighting: Sighting, owners: readonly Guest[]): InstanceState | undefined {
   const { answers, guests, failedMigration } = sighting;
   const unasked = guests.find(({ activity }) => activity === 'unknown');
@@ -91,7 +91,7 @@ function findMissingAnswer(sighting: Sighting, owners: readonly Guest[]): Instan
 
 /**
  * Returns the nodes whose answers are needed. Only a migration takes a guest to another node behind Ganeti's back.
- * Without a trace of one, a node that is switched off must not hold up the failovers of the whole cluster.
+ * Without a trace of one, a node that is switched off must not hold up all failovers.
  */
 function listPossibleNodes(
   { instance, guests, unanswered, failedMigration }: Sighting,

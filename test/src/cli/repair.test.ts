@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import * as v from 'valibot';
 import { harepTable, notRepairedText } from '../../../src/cli/harep.ts';
 import { REPAIR_EVENT_SHAPE, REPAIR_STATUS_SHAPE } from '../../../src/cli/json-shapes.ts';
-import { type RepairView, repairStatusText, repairView } from '../../../src/cli/repair.ts';
+import { isAllWell, type RepairView, repairStatusText, repairView } from '../../../src/cli/repair.ts';
 import { eventJson, eventText } from '../../../src/cli/texts.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import type { RepairEvent } from '../../../src/repair/round.ts';
@@ -18,7 +18,7 @@ const PENDING = `${P}pending:failover:id-1:${SINCE}:17`;
 /** By default an instance has the name web1 and needs a failover. */
 function facts(given: readonly Partial<RepairInstance>[], rest: Partial<RepairFacts> = {}): RepairFacts {
   const instances = given.map((changes) => instance('web1', changes));
-  return clusterOf(instances, rest);
+  return clusterOf([], { instances, ...rest });
 }
 
 /** Returns the view of these facts, and checks it against the documented JSON shape. */
@@ -113,6 +113,44 @@ describe('the status of repairs', () => {
   });
 });
 
+describe('what the nodes say about an instance', () => {
+  const online = { primary: 'h3.lab.test' };
+  const twice = {
+    state: { kind: 'twice', nodes: ['h1.lab.test', 'h3.lab.test'], because: 'it runs twice' },
+    mirror: 'none',
+  } as const;
+  const cases: readonly (readonly [string, Partial<RepairInstance>, boolean])[] = [
+    ['runs', online, true],
+    ['runs on a drained node', { primary: 'h2.lab.test' }, true],
+    ['is down, without a tag for its repair', {}, false],
+    ['is down and suspended', { tags: [`${P}suspend`] }, false],
+    ['runs twice', { ...online, observed: twice }, false],
+    [
+      'may run anywhere',
+      { ...online, observed: { state: { kind: 'unknown', because: '' }, mirror: 'none' } },
+      false,
+    ],
+  ];
+  for (const [what, given, expected] of cases)
+    it(`ends repair status with ${expected ? 0 : 1} if it ${what}`, () => {
+      assert.equal(isAllWell(view([given])), expected);
+    });
+
+  it('is not hidden by a suspension', () => {
+    const text = repairStatusText(view([{ ...online, observed: twice, tags: [`${P}suspend`] }]));
+    assert.match(text, /^ {2}it runs twice\..* gnt-ha repair stop-copy web1 h1\.lab\.test$/m);
+  });
+});
+
+it('a node that is fenced, but not yet offline, is not called unknown', () => {
+  const { nodes } = withNode(facts([]), 'h1.lab.test', { state: 'unknown', isFenced: true });
+  const [listed] = view([{}], { nodes }).instances;
+  assert.match(
+    listed?.because ?? '',
+    /h1\.lab\.test is fenced \(.*\): its repair begins when that node is marked offline/,
+  );
+});
+
 const WEB = { object: 'instance', name: 'web.lab.test' } as const;
 const CLUSTER = { object: 'cluster', name: 'cluster' } as const;
 const AT = { atMs: NOW_MS };
@@ -157,6 +195,15 @@ const EVENTS: readonly (readonly [what: string, event: RepairEvent, text: string
     'a job that only writes tags',
     { ...AT, kind: 'job', job: job(5, { status: 'success', tagsOnly: true }) },
     undefined,
+  ],
+  [
+    'a mirror that is reconnected',
+    {
+      ...AT,
+      kind: 'care',
+      what: { event: 'instance', instance: 'web1', did: 'reconnect', job: 6, text: 'it is reconnected' },
+    },
+    `${WHEN}web1: job 6: it is reconnected`,
   ],
   [
     'a repair that has ended',

@@ -9,6 +9,7 @@ import {
   type IncidentDecision,
   type IncidentFacts,
 } from '../../../src/incidents/rules.ts';
+import type { NodeAnswer } from '../../../src/instances/facts.ts';
 import type { RepairFacts, RepairInstance, RepairNodeState } from '../../../src/repair/facts.ts';
 import {
   type FaultReport,
@@ -33,6 +34,16 @@ const report = (action: IncidentAction, given: Partial<FaultReport> = {}): Fault
   ...given,
 });
 
+function listing(...names: readonly string[]): NodeAnswer {
+  const guest = { node: 'h2.lab.test', activity: 'listed', detail: 'listed' } as const;
+  return {
+    kind: 'answered',
+    guests: new Map(names.map((name) => [name, guest])),
+    userDown: new Set(),
+    drbd: new Map(),
+  };
+}
+
 interface Given {
   readonly state?: RepairNodeState;
   readonly tags?: readonly string[];
@@ -43,12 +54,14 @@ interface Given {
   readonly rest?: Partial<RepairFacts>;
   readonly tagging?: readonly string[];
   readonly problems?: readonly string[];
+  /** What the node says about its guests. */
+  readonly answer?: NodeAnswer;
 }
 
 /** Decides about h2, which is drained and empty by default. */
 function decideFor(given: Given): IncidentDecision | undefined {
   const { state = 'drained', tags = [], instances = [], rest, tagging = [] } = given;
-  const cluster = clusterOf(instances, rest, { 'h2.lab.test': state, 'h3.lab.test': 'online' });
+  const cluster = clusterOf([], { instances, ...rest }, { 'h2.lab.test': state, 'h3.lab.test': 'online' });
   const facts = withNode(cluster, 'h2.lab.test', { tags });
   const reports: IncidentFacts['reports'] = new Map(
     given.reports === undefined ? [] : [['h2.lab.test', given.reports]],
@@ -57,7 +70,14 @@ function decideFor(given: Given): IncidentDecision | undefined {
     given.command === undefined ? [] : [[commandKey({ uuid: ID, since: SINCE }), given.command]],
   );
   const problems = new Map([['h2.lab.test', given.problems ?? []]]);
-  const pass = { ...passOf(facts), tagging: new Set(tagging) };
+  const { observation, ...others } = passOf(facts);
+  const answers = new Map([['h2.lab.test', given.answer ?? listing()]]);
+  const known = new Map(instances.map(({ name, observed }) => [name, { ...observed, guests: [] }]));
+  const pass = {
+    ...others,
+    observation: { ...observation, answers, instances: known },
+    tagging: new Set(tagging),
+  };
   return decideIncidents(pass, {
     master: 'h3.lab.test',
     reports,
@@ -89,6 +109,43 @@ describe('a node', () => {
       ['started', [STARTED('evacuate')], []],
     ],
     ['that still has an instance stays as it is', { tags: [open('evacuate')], instances: [WEB] }, undefined],
+    [
+      'that lists no guest is marked offline',
+      { tags: [open('evacuate')] },
+      ['completed', 'offline', [READY], [open('evacuate')]],
+    ],
+    [
+      'that still has a process of an instance that has left is not marked offline',
+      {
+        tags: [open('evacuate')],
+        instances: [instance('web1', { primary: 'h3.lab.test' })],
+        answer: listing('web1'),
+      },
+      undefined,
+    ],
+    [
+      'with a guest that Ganeti does not know needs an administrator',
+      { tags: [open('evacuate')], answer: listing('test') },
+      'blocked',
+    ],
+    [
+      'that does not list its guests is not marked offline',
+      { tags: [open('evacuate')], answer: { kind: 'no-reply', message: 'timed out' } },
+      undefined,
+    ],
+    [
+      'whose last instance has an interrupted migration waits, and does not fail',
+      {
+        tags: [open('evacuate')],
+        instances: [
+          {
+            ...WEB,
+            observed: { state: { kind: 'interrupted', because: '', remedy: undefined }, mirror: 'none' },
+          },
+        ],
+      },
+      undefined,
+    ],
     [
       'that died while it was emptied is not marked offline again',
       { state: 'offline', tags: [open('evacuate')] },

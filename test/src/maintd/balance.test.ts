@@ -17,7 +17,16 @@ import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import type { ClusterOpcode } from '../../luxi-cluster/opcode.ts';
 import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
 import { scriptRoot } from '../env/scripts.ts';
-import { clusterOf, instance, job, offliningBy, P, planned, STATES } from '../repair/small-cluster.ts';
+import {
+  clusterOf,
+  instance,
+  job,
+  offliningBy,
+  P,
+  planned,
+  STATES,
+  withObserved,
+} from '../repair/small-cluster.ts';
 
 const SETTINGS: BalanceSettings = {
   threshold: 0.1,
@@ -143,7 +152,12 @@ describe('hbal', () => {
   });
 
   for (const [why, given] of [
-    ['whose node is offline', { primary: 'h1.lab.test' }],
+    ['that is stopped on an offline node', { primary: 'h1.lab.test', adminState: 'down' }],
+    ['that its user has shut down', { observed: { state: { kind: 'user-down' }, mirror: 'none' } }],
+    [
+      'without a runtime file',
+      { observed: { state: { kind: 'running', hasRuntime: false }, mirror: 'none' } },
+    ],
     ['whose node is drained', { primary: 'h2.lab.test' }],
     ['whose secondary is drained', { template: 'drbd', secondary: 'h2.lab.test' }],
     ['whose secondary is offline', { template: 'drbd', secondary: 'h1.lab.test' }],
@@ -155,7 +169,7 @@ describe('hbal', () => {
     ['with an unclear repair', { tags: [`${P}pending:failover`] }],
   ] as const)
     it(`does not move an instance ${why}`, () => {
-      assert.equal(excluded(decide(clusterOf([web, movable('fixed', given)]))), 'fixed');
+      assert.equal(excluded(decide(clusterOf([], { instances: [web, movable('fixed', given)] }))), 'fixed');
     });
 
   it('does not move instances that were moved a short time ago', () => {
@@ -194,6 +208,23 @@ describe('hbal', () => {
       clusterOf([web]),
       { lastMs: clusterOf([]).nowMs - 599_000 },
     ],
+    ['an instance is down', /do not report db as healthy/, clusterOf([web, instance('db')])],
+    [
+      'a migration is interrupted',
+      /do not report db as healthy/,
+      withObserved(clusterOf([movable('db')]), {
+        state: { kind: 'interrupted', because: '', remedy: undefined },
+        mirror: 'none',
+      }),
+    ],
+    [
+      'a mirror is catching up',
+      /do not report db as healthy/,
+      withObserved(clusterOf([movable('db')]), {
+        state: { kind: 'running', hasRuntime: true },
+        mirror: 'syncing',
+      }),
+    ],
     ['no instance may move', nothing, clusterOf([web]), { moved: new Set(['web']) }],
     ['there is no instance', nothing, clusterOf([])],
     ['only one node can take instances', nothing, clusterOf([web], {}, oneOnline)],
@@ -210,8 +241,8 @@ describe('hbal', () => {
     assert.equal(decide(clusterOf([web], { jobs })).kind, 'run');
   });
 
-  it('runs although an instance cannot be repaired without an administrator', () => {
-    assert.equal(excluded(decide(clusterOf([web, instance('db')]))), 'db');
+  it('runs although a running instance may not leave its drained node', () => {
+    assert.equal(excluded(decide(clusterOf([web, instance('db', { primary: 'h2.lab.test' })]))), 'db');
   });
 });
 

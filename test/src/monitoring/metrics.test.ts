@@ -9,10 +9,11 @@ import { answerRequest, type Shown } from '../../../src/monitoring/http.ts';
 import { METRICS, metricsText } from '../../../src/monitoring/metrics.ts';
 import { decide } from '../../../src/nodes/rules/plan.ts';
 import type { Placement } from '../../../src/pacemaker/cib.ts';
+import { summarizePass } from '../../../src/repair/summary.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { goneNode } from '../cluster/rules/gone.ts';
 import { NOW, type SnapshotChanges, snapshotOf } from '../cluster/rules/small-snapshot.ts';
-import { NOW_MS } from '../repair/small-cluster.ts';
+import { clusterOf, instance, NOW_MS, passOf } from '../repair/small-cluster.ts';
 import { healthyView, viewOf } from './views.ts';
 
 const SAMPLE = /^([a-z_]+)\{((?:[a-z_]+="(?:[^"\\\n]|\\[\\"n])*",?)+)\} (-?[\d.]+)$/;
@@ -269,4 +270,25 @@ describe('each metric follows the rules of promtool:', () => {
   it('no name is used twice', () => {
     assert.equal(new Set(METRICS.map(({ name }) => name)).size, METRICS.length);
   });
+});
+
+it('the metrics and the page say what the nodes report about instances', () => {
+  const twice = { kind: 'twice', nodes: ['h1.lab.test', 'h3.lab.test'], because: '' } as const;
+  const instances = [
+    instance('down'),
+    instance('double', { observed: { state: twice, mirror: 'none' } }),
+    instance('db', { primary: 'h3.lab.test', tags: ['ocf:repair:mirror-behind:1699999000'] }),
+  ];
+  const pass = passOf(clusterOf([], { instances }));
+  const view = viewOf({ repairs: summarizePass({ ...NO_REPAIRS, atMs: NOW_MS }, pass, NOW_MS) });
+  assertHas(read(view), {
+    'ganeti_ha_observed_instances state="down"': 1,
+    'ganeti_ha_observed_instances state="running"': 1,
+    'ganeti_ha_observed_instances state="unknown"': 0,
+    'ganeti_ha_instance_runs_twice name="double"': 1,
+    'ganeti_ha_instance_runs_twice name="db"': undefined,
+    'ganeti_ha_mirror_behind_timestamp_seconds name="db"': 1_699_999_000,
+  });
+  const { body } = answerRequest('GET', '/ui', view, NOW_MS);
+  assert.match(body, /<h3>1 instance<\/h3> <strong>twice<\/strong>\s*<p class="details">double</);
 });

@@ -156,6 +156,18 @@ const PROMOTABLE = setup({
 /** One change of the healthy cluster, the resulting status, and the only questions that get it in place of OK. */
 const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['no change', {}, 'ok'],
+  [
+    'an instance that runs twice',
+    master({ instanceProblems: [{ code: 'GNH430', text: '' }] }),
+    'failed',
+    'maintenance-daemon',
+  ],
+  [
+    'an instance that is down',
+    master({ instanceProblems: [{ code: 'GNH433', text: '' }] }),
+    'warning',
+    'maintenance-daemon',
+  ],
   ['a remote node', REMOTE, 'ok'],
   ['a remote node without a connection', withRemote(false), 'failed', 'names'],
   ['a remote node that is a candidate', withRemote(true, NODES), 'warning', 'successor'],
