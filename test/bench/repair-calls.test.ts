@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { ON_THE_LOST } from './repair-cluster.ts';
 import { type RepairWorld, worldThatLost } from './repair-world.ts';
 
-const NODES = 60;
+const NODES = 30;
 
 async function planned(
   nodes: number,

@@ -74,8 +74,9 @@ function describeMirrors(
   disks: readonly { readonly uuid: string }[],
 ): readonly unknown[] {
   const here = cluster.instances.filter(({ pnode, snode }) => pnode === node.name || snode === node.name);
+  const byDisk = new Map(here.map((instance) => [formatDiskUuid(instance), instance]));
   return disks.map(({ uuid }) => {
-    const instance = here.find((candidate) => formatDiskUuid(candidate) === uuid);
+    const instance = byDisk.get(uuid);
     if (instance?.snode === undefined || !(instance.running || instance.processes.size > 0))
       return [false, `Can't find device ${uuid}`];
     const peer = cluster.node(instance.pnode === node.name ? instance.snode : instance.pnode);

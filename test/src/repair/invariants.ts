@@ -45,7 +45,9 @@ export function checkPlan(facts: RepairFacts, plan: RepairPlan): readonly string
 function checkStep(begun: Begun, facts: RepairFacts): readonly string[] {
   const { step, instance, state } = begun;
   const found: string[] = [];
-  if (instance.template === 'unknown') found.push('a step starts although the disk template is unknown');
+  // A start leaves the disks where they are.
+  if (instance.template === 'unknown' && step !== 'start')
+    found.push('a step starts although the disk template is unknown');
   if (instance.adminState === 'offline')
     found.push('a step for an instance that its administrator has set offline');
   const { lost, kept } = copiesAfter(begun);

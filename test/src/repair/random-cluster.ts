@@ -1,7 +1,9 @@
 // Random tags and clusters for property tests.
 
 import fc from 'fast-check';
+import type { InstanceState } from '../../../src/instances/facts.ts';
 import {
+  type AdminState,
   REPAIR_NODE_STATES,
   REPAIR_TYPES,
   type RepairFacts,
@@ -172,6 +174,11 @@ const instance = (name: string): fc.Arbitrary<DrawnInstance> =>
       secondary: rest.template === 'drbd' ? both[1] : undefined,
     }));
 
+/** An instance without a process is `stopped` exactly if it should not run. */
+function isPossible({ kind }: InstanceState, adminState: AdminState): boolean {
+  return adminState === 'up' ? kind !== 'stopped' : kind !== 'down' && kind !== 'user-down';
+}
+
 const job = (id: number): fc.Arbitrary<RepairJob> =>
   fc
     .record({
@@ -220,7 +227,7 @@ export const randomCluster: fc.Arbitrary<RepairFacts> = fc
   .map(({ groups, nodes, instances, freeResources, ...rest }) => ({
     ...rest,
     instances: instances.map(({ observed, ...configured }) =>
-      observed === undefined
+      observed === undefined || !isPossible(observed.state, configured.adminState)
         ? observeAsExpected(configured, nodes.find(({ name }) => name === configured.primary)?.state)
         : { ...configured, observed },
     ),

@@ -1,0 +1,110 @@
+// What is read from config.data about nodes, instances and their DRBD disks.
+
+import assert from 'node:assert/strict';
+import { after, describe, it } from 'node:test';
+import { type GuestConfig, readGuestConfig } from '../../../src/ganeti/guest-config.ts';
+import { makeCluster } from '../../luxi-cluster/cluster.ts';
+import { formatConfigData, formatDiskUuid } from '../../luxi-cluster/config-data.ts';
+import { DATA, makeMachine } from './machine.ts';
+
+const machine = makeMachine();
+after(() => machine.close());
+
+const CLUSTER = makeCluster({
+  hypervisor: 'kvm',
+  nodes: [{ name: 'h1' }, { name: 'h2', offline: true }, { name: 'h3', vmCapable: false }],
+  instances: [
+    { name: 'web', template: 'drbd', pnode: 'h1', snode: 'h2' },
+    { name: 'db', template: 'plain', pnode: 'h1' },
+  ],
+});
+
+const WEB = CLUSTER.instance('web');
+
+interface ConfigData {
+  readonly nodes: Record<string, { primary_ip: string; secondary_ip: string }>;
+  readonly instances: Record<string, object>;
+  readonly disks: Record<string, object>;
+}
+
+/** The nodes have a second network. `change` edits config.data before it is read. */
+function read(change: (data: ConfigData) => void = () => {}): GuestConfig {
+  const data: ConfigData = JSON.parse(formatConfigData(CLUSTER, (node) => `192.0.2.${node.slice(1)}`));
+  for (const node of Object.values(data.nodes)) node.secondary_ip = node.primary_ip.replace('192.0', '10.0');
+  change(data);
+  machine.put(`${DATA}/config.data`, JSON.stringify(data));
+  const config = readGuestConfig(machine.env, DATA);
+  return config.kind === 'known' ? config : assert.fail(config.message);
+}
+
+describe('the configuration of guests', () => {
+  it('has the nodes that can run instances, also the offline ones', () => {
+    assert.deepEqual(
+      [...read().nodes.values()].map(({ drbdDisks: _, ...node }) => node),
+      [
+        {
+          name: 'h1',
+          primaryIp: '192.0.2.1',
+          secondaryIp: '10.0.2.1',
+          offline: false,
+          hasKvmInstances: true,
+        },
+        {
+          name: 'h2',
+          primaryIp: '192.0.2.2',
+          secondaryIp: '10.0.2.2',
+          offline: true,
+          hasKvmInstances: false,
+        },
+      ],
+    );
+  });
+
+  it('gives each node its own end of a DRBD disk, without the secret and the volumes', () => {
+    const uuid = formatDiskUuid(WEB);
+    const id = [CLUSTER.node('h1').uuid, CLUSTER.node('h2').uuid, 11_000, 4, 9];
+    const { nodes } = read(({ disks }) =>
+      Object.assign(disks[uuid] ?? {}, { logical_id: [...id, 'secret'] }),
+    );
+    const endOf = (local: number, localMinor: number, remote: number, remoteMinor: number) => {
+      const addresses = {
+        'local-ip': `10.0.2.${local}`,
+        'remote-ip': `10.0.2.${remote}`,
+        'local-minor': localMinor,
+        'remote-minor': remoteMinor,
+      };
+      return { uuid, dev_type: 'drbd', size: 1_024, logical_id: [...id, null], dynamic_params: addresses };
+    };
+    assert.deepEqual(
+      [...nodes.values()].map(({ drbdDisks }) => drbdDisks.map(({ instance, disk }) => [instance, disk])),
+      [[['web', endOf(1, 4, 2, 9)]], [['web', endOf(2, 9, 1, 4)]]],
+    );
+  });
+
+  it('fills an instance with the defaults of the cluster, and its own parameters win', () => {
+    const config = read(({ instances }) =>
+      Object.assign(instances[WEB.uuid] ?? {}, { hvparams: { migration_port: 8200 } }),
+    );
+    const { object, migrationPort } = config.instance('web') ?? assert.fail('web is missing');
+    assert.deepEqual(object.hvparams, { acpi: true, migration_port: 8200 });
+    assert.deepEqual(object.beparams, { vcpus: 1, auto_balance: true, minmem: 128, maxmem: 128 });
+    assert.deepEqual([migrationPort, config.instance('db')?.migrationPort], [8200, 8102]);
+  });
+
+  it('leaves out an instance that is only planned, and keeps the others', () => {
+    const config = read(({ instances }) => Object.assign(instances, { [WEB.uuid]: { forthcoming: true } }));
+    assert.deepEqual([config.instance('web'), config.instance('db')?.hypervisor], [undefined, 'kvm']);
+  });
+
+  it('is not known if config.data is missing, cut short, or of another form', () => {
+    assert.deepEqual(readGuestConfig(machine.env, '/nowhere'), {
+      kind: 'failed',
+      message: '/nowhere/config.data is missing',
+    });
+    for (const text of ['', '{"cluster":', '[]', '{"cluster":{},"nodes":{}}']) {
+      machine.put(`${DATA}/config.data`, text);
+      const message = `${DATA}/config.data has an unknown format`;
+      assert.deepEqual(readGuestConfig(machine.env, DATA), { kind: 'failed', message }, text);
+    }
+  });
+});

@@ -1,0 +1,183 @@
+// The hook that asks each QEMU of a node, against real sockets that speak QMP.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { Env, Outcome } from '../../../src/env/env.ts';
+import { reportGuests } from '../../../src/instances/node-hook.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
+import { answerQmp, formatQmp, KVM_DIR, type QmpScript, startQmp } from './qmp-server.ts';
+
+const RUNS: QmpScript = (command, socket) => socket.write(answerQmp(command, 'running'));
+
+const RUNNING = { name: 'web.lab.test', status: 'running', hasRuntime: false };
+
+describe('the report of the guests of a node', () => {
+  it('is empty on a node without KVM', async () => {
+    assert.deepEqual(await reportGuests(scopedMachine().env), { guests: [], userDown: [] });
+  });
+
+  it('has the state of each QEMU, and asks nothing that changes it', async () => {
+    const machine = scopedMachine();
+    const commands = await startQmp(machine, 'web.lab.test', RUNS);
+    await startQmp(machine, 'db.lab.test', (command, socket) =>
+      socket.write(answerQmp(command, 'postmigrate', { status: 'completed', 'total-time': 9_120, ram: {} })),
+    );
+    machine.put(`${KVM_DIR}/conf/db.lab.test.runtime`, '[]');
+    const { guests } = await reportGuests(machine.env);
+    assert.deepEqual(
+      guests.toSorted((left, right) => left.name.localeCompare(right.name)),
+      [
+        {
+          name: 'db.lab.test',
+          status: 'postmigrate',
+          migration: 'completed',
+          transferMs: 9_120,
+          hasRuntime: true,
+        },
+        RUNNING,
+      ],
+    );
+    assert.deepEqual(commands, ['qmp_capabilities', 'query-migrate', 'query-status']);
+  });
+
+  it('names the instances that their users have shut down', async () => {
+    const machine = scopedMachine();
+    for (const file of ['web.lab.test.shutdown', 'db.lab.test.monitor'])
+      machine.put(`${KVM_DIR}/ctrl/${file}`, '');
+    assert.deepEqual(await reportGuests(machine.env), { guests: [], userDown: ['web.lab.test'] });
+  });
+
+  it('ignores events and other lines between the answers', async () => {
+    const machine = scopedMachine();
+    await startQmp(machine, 'web.lab.test', (command, socket) => {
+      socket.write(`${formatQmp({ event: 'MIGRATION', data: { status: 'active' } })}no JSON\n`);
+      RUNS(command, socket);
+    });
+    assert.deepEqual((await reportGuests(machine.env)).guests, [RUNNING]);
+  });
+
+  it('joins an answer that arrives in pieces', async () => {
+    const machine = scopedMachine();
+    await startQmp(machine, 'web.lab.test', (command, socket) => {
+      if (command !== 'query-status') return RUNS(command, socket);
+      const answer = answerQmp(command, 'running');
+      socket.write(answer.slice(0, 20));
+      setTimeout(() => socket.write(answer.slice(20)), 20);
+    });
+    assert.deepEqual((await reportGuests(machine.env)).guests, [RUNNING]);
+  });
+});
+
+/** The hook's three seconds pass this much faster, unless a QEMU sends something. */
+function withShortWaits(env: Env): Env {
+  const connectUnix: Env['net']['connectUnix'] = async (path, timeoutMs) => {
+    const connected = await env.net.connectUnix(path, timeoutMs);
+    if (connected.kind === 'failed') return connected;
+    const read = (waitMs: number) => connected.value.read(waitMs / 10);
+    return { kind: 'ok', value: { ...connected.value, read } };
+  };
+  return { ...env, net: { ...env.net, connectUnix } };
+}
+
+const FAULTS: Readonly<Record<string, QmpScript>> = {
+  hangs: () => {},
+  'closes the connection': (_, socket) => socket.end(),
+  'answers with garbage': (_, socket) => socket.end('\x00\xff{"return"\n[]\nnull\n{"return":7}\n'),
+  'has a status that is no word': (command, socket) => socket.write(answerQmp(command, 'running\n<script>')),
+  'refuses a command': (command, socket) => {
+    if (command === 'query-migrate')
+      socket.write(formatQmp({ error: { class: 'GenericError', desc: 'no' } }));
+    else RUNS(command, socket);
+  },
+};
+
+describe('a QEMU is left out, and the others are reported, if it', () => {
+  for (const [fault, script] of Object.entries(FAULTS))
+    it(fault, async () => {
+      const machine = scopedMachine();
+      await startQmp(machine, 'bad.lab.test', script);
+      await startQmp(machine, 'web.lab.test', RUNS);
+      assert.deepEqual((await reportGuests(withShortWaits(machine.env))).guests, [RUNNING]);
+    });
+
+  it('is dead and has left its file behind', async () => {
+    const machine = scopedMachine();
+    machine.put(`${KVM_DIR}/ctrl/bad.lab.test.qmp`, '');
+    await startQmp(machine, 'web.lab.test', RUNS);
+    assert.deepEqual((await reportGuests(machine.env)).guests, [RUNNING]);
+  });
+});
+
+describe('the hook gives up on a QEMU that', () => {
+  it('sends without end, long before the memory is full', async () => {
+    const machine = scopedMachine();
+    let sent = 0;
+    await startQmp(machine, 'bad.lab.test', (_, socket) => {
+      const flood = (): void => {
+        do sent += 65_536;
+        while (socket.writable && socket.write('x'.repeat(65_536)));
+        socket.once('drain', flood);
+      };
+      flood();
+    });
+    assert.deepEqual((await reportGuests(machine.env)).guests, []);
+    assert.ok(sent < 4 * 1024 * 1024, `${sent} bytes were taken`);
+  });
+
+  it('sends only events for three seconds', async () => {
+    const machine = scopedMachine();
+    let nowMs = 0;
+    await startQmp(machine, 'bad.lab.test', (command, socket) => {
+      if (command !== 'query-status') return;
+      const timer = setInterval(() => {
+        nowMs += 1_000;
+        socket.write(formatQmp({ event: 'RTC_CHANGE' }));
+      }, 5);
+      socket.on('close', () => clearInterval(timer));
+    });
+    const env = { ...machine.env, clock: { ...machine.env.clock, monotonic: () => nowMs } };
+    assert.deepEqual((await reportGuests(env)).guests, []);
+    assert.ok(nowMs < 10_000, `it waited for ${nowMs} ms`);
+  });
+});
+
+describe('the transfers to dead nodes', () => {
+  const ONE_CLOSED = { kind: 'exited', code: 0, stdout: 'ESTAB 0 0\n', stderr: '', durationMs: 1 } as const;
+
+  async function close(dead: string | undefined, port: string | undefined, outcome: Outcome = ONE_CLOSED) {
+    const commands: string[] = [];
+    const env: Env = {
+      ...scopedMachine().withHost({ addresses: () => ['192.0.2.11'] }),
+      vars: { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port },
+      run: async ({ program, args }) => {
+        commands.push([program, ...args].join(' '));
+        return outcome;
+      },
+    };
+    return { closed: (await reportGuests(env)).closed, commands };
+  }
+
+  it('are closed by address and port', async () => {
+    assert.deepEqual(await close('192.0.2.12 192.0.2.13', '8102'), {
+      closed: 2,
+      commands: [12, 13].map(
+        (host) => `ss --kill --tcp --numeric --no-header dst 192.0.2.${host} dport = 8102`,
+      ),
+    });
+  });
+
+  it('stay open if the kernel cannot close them, and the report says why', async () => {
+    const refused = { ...ONE_CLOSED, stderr: 'SOCK_DESTROY answers: Operation not supported' };
+    assert.match(String((await close('192.0.2.12', '8102', refused)).closed), /Operation not supported/);
+  });
+
+  it('are not touched for anything but the address of another node', async () => {
+    for (const dead of [undefined, '', ' ', '*', '0.0.0.0/0', '192.0.2.11', '--kill', 'h2.lab.test', '$(id)'])
+      assert.deepEqual((await close(dead, '8102')).commands, [], String(dead));
+  });
+
+  it('are not touched for anything but one port', async () => {
+    for (const port of [undefined, '', '0', '-1', '8102 or dport = 22', '8102\n', '1e3', ':ssh'])
+      assert.deepEqual((await close('192.0.2.12', port)).commands, [], String(port));
+  });
+});

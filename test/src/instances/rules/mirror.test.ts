@@ -1,0 +1,80 @@
+// The state of a mirror by the answers of its two nodes, and the tag that remembers since when it is behind.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  decideMirrorState,
+  formatBehindTag,
+  readBehindSince,
+  worseEnd,
+} from '../../../../src/instances/rules/mirror.ts';
+import { type Described, ON_DRBD, sightingOf } from '../sightings.ts';
+
+const ENDS = ['in-sync', 'syncing', 'disconnected', 'bad', 'inactive', undefined] as const;
+
+/** Rows: what the primary node says, on which the guest runs. Columns: what the secondary node says. */
+const PAIRS = `
+                in-sync  syncing  disconnected  bad      inactive  silent
+  in-sync       in-sync  syncing  unknown       behind   unknown   unknown
+  syncing       syncing  syncing  syncing       syncing  syncing   syncing
+  disconnected  behind   syncing  behind        behind   behind    behind
+  bad           in-sync  syncing  unknown       behind   unknown   unknown
+  inactive      unknown  syncing  unknown       behind   unknown   unknown
+  silent        unknown  syncing  unknown       behind   unknown   unknown
+`;
+
+const decide = (described: Described) => decideMirrorState(sightingOf({ instance: ON_DRBD, ...described }));
+
+describe('a mirror', () => {
+  it('has the state of the table for each pair of answers', () => {
+    const decided = ENDS.map((a) => [a, ...ENDS.map((b) => decide({ a: 'running', drbd: { a, b } }))]);
+    const rows = PAIRS.trim().split('\n');
+    assert.deepEqual(
+      [ENDS, ...decided].map((row) => row.map((cell) => cell ?? 'silent').join(' ')),
+      rows.map((row) => row.trim().replaceAll(/ +/g, ' ')),
+    );
+  });
+
+  it('is behind if its guest writes on while the secondary node is dead', () => {
+    assert.equal(decide({ a: 'running', b: 'dead', drbd: { a: 'disconnected' } }), 'behind');
+  });
+
+  it('is not behind because its primary node has died, or no failover could ever start', () => {
+    assert.equal(decide({ a: 'dead', drbd: { b: 'disconnected' } }), 'none');
+  });
+
+  it('is not behind while no guest writes to it', () => {
+    assert.equal(decide({ drbd: { a: 'disconnected' } }), 'none');
+  });
+
+  it('is in sync without a guest if both nodes say so', () => {
+    assert.equal(decide({ drbd: { a: 'in-sync', b: 'in-sync' } }), 'in-sync');
+  });
+
+  it('does not exist on shared storage', () => {
+    assert.equal(decide({ a: 'running', instance: { template: 'sharedfile' } }), 'none');
+  });
+
+  it('is only as good as its worst disk', () => {
+    for (const end of ['syncing', 'disconnected', 'bad', 'inactive'] as const)
+      assert.deepEqual([worseEnd('in-sync', end), worseEnd(end, 'in-sync')], [end, end]);
+  });
+});
+
+describe('the time since when a copy is behind', () => {
+  it('is read from the tag that was written, in whole seconds', () => {
+    assert.equal(formatBehindTag(1_700_000_000_999), 'ocf:repair:mirror-behind:1700000000');
+    assert.equal(readBehindSince(['production', formatBehindTag(1_700_000_000_999)]), 1_700_000_000_000);
+  });
+
+  it('is missing without such a tag', () => assert.equal(readBehindSince(['production']), undefined));
+
+  it('is the oldest of several tags', () => {
+    assert.equal(readBehindSince([formatBehindTag(9_000), formatBehindTag(4_000)]), 4_000);
+  });
+
+  for (const text of ['', 'soon', '-5', '1e3', '9'.repeat(20)])
+    it(`is the oldest possible if the tag says "${text}"`, () => {
+      assert.equal(readBehindSince([`ocf:repair:mirror-behind:${text}`]), 0);
+    });
+});

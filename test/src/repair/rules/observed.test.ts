@@ -1,0 +1,118 @@
+// How the answers of the nodes correct a diagnosis that knows only the states of the nodes.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { MirrorState } from '../../../../src/instances/facts.ts';
+import type { Diagnosis, RepairInstance, RepairNode } from '../../../../src/repair/facts.ts';
+import { applyObservation } from '../../../../src/repair/rules/observed.ts';
+import { INSTANCE_STATES, instance } from '../small-cluster.ts';
+
+const because = 'so expected';
+
+/** The state of the primary node, and the diagnosis that follows from the states of the nodes. */
+const EXPECTED = {
+  healthy: ['online', { kind: 'healthy', because }],
+  secondary: ['online', { kind: 'broken', step: 'replace-secondary', type: 'fix-storage', because }],
+  migrate: ['drained', { kind: 'broken', step: 'migrate', type: 'migrate', because }],
+  failover: ['offline', { kind: 'broken', step: 'failover', type: 'failover', because }],
+  reinstall: ['offline', { kind: 'broken', step: 'reinstall', type: 'reinstall', because }],
+  blocked: ['unknown', { kind: 'blocked', rule: 'node-unknown', because }],
+} as const satisfies Readonly<Record<string, readonly [RepairNode['state'], Diagnosis]>>;
+
+type Kind = keyof typeof INSTANCE_STATES;
+
+interface Given extends Partial<RepairInstance>, Pick<RepairNode, 'noStart'> {
+  readonly mirror?: MirrorState;
+}
+
+function apply(expected: keyof typeof EXPECTED, kind: Kind, given: Given = {}): Diagnosis {
+  const [state, diagnosis] = EXPECTED[expected];
+  const { mirror = 'none', noStart, ...rest } = given;
+  const observed = { state: INSTANCE_STATES[kind], mirror };
+  const web1 = instance('web1', { template: 'drbd', secondary: 'h3.lab.test', observed, ...rest });
+  return applyObservation(diagnosis, web1, { name: web1.primary, group: 'uuid', state, because, noStart });
+}
+
+function nameOf(diagnosis: Diagnosis): string {
+  if (diagnosis.kind === 'healthy') return 'healthy';
+  return diagnosis.kind === 'broken' ? diagnosis.step : diagnosis.rule;
+}
+
+/** Rows: the state of the instance. Columns: the keys of EXPECTED. */
+const TABLE = `
+  running      healthy       replace-secondary  migrate       node-running  node-running  node-unknown
+  stopped      healthy       replace-secondary  migrate       failover      reinstall     node-unknown
+  user-down    healthy       replace-secondary  user-down     user-down     user-down     node-unknown
+  down         start         start              migrate       failover      reinstall     node-unknown
+  paused       not-running   replace-secondary  migrate       node-running  node-running  node-unknown
+  busy         busy          replace-secondary  migrate       failover      reinstall     node-unknown
+  interrupted  migration     migration          migration     migration     migration     migration
+  twice        runs-twice    runs-twice         runs-twice    runs-twice    runs-twice    runs-twice
+  unknown      not-observed  not-observed       not-observed  not-observed  not-observed  node-unknown
+`;
+
+describe('the diagnosis of an observed instance', () => {
+  it('is that of the table for each state', () => {
+    const columns = Object.keys(EXPECTED) as readonly (keyof typeof EXPECTED)[];
+    const decided = Object.values(INSTANCE_STATES).map(({ kind }) =>
+      [kind, ...columns.map((expected) => nameOf(apply(expected, kind)))].join(' '),
+    );
+    const rows = TABLE.trim().split('\n');
+    assert.deepEqual(
+      decided,
+      rows.map((row) => row.trim().replaceAll(/ +/g, ' ')),
+    );
+  });
+
+  it('is healthy only with a mirror that was seen in sync', () => {
+    const mirrors = ['in-sync', 'syncing', 'behind', 'unknown'] as const;
+    assert.deepEqual(
+      mirrors.map((mirror) => nameOf(apply('healthy', 'running', { mirror }))),
+      ['healthy', 'mirror-behind', 'mirror-behind', 'not-observed'],
+    );
+  });
+
+  it('says why an instance that is down is not started', () => {
+    const diagnosis = apply('healthy', 'down', { noStart: 'ganeti-watcher is paused' });
+    assert.equal(nameOf(diagnosis), 'not-running');
+    assert.match(diagnosis.because, /not started, because ganeti-watcher is paused$/);
+  });
+
+  it('names the command that ends the copy which Ganeti does not expect', () => {
+    assert.match(
+      apply('healthy', 'twice', { primary: 'h8.lab.test' }).because,
+      /gnt-ha repair stop-copy web1 h9\.lab\.test$/,
+    );
+  });
+});
+
+describe('an instance whose other copy is old', () => {
+  const OLD = { tags: ['ocf:repair:mirror-behind:1700000000'] };
+  const ACCEPTED = { ...OLD, mayUseOldCopy: true };
+
+  for (const [title, expected, kind, given, name] of [
+    ['does not fail over', 'failover', 'down', OLD, 'old-copy'],
+    ['does not fail over while it is stopped', 'failover', 'stopped', OLD, 'old-copy'],
+    ['fails over with consent', 'failover', 'down', ACCEPTED, 'failover'],
+    ['fails over if it no longer uses DRBD', 'failover', 'down', { ...OLD, template: 'rbd' }, 'failover'],
+    ['is started on its good copy', 'healthy', 'down', OLD, 'start'],
+    ['gets a new secondary node', 'secondary', 'running', OLD, 'replace-secondary'],
+    [
+      'is migrated while it runs, because then Ganeti checks the mirror',
+      'migrate',
+      'running',
+      OLD,
+      'migrate',
+    ],
+    ['is not moved from a drained node while it is stopped', 'migrate', 'stopped', ACCEPTED, 'mirror-behind'],
+    ['is not moved from a drained node while it is down', 'migrate', 'down', OLD, 'mirror-behind'],
+  ] as const)
+    it(title, () => assert.equal(nameOf(apply(expected, kind, given)), name));
+
+  it('says how old the copy is, and how to accept that', () => {
+    assert.match(
+      apply('failover', 'down', OLD).because,
+      /h3\.lab\.test has no write since 2023-11-1\d.*gnt-ha repair --accept-old-copy web1$/,
+    );
+  });
+});
