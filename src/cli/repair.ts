@@ -161,8 +161,10 @@ function reasonLines(instance: InstanceView | undefined): readonly string[] {
   if (instance === undefined) return [];
   const { state, because, problem, observed, mirror } = instance;
   const isSkipped = state === 'failed' || state === 'suspended' || state === 'unclear';
-  const isHidden = isSkipped && !isObservedHealthy(observed, mirror);
-  return [`  ${because}`, ...(isHidden ? [`  ${problem.text}`] : [])];
+  if (!isSkipped || isObservedHealthy(observed, mirror)) return [`  ${because}`];
+  // The text of any other problem names a step, which is not taken here.
+  const found = observed === 'running' ? `its mirror is ${mirror}` : `the nodes report it as ${observed}`;
+  return [`  ${because}`, `  ${problem.kind === 'blocked' ? problem.text : found}`];
 }
 
 function stopText({ stopped }: RepairView): readonly string[] {

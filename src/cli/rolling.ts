@@ -77,14 +77,15 @@ const HEALTHY_WITHIN_MS = 180_000;
 
 async function isClusterHealthy(session: Session): Promise<boolean> {
   const { env, io, dataDir, runDir } = session;
-  const untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
+  let untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
   const isHealthy = await repeat(session, async () => {
     const { health, problems } = await gatherStatus(env, { dataDir, runDir });
     if (health === 'healthy') return { end: true };
     const why = problems[0] ?? `the cluster is ${health}`;
     // The mirrors of the node that has just come back may need much longer to catch up.
     const isSyncing = problems.length > 0 && problems.every((problem) => problem.startsWith('GNH435 '));
-    if (isSyncing || env.clock.monotonic() < untilMs) return { wait: why };
+    if (isSyncing) untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
+    if (env.clock.monotonic() < untilMs) return { wait: why };
     io.warn(`No further node was begun, because the cluster is not healthy: ${why} See: gnt-ha status\n`);
     return { end: false };
   });

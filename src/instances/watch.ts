@@ -73,7 +73,7 @@ export class InstanceWatch implements Reachability {
    */
   #endQuestion(node: string): void {
     this.#beingAsked.delete(node);
-    if (!this.#hasNews || !this.#beingAsked.isSubsetOf(this.noReply)) return;
+    if (!this.#hasNews || [...this.#beingAsked].some((asked) => !this.noReply.has(asked))) return;
     this.#hasNews = false;
     this.changes += 1;
   }
