@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 stamp=node_modules/.ganeti-ha-setup
 if [ ! -e "$stamp" ] || ! cmp -s package-lock.json "$stamp"; then
   echo "setup: installing the npm packages of package-lock.json into node_modules" >&2
-  npm ci --no-audit --no-fund --loglevel=error --ignore-scripts >&2
+  npm ci --no-audit --no-fund --loglevel=error --ignore-scripts >/dev/null
   cp package-lock.json "$stamp"
 fi
 PATH="$PWD/node_modules/.bin:$PATH"

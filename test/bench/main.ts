@@ -7,8 +7,10 @@ import { closeLab, type Lab, openLab } from '../lab/lab.ts';
 import { BUDGET, missed, type Row } from './budget.ts';
 import { type Case, casesOf } from './cases.ts';
 import { measureIdleDaemon } from './daemon.ts';
+import { benchDemo } from './demo.ts';
 import { benchFailover } from './failover.ts';
 import { measure, prepare } from './measure.ts';
+import { benchNoded } from './noded.ts';
 import { benchRepair } from './repair.ts';
 import { benchScenarios } from './scenarios.ts';
 import { tableOf } from './table.ts';
@@ -79,6 +81,12 @@ async function measureAll(lab: Lab, cases: readonly Case[]): Promise<readonly Ro
 switch (process.argv[2]) {
   case 'failover':
     process.exitCode = await benchFailover(process.argv[3], process.argv[4], process.argv[5]);
+    break;
+  case 'demo':
+    process.exitCode = await benchDemo(process.argv[3]);
+    break;
+  case 'noded':
+    process.exitCode = await benchNoded();
     break;
   case 'repair':
     process.exitCode = await benchRepair();

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { timelineTable } from '../lab/demo-real.ts';
+import { INTERVALS } from '../lab/demo/figures.ts';
 import { commandsOf, documentedSnippet } from '../lab/snippet.ts';
 import { filesOf } from '../runner/files.ts';
 import { PROJECT, readText } from './project.ts';
@@ -69,23 +69,11 @@ describe('the README', () => {
   });
 
   it('shows the same table lines as the demo prints', () => {
-    const killing = {
-      killed: 0,
-      detected: 1,
-      fenced: 2,
-      masterUp: 3,
-      masterHost: 'h2',
-      marked: 4,
-      markedHost: 'h2',
-      offline: 5,
-      running: 6,
-    };
-    const titles = (lines: readonly string[]): readonly string[] =>
-      lines.flatMap((line) => /^\w.*?(?= {2,})/.exec(line)?.[0] ?? []);
-    const printed = titles(timelineTable(killing, killing));
-    const shown = titles((/^seconds [\s\S]*?^```$/m.exec(README)?.[0] ?? '').split('\n'));
-    assert.deepEqual(shown, printed.slice(0, shown.length));
-    assert.ok(shown.length > 5);
+    const table = /^seconds .*\n([\s\S]*?)\n\n/m.exec(README)?.[1] ?? '';
+    assert.deepEqual(
+      table.split('\n').map((line) => line.split(/ {2,}/)[0]),
+      INTERVALS.map(({ title }) => title),
+    );
   });
 
   it('has measured figures between its markers, and a LICENSE file beside it', () => {

@@ -89,6 +89,24 @@ test('a power cut ends every process and keeps the disk', async () => {
   );
 });
 
+test('a host boots with the configuration that it had, not with that of the lab', async () => {
+  await lab.exec('h1', 'echo ours >/etc/corosync/corosync.conf');
+  await lab.kill('h1');
+  await lab.boot('h1');
+  assert.equal((await lab.exec('h1', 'cat /etc/corosync/corosync.conf')).stdout, 'ours\n');
+});
+
+test('a peer does not see its connection close at a power cut, and the boot connects the host again', async () => {
+  const states = async () => (await lab.exec('h1', 'ss -Htn dport = :22')).stdout;
+  await lab.waitFor('sshd on h2', () => lab.exec('h1', ': </dev/tcp/h2/22'), 10_000);
+  await lab.exec('h1', 'setsid sleep 20 </dev/tcp/h2/22 >/dev/null 2>&1 &');
+  await lab.waitFor('a connection to h2', async () => (await states()).includes('ESTAB'), 5_000);
+  await lab.kill('h2');
+  assert.match(await states(), /^ESTAB/);
+  await lab.boot('h2');
+  await lab.waitFor('the network after the boot', canPing, 5_000);
+});
+
 test('"cut" keeps the carrier, "cut --carrier" does not, and "heal" undoes both', async () => {
   await lab.waitFor('the network between both hosts', canPing, 5_000);
   await lab.cut('h2');

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 vagrant up
 echo "== vagrant up: done after $SECONDS s"
-sh ../../packaging/with-setup.sh node test/lab/demo.ts
+sh ../../packaging/with-setup.sh node test/lab/demo/main.ts
 vagrant destroy -f
 left=$(
   virsh -q list --all --name

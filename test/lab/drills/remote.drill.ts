@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import * as v from 'valibot';
 import { STATUS_SHAPE } from '../../../src/cli/json-shapes.ts';
-import { setupCommand } from '../configure.ts';
+import { forgetPacemaker, setupCommand } from '../configure.ts';
 import { addInstances, masterOf } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
@@ -17,10 +17,8 @@ import { check, waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const REMOTE = ['h4', 'h5', 'h6'];
 
-/** As if only the packages were installed. They give each real host a key of its own. */
-const FORGET = `svc stop pacemaker; svc stop corosync
-rm -rf /etc/corosync/corosync.conf /etc/corosync/authkey /var/lib/pacemaker/cib/* /var/lib/corosync/*
-head -c 4096 /dev/urandom >/etc/pacemaker/authkey`;
+/** Debian's package gives each real host a key of its own. */
+const NEW_KEY = 'head -c 4096 /dev/urandom >/etc/pacemaker/authkey';
 
 /** A lab host has no systemd, which would start pacemaker_remote. */
 const AFTER_BOOT = `setsid -w service pacemaker_remote start
@@ -63,7 +61,8 @@ async function waitForOffline(
 
 async function prepare(lab: Lab): Promise<void> {
   const deb = await downloadedPackage('pacemaker-remote');
-  await Promise.all(lab.hosts.map((host) => run(lab, host, FORGET)));
+  await forgetPacemaker(lab);
+  await Promise.all(lab.hosts.map((host) => run(lab, host, NEW_KEY)));
   await run(lab, 'h1', 'gnt-cluster modify --candidate-pool-size 3');
   for (const host of REMOTE) {
     await run(lab, 'h1', `gnt-node modify -C no ${host}`);

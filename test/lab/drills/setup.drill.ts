@@ -2,24 +2,22 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runSetup, waitForResources } from '../configure.ts';
+import { forgetPacemaker, runSetup, waitForResources } from '../configure.ts';
 import { addInstances } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
-import { ownFolder } from './drill-lab.ts';
+import { bringBack, ownFolder } from './drill-lab.ts';
 import { waitUntilMoved, waitUntilReady } from './ready.ts';
 
-/** As if only the packages were installed: Debian has not started any cluster. */
-const FORGET = `svc stop pacemaker; svc stop corosync
-rm -rf /etc/corosync/corosync.conf /etc/corosync/authkey /var/lib/pacemaker/cib/* /var/lib/corosync/*`;
+const COROSYNC_FILES = 'cat /etc/corosync/corosync.conf; md5sum /etc/corosync/authkey';
 
-test('gnt-ha setup makes a Ganeti cluster highly available, and undoes it', async () => {
+test('gnt-ha setup makes a Ganeti cluster highly available, also over the boot of a node, and undoes it', async () => {
   const dir = ownFolder();
   await closeLab(labAt(dir));
   const lab = await openLab({ hosts: 3, dir, tied: true });
   const setup = (...extraArgs: readonly string[]) => runSetup(lab, ...extraArgs);
   try {
-    await Promise.all(lab.hosts.map((host) => lab.exec(host, FORGET)));
+    await forgetPacemaker(lab);
     await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3' }]);
     assert.match(await setup(), /^Done/m);
     assert.match(await setup(), /Nothing was changed/, 'the second call finds nothing to do');
@@ -31,6 +29,11 @@ test('gnt-ha setup makes a Ganeti cluster highly available, and undoes it', asyn
     await waitForOffline(lab, 'h3', killed, 90_000);
     await waitUntilMoved(lab, 'web1', 'h3', killed);
     assert.match(await setup(), /Nothing was changed/, 'an offline node stays in the cluster');
+
+    await bringBack(lab, 'h3');
+    const filesOn = async (host: string) => (await lab.exec(host, COROSYNC_FILES)).stdout;
+    assert.equal(await filesOn('h3'), await filesOn('h1'), 'the node has booted with the files of setup');
+    await waitUntilReady(lab);
 
     assert.match(await setup('--undo'), /^Done/m);
     const { stdout } = await lab.exec('h1', 'pidof corosync pacemakerd; gnt-cluster getmaster');
@@ -60,7 +63,7 @@ test('Pacemaker follows gnt-node remove and gnt-node add by itself, and fences n
   const run = async (host: string, line: string) =>
     (await lab.exec(host, line, { timeoutMs: 400_000 })).stdout;
   try {
-    await Promise.all(lab.hosts.map((host) => lab.exec(host, FORGET)));
+    await forgetPacemaker(lab);
     await run('h1', 'gnt-cluster modify --node-parameters oob_program=/etc/ganeti/oob-lab');
     await run('h1', 'gnt-ha setup --yes --fence ganeti-oob');
     await run('h1', 'crm_resource -r ganeti-master --meta -p migration-threshold -v 7');

@@ -11,7 +11,13 @@ import { qemuStates } from './qemu.ts';
 
 export { type GuestClient, listenToGuests } from './client.ts';
 export { qemuStates, waitForTransfer } from './qemu.ts';
-export { assertNothingLost, formatVerdict, type GuestVerdict, type Verdict } from './verdict.ts';
+export {
+  assertNothingLost,
+  formatVerdict,
+  type GuestVerdict,
+  isNothingLost,
+  type Verdict,
+} from './verdict.ts';
 
 export type NewGuest = Pick<NewInstance, 'name' | 'host' | 'tags'>;
 

@@ -1,6 +1,5 @@
 // The one checker for guests: records lost, two writers, and absences as a client sees them. It is a pure function.
 
-import assert from 'node:assert/strict';
 import { type Report, SECTOR_BYTES } from './records.ts';
 
 /** All times are seconds since the epoch. */
@@ -128,10 +127,15 @@ function findAbsences(acknowledged: readonly Report[], observation: Observation)
   });
 }
 
-/** Throws if a record is lost, or if a guest had two writers. Without any record nothing is proved, so it throws, too. */
-export function assertNothingLost(verdict: Verdict): void {
+/** False if a record is lost, or if a guest had two writers. Also false without any record: that proves nothing. */
+export function isNothingLost(verdict: Verdict): boolean {
   const { acknowledged, lost, twoWritersSeconds } = totalsOf(verdict);
-  assert.ok(acknowledged > 0 && lost === 0 && twoWritersSeconds === 0, formatVerdict(verdict));
+  return acknowledged > 0 && lost === 0 && twoWritersSeconds === 0;
+}
+
+export function assertNothingLost(verdict: Verdict): void {
+  if (!isNothingLost(verdict))
+    throw new Error(`the guests' records are not safe:\n${formatVerdict(verdict)}`);
 }
 
 function totalsOf(verdict: Verdict): Pick<GuestVerdict, 'acknowledged' | 'lost' | 'twoWritersSeconds'> {

@@ -2,7 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -69,6 +69,7 @@ export class Namespaces extends Power {
     const { layers, services } = this.config();
     for (const part of ['upper', 'work']) mkdirSync(join(this.paths.disks, host, part), { recursive: true });
     mkdirSync(join(this.paths.shared, host), { recursive: true });
+    rmSync(this.#cutFile(host), { force: true });
     const running = await this.#spawnHost(host, {
       ...plainEnvironment,
       LAB_HOST: host,
@@ -98,19 +99,20 @@ export class Namespaces extends Power {
     const running = this.#running.get(host);
     if (running === undefined) return;
     // A host that switches itself off at this moment has no ports any more.
-    await this.setLink(host, 'cut').catch(() => undefined);
+    await setPorts(host, 'cut').catch(() => undefined);
     if (startedAt(running.init) !== undefined) process.kill(running.init, 'SIGKILL');
     await running.ended;
   }
 
-  /** Without its bridge, a port loses packets silently. */
   protected async setLink(host: string, link: Link): Promise<void> {
-    await Promise.all(
-      DATA_SWITCHES.map(({ bridge, port }) => {
-        const settings = { up: ['master', bridge, 'up'], cut: ['nomaster'], 'no-carrier': ['down'] };
-        return ip(['link', 'set', `${port}-${host}`, ...settings[link]]);
-      }),
-    );
+    await setPorts(host, link);
+    if (link === 'up') rmSync(this.#cutFile(host), { force: true });
+    else writeFileSync(this.#cutFile(host), '');
+  }
+
+  /** host/lab-drbd uses no network. This file tells it of a cut. */
+  #cutFile(host: string): string {
+    return join(this.paths.shared, 'pool', `cut-${host}`);
   }
 
   async #spawnHost(host: string, env: Record<string, string>): Promise<Running> {
@@ -153,6 +155,16 @@ async function plugIn(host: string, init: number): Promise<void> {
     const peer = ['peer', 'name', device, 'address', macAddress(index, hostNumber(host)), 'netns', `${init}`];
     await ip(['link', 'add', `${port}-${host}`, 'master', bridge, 'up', 'type', 'veth', ...peer]);
   }
+}
+
+/** Without its bridge, a port loses packets silently. */
+async function setPorts(host: string, link: Link): Promise<void> {
+  await Promise.all(
+    DATA_SWITCHES.map(({ bridge, port }) => {
+      const settings = { up: ['master', bridge, 'up'], cut: ['nomaster'], 'no-carrier': ['down'] };
+      return ip(['link', 'set', `${port}-${host}`, ...settings[link]]);
+    }),
+  );
 }
 
 function macAddress(network: number, host: number): string {

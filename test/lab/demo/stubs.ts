@@ -2,13 +2,13 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { AgentRun } from '../programs/agent-run.ts';
-import type { LuxidServer } from '../programs/luxid-server.ts';
-import { makeWorld, type World } from '../programs/world.ts';
+import type { AgentRun } from '../../programs/agent-run.ts';
+import type { LuxidServer } from '../../programs/luxid-server.ts';
+import { makeWorld, type World } from '../../programs/world.ts';
 
 type Print = (line: string) => void;
 
-const CAPTURES = join(import.meta.dirname, '..', 'fixtures', 'crm_mon');
+const CAPTURES = join(import.meta.dirname, '..', '..', 'fixtures', 'crm_mon');
 const FENCED = { notify_type: 'post', notify_operation: 'stop', notify_key_operation: 'stonith' } as const;
 
 /**

@@ -1,0 +1,38 @@
+// `npm run bench -- demo [RUNS]`: the README's figures, as medians of several runs of the demo.
+
+import { type FailureTimes, INTERVALS, type Interval, type Output, secondsOf } from '../lab/demo/figures.ts';
+import { type GuestDemoResult, prepareGuestDemo, runGuestDemo } from '../lab/demo/guests.ts';
+import { assertNothingLost, formatVerdict } from '../lab/guests/guests.ts';
+import { median } from './measure.ts';
+
+const SILENT: Output = { step: () => undefined, quote: () => undefined };
+
+/** Prints a table in Markdown. Throws if a run loses a record. LAB_BASE chooses the Debian. */
+export async function benchDemo(runsText = '5'): Promise<number> {
+  if (!/^[1-9]\d*$/.test(runsText)) {
+    console.error('usage: npm run bench -- demo [RUNS]');
+    return 2;
+  }
+  await prepareGuestDemo(SILENT);
+  const results: GuestDemoResult[] = [];
+  while (results.length < Number(runsText)) {
+    const result = await runGuestDemo(SILENT);
+    results.push(result);
+    console.log(`run ${results.length}\n${formatVerdict(result.verdict)}\n`);
+    assertNothingLost(result.verdict);
+  }
+  console.log(
+    `| seconds: median and range of ${results.length} runs | a plain node dies | the master dies |`,
+  );
+  console.log('| --- | --- | --- |');
+  const columns = [results.map(({ plain }) => plain), results.map(({ master }) => master)];
+  for (const interval of INTERVALS)
+    console.log(`| ${interval.title} | ${columns.map((runs) => formatCell(runs, interval)).join(' | ')} |`);
+  return 0;
+}
+
+function formatCell(runs: readonly FailureTimes[], interval: Interval): string {
+  const values = runs.flatMap((times) => secondsOf(times, interval) ?? []);
+  if (values.length === 0) return '-';
+  return `${median(values).toFixed(1)} (${Math.min(...values).toFixed(1)} to ${Math.max(...values).toFixed(1)})`;
+}

@@ -1,0 +1,30 @@
+// Steps that the demo has both in namespaces and on virtual machines.
+
+import type { Lab } from '../lab.ts';
+import { movedAt } from '../running.ts';
+import type { Output } from './figures.ts';
+
+export async function showCluster(lab: Lab, master: string, output: Output): Promise<void> {
+  const nodes = 'gnt-node list -o name,role';
+  const instances = 'gnt-instance list -o name,disk_template,pnode';
+  output.quote((await lab.exec(master, `${nodes} && ${instances}`)).stdout);
+}
+
+/** Waits until the hypervisor of another host has started the instance. Returns when and where. */
+export async function waitForStart(lab: Lab, name: string, victim: string, killed: number) {
+  return await lab.waitFor(`${name} running elsewhere`, () => movedAt(lab, name, victim, killed), 120_000);
+}
+
+/** On a slow machine Ganeti's own copies time out. With an old configuration no node takes the master role. */
+export async function waitForSameConfiguration(lab: Lab): Promise<void> {
+  const sum = '! grep -q . /var/lib/ganeti/ssconf_offline_nodes && md5sum /var/lib/ganeti/config.data';
+  const spread = async (): Promise<boolean> => {
+    const sums = await Promise.all(
+      lab.hosts.map(async (host) => (await lab.exec(host, sum, { check: false })).stdout),
+    );
+    if (sums.every((sum) => sum !== '' && sum === sums[0])) return true;
+    await lab.exec('h1', ['gnt-cluster', 'redist-conf']);
+    return false;
+  };
+  await lab.waitFor('the same configuration on all hosts', spread, 60_000);
+}
