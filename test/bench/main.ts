@@ -12,6 +12,7 @@ import { benchFailover } from './failover.ts';
 import { measure, prepare } from './measure.ts';
 import { benchNoded } from './noded.ts';
 import { benchRepair } from './repair.ts';
+import { benchRounds } from './rounds.ts';
 import { benchScenarios } from './scenarios.ts';
 import { tableOf } from './table.ts';
 
@@ -87,6 +88,9 @@ switch (process.argv[2]) {
     break;
   case 'noded':
     process.exitCode = await benchNoded();
+    break;
+  case 'instances':
+    process.exitCode = await benchRounds(process.argv[3]);
     break;
   case 'repair':
     process.exitCode = await benchRepair();

@@ -117,6 +117,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     'submits the repair while the job that marks the node offline still runs',
     { ...SHARED, nodes: ['h1', 'h2', 'h3'].map((name) => ({ name: `${name}.lab.test` })) },
     async (world, luxid) => {
+      luxid.cluster.node('h3').unresponsive = true;
       await maintain(world);
       await nextPass(world);
       assert.deepEqual(steps(luxid), []);

@@ -1,0 +1,97 @@
+// The master of the benchmark of rounds. Its arguments: the root of a cluster, and how often to ask it.
+
+import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Env } from '../../src/env/env.ts';
+import { realEnv } from '../../src/env/real.ts';
+import { luxiOptions, luxiSocket, withLuxi } from '../../src/ganeti/luxi.ts';
+import { type Observation, observeInstances } from '../../src/instances/observe.ts';
+import { InstanceWatch } from '../../src/instances/watch.ts';
+
+interface Cost {
+  readonly cpuMs: number;
+  readonly calls: number;
+}
+
+export interface RoundFigures {
+  readonly pass: Cost;
+  readonly watch: Cost;
+  /** The round of a pass again, with the same answers but without connections. */
+  readonly withoutTls: Cost;
+  readonly running: number;
+  readonly inSync: number;
+}
+
+const [root, rounds] = process.argv.slice(2);
+
+/** One process answers for all nodes, so a node takes much longer than a real one. */
+const TIMEOUT_MS = 120_000;
+
+const calls = { begun: 0, ended: 0 };
+const real = realEnv({ GANETI_HA_ROOT: root }, (_, message) => console.error(message));
+const answers = new Map<string, Awaited<ReturnType<Env['net']['httpsPost']>>>();
+const connecting: Env = {
+  ...real,
+  net: {
+    ...real.net,
+    httpsPost: async (post) => {
+      calls.begun += 1;
+      const answer = await real.net.httpsPost({ ...post, timeoutMs: TIMEOUT_MS });
+      calls.ended += 1;
+      answers.set(post.host + post.path, answer);
+      return answer;
+    },
+  },
+};
+
+const remembering: Env = {
+  ...real,
+  net: {
+    ...real.net,
+    httpsPost: async ({ host, path }) => answers.get(host + path) ?? assert.fail(`${host} was not asked`),
+  },
+};
+
+async function measure<T>(work: () => Promise<T>): Promise<readonly [T, Cost]> {
+  const [before, callsBefore] = [process.cpuUsage(), calls.begun];
+  const result = await work();
+  const { user, system } = process.cpuUsage(before);
+  return [result, { cpuMs: (user + system) / 1_000, calls: calls.begun - callsBefore }];
+}
+
+async function observe(env: Env): Promise<Observation> {
+  const membership = { states: new Map(), needsFencingProof: false };
+  const done = await withLuxi(env, luxiOptions(luxiSocket('/var/run/ganeti'), TIMEOUT_MS), (call) =>
+    observeInstances(call, { env, dataDir: '/var/lib/ganeti', membership }),
+  );
+  if (done.kind === 'failed') throw done.error;
+  return done.value;
+}
+
+async function watchOnce(watch: InstanceWatch): Promise<void> {
+  watch.askIfDue();
+  do await sleep(50);
+  while (calls.ended < calls.begun);
+}
+
+async function measureRound(): Promise<RoundFigures> {
+  const [observation, pass] = await measure(() => observe(connecting));
+  const instanceWatch = new InstanceWatch(connecting);
+  instanceWatch.follow(observation);
+  const [, watch] = await measure(() => watchOnce(instanceWatch));
+  if (instanceWatch.changes > 0) throw new Error('the round has seen something else than the pass');
+  const [, withoutTls] = await measure(() => observe(remembering));
+  const seen = [...observation.instances.values()];
+  const running = seen.filter(({ state }) => state.kind === 'running').length;
+  return {
+    pass,
+    watch,
+    withoutTls,
+    running,
+    inSync: seen.filter(({ mirror }) => mirror === 'in-sync').length,
+  };
+}
+
+const figures: RoundFigures[] = [];
+for (let round = 0; round < Number(rounds); round++) figures.push(await measureRound());
+console.log(JSON.stringify(figures));
