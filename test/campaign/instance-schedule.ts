@@ -9,7 +9,44 @@ const FEWEST = 2;
 const instanceOf = (detail: number): string => INSTANCES[detail % FEWEST] ?? 'a1';
 const PREFIX = 'ganeti:watcher:autorepair:';
 const POLICIES = ['fix-storage', 'migrate', 'failover', 'reinstall'] as const;
-const TEMPLATES = ['drbd', 'drbd', 'sharedfile', 'plain', 'plain', 'diskless'] as const;
+const TEMPLATES = ['drbd', 'drbd', 'drbd', 'sharedfile', 'sharedfile', 'plain', 'plain', 'diskless'] as const;
+
+/** Stand for the nodes of the first instance, until the cluster is known. A random host seldom has an instance. */
+const PRIMARY = 'PRIMARY';
+const SECONDARY = 'SECONDARY';
+
+/** Moments of a migration: a text in the log, and the longest delay after it. */
+const MOMENTS = [
+  { text: 'INSTANCE_MIGRATE', withinMs: 1_500 },
+  { text: 'its transfer to', withinMs: 5_000 },
+  { text: 'its transfer to', withinMs: 5_000 },
+  { text: 'migrates live', withinMs: 200 },
+  { text: 'did=leftover-ended', withinMs: 1_000 },
+] as const;
+
+/** A fault at a moment of the next migration, and a command that begins one. The first master is hit most often. */
+function faultInMigration([host = 'h1']: readonly string[], detail: number): string {
+  const pick = <T>(choices: readonly T[], digit: number): T | undefined =>
+    choices[Math.floor(detail / digit) % choices.length];
+  const { text, withinMs } = pick(MOMENTS, 1) ?? MOMENTS[0];
+  const faults = [
+    'power-off h1',
+    'power-off h1',
+    `power-off ${host}`,
+    `cut ${host}`,
+    'cut h1',
+    `power-off h1 ${host}`,
+    'kill-daemon h1 wconfd',
+  ];
+  const starts = [`migrate-instance ${instanceOf(detail)}`, `drain ${PRIMARY}`];
+  return `${detail % withinMs}ms ${text} then ${pick(faults, 10)}\n+0s ${pick(starts, 100)}`;
+}
+
+/** A host shuts down. Mostly it is a secondary node, and its primary node fails just when it is back. */
+function shutdownOf([host = 'h1']: readonly string[], detail: number): string {
+  if (detail % 4 === 0) return host;
+  return `${SECONDARY}\n+${5 + (detail % 60)}s power-on ${SECONDARY}\n+${detail % 30}s power-off ${PRIMARY}`;
+}
 
 /** Events for instances and their nodes, in addition to all events for hosts. */
 const OF_INSTANCES: readonly Kind[] = [
@@ -23,7 +60,14 @@ const OF_INSTANCES: readonly Kind[] = [
     words: (_, detail) =>
       ['slow', 'failing', 'stuck', 'without-resources', 'normal', 'normal'][detail % 6] ?? 'normal',
   },
-  { weight: 2, verb: 'migrate-instance', words: (_, detail) => instanceOf(detail) },
+  { weight: 4, verb: 'migrate-instance', words: (_, detail) => instanceOf(detail) },
+  { weight: 24, verb: 'when', words: faultInMigration },
+  { weight: 8, verb: 'shutdown', words: shutdownOf },
+  { weight: 2, verb: 'transfers-take', words: (_, detail) => `${(detail % 90) + 1}s` },
+  { weight: 5, verb: 'kill-guest', words: (_, detail) => instanceOf(detail) },
+  { weight: 2, verb: 'user-shutdown', words: (_, detail) => instanceOf(detail) },
+  { weight: 4, verb: 'starts-fail', words: (hosts) => hosts.join(' ') },
+  { weight: 2, verb: 'starts-work', words: (hosts) => hosts.join(' ') },
   { weight: 2, verb: 'stop-instance', words: (_, detail) => instanceOf(detail) },
   { weight: 2, verb: 'start-instance', words: (_, detail) => instanceOf(detail) },
   {
@@ -45,7 +89,8 @@ const OF_INSTANCES: readonly Kind[] = [
   { weight: 3, verb: 'gnt-ha', words: () => 'master repair' },
 ];
 
-const ALL = [...KINDS, ...OF_INSTANCES];
+/** If both lists have a verb, the words of the first one count. */
+const ALL = [...OF_INSTANCES, ...KINDS];
 
 const instance = fc.record({
   template: fc.constantFrom(...TEMPLATES),
@@ -88,5 +133,9 @@ export const instanceSchedules: fc.Arbitrary<Schedule> = fc
         };
       }),
     };
-    return { cluster: `${JSON.stringify(cluster)}\n`, commands: commandsOf(happenings, names, ALL) };
+    const [first] = cluster.instances;
+    const commands = commandsOf(happenings, names, ALL)
+      .replaceAll(PRIMARY, first?.primary ?? 'h1')
+      .replaceAll(SECONDARY, first?.secondary ?? 'h2');
+    return { cluster: `${JSON.stringify(cluster)}\n`, commands };
   });

@@ -14,12 +14,14 @@ export interface Violation {
    * 5: after a successful start of the master role, luxid works on that host.
    * 6: no command and no job has an empty or unknown name.
    * 7: each action ends within its time limit.
-   * 8: no data is lost, and no instance runs twice.
-   * 9: no node is changed during a pause.
-   * 10: each repair is done, and only once.
+   * 8: no repair destroys the last good copy of the data of an instance.
+   * 9: no acknowledged write is lost, and no guest runs twice.
+   * 10: an instance counts as healthy or repaired only if its guest runs, and its mirror is in sync.
    * 11: the job queue does not stay drained.
    * 12: no node is emptied for a fault that it did not report.
    * 13: balancing moves only instances whose nodes are online, and whose repairs are neither suspended nor failed.
+   * 14: no node is changed during a pause.
+   * 15: each repair is done, and only once.
    */
   readonly invariant: number;
   readonly atMs: number;
@@ -42,8 +44,10 @@ export interface Watched {
 }
 
 export const DATA = 8;
-export const PAUSE = 9;
-export const REPAIR = 10;
+export const WRITES = 9;
+export const HEALTH = 10;
 export const QUEUE = 11;
 export const FAULT = 12;
 export const BALANCE = 13;
+export const PAUSE = 14;
+export const REPAIR = 15;

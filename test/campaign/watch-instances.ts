@@ -1,4 +1,4 @@
-// Invariant 8: no data is lost, and no instance runs twice. Checked in the simulated world, not by asking Ganeti.
+// Invariant 8: the last good copy of the data is kept. Checked in the simulated world, not by asking Ganeti.
 
 import type { SimGaneti } from '../simulator/ganeti/administrator.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
@@ -21,7 +21,7 @@ const RING = /^corosync: ring \d+: ([^(]*)/;
  * A copy that misses writes is outdated from then on. After a failover this can be the old primary's copy, although
  * only that copy has the last seconds of data. Ganeti accepts this loss.
  */
-const GIVEN_UP = /^(\S+?): the copy here falls behind/;
+const GIVEN_UP = /^(\S+?): the copy here (?:falls behind|has diverged)/;
 
 /** Log lines that report that an instance runs on another host, or that its data has changed. */
 const CHANGE = /^(\S+?):? (?:runs here|empty disks|reinstalled|the copy here is removed)/;
@@ -63,9 +63,8 @@ export function watchInstances({ simCluster, report }: Watched): (text: string) 
     const instance = ganeti.instances().find(({ entry }) => entry.name === name);
     if (before === undefined || instance === undefined) return;
     known.set(name, instance);
+    // A start on an old copy is a matter of invariant 9.
     if (GIVEN_UP.test(text)) return;
-    const runsOn = instance.runsOn.filter((host) => !isGivenUp(simCluster, host));
-    if (runsOn.length > 1) report(DATA, `${name} runs on ${runsOn.join(' and ')}`);
     const kept = goodCopies(instance);
     const lost = goodCopies(before).filter((hostName) => !kept.includes(hostName));
     if (lost.length > 0 && kept.length === 0)
@@ -94,7 +93,7 @@ function goodCopies({ copies }: Truth): readonly string[] {
  * Whether an administrator has marked the host offline and nothing contradicts this. The master cannot reach the
  * host, and Pacemaker does not wait for its fencing.
  */
-function isGivenUp({ ganeti, world, pacemaker }: SimCluster, name: string): boolean {
+export function isGivenUp({ ganeti, world, pacemaker }: SimCluster, name: string): boolean {
   const host = world.host(name);
   const master = world.host(ganeti.masterByConfig());
   if (host === undefined || master === undefined || world.connected(master, host)) return false;

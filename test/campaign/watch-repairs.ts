@@ -1,4 +1,4 @@
-// Invariant 10: each repair is done once, and no instance that may be repaired is forgotten.
+// Invariant 15: each repair is done once, and no instance that may be repaired is forgotten.
 
 import type { SimGaneti } from '../simulator/ganeti/administrator.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';

@@ -8,10 +8,12 @@ import { BALANCE, FAULT, type Rules, type Violation, type Watched } from './viol
 import { watchActions } from './watch-actions.ts';
 import { watchCalls } from './watch-calls.ts';
 import { forgotten } from './watch-forgotten.ts';
+import { watchHealth } from './watch-health.ts';
 import { watchInstances } from './watch-instances.ts';
 import { watchMasters } from './watch-masters.ts';
 import { watchQueue } from './watch-queue.ts';
 import { concludeRepairs, watchRepairs } from './watch-repairs.ts';
+import { watchWrites } from './watch-writes.ts';
 
 export interface Watch {
   readonly violations: readonly Violation[];
@@ -30,6 +32,8 @@ export function watch(simCluster: SimCluster, rules: Rules): Watch {
   watchPrograms(simCluster, (program) => report(6, `${program} was run with an empty argument`));
   watchLines(simCluster, truth.see);
   watchLines(simCluster, watchInstances(watched));
+  watchLines(simCluster, watchWrites(watched));
+  watchHealth(watched);
   watchLines(simCluster, watchRepairs(watched));
   const submitted = watchActions(watched, truth);
   const eventLogs: EventLine[] = [];

@@ -1,0 +1,9 @@
+// A deliberate mistake: Ganeti's cleanup of a migration runs while the source still has its process.
+
+import type * as real from '../../../src/instances/migrations.ts';
+import type { Broken } from './replace.ts';
+
+export const killLeftovers: Broken<typeof real.killLeftovers> = () => async () => ({
+  events: [],
+  isDone: true,
+});

@@ -1,0 +1,9 @@
+// A deliberate mistake: nobody asks where a guest runs, and a migration that has failed is simply tried again.
+
+import type * as care from '../../../src/instances/care.ts';
+import type * as observed from '../../../src/repair/rules/observed.ts';
+import type { Broken } from './replace.ts';
+
+export const applyObservation: Broken<typeof observed.applyObservation> = () => (expected) => expected;
+
+export const careForInstances: Broken<typeof care.careForInstances> = () => async () => false;

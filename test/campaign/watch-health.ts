@@ -1,0 +1,147 @@
+// Invariant 10: an instance counts as healthy or repaired only if its guest runs, and its mirror is in sync.
+
+import { MAINTD_PID_FILE, REPAIR_STATE } from '../../src/env/paths.ts';
+import { BEHIND_TAG } from '../../src/instances/rules/mirror.ts';
+import type { RepairState } from '../../src/state/repair-state.ts';
+import type { RealInstance } from '../simulator/ganeti/instances.ts';
+import { isUnfinished } from '../simulator/ganeti/queue.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import type { SimHost } from '../simulator/world/world.ts';
+import { watchEventLogs } from './event-lines.ts';
+import { isInMaintenance, isPaused } from './overrides-truth.ts';
+import { HEALTH, REPAIR, type Watched } from './violation.ts';
+
+const SAMPLE_MS = 10_000;
+
+/** Longer than a round, its time limit, a pass, and the longest rest after a pass. */
+const BOUND_MS = 60_000;
+
+interface Finding {
+  readonly invariant: number;
+  readonly text: string;
+}
+
+export function watchHealth(watched: Watched): void {
+  const { simCluster, report } = watched;
+  const { world, ganeti } = simCluster;
+  if (ganeti.instances().length === 0) return;
+  watchSuccess(watched);
+  let sinceMs = new Map<string, number>();
+  const sample = (): void => {
+    const nowMs = world.clock.now();
+    const findings = collectFindings(simCluster);
+    sinceMs = new Map(findings.map(({ text }) => [text, sinceMs.get(text) ?? nowMs]));
+    for (const { invariant, text } of findings)
+      if (nowMs - (sinceMs.get(text) ?? nowMs) === BOUND_MS) report(invariant, text);
+    world.clock.after(SAMPLE_MS, sample);
+  };
+  world.clock.after(SAMPLE_MS, sample);
+}
+
+/** Returns what is really wrong with an instance that should run. Undefined if it is well. */
+function findTrouble({ entry, runsOn, processes, isUserDown, isInSync }: RealInstance): string | undefined {
+  if (entry.admin_state !== 'up' || (isUserDown && processes.length === 0)) return undefined;
+  if (!runsOn.some((host) => entry.primary_node.startsWith(`${host}.`)))
+    return 'does not run on its primary node';
+  return entry.disk_template === 'drbd' && !isInSync ? 'has no mirror in sync' : undefined;
+}
+
+/** A pass reports what was true when it asked. */
+const PASS_MS = 30_000;
+
+function watchSuccess({ simCluster, report }: Watched): void {
+  const { world, ganeti } = simCluster;
+  watchEventLogs(simCluster, (_, { entry: event, ms }) => {
+    if (event.event !== 'repair-ended' || event.outcome !== 'success') return;
+    const instance = ganeti.instances().find(({ entry }) => entry.name === event.instance);
+    const trouble = instance && findTrouble(instance);
+    const isNew = world.lines.some((line) => ms - line.ms < PASS_MS && isHarm(line.text, event.instance));
+    if (trouble !== undefined && !isNew)
+      report(HEALTH, `the repair of ${event.instance} is a success, but it ${trouble}`);
+  });
+}
+
+function isHarm(text: string, name: string): boolean {
+  return text.startsWith(name) && /dies with|is killed|is shut down|falls behind|migrates live/.test(text);
+}
+
+/** Returns what is wrong at this moment. It is a violation only if it lasts. */
+function collectFindings(simCluster: SimCluster): readonly Finding[] {
+  const master = findWorkingMaster(simCluster);
+  const { ganeti } = simCluster;
+  // While a job runs, the state of its instance is open.
+  if (master === undefined || ganeti.jobsOn(master.name).some(isUnfinished)) return [];
+  const isAllWell = reportsAllWell(master);
+  return ganeti.instances().flatMap((instance) => {
+    const { name } = instance.entry;
+    const trouble = findTrouble(instance);
+    const findings: Finding[] = [];
+    if (trouble !== undefined && isAllWell)
+      findings.push({ invariant: HEALTH, text: `${name} ${trouble}, but the daemon reports no problem` });
+    if (isLagUnrecorded(simCluster, master, instance))
+      findings.push({ invariant: HEALTH, text: `the mirror of ${name} is behind, but has no tag` });
+    if (isMigrationForgotten(simCluster, master, instance))
+      findings.push({ invariant: REPAIR, text: `the interrupted migration of ${name} is not ended` });
+    return findings;
+  });
+}
+
+/** Returns the only master, if its maintenance daemon runs and nothing hinders it. */
+function findWorkingMaster({ ganeti, pacemaker, faults }: SimCluster): SimHost | undefined {
+  const [master, second] = ganeti.hostsWithLuxid();
+  if (master === undefined || second !== undefined || master.ganetiName !== ganeti.masterByConfig())
+    return undefined;
+  const { name, disk, pids } = master;
+  const owner = disk.read(MAINTD_PID_FILE);
+  const isWorking =
+    owner.kind === 'text' &&
+    pids.has(Number.parseInt(owner.text, 10)) &&
+    ['luxid', 'wconfd', 'noded'].every((daemon) => ganeti.daemonState(name, daemon) === 'running');
+  const isHindered =
+    disk.fault !== undefined || faults.hangingPacemaker.has(name) || faults.jobs !== 'normal';
+  return isWorking && !isHindered && pacemaker.hasQuorum(name) && pacemaker.masterOn().includes(name)
+    ? master
+    : undefined;
+}
+
+function reportsAllWell({ disk }: SimHost): boolean {
+  const read = disk.read(REPAIR_STATE);
+  if (read.kind !== 'text') return false;
+  const { counts, reasons }: RepairState = JSON.parse(read.text);
+  return reasons.length === 0 && Object.values(counts).every((count) => count === 0);
+}
+
+function answers({ world, ganeti }: SimCluster, master: SimHost, node: string): boolean {
+  const host = world.host(node);
+  return (
+    host !== undefined && world.connected(master, host) && ganeti.daemonState(node, 'noded') === 'running'
+  );
+}
+
+function isLagUnrecorded(simCluster: SimCluster, master: SimHost, instance: RealInstance): boolean {
+  const { entry } = instance;
+  return (
+    findTrouble(instance) === 'has no mirror in sync' &&
+    answers(simCluster, master, entry.primary_node) &&
+    !entry.tags.some((tag) => tag.startsWith(BEHIND_TAG))
+  );
+}
+
+/** Whether a migration has left something that could be ended now. Every node answers, or is off and offline. */
+function isMigrationForgotten(simCluster: SimCluster, master: SimHost, instance: RealInstance): boolean {
+  const { world, ganeti, faults } = simCluster;
+  const { entry, processes, runsOn, damages } = instance;
+  const hasLeftover = processes.some(
+    ({ qemu }) => qemu.status === 'inmigrate' || qemu.status === 'postmigrate',
+  );
+  const isElsewhere = runsOn.some((host) => !entry.primary_node.startsWith(`${host}.`));
+  if (!(hasLeftover || isElsewhere) || damages.length > 0 || faults.instanceJobs !== 'normal') return false;
+  const isHeld =
+    entry.tags.some((tag) => tag.includes(':suspend')) ||
+    isPaused(master, world.clock.now(), 0) ||
+    isInMaintenance(master) ||
+    processes.some(({ qemu }) => qemu.migration === 'active');
+  const isClear = ({ name, on }: SimHost): boolean =>
+    ganeti.isOffline(name) ? !on : answers(simCluster, master, name);
+  return !isHeld && world.hosts.every(isClear);
+}

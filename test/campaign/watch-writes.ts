@@ -1,0 +1,63 @@
+// Invariant 9: no acknowledged write is lost, and no guest runs twice. The simulated guests report such damage.
+
+import { BEHIND_TAG } from '../../src/instances/rules/mirror.ts';
+import { DAMAGE_TEXTS } from '../simulator/ganeti/guests.ts';
+import type { SimJob } from '../simulator/ganeti/state.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import { observeLuxid } from './observe-luxid.ts';
+import { type Watched, WRITES } from './violation.ts';
+import { isGivenUp } from './watch-instances.ts';
+
+const DAMAGE = /^(\S+): DAMAGE: (.*)$/;
+
+const TRANSFER = /^(\S+): its transfer to \S+ begins$/;
+
+/** Returns the function that gets each log line. Damage that ganeti-ha could not prevent is no violation. */
+export function watchWrites({ simCluster, report }: Watched): (text: string) => void {
+  const { ganeti } = simCluster;
+  /** By instance: the job that began its last transfer. */
+  const senders = new Map<string, number | undefined>();
+  /** Instances whose mirror had its tag when their last move or start was submitted. */
+  const knownBehind = new Set<unknown>();
+  /** After damage by somebody else, nothing can be said about an instance. */
+  const spoiled = new Set<string>();
+  observeLuxid(simCluster, {
+    asked: (submitter, ops) => {
+      for (const { instance_name: name } of ops) {
+        const tags = ganeti.configOf(submitter.name)?.instances[String(name)]?.tags ?? [];
+        if (tags.some((tag) => tag.startsWith(BEHIND_TAG))) knownBehind.add(name);
+        else knownBehind.delete(name);
+      }
+    },
+  });
+  const isExcused = (name: string, damage: string): boolean => {
+    const job = findRunningJob(simCluster, name);
+    // The command of an administrator, or ganeti-watcher.
+    if (job !== undefined && JSON.stringify(job.ops).includes('gnt:client:')) return true;
+    // A lag that lasts and has no tag is a violation of invariant 10.
+    if (damage === DAMAGE_TEXTS['old-copy']) return !knownBehind.has(name);
+    // Ganeti's own abort, when it has lost contact at the very end of its transfer.
+    if (job !== undefined && job.id === senders.get(name)) return true;
+    const runsOn = ganeti.instances().find(({ entry }) => entry.name === name)?.runsOn ?? [];
+    return damage === DAMAGE_TEXTS['two-writers'] && runsOn.some((host) => isGivenUp(simCluster, host));
+  };
+  return (text) => {
+    const [, sent] = TRANSFER.exec(text) ?? [];
+    if (sent !== undefined) senders.set(sent, findRunningJob(simCluster, sent)?.id);
+    const [, name, damage = ''] = DAMAGE.exec(text) ?? [];
+    if (name === undefined || spoiled.has(name)) return;
+    if (isExcused(name, damage)) spoiled.add(name);
+    else report(WRITES, `${name}: ${damage}`);
+  };
+}
+
+/** Returns the newest job that executes an opcode on the instance. */
+function findRunningJob({ world, ganeti }: SimCluster, name: string): SimJob | undefined {
+  return world.hosts
+    .flatMap((host) => (host.on ? ganeti.jobsOn(host.name) : []))
+    .filter(({ ops, opstatus }) =>
+      ops.some((op, index) => op.instance_name === name && opstatus[index] === 'running'),
+    )
+    .toSorted((left, right) => left.id - right.id)
+    .at(-1);
+}
