@@ -58,7 +58,6 @@ export async function withGuests<T>(
   const hosts = await placeGuests(lab, placement);
   const client = listenToGuests(lab);
   try {
-    await Promise.all(Object.keys(placement).map((name) => client.waitUntilHeard(name)));
     const result = await steps({ lab, client, ...hosts });
     await waitUntilSettled(lab, client, Object.keys(placement));
     assertNothingLost(client.verdict());
@@ -69,7 +68,7 @@ export async function withGuests<T>(
   }
 }
 
-/** Creates the guests that do not exist yet, and restarts the others on their hosts. */
+/** Creates the guests that do not exist yet, and restarts the others on their hosts. Returns when all write. */
 export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts> {
   const master = await masterOf(lab);
   const [second = '', third = ''] = lab.hosts.filter((host) => host !== master);
@@ -82,6 +81,12 @@ export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts
     if ((existing.get(name)?.host ?? host) === host) continue;
     const failover = ['gnt-instance', 'failover', '-f', '--shutdown-timeout=0', '-n', fullName(host)];
     await lab.exec(master, [...failover, fullName(name)], { timeoutMs: 90_000 });
+  }
+  const client = listenToGuests(lab);
+  try {
+    await Promise.all(wanted.map(({ name, host }) => client.waitUntilHeard(name, { on: host })));
+  } finally {
+    client.close();
   }
   return hosts;
 }
