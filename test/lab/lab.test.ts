@@ -118,6 +118,28 @@ test('"cut" keeps the carrier, "cut --carrier" does not, and "heal" undoes both'
   await lab.waitFor('the network after heal', canPing, 5_000);
 });
 
+test('the stand-in for DRBD loses its connection while a host is cut off', async () => {
+  const connect = (host: string, ends: string) =>
+    lab.exec(host, `block-storage; drbdsetup new-minor resource0 0 0; drbdsetup connect resource0 ${ends}`);
+  const waitForState = (state: string) =>
+    Promise.all(
+      lab.hosts.map((host) =>
+        lab.waitFor(
+          `${state} on ${host}`,
+          () => lab.exec(host, `grep cs:${state} /run/lab-drbd/status`),
+          5_000,
+        ),
+      ),
+    );
+  await connect('h1', '192.0.2.11:11000 192.0.2.12:11000');
+  await connect('h2', '192.0.2.12:11000 192.0.2.11:11000');
+  await waitForState('Connected');
+  await lab.cut('h2');
+  await waitForState('WFConnection');
+  await lab.heal('h2');
+  await waitForState('Connected');
+});
+
 test('fence_ipmilan switches the power off, unless it is set to fail', async () => {
   const device = `-a ${bmcAddress} -u ${bmcPort('h2')} -l u -p p -P -C 3 --power-wait=0 --power-timeout=2`;
   const fence = (action: string) => lab.exec('h1', `fence_ipmilan ${device} -o ${action}`, { check: false });
