@@ -84,6 +84,8 @@ const FAULTS: Readonly<Record<string, QmpScript>> = {
   'closes the connection': (_, socket) => socket.end(),
   'answers with garbage': (_, socket) => socket.end('\x00\xff{"return"\n[]\nnull\n{"return":7}\n'),
   'has a status that is no word': (command, socket) => socket.write(answerQmp(command, 'running\n<script>')),
+  'answers only after a megabyte of other output': (command, socket) =>
+    socket.write(`${'x'.repeat(1_000_000)}\n${answerQmp(command, 'running')}`),
   'refuses a command': (command, socket) => {
     if (command === 'query-migrate')
       socket.write(formatQmp({ error: { class: 'GenericError', desc: 'no' } }));

@@ -85,13 +85,14 @@ function checkObserved({ step, instance, state }: Begun, { nodes }: RepairFacts)
   return obstacle === undefined ? [] : [`start on a node that may start nothing: ${obstacle}`];
 }
 
-/** Ganeti itself refuses a mirror that is behind only if the instance runs. */
+/** Ganeti itself refuses a mirror that is behind only if the instance has a process. */
 function checkOldCopy({ step, instance, state }: Begun): readonly string[] {
   const { template, tags, observed, mayUseOldCopy, primary } = instance;
   const isBehind = template === 'drbd' && tags.some((tag) => tag.startsWith('ocf:repair:mirror-behind:'));
   if (!isBehind || (step !== 'failover' && step !== 'migrate')) return [];
   if (state(primary) === 'offline') return mayUseOldCopy ? [] : [`${step} to an old copy without consent`];
-  return observed.state.kind === 'running' ? [] : [`${step} to an old copy beside a good one`];
+  const hasProcess = observed.state.kind === 'running' || observed.state.kind === 'paused';
+  return hasProcess ? [] : [`${step} to an old copy beside a good one`];
 }
 
 /** Healthy and success are said only of an instance that runs with a good mirror, or that should not run. */

@@ -3,7 +3,6 @@
 import fc from 'fast-check';
 import type { InstanceState } from '../../../src/instances/facts.ts';
 import {
-  type AdminState,
   REPAIR_NODE_STATES,
   REPAIR_TYPES,
   type RepairFacts,
@@ -174,8 +173,14 @@ const instance = (name: string): fc.Arbitrary<DrawnInstance> =>
       secondary: rest.template === 'drbd' ? both[1] : undefined,
     }));
 
-/** An instance without a process is `stopped` exactly if it should not run. */
-function isPossible({ kind }: InstanceState, adminState: AdminState): boolean {
+/** Only a job makes an instance `busy`. One without a process is `stopped` exactly if it should not run. */
+function isPossible(
+  { kind }: InstanceState,
+  { name, adminState }: Pick<RepairInstance, 'name' | 'adminState'>,
+  jobs: readonly RepairJob[],
+): boolean {
+  if (kind === 'busy')
+    return jobs.some(({ status, instances }) => status === 'unfinished' && instances.includes(name));
   return adminState === 'up' ? kind !== 'stopped' : kind !== 'down' && kind !== 'user-down';
 }
 
@@ -227,7 +232,7 @@ export const randomCluster: fc.Arbitrary<RepairFacts> = fc
   .map(({ groups, nodes, instances, freeResources, ...rest }) => ({
     ...rest,
     instances: instances.map(({ observed, ...configured }) =>
-      observed === undefined || !isPossible(observed.state, configured.adminState)
+      observed === undefined || !isPossible(observed.state, configured, rest.jobs)
         ? observeAsExpected(configured, nodes.find(({ name }) => name === configured.primary)?.state)
         : { ...configured, observed },
     ),

@@ -14,5 +14,7 @@ replaceDeclarations(
   const broken$ = VARIANTS[${JSON.stringify(sentence)}].replace;`,
 );
 const { PROPERTIES } = await import('./plan-properties.ts');
-const { failed, errorInstance } = fc.check<unknown>(PROPERTIES[caughtBy[0]], { numRuns: 5_000, seed: 1 });
+// Nobody reads the cluster, so no time is spent on making it small.
+const options = { numRuns: 5_000, seed: 1, endOnFailure: true };
+const { failed, errorInstance } = fc.check<unknown>(PROPERTIES[caughtBy[0]], options);
 console.log(failed ? String(errorInstance) : 'the property held');

@@ -159,7 +159,10 @@ function ended(start: RepairFacts, running: readonly Running[]): RepairFacts {
   const jobs = facts.jobs.map((job) =>
     job.status === 'unfinished' ? outcome(job, fates.get(job.id), facts.nowMs) : job,
   );
-  return { ...facts, jobs };
+  const instances = facts.instances.map((instance) =>
+    instance.observed.state.kind === 'busy' ? observeAfter('success', instance, facts) : instance,
+  );
+  return { ...facts, instances, jobs };
 }
 
 function observeAfter(fate: Fate, instance: RepairInstance, { nodes }: RepairFacts): RepairInstance {

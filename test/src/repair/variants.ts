@@ -107,7 +107,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
         dead: { ...dead, leaves: stays.leaves },
       }),
     },
-    caughtBy: [SAFE, /replace-secondary destroys the last good copy/],
+    caughtBy: [SAFE, /replace-secondary destroys the last good copy|may start nothing: offline/],
   },
   'a node that is marked offline counts as failed although it answers': {
     file: 'rules/table.ts',
