@@ -13,7 +13,7 @@ export type GanetiObject = Readonly<Record<string, unknown>>;
 export interface GuestConfig {
   readonly kind: 'known';
   readonly hypervisors: Hypervisors;
-  /** The nodes that can run instances, also the offline ones. Key: name. */
+  /** The nodes that can have instances or have some, also the offline ones. Key: name. */
   readonly nodes: ReadonlyMap<string, GuestNode>;
   /** Returns undefined if there is no such instance. */
   instance(name: string): GuestInstance | undefined;
@@ -117,7 +117,11 @@ function listNodes(config: Config, instances: readonly Instance[]): GuestConfig[
   const withKvm = new Set(
     instances.filter(({ hypervisor }) => hypervisor === 'kvm').map((instance) => instance.primary_node),
   );
-  const nodes = Object.entries(config.nodes).filter(([, node]) => node.vm_capable);
+  const primaries = new Set(instances.map((instance) => instance.primary_node));
+  // An instance on a node that is not vm_capable can only be moved away if that node is asked.
+  const nodes = Object.entries(config.nodes).filter(
+    ([uuid, node]) => node.vm_capable || primaries.has(uuid) || ends.has(uuid),
+  );
   return new Map(
     nodes.map(([uuid, { name, primary_ip: primaryIp, secondary_ip: secondaryIp, offline }]) => [
       name,

@@ -60,6 +60,11 @@ describe('the configuration of guests', () => {
     );
   });
 
+  it('has a node that is not vm_capable if an instance is on it all the same', () => {
+    const onH3 = { primary_node: CLUSTER.node('h3').uuid };
+    assert.ok(read(({ instances }) => Object.assign(instances[WEB.uuid] ?? {}, onH3)).nodes.has('h3'));
+  });
+
   it('gives each node its own end of a DRBD disk, without the secret and the volumes', () => {
     const uuid = formatDiskUuid(WEB);
     const id = [CLUSTER.node('h1').uuid, CLUSTER.node('h2').uuid, 11_000, 4, 9];
