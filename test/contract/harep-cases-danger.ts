@@ -154,11 +154,11 @@ export const DANGERS: readonly HarepCase[] = [
     prepare: (luxid) => {
       const loaded = (): number =>
         luxid.requests.filter(({ method }) => method === 'QueryClusterInfo').length;
+      let tries = 0;
       luxid.before = async ({ method }) => {
         // The first run waits up to 3 s until the second has read the same cluster. With gnt-ha the second cannot
         // read it yet, because it waits for a lock.
-        for (let tries = 0; method === 'SubmitManyJobs' && loaded() < 2 && tries < 60; tries++)
-          await sleep(50);
+        while (method === 'SubmitManyJobs' && loaded() < 2 && tries++ < 60) await sleep(50);
         return undefined;
       };
     },

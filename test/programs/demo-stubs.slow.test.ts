@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { runStubDemo } from '../lab/demo-stubs.ts';
+import { runStubDemo } from '../lab/demo/stubs.ts';
 
 describe('the demo without root', () => {
   it('runs its scenario to the end with the compiled agents', async () => {
