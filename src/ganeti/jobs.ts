@@ -1,7 +1,7 @@
 // Submits and cancels Ganeti's jobs, and asks luxid what became of them.
 
 import * as v from 'valibot';
-import type { Files } from '../env/env.ts';
+import type { Env } from '../env/env.ts';
 import { parseJson } from './json.ts';
 import { describeException, type LuxiCall, parseAnswer } from './luxi.ts';
 import { CELL_STATUS, type CellStatus, query, rowValues } from './luxi-table.ts';
@@ -185,29 +185,37 @@ export async function cancelJob(
 const JOB_FILE = v.object({
   ops: v.array(v.object({ status: v.string() })),
   livelock: v.nullish(v.string()),
+  process_id: v.nullish(v.number()),
 });
 
 /**
- * Lets luxid notice that the process of this job is dead, and returns whether it is. A new luxid shows the jobs of a
- * failed master as running for up to 307 s (luxidJobqueuePollInterval). Meanwhile nothing else may use their instances.
- * luxid checks a job sooner only when asked to kill it (JQueue.hs, cancelJob). That would hit a job that runs. So the
- * file that each job process keeps locked must be missing here. Throws LuxiError.
+ * Where the process of a job is. `not-here`: it was started on another host, or before a reboot. `killed`: it ran on
+ * this host, and has ended without a result. `expected`: it runs here, has not started, or nothing is known.
  */
-export async function failDeadJob(
-  call: LuxiCall,
-  files: Pick<Files, 'read' | 'stat'>,
+export function findJobProcess(
+  { files, host }: Pick<Env, 'files' | 'host'>,
   dataDir: string,
   id: number,
-): Promise<boolean> {
+): 'expected' | 'not-here' | 'killed' {
   const read = files.read(`${dataDir}/queue/job-${id}`);
   const parsed = v.safeParse(JOB_FILE, read.kind === 'text' ? parseJson(read.text) : undefined);
-  if (!parsed.success) return false;
-  const { ops, livelock } = parsed.output;
+  if (!parsed.success) return 'expected';
+  const { ops, livelock, process_id: pid } = parsed.output;
   // luxid starts a queued job again. It must not be cancelled.
   const hasStarted = ops.some(({ status }) => status !== 'queued');
-  if (!hasStarted || typeof livelock !== 'string' || files.stat(livelock).kind !== 'missing') return false;
+  if (!hasStarted || typeof livelock !== 'string') return 'expected';
+  // Each job process keeps this file locked, and removes it at its end.
+  if (files.stat(livelock).kind === 'missing') return 'not-here';
+  return typeof pid === 'number' && host.processStart(pid) === undefined ? 'killed' : 'expected';
+}
+
+/**
+ * Lets luxid notice that the process of this job is dead. luxid shows such a job as running for up to 307 s
+ * (luxidJobqueuePollInterval), and its locks stay as long. luxid checks sooner only when asked to kill the job
+ * (JQueue.hs, cancelJob). That would hit a job that runs, so ask `findJobProcess` first. Throws LuxiError.
+ */
+export async function failDeadJob(call: LuxiCall, id: number): Promise<void> {
   await call('CancelJob', [id, true]);
-  return true;
 }
 
 const JOB_ROW = v.object({

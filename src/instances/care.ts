@@ -7,7 +7,7 @@ import {
   queryFailedInstanceJobs,
   queryJobsOnInstances,
 } from '../ganeti/instances.ts';
-import { submitManyJobs } from '../ganeti/jobs.ts';
+import { failDeadJob, findJobProcess, submitManyJobs } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   activateDisks,
@@ -63,10 +63,11 @@ export async function careForInstances(
 ): Promise<boolean> {
   const selected = new Set(request.instances.map(({ name }) => name));
   const mayAct = (name: string): boolean => selected.has(name) && request.mayAct(name);
+  const hasFailedJobs = await failKilledJobs(call, observation, request);
   request.log(await endTransfersToDeadNodes(observation, mayAct));
   const mirrorJobs = planMirrorJobs(observation, request);
   const interrupted = request.instances.filter(({ name }) => mayAct(name) && findRemedy(observation, name));
-  if (mirrorJobs.length + interrupted.length === 0) return false;
+  if (mirrorJobs.length + interrupted.length === 0) return hasFailedJobs;
   const delayOf = await loadRetryDelays(call, mirrorJobs, request.env.clock.now());
   const dueJobs = (await isFencingAboutToEnd(request))
     ? []
@@ -74,7 +75,28 @@ export async function careForInstances(
   await submitJobs(call, dueJobs.slice(0, MAX_JOBS), request);
   const dueInstances = interrupted.filter((instance) => delayOf('cleanup', instance) === 0);
   if (dueInstances.length > 0) await settleMigrations(call, observation, dueInstances, request);
-  return interrupted.length > 0 || mirrorJobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS);
+  return (
+    hasFailedJobs ||
+    interrupted.length > 0 ||
+    mirrorJobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS)
+  );
+}
+
+/**
+ * A job that was killed, as when memory ran out, would keep its instance and its nodes locked for five minutes.
+ * Returns whether there was one.
+ */
+async function failKilledJobs(
+  call: LuxiCall,
+  { jobs }: Observation,
+  { env, dataDir }: CareRequest,
+): Promise<boolean> {
+  const killed = jobs.filter(({ id }) => findJobProcess(env, dataDir, id) === 'killed');
+  for (const { id } of killed) {
+    await failDeadJob(call, id);
+    env.log('info', `the process of job ${id} is gone, so the job has failed`);
+  }
+  return killed.length > 0;
 }
 
 /** Most fence devices need less. With a slower one, the tag of a mirror must not wait any longer. */

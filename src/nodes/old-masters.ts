@@ -6,7 +6,7 @@ import { otherOnlineCandidates, without } from '../cluster/rules/votes.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { MASTER_IP_MISSING, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
-import { failDeadJob, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
+import { failDeadJob, findJobProcess, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
 import type { LuxiCall, LuxiResult } from '../ganeti/luxi.ts';
 import { type MasterNetwork, removeMasterIpOn, stopMasterDaemonsOn } from '../ganeti/noded.ts';
 import { activateMasterIpAddress } from '../ganeti/opcodes.ts';
@@ -141,9 +141,10 @@ export async function failJobsOfDeadMaster(
   if (oldMaster === undefined || findNodeState(cluster, oldMaster) !== 'fenced') return jobs;
   const left: UnfinishedJob[] = [];
   for (const job of jobs) {
-    if (await failDeadJob(call, env.files, dataDir, job.id))
+    if (findJobProcess(env, dataDir, job.id) === 'not-here') {
+      await failDeadJob(call, job.id);
       env.log('info', `job ${job.id} (${job.summary.join(', ')}) ended when ${oldMaster} failed`);
-    else left.push(job);
+    } else left.push(job);
   }
   return left;
 }
