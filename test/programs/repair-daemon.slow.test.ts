@@ -16,7 +16,7 @@ import {
   withRepairs,
 } from './repair-world.ts';
 import { until } from './until.ts';
-import { EVENTS } from './watching-master.ts';
+import { EVENTS, fence } from './watching-master.ts';
 import { TEST_PROCESS, type World } from './world.ts';
 
 const FAILOVER = 'OP_INSTANCE_FAILOVER';
@@ -117,6 +117,10 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     'submits the repair while the job that marks the node offline still runs',
     { ...SHARED, nodes: ['h1', 'h2', 'h3'].map((name) => ({ name: `${name}.lab.test` })) },
     async (world, luxid) => {
+      // The fencing proves that the instance runs nowhere, but only if this host has seen h3 as a member before.
+      world.pacemaker({});
+      assertExit(await world.run('ganeti-node', 'start'), 0);
+      fence(world, 'h3');
       luxid.cluster.node('h3').unresponsive = true;
       await maintain(world);
       await nextPass(world);
