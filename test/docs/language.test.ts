@@ -37,13 +37,12 @@ const OLD_WORDS: Readonly<Record<string, string>> = {
   'taken? back|takes back': 'set online',
   trouble: 'problem',
   '(?:un)?sound': 'healthy or justified',
-  'verdicts?': 'state',
   whom: 'a name',
   'witness\\w*': 'seen by this host',
 };
 
-/** The pages and the code of the program do not use these either. Tests do, for example for a process. */
-const ALSO_OLD = /\b(?:absent|alive|believe[sd]|elsewhere|silent|silence|takes? over|two masters)\b/i;
+/** The pages and the code of the program do not use these either. Tests do, for a process or for the guests' checker. */
+const ALSO_OLD = /\b(?:absent|alive|believe[sd]|elsewhere|silent|silence|takes? over|two masters|verdicts?)\b/i;
 
 /** Splits a page into sentences, without code blocks. Code inside a sentence counts as one word. */
 function sentencesOf(text: string): readonly string[] {
