@@ -39,7 +39,7 @@ export function watchHealth(watched: Watched): void {
 }
 
 /** Returns what is really wrong with an instance that should run. Undefined if it is well. */
-function findTrouble({ entry, runsOn, processes, isUserDown, isInSync }: RealInstance): string | undefined {
+function findProblem({ entry, runsOn, processes, isUserDown, isInSync }: RealInstance): string | undefined {
   if (entry.admin_state !== 'up' || (isUserDown && processes.length === 0)) return undefined;
   if (!runsOn.some((host) => entry.primary_node.startsWith(`${host}.`)))
     return 'does not run on its primary node';
@@ -54,10 +54,10 @@ function watchSuccess({ simCluster, report }: Watched): void {
   watchEventLogs(simCluster, (_, { entry: event, ms }) => {
     if (event.event !== 'repair-ended' || event.outcome !== 'success') return;
     const instance = ganeti.instances().find(({ entry }) => entry.name === event.instance);
-    const trouble = instance && findTrouble(instance);
+    const problem = instance && findProblem(instance);
     const isNew = world.lines.some((line) => ms - line.ms < PASS_MS && isHarm(line.text, event.instance));
-    if (trouble !== undefined && !isNew)
-      report(HEALTH, `the repair of ${event.instance} is a success, but it ${trouble}`);
+    if (problem !== undefined && !isNew)
+      report(HEALTH, `the repair of ${event.instance} is a success, but it ${problem}`);
   });
 }
 
@@ -74,10 +74,10 @@ function collectFindings(simCluster: SimCluster): readonly Finding[] {
   const isAllWell = reportsAllWell(master);
   return ganeti.instances().flatMap((instance) => {
     const { name } = instance.entry;
-    const trouble = findTrouble(instance);
+    const problem = findProblem(instance);
     const findings: Finding[] = [];
-    if (trouble !== undefined && isAllWell)
-      findings.push({ invariant: HEALTH, text: `${name} ${trouble}, but the daemon reports no problem` });
+    if (problem !== undefined && isAllWell)
+      findings.push({ invariant: HEALTH, text: `${name} ${problem}, but the daemon reports no problem` });
     if (isLagUnrecorded(simCluster, master, instance))
       findings.push({ invariant: HEALTH, text: `the mirror of ${name} is behind, but has no tag` });
     if (isMigrationForgotten(simCluster, master, instance))
@@ -121,7 +121,7 @@ function answers({ world, ganeti }: SimCluster, master: SimHost, node: string): 
 function isLagUnrecorded(simCluster: SimCluster, master: SimHost, instance: RealInstance): boolean {
   const { entry } = instance;
   return (
-    findTrouble(instance) === 'has no mirror in sync' &&
+    findProblem(instance) === 'has no mirror in sync' &&
     answers(simCluster, master, entry.primary_node) &&
     !entry.tags.some((tag) => tag.startsWith(BEHIND_TAG))
   );
