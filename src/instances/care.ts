@@ -83,7 +83,7 @@ export async function careForInstances(
 }
 
 /**
- * A job that was killed, as when memory ran out, would keep its instance and its nodes locked for five minutes.
+ * A job may be killed, as when memory runs out. Its instance and its nodes would stay locked for five minutes.
  * Returns whether there was one.
  */
 async function failKilledJobs(

@@ -1,14 +1,14 @@
-// Checks the invariants in 4,500 random scenarios, always the same ones. `npm run campaign` runs others.
+// Checks the invariants in 5,000 random scenarios, always the same ones. `npm run campaign` runs others.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { runOnAllCores } from './on-all-cores.ts';
 
-const RUNS = 4_500;
+const RUNS = 5_000;
 const SEED = 20_260_101;
 const THREADS = 2;
 
-it('no invariant is broken in 4,500 random scenarios', { timeout: 600_000 }, async () => {
+it('no invariant is broken in 5,000 random scenarios', { timeout: 600_000 }, async () => {
   const { finished, failures } = await runOnAllCores(RUNS, SEED, THREADS, 'hosts', 1);
   assert.equal(failures.join('\n\n'), '');
   assert.equal(finished, RUNS);

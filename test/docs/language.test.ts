@@ -42,7 +42,8 @@ const OLD_WORDS: Readonly<Record<string, string>> = {
 };
 
 /** The pages and the code of the program do not use these either. Tests do, for a process or for the guests' checker. */
-const ALSO_OLD = /\b(?:absent|alive|believe[sd]|elsewhere|silent|silence|takes? over|two masters|verdicts?)\b/i;
+const ALSO_OLD =
+  /\b(?:absent|alive|believe[sd]|elsewhere|silent|silence|takes? over|two masters|verdicts?)\b/i;
 
 /** Splits a page into sentences, without code blocks. Code inside a sentence counts as one word. */
 function sentencesOf(text: string): readonly string[] {

@@ -141,7 +141,7 @@ describe('docs/failures.md', () => {
 
 const PAGE = readText('docs/simulator.md');
 const CLUSTER = readText('docs/simulator-cluster.md');
-const COMMANDS = readText('docs/simulator-commands.md');
+const COMMANDS = readText('docs/simulator-commands.md') + readText('docs/simulator-instances.md');
 const SHOWN = findScenario('a-failed-monitor-of-the-node-agent-restarts-only-that-resource');
 
 /** Formats a text like a code block of the page. */
