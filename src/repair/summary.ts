@@ -185,13 +185,10 @@ export function summarizePass(
   };
 }
 
-function resultsOf({
-  facts,
-  care,
-  plan,
-  submitted,
-  failures,
-}: RepairPassReport): Pick<RepairState, 'open' | 'counts' | 'observed'> & {
+function resultsOf({ facts, care, plan, submitted, failures }: RepairPassReport): Pick<
+  RepairState,
+  'open' | 'counts' | 'observed'
+> & {
   readonly reasons: readonly Reason[];
 } {
   const hasShortWait = plan.instances.some(isWaitShort);
