@@ -109,7 +109,10 @@ function cell(template: Template, primary: Shown, secondary: Shown | undefined):
     tags: [],
     memory: 0,
     disk: 0,
-    observed: { state: { kind: 'running', hasRuntime: true }, mirror: 'in-sync' },
+    observed: {
+      state: primary === 'offline' ? { kind: 'down' } : { kind: 'running', hasRuntime: true },
+      mirror: 'in-sync',
+    },
   };
   const diagnosis = diagnose(instance, {
     primary: node('primary', primary),

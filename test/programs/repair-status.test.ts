@@ -13,11 +13,11 @@ const HEALTHY = { ...WEB, name: 'fine.lab.test', pnode: 'h1.lab.test', snode: 'h
 
 describe('gnt-ha repair status', { concurrency: 2 }, () => {
   withRepairs(
-    'prints what an unhealthy instance waits for',
+    'prints what an unhealthy instance waits for, and exits with 1',
     { instances: [HEALTHY, WEB] },
     async (world, luxid) => {
       const run = await world.gntHa('repair', 'status', '-o', 'json');
-      assertExit(run, 0);
+      assertExit(run, 1);
       const shown = v.parse(REPAIR_STATUS_SHAPE, JSON.parse(run.stdout));
       assert.equal(shown.counts.healthy, 1);
       const [first, ...others] = shown.instances;
