@@ -91,6 +91,19 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   assert.deepEqual(tagsOf(later, 'local'), tagsOf(now, 'local'), 'enoperm is noted once');
   t.diagnostic(`${(await lab.gntJobs(master)).length} jobs in the queue`);
   await bringBack(lab, victim);
+  await lab.waitFor(
+    `the instances that stayed on ${victim} started there again`,
+    async () => {
+      const all = await instances(lab, master);
+      const isStarted = (name: string) =>
+        resultsOf(all.get(name)).some((result) => result.includes(':success:'));
+      return Object.keys(NOT_ALLOWED).every(isStarted);
+    },
+    90_000,
+    1_000,
+  );
+  for (const name of Object.keys(NOT_ALLOWED)) assert.deepEqual(runsOn(lab, name), [victim], name);
+  assert.deepEqual(runsOn(lab, 'suspended'), [], 'a suspended instance is not started');
   assert.equal(await readFromDisk(lab, victim, 'local'), dataOf('local'), 'local has its data again');
   assert.deepEqual(ranTwice(lab, killed), [], 'instances that ran on two hosts at once');
   return { fenced: [victim], offlined: [victim] };
