@@ -3,8 +3,7 @@
 # an empty network. So nothing of it stays on this computer.
 
 set -euo pipefail
-mkdir /dev/net /mnt/proc
-mknod -m 666 /dev/net/tun c 10 200
+mkdir /mnt/proc
 # libvirt changes the settings of its bridges. They belong to this network namespace.
 mount -t proc proc /mnt/proc
 mount --bind /mnt/proc/sys/net /proc/sys/net
