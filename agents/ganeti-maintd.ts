@@ -10,7 +10,7 @@ import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { realEnv, testRoot } from '../src/env/real.ts';
 import { describeMaintenanceDaemon, type MaintenanceOptions } from '../src/maintd/options.ts';
 import type { ClusterView } from '../src/monitoring/cluster-view.ts';
-import type { MaintenanceView } from '../src/monitoring/daemon-view.ts';
+import type { MaintdView } from '../src/monitoring/daemon-view.ts';
 
 /** The daemon mostly waits. So it does without V8's compilers and without a growing young heap, which cost memory. */
 const SMALL_V8 = '--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1';
@@ -45,8 +45,8 @@ export async function main(args: readonly string[]): Promise<void> {
     sharedView ??= shareClusterView(env);
     return sharedView();
   };
-  let view: MaintenanceView | undefined;
-  const publish = (next: MaintenanceView): void => {
+  let view: MaintdView | undefined;
+  const publish = (next: MaintdView): void => {
     if (view === undefined && port !== 0)
       serveHttp(log, { host: bind ?? next.masterIp, port }, async (method, path) => {
         const seen = isForMetrics(path) ? await observe() : undefined;

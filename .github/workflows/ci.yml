@@ -14,6 +14,14 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  actionlint:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v4.2.2
+        with:
+          persist-credentials: false
+      - uses: docker://rhysd/actionlint:1.7.12
+
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

@@ -291,11 +291,11 @@ function continueEvacuation(
     return state === 'drained' ? (findRemainingGuest(name, snapshot) ?? { ...step, flag: 'offline' }) : step;
   }
   const lines = plan.instances.filter(({ instance }) => left.has(instance));
-  const blocked = lines.filter(isBlocked);
+  const blockedLines = lines.filter(isBlocked);
   const names = [...left].slice(0, MAX_NAMED).join(', ') + (left.size > MAX_NAMED ? ' …' : '');
-  if (blocked.length < left.size)
+  if (blockedLines.length < left.size)
     return wait(`instances that still have to leave ${name}: ${left.size} (${names})`);
-  const why = blocked.slice(0, MAX_NAMED).map(({ instance, because }) => `${instance} (${because})`);
+  const why = blockedLines.slice(0, MAX_NAMED).map(({ instance, because }) => `${instance} (${because})`);
   return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${why.join('; ')}`);
 }
 

@@ -13,7 +13,7 @@ import { type NodeWatch, watchNodes } from '../incidents/ask-nodes.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
 import type { IncidentJobs } from '../incidents/rules.ts';
 import { InstanceWatch } from '../instances/watch.ts';
-import { type MaintenanceView, viewOf } from '../monitoring/daemon-view.ts';
+import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
 import { pendingJobs } from '../nodes/rules/jobs.ts';
 import { type Parameters, readParameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
@@ -51,7 +51,7 @@ interface DaemonOptions {
   /** The caller has made sure that this node is the master. So the other nodes need not confirm it. */
   readonly noVoting?: boolean;
   /** Receives what the daemon shows over HTTP, after each pass. */
-  readonly publish?: (view: MaintenanceView) => void;
+  readonly publish?: (view: MaintdView) => void;
 }
 
 /**

@@ -9,7 +9,7 @@ import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
 import type { RepairState } from '../state/repair-state.ts';
 
 /** Everything that the maintenance daemon shows over HTTP. It comes from its last pass: a request asks nobody. */
-export interface MaintenanceView {
+export interface MaintdView {
   /** Name of the Ganeti cluster. */
   readonly cluster: string;
   /** Ganeti's name of the master. */
@@ -38,7 +38,7 @@ export function viewOf(
   dataDir: string,
   repairs: RepairState,
   pass: RepairPassReport | undefined,
-): MaintenanceView {
+): MaintdView {
   const read = (key: string): string => {
     const result = readSsconfLines(env.files, dataDir, key);
     return (result.kind === 'lines' ? result.lines[0] : undefined) ?? 'unknown';

@@ -3,7 +3,7 @@
 import type { HttpAnswer } from '../env/http-server.ts';
 import type { Incident } from '../state/incident-tags.ts';
 import type { ClusterView } from './cluster-view.ts';
-import type { MaintenanceView } from './daemon-view.ts';
+import type { MaintdView } from './daemon-view.ts';
 import { metricsText } from './metrics.ts';
 import { statusPage } from './page.ts';
 
@@ -11,7 +11,7 @@ import { statusPage } from './page.ts';
 const VERSIONS = [1];
 
 /** Everything that an answer may show. */
-export interface Shown extends MaintenanceView {
+export interface Shown extends MaintdView {
   /** Only for `/metrics`, see `isForMetrics`. */
   readonly seen?: ClusterView | undefined;
 }

@@ -13,10 +13,10 @@ import { describeWait, HEALTH_STATES, STATE_TEXTS } from '../repair/texts.ts';
 import { logEntryText } from '../state/event-texts.ts';
 import type { Incident, IncidentStatus } from '../state/incident-tags.ts';
 import type { UnresolvedProblem } from '../state/repair-state.ts';
-import type { MaintenanceView } from './daemon-view.ts';
+import type { MaintdView } from './daemon-view.ts';
 
 /** The page `/ui`: what an administrator needs to know at night, on a phone. */
-export function statusPage(view: MaintenanceView, nowMs: number): string {
+export function statusPage(view: MaintdView, nowMs: number): string {
   const { cluster, master, repairs } = view;
   const { tone, text, remedy } = findHeadline(view, nowMs);
   const lastCheck = html`Last check: <time datetime="${isoTime(repairs.atMs)}">${formatAge(nowMs - repairs.atMs)} ago</time>`;
@@ -97,7 +97,7 @@ interface Headline {
 /** How much later than planned a pass may end. A luxid that is busy makes it slow. */
 const MAX_DELAY_MS = 120_000;
 
-function findHeadline(view: MaintenanceView, nowMs: number): Headline {
+function findHeadline(view: MaintdView, nowMs: number): Headline {
   const { repairs, instances, healthyInstances, master } = view;
   const ageMs = nowMs - repairs.atMs;
   if (ageMs > nextPassIn(repairs, undefined) + MAX_DELAY_MS)
@@ -133,7 +133,7 @@ function isBroken({ state }: InstancePlan): boolean {
   return state !== 'healthy';
 }
 
-function numbersHtml({ repairs, instances, healthyInstances, nodes, jobs }: MaintenanceView): Html {
+function numbersHtml({ repairs, instances, healthyInstances, nodes, jobs }: MaintdView): Html {
   const broken = instances.filter(isBroken).length;
   const online = nodes.filter(({ state }) => state === 'online').length;
   const isKnown = repairs.off !== true;
@@ -191,7 +191,7 @@ function messageHtml(text: string): Html {
   return html`${parts.map((part, index) => (index % 2 === 0 ? html`${part}` : html`<code>${part}</code>`))}`;
 }
 
-function problemSection({ repairs }: MaintenanceView, nowMs: number): Html {
+function problemSection({ repairs }: MaintdView, nowMs: number): Html {
   const toItem = ({ code, text, sinceMs }: UnresolvedProblem): Item => {
     const name = REASONS[code].charAt(0).toUpperCase() + REASONS[code].slice(1);
     return { name, state: code, tone: 'bad', text, details: `for ${formatAge(nowMs - sinceMs)}` };
@@ -207,7 +207,7 @@ const INCIDENT_TONES: Readonly<Record<IncidentStatus, Tone>> = {
   completed: 'good',
 };
 
-function incidentSection({ repairs: { incidents } }: MaintenanceView): Html {
+function incidentSection({ repairs: { incidents } }: MaintdView): Html {
   const toItem = ({ node, action, status, jobs, tag, text }: Incident): Item => ({
     name: node,
     state: status,
@@ -231,7 +231,7 @@ const REPAIR_TONES: Readonly<Record<HealthState, Tone>> = {
   healthy: 'good',
 };
 
-function repairSection({ instances, repairs }: MaintenanceView): Html {
+function repairSection({ instances, repairs }: MaintdView): Html {
   const toItem = (plan: InstancePlan): Item => ({
     name: plan.instance,
     state: STATE_TEXTS[plan.state],
@@ -260,7 +260,7 @@ const OBSERVED_TONES: Readonly<Record<InstanceState['kind'], Tone>> = {
 };
 
 /** What the nodes say, whatever the repairs do about it. */
-function instanceSection({ repairs: { observed } }: MaintenanceView): Html {
+function instanceSection({ repairs: { observed } }: MaintdView): Html {
   const items = INSTANCE_STATES.flatMap((state): readonly Item[] => {
     const count = observed?.counts[state] ?? 0;
     const name = `${count} ${count === 1 ? 'instance' : 'instances'}`;
@@ -280,7 +280,7 @@ const NODE_STATES: Readonly<Record<RepairNodeState, readonly [text: string, tone
 };
 
 /** Online nodes share one entry and have short names, so that the others stand out. */
-function nodeSection({ nodes }: MaintenanceView): Html {
+function nodeSection({ nodes }: MaintdView): Html {
   const online = nodes.filter(({ state }) => state === 'online').map(({ name }) => name.split('.')[0]);
   const toItem = ({ name, state, isFenced, because, offlineBy }: RepairNode): Item => {
     const [text, tone] = NODE_STATES[state];
@@ -295,7 +295,7 @@ function nodeSection({ nodes }: MaintenanceView): Html {
 
 const MAX_EVENTS = 20;
 
-function eventSection({ events }: MaintenanceView, nowMs: number): Html {
+function eventSection({ events }: MaintdView, nowMs: number): Html {
   const newest = events.slice(-MAX_EVENTS).toReversed();
   const lines = newest.map(
     (entry) =>

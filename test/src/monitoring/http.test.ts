@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { HttpAnswer } from '../../../src/env/http-server.ts';
-import type { MaintenanceView } from '../../../src/monitoring/daemon-view.ts';
+import type { MaintdView } from '../../../src/monitoring/daemon-view.ts';
 import { answerRequest } from '../../../src/monitoring/http.ts';
 import { statusPage } from '../../../src/monitoring/page.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
@@ -66,7 +66,7 @@ it('an unknown path is not found, and the answer names the others', () => {
 });
 
 /** Returns what a reader sees, one line for each element. */
-function textOf(view: MaintenanceView): string {
+function textOf(view: MaintdView): string {
   const [, body = ''] = statusPage(view, NOW_MS).split('<body>');
   return body
     .replaceAll(/<wbr>|<\/?(small|code)>/g, '')
@@ -74,13 +74,13 @@ function textOf(view: MaintenanceView): string {
     .replaceAll(/\n\s*/g, '\n');
 }
 
-function headline(view: MaintenanceView, nowMs = NOW_MS): string {
+function headline(view: MaintdView, nowMs = NOW_MS): string {
   return /<h1>(.*)<\/h1>/.exec(statusPage(view, nowMs))?.[1] ?? assert.fail('no headline');
 }
 
 describe('the headline says whether an administrator has to act:', () => {
   const quiet = { ...NO_REPAIRS, atMs: NOW_MS };
-  const cases: readonly (readonly [string, MaintenanceView])[] = [
+  const cases: readonly (readonly [string, MaintdView])[] = [
     ['All instances are healthy.', healthyView()],
     ['1 problem needs attention.', viewOf()],
     [
@@ -156,7 +156,7 @@ describe('the page shows', () => {
 });
 
 /** A view that has this text wherever other users can write one. */
-function viewWith(text: string): MaintenanceView {
+function viewWith(text: string): MaintdView {
   const { repairs, instances, nodes } = viewOf();
   return viewOf({
     cluster: text,
@@ -170,8 +170,7 @@ function viewWith(text: string): MaintenanceView {
 }
 
 it('no text of another user becomes part of the page itself', () => {
-  const elements = (view: MaintenanceView): readonly string[] =>
-    statusPage(view, NOW_MS).match(/<[^>]*>/g) ?? [];
+  const elements = (view: MaintdView): readonly string[] => statusPage(view, NOW_MS).match(/<[^>]*>/g) ?? [];
   for (const attack of [
     '<script>alert(1)</script>',
     '"><img src=x onerror=alert(1)>',

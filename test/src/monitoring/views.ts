@@ -1,6 +1,6 @@
 // Views of the maintenance daemon for the tests of the page and the metrics.
 
-import type { MaintenanceView } from '../../../src/monitoring/daemon-view.ts';
+import type { MaintdView } from '../../../src/monitoring/daemon-view.ts';
 import { summarizePass } from '../../../src/repair/summary.ts';
 import type { Incident } from '../../../src/state/incident-tags.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
@@ -17,10 +17,10 @@ export const INCIDENT: Incident = {
   text: 'its instances move to other nodes',
 };
 
-type Given = Partial<MaintenanceView> & { readonly incidents?: readonly Incident[] };
+type Given = Partial<MaintdView> & { readonly incidents?: readonly Incident[] };
 
 /** h1 is dead and h2 is drained. The repair of web1 has failed, the one of web2 runs, and web3 is healthy. */
-export function viewOf({ incidents = [INCIDENT], ...given }: Given = {}): MaintenanceView {
+export function viewOf({ incidents = [INCIDENT], ...given }: Given = {}): MaintdView {
   const facts = clusterOf(
     [
       instance('web1', { tags: [`${P}result:failover:first:${NOW - 900}:failure:4`] }),
@@ -59,7 +59,7 @@ export function viewOf({ incidents = [INCIDENT], ...given }: Given = {}): Mainte
 }
 
 /** The same cluster without any problem. */
-export function healthyView(given: Given = {}): MaintenanceView {
+export function healthyView(given: Given = {}): MaintdView {
   const repairs = { ...NO_REPAIRS, atMs: NOW_MS };
   return viewOf({ repairs, instances: [], healthyInstances: 3, incidents: [], jobs: [], ...given });
 }

@@ -245,8 +245,8 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'a job whose id is not in a tag is not found': {
     file: 'rules/decide.ts',
     replace: {
-      findRepairJobs: (real) => (pending, its) =>
-        real(pending, { ...its, jobs: { ...its.jobs, byRepair: new Map() } }),
+      findRepairJobs: (real) => (pending, instanceCase) =>
+        real(pending, { ...instanceCase, jobs: { ...instanceCase.jobs, byRepair: new Map() } }),
     },
     caughtBy: [REST, /the passes never end|a step starts/],
   },
