@@ -1,4 +1,4 @@
-// Whether an observed instance is healthy, and how its state is told. Every place that says "healthy" uses this.
+// Whether an observed instance is healthy, and how its state is told.
 
 import type { InstanceState, ObservedInstance } from '../facts.ts';
 
