@@ -43,8 +43,11 @@ const FIRST_FAULT_MS = 26_000;
 
 const NEXT_FAULT_MS = 12_000;
 
+/** These come while the cluster recovers from the first fault, when repairs are half done. */
+const LATE_FAULT_COUNTS = [1, 2, 3, 4] as const;
+
 /** Corosync needs 8 s to notice a fault. So some faults are over before that, and some after the failover. */
-const MAX_LASTS_MS = 35_000;
+const MAX_LASTS_MS = 20_000;
 
 export function* listRounds(seed: number): Generator<Round, never> {
   const random = createRandom(seed);
@@ -52,9 +55,10 @@ export function* listRounds(seed: number): Generator<Round, never> {
     const activity = choose([...ACTIVITIES, 'migration', 'migration'] as const, random());
     const hostFaults = random() < 0.7 ? [choose(HOST_FAULTS, random())] : [];
     const bmc = hostFaults.length > 0 && random() < 0.25 ? (['failing BMC'] as const) : [];
-    const small = (): readonly FaultKind[] => [choose(SMALL_FAULTS, random())];
-    const before = hostFaults.length === 0 || random() < 0.4 ? small() : [];
-    const kinds = [...bmc, ...before, ...hostFaults, ...(random() < 0.6 ? small() : [])];
+    const small = (length: number): readonly FaultKind[] =>
+      Array.from({ length }, () => choose(SMALL_FAULTS, random()));
+    const before = small(hostFaults.length === 0 || random() < 0.4 ? 1 : 0);
+    const kinds = [...bmc, ...before, ...hostFaults, ...small(choose(LATE_FAULT_COUNTS, random()))];
     const faults = kinds.map((kind, index) => {
       const maxMs = index === 0 && activity !== 'nothing' ? FIRST_FAULT_MS : NEXT_FAULT_MS;
       return { kind, afterMs: Math.round(random() * maxMs), choice: random() };
