@@ -46,7 +46,7 @@ export function labAt(dir?: string): Lab {
 
 /** Starts a lab, or boots the hosts that are off in a running lab. Returns when both clusters are formed. */
 export async function openLab(options: UpOptions): Promise<Lab> {
-  if (isVagrant) return await openMachines(options.hosts, 'empty');
+  if (isVagrant) return await openMachines(options.hosts, 'empty', options.realGuests);
   if (process.getuid?.() !== 0) throw new Error('the lab makes namespaces and mounts: run it as root');
   if (!Number.isInteger(options.hosts) || options.hosts < 1 || options.hosts > mostHosts) {
     throw new Error(`a lab has 1 to ${mostHosts} hosts`);
@@ -56,8 +56,13 @@ export async function openLab(options: UpOptions): Promise<Lab> {
 }
 
 /** Runs `vagrant up`. `pacemaker`: a cluster without resources, or the one that `gnt-ha setup` makes. */
-export async function openMachines(hosts: number, pacemaker: 'empty' | 'setup'): Promise<Lab> {
-  await vagrant(['up'], { LAB_NODES: String(hosts), LAB_PACEMAKER: pacemaker });
+export async function openMachines(
+  hosts: number,
+  pacemaker: 'empty' | 'setup',
+  realGuests = false,
+): Promise<Lab> {
+  const guests = realGuests ? 'real' : 'plain';
+  await vagrant(['up'], { LAB_NODES: String(hosts), LAB_PACEMAKER: pacemaker, LAB_GUESTS: guests });
   return labAt();
 }
 

@@ -7,6 +7,7 @@ import { appendFileSync, openSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { isVagrant } from '../backend.ts';
 import { parseRecord, type Report, reportsFile } from '../guests/records.ts';
 import { bmcAddress, guestNetwork, hostAddress, hostNames, mostHosts } from '../network.ts';
 import type { LabPaths } from '../paths.ts';
@@ -46,9 +47,13 @@ export class GuestReports {
     lines.on('line', (line) => {
       const atSeconds = Date.now() / 1000;
       const record = parseRecord(line);
-      if (record !== undefined) this.#note({ kind: 'written', atSeconds, record, copy });
-      else
+      if (record === undefined) {
         appendFileSync(join(this.#paths.run, 'guest-consoles'), `${atSeconds} ${host} ${copy.id} ${line}\n`);
+        return;
+      }
+      this.#note({ kind: 'written', atSeconds, record, copy });
+      // A guest in a virtual machine has no network.
+      if (isVagrant) this.#note({ kind: 'acknowledged', atSeconds, record });
     });
   }
 
