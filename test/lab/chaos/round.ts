@@ -131,9 +131,10 @@ async function mendHosts({ lab, report }: Chaos, frozen: ReadonlySet<string>): P
   await restartDaemons(lab);
 }
 
-/** As ganeti-watcher would, but without its start of instances. Pacemaker looks after the maintenance daemon. */
+/** As the page of GNH400 advises. Pacemaker looks after the maintenance daemon. */
 async function restartDaemons(lab: Lab): Promise<void> {
-  const script = `start() { /usr/lib/ganeti/daemon-util check-and-start "ganeti-$1"; }
+  const script = `util=/usr/lib/ganeti/daemon-util
+    start() { $util check "ganeti-$1" || { rm -f "/run/ganeti/ganeti-$1.pid"; $util start "ganeti-$1"; }; }
     start noded
     if [ -e /run/ganeti-ha/master.started ]; then start wconfd; start luxid; fi`;
   const hosts = await lab.hostsOn();
