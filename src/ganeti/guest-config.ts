@@ -28,7 +28,11 @@ export interface GuestNode {
   /** Whether it is the primary node of a KVM instance. */
   readonly hasKvmInstances: boolean;
   /** One end of each DRBD disk that the node has. */
-  readonly drbdDisks: readonly { readonly instance: string; readonly disk: GanetiObject }[];
+  readonly drbdDisks: readonly {
+    readonly instance: string;
+    readonly minor: number;
+    readonly disk: GanetiObject;
+  }[];
 }
 
 export interface GuestInstance {
@@ -155,7 +159,7 @@ function listEnds(instance: string, uuid: string, { disks, nodes }: Config) {
       'remote-minor': remote.minor,
     };
     const disk = { uuid, dev_type: 'drbd', size, logical_id: [...id, null], dynamic_params: addresses };
-    return { node: local.node, instance, disk };
+    return { node: local.node, instance, minor: local.minor, disk };
   };
   return [toEnd(first, second), toEnd(second, first)];
 }

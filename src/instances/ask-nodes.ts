@@ -40,11 +40,20 @@ export async function askNode(access: NodeAccess, node: GuestNode, depth: Depth)
   ]);
   const report = inspection.kind === 'ok' ? inspection.report : undefined;
   const states = new Map(report?.guests.map((state) => [state.name, state]));
+  const withTwoPrimaries = node.drbdDisks.filter(({ minor }) => report?.twoPrimaries?.includes(minor));
   const toGuest = (name: string): Guest => {
     const state = states.get(name);
     if (state !== undefined) {
       const { status, transferMs, hasRuntime } = state;
-      return { node: node.name, activity: toActivity(state), detail: status, transferMs, hasRuntime };
+      const hasTwoPrimaries = withTwoPrimaries.some(({ instance }) => instance === name);
+      return {
+        node: node.name,
+        activity: toActivity(state),
+        detail: status,
+        transferMs,
+        hasRuntime,
+        hasTwoPrimaries,
+      };
     }
     if (inspection.kind === 'skipped' || config.instance(name)?.hypervisor !== 'kvm')
       return { node: node.name, activity: 'listed', detail: 'listed' };

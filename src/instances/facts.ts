@@ -29,6 +29,8 @@ export interface Guest {
   readonly transferMs?: number | undefined;
   /** False if Ganeti has no runtime file for it on this node. */
   readonly hasRuntime?: boolean | undefined;
+  /** Both ends of one of its DRBD disks are primary. Only a migration does that. */
+  readonly hasTwoPrimaries?: boolean | undefined;
 }
 
 export type NodeAnswer =

@@ -30,6 +30,8 @@ export const GUESTS_REPORT = v.object({
   guests: v.array(QEMU_STATE),
   /** Instances that their users have shut down, as ganeti-kvmd noted it. */
   userDown: v.array(v.string()),
+  /** DRBD minors whose ends are both primary, as during a migration. Missing if there is none. */
+  twoPrimaries: v.optional(v.array(v.number())),
   /** Only after a call with `GANETI_MAINTD_DEAD`: how many connections were closed, or why none could be. */
   closed: v.optional(v.union([v.number(), v.string()])),
 });
@@ -46,11 +48,20 @@ export async function reportGuests(env: Env): Promise<GuestsReport> {
   const namesWith = (ending: string): readonly string[] =>
     files.filter((file) => file.endsWith(ending)).map((file) => file.slice(0, -ending.length));
   const guests = await Promise.all(namesWith('.qmp').map((name) => askQemu(env, name)));
+  const twoPrimaries = listTwoPrimaries(env);
   return {
     guests: guests.filter((guest) => guest !== undefined),
     userDown: [...namesWith('.shutdown')],
+    ...(twoPrimaries.length === 0 ? {} : { twoPrimaries }),
     ...(closed === undefined ? {} : { closed }),
   };
+}
+
+/** No call of noded tells the roles. Ganeti needs DRBD 8, which has them in this file (lib/storage/drbd_info.py). */
+function listTwoPrimaries({ files }: Env): number[] {
+  const read = files.read('/proc/drbd');
+  const lines = read.kind === 'text' ? read.text.matchAll(/^ *(\d+): cs:\S+ ro:Primary\/Primary /gm) : [];
+  return [...lines].map(([, minor]) => Number(minor));
 }
 
 /**

@@ -54,11 +54,27 @@ export function decideInstanceState(sighting: Sighting): InstanceState {
   const [only] = guests;
   const isAtHome = guests.length === 1 && only?.node === instance.primary;
   if (isAtHome && (only.activity === 'running' || only.activity === 'listed'))
-    return { kind: 'running', hasRuntime: only.hasRuntime !== false };
+    return findOpenMirror(only, sighting) ?? { kind: 'running', hasRuntime: only.hasRuntime !== false };
   if (job !== undefined) return { kind: 'busy', because: `job ${job} works on it` };
   if (isAtHome && only.activity === 'paused')
     return { kind: 'paused', because: `QEMU on ${only.node} has stopped it, with the status ${only.detail}` };
   return findMissingAnswer(sighting, owners) ?? decideByAnswers(sighting, owners);
+}
+
+/**
+ * A migration makes both ends of a mirror primary, and ends that as its last step. If its job dies, they stay so. At
+ * the next short loss of the link DRBD finds a split brain, and the mirror never connects again.
+ * Scenario: `a-mirror-with-two-primary-ends-is-cleaned-up`.
+ */
+function findOpenMirror(
+  { hasTwoPrimaries }: Guest,
+  { instance, job, offline }: Sighting,
+): InstanceState | undefined {
+  // Ganeti's cleanup needs both nodes. The repair of an offline node must not wait for it.
+  const isOffline = [instance.primary, ...instance.secondaries].some((node) => offline.has(node));
+  if (hasTwoPrimaries !== true || job !== undefined || isOffline) return undefined;
+  const because = 'a migration has lost its job: both ends of its mirror are primary';
+  return { kind: 'interrupted', because, remedy: { adopt: undefined, kill: [] } };
 }
 
 /**

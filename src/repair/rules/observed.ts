@@ -1,7 +1,7 @@
 // Corrects the diagnosis by node states with what the nodes say about the instance itself.
 
 import { formatTime } from '../../env/format.ts';
-import { formatStopCopy } from '../../instances/rules/health.ts';
+import { formatStopCopy, isObservedHealthy } from '../../instances/rules/health.ts';
 import { readBehindSince } from '../../instances/rules/mirror.ts';
 import {
   type BlockReason,
@@ -107,10 +107,10 @@ function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: Repai
 }
 
 function checkMirror({ observed: { state, mirror }, primary, secondary, tags }: RepairInstance): Diagnosis {
-  if (state.kind === 'stopped') return { kind: 'healthy', because: 'it is stopped, as it should be' };
-  if (mirror === 'none') return { kind: 'healthy', because: `it runs on ${primary}` };
-  if (mirror === 'in-sync')
-    return { kind: 'healthy', because: `it runs on ${primary}, and its mirror is in sync` };
+  if (isObservedHealthy(state.kind, mirror)) {
+    const runs = `it runs on ${primary}${mirror === 'in-sync' ? ', and its mirror is in sync' : ''}`;
+    return { kind: 'healthy', because: state.kind === 'stopped' ? 'it is stopped, as it should be' : runs };
+  }
   if (mirror === 'unknown')
     return block('not-observed', `it runs, but ${primary} and ${secondary} do not both report its mirror`);
   const sinceMs = readBehindSince(tags);

@@ -56,6 +56,7 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
     faults,
     shared: new Map(),
     mirrors: new Map(),
+    twoPrimaries: new Set(),
     resyncs: new Map(),
     damages: new Map(),
     nodeMemory: options.nodeMemory ?? NODE_MEMORY,

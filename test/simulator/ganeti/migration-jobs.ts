@@ -144,9 +144,11 @@ async function executeMigration(operation: Operation, entry: InstanceEntry, targ
   const degraded = 'Disk 0 is degraded or not fully synchronized on target node, aborting migration';
   await checkMirror(operation, entry, target, degraded);
   await readRuntime(operation, entry);
+  await setPrimaries(operation, entry, 2);
   const error = await transfer(operation, entry, target);
   if (error !== undefined) {
     await abort(operation, entry, target);
+    await setPrimaries(operation, entry, 1);
     throw new OpcodeError('OpExecError', error);
   }
   const finalized = [
@@ -157,6 +159,22 @@ async function executeMigration(operation: Operation, entry: InstanceEntry, targ
   if (failed !== undefined)
     throw new OpcodeError('OpExecError', `Could not finalize instance migration: ${failed.message}`);
   await operation.save(withInstance(config(), withPrimary(entry, target), now()));
+  await setPrimaries(operation, entry, 1);
+}
+
+/** Ganeti needs several calls to both nodes for this. */
+const CHANGE_ROLES_MS = 1_000;
+
+/** Sets how many ends of a DRBD mirror are primary. */
+async function setPrimaries({ ganeti, task }: Operation, entry: InstanceEntry, count: 1 | 2): Promise<void> {
+  if (entry.disk_template !== 'drbd') return;
+  await task.sleep(CHANGE_ROLES_MS);
+  if (count === 2) ganeti.twoPrimaries.add(entry.name);
+  else ganeti.twoPrimaries.delete(entry.name);
+  ganeti.world.log(
+    task.ganetiHost.host,
+    `${entry.name}: its mirror has ${count === 2 ? 'two primary ends' : 'one primary end'}`,
+  );
 }
 
 /** Throws OpcodeError if the source has no runtime file. */
@@ -241,6 +259,7 @@ async function cleanUp(operation: Operation, entry: InstanceEntry, target: strin
     if (!(await callOrFail(operation, node, errorText, ({ drbd }) => drbd.has(name))))
       throw new OpcodeError('OpExecError', `${errorText}: Can't find device`);
   }
+  await setPrimaries(operation, entry, 1);
 }
 
 /** Returns the online nodes that have a process of the instance. Throws OpcodeError if one of them does not answer. */

@@ -37,6 +37,8 @@ export function findConnectedEnds(ganeti: Ganeti, name: string): readonly Ganeti
 export function settleMirrors(ganeti: Ganeti): void {
   for (const name of ganeti.mirrors.keys()) {
     if (ganeti.shared.has(name)) continue;
+    const devices = ganeti.hosts.filter(({ drbd }) => drbd.has(name));
+    if (devices.length < 2) ganeti.twoPrimaries.delete(name);
     settleResync(ganeti, name);
     for (const peer of findSkippedPeers(ganeti, name, () => true)) {
       if (peer.copies.get(name)?.state !== 'good') continue;

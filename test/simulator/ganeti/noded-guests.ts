@@ -3,7 +3,8 @@
 import type { GuestsReport } from '../../../src/instances/node-hook.ts';
 import { instanceOfDisk, MIGRATION_PORT } from './config-file.ts';
 import { failTransfer, stopGuest } from './guests.ts';
-import { readDrbdStatus } from './mirrors.ts';
+import { findConnectedEnds, readDrbdStatus } from './mirrors.ts';
+import { readConfig } from './network.ts';
 import type { Ganeti, GanetiHost } from './state.ts';
 
 /** Returns the payload of the answer. Undefined if the call fails, or if it is none of these calls. */
@@ -56,6 +57,15 @@ export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unkn
       hasRuntime: ganetiHost.runtimes.has(name),
     })),
     userDown: [...ganetiHost.userDown],
+    twoPrimaries: listTwoPrimaries(ganeti, ganetiHost),
     ...(dead === undefined ? {} : { closed: closed.length }),
   };
+}
+
+/** The minor of an instance is its place in the configuration: see config-file.ts. */
+function listTwoPrimaries(ganeti: Ganeti, ganetiHost: GanetiHost): number[] {
+  if (ganeti.twoPrimaries.size === 0) return [];
+  return Object.keys(readConfig(ganetiHost)?.instances ?? {}).flatMap((name, minor) =>
+    ganeti.twoPrimaries.has(name) && findConnectedEnds(ganeti, name).includes(ganetiHost) ? [minor] : [],
+  );
 }

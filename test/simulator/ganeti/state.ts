@@ -156,6 +156,8 @@ export interface Ganeti {
   readonly shared: Map<string, DiskCopy>;
   /** The nodes between which DRBD replicates an instance, as last configured. Key: instance name. */
   readonly mirrors: Map<string, readonly string[]>;
+  /** Instances whose mirrors have two primary ends, for a migration. */
+  readonly twoPrimaries: Set<string>;
   /** The synchronisations that DRBD runs now. Key: instance name. */
   readonly resyncs: Map<string, { readonly target: GanetiHost; readonly timer: Timer }>;
   /** Key: instance name. */

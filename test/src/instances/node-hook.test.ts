@@ -47,6 +47,21 @@ describe('the report of the guests of a node', () => {
     assert.deepEqual(await reportGuests(machine.env), { guests: [], userDown: ['web.lab.test'] });
   });
 
+  it('names the DRBD minors with two primary ends', async () => {
+    const { env } = scopedMachine();
+    const lines = [
+      'version: 8.4.11 (api:1/proto:86-101)',
+      ' 0: cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----',
+      ' 1: cs:Connected ro:Primary/Primary ds:UpToDate/UpToDate C r-----',
+      ' 2: cs:WFConnection ro:Primary/Unknown ds:UpToDate/DUnknown C r-----',
+      '12: cs:Connected ro:Primary/Primary ds:UpToDate/UpToDate C r-----',
+    ];
+    const read: Env['files']['read'] = (path) =>
+      path === '/proc/drbd' ? { kind: 'text', text: lines.join('\n'), mtimeMs: 0 } : { kind: 'missing' };
+    const { twoPrimaries } = await reportGuests({ ...env, files: { ...env.files, read } });
+    assert.deepEqual(twoPrimaries, [1, 12]);
+  });
+
   it('ignores events and other lines between the answers', async () => {
     const machine = scopedMachine();
     await startQmp(machine, 'web.lab.test', (command, socket) => {

@@ -31,6 +31,7 @@ export interface Described extends Partial<Record<NodeName, Said>> {
   readonly job?: number | undefined;
   readonly failedMigration?: Sighting['failedMigration'];
   readonly transferMs?: number;
+  readonly hasTwoPrimaries?: boolean;
   /** What the primary node knows about a shutdown by the user. */
   readonly userDown?: 'yes' | 'cannot-tell';
   readonly drbd?: Partial<Record<NodeName, DrbdEnd | undefined>>;
@@ -58,11 +59,11 @@ export function sightingOf(described: Described): Sighting {
 }
 
 function answerOf(node: NodeName, described: Described): NodeAnswer {
-  const { [node]: said = 'nothing', transferMs, userDown, drbd } = described;
+  const { [node]: said = 'nothing', transferMs, hasTwoPrimaries, userDown, drbd } = described;
   if (said === 'dead') return { kind: 'dead' };
   if (said === 'no-reply') return { kind: 'no-reply', message: 'timed out' };
   const guests: readonly Guest[] =
-    said === 'nothing' ? [] : [{ node, activity: said, detail: said, transferMs }];
+    said === 'nothing' ? [] : [{ node, activity: said, detail: said, transferMs, hasTwoPrimaries }];
   const end = drbd?.[node];
   return {
     kind: 'answered',

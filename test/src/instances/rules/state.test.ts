@@ -37,11 +37,19 @@ const MIGRATED_TO_B = { failedMigration: { job: 7, target: 'b' } } as const;
 const MIGRATED_SOMEWHERE = { failedMigration: { job: 7, target: undefined } } as const;
 const FINISHED = { a: 'sent', b: 'running' } as const;
 const STOPPED = { instance: { adminState: 'down' } } as const;
+const OPEN_MIRROR = { a: 'running', instance: ON_DRBD, hasTwoPrimaries: true } as const;
 
 const CASES: readonly (readonly [string, Described, string])[] = [
   ['is stopped if it should not run, and does not', STOPPED, 'stopped'],
   ['is stopped also while its node does not answer', { ...STOPPED, a: 'no-reply' }, 'stopped'],
   ['runs although it should not', { ...STOPPED, a: 'running' }, 'running'],
+  ['needs only a cleanup if both ends of its mirror are primary', OPEN_MIRROR, ''],
+  ['runs with two primary ends while its job lives', { ...OPEN_MIRROR, job: 7 }, 'running'],
+  [
+    'runs with two primary ends if its secondary node is offline',
+    { ...OPEN_MIRROR, offline: ['b'] },
+    'running',
+  ],
   ['is not down if its user has shut it down', { userDown: 'yes' }, 'user-down'],
   [
     'is not down if its node cannot tell whether its user shut it down',
