@@ -37,6 +37,13 @@ export async function readFromDisk(lab: Lab, host: string, name: string): Promis
   return existsSync(file) ? markIn(file) : undefined;
 }
 
+/** Returns the start of the real volume below the instance's first disk, past the host's cache. */
+export async function readVolume(lab: Lab, host: string, name: string, length: number): Promise<Buffer> {
+  const read = 'set -o pipefail; dd if="$0" iflag=direct,count_bytes bs=1M count="$1" status=none | base64';
+  const { stdout } = await lab.exec(host, ['bash', '-c', read, await diskPath(lab, name), String(length)]);
+  return Buffer.from(stdout, 'base64');
+}
+
 /** Returns all marks on a host's local disks, also of instances that have moved away. Works while the host is off. */
 export function marksOn(lab: Lab, host: string): readonly string[] {
   const folders = [FILES, VOLUMES].map((folder) => outside(lab, host, folder));

@@ -12,6 +12,7 @@ const USAGE = `usage, as root: npm run vagrant -- COMMAND
   box                 make a box for libvirt from Debian's packages; \`vagrant up\` then downloads nothing
   validate            check the Vagrantfile for libvirt and VirtualBox
   emulated            vagrant up, the demo, vagrant destroy: without KVM, and with a libvirt of its own
+  drbd                the drills with real DRBD, in such machines
   emulated COMMAND... run another command with that libvirt
 
 LAB_DEBIAN=12 selects Debian 12 for the machines. The default is 13.`;
@@ -48,6 +49,8 @@ const VAGRANT_PACKAGES = [
   'openipmi',
   'procps',
 ];
+
+const DRBD_DRILLS = ['sh', 'packaging/with-setup.sh', 'node', 'test/vagrant/drbd.drill.ts'];
 
 const HOUR_MS = 3_600_000;
 
@@ -91,7 +94,7 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   const debian = process.env.LAB_DEBIAN ?? '13';
   const release = RELEASES[debian];
   if (
-    !['box', 'validate', 'emulated'].includes(command) ||
+    !['box', 'validate', 'emulated', 'drbd'].includes(command) ||
     release === undefined ||
     process.getuid?.() !== 0
   ) {
@@ -107,6 +110,7 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   const box = join(CACHE, `debian-${debian}.box`);
   if (command === 'box' || !existsSync(box)) await makeBox(release, box, work);
   if (command === 'box') return 0;
+  if (command === 'drbd') return await runWithLibvirt(DRBD_DRILLS, work);
   return await runWithLibvirt(argv.length === 0 ? ['test/vagrant/scenario.sh'] : argv, work);
 }
 

@@ -244,22 +244,19 @@ const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
 /** Sets repaired nodes online in Ganeti and cleans up failures, as an administrator would. The nodes must be up. */
 export async function readmit(lab: Lab, ...hosts: readonly string[]): Promise<void> {
   const master = await lab.waitFor('a Ganeti master', () => lab.ganetiMaster(), 30_000);
-  for (const host of hosts) {
-    await lab.waitFor(
-      `${host} set online`,
-      async () => {
-        // The command is refused until all daemons of the node run.
-        const run = await lab.exec(master, ['gnt-ha', 'readmit', fullName(host)], {
-          check: false,
-          timeoutMs: 120_000,
-        });
-        return run.code === 0 || new NotYet(run.stderr);
-      },
-      60_000,
-    );
-  }
+  for (const host of hosts) await setOnline(lab, master, host);
   await forgetFailures(lab, master);
   await waitUntilHealthy(lab);
+}
+
+/** Repeats `gnt-ha readmit`, which is refused until all daemons of the node run. */
+export async function setOnline(lab: Lab, master: string, host: string): Promise<void> {
+  const options = { check: false, timeoutMs: 120_000 };
+  const tryOnce = async (): Promise<true | NotYet> => {
+    const run = await lab.exec(master, ['gnt-ha', 'readmit', fullName(host)], options);
+    return run.code === 0 || new NotYet(run.stderr);
+  };
+  await lab.waitFor(`${host} set online`, tryOnce, 60_000);
 }
 
 /** Boots a host and sets it online in Ganeti. */

@@ -3,10 +3,11 @@
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../cluster.ts';
+import { readVolume } from '../disks.ts';
 import { fullName, shortName } from '../network.ts';
 import { NotYet } from '../wait.ts';
 import { type Report, reportsFile, SECTOR_BYTES } from './records.ts';
-import { decideVerdict, type Verdict } from './verdict.ts';
+import { decideVerdict, type Observation, type Verdict } from './verdict.ts';
 
 export interface HearingOptions {
   /** The host that must have written the record. Default: any. */
@@ -58,11 +59,23 @@ export class GuestClient {
 
   /** Covers the time since `listenToGuests`. The guests may go on writing. */
   verdict(): Verdict {
+    const { length, ...heard } = this.#listHeard();
+    return decideVerdict({ ...heard, disks: readDisks(this.#lab, length) });
+  }
+
+  /** Like `verdict`, for a lab whose only guest has DRBD. It judges the copy on this host. */
+  async verdictOnCopy(host: string, name: string): Promise<Verdict> {
+    const { length, ...heard } = this.#listHeard();
+    const disks = new Map([[name, await readVolume(this.#lab, host, name, length)]]);
+    return decideVerdict({ ...heard, disks });
+  }
+
+  /** `length`: how many bytes of a disk these records fill. */
+  #listHeard(): Omit<Observation, 'disks'> & { readonly length: number } {
     const untilSeconds = Date.now() / 1000;
-    const reports = this.#readReports();
+    const reports = [...this.#readReports()];
     const sectors = reports.reduce((highest, { record }) => Math.max(highest, record.number + 1), 0);
-    const disks = readDisks(this.#lab, sectors * SECTOR_BYTES);
-    return decideVerdict({ fromSeconds: this.#fromSeconds, untilSeconds, reports, disks });
+    return { fromSeconds: this.#fromSeconds, untilSeconds, reports, length: sectors * SECTOR_BYTES };
   }
 
   close(): void {

@@ -1,9 +1,12 @@
 // Asks the QEMU processes of a lab directly, on a QMP socket that only the lab uses (image/lab-qemu).
 
+import { spawn } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { Duplex } from 'node:stream';
+import { isVagrant, slowness } from '../backend.ts';
 import type { Lab } from '../cluster.ts';
 import { hostInit } from '../holder/client.ts';
 import { NotYet } from '../wait.ts';
@@ -14,7 +17,12 @@ interface QmpAnswer {
   readonly ram?: { readonly transferred: number };
 }
 
-const ANSWER_TIMEOUT_MS = 3_000;
+const ANSWER_TIMEOUT_MS = 3_000 * slowness;
+
+const SOCKETS = '/run/lab-qemu';
+
+/** Connects to one QEMU. */
+type Connect = () => Duplex;
 
 /**
  * Returns QEMU's status on each host that has a process for the guest. Examples: running, inmigrate, postmigrate,
@@ -49,24 +57,37 @@ export async function waitForTransfer(lab: Lab, sourceHost: string, timeoutMs = 
 }
 
 /** Returns the sockets by the names of their guests. A socket may have outlived its process. */
-async function findSockets(lab: Lab, host: string): Promise<ReadonlyMap<string, string>> {
+async function findSockets(lab: Lab, host: string): Promise<ReadonlyMap<string, Connect>> {
+  if (isVagrant) return await findSocketsOverSsh(lab, host);
   const init = await hostInit(lab.paths, host);
-  const folder = `/proc/${init}/root/run/lab-qemu`;
+  const folder = `/proc/${init}/root${SOCKETS}`;
   const names = init !== undefined && existsSync(folder) ? readdirSync(folder) : [];
-  return new Map(names.map((name) => [name, join(folder, name)]));
+  return new Map(names.map((name) => [name, () => connect(join(folder, name))]));
+}
+
+async function findSocketsOverSsh(lab: Lab, host: string): Promise<ReadonlyMap<string, Connect>> {
+  if (!(await lab.isOn(host))) return new Map();
+  const { stdout } = await lab.exec(host, ['ls', SOCKETS], { check: false });
+  const [ssh = '', ...args] = await lab.enterCommand(host, ['socat', '-']);
+  const connectTo = (name: string): Duplex => {
+    const socat = spawn(ssh, [...args, join(SOCKETS, name)], { stdio: ['pipe', 'pipe', 'ignore'] });
+    return Duplex.from({ readable: socat.stdout, writable: socat.stdin });
+  };
+  const names = stdout.split('\n').filter((name) => name !== '');
+  return new Map(names.map((name) => [name, () => connectTo(name)]));
 }
 
 /** Undefined if no process has the socket. */
-function ask(path: string, command: string): Promise<QmpAnswer | undefined> {
-  const socket = connect(path);
+function ask(open: Connect, command: string): Promise<QmpAnswer | undefined> {
+  const socket = open();
   return new Promise<QmpAnswer | undefined>((resolve) => {
     const noAnswer = { status: 'no-answer' };
-    socket.setTimeout(ANSWER_TIMEOUT_MS, () => resolve(noAnswer));
+    setTimeout(resolve, ANSWER_TIMEOUT_MS, noAnswer).unref();
     // EAGAIN: the process lives, but has not accepted the earlier connections.
     socket.on('error', (error: NodeJS.ErrnoException) =>
       resolve(error.code === 'EAGAIN' ? noAnswer : undefined),
     );
-    socket.on('close', () => resolve(undefined));
+    for (const event of ['end', 'close']) socket.on(event, () => resolve(undefined));
     const lines = createInterface({ input: socket }).on('error', () => undefined);
     lines.on('line', (line) => {
       // A process that is killed may leave half a line.
