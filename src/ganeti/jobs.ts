@@ -188,25 +188,24 @@ const JOB_FILE = v.object({
   process_id: v.nullish(v.number()),
 });
 
-/**
- * Where the process of a job is. `not-here`: it was started on another host, or before a reboot. `killed`: it ran on
- * this host, and has ended without a result. `expected`: it runs here, has not started, or nothing is known.
- */
-export function findJobProcess(
-  { files, host }: Pick<Env, 'files' | 'host'>,
-  dataDir: string,
-  id: number,
-): 'expected' | 'not-here' | 'killed' {
+export type JobProcess =
+  /** It runs here, has not started, or nothing is known. */
+  | { readonly kind: 'expected' }
+  /** It ran on this host, and has ended without a result. */
+  | { readonly kind: 'killed' }
+  /** It was started on another host, or before a reboot. While it runs, its host has the file `livelock`. */
+  | { readonly kind: 'not-here'; readonly livelock: string };
+
+export function findJobProcess({ files, host }: Pick<Env, 'files' | 'host'>, dataDir: string, id: number): JobProcess {
   const read = files.read(`${dataDir}/queue/job-${id}`);
   const parsed = v.safeParse(JOB_FILE, read.kind === 'text' ? parseJson(read.text) : undefined);
-  if (!parsed.success) return 'expected';
+  if (!parsed.success) return { kind: 'expected' };
   const { ops, livelock, process_id: pid } = parsed.output;
   // luxid starts a queued job again. It must not be cancelled.
   const hasStarted = ops.some(({ status }) => status !== 'queued');
-  if (!hasStarted || typeof livelock !== 'string') return 'expected';
-  // Each job process keeps this file locked, and removes it at its end.
-  if (files.stat(livelock).kind === 'missing') return 'not-here';
-  return typeof pid === 'number' && host.processStart(pid) === undefined ? 'killed' : 'expected';
+  if (!hasStarted || typeof livelock !== 'string') return { kind: 'expected' };
+  if (files.stat(livelock).kind === 'missing') return { kind: 'not-here', livelock };
+  return { kind: typeof pid === 'number' && host.processStart(pid) === undefined ? 'killed' : 'expected' };
 }
 
 /**

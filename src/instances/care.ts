@@ -7,7 +7,7 @@ import {
   queryFailedInstanceJobs,
   queryJobsOnInstances,
 } from '../ganeti/instances.ts';
-import { failDeadJob, findJobProcess, submitManyJobs } from '../ganeti/jobs.ts';
+import { submitManyJobs } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   activateDisks,
@@ -20,6 +20,7 @@ import {
 } from '../ganeti/opcodes.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
+import { failDeadJobs } from './dead-jobs.ts';
 import type { Remedy } from './facts.ts';
 import { endTransfersToDeadNodes, killLeftovers } from './migrations.ts';
 import { type Observation, type ObserveRequest, observeInstances } from './observe.ts';
@@ -63,11 +64,11 @@ export async function careForInstances(
 ): Promise<boolean> {
   const selected = new Set(request.instances.map(({ name }) => name));
   const mayAct = (name: string): boolean => selected.has(name) && request.mayAct(name);
-  const hasFailedJobs = await failKilledJobs(call, observation, request);
+  const hasDoubtfulJobs = await failDeadJobs(call, observation.jobs, request);
   request.log(await endTransfersToDeadNodes(observation, mayAct));
   const mirrorJobs = planMirrorJobs(observation, request);
   const interrupted = request.instances.filter(({ name }) => mayAct(name) && findRemedy(observation, name));
-  if (mirrorJobs.length + interrupted.length === 0) return hasFailedJobs;
+  if (mirrorJobs.length + interrupted.length === 0) return hasDoubtfulJobs;
   const delayOf = await loadRetryDelays(call, mirrorJobs, request.env.clock.now());
   const dueJobs = (await isFencingAboutToEnd(request))
     ? []
@@ -76,27 +77,10 @@ export async function careForInstances(
   const dueInstances = interrupted.filter((instance) => delayOf('cleanup', instance) === 0);
   if (dueInstances.length > 0) await settleMigrations(call, observation, dueInstances, request);
   return (
-    hasFailedJobs ||
+    hasDoubtfulJobs ||
     interrupted.length > 0 ||
     mirrorJobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS)
   );
-}
-
-/**
- * A job may be killed, as when memory runs out. Its instance and its nodes would stay locked for five minutes.
- * Returns whether there was one.
- */
-async function failKilledJobs(
-  call: LuxiCall,
-  { jobs }: Observation,
-  { env, dataDir }: CareRequest,
-): Promise<boolean> {
-  const killed = jobs.filter(({ id }) => findJobProcess(env, dataDir, id) === 'killed');
-  for (const { id } of killed) {
-    await failDeadJob(call, id);
-    env.log('info', `the process of job ${id} is gone, so the job has failed`);
-  }
-  return killed.length > 0;
 }
 
 /** Most fence devices need less. With a slower one, the tag of a mirror must not wait any longer. */

@@ -141,7 +141,7 @@ export async function failJobsOfDeadMaster(
   if (oldMaster === undefined || findNodeState(cluster, oldMaster) !== 'fenced') return jobs;
   const left: UnfinishedJob[] = [];
   for (const job of jobs) {
-    if (findJobProcess(env, dataDir, job.id) === 'not-here') {
+    if (findJobProcess(env, dataDir, job.id).kind === 'not-here') {
       await failDeadJob(call, job.id);
       env.log('info', `job ${job.id} (${job.summary.join(', ')}) ended when ${oldMaster} failed`);
     } else left.push(job);

@@ -1,0 +1,57 @@
+// Ends jobs that luxid shows as running, although no host has their process. They would hold up repairs for five minutes.
+
+import type { Env } from '../env/env.ts';
+import { failDeadJob, findJobProcess } from '../ganeti/jobs.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { fileSizeOn } from '../ganeti/noded.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+
+interface Master {
+  readonly env: Env;
+  readonly dataDir: string;
+}
+
+/** Each job of another host costs one call to each master candidate. The next pass takes the rest. */
+const MAX_JOBS = 20;
+
+/**
+ * A job may be killed, as when memory runs out. Or this master was away when a job ended, and has an old copy of it.
+ * Returns whether any job has no process here. Throws LuxiError.
+ * Scenario: `a-job-whose-end-the-new-master-has-missed-holds-up-no-repair`.
+ */
+export async function failDeadJobs(
+  call: LuxiCall,
+  jobs: readonly { readonly id: number }[],
+  master: Master,
+): Promise<boolean> {
+  const { env, dataDir } = master;
+  const doubtful = jobs
+    .map(({ id }) => ({ id, process: findJobProcess(env, dataDir, id) }))
+    .filter(({ process }) => process.kind !== 'expected');
+  const answers = await Promise.all(
+    doubtful.slice(0, MAX_JOBS).map(async ({ id, process }) => ({
+      id,
+      isDead: process.kind !== 'not-here' || (await isOnNoCandidate(master, process.livelock)),
+    })),
+  );
+  for (const { id } of answers.filter(({ isDead }) => isDead)) {
+    await failDeadJob(call, id);
+    env.log('info', `the process of job ${id} is gone, so the job has failed`);
+  }
+  return doubtful.length > 0;
+}
+
+/** A candidate that does not answer must not delay the pass. */
+const TIMEOUT_MS = 1_000;
+
+/** A job goes on after its host has lost the master role. But noded obeys it only while that host is a candidate. */
+async function isOnNoCandidate({ env, dataDir }: Master, livelock: string): Promise<boolean> {
+  const read = readSsconf(env.files, dataDir);
+  if (read.kind !== 'ok') return false;
+  const { masterNode, masterCandidates, primaryIps } = read.ssconf;
+  const sizes = masterCandidates
+    .filter((node) => node !== masterNode)
+    .map((node) => primaryIps.get(node))
+    .map((address) => address && fileSizeOn(env, dataDir, address, livelock, TIMEOUT_MS));
+  return (await Promise.all(sizes)).every((size) => size === 'missing');
+}
