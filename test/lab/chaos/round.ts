@@ -125,10 +125,19 @@ async function mendHosts({ lab, report }: Chaos, frozen: ReadonlySet<string>): P
   report('the faults end');
   await lab.bmc({ fail: false, delaySeconds: 0 });
   for (const host of lab.hosts) {
-    if (frozen.has(host) && (await lab.isOn(host))) await lab.thaw(host);
+    if (frozen.has(host)) await thawUnlessFenced(lab, host);
     await lab.heal(host);
   }
   await restartDaemons(lab);
+}
+
+/** The fencing may cut the power at any moment. */
+async function thawUnlessFenced(lab: Lab, host: string): Promise<void> {
+  const tryOnce = async (): Promise<true> => {
+    if (await lab.isOn(host)) await lab.thaw(host);
+    return true;
+  };
+  await lab.waitFor(`${host} thawed or off`, tryOnce, 20_000);
 }
 
 /** As the page of GNH400 advises. Pacemaker looks after the maintenance daemon. */
