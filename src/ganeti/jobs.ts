@@ -196,7 +196,11 @@ export type JobProcess =
   /** It was started on another host, or before a reboot. While it runs, its host has the file `livelock`. */
   | { readonly kind: 'not-here'; readonly livelock: string };
 
-export function findJobProcess({ files, host }: Pick<Env, 'files' | 'host'>, dataDir: string, id: number): JobProcess {
+export function findJobProcess(
+  { files, host }: Pick<Env, 'files' | 'host'>,
+  dataDir: string,
+  id: number,
+): JobProcess {
   const read = files.read(`${dataDir}/queue/job-${id}`);
   const parsed = v.safeParse(JOB_FILE, read.kind === 'text' ? parseJson(read.text) : undefined);
   if (!parsed.success) return { kind: 'expected' };
@@ -206,6 +210,16 @@ export function findJobProcess({ files, host }: Pick<Env, 'files' | 'host'>, dat
   if (!hasStarted || typeof livelock !== 'string') return { kind: 'expected' };
   if (files.stat(livelock).kind === 'missing') return { kind: 'not-here', livelock };
   return { kind: typeof pid === 'number' && host.processStart(pid) === undefined ? 'killed' : 'expected' };
+}
+
+/** Returns the jobs that were killed on this host. Each leaves its file `livelocks/job_ID_TIME` behind. */
+export function listKilledJobs(
+  env: Pick<Env, 'files' | 'host'>,
+  dataDir: string,
+  runDir: string,
+): readonly number[] {
+  const ids = env.files.list(`${runDir}/livelocks`).flatMap((name) => /^job_(\d+)/.exec(name)?.[1] ?? []);
+  return ids.map(Number).filter((id) => findJobProcess(env, dataDir, id).kind === 'killed');
 }
 
 /**

@@ -7,6 +7,7 @@ import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
 import { EVENT_LOG_FILE, MAINTD_PID_FILE } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
+import { listKilledJobs } from '../ganeti/jobs.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
 import { type NodeWatch, watchNodes } from '../incidents/ask-nodes.ts';
@@ -278,12 +279,14 @@ function offliningJobs(env: Env): ReadonlyMap<string, number> {
 
 /**
  * Changes when there may be work: with Ganeti's configuration, with Corosync's membership, with each decision of the
- * agents, and with each answer of a node.
+ * agents, with each answer of a node, and with a job that is killed.
+ * Scenario: `a-killed-job-does-not-hold-up-a-maintenance`.
  */
-function readMarks(env: Env, { dataDir }: Parameters, { watch, instances }: Memory): string {
+function readMarks(env: Env, { dataDir, runDir }: Parameters, { watch, instances }: Memory): string {
   // Ganeti writes ssconf after config.data. So a new master may be missing when config.data has changed.
   const ssconf = ['master_node', 'cluster_tags'].map((key) => `${dataDir}/ssconf_${key}`);
   const files = [`${dataDir}/config.data`, ...ssconf, EVENT_LOG_FILE].map((file) => env.files.stat(file));
   const marks = files.map((stat) => (stat.kind === 'file' ? `${stat.size}:${stat.mtimeMs}` : stat.kind));
-  return [...marks, ringIdentity(env), watch.changes, instances.changes].join(' ');
+  const killedJobs = listKilledJobs(env, dataDir, runDir);
+  return [...marks, ringIdentity(env), watch.changes, instances.changes, ...killedJobs].join(' ');
 }

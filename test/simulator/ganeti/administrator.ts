@@ -20,6 +20,7 @@ import { answerLuxi } from './luxi.ts';
 import { commit, masterIpOf, readConfig, removeAddress, uuidOf, writeConfigFiles } from './network.ts';
 import { endDaemon, setDaemonState } from './processes.ts';
 import { findDaemon } from './programs.ts';
+import { killJobs } from './queue.ts';
 import {
   createTask,
   DATA_DIR,
@@ -87,6 +88,8 @@ interface HostActions {
 /** What happens to a guest, wherever it runs. Each takes the full name of the instance. */
 interface GuestActions {
   killGuest(name: string): void;
+  /** On all hosts. */
+  killJobs(): void;
   shutDownFromInside(name: string): void;
   /** QEMU stops the guest, as after an error of its disk. */
   pauseGuest(name: string): void;
@@ -210,6 +213,7 @@ function guestActions(ganeti: Ganeti): GuestActions {
     }
   };
   return {
+    killJobs: () => ganeti.hosts.forEach(killJobs),
     killGuest: whereItRuns((ganetiHost, name) => killGuest(ganeti, ganetiHost, name, 'is killed')),
     shutDownFromInside: whereItRuns((ganetiHost, name) => shutDownFromInside(ganeti, ganetiHost, name)),
     pauseGuest: whereItRuns((_, __, qemu) => {

@@ -166,6 +166,7 @@ export function cancelJob(
   if (job === undefined) return [false, `Job ${id} not found`];
   const process = ganetiHost.running.get(id);
   if (shouldKill && process === undefined && isUnfinished(job)) {
+    releaseLocks(ganetiHost, id);
     finishJob(ganeti, ganetiHost, job, 'error', 'Job process died');
     return [true, `Job ${id} has been already dead`];
   }
@@ -213,19 +214,33 @@ export function handleDaemonEnd(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: 
   }
 }
 
+/** No simulated process has this id. */
+const KILLED_PID = 4_000_000;
+
+/** Kills the processes of all jobs. Each leaves its file, and luxid goes on showing it as running. */
+export function killJobs({ running, jobs, host }: GanetiHost): void {
+  for (const [id, process] of running) {
+    const ops = jobs.get(id)?.opstatus.map((status) => ({ status }));
+    const text = JSON.stringify({ id, ops, livelock: livelockOf(id), process_id: KILLED_PID });
+    host.disk.write(`${DATA_DIR}/queue/job-${id}`, text);
+    Object.assign(process, { cancelled: true, isKilled: true });
+  }
+  running.clear();
+}
+
 /** The process of a job keeps this file locked. */
 function livelockOf(id: number): string {
   return `${RUN_DIR}/livelocks/job_${id}`;
 }
 
 function startJob(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
-  const process = { cancelled: false };
+  const process = { cancelled: false, isKilled: false };
   ganetiHost.running.set(id, process);
   ganetiHost.host.disk.write(livelockOf(id), '');
   const task = createTask(ganeti, ganetiHost, () => !process.cancelled);
   const jobEnded = runJob(ganeti, task, id).finally(() => {
     if (ganetiHost.running.get(id) === process) ganetiHost.running.delete(id);
-    ganetiHost.host.disk.remove(livelockOf(id));
+    if (!process.isKilled) ganetiHost.host.disk.remove(livelockOf(id));
     releaseLocks(ganetiHost, id);
   });
   runInBackground(jobEnded);

@@ -41,6 +41,11 @@ export const instanceVerbs: Verbs = {
     },
   },
   'kill-guest': guestVerb('its QEMU is killed', (ganeti, name) => ganeti.killGuest(name)),
+  'kill-jobs': {
+    usage: '',
+    description: 'the processes of all running jobs are killed',
+    act: ({ ganeti }) => ganeti.killJobs(),
+  },
   'pause-guest': guestVerb('QEMU stops the guest, as after an error of its disk', (ganeti, name) =>
     ganeti.pauseGuest(name),
   ),

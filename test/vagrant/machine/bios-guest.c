@@ -15,7 +15,7 @@ asm(".section .head, \"ax\"\n"
     "calll main\n"
     ".text");
 
-enum { SECTOR = 512, MAX_RECORDS = 32768, READ = 0x4200, WRITE = 0x4300, CONSOLE = 0x3f8, PAUSE_US = 1000000 };
+enum { SECTOR = 512, MAX_RECORDS = 32768, READ = 0x4200, WRITE = 0x4300, CONSOLE = 0x3f8, PAUSE_TICKS = 18 };
 
 char arguments[256];
 static char sector[SECTOR], *end;
@@ -74,6 +74,7 @@ void main(void) {
       for (char *letter = sector; letter < end; letter++) asm volatile("outb %0, %w1" : : "a"(*letter), "d"(CONSOLE));
       number++;
     }
-    asm volatile("mov $0x86, %%ah; int $0x15" : : "c"(PAUSE_US >> 16), "d"(PAUSE_US & 0xffff) : "eax", "cc");
+    // The BIOS's own wait would take a thousand interrupts a second.
+    for (int tick = 0; tick < PAUSE_TICKS; tick++) asm volatile("sti; hlt");
   }
 }
