@@ -12,7 +12,7 @@ const USAGE = `usage, as root: npm run vagrant -- COMMAND
   box                 make a box for libvirt from Debian's packages; \`vagrant up\` then downloads nothing
   validate            check the Vagrantfile for libvirt and VirtualBox
   emulated            vagrant up, the demo, vagrant destroy: without KVM, and with a libvirt of its own
-  drbd                the drills with real DRBD, in such machines
+  drbd                the drills with real DRBD, in such machines with slow clocks
   emulated COMMAND... run another command with that libvirt
 
 LAB_DEBIAN=12 selects Debian 12 for the machines. The default is 13.`;
@@ -54,7 +54,7 @@ const DRBD_DRILLS = ['sh', 'packaging/with-setup.sh', 'node', 'test/vagrant/drbd
 
 const HOUR_MS = 3_600_000;
 
-async function makeBox(release: string, box: string, work: string): Promise<void> {
+async function makeBox(release: string, box: string, work: string, isSlow: boolean): Promise<void> {
   process.env.LAB_BASE = await ownRoot(release);
   const packages = readPackages(join(vagrantDir, 'machine', 'packages.txt'));
   const { lower } = await packageLayer([...packages, ...BOX_PACKAGES]);
@@ -62,7 +62,11 @@ async function makeBox(release: string, box: string, work: string): Promise<void
     { source: vagrantDir, target: '/mnt/vagrant' },
     { source: work, target: '/mnt/work', readOnly: false },
   ];
-  await enterOverlay(['/mnt/vagrant/box.sh', '/mnt/work'], { lower, binds, timeoutMs: HOUR_MS });
+  await enterOverlay(['/mnt/vagrant/box.sh', '/mnt/work', isSlow ? 'slow' : ''], {
+    lower,
+    binds,
+    timeoutMs: HOUR_MS,
+  });
   renameSync(join(work, 'box'), box);
   console.log(box);
 }
@@ -107,8 +111,10 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   process.on('exit', () => rmSync(work, { recursive: true, force: true }));
   process.on('SIGINT', () => process.exit(130));
   if (command === 'validate') return await runWithLibvirt(['test/vagrant/validate.sh'], work);
-  const box = join(CACHE, `debian-${debian}.box`);
-  if (command === 'box' || !existsSync(box)) await makeBox(release, box, work);
+  if (command === 'drbd') process.env.LAB_GUESTS = 'real';
+  const isSlow = process.env.LAB_GUESTS === 'real';
+  const box = join(CACHE, `debian-${debian}${isSlow ? '-slow' : ''}.box`);
+  if (command === 'box' || !existsSync(box)) await makeBox(release, box, work, isSlow);
   if (command === 'box') return 0;
   if (command === 'drbd') return await runWithLibvirt(DRBD_DRILLS, work);
   return await runWithLibvirt(argv.length === 0 ? ['test/vagrant/scenario.sh'] : argv, work);

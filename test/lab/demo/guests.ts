@@ -40,7 +40,7 @@ export async function prepareGuestDemo(output: Output): Promise<void> {
     output.step(line);
     return result;
   };
-  output.step('preparing the hosts. The first time this takes about three minutes');
+  output.step('preparing the hosts. The first time this takes some minutes');
   const debian = report(packageLayer(), "ready: Debian's Ganeti, Pacemaker and corosync");
   const installPackage = async () => {
     const deb = await makePackage();

@@ -30,7 +30,10 @@ def send(path):
 
 
 print("ready", flush=True)
-time.clock_settime(time.CLOCK_REALTIME, float(input()))
+now = float(input())
+with open("/proc/cmdline") as arguments:
+    if "lab.origin" not in arguments.read():  # boot.sh sets a slow clock
+        time.clock_settime(time.CLOCK_REALTIME, now)
 while True:
     for path in LOGS + glob.glob(JOBS):
         try:
