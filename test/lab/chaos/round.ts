@@ -153,6 +153,9 @@ async function restartDaemons(lab: Lab): Promise<void> {
 /** Does the administrator's next step. A host may be fenced late, so each call looks at all hosts again. */
 async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | NotYet> {
   const hostsOn = await lab.hostsOn();
+  // A lab host boots in seconds. If it then hears of its own fencing, Pacemaker there stops and stays down.
+  if (hostsOn.length < lab.hosts.length && /<fence_event [^>]*status="pending"/.test(await lab.crmMon()))
+    return new NotYet('a fencing is under way');
   for (const host of lab.hosts.filter((name) => !hostsOn.includes(name))) {
     report(`${host} is switched on`);
     await lab.boot(host);
