@@ -278,8 +278,8 @@ function offliningJobs(env: Env): ReadonlyMap<string, number> {
 }
 
 /**
- * Changes when there may be work: with Ganeti's configuration, with Corosync's membership, with each decision of the
- * agents, with each answer of a node, and with a job that is killed.
+ * Changes when there may be work: with Ganeti's configuration, with Corosync's membership, and with each decision of
+ * the agents. Also with each new answer of a node, and with a job that is killed.
  * Scenario: `a-killed-job-does-not-hold-up-a-maintenance`.
  */
 function readMarks(env: Env, { dataDir, runDir }: Parameters, { watch, instances }: Memory): string {

@@ -63,7 +63,7 @@ export class GuestClient {
     return decideVerdict({ ...heard, disks: readDisks(this.#lab, length) });
   }
 
-  /** Like `verdict`, for a lab whose only guest has DRBD. It judges the copy on this host. */
+  /** Like `verdict`, for a lab whose only guest has DRBD. It reads the copy on this host. */
   async verdictOnCopy(host: string, name: string): Promise<Verdict> {
     const { length, ...heard } = this.#listHeard();
     const disks = new Map([[name, await readVolume(this.#lab, host, name, length)]]);
