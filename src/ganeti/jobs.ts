@@ -1,7 +1,7 @@
 // Submits and cancels Ganeti's jobs, and asks luxid what became of them.
 
 import * as v from 'valibot';
-import type { Env } from '../env/env.ts';
+import type { Env, Files } from '../env/env.ts';
 import { parseJson } from './json.ts';
 import { describeException, type LuxiCall, parseAnswer } from './luxi.ts';
 import { CELL_STATUS, type CellStatus, query, rowValues } from './luxi-table.ts';
@@ -196,15 +196,32 @@ export type JobProcess =
   /** It was started on another host, or before a reboot. While it runs, its host has the file `livelock`. */
   | { readonly kind: 'not-here'; readonly livelock: string };
 
+function readJobFile(files: Files, dataDir: string, id: number): v.InferOutput<typeof JOB_FILE> | undefined {
+  const read = files.read(`${dataDir}/queue/job-${id}`);
+  const parsed = v.safeParse(JOB_FILE, read.kind === 'text' ? parseJson(read.text) : undefined);
+  return parsed.success ? parsed.output : undefined;
+}
+
+const MAX_JOB_FILES = 200;
+
+/** Whether one of the newest jobs has not ended. It needs no luxid: each master candidate has a copy of the queue. */
+export function hasUnfinishedJobFile(files: Files, dataDir: string): boolean {
+  const ids = files.list(`${dataDir}/queue`).flatMap((name) => /^job-(\d+)$/.exec(name)?.[1] ?? []);
+  const newest = ids.map(Number).sort((left, right) => right - left);
+  return newest
+    .slice(0, MAX_JOB_FILES)
+    .flatMap((id) => readJobFile(files, dataDir, id)?.ops ?? [])
+    .some(({ status }) => UNFINISHED_STATUSES.some((unfinished) => unfinished === status));
+}
+
 export function findJobProcess(
   { files, host }: Pick<Env, 'files' | 'host'>,
   dataDir: string,
   id: number,
 ): JobProcess {
-  const read = files.read(`${dataDir}/queue/job-${id}`);
-  const parsed = v.safeParse(JOB_FILE, read.kind === 'text' ? parseJson(read.text) : undefined);
-  if (!parsed.success) return { kind: 'expected' };
-  const { ops, livelock, process_id: pid } = parsed.output;
+  const job = readJobFile(files, dataDir, id);
+  if (job === undefined) return { kind: 'expected' };
+  const { ops, livelock, process_id: pid } = job;
   // luxid starts a queued job again. It must not be cancelled.
   const hasStarted = ops.some(({ status }) => status !== 'queued');
   if (!hasStarted || typeof livelock !== 'string') return { kind: 'expected' };

@@ -5,7 +5,9 @@ import { isStillValid, observeForAgent } from '../cluster/observe.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import { messageOf } from '../env/format.ts';
 import { readDaemonState } from '../ganeti/daemons.ts';
+import { hasUnfinishedJobFile } from '../ganeti/jobs.ts';
 import { masterFailover } from '../ganeti/master-start.ts';
+import { stopMasterDaemonsOn } from '../ganeti/noded.ts';
 import { readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
 import { saveFailoverDone, saveFailoverRunning } from '../nodes/old-masters.ts';
 import { runMasterPass } from '../nodes/pass.ts';
@@ -142,6 +144,7 @@ export async function takeMasterRole(
     'info',
     `taking the master role from ${oldMaster} (${findNodeState(cluster, oldMaster)})${voteText}`,
   );
+  await stopBusyOldMaster(context, request);
   const timeoutMs = Math.max(deadline.left() - RESERVE_MS, deadline.left() / 2);
   const run = await withEarlyPass(context, request, deadline, () =>
     masterFailover(env, { noVoting, timeoutMs }),
@@ -158,6 +161,24 @@ export async function takeMasterRole(
   const text = noVoting ? `${outcome},${voteText}` : outcome;
   openEventLog(env, 'master-start').add({ event: 'master-taken', from: oldMaster, to: me, text });
   return SUCCESS;
+}
+
+/**
+ * Ganeti's failover changes the configuration first, and stops the old master afterwards. A job there can overwrite
+ * that change in between, and then no node is master. An idle old master goes on working if the failover is refused.
+ * Scenario: `a-job-on-the-old-master-cannot-undo-a-planned-move`.
+ */
+async function stopBusyOldMaster(
+  { env, parameters: { dataDir } }: ActionContext,
+  { ssconf, cluster }: FailoverRequest,
+): Promise<void> {
+  const { masterNode, primaryIps } = ssconf;
+  const address = primaryIps.get(masterNode);
+  if (address === undefined || findNodeState(cluster, masterNode) !== 'member') return;
+  if (!hasUnfinishedJobFile(env.files, dataDir)) return;
+  const stopped = await stopMasterDaemonsOn(env, dataDir, address);
+  const result = stopped.kind === 'done' ? 'were stopped first' : `did not stop in time: ${stopped.message}`;
+  env.log('info', `${masterNode} has unfinished jobs, and its master daemons ${result}`);
 }
 
 /** Logs the output of Ganeti's failover. Returns an error if the role has not moved here. */

@@ -47,7 +47,7 @@ const NEXT_FAULT_MS = 12_000;
 const LATE_FAULT_COUNTS = [1, 2, 3, 4] as const;
 
 /** Corosync needs 8 s to notice a fault. So some faults are over before that, and some after the failover. */
-const MAX_LASTS_MS = 20_000;
+const MAX_LASTS_MS = 35_000;
 
 export function* listRounds(seed: number): Generator<Round, never> {
   const random = createRandom(seed);
