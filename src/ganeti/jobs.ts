@@ -189,7 +189,7 @@ const JOB_FILE = v.object({
 });
 
 export type JobProcess =
-  /** It runs here, has not started, or nothing is known. */
+  /** It runs here, has not started, has ended with a result, or nothing is known. */
   | { readonly kind: 'expected' }
   /** It ran on this host, and has ended without a result. */
   | { readonly kind: 'killed' }
@@ -211,7 +211,11 @@ export function hasUnfinishedJobFile(files: Files, dataDir: string): boolean {
   return newest
     .slice(0, MAX_JOB_FILES)
     .flatMap((id) => readJobFile(files, dataDir, id)?.ops ?? [])
-    .some(({ status }) => UNFINISHED_STATUSES.some((unfinished) => unfinished === status));
+    .some(isUnfinished);
+}
+
+function isUnfinished({ status }: { readonly status: string }): boolean {
+  return UNFINISHED_STATUSES.some((unfinished) => unfinished === status);
 }
 
 export function findJobProcess(
@@ -224,7 +228,7 @@ export function findJobProcess(
   const { ops, livelock, process_id: pid } = job;
   // luxid starts a queued job again. It must not be cancelled.
   const hasStarted = ops.some(({ status }) => status !== 'queued');
-  if (!hasStarted || typeof livelock !== 'string') return { kind: 'expected' };
+  if (!hasStarted || !ops.some(isUnfinished) || typeof livelock !== 'string') return { kind: 'expected' };
   if (files.stat(livelock).kind === 'missing') return { kind: 'not-here', livelock };
   return { kind: typeof pid === 'number' && host.processStart(pid) === undefined ? 'killed' : 'expected' };
 }

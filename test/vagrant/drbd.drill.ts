@@ -59,7 +59,8 @@ function drill(title: string, steps: (scene: Scene) => Promise<void>): void {
       await waitForOnePrimary();
       for (const host of [primary, secondary]) {
         const verdict = await client.verdictOnCopy(host, 'db');
-        t.diagnostic(`the copy on ${host}: ${formatVerdict(verdict).replaceAll('\n', '; ')}`);
+        // Without the seconds away, which mean nothing with slow clocks.
+        t.diagnostic(`the copy on ${host}: ${formatVerdict(verdict).split('\n').at(-1)}`);
         assertNothingLost(verdict);
       }
     } finally {

@@ -15,6 +15,7 @@ const CASES = [
   ['a job without its lock file was started on another host', 'running', ENDED_PID, false, 'not-here'],
   ['a job without a process id is not called killed', 'running', null, true, 'expected'],
   ['a job that luxid will start again is expected', 'queued', ENDED_PID, true, 'expected'],
+  ['a job that has just ended with a result is not called dead', 'success', ENDED_PID, false, 'expected'],
 ] as const;
 
 for (const [title, status, pid, hasLockFile, expected] of CASES) {
