@@ -156,7 +156,9 @@ function jobOf(row: JobRow): InstanceJob | undefined {
       id: row.number('id'),
       status,
       source: ops.map(opcodeSource).find((source) => source !== undefined),
-      opcodes: ops.flatMap(({ OP_ID: id }) => (typeof id === 'string' ? [id] : [])),
+      opcodes: ops.flatMap(({ OP_ID: id, dry_run: isDryRun }) =>
+        typeof id === 'string' && isDryRun !== true ? [id] : [],
+      ),
       instances: [...new Set(ops.flatMap((op) => instanceIn(op) ?? []))],
       target: ops.map(({ target_node: node }) => node).find((node) => typeof node === 'string'),
       others: [...new Set(ops.flatMap((op) => otherTagTargetIn(op) ?? []))],

@@ -38,11 +38,32 @@ export async function askNode(access: NodeAccess, node: GuestNode, depth: Depth)
     depth === 'inspect' && hasKvm ? runGuestsHook(noded, {}) : NOT_INSPECTED,
     askMirrors(noded, node),
   ]);
+  const userDown = inspection.kind === 'ok' ? inspection.report.userDown : [];
+  return {
+    kind: 'answered',
+    guests: collectGuests(config, node, names, inspection),
+    userDown: inspection.kind === 'failed' ? undefined : new Set(userDown),
+    drbd,
+  };
+}
+
+/** `names`: what noded lists. It knows only processes that have a pid file. */
+function collectGuests(
+  config: GuestConfig,
+  node: GuestNode,
+  names: readonly string[],
+  inspection: Inspection | typeof NOT_INSPECTED,
+): ReadonlyMap<string, Guest> {
   const report = inspection.kind === 'ok' ? inspection.report : undefined;
   const states = new Map(report?.guests.map((state) => [state.name, state]));
   const withTwoPrimaries = node.drbdDisks.filter(({ minor }) => report?.twoPrimaries?.includes(minor));
+  // A QEMU stays after its user has shut the guest down.
+  const answering = [...states.values()].flatMap(({ name, status }) => (status === 'shutdown' ? [] : [name]));
   const toGuest = (name: string): Guest => {
     const state = states.get(name);
+    // Ganeti would start it a second time.
+    if (!names.includes(name))
+      return { node: node.name, activity: 'unknown', detail: 'its QEMU runs, but Ganeti does not list it' };
     if (state !== undefined) {
       const { status, transferMs, hasRuntime } = state;
       const hasTwoPrimaries = withTwoPrimaries.some(({ instance }) => instance === name);
@@ -60,12 +81,7 @@ export async function askNode(access: NodeAccess, node: GuestNode, depth: Depth)
     const detail = inspection.kind === 'failed' ? inspection.message : 'QEMU does not answer';
     return { node: node.name, activity: 'unknown', detail };
   };
-  return {
-    kind: 'answered',
-    guests: new Map(names.map((name) => [name, toGuest(name)])),
-    userDown: inspection.kind === 'failed' ? undefined : new Set(report?.userDown),
-    drbd,
-  };
+  return new Map([...names, ...answering].map((name) => [name, toGuest(name)]));
 }
 
 /** Xen renames an instance during a migration (lib/cmdlib/instance_migration.py, _FindInstanceLocations). */

@@ -24,7 +24,13 @@ import { failDeadJobs } from './dead-jobs.ts';
 import type { Remedy } from './facts.ts';
 import { endTransfersToDeadNodes, killLeftovers } from './migrations.ts';
 import { type Observation, type ObserveRequest, observeInstances } from './observe.ts';
-import { type CareKind, decideMirrorJob, findRetryDelayMs, formatCareSource } from './rules/care.ts';
+import {
+  type CareKind,
+  decideMirrorJob,
+  findOldNode,
+  findRetryDelayMs,
+  formatCareSource,
+} from './rules/care.ts';
 import { findBehindTags, formatBehindTag, readBehindSince } from './rules/mirror.ts';
 
 export interface CareRequest extends Omit<ObserveRequest, 'reachability'> {
@@ -43,6 +49,8 @@ interface CareJob {
   readonly instance: ConfiguredInstance;
   /** Only for `cleanup`: the node on which the guest runs, if that is not its primary node. */
   readonly adopt?: string | undefined;
+  /** Only for `mark`: the node with the old copy. */
+  readonly oldNode?: string | undefined;
   /** It waits for these jobs without taking one of Ganeti's job slots. */
   readonly after: readonly number[];
 }
@@ -114,11 +122,11 @@ function planMirrorJobs(observation: Observation, request: CareRequest): readonl
     if (observed === undefined || (observed.mirror === 'none' && instance.tags.length === 0)) return [];
     const jobs = (jobsOf.get(instance.name) ?? []).map(({ job }) => job);
     const mayAct = observed.mirror === 'behind' && request.mayAct(instance.name);
-    const kind = decideMirrorJob({ ...observed, instance, jobs, mayAct, isReachable: isReachable(instance) });
-    if (kind === undefined) return [];
-    return [
-      { kind, instance, after: kind === 'mark' ? [...request.failovers, ...jobs.map(({ id }) => id)] : [] },
-    ];
+    const facts = { ...observed, instance, jobs, mayAct, isReachable: isReachable(instance) };
+    const kind = decideMirrorJob(facts);
+    if (kind !== 'mark') return kind === undefined ? [] : [{ kind, instance, after: [] }];
+    const after = [...request.failovers, ...jobs.map(({ id }) => id)];
+    return [{ kind, instance, oldNode: findOldNode(facts), after }];
   });
   return planned.toSorted((left, right) => Number(right.kind === 'mark') - Number(left.kind === 'mark'));
 }
@@ -210,11 +218,14 @@ async function submitJobs(
   log(events);
 }
 
-function describeJob({ kind, instance: { primary, secondaries }, adopt }: CareJob, nowMs: number): string {
+function describeJob(
+  { kind, instance: { primary, secondaries }, adopt, oldNode }: CareJob,
+  nowMs: number,
+): string {
   const secondary = secondaries[0] ?? 'its secondary node';
   switch (kind) {
     case 'mark':
-      return `its copy on ${secondary} is behind since ${isoSeconds(nowMs)}`;
+      return `its copy on ${oldNode ?? secondary} is behind since ${isoSeconds(nowMs)}`;
     case 'unmark':
       return `its copy on ${secondary} is in sync again`;
     case 'reconnect':
@@ -228,10 +239,13 @@ function describeJob({ kind, instance: { primary, secondaries }, adopt }: CareJo
   }
 }
 
-function buildOpcode({ kind, instance: { name, tags, template }, adopt }: CareJob, why: JobReason): Opcode {
+function buildOpcode(
+  { kind, instance: { name, tags, template }, adopt, oldNode }: CareJob,
+  why: JobReason,
+): Opcode {
   switch (kind) {
     case 'mark':
-      return setTags({ kind: 'instance', name }, [formatBehindTag(why.nowMs)], why);
+      return setTags({ kind: 'instance', name }, [formatBehindTag(why.nowMs, oldNode)], why);
     case 'unmark':
       return removeTags({ kind: 'instance', name }, findBehindTags(tags), why);
     case 'reconnect':

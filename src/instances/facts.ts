@@ -63,8 +63,8 @@ export type InstanceState =
   | { readonly kind: 'stopped' }
   /** Its user has shut it down. ganeti-watcher has not recorded that yet. */
   | { readonly kind: 'user-down' }
-  /** It should run, and runs on no node. */
-  | { readonly kind: 'down' }
+  /** It should run, and runs on no node. Ganeti cannot start it while the node `waitsFor` is online, but does not answer. */
+  | { readonly kind: 'down'; readonly waitsFor?: string }
   | { readonly kind: 'paused'; readonly because: string }
   /** A job works on it, so what the nodes say is about to change. */
   | { readonly kind: 'busy'; readonly because: string }

@@ -209,13 +209,14 @@ function decideAll(
     for (const [name, guest] of answer.guests) guestsOf.set(name, [...(guestsOf.get(name) ?? []), guest]);
   }
   const working = findNewestJobs(jobs.filter(({ tagsOnly }) => !tagsOnly));
-  // A job that failed before its move has changed nothing, and must not hide the migration before it.
-  const lastMoves = findNewestJobs(moves.filter((job) => job.status === 'success' || isFailedMigration(job)));
+  const movesOf = Map.groupBy(
+    moves.flatMap((job) => job.instances.map((name) => ({ name, job }))),
+    ({ name }) => name,
+  );
   return new Map(
     instances.map((instance) => {
       const guests = guestsOf.get(instance.name) ?? [];
-      const move = lastMoves.get(instance.name);
-      const failedMigration = move?.status === 'failed' ? { job: move.id, target: move.target } : undefined;
+      const failedMigration = findFailedMigration(movesOf.get(instance.name)?.map(({ job }) => job) ?? []);
       const sighting = { ...nodes, instance, guests, job: working.get(instance.name)?.id, failedMigration };
       return [
         instance.name,
@@ -223,6 +224,25 @@ function decideAll(
       ];
     }),
   );
+}
+
+const MOVE_OPCODES = ['OP_INSTANCE_MIGRATE', 'OP_INSTANCE_FAILOVER', 'OP_INSTANCE_MOVE'];
+
+/**
+ * Only a move that succeeded says where the guest is. A job that Ganeti refused must not hide the migration before it.
+ * Scenario: `a-refused-migration-does-not-hide-the-target-of-the-one-before`.
+ */
+function findFailedMigration(jobs: readonly InstanceJob[]): Sighting['failedMigration'] {
+  const oldestFirst = jobs.toSorted((left, right) => left.id - right.id);
+  const lastMove = oldestFirst.findLastIndex(
+    ({ status, opcodes }) => status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id)),
+  );
+  const [first, ...later] = oldestFirst.slice(lastMove + 1).filter(isFailedMigration);
+  if (first === undefined) return undefined;
+  return {
+    job: first.id,
+    target: later.every(({ target }) => target === first.target) ? first.target : undefined,
+  };
 }
 
 function isFailedMigration({ status, opcodes, untouched }: InstanceJob): boolean {

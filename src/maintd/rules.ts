@@ -2,6 +2,7 @@
 
 import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';
+import { readBehindSince } from '../instances/rules/mirror.ts';
 import type { RepairFacts, RepairInstance, RepairPlan } from '../repair/facts.ts';
 import { groupOnlineNodes, STORAGE } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
@@ -177,6 +178,8 @@ function createMoveCheck({ facts, moved }: BalancingFacts): (instance: RepairIns
       STORAGE[template] !== 'local' &&
       [primary, secondary].every((node) => facts.nodes.get(node)?.state === 'online') &&
       !isMistaken &&
+      // Ganeti moves a stopped instance onto its old copy without a word.
+      readBehindSince(tags) === undefined &&
       !moved.has(name) &&
       policy !== 'suspended' &&
       policy !== 'unclear' &&

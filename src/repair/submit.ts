@@ -22,6 +22,7 @@ import {
   withDependencies,
   withReasonElement,
 } from '../ganeti/opcodes.ts';
+import { findTagsNaming } from '../instances/rules/mirror.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { openEvacuations } from '../state/incident-tags.ts';
 import type {
@@ -32,6 +33,7 @@ import type {
   RepairInstance,
   RepairLimits,
   RepairPlan,
+  StepKind,
   Submitted,
   TagChange,
 } from './facts.ts';
@@ -340,10 +342,23 @@ function requestStepJob(
       const ops = [
         ...buildTagOpcodes({ on, ...tags }, context.because, nowMs),
         ...buildStepOpcodes(action, instance, context),
+        ...buildTagOpcodes(
+          { on, set: [], remove: findGivenUpTags(action.step, instance) },
+          context.because,
+          nowMs,
+        ),
       ];
       return withDependencies(findIncidents(instance, nodes).reduce(withReasonElement, ops), order);
     },
   };
+}
+
+/** After a step, the copy on the primary node is the valid one. If it was old, an administrator has accepted that. */
+function findGivenUpTags(
+  step: StepKind,
+  { tags, primary, secondary = primary }: RepairInstance,
+): readonly string[] {
+  return findTagsNaming(tags, step === 'failover' || step === 'migrate' ? secondary : primary);
 }
 
 /** The incidents that make the instance leave its node. Ganeti's design wants their IDs in the reason of each job. */

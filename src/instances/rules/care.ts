@@ -2,7 +2,7 @@
 
 import type { ConfiguredInstance, InstanceJob } from '../../ganeti/instances.ts';
 import type { ObservedInstance } from '../facts.ts';
-import { readBehindSince } from './mirror.ts';
+import { areTagsOfFormerNodes, findWriter, readBehindSince, readOldCopies } from './mirror.ts';
 
 /** `mark` and `unmark` change the tag of a mirror. `cleanup` tells Ganeti where a migration has ended. */
 export type CareKind = 'mark' | 'unmark' | 'reconnect' | 'cleanup';
@@ -18,8 +18,8 @@ export function isCareSource(source: string | undefined): boolean {
   return source?.startsWith(SOURCE_PREFIX) === true;
 }
 
-export interface MirrorFacts extends Pick<ObservedInstance, 'state' | 'mirror'> {
-  readonly instance: Pick<ConfiguredInstance, 'template' | 'tags'>;
+export interface MirrorFacts extends Pick<ObservedInstance, 'state' | 'mirror' | 'guests'> {
+  readonly instance: Pick<ConfiguredInstance, 'template' | 'tags' | 'primary' | 'secondaries'>;
   /** Its unfinished jobs. */
   readonly jobs: readonly InstanceJob[];
   /** Both of its nodes answer, and are online in Ganeti. */
@@ -31,14 +31,32 @@ export interface MirrorFacts extends Pick<ObservedInstance, 'state' | 'mirror'> 
 /** Decides the next job for the mirror of one instance. */
 export function decideMirrorJob(facts: MirrorFacts): CareKind | undefined {
   const { instance, state, mirror, jobs } = facts;
-  const isMarked = readBehindSince(instance.tags) !== undefined;
-  if (!isMarked && (mirror === 'behind' || mirror === 'syncing'))
+  const { primaryMs, secondaryMs } = readOldCopies(instance);
+  const isOnSecondary = findWriter(instance, facts.guests)?.peer === instance.primary;
+  if (
+    (isOnSecondary ? primaryMs : secondaryMs) === undefined &&
+    (mirror === 'behind' || mirror === 'syncing')
+  )
     return jobs.some(({ source }) => source === formatCareSource('mark')) ? undefined : 'mark';
   // A job that has to wait would remove the tag later, when the mirror may be behind again.
   if (jobs.length > 0) return undefined;
-  if (isMarked && (mirror === 'in-sync' || instance.template !== 'drbd')) return 'unmark';
+  const isReplaced = state.kind === 'stopped' && areTagsOfFormerNodes(instance.tags, instance);
+  const isMarked = readBehindSince(instance.tags) !== undefined;
+  if (isMarked && (mirror === 'in-sync' || instance.template !== 'drbd' || isReplaced)) return 'unmark';
+  // Somebody has started the guest on its old copy. DRBD might overwrite the newer one.
+  if (primaryMs !== undefined) return undefined;
   const isDue = mirror === 'behind' && state.kind === 'running' && facts.isReachable && facts.mayAct;
   return isDue ? 'reconnect' : undefined;
+}
+
+/**
+ * Returns the node for the tag. None while a migration runs: it disconnects the mirror for a moment, and swaps the
+ * roles only when both copies are in sync.
+ */
+export function findOldNode({ instance, guests, jobs }: MirrorFacts): string | undefined {
+  const isMigrating = jobs.some(({ opcodes }) => opcodes.includes('OP_INSTANCE_MIGRATE'));
+  const peer = findWriter(instance, guests)?.peer;
+  return isMigrating && peer !== instance.primary ? undefined : peer;
 }
 
 /** The wait after the first job. Each further job makes it four times longer. */

@@ -19,7 +19,7 @@ export interface Sighting {
   readonly missing: readonly string[];
   /** An unfinished job that works on it, and changes more than tags. */
   readonly job: number | undefined;
-  /** Its last move, if that was a migration which did not succeed. Without a target, an allocator chose one. */
+  /** The migrations that have failed since its last move. Without a target, any node may have been one. */
   readonly failedMigration: { readonly job: number; readonly target: string | undefined } | undefined;
 }
 
@@ -36,7 +36,7 @@ export function toActivity({ status, migration = '' }: QemuState): Activity {
 }
 
 /** Such a process does not run the guest. No other kind is ever killed without a person. */
-function isLeftover({ activity }: Guest): boolean {
+export function isLeftover({ activity }: Guest): boolean {
   return activity === 'receiving' || activity === 'sent';
 }
 
@@ -160,7 +160,8 @@ function canAdopt(node: string, { instance: { template, secondaries }, offline }
   return template !== 'drbd' || secondaries.includes(node);
 }
 
-function decideWithoutGuest({ instance: { name, primary, adminState }, answers }: Sighting): InstanceState {
+function decideWithoutGuest({ instance, answers, missing }: Sighting): InstanceState {
+  const { name, primary, secondaries, adminState } = instance;
   if (adminState !== 'up') return { kind: 'stopped' };
   const answer = answers.get(primary);
   if (answer === undefined) return { kind: 'unknown', because: `its primary node ${primary} was not asked` };
@@ -170,5 +171,7 @@ function decideWithoutGuest({ instance: { name, primary, adminState }, answers }
       kind: 'unknown',
       because: `it does not run, and ${primary} cannot tell whether its user shut it down`,
     };
-  return { kind: answer.userDown.has(name) ? 'user-down' : 'down' };
+  if (answer.userDown.has(name)) return { kind: 'user-down' };
+  const waitsFor = secondaries.find((node) => missing.includes(node));
+  return waitsFor === undefined ? { kind: 'down' } : { kind: 'down', waitsFor };
 }

@@ -1,8 +1,9 @@
 // Corrects the diagnosis by node states with what the nodes say about the instance itself.
 
 import { formatTime } from '../../env/format.ts';
+import type { InstanceState } from '../../instances/facts.ts';
 import { formatStopCopy, isObservedHealthy } from '../../instances/rules/health.ts';
-import { readBehindSince } from '../../instances/rules/mirror.ts';
+import { readOldCopies } from '../../instances/rules/mirror.ts';
 import {
   type BlockReason,
   type Diagnosis,
@@ -41,6 +42,16 @@ export function applyObservation(
     const remedy = `If that node is well, run: gnt-ha readmit ${primary.name}`;
     return block('node-running', `it still runs on ${primary.name}, which is marked offline. ${remedy}`);
   }
+  const diagnosis = diagnoseByState(expected, instance, primary, state);
+  return state.kind === 'unknown' ? diagnosis : checkPrimaryCopy(diagnosis, instance);
+}
+
+function diagnoseByState(
+  expected: Diagnosis,
+  instance: RepairInstance,
+  primary: RepairNode,
+  state: Exclude<InstanceState, { kind: 'twice' | 'interrupted' }>,
+): Diagnosis {
   switch (state.kind) {
     case 'unknown':
       return block('not-observed', state.because);
@@ -59,7 +70,9 @@ export function applyObservation(
           )
         : expected;
     case 'down':
-      return isMove(expected) ? checkCopy(expected, instance, primary) : diagnoseDown(expected, primary);
+      return isMove(expected)
+        ? checkCopy(expected, instance, primary)
+        : diagnoseDown(expected, primary, state.waitsFor);
     case 'stopped':
     case 'running':
       return expected.kind === 'broken' ? checkCopy(expected, instance, primary) : checkMirror(instance);
@@ -68,14 +81,43 @@ export function applyObservation(
   }
 }
 
+/**
+ * A failover by hand, or a migration without its job, can leave the old copy on the primary node. A start would run on
+ * it, and a new mirror would be made from it.
+ * Scenario: `an-old-copy-stays-old-after-a-failover-by-hand`.
+ */
+function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagnosis {
+  const { name, template, primary, secondary, observed, mayUseOldCopy } = instance;
+  const { primaryMs } = readOldCopies(instance);
+  // DRBD has connected both ends, and reads from the newer one.
+  const isConnected = observed.mirror === 'in-sync' || observed.mirror === 'syncing';
+  if (template !== 'drbd' || primaryMs === undefined || isConnected || isToSecondary(diagnosis))
+    return diagnosis;
+  if (mayUseOldCopy === true && diagnosis.kind === 'broken') return diagnosis;
+  const found = `its copy on its primary node ${primary} has no write since ${formatTime(primaryMs)}`;
+  const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}. Or give up these writes: gnt-ha repair --accept-old-copy ${name}`;
+  return block('old-copy', `${found}: it is not started, and gets no new mirror. ${remedy}`);
+}
+
+function isToSecondary(diagnosis: Diagnosis): boolean {
+  return diagnosis.kind === 'broken' && (diagnosis.step === 'failover' || diagnosis.step === 'migrate');
+}
+
 function isMove(diagnosis: Diagnosis): boolean {
   return diagnosis.kind === 'broken' && diagnosis.step !== 'replace-secondary';
 }
 
 /** It is started before it gets a new secondary, because copying its disks may take hours. */
-function diagnoseDown(expected: Diagnosis, { name, noStart }: RepairNode): Diagnosis {
+function diagnoseDown(
+  expected: Diagnosis,
+  { name, noStart }: RepairNode,
+  waitsFor: string | undefined,
+): Diagnosis {
   const found = `it should run on ${name}, but runs on no node`;
   if (noStart !== undefined) return block('not-running', `${found}; it is not started, because ${noStart}`);
+  // Three starts would fail, and end the repair. Scenario: `a-killed-guest-waits-for-its-secondary-node`.
+  if (waitsFor !== undefined)
+    return block('not-running', `${found}; first its secondary node ${waitsFor} must answer, or be offline`);
   const type = expected.kind === 'broken' ? expected.type : 'fix-storage';
   return { kind: 'broken', step: 'start', type, because: found };
 }
@@ -86,11 +128,9 @@ function diagnoseDown(expected: Diagnosis, { name, noStart }: RepairNode): Diagn
  * Scenario: `an-instance-does-not-fail-over-to-an-old-copy`.
  */
 function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: RepairNode): Diagnosis {
-  const { name, template, secondary, tags, mayUseOldCopy } = instance;
-  const sinceMs = template === 'drbd' ? readBehindSince(tags) : undefined;
-  const isToSecondary =
-    expected.kind === 'broken' && (expected.step === 'failover' || expected.step === 'migrate');
-  if (sinceMs === undefined || !isToSecondary) return expected;
+  const { name, template, secondary, mayUseOldCopy } = instance;
+  const sinceMs = template === 'drbd' ? readOldCopies(instance).secondaryMs : undefined;
+  if (sinceMs === undefined || !isToSecondary(expected)) return expected;
   const behind = `its copy on ${secondary} has no write since ${formatTime(sinceMs)}`;
   if (primary.state !== 'offline') {
     // Ganeti checks the mirror only while the disks are active. The good copy is at hand, so nobody is asked.
@@ -106,14 +146,28 @@ function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: Repai
   return block('old-copy', `${found}: it does not fail over. ${remedy}`);
 }
 
-function checkMirror({ observed: { state, mirror }, primary, secondary, tags }: RepairInstance): Diagnosis {
+function checkMirror(instance: RepairInstance): Diagnosis {
+  const {
+    name,
+    template,
+    primary,
+    secondary,
+    observed: { state, mirror },
+  } = instance;
+  const sinceMs = template === 'drbd' ? readOldCopies(instance).secondaryMs : undefined;
+  if (state.kind === 'stopped' && mirror === 'none' && sinceMs !== undefined) {
+    const found = `it is stopped, and its copy on ${secondary} has no write since ${formatTime(sinceMs)}`;
+    return block('mirror-behind', `${found}. To update that copy, run: gnt-instance activate-disks ${name}`);
+  }
   if (isObservedHealthy(state.kind, mirror)) {
     const runs = `it runs on ${primary}${mirror === 'in-sync' ? ', and its mirror is in sync' : ''}`;
     return { kind: 'healthy', because: state.kind === 'stopped' ? 'it is stopped, as it should be' : runs };
   }
   if (mirror === 'unknown')
-    return block('not-observed', `it runs, but ${primary} and ${secondary} do not both report its mirror`);
-  const sinceMs = readBehindSince(tags);
+    return block(
+      'not-observed',
+      `it runs, but ${primary} and ${secondary} do not both report a working mirror`,
+    );
   const since = sinceMs === undefined ? '' : ` since ${formatTime(sinceMs)}`;
   const progress = mirror === 'syncing' ? ', and is catching up' : '';
   return block(

@@ -116,7 +116,7 @@ withInstance(
   async (luxid, world) => {
     const web = Object.assign(luxid.cluster.instance('web'), { isMirrorCut: true });
     assert.deepEqual(await pass(world), ['mark']);
-    assert.match(web.tags.join(), /^ocf:repair:mirror-behind:\d{10}$/);
+    assert.match(web.tags.join(), /^ocf:repair:mirror-behind:\d{10}:h\d\.lab\.test$/);
     assert.deepEqual([await pass(world), await pass(world), web.tags], [['reconnect'], ['unmark'], []]);
   },
   { ...WEB, template: 'drbd', snode: H2 },

@@ -13,15 +13,18 @@ import { instanceJob } from '../sightings.ts';
 
 const TAGS = ['ocf:repair:mirror-behind:1700000000'];
 
+const INSTANCE = { template: 'drbd', tags: [], primary: 'a', secondaries: ['b'] } as const;
+
 const WELL: MirrorFacts = {
-  instance: { template: 'drbd', tags: [] },
+  instance: INSTANCE,
+  guests: [{ node: 'a', activity: 'running', detail: 'running' }],
   state: { kind: 'running', hasRuntime: true },
   mirror: 'in-sync',
   jobs: [],
   isReachable: true,
   mayAct: true,
 };
-const MARKED = { instance: { template: 'drbd', tags: TAGS } } as const;
+const MARKED = { instance: { ...INSTANCE, tags: TAGS } } as const;
 const BEHIND = { mirror: 'behind' } as const;
 const WITH_JOB = { jobs: [instanceJob()] };
 
@@ -42,8 +45,18 @@ const CASES: readonly (readonly [string, Partial<MirrorFacts>, CareKind | undefi
   ['loses its mark during a pause', { ...MARKED, mayAct: false }, 'unmark'],
   [
     'loses its mark when it is no longer DRBD',
-    { instance: { template: 'plain', tags: TAGS }, mirror: 'none' },
+    { instance: { ...INSTANCE, template: 'plain', tags: TAGS }, mirror: 'none' },
     'unmark',
+  ],
+  [
+    'loses the mark of a former node while it is stopped',
+    { instance: { ...INSTANCE, tags: [`${TAGS[0]}:c`] }, mirror: 'none', state: { kind: 'stopped' } },
+    'unmark',
+  ],
+  [
+    'keeps the mark of its secondary node while it is stopped',
+    { instance: { ...INSTANCE, tags: [`${TAGS[0]}:b`] }, mirror: 'none', state: { kind: 'stopped' } },
+    undefined,
   ],
   ['keeps its mark while a job runs', { ...MARKED, ...WITH_JOB }, undefined],
   ['keeps its mark while it catches up', { ...MARKED, mirror: 'syncing' }, undefined],
@@ -55,6 +68,11 @@ const CASES: readonly (readonly [string, Partial<MirrorFacts>, CareKind | undefi
   ],
 
   ['is reconnected when it is marked', { ...MARKED, ...BEHIND }, 'reconnect'],
+  [
+    'is not reconnected if its guest runs on the old copy',
+    { ...BEHIND, instance: { ...INSTANCE, tags: [...TAGS, `${TAGS[0]}:a`] } },
+    undefined,
+  ],
   ['is not reconnected during a pause', { ...MARKED, ...BEHIND, mayAct: false }, undefined],
   ['is not reconnected while a job runs', { ...MARKED, ...BEHIND, ...WITH_JOB }, undefined],
   ['is not reconnected while a node is away', { ...MARKED, ...BEHIND, isReachable: false }, undefined],

@@ -6,6 +6,7 @@ import {
   decideMirrorState,
   formatBehindTag,
   readBehindSince,
+  readOldCopies,
   worseEnd,
 } from '../../../../src/instances/rules/mirror.ts';
 import { type Described, ON_DRBD, sightingOf } from '../sightings.ts';
@@ -18,7 +19,7 @@ const PAIRS = `
   in-sync       in-sync  syncing  unknown       behind   unknown   unknown
   syncing       syncing  syncing  syncing       syncing  syncing   syncing
   disconnected  behind   syncing  behind        behind   behind    behind
-  bad           in-sync  syncing  unknown       behind   unknown   unknown
+  bad           unknown  syncing  unknown       behind   unknown   unknown
   inactive      unknown  syncing  unknown       behind   unknown   unknown
   silent        unknown  syncing  unknown       behind   unknown   unknown
 `;
@@ -43,6 +44,10 @@ describe('a mirror', () => {
     assert.equal(decide({ a: 'dead', drbd: { b: 'disconnected' } }), 'none');
   });
 
+  it('is behind if its guest has arrived on the secondary node, and writes alone there', () => {
+    assert.equal(decide({ a: 'dead', b: 'running', drbd: { b: 'disconnected' } }), 'behind');
+  });
+
   it('is not behind while no guest writes to it', () => {
     assert.equal(decide({ drbd: { a: 'disconnected' } }), 'none');
   });
@@ -65,6 +70,12 @@ describe('the time since when a copy is behind', () => {
   it('is read from the tag that was written, in whole seconds', () => {
     assert.equal(formatBehindTag(1_700_000_000_999), 'ocf:repair:mirror-behind:1700000000');
     assert.equal(readBehindSince(['production', formatBehindTag(1_700_000_000_999)]), 1_700_000_000_000);
+  });
+
+  it('belongs to the node in the tag, also after the roles have changed', () => {
+    const tags = [formatBehindTag(9_000, 'b')];
+    assert.deepEqual(readOldCopies({ tags, primary: 'a' }), { primaryMs: undefined, secondaryMs: 9_000 });
+    assert.deepEqual(readOldCopies({ tags, primary: 'b' }), { primaryMs: 9_000, secondaryMs: undefined });
   });
 
   it('is missing without such a tag', () => assert.equal(readBehindSince(['production']), undefined));

@@ -88,6 +88,7 @@ describe('the diagnosis of an observed instance', () => {
 
 describe('an instance whose other copy is old', () => {
   const OLD = { tags: ['ocf:repair:mirror-behind:1700000000'] };
+  const SWAPPED = { primary: 'h2.lab.test', tags: ['ocf:repair:mirror-behind:1700000000:h2.lab.test'] };
   const ACCEPTED = { ...OLD, mayUseOldCopy: true };
 
   for (const [title, expected, kind, given, name] of [
@@ -95,6 +96,17 @@ describe('an instance whose other copy is old', () => {
     ['does not fail over while it is stopped', 'failover', 'stopped', OLD, 'old-copy'],
     ['fails over with consent', 'failover', 'down', ACCEPTED, 'failover'],
     ['fails over if it no longer uses DRBD', 'failover', 'down', { ...OLD, template: 'rbd' }, 'failover'],
+    ['is not healthy while it is stopped', 'healthy', 'stopped', OLD, 'mirror-behind'],
+    ['is not started after a failover by hand', 'healthy', 'down', SWAPPED, 'old-copy'],
+    ['gets no mirror of its old copy', 'secondary', 'running', SWAPPED, 'old-copy'],
+    [
+      'is started on its old copy with consent',
+      'healthy',
+      'down',
+      { ...SWAPPED, mayUseOldCopy: true },
+      'start',
+    ],
+    ['fails over to its good copy', 'failover', 'down', SWAPPED, 'failover'],
     ['is started on its good copy', 'healthy', 'down', OLD, 'start'],
     ['gets a new secondary node', 'secondary', 'running', OLD, 'replace-secondary'],
     [
