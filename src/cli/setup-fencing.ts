@@ -5,6 +5,7 @@ import type { Env } from '../env/env.ts';
 import { describeOutcome, type XmlElement } from '../pacemaker/tools.ts';
 import { tryFenceDevice } from '../setup/apply.ts';
 import { type FenceDevice, hasFenceDevices } from '../setup/cib.ts';
+import { findUnsafeDevice, readTrial } from '../setup/rules/device-safety.ts';
 import { type DeviceOptions, deriveDevices, type Password, planDevices } from '../setup/rules/devices.ts';
 import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import { type CommandIo, USAGE_ERROR } from './shared.ts';
@@ -44,6 +45,11 @@ export async function findWorkingDevices(
     return { kind: 'failed', exitCode: USAGE_ERROR };
   }
   const { devices } = plan;
+  const unsafe = findUnsafeDevice(devices);
+  if (unsafe !== undefined) {
+    warn(`${unsafe}. Nothing was changed, and no device was asked.\n`);
+    return { kind: 'failed', exitCode: USAGE_ERROR };
+  }
   const hasFencing = hasFenceDevices(present);
   if (!isKept && devices.length === 0 && options.fencing && (!hasFencing || steps.length > 0)) {
     warn(`${hasFencing ? NODES_CHANGED : WITHOUT_FENCING}\nNothing was changed.\n`);
@@ -72,7 +78,7 @@ Or agree to work without: --no-fencing`;
 /** An answer that takes longer delays each failover. */
 const SLOW_DEVICE_MS = 5_000;
 
-/** Asks each device for the power status of its node. Returns whether all answer. */
+/** Asks each device for the power status of its node. Returns whether all say that it is on. */
 async function tryDevices(
   env: Env,
   devices: readonly FenceDevice[],
@@ -81,11 +87,13 @@ async function tryDevices(
   let isFine = true;
   for (const device of devices) {
     const outcome = await tryFenceDevice(env, device);
-    // 2: the node is off.
-    if (outcome.kind !== 'exited' || (outcome.code !== 0 && outcome.code !== 2)) {
-      warn(
-        `The fence device of ${device.node} does not answer: ${device.agent}: ${describeOutcome(outcome)}\n`,
-      );
+    const answer = readTrial(outcome);
+    if (answer !== 'on' || outcome.kind !== 'exited') {
+      const problem =
+        answer === 'off'
+          ? 'says "off", but that node runs. It belongs to another machine'
+          : `does not answer: ${device.agent}: ${describeOutcome(outcome)}`;
+      warn(`The fence device of ${device.node} ${problem}\n`);
       isFine = false;
       continue;
     }

@@ -21,6 +21,7 @@ import {
 import { type FenceDevice, findDifferences, findOtherAgents, keepProperties } from '../setup/cib.ts';
 import { observeForSetup, queryConfiguration, reportHost } from '../setup/observe.ts';
 import { type Part, planConfiguration } from '../setup/rules/configuration.ts';
+import { hideSecrets } from '../setup/rules/device-safety.ts';
 import type { Membership, MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import {
   areAllNodesOwn,
@@ -96,13 +97,9 @@ function planAutorepair(
 
 function describePlan({ steps, parts, last }: SetupPlan): string {
   const changes = parts.map(
-    ({ xml }) => `cibadmin --modify --allow-create --xml-pipe <<END\n${withoutSecrets(xml)}END`,
+    ({ xml }) => `cibadmin --modify --allow-create --xml-pipe <<END\n${hideSecrets(xml)}END`,
   );
   return `${[...steps.map(describeStep), ...changes, ...last.map(describeStep)].join('\n')}\n`;
-}
-
-function withoutSecrets(xml: string): string {
-  return xml.replaceAll(/(name="(?:password|passwd)" value=")[^"]*/g, '$1***');
 }
 
 /** Returns the exit code. */

@@ -6,6 +6,7 @@ import { queryPlacement } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 import type { FenceDevice } from './cib.ts';
+import { formatTrial } from './rules/device-safety.ts';
 import type { MembershipStep, SetupFacts } from './rules/facts.ts';
 import { leaveCommand } from './rules/plan.ts';
 import { isRemoteNow, planRemoteUndo, REMOTE_PORT } from './rules/remote.ts';
@@ -141,11 +142,13 @@ export async function configurePacemaker(env: Env, xml: string): Promise<Attempt
 const DEVICE_TIMEOUT_MS = 60_000;
 
 /** Asks the device for the power status of its node, as Pacemaker does. */
-export async function tryFenceDevice(env: Env, { node, agent, options }: FenceDevice): Promise<Outcome> {
-  const input = Object.entries({ action: 'status', nodename: node, plug: node, ...options })
-    .map(([name, value]) => `${name}=${value}\n`)
-    .join('');
-  return await env.run({ program: agent, args: [], input, timeoutMs: DEVICE_TIMEOUT_MS });
+export async function tryFenceDevice(env: Env, device: FenceDevice): Promise<Outcome> {
+  return await env.run({
+    program: device.agent,
+    args: [],
+    input: formatTrial(device),
+    timeoutMs: DEVICE_TIMEOUT_MS,
+  });
 }
 
 /** The parts of the configuration that `gnt-ha setup` makes, in the order in which they can be deleted. */

@@ -1,0 +1,47 @@
+// `gnt-ha setup --dry-run` with fence options that would harm a node. The agent and the BMCs are real.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { forgetPacemaker, setupCommand } from '../configure.ts';
+import { closeLab, openLab } from '../lab.ts';
+import { readTimeline } from '../timeline.ts';
+import { ownFolder } from './drill-lab.ts';
+
+/** The agent of a machine that is off. */
+const SPARE_AGENT = "printf '#!/bin/sh\\nexit 2\\n' >/usr/sbin/fence_spare; chmod +x /usr/sbin/fence_spare";
+
+const REFUSED = [
+  ['--fence-option action=off', /action could switch a healthy node off/],
+  ["--fence-option 'cipher=3 chassis power off'", /cipher has a blank/],
+  ['--fence-option ipport=9621', /h1 and h2 and h3 have the same fence device/],
+  ['--fence scsi', /does not cut the power/],
+  ['--fence spare', /of h3 says "off", but that node runs/],
+] as const;
+
+test('a dry run refuses unsafe fence devices, shows no secret, and switches no node off', async () => {
+  const lab = await openLab({ hosts: 3, dir: ownFolder(), tied: true });
+  const dryRun = (options: string) =>
+    lab.exec('h1', `${setupCommand(lab.hosts)} --dry-run ${options} 2>&1`, {
+      check: false,
+      timeoutMs: 120_000,
+    });
+  try {
+    await forgetPacemaker(lab);
+    await lab.exec('h1', SPARE_AGENT);
+    for (const [options, reason] of REFUSED) {
+      const { code, stdout } = await dryRun(options);
+      assert.match(stdout, reason);
+      assert.notEqual(code, 0, options);
+    }
+    const { code, stdout } = await dryRun('--fence-option community=Secret1');
+    assert.equal(code, 0, stdout);
+    assert.match(stdout, /name="community" value="\*\*\*"/);
+    assert.doesNotMatch(stdout, /Secret1/);
+    assert.deepEqual(
+      readTimeline(lab).filter(({ event }) => /^(power-off|fenc)/.test(event)),
+      [],
+    );
+  } finally {
+    await closeLab(lab);
+  }
+});

@@ -1,0 +1,71 @@
+// Which fence devices setup refuses, what their trial sends, and what the plan shows of them.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { type FenceDevice, fencingConfiguration } from '../../../../src/setup/cib.ts';
+import {
+  findUnsafeDevice,
+  formatTrial,
+  hideSecrets,
+  readTrial,
+} from '../../../../src/setup/rules/device-safety.ts';
+
+type Options = FenceDevice['options'];
+
+function devicesOf(agent: string, ...all: readonly Options[]): readonly FenceDevice[] {
+  return all.map((options, index) => ({ node: `h${index + 1}`, agent: `fence_${agent}`, options }));
+}
+
+describe('setup refuses', () => {
+  for (const [title, devices, reason] of [
+    ['an action', devicesOf('ipmilan', { action: 'off' }), /action could switch/],
+    ['an action for the monitor', devicesOf('ipmilan', { pcmk_monitor_action: 'off' }), /could switch/],
+    ['a second line in a password', devicesOf('ipmilan', { password: 'p\naction=off' }), /line break/],
+    ['arguments in a value', devicesOf('ipmilan', { cipher: '3 chassis power off' }), /has a blank/],
+    ['another program', devicesOf('ipmilan', { ipmitool_path: '/sbin/poweroff' }), /more than ask/],
+    ['an agent that cuts only storage', devicesOf('scsi', {}), /does not cut the power/],
+    ['one BMC for two nodes', devicesOf('ipmilan', { ip: 'a' }, { ip: 'b' }, { ip: 'b' }), /^h2 and h3 /],
+    [
+      'one BMC with and without its port',
+      devicesOf('ipmilan', { ip: 'a' }, { ip: 'A', ipport: '623' }),
+      /^h1 and h2 /,
+    ],
+    [
+      'one plug for two nodes',
+      devicesOf('apc', { ip: 'a', plug: '1' }, { ip: 'a', port: '1' }),
+      /^h1 and h2 /,
+    ],
+  ] as const)
+    it(title, () => assert.match(findUnsafeDevice(devices) ?? '', reason));
+});
+
+describe('setup accepts', () => {
+  for (const [title, devices] of [
+    ['BMCs on different ports', devicesOf('ipmilan', { ip: 'a', ipport: '1' }, { ip: 'a', ipport: '2' })],
+    ['one device that knows the nodes by name', devicesOf('apc', { ip: 'a' }, { ip: 'a' })],
+    ['the out-of-band program of Ganeti', devicesOf('ganeti', {}, {})],
+    ['a password with blanks', devicesOf('ipmilan', { password: 'two words' })],
+  ] as const)
+    it(title, () => assert.equal(findUnsafeDevice(devices), undefined));
+});
+
+it('a trial asks for the status last, whatever the options say', () => {
+  assert.match(
+    formatTrial({ node: 'h1', agent: 'fence_x', options: { action: 'off' } }),
+    /\naction=status\n$/,
+  );
+});
+
+it('a device that says "off" is not taken for one that says "on"', () => {
+  const answers = [0, 1, 2].map((code) =>
+    readTrial({ kind: 'exited', code, stdout: '', stderr: '', durationMs: 1 }),
+  );
+  assert.deepEqual(answers, ['on', 'no-answer', 'off']);
+});
+
+it('the plan shows addresses and properties, and no option of an unknown kind', () => {
+  const secrets = { password: 'Secret"1', community: 'Secret2', snmp_priv_passwd: 'Secret3' };
+  const plan = hideSecrets(fencingConfiguration(devicesOf('apc_snmp', { ip: 'a', ...secrets }, secrets)));
+  assert.doesNotMatch(plan, /Secret/);
+  assert.match(plan, /name="stonith-enabled" value="true".*name="ip" value="a"/s);
+});
