@@ -17,17 +17,14 @@ const BUDGET_MS = 2_000;
 /**
  * `npm run bench -- instances [ROUNDS]`: measures the CPU time of the master for one round over 500 nodes with 10,000 KVM
  * instances, half of them with DRBD. Each call has its own TLS connection on loopback, as noded closes each one. The
- * nodes run in this process, which is not measured. The budget is for simulated nodes, so for the round without
- * connections. Node's TLS alone needs more than 2 ms for each of them. Exit code 1 if the budget is missed.
+ * nodes run in this process, which is not measured. Exit code 1 if the budget is missed.
  */
 export async function benchRounds(rounds = '3'): Promise<number> {
   const world = await makeWorld({ size: NODES, candidates: [1, 2, 3] });
   try {
     await using _ = await clusterOnWorld(world, describeCluster(), { remembered: true });
     const isKept = await measureAndCheck(world.root, rounds);
-    console.log(
-      `\n${isKept ? 'within' : 'NOT within'} the budget: ${BUDGET_MS} ms of CPU time without connections`,
-    );
+    console.log(`\n${isKept ? 'within' : 'NOT within'} the budget: ${BUDGET_MS} ms of CPU time for a round`);
     return isKept ? 0 : 1;
   } finally {
     await world.close();
@@ -52,12 +49,13 @@ async function measureAndCheck(root: string, count: string): Promise<boolean> {
   const wrong = rounds.find(({ running, inSync }) => running !== INSTANCES || inSync !== INSTANCES / 2);
   if (wrong !== undefined) throw new Error(`a round did not see all instances: ${JSON.stringify(wrong)}`);
   console.log(`\n${NODES} nodes, ${INSTANCES} instances: median of ${rounds.length}`);
-  for (const kind of ['watch', 'pass', 'withoutTls'] as const) {
+  const medians = (['watch', 'pass', 'withoutTls'] as const).map((kind) => {
     const cpuMs = median(rounds.map((round) => round[kind].cpuMs));
     const calls = median(rounds.map((round) => round[kind].calls));
     console.log(`  ${TITLES[kind].padEnd(58)}${cpuMs.toFixed(0).padStart(6)} ms CPU, ${calls} connections`);
-  }
-  return median(rounds.map(({ withoutTls }) => withoutTls.cpuMs)) <= BUDGET_MS;
+    return cpuMs;
+  });
+  return medians.every((cpuMs) => cpuMs <= BUDGET_MS);
 }
 
 const TITLES = {
