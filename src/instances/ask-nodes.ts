@@ -81,7 +81,7 @@ function collectGuests(
     const detail = inspection.kind === 'failed' ? inspection.message : 'QEMU does not answer';
     return { node: node.name, activity: 'unknown', detail };
   };
-  return new Map([...names, ...answering].map((name) => [name, toGuest(name)]));
+  return new Map([...new Set([...names, ...answering])].map((name) => [name, toGuest(name)]));
 }
 
 /** Xen renames an instance during a migration (lib/cmdlib/instance_migration.py, _FindInstanceLocations). */

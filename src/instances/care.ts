@@ -23,7 +23,7 @@ import type { InstanceEvent } from '../state/event-log.ts';
 import { failDeadJobs } from './dead-jobs.ts';
 import type { Remedy } from './facts.ts';
 import { endTransfersToDeadNodes, killLeftovers } from './migrations.ts';
-import { type Observation, type ObserveRequest, observeInstances } from './observe.ts';
+import { groupByInstance, type Observation, type ObserveRequest, observeInstances } from './observe.ts';
 import {
   type CareKind,
   decideMirrorJob,
@@ -113,14 +113,11 @@ function findRemedy({ instances }: Observation, name: string): Remedy | undefine
 /** Tags first, because they protect the data. */
 function planMirrorJobs(observation: Observation, request: CareRequest): readonly CareJob[] {
   const isReachable = createReachableTest(observation);
-  const jobsOf = Map.groupBy(
-    observation.jobs.flatMap((job) => job.instances.map((name) => ({ name, job }))),
-    ({ name }) => name,
-  );
+  const jobsOf = groupByInstance(observation.jobs);
   const planned = request.instances.flatMap((instance): readonly CareJob[] => {
     const observed = observation.instances.get(instance.name);
     if (observed === undefined || (observed.mirror === 'none' && instance.tags.length === 0)) return [];
-    const jobs = (jobsOf.get(instance.name) ?? []).map(({ job }) => job);
+    const jobs = jobsOf.get(instance.name) ?? [];
     const mayAct = observed.mirror === 'behind' && request.mayAct(instance.name);
     const facts = { ...observed, instance, jobs, mayAct, isReachable: isReachable(instance) };
     const kind = decideMirrorJob(facts);

@@ -208,16 +208,14 @@ function decideAll(
     if (answer.kind !== 'answered') continue;
     for (const [name, guest] of answer.guests) guestsOf.set(name, [...(guestsOf.get(name) ?? []), guest]);
   }
-  const working = findNewestJobs(jobs.filter(({ tagsOnly }) => !tagsOnly));
-  const movesOf = Map.groupBy(
-    moves.flatMap((job) => job.instances.map((name) => ({ name, job }))),
-    ({ name }) => name,
-  );
+  const workingOn = groupByInstance(jobs.filter(({ tagsOnly }) => !tagsOnly));
+  const movesOf = groupByInstance(moves);
   return new Map(
     instances.map((instance) => {
       const guests = guestsOf.get(instance.name) ?? [];
-      const failedMigration = findFailedMigration(movesOf.get(instance.name)?.map(({ job }) => job) ?? []);
-      const sighting = { ...nodes, instance, guests, job: working.get(instance.name)?.id, failedMigration };
+      const failedMigration = findFailedMigration(movesOf.get(instance.name) ?? []);
+      const job = workingOn.get(instance.name)?.at(-1)?.id;
+      const sighting = { ...nodes, instance, guests, job, failedMigration };
       return [
         instance.name,
         { state: decideInstanceState(sighting), mirror: decideMirrorState(sighting), guests },
@@ -232,8 +230,7 @@ const MOVE_OPCODES = ['OP_INSTANCE_MIGRATE', 'OP_INSTANCE_FAILOVER', 'OP_INSTANC
  * Only a move that succeeded says where the guest is. A job that Ganeti refused must not hide the migration before it.
  * Scenario: `a-refused-migration-does-not-hide-the-target-of-the-one-before`.
  */
-function findFailedMigration(jobs: readonly InstanceJob[]): Sighting['failedMigration'] {
-  const oldestFirst = jobs.toSorted((left, right) => left.id - right.id);
+function findFailedMigration(oldestFirst: readonly InstanceJob[]): Sighting['failedMigration'] {
   const lastMove = oldestFirst.findLastIndex(
     ({ status, opcodes }) => status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id)),
   );
@@ -249,8 +246,10 @@ function isFailedMigration({ status, opcodes, untouched }: InstanceJob): boolean
   return status === 'failed' && !untouched && opcodes.includes('OP_INSTANCE_MIGRATE');
 }
 
-/** Key: name of the instance. */
-function findNewestJobs(jobs: readonly InstanceJob[]): ReadonlyMap<string, InstanceJob> {
+/** Key: name of the instance. Its jobs are sorted, the oldest first. */
+export function groupByInstance(jobs: readonly InstanceJob[]): ReadonlyMap<string, readonly InstanceJob[]> {
   const oldestFirst = jobs.toSorted((left, right) => left.id - right.id);
-  return new Map(oldestFirst.flatMap((job) => job.instances.map((name) => [name, job] as const)));
+  const pairs = oldestFirst.flatMap((job) => job.instances.map((name) => ({ name, job })));
+  const groups = Map.groupBy(pairs, ({ name }) => name);
+  return new Map([...groups].map(([name, group]) => [name, group.map(({ job }) => job)]));
 }
