@@ -1,25 +1,31 @@
 // Where the maintenance daemon `ganeti-maintd` starts, in the foreground or in the background.
 
 import { spawn } from 'node:child_process';
-import { appendFileSync, mkdirSync, openSync } from 'node:fs';
-import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import project from '../package.json' with { type: 'json' };
-import type { LogLevel } from '../src/env/env.ts';
+import type { Env, Log } from '../src/env/env.ts';
+import { HttpChild } from '../src/env/http-child.ts';
+import type { HttpAnswer } from '../src/env/http-server.ts';
 import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
-import { realEnv, testRoot } from '../src/env/real.ts';
+import { openForAppend, realEnv, realFiles, testRoot } from '../src/env/real.ts';
 import { describeMaintenanceDaemon, type MaintenanceOptions } from '../src/maintd/options.ts';
 import type { ClusterView } from '../src/monitoring/cluster-view.ts';
 import type { MaintdView } from '../src/monitoring/daemon-view.ts';
+import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
+import type { RepairPassReport } from '../src/repair/pass.ts';
 
 /** The daemon mostly waits. So it does without V8's compilers and without a growing young heap, which cost memory. */
 const SMALL_V8 = '--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1';
+
+/** This program: the binary, or Node.js with the source. */
+const SELF = [process.execPath, ...(process.argv[1]?.endsWith('.ts') === true ? [process.argv[1]] : [])];
 
 /** Runs the maintenance daemon. Without `-f` it runs in the background, and this process ends when it works. */
 export async function main(args: readonly string[]): Promise<void> {
   const command = describeMaintenanceDaemon().version(`ganeti-ha ${project.version}`);
   command.parse([...args], { from: 'user' });
-  const { foreground, debug, port, bind, voting, yesDoIt, log: file } = command.opts<MaintenanceOptions>();
+  const options = command.opts<MaintenanceOptions>();
+  const { foreground, port, bind, voting, yesDoIt } = options;
   if (!voting && yesDoIt !== true)
     command.error('error: --no-voting needs --yes-do-it. Nothing was started.');
   if (foreground !== true) {
@@ -27,34 +33,60 @@ export async function main(args: readonly string[]): Promise<void> {
     return;
   }
   setFlagsFromString(SMALL_V8);
-  const log = (level: LogLevel, message: string): void => {
+  const env = realEnv(process.env, createLog(options));
+  const { runMaintenanceDaemon } = await import('../src/maintd/daemon.ts');
+  let last: { readonly view: MaintdView; readonly pass: RepairPassReport | undefined } | undefined;
+  const http = createHttp(env, options, () => last);
+  const publish = (view: MaintdView, pass: RepairPassReport | undefined): void => {
+    last = { view, pass };
+    if (port !== 0) http.listenAt({ host: bind ?? view.masterIp, port });
+  };
+  try {
+    process.exitCode = await runMaintenanceDaemon(env, { noVoting: !voting, publish });
+  } finally {
+    http.stop();
+  }
+}
+
+/** Never throws: a full disk must not end the repairs. */
+function createLog({ debug, log: file }: MaintenanceOptions): Log {
+  process.stderr.on('error', () => {});
+  return (level, message) => {
     if (level === 'debug' && debug !== true) return;
     const line = `${new Date().toISOString()} ${level}: ${message}\n`;
     // Opened for each line, because logrotate moves the file.
     if (file === undefined) process.stderr.write(line);
-    else appendFileSync(file, line);
+    else realFiles('').append(file, line);
   };
-  const { runMaintenanceDaemon } = await import('../src/maintd/daemon.ts');
-  const { serveHttp } = await import('../src/env/http-server.ts');
-  const { answerRequest, isForMetrics } = await import('../src/monitoring/http.ts');
-  const env = realEnv(process.env, log);
+}
+
+function createHttp(
+  env: Env,
+  { showReports }: MaintenanceOptions,
+  getLast: () => { readonly view: MaintdView; readonly pass: RepairPassReport | undefined } | undefined,
+): HttpChild {
   let sharedView: (() => Promise<ClusterView | undefined>) | undefined;
-  // Loaded at the first request, because many daemons are never asked for metrics.
-  const observe = async (): Promise<ClusterView | undefined> => {
+  // Loaded at the first request, because many daemons are never asked.
+  const answer = async (path: HttpPath): Promise<HttpAnswer> => {
+    const { answerRequest } = await import('../src/monitoring/http.ts');
     const { shareClusterView } = await import('../src/monitoring/cluster-view.ts');
-    sharedView ??= shareClusterView(env);
-    return sharedView();
+    sharedView ??= shareClusterView(env, () => getLast()?.pass);
+    const seen = path === '/metrics' ? await sharedView() : undefined;
+    const view = getLast()?.view;
+    if (view === undefined) throw new Error('there was no pass yet');
+    return answerRequest(path, { ...view, seen, showsReports: showReports === true }, env.clock.now());
   };
-  let view: MaintdView | undefined;
-  const publish = (next: MaintdView): void => {
-    if (view === undefined && port !== 0)
-      serveHttp(log, { host: bind ?? next.masterIp, port }, async (method, path) => {
-        const seen = isForMetrics(path) ? await observe() : undefined;
-        return answerRequest(method, path, { ...(view ?? next), seen }, env.clock.now());
-      });
-    view = next;
-  };
-  process.exitCode = await runMaintenanceDaemon(env, { noVoting: !voting, publish });
+  const answers = HTTP_PATHS.map((path) => () => answer(path));
+  return new HttpChild({ command: [...SELF, 'ganeti-ha-http'], log: env.log, answers });
+}
+
+/** For the messages of a crash. The daemon's own log lines go to the file itself. */
+function openOutput(file: string): number | 'ignore' {
+  try {
+    return openForAppend(file);
+  } catch {
+    return 'ignore';
+  }
 }
 
 /** From the start of this process, which itself takes seconds on a starved node. */
@@ -66,12 +98,9 @@ const POLL_MS = 50;
 async function startInBackground(args: readonly string[]): Promise<number> {
   const env = realEnv(process.env, () => {});
   const file = testRoot(process.env.GANETI_HA_ROOT, env.host.uid) + MAINTD_LOG;
-  mkdirSync(dirname(file), { recursive: true });
-  // For the messages of a crash. The daemon's own log lines go to the file itself.
-  const output = openSync(file, 'a', 0o640);
-  const self = process.argv[1]?.endsWith('.ts') === true ? [process.argv[1]] : [];
+  const output = openOutput(file);
   // A session of its own: the daemon must go on when the agent that started it ends.
-  const child = spawn(process.execPath, [...self, 'ganeti-maintd', '-f', '--log', file, ...args], {
+  const child = spawn(process.execPath, [...SELF.slice(1), 'ganeti-maintd', '-f', '--log', file, ...args], {
     cwd: '/',
     detached: true,
     stdio: ['ignore', output, output],

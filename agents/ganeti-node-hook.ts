@@ -1,4 +1,4 @@
-// Where the hooks start that diagnose a node, repair it, and report its guests.
+// Where the hooks start that diagnose a node, repair it, and report its guests and its readiness.
 
 import { realEnv } from '../src/env/real.ts';
 import { asciiJson } from '../src/ganeti/json.ts';
@@ -19,8 +19,15 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     case 'guests':
       process.stdout.write(`${asciiJson(await reportGuests(env))}\n`);
       return;
+    case 'check': {
+      const { reportReadiness } = await import('../src/check/node-hook.ts');
+      process.stdout.write(`${asciiJson(await reportReadiness(env))}\n`);
+      return;
+    }
     default:
-      process.stderr.write('usage: ganeti-ha ganeti-node-hook {diagnose|repair|guests}; nothing was done\n');
+      process.stderr.write(
+        'usage: ganeti-ha ganeti-node-hook {diagnose|repair|guests|check}; nothing was done\n',
+      );
       process.exitCode = 64;
   }
 }

@@ -8,6 +8,7 @@ const PROGRAMS: Readonly<Record<string, () => Promise<{ main(args: readonly stri
   'ganeti-master-promotable': () => import('./ganeti-master-promotable.ts'),
   'ganeti-node': () => import('./ganeti-node.ts'),
   'ganeti-maintd': () => import('./ganeti-maintd.ts'),
+  'ganeti-ha-http': () => import('./ganeti-ha-http.ts'),
   fence_ganeti: () => import('./fence_ganeti.ts'),
   'ganeti-hook': () => import('./ganeti-hook.ts'),
   'ganeti-node-hook': () => import('./ganeti-node-hook.ts'),

@@ -69,6 +69,30 @@ export const ganetiMaster: AgentDescription = {
       type: 'string',
       default: 'on',
     },
+    {
+      name: 'http_address',
+      shortdesc: 'The IP address on which ganeti-maintd answers HTTP requests',
+      longdesc: ['0.0.0.0 means all addresses. Default: the master IP.'],
+      type: 'string',
+    },
+    {
+      name: 'http_port',
+      shortdesc: 'The TCP port on which ganeti-maintd answers HTTP requests; 0: none',
+      longdesc: ['The port has no login. With 0 it is closed. Default: 1816.'],
+      type: 'string',
+      default: '1816',
+    },
+    {
+      name: 'http_reports',
+      shortdesc: 'Whether /1/status has the whole reports of diagnose scripts: hide or show',
+      longdesc: [
+        'hide: it has only the status of each report.',
+        'show: everybody who reaches the port can read all that the scripts report.',
+        'Default: hide.',
+      ],
+      type: 'string',
+      default: 'hide',
+    },
     ...PASS_PARAMETERS,
   ],
   actions: [

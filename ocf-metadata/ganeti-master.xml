@@ -88,6 +88,30 @@ Default: on.
 <content type="string" default="on"/>
 </parameter>
 
+<parameter name="http_address" unique="0" required="0">
+<longdesc lang="en">0.0.0.0 means all addresses. Default: the master IP.</longdesc>
+<shortdesc lang="en">The IP address on which ganeti-maintd answers HTTP requests</shortdesc>
+<content type="string"/>
+</parameter>
+
+<parameter name="http_port" unique="0" required="0">
+<longdesc lang="en">The port has no login. With 0 it is closed. Default: 1816.</longdesc>
+<shortdesc lang="en">The TCP port on which ganeti-maintd answers HTTP requests; 0: none</shortdesc>
+<content type="string" default="1816"/>
+</parameter>
+
+<parameter name="http_reports" unique="0" required="0">
+<longdesc lang="en">
+hide: it has only the status of each report.
+
+show: everybody who reaches the port can read all that the scripts report.
+
+Default: hide.
+</longdesc>
+<shortdesc lang="en">Whether /1/status has the whole reports of diagnose scripts: hide or show</shortdesc>
+<content type="string" default="hide"/>
+</parameter>
+
 <parameter name="evidence" unique="0" required="0">
 <longdesc lang="en">
 fenced: a node is marked offline in Ganeti only if Pacemaker has fenced it successfully, and it is not back.

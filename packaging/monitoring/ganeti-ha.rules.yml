@@ -144,6 +144,47 @@ groups:
           description: "If its primary node fails now, it does not fail over. Run on the master: gnt-ha repair status"
           page: docs/reasons/GNH435.md
 
+      - alert: GanetiHaUnprotected
+        # A rolling maintenance moves instances, and their mirrors catch up within this time.
+        expr: max by (cluster, reason) (ganeti_ha_unprotected_instances) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} instances of {{ $labels.cluster }} would not come back: {{ $labels.reason }}"
+          description: "The line `instances` names them. Run on the master: gnt-ha check"
+          page: docs/check.md
+
+      - alert: GanetiHaProtectionLowered
+        expr: max by (cluster, code, reason) (ganeti_ha_protection_lowered) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.reason }}"
+          description: "The next failure may not be handled. The problems name the command that ends it. Run on the master: gnt-ha status"
+          page: "docs/reasons/{{ $labels.code }}.md"
+
+      - alert: GanetiHaRepairsStuck
+        expr: max by (cluster, code, reason) (ganeti_ha_daemon_problem or ganeti_ha_problem{code="GNH414"}) == 1
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.reason }}"
+          description: "After a failure no instance would start on another node. Run on the master: gnt-ha check"
+          page: "docs/reasons/{{ $labels.code }}.md"
+
+      - alert: GanetiHaNoPass
+        # A pass begins at least every 5 minutes.
+        expr: time() - max by (cluster) (ganeti_ha_last_pass_timestamp_seconds) > 900
+        labels:
+          severity: critical
+        annotations:
+          summary: "ganeti-maintd of {{ $labels.cluster }} has completed no pass for 15 minutes"
+          description: "After a failure no instance would start on another node. Run on the master: gnt-ha check"
+          page: docs/reasons/GNH409.md
+
       - alert: GanetiHaIncident
         expr: sum by (cluster) (max by (cluster, status) (ganeti_ha_incidents{status=~"noted|pending|failed"})) > 0
         labels:
@@ -154,7 +195,7 @@ groups:
           page: docs/reasons/GNH420.md
 
       - alert: GanetiHaProblem
-        expr: max by (cluster, code, reason) (ganeti_ha_problem{code!~"GNH401|GNH420|GNH430|GNH433|GNH435"}) == 1
+        expr: max by (cluster, code, reason) (ganeti_ha_problem{code!~"GNH401|GNH414|GNH420|GNH430|GNH433|GNH435"}) == 1
         for: 10m
         labels:
           severity: warning

@@ -39,6 +39,12 @@ find etc/ganeti/hooks -type l -exec ln -sf ../../../../usr/share/ganeti-ha/ganet
 set -- configure
 @postinst@
 
+%preun
+# The argument counts the versions that stay.
+[ "$1" = 0 ] || exit 0
+set -- remove
+@prerm@
+
 %postun
 # The argument counts the versions that stay. After an upgrade nothing must be cleaned up.
 [ "$1" = 0 ] || exit 0
@@ -51,6 +57,7 @@ set -- remove
 /etc/ganeti/hooks/cluster-*.d/*
 /etc/ganeti/hooks/node-*.d/*
 /etc/ganeti-ha
+%config(noreplace) /etc/logrotate.d/ganeti-ha
 /usr/lib/ganeti-ha
 /usr/lib/ocf/resource.d/ganeti
 /usr/lib/systemd/system/*
@@ -66,6 +73,7 @@ set -- remove
 %license /usr/share/doc/ganeti-ha/third-party.txt.gz
 %doc /usr/share/man/man?/*
 /var/lib/ganeti-ha
+/var/log/ganeti-ha
 
 %changelog
 * @DATE@ @MAINTAINER@ - @VERSION@-1

@@ -21,7 +21,7 @@ export async function prepareRpm(folder: string): Promise<readonly string[]> {
     .replaceAll('@VERSION@', version)
     .replaceAll('@MAINTAINER@', MAINTAINER)
     .replace('@DATE@', `${weekday} ${month} ${day} ${year}`)
-    .replaceAll(/@(postinst|postrm)@/g, (_, name: string) => readScript(name));
+    .replaceAll(/@(postinst|prerm|postrm)@/g, (_, name: string) => readScript(name));
   writeFileSync(join(folder, 'ganeti-ha.spec'), spec);
   return ['sh', '-c', 'rpmbuild -bb --quiet --target x86_64 --define "_topdir $PWD" ganeti-ha.spec'];
 }

@@ -2,12 +2,12 @@
 
 import { resolveMode } from '../cluster/rules/settings.ts';
 import { identifyNode } from '../cluster/self.ts';
-import { MAINTD_LOG } from '../env/paths.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { type ActionResult, actionFailure, degraded, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { isMaintenanceDaemonRunning, isNoVoting, readRunState } from '../state/run-state.ts';
+import { findRepeatedRestarts, readDaemonProgress } from '../state/progress.ts';
+import { isNoVoting, readRunState } from '../state/run-state.ts';
 
 /** Time kept free for the check of full mode and for the end of this process. A luxid that hangs takes 5 s of it. */
 const FULL_CHECK_RESERVE_MS = 7_000;
@@ -39,8 +39,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const readTags = (): readonly string[] => readClusterTags(env.files, parameters.dataDir);
   const mode = resolveMode('masterMode', parameters, call.checkLevel, readTags);
   // A probe changes nothing. The next recurring monitor starts the daemon.
-  const repairs =
-    call.probe || isMaintenanceDaemonRunning(env) ? SUCCESS : await restartMaintenanceDaemon(context);
+  const repairs = call.probe ? SUCCESS : await watchMaintenanceDaemon(context);
   if (mode === 'partial') return repairs;
   const { checkMasterDaemons } = await import('../cluster/own-daemons.ts');
   const daemons = await checkMasterDaemons(context);
@@ -48,11 +47,14 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
 }
 
 /** Without this daemon no instance is repaired. But it never moves the master role. */
-async function restartMaintenanceDaemon(context: ActionContext): Promise<ActionResult> {
-  if (context.parameters.maintenanceDaemon === 'off') return SUCCESS;
-  const { startMaintenanceDaemon } = await import('../master/maintd.ts');
-  const started = await startMaintenanceDaemon(context);
-  if (started.kind === 'done') return SUCCESS;
-  const text = `ganeti-maintd does not start (${started.message}); no instance is repaired. See ${MAINTD_LOG}`;
-  return degraded({ code: 'GNH408', text });
+async function watchMaintenanceDaemon(context: ActionContext): Promise<ActionResult> {
+  const { env, parameters } = context;
+  if (parameters.maintenanceDaemon === 'off') return SUCCESS;
+  const progress = readDaemonProgress(env);
+  const failed =
+    progress.kind === 'works'
+      ? undefined
+      : await (await import('../master/maintd.ts')).replaceMaintenanceDaemon(context, progress);
+  const problem = failed ?? findRepeatedRestarts(env);
+  return problem === undefined ? SUCCESS : degraded(problem);
 }

@@ -1,131 +1,205 @@
 // Collects the facts for `gnt-ha check` from Pacemaker, Ganeti and the nodes.
 
 import { X509Certificate } from 'node:crypto';
+import { keepsQuorumWithout, listMayBeOff } from '../cluster/rules/quorum.ts';
+import type { Snapshot } from '../cluster/rules/snapshot.ts';
+import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
+import { REPAIR_LOCK } from '../env/paths.ts';
+import { aimAt } from '../fencing/devices.ts';
+import { resolveBmc } from '../fencing/trial.ts';
+import { queryQueueProgress, runTrialJob } from '../ganeti/job-queue.ts';
 import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
-import { askNodeReport, fileSizeOn, type NodeReport } from '../ganeti/noded.ts';
-import { queryDrbdOptions, queryJobSlots } from '../ganeti/queries.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import { readNeeds } from '../ganeti/needs.ts';
+import { findBlockingFilter, type JobFilter, queryDrbdOptions, queryJobSlots } from '../ganeti/queries.ts';
+import type { Parameters } from '../ocf/call.ts';
+import type { Reason } from '../ocf/result.ts';
 import { findPacemakerMasters, queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
 import { queryFencing } from '../pacemaker/fencing.ts';
-import { countTolerableFailures, readCorosyncConf } from '../pacemaker/membership.ts';
-import { describeOutcome } from '../pacemaker/tools.ts';
-import { isAboutGuests, readRepairState } from '../state/repair-state.ts';
-import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
-import { queryLostMonitors, readSetup } from './read-cib.ts';
-import type { Answer, CheckFacts, MasterFacts } from './rules/finding.ts';
+import { readCorosyncConf } from '../pacemaker/membership.ts';
+import { queryVotes, type VotesAnswer } from '../pacemaker/quorum.ts';
+import { querySchedule, type ScheduleAnswer } from '../pacemaker/scheduler.ts';
+import type { RepairFacts } from '../repair/facts.ts';
+import { loadForForecast } from '../repair/load.ts';
+import { observeRepairs } from '../repair/pass.ts';
+import { withLock } from '../state/lock.ts';
+import { findDaemonProblem } from '../state/progress.ts';
+import { isAboutGuests, isAboutPasses, readRepairState } from '../state/repair-state.ts';
+import { askNodes } from './ask-nodes.ts';
+import { type PacemakerSetup, queryLostMonitors, readSetup } from './read-cib.ts';
+import {
+  type Answer,
+  type CheckFacts,
+  listMembers,
+  listPacemakerNodes,
+  type MasterFacts,
+  toUnknown,
+} from './rules/finding.ts';
 
-/** For each question. All are asked at once, so this is also the time of the whole. */
+/** For each question. All are asked at once. */
 const TIMEOUT_MS = 8_000;
 
-interface Dirs {
-  readonly dataDir: string;
-  readonly runDir: string;
-}
+/** Each run of the scheduler takes a core for some tenths of a second. */
+const SCHEDULERS_AT_ONCE = 2;
 
-/** Asks everything that `gnt-ha check` needs beyond the snapshot of a pass. Changes nothing. */
+/**
+ * Asks everything that `gnt-ha check` needs beyond the snapshot of a pass. `together`: Ganeti's names of nodes that fail
+ * at the same time. Without it, each node fails alone. It changes nothing, but runs one job that does nothing.
+ */
 export async function observeForCheck(
   env: Env,
-  snapshot: CheckFacts['snapshot'],
-  dirs: Dirs,
+  snapshot: Snapshot,
+  parameters: Parameters,
+  together?: readonly string[],
 ): Promise<CheckFacts> {
-  const { answer } = snapshot.cluster;
-  const nodes =
-    answer.kind === 'ok'
-      ? answer.state.nodes.filter(({ type }) => type === 'member' || type === 'remote')
-      : [];
-  const names = nodes.map(({ name }) => name);
-  const [placement, setup, lostMonitors, fencing, master] = await Promise.all([
+  const { nodeList, offlineNodes } = snapshot.ssconf;
+  const failures = together
+    ? [together]
+    : nodeList.flatMap((node) => (offlineNodes.includes(node) ? [] : [[node]]));
+  const [placement, setup, lostMonitors, fencing, votes] = await Promise.all([
     queryPlacement(env, TIMEOUT_MS),
     readSetup(env, TIMEOUT_MS),
     queryLostMonitors(env, TIMEOUT_MS),
-    queryFencing(env, names, TIMEOUT_MS),
-    snapshot.onMaster ? askAsMaster(env, snapshot, dirs) : undefined,
+    queryFencing(env, TIMEOUT_MS),
+    queryVotes(env),
+  ]);
+  const [master, schedules, isolated] = await Promise.all([
+    snapshot.onMaster ? askAsMaster(env, snapshot, parameters, setup) : undefined,
+    mapLimited(failures, SCHEDULERS_AT_ONCE, async (failed) => ({
+      failed,
+      schedule: await askScheduler(env, snapshot, votes, failed),
+    })),
+    askAboutIsolation(env, snapshot),
   ]);
   return {
     snapshot,
     placement,
     roleHolders: placement && findPacemakerMasters(placement),
     corosync: readCorosyncConf(env),
-    mayFail: countTolerableFailures(env, answer),
+    votes,
     setup,
     lostMonitors,
     fencing,
-    certificates: readCertificateEnds(env, dirs.dataDir),
+    schedules,
+    isolated,
+    certificates: readCertificateEnds(env, parameters.dataDir),
     master,
   };
 }
 
-/** The program of ganeti-ha on every node. */
-const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
+async function askScheduler(
+  env: Env,
+  snapshot: Snapshot,
+  votes: VotesAnswer,
+  failed: readonly string[],
+): Promise<ScheduleAnswer> {
+  if (votes.kind === 'unknown') return votes;
+  const names = failed.map((node) => pacemakerNameOf(snapshot.cluster.names, node));
+  const nodes = listPacemakerNodes(snapshot).filter(({ name, online }) => online && names.includes(name));
+  const hasQuorum = keepsQuorumWithout(votes, snapshot.cluster, [...failed, ...listMayBeOff(snapshot)]);
+  return await querySchedule(env, nodes, hasQuorum);
+}
+
+/** What one member would do if it lost its network. */
+function askAboutIsolation(env: Env, snapshot: Snapshot): Promise<ScheduleAnswer> {
+  const others = listMembers(snapshot).slice(1);
+  return querySchedule(
+    env,
+    others.map((name) => ({ name, type: 'member' })),
+    false,
+  );
+}
+
+/** A job starts within a second. On a busy master it needs longer. */
+const TRIAL_JOB_MS = 15_000;
 
 async function askAsMaster(
   env: Env,
-  { ssconf }: CheckFacts['snapshot'],
-  { dataDir, runDir }: Dirs,
+  snapshot: Snapshot,
+  parameters: Parameters,
+  setup: PacemakerSetup | undefined,
 ): Promise<MasterFacts> {
+  const { dataDir, runDir } = parameters;
   const askLuxid = async <T>(use: (call: LuxiCall) => Promise<T>): Promise<Answer<T>> => {
-    const options = luxiOptions(luxiSocket(runDir), TIMEOUT_MS);
-    const result = await withLuxi(env, options, use);
+    const result = await withLuxi(env, luxiOptions(luxiSocket(runDir), TIMEOUT_MS), use);
     return result.kind === 'ok' ? { kind: 'known', value: result.value } : toUnknown(result.error);
   };
-  const [nodes, programs, withoutResources, maxRunningJobs, drbdOptions, maintenanceDaemon] =
-    await Promise.all([
-      askEachNode(ssconf, async (address): Promise<Answer<NodeReport>> => {
-        const answer = await askNodeReport(env, dataDir, address, TIMEOUT_MS);
-        return answer.kind === 'ok' ? { kind: 'known', value: answer.report } : toUnknown(answer);
-      }),
-      askEachNode(ssconf, async (address): Promise<Answer<number | 'missing'>> => {
-        const size = await fileSizeOn(env, dataDir, address, PROGRAM, TIMEOUT_MS);
-        return typeof size === 'object' ? toUnknown(size) : { kind: 'known', value: size };
-      }),
-      countNodesWithoutResources(env),
-      askLuxid(queryJobSlots),
-      askLuxid(queryDrbdOptions),
-      maintenanceDaemonState(env),
-    ]);
-  // The daemon reads the tags of repairs and balancing. It warns about each that has no effect.
-  const reasons = readRepairState(env, isAboutGuests)?.reasons ?? [];
-  const tagWarnings = reasons.filter(({ code }) => code === 'GNH405').map(({ text }) => text);
-  const fromDaemon = { maintenanceDaemon, tagWarnings, instanceProblems: reasons.filter(isAboutGuests) };
-  return { nodes, programs, withoutResources, maxRunningJobs, drbdOptions, ...fromDaemon };
+  const read = readNeeds(env, dataDir);
+  const needs = read.kind === 'known' ? read : undefined;
+  // It comes first, because the other questions load the nodes, and a late answer would count as none.
+  const repairs = await loadRepairFacts(env, parameters);
+  const [answers, bmcs, maxRunningJobs, trialJob, queue, filter, drbdOptions, daemon] = await Promise.all([
+    askNodes(env, dataDir, snapshot, needs),
+    Promise.all(
+      (setup?.fencing.devices ?? []).map(
+        async (device) => [device.id, await resolveBmc(env, aimAt(device, ''))] as const,
+      ),
+    ),
+    askLuxid(queryJobSlots),
+    askLuxid((call) => runTrialJob(call, env.clock, TRIAL_JOB_MS)),
+    askLuxid((call) => queryQueueProgress(call, env.clock.now())),
+    askLuxid(findFilter),
+    askLuxid(queryDrbdOptions),
+    observeDaemon(env),
+  ]);
+  const jobs = { maxRunningJobs, trialJob, queue, filter };
+  return { ...answers, ...jobs, ...daemon, needs, repairs, bmcAddresses: new Map(bmcs), drbdOptions };
 }
 
-/** Asks all nodes that are online in Ganeti. */
-async function askEachNode<T>(
-  { nodeList, offlineNodes, primaryIps }: CheckFacts['snapshot']['ssconf'],
-  ask: (address: string) => Promise<Answer<T>>,
-): Promise<ReadonlyMap<string, Answer<T>>> {
-  const online = nodeList.filter((node) => !offlineNodes.includes(node));
-  const answers = online.map(async (node): Promise<readonly [string, Answer<T>]> => {
-    const address = primaryIps.get(node);
-    return [node, address === undefined ? toUnknown({ message: 'no address is known' }) : await ask(address)];
+async function loadRepairFacts(
+  env: Env,
+  { dataDir, runDir, evidence }: Parameters,
+): Promise<Answer<RepairFacts>> {
+  const socket = luxiSocket(runDir);
+  const observed = await observeRepairs({
+    env,
+    dataDir,
+    socket,
+    evidence,
+    trigger: 'check',
+    unattended: true,
   });
-  return new Map(await Promise.all(answers));
+  if (observed.kind === 'refused') return toUnknown({ message: observed.text });
+  if (!observed.isComplete) return toUnknown({ message: 'luxid describes an instance incompletely' });
+  return { kind: 'known', value: await loadForForecast(env, socket, observed) };
 }
 
-function toUnknown({ message }: { readonly message: string }): Answer<never> {
-  return { kind: 'unknown', message };
+/** The jobs after a failure have these opcodes. */
+const OPCODES = ['OP_NODE_SET_PARAMS', 'OP_TAGS_SET', 'OP_INSTANCE_FAILOVER'];
+
+async function findFilter(call: LuxiCall): Promise<JobFilter | undefined> {
+  for (const opcode of OPCODES) {
+    const filter = await findBlockingFilter(
+      call,
+      { id: Number.MAX_SAFE_INTEGER, opcode, source: undefined },
+      'blocks',
+    );
+    if (filter !== undefined) return filter;
+  }
+  return undefined;
 }
 
-/** Finds out whether the maintenance daemon runs on this master, and whether it should. */
-export async function maintenanceDaemonState(env: Env): Promise<MasterFacts['maintenanceDaemon']> {
-  if (isMaintenanceDaemonRunning(env)) return 'runs';
-  const parameters = (await roleConfiguration(env))?.masterParameters;
-  return parameters?.maintenance_daemon === 'off' ? 'off' : 'missing';
+/** Whether the administrator wants the maintenance daemon. */
+export async function readDaemonSetting(env: Env): Promise<'on' | 'off'> {
+  return (await roleConfiguration(env))?.masterParameters.maintenance_daemon === 'off' ? 'off' : 'on';
 }
 
-/** Counts nodes for both kinds of instances: with a fixed secondary node, and with shared storage. */
-async function countNodesWithoutResources(env: Env): Promise<Answer<number>> {
-  const args = ['-L', '--machine-readable', '--no-simulation'];
-  const outcome = await env.run({ program: 'hcheck', args, timeoutMs: TIMEOUT_MS });
-  const output = outcome.kind === 'exited' ? outcome.stdout : '';
-  const count = (name: string): number =>
-    Number(new RegExp(`^HCHECK_INIT_CLUSTER_${name}=(\\d+)$`, 'm').exec(output)?.[1] ?? Number.NaN);
-  const value = Math.max(count('N1_FAIL'), count('GN1_FAIL'));
-  if (Number.isInteger(value)) return { kind: 'known', value };
-  if (outcome.kind === 'not-found') return toUnknown({ message: 'hcheck is not installed' });
-  const error = 'stderr' in outcome ? /^Error: (.+)$/m.exec(outcome.stderr)?.[1] : undefined;
-  return toUnknown({ message: `hcheck: ${error ?? describeOutcome(outcome)}` });
+const LOCK_IS_TAKEN: Reason = {
+  code: 'GNH411',
+  text: `No repair pass can start: a process keeps ${REPAIR_LOCK}, or it cannot be written`,
+};
+
+async function observeDaemon(env: Env): Promise<Pick<MasterFacts, 'daemonSetting' | 'daemonProblems'>> {
+  const daemonSetting = await readDaemonSetting(env);
+  const isFree = await withLock(env, REPAIR_LOCK, TRIAL_JOB_MS, async () => true, true);
+  const reasons =
+    readRepairState(
+      env,
+      (reason) => isAboutGuests(reason) || (isAboutPasses(reason) && reason.code !== 'GNH411'),
+    )?.reasons ?? [];
+  const own = daemonSetting === 'off' ? [] : [findDaemonProblem(env), isFree ? undefined : LOCK_IS_TAKEN];
+  return { daemonSetting, daemonProblems: [...own.filter((problem) => problem !== undefined), ...reasons] };
 }
 
 /** Certificates that all nodes share. Each node also has a `client.pem`, see `askNodeReport`. */

@@ -1,11 +1,11 @@
 // Reads what `gnt-ha check` needs from the CIB: agents, timeouts, constraints, fence devices and lost monitors.
 
 import type { Env } from '../env/env.ts';
+import { type FencingSetup, listFenceResources, readFencingSetup } from '../fencing/devices.ts';
 import {
   CIB_FILE,
   type ConfiguredResource,
   configuredAgents,
-  configuredResources,
   INFINITY,
   isTrue,
   pairsOf,
@@ -18,7 +18,9 @@ import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/too
 export interface PacemakerSetup {
   readonly agents: readonly AgentSetup[];
   readonly constraints: ConstraintSetup;
-  readonly devices: readonly DeviceSetup[];
+  readonly fencing: FencingSetup;
+  /** Fence devices that Pacemaker never asks whether they answer. */
+  readonly unmonitored: readonly string[];
 }
 
 /** A resource of one of our agents. */
@@ -52,15 +54,6 @@ export interface ConstraintSetup {
   readonly manualFailover: boolean;
 }
 
-/** A fence device. */
-export interface DeviceSetup {
-  readonly id: string;
-  /** Pacemaker's names of the nodes that it fences. Undefined if only the device itself knows them. */
-  readonly hosts: readonly string[] | undefined;
-  /** Pacemaker asks the device regularly whether it answers. */
-  readonly monitored: boolean;
-}
-
 /** Reads the configuration on disk, and asks the agents how much time they need. Undefined if it cannot be read. */
 export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerSetup | undefined> {
   const file = env.files.read(CIB_FILE);
@@ -70,9 +63,6 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
   const defaults = pairsOf(childOf(configuration, 'op_defaults'), 'meta_attributes');
   const fallbackSeconds = parseSeconds(defaults.timeout) ?? DEFAULT_TIMEOUT_SECONDS;
   const agents = configuredAgents(configuration);
-  const devices = configuredResources(configuration).filter(
-    ({ settings }) => settings.attributes.class === 'stonith',
-  );
   return {
     agents: await Promise.all(
       agents.map(async (agent) =>
@@ -80,7 +70,10 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
       ),
     ),
     constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
-    devices: devices.map(deviceSetup),
+    fencing: readFencingSetup(configuration),
+    unmonitored: listFenceResources(configuration).flatMap((device) =>
+      hasMonitor(device) ? [] : [device.id],
+    ),
   };
 }
 
@@ -126,7 +119,8 @@ function operationsOf({ settings }: ConfiguredResource): readonly XmlElement[] {
 
 function hasMonitor(resource: ConfiguredResource): boolean {
   return operationsOf(resource).some(
-    ({ attributes }) => attributes.name === 'monitor' && !/^0+\D*$/.test(attributes.interval ?? '0'),
+    ({ attributes: { name, interval = '0', enabled = 'true' } }) =>
+      name === 'monitor' && !/^0+\D*$/.test(interval) && isTrue(enabled),
   );
 }
 
@@ -199,13 +193,6 @@ function tests(rule: XmlElement, attribute: string, value: string): boolean {
     ({ attributes }) =>
       attributes.attribute === attribute && attributes.operation === 'eq' && attributes.value === value,
   );
-}
-
-function deviceSetup(device: ConfiguredResource): DeviceSetup {
-  const { pcmk_host_list: list, pcmk_host_map: map } = pairsOf(device.settings, 'instance_attributes');
-  const mapped = (map ?? '').split(/[\s;,]+/).flatMap((pair) => pair.split(/[:=]/)[0] ?? []);
-  const hosts = [...(list ?? '').split(/[\s;,]+/), ...mapped].filter((host) => host !== '');
-  return { id: device.id, hosts: hosts.length === 0 ? undefined : hosts, monitored: hasMonitor(device) };
 }
 
 const HISTORY_ARGS = ['--query', '--xpath', '/cib/status//lrm_resource[@provider="ganeti"]'] as const;

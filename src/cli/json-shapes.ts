@@ -130,6 +130,7 @@ export const STATUS_SHAPE = v.strictObject({
         ),
       ),
       incidents: v.array(INCIDENT_SHAPE),
+      withoutTag: COUNT,
     }),
   ),
   gaps: v.array(v.string()),
@@ -150,6 +151,27 @@ export const CHECK_SHAPE = v.strictObject({
     }),
   ),
   onlyOnMaster: v.array(v.string()),
+  forecast: v.optional(
+    v.strictObject({
+      nodes: v.array(
+        v.strictObject({
+          node: v.string(),
+          fencedBy: v.array(v.string()),
+          devices: v.array(v.string()),
+          isMarkedOffline: v.boolean(),
+        }),
+      ),
+      master: v.nullable(v.string()),
+      instances: v.array(
+        v.strictObject({
+          instance: v.string(),
+          from: v.string(),
+          to: v.nullable(v.string()),
+          because: v.string(),
+        }),
+      ),
+    }),
+  ),
 });
 
 const INSTANCE_STATE = v.picklist([

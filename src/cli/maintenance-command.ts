@@ -2,7 +2,7 @@
 
 import { Command, Option } from 'commander';
 import { locateMaster } from '../cluster/self.ts';
-import { MAINTENANCE_LOCK } from '../env/paths.ts';
+import { MAINTENANCE_LOCK, ROLLING_LOG } from '../env/paths.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import { withLock } from '../state/lock.ts';
 import { type Ending, MAX_COMMAND_MS, maintain, type Options, type Session } from './maintenance.ts';
@@ -24,6 +24,7 @@ export const maintenanceCommand: Subcommand = {
           'run the command on all nodes, one after the other, the master last',
         ).conflicts('dryRun'),
       )
+      .option('--reboot', 'with --rolling: the command reboots the node, perhaps later. Wait for that')
       .addOption(dataDirOption())
       .addOption(runDirOption()),
   run: async (env, command, io) => {
@@ -51,9 +52,6 @@ function prepareOne(session: Session): Work | undefined {
   return () => maintain(session, node, wanted, undefined);
 }
 
-/** The master's own log of a rolling maintenance that has no terminal. */
-const LOG = '/var/log/ganeti/gnt-ha-maintenance.log';
-
 /**
  * Goes on with the same command on the Ganeti master. A rolling maintenance runs there in the background, because this
  * host may be rebooted by it.
@@ -68,12 +66,21 @@ async function continueOnMaster(session: Session): Promise<number> {
     ...(options.dryRun === true ? ['--dry-run'] : []),
     ...(options.failover === true ? ['--failover'] : []),
     ...(options.rolling === true ? ['--rolling'] : []),
+    ...(options.reboot === true ? ['--reboot'] : []),
     `--data-dir=${dataDir}`,
     `--run-dir=${runDir}`,
   ];
   const command = ['gnt-ha', 'maintenance', ...flags, '--', ...words];
   const isDetached = options.rolling === true;
-  const detached = ['setsid', '-f', 'sh', '-c', `exec "$@" >>${LOG} 2>&1 </dev/null`, 'sh', ...command];
+  const detached = [
+    'setsid',
+    '-f',
+    'sh',
+    '-c',
+    `umask 027; exec "$@" >>${ROLLING_LOG} 2>&1 </dev/null`,
+    'sh',
+    ...command,
+  ];
   io.print(`${node} is the Ganeti master, and goes on.\n`);
   const outcome = await runOnNode(env, dataDir, ssconf, {
     node,
@@ -82,7 +89,7 @@ async function continueOnMaster(session: Session): Promise<number> {
     onOutput: (text) => io.print(text),
   });
   if (outcome.kind === 'exited' && outcome.code !== SSH_FAILED) {
-    if (isDetached) io.print(`To follow it, run there: tail -f ${LOG}\n`);
+    if (isDetached) io.print(`To follow it, run there: tail -f ${ROLLING_LOG}\n`);
     return outcome.code;
   }
   io.warn(`There is no connection by ssh to ${node}, or it broke. Run the same command there.\n`);

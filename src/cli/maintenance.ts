@@ -20,6 +20,7 @@ export interface Options {
   readonly dryRun?: boolean;
   readonly failover?: boolean;
   readonly rolling?: boolean;
+  readonly reboot?: boolean;
   readonly dataDir: string;
   readonly runDir: string;
 }
@@ -100,7 +101,7 @@ export async function maintain(
       };
       if (options.dryRun === true) return { end: showSteps(session, facts, wanted) };
       const step = wanted === 'on' ? decideOn(facts) : decideOff(facts);
-      return await takeStep(call, session, { ssconf, node, wanted, run, settled }, step);
+      return await takeStep(call, session, { ssconf, node, wanted, run, settled, flags: facts.node }, step);
     });
     return result.kind === 'failed' ? { wait: result.message } : result.value;
   });
@@ -113,6 +114,7 @@ interface Task {
   readonly wanted: 'on' | 'off';
   readonly run: string | undefined;
   readonly settled: Map<string, Attempt>;
+  readonly flags: Pick<MaintenanceFacts['node'], 'drained' | 'standby'>;
 }
 
 const GO_ON = { wait: '' } as const;
@@ -120,9 +122,10 @@ const GO_ON = { wait: '' } as const;
 async function takeStep(
   call: LuxiCall,
   session: Session,
-  { ssconf, node, wanted, run, settled }: Task,
+  task: Task,
   step: MaintenanceStep,
 ): Promise<Progress<Ending>> {
+  const { ssconf, node, run, settled } = task;
   const { io, options } = session;
   switch (step.kind) {
     case 'wait':
@@ -131,7 +134,7 @@ async function takeStep(
       io.warn(`Not done: ${step.text}.\n`);
       return { end: 'failed' };
     case 'done':
-      return { end: reportEnd(session, node, wanted, step.left) };
+      return { end: reportEnd(session, task, step.left) };
     case 'move': {
       const order = { ssconf, node, mayStop: options.failover === true };
       const attempts = await moveInstances(call, session, order, step.moves, (line) => io.print(`${line}\n`));
@@ -156,17 +159,23 @@ const SYNC_MS = 15_000;
 
 function reportEnd(
   { io, isRehearsal }: Session,
-  node: string,
-  wanted: 'on' | 'off',
+  { node, wanted, run, flags }: Task,
   left: readonly string[],
 ): Ending {
   const names = left.join('; ');
   if (wanted === 'off') {
-    if (left.length === 0) io.print(`${node} is in service again.\n`);
+    const kept = [...(flags.drained ? ['drained'] : []), ...(flags.standby ? ['in standby'] : [])].join(
+      ' and ',
+    );
+    const state =
+      kept === ''
+        ? 'is in service again'
+        : `is not in maintenance. It stays ${kept}: no maintenance did that`;
+    if (left.length === 0) io.print(`${node} ${state}.\n`);
     else io.warn(`${node} is in service again, but not with ${names}. To try again, run the same command.\n`);
   } else if (left.length === 0) {
     const next = `You may switch it off: run "poweroff" or "reboot" there. Afterwards: gnt-ha maintenance ${node} off`;
-    io.print(`${node} is empty.${isRehearsal === true ? '' : ` ${next}`}\n`);
+    io.print(`${node} is empty.${isRehearsal === true || run !== undefined ? '' : ` ${next}`}\n`);
   } else {
     io.warn(
       `${node} is not empty. These instances stop if you switch it off: ${names}. To move or stop them: gnt-ha maintenance --failover ${node} on\n`,

@@ -4,7 +4,8 @@ import { locateMaster } from '../cluster/self.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
-import { chooseNext, type RollingNode, rollingTag } from '../maintenance/rules.ts';
+import { chooseNext, isAbandoned, isReboot, type RollingNode } from '../maintenance/rules-rolling.ts';
+import { rollingTag } from '../maintenance/rules-tags.ts';
 import {
   attemptOnMaster,
   findNodeProblem,
@@ -26,10 +27,7 @@ export async function maintainAll(session: Session): Promise<Ending> {
   const run = env.host.hmacSha1('', JSON.stringify(words)).slice(0, 12);
   let order: readonly string[] | undefined;
   for (;;) {
-    const place = await repeat(session, async () => {
-      const located = await locateMaster(session);
-      return located.kind === 'unknown' ? { wait: located.text } : { end: located };
-    });
+    const place = await waitForMaster(session);
     if (place === undefined) return 'failed';
     if (place.kind === 'other') return 'not-master';
     const { ssconf } = place;
@@ -38,6 +36,11 @@ export async function maintainAll(session: Session): Promise<Ending> {
       return answer.kind === 'failed' ? { wait: answer.message } : { end: answer.value };
     });
     if (nodes === undefined) return 'failed';
+    if (isAbandoned(nodes, run, env.clock.now())) {
+      io.print('This command was last run more than a week ago. It begins with the first node again.\n');
+      if (!(await forget(session, nodes, run))) return 'failed';
+      continue;
+    }
     order ??= await askHroller(session);
     const choice = chooseNext(nodes, run, order);
     if (choice.kind === 'refused') {
@@ -53,6 +56,13 @@ export async function maintainAll(session: Session): Promise<Ending> {
   }
 }
 
+function waitForMaster(session: Session) {
+  return repeat(session, async () => {
+    const located = await locateMaster(session);
+    return located.kind === 'unknown' ? { wait: located.text } : { end: located };
+  });
+}
+
 /** hroller prints groups of nodes, one in each line. Empty without an answer: any order is safe for single nodes. */
 async function askHroller({ env, runDir }: Session): Promise<readonly string[]> {
   const args = [`-L${luxiSocket(runDir)}`, '--no-headers'];
@@ -60,14 +70,17 @@ async function askHroller({ env, runDir }: Session): Promise<readonly string[]> 
   return outcome.kind === 'exited' && outcome.code === 0 ? outcome.stdout.split(/[,\s]+/) : [];
 }
 
-async function finish(session: Session, nodes: readonly RollingNode[], run: string): Promise<Ending> {
+async function forget(session: Session, nodes: readonly RollingNode[], run: string): Promise<boolean> {
   const forgotten = await attemptOnMaster(session, (call) => forgetRun(call, session, nodes, run));
-  if (forgotten.kind === 'failed') {
+  if (forgotten.kind === 'failed')
     session.io.warn(
-      `All nodes are done, but their tags stay: ${forgotten.message}. Run the same command again.\n`,
+      `The tags of the finished nodes stay: ${forgotten.message}. Run the same command again.\n`,
     );
-    return 'failed';
-  }
+  return forgotten.kind === 'done';
+}
+
+async function finish(session: Session, nodes: readonly RollingNode[], run: string): Promise<Ending> {
+  if (!(await forget(session, nodes, run))) return 'failed';
   session.io.print('All nodes are done.\n');
   return 'done';
 }
@@ -79,7 +92,7 @@ async function isClusterHealthy(session: Session): Promise<boolean> {
   const { env, io, dataDir, runDir } = session;
   let untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
   const isHealthy = await repeat(session, async () => {
-    const { health, problems } = await gatherStatus(env, { dataDir, runDir });
+    const { health, problems } = await gatherStatus(env, { dataDir, runDir }, {});
     if (health === 'healthy') return { end: true };
     const why = problems[0] ?? `the cluster is ${health}`;
     // The mirrors of the node that has just come back may need much longer to catch up.
@@ -130,7 +143,8 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
   if (outcome.kind !== 'exited') return stop('the command did not end');
   if (outcome.code !== 0 && outcome.code !== SSH_FAILED)
     return stop(`the command failed with exit code ${outcome.code}`);
-  const bootAfter = await waitUntilBack(session, ssconf, node);
+  const reboots = session.options.reboot === true || isReboot(words);
+  const bootAfter = await waitUntilBack(session, ssconf, node, reboots ? bootBefore : undefined);
   if (bootAfter === undefined) return stop('it did not come back');
   // Without a reboot, the command may still run there.
   return (
@@ -141,8 +155,16 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
 /** A node that shuts down answers for some seconds more. */
 const HEALTHY_MS = 30_000;
 
-/** Waits until the node has worked for half a minute. Returns its boot, or undefined if this takes too long. */
-async function waitUntilBack(session: Session, ssconf: Ssconf, node: string): Promise<string | undefined> {
+/**
+ * Waits until the node has worked for half a minute, and announces no shutdown. Returns its boot, or undefined if this
+ * takes too long. `oldBoot`: the node must have booted since.
+ */
+async function waitUntilBack(
+  session: Session,
+  ssconf: Ssconf,
+  node: string,
+  oldBoot?: string,
+): Promise<string | undefined> {
   const { clock } = session.env;
   let healthy: { readonly boot: string; readonly sinceMs: number } | undefined;
   return await repeat(session, async () => {
@@ -152,6 +174,10 @@ async function waitUntilBack(session: Session, ssconf: Ssconf, node: string): Pr
       healthy = undefined;
       return { wait: `${node} has to be back` };
     }
+    if (boot === oldBoot || (await mayShutDown(session, ssconf, node))) {
+      healthy = undefined;
+      return { wait: `${node} has to reboot` };
+    }
     if (healthy?.boot !== boot) healthy = { boot, sinceMs: clock.monotonic() };
     return clock.monotonic() - healthy.sinceMs < HEALTHY_MS
       ? { wait: `${node} has to work for ${HEALTHY_MS / 1_000} s` }
@@ -160,6 +186,13 @@ async function waitUntilBack(session: Session, ssconf: Ssconf, node: string): Pr
 }
 
 const SSH_TIMEOUT_MS = 20_000;
+
+/** Where systemd and sysvinit announce a shutdown. Without an answer one may have begun. */
+async function mayShutDown({ env, dataDir }: Session, ssconf: Ssconf, node: string): Promise<boolean> {
+  const words = ['test', '!', '-e', '/run/systemd/shutdown/scheduled', '-a', '!', '-e', '/run/shutdown.pid'];
+  const outcome = await runOnNode(env, dataDir, ssconf, { node, words, timeoutMs: SSH_TIMEOUT_MS });
+  return outcome.kind !== 'exited' || outcome.code !== 0;
+}
 
 /**
  * Returns a text that changes with every boot. Containers share the kernel's ID, so the start of process 1 counts, too.

@@ -4,7 +4,8 @@ import { activePauses, pauseText } from '../cluster/rules/overrides.ts';
 import { obstaclesText, type Successors } from '../cluster/rules/successors.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { NodeDecision } from '../nodes/rules/plan.ts';
-import type { ObservedSummary, RepairState } from '../state/repair-state.ts';
+import type { Reason } from '../ocf/result.ts';
+import { type ObservedSummary, type RepairState, stopsRepairs } from '../state/repair-state.ts';
 import type { Inspection } from './inspection.ts';
 
 /** `acting`: a job is unfinished, or these agents are about to act. */
@@ -22,10 +23,11 @@ export function assessHealth(
   inspection: Inspection,
   { mastersAgree, successors, mayFail }: Redundancy,
   repairs: Pick<RepairState, 'open' | 'reasons' | 'observed'> | undefined,
+  ofMaster: readonly Reason[],
 ): { readonly health: Health; readonly problems: readonly string[] } {
   const { cluster } = inspection.snapshot;
   const { input } = inspection.plan;
-  const reasons = repairs?.reasons ?? [];
+  const reasons = [...ofMaster, ...(repairs?.reasons ?? [])];
   // Each second of it may damage data.
   const secondCopies = reasons.filter(({ code }) => code === 'GNH430').map(formatReason);
   if (cluster.answer.kind === 'unavailable')
@@ -46,7 +48,9 @@ export function assessHealth(
     ...reasons.filter(({ code }) => code !== 'GNH430').map(formatReason),
   ];
   const problems = named.length > 0 ? named : describeUnwell(repairs?.observed);
-  if (isActing(inspection) || repairs?.open === true) return { health: 'acting', problems };
+  // Repairs that cannot go on are not under way.
+  const isRepairing = repairs?.open === true && !reasons.some(stopsRepairs);
+  if (isActing(inspection) || isRepairing) return { health: 'acting', problems };
   return { health: problems.length === 0 ? 'healthy' : 'degraded', problems };
 }
 

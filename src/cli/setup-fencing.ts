@@ -1,12 +1,12 @@
 // Where `gnt-ha setup` gets its fence devices from, and how it tries them.
 
-import { failure } from '../env/attempt.ts';
+import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { describeOutcome, type XmlElement } from '../pacemaker/tools.ts';
-import { tryFenceDevice } from '../setup/apply.ts';
-import { type FenceDevice, hasFenceDevices } from '../setup/cib.ts';
-import { findUnsafeDevice, readTrial } from '../setup/rules/device-safety.ts';
-import { type DeviceOptions, deriveDevices, type Password, planDevices } from '../setup/rules/devices.ts';
+import { type FenceDevice, findForeignBmc, findUnsafeDevice, isHarmless } from '../fencing/rules.ts';
+import { hashPassword, readPasswordHash, resolveBmc, tryFenceDevice } from '../fencing/trial.ts';
+import type { XmlElement } from '../pacemaker/tools.ts';
+import { hasFenceDevices } from '../setup/cib.ts';
+import { type DeviceOptions, deriveDevices, planDevices, planPasswordFile } from '../setup/rules/devices.ts';
 import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import { type CommandIo, USAGE_ERROR } from './shared.ts';
 
@@ -15,6 +15,7 @@ export interface FencingOptions extends DeviceOptions {
   /** False: the administrator agreed to work without fencing. */
   readonly fencing: boolean;
   readonly passwordFile?: string;
+  readonly fenceOptionsFile?: string;
 }
 
 interface ClusterToFence {
@@ -25,7 +26,12 @@ interface ClusterToFence {
 }
 
 type WorkingDevices =
-  | { readonly kind: 'working'; readonly devices: readonly FenceDevice[] }
+  /** `steps`: they give each node the password. */
+  | {
+      readonly kind: 'working';
+      readonly devices: readonly FenceDevice[];
+      readonly steps: readonly MembershipStep[];
+    }
   | { readonly kind: 'failed'; readonly exitCode: number };
 
 /** Reads the fence devices from the options, and tries each. If that fails, prints why and returns the exit code. */
@@ -37,14 +43,12 @@ export async function findWorkingDevices(
 ): Promise<WorkingDevices> {
   const { warn } = io;
   const isKept = options.nodesOnly === true;
-  const plan = isKept
-    ? deriveDevices(facts, present)
-    : planDevices(options, readPassword(env, options), facts);
+  const plan = isKept ? deriveDevices(facts, present) : planFromOptions(env, options, facts, io);
   if (plan.kind === 'failed') {
     warn(`${plan.message}. Nothing was changed. See: gnt-ha setup --help\n`);
     return { kind: 'failed', exitCode: USAGE_ERROR };
   }
-  const { devices } = plan;
+  const { devices, password } = plan;
   const unsafe = findUnsafeDevice(devices);
   if (unsafe !== undefined) {
     warn(`${unsafe}. Nothing was changed, and no device was asked.\n`);
@@ -55,17 +59,35 @@ export async function findWorkingDevices(
     warn(`${hasFencing ? NODES_CHANGED : WITHOUT_FENCING}\nNothing was changed.\n`);
     return { kind: 'failed', exitCode: USAGE_ERROR };
   }
-  if (!(await tryDevices(env, devices, io))) {
+  if (!(await tryDevices(env, plan, facts, io))) {
     warn('Nothing was changed. Correct the options of the fence devices.\n');
     return { kind: 'failed', exitCode: 1 };
   }
-  return { kind: 'working', devices };
+  const hash = password === undefined ? readPasswordHash(env) : hashPassword(env, password);
+  return { kind: 'working', devices, steps: planPasswordFile(facts, password, hash) };
 }
 
-function readPassword({ files }: Pick<Env, 'files'>, { passwordFile }: FencingOptions): Password {
-  if (passwordFile === undefined) return { kind: 'none' };
-  const read = files.read(passwordFile);
-  return read.kind === 'text' ? read : failure(`${passwordFile} cannot be read`);
+function planFromOptions(env: Env, options: FencingOptions, facts: SetupFacts, { warn }: CommandIo) {
+  const [password, more] = [readFile(env, options.passwordFile), readFile(env, options.fenceOptionsFile)];
+  if (password?.kind === 'failed') return password;
+  if (more?.kind === 'failed') return more;
+  const names = options.fenceOption.map((pair) => pair.split('=')[0] ?? '');
+  const secrets = names.filter((name) => !isHarmless(name));
+  if (secrets.length > 0)
+    warn(
+      `Other users may have seen the value of ${secrets.join(', ')}. For a secret use: --fence-options-file\n`,
+    );
+  const lines = (more?.text ?? '').split('\n').filter((line) => !/^\s*(?:#|$)/.test(line));
+  return planDevices({ ...options, fenceOption: [...lines, ...options.fenceOption] }, password?.text, facts);
+}
+
+function readFile(
+  { files }: Env,
+  path: string | undefined,
+): { kind: 'text'; text: string } | Failure | undefined {
+  if (path === undefined) return undefined;
+  const read = files.read(path);
+  return read.kind === 'text' ? read : failure(`${path} cannot be read`);
 }
 
 const NODES_CHANGED =
@@ -78,29 +100,32 @@ Or agree to work without: --no-fencing`;
 /** An answer that takes longer delays each failover. */
 const SLOW_DEVICE_MS = 5_000;
 
-/** Asks each device for the power status of its node. Returns whether all say that it is on. */
+const DEVICE_TIMEOUT_MS = 60_000;
+
+/** Asks each device for the power status of its node. Returns whether all belong to their nodes, and say "on". */
 async function tryDevices(
   env: Env,
-  devices: readonly FenceDevice[],
+  { devices, password }: { readonly devices: readonly FenceDevice[]; readonly password?: string | undefined },
+  { nodes }: SetupFacts,
   { print, warn }: CommandIo,
 ): Promise<boolean> {
   let isFine = true;
   for (const device of devices) {
-    const outcome = await tryFenceDevice(env, device);
-    const answer = readTrial(outcome);
-    if (answer !== 'on' || outcome.kind !== 'exited') {
-      const problem =
-        answer === 'off'
-          ? 'says "off", but that node runs. It belongs to another machine'
-          : `does not answer: ${device.agent}: ${describeOutcome(outcome)}`;
-      warn(`The fence device of ${device.node} ${problem}\n`);
-      isFine = false;
-      continue;
+    const { node } = device;
+    const own = nodes.find(({ report }) => report?.hostname === node)?.report?.bmcAddresses ?? [];
+    const foreign = own.length === 0 ? undefined : findForeignBmc(node, await resolveBmc(env, device), own);
+    const trial = await tryFenceDevice(env, device, DEVICE_TIMEOUT_MS, password);
+    isFine &&= foreign === undefined && trial.kind === 'on';
+    if (foreign !== undefined) warn(`${foreign}\n`);
+    else if (trial.kind === 'off')
+      warn(`The fence device of ${node} says "off", but that node runs. It belongs to another machine\n`);
+    else if (trial.kind === 'no-answer')
+      warn(`The fence device of ${node} does not answer: ${trial.message}\n`);
+    else {
+      print(`The fence device of ${node} answers after ${(trial.durationMs / 1_000).toFixed(1)} s.\n`);
+      if (trial.durationMs > SLOW_DEVICE_MS)
+        warn(`That is slow, and delays each failover. With fence_ipmilan try: --fence-option cipher=3\n`);
     }
-    const seconds = (outcome.durationMs / 1_000).toFixed(1);
-    print(`The fence device of ${device.node} answers after ${seconds} s.\n`);
-    if (outcome.durationMs > SLOW_DEVICE_MS)
-      warn(`That is slow, and delays each failover. With fence_ipmilan try: --fence-option cipher=3\n`);
   }
   return isFine;
 }

@@ -1,9 +1,11 @@
 // `gnt-ha setup`: shows its plan, carries it out, or undoes it.
 
 import { Command, InvalidArgumentError, Option } from 'commander';
+import { locateMaster } from '../cluster/self.ts';
 import { DONE } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { SETUP_LOCK } from '../env/paths.ts';
+import { type FenceDevice, hideSecrets } from '../fencing/rules.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { parseXml, type XmlElement } from '../pacemaker/tools.ts';
 import { REPAIR_TYPES } from '../repair/facts.ts';
@@ -18,10 +20,10 @@ import {
   waitForMembers,
   waitForRoles,
 } from '../setup/apply.ts';
-import { type FenceDevice, findDifferences, findOtherAgents, keepProperties } from '../setup/cib.ts';
+import { findDifferences, findOtherAgents, keepProperties } from '../setup/cib.ts';
 import { observeForSetup, queryConfiguration, reportHost } from '../setup/observe.ts';
 import { type Part, planConfiguration } from '../setup/rules/configuration.ts';
-import { hideSecrets } from '../setup/rules/device-safety.ts';
+import { planPasswordRemovals } from '../setup/rules/devices.ts';
 import type { Membership, MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import {
   areAllNodesOwn,
@@ -102,12 +104,19 @@ function describePlan({ steps, parts, last }: SetupPlan): string {
   return `${[...steps.map(describeStep), ...changes, ...last.map(describeStep)].join('\n')}\n`;
 }
 
+const NO_PACEMAKER =
+  'Pacemaker does not answer, so its configuration is not known. Nothing was changed. See: crm_mon -1\n';
+
 /** Returns the exit code. */
 async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<number> {
   const { warn } = io;
   const read = readSsconf(env.files, options.dataDir);
   if (read.kind !== 'ok') {
     warn(`${noClusterText(read)} Nothing was changed.\n`);
+    return 1;
+  }
+  if ((await locateMaster({ env, dataDir: options.dataDir })).kind === 'other') {
+    warn(`Nothing was changed. Run this on the Ganeti master, ${read.ssconf.masterNode}.\n`);
     return 1;
   }
   const facts = await observeForSetup(env, options.dataDir, read.ssconf, options.members);
@@ -123,9 +132,7 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
   const isFormed = steps.length === 0 || isOwnClusterRunning(facts);
   const present = isFormed ? await queryConfiguration(env) : undefined;
   if (isFormed && present === undefined) {
-    warn(
-      'Pacemaker does not answer, so its configuration is not known. Nothing was changed. See: crm_mon -1\n',
-    );
+    warn(NO_PACEMAKER);
     return 1;
   }
   const tried = await findWorkingDevices(env, options, { facts, present, steps }, io);
@@ -133,7 +140,8 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
   const { devices } = tried;
   const fencing = devices.length > 0 || !options.fencing ? devices : undefined;
   const plan = await completePlan(membership, fencing, present, { ...io, ...options });
-  return await offer(env, facts, { ...plan, last: planAutorepair(policy, options, io) }, options, io);
+  const last = [...planPasswordRemovals(devices, present), ...planAutorepair(policy, options, io)];
+  return await offer(env, facts, { ...plan, steps: [...tried.steps, ...steps], last }, options, io);
 }
 
 /** Shows the plan, and carries it out after a yes. */
@@ -168,7 +176,7 @@ async function carryOut(
     warn(`${problem}. The steps before that were done. Correct this, then run the same command again.\n`);
     return 1;
   };
-  const formed = await formCluster(env, steps, print);
+  const formed = await formCluster(env, facts, steps, print);
   if (formed.kind === 'failed') return stopped(formed.message);
   print('wait until all nodes are members\n');
   if (!(await waitForMembers(env, facts, remote)))
@@ -184,7 +192,7 @@ async function carryOut(
   }
   print('wait until the agents run\n');
   if (!(await waitForRoles(env, facts))) return stopped('Not all agents started. Check: crm_mon -1');
-  const finished = await formCluster(env, last, print);
+  const finished = await formCluster(env, facts, last, print);
   if (finished.kind === 'failed') return stopped(finished.message);
   print('Done. See: gnt-ha status\n');
   return 0;
@@ -224,7 +232,16 @@ async function undo(
   return 1;
 }
 
-const OTHER_CHANGES = ['fence', 'fencing', 'bmc', 'user', 'passwordFile', 'fenceOption', 'undo'];
+const OTHER_CHANGES = [
+  'fence',
+  'fencing',
+  'bmc',
+  'user',
+  'passwordFile',
+  'fenceOption',
+  'fenceOptionsFile',
+  'undo',
+];
 
 export const setupCommand: Subcommand = {
   describe: () =>
@@ -242,6 +259,7 @@ export const setupCommand: Subcommand = {
         collect,
         [],
       )
+      .option('--fence-options-file <file>', 'file with such options, one in each line; for secrets')
       .option('--no-fencing', 'work without fencing. Then no dead node is marked offline')
       .option(
         '--members <number>',

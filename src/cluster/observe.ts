@@ -2,6 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { CLOCK_FILE, HEALTHY_SINCE_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK } from '../env/paths.ts';
+import { uptimeMs } from '../env/process.ts';
 import { mapNames, type NameMap, toListedSpelling } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { readSimulations, type Simulations } from '../ocf/simulation.ts';
@@ -164,12 +165,6 @@ export function clockSetForward(env: Env): { readonly ms: number; remember(): vo
       env.files.write(CLOCK_FILE, JSON.stringify({ offsets: kept }));
     },
   };
-}
-
-function uptimeMs({ files }: Env): number | undefined {
-  const uptime = files.read('/proc/uptime');
-  const seconds = uptime.kind === 'text' ? Number.parseFloat(uptime.text) : Number.NaN;
-  return Number.isFinite(seconds) ? 1000 * seconds : undefined;
 }
 
 /** Damaged entries are ignored. */

@@ -104,13 +104,15 @@ export interface Files {
   stat(path: string): StatResult;
   /** Like `stat`, but does not follow a symbolic link. */
   lstat(path: string): StatResult;
+  /** The target of a symbolic link. Undefined for anything else. */
+  readLink(path: string): string | undefined;
   /** File names, sorted. Empty if the directory does not exist or cannot be read. */
   list(path: string): readonly string[];
   /** Replaces the file in one step: readers see the old text or the new text. Creates missing directories. */
   write(path: string, text: string, mode?: number): Attempt;
   /** Creates a new file. Returns `exists` if there is one already. */
   create(path: string, text: string): Attempt | { readonly kind: 'exists' };
-  /** One `write(2)` with O_APPEND, then fsync. Creates missing directories. */
+  /** One `write(2)` with O_APPEND, then fsync. Creates missing directories. Follows no link, and never blocks. */
   append(path: string, text: string): Attempt;
   /** Also succeeds if the file does not exist. */
   remove(path: string): Attempt;

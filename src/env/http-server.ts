@@ -1,7 +1,9 @@
-// A small HTTP server, for the maintenance daemon.
+// The process that faces the network for the maintenance daemon. It has no root, and its work has a bound.
 
-import { createServer } from 'node:http';
-import type { Log } from './env.ts';
+import { STATUS_CODES } from 'node:http';
+import { createServer, type Socket } from 'node:net';
+import { setPriority } from 'node:os';
+import { createInterface } from 'node:readline';
 
 export interface HttpAnswer {
   readonly status: number;
@@ -11,46 +13,157 @@ export interface HttpAnswer {
   readonly body: string;
 }
 
-/** An address may come up later than the program that wants to use it. */
-const RETRY_MS = 5_000;
+export interface HttpPlace {
+  readonly host: string;
+  readonly port: number;
+}
 
-/** Requests are tiny and are answered at once. So a client that needs longer than this only blocks a connection. */
+/** For the whole life of a connection. Prometheus gives up after the same time. */
 const TIMEOUT_MS = 10_000;
 
 const MAX_CONNECTIONS = 100;
 
+const MAX_HEAD_BYTES = 8_192;
+
+/** Further connections in the same second are closed before a byte of them is read. */
+const PER_SECOND = { fromOneAddress: 50, fromAll: 200 } as const;
+
+/** The daemon is asked for each path at most once in this time. */
+const FRESH_MS = 1_000;
+
 /**
- * Answers HTTP requests, as long as the process has other work. If the port cannot be used, it tries again. An error in
- * `answer` fails only its own request, because the process has more important work.
+ * Listens, gives up root, and answers GET and HEAD for these paths. It asks the daemon with one byte on standard
+ * output, the number of the path. The daemon answers with one line on standard input. It ends with the daemon.
  */
-export function serveHttp(
-  log: Log,
-  { host, port }: { readonly host: string; readonly port: number },
-  answer: (method: string, path: string) => HttpAnswer | Promise<HttpAnswer>,
-): void {
-  const limits = { requestTimeout: TIMEOUT_MS, headersTimeout: TIMEOUT_MS };
-  const server = createServer(limits, async ({ method = '', url = '' }, response) => {
-    try {
-      const { status, type, body } = await answer(method, url);
-      response.writeHead(status, {
-        'content-type': type,
-        'cache-control': 'no-store',
-        connection: 'close',
-      });
-      response.end(body);
-    } catch (error) {
-      log('error', `GNH011 an HTTP request failed: ${String(error)}`);
-      response.writeHead(500).end();
-    }
+export function serveHttp(place: HttpPlace, paths: readonly string[]): void {
+  setPriority(19);
+  const answerFor = askDaemon(paths);
+  const isAdmitted = limitRate();
+  const open = new Set<Socket>();
+  const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) => {
+    socket.on('error', () => {});
+    if (!isAdmitted(socket.remoteAddress ?? '')) return void socket.destroy();
+    // The oldest goes, so that idle connections cannot keep everybody else out.
+    const [oldest] = open;
+    if (open.size >= MAX_CONNECTIONS && oldest !== undefined && open.delete(oldest)) oldest.destroy();
+    open.add(socket);
+    const timer = setTimeout(() => socket.destroy(), TIMEOUT_MS);
+    socket.on('close', () => {
+      clearTimeout(timer);
+      open.delete(socket);
+    });
+    readRequestLine(socket, (line) => void respond(socket, line, answerFor));
   });
-  server.maxConnections = MAX_CONNECTIONS;
-  server.unref();
-  let reported = '';
-  const listen = (): void => void server.listen({ host, port });
   server.on('error', ({ message }) => {
-    if (message !== reported) log('warning', `HTTP requests are not answered yet: ${message}`);
-    reported = message;
-    setTimeout(listen, RETRY_MS).unref();
+    process.stderr.write(message);
+    process.exit(1);
   });
-  listen();
+  server.listen(place, giveUpRoot);
+}
+
+/** After `listen`, so that ports below 1024 work, and before the first connection. */
+function giveUpRoot(): void {
+  if (process.getuid?.() !== 0) return;
+  process.setgroups?.([]);
+  process.setgid?.(NOBODY);
+  process.setuid?.(NOBODY);
+}
+
+/** The kernel's overflow ID: `nobody` on Debian and on RHEL. */
+const NOBODY = 65_534;
+
+function limitRate(): (address: string) => boolean {
+  const counts = new Map<string, number>();
+  let total = 0;
+  let second = 0;
+  return (address) => {
+    const now = Math.floor(performance.now() / 1_000);
+    if (now !== second) counts.clear();
+    if (now !== second) total = 0;
+    second = now;
+    const count = counts.get(address) ?? 0;
+    if (count >= PER_SECOND.fromOneAddress || total >= PER_SECOND.fromAll) return false;
+    counts.set(address, count + 1);
+    total += 1;
+    return true;
+  };
+}
+
+/** Reads the head of one request, and nothing after it. `node:http` would parse every request that follows. */
+function readRequestLine(socket: Socket, use: (line: string) => void): void {
+  let head = '';
+  const onData = (chunk: Buffer): void => {
+    head += chunk.toString('latin1', 0, MAX_HEAD_BYTES);
+    const isComplete = /\n\r?\n/.test(head);
+    if (!isComplete && head.length < MAX_HEAD_BYTES) return;
+    socket.pause().off('data', onData);
+    use(isComplete ? head.slice(0, head.indexOf('\n')) : '');
+  };
+  socket.on('data', onData).resume();
+}
+
+/** An answer as bytes. All clients get the same ones, so slow clients cost no memory. */
+interface Encoded {
+  readonly head: Buffer;
+  readonly body: Buffer;
+}
+
+function encode({ status, type, body }: HttpAnswer): Encoded {
+  const bytes = Buffer.from(body);
+  const lines = [
+    `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
+    `content-type: ${type}`,
+    `content-length: ${bytes.length}`,
+    'cache-control: no-store',
+    'connection: close',
+  ];
+  return { head: Buffer.from(`${lines.join('\r\n')}\r\n\r\n`), body: bytes };
+}
+
+function encodeText(status: number, text: string): Encoded {
+  return encode({ status, type: 'text/plain; charset=utf-8', body: `${text}\n` });
+}
+
+type AnswerFor = (path: string) => Encoded | Promise<Encoded>;
+
+async function respond(socket: Socket, line: string, answerFor: AnswerFor): Promise<void> {
+  const [, method, path = ''] = /^(\S+) ([^\s?]*)\S* HTTP\/1\.[01]\r?$/.exec(line) ?? [];
+  const refusal =
+    method === undefined
+      ? encodeText(400, 'This is no HTTP request, or it is too long.')
+      : encodeText(405, 'Only GET and HEAD are answered. Nothing was changed.');
+  const { head, body } = method === 'GET' || method === 'HEAD' ? await answerFor(path) : refusal;
+  socket.write(head);
+  if (method !== 'HEAD') socket.write(body);
+  socket.destroySoon();
+}
+
+/** An old answer would hide a daemon that is stuck. */
+const DAEMON_TIMEOUT_MS = 8_000;
+
+function askDaemon(paths: readonly string[]): AnswerFor {
+  const notFound = encodeText(404, `Not found. There are: ${paths.join(' ')}`);
+  const stuck = encodeText(503, 'ganeti-maintd does not answer. Run on the master: gnt-ha status');
+  const current = new Map<number, PromiseWithResolvers<Encoded>>();
+  createInterface({ input: process.stdin })
+    .on('line', (line) => {
+      const [index, answer] = JSON.parse(line) as [number, HttpAnswer];
+      current.get(index)?.resolve(encode(answer));
+    })
+    .on('close', () => process.exit(0));
+  return (path) => {
+    const index = paths.indexOf(path);
+    if (index < 0) return notFound;
+    const known = current.get(index);
+    if (known !== undefined) return known.promise;
+    const asked = Promise.withResolvers<Encoded>();
+    current.set(index, asked);
+    const timer = setTimeout(asked.resolve, DAEMON_TIMEOUT_MS, stuck);
+    void asked.promise.then(() => {
+      clearTimeout(timer);
+      setTimeout(() => current.delete(index), FRESH_MS);
+    });
+    process.stdout.write(Buffer.of(index));
+    return asked.promise;
+  };
 }

@@ -8,6 +8,16 @@ const OWN_RUN_DIR = '/run/ganeti-ha';
 
 const OWN_STATE_DIR = '/var/lib/ganeti-ha';
 
+/** Not Ganeti's folder for logs: its daemons could put a link there, and root would write to the target. */
+export const OWN_LOG_DIR = '/var/log/ganeti-ha';
+
+/** On each member. Only the two programs below read it: see packaging/fencing. */
+export const BMC_PASSWORD_FILE = '/etc/ganeti-ha/bmc-password';
+
+export const BMC_PASSWORD_SCRIPT = '/usr/share/ganeti-ha/bmc-password';
+
+export const IPMITOOL_WRAPPER = '/usr/share/ganeti-ha/ipmitool';
+
 export const SIMULATE_DIR = '/etc/ganeti-ha/simulate.d';
 
 /** Survives a reboot. Contains what was observed, decided, done and not done. */
@@ -90,14 +100,22 @@ export const MAINTENANCE_LOCK = `${OWN_RUN_DIR}/maintenance.lock`;
 /** The process of the maintenance daemon, see `ownerLine`. */
 export const MAINTD_PID_FILE = `${OWN_RUN_DIR}/maintd.pid`;
 
+/** Until when the maintenance daemon has promised its next progress. */
+export const MAINTD_PROGRESS = `${OWN_RUN_DIR}/maintd.progress`;
+
+/** When the monitor last replaced a maintenance daemon that had died or was stuck. */
+export const MAINTD_RESTARTS = `${OWN_RUN_DIR}/maintd.restarts`;
+
 /** Held by `gnt-ha setup`. Two at a time would write different lists of nodes. */
 export const SETUP_LOCK = `${OWN_RUN_DIR}/setup.lock`;
 
 /** The output of what a hook starts after `gnt-node add` and `gnt-node remove`. */
-export const SETUP_LOG = '/var/log/ganeti/gnt-ha-setup.log';
+export const SETUP_LOG = `${OWN_LOG_DIR}/setup.log`;
 
-/** Beside the logs of Ganeti's own daemons. Debian's logrotate moves all of them. */
-export const MAINTD_LOG = '/var/log/ganeti/maintenance-daemon.log';
+/** The output of a rolling maintenance that goes on without a terminal. */
+export const ROLLING_LOG = `${OWN_LOG_DIR}/rolling.log`;
+
+export const MAINTD_LOG = `${OWN_LOG_DIR}/maintd.log`;
 
 /** How long the steps of each `gnt-ha rehearse` took. */
 export const REHEARSAL_LOG = `${OWN_STATE_DIR}/rehearsals.log`;

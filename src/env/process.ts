@@ -16,28 +16,55 @@ export function isOwnerRunning({ host }: Env, line: string): boolean {
   return start !== undefined && host.processStart(Number(pid)) === start;
 }
 
+/** Milliseconds since the boot. Unlike the wall clock it cannot be set, and all processes of a host share it. */
+export function uptimeMs({ files }: Pick<Env, 'files'>): number | undefined {
+  const uptime = files.read('/proc/uptime');
+  const seconds = uptime.kind === 'text' ? Number.parseFloat(uptime.text) : Number.NaN;
+  return Number.isFinite(seconds) ? 1000 * seconds : undefined;
+}
+
 /**
- * Checks that root may run this file, or files from this directory: only root can change it. noded checks nothing of
- * this for a hook. The group does not matter, because it cannot write. For a symbolic link, the target is checked.
+ * Checks that root may run this file, or files from this directory: only root can change it, or any folder on the way
+ * to it. noded checks nothing of this for a hook. The group does not matter, because it cannot write.
  */
-export function checkSafeToRun({ files, host }: Env, path: string, kind: 'file' | 'directory'): Attempt {
+export function checkSafeToRun(env: Env, path: string, kind: 'file' | 'directory'): Attempt {
   const refuse = (message: string): Attempt => ({ kind: 'failed', message });
-  const found = files.stat(path);
+  const found = env.files.stat(path);
   if (found.kind === 'missing') return refuse(`${path} does not exist, or is a link to a missing file.`);
   if (found.kind === 'unreadable') return refuse(`${found.message}.`);
   if (found.kind !== kind)
     return refuse(`${path} is not a ${kind === 'file' ? 'regular file' : 'directory'}.`);
-  const isSafe = found.uid === host.uid && (found.mode & ~0o755) === 0 && (found.mode & 0o100) !== 0;
-  if (isSafe) return { kind: 'done' };
+  const isSafe = found.uid === env.host.uid && (found.mode & ~0o755) === 0 && (found.mode & 0o100) !== 0;
+  const unsafe = isSafe ? findForeignFolder(env, path) : path;
+  if (unsafe === undefined) return { kind: 'done' };
   return refuse(
-    `only root may own and change ${path}, and it must be executable. Run: chown root:root ${path} && chmod 755 ${path}`,
+    `only root may own and change ${unsafe}, and it must be executable. Run: chown root:root ${unsafe} && chmod 755 ${unsafe}`,
   );
 }
 
-/** Checks the directory of a program first, and then the program itself. */
-export function checkProgramSafeToRun(env: Env, directory: string, path: string): Attempt {
-  const checked = checkSafeToRun(env, directory, 'directory');
-  return checked.kind === 'failed' ? checked : checkSafeToRun(env, path, 'file');
+/** As in the kernel (path_resolution(7)). */
+const MAX_LINKS = 40;
+
+/** Walks along the path and its links. Returns the first folder in which another user could replace an entry. */
+function findForeignFolder({ files, host }: Env, path: string): string | undefined {
+  const names = path.split('/');
+  let folders: readonly string[] = [];
+  let links = 0;
+  for (let name = names.shift(); name !== undefined; name = names.shift()) {
+    if (name === '' || name === '.') continue;
+    const folder = `/${folders.join('/')}`;
+    const stat = files.stat(folder);
+    if (stat.kind !== 'directory' || ![0, host.uid].includes(stat.uid) || (stat.mode & 0o022) !== 0)
+      return folder;
+    const target = files.readLink(`/${[...folders, name].join('/')}`);
+    if (target === undefined) folders = name === '..' ? folders.slice(0, -1) : [...folders, name];
+    else if (++links > MAX_LINKS) return folder;
+    else {
+      names.unshift(...target.split('/'));
+      if (target.startsWith('/')) folders = [];
+    }
+  }
+  return undefined;
 }
 
 /** A running host answers a datagram within a few milliseconds. */

@@ -52,6 +52,7 @@ export function realFiles(root: string): Files {
     readBase64: (path) => readAs(belowRoot(path), 'base64'),
     stat: (path) => statWith(fs.statSync, belowRoot(path)),
     lstat: (path) => statWith(fs.lstatSync, belowRoot(path)),
+    readLink: (path) => readLinkBelow(root, path),
     list: (path) => listNames(belowRoot(path)),
     write: (path, text, mode) => attempt(() => replaceFile(belowRoot(path), text, mode)),
     create: (path, text) => createFile(belowRoot(path), text),
@@ -112,6 +113,15 @@ function statWith(stat: (path: string) => fs.Stats, path: string): StatResult {
   }
 }
 
+function readLinkBelow(root: string, path: string): string | undefined {
+  try {
+    const target = fs.readlinkSync(root + path);
+    return target.startsWith(`${root}/`) ? target.slice(root.length) : target;
+  } catch {
+    return undefined;
+  }
+}
+
 function listNames(path: string): readonly string[] {
   try {
     return fs.readdirSync(path).sort();
@@ -166,8 +176,22 @@ function createFile(path: string, text: string): Attempt | { readonly kind: 'exi
 }
 
 function appendDurably(path: string, text: string): void {
+  const descriptor = openForAppend(path);
+  try {
+    fs.writeFileSync(descriptor, text, { flush: true });
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
+
+/** Pacemaker's folder for logs belongs to another user. So the name may be a link, or a FIFO. Throws for those. */
+export function openForAppend(path: string): number {
+  const { O_WRONLY, O_APPEND, O_CREAT, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
   fs.mkdirSync(dirname(path), { recursive: true });
-  fs.appendFileSync(path, text, { flush: true });
+  const descriptor = fs.openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK, 0o640);
+  if (fs.fstatSync(descriptor).isFile()) return descriptor;
+  fs.closeSync(descriptor);
+  throw new Error(`${path} is not a regular file`);
 }
 
 /**

@@ -1,9 +1,8 @@
 // The actions of fence_ganeti: switches a node off or on, and makes sure that the answer is true.
 
-import { dirname } from 'node:path';
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { checkProgramSafeToRun } from '../env/process.ts';
+import { checkSafeToRun } from '../env/process.ts';
 import { readOobPrograms } from '../ganeti/config.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
@@ -115,7 +114,7 @@ function findTarget(env: Env, { ssconf, programs }: Cluster, name: string | unde
 function checkProgram(env: Env, program: string): Attempt {
   if (!program.startsWith('/'))
     return failure(`The out-of-band program ${program} must be an absolute path.`);
-  const checked = checkProgramSafeToRun(env, dirname(program), program);
+  const checked = checkSafeToRun(env, program, 'file');
   return checked.kind === 'done' ? DONE : failure(`The out-of-band program was not run: ${checked.message}`);
 }
 

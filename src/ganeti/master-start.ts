@@ -11,6 +11,7 @@ import {
   startDaemon,
   stopDaemon,
 } from './daemons.ts';
+import { parseJson } from './json.ts';
 import {
   activateMasterIp,
   awaitMasterIp,
@@ -229,4 +230,21 @@ function quoteOutput({ stdout, stderr }: FinishedOutcome): string {
   const lines = `${stdout}\n${stderr}`.split('\n').map((line) => line.replace(/[\0-\x1f\x7f]/g, ' ').trim());
   const text = lines.filter((line) => line !== '').join(' | ');
   return JSON.stringify(text.length > 1000 ? `…${text.slice(-1000)}` : text);
+}
+
+/** Ganeti prints one of these before the message of an exception (lib/cli.py, FormatError). */
+const ERROR_HEAD = /^Failure: |^error type: .*error details:$/;
+
+/**
+ * Returns the reason in the `output` of a failed `masterFailover`, with the cause first: Pacemaker keeps only the start.
+ * A message may go on over several lines. If a program failed in it, the cause is the error of that program.
+ */
+export function findCause(output: string): string {
+  const text = parseJson(output);
+  const lines = (typeof text === 'string' ? text : output).split(' | ');
+  const head = lines.findLastIndex((line) => ERROR_HEAD.test(line) && line.endsWith(':'));
+  const message = (head < 0 ? lines.slice(-1) : lines.slice(head + 1)).join(' ');
+  const [, step, error] = /^(.*?), command .* had exitcode \S+ and error (.+)$/.exec(message) ?? [];
+  const cause = error?.replace(/^.*(?:Error|error)[^:]*: /, '').replace(/[.;]+$/, '');
+  return (cause === undefined ? message.replace(/[.;]+$/, '') : `${cause}. ${step}`) || 'No reason given';
 }

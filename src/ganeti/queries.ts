@@ -68,16 +68,24 @@ type Filter = v.InferOutput<typeof FILTER>;
 
 /**
  * Returns the filter that prevents a job from running. Neither the job nor `gnt-job info` shows this filter. A filter
- * with an unknown condition is ignored, so that no administrator deletes the wrong filter. Throws LuxiError.
+ * with an unknown condition is ignored, so that no administrator deletes the wrong filter. With `inDoubt: 'blocks'` it
+ * counts. Throws LuxiError.
  */
-export async function findBlockingFilter(call: LuxiCall, job: FilteredJob): Promise<JobFilter | undefined> {
+export async function findBlockingFilter(
+  call: LuxiCall,
+  job: FilteredJob,
+  inDoubt: 'blocks' | 'ignored' = 'ignored',
+): Promise<JobFilter | undefined> {
   const fields = ['uuid', 'priority', 'watermark', 'action', 'predicates', 'reason_trail'] as const;
   const rows = await query(call, 'filter', fields, null);
   const sortedFilters = rows
     .map((row) => rowValues(row, FILTER))
     .sort((first, second) => first.priority - second.priority || first.watermark - second.watermark);
   for (const filter of sortedFilters) {
-    const isMatch = filter.predicates.every((predicate) => isPredicateTrue(job, predicate, filter.watermark));
+    const isTrueInDoubt = inDoubt === 'blocks' && filter.action !== 'ACCEPT';
+    const isMatch = filter.predicates.every(
+      (predicate) => isPredicateTrue(job, predicate, filter.watermark) ?? isTrueInDoubt,
+    );
     // The first filter that matches decides. Only CONTINUE passes the job to the next filter.
     if (!isMatch || filter.action === 'CONTINUE') continue;
     return filter.action === 'ACCEPT' ? undefined : toJobFilter(filter);
@@ -92,10 +100,10 @@ function toJobFilter({ uuid, action, reason_trail: trail }: Filter): JobFilter {
 }
 
 /**
- * A predicate is, for example, `["opcode", ["==", "OP_ID", "OP_NODE_SET_PARAMS"]]`. Returns false if the predicate is
+ * A predicate is, for example, `["opcode", ["==", "OP_ID", "OP_NODE_SET_PARAMS"]]`. Undefined if the predicate is
  * unknown.
  */
-function isPredicateTrue(job: FilteredJob, predicate: unknown, watermark: number): boolean {
+function isPredicateTrue(job: FilteredJob, predicate: unknown, watermark: number): boolean | undefined {
   const [about, condition]: readonly unknown[] = Array.isArray(predicate) ? predicate : [];
   switch (about) {
     case 'jobid':
@@ -105,7 +113,7 @@ function isPredicateTrue(job: FilteredJob, predicate: unknown, watermark: number
     case 'reason':
       return isConditionTrue(condition, { source: job.source }, watermark);
     default:
-      return false;
+      return undefined;
   }
 }
 
@@ -113,15 +121,15 @@ function isConditionTrue(
   condition: unknown,
   fields: Readonly<Record<string, string | number | undefined>>,
   watermark: number,
-): boolean {
+): boolean | undefined {
   const [operator, field, given]: readonly unknown[] = Array.isArray(condition) ? condition : [];
   const value = typeof field === 'string' ? fields[field] : undefined;
   const wanted = given === 'watermark' ? watermark : given;
-  if (value === undefined) return false;
+  if (value === undefined) return undefined;
   if (operator === '=' || operator === '==') return value === wanted;
   if (operator === '!=') return value !== wanted;
   if (operator === '>') return Number(value) > Number(wanted);
-  return operator === '<' && Number(value) < Number(wanted);
+  return operator === '<' ? Number(value) < Number(wanted) : undefined;
 }
 
 /** A node in the configuration of the master. The node itself was not asked. */

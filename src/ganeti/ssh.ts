@@ -13,6 +13,7 @@ interface SshCommand {
   readonly node: string;
   readonly words: readonly string[];
   readonly timeoutMs: number;
+  readonly input?: string;
   readonly onOutput?: (text: string) => void;
 }
 
@@ -24,11 +25,12 @@ export async function runOnNode(
   env: Env,
   dataDir: string,
   { sshPorts }: Pick<Ssconf, 'sshPorts'>,
-  { node, words, timeoutMs, onOutput }: SshCommand,
+  { node, words, timeoutMs, input, onOutput }: SshCommand,
 ): Promise<Outcome> {
   const cluster = readClusterName(env.files, dataDir);
   const options = {
     BatchMode: 'yes',
+    LogLevel: 'ERROR',
     ConnectTimeout: CONNECT_SECONDS,
     // A node that loses its power sends no end of the connection.
     ServerAliveInterval: CONNECT_SECONDS,
@@ -38,7 +40,6 @@ export async function runOnNode(
     Port: sshPorts.get(node) ?? 22,
   };
   const args = [
-    '-q',
     ...Object.entries(options).map(([name, value]) => `-o${name}=${value}`),
     `root@${node}`,
     '--',
@@ -48,11 +49,23 @@ export async function runOnNode(
     program: 'ssh',
     args,
     timeoutMs,
+    ...(input === undefined ? {} : { input }),
     // ssh ends its own messages with a carriage return.
     ...(onOutput === undefined
       ? {}
       : { onOutput: (text: string): void => onOutput(text.replaceAll('\r', '')) }),
   });
+}
+
+/** Says why a command on a node has failed. Undefined if it has succeeded. */
+export function describeFailureOn(node: string, outcome: Outcome): string | undefined {
+  if (outcome.kind === 'timed-out') return `${node} did not answer by ssh in time`;
+  if (outcome.kind !== 'exited') return `ssh to ${node} could not be run`;
+  if (outcome.code === 0) return undefined;
+  const lines = (outcome.stderr.trim() || outcome.stdout.trim()).split(/[\r\n]+/);
+  // ssh may print a page about a changed key. Its last line is the result.
+  if (outcome.code === SSH_FAILED) return `ssh to ${node} failed: ${lines.at(-1)?.replace(/\.$/, '')}`;
+  return `exit code ${outcome.code} on ${node}: ${lines.join(' ').replace(/\.$/, '')}`;
 }
 
 /** The shell of the other node reads the command. */

@@ -3,11 +3,17 @@
 import * as v from 'valibot';
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { NODE_REPAIRS_DIR } from '../env/paths.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { runHookOn } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { RepairNode } from '../repair/facts.ts';
-import { type FaultReport, INCIDENT_ACTIONS, readIncidentTags } from '../state/incident-tags.ts';
+import {
+  type FaultReport,
+  formatIncidentId,
+  INCIDENT_ACTIONS,
+  readIncidentTags,
+} from '../state/incident-tags.ts';
 import {
   type CommandState,
   commandKey,
@@ -124,7 +130,7 @@ async function askCommand(
     ...(report === undefined ? {} : { GANETI_MAINTD_INPUT: JSON.stringify(report.original) }),
   };
   const answer = await runHookOn(env, dataDir, address, 'maintd-repair', vars, COMMAND_TIMEOUT_MS);
-  return answer.kind === 'ok' ? readCommandState(answer.output) : undefined;
+  return answer.kind === 'ok' ? readCommandState(answer.output, commandKey(incident)) : undefined;
 }
 
 const DIAGNOSIS = v.object({
@@ -155,20 +161,8 @@ function toReport(
   if (action === undefined) return undefined;
   const name = action === 'live-repair' && typeof command === 'string' ? command : undefined;
   // Without `details`: a temperature or a counter may change while the fault stays the same.
-  const uuid = toUuid(env.host.hmacSha1('', JSON.stringify([node, script, action, name])));
+  const uuid = formatIncidentId(env.host.hmacSha1('', JSON.stringify([node, script, action, name])), action);
   return { uuid, action, command: name, original };
-}
-
-/** A UUID of version 8, whose content is free (RFC 9562, section 5.8). */
-function toUuid(hex: string): string {
-  const parts = [
-    hex.slice(0, 8),
-    hex.slice(8, 12),
-    `8${hex.slice(13, 16)}`,
-    `8${hex.slice(17, 20)}`,
-    hex.slice(20, 32),
-  ];
-  return parts.join('-');
 }
 
 const COMMAND_STATE = v.variant('state', [
@@ -179,13 +173,12 @@ const COMMAND_STATE = v.variant('state', [
   v.object({
     state: v.literal('ended'),
     code: v.optional(v.number()),
-    output: v.string(),
     problem: v.optional(v.string()),
   }),
 ]);
 
 /** Undefined if the answer cannot be read. Then the node is asked again. */
-function readCommandState(output: string | undefined): CommandState | undefined {
+function readCommandState(output: string | undefined, key: string): CommandState | undefined {
   const read = v.safeParse(COMMAND_STATE, parseJson(output ?? ''));
   if (!read.success) return undefined;
   const answer = read.output;
@@ -198,8 +191,10 @@ function readCommandState(output: string | undefined): CommandState | undefined 
     case 'refused':
       return { kind: 'ended', success: false, text: `its repair command was not started: ${answer.problem}` };
     case 'ended': {
-      const { code, output, problem = `its repair command ended with code ${code}` } = answer;
-      return { kind: 'ended', success: code === 0, text: output === '' ? problem : `${problem}: ${output}` };
+      const { code, problem = `its repair command ended with code ${code}` } = answer;
+      // The output may have a secret. This text goes into Ganeti's jobs, which other users can read.
+      const text = `${problem.replace(/\.$/, '')}. Its output is there in ${NODE_REPAIRS_DIR}/${key}.json`;
+      return { kind: 'ended', success: code === 0, text };
     }
     default:
       return answer satisfies never;

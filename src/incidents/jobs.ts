@@ -16,7 +16,7 @@ import { prepareDrain } from '../nodes/members.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import type { FaultSummary } from '../repair/summary.ts';
 import { appendEvents } from '../state/event-log.ts';
-import type { Incident } from '../state/incident-tags.ts';
+import { findEvacuation, hasLiveRepair, type Incident } from '../state/incident-tags.ts';
 import { dropUsedConfirmations, type NodeWatch } from './ask-nodes.ts';
 import {
   AGAIN_MS,
@@ -49,12 +49,12 @@ export async function reactToFaults(
   const { ssconf } = read;
   dropUsedConfirmations(watch, pass.facts.nodes);
   const { reports, commands, problems } = watch;
-  const starting = findStarting(pass, submitted);
   const decisions = decideIncidents(pass, {
     reports,
     commands,
     problems,
-    starting,
+    starting: findStarting(pass, submitted, (tags) => findEvacuation(tags) !== undefined),
+    startingRepair: findStarting(pass, submitted, hasLiveRepair),
     master: ssconf.masterNode,
   });
   for (const { node, step } of decisions) if (step?.kind === 'command') watch.command(ssconf, node, step);

@@ -3,7 +3,7 @@
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Command, Env, Log, Outcome } from '../env/env.ts';
 import { NODE_DIAGNOSE_LOCK, NODE_REPAIR_LOCK, NODE_REPAIRS_DIR, UNKILLABLE_DIR } from '../env/paths.ts';
-import { checkProgramSafeToRun, checkSafeToRun, isOwnerRunning, ownerLine } from '../env/process.ts';
+import { checkSafeToRun, isOwnerRunning, ownerLine } from '../env/process.ts';
 import { asciiJson, parseJson } from '../ganeti/json.ts';
 import { INCIDENT_ACTIONS } from '../state/incident-tags.ts';
 import { withLock } from '../state/lock.ts';
@@ -191,7 +191,7 @@ async function startRepair(env: Env, file: string, command: string): Promise<Rep
     problem: `${command.slice(0, 80)} was not run: ${problem}`,
   });
   if (!COMMAND_NAME.test(command)) return refuse(`this cannot be the name of a file in ${REPAIR_COMMANDS}.`);
-  const checked = checkProgramSafeToRun(env, REPAIR_COMMANDS, `${REPAIR_COMMANDS}/${command}`);
+  const checked = checkSafeToRun(env, `${REPAIR_COMMANDS}/${command}`, 'file');
   if (checked.kind === 'failed') return refuse(checked.message);
   removeOldRepairs(env);
   const created = env.files.create(file, asciiJson({ state: 'interrupted' }));
@@ -207,7 +207,7 @@ async function startRepair(env: Env, file: string, command: string): Promise<Rep
   const { GANETI_MAINTD_INPUT: input = '' } = env.vars;
   const outcome = await env.run({ ...commandIn(REPAIR_COMMANDS, command, REPAIR_TIMEOUT_MS), input });
   const ended = describeEnd(command, outcome);
-  env.files.write(file, asciiJson(ended));
+  env.files.write(file, asciiJson(ended), 0o600);
   return ended;
 }
 

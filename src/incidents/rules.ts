@@ -9,6 +9,7 @@ import {
   findObsoleteTags,
   formatFinalTag,
   formatOpenTag,
+  hasLiveRepair,
   INCIDENT_ACTIONS,
   type Incident,
   type IncidentAction,
@@ -17,6 +18,7 @@ import {
   type OpenIncident,
   readIncidentTags,
 } from '../state/incident-tags.ts';
+import { findLiveRepairBlock } from './rules-live-repair.ts';
 
 /** The answer of a node about the repair command of an incident. */
 export type CommandState =
@@ -36,6 +38,8 @@ export interface IncidentFacts {
   readonly problems: ReadonlyMap<string, readonly string[]>;
   /** A node that a job has just begun to empty. Ganeti may not show its tag yet. */
   readonly starting: string | undefined;
+  /** The same for a live repair. */
+  readonly startingRepair?: string | undefined;
 }
 
 /** The next step for a node. `text` says why. */
@@ -92,6 +96,7 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
   let emptied =
     nodes.find(({ name, tags }) => findEvacuation(tags) !== undefined || snapshot.tagging.has(`node ${name}`))
       ?.name ?? facts.starting;
+  let repaired = facts.startingRepair;
   return nodes.flatMap((node): readonly IncidentDecision[] => {
     const tags = readIncidentTags(node.tags);
     // Nobody asks an offline node any more.
@@ -99,8 +104,10 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
     const reports = isOffline ? [] : (facts.reports.get(node.name) ?? []);
     const noted = reports.filter(({ uuid }) => !tags.some((tag) => tag.uuid === uuid));
     if (tags.length + noted.length === 0) return [];
-    const next = findWait(node, snapshot) ?? decideStep({ node, tags, noted, emptied }, snapshot, facts);
+    const next =
+      findWait(node, snapshot) ?? decideStep({ node, tags, noted, emptied, repaired }, snapshot, facts);
     if (next.kind === 'tag' && findEvacuation(next.set) !== undefined) emptied = node.name;
+    if (next.kind === 'tag' && hasLiveRepair(next.set)) repaired = node.name;
     const { text } = next;
     const originalOf = (uuid: string): Incident['original'] =>
       reports.find((report) => report.uuid === uuid)?.original;
@@ -170,6 +177,8 @@ interface NodeCase {
   readonly noted: readonly FaultReport[];
   /** The node that is emptied now. */
   readonly emptied: string | undefined;
+  /** A node whose live repair has just begun. Its tag is not written yet. */
+  readonly repaired: string | undefined;
 }
 
 /** Returns the next step, or what is waited for. */
@@ -182,9 +191,11 @@ function decideStep(nodeCase: NodeCase, snapshot: RepairSnapshot, facts: Inciden
   // A more severe fault must not wait for the end of the first reaction.
   if (worst !== undefined && open.every(({ action }) => severityOf(action) < severityOf(worst.action))) {
     if (!worst.isConfirmed) return wait(`${node.name} is asked again before anything is done`);
-    return (
-      findEvacuationBlock(nodeCase, worst, snapshot, facts.master) ?? startIncident(node, worst, snapshot)
-    );
+    const block =
+      worst.action === 'live-repair'
+        ? findLiveRepairBlock(node.name, nodeCase.repaired, snapshot, facts)
+        : findEvacuationBlock(nodeCase, worst, snapshot, facts.master);
+    return block ?? startIncident(node, worst, snapshot);
   }
   if (findEvacuation(node.tags) !== undefined) return continueEvacuation(node, open, snapshot);
   const [incident] = open;
@@ -212,7 +223,6 @@ function findEvacuationBlock(
   { facts: { nodes } }: RepairSnapshot,
   master: string,
 ): IncidentStep | Wait | undefined {
-  if (action === 'live-repair') return undefined;
   const fault = `${name} reports a fault (${action})`;
   if (name === master) {
     const text = `${fault}, but is the Ganeti master, which cannot be drained. Nothing was moved. First move the master role: pcs resource move ganeti-master`;
@@ -347,14 +357,16 @@ function continueLiveRepair(
   return { kind: 'command', incident, report, text: `the repair command runs on ${name}` };
 }
 
-/** Finds a node that a recent job empties, but whose tag luxid does not show yet. */
+/** Finds a node that a recent job empties or repairs, but whose tag luxid does not show yet. */
 export function findStarting(
   { facts: { nodes, nowMs } }: RepairSnapshot,
   submitted: IncidentJobs,
+  isOfKind: (tags: readonly string[]) => boolean,
 ): string | undefined {
   return [...submitted].find(([node, { step, atMs }]) => {
-    const isNew = findEvacuation(step.set) !== undefined && Math.abs(nowMs - atMs) < AGAIN_MS;
-    return isNew && readIncidentTags(nodes.get(node)?.tags).length === 0;
+    const isNew = isOfKind(step.set) && Math.abs(nowMs - atMs) < AGAIN_MS;
+    const shown = readIncidentTags(nodes.get(node)?.tags);
+    return isNew && !shown.some(({ uuid }) => step.uuids.includes(uuid));
   })?.[0];
 }
 

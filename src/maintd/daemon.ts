@@ -1,11 +1,12 @@
 // The loop of `ganeti-maintd`: repairs, incidents and balancing, as long as this node is the master.
 
 import { askPeers } from '../cluster/peers.ts';
+import { REPAIR_OFF } from '../cluster/rules/protection.ts';
 import { majorityMaster } from '../cluster/rules/votes.ts';
 import { identifyNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
-import { EVENT_LOG_FILE, MAINTD_PID_FILE } from '../env/paths.ts';
+import { messageOf, stackOf } from '../env/format.ts';
+import { EVENT_LOG_FILE, MAINTD_LOG, MAINTD_PID_FILE } from '../env/paths.ts';
 import { ownerLine } from '../env/process.ts';
 import { listKilledJobs } from '../ganeti/jobs.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
@@ -23,12 +24,13 @@ import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
 import type { RepairNode } from '../repair/facts.ts';
 import { type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { nextPassIn, summarizePass } from '../repair/summary.ts';
-import { REPAIR_OFF } from '../repair/tags.ts';
 import { appendEvents, readEntriesForPass } from '../state/event-log.ts';
 import { findEvacuation, readIncidentTags } from '../state/incident-tags.ts';
+import { promiseProgress } from '../state/progress.ts';
 import { NO_REPAIRS, type RepairState, writeRepairState } from '../state/repair-state.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 import { balance } from './balance.ts';
+import { QueueWatch } from './queue-watch.ts';
 import { balanceSettings } from './rules.ts';
 
 /** The same exit codes as Ganeti's own master daemons. */
@@ -48,11 +50,17 @@ const MAX_REST_MS = 20_000;
 /** How often the nodes diagnose themselves. A node with a new fault is asked again sooner. */
 const DIAGNOSE_MS = { normal: 60_000, newFault: 10_000 } as const;
 
+/**
+ * After these times the monitor replaces the daemon. A pass may wait 30 s for each of several answers of luxid. Between
+ * passes the promise is renewed after a third of its time.
+ */
+const PROGRESS_MS = { pass: 180_000, idle: 60_000 } as const;
+
 interface DaemonOptions {
   /** The caller has made sure that this node is the master. So the other nodes need not confirm it. */
   readonly noVoting?: boolean;
   /** Receives what the daemon shows over HTTP, after each pass. */
-  readonly publish?: (view: MaintdView) => void;
+  readonly publish?: (view: MaintdView, pass: RepairPassReport | undefined) => void;
 }
 
 /**
@@ -108,6 +116,7 @@ async function isConfirmed(env: Env, dataDir: string): Promise<boolean> {
 interface Memory {
   readonly watch: NodeWatch;
   readonly instances: InstanceWatch;
+  readonly queue: QueueWatch;
   readonly jobs: IncidentJobs;
   /** Nodes that can be asked, by the last pass. */
   nodes: readonly RepairNode[];
@@ -116,6 +125,19 @@ interface Memory {
   /** When the last balancing ended, or when the daemon started. Wall clock. */
   balancedMs: number;
   isBalancing: boolean;
+}
+
+function createMemory(env: Env, { dataDir }: Parameters): Memory {
+  return {
+    watch: watchNodes(env, dataDir),
+    instances: new InstanceWatch(env),
+    queue: new QueueWatch(env),
+    jobs: new Map(),
+    nodes: [],
+    askedMs: Number.NEGATIVE_INFINITY,
+    balancedMs: env.clock.now(),
+    isBalancing: false,
+  };
 }
 
 /** Returns the exit code. */
@@ -129,26 +151,19 @@ async function workWhileMaster(
   let parameters = configured;
   let state: RepairState = { ...NO_REPAIRS, atMs: clock.now() };
   let cib = cibIdentity(env);
-  const memory: Memory = {
-    watch: watchNodes(env, parameters.dataDir),
-    instances: new InstanceWatch(env),
-    jobs: new Map(),
-    nodes: [],
-    askedMs: Number.NEGATIVE_INFINITY,
-    balancedMs: clock.now(),
-    isBalancing: false,
-  };
+  const memory = createMemory(env, parameters);
   for (;;) {
     // Read the marks first, so that no change is missed.
     const marks = readMarks(env, parameters, memory);
     if (!isWanted(env, owner)) return 0;
+    promiseProgress(env, owner, PROGRESS_MS.pass);
     if (!(await isMaster(env, parameters))) return EXIT_NOT_MASTER;
     const beganMs = clock.monotonic();
     const { pass, ...result } = await runMaintdPass(env, parameters, state, memory);
     logNewReasons(env, state, result.state);
     state = result.state;
     writeRepairState(env, owner, state);
-    publish?.(viewOf(env, parameters.dataDir, state, pass));
+    publish?.(viewOf(env, parameters.dataDir, state, pass), pass);
     // Waiting for the nodes takes no CPU time. A rest after a node that has just died would delay its failovers.
     const waitedMs = (pass?.observation.waitedMs ?? 0) + (pass?.care.tookMs ?? 0);
     const tookMs = clock.monotonic() - beganMs - waitedMs;
@@ -157,8 +172,14 @@ async function workWhileMaster(
     const endMs = restEndMs + nextPassIn(state, pass?.plan);
     const isUnchanged = (): boolean =>
       clock.monotonic() < endMs && readMarks(env, parameters, memory) === marks;
+    let renewMs = 0;
     do {
+      if (clock.monotonic() >= renewMs) {
+        promiseProgress(env, owner, PROGRESS_MS.idle);
+        renewMs = clock.monotonic() + PROGRESS_MS.idle / 3;
+      }
       diagnoseNodes(env, parameters, memory);
+      memory.queue.askIfDue(parameters);
       memory.instances.askIfDue();
       await clock.sleep(POLL_MS[state.open ? 'busy' : 'idle']);
     } while (isWanted(env, owner) && (clock.monotonic() < restEndMs || isUnchanged()));
@@ -230,11 +251,13 @@ async function runMaintdPass(
       submitted,
       before: last.incidents,
     });
-    const reasons = [...faults.reasons, ...balanceInBackground(env, socket, pass, memory)];
+    const stalled = memory.queue.problem === undefined ? [] : [memory.queue.problem];
+    const reasons = [...stalled, ...faults.reasons, ...balanceInBackground(env, socket, pass, memory)];
     return { state: summarizePass(last, pass, atMs, { ...faults, reasons }), pass };
   } catch (error) {
     env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);
-    return { state: { ...last, atMs, open: true } };
+    const text = `The repair pass fails (${messageOf(error)}), so no instance is repaired. See ${MAINTD_LOG}`;
+    return { state: summarizePass(last, { kind: 'refused', code: 'GNH011', text }, atMs) };
   }
 }
 
@@ -267,7 +290,8 @@ function balanceInBackground(
 }
 
 function logNewReasons(env: Env, last: RepairState, state: RepairState): void {
-  for (const { code, text } of state.reasons)
+  // GNH411 is normal while an administrator runs a repair.
+  for (const { code, text } of state.reasons.filter((reason) => reason.code !== 'GNH411'))
     if (!last.reasons.some((reason) => reason.text === text)) env.log('warning', `${code} ${text}`);
 }
 
@@ -282,11 +306,12 @@ function offliningJobs(env: Env): ReadonlyMap<string, number> {
  * the agents. Also with each new answer of a node, and with a job that is killed.
  * Scenario: `a-killed-job-does-not-hold-up-a-maintenance`.
  */
-function readMarks(env: Env, { dataDir, runDir }: Parameters, { watch, instances }: Memory): string {
+function readMarks(env: Env, { dataDir, runDir }: Parameters, { watch, instances, queue }: Memory): string {
   // Ganeti writes ssconf after config.data. So a new master may be missing when config.data has changed.
-  const ssconf = ['master_node', 'cluster_tags'].map((key) => `${dataDir}/ssconf_${key}`);
+  const ssconf = ['master_node', 'master_ip', 'cluster_tags'].map((key) => `${dataDir}/ssconf_${key}`);
   const files = [`${dataDir}/config.data`, ...ssconf, EVENT_LOG_FILE].map((file) => env.files.stat(file));
   const marks = files.map((stat) => (stat.kind === 'file' ? `${stat.size}:${stat.mtimeMs}` : stat.kind));
   const killedJobs = listKilledJobs(env, dataDir, runDir);
-  return [...marks, ringIdentity(env), watch.changes, instances.changes, ...killedJobs].join(' ');
+  const answers = [watch.changes, instances.changes, queue.problem?.text];
+  return [...marks, ringIdentity(env), ...answers, ...killedJobs].join(' ');
 }

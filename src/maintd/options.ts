@@ -7,6 +7,7 @@ export interface MaintenanceOptions {
   readonly debug?: true;
   readonly port: number;
   readonly bind?: string;
+  readonly showReports?: true;
   /** `false` with `--no-voting`. */
   readonly voting: boolean;
   readonly yesDoIt?: true;
@@ -24,6 +25,7 @@ export function describeMaintenanceDaemon(): Command {
     .option('-d, --debug', 'log each pass')
     .option('-p, --port <port>', 'TCP port for HTTP requests; 0: none', Number, PORT)
     .option('-b, --bind <address>', 'address to listen on; default: the master IP; 0.0.0.0: all addresses')
+    .option('--show-reports', 'let everybody read the whole reports of diagnose scripts in /1/status')
     .option('--no-voting', 'start even if the other nodes do not confirm that this node is the master')
     .option('--yes-do-it', 'needed for --no-voting')
     .option('--log <file>', 'with -f: log to this file instead of standard error');

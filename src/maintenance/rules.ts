@@ -1,49 +1,18 @@
-// Decides the steps that empty a node and bring it back, and the order of a rolling maintenance.
+// Decides the steps that empty a node and bring it back.
 
 import { type Attempt, DONE } from '../env/attempt.ts';
 import type { UnfinishedJob } from '../ganeti/jobs.ts';
 import type { InstanceState } from '../instances/facts.ts';
 import { describeState, isStopped } from '../instances/rules/health.ts';
-import { isInMaintenance, maintenanceTag, PREFIX, rehearsalTag } from '../state/maintenance-tags.ts';
-
-/**
- * Tags of a rolling maintenance. `rolling` and `done`: it works on this node, or has finished it. Their value is the ID
- * of the command. `boot`: the command has begun, when the node had this boot.
- */
-export function rollingTag(kind: 'rolling' | 'done' | 'boot', value: string): string {
-  return `${PREFIX}${kind}:${value}`;
-}
-
-/** The tags of a node that end with its maintenance. */
-export function findNodeTags(tags: readonly string[]): readonly string[] {
-  return tags.filter(
-    (tag) =>
-      tag === maintenanceTag ||
-      tag.startsWith(rollingTag('rolling', '')) ||
-      tag.startsWith(rollingTag('boot', '')),
-  );
-}
-
-/** Where an instance belongs, and where a maintenance has put it. Two tags, because both names can be long. */
-interface Away {
-  readonly home: string;
-  readonly at: string;
-}
-
-function awayTags({ home, at }: Away): readonly string[] {
-  return [`${PREFIX}home:${home}`, `${PREFIX}at:${at}`];
-}
-
-function findAwayTags(tags: readonly string[]): readonly string[] {
-  return tags.filter((tag) => tag.startsWith(`${PREFIX}home:`) || tag.startsWith(`${PREFIX}at:`));
-}
-
-function readAway(tags: readonly string[]): Away | undefined {
-  const readName = (key: string): string | undefined =>
-    tags.find((tag) => tag.startsWith(`${PREFIX}${key}:`))?.slice(PREFIX.length + key.length + 1);
-  const [home, at] = [readName('home'), readName('at')];
-  return home === undefined || at === undefined ? undefined : { home, at };
-}
+import { findEvacuation } from '../state/incident-tags.ts';
+import {
+  isInMaintenance,
+  maintenanceTag,
+  rehearsalTag,
+  wasDrainedTag,
+  wasStandbyTag,
+} from '../state/maintenance-tags.ts';
+import { awayTags, findAwayTags, readAway } from './rules-tags.ts';
 
 export interface MaintainedNode {
   readonly name: string;
@@ -125,7 +94,13 @@ export interface Move {
 }
 
 export type MaintenanceStep =
-  | { readonly kind: 'mark'; readonly drain: boolean; readonly text: string }
+  /** `before`: tags that record the state of the node before its maintenance. */
+  | {
+      readonly kind: 'mark';
+      readonly drain: boolean;
+      readonly before: readonly string[];
+      readonly text: string;
+    }
   | { readonly kind: 'unmark' | 'end-rehearsal' | 'undrain' | 'standby' | 'unstandby'; readonly text: string }
   | { readonly kind: 'disconnect' | 'connect'; readonly text: string }
   | { readonly kind: 'move'; readonly moves: readonly Move[] }
@@ -144,8 +119,7 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
     return { kind: 'refuse', text: 'no other node could take the master role' };
   if (busy !== undefined) return { kind: 'wait', text: busy };
   // Ganeti drains no master. So the role moves first.
-  if (!isInMaintenance(tags) || (!drained && !isMaster))
-    return { kind: 'mark', drain: !isMaster, text: isMaster ? 'its maintenance begins' : 'it is drained' };
+  if (!isInMaintenance(tags) || (!drained && !isMaster)) return planMark(node);
   if (isMaster && standby) return { kind: 'wait', text: `another node becomes master instead of ${name}` };
   if (isMaster) return { kind: 'standby', text: 'it goes to standby, and the master role moves' };
   const { moves, left } = planMoves(facts);
@@ -158,6 +132,13 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
     return { kind: 'disconnect', text: 'Pacemaker disconnects from it' };
   if (node.connection === 'closing') return { kind: 'wait', text: `the connection to ${name} has to end` };
   return { kind: 'done', left };
+}
+
+function planMark({ isMaster, drained, standby, tags }: MaintainedNode): MaintenanceStep {
+  const before = [...(drained ? [wasDrainedTag] : []), ...(standby ? [wasStandbyTag] : [])];
+  const drain = !isMaster && !drained;
+  const text = drain ? 'it is drained' : 'its maintenance begins';
+  return { kind: 'mark', drain, before: isInMaintenance(tags) ? [] : before, text };
 }
 
 /** Waits for a job or an interrupted migration. A second migration on top of that could wake an old copy. */
@@ -281,11 +262,13 @@ export function decideOff({ node, instances, busy, settled }: MaintenanceFacts):
   if (busy !== undefined) return { kind: 'wait', text: busy };
   // First, because the tag stops the repairs after a real failure of the node.
   if (tags.includes(rehearsalTag)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
-  if (standby) return { kind: 'unstandby', text: 'its standby ends' };
-  if (drained) return { kind: 'undrain', text: 'it is undrained' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
+  if (standby && !tags.includes(wasStandbyTag)) return { kind: 'unstandby', text: 'its standby ends' };
+  // The node may be broken: somebody else has drained it, or it reports a fault.
+  const staysDrained = tags.includes(wasDrainedTag) || findEvacuation(tags) !== undefined;
+  if (drained && !staysDrained) return { kind: 'undrain', text: 'it is undrained' };
   const moves = instances.flatMap((instance) =>
-    settled.has(instance.name) ? [] : (planReturn(instance, name) ?? []),
+    settled.has(instance.name) ? [] : (planReturn(instance, node) ?? []),
   );
   if (moves.length > 0) return { kind: 'move', moves };
   const away = instances.filter((instance) => readAway(instance.tags)?.home === name);
@@ -303,7 +286,7 @@ export function decideOff({ node, instances, busy, settled }: MaintenanceFacts):
   return left.length > 0 ? { kind: 'done', left } : { kind: 'unmark', text: 'its maintenance ends' };
 }
 
-function planReturn(instance: MaintainedInstance, node: string): Move | undefined {
+function planReturn(instance: MaintainedInstance, { name: node, drained }: MaintainedNode): Move | undefined {
   const { name, storage, state, primary, secondary, tags } = instance;
   const isUp = state.kind === 'running';
   if (!isUp && !isStopped(state)) return undefined;
@@ -314,49 +297,10 @@ function planReturn(instance: MaintainedInstance, node: string): Move | undefine
     return connects ? { ...move, kind: 'connect', text: 'connects its mirror', remove: [] } : undefined;
   if (away.at === node && primary === node && !isUp) return { ...move, kind: 'start', text: 'starts again' };
   const isWhereItWasPut = primary === away.at && primary !== node;
-  if (!isUp || !isWhereItWasPut || (storage === 'mirrored' && secondary !== node))
+  if (!isUp || drained || !isWhereItWasPut || (storage === 'mirrored' && secondary !== node))
     return { ...move, kind: 'forget', text: 'stays where it is' };
   const target = storage === 'shared' ? node : undefined;
   return { ...move, kind: 'migrate', text: `migrates back to ${node}`, target };
-}
-
-export interface RollingNode {
-  readonly name: string;
-  readonly tags: readonly string[];
-  readonly isMaster: boolean;
-}
-
-type RollingChoice =
-  | { readonly kind: 'next'; readonly node: RollingNode }
-  | { readonly kind: 'all-done' }
-  | { readonly kind: 'refused'; readonly text: string };
-
-/**
- * Chooses the next node of a rolling maintenance. The master is the last one, so its role moves only once.
- * `order`: as hroller proposes it.
- */
-export function chooseNext(
-  nodes: readonly RollingNode[],
-  run: string,
-  order: readonly string[] = [],
-): RollingChoice {
-  const [begun, second] = nodes.filter(({ tags }) => isInMaintenance(tags));
-  if (begun !== undefined && second !== undefined)
-    return {
-      kind: 'refused',
-      text: `${begun.name} and ${second.name} are both in maintenance. End one: gnt-ha maintenance ${second.name} off`,
-    };
-  if (begun?.tags.includes(rollingTag('rolling', run)) === false)
-    return {
-      kind: 'refused',
-      text: `${begun.name} is in maintenance. End this first: gnt-ha maintenance ${begun.name} off`,
-    };
-  if (begun !== undefined) return { kind: 'next', node: begun };
-  const open = nodes
-    .filter(({ tags }) => !tags.includes(rollingTag('done', run)))
-    .toSorted((a, b) => order.indexOf(a.name) - order.indexOf(b.name));
-  const node = open.find(({ isMaster }) => !isMaster) ?? open[0];
-  return node === undefined ? { kind: 'all-done' } : { kind: 'next', node };
 }
 
 /** The facts after a successful step. So all steps can be shown before the first one is done. */
@@ -368,7 +312,10 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
   });
   switch (step.kind) {
     case 'mark':
-      return after({ tags: [...node.tags, maintenanceTag], drained: step.drain });
+      return after({
+        tags: [...node.tags, ...step.before, maintenanceTag],
+        drained: node.drained || step.drain,
+      });
     case 'unmark':
       return after({ tags: [] });
     case 'end-rehearsal':

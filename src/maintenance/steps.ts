@@ -3,6 +3,7 @@
 import { queryGanetiFacts } from '../cluster/luxid.ts';
 import { observeForCommand } from '../cluster/observe.ts';
 import { isFullMember } from '../cluster/rules/members.ts';
+import { keepsQuorumWithout } from '../cluster/rules/quorum.ts';
 import { requiredEvidence } from '../cluster/rules/settings.ts';
 import { type ClusterSnapshot, isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
@@ -26,7 +27,7 @@ import { type Observation, observeInstances, toMembership } from '../instances/o
 import { prepareDrain, undrainOps } from '../nodes/members.ts';
 import { isConnectionDisabled, setConnection, setStandby } from '../pacemaker/attributes.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
-import { countTolerableFailures } from '../pacemaker/membership.ts';
+import { queryVotes, type VotesAnswer } from '../pacemaker/quorum.ts';
 import { TEMPLATES } from '../repair/facts.ts';
 import { STORAGE } from '../repair/rules/diagnose.ts';
 import { REMOTE_PORT } from '../setup/rules/remote.ts';
@@ -34,14 +35,13 @@ import { isInMaintenance, maintenanceTag, rehearsalTag } from '../state/maintena
 import {
   belongsTo,
   findBusy,
-  findNodeTags,
   type MaintainedInstance,
   type MaintainedNode,
   type MaintenanceFacts,
   type MaintenanceStep,
-  type RollingNode,
-  rollingTag,
 } from './rules.ts';
+import { doneTag, findDoneTags, type RollingNode } from './rules-rolling.ts';
+import { dropForgedTags, findNodeTags, rollingTag } from './rules-tags.ts';
 
 /** Ganeti on this host, and the administrator who asked for the maintenance. */
 export interface MaintenanceCall {
@@ -115,12 +115,19 @@ export async function observeNode(
     hasSuccessor: candidates.some(
       (candidate) => candidate !== pacemakerNode && candidate.online && !candidate.standby,
     ),
-    // The node counts among those that may fail. A remote node has no vote.
-    isNeeded:
-      problem === undefined &&
-      pacemakerNode?.type === 'member' &&
-      countTolerableFailures(env, cluster.answer) === 0,
+    isNeeded: problem === undefined && isNeededForQuorum(await queryVotes(env), cluster, configured, name),
   };
+}
+
+/** Other nodes in maintenance may be switched off at any time. Without an answer of Corosync, each node is needed. */
+function isNeededForQuorum(
+  votes: VotesAnswer,
+  cluster: ClusterSnapshot,
+  { nodes }: ConfiguredCluster,
+  name: string,
+): boolean {
+  const off = nodes.filter(({ tags }) => isInMaintenance(tags)).map((node) => node.name);
+  return votes.kind === 'unknown' || !keepsQuorumWithout(votes, cluster, [name, ...off]);
 }
 
 export function observeGuests(
@@ -144,7 +151,9 @@ export function findState({ instances }: Observation, name: string): InstanceSta
 }
 
 function toMaintainedInstance(instance: ConfiguredInstance, observation: Observation): MaintainedInstance {
-  const { name, template, adminState, primary, secondaries, memory, tags } = instance;
+  const { name, template, adminState, primary, secondaries, memory } = instance;
+  const { nodes } = observation.cluster;
+  const tags = dropForgedTags(instance, (home) => nodes.find((node) => node.name === home)?.tags);
   const knownTemplate = TEMPLATES.find((candidate) => candidate === template);
   return {
     name,
@@ -242,7 +251,10 @@ export async function changeNode(
       const ops = step.drain ? [await prepareDrain(call, node, why)] : [];
       const rolling = run === undefined ? [] : [rollingTag('rolling', run)];
       // The tag first: a drained node without it is emptied by the maintenance daemon, with new mirrors.
-      return await runJob(call, env, [setTags(subject, [maintenanceTag, ...rolling], why), ...ops]);
+      return await runJob(call, env, [
+        setTags(subject, [maintenanceTag, ...step.before, ...rolling], why),
+        ...ops,
+      ]);
     }
     case 'undrain': {
       const entry = (await queryNodes(call)).find(({ name }) => name === node);
@@ -277,7 +289,7 @@ async function endingOps(
 ): Promise<readonly Opcode[]> {
   const subject = { kind: 'node', name: node } as const;
   const tags = (await queryNodes(call)).find(({ name }) => name === node)?.tags ?? [];
-  const doneOps = run === undefined ? [] : [setTags(subject, [rollingTag('done', run)], why)];
+  const doneOps = run === undefined ? [] : [setTags(subject, [doneTag(run, why.nowMs)], why)];
   return [...doneOps, removeTags(subject, findNodeTags(tags), why)];
 }
 
@@ -334,10 +346,12 @@ export async function forgetRun(
   nodes: readonly RollingNode[],
   run: string,
 ): Promise<Attempt> {
-  const tag = rollingTag('done', run);
-  const ops = nodes.flatMap(({ name, tags }) =>
-    tags.includes(tag) ? [removeTags({ kind: 'node', name }, [tag], reasonOf(maintenance, 'all nodes'))] : [],
-  );
+  const ops = nodes.flatMap(({ name, tags }) => {
+    const done = findDoneTags(tags, run);
+    return done.length === 0
+      ? []
+      : [removeTags({ kind: 'node', name }, done, reasonOf(maintenance, 'all nodes'))];
+  });
   return ops.length === 0 ? DONE : await runJob(call, maintenance.env, ops);
 }
 

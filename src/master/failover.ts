@@ -6,7 +6,7 @@ import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.t
 import { messageOf } from '../env/format.ts';
 import { readDaemonState } from '../ganeti/daemons.ts';
 import { hasUnfinishedJobFile } from '../ganeti/jobs.ts';
-import { masterFailover } from '../ganeti/master-start.ts';
+import { findCause, masterFailover } from '../ganeti/master-start.ts';
 import { stopMasterDaemonsOn } from '../ganeti/noded.ts';
 import { readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
 import { saveFailoverDone, saveFailoverRunning } from '../nodes/old-masters.ts';
@@ -194,19 +194,8 @@ function checkFailover(
     restoreVoting(env);
     return actionFailure(
       'GNH106',
-      `${lastMessage(output)} (gnt-cluster master-failover, ${outcome}); ${ssconf.masterNode} is still master. Correct this, then run: pcs resource cleanup ganeti-master`,
+      `${findCause(output)} (gnt-cluster master-failover, ${outcome}); ${ssconf.masterNode} is still master. Correct this, then run: pcs resource cleanup ganeti-master`,
     );
   }
   return SUCCESS;
-}
-
-/** The last message of the command, because it contains the reason. */
-function lastMessage(output: string): string {
-  const reasonText =
-    output
-      .replace(/^"|"$/g, '')
-      .split(' | ')
-      .at(-1)
-      ?.replace(/[.;]+$/, '') ?? '';
-  return reasonText === '' ? 'No reason given' : reasonText;
 }

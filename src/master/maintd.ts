@@ -2,9 +2,12 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { MAINTD_PID_FILE } from '../env/paths.ts';
+import { MAINTD_LOG, MAINTD_PID_FILE } from '../env/paths.ts';
+import type { Parameters } from '../ocf/call.ts';
+import type { Reason } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
+import { type DaemonProgress, noteRestart } from '../state/progress.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 
 /**
@@ -14,7 +17,16 @@ import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 const START_TIMEOUT_MS = 20_000;
 
 /** The agent has made sure that this node is the master. The other nodes need not be asked again. */
-const ARGS = ['--no-voting', '--yes-do-it'];
+const NO_VOTING = ['--no-voting', '--yes-do-it'];
+
+function listArguments({ httpAddress, httpPort, httpReports }: Parameters): readonly string[] {
+  return [
+    ...NO_VOTING,
+    ...(httpAddress === undefined ? [] : [`--bind=${httpAddress}`]),
+    ...(httpPort === undefined ? [] : [`--port=${httpPort}`]),
+    ...(httpReports === 'show' ? ['--show-reports'] : []),
+  ];
+}
 
 /** Starts the maintenance daemon if it is wanted and does not run. */
 export async function startMaintenanceDaemon({
@@ -25,10 +37,29 @@ export async function startMaintenanceDaemon({
   if (parameters.maintenanceDaemon === 'off' || isMaintenanceDaemonRunning(env)) return DONE;
   // A full monitor needs the rest of its time for Ganeti's daemons.
   const timeoutMs = Math.min(START_TIMEOUT_MS, call.timeoutMs / 4);
-  const outcome = await env.run({ program: 'ganeti-maintd', args: ARGS, timeoutMs });
+  const outcome = await env.run({ program: 'ganeti-maintd', args: listArguments(parameters), timeoutMs });
   // 11: the role has just moved.
   const isFine = outcome.kind === 'exited' && (outcome.code === 0 || outcome.code === 11);
   return isFine ? DONE : failure(describeOutcome(outcome));
+}
+
+/** Starts a daemon in place of one that does not work. Returns what the monitor must report. */
+export async function replaceMaintenanceDaemon(
+  context: ActionContext,
+  progress: DaemonProgress,
+): Promise<Reason | undefined> {
+  const { env } = context;
+  // It may be killed at any time: all that must last is in Ganeti.
+  if (progress.kind === 'stuck') env.host.signal(progress.pid, 'SIGKILL');
+  if (progress.kind !== 'none') noteRestart(env);
+  stopMaintenanceDaemon(env);
+  const started = await startMaintenanceDaemon(context);
+  if (started.kind === 'failed') {
+    const text = `ganeti-maintd does not start (${started.message}); no instance is repaired. See ${MAINTD_LOG}`;
+    return { code: 'GNH408', text };
+  }
+  if (progress.kind !== 'stuck') return undefined;
+  return { code: 'GNH409', text: `ganeti-maintd was restarted: ${progress.because}. See ${MAINTD_LOG}` };
 }
 
 /** The daemon ends when its file is gone. Nobody waits for that: a pass does no harm during a switchover. */

@@ -4,6 +4,7 @@ import type { HttpAnswer } from '../env/http-server.ts';
 import type { Incident } from '../state/incident-tags.ts';
 import type { ClusterView } from './cluster-view.ts';
 import type { MaintdView } from './daemon-view.ts';
+import type { HttpPath } from './http-paths.ts';
 import { metricsText } from './metrics.ts';
 import { statusPage } from './page.ts';
 
@@ -12,33 +13,21 @@ const VERSIONS = [1];
 
 /** Everything that an answer may show. */
 export interface Shown extends MaintdView {
-  /** Only for `/metrics`, see `isForMetrics`. */
+  /** Only for `/metrics`. */
   readonly seen?: ClusterView | undefined;
+  /** The administrator allows everybody to read the reports of diagnose scripts. */
+  readonly showsReports?: boolean;
 }
 
-/** Only these requests need a new snapshot of the cluster. */
-export function isForMetrics(path: string): boolean {
-  return resourceOf(path) === '/metrics';
-}
-
-function resourceOf(path: string): string | undefined {
-  return path.split('?')[0];
-}
-
-/**
- * Answers a request to the maintenance daemon. `path` may have a query string, which is ignored. The paths below `/1`
- * are those of ganeti-maintd(8).
- */
-export function answerRequest(method: string, path: string, view: Shown, nowMs: number): HttpAnswer {
-  if (method !== 'GET' && method !== 'HEAD')
-    return textAnswer(405, 'Only GET and HEAD are answered. Nothing was changed.');
-  const resource = resourceOf(path);
-  if (resource === '/') return jsonAnswer(VERSIONS);
-  switch (resource) {
+/** Returns the answer for a path. It has no login, so it shows no text of a script or of a person. */
+export function answerRequest(path: HttpPath, view: Shown, nowMs: number): HttpAnswer {
+  switch (path) {
+    case '/':
+      return jsonAnswer(VERSIONS);
     case '/1':
       return jsonAnswer(null);
     case '/1/status':
-      return jsonAnswer(view.repairs.incidents.map(toIncidentJson));
+      return jsonAnswer(view.repairs.incidents.map((incident) => toIncidentJson(incident, view)));
     case '/1/jobs':
       return jsonAnswer(view.jobs);
     case '/1/evacuated':
@@ -48,7 +37,7 @@ export function answerRequest(method: string, path: string, view: Shown, nowMs: 
     case '/ui':
       return { status: 200, type: 'text/html; charset=utf-8', body: statusPage(view, nowMs) };
     default:
-      return textAnswer(404, 'Not found. There are: /ui /metrics /1/status /1/jobs /1/evacuated');
+      return path satisfies never;
   }
 }
 
@@ -59,11 +48,12 @@ function textOfMetrics({ cluster, seen, repairs, instances, healthyInstances }: 
 }
 
 /** The keys of ganeti-maintd(8), and `action`. */
-function toIncidentJson({ uuid, node, original, action, status, jobs, tag }: Incident): unknown {
+function toIncidentJson({ uuid, node, original, action, status, jobs, tag }: Incident, view: Shown): unknown {
+  const shown = view.showsReports === true ? original : original && { status: original.status };
   return {
     uuid,
     node,
-    original: original ?? null,
+    original: shown ?? null,
     action: action ?? null,
     'repair-status': status,
     jobs,
@@ -73,8 +63,4 @@ function toIncidentJson({ uuid, node, original, action, status, jobs, tag }: Inc
 
 function jsonAnswer(value: unknown): HttpAnswer {
   return { status: 200, type: 'application/json', body: `${JSON.stringify(value)}\n` };
-}
-
-function textAnswer(status: HttpAnswer['status'], text: string): HttpAnswer {
-  return { status, type: 'text/plain; charset=utf-8', body: `${text}\n` };
 }

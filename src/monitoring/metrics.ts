@@ -6,57 +6,21 @@ import { isAgentSource } from '../ganeti/jobs.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { cooldownEnd } from '../nodes/rules/limits.ts';
 import { codeOfBlocker, slotsOf, takenSlots } from '../nodes/rules/offline.ts';
-import { REASONS, type ReasonCode } from '../ocf/reasons.ts';
 import { findPacemakerMasters } from '../pacemaker/cib.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
 import { findLastFencing } from '../pacemaker/fencing.ts';
-import { REPAIR_OFF } from '../repair/tags.ts';
-import type { IncidentStatus } from '../state/incident-tags.ts';
-import type { RepairState } from '../state/repair-state.ts';
 import type { ClusterView } from './cluster-view.ts';
-
-/** One number of a metric. All numbers also get the label `cluster`. */
-interface Sample {
-  readonly labels?: Readonly<Record<string, string>>;
-  readonly value: number;
-}
-
-/** What the maintenance daemon knows about instances and faults. */
-interface RepairsView {
-  readonly repairs: RepairState;
-  /** Only the daemon itself knows these numbers. */
-  readonly instances?: { readonly healthy: number; readonly problems: number };
-}
-
-interface MetricHead {
-  readonly name: string;
-  /** One sentence, without backslashes and line breaks: it is not escaped. */
-  readonly help: string;
-  readonly type: 'gauge';
-  /** In addition to `cluster`. */
-  readonly labels: readonly string[];
-}
-
-/** `samples` returns nothing if the numbers are not known. Zero would look healthy. */
-interface ClusterMetric extends MetricHead {
-  /** `node`: every node knows it. `master`: only the Ganeti master. */
-  readonly knownBy: 'node' | 'master';
-  samples(view: ClusterView): readonly Sample[];
-}
-
-interface RepairMetric extends MetricHead {
-  readonly knownBy: 'daemon';
-  samples(view: RepairsView): readonly Sample[];
-}
-
-type Metric = ClusterMetric | RepairMetric;
+import {
+  type ClusterMetric,
+  type Metric,
+  type RepairsView,
+  reasonLabels,
+  type Sample,
+  toSamples,
+} from './metric.ts';
+import { PROTECTION_METRICS, REPAIR_METRICS } from './repair-metrics.ts';
 
 const toNumber = (flag: boolean): number => (flag ? 1 : 0);
-
-/** Nothing for an unknown number. */
-function toSamples(value: number | boolean | null | undefined): readonly Sample[] {
-  return value === null || value === undefined ? [] : [{ value: Number(value) }];
-}
 
 function pacemakerState({ snapshot }: ClusterView): ClusterState | undefined {
   const { answer } = snapshot.cluster;
@@ -254,121 +218,13 @@ const NODE_METRICS: readonly ClusterMetric[] = [
   },
 ];
 
-/** A record, so that the compiler finds a missing status. */
-const NO_INCIDENTS: Readonly<Record<IncidentStatus, 0>> = {
-  noted: 0,
-  pending: 0,
-  canceled: 0,
-  failed: 0,
-  completed: 0,
-};
-
-const REPAIR_METRICS: readonly RepairMetric[] = [
-  {
-    name: 'ganeti_ha_last_pass_timestamp_seconds',
-    help: 'When the maintenance daemon last checked the instances, in seconds since 1970.',
-    type: 'gauge',
-    labels: [],
-    knownBy: 'daemon',
-    samples: ({ repairs }) => toSamples(repairs.atMs / 1_000),
-  },
-  {
-    name: 'ganeti_ha_repairs_off',
-    help: `1 if the cluster tag ${REPAIR_OFF} switches repairs off, otherwise 0.`,
-    type: 'gauge',
-    labels: [],
-    knownBy: 'daemon',
-    samples: ({ repairs }) => toSamples(repairs.off === true),
-  },
-  {
-    name: 'ganeti_ha_instances',
-    help: 'Number of instances that are healthy, and of those with a problem.',
-    type: 'gauge',
-    labels: ['state'],
-    knownBy: 'daemon',
-    samples: ({ repairs, instances }) =>
-      repairs.off === true || instances === undefined
-        ? []
-        : [
-            { labels: { state: 'healthy' }, value: instances.healthy },
-            { labels: { state: 'problem' }, value: instances.problems },
-          ],
-  },
-  {
-    name: 'ganeti_ha_observed_instances',
-    help: 'Number of instances by the state that the nodes report, such as running, down or unknown.',
-    type: 'gauge',
-    labels: ['state'],
-    knownBy: 'daemon',
-    samples: ({ repairs: { observed } }) =>
-      Object.entries(observed?.counts ?? {}).map(([state, value]) => ({ labels: { state }, value })),
-  },
-  {
-    name: 'ganeti_ha_instance_runs_twice',
-    help: 'Always 1: an instance that runs on two nodes.',
-    type: 'gauge',
-    // Prometheus uses the label `instance` for the host that it asks.
-    labels: ['name'],
-    knownBy: 'daemon',
-    samples: ({ repairs: { observed } }) =>
-      (observed?.twice ?? []).map((name) => ({ labels: { name }, value: 1 })),
-  },
-  {
-    name: 'ganeti_ha_mirror_behind_timestamp_seconds',
-    help: 'Since when the DRBD copy of an instance misses writes, in seconds since 1970.',
-    type: 'gauge',
-    labels: ['name'],
-    knownBy: 'daemon',
-    samples: ({ repairs: { observed } }) =>
-      (observed?.behind ?? []).map(({ instance, sinceMs }) => ({
-        labels: { name: instance },
-        value: sinceMs / 1_000,
-      })),
-  },
-  {
-    name: 'ganeti_ha_repairs',
-    help: 'Number of instances by the state of their repair. A blocked instance may also be suspended or disallowed.',
-    type: 'gauge',
-    labels: ['state'],
-    knownBy: 'daemon',
-    samples: ({ repairs }) =>
-      repairs.off === true
-        ? []
-        : Object.entries(repairs.counts).map(([state, value]) => ({ labels: { state }, value })),
-  },
-  {
-    name: 'ganeti_ha_problem',
-    help: 'Always 1: an unresolved problem of instances or faults, with its reason code.',
-    type: 'gauge',
-    labels: ['code', 'reason'],
-    knownBy: 'daemon',
-    // Two problems may have the same code, but Prometheus refuses all metrics if one appears twice.
-    samples: ({ repairs }) =>
-      [...new Set(repairs.reasons.map(({ code }) => code))].map((code) => ({
-        labels: reasonLabels(code),
-        value: 1,
-      })),
-  },
-  {
-    name: 'ganeti_ha_incidents',
-    help: 'Number of faults that nodes reported, by the status of the reaction.',
-    type: 'gauge',
-    labels: ['status'],
-    knownBy: 'daemon',
-    samples: ({ repairs: { incidents } }) =>
-      Object.keys(NO_INCIDENTS).map((status) => ({
-        labels: { status },
-        value: incidents.filter((incident) => incident.status === status).length,
-      })),
-  },
-];
-
 /** All metrics, for the output and for the documentation. */
-export const METRICS: readonly Metric[] = [...CLUSTER_METRICS, ...NODE_METRICS, ...REPAIR_METRICS];
-
-function reasonLabels(code: ReasonCode): Readonly<Record<string, string>> {
-  return { code, reason: REASONS[code] };
-}
+export const METRICS: readonly Metric[] = [
+  ...CLUSTER_METRICS,
+  ...NODE_METRICS,
+  ...PROTECTION_METRICS,
+  ...REPAIR_METRICS,
+];
 
 /** Undefined if the pauses cannot be read. */
 function pausesOf({ snapshot: { overrides, nowMs } }: ClusterView): readonly Pause[] | undefined {

@@ -1,5 +1,6 @@
 // The HTML page `/ui` of the maintenance daemon, with its style sheet.
 
+import { REPAIR_OFF } from '../cluster/rules/protection.ts';
 import { isoTime } from '../env/format.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
 import type { InstanceState } from '../instances/facts.ts';
@@ -8,14 +9,16 @@ import { escapeXml } from '../ocf/metadata.ts';
 import { REASONS } from '../ocf/reasons.ts';
 import type { HealthState, InstancePlan, RepairNode, RepairNodeState } from '../repair/facts.ts';
 import { nextPassIn } from '../repair/summary.ts';
-import { REPAIR_OFF } from '../repair/tags.ts';
 import { describeWait, HEALTH_STATES, STATE_TEXTS } from '../repair/texts.ts';
-import { logEntryText } from '../state/event-texts.ts';
+import { outlineEntry } from '../state/event-texts.ts';
 import type { Incident, IncidentStatus } from '../state/incident-tags.ts';
 import type { UnresolvedProblem } from '../state/repair-state.ts';
 import type { MaintdView } from './daemon-view.ts';
 
-/** The page `/ui`: what an administrator needs to know at night, on a phone. */
+/**
+ * The page `/ui`: what an administrator needs to know at night, on a phone. It has no login. So it shows only names,
+ * states, codes and numbers: the texts of reasons may quote a script or a person.
+ */
 export function statusPage(view: MaintdView, nowMs: number): string {
   const { cluster, master, repairs } = view;
   const { tone, text, remedy } = findHeadline(view, nowMs);
@@ -192,9 +195,15 @@ function messageHtml(text: string): Html {
 }
 
 function problemSection({ repairs }: MaintdView, nowMs: number): Html {
-  const toItem = ({ code, text, sinceMs }: UnresolvedProblem): Item => {
+  const toItem = ({ code, sinceMs }: UnresolvedProblem): Item => {
     const name = REASONS[code].charAt(0).toUpperCase() + REASONS[code].slice(1);
-    return { name, state: code, tone: 'bad', text, details: `for ${formatAge(nowMs - sinceMs)}` };
+    return {
+      name,
+      state: code,
+      tone: 'bad',
+      text: 'See: gnt-ha status',
+      details: `for ${formatAge(nowMs - sinceMs)}`,
+    };
   };
   return listSection('Problems', repairs.reasons.map(toItem), 'None');
 }
@@ -208,11 +217,10 @@ const INCIDENT_TONES: Readonly<Record<IncidentStatus, Tone>> = {
 };
 
 function incidentSection({ repairs: { incidents } }: MaintdView): Html {
-  const toItem = ({ node, action, status, jobs, tag, text }: Incident): Item => ({
+  const toItem = ({ node, action, status, jobs, tag }: Incident): Item => ({
     name: node,
     state: status,
     tone: INCIDENT_TONES[status],
-    text,
     details: [action ?? [], jobs.length === 0 ? [] : `jobs: ${jobs.join(', ')}`, `tag: ${tag}`]
       .flat()
       .join('; '),
@@ -237,7 +245,6 @@ function repairSection({ instances, repairs }: MaintdView): Html {
     state: STATE_TEXTS[plan.state],
     tone: REPAIR_TONES[plan.state],
     text: `Waits for ${describeWait(plan)}`,
-    details: plan.because,
   });
   const none = repairs.off === true ? 'Not known' : 'None';
   // The order of the plan is the order of the repairs. Here those that wait for a person come first.
@@ -282,10 +289,10 @@ const NODE_STATES: Readonly<Record<RepairNodeState, readonly [text: string, tone
 /** Online nodes share one entry and have short names, so that the others stand out. */
 function nodeSection({ nodes }: MaintdView): Html {
   const online = nodes.filter(({ state }) => state === 'online').map(({ name }) => name.split('.')[0]);
-  const toItem = ({ name, state, isFenced, because, offlineBy }: RepairNode): Item => {
+  const toItem = ({ name, state, isFenced, offlineBy }: RepairNode): Item => {
     const [text, tone] = NODE_STATES[state];
-    const job = offlineBy === undefined ? '' : `; job ${offlineBy} marks it offline`;
-    return { name, state: isFenced === true ? 'fenced' : text, tone, details: because + job };
+    const job = offlineBy === undefined ? '' : `job ${offlineBy} marks it offline`;
+    return { name, state: isFenced === true ? 'fenced' : text, tone, details: job };
   };
   const others = nodes.filter(({ state }) => state !== 'online').map(toItem);
   const name = `${online.length} ${online.length === 1 ? 'node' : 'nodes'}`;
@@ -299,7 +306,7 @@ function eventSection({ events }: MaintdView, nowMs: number): Html {
   const newest = events.slice(-MAX_EVENTS).toReversed();
   const lines = newest.map(
     (entry) =>
-      html`<li><time datetime="${isoTime(entry.at)}">${formatClock(entry.at, nowMs)}</time> ${logEntryText(entry)}</li>`,
+      html`<li><time datetime="${isoTime(entry.at)}">${formatClock(entry.at, nowMs)}</time> ${outlineEntry(entry)}</li>`,
   );
   return html`<section class="events">
 <h2>Last events (UTC)</h2>

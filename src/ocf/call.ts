@@ -13,6 +13,11 @@ export interface Parameters {
   readonly nonCandidate: 'stopped' | 'error';
   readonly staleConfig: 'refuse' | 'allow';
   readonly maintenanceDaemon: 'on' | 'off';
+  /** Undefined: the master IP. */
+  readonly httpAddress: string | undefined;
+  /** Undefined: the daemon's default. */
+  readonly httpPort: string | undefined;
+  readonly httpReports: 'hide' | 'show';
   readonly dataDir: string;
   readonly runDir: string;
 }
@@ -53,11 +58,28 @@ export function readParameters(raw: Raw): ParsedParameters {
     nonCandidate: choice('non_candidate', ['stopped', 'error']) ?? 'stopped',
     staleConfig: choice('stale_config', ['refuse', 'allow']) ?? 'refuse',
     maintenanceDaemon: choice('maintenance_daemon', ['on', 'off']) ?? 'on',
+    ...readHttpParameters(raw, problems),
+    httpReports: choice('http_reports', ['hide', 'show']) ?? 'hide',
     dataDir: path('data_dir', '/var/lib/ganeti'),
     runDir: path('run_dir', '/var/run/ganeti'),
   };
   if (problems.length === 0) return { kind: 'ok', parameters };
   return { kind: 'invalid', message: problems.join('; '), parameters };
+}
+
+function readHttpParameters(
+  { http_address: address, http_port: port }: Raw,
+  problems: string[],
+): Pick<Parameters, 'httpAddress' | 'httpPort'> {
+  const isAddress =
+    address === undefined || /^(?:\d{1,3}(?:\.\d{1,3}){3}|[\da-f]*:[\da-f:.]+)$/i.test(address);
+  const isPort = port === undefined || (/^\d{1,5}$/.test(port) && Number(port) <= 65_535);
+  if (!isAddress) problems.push(`http_address=${address} is not an IP address`);
+  if (!isPort) problems.push(`http_port=${port} is not a number from 0 to 65535`);
+  // A mistake must not open the port on another address than was meant.
+  return isAddress && isPort
+    ? { httpAddress: address, httpPort: port }
+    : { httpAddress: undefined, httpPort: '0' };
 }
 
 function readMaxOffline(value: string | undefined, problems: string[]): string | undefined {

@@ -63,6 +63,14 @@ export function readSimulations(env: Env, agentName: string): Simulations {
   return { active: (condition) => active.get(condition), refused };
 }
 
+/** Returns the text of each simulation that is active on this host, for any agent. */
+export function listAllSimulations(env: Env): readonly string[] {
+  const texts = AGENTS.map((agent) => readSimulations(env, agent)).flatMap(({ active }) =>
+    CONDITIONS.flatMap((condition) => active(condition) ?? []),
+  );
+  return [...new Set(texts)];
+}
+
 type OneFile =
   | { readonly kind: 'active'; readonly condition: SimulatedCondition; readonly text: string }
   | { readonly kind: 'refused'; readonly text: string }

@@ -43,7 +43,7 @@ const RESOURCE_ARGS = [
   '--one-shot',
   '--output-as=xml',
   '--exclude=all',
-  '--include=resources,bans,failcounts',
+  '--include=resources,bans,failcounts,failures',
 ] as const;
 
 /** Where the resources of our agents run, and on which nodes they must not run. */
@@ -60,6 +60,8 @@ export interface AgentInstance {
   readonly role: string;
   /** An administrator has disabled the resource. */
   readonly disabled: boolean;
+  /** Pacemaker was told not to start, stop or move it. */
+  readonly unmanaged?: true;
   /** Ids of the clones and groups that contain it. A ban of one of them also applies here. */
   readonly containers: readonly string[];
   /** Pacemaker's names of the nodes on which it is active. */
@@ -96,19 +98,35 @@ export async function queryPlacement(env: Env, timeoutMs: number): Promise<Place
     const { id = '', resource = '', node = '', weight } = attributes;
     return scoreOf(weight) <= -INFINITY ? [{ resource, node, kind: 'banned', why: `banned by ${id}` }] : [];
   });
-  const failed = childrenOf(childOf(root, 'node_history'), 'node').flatMap(failuresOn);
-  return { instances: instancesIn(resources, []), bans: [...bans, ...failed] };
+  const failures = childrenOf(childOf(root, 'failures'), 'failure');
+  const failed = childrenOf(childOf(root, 'node_history'), 'node')
+    .flatMap(failuresOn)
+    .map((ban) => addExitReason(ban, failures));
+  return { instances: readInstances(resources), bans: [...bans, ...failed] };
+}
+
+function addExitReason(ban: Ban, failures: readonly XmlElement[]): Ban {
+  const reason = failures.find(
+    ({ attributes: { node, op_key: key = '' } }) => node === ban.node && key.startsWith(`${ban.resource}_`),
+  )?.attributes.exitreason;
+  // Its last sentence is the remedy, which the caller gives itself.
+  return reason ? { ...ban, why: `${ban.why}: ${reason.replace(/\.\.\. .*/, '...')}` } : ban;
 }
 
 /** Finds instances also in clones and groups. */
-function instancesIn(element: XmlElement, containers: readonly string[]): readonly AgentInstance[] {
+export function readInstances(
+  element: XmlElement,
+  containers: readonly string[] = [],
+): readonly AgentInstance[] {
   return element.children.flatMap((child): readonly AgentInstance[] => {
     const { id = '', resource_agent: agent = '', role = '', target_role: target } = child.attributes;
-    if (child.name !== 'resource') return instancesIn(child, [...containers, id]);
+    if (child.name !== 'resource') return readInstances(child, [...containers, id]);
     if (!agent.startsWith(AGENT_PREFIX)) return [];
     const nodes = childrenOf(child, 'node').flatMap(({ attributes }) => attributes.name ?? []);
     const disabled = target === 'Stopped';
-    return [{ id, type: agent.slice(AGENT_PREFIX.length), role, disabled, containers, nodes }];
+    const flags =
+      child.attributes.managed === 'false' ? ({ disabled, unmanaged: true } as const) : { disabled };
+    return [{ id, type: agent.slice(AGENT_PREFIX.length), role, ...flags, containers, nodes }];
   });
 }
 
@@ -128,7 +146,7 @@ function failuresOn({ attributes: { name: node = '' }, children }: XmlElement): 
  * Returns the nodes that have the master role according to Pacemaker, by Pacemaker name. There `ganeti-master` is
  * started, or `ganeti-master-promotable` is promoted (role `Master` before 2.1).
  */
-export function findPacemakerMasters({ instances }: Placement): readonly string[] {
+export function findPacemakerMasters({ instances }: Pick<Placement, 'instances'>): readonly string[] {
   const holders = instances.filter(isMasterInstance).flatMap(({ nodes }) => nodes);
   return [...new Set(holders)].sort();
 }

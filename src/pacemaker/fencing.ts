@@ -1,6 +1,6 @@
 // Asks Pacemaker about its fence devices, and lets it switch a node off or on.
 
-import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { ClusterState } from './crm-mon.ts';
 import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
@@ -9,8 +9,6 @@ import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from 
 export interface FencingReport {
   /** The fence devices, and whether they run. Pacemaker stops a device that does not answer. */
   readonly devices: ReadonlyMap<string, 'started' | 'stopped' | 'failed' | 'disabled'>;
-  /** The devices that this host could use against each node. */
-  readonly usableHere: ReadonlyMap<string, readonly string[]>;
   /** Differs between nodes while Pacemaker is being upgraded. Missing before 2.1.5. */
   readonly featureSets: ReadonlyMap<string, string>;
 }
@@ -25,43 +23,31 @@ const REPORT_ARGS = ['--one-shot', '--output-as=xml', '--exclude=all', '--includ
  * Asks Pacemaker for its fence devices. `stonith_admin --query DEVICE` is not used: if the device runs on another
  * node, it always reports success (2.1.5, execute_agent_action).
  */
-export async function queryFencing(
-  env: Env,
-  nodes: readonly string[],
-  timeoutMs: number,
-): Promise<FencingAnswer> {
-  const [outcome, ...lists] = await Promise.all([
-    env.run({ program: 'crm_mon', args: REPORT_ARGS, timeoutMs }),
-    ...nodes.map((node) => usableDevices(env, node, timeoutMs)),
-  ]);
+export async function queryFencing(env: Env, timeoutMs: number): Promise<FencingAnswer> {
+  const outcome = await env.run({ program: 'crm_mon', args: REPORT_ARGS, timeoutMs });
   const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
   const resources = childOf(root, 'resources');
   if (resources === undefined) return { kind: 'unknown', message: `crm_mon: ${describeOutcome(outcome)}` };
-  const failed = lists.find((list) => list.kind === 'failed');
-  if (failed !== undefined) return { kind: 'unknown', message: failed.message };
   const featureSets = childrenOf(childOf(root, 'nodes'), 'node').flatMap(
     ({ attributes: { name = '', online, feature_set: set } }) =>
       online === 'true' && set !== undefined && /^\d/.test(set) ? [[name, set] as const] : [],
   );
-  const usableHere = lists.flatMap((list) =>
-    list.kind === 'ok' ? [[list.node, list.devices] as const] : [],
-  );
-  const report = { devices: new Map(devicesIn(resources)), usableHere: new Map(usableHere) };
-  return { kind: 'known', report: { ...report, featureSets: new Map(featureSets) } };
+  return {
+    kind: 'known',
+    report: { devices: new Map(devicesIn(resources)), featureSets: new Map(featureSets) },
+  };
 }
 
-type DeviceList =
-  | { readonly kind: 'ok'; readonly node: string; readonly devices: readonly string[] }
-  | Failure;
-
-/** Fails if the fencer does not answer. */
-async function usableDevices(env: Env, node: string, timeoutMs: number): Promise<DeviceList> {
+/** Asks the fencer of this host which devices it would use against a node. Undefined if it does not answer. */
+export async function listUsableDevices(
+  env: Env,
+  node: string,
+  timeoutMs: number,
+): Promise<string[] | undefined> {
   const args = ['--list', node, '--output-as=xml'];
   const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs });
-  if (outcome.kind !== 'exited' || outcome.code !== 0)
-    return failure(`stonith_admin --list ${node}: ${describeOutcome(outcome)}`);
-  const items = outcome.stdout.matchAll(/<item name="device">([^<]*)<\/item>/g);
-  return { kind: 'ok', node, devices: [...items].flatMap(([, id = '']) => id) };
+  if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
+  return [...outcome.stdout.matchAll(/<item name="device">([^<]*)<\/item>/g)].flatMap(([, id = '']) => id);
 }
 
 type DeviceState = 'started' | 'stopped' | 'failed' | 'disabled';

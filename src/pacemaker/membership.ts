@@ -2,7 +2,6 @@
 
 import type { Env } from '../env/env.ts';
 import { CIB_FILE } from './cib.ts';
-import type { ClusterAnswer } from './crm-mon.ts';
 import { describeOutcome } from './tools.ts';
 
 /** Corosync's state directory (`system.state_dir`): the default on Debian, RHEL and SUSE. */
@@ -181,19 +180,4 @@ function settingsOf(text: string): readonly (readonly [path: string, value: stri
     const [, key, value = ''] = /^\s*(\w+)\s*:\s*(.*?)\s*$/.exec(line) ?? [];
     return key === undefined ? [] : [[[...sections, key].join('.'), value]];
   });
-}
-
-/**
- * Returns how many more nodes may fail before quorum is lost. Null if corosync counts votes in a way that is not
- * supported here, for example with a quorum device.
- */
-export function countTolerableFailures(env: Pick<Env, 'files'>, answer: ClusterAnswer): number | null {
-  const corosync = readCorosyncConf(env);
-  if (answer.kind === 'unavailable' || corosync.kind === 'unknown') return null;
-  const { nodes, twoNode, others } = corosync.conf;
-  if (nodes === 0 || others.length > 0) return null;
-  const membersUp = answer.state.nodes.filter(
-    ({ type, online, pending }) => type === 'member' && (online || pending),
-  ).length;
-  return Math.max(0, membersUp - (twoNode ? 1 : Math.floor(nodes / 2) + 1));
 }

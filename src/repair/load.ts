@@ -336,7 +336,27 @@ export async function loadFreeResources(
   const groups = new Set(
     instances.flatMap(({ name, primary }) => (moving.has(name) ? [nodes.get(primary)?.group] : [])),
   );
-  const asked = living.filter((name) => groups.has(nodes.get(name)?.group));
+  return await askFreeResources(
+    env,
+    socket,
+    living.filter((name) => groups.has(nodes.get(name)?.group)),
+  );
+}
+
+/** Adds the free resources of all nodes, as a forecast needs them. */
+export async function loadForForecast(
+  env: Env,
+  socket: string,
+  { facts, living }: RepairSnapshot,
+): Promise<RepairFacts> {
+  return { ...facts, freeResources: await askFreeResources(env, socket, living) };
+}
+
+async function askFreeResources(
+  env: Env,
+  socket: string,
+  asked: readonly string[],
+): Promise<FreeResources | undefined> {
   const options = luxiOptions(socket, RESOURCES_TIMEOUT_MS);
   const answer = await withLuxi(env, options, (call) => queryFreeResources(call, asked));
   return answer.kind === 'ok' ? answer.value : undefined;

@@ -398,9 +398,14 @@ function requestTagJobs(
     ...tagging,
     ...jobs.flatMap((job) => (job.tagsOnly && job.status === 'unfinished' ? job.instances : [])),
   ]);
-  const spent = expired
-    .filter(({ on }) => !busy.has(taggedKey(on)))
-    .map(({ on, tag }) => ({ on, set: [], remove: [tag], because: 'the suspension has expired' }));
+  // One job for each object, however many tags somebody has given it.
+  const spent = [...Map.groupBy(expired, ({ on }) => taggedKey(on))].flatMap(([key, group]) => {
+    const remove = group.map(({ tag }) => tag);
+    const on = group[0]?.on;
+    return on === undefined || busy.has(key)
+      ? []
+      : [{ on, set: [], remove, because: 'the suspension has expired' }];
+  });
   return [...changes, ...spent].map((change) => ({
     of: { what: 'tags', on: change.on },
     writesTags: true,

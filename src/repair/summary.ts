@@ -4,10 +4,16 @@ import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { readBehindSince } from '../instances/rules/mirror.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
 import type { Reason } from '../ocf/result.ts';
-import type { ObservedSummary, RepairCounts, RepairState } from '../state/repair-state.ts';
+import {
+  isAboutPasses,
+  type ObservedSummary,
+  type RepairCounts,
+  type RepairState,
+} from '../state/repair-state.ts';
 import type { BlockReason, InstancePlan, NotSubmitted, RepairFacts, RepairPlan } from './facts.ts';
 import type { Refusal, RepairPassReport } from './pass.ts';
 import { isBlockedByObservation } from './rules/observed.ts';
+import { createPolicyLookup, lacksTag } from './rules/policy.ts';
 import { isRepairRequested, selectReason } from './texts.ts';
 
 function countProblems({ instances }: RepairPlan): RepairCounts {
@@ -34,7 +40,12 @@ function isPending({ state, diagnosis }: InstancePlan): boolean {
 /** Every monitor on the master reads the state of the repairs, so it must stay small. */
 const MAX_LISTED = 200;
 
-function summarizeObserved({ instances }: RepairFacts): ObservedSummary {
+function summarizeObserved(facts: RepairFacts): ObservedSummary {
+  const { instances } = facts;
+  const policyOf = createPolicyLookup(facts);
+  const untagged = instances.filter(
+    (instance) => instance.adminState === 'up' && lacksTag(policyOf(instance)),
+  );
   const byState = Map.groupBy(instances, ({ observed }) => observed.state.kind);
   const behind = instances.flatMap(({ name, tags }) => {
     const sinceMs = readBehindSince(tags);
@@ -42,6 +53,7 @@ function summarizeObserved({ instances }: RepairFacts): ObservedSummary {
   });
   return {
     counts: Object.fromEntries(INSTANCE_STATES.map((state) => [state, byState.get(state)?.length ?? 0])),
+    withoutTag: untagged.length,
     twice: (byState.get('twice') ?? []).slice(0, MAX_LISTED).map(({ name }) => name),
     behind: behind.toSorted((left, right) => left.sinceMs - right.sinceMs).slice(0, MAX_LISTED),
   };
@@ -153,9 +165,6 @@ export function nextPassIn({ open }: Pick<RepairState, 'open'>, plan: RepairPlan
   return waits.includes('no-resources') ? RESOURCES_INTERVAL_MS : MAX_INTERVAL_MS;
 }
 
-/** Codes that mean: luxid does not answer. */
-const NO_ANSWER_CODES: readonly string[] = ['GNH400', 'GNH406'];
-
 /** What is known about the faults of the nodes after a pass. */
 export interface FaultSummary extends Pick<RepairState, 'incidents'> {
   readonly reasons: readonly Reason[];
@@ -170,7 +179,7 @@ export function summarizePass(
 ): RepairState {
   const isRefused = pass.kind === 'refused';
   const { open, counts, observed, reasons } = isRefused
-    ? { ...last, open: true, reasons: last.reasons.filter(({ code }) => !NO_ANSWER_CODES.includes(code)) }
+    ? { ...last, open: true, reasons: last.reasons.filter((reason) => !isAboutPasses(reason)) }
     : resultsOf(pass);
   const problem = isRefused ? reasonForRefusal(pass) : findUnconfirmedJob(pass.failures);
   const sinceMs = new Map(last.reasons.map((reason) => [reason.code, reason.sinceMs]));
@@ -211,9 +220,7 @@ function findMissingRuntimes({ instances }: RepairFacts): readonly Reason[] {
   return [{ code: 'GNH436', text }];
 }
 
-function reasonForRefusal({ code, text }: Refusal): Reason | undefined {
-  // Another pass runs, and does the same.
-  if (code === 'GNH411') return undefined;
+function reasonForRefusal({ code, text }: Refusal): Reason {
   if (code !== 'GNH410') return { code, text };
   return {
     code: 'GNH400',

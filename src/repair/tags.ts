@@ -12,9 +12,6 @@ import {
   type Wait,
 } from './facts.ts';
 
-/** With this cluster tag, the maintenance daemon repairs nothing. `gnt-ha repair` still does. */
-export const REPAIR_OFF = 'ocf:repair:off';
-
 /** On an instance, its group or the cluster: better run on a copy that is behind than stay down. */
 export const PREFER_AVAILABILITY = 'ocf:repair:prefer-availability';
 
@@ -258,6 +255,12 @@ export interface RepairTagState {
   readonly hasRepairTags: boolean;
 }
 
+/**
+ * Whoever may tag one instance must not hold up the repairs of the others. luxid has to search for each job that a
+ * `pending` tag names. One repair needs one tag, and a second one while that is replaced.
+ */
+const MAX_PENDING_TAGS = 8;
+
 /** Reads the repair state from the tags of one instance. */
 export function readRepairTagState(tags: readonly string[]): RepairTagState {
   const unclear: { readonly tag: string; readonly because: string }[] = [];
@@ -274,6 +277,14 @@ export function readRepairTagState(tags: readonly string[]): RepairTagState {
     else if (read?.kind === 'unclear' && read.about === 'record') unclear.push(read);
   }
   const hasRepairTags = unclear.length + copies.length + results.length + startTags.length > 0;
+  const [excess] = copies.slice(MAX_PENDING_TAGS);
+  if (excess !== undefined) {
+    unclear.unshift({
+      tag: excess.tag,
+      because: `it is one of ${copies.length} pending tags; the limit is ${MAX_PENDING_TAGS}`,
+    });
+    copies.length = 0;
+  }
   const ended = new Set(results.map(({ id }) => id));
   const open = copies.filter(({ id }) => !ended.has(id));
   unclear.push(...findContradictions(open));
@@ -380,3 +391,6 @@ function parsePriority(text: string): number | undefined {
   const priority = /^\d{1,3}$/.test(text) ? Number(text) : undefined;
   return priority !== undefined && priority <= 100 ? priority : undefined;
 }
+
+/** The administrator knows that this instance would not come back after a failure of its node. */
+export const UNPROTECTED = 'ocf:repair:unprotected';

@@ -1,12 +1,11 @@
 // Carries out the steps of `gnt-ha setup`, and waits until Pacemaker shows their effect.
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
-import type { Env, Outcome } from '../env/env.ts';
+import type { Env } from '../env/env.ts';
+import { describeFailureOn, runOnNode } from '../ganeti/ssh.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
-import type { FenceDevice } from './cib.ts';
-import { formatTrial } from './rules/device-safety.ts';
 import type { MembershipStep, SetupFacts } from './rules/facts.ts';
 import { leaveCommand } from './rules/plan.ts';
 import { isRemoteNow, planRemoteUndo, REMOTE_PORT } from './rules/remote.ts';
@@ -16,26 +15,59 @@ const STEP_TIMEOUT_MS = 300_000;
 /** Does one step after the other. Every step may be done again after an interruption. */
 export async function formCluster(
   env: Env,
+  facts: SetupFacts,
   steps: readonly MembershipStep[],
   print: (text: string) => void,
 ): Promise<Attempt> {
   for (const step of steps) {
     print(`${step.text}\n`);
-    const attempt = await runStep(env, step);
+    const attempt = await runStep(env, facts, step);
     if (attempt.kind === 'failed') return failure(`${step.text}: ${attempt.message}`);
   }
   return DONE;
 }
 
-async function runStep(env: Env, step: MembershipStep): Promise<Attempt> {
+async function runStep(env: Env, facts: SetupFacts, step: MembershipStep): Promise<Attempt> {
   if ('leaving' in step) return await waitUntilLeft(env, step.leaving);
-  if ('file' in step) return env.files.write(step.file, step.content, 0o644);
+  if ('file' in step) return env.files.write(step.file, step.content, step.isSecret ? 0o600 : 0o644);
+  if ('command' in step)
+    return await runOnNodes(env, facts, step.nodes, { words: ['sh', '-c', step.command] });
+  if ('copy' in step) return await copyFile(env, facts, step.nodes, step.copy);
   const { program, args } = step;
   const outcome = await env.run({ program, args, timeoutMs: STEP_TIMEOUT_MS });
-  if (outcome.kind !== 'exited' || outcome.code !== 0) return failure(describeOutcome(outcome));
-  // `gnt-cluster command` always exits with 0, and prints the code of each node.
-  const hasFailed = /^return code = [1-9]/m.test(outcome.stdout);
-  return hasFailed ? failure(outcome.stdout.trim()) : DONE;
+  return outcome.kind === 'exited' && outcome.code === 0 ? DONE : failure(describeOutcome(outcome));
+}
+
+/** One node after the other, and the master last. Stops at the first failure. */
+async function runOnNodes(
+  env: Env,
+  { self, ssh }: SetupFacts,
+  nodes: readonly string[],
+  command: { readonly words: readonly string[]; readonly input?: string },
+): Promise<Attempt> {
+  for (const node of nodes.toSorted((left, right) => Number(left === self) - Number(right === self))) {
+    const outcome = await runOnNode(env, ssh.dataDir, ssh, { ...command, node, timeoutMs: STEP_TIMEOUT_MS });
+    const message = describeFailureOn(node, outcome);
+    if (message !== undefined) return failure(message);
+  }
+  return DONE;
+}
+
+/** Replaces the file $1 in one step, with the mode $2. It keeps its owner. */
+const RECEIVE = `set -e; mkdir -p "$(dirname "$1")"; umask 077; base64 -d >"$1.new"; chmod "$2" "$1.new"
+if [ -e "$1" ]; then chown --reference="$1" "$1.new"; fi; mv "$1.new" "$1"`;
+
+/** The content goes through standard input, because it may be a key. */
+async function copyFile(
+  env: Env,
+  facts: SetupFacts,
+  nodes: readonly string[],
+  path: string,
+): Promise<Attempt> {
+  const [read, stat] = [env.files.readBase64(path), env.files.stat(path)];
+  if (read.kind !== 'text' || stat.kind !== 'file') return failure(`${path} cannot be read`);
+  const words = ['sh', '-c', RECEIVE, 'sh', path, stat.mode.toString(8)];
+  return await runOnNodes(env, facts, nodes, { words, input: read.text });
 }
 
 const MEMBERS_TIMEOUT_MS = 120_000;
@@ -139,18 +171,6 @@ export async function configurePacemaker(env: Env, xml: string): Promise<Attempt
   return outcome.kind === 'exited' && outcome.code === 0 ? DONE : failure(describeOutcome(outcome));
 }
 
-const DEVICE_TIMEOUT_MS = 60_000;
-
-/** Asks the device for the power status of its node, as Pacemaker does. */
-export async function tryFenceDevice(env: Env, device: FenceDevice): Promise<Outcome> {
-  return await env.run({
-    program: device.agent,
-    args: [],
-    input: formatTrial(device),
-    timeoutMs: DEVICE_TIMEOUT_MS,
-  });
-}
-
 /** The parts of the configuration that `gnt-ha setup` makes, in the order in which they can be deleted. */
 const ELEMENTS: readonly string[] = [
   '<rsc_order id="order-ganeti-node-clone-ganeti-master-Optional"/>',
@@ -177,11 +197,8 @@ export async function removeRoles(env: Env): Promise<Attempt> {
 /** Ends the Pacemaker cluster on all nodes, and deletes its files. */
 export async function dissolveCluster(env: Env, facts: SetupFacts): Promise<Attempt> {
   // The remote nodes leave first. Otherwise they would be fenced when their members stop.
-  const undone = await formCluster(env, planRemoteUndo(facts), () => {});
+  const undone = await formCluster(env, facts, planRemoteUndo(facts), () => {});
   if (undone.kind === 'failed') return undone;
-  return await runStep(env, {
-    text: '',
-    program: 'gnt-cluster',
-    args: ['command', leaveCommand(facts.hasSystemd)],
-  });
+  const nodes = facts.nodes.flatMap(({ name }) => (facts.offline.includes(name) ? [] : [name]));
+  return await runStep(env, facts, { text: '', nodes, command: leaveCommand(facts.hasSystemd) });
 }

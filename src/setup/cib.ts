@@ -1,5 +1,6 @@
 // The XML that `gnt-ha setup` adds to Pacemaker's configuration, and how it differs from what is there.
 
+import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { configuredResources, isTrue, pairsOf } from '../pacemaker/cib.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
@@ -137,15 +138,6 @@ export function findOtherAgents({ name, attributes, children }: XmlElement): rea
   const isOther =
     name === 'primitive' && provider === 'ganeti' && !['ganeti-node', 'ganeti-master'].includes(id);
   return [...(isOther ? [id] : []), ...children.flatMap(findOtherAgents)];
-}
-
-/** A fence device that switches one node off. */
-export interface FenceDevice {
-  /** Pacemaker's name of the node. */
-  readonly node: string;
-  /** For example `fence_ipmilan`. */
-  readonly agent: string;
-  readonly options: Readonly<Record<string, string>>;
 }
 
 export function hasFenceDevices(configuration: XmlElement | undefined): boolean {

@@ -120,7 +120,12 @@ async function leaveIfRemoved(env: Env, removed: string): Promise<void> {
 
 /** The job of the hook holds Ganeti's big lock. A failover must not wait for it. */
 async function runInBackground(env: Env, command: readonly string[]): Promise<boolean> {
-  const args = ['-c', `exec >>${SETUP_LOG} 2>&1 </dev/null; date; setsid -f "$@"`, 'sh', ...command];
+  const args = [
+    '-c',
+    `umask 027; exec >>${SETUP_LOG} 2>&1 </dev/null; date; setsid -f "$@"`,
+    'sh',
+    ...command,
+  ];
   const outcome = await env.run({ program: 'sh', args, timeoutMs: TIMEOUT_MS });
   return outcome.kind === 'exited' && outcome.code === 0;
 }

@@ -2,10 +2,13 @@
 
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
+import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
+import { readOwnBmcAddresses, readPasswordHash } from '../fencing/trial.ts';
 import { hasSystemd } from '../ganeti/daemons.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { readClusterName, type Ssconf } from '../ganeti/ssconf.ts';
+import { describeFailureOn, runOnNode } from '../ganeti/ssh.ts';
 import { CIB_FILE, configuredConnections } from '../pacemaker/cib.ts';
 import { COROSYNC_CONF, corosyncMembers } from '../pacemaker/membership.ts';
 import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/tools.ts';
@@ -23,6 +26,8 @@ const REPORT = v.object({
   canBeMember: v.boolean(),
   canBeRemote: v.boolean(),
   remoteKeyHash: v.string(),
+  passwordHash: v.optional(v.string(), ''),
+  bmcAddresses: v.optional(v.array(v.string()), []),
   members: v.array(v.string()),
   connections: v.array(v.object({ name: v.string(), isOwn: v.boolean() })),
 });
@@ -43,6 +48,8 @@ export async function reportHost(env: Env, version: string): Promise<HostReport>
     canBeMember: env.files.stat('/usr/sbin/pacemakerd').kind === 'file',
     canBeRemote: env.files.stat('/usr/sbin/pacemaker-remoted').kind === 'file',
     remoteKeyHash: key.kind === 'text' ? createHash('sha256').update(key.text).digest('hex') : '',
+    passwordHash: readPasswordHash(env),
+    bmcAddresses: await readOwnBmcAddresses(env),
     members: childrenOf(childOf(configuration, 'nodes'), 'node').flatMap(({ attributes: { type, uname } }) =>
       type === 'remote' || !uname ? [] : [uname],
     ),
@@ -63,8 +70,32 @@ async function isRemoteDaemonRunning(env: Env): Promise<boolean> {
   return outcome.kind === 'exited' && outcome.code === 0;
 }
 
-/** `gnt-cluster command` asks one node after the other by ssh. */
-const NODE_TIMEOUT_MS = 15_000;
+const NODE_TIMEOUT_MS = 60_000;
+
+/** A shell ends with this code if it does not find the program. */
+const NOT_FOUND = 127;
+
+async function askForReport(
+  env: Env,
+  ssh: SetupFacts['ssh'],
+  node: string,
+): Promise<Pick<SetupNode, 'report' | 'failure'>> {
+  const words = ['/usr/sbin/gnt-ha', 'setup', '--report'];
+  const outcome = await runOnNode(env, ssh.dataDir, ssh, { node, words, timeoutMs: NODE_TIMEOUT_MS });
+  if (outcome.kind === 'exited' && outcome.code === NOT_FOUND)
+    return {
+      report: undefined,
+      failure: `gnt-ha does not run on ${node}. Install the package ganeti-ha there`,
+    };
+  // The shell of that node may print something first.
+  const line = outcome.kind === 'exited' ? outcome.stdout.trim().split('\n').at(-1) : undefined;
+  const parsed = v.safeParse(REPORT, parseJson(line ?? ''));
+  if (parsed.success) return { report: parsed.output };
+  const failure =
+    describeFailureOn(node, outcome) ??
+    `The answer of ${node} cannot be read. Install the same version on all nodes`;
+  return { report: undefined, failure };
+}
 
 /** Asks all nodes that are not offline, with root's ssh, as Ganeti itself does. */
 export async function observeForSetup(
@@ -73,15 +104,12 @@ export async function observeForSetup(
   ssconf: Ssconf,
   maxMembers: number,
 ): Promise<SetupFacts> {
-  const args = ['command', '-M', '/usr/sbin/gnt-ha setup --report'];
-  const timeoutMs = ssconf.nodeList.length * NODE_TIMEOUT_MS;
-  const outcome = await env.run({ program: 'gnt-cluster', args, timeoutMs });
-  const lines = outcome.kind === 'exited' ? outcome.stdout.split('\n') : [];
+  const ssh = { dataDir, sshPorts: ssconf.sshPorts };
+  const answers = await mapLimited(ssconf.nodeList, 8, async (node) =>
+    ssconf.offlineNodes.includes(node) ? undefined : await askForReport(env, ssh, node),
+  );
   const flags = await listNodeFlags(env);
-  const nodes = ssconf.nodeList.map((name): SetupNode => {
-    const prefix = `${name}: {`;
-    const line = lines.find((text) => text.startsWith(prefix)) ?? '';
-    const parsed = v.safeParse(REPORT, parseJson(line.slice(prefix.length - 1)));
+  const nodes = ssconf.nodeList.map((name, index): SetupNode => {
     const addresses = [ssconf.primaryIps, ssconf.secondaryIps].flatMap((ips) => ips.get(name) ?? []);
     const [, capable, tags = ''] = flags.find(([node]) => node === name) ?? [];
     return {
@@ -90,7 +118,7 @@ export async function observeForSetup(
       isMasterCapable: capable !== 'N',
       wasMasterCapable: tags.split(',').includes(WAS_CAPABLE_TAG),
       addresses: [...new Set(addresses)],
-      report: parsed.success ? parsed.output : undefined,
+      ...(answers[index] ?? { report: undefined }),
     };
   });
   return {
@@ -99,6 +127,7 @@ export async function observeForSetup(
     nodes,
     offline: ssconf.offlineNodes,
     hasSystemd: hasSystemd(env),
+    ssh,
     maxMembers,
   };
 }

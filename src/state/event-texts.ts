@@ -59,6 +59,27 @@ export function logEntryText(entry: LogEntry): string {
   }
 }
 
+/** Describes an entry with names, codes and numbers only. Its texts may quote a script or a person. */
+export function outlineEntry(entry: LogEntry): string {
+  const names = [
+    'node' in entry ? entry.node : [],
+    'nodes' in entry ? entry.nodes : [],
+    'instance' in entry ? entry.instance : [],
+    'instances' in entry ? instancesText(entry) : [],
+    'to' in entry ? entry.to : [],
+  ].flat();
+  const facts = [
+    entry.event.replaceAll('-', ' '),
+    'code' in entry ? entry.code : [],
+    'rule' in entry ? entry.rule : [],
+    'step' in entry ? stepText(entry.step) : [],
+    'did' in entry ? entry.did : [],
+    'outcome' in entry ? entry.outcome : [],
+    'job' in entry && entry.job !== undefined ? `job ${entry.job}` : [],
+  ].flat();
+  return `${names.length === 0 ? '' : `${names.join(', ')}: `}${facts.join(', ')}`;
+}
+
 /** Describes an entry about repairs, balancing or faults. Undefined for other entries. */
 function maintenanceEventText(entry: LogEntry): string | undefined {
   switch (entry.event) {

@@ -120,6 +120,31 @@ export function openEvacuations(tags?: readonly string[]): readonly OpenIncident
   );
 }
 
+/**
+ * A UUID of version 8, whose content is free (RFC 9562, section 5.8). Its fourth group begins with `b` for a live
+ * repair, because a final tag has nothing but the UUID.
+ */
+export function formatIncidentId(hex: string, action: IncidentAction): string {
+  const variant = action === 'live-repair' ? 'b' : '8';
+  const middle = [hex.slice(8, 12), `8${hex.slice(13, 16)}`, `${variant}${hex.slice(17, 20)}`];
+  return [hex.slice(0, 8), ...middle, hex.slice(20, 32)].join('-');
+}
+
+export function isLiveRepairId(uuid: string): boolean {
+  return uuid.split('-')[3]?.startsWith('b') === true;
+}
+
+/** Whether an incident empties the node, or has emptied it. */
+export function isEmptied(tags?: readonly string[]): boolean {
+  return readIncidentTags(tags).some(
+    ({ status, uuid }) => (status === 'pending' || status === 'completed') && !isLiveRepairId(uuid),
+  );
+}
+
+export function hasLiveRepair(tags?: readonly string[]): boolean {
+  return readIncidentTags(tags).some((tag) => tag.status === 'pending' && tag.action === 'live-repair');
+}
+
 /** How the instances of a node have to leave it, by the most severe open incident of the node. */
 export function findEvacuation(tags?: readonly string[]): Exclude<IncidentAction, 'live-repair'> | undefined {
   const actions = openEvacuations(tags).map(({ action }) => action);

@@ -29,6 +29,8 @@ export interface RepairState {
 export interface ObservedSummary {
   /** Number of instances in each state of `src/instances`, the worst state first. */
   readonly counts: Readonly<Record<string, number>>;
+  /** Number of instances that should run, and that no tag allows a failover. */
+  readonly withoutTag?: number;
   /** Instances that run on two nodes. */
   readonly twice: readonly string[];
   /** Instances whose copy on the secondary node is behind, the oldest copy first. */
@@ -48,6 +50,7 @@ const REPORT_AFTER_MS: Readonly<Partial<Record<Reason['code'], number>>> = {
   GNH400: 60_000,
   GNH402: 30_000,
   GNH406: 60_000,
+  GNH411: 60_000,
   GNH431: 30_000,
   GNH432: 30_000,
   GNH433: 30_000,
@@ -81,6 +84,16 @@ interface OwnedState extends RepairState {
 /** Whether the problem comes from what the nodes say about an instance. */
 export function isAboutGuests({ code }: Reason): boolean {
   return code.startsWith('GNH43');
+}
+
+/** Whether the problem says that passes do not end, or cannot submit their jobs. */
+export function isAboutPasses({ code }: Reason): boolean {
+  return ['GNH011', 'GNH400', 'GNH406', 'GNH411'].includes(code);
+}
+
+/** Whether no instance is repaired while this problem lasts. */
+export function stopsRepairs(problem: Reason): boolean {
+  return isAboutPasses(problem) || ['GNH408', 'GNH409', 'GNH413', 'GNH414'].includes(problem.code);
 }
 
 /**

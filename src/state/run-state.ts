@@ -79,7 +79,7 @@ export function markSteppedDown(env: Env, keepDaemons = false): Attempt {
   return removed ?? written;
 }
 
-/** Whether the maintenance daemon runs here. Reads two small files, because each monitor of a master calls this. */
+/** Whether the maintenance daemon runs here. It may be stuck: see `readDaemonProgress`. */
 export function isMaintenanceDaemonRunning(env: Env): boolean {
   const owner = env.files.read(MAINTD_PID_FILE);
   return owner.kind === 'text' && isOwnerRunning(env, owner.text);

@@ -1,7 +1,18 @@
 // All questions of `gnt-ha check` in one table, and the overall status of their answers.
 
+import { stopsRepairs } from '../../state/repair-state.ts';
+import { FAILOVER_QUESTIONS } from './failover.ts';
 import { FENCING_QUESTIONS } from './fencing.ts';
-import type { CheckFacts, CheckStatus, Finding, Question } from './finding.ts';
+import {
+  type CheckFacts,
+  type CheckStatus,
+  type Finding,
+  type MasterFacts,
+  PROBLEMS,
+  type Question,
+  type SimulatedFailure,
+} from './finding.ts';
+import { forecastFailure, forecastRepairs } from './forecast.ts';
 import { GANETI_QUESTIONS } from './ganeti.ts';
 import { PACEMAKER_QUESTIONS } from './pacemaker.ts';
 
@@ -19,6 +30,7 @@ export interface CheckReport {
 
 export const CHECK_QUESTIONS: Readonly<Record<string, Question>> = {
   ...FENCING_QUESTIONS,
+  ...FAILOVER_QUESTIONS,
   ...PACEMAKER_QUESTIONS,
   ...GANETI_QUESTIONS,
 };
@@ -27,10 +39,23 @@ export const CHECK_QUESTIONS: Readonly<Record<string, Question>> = {
 export function answerQuestions(facts: CheckFacts): CheckReport {
   const answers = Object.entries(CHECK_QUESTIONS).map(([id, ask]) => ({ id, finding: ask(facts) }));
   const results = answers.flatMap(({ id, finding }) => (finding === undefined ? [] : [{ id, ...finding }]));
-  const order = ['failed', 'warning', 'unknown'] as const;
-  return {
-    status: order.find((problem) => results.some(({ status }) => status === problem)) ?? 'ok',
-    results,
-    onlyOnMaster: answers.flatMap(({ id, finding }) => (finding === undefined ? [id] : [])),
-  };
+  const onlyOnMaster = answers.flatMap(({ id, finding }) => (finding === undefined ? [id] : []));
+  const worst = PROBLEMS.find((problem) => results.some(({ status }) => status === problem));
+  return { status: worst ?? (onlyOnMaster.length === 0 ? 'ok' : 'unknown'), results, onlyOnMaster };
+}
+
+/** The whole forecast for the nodes that fail together. Names are Ganeti's. */
+export function forecastAll(facts: CheckFacts, master: MasterFacts, failure: SimulatedFailure) {
+  const { nodes, master: next } = forecastFailure(facts, master, failure);
+  const isFatal = master.daemonProblems.some(stopsRepairs);
+  const instances = (forecastRepairs(facts, master, failure.failed) ?? []).map((forecast) => {
+    const { instance, from } = forecast;
+    const isOffline = nodes.some(({ node, isMarkedOffline }) => node === from && isMarkedOffline);
+    if (forecast.kind === 'stays-down') return { instance, from, to: null, because: forecast.because };
+    if (!isOffline) return { instance, from, to: null, because: 'its node would not be marked offline' };
+    return isFatal
+      ? { instance, from, to: null, because: 'ganeti-maintd repairs nothing' }
+      : { instance, from, to: forecast.to, because: '' };
+  });
+  return { nodes: nodes.map(({ blocked: _, ...node }) => node), master: next, instances };
 }

@@ -1,16 +1,22 @@
 // The questions of `gnt-ha check` about fencing.
 
 import { formatMinute } from '../../env/format.ts';
-import { isSameNode } from '../../ganeti/names.ts';
+import { aimAt } from '../../fencing/devices.ts';
+import { cutsPower, findExposedSecret, findSharedTarget } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
-import { type FencingReport, findLastFencing } from '../../pacemaker/fencing.ts';
-import type { DeviceSetup, PacemakerSetup } from '../read-cib.ts';
+import { findLastFencing } from '../../pacemaker/fencing.ts';
+import type { PacemakerSetup } from '../read-cib.ts';
+import { collectFencingFacts, type FencingPlan, planFencing } from './fencing-plan.ts';
 import {
   type CheckFacts,
   CONFIGURATION_UNREADABLE,
   type Finding,
   failed,
+  findWorst,
+  listPacemakerNodes,
+  type MasterFacts,
   ok,
+  onMaster,
   pacemakerUnavailable,
   type Question,
   unknown,
@@ -28,104 +34,95 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
       ? warning('fencing is off, and you allow to go on without it: an instance may run twice', remedy)
       : failed('fencing is off, so no dead node is marked offline', remedy);
   },
-  'fencing-device': (facts) => withFencing(facts, findDevices),
-  'fencing-others': (facts) => withFencing(facts, findOtherUsers),
-  'fencing-answer': (facts) => withFencing(facts, findUnresponsiveDevices),
-  'fencing-last': (facts) => withFencing(facts, assessLastFencing),
+  'fencing-device': onMaster((master, facts) =>
+    withFencing(facts, (_, setup) => assessDevices(planAll(facts, setup, master), setup)),
+  ),
+  'fencing-answer': onMaster((master, facts) =>
+    withFencing(facts, (_, setup) => assessAnswers(planAll(facts, setup, master), setup, facts)),
+  ),
+  'fencing-secret': (facts) => withFencing(facts, (_, setup) => assessSecrets(setup)),
+  'fencing-last': (facts) =>
+    withFencing(facts, (state) =>
+      assessLastFencing(
+        state,
+        listPacemakerNodes(facts.snapshot).map(({ name }) => name),
+      ),
+    ),
 };
 
-interface FencingFacts {
-  readonly state: ClusterState;
-  readonly setup: PacemakerSetup;
-  readonly report: FencingReport;
-  /** Members and remote nodes, by Pacemaker's names. */
-  readonly nodes: readonly string[];
-  readonly bans: readonly { readonly resource: string; readonly node: string; readonly kind: string }[];
-}
-
-function withFencing(facts: CheckFacts, assess: (facts: FencingFacts) => Finding): Finding {
-  const { fencing, setup, placement, snapshot } = facts;
+function withFencing(
+  facts: CheckFacts,
+  assess: (state: ClusterState, setup: PacemakerSetup) => Finding,
+): Finding {
+  const { setup, snapshot } = facts;
   const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable' || placement === undefined) return pacemakerUnavailable(facts);
+  if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
   if (!answer.state.stonithEnabled) return ok('not asked, because fencing is off');
-  if (setup === undefined) return CONFIGURATION_UNREADABLE;
-  if (fencing.kind === 'unknown') return unknown(fencing.message, 'See: crm_mon -1');
-  const nodes = answer.state.nodes
-    .filter(({ type }) => type === 'member' || type === 'remote')
-    .map(({ name }) => name);
-  return assess({ state: answer.state, setup, report: fencing.report, nodes, bans: placement.bans });
+  return setup === undefined ? CONFIGURATION_UNREADABLE : assess(answer.state, setup);
 }
 
-/**
- * Returns the devices for a node. This host's fencer knows all of them except those that must not run here. For these
- * only their list of nodes helps.
- */
-function devicesFor({ setup, report }: FencingFacts, node: string): readonly string[] {
-  const listed = setup.devices.filter(({ hosts }) => hosts?.some((host) => isSameNode(host, node)));
-  const enabled = listed.filter(({ id }) => report.devices.get(id) !== 'disabled');
-  return [...new Set([...(report.usableHere.get(node) ?? []), ...enabled.map(({ id }) => id)])];
+type Plans = ReadonlyMap<string, FencingPlan>;
+
+/** A node that is down cannot fail, and its device rightly says that it is off. */
+function planAll(facts: CheckFacts, { fencing }: PacemakerSetup, master: MasterFacts): Plans {
+  const known = collectFencingFacts(facts, fencing, master);
+  const up = listPacemakerNodes(facts.snapshot).filter(({ online }) => online);
+  return new Map(up.map((node) => [node.name, planFencing(known, node, [])]));
 }
 
-function findDevices(facts: FencingFacts): Finding {
-  const bare = facts.nodes.filter((node) => devicesFor(facts, node).length === 0);
-  if (bare.length === 0) return ok('each node has a fence device');
-  const hidden = facts.setup.devices.filter((device) => isHidden(facts, device));
-  const names = bare.join(', ');
-  if (hidden.length > 0)
-    return unknown(
-      `no fence device is known here for ${names}; ${hidden.map(({ id }) => id).join(', ')} may not run here`,
-      'Run gnt-ha check on another node, or set pcmk_host_list of the device',
-    );
-  return failed(
-    `no fence device for ${names}`,
-    'Create one with: pcs stonith create. Or add the node to pcmk_host_list',
+function assessDevices(plans: Plans, { fencing }: PacemakerSetup): Finding {
+  const aimed = [...plans].flatMap(([node, { devices }]) =>
+    fencing.devices.flatMap((device) =>
+      devices.includes(device.id) && cutsPower(device) ? [aimAt(device, node)] : [],
+    ),
+  );
+  const shared = findSharedTarget(aimed);
+  return (
+    findWorst([
+      shared === undefined
+        ? undefined
+        : failed(shared, 'Correct the address, the plug or pcmk_host_list. See: pcs stonith config'),
+      ...[...plans.values()].map(({ deviceProblem }) => deviceProblem),
+    ]) ?? ok('another member could cut the power of each node')
   );
 }
 
-/** Whether only the device itself knows its nodes, and this host cannot ask it. */
-function isHidden({ report }: FencingFacts, { id, hosts }: DeviceSetup): boolean {
-  return hosts === undefined && ![...report.usableHere.values()].some((ids) => ids.includes(id));
-}
-
-/** A node that has failed cannot fence itself. A remote node fences nobody. */
-function findOtherUsers(facts: FencingFacts): Finding {
-  const { nodes, bans, state } = facts;
-  const members = state.nodes.filter(({ type }) => type === 'member').map(({ name }) => name);
-  const mayUse = (device: string, node: string): boolean =>
-    !bans.some((ban) => ban.kind === 'banned' && ban.resource === device && ban.node === node);
-  const alone = nodes.filter((target) => {
-    const devices = devicesFor(facts, target);
-    const others = members.filter((node) => node !== target);
-    return devices.length > 0 && !devices.some((device) => others.some((node) => mayUse(device, node)));
+function assessAnswers(plans: Plans, { unmonitored }: PacemakerSetup, { fencing }: CheckFacts): Finding {
+  if (fencing.kind === 'unknown') return unknown(fencing.message, 'See: crm_mon -1');
+  const used = [...new Set([...plans.values()].flatMap(({ devices }) => devices))];
+  const ofMonitors = used.map((id) => {
+    const state = fencing.report.devices.get(id);
+    if (state === 'failed' || state === 'stopped')
+      return warning(
+        `Pacemaker has stopped ${id}, and no longer watches it`,
+        'If it answers again, run: crm_resource --cleanup',
+      );
+    return unmonitored.includes(id)
+      ? warning(
+          `Pacemaker never asks ${id} whether it works`,
+          `Run: pcs stonith update ${id} op monitor interval=60s`,
+        )
+      : undefined;
   });
-  return alone.length === 0
-    ? ok('each node can be fenced by another node')
-    : failed(
-        `no other node may fence ${alone.join(', ')}`,
-        'A constraint bans the fence device from the other nodes. See: pcs constraint',
-      );
+  return (
+    findWorst([...[...plans.values()].map(({ answerProblem }) => answerProblem), ...ofMonitors]) ??
+    ok(`${used.length} fence devices answer`)
+  );
 }
 
-function findUnresponsiveDevices({ setup, report }: FencingFacts): Finding {
-  const { devices } = setup;
-  const down = devices.filter(({ id }) => ['failed', 'stopped'].includes(report.devices.get(id) ?? ''));
-  if (down.length > 0)
-    return failed(
-      `no answer from ${down.map(({ id }) => id).join(', ')}`,
-      'Check its network, address and password. Then run: crm_resource --cleanup',
-    );
-  const unwatched = devices.filter(({ id, monitored }) => !monitored && report.devices.get(id) === 'started');
-  const [first] = unwatched;
-  return first === undefined
-    ? ok(`${devices.length} fence devices answer`)
-    : warning(
-        `Pacemaker never asks ${unwatched.map(({ id }) => id).join(', ')} whether it works`,
-        `Run: pcs stonith update ${first.id} op monitor interval=60s`,
-      );
+function assessSecrets({ fencing }: PacemakerSetup): Finding {
+  const exposed = fencing.devices.map((device) => {
+    const option = findExposedSecret(device);
+    const text = `each user of a node can read ${option} of ${device.id} from the arguments of a process`;
+    return option === undefined
+      ? undefined
+      : warning(text, 'Put the password into a file. See: /usr/share/doc/ganeti-ha/docs/security.md');
+  });
+  return findWorst(exposed) ?? ok('no known fence agent shows its password');
 }
 
 /** Pacemaker forgets its fencing history when the whole cluster stops. So a node without an entry is no problem. */
-function assessLastFencing({ state, nodes }: FencingFacts): Finding {
+function assessLastFencing(state: ClusterState, nodes: readonly string[]): Finding {
   if (!state.fenceHistoryKnown)
     return unknown('the fencing history is not known', 'See: stonith_admin -H "*"');
   const last = nodes.flatMap((node) => findLastFencing(state, node) ?? []);

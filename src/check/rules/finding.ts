@@ -1,34 +1,49 @@
 // The facts that the questions of `gnt-ha check` get, and the findings that they return.
 
 import type { Snapshot } from '../../cluster/rules/snapshot.ts';
+import type { QueueProgress } from '../../ganeti/job-queue.ts';
+import type { JobOutcome } from '../../ganeti/jobs.ts';
+import type { Needs } from '../../ganeti/needs.ts';
 import type { NodeReport } from '../../ganeti/noded.ts';
+import type { JobFilter } from '../../ganeti/queries.ts';
 import type { Reason } from '../../ocf/result.ts';
 import type { Placement } from '../../pacemaker/cib.ts';
+import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { FencingAnswer } from '../../pacemaker/fencing.ts';
 import type { CorosyncConfAnswer } from '../../pacemaker/membership.ts';
+import type { VotesAnswer } from '../../pacemaker/quorum.ts';
+import type { ScheduleAnswer } from '../../pacemaker/scheduler.ts';
+import type { RepairFacts } from '../../repair/facts.ts';
+import type { Readiness } from '../node-hook.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 
 /** All that is asked to find out whether a failure tonight would be handled. Plain data. */
 export interface CheckFacts {
-  readonly snapshot: Pick<
-    Snapshot,
-    'onMaster' | 'ssconf' | 'cluster' | 'ganeti' | 'settings' | 'overrides' | 'nowMs'
-  >;
+  readonly snapshot: Snapshot;
   /** Undefined if Pacemaker did not answer. */
   readonly placement: Placement | undefined;
   /** Where the master role runs, by Pacemaker's names. Undefined if Pacemaker did not answer. */
   readonly roleHolders: readonly string[] | undefined;
   readonly corosync: CorosyncConfAnswer;
-  /** How many more nodes may fail before quorum is lost. Null if this is not known. */
-  readonly mayFail: number | null;
+  readonly votes: VotesAnswer;
   /** Undefined if Pacemaker's configuration cannot be read. */
   readonly setup: PacemakerSetup | undefined;
   /** Monitors that may no longer run. Undefined if Pacemaker did not answer. */
   readonly lostMonitors: readonly string[] | undefined;
   readonly fencing: FencingAnswer;
+  /** The failures to look at. */
+  readonly schedules: readonly SimulatedFailure[];
+  /** What a member would do alone, without quorum. */
+  readonly isolated: ScheduleAnswer;
   readonly certificates: readonly { readonly file: string; readonly endsMs: number | undefined }[];
   /** Undefined on every node but the master. */
   readonly master: MasterFacts | undefined;
+}
+
+export interface SimulatedFailure {
+  /** Ganeti's names of the nodes that fail at the same time. */
+  readonly failed: readonly string[];
+  readonly schedule: ScheduleAnswer;
 }
 
 /** An answer that may be missing. It never counts as a good one. */
@@ -36,22 +51,54 @@ export type Answer<T> =
   | { readonly kind: 'known'; readonly value: T }
   | { readonly kind: 'unknown'; readonly message: string };
 
+export function toUnknown({ message }: { readonly message: string }): Answer<never> {
+  return { kind: 'unknown', message };
+}
+
 /** What only the master can find out. */
 export interface MasterFacts {
   /** From the noded of each node that is online in Ganeti, by Ganeti's name. */
   readonly nodes: ReadonlyMap<string, Answer<NodeReport>>;
   /** Size of the program of ganeti-ha on each of these nodes. It shows that versions differ. */
   readonly programs: ReadonlyMap<string, Answer<number | 'missing'>>;
-  /** How many nodes have instances that would fit on no other node. */
-  readonly withoutResources: Answer<number>;
+  /** From the hook on each of these nodes. */
+  readonly readiness: ReadonlyMap<string, Answer<Readiness>>;
+  /** The IP addresses with which each fence device reaches its BMC. Key: ID of the device. */
+  readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
+  /** Undefined if Ganeti's configuration cannot be read. */
+  readonly needs: Needs | undefined;
+  readonly repairs: Answer<RepairFacts>;
   readonly maxRunningJobs: Answer<number>;
+  readonly trialJob: Answer<JobOutcome>;
+  readonly queue: Answer<QueueProgress>;
+  /** A job filter that may hold back the jobs after a failure. */
+  readonly filter: Answer<JobFilter | undefined>;
   /** See `queryDrbdOptions`. */
   readonly drbdOptions: Answer<ReadonlyMap<string, string>>;
-  readonly maintenanceDaemon: 'runs' | 'off' | 'missing';
-  /** Warnings of the maintenance daemon about tags. */
-  readonly tagWarnings: readonly string[];
-  /** What the maintenance daemon has heard from the nodes about instances, the most urgent first. */
-  readonly instanceProblems: readonly Reason[];
+  readonly daemonSetting: 'on' | 'off';
+  /** What is wrong with the maintenance daemon, and what it reports. The most urgent comes first. */
+  readonly daemonProblems: readonly Reason[];
+}
+
+/** Pacemaker runs the agents of the master role through these links. */
+export const MASTER_AGENTS = ['ganeti-master', 'ganeti-master-promotable'].map(
+  (name) => `/usr/lib/ocf/resource.d/ganeti/${name}`,
+);
+
+/** Members and remote nodes. Empty if Pacemaker did not answer. */
+export function listPacemakerNodes({
+  cluster: { answer },
+}: Pick<Snapshot, 'cluster'>): readonly PacemakerNode[] {
+  return answer.kind === 'ok'
+    ? answer.state.nodes.filter(({ type }) => type === 'member' || type === 'remote')
+    : [];
+}
+
+/** Pacemaker's names of the members that are up. Only they can fence. */
+export function listMembers(snapshot: Pick<Snapshot, 'cluster'>): readonly string[] {
+  return listPacemakerNodes(snapshot).flatMap(({ name, type, online }) =>
+    type === 'member' && online ? [name] : [],
+  );
 }
 
 export const CHECK_STATUSES = ['ok', 'warning', 'failed', 'unknown'] as const;
@@ -71,6 +118,32 @@ export interface Finding {
 
 /** Undefined: only the master can answer. */
 export type Question = (facts: CheckFacts) => Finding | undefined;
+
+export function onMaster(assess: (master: MasterFacts, facts: CheckFacts) => Finding): Question {
+  return (facts) => facts.master && assess(facts.master, facts);
+}
+
+/** The worst first, in the order of Nagios plugins. */
+export const PROBLEMS = ['failed', 'warning', 'unknown'] as const;
+
+/** Joins the worst of these findings into one, with the first remedy. Undefined if none is a problem. */
+export function findWorst(findings: readonly (Finding | undefined)[]): Finding | undefined {
+  const [worst = []] = PROBLEMS.map((status) =>
+    findings.filter((finding) => finding?.status === status),
+  ).filter(({ length }) => length > 0);
+  const [first] = worst;
+  return (
+    first && { ...first, text: listSome([...new Set(worst.map((finding) => finding?.text ?? ''))], '; ') }
+  );
+}
+
+const MAX_LISTED = 10;
+
+/** A line of the check must stay short enough to be read. */
+export function listSome(texts: readonly string[], separator = ', '): string {
+  const more = texts.length > MAX_LISTED ? ` and ${texts.length - MAX_LISTED} more` : '';
+  return texts.slice(0, MAX_LISTED).join(separator) + more;
+}
 
 export function ok(text: string): Finding {
   return { status: 'ok', text, remedy: '' };

@@ -1,89 +1,104 @@
-// The questions of `gnt-ha check` about Ganeti: job queue, free resources, clocks, certificates and versions.
+// The questions of `gnt-ha check` about Ganeti: job queue, maintenance daemon, clocks, certificates and versions.
 
+import { listLoweredProtection } from '../../cluster/rules/protection.ts';
+import { MAINTD_LOG } from '../../env/paths.ts';
+import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { NodeReport } from '../../ganeti/noded.ts';
 import { REASONS } from '../../ocf/reasons.ts';
+import { isAboutGuests, stopsRepairs } from '../../state/repair-state.ts';
 import {
   type Answer,
   type CheckFacts,
   type Finding,
   failed,
+  findWorst,
+  listSome,
   type MasterFacts,
   ok,
+  onMaster,
   type Question,
   unknown,
   warning,
 } from './finding.ts';
 
-/** Would Ganeti accept the jobs after a failure, and have free resources for the instances? */
+/** Would Ganeti run the jobs after a failure? */
 export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
-  'job-queue': (facts) => onMaster(facts, assessQueue),
-  'maintenance-daemon': (facts) => onMaster(facts, assessDaemon),
-  resources: (facts) => onMaster(facts, assessFreeResources),
-  clocks: (facts) => onMaster(facts, assessClocks),
+  'job-queue': onMaster(assessQueue),
+  'maintenance-daemon': onMaster(assessDaemon),
+  clocks: onMaster(assessClocks),
   certificates: assessCertificates,
-  versions: (facts) => onMaster(facts, assessVersions),
-  'drbd-split-brain': (facts) => onMaster(facts, assessDrbd),
+  versions: onMaster(assessVersions),
+  'drbd-split-brain': onMaster(assessDrbd),
   tags: assessTags,
 };
-
-function onMaster(
-  facts: CheckFacts,
-  assess: (master: MasterFacts, facts: CheckFacts) => Finding,
-): Finding | undefined {
-  return facts.master === undefined ? undefined : assess(facts.master, facts);
-}
 
 const ASK_LUXID = 'See: gnt-cluster master-ping';
 
 /** One slot for the job that marks the node offline, one for a job that already waits for that node. */
 const MIN_FREE_SLOTS = 2;
 
-function assessQueue({ maxRunningJobs }: MasterFacts, { snapshot: { ganeti } }: CheckFacts): Finding {
+function assessQueue(master: MasterFacts, { snapshot: { ganeti } }: CheckFacts): Finding {
+  const { maxRunningJobs, trialJob, queue, filter } = master;
+  if (ganeti?.queueDrained === true)
+    return failed('the job queue is drained, so Ganeti refuses all jobs', 'Run: gnt-cluster queue undrain');
+  if (filter.kind === 'known' && filter.value !== undefined)
+    return failed(
+      `the job filter ${filter.value.uuid} (${filter.value.action}) may hold back the jobs after a failure`,
+      `Run: gnt-filter delete ${filter.value.uuid}`,
+    );
   if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, ASK_LUXID);
   if (ganeti === undefined) return unknown('luxid does not list its jobs', ASK_LUXID);
-  if (ganeti.queueDrained)
-    return failed('the job queue is drained, so Ganeti refuses all jobs', 'Run: gnt-cluster queue undrain');
-  const running = ganeti.jobs.filter(({ status }) => status !== 'queued').length;
-  const free = maxRunningJobs.value - running;
-  return free < MIN_FREE_SLOTS
-    ? warning(
-        `only ${free} of ${maxRunningJobs.value} job slots are free, so a failover may have to wait`,
-        'See: gnt-job list --running. To have more slots: gnt-cluster modify --max-running-jobs=N',
-      )
-    : ok(`${free} of ${maxRunningJobs.value} job slots are free`);
+  const free = maxRunningJobs.value - ganeti.jobs.filter(({ status }) => status !== 'queued').length;
+  if (free < MIN_FREE_SLOTS)
+    return warning(
+      `only ${free} of ${maxRunningJobs.value} job slots are free, so a failover may have to wait`,
+      'See: gnt-job list --running. To have more slots: gnt-cluster modify --max-running-jobs=N',
+    );
+  const stalled = queue.kind === 'known' && queue.value.kind === 'stalled' ? queue.value.problem : undefined;
+  return (
+    findWorst([
+      trialJob.kind === 'known' ? assessTrialJob(trialJob.value) : undefined,
+      stalled &&
+        failed(
+          `${stalled.code} ${stalled.text.replace(/\. See: .*/, '')}`,
+          'See: gnt-job list; gnt-filter list',
+        ),
+      ...[trialJob, queue, filter].map((answer) =>
+        answer.kind === 'unknown' ? unknown(answer.message, ASK_LUXID) : undefined,
+      ),
+    ]) ?? ok(`a job has run, and ${free} of ${maxRunningJobs.value} job slots are free`)
+  );
 }
 
-function assessDaemon({ maintenanceDaemon, instanceProblems }: MasterFacts): Finding {
-  switch (maintenanceDaemon) {
-    case 'runs':
-      return assessInstances(instanceProblems);
-    case 'off':
-      return ok('you have switched ganeti-maintd off');
-    case 'missing':
-      return failed(
-        'ganeti-maintd does not run, so no instance is repaired',
-        'The monitor of ganeti-master starts it. If not, see: /var/log/ganeti/maintenance-daemon.log',
-      );
+function assessTrialJob(outcome: JobOutcome): Finding | undefined {
+  const remedy = 'See the line tags, and /var/log/ganeti/luxi-daemon.log';
+  switch (outcome.kind) {
+    case 'success':
+      return undefined;
+    case 'unfinished':
+      return failed(`a job that does nothing is still ${outcome.status}, although slots are free`, remedy);
+    case 'failed':
+      return failed(`a job that does nothing has failed: ${outcome.error}`, remedy);
+    case 'gone':
+      return failed('luxid has lost a job that it had accepted', remedy);
     default:
-      return maintenanceDaemon satisfies never;
+      return outcome satisfies never;
   }
 }
 
-function assessInstances([problem]: MasterFacts['instanceProblems']): Finding {
-  if (problem === undefined) return ok('ganeti-maintd runs');
-  const report = problem.code === 'GNH430' ? failed : warning;
-  return report(`ganeti-maintd reports ${problem.code}: ${REASONS[problem.code]}`, 'See: gnt-ha status');
-}
-
-function assessFreeResources({ withoutResources }: MasterFacts): Finding {
-  if (withoutResources.kind === 'unknown')
-    return unknown(withoutResources.message, 'Try it: hcheck -L --no-simulation');
-  return withoutResources.value === 0
-    ? ok('if a node fails, its instances fit on the other nodes')
-    : warning(
-        `instances of ${withoutResources.value} nodes would fit on no other node`,
-        'See: gnt-cluster verify. Free some memory, or balance the cluster: hbal -L -C',
-      );
+function assessDaemon({ daemonSetting, daemonProblems }: MasterFacts, { snapshot }: CheckFacts): Finding {
+  const off = listLoweredProtection(snapshot, daemonSetting).filter(({ node }) => node === undefined);
+  const problems = daemonProblems.map((problem) => {
+    if (problem.code === 'GNH430') return failed(`${problem.code} ${problem.text}`, '');
+    if (stopsRepairs(problem)) return failed(`${problem.code} ${problem.text}`, `See: ${MAINTD_LOG}`);
+    return isAboutGuests(problem)
+      ? warning(`ganeti-maintd reports ${problem.code}: ${REASONS[problem.code]}`, 'See: gnt-ha status')
+      : undefined;
+  });
+  return (
+    findWorst([...off.map(({ code, text }) => warning(`${code} ${text}`, '')), ...problems]) ??
+    ok('ganeti-maintd completes its passes')
+  );
 }
 
 /** Ganeti refuses nodes beyond this (constants.NODE_MAX_CLOCK_SKEW). */
@@ -234,6 +249,16 @@ function assessDrbd({ drbdOptions }: MasterFacts): Finding {
 }
 
 function assessTags({ snapshot: { settings }, master }: CheckFacts): Finding {
-  const warnings = [...new Set([...settings.warnings, ...(master?.tagWarnings ?? [])])];
+  const notAscii = master?.needs?.notAscii ?? [];
+  if (notAscii.length > 0)
+    return failed(
+      `Ganeti's configuration has letters that are not ASCII, so jobs and master failovers fail: ${listSome(notAscii)}`,
+      'Remove them by hand. See: /usr/share/doc/ganeti-ha/docs/compatibility.md',
+    );
+  // The daemon reads the tags of repairs and balancing. It warns about each that has no effect.
+  const ofDaemon = (master?.daemonProblems ?? []).flatMap(({ code, text }) =>
+    code === 'GNH405' ? [text] : [],
+  );
+  const warnings = [...new Set([...settings.warnings, ...ofDaemon])];
   return warnings.length === 0 ? ok('all tags have an effect') : warning(warnings.join('; '), '');
 }

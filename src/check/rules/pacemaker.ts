@@ -1,9 +1,9 @@
 // The questions of `gnt-ha check` about Pacemaker: resources, constraints, quorum and the master role.
 
 import { pauseReason } from '../../cluster/rules/overrides.ts';
-import { areMastersSame, obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
-import { pacemakerNameOf } from '../../ganeti/names.ts';
-import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { countTolerableFailures, listMayBeOff } from '../../cluster/rules/quorum.ts';
+import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
+import { areMastersSame } from '../../cluster/rules/successors.ts';
 import type { AgentSetup } from '../read-cib.ts';
 import {
   type CheckFacts,
@@ -17,9 +17,9 @@ import {
   warning,
 } from './finding.ts';
 
-/** Is Pacemaker configured as documented, and would it have quorum and a next master? */
+/** Is Pacemaker configured as documented, and would it have quorum? */
 export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
-  agents: (facts) => withSetup(facts, findWrongAgents),
+  agents: (facts) => findUnmanaged(facts) ?? withSetup(facts, findWrongAgents),
   notify: (facts) => withSetup(facts, assessNotify),
   timeouts: (facts) => withSetup(facts, findShortTimeouts),
   monitors: assessMonitors,
@@ -28,7 +28,6 @@ export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   'two-nodes': assessTwoNodes,
   names: assessNames,
   master: assessMaster,
-  successor: assessSuccessors,
   pause: assessPause,
 };
 
@@ -37,6 +36,17 @@ function withSetup({ setup }: CheckFacts, assess: (agents: readonly AgentSetup[]
 }
 
 const SETUP = 'Run: gnt-ha setup';
+
+/** Pacemaker sends such a resource no notification, and may not monitor it. The line `pause` has the maintenance mode. */
+function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined {
+  const instance = placement?.instances.find(({ unmanaged }) => unmanaged);
+  if (instance === undefined || isInMaintenanceMode(snapshot.cluster)) return undefined;
+  const { id, nodes } = instance;
+  return failed(
+    `Pacemaker does not manage ${[id, ...nodes].join(' on ')}`,
+    `Run: pcs resource manage ${id}. Or: pcs node unmaintenance --all`,
+  );
+}
 
 function findWrongAgents(agents: readonly AgentSetup[]): Finding {
   const nodes = agents.filter(({ type }) => type === 'ganeti-node');
@@ -148,18 +158,22 @@ function assessConstraints({ setup }: CheckFacts): Finding {
 function assessQuorum(facts: CheckFacts): Finding {
   const { answer } = facts.snapshot.cluster;
   if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+  const { votes, snapshot } = facts;
+  if (votes.kind === 'unknown') return unknown(votes.message, 'See: corosync-quorumtool');
+  const off = listMayBeOff(snapshot);
   const down = answer.state.nodes
     .filter(({ type, online, pending }) => type === 'member' && !online && !pending)
     .map(({ name }) => name);
+  const away = [...down, ...off];
   const remedy =
-    down.length === 0 ? 'See the line two-nodes, or add a node' : `Bring back ${down.join(', ')}`;
+    away.length > 0
+      ? `Bring back ${away.join(', ')}`
+      : 'Add a node, set two_node, or start the quorum device. See: corosync-quorumtool';
   if (!answer.state.quorum) return failed('this partition has no quorum', remedy);
-  if (facts.mayFail === 0) return failed('if one more node fails, quorum is lost', remedy);
-  return ok(
-    facts.mayFail === null
-      ? 'there is quorum; how many nodes may fail is not known here'
-      : `there is quorum, also after the loss of ${facts.mayFail} more`,
-  );
+  const mayFail = countTolerableFailures(votes, snapshot.cluster, off);
+  return mayFail === 0
+    ? failed('if one more node fails, quorum is lost', remedy)
+    : ok(`there is quorum, also after the loss of ${mayFail} more`);
 }
 
 const COROSYNC_CONF = '/etc/corosync/corosync.conf';
@@ -172,11 +186,9 @@ function assessTwoNodes({ corosync }: CheckFacts): Finding {
   if (nodes > 2 && twoNode)
     return failed(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
   if (nodes !== 2) return ok('not a cluster of two nodes');
-  if (!twoNode && !others.includes('quorum.device'))
-    return failed('if one of the two nodes fails, the other one has no quorum', edit('two_node: 1'));
   return twoNode && others.includes('quorum.wait_for_all')
     ? warning('after a start, both nodes may fence each other', edit('wait_for_all: 1'))
-    : ok('one node keeps its quorum without the other one');
+    : ok('after a start, the two nodes do not fence each other');
 }
 
 function assessNames(facts: CheckFacts): Finding {
@@ -185,7 +197,7 @@ function assessNames(facts: CheckFacts): Finding {
   const wrong = [...names.byGaneti.values()].flatMap((match) => (match.kind === 'mapped' ? [] : [match]));
   const [first] = wrong;
   return first === undefined
-    ? (findDisconnected(facts) ?? ok('each Ganeti node is one node in Pacemaker'))
+    ? ok('each Ganeti node is one node in Pacemaker')
     : failed(wrong.map(({ text }) => text).join('; '), first.remedy);
 }
 
@@ -201,49 +213,6 @@ function assessMaster(facts: CheckFacts): Finding {
         `Ganeti's master is ${ssconf.masterNode}, Pacemaker's is ${roleHolders.join(' and ') || 'none'}`,
         'See: gnt-ha status',
       );
-}
-
-function assessSuccessors(facts: CheckFacts): Finding {
-  const { ssconf, cluster } = facts.snapshot;
-  if (cluster.answer.kind === 'unavailable' || facts.placement === undefined)
-    return pacemakerUnavailable(facts);
-  const successors = successorsOf(ssconf, cluster, facts.placement);
-  if (successors === undefined) return failed('there is no resource for the master role', SETUP);
-  return successors.able.length > 0
-    ? (findRemoteCandidates(facts) ?? ok(`the master role could move to ${successors.able.join(', ')}`))
-    : failed(
-        `no other node could take the master role: ${obstaclesText(successors)}`,
-        successors.remedy ?? SETUP,
-      );
-}
-
-/** Returns those of these Ganeti nodes that are remote nodes, as Pacemaker sees them. */
-function remoteNodesAmong({ snapshot }: CheckFacts, nodes: readonly string[]): readonly PacemakerNode[] {
-  const { answer, names } = snapshot.cluster;
-  const wanted = nodes.map((node) => pacemakerNameOf(names, node));
-  const pacemakerNodes = answer.kind === 'ok' ? answer.state.nodes : [];
-  return pacemakerNodes.filter(({ name, type }) => type === 'remote' && wanted.includes(name));
-}
-
-/** A missing member shows in the quorum. A missing remote node would show nowhere. */
-function findDisconnected(facts: CheckFacts): Finding | undefined {
-  const { nodeList, offlineNodes } = facts.snapshot.ssconf;
-  const inService = nodeList.filter((node) => !offlineNodes.includes(node));
-  const down = remoteNodesAmong(facts, inService).flatMap(({ name, online }) => (online ? [] : [name]));
-  if (down.length === 0) return undefined;
-  return failed(
-    `no member is connected to ${down.join(', ')}, so a failure there is not noticed`,
-    `End its maintenance. Or start pacemaker_remote there, and run: crm_resource --cleanup --resource ${down[0]}`,
-  );
-}
-
-function findRemoteCandidates(facts: CheckFacts): Finding | undefined {
-  const names = remoteNodesAmong(facts, facts.snapshot.ssconf.masterCandidates).map(({ name }) => name);
-  if (names.length === 0) return undefined;
-  return warning(
-    `remote nodes are master candidates, but never take the role: ${names.join(', ')}`,
-    'Run for each: gnt-node modify --master-capable=no --auto-promote NODE',
-  );
 }
 
 function assessPause({ snapshot: { cluster, overrides, nowMs } }: CheckFacts): Finding {

@@ -48,12 +48,14 @@ export function successorsOf(
     return found === undefined ? [] : [{ node, ...found }];
   });
   const inMaintenance = maintenanceMode ? 'the cluster is in maintenance mode' : null;
-  const stopped = role.disabled ? 'the role is disabled' : inMaintenance;
+  const unmanaged = role.unmanaged === true ? 'the role is unmanaged' : null;
+  const stopped = role.disabled ? 'the role is disabled' : (inMaintenance ?? unmanaged);
   const free = others.filter((node) => !unable.some((obstacle) => obstacle.node === node));
   const able = stopped === null ? free : [];
   const remedy = (): string => {
     if (role.disabled) return `Run: pcs resource enable ${role.id}`;
     if (maintenanceMode) return 'To end it: pcs property set maintenance-mode=false';
+    if (unmanaged !== null) return `Run: pcs resource manage ${role.id}`;
     const isUp = states.some(({ node, state }) => node === ssconf.masterNode && state === 'member');
     return remedyFor(unable, role.id, isUp ? undefined : ssconf.masterNode);
   };

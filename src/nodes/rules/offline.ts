@@ -12,7 +12,7 @@ import { OFFLINE_LIMIT_WINDOW_MS } from '../../cluster/rules/settings.ts';
 import { hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { timeOfDay } from '../../env/format.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
-import { readIncidentTags } from '../../state/incident-tags.ts';
+import { isEmptied } from '../../state/incident-tags.ts';
 import {
   findWaitingRetries,
   lastOfflineFailure,
@@ -370,7 +370,7 @@ export function offlineEvents({
 }: Pick<Snapshot, 'ganeti' | 'nowMs'>): readonly OfflineEvent[] {
   const nodes = ganeti?.nodes ?? [];
   // The maintenance daemon emptied these nodes. They are no failures, and must not delay the next failover.
-  const emptied = nodes.flatMap(({ name, tags }) => (readIncidentTags(tags).length > 0 ? [name] : []));
+  const emptied = nodes.flatMap(({ name, tags }) => (isEmptied(tags) ? [name] : []));
   return [
     ...nodes.flatMap(({ name, offline, changedMs }) =>
       offline ? [{ node: name, atMs: changedMs ?? nowMs }] : [],

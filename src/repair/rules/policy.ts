@@ -1,5 +1,6 @@
 // What the tags allow for an instance, how important it is, and which tags have no effect.
 
+import { REPAIR_OFF } from '../../cluster/rules/protection.ts';
 import { BEHIND_TAG } from '../../instances/rules/mirror.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
@@ -20,11 +21,11 @@ import {
   listTaggedObjects,
   PREFER_AVAILABILITY,
   PRIORITY,
-  REPAIR_OFF,
   readPriorities,
   readRepairTagState,
   readStartTag,
   readTag,
+  UNPROTECTED,
 } from '../tags.ts';
 
 /** Whether a permission covers the needed kind of repair. Each kind also allows those with less risk. */
@@ -38,6 +39,11 @@ export function permits(allowed: RepairType, needed: RepairType): boolean {
  */
 export function stepType({ step, type }: BrokenDiagnosis): RepairType {
   return step === 'replace-secondary' || step === 'start' ? 'fix-storage' : type;
+}
+
+/** No tag allows a failover. A suspension, or a tag that cannot be read, is another matter. */
+export function lacksTag(policy: Policy): boolean {
+  return policy.kind === 'none' || (policy.kind === 'allowed' && !permits(policy.type, 'failover'));
 }
 
 /** Whether policy allows at least the first step, as far as that step is known. */
@@ -67,6 +73,9 @@ export function findExpiredSuspensions(
 /** Prefix of ganeti-ha's own tags. harep does not know them. */
 const OWN_PREFIX = 'ocf:repair:';
 
+/** For one object. It may have 4,096 tags. */
+const MAX_WARNINGS = 20;
+
 /**
  * One sentence for each tag that cannot be read or has no effect. It names the consequence and the command that
  * removes the tag.
@@ -76,9 +85,12 @@ export function tagWarnings(
 ): readonly string[] {
   const warnings: string[] = [];
   for (const { on, tags } of listTaggedObjects(facts)) {
-    warnings.push(...tags.flatMap((tag) => findHarepTagWarning(on, tag) ?? findOwnTagWarning(on, tag) ?? []));
-    if (on.object === 'instance') warnings.push(...checkRecords(on, tags));
-    warnings.push(...checkPriorities(on, tags));
+    const found = [
+      ...tags.flatMap((tag) => findHarepTagWarning(on, tag) ?? findOwnTagWarning(on, tag) ?? []),
+      ...(on.object === 'instance' ? checkRecords(on, tags) : []),
+      ...checkPriorities(on, tags),
+    ];
+    warnings.push(...found.slice(0, MAX_WARNINGS));
   }
   return [...warnings, ...limitsFromTags(facts.clusterTags).warnings];
 }
@@ -117,7 +129,8 @@ function findOwnTagWarning(on: PolicySource, tag: string): string | undefined {
     return undefined;
   const isClusterTag =
     tag === REPAIR_OFF || Object.values(LIMIT_TAGS).some((prefix) => tag.startsWith(prefix));
-  const isKnown = isClusterTag || tag.startsWith(BEHIND_TAG) || readStartTag(tag) !== undefined;
+  const isKnown =
+    isClusterTag || tag === UNPROTECTED || tag.startsWith(BEHIND_TAG) || readStartTag(tag) !== undefined;
   if (!isKnown) return formatWarning(on, tag, 'is not known and has no effect');
   return on.object === (isClusterTag ? 'cluster' : 'instance') ? undefined : formatMisplaced(on, tag);
 }

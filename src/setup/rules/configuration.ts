@@ -1,9 +1,9 @@
 // Decides which parts Pacemaker's configuration must have after `gnt-ha setup`, and in which order they are added.
 
+import type { FenceDevice } from '../../fencing/rules.ts';
 import { configuredConnections } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
 import {
-  type FenceDevice,
   fencingConfiguration,
   findOtherAgents,
   keepProperties,

@@ -1,10 +1,13 @@
 // Decides which fence device each node gets: from the options of `gnt-ha setup`, or from the devices that exist.
 
 import { type Failure, failure } from '../../env/attempt.ts';
+import { BMC_PASSWORD_FILE } from '../../env/paths.ts';
+import { type FenceDevice, listPasswordOptions, needsPasswordFile } from '../../fencing/rules.ts';
 import { resolveName } from '../../ganeti/names.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
-import { type FenceDevice, hasFenceDevices, readOwnDevices } from '../cib.ts';
-import type { SetupFacts } from './facts.ts';
+import { hasFenceDevices, readOwnDevices } from '../cib.ts';
+import type { MembershipStep, SetupFacts } from './facts.ts';
+import { copyTo } from './remote.ts';
 
 /** As the administrator typed them. */
 export interface DeviceOptions {
@@ -14,10 +17,14 @@ export interface DeviceOptions {
   readonly fenceOption: readonly string[];
 }
 
-/** The content of `--password-file`. */
-export type Password = { readonly kind: 'none' } | { readonly kind: 'text'; readonly text: string } | Failure;
-
-type DevicePlan = { readonly kind: 'planned'; readonly devices: readonly FenceDevice[] } | Failure;
+/** `password`: it goes into a file on each node, and not into the devices. */
+type DevicePlan =
+  | {
+      readonly kind: 'planned';
+      readonly devices: readonly FenceDevice[];
+      readonly password?: string | undefined;
+    }
+  | Failure;
 
 /** Reads ADDRESS or ADDRESS:PORT. An IPv6 address has several colons, and no port. */
 function bmcOptions(address: string): Readonly<Record<string, string>> {
@@ -25,24 +32,31 @@ function bmcOptions(address: string): Readonly<Record<string, string>> {
   return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
 }
 
-/** Plans one fence device for each node. */
+/** Plans one fence device for each node. `fromFile`: the content of `--password-file`. */
 export function planDevices(
   { fence, bmc, user, fenceOption }: DeviceOptions,
-  password: Password,
+  fromFile: string | undefined,
   facts: SetupFacts,
 ): DevicePlan {
   const { nodes } = facts;
   if (fence === undefined) return { kind: 'planned', devices: [] };
   const agent = fence === 'ganeti-oob' ? 'fence_ganeti' : fence.replace(/^(?!fence_)/, 'fence_');
   if (!/^fence_\w+$/.test(agent)) return failure(`"${fence}" is no name of a fence agent`);
-  const pairs = fenceOption.map((pair) => /^(\w+)=(.*)$/.exec(pair));
+  const pairs = fenceOption.map((pair) => /^(\w+)=(.*)$/s.exec(pair));
   if (pairs.includes(null)) return failure('Each --fence-option needs the form NAME=VALUE');
-  const common = Object.fromEntries(pairs.flatMap((pair) => (pair === null ? [] : [[pair[1], pair[2]]])));
-  if (password.kind === 'failed') return password;
+  const {
+    password = fromFile?.trim(),
+    passwd,
+    ...common
+  }: FenceDevice['options'] = Object.fromEntries(
+    pairs.flatMap((pair) => (pair === null ? [] : [[pair[1], pair[2]]])),
+  );
+  const secret = passwd ?? password;
+  if (/\p{Cc}/u.test(secret ?? '')) return failure('The password has a line break or a control character');
   const shared = {
     ...(agent === 'fence_ipmilan' ? { lanplus: '1' } : {}),
     ...(user === undefined ? {} : { username: user }),
-    ...(password.kind === 'none' ? {} : { password: password.text.trim() }),
+    ...(secret === undefined ? {} : listPasswordOptions(agent)),
     ...common,
   };
   const addresses = readAddresses(bmc ?? '', facts);
@@ -60,7 +74,46 @@ export function planDevices(
     };
     return { node: hostname, agent, options };
   });
-  return { kind: 'planned', devices };
+  return { kind: 'planned', devices, password: secret };
+}
+
+/**
+ * Gives each node the password before a device needs it. `password`: undefined if that of the master stays. `hash`: of
+ * that password.
+ */
+export function planPasswordFile(
+  { nodes, self }: SetupFacts,
+  password: string | undefined,
+  hash: string,
+): readonly MembershipStep[] {
+  const stale = nodes.filter(
+    ({ report }) => report !== undefined && hash !== '' && report.passwordHash !== hash,
+  );
+  const others = stale.filter(({ name }) => name !== self);
+  const write = { text: `write ${BMC_PASSWORD_FILE}`, file: BMC_PASSWORD_FILE, isSecret: true } as const;
+  return [
+    ...(stale.length > others.length ? [{ ...write, content: `${password}\n` }] : []),
+    ...copyTo(others, BMC_PASSWORD_FILE),
+  ];
+}
+
+/** `cibadmin --modify` removes nothing. A password that was set by hand would stay in the device. */
+export function planPasswordRemovals(
+  devices: readonly FenceDevice[],
+  present: XmlElement | undefined,
+): readonly MembershipStep[] {
+  const changed = readOwnDevices(present).filter(({ node }) =>
+    devices.some((device) => device.node === node && needsPasswordFile(device)),
+  );
+  return changed.flatMap(({ node, options }) =>
+    ['password', 'passwd']
+      .filter((name) => name in options)
+      .map((name) => ({
+        text: `remove the password from the fence device of ${node}`,
+        program: 'crm_resource',
+        args: ['-r', `fence-${node}`, '--delete-parameter', name],
+      })),
+  );
 }
 
 /** Reads NODE=ADDRESS,... The keys are Ganeti's names. */

@@ -18,6 +18,10 @@ export interface HostReport {
   readonly canBeRemote: boolean;
   /** Shows whether two nodes have the same key for Pacemaker Remote. Empty if there is none. */
   readonly remoteKeyHash: string;
+  /** The same for the password of the fence devices. */
+  readonly passwordHash: string;
+  /** See `readOwnBmcAddresses`. */
+  readonly bmcAddresses: readonly string[];
   /** The members in Pacemaker's configuration. */
   readonly members: readonly string[];
   /** The remote nodes in Pacemaker's configuration. `isOwn`: `gnt-ha setup` added the node. */
@@ -35,6 +39,8 @@ export interface SetupNode {
   readonly wasMasterCapable: boolean;
   /** Undefined: the node is offline in Ganeti, or `gnt-ha` could not be run there. */
   readonly report: HostReport | undefined;
+  /** Why a node that is online has no report. */
+  readonly failure?: string | undefined;
 }
 
 export interface SetupFacts {
@@ -45,6 +51,8 @@ export interface SetupFacts {
   /** Ganeti's names. Nothing can be done on these nodes now. */
   readonly offline: readonly string[];
   readonly hasSystemd: boolean;
+  /** How the nodes are reached. */
+  readonly ssh: { readonly dataDir: string; readonly sshPorts: ReadonlyMap<string, number> };
   /** Nodes beyond this number become remote nodes. */
   readonly maxMembers: number;
 }
@@ -60,9 +68,13 @@ export type Membership =
       readonly remote: readonly SetupNode[];
     };
 
-/** Runs on the master. `gnt-cluster` reaches the other nodes. Each step may be repeated. */
+/** Runs on the master, which reaches the other nodes by ssh. Each step may be repeated. */
 export type MembershipStep =
   | { readonly text: string; readonly program: string; readonly args: readonly string[] }
-  | { readonly text: string; readonly file: string; readonly content: string }
+  | { readonly text: string; readonly file: string; readonly content: string; readonly isSecret?: true }
+  /** A shell line for each of these nodes. `gnt-cluster command` reports no failure, and mixes up the ports of ssh. */
+  | { readonly text: string; readonly nodes: readonly string[]; readonly command: string }
+  /** Copies a file of the master to these nodes. */
+  | { readonly text: string; readonly nodes: readonly string[]; readonly copy: string }
   /** Waits until these nodes have left Pacemaker's cluster. */
   | { readonly text: string; readonly leaving: readonly string[] };

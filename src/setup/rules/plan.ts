@@ -4,13 +4,13 @@ import { isSameNode } from '../../ganeti/names.ts';
 import type { HostReport, Membership, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
 import {
   chooseRemoteNodes,
+  copyTo,
   deleteDevice,
   findMemberWithoutKey,
   findRemoteObstacle,
   forgetNode,
   isCalled,
   isRemoteNow,
-  onNodes,
   planRemoteNodes,
   planRemoteRemovals,
   reportOfMaster,
@@ -23,10 +23,22 @@ const HEADER = '# Written by gnt-ha setup. Run it again when Ganeti nodes were a
 /** Returns the step as an administrator would do it. */
 export function describeStep(step: MembershipStep): string {
   if ('leaving' in step) return `read -p '${step.text}, then press Enter'`;
-  if ('file' in step) return `${step.file}:\n${step.content.trimEnd().replace(/^/gm, '  ')}`;
-  return [step.program, ...step.args.map((word) => (/^[\w./:-]+$/.test(word) ? word : `'${word}'`))].join(
-    ' ',
-  );
+  if ('file' in step)
+    return `${step.file}:\n${(step.isSecret ? '***' : step.content).trimEnd().replace(/^/gm, '  ')}`;
+  return listWords(step)
+    .map((word) => (/^[\w./:-]+$/.test(word) ? word : `'${word}'`))
+    .join(' ');
+}
+
+function listWords(
+  step: Exclude<MembershipStep, { leaving: unknown } | { file: unknown }>,
+): readonly string[] {
+  if ('program' in step) return [step.program, ...step.args];
+  const nodes = step.nodes.flatMap((name) => ['-n', name]);
+  return [
+    'gnt-cluster',
+    ...('copy' in step ? ['copyfile', ...nodes, step.copy] : ['command', ...nodes, step.command]),
+  ];
 }
 
 /** Like `planMembership`, for a hook. Nobody reads that plan, so it changes only one member of a healthy cluster. */
@@ -94,9 +106,10 @@ const TOO_MANY_NEW =
 function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string | undefined {
   const { self } = facts;
   const masterReport = online.find(({ name }) => name === self)?.report;
-  const unresponsive = online.filter(({ report }) => report === undefined).map(({ name }) => name);
-  if (masterReport === undefined || unresponsive.length > 0)
-    return `gnt-ha does not run on ${unresponsive.join(', ')}. Install the package ganeti-ha there`;
+  const failures = online.flatMap(({ name, report, failure }) =>
+    report === undefined ? [failure ?? `${name} did not answer`] : [],
+  );
+  if (masterReport === undefined || failures.length > 0) return failures.join('. ');
   const mismatched = online.find(({ report }) => report?.version !== masterReport.version);
   if (mismatched !== undefined)
     return `${mismatched.name} has ganeti-ha ${mismatched.report?.version}, and ${self} has ${masterReport.version}. Install the same version on all nodes`;
@@ -105,7 +118,9 @@ function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string |
     return `${member.name} is in a Pacemaker cluster without ${self}. First move the master role there. Run on ${member.name}: gnt-cluster master-failover`;
   const foreign = online.find(({ report }) => report !== undefined && !isReplaceable(report));
   if (foreign?.report === undefined) return undefined;
-  const members = memberNames(foreign.report.corosyncConf);
+  const { members, isRunning } = foreign.report;
+  if (members.length === 0 && !isRunning)
+    return `${foreign.name} has a Pacemaker cluster that has never run. Start it, or delete ${CONF} on all nodes`;
   const missing = online.filter(
     (node) => !members.some((name) => isCalled(name, node)) && !isRemoteNow(facts, node),
   );
@@ -117,7 +132,11 @@ function findObstacle(facts: SetupFacts, online: readonly SetupNode[]): string |
 
 /** Our own file may be changed. So may the cluster of one node that has no resources. */
 function isReplaceable(report: HostReport): boolean {
-  return isOwnCluster(report) || (report.resources === 0 && memberNames(report.corosyncConf).length < 2);
+  // Pacemaker knows no members before its first start.
+  const listed = report.corosyncConf.match(/^[^#\n]*\bnode\s*\{/gm) ?? [];
+  return (
+    isOwnCluster(report) || (report.resources === 0 && Math.max(report.members.length, listed.length) < 2)
+  );
 }
 
 export function isOwnClusterRunning(facts: SetupFacts): boolean {
@@ -141,9 +160,9 @@ function isOwnCluster(report: HostReport | undefined): boolean {
   return report?.corosyncConf.startsWith(HEADER) === true;
 }
 
+/** Only for a file that `gnt-ha setup` wrote. Another one need not have names: see `HostReport.members`. */
 function memberNames(text: string): readonly string[] {
-  const [, list = ''] = /^\s*nodelist\s*\{([\s\S]*)/m.exec(text) ?? [];
-  return [...list.matchAll(/^\s*name:\s*(\S+)/gm)].map(([, name = '']) => name);
+  return readEntries(text).map(({ name }) => name);
 }
 
 /**
@@ -246,11 +265,6 @@ function stepsFor(
   const alone = stale.filter(({ report }) => !isOwnCluster(report));
   const others = stale.filter(({ name }) => name !== self);
   const isNew = alone.some(({ name }) => name === self);
-  const copies = [COROSYNC_KEY, CONF].map((path) => ({
-    text: `copy ${path}`,
-    program: 'gnt-cluster',
-    args: ['copyfile', ...onNodes(others), path],
-  }));
   const masterReport = online.find(({ name }) => name === self)?.report;
   const { removed, isChanged } = compareMembers(isNew ? undefined : masterReport, conf);
   return [
@@ -262,7 +276,7 @@ function stepsFor(
     ...(isNew ? [{ text: 'make the key of the cluster', program: 'corosync-keygen', args: [] }] : []),
     ...runOn('end the clusters of one node', alone, `${stop}; rm -f /var/lib/pacemaker/cib/cib*`),
     ...(stale.length > others.length ? [{ text: `write ${CONF}`, file: CONF, content: conf }] : []),
-    ...(others.length === 0 ? [] : copies),
+    ...[COROSYNC_KEY, CONF].flatMap((path) => copyTo(others, path)),
     ...(isChanged ? [{ text: 'use the new list of nodes', program: 'corosync-cfgtool', args: ['-R'] }] : []),
     ...removed.flatMap((name) => [deleteDevice(name), forgetNode(name)]),
     ...runOn(

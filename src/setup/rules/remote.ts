@@ -79,14 +79,19 @@ export function findMemberWithoutKey(
   );
 }
 
-export function onNodes(nodes: readonly SetupNode[]): readonly string[] {
+function onNodes(nodes: readonly SetupNode[]): readonly string[] {
   return nodes.flatMap(({ name }) => ['-n', name]);
 }
 
-/** No step without nodes: `gnt-cluster command` would then use all nodes. */
 export function runOn(text: string, nodes: readonly SetupNode[], command: string): readonly MembershipStep[] {
   if (nodes.length === 0) return [];
-  return [{ text, program: 'gnt-cluster', args: ['command', ...onNodes(nodes), command] }];
+  return [{ text, nodes: nodes.map(({ name }) => name), command }];
+}
+
+export function copyTo(nodes: readonly SetupNode[], path: string): readonly MembershipStep[] {
+  return nodes.length === 0
+    ? []
+    : [{ text: `copy ${path}`, nodes: nodes.map(({ name }) => name), copy: path }];
 }
 
 /** Makes the remote nodes ready for the connection from a member. */
@@ -129,11 +134,7 @@ function forbidCandidacy({ name }: SetupNode): readonly MembershipStep[] {
 function shareKey(keyless: readonly SetupNode[], self: string): readonly MembershipStep[] {
   const others = keyless.filter(({ name }) => name !== self);
   const make = `head -c 4096 /dev/urandom | install -D -m 640 -g haclient /dev/stdin ${REMOTE_KEY}`;
-  const args = ['copyfile', ...onNodes(others), REMOTE_KEY];
-  return [
-    ...runOn(`make ${REMOTE_KEY}`, keyless, make),
-    ...(others.length === 0 ? [] : [{ text: `copy ${REMOTE_KEY}`, program: 'gnt-cluster', args }]),
-  ];
+  return [...runOn(`make ${REMOTE_KEY}`, keyless, make), ...copyTo(others, REMOTE_KEY)];
 }
 
 /** Ends connections cleanly. Pacemaker 2.1.5 fences a connected node even if its daemon is stopped in the normal way. */

@@ -19,8 +19,11 @@ export function hasQuorum(
   hasSeenAll: boolean,
 ): boolean {
   if (options.waitForAll && !hasSeenAll) return false;
-  const needed = options.twoNode && expectedVotes === 2 ? 1 : Math.floor(expectedVotes / 2) + 1;
-  return votes >= needed;
+  return votes >= countNeededVotes(options, expectedVotes);
+}
+
+function countNeededVotes({ twoNode }: VoteOptions, expectedVotes: number): number {
+  return twoNode && expectedVotes === 2 ? 1 : Math.floor(expectedVotes / 2) + 1;
 }
 
 /** Returns corosync.conf with these options. `gnt-ha status` reads it. */
@@ -53,6 +56,7 @@ export interface CorosyncMembership {
   readonly sequence: number;
   readonly hosts: readonly SimHost[];
   readonly quorate: boolean;
+  readonly neededVotes: number;
 }
 
 export interface Corosync {
@@ -204,6 +208,7 @@ export class SimCorosync implements Corosync {
       sequence,
       hosts: component.map(({ host }) => host),
       quorate: isQuorate,
+      neededVotes: countNeededVotes(this.#options, expectedVotes),
     };
     for (const daemon of component) {
       update(daemon, {

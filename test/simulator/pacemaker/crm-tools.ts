@@ -17,6 +17,7 @@ import {
   type ResourceId,
   runningMembers,
 } from './model.ts';
+import { formatQuorumStatus } from './quorumtool.ts';
 import { nodeStatesXml } from './remote.ts';
 import { countDevices } from './scheduler.ts';
 
@@ -293,6 +294,9 @@ export function addCrmPrograms(
 
   program('crm_mon', CRM_MON_MS, runCrmMon, DISCONNECTED);
   program('crm_node', SMALL_PROGRAM_MS, runCrmNode);
+  program('corosync-quorumtool', SMALL_PROGRAM_MS, ({ partition }) =>
+    exited(0, formatQuorumStatus(cluster, partition)),
+  );
   program('attrd_updater', SMALL_PROGRAM_MS, runAttrdUpdater);
   program('crm_attribute', SMALL_PROGRAM_MS, runCrmAttribute);
   program('cibadmin', SMALL_PROGRAM_MS, runCibadmin);

@@ -52,7 +52,12 @@ export class Membership {
         ? this.#newPartition()
         : this.#continuePartition(base, seen, inRing);
     for (const old of before) if (old !== partition && !this.#hasOtherSide(old, inRing)) end(old);
-    update(partition, { sequence: ring.sequence, hosts: ring.hosts, quorate: ring.quorate });
+    update(partition, {
+      sequence: ring.sequence,
+      hosts: ring.hosts,
+      quorate: ring.quorate,
+      neededVotes: ring.neededVotes,
+    });
     world.log(
       undefined,
       `corosync: ring ${ring.sequence}: ${inRing.map(({ name }) => name).join(' ')}${ring.quorate ? '' : ' (no quorum)'}`,
@@ -209,6 +214,7 @@ export class Membership {
       sequence: 0,
       hosts: [],
       quorate: false,
+      neededVotes: 1,
       dc: undefined,
       nodes: new Map(this.#cluster.members.map((member) => [member.name, unseenStatus(member)])),
       over: false,

@@ -101,6 +101,7 @@ export interface Partition {
   sequence: number;
   hosts: readonly SimHost[];
   quorate: boolean;
+  neededVotes: number;
   dc: Member | undefined;
   readonly nodes: Map<string, NodeStatus>;
   /** Another partition has replaced this one. */

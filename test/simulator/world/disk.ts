@@ -87,7 +87,7 @@ function readAccess(
   { files, folders }: FileTree,
   computed: Disk['computed'],
   wallClock: () => number,
-): Pick<Disk, 'read' | 'readBase64' | 'stat' | 'lstat' | 'list'> {
+): Pick<Disk, 'read' | 'readBase64' | 'stat' | 'lstat' | 'readLink' | 'list'> {
   const stat = (given: string): StatResult => {
     const path = realPath(given);
     const entry = files.get(path);
@@ -118,6 +118,7 @@ function readAccess(
     },
     stat,
     lstat: stat,
+    readLink: () => undefined,
     list: (path) => [...(folders.get(realPath(path).replace(/\/+$/, ''))?.keys() ?? [])].sort(),
   };
 }

@@ -1,0 +1,107 @@
+// How the master asks all nodes for `gnt-ha check`.
+
+import * as v from 'valibot';
+import type { Snapshot } from '../cluster/rules/snapshot.ts';
+import type { Env } from '../env/env.ts';
+import { parseJson } from '../ganeti/json.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import type { Needs } from '../ganeti/needs.ts';
+import { askNodeReport, fileSizeOn, type NodeReport, runHookOn } from '../ganeti/noded.ts';
+import { CHECK_HOOK, type NodeRequest, READINESS, type Readiness } from './node-hook.ts';
+import {
+  type Answer,
+  listMembers,
+  listPacemakerNodes,
+  MASTER_AGENTS,
+  type MasterFacts,
+  toUnknown,
+} from './rules/finding.ts';
+
+const TIMEOUT_MS = 8_000;
+
+/** The hook may need 8 s for the fencer, and then 15 s for the trials. */
+const HOOK_TIMEOUT_MS = 25_000;
+
+/** The program of ganeti-ha on every node. */
+const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
+
+/** Asks all nodes that are online in Ganeti, at the same time. */
+export async function askNodes(
+  env: Env,
+  dataDir: string,
+  snapshot: Snapshot,
+  needs: Needs | undefined,
+): Promise<Pick<MasterFacts, 'nodes' | 'programs' | 'readiness'>> {
+  const { ssconf } = snapshot;
+  const [nodes, programs, readiness] = await Promise.all([
+    askEachNode(ssconf, async (address): Promise<Answer<NodeReport>> => {
+      const answer = await askNodeReport(env, dataDir, address, TIMEOUT_MS);
+      return answer.kind === 'ok' ? { kind: 'known', value: answer.report } : toUnknown(answer);
+    }),
+    askEachNode(ssconf, async (address): Promise<Answer<number | 'missing'>> => {
+      const size = await fileSizeOn(env, dataDir, address, PROGRAM, TIMEOUT_MS);
+      return typeof size === 'object' ? toUnknown(size) : { kind: 'known', value: size };
+    }),
+    askEachNode(ssconf, (address, node) =>
+      askHook(env, address, buildRequest(snapshot, node, dataDir, needs)),
+    ),
+  ]);
+  return { nodes, programs, readiness };
+}
+
+async function askEachNode<T>(
+  { nodeList, offlineNodes, primaryIps }: Snapshot['ssconf'],
+  ask: (address: string, node: string) => Promise<Answer<T>>,
+): Promise<ReadonlyMap<string, Answer<T>>> {
+  const online = nodeList.filter((node) => !offlineNodes.includes(node));
+  const answers = online.map(async (node): Promise<readonly [string, Answer<T>]> => {
+    const address = primaryIps.get(node);
+    return [
+      node,
+      address === undefined ? toUnknown({ message: 'no address is known' }) : await ask(address, node),
+    ];
+  });
+  return new Map(await Promise.all(answers));
+}
+
+/** A BMC serves only a few sessions. So only this many members try the devices of a node. */
+const TRIALS_PER_NODE = 2;
+
+/** A variable of a process holds 128 KiB. */
+const MAX_PATHS = 500;
+
+function buildRequest(
+  snapshot: Snapshot,
+  node: string,
+  dataDir: string,
+  needs: Needs | undefined,
+): NodeRequest {
+  const { cluster, ssconf } = snapshot;
+  const me = pacemakerNameOf(cluster.names, node) ?? '';
+  const members = listMembers(snapshot);
+  const up = listPacemakerNodes(snapshot).flatMap(({ name, online }) => (online ? [name] : []));
+  const targets = members.includes(me) ? up.filter((name) => name !== me) : [];
+  const tries = (target: string): boolean => {
+    const others = members.filter((member) => member !== target);
+    return (others.indexOf(me) + up.indexOf(target)) % others.length < TRIALS_PER_NODE;
+  };
+  const isCandidate = ssconf.masterCandidates.includes(node) && members.includes(me);
+  const ofRole = isCandidate ? [...MASTER_AGENTS, ...(needs?.ofMaster ?? [])] : [];
+  const paths = [...new Set([...ofRole, ...[...(needs?.ofInstances.values() ?? [])].flat()])].slice(
+    0,
+    MAX_PATHS,
+  );
+  return { dataDir, targets, tried: targets.filter(tries), paths, ...(isCandidate && { candidate: node }) };
+}
+
+async function askHook(env: Env, address: string, request: NodeRequest): Promise<Answer<Readiness>> {
+  const vars = { GANETI_MAINTD_REQUEST: JSON.stringify(request) };
+  const ran = await runHookOn(env, request.dataDir, address, CHECK_HOOK, vars, HOOK_TIMEOUT_MS);
+  if (ran.kind === 'failed') return toUnknown(ran);
+  const parsed = v.safeParse(READINESS, parseJson(ran.output ?? ''));
+  return parsed.success
+    ? { kind: 'known', value: parsed.output }
+    : toUnknown({
+        message: `the hook ${CHECK_HOOK} gives no answer. Install this version of ganeti-ha there`,
+      });
+}

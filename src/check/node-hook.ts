@@ -1,0 +1,176 @@
+// The hook that answers `gnt-ha check` on each node: what this node could do after a failure of another one.
+
+import * as v from 'valibot';
+import { checkStateDisk } from '../cluster/own-daemons.ts';
+import { mapLimited } from '../env/concurrency.ts';
+import type { Env } from '../env/env.ts';
+import { aimAt, type ConfiguredDevice, readFencingSetup } from '../fencing/devices.ts';
+import { readOwnBmcAddresses, tryFenceDevice } from '../fencing/trial.ts';
+import { readOwnConfiguration } from '../ganeti/config.ts';
+import { parseJson } from '../ganeti/json.ts';
+import { askNodedForMaster } from '../ganeti/noded.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { listAllSimulations } from '../ocf/simulation.ts';
+import { CIB_FILE } from '../pacemaker/cib.ts';
+import { listUsableDevices } from '../pacemaker/fencing.ts';
+import { childOf, describeOutcome, parseXml } from '../pacemaker/tools.ts';
+
+/** The name of the hook, below `/etc/ganeti/hooks`. */
+export const CHECK_HOOK = 'maintd-check';
+
+const TEXTS = v.array(v.string());
+
+/** It has no secret: the node reads the options of each device from its own copy of the configuration. */
+const REQUEST = v.object({
+  dataDir: v.string(),
+  /** Pacemaker's names of the nodes that its fencer is asked about. */
+  targets: TEXTS,
+  /** Those among them whose fence devices it tries. */
+  tried: TEXTS,
+  /** Files that it should have. */
+  paths: TEXTS,
+  /** Only for a master candidate: its name in Ganeti. */
+  candidate: v.optional(v.string()),
+});
+
+export type NodeRequest = v.InferOutput<typeof REQUEST>;
+
+const TRIAL = v.variant('kind', [
+  v.object({ kind: v.literal('on'), durationMs: v.number() }),
+  v.object({ kind: v.literal('off') }),
+  v.object({ kind: v.literal('no-answer'), message: v.string() }),
+]);
+
+export const READINESS = v.object({
+  /** The devices that its fencer would use. A target is missing if the fencer did not answer. */
+  usable: v.record(v.string(), TEXTS),
+  trials: v.array(v.object({ target: v.string(), device: v.string(), result: TRIAL })),
+  bmcAddresses: TEXTS,
+  missingPaths: TEXTS,
+  simulations: TEXTS,
+  /** Why it could not work as the master. Each is a clause that follows the name of the node. */
+  obstacles: TEXTS,
+  /** Of its copy of Ganeti's configuration. */
+  serial: v.optional(v.number()),
+});
+
+export type Readiness = v.InferOutput<typeof READINESS>;
+
+const TIMEOUT_MS = 8_000;
+
+/** Fence agents wait 20 s for a BMC before they give up. One that works answers within seconds. */
+const TRIAL_TIMEOUT_MS = 15_000;
+
+const AT_ONCE = 8;
+
+/** Answers the request in the variable `GANETI_MAINTD_REQUEST`. Changes nothing. Throws if there is no such request. */
+export async function reportReadiness(env: Env): Promise<Readiness> {
+  const request = v.parse(REQUEST, parseJson(env.vars.GANETI_MAINTD_REQUEST ?? ''));
+  const { dataDir, paths, candidate } = request;
+  const [fencing, bmcAddresses, obstacles] = await Promise.all([
+    askFencer(env, request),
+    readOwnBmcAddresses(env),
+    candidate === undefined ? [] : findObstacles(env, dataDir, candidate),
+  ]);
+  const configuration = candidate === undefined ? undefined : readOwnConfiguration(env, dataDir);
+  return {
+    ...fencing,
+    bmcAddresses: [...bmcAddresses],
+    missingPaths: paths.filter((path) => env.files.stat(path).kind === 'missing'),
+    simulations: [...listAllSimulations(env)],
+    obstacles,
+    ...(configuration?.kind === 'known' && { serial: configuration.serial }),
+  };
+}
+
+async function askFencer(
+  env: Env,
+  { targets, tried }: NodeRequest,
+): Promise<Pick<Readiness, 'usable' | 'trials'>> {
+  const lists = await mapLimited(targets, AT_ONCE, async (target) => {
+    const ids = await listUsableDevices(env, target, TIMEOUT_MS);
+    return ids === undefined ? [] : [[target, ids] as const];
+  });
+  const usable = Object.fromEntries(lists.flat());
+  const file = env.files.read(CIB_FILE);
+  const { devices } = readFencingSetup(
+    childOf(file.kind === 'text' ? await parseXml(file.text) : undefined, 'configuration'),
+  );
+  const wanted = tried.flatMap((target) =>
+    devices
+      .filter((device) => usable[target]?.includes(device.id) && canBeTried(device))
+      .map((device) => ({ target, device })),
+  );
+  const trials = await mapLimited(wanted, AT_ONCE, async ({ target, device }) => ({
+    target,
+    device: device.id,
+    result: await tryFenceDevice(env, aimAt(addSecrets(env, device), target), TRIAL_TIMEOUT_MS),
+  }));
+  return { usable, trials: [...trials] };
+}
+
+/** The plugins of cluster-glue, such as `external/ipmi`, are no programs of their own. */
+function canBeTried({ agent }: ConfiguredDevice): boolean {
+  return /^fence_\w+$/.test(agent) && agent !== 'fence_kdump' && agent !== 'fence_watchdog';
+}
+
+/** cibsecret(8) keeps the value in a file on each node. */
+function addSecrets({ files }: Env, device: ConfiguredDevice): ConfiguredDevice {
+  const options = Object.entries(device.options).map(([name, value]) => {
+    const read =
+      value === 'lrm://' ? files.read(`/var/lib/pacemaker/lrm/secrets/${device.id}/${name}`) : undefined;
+    return [name, read?.kind === 'text' ? read.text.trimEnd() : value];
+  });
+  return { ...device, options: Object.fromEntries(options) };
+}
+
+/** A master failover runs these programs. */
+const MASTER_PROGRAMS = ['gnt-cluster', 'ganeti-wconfd', 'ganeti-luxid'];
+
+async function findObstacles(env: Env, dataDir: string, me: string): Promise<string[]> {
+  const configuration = readOwnConfiguration(env, dataDir);
+  const found = await Promise.all([
+    findWrongName(env, me),
+    findRefusingNodes(env, dataDir),
+    ...MASTER_PROGRAMS.map(async (program) => {
+      const outcome = await env.run({ program, args: ['--version'], timeoutMs: TRIAL_TIMEOUT_MS });
+      if (outcome.kind === 'not-found') return `has no program ${program}`;
+      return outcome.kind === 'exited' && outcome.code === 0
+        ? undefined
+        : `cannot run ${program}: ${describeOutcome(outcome).slice(-200)}`;
+    }),
+  ]);
+  const missing = ['queue/serial', 'queue/version', 'rapi.pem', 'hmac.key'].filter(
+    (name) => env.files.stat(`${dataDir}/${name}`).kind === 'missing',
+  );
+  return [
+    ...found,
+    configuration.kind === 'known' ? undefined : "cannot read its copy of Ganeti's configuration",
+    checkStateDisk(env) && 'cannot write below /var/lib',
+    ...missing.map((name) => `has no file ${dataDir}/${name}`),
+  ].filter((obstacle) => obstacle !== undefined);
+}
+
+/** Ganeti looks for the full name of the host among its nodes (lib/netutils.py, GetSysName). */
+async function findWrongName(env: Env, me: string): Promise<string | undefined> {
+  const outcome = await env.run({ program: 'hostname', args: ['--fqdn'], timeoutMs: TIMEOUT_MS });
+  const name = outcome.kind === 'exited' && outcome.code === 0 ? outcome.stdout.trim() : 'no name';
+  return name === me
+    ? undefined
+    : `gets ${name} from hostname --fqdn, but not its name in Ganeti (see /etc/hosts)`;
+}
+
+/** Ganeti's vote asks the same, with the certificate of this node. */
+async function findRefusingNodes(env: Env, dataDir: string): Promise<string | undefined> {
+  const read = readSsconf(env.files, dataDir);
+  if (read.kind !== 'ok') return `cannot read ${read.file}`;
+  const { nodeList, offlineNodes, primaryIps, masterNode } = read.ssconf;
+  const online = nodeList.filter((node) => !offlineNodes.includes(node));
+  const refusing = await mapLimited(online, AT_ONCE * AT_ONCE, async (node) => {
+    const answer = await askNodedForMaster(env, dataDir, primaryIps.get(node) ?? node, TIMEOUT_MS);
+    return answer.kind === 'names' && answer.master === masterNode ? [] : [node];
+  });
+  return refusing.flat().length === 0
+    ? undefined
+    : `would get no vote from noded on ${refusing.flat().join(', ')}`;
+}

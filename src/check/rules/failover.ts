@@ -1,0 +1,167 @@
+// The questions of `gnt-ha check` that the forecast answers, for the failure of each node.
+
+import { listLoweredProtection } from '../../cluster/rules/protection.ts';
+import { successorsOf } from '../../cluster/rules/successors.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import { type InstanceForecast, isRiskAccepted, type Risk } from '../../repair/rules/forecast.ts';
+import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
+import { CLUSTER, UNPROTECTED } from '../../repair/tags.ts';
+import {
+  type CheckFacts,
+  type Finding,
+  failed,
+  findWorst,
+  listPacemakerNodes,
+  listSome,
+  type MasterFacts,
+  ok,
+  onMaster,
+  pacemakerUnavailable,
+  type Question,
+  unknown,
+  warning,
+} from './finding.ts';
+import { assessCandidate, type Forecast, forecastFailure, forecastRepairs } from './forecast.ts';
+
+/** What would Pacemaker, the agents and the repair planner do? */
+export const FAILOVER_QUESTIONS: Readonly<Record<string, Question>> = {
+  failover: onMaster((master, facts) => withForecasts(facts, master, assessFailover)),
+  offline: onMaster((master, facts) => withForecasts(facts, master, assessOffline)),
+  isolation: assessIsolation,
+  successor: onMaster(assessSuccessors),
+  instances: onMaster(assessInstances),
+  maintenance: onMaster(assessMaintenance),
+  simulations: onMaster(assessSimulations),
+};
+
+function withForecasts(
+  facts: CheckFacts,
+  master: MasterFacts,
+  assess: (forecasts: readonly Forecast[]) => Finding,
+): Finding {
+  if (facts.snapshot.cluster.answer.kind === 'unavailable') return pacemakerUnavailable(facts);
+  return assess(facts.schedules.map((failure) => forecastFailure(facts, master, failure)));
+}
+
+function assessFailover(forecasts: readonly Forecast[]): Finding {
+  return (
+    findWorst(forecasts.map(({ problem }) => problem)) ??
+    ok('Pacemaker would fence each failed node, and there would be a master')
+  );
+}
+
+function assessOffline(forecasts: readonly Forecast[]): Finding {
+  const nodes = forecasts.flatMap((forecast) => forecast.nodes);
+  const blocked = nodes.map(({ blocked: why }) =>
+    why === undefined ? undefined : failed(why, 'See the lines limit and pause of: gnt-ha status'),
+  );
+  return findWorst(blocked) ?? ok('no limit and no pause would keep a fenced node online in Ganeti');
+}
+
+function assessIsolation({ isolated }: CheckFacts): Finding {
+  if (isolated.kind === 'unknown') return unknown(isolated.message, 'See: crm_mon -1');
+  return isolated.fenced.length === 0
+    ? ok('a node without quorum would fence no other node')
+    : warning(
+        'a node that loses its network would try to fence the healthy nodes',
+        'Run: pcs property set no-quorum-policy=stop',
+      );
+}
+
+/** The line `failover` has the candidate that Pacemaker would choose now. Its choice can change at any time. */
+function assessSuccessors(master: MasterFacts, facts: CheckFacts): Finding {
+  const { snapshot, placement } = facts;
+  const { ssconf, cluster } = snapshot;
+  if (cluster.answer.kind === 'unavailable' || placement === undefined) return pacemakerUnavailable(facts);
+  const able = successorsOf(ssconf, cluster, placement)?.able ?? [];
+  const candidates = able.map((node) => assessCandidate(facts, master, node));
+  const worst = findWorst(candidates);
+  const isOneFit = candidates.includes(undefined);
+  const remote = listPacemakerNodes(snapshot).flatMap(({ name, type }) =>
+    type === 'remote' && ssconf.masterCandidates.some((node) => pacemakerNameOf(cluster.names, node) === name)
+      ? [name]
+      : [],
+  );
+  return (
+    findWorst([
+      assessCandidate(facts, master, ssconf.masterNode),
+      able.length === 0
+        ? failed('no other node could take the master role', 'See the line failover')
+        : undefined,
+      worst?.status === 'failed' && isOneFit ? { ...worst, status: 'warning' } : worst,
+      remote.length === 0
+        ? undefined
+        : warning(
+            `remote nodes are master candidates, but never take the role: ${remote.join(', ')}`,
+            'Run for each: gnt-node modify --master-capable=no --auto-promote NODE',
+          ),
+    ]) ?? ok(`the master role could move to ${able.join(', ')}`)
+  );
+}
+
+const FAILOVER_TAG = 'gnt-cluster add-tags ganeti:watcher:autorepair:failover';
+
+const REMEDIES: Readonly<Record<Risk, string>> = {
+  'local-disks': `Use DRBD or shared storage. Or accept that: gnt-instance add-tags INSTANCE ${UNPROTECTED}`,
+  'no-tag': `Run: ${FAILOVER_TAG}`,
+  suspended: 'Remove the tag ganeti:watcher:autorepair:suspend from the instance, its group or the cluster',
+  'mirror-behind': 'See: gnt-ha repair status',
+  'no-room': 'Free some memory, or balance the cluster: hbal -L -C',
+  'repairs-stopped': 'See the lines maintenance-daemon, pause and job-queue',
+  blocked: 'See: gnt-ha check --fail NODE',
+  unknown: 'See: gnt-node list',
+};
+
+function assessInstances(master: MasterFacts, facts: CheckFacts): Finding {
+  const { repairs } = master;
+  if (repairs.kind === 'unknown') return unknown(repairs.message, 'See: gnt-ha repair status');
+  const lists = facts.schedules.map(({ failed: nodes }) => forecastRepairs(facts, master, nodes));
+  if (lists.includes(undefined))
+    return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
+  const all = lists.flatMap((list) => list ?? []);
+  const down = all.filter((forecast) => forecast.kind === 'stays-down');
+  const isAccepted = isRiskAccepted(repairs.value);
+  const problem = describeUnprotected(down.filter((forecast) => !isAccepted(forecast)));
+  if (problem !== undefined) return problem;
+  const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
+  if (all.length > 0)
+    return ok(`${all.length - down.length} instances would start on another node${accepted}`);
+  const isUntagged = lacksTag(readPolicy(repairs.value.clusterTags, CLUSTER, repairs.value.nowMs));
+  return ok(
+    `no instance runs${isUntagged ? `. A new one would not start on another node without: ${FAILOVER_TAG}` : ''}`,
+  );
+}
+
+function describeUnprotected(
+  down: readonly Extract<InstanceForecast, { kind: 'stays-down' }>[],
+): Finding | undefined {
+  const known = down.filter(({ risk }) => risk !== 'unknown');
+  const [first] = [...known, ...down];
+  if (first === undefined) return undefined;
+  const groups = [...Map.groupBy(down, ({ because }) => because)].map(
+    ([because, group]) => `${listSome(group.map(({ instance }) => instance))} (${because})`,
+  );
+  const text = listSome(groups, '; ');
+  return known.length === 0
+    ? unknown(`these may not come back: ${text}`, REMEDIES.unknown)
+    : warning(`these would not come back: ${text}`, REMEDIES[first.risk]);
+}
+
+function assessMaintenance({ daemonSetting }: MasterFacts, { snapshot }: CheckFacts): Finding {
+  if (snapshot.ganeti === undefined)
+    return unknown('luxid does not list the nodes', 'See: gnt-cluster master-ping');
+  const lowered = listLoweredProtection(snapshot, daemonSetting).filter(({ node }) => node !== undefined);
+  return (
+    findWorst(lowered.map(({ code, text }) => warning(`${code} ${text}`, ''))) ??
+    ok('no node is in maintenance or in a rehearsal')
+  );
+}
+
+function assessSimulations({ readiness }: MasterFacts): Finding {
+  const findings = [...readiness].flatMap(([node, answer]) =>
+    answer.kind === 'unknown'
+      ? [unknown(`${node}: ${answer.message}`, 'Run there: daemon-util start ganeti-noded')]
+      : answer.value.simulations.map((text) => failed(`${node}: ${text}`, 'Remove that file')),
+  );
+  return findWorst(findings) ?? ok('no node has a simulation file');
+}

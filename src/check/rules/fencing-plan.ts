@@ -1,0 +1,208 @@
+// How one node would be fenced, by what the fencers and the fence devices have answered.
+
+import { aimAt, type ConfiguredDevice, type FencingLevel, type FencingSetup } from '../../fencing/devices.ts';
+import { cutsPower, findForeignBmc } from '../../fencing/rules.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import type { Readiness } from '../node-hook.ts';
+import {
+  type CheckFacts,
+  type Finding,
+  failed,
+  findWorst,
+  listMembers,
+  type MasterFacts,
+  unknown,
+  warning,
+} from './finding.ts';
+
+/** Names are Pacemaker's. */
+export interface FencingPlan {
+  /** The members that could do it. Pacemaker chooses one of them. */
+  readonly by: readonly string[];
+  readonly devices: readonly string[];
+  /** There is no device, or one that would do harm. */
+  readonly deviceProblem: Finding | undefined;
+  /** A device did not answer its trial. */
+  readonly answerProblem: Finding | undefined;
+}
+
+export interface FencingFacts {
+  readonly setup: FencingSetup;
+  readonly members: readonly string[];
+  /** By Pacemaker's name. A node that did not answer is missing. */
+  readonly readiness: ReadonlyMap<string, Readiness>;
+  readonly bmcAddresses: MasterFacts['bmcAddresses'];
+}
+
+export function collectFencingFacts(
+  { snapshot }: CheckFacts,
+  setup: FencingSetup,
+  master: MasterFacts,
+): FencingFacts {
+  const answers = [...master.readiness].flatMap(([node, answer]) =>
+    answer.kind === 'known'
+      ? [[pacemakerNameOf(snapshot.cluster.names, node) ?? node, answer.value] as const]
+      : [],
+  );
+  return {
+    setup,
+    members: listMembers(snapshot),
+    readiness: new Map(answers),
+    bmcAddresses: master.bmcAddresses,
+  };
+}
+
+/** The fencer's name for sbd's watchdog. */
+const WATCHDOG = 'watchdog';
+
+/** `failing`: all nodes that fail at the same time. A node that has failed fences nobody. */
+export function planFencing(
+  facts: FencingFacts,
+  target: PacemakerNode,
+  failing: readonly string[],
+): FencingPlan {
+  const { setup, members, readiness } = facts;
+  const { name } = target;
+  const others = members.filter((member) => member !== name && !failing.includes(member));
+  const usableBy = (member: string): readonly string[] | undefined => readiness.get(member)?.usable[name];
+  const usable = [...new Set(others.flatMap((member) => usableBy(member) ?? []))];
+  const levels = setup.levels.filter((level) => isLevelOf(level, target)).map(({ devices }) => devices);
+  const devices = levels.length > 0 ? [...new Set(levels.flat())] : usable;
+  const ways = (levels.length > 0 ? levels : usable.map((id) => [id])).filter((way) =>
+    way.every((id) => usable.includes(id)),
+  );
+  const isReset =
+    setup.hasWatchdog && target.type === 'member' && (usable.length === 0 || usable.includes(WATCHDOG));
+  const by = others.filter((member) => isReset || devices.some((id) => usableBy(member)?.includes(id)));
+  const harm = findWorst(ways.map((way) => findHarm(facts, name, way)));
+  const useful = ways.filter((way) => way.some((id) => isPowerSwitch(setup, id)));
+  const mute = others.filter((member) => usableBy(member) === undefined);
+  const answers = useful.map((way) => findWorst(way.map((id) => assessTrials(facts, name, id, failing))));
+  return {
+    by,
+    devices: isReset && devices.length === 0 ? [WATCHDOG] : devices,
+    deviceProblem: harm ?? (useful.length > 0 || isReset ? undefined : describeMissing(name, mute)),
+    answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
+  };
+}
+
+function isLevelOf({ target }: FencingLevel, { name, attributes }: PacemakerNode): boolean {
+  const { 'target-pattern': pattern, 'target-attribute': attribute, 'target-value': value } = target;
+  if (attribute !== undefined) return attributes[attribute] === value;
+  try {
+    return pattern === undefined ? target.target === name : new RegExp(pattern, 'i').test(name);
+  } catch {
+    return false;
+  }
+}
+
+function findDevice({ devices }: FencingSetup, id: string): ConfiguredDevice | undefined {
+  return devices.find((device) => device.id === id);
+}
+
+function isPowerSwitch(setup: FencingSetup, id: string): boolean {
+  const device = findDevice(setup, id);
+  return device !== undefined && device.agent !== 'fence_watchdog' && cutsPower(device);
+}
+
+function describeMissing(name: string, mute: readonly string[]): Finding {
+  return mute.length > 0
+    ? unknown(
+        `the fencer of ${mute.join(', ')} does not say whether it could fence ${name}`,
+        'Check noded and Pacemaker there',
+      )
+    : failed(
+        `no other member has a fence device for ${name}`,
+        'Create or enable one, or remove its ban. See: pcs stonith; pcs constraint',
+      );
+}
+
+/** These succeed only if the node is down anyway, or never alone. */
+const HARMLESS_AGENTS = ['fence_kdump', 'fence_watchdog'];
+
+const CORRECT = 'Correct it at once, or switch it off: pcs stonith disable';
+
+/** `way`: devices whose success together counts as a fencing. */
+function findHarm(
+  { setup, readiness, bmcAddresses }: FencingFacts,
+  name: string,
+  way: readonly string[],
+): Finding | undefined {
+  const devices = way
+    .flatMap((id) => findDevice(setup, id) ?? [])
+    .filter(({ agent }) => !HARMLESS_AGENTS.includes(agent));
+  const [first] = devices;
+  if (first !== undefined && !devices.some(cutsPower))
+    return failed(
+      `${first.id} does not cut the power, so the instances of ${name} could run twice`,
+      `${CORRECT} ${first.id}`,
+    );
+  const trials = [...readiness.values()].flatMap((answer) => answer.trials);
+  return findWorst(
+    devices.filter(cutsPower).map(({ id }) => {
+      const isOff = trials.some(
+        ({ target, device, result }) => target === name && device === id && result.kind === 'off',
+      );
+      const text = isOff
+        ? `${id} says that ${name} is off, but it runs: the device belongs to another machine`
+        : findForeignBmc(name, bmcAddresses.get(id) ?? [], readiness.get(name)?.bmcAddresses ?? []);
+      return text === undefined ? undefined : failed(text, `${CORRECT} ${id}`);
+    }),
+  );
+}
+
+/** A fencing asks for the status, switches, and asks again. */
+const CALLS_PER_FENCING = 3;
+
+function assessTrials(
+  { setup, readiness }: FencingFacts,
+  name: string,
+  id: string,
+  failing: readonly string[],
+): Finding | undefined {
+  const device = findDevice(setup, id);
+  if (device === undefined || !isPowerSwitch(setup, id)) return undefined;
+  const all = [...readiness].flatMap(([by, { trials }]) =>
+    trials.flatMap(({ target, device: tried, result }) =>
+      target === name && tried === id ? [{ by, result }] : [],
+    ),
+  );
+  const ofSurvivors = all.filter(({ by }) => !failing.includes(by));
+  const trials = ofSurvivors.length > 0 ? ofSurvivors : all;
+  if (trials.length === 0) return unknown(`no member has tried ${id}`, `Test it: gnt-ha rehearse ${name}`);
+  const errors = trials.flatMap(({ by, result }) =>
+    result.kind === 'no-answer' ? [`${id} does not answer ${by}: ${result.message}`] : [],
+  );
+  const [error] = errors;
+  if (error !== undefined)
+    return (errors.length === trials.length ? failed : warning)(
+      error,
+      'Check its network, address and password',
+    );
+  const { options } = aimAt(device, name);
+  const waitSeconds = ['delay', 'power_wait'].reduce(
+    (sum, option) => sum + (Number(options[option]) || 0),
+    0,
+  );
+  const callMs = Math.min(...trials.map(({ result }) => (result.kind === 'on' ? result.durationMs : 0)));
+  const neededSeconds = Math.ceil(
+    waitSeconds + DEFAULT_POWER_WAIT_SECONDS + (CALLS_PER_FENCING * callMs) / 1_000,
+  );
+  return neededSeconds <= device.timeoutSeconds
+    ? undefined
+    : failed(
+        `${id} needs about ${neededSeconds} s, but Pacemaker waits only ${device.timeoutSeconds} s`,
+        'Raise stonith-timeout, or pcmk_off_timeout of the device',
+      );
+}
+
+/** `fence_ipmilan` waits this long after it has switched. */
+const DEFAULT_POWER_WAIT_SECONDS = 2;
+
+/** Pacemaker tries the next device if one fails. So one that works makes the others a delay. */
+function joinAnswers(answers: readonly (Finding | undefined)[]): Finding | undefined {
+  const worst = findWorst(answers);
+  const isOneWorking = answers.some((answer) => answer === undefined || answer.status === 'warning');
+  return worst?.status === 'failed' && isOneWorking ? { ...worst, status: 'warning' } : worst;
+}

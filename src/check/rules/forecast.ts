@@ -1,0 +1,268 @@
+// The forecast for one failure: who fences, where the master role goes, what is marked offline, where instances start.
+
+import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { listLoweredProtection } from '../../cluster/rules/protection.ts';
+import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
+import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
+import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import { decideNoVoting } from '../../master/rules/no-voting.ts';
+import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
+import type { Schedule } from '../../pacemaker/scheduler.ts';
+import { forecastInstances, type InstanceForecast } from '../../repair/rules/forecast.ts';
+import { collectFencingFacts, planFencing } from './fencing-plan.ts';
+import {
+  type CheckFacts,
+  type Finding,
+  failed as failure,
+  findWorst,
+  listPacemakerNodes,
+  MASTER_AGENTS,
+  type MasterFacts,
+  type SimulatedFailure,
+  unknown,
+  warning,
+} from './finding.ts';
+
+/** Names are Ganeti's. */
+export interface Forecast {
+  readonly nodes: readonly NodeForecast[];
+  /** The master after the failure. Null: there would be none, or it is not known. */
+  readonly master: string | null;
+  /** What would go wrong in Pacemaker or with the master role. */
+  readonly problem: Finding | undefined;
+}
+
+export interface NodeForecast {
+  readonly node: string;
+  /** Pacemaker chooses one of these members. Empty if the node would not be fenced. */
+  readonly fencedBy: readonly string[];
+  readonly devices: readonly string[];
+  readonly isMarkedOffline: boolean;
+  /** Why our own rules would not mark it offline, although it is fenced. */
+  readonly blocked: string | undefined;
+}
+
+const SEE_SCHEDULER = 'See: crm_simulate --live-check --run --node-fail=NODE';
+
+export function forecastFailure(
+  facts: CheckFacts,
+  master: MasterFacts,
+  { failed, schedule }: SimulatedFailure,
+): Forecast {
+  const nothing = failed.map((node) => ({
+    node,
+    fencedBy: [],
+    devices: [],
+    isMarkedOffline: false,
+    blocked: undefined,
+  }));
+  if (schedule.kind === 'unknown')
+    return { nodes: nothing, master: null, problem: unknown(schedule.message, SEE_SCHEDULER) };
+  const { snapshot, votes } = facts;
+  if (
+    votes.kind === 'known' &&
+    !keepsQuorumWithout(votes, snapshot.cluster, [...failed, ...listMayBeOff(snapshot)])
+  )
+    return {
+      nodes: nothing,
+      master: null,
+      problem: failure(`without ${failed.join(', ')} there is no quorum`, 'See the line quorum'),
+    };
+  const fenced = failed.map((node) => forecastFencing(facts, master, { failed, schedule }, node));
+  const after = assumeFailed(snapshot, fenced);
+  const next = forecastMaster(facts, after, schedule, failed);
+  const decisions = decideOffline({
+    ...buildOfflineInput(after, after.cluster.states),
+    master: next.master ?? undefined,
+  });
+  const nodes = fenced.map(({ problem, ...node }) => {
+    const decision = decisions.find((entry) => entry.node === node.node);
+    const isBlocked = decision?.kind === 'blocked' && problem === undefined && next.master !== null;
+    return {
+      ...node,
+      isMarkedOffline: decision?.kind === 'offline',
+      blocked: isBlocked ? decision.text : undefined,
+    };
+  });
+  return {
+    nodes,
+    master: next.master,
+    problem: findWorst([...fenced.map(({ problem }) => problem), next.problem]),
+  };
+}
+
+interface Fenced extends Pick<NodeForecast, 'node' | 'fencedBy' | 'devices'> {
+  readonly problem: Finding | undefined;
+}
+
+function forecastFencing(
+  facts: CheckFacts,
+  master: MasterFacts,
+  { failed, schedule }: { readonly failed: readonly string[]; readonly schedule: Schedule },
+  node: string,
+): Fenced {
+  const { snapshot, setup } = facts;
+  const { answer, names } = snapshot.cluster;
+  const unfenced = (problem: Finding | undefined): Fenced => ({ node, fencedBy: [], devices: [], problem });
+  const target = listPacemakerNodes(snapshot).find(({ name }) => name === pacemakerNameOf(names, node));
+  if (target?.online !== true || target.pending || findNodeState(snapshot.cluster, node) !== 'member') {
+    const report = listMayBeOff(snapshot).includes(node) ? warning : failure;
+    return unfenced(
+      report(
+        `Pacemaker does not run on ${node}, so it would not notice a failure there`,
+        `See: gnt-ha why ${node}`,
+      ),
+    );
+  }
+  if (answer.kind === 'ok' && !answer.state.stonithEnabled && snapshot.settings.evidence === 'lost')
+    return unfenced(undefined);
+  if (!schedule.fenced.includes(target.name) || target.maintenance || setup === undefined)
+    return unfenced(
+      failure(
+        `Pacemaker would not fence ${node}`,
+        target.maintenance ? `Run: pcs node unmaintenance ${target.name}` : SEE_SCHEDULER,
+      ),
+    );
+  const failing = failed.flatMap((name) => pacemakerNameOf(names, name) ?? []);
+  const { by, devices, deviceProblem, answerProblem } = planFencing(
+    collectFencingFacts(facts, setup.fencing, master),
+    target,
+    failing,
+  );
+  const worst = findWorst([deviceProblem, answerProblem]);
+  if (worst !== undefined && worst.status !== 'warning')
+    return unfenced({
+      ...worst,
+      text: `the fencing of ${node} would ${worst.status === 'failed' ? 'fail' : 'perhaps fail'}: ${worst.text}`,
+    });
+  return {
+    node,
+    fencedBy: by.map((name) => toGanetiName(snapshot, name) ?? name),
+    devices,
+    problem: undefined,
+  };
+}
+
+function toGanetiName(
+  { cluster: { names }, ssconf }: Snapshot,
+  name: string | undefined,
+): string | undefined {
+  return ssconf.nodeList.find((node) => name !== undefined && pacemakerNameOf(names, node) === name);
+}
+
+/** The snapshot that a pass would have after the failure. */
+function assumeFailed(snapshot: Snapshot, failed: readonly Fenced[]): Snapshot {
+  const states = snapshot.cluster.states.map((state): ObservedNodeState => {
+    const { node, fencedBy, problem } = failed.find((entry) => entry.node === state.node) ?? {};
+    if (node === undefined) return state;
+    if (fencedBy?.length !== 0)
+      return {
+        node,
+        state: 'fenced',
+        reasons: [{ rule: 'fencing-proven', text: `${node} would be fenced` }],
+      };
+    return {
+      node,
+      state: problem === undefined ? 'lost' : 'unknown',
+      reasons: [{ rule: 'gone-unfenced', text: `${node} would be lost` }],
+    };
+  });
+  return { ...snapshot, cluster: { ...snapshot.cluster, states } };
+}
+
+function forecastMaster(
+  facts: CheckFacts,
+  after: Snapshot,
+  schedule: Schedule,
+  failed: readonly string[],
+): Pick<Forecast, 'master' | 'problem'> {
+  const { cluster, ssconf } = after;
+  const [name, ...more] = schedule.masters;
+  const next = toGanetiName(after, name);
+  const none = (why: string, remedy: string) => ({
+    master: null,
+    problem: failure(`without ${failed.join(', ')} there would be no master: ${why}`, remedy),
+  });
+  if (next === undefined || failed.includes(next) || more.length > 0) {
+    const successors = successorsOf(ssconf, cluster, facts.placement);
+    return successors?.able.every((node) => failed.includes(node)) === true
+      ? none(obstaclesText(successors), successors.remedy ?? SEE_SCHEDULER)
+      : none('Pacemaker would start the role on no node', SEE_SCHEDULER);
+  }
+  // Pacemaker starts nothing while it waits for a fencing.
+  const isWaiting = failed.some((node) => findNodeState(cluster, node) === 'unknown');
+  if (next !== ssconf.masterNode && isWaiting) return { master: null, problem: undefined };
+  if (!schedule.withNodeRole.includes(name ?? ''))
+    return {
+      master: next,
+      problem: failure(
+        `ganeti-node would not run on the master ${next}, so no node would be marked offline`,
+        'See: crm_mon -1',
+      ),
+    };
+  if (next === ssconf.masterNode) return { master: next, problem: undefined };
+  const vote = decideNoVoting(cluster, ssconf, next);
+  if (vote.kind === 'refused') return none(vote.reason.text, 'See: gnt-ha status');
+  const unfit = facts.master && assessCandidate(facts, facts.master, next);
+  if (unfit?.status === 'failed') return none(`Pacemaker would choose ${next}. ${unfit.text}`, unfit.remedy);
+  return { master: next, problem: unfit };
+}
+
+/** Compares what a master candidate says about itself with what the role needs. Undefined if it could take the role. */
+export function assessCandidate(
+  { snapshot }: CheckFacts,
+  { readiness, needs }: MasterFacts,
+  node: string,
+): Finding | undefined {
+  if (!snapshot.ssconf.masterCandidates.includes(node))
+    return failure(`${node} is no master candidate`, 'See the line constraints');
+  const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
+  if (answer.kind === 'unknown')
+    return unknown(`${node}: ${answer.message}`, 'Run there: daemon-util start ganeti-noded');
+  if (needs === undefined) return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
+  const { obstacles, missingPaths, serial = needs.serial } = answer.value;
+  const missing = missingPaths.filter(
+    (path) => MASTER_AGENTS.includes(path) || needs.ofMaster.includes(path),
+  );
+  const [obstacle] = [...obstacles, ...missing.map((path) => `has no ${path}`)];
+  if (obstacle !== undefined)
+    return failure(`${node} ${obstacle}`, 'Correct that. See also: gnt-cluster verify');
+  if (serial < needs.serial)
+    return failure(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf');
+  // A new master asks all other candidates for their serial, and does not start without it (GNH104).
+  const mute = (snapshot.peers?.peerAnswers ?? []).flatMap(({ peer, report }) =>
+    report.kind === 'no-reply' && peer !== node && findNodeState(snapshot.cluster, peer) === 'member'
+      ? [peer]
+      : [],
+  );
+  return mute.length === 0 || node === snapshot.ssconf.masterNode
+    ? undefined
+    : failure(
+        `${node} would get no answer from ConfD on ${mute.join(', ')}`,
+        'Run there: daemon-util start ganeti-confd',
+      );
+}
+
+/** What becomes of the instances once the nodes are offline. Undefined if that is not known. */
+export function forecastRepairs(
+  { snapshot }: CheckFacts,
+  master: MasterFacts,
+  failed: readonly string[],
+): readonly InstanceForecast[] | undefined {
+  const { repairs, readiness, needs, daemonSetting } = master;
+  if (repairs.kind === 'unknown' || needs === undefined) return undefined;
+  const isOff = listLoweredProtection(snapshot, daemonSetting).some(({ code }) => code === 'GNH415');
+  const facts = isOff ? { ...repairs.value, stopped: 'repairs are switched off' } : repairs.value;
+  return forecastInstances(facts, failed).map((forecast) => {
+    if (forecast.kind === 'stays-down') return forecast;
+    const { instance, from, to } = forecast;
+    const answer = readiness.get(to);
+    if (answer?.kind !== 'known')
+      return { instance, from, kind: 'stays-down', risk: 'unknown', because: `${to} has not answered` };
+    const missing = needs.ofInstances.get(instance)?.find((path) => answer.value.missingPaths.includes(path));
+    return missing === undefined
+      ? forecast
+      : { instance, from, kind: 'stays-down', risk: 'blocked', because: `${to} has no ${missing}` };
+  });
+}

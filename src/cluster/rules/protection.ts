@@ -1,0 +1,46 @@
+// The states that an administrator has chosen, and that lower the protection until somebody ends them.
+
+import type { Reason } from '../../ocf/result.ts';
+import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
+import type { Snapshot } from './snapshot.ts';
+
+/** With this cluster tag, the maintenance daemon repairs nothing. `gnt-ha repair` still does. */
+export const REPAIR_OFF = 'ocf:repair:off';
+
+export interface LoweredProtection extends Reason {
+  /** Undefined if it concerns the whole cluster. */
+  readonly node?: string;
+}
+
+/** Status, check and the metrics show these. Only the master knows those about nodes. */
+export function listLoweredProtection(
+  { ganeti, ssconf }: Pick<Snapshot, 'ganeti' | 'ssconf'>,
+  daemon: 'on' | 'off',
+): readonly LoweredProtection[] {
+  const ofNodes = (ganeti?.nodes ?? []).flatMap(({ name: node, tags = [] }): LoweredProtection | [] => {
+    const remedy = `To end it: gnt-ha maintenance ${node} off`;
+    if (tags.includes(rehearsalTag))
+      return {
+        code: 'GNH336',
+        node,
+        text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired. ${remedy}`,
+      };
+    if (!isInMaintenance(tags)) return [];
+    return {
+      code: 'GNH335',
+      node,
+      text: `${node} is in maintenance, so it takes no instance of a failed node. ${remedy}`,
+    };
+  });
+  const remedies = [
+    ...(ssconf.clusterTags.includes(REPAIR_OFF) ? [`gnt-cluster remove-tags ${REPAIR_OFF}`] : []),
+    ...(daemon === 'off' ? ['pcs resource update ganeti-master maintenance_daemon=on'] : []),
+  ];
+  const off = remedies.map(
+    (remedy): Reason => ({
+      code: 'GNH415',
+      text: `Repairs are switched off, so no instance would start on another node. To switch them on: ${remedy}`,
+    }),
+  );
+  return [...ofNodes, ...off];
+}

@@ -1,0 +1,50 @@
+// Whether quorum survives the loss of nodes. A node that may be switched off counts as off.
+
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import type { Votes, VotesAnswer } from '../../pacemaker/quorum.ts';
+import { isInMaintenance } from '../../state/maintenance-tags.ts';
+import type { ClusterSnapshot, Snapshot } from './snapshot.ts';
+
+type Cluster = Pick<ClusterSnapshot, 'answer' | 'names'>;
+
+/** The votes of the nodes that are up, and not among these Ganeti nodes. With a quorum device the total is higher. */
+function leaveOut({ total, byNode }: Votes, { answer, names }: Cluster, off: readonly string[]) {
+  const leaving = off.map((node) => pacemakerNameOf(names, node));
+  const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
+  const ids = nodes.flatMap(({ name, id }) => (leaving.includes(name) ? [id] : []));
+  return {
+    total: ids.reduce((sum, id) => sum - (byNode.get(id) ?? 0), total),
+    others: [...byNode].flatMap(([id, votes]) => (ids.includes(id) ? [] : [votes])),
+  };
+}
+
+export function keepsQuorumWithout(votes: Votes, cluster: Cluster, off: readonly string[]): boolean {
+  return leaveOut(votes, cluster, off).total >= votes.needed;
+}
+
+/** Only the master knows the tags. On another node a standby is the sign of a maintenance. */
+export function listMayBeOff({ ganeti, cluster }: Pick<Snapshot, 'ganeti' | 'cluster'>): readonly string[] {
+  if (ganeti !== undefined)
+    return ganeti.nodes.flatMap(({ name, tags }) => (isInMaintenance(tags) ? [name] : []));
+  const nodes = cluster.answer.kind === 'ok' ? cluster.answer.state.nodes : [];
+  const resting = nodes.flatMap(({ name, standby }) => (standby ? [name] : []));
+  return [...cluster.names.byGaneti.keys()].filter((node) =>
+    resting.includes(pacemakerNameOf(cluster.names, node) ?? ''),
+  );
+}
+
+/** How many more nodes may fail, whichever they are, before quorum is lost. Null if that is not known. */
+export function countTolerableFailures(
+  votes: VotesAnswer,
+  cluster: Cluster,
+  off: readonly string[],
+): number | null {
+  if (votes.kind === 'unknown' || cluster.answer.kind === 'unavailable') return null;
+  let { total, others } = leaveOut(votes, cluster, off);
+  // The last node does not count: a quorum device alone is no cluster.
+  const losses = others.toSorted((left, right) => right - left).slice(0, -1);
+  return losses.filter((lost) => {
+    total -= lost;
+    return total >= votes.needed;
+  }).length;
+}

@@ -1,0 +1,80 @@
+// Reads the fence devices and the fencing levels from Pacemaker's configuration.
+
+import { isSameNode } from '../ganeti/names.ts';
+import {
+  type ConfiguredResource,
+  configuredResources,
+  isTrue,
+  pairsOf,
+  parseSeconds,
+} from '../pacemaker/cib.ts';
+import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
+import type { FenceDevice } from './rules.ts';
+
+/** A fence device as it is configured. It may switch several nodes. */
+export interface ConfiguredDevice extends Omit<FenceDevice, 'node'> {
+  readonly id: string;
+  /** Pacemaker's names of the nodes that it fences. Undefined if only the device itself knows them. */
+  readonly hosts: readonly string[] | undefined;
+  /** How long Pacemaker waits for a fencing with it. */
+  readonly timeoutSeconds: number;
+}
+
+/** Pacemaker tries the levels of a node in their order. All devices of a level must succeed. */
+export interface FencingLevel {
+  /** The attributes of the element `fencing-level`. */
+  readonly target: Readonly<Record<string, string>>;
+  readonly devices: readonly string[];
+}
+
+export interface FencingSetup {
+  readonly devices: readonly ConfiguredDevice[];
+  readonly levels: readonly FencingLevel[];
+  /** sbd resets a lost node by its watchdog, and Pacemaker relies on that. */
+  readonly hasWatchdog: boolean;
+}
+
+const DEFAULT_TIMEOUT_SECONDS = 60;
+
+export function listFenceResources(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
+  return configuredResources(configuration).filter(({ settings }) => settings.attributes.class === 'stonith');
+}
+
+export function readFencingSetup(configuration: XmlElement | undefined): FencingSetup {
+  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
+  const action = properties['stonith-action'] ?? 'reboot';
+  const toDevice = ({ id, type: agent, settings }: ConfiguredResource): ConfiguredDevice => {
+    const options = pairsOf(settings, 'instance_attributes');
+    const hosts = [...splitList(options.pcmk_host_list), ...readHostMap(options).keys()];
+    const timeout = options[`pcmk_${action}_timeout`] ?? properties['stonith-timeout'];
+    const timeoutSeconds = parseSeconds(timeout) ?? DEFAULT_TIMEOUT_SECONDS;
+    return { id, agent, options, hosts: hosts.length === 0 ? undefined : hosts, timeoutSeconds };
+  };
+  const levels = childrenOf(childOf(configuration, 'fencing-topology'), 'fencing-level')
+    .map(({ attributes }) => ({ target: attributes, devices: splitList(attributes.devices) }))
+    .toSorted((left, right) => Number(left.target.index) - Number(right.target.index));
+  const watchdogTimeout = Number.parseInt(properties['stonith-watchdog-timeout'] ?? '0', 10);
+  return {
+    devices: listFenceResources(configuration).map(toDevice),
+    levels,
+    hasWatchdog: isTrue(properties['have-watchdog']) && watchdogTimeout !== 0,
+  };
+}
+
+function splitList(text = ''): readonly string[] {
+  return text.split(/[\s;,]+/).filter((word) => word !== '');
+}
+
+/** For example `h1:1;h2:2,3`. Pacemaker gives the agent everything after the colon as the plug. */
+function readHostMap({ pcmk_host_map: map = '' }: FenceDevice['options']): ReadonlyMap<string, string> {
+  return new Map(
+    [...map.matchAll(/([^\s;:=]+)[:=]([^\s;]*)/g)].map(([, host = '', plug = '']) => [host, plug]),
+  );
+}
+
+/** The device as Pacemaker calls it for one node. A plug among its own options wins (fencing/st_actions.c, make_args). */
+export function aimAt({ agent, options }: ConfiguredDevice, node: string): FenceDevice {
+  const mapped = [...readHostMap(options)].find(([host]) => isSameNode(host, node))?.[1];
+  const plug = options.plug ?? options.port ?? mapped;
+  return { node, agent, options: plug === undefined ? options : { ...options, plug } };
+}

@@ -1,0 +1,188 @@
+// What makes a fence device unsafe, what its trial proves, and how its secrets are kept. Setup and check use this.
+
+import type { Outcome } from '../env/env.ts';
+import { BMC_PASSWORD_SCRIPT, IPMITOOL_WRAPPER } from '../env/paths.ts';
+
+/** A fence device that switches one node off. */
+export interface FenceDevice {
+  /** Pacemaker's name of the node. */
+  readonly node: string;
+  /** For example `fence_ipmilan`. */
+  readonly agent: string;
+  readonly options: Readonly<Record<string, string>>;
+}
+
+/** These agents leave the node running. A reservation protects no DRBD disk and no network address. */
+const WITHOUT_POWER_CUT =
+  /^fence_(?:scsi|mpath|brocade|cisco_mds|ifmib|sanbox2|kdump|heuristics_ping|dummy)$/;
+
+export function cutsPower({ agent, options }: Pick<FenceDevice, 'agent' | 'options'>): boolean {
+  const actions = [options.action, options.pcmk_off_action, options.pcmk_reboot_action];
+  return (
+    !WITHOUT_POWER_CUT.test(agent) &&
+    maySwitch(options) &&
+    actions.every((action = 'off') => SWITCHES_OFF.test(action))
+  );
+}
+
+/** With these privilege levels of IPMI a BMC tells its status, and refuses to switch. */
+function maySwitch({ privlvl = '' }: FenceDevice['options']): boolean {
+  return !/^(?:user|callback)$/i.test(privlvl);
+}
+
+const SWITCHES_OFF = /^(?:off|reboot)$/i;
+
+/** These agents are `fence_ipmilan` under other names. They run `ipmitool`. */
+const WITH_IPMITOOL = /^fence_(?:ipmilan(?:plus)?|idrac|imm|ilo[345])$/;
+
+/** These agents talk to the BMC of one machine. They ignore the name of the node. */
+const FOR_ONE_MACHINE =
+  /^fence_(?:ipmilan(?:plus)?|idrac|imm|ilo\d?(?:_ssh|_mp)?|redfish|amt(?:_ws)?|rsa|rsb|alom)$/;
+
+/** `option` and `operation` are old names of `action`. Pacemaker's `pcmk_monitor_action=off` would cut the power each minute. */
+const CHOOSES_ACTION = /^(?:action|option|operation|pcmk_\w+_action)$/i;
+
+/** The agent would run this program or command, or write this file, also when it is only asked. */
+const DOES_MORE = /(?:_path|_script|_program)$|^(?:exec|command|cmd|ssh_options|debug|debug_file)$/i;
+
+/** `fence_ipmilan` quotes only these. With `cipher="3 chassis power off"` a question would be a power cut. */
+const MAY_HAVE_BLANKS = /^(?:password|passwd|username|login|pcmk_\w+)$/;
+
+/** Returns why one of these devices must not even be tried. The text has no value of an option. */
+export function findUnsafeDevice(devices: readonly FenceDevice[]): string | undefined {
+  const [fault] = devices.flatMap((device) => findFault(device) ?? []);
+  return fault ?? findSharedTarget(devices);
+}
+
+/** Returns which nodes have the same device and plug. Several devices may belong to one node. */
+export function findSharedTarget(devices: readonly FenceDevice[]): string | undefined {
+  const groups = [...Map.groupBy(devices, describeTarget).values()];
+  const shared = groups.map((group) => new Set(group.map(({ node }) => node))).find(({ size }) => size > 1);
+  const nodes = shared && [...shared].join(' and ');
+  return nodes && `${nodes} have the same fence device and plug, so a healthy node would be switched off`;
+}
+
+function findFault(device: FenceDevice): string | undefined {
+  const { agent, options } = device;
+  if (WITHOUT_POWER_CUT.test(agent))
+    return `${agent} does not cut the power, so the instances of a fenced node could run twice`;
+  if (!maySwitch(options))
+    return 'With this privlvl the BMC refuses to cut the power. Use operator or administrator';
+  for (const [name, value] of Object.entries(options)) {
+    if (CHOOSES_ACTION.test(name)) return `The option ${name} could switch a healthy node off. Leave it out`;
+    if (DOES_MORE.test(name) && PASSWORD_PROGRAMS[name] !== value)
+      return `With the option ${name} a trial could do more than ask. Add it after the setup, with pcs stonith update`;
+    if (/[\p{Cc}\p{Zl}\p{Zp}]/u.test(value))
+      return `The value of ${name} has a line break or a control character`;
+    if (/\s/.test(value) && !MAY_HAVE_BLANKS.test(name))
+      return `The value of ${name} has a blank, so the agent could take it for several arguments`;
+  }
+  const exposed = findExposedSecret(device);
+  return (
+    exposed &&
+    `${agent} passes ${exposed} to a program as an argument, which each user can read. Leave it out`
+  );
+}
+
+const PASSWORD_PROGRAMS: Readonly<Record<string, string>> = {
+  ipmitool_path: IPMITOOL_WRAPPER,
+  password_script: BMC_PASSWORD_SCRIPT,
+};
+
+/** The options with which an agent gets its password from the file on the node, and not from Pacemaker. */
+export function listPasswordOptions(agent: string): FenceDevice['options'] {
+  return WITH_IPMITOOL.test(agent)
+    ? { ipmitool_path: IPMITOOL_WRAPPER }
+    : { password_script: BMC_PASSWORD_SCRIPT };
+}
+
+export function needsPasswordFile({ options }: Pick<FenceDevice, 'options'>): boolean {
+  return Object.entries(PASSWORD_PROGRAMS).some(([name, program]) => options[name] === program);
+}
+
+/** These agents run `snmpget`, or a helper. SNMP's own `snmp.conf` can have the secrets instead. */
+const WITH_OTHER_PROGRAM = /^fence_(?:\w+_snmp|ibmblade|intelmodular|ipdu|emerson|vmware|ironic)$/;
+
+const SECRET = /^(?:passw(?:or)?d(?:_script)?|hexadecimal_kg|community|snmp_priv_passwd(?:_script)?)$/;
+
+/** Returns the name of an option whose secret would be in the arguments of a process (fence-agents 4.12 and 4.16). */
+export function findExposedSecret({
+  agent,
+  options,
+}: Pick<FenceDevice, 'agent' | 'options'>): string | undefined {
+  const secrets = Object.keys(options).filter((name) => SECRET.test(name));
+  if (WITH_IPMITOOL.test(agent)) return secrets.find((name) => !/^(?:community|snmp_)/.test(name));
+  return WITH_OTHER_PROGRAM.test(agent) ? secrets[0] : undefined;
+}
+
+/** The address with which the device reaches the BMC of its node. Undefined for a device with several plugs. */
+export function findBmcAddress({ agent, options }: FenceDevice): string | undefined {
+  return FOR_ONE_MACHINE.test(agent) ? (options.ip ?? options.ipaddr) : undefined;
+}
+
+/** `resolved`: the IP addresses of the device's BMC. `own`: those that the node reports. Both may be unknown, so empty. */
+export function findForeignBmc(
+  node: string,
+  resolved: readonly string[],
+  own: readonly string[],
+): string | undefined {
+  if (resolved.length === 0 || own.length === 0 || resolved.some((address) => own.includes(address)))
+    return undefined;
+  return `The fence device of ${node} has the address ${resolved[0]}, but the BMC of that node has ${own.join(' and ')}`;
+}
+
+/** Two devices with the same text switch the same machine. */
+function describeTarget({ node, agent, options }: FenceDevice): string {
+  const { ip = options.ipaddr, ipport, target, systems_uri: system, plug = options.port } = options;
+  const isForOneMachine = FOR_ONE_MACHINE.test(agent) && ip !== undefined;
+  const port = ipport ?? (WITH_IPMITOOL.test(agent) ? IPMI_PORT : undefined);
+  return JSON.stringify([ip?.toLowerCase(), port, target, system, isForOneMachine ? '' : (plug ?? node)]);
+}
+
+const IPMI_PORT = '623';
+
+/** Returns the standard input of a trial. The action comes last, so that no option replaces it. */
+export function formatTrial({ node, options }: FenceDevice): string {
+  const plug = options.plug ?? options.port ?? node;
+  const given = Object.entries({ nodename: node, ...options, plug }).filter(
+    ([name, value]) => !CHOOSES_ACTION.test(name) && !/[\r\n]/.test(name + value),
+  );
+  const pairs = [...given, ['action', 'status']];
+  return pairs.map(([name, value]) => `${name}=${value}\n`).join('');
+}
+
+/** The exit code of `status` for a machine without power (ClusterLabs, FenceAgentAPI.md). */
+const EXIT_OFF = 2;
+
+/** Only the devices of nodes that have just answered are tried. So `off` proves that a device belongs to another machine. */
+export function readTrial(outcome: Outcome): 'on' | 'off' | 'no-answer' {
+  if (outcome.kind !== 'exited') return 'no-answer';
+  if (outcome.code === 0) return 'on';
+  return outcome.code === EXIT_OFF ? 'off' : 'no-answer';
+}
+
+/** Agents have many names for secrets, such as `community` and `snmp_priv_passwd`. So only these are shown. */
+const HARMLESS =
+  /^(?:ip|ipaddr|ipport|plug|port|username|login|lanplus|cipher|privlvl|method|ipmitool_path|password_script|pcmk_\w+|\w+_(?:timeout|wait))$/;
+
+export function isHarmless(name: string): boolean {
+  return HARMLESS.test(name);
+}
+
+/** An agent may repeat its options in an error. Very short values would hide parts of all words. */
+export function hideValues(text: string, { options }: FenceDevice, password = ''): string {
+  const secrets = Object.entries(options).flatMap(([name, value]) => (isHarmless(name) ? [] : [value]));
+  return [...secrets, password].reduce(
+    (shown, secret) => (secret.length < 3 ? shown : shown.replaceAll(secret, '***')),
+    text,
+  );
+}
+
+/** Replaces the value of each option of a fence device in this XML, unless it is known to be harmless. */
+export function hideSecrets(xml: string): string {
+  return xml.replaceAll(/<primitive [^>]*class="stonith".*?<\/primitive>/gs, (device) =>
+    device.replaceAll(/name="([^"]*)" value="[^"]*"/g, (pair, name: string) =>
+      HARMLESS.test(name) ? pair : `name="${name}" value="***"`,
+    ),
+  );
+}

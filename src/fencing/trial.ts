@@ -1,0 +1,80 @@
+// Asks a fence device for the power status of its node, and a node for the address of its own BMC.
+
+import type { Env } from '../env/env.ts';
+import { BMC_PASSWORD_FILE } from '../env/paths.ts';
+import { describeOutcome } from '../pacemaker/tools.ts';
+import { type FenceDevice, findBmcAddress, formatTrial, hideValues, readTrial } from './rules.ts';
+
+export type Trial =
+  | { readonly kind: 'on'; readonly durationMs: number }
+  | { readonly kind: 'off' }
+  /** `message` has no secret. */
+  | { readonly kind: 'no-answer'; readonly message: string };
+
+/** Runs the agent as Pacemaker does. `password`: one that is not in the file of this node yet. */
+export async function tryFenceDevice(
+  env: Env,
+  device: FenceDevice,
+  timeoutMs: number,
+  password?: string,
+): Promise<Trial> {
+  const { agent } = device;
+  const vars = password === undefined ? {} : { GANETI_HA_BMC_PASSWORD: password };
+  const outcome = await env.run({
+    program: agent,
+    args: [],
+    input: formatTrial(device),
+    env: vars,
+    timeoutMs,
+  });
+  const kind = readTrial(outcome);
+  if (kind === 'off') return { kind };
+  if (kind === 'on' && outcome.kind === 'exited') return { kind, durationMs: outcome.durationMs };
+  const why =
+    outcome.kind === 'not-found' ? 'it is not installed (package fence-agents)' : describeOutcome(outcome);
+  return { kind: 'no-answer', message: `${agent}: ${hideValues(why, device, password)}` };
+}
+
+const LOCAL_TIMEOUT_MS = 5_000;
+
+/** Vendors put their network ports on these channels. */
+const LAN_CHANNELS = ['1', '2', '3', '8'];
+
+/** The IPv4 addresses of the BMC in this machine. Empty if it has no driver for IPMI, or no ipmitool. */
+export async function readOwnBmcAddresses(env: Env): Promise<readonly string[]> {
+  if (env.files.stat('/dev/ipmi0').kind === 'missing') return [];
+  const outcomes = await Promise.all(
+    LAN_CHANNELS.map((channel) =>
+      env.run({ program: 'ipmitool', args: ['lan', 'print', channel], timeoutMs: LOCAL_TIMEOUT_MS }),
+    ),
+  );
+  // A channel without an answer may have the address.
+  if (outcomes.some(({ kind }) => kind !== 'exited')) return [];
+  const addresses = outcomes.flatMap((outcome) =>
+    'stdout' in outcome ? (/^IP Address +: ([\d.]+)/m.exec(outcome.stdout)?.[1] ?? []) : [],
+  );
+  return [...new Set(addresses)].filter((address) => address !== '0.0.0.0');
+}
+
+/** The IPv4 addresses with which a device reaches its BMC. Empty if they are not known. */
+export async function resolveBmc(env: Env, device: FenceDevice): Promise<readonly string[]> {
+  const address = findBmcAddress(device);
+  if (address === undefined || address.includes(':')) return [];
+  if (/^[\d.]+$/.test(address)) return [address];
+  const outcome = await env.run({
+    program: 'getent',
+    args: ['ahostsv4', '--', address],
+    timeoutMs: LOCAL_TIMEOUT_MS,
+  });
+  return outcome.kind === 'exited' ? [...new Set(outcome.stdout.match(/^[\d.]+/gm))] : [];
+}
+
+/** Shows whether two nodes have the same password. Empty if this node has none. */
+export function readPasswordHash(env: Pick<Env, 'files' | 'host'>): string {
+  const read = env.files.read(BMC_PASSWORD_FILE);
+  return read.kind === 'text' ? hashPassword(env, read.text) : '';
+}
+
+export function hashPassword({ host }: Pick<Env, 'host'>, password: string): string {
+  return host.hmacSha1('', password.trim());
+}

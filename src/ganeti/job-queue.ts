@@ -1,0 +1,71 @@
+// Finds out whether Ganeti's job queue makes progress.
+
+import * as v from 'valibot';
+import type { Clock } from '../env/env.ts';
+import type { Reason } from '../ocf/result.ts';
+import { waitForJobs } from './job-wait.ts';
+import {
+  cancelJob,
+  type JobOutcome,
+  queryJobOutcomes,
+  submitJob,
+  timestampMs,
+  UNFINISHED_STATUSES,
+} from './jobs.ts';
+import type { LuxiCall } from './luxi.ts';
+import { queryTable } from './luxi-table.ts';
+import { delay } from './opcodes.ts';
+import { queryJobSlots } from './queries.ts';
+
+/** luxid starts a job within a second. Many jobs at once, on a busy master, need much longer. */
+const START_WITHIN_MS = 60_000;
+
+/** `stalled`: a job does not start although slots are free. `waiting`: jobs are queued, perhaps for a good reason. */
+export type QueueProgress =
+  | { readonly kind: 'flowing' | 'waiting' }
+  | { readonly kind: 'stalled'; readonly problem: Reason };
+
+/** Asks luxid for its unfinished jobs. `nowMs`: the wall clock. Throws LuxiError. */
+export async function queryQueueProgress(call: LuxiCall, nowMs: number): Promise<QueueProgress> {
+  const filter = ['|', ...UNFINISHED_STATUSES.map((status) => ['==', 'status', status])];
+  const rows = await queryTable(call, 'job', ['id', 'status', 'ops', 'received_ts'], filter);
+  const queued = rows.filter((row) => row.value('status') === 'queued');
+  if (queued.length === 0) return { kind: 'flowing' };
+  const late = queued.find(
+    (row) =>
+      nowMs - (timestampMs(row.value('received_ts')) ?? nowMs) > START_WITHIN_MS &&
+      !isHeldBack(row.value('ops')),
+  );
+  if (late === undefined || rows.length - queued.length >= (await queryJobSlots(call)))
+    return { kind: 'waiting' };
+  const text = `Job ${late.number('id')} does not start although job slots are free, so a failover may not start either. See: gnt-ha check`;
+  return { kind: 'stalled', problem: { code: 'GNH414', text } };
+}
+
+const OPCODES = v.array(
+  v.object({ depends: v.nullish(v.array(v.unknown())), reason: v.nullish(v.array(v.array(v.unknown()))) }),
+);
+
+/** It waits for other jobs, or has a rate limit (doc/design-optables.rst). */
+function isHeldBack(ops: unknown): boolean {
+  const parsed = v.safeParse(OPCODES, ops);
+  return (parsed.success ? parsed.output : []).some(
+    ({ depends, reason }) =>
+      (depends ?? []).length > 0 || (reason ?? []).some(([, text]) => String(text).startsWith('rate-limit:')),
+  );
+}
+
+/**
+ * Runs a job that does nothing, and returns how far it got within `timeoutMs`. It leaves nothing in the queue, unless
+ * luxid cannot even cancel it. Throws LuxiError.
+ */
+export async function runTrialJob(call: LuxiCall, clock: Clock, timeoutMs: number): Promise<JobOutcome> {
+  const why = { source: 'gnt-ha-check', text: 'shows that jobs start', nowMs: clock.now() };
+  const id = await submitJob(call, [delay(0, why)]);
+  const wait = { until: 'all', pollMs: 200, timeoutMs } as const;
+  const outcomes = await waitForJobs(clock, (ids) => queryJobOutcomes(call, ids), [id], wait);
+  const outcome = outcomes.get(id) ?? { kind: 'gone' };
+  if (outcome.kind === 'unfinished') await cancelJob(call, id);
+  await call('ArchiveJob', [id]);
+  return outcome;
+}

@@ -1,0 +1,111 @@
+// What a node must have for the master role and for each instance, and what breaks Ganeti in its own configuration.
+
+import * as v from 'valibot';
+import { type Failure, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { MAX_CONFIG_BYTES } from './config.ts';
+import { parseJson } from './json.ts';
+
+/** Each need is a path. A network device is a folder in `/sys/class/net`. */
+export interface Needs {
+  readonly kind: 'known';
+  readonly serial: number;
+  readonly ofMaster: readonly string[];
+  /** Key: name of the instance. */
+  readonly ofInstances: ReadonlyMap<string, readonly string[]>;
+  /** Texts, such as tags, with a letter that is not ASCII. With one of them Ganeti 3.0.2 starts no job. */
+  readonly notAscii: readonly string[];
+}
+
+const PARAMETERS = v.optional(v.record(v.string(), v.unknown()), {});
+
+const CONFIG = v.object({
+  serial_no: v.number(),
+  cluster: v.object({
+    master_netdev: v.string(),
+    use_external_mip_script: v.optional(v.boolean()),
+    hvparams: v.record(v.string(), PARAMETERS),
+    nicparams: v.record(v.string(), PARAMETERS),
+  }),
+  instances: v.record(
+    v.string(),
+    v.object({
+      name: v.optional(v.string(), ''),
+      hypervisor: v.optional(v.string(), ''),
+      hvparams: PARAMETERS,
+      nics: v.optional(v.array(v.object({ nicparams: PARAMETERS })), []),
+      disks: v.optional(v.array(v.string()), []),
+    }),
+  ),
+  disks: v.optional(
+    v.record(
+      v.string(),
+      v.object({ dev_type: v.optional(v.string()), logical_id: v.nullish(v.array(v.unknown())) }),
+    ),
+    {},
+  ),
+});
+
+/** The parameters of KVM and Xen that name a file for the start of an instance. */
+const FILE_PARAMETERS = [
+  'kvm_path',
+  'kernel_path',
+  'initrd_path',
+  'cdrom_image_path',
+  'cdrom2_image_path',
+  'floppy_image_path',
+];
+
+const NETWORK_DEVICES = '/sys/class/net';
+
+const EXTERNAL_MASTER_IP_SCRIPT = '/etc/ganeti/scripts/master-ip-setup';
+
+/** Reads `<dataDir>/config.data`. */
+export function readNeeds({ files }: Pick<Env, 'files'>, dataDir: string): Needs | Failure {
+  const path = `${dataDir}/config.data`;
+  const read = files.read(path, MAX_CONFIG_BYTES);
+  const parsed = v.safeParse(CONFIG, read.kind === 'text' ? parseJson(read.text) : undefined);
+  if (read.kind !== 'text' || !parsed.success) return failure(`${path} cannot be read`);
+  const { serial_no: serial, cluster, instances, disks } = parsed.output;
+  const findSample = createSampler();
+  const needs = Object.values(instances).map(({ name, hypervisor, hvparams, nics, disks: uuids }) => {
+    const parameters = { ...cluster.hvparams[hypervisor], ...hvparams };
+    const links = nics.map(({ nicparams }) => ({ ...cluster.nicparams.default, ...nicparams }));
+    const shared = uuids.flatMap((uuid) =>
+      disks[uuid]?.dev_type === 'sharedfile' ? [disks[uuid].logical_id?.[1]] : [],
+    );
+    const paths = [
+      ...links.flatMap(({ mode, link }) => (mode === 'routed' ? [] : [`${NETWORK_DEVICES}/${link}`])),
+      ...FILE_PARAMETERS.map((parameter) => parameters[parameter]).filter(isPath),
+      ...shared.filter(isPath).map(findSample),
+    ];
+    return [name, paths] as const;
+  });
+  return {
+    kind: 'known',
+    serial,
+    ofMaster: [
+      cluster.use_external_mip_script === true
+        ? EXTERNAL_MASTER_IP_SCRIPT
+        : `${NETWORK_DEVICES}/${cluster.master_netdev}`,
+    ],
+    ofInstances: new Map(needs),
+    notAscii: /[^\0-\x7f]/.test(read.text)
+      ? read.text.split('"').filter((text) => /[^\0-\x7f]/.test(text))
+      : [],
+  };
+}
+
+function isPath(value: unknown): value is string {
+  return typeof value === 'string' && value.startsWith('/');
+}
+
+/** A disk is `FOLDER/INSTANCE/FILE`. One disk shows for the whole folder whether a node has mounted it. */
+function createSampler(): (disk: string) => string {
+  const samples = new Map<string, string>();
+  return (disk) => {
+    const folder = disk.replace(/(?:\/[^/]*){2}$/, '');
+    if (!samples.has(folder)) samples.set(folder, disk);
+    return samples.get(folder) ?? disk;
+  };
+}

@@ -1,0 +1,58 @@
+// When the repair command of a node may start: on one node at a time, and only after the last one is healthy again.
+
+import type { RepairNode } from '../repair/facts.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
+import { type FaultReport, hasLiveRepair, isLiveRepairId, readIncidentTags } from '../state/incident-tags.ts';
+import { isInMaintenance } from '../state/maintenance-tags.ts';
+
+/** `blocked`: only an administrator ends it. */
+type Block = { readonly kind: 'wait' | 'blocked'; readonly text: string };
+
+interface Reports {
+  readonly reports: ReadonlyMap<string, readonly FaultReport[]>;
+}
+
+/**
+ * A command may reboot its node, or restart its network. All nodes may report the same fault at once. `begun`: a node
+ * whose repair has begun, but has no tag yet.
+ */
+export function findLiveRepairBlock(
+  name: string,
+  begun: string | undefined,
+  { facts, living, tagging }: RepairSnapshot,
+  { reports }: Reports,
+): Block | undefined {
+  const blocks = [...facts.nodes.values()].flatMap((other): Block | [] => {
+    if (other.name === name) return [];
+    if (other.name === begun || hasLiveRepair(other.tags) || tagging.has(`node ${other.name}`))
+      return { kind: 'wait', text: `it waits until the repair of ${other.name} has ended` };
+    if (other.state === 'unknown' || isInMaintenance(other.tags))
+      return { kind: 'wait', text: `it waits until ${other.name} is in service again` };
+    return findUnhealed(name, other, living.includes(other.name), reports.get(other.name)) ?? [];
+  });
+  return blocks[0];
+}
+
+/** The final tag of an incident stays until an administrator has looked at the node. */
+function findUnhealed(
+  name: string,
+  other: RepairNode,
+  isUp: boolean,
+  reports: readonly FaultReport[] | undefined,
+): Block | undefined {
+  const ended = readIncidentTags(other.tags).filter(
+    ({ status, uuid }) => isLiveRepairId(uuid) && (status === 'completed' || status === 'failed'),
+  );
+  if (ended.length === 0) return undefined;
+  const blocked = (why: string): Block => ({
+    kind: 'blocked',
+    text: `${name} reports a fault, but its repair command waits: ${why}. See: gnt-ha incidents`,
+  });
+  if (!isUp) return blocked(`${other.name} is not in service since its own repair`);
+  if (reports === undefined) return { kind: 'wait', text: `${other.name} has not answered yet` };
+  const lasting = ended.find(({ uuid }) => reports.some((report) => report.uuid === uuid));
+  if (lasting === undefined) return undefined;
+  return lasting.status === 'failed'
+    ? blocked(`the repair of ${other.name} has failed`)
+    : { kind: 'wait', text: `it waits until ${other.name} no longer reports its fault` };
+}

@@ -1,0 +1,69 @@
+// Decides the order of a rolling maintenance, and when its command has ended.
+
+import { isInMaintenance, PREFIX } from '../state/maintenance-tags.ts';
+import { rollingTag } from './rules-tags.ts';
+
+/** The rolling maintenance with this ID has finished the node at this time. */
+export function doneTag(run: string, nowMs: number): string {
+  return `${PREFIX}done:${run}:${Math.floor(nowMs / 1_000)}`;
+}
+
+export function findDoneTags(tags: readonly string[], run: string): readonly string[] {
+  return tags.filter((tag) => tag.startsWith(`${PREFIX}done:${run}:`));
+}
+
+const ABANDONED_AFTER_MS = 7 * 86_400_000;
+
+/** After a week the same command is a new one: its nodes need the next upgrade, too. */
+export function isAbandoned(nodes: readonly RollingNode[], run: string, nowMs: number): boolean {
+  const times = nodes
+    .flatMap(({ tags }) => findDoneTags(tags, run))
+    .map((tag) => Number(tag.split(':').at(-1)));
+  return times.length > 0 && nowMs - Math.max(...times) * 1_000 > ABANDONED_AFTER_MS;
+}
+
+/** Whether the command is known to reboot its node, also if it ends before that. */
+export function isReboot([program = '', ...args]: readonly string[]): boolean {
+  const name = program.split('/').at(-1);
+  if (name === 'shutdown') return args.includes('-r') || args.includes('--reboot');
+  return name === 'reboot' || (name === 'systemctl' && (args.includes('reboot') || args.includes('kexec')));
+}
+
+export interface RollingNode {
+  readonly name: string;
+  readonly tags: readonly string[];
+  readonly isMaster: boolean;
+}
+
+type RollingChoice =
+  | { readonly kind: 'next'; readonly node: RollingNode }
+  | { readonly kind: 'all-done' }
+  | { readonly kind: 'refused'; readonly text: string };
+
+/**
+ * Chooses the next node of a rolling maintenance. The master is the last one, so its role moves only once.
+ * `order`: as hroller proposes it.
+ */
+export function chooseNext(
+  nodes: readonly RollingNode[],
+  run: string,
+  order: readonly string[] = [],
+): RollingChoice {
+  const [begun, second] = nodes.filter(({ tags }) => isInMaintenance(tags));
+  if (begun !== undefined && second !== undefined)
+    return {
+      kind: 'refused',
+      text: `${begun.name} and ${second.name} are both in maintenance. End one: gnt-ha maintenance ${second.name} off`,
+    };
+  if (begun?.tags.includes(rollingTag('rolling', run)) === false)
+    return {
+      kind: 'refused',
+      text: `${begun.name} is in maintenance. End this first: gnt-ha maintenance ${begun.name} off`,
+    };
+  if (begun !== undefined) return { kind: 'next', node: begun };
+  const open = nodes
+    .filter(({ tags }) => findDoneTags(tags, run).length === 0)
+    .toSorted((a, b) => order.indexOf(a.name) - order.indexOf(b.name));
+  const node = open.find(({ isMaster }) => !isMaster) ?? open[0];
+  return node === undefined ? { kind: 'all-done' } : { kind: 'next', node };
+}

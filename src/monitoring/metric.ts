@@ -1,0 +1,50 @@
+// What a metric is, and what its tables share.
+
+import { REASONS, type ReasonCode } from '../ocf/reasons.ts';
+import type { RepairState } from '../state/repair-state.ts';
+import type { ClusterView } from './cluster-view.ts';
+
+/** One number of a metric. All numbers also get the label `cluster`. */
+export interface Sample {
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly value: number;
+}
+
+/** What the maintenance daemon knows about instances and faults. */
+export interface RepairsView {
+  readonly repairs: RepairState;
+  /** Only the daemon itself knows these numbers. */
+  readonly instances?: { readonly healthy: number; readonly problems: number };
+}
+
+interface MetricHead {
+  readonly name: string;
+  /** One sentence, without backslashes and line breaks: it is not escaped. */
+  readonly help: string;
+  readonly type: 'gauge';
+  /** In addition to `cluster`. */
+  readonly labels: readonly string[];
+}
+
+/** `samples` returns nothing if the numbers are not known. Zero would look healthy. */
+export interface ClusterMetric extends MetricHead {
+  /** `node`: every node knows it. `master`: only the Ganeti master. */
+  readonly knownBy: 'node' | 'master';
+  samples(view: ClusterView): readonly Sample[];
+}
+
+export interface RepairMetric extends MetricHead {
+  readonly knownBy: 'daemon';
+  samples(view: RepairsView): readonly Sample[];
+}
+
+export type Metric = ClusterMetric | RepairMetric;
+
+/** Nothing for an unknown number. */
+export function toSamples(value: number | boolean | null | undefined): readonly Sample[] {
+  return value === null || value === undefined ? [] : [{ value: Number(value) }];
+}
+
+export function reasonLabels(code: ReasonCode): Readonly<Record<string, string>> {
+  return { code, reason: REASONS[code] };
+}

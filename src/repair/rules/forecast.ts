@@ -1,0 +1,97 @@
+// What the repair planner would do with the instances of nodes that fail now.
+
+import type { InstancePlan, RepairFacts, RepairInstance, RepairNode } from '../facts.ts';
+import { UNPROTECTED } from '../tags.ts';
+import { selectReason } from '../texts.ts';
+import { STORAGE } from './diagnose.ts';
+import { planAhead } from './plan.ts';
+import { lacksTag } from './policy.ts';
+
+/** Why an instance would not come back. The values are labels of a metric, so they never change. */
+export const RISKS = {
+  'local-disks': 'its disks are only on its node',
+  'no-tag': 'no tag allows its failover',
+  suspended: 'its repairs are suspended',
+  'mirror-behind': 'its mirror is not in sync',
+  'no-room': 'no other node has room for it',
+  'repairs-stopped': 'no repair may start',
+  blocked: 'its repair is blocked',
+  unknown: 'a node has not answered',
+} as const;
+
+export type Risk = keyof typeof RISKS;
+
+/** An instance that should run, and whose primary node fails. */
+export type InstanceForecast = {
+  readonly instance: string;
+  readonly from: string;
+} & (
+  | { readonly kind: 'fails-over'; readonly to: string }
+  | { readonly kind: 'stays-down'; readonly risk: Risk; readonly because: string }
+);
+
+/** `facts` must have the free resources of all nodes. The failed nodes count as fenced and offline. */
+export function forecastInstances(
+  facts: RepairFacts,
+  failed: readonly string[],
+): readonly InstanceForecast[] {
+  const hit = facts.instances.filter(
+    ({ primary, adminState, observed }) =>
+      failed.includes(primary) && adminState === 'up' && observed.state.kind !== 'user-down',
+  );
+  const toOffline = (node: RepairNode): RepairNode =>
+    failed.includes(node.name) ? { ...node, state: 'offline', because: 'it has failed' } : node;
+  const after: RepairFacts = {
+    ...facts,
+    nodes: new Map([...facts.nodes].map(([name, node]) => [name, toOffline(node)])),
+    instances: hit.map((instance) => ({
+      ...instance,
+      observed: { state: { kind: 'down' }, mirror: 'none' },
+    })),
+    // A job that runs now only delays the repair.
+    jobs: facts.jobs.map((job) => (job.status === 'unfinished' ? { ...job, status: 'success' } : job)),
+  };
+  const plans = new Map(planAhead(after, () => 'forecast').instances.map((plan) => [plan.instance, plan]));
+  return hit.flatMap((instance) => {
+    const plan = plans.get(instance.name);
+    return plan === undefined ? [] : [readPlan(instance, plan, facts)];
+  });
+}
+
+function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFacts): InstanceForecast {
+  const about = { instance: instance.name, from: instance.primary };
+  const { action } = plan;
+  const to =
+    action.kind === 'repair' && action.step === 'failover'
+      ? (action.target ?? instance.secondary)
+      : undefined;
+  const risk =
+    findRisk(instance, plan) ?? (facts.freeResources?.has(to ?? '') === true ? undefined : 'unknown');
+  if (risk === undefined && to !== undefined) return { ...about, kind: 'fails-over', to };
+  const because = risk === 'blocked' ? selectReason(plan) : RISKS[risk ?? 'unknown'];
+  return { ...about, kind: 'stays-down', risk: risk ?? 'unknown', because };
+}
+
+function findRisk(
+  instance: RepairInstance,
+  { state, policy, diagnosis, action }: InstancePlan,
+): Risk | undefined {
+  const { template, observed, mayUseOldCopy } = instance;
+  if (STORAGE[template] === 'local') return 'local-disks';
+  if (lacksTag(policy)) return 'no-tag';
+  if (state === 'suspended') return 'suspended';
+  // The daemon has not tagged a mirror that has just fallen behind.
+  const isBehind = (observed.mirror === 'behind' || observed.mirror === 'syncing') && mayUseOldCopy !== true;
+  if (isBehind || (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy')) return 'mirror-behind';
+  if (action.kind === 'wait' && action.wait === 'stopped') return 'repairs-stopped';
+  if (action.kind === 'tag' && state === 'needs-repair-allowed') return 'no-room';
+  if (action.kind === 'wait' && action.wait === 'no-resources') return 'no-room';
+  if (action.kind !== 'repair' || action.step !== 'failover') return 'blocked';
+  return observed.state.kind === 'unknown' || observed.mirror === 'unknown' ? 'unknown' : undefined;
+}
+
+/** With the tag `UNPROTECTED` on an instance, an administrator accepts that it stays down. Check and the metric leave it out. */
+export function isRiskAccepted({ instances }: RepairFacts): (forecast: InstanceForecast) => boolean {
+  const accepted = new Set(instances.flatMap(({ name, tags }) => (tags.includes(UNPROTECTED) ? [name] : [])));
+  return ({ instance }) => accepted.has(instance);
+}

@@ -1,0 +1,18 @@
+// The output of `corosync-quorumtool -s -i`.
+
+import type { Cluster, Partition } from './model.ts';
+
+/** The lines are those of Corosync 3.1. */
+export function formatQuorumStatus({ members }: Cluster, { hosts, neededVotes, quorate }: Partition): string {
+  const ids = members.flatMap(({ id, host, isRemote }) =>
+    !isRemote && hosts.includes(host) ? [String(id)] : [],
+  );
+  return [
+    `Quorate:          ${quorate ? 'Yes' : 'No'}`,
+    `Total votes:      ${ids.length}`,
+    `Quorum:           ${neededVotes}  `,
+    '    Nodeid      Votes Name',
+    ...ids.map((id) => `${id.padStart(10)}          1 192.0.2.${id}`),
+    '',
+  ].join('\n');
+}
