@@ -55,13 +55,16 @@ function isHeldBack(ops: unknown): boolean {
   );
 }
 
+/** Ganeti refuses 0. */
+const TRIAL_SECONDS = 0.001;
+
 /**
  * Runs a job that does nothing, and returns how far it got within `timeoutMs`. It leaves nothing in the queue, unless
  * luxid cannot even cancel it. Throws LuxiError.
  */
 export async function runTrialJob(call: LuxiCall, clock: Clock, timeoutMs: number): Promise<JobOutcome> {
   const why = { source: 'gnt-ha-check', text: 'shows that jobs start', nowMs: clock.now() };
-  const id = await submitJob(call, [delay(0, why)]);
+  const id = await submitJob(call, [delay(TRIAL_SECONDS, why)]);
   const wait = { until: 'all', pollMs: 200, timeoutMs } as const;
   const outcomes = await waitForJobs(clock, (ids) => queryJobOutcomes(call, ids), [id], wait);
   const outcome = outcomes.get(id) ?? { kind: 'gone' };

@@ -32,10 +32,9 @@ export async function querySchedule(
   const args = ['--live-check', '--simulate', '--output-as=xml', `--quorum=${hasQuorum}`, ...failures];
   const outcome = await env.run({ program: 'crm_simulate', args, timeoutMs: TIMEOUT_MS });
   const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
-  const resources = childOf(childOf(root, 'revised_cluster_status'), 'resources');
-  if (resources === undefined)
-    return { kind: 'unknown', message: `crm_simulate: ${describeOutcome(outcome)}` };
-  const instances = readInstances(resources);
+  const revised = childOf(root, 'revised_cluster_status');
+  if (revised === undefined) return { kind: 'unknown', message: `crm_simulate: ${describeOutcome(outcome)}` };
+  const instances = childrenOf(revised, 'resources').flatMap((resources) => readInstances(resources));
   return {
     kind: 'known',
     fenced: childrenOf(childOf(root, 'actions'), 'node_action').flatMap(

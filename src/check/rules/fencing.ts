@@ -1,8 +1,9 @@
 // The questions of `gnt-ha check` about fencing.
 
 import { formatMinute } from '../../env/format.ts';
+import { BMC_PASSWORD_FILE } from '../../env/paths.ts';
 import { aimAt } from '../../fencing/devices.ts';
-import { cutsPower, findExposedSecret, findSharedTarget } from '../../fencing/rules.ts';
+import { cutsPower, findExposedSecret, findSharedTarget, listPasswordOptions } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { findLastFencing } from '../../pacemaker/fencing.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
@@ -116,9 +117,18 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
     const text = `each user of a node can read ${option} of ${device.id} from the arguments of a process`;
     return option === undefined
       ? undefined
-      : warning(text, 'Put the password into a file. See: /usr/share/doc/ganeti-ha/docs/security.md');
+      : warning(
+          text,
+          `Remove the option. Put a password into ${BMC_PASSWORD_FILE} on each node, and set ${formatOptions(listPasswordOptions(device.agent))}`,
+        );
   });
   return findWorst(exposed) ?? ok('no known fence agent shows its password');
+}
+
+function formatOptions(options: Readonly<Record<string, string>>): string {
+  return Object.entries(options)
+    .map((pair) => pair.join('='))
+    .join(' ');
 }
 
 /** Pacemaker forgets its fencing history when the whole cluster stops. So a node without an entry is no problem. */

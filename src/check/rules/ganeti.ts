@@ -253,7 +253,7 @@ function assessTags({ snapshot: { settings }, master }: CheckFacts): Finding {
   if (notAscii.length > 0)
     return failed(
       `Ganeti's configuration has letters that are not ASCII, so jobs and master failovers fail: ${listSome(notAscii)}`,
-      'Remove them by hand. See: /usr/share/doc/ganeti-ha/docs/compatibility.md',
+      'No job can remove them. Stop the master role, and edit config.data on all master candidates',
     );
   // The daemon reads the tags of repairs and balancing. It warns about each that has no effect.
   const ofDaemon = (master?.daemonProblems ?? []).flatMap(({ code, text }) =>

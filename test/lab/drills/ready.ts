@@ -6,10 +6,18 @@ import { CHECK_EXIT_CODES } from '../../../src/cli/check.ts';
 import { CHECK_SHAPE } from '../../../src/cli/json-shapes.ts';
 import { instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
+import { fullName, shortName } from '../network.ts';
 import { ranTwice, runsOn } from '../running.ts';
+import { waitForOffline } from '../timeline.ts';
 
-export async function check(lab: Lab): Promise<v.InferOutput<typeof CHECK_SHAPE>> {
-  const { code, stdout } = await lab.exec('h1', 'gnt-ha check -o json', { check: false, timeoutMs: 60_000 });
+export async function check(
+  lab: Lab,
+  ...words: readonly string[]
+): Promise<v.InferOutput<typeof CHECK_SHAPE>> {
+  const { code, stdout } = await lab.exec('h1', ['gnt-ha', 'check', '-o', 'json', ...words], {
+    check: false,
+    timeoutMs: 90_000,
+  });
   const report = v.parse(CHECK_SHAPE, JSON.parse(stdout));
   assert.equal(code, CHECK_EXIT_CODES[report.status]);
   return report;
@@ -45,4 +53,37 @@ export async function waitUntilMoved(
   );
   assert.deepEqual(runsOn(lab, name), [(await instances(lab)).get(name)?.host]);
   assert.deepEqual(ranTwice(lab, sinceSeconds), [], 'instances that ran on two hosts at once');
+}
+
+/** Kills the hosts. Then everything must happen that `gnt-ha check --fail` has said, and no other instance may move. */
+export async function killAsForecast(lab: Lab, victims: readonly string[]): Promise<void> {
+  const { forecast = assert.fail('no forecast') } = await check(lab, '--fail', ...victims);
+  const before = await instances(lab);
+  const sinceSeconds = Date.now() / 1_000;
+  await Promise.all(victims.map((host) => lab.kill(host)));
+  for (const host of victims) await waitForOffline(lab, host, sinceSeconds, 150_000);
+  const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
+  assert.equal(fullName(master), forecast.master);
+  for (const { node, fencedBy, isMarkedOffline } of forecast.nodes) {
+    const { stdout } = await lab.exec(master, [
+      'stonith_admin',
+      '--history',
+      shortName(node),
+      '--output-as=xml',
+    ]);
+    const [, delegate = ''] = /<fence_event [^>]*status="success"[^>]* delegate="(\w+)"/.exec(stdout) ?? [];
+    assert.ok(fencedBy.includes(fullName(delegate)), `${node} was fenced by ${delegate}: ${stdout}`);
+    assert.ok(isMarkedOffline, node);
+  }
+  const expected = new Map([...before].map(([name, { host }]) => [name, host]));
+  for (const { instance, from, to } of forecast.instances) {
+    if (to === null) continue;
+    await waitUntilMoved(lab, shortName(instance), shortName(from), sinceSeconds);
+    expected.set(shortName(instance), shortName(to));
+  }
+  const after = await instances(lab);
+  assert.deepEqual(new Map([...after].map(([name, { host }]) => [name, host])), expected);
+  const left = [...after.values()].filter(({ host, admin }) => admin === 'up' && victims.includes(host));
+  const named = forecast.instances.flatMap(({ instance, to }) => (to === null ? [shortName(instance)] : []));
+  assert.deepEqual(left.map(({ name }) => name).sort(), named.sort(), 'the instances that stay down');
 }

@@ -51,7 +51,7 @@ export const FAULTS: readonly Fault[] = [
     mend: 'pcs stonith enable fence-h3',
   },
   {
-    id: 'fencing-others',
+    id: 'fencing-device',
     status: 'failed',
     make: 'pcs constraint location fence-h3 avoids h1 h2',
     mend: 'pcs constraint remove location-fence-h3-h1--INFINITY location-fence-h3-h2--INFINITY',
@@ -65,8 +65,14 @@ export const FAULTS: readonly Fault[] = [
   {
     id: 'fencing-answer',
     status: 'failed',
-    make: 'pcs stonith update fence-h3 password=wrong',
-    mend: 'pcs stonith update fence-h3 password=p; crm_resource --cleanup',
+    make: 'pcs stonith update fence-h3 username=wrong',
+    mend: 'pcs stonith update fence-h3 username=u; crm_resource --cleanup',
+  },
+  {
+    id: 'fencing-secret',
+    status: 'warning',
+    make: 'pcs stonith update fence-h3 password=p',
+    mend: 'pcs stonith update fence-h3 password=',
   },
   {
     id: 'fencing-last',
@@ -183,7 +189,7 @@ export const FAULTS: readonly Fault[] = [
     mend: 'pcs resource manage ganeti-master --monitor',
   },
   {
-    id: 'resources',
+    id: 'instances',
     status: 'warning',
     make: async (lab) => {
       const free = await lab.exec('h1', 'gnt-node list --no-headers --units=m -o mfree h1.lab.test');
