@@ -82,7 +82,7 @@ function compareWithBefore(before: number | undefined, ours: readonly Recovery[]
   ];
 }
 
-function median(values: readonly number[]): number {
+export function median(values: readonly number[]): number {
   return values.toSorted((left, right) => left - right)[Math.floor(values.length / 2)] ?? Number.NaN;
 }
 

@@ -9,6 +9,7 @@ import { type Case, casesOf } from './cases.ts';
 import { measureIdleDaemon } from './daemon.ts';
 import { benchDemo } from './demo.ts';
 import { benchFailover } from './failover.ts';
+import { benchFlood } from './flood.ts';
 import { measure, prepare } from './measure.ts';
 import { benchNoded } from './noded.ts';
 import { benchRepair } from './repair.ts';
@@ -82,6 +83,9 @@ async function measureAll(lab: Lab, cases: readonly Case[]): Promise<readonly Ro
 switch (process.argv[2]) {
   case 'failover':
     process.exitCode = await benchFailover(process.argv[3], process.argv[4], process.argv[5]);
+    break;
+  case 'flood':
+    process.exitCode = await benchFlood();
     break;
   case 'demo':
     process.exitCode = await benchDemo(process.argv[3]);

@@ -116,9 +116,12 @@ Media and Data Integrity Errors:    0`;
 
 describe('the diagnose script disks', () => {
   const SDA = { 'sys/block/sda/size': '1' };
-  const SDB = { 'sys/block/sdb/size': '1' };
+  const SDB = { 'sys/block/sdb/size': '1', 'proc/mounts': '/dev/sdb /srv ext4 rw 0 0\n' };
   const reportFor = (disk: string, code: number, text: string): Report =>
-    makeHost({ [`sys/block/${disk}/size`]: '1' }, smartctl({ [disk]: [code, text] })).diagnose('disks');
+    makeHost(
+      { [`sys/block/${disk}/size`]: '1', 'proc/mounts': `/dev/${disk} / ext4 rw 0 0\n` },
+      smartctl({ [disk]: [code, text] }),
+    ).diagnose('disks');
 
   it('reports Ok for healthy disks', () => {
     const host = makeHost({ ...SDA, ...SDB }, smartctl({ sda: [0, PASSED], sdb: [0, PASSED] }));
@@ -160,6 +163,15 @@ describe('the diagnose script disks', () => {
     assert.equal(status(mirror), 'Ok');
     assert.equal(status({ ...mirror, 'sys/block/sda/sda2/holders/dm-0/size': '1' }), 'evacuate');
     assert.equal(status({ 'sys/block/sda/holders/md0/md/level': 'raid0\n' }), 'evacuate');
+    assert.equal(
+      status({ 'sys/block/sda/sda1/holders/md0/md/degraded': '1\n' }),
+      'evacuate',
+      'the last copy',
+    );
+    assert.equal(status({ 'sys/block/sda/sda1/size': '1' }), 'Ok', 'it was removed from its array');
+    assert.equal(status({ ...mirror, 'sys/block/sda/holders/md1/md/level': '\n' }), 'Ok', 'a container');
+    const mounted = { 'sys/block/sda/sda2/size': '1', 'proc/mounts': '/dev/sda2 /srv ext4 rw 0 0\n' };
+    assert.equal(status({ ...mirror, ...mounted }), 'evacuate', 'a partition without a holder');
   });
 
   it('reports Ok for a disk without SMART, as a RAID controller shows them', () => {

@@ -158,7 +158,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
       assert.equal(world.read(MAINTD_PID_FILE), undefined);
       const env = realEnv({}, () => {});
       await until(() => !isOwnerRunning(env, owner), 'the end of the daemon');
-      assert.match(world.read('/var/log/ganeti/maintenance-daemon.log') ?? '', /the maintenance daemon ends/);
+      assert.match(world.read('/var/log/ganeti-ha/maintd.log') ?? '', /the maintenance daemon ends/);
     },
   );
 });

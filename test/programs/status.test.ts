@@ -234,7 +234,7 @@ describe('the snapshot for the metrics', { concurrency: 2 }, () => {
     const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
     const refuse = async (): Promise<never> => assert.fail('another node was asked');
     const net = { ...env.net, askUdp: refuse, httpsPost: refuse, probeTcp: refuse, httpGet: refuse };
-    const view = await viewCluster({ ...env, net });
+    const view = await viewCluster({ ...env, net }, () => undefined);
     assert.ok(view.kind === 'seen');
     assert.deepEqual(view.plan.unasked, ['h3.lab.test'], 'a pass would ask this node now');
   });
@@ -242,7 +242,10 @@ describe('the snapshot for the metrics', { concurrency: 2 }, () => {
   onMaster('is shared by all requests within ten seconds', {}, async (world) => {
     const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
     let ms = 0;
-    const observe = shareClusterView({ ...env, clock: { ...env.clock, monotonic: () => ms } });
+    const observe = shareClusterView(
+      { ...env, clock: { ...env.clock, monotonic: () => ms } },
+      () => undefined,
+    );
     const [first, second] = await Promise.all([observe(), observe()]);
     assert.ok(first !== undefined && first === second);
     ms = 10_000;

@@ -108,6 +108,7 @@ const CIB = '/var/lib/pacemaker/cib/cib.xml';
 const PROGRAMS = [
   'crm_mon',
   'crm_node',
+  'corosync-quorumtool',
   'attrd_updater',
   'cibadmin',
   'crm_attribute',
@@ -117,6 +118,12 @@ const PROGRAMS = [
   'ip',
   'ganeti-maintd',
 ];
+/** What corosync-quorumtool prints if each node has one vote. */
+function formatVotes(nodes: readonly MonNode[]): string {
+  const rows = nodes.flatMap(({ online = true }, index) => (online ? [` ${index + 1} 1 192.0.2.1\n`] : []));
+  return `Total votes: ${rows.length}\nQuorum: ${Math.floor(nodes.length / 2) + 1}\n${rows.join('')}`;
+}
+
 /** No process can have this id: the kernel's limit is 4194304. */
 const NOBODY = 4_999_999;
 /** The most nodes for which a world has addresses of its own. */
@@ -167,6 +174,7 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
         '/answers/members',
         shown.map((node, index) => `${index + 1} ${node.name} ${member(node)}\n`).join(''),
       );
+      world.put('/answers/corosync-quorumtool', formatVotes(shown));
       // The membership has changed, so the next monitor must run a full pass.
       ring += 4n;
       const bytes = Buffer.alloc(8);
@@ -249,6 +257,7 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
   for (const program of PROGRAMS) world.behave(program, undefined);
   world.behave('crm_mon', 'prints-answer');
   world.behave('cibadmin', 'prints-answer');
+  world.behave('corosync-quorumtool', 'prints-answer');
   world.put('/answers/cibadmin', '<crm_config/>');
   world.behave('crm_node', 'crm-node');
   world.pacemaker({});

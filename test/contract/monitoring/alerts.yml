@@ -377,3 +377,61 @@ tests:
               summary: "The DRBD copy of db has been behind for more than 30 minutes"
               description: "If its primary node fails now, it does not fail over. Run on the master: gnt-ha repair status"
               page: "docs/reasons/GNH435.md"
+
+  - name: instances without protection, and a forgotten maintenance
+    interval: 1m
+    input_series:
+      - series: 'ganeti_ha_unprotected_instances{cluster="c1",reason="no-tag"}'
+        values: '2x100'
+      - series: 'ganeti_ha_unprotected_instances{cluster="c1",reason="no-room"}'
+        values: '0x100'
+      - series: 'ganeti_ha_protection_lowered{cluster="c1",code="GNH335",reason="a node is in maintenance"}'
+        values: '1x100'
+    alert_rule_test:
+      - alertname: GanetiHaProtectionLowered
+        eval_time: 50m
+        exp_alerts: []
+      - alertname: GanetiHaProtectionLowered
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c1, code: GNH335, reason: a node is in maintenance}
+            exp_annotations:
+              summary: "c1: a node is in maintenance"
+              description: "The next failure may not be handled. The problems name the command that ends it. Run on the master: gnt-ha status"
+              page: docs/reasons/GNH335.md
+      - alertname: GanetiHaUnprotected
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c1, reason: no-tag}
+            exp_annotations:
+              summary: "2 instances of c1 would not come back: no-tag"
+              description: "The line `instances` names them. Run on the master: gnt-ha check"
+              page: docs/check.md
+
+  - name: a daemon that is stuck
+    interval: 1m
+    input_series:
+      - series: 'ganeti_ha_daemon_problem{cluster="c1",code="GNH409",reason="maintenance daemon is stuck"}'
+        values: '1x30'
+      - series: 'ganeti_ha_last_pass_timestamp_seconds{cluster="c1"}'
+        values: '0x30'
+    alert_rule_test:
+      - alertname: GanetiHaRepairsStuck
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c1, code: GNH409, reason: maintenance daemon is stuck}
+            exp_annotations:
+              summary: "c1: maintenance daemon is stuck"
+              description: "After a failure no instance would start on another node. Run on the master: gnt-ha check"
+              page: docs/reasons/GNH409.md
+      - alertname: GanetiHaNoPass
+        eval_time: 14m
+        exp_alerts: []
+      - alertname: GanetiHaNoPass
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c1}
+            exp_annotations:
+              summary: "ganeti-maintd of c1 has completed no pass for 15 minutes"
+              description: "After a failure no instance would start on another node. Run on the master: gnt-ha check"
+              page: docs/reasons/GNH409.md

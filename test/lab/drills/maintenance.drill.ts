@@ -69,14 +69,17 @@ test('all nodes are rebooted, one after the other', async () => {
   const master = await masterOf(lab);
   const sinceSeconds = Date.now() / 1000;
   await keepRunning(async () => {
-    const reboot = 'svc stop cluster; svc stop ganeti; sync; lab-bmc reboot $(hostname)';
+    const now = 'svc stop cluster; svc stop ganeti; sync; lab-bmc reboot $(hostname)';
+    // h3 announces its reboot and returns at once, as `shutdown -r` does.
+    const later = `touch /run/shutdown.pid; setsid -f bash -c 'sleep 45; ${now}' >/dev/null 2>&1 </dev/null`;
+    const reboot = `if [ $(hostname) = h3 ]; then ${later}; else ${now}; fi`;
     const words = ['gnt-ha', 'maintenance', '--rolling', '--', 'bash', '-c', reboot];
     const { stdout } = await lab.exec(master, words, { timeoutMs: 900_000 });
     assert.match(stdout, /tail -f/, 'the next master does the last node');
     await lab.waitFor(
       'the end of the rolling maintenance',
       async () => {
-        const log = await lab.exec(await masterOf(lab), ['cat', '/var/log/ganeti/gnt-ha-maintenance.log'], {
+        const log = await lab.exec(await masterOf(lab), ['cat', '/var/log/ganeti-ha/rolling.log'], {
           check: false,
         });
         return log.stdout.includes('All nodes are done') || new NotYet(log.stdout.slice(-500));

@@ -162,7 +162,7 @@ async function killMaster(lab: Lab): Promise<void> {
 async function removeAndUndo(lab: Lab): Promise<void> {
   const master = await masterOf(lab);
   await run(lab, master, 'gnt-node remove h6');
-  const refusal = 'grep "h1.lab.test is offline" /var/log/ganeti/gnt-ha-setup.log';
+  const refusal = 'grep "h1.lab.test is offline" /var/log/ganeti-ha/setup.log';
   await lab.waitFor('the refusal of the hook', () => lab.exec(master, refusal), 60_000);
   await assert.rejects(run(lab, master, 'gnt-ha setup --yes'), /the same options for fencing/);
   assert.doesNotMatch(

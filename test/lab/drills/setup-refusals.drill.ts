@@ -37,6 +37,8 @@ test('a dry run refuses unsafe fence devices, shows no secret, and switches no n
     assert.equal(code, 0, stdout);
     assert.match(stdout, /name="community" value="\*\*\*"/);
     assert.doesNotMatch(stdout, /Secret1/);
+    await lab.exec('h3', 'rm /etc/ssh/ssh_host_*; ssh-keygen -A; pkill -HUP -o sshd; sleep 1');
+    assert.match((await dryRun('')).stdout, /ssh to h3.lab.test failed: Host key verification failed/);
     assert.deepEqual(
       readTimeline(lab).filter(({ event }) => /^(power-off|fenc)/.test(event)),
       [],

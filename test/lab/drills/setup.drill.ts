@@ -43,7 +43,7 @@ test('gnt-ha setup makes a Ganeti cluster highly available, also over the boot o
   }
 });
 
-const LOG = '/var/log/ganeti/gnt-ha-setup.log';
+const LOG = '/var/log/ganeti-ha/setup.log';
 
 /** Runs a command of Ganeti, and waits for the setup that its hook starts. Returns the nodes and fence devices then. */
 async function changeNodes(lab: Lab, command: string): Promise<string> {

@@ -26,7 +26,12 @@ describe("Pacemaker's configuration", () => {
       candidates: true,
       manualFailover: true,
     });
-    assert.deepEqual(setup?.devices[0], { id: 'fence-h1', hosts: ['h1'], monitored: true });
+    assert.partialDeepStrictEqual(setup?.fencing.devices[0], {
+      id: 'fence-h1',
+      hosts: ['h1'],
+      timeoutSeconds: 60,
+    });
+    assert.deepEqual(setup?.unmonitored, []);
     const [node, master] = setup?.agents ?? [];
     assert.partialDeepStrictEqual(node, {
       id: 'ganeti-node-clone',

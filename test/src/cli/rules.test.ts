@@ -6,13 +6,19 @@ import { assessHealth } from '../../../src/cli/rules.ts';
 import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../../src/ganeti/jobs.ts';
 import { decide } from '../../../src/nodes/rules/plan.ts';
+import type { Reason } from '../../../src/ocf/result.ts';
 import type { RepairState } from '../../../src/state/repair-state.ts';
 import { NOW, snapshotOf } from '../cluster/rules/small-snapshot.ts';
 
-function assess(repairs: Partial<RepairState>, snapshot: Snapshot = snapshotOf(), mayFail = 1) {
+function assess(
+  repairs: Partial<RepairState>,
+  snapshot: Snapshot = snapshotOf(),
+  mayFail = 1,
+  ofMaster: readonly Reason[] = [],
+) {
   const inspection = { snapshot, plan: decide(snapshot), gaps: [] };
   const redundancy = { mastersAgree: true, successors: null, mayFail };
-  return assessHealth(inspection, redundancy, { open: false, reasons: [], ...repairs });
+  return assessHealth(inspection, redundancy, { open: false, reasons: [], ...repairs }, ofMaster);
 }
 
 const counted = (counts: Readonly<Record<string, number>>) => ({
@@ -60,4 +66,13 @@ describe('an offline job that waits for another job', () => {
   it('is no problem once it has its locks', () => assert.deepEqual(problemsWith(7, 'running'), []));
 
   it('is no problem after its end', () => assert.deepEqual(problemsWith(70, 'waiting'), []));
+});
+
+it('repairs are not under way while the daemon is stuck', () => {
+  const stuck = [{ code: 'GNH409', text: 'stuck' }] as const;
+  assert.equal(assess({ open: true }).health, 'acting');
+  assert.deepEqual(assess({ open: true }, snapshotOf(), 1, stuck), {
+    health: 'degraded',
+    problems: ['GNH409 stuck'],
+  });
 });

@@ -9,7 +9,6 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { after, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NetResult, Stream } from '../../../src/env/env.ts';
-import { type HttpAnswer, serveHttp } from '../../../src/env/http-server.ts';
 import { limitWaitFor } from '../../../src/env/process.ts';
 import { loopback } from '../ganeti/machine.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -186,20 +185,4 @@ describe('UDP questions to a host that was just fenced', { timeout: 20_000 }, ()
     await echoOn(fenced);
     assert.deepEqual(await ask([fenced]), [fenced]);
   });
-});
-
-it('an error in one request fails only that request, and is logged', async () => {
-  const placeholder = createServer();
-  const port = await listen(placeholder);
-  placeholder.close();
-  const logged: string[] = [];
-  const answer = async (_: string, path: string): Promise<HttpAnswer> => {
-    await sleep(1);
-    if (path === '/bad') throw new Error('a bug');
-    return { status: 200, type: 'text/plain', body: 'well' };
-  };
-  serveHttp((level, text) => logged.push(`${level}: ${text}`), { host: '127.0.0.1', port }, answer);
-  assert.equal((await fetch(`http://127.0.0.1:${port}/bad`)).status, 500);
-  assert.deepEqual(logged, ['error: GNH011 an HTTP request failed: Error: a bug']);
-  assert.equal(await (await fetch(`http://127.0.0.1:${port}/good`)).text(), 'well');
 });

@@ -2,13 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type FenceDevice, fencingConfiguration } from '../../../../src/setup/cib.ts';
 import {
+  type FenceDevice,
   findUnsafeDevice,
   formatTrial,
   hideSecrets,
   readTrial,
-} from '../../../../src/setup/rules/device-safety.ts';
+} from '../../../src/fencing/rules.ts';
+import { fencingConfiguration } from '../../../src/setup/cib.ts';
 
 type Options = FenceDevice['options'];
 
@@ -23,6 +24,12 @@ describe('setup refuses', () => {
     ['a second line in a password', devicesOf('ipmilan', { password: 'p\naction=off' }), /line break/],
     ['arguments in a value', devicesOf('ipmilan', { cipher: '3 chassis power off' }), /has a blank/],
     ['another program', devicesOf('ipmilan', { ipmitool_path: '/sbin/poweroff' }), /more than ask/],
+    [
+      'a password that ipmitool gets as an argument',
+      devicesOf('ipmilan', { password: 'p' }),
+      /each user can read/,
+    ],
+    ['a user who may not switch', devicesOf('ipmilan', { privlvl: 'user' }), /refuses to cut/],
     ['an agent that cuts only storage', devicesOf('scsi', {}), /does not cut the power/],
     ['one BMC for two nodes', devicesOf('ipmilan', { ip: 'a' }, { ip: 'b' }, { ip: 'b' }), /^h2 and h3 /],
     [
@@ -44,7 +51,7 @@ describe('setup accepts', () => {
     ['BMCs on different ports', devicesOf('ipmilan', { ip: 'a', ipport: '1' }, { ip: 'a', ipport: '2' })],
     ['one device that knows the nodes by name', devicesOf('apc', { ip: 'a' }, { ip: 'a' })],
     ['the out-of-band program of Ganeti', devicesOf('ganeti', {}, {})],
-    ['a password with blanks', devicesOf('ipmilan', { password: 'two words' })],
+    ['a password with blanks', devicesOf('redfish', { password: 'two words' })],
   ] as const)
     it(title, () => assert.equal(findUnsafeDevice(devices), undefined));
 });

@@ -5,7 +5,6 @@ import { describe, it } from 'node:test';
 import { DONE, failure } from '../../../src/env/attempt.ts';
 import { checkMove } from '../../../src/maintenance/moves.ts';
 import {
-  chooseNext,
   decideOff,
   decideOn,
   findFencingObstacle,
@@ -13,8 +12,9 @@ import {
   type MaintenanceFacts,
   type MaintenanceStep,
   predictStep,
-  rollingTag,
 } from '../../../src/maintenance/rules.ts';
+import { chooseNext, doneTag as formatDoneTag, isAbandoned } from '../../../src/maintenance/rules-rolling.ts';
+import { dropForgedTags, movedTag, rollingTag } from '../../../src/maintenance/rules-tags.ts';
 import {
   findEvacuation,
   formatFinalTag,
@@ -226,7 +226,7 @@ describe('the end of a maintenance', () => {
 });
 
 describe('a rolling maintenance', () => {
-  const doneTag = rollingTag('done', 'run');
+  const doneTag = formatDoneTag('run', 0);
   const master = { name: 'h1', tags: [], isMaster: true };
   const regular = { name: 'h2', tags: [], isMaster: false };
 
@@ -338,4 +338,24 @@ it('the most severe open incident decides how instances leave the node', () => {
   assert.equal(findEvacuation([milder]), 'evacuate');
   assert.equal(findEvacuation([milder, OPEN]), 'evacuate-failover');
   assert.equal(findEvacuation([formatFinalTag('repairready', ID)]), undefined);
+});
+
+it('a rolling maintenance that was left a week ago begins again', () => {
+  const nodes = [{ name: 'h1', isMaster: false, tags: [formatDoneTag('run', 0)] }];
+  assert.deepEqual(
+    [6, 8].map((days) => isAbandoned(nodes, 'run', days * 86_400_000)),
+    [false, true],
+  );
+});
+
+it('the tags of an instance count only if its home node has a record of the move', () => {
+  const web = { name: 'web', tags: ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h2', 'other'] };
+  assert.deepEqual(
+    dropForgedTags(web, () => []),
+    ['other'],
+  );
+  assert.deepEqual(
+    dropForgedTags(web, () => [movedTag('web')]),
+    web.tags,
+  );
 });

@@ -4,14 +4,15 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { HttpAnswer } from '../../../src/env/http-server.ts';
 import type { MaintdView } from '../../../src/monitoring/daemon-view.ts';
-import { answerRequest } from '../../../src/monitoring/http.ts';
+import { answerRequest, type Shown } from '../../../src/monitoring/http.ts';
+import type { HttpPath } from '../../../src/monitoring/http-paths.ts';
 import { statusPage } from '../../../src/monitoring/page.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW_MS } from '../repair/small-cluster.ts';
 import { healthyView, INCIDENT, viewOf } from './views.ts';
 
-function get(path: string, view = viewOf()): HttpAnswer {
-  return answerRequest('GET', path, view, NOW_MS);
+function get(path: HttpPath, view: Shown = viewOf()): HttpAnswer {
+  return answerRequest(path, view, NOW_MS);
 }
 
 describe('the maintenance daemon answers as ganeti-maintd(8) says:', () => {
@@ -25,7 +26,7 @@ describe('the maintenance daemon answers as ganeti-maintd(8) says:', () => {
   };
   for (const [path, value] of Object.entries(answers))
     it(path, () => {
-      const { status, type, body } = get(path);
+      const { status, type, body } = get(path as HttpPath, { ...viewOf(), showsReports: true });
       assert.deepEqual([status, type, JSON.parse(body)], [200, 'application/json', value]);
     });
 
@@ -44,25 +45,18 @@ it('metrics and the page have the types that Prometheus and browsers expect', ()
   assert.match(page.body, /^<!doctype html>/);
 });
 
-it('a query string changes nothing', () => {
-  assert.deepEqual(get('/1/jobs?pretty=1&x=/ui'), get('/1/jobs'));
+it('the report of a diagnose script is shown only if the administrator allows it', () => {
+  const [shown] = JSON.parse(get('/1/status').body);
+  assert.deepEqual(shown.original, { status: 'evacuate' });
 });
 
-it('HEAD is answered like GET', () => {
-  assert.deepEqual(answerRequest('HEAD', '/ui', viewOf(), NOW_MS), get('/ui'));
-});
-
-it('other methods are refused', () => {
-  for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS', 'get'])
-    assert.equal(answerRequest(method, '/', viewOf(), NOW_MS).status, 405, method);
-});
-
-it('an unknown path is not found, and the answer names the others', () => {
-  for (const path of ['', '/2', '/1/', '/1/status/x', '//ui', '/ui/../1', '/constructor'])
-    assert.equal(get(path).status, 404, path);
-  const named = get('/nothing').body.match(/\/\S+/g) ?? [];
-  assert.ok(named.length > 3);
-  for (const path of named) assert.equal(get(path).status, 200, path);
+it('the page shows no text of a script or of a person', () => {
+  const events = [
+    { at: NOW_MS, trigger: 'maintd', event: 'problem', code: 'GNH420', text: 'PW=SECRET' },
+    { at: NOW_MS, trigger: 'notify', event: 'master-stepped-down', text: 'by SECRET' },
+  ] as const;
+  const incident = { ...INCIDENT, original: { status: 'evacuate', details: 'SECRET' } };
+  assert.doesNotMatch(get('/ui', viewOf({ events, incidents: [incident] })).body, /SECRET/);
 });
 
 /** Returns what a reader sees, one line for each element. */
@@ -108,21 +102,12 @@ describe('the page shows', () => {
   const text = textOf(viewOf());
 
   it('problems with their codes', () => {
-    assert.match(text, /\nRepair failed\nGNH401\nweb1: .*\nfor 0 s\n/);
+    assert.match(text, /\nRepair failed\nGNH401\nSee: gnt-ha status\nfor 0 s\n/);
   });
 
-  it('commands so that they stand out', () => {
-    const text =
-      'To allow one: gnt-instance remove-tags web1.lab.test a:b (and 2 more). See: gnt-ha repair status';
-    const reasons = [{ code: 'GNH401', text, sinceMs: NOW_MS } as const];
-    const page = statusPage(healthyView({ repairs: { ...NO_REPAIRS, atMs: NOW_MS, reasons } }), NOW_MS);
-    const commands = [...page.matchAll(/<code>(.*?)<\/code>/g)].map(([, command]) => command);
-    assert.deepEqual(commands, ['gnt-instance remove-tags web1.lab.test a:b', 'gnt-ha repair status']);
-  });
-
-  it('what each repair waits for, and why', () => {
-    assert.match(text, /\nweb1\nFAILED\nWaits for an administrator\nits repair first failed/);
-    assert.match(text, /\nweb2\npending\nWaits for its own job\n.*\bjob 17\b/);
+  it('what each repair waits for', () => {
+    assert.match(text, /\nweb1\nFAILED\nWaits for an administrator\n/);
+    assert.match(text, /\nweb2\npending\nWaits for its own job\n/);
     assert.doesNotMatch(text, /\nweb3\n/);
   });
 
@@ -132,18 +117,15 @@ describe('the page shows', () => {
   });
 
   it('incidents with their jobs and tag', () => {
-    assert.match(
-      text,
-      /\nh2\.lab\.test\npending\nits instances move .*\nevacuate; jobs: 18; tag: maintd:repairready:6f1c/,
-    );
+    assert.match(text, /\nh2\.lab\.test\npending\nevacuate; jobs: 18; tag: maintd:repairready:6f1c/);
   });
 
   it('nodes, those that are not online first', () => {
-    assert.match(text, /\nh1\.lab\.test\noffline\n.*\nh2\.lab\.test\ndrained\n.*\n2 nodes\nonline\nh3, h4\n/);
+    assert.match(text, /\nh1\.lab\.test\noffline\nh2\.lab\.test\ndrained\n2 nodes\nonline\nh3, h4\n/);
   });
 
   it('the last events, the newest first', () => {
-    assert.match(text, /\n22:12:20\nweb2: job 17: a failover\n22:11:50\n/);
+    assert.match(text, /\n22:12:20\nweb2: repair submitted, a failover, job 17\n22:11:50\n/);
   });
 
   it('only the most important of hundreds of instances', () => {
@@ -179,7 +161,7 @@ it('no text of another user becomes part of the page itself', () => {
   ])
     assert.deepEqual(elements(viewWith(attack)), elements(viewWith('harmless')), attack);
   const shown = statusPage(viewWith('<script>"&amp;'), NOW_MS).match(/&lt;script&gt;&quot;&amp;amp;/g) ?? [];
-  assert.ok(shown.length > 15, 'the texts are shown as they are');
+  assert.ok(shown.length >= 10, 'the texts are shown as they are');
 });
 
 it('the page has no scripts, and loads nothing but itself', () => {

@@ -8,6 +8,7 @@ import type { ClusterView } from '../../../src/monitoring/cluster-view.ts';
 import { answerRequest, type Shown } from '../../../src/monitoring/http.ts';
 import { METRICS, metricsText } from '../../../src/monitoring/metrics.ts';
 import { decide } from '../../../src/nodes/rules/plan.ts';
+import { REASONS } from '../../../src/ocf/reasons.ts';
 import type { Placement } from '../../../src/pacemaker/cib.ts';
 import { summarizePass } from '../../../src/repair/summary.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
@@ -49,7 +50,7 @@ function parse(text: string): Readonly<Record<string, number>> {
 
 /** What the daemon answers. */
 function read(shown: Shown): Readonly<Record<string, number>> {
-  return parse(answerRequest('GET', '/metrics', shown, NOW_MS).body);
+  return parse(answerRequest('/metrics', shown, NOW_MS).body);
 }
 
 const PLACEMENT: Placement = {
@@ -105,6 +106,9 @@ function clusterView(changes: SnapshotChanges = {}, rest: Partial<ClusterView> =
     plan: decide(full),
     placement: PLACEMENT,
     mayFail: 1,
+    lowered: [],
+    daemonProblem: undefined,
+    unprotected: [],
     events: [],
     ...rest,
   };
@@ -124,6 +128,21 @@ function assertHas(
 }
 
 describe('the metrics of the cluster', () => {
+  it('name what lowers the protection, and the instances that would not come back', () => {
+    const lowered = [{ code: 'GNH335', text: '', node: 'b' }] as const;
+    const unprotected = [{ instance: 'web', risk: 'no-tag' }] as const;
+    assertHas(print(clusterView({}, { lowered, unprotected, daemonProblem: { code: 'GNH409', text: '' } })), {
+      [`ganeti_ha_protection_lowered code="GNH335",reason="${REASONS.GNH335}"`]: 1,
+      [`ganeti_ha_daemon_problem code="GNH409",reason="${REASONS.GNH409}"`]: 1,
+      'ganeti_ha_instance_unprotected name="web",reason="no-tag"': 1,
+      'ganeti_ha_unprotected_instances reason="no-tag"': 1,
+      'ganeti_ha_unprotected_instances reason="no-room"': 0,
+    });
+    assertHas(print(clusterView({}, { unprotected: undefined })), {
+      'ganeti_ha_unprotected_instances reason="no-tag"': undefined,
+    });
+  });
+
   it('say that all is well', () => {
     assertHas(print(clusterView()), {
       ganeti_ha_observed_timestamp_seconds: NOW / 1_000,
@@ -201,7 +220,13 @@ describe('the metrics of the cluster', () => {
     const answer = { kind: 'unavailable', message: 'crm_mon hangs' } as const;
     const snapshot = { ...view.snapshot, cluster: { ...view.snapshot.cluster, answer } };
     const overrides = { kind: 'unknown', message: 'cibadmin hangs' } as const;
-    const blind = { ...view, snapshot: { ...snapshot, overrides }, placement: undefined, mayFail: null };
+    const blind = {
+      ...view,
+      snapshot: { ...snapshot, overrides },
+      placement: undefined,
+      mayFail: null,
+      unprotected: undefined,
+    };
     const names = Object.keys(print(blind)).map((key) => key.split(' ')[0]);
     assert.deepEqual(
       [...new Set(names)],
@@ -253,7 +278,7 @@ describe('the metrics of the maintenance daemon', () => {
   });
 
   it('escape the names of clusters and nodes', () => {
-    const { body: text } = answerRequest('GET', '/metrics', viewOf({ cluster: 'a"b\\c\nd' }), NOW_MS);
+    const { body: text } = answerRequest('/metrics', viewOf({ cluster: 'a"b\\c\nd' }), NOW_MS);
     assert.ok(text.includes('ganeti_ha_repairs_off{cluster="a\\"b\\\\c\\nd"} 0\n'), text);
     read(viewOf({ cluster: 'a"b\\c\nd' }));
   });
@@ -289,6 +314,6 @@ it('the metrics and the page say what the nodes report about instances', () => {
     'ganeti_ha_instance_runs_twice name="db"': undefined,
     'ganeti_ha_mirror_behind_timestamp_seconds name="db"': 1_699_999_000,
   });
-  const { body } = answerRequest('GET', '/ui', view, NOW_MS);
+  const { body } = answerRequest('/ui', view, NOW_MS);
   assert.match(body, /<h3>1 instance<\/h3> <strong>twice<\/strong>\s*<p class="details">double</);
 });

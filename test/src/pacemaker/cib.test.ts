@@ -11,7 +11,7 @@ import {
   permanentGanetiNames,
   roleConfiguration,
 } from '../../../src/pacemaker/cib.ts';
-import { queryFencing } from '../../../src/pacemaker/fencing.ts';
+import { listUsableDevices, queryFencing } from '../../../src/pacemaker/fencing.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, placementIn, printed } from './fixtures.ts';
 
@@ -87,15 +87,14 @@ describe('the fence devices', () => {
 
   it('have the state that Pacemaker reports, also inside a group', async () => {
     const list = printed('<list><item name="device">fence-h1</item></list>');
-    const answer = await queryFencing(answering(list), ['h1'], 1_000);
+    const answer = await queryFencing(answering(list), 1_000);
     assert.ok(answer.kind === 'known');
     const devices = Object.fromEntries(answer.report.devices);
     assert.deepEqual(devices, { 'fence-h1': 'started', 'fence-h2': 'stopped' });
-    assert.deepEqual([...answer.report.usableHere], [['h1', ['fence-h1']]]);
+    assert.deepEqual(await listUsableDevices(answering(list), 'h1', 1_000), ['fence-h1']);
   });
 
   it('are unknown if the fencer does not answer', async () => {
-    const answer = await queryFencing(answering(printed('', 102)), ['h1'], 1_000);
-    assert.equal(answer.kind, 'unknown');
+    assert.equal(await listUsableDevices(answering(printed('', 102)), 'h1', 1_000), undefined);
   });
 });

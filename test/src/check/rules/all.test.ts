@@ -2,15 +2,25 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { AgentSetup, DeviceSetup } from '../../../../src/check/read-cib.ts';
-import { answerQuestions, CHECK_QUESTIONS } from '../../../../src/check/rules/all.ts';
+import type { Readiness } from '../../../../src/check/node-hook.ts';
+import type { AgentSetup } from '../../../../src/check/read-cib.ts';
+import { answerQuestions, CHECK_QUESTIONS, forecastAll } from '../../../../src/check/rules/all.ts';
 import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
+import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
+import type { Needs } from '../../../../src/ganeti/needs.ts';
 import type { NodeReport } from '../../../../src/ganeti/noded.ts';
+import type { Reason } from '../../../../src/ocf/result.ts';
 import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
+import type { Votes } from '../../../../src/pacemaker/quorum.ts';
+import type { Schedule } from '../../../../src/pacemaker/scheduler.ts';
+import type { RepairInstance } from '../../../../src/repair/facts.ts';
+import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
+import { BREAKS } from '../../../lab/drills/breaks.ts';
 import { goneNode } from '../../cluster/rules/gone.ts';
-import { NOW, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
+import { NOW, type SnapshotChanges, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
+import { clusterOf, P, instance as repairInstance } from '../../repair/small-cluster.ts';
 import { FAULTS } from '../lab-faults.ts';
 
 type Changes = Partial<CheckFacts>;
@@ -41,36 +51,107 @@ function reports(b: Partial<NodeReport> = {}): MasterFacts['nodes'] {
 }
 
 const AGENTS = [agent('ganeti-node'), agent('ganeti-master')];
-const DEVICES: readonly DeviceSetup[] = NODES.map((node) => ({
-  id: `fence-${node}`,
-  hosts: [node],
-  monitored: true,
-}));
+
+const DEVICES = NODES.map(
+  (node): ConfiguredDevice => ({
+    id: `fence-${node}`,
+    agent: 'fence_ipmilan',
+    options: { ip: `bmc-${node}` },
+    hosts: [node],
+    timeoutSeconds: 60,
+  }),
+);
 
 const SETUP: NonNullable<CheckFacts['setup']> = {
   agents: AGENTS,
   constraints: { colocation: true, order: 'optional', candidates: true, manualFailover: true },
-  devices: DEVICES,
+  fencing: { devices: DEVICES, levels: [], hasWatchdog: false },
+  unmonitored: [],
 };
 
 const REPORT = {
   devices: new Map(NODES.map((node) => [`fence-${node}`, 'started' as const])),
-  usableHere: new Map(NODES.map((node) => [node, [`fence-${node}`]])),
   featureSets: new Map(NODES.map((node) => [node, '3.16.1'])),
+};
+
+type Trial = Readiness['trials'][number]['result'];
+
+const ON: Trial = { kind: 'on', durationMs: 500 };
+
+/** What a node answers. `ofB`: the devices that it could use against `b`, and the result of their trials. */
+function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = ON): Readiness {
+  const usable = NODES.filter((node) => node !== me).map(
+    (node) => [node, node === 'b' ? [...ofB] : [`fence-${node}`]] as const,
+  );
+  const trials = usable.flatMap(([target, ids]) =>
+    ids.map((device) => ({ target, device, result: target === 'b' ? result : ON })),
+  );
+  return {
+    usable: Object.fromEntries(usable),
+    trials,
+    bmcAddresses: [],
+    missingPaths: [],
+    simulations: [],
+    obstacles: [],
+    serial: 7,
+  };
+}
+
+function answersOf(answer: (node: string) => Readiness): MasterFacts['readiness'] {
+  return new Map(NODES.map((node) => [node, known(answer(node))]));
+}
+
+/** `web` runs on `b`. */
+function repairsWith(web: Partial<RepairInstance> = {}, freeMiB = 4_096): MasterFacts['repairs'] {
+  const observed = { state: { kind: 'running', hasRuntime: true }, mirror: 'none' } as const;
+  const freeResources = new Map(NODES.map((node) => [node, { memory: freeMiB, disk: 0 }]));
+  const instances = [repairInstance('web', { primary: 'b', tags: [`${P}failover`], observed, ...web })];
+  return known(clusterOf([], { instances, freeResources }, { a: 'online', b: 'online', c: 'online' }));
+}
+
+const NEEDS: Needs = {
+  kind: 'known',
+  serial: 7,
+  ofMaster: ['/eth0'],
+  ofInstances: new Map([['web', ['/br0']]]),
+  notAscii: [],
 };
 
 const MASTER: MasterFacts = {
   nodes: reports(),
   programs: new Map(NODES.map((node) => [node, known(100)])),
-  withoutResources: known(0),
+  readiness: answersOf((node) => readinessOf(node)),
+  bmcAddresses: new Map([['fence-b', ['192.0.2.2']]]),
+  needs: NEEDS,
+  repairs: repairsWith(),
   maxRunningJobs: known(20),
+  trialJob: known({ kind: 'success', results: [] }),
+  queue: known({ kind: 'flowing' }),
+  filter: known(undefined),
   drbdOptions: known(new Map([['default', '--after-sb-1pri disconnect']])),
-  maintenanceDaemon: 'runs',
-  tagWarnings: [],
-  instanceProblems: [],
+  daemonSetting: 'on',
+  daemonProblems: [],
 };
 
 const PLACEMENT = { instances: [instance('ganeti-node', NODES), instance('ganeti-master', ['a'])], bans: [] };
+
+/** The scheduler's answers. `changes`: of that for the failure of the master. */
+function schedulesWith(changes: Partial<Schedule> = {}): CheckFacts['schedules'] {
+  return NODES.map((node) => {
+    const withNodeRole = NODES.filter((other) => other !== node);
+    const schedule: Schedule = {
+      kind: 'known',
+      fenced: [node],
+      masters: withNodeRole.slice(0, 1),
+      withNodeRole,
+    };
+    return { failed: [node], schedule: node === 'a' ? { ...schedule, ...changes } : schedule };
+  });
+}
+
+const ISOLATED: Schedule = { kind: 'known', fenced: [], masters: [], withNodeRole: [] };
+
+const VOTES: Votes = { kind: 'known', total: 3, needed: 2, byNode: new Map(NODES.map((node) => [node, 1])) };
 
 /** A healthy cluster of three nodes, asked by its master `a`. */
 const HEALTHY: CheckFacts = {
@@ -78,10 +159,12 @@ const HEALTHY: CheckFacts = {
   placement: PLACEMENT,
   roleHolders: ['a'],
   corosync: { kind: 'known', conf: { twoNode: false, nodes: 3, others: [] } },
-  mayFail: 1,
+  votes: VOTES,
   setup: SETUP,
   lostMonitors: [],
   fencing: { kind: 'known', report: REPORT },
+  schedules: schedulesWith(),
+  isolated: ISOLATED,
   certificates: [{ file: 'server.pem', endsMs: NOW + 300 * DAY_MS }],
   master: MASTER,
 };
@@ -136,16 +219,50 @@ function fencings(...results: readonly ('success' | 'failed')[]): Changes {
   return pacemaker({ fenceEvents: results.map((status, index) => fenced(status, NOW - 2 + index)) });
 }
 
-function withoutDevice(node: string): Changes {
-  const devices = DEVICES.filter(({ id }) => id !== `fence-${node}`);
-  return { ...setup({ devices }), ...fencing({ usableHere: new Map() }) };
+function fencingOfB(ids: readonly string[], result = ON): Changes {
+  return master({ readiness: answersOf((node) => readinessOf(node, ids, result)) });
 }
 
-/** These nodes may not use the fence device of `b`. */
-function banned(...nodes: readonly string[]): Changes {
-  const bans = nodes.map((node) => ({ resource: 'fence-b', node, kind: 'banned' as const, why: '' }));
-  return { placement: { ...PLACEMENT, bans } };
+function deviceOfB(changes: Partial<ConfiguredDevice>): Changes {
+  return setup({
+    fencing: {
+      ...SETUP.fencing,
+      devices: DEVICES.map((device) => (device.id === 'fence-b' ? { ...device, ...changes } : device)),
+    },
+  });
 }
+
+function answering(nodes: string, changes: Partial<Readiness>): Changes {
+  return master({
+    readiness: answersOf((node) => ({ ...readinessOf(node), ...(nodes.includes(node) && changes) })),
+  });
+}
+
+function withSnapshot(changes: SnapshotChanges): Changes {
+  return { snapshot: { ...snapshotOf(changes), cluster: HEALTHY.snapshot.cluster } };
+}
+
+const reporting = (code: Reason['code']): Changes => master({ daemonProblems: [{ code, text: '' }] });
+const web = (changes: Partial<RepairInstance>): Changes => master({ repairs: repairsWith(changes) });
+const SCSI: ConfiguredDevice = {
+  id: 'scsi',
+  agent: 'fence_scsi',
+  options: {},
+  hosts: ['b'],
+  timeoutSeconds: 60,
+};
+const withScsi = (...levels: readonly (readonly string[])[]): Changes => ({
+  ...fencingOfB(['fence-b', 'scsi']),
+  ...setup({
+    fencing: {
+      hasWatchdog: false,
+      devices: [...DEVICES, SCSI],
+      levels: levels.map((devices) => ({ target: { target: 'b' }, devices })),
+    },
+  }),
+});
+const RUNNING = { kind: 'running', hasRuntime: true } as const;
+const NO_FENCING = 'fencing-device failover';
 
 const REMOTE = withRemote(true);
 const PROMOTABLE = setup({
@@ -156,40 +273,134 @@ const PROMOTABLE = setup({
 /** One change of the healthy cluster, the resulting status, and the only questions that get it in place of OK. */
 const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['no change', {}, 'ok'],
+  ['an instance that runs twice', reporting('GNH430'), 'failed', 'maintenance-daemon'],
+  ['an instance that is down', reporting('GNH433'), 'warning', 'maintenance-daemon'],
+  ['a daemon that is stuck', reporting('GNH409'), 'failed', 'maintenance-daemon'],
+  ['a daemon that restarts often', reporting('GNH413'), 'failed', 'maintenance-daemon'],
   [
-    'an instance that runs twice',
-    master({ instanceProblems: [{ code: 'GNH430', text: '' }] }),
-    'failed',
-    'maintenance-daemon',
-  ],
-  [
-    'an instance that is down',
-    master({ instanceProblems: [{ code: 'GNH433', text: '' }] }),
+    'a daemon that is switched off',
+    master({ daemonSetting: 'off' }),
     'warning',
-    'maintenance-daemon',
+    'maintenance-daemon instances',
   ],
   ['a remote node', REMOTE, 'ok'],
-  ['a remote node without a connection', withRemote(false), 'failed', 'names'],
+  ['a remote node without a connection', withRemote(false), 'failed', 'failover'],
   ['a remote node that is a candidate', withRemote(true, NODES), 'warning', 'successor'],
-  ['a remote node as the only other candidate', withRemote(true, ['a', 'c']), 'failed', 'successor'],
-  ['a remote node without a device', { ...REMOTE, ...withoutDevice('c') }, 'failed', 'fencing-device'],
-  ['a device that only a remote node may use', { ...REMOTE, ...banned('a') }, 'failed', 'fencing-others'],
-  ['fencing off', pacemaker({ stonithEnabled: false }), 'failed', 'fencing-enabled'],
+  ['a remote node as the only other candidate', withRemote(true, ['a', 'c']), 'failed', 'successor failover'],
   [
-    'no answer of the fencer',
-    { fencing: NO_REPLY },
-    'unknown',
-    'fencing-device fencing-others fencing-answer fencing-last',
+    'a device that only a remote node may use',
+    { ...REMOTE, ...answering('a', { usable: { b: [], c: ['fence-c'] } }) },
+    'failed',
+    NO_FENCING,
   ],
-  ['a node without a device', withoutDevice('a'), 'failed', 'fencing-device'],
-  ['devices that only this node may not use', fencing({ usableHere: new Map() }), 'ok'],
-  ['a device that only its own node may use', banned('a', 'c'), 'failed', 'fencing-others'],
+  ['fencing off', pacemaker({ stonithEnabled: false }), 'failed', 'fencing-enabled'],
+  ['no answer of crm_mon about devices', { fencing: NO_REPLY }, 'unknown', 'fencing-answer'],
+  ['no answer of the fencers', answering('abc', { usable: {} }), 'unknown', NO_FENCING],
+  ['a node without a device', fencingOfB([]), 'failed', NO_FENCING],
+  ['a device that only one other node may use', answering('a', { usable: { b: [], c: ['fence-c'] } }), 'ok'],
+  ['sbd', { ...fencingOfB([]), ...setup({ fencing: { ...SETUP.fencing, hasWatchdog: true } }) }, 'ok'],
+  ['a device that says "off"', fencingOfB(['fence-b'], { kind: 'off' }), 'failed', NO_FENCING],
+  [
+    'a device without an answer',
+    fencingOfB(['fence-b'], { kind: 'no-answer', message: '' }),
+    'failed',
+    'fencing-answer failover',
+  ],
+  ['a device that is too slow', deviceOfB({ timeoutSeconds: 3 }), 'failed', 'fencing-answer failover'],
+  ['one BMC for two nodes', deviceOfB({ options: { ip: 'bmc-c' } }), 'failed', 'fencing-device'],
+  ['a BMC that is not the own one', answering('b', { bmcAddresses: ['192.0.2.3'] }), 'failed', NO_FENCING],
+  ['a BMC that is the own one', answering('b', { bmcAddresses: ['192.0.2.2'] }), 'ok'],
+  [
+    'a password in the arguments of ipmitool',
+    deviceOfB({ options: { ip: 'b', password: 'p' } }),
+    'warning',
+    'fencing-secret',
+  ],
+  ['a second device that cuts only storage', withScsi(), 'failed', NO_FENCING],
+  ['a first level that cuts only storage', withScsi(['scsi'], ['fence-b']), 'failed', NO_FENCING],
+  ['a level that cuts storage and power', withScsi(['scsi', 'fence-b']), 'ok'],
   [
     'a stopped device',
     fencing({ devices: new Map([['fence-a', 'stopped' as never]]) }),
-    'failed',
+    'warning',
     'fencing-answer',
   ],
+  ['a scheduler that does not fence', { schedules: schedulesWith({ fenced: [] }) }, 'failed', 'failover'],
+  [
+    'a scheduler that leaves the role on the dead node',
+    { schedules: schedulesWith({ masters: ['a'] }) },
+    'failed',
+    'failover',
+  ],
+  [
+    'a scheduler that starts the role nowhere',
+    { schedules: schedulesWith({ masters: [] }) },
+    'failed',
+    'failover',
+  ],
+  [
+    'no answer of the scheduler',
+    { schedules: [{ failed: ['a'], schedule: NO_REPLY }] },
+    'unknown',
+    'failover',
+  ],
+  ['no-quorum-policy=ignore', { isolated: { ...ISOLATED, fenced: ['b', 'c'] } }, 'warning', 'isolation'],
+  [
+    'candidates that cannot become master',
+    answering('bc', { obstacles: ['has another name'] }),
+    'failed',
+    'failover successor',
+  ],
+  [
+    'a second candidate that cannot become master',
+    answering('c', { missingPaths: ['/eth0'] }),
+    'warning',
+    'successor',
+  ],
+  ['candidates with an old configuration', answering('bc', { serial: 6 }), 'failed', 'failover successor'],
+  ['a simulation file', answering('c', { simulations: ['SIMULATED'] }), 'failed', 'simulations'],
+  [
+    'an offline limit of 0',
+    withSnapshot({ set: { limit: { kind: 'count', count: 0 } } }),
+    'failed',
+    'offline',
+  ],
+  ['an instance without a tag', web({ tags: [] }), 'warning', 'instances'],
+  ['an instance that is suspended', web({ tags: [`${P}suspend`] }), 'warning', 'instances'],
+  ['an instance on local disks', web({ template: 'plain', tags: [`${P}reinstall`] }), 'warning', 'instances'],
+  [
+    'such an instance that the administrator accepts',
+    web({ template: 'plain', tags: ['ocf:repair:unprotected'] }),
+    'ok',
+  ],
+  ['such an instance that is stopped', web({ template: 'plain', adminState: 'down' }), 'ok'],
+  [
+    'a mirror in sync',
+    web({ template: 'drbd', secondary: 'c', observed: { state: RUNNING, mirror: 'in-sync' } }),
+    'ok',
+  ],
+  [
+    'a mirror that catches up',
+    web({ template: 'drbd', secondary: 'c', observed: { state: RUNNING, mirror: 'syncing' } }),
+    'warning',
+    'instances',
+  ],
+  [
+    'a mirror that is not known',
+    web({ template: 'drbd', secondary: 'c', observed: { state: RUNNING, mirror: 'unknown' } }),
+    'unknown',
+    'instances',
+  ],
+  ['no room', master({ repairs: repairsWith({}, 1_000) }), 'warning', 'instances'],
+  ['no bridge on the other nodes', answering('ac', { missingPaths: ['/br0'] }), 'warning', 'instances'],
+  [
+    'a job that does not start',
+    master({ trialJob: known({ kind: 'unfinished', status: 'queued' }) }),
+    'failed',
+    'job-queue',
+  ],
+  ['a job filter', master({ filter: known({ uuid: 'u', action: 'PAUSE', why: '' }) }), 'failed', 'job-queue'],
+  ['a tag that is not ASCII', master({ needs: { ...NEEDS, notAscii: ['café'] } }), 'failed', 'tags'],
   ['a fencing that failed after a good one', fencings('success', 'failed'), 'warning', 'fencing-last'],
   ['a fencing that succeeded after a bad one', fencings('failed', 'success'), 'ok'],
   ['the node agent twice', setup({ agents: [...AGENTS, agent('ganeti-node')] }), 'failed', 'agents'],
@@ -204,10 +415,9 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'constraints',
   ],
   ['the promotable form without constraints', PROMOTABLE, 'ok'],
-  ['quorum that one more failure ends', { mayFail: 0 }, 'failed', 'quorum'],
-  ['a quorum device', { mayFail: null }, 'ok'],
-  ['two nodes without two_node', corosync(2, false), 'failed', 'two-nodes'],
-  ['two nodes with a quorum device', corosync(2, false, ['quorum.device']), 'ok'],
+  ['quorum that one more failure ends', { votes: { ...VOTES, needed: 3 } }, 'failed', 'quorum failover'],
+  ['a quorum device that votes', { votes: { ...VOTES, total: 4, needed: 3 } }, 'ok'],
+  ['votes that are not known', { votes: NO_REPLY }, 'unknown', 'quorum'],
   ['two nodes that do not wait for all', corosync(2, true, ['quorum.wait_for_all']), 'warning', 'two-nodes'],
   ['another master in Pacemaker', { roleHolders: ['b'] }, 'failed', 'master'],
   ['maintenance mode', pacemaker({ maintenanceMode: true }), 'failed', 'successor pause'],
@@ -265,8 +475,26 @@ describe('the check of a cluster', () => {
 
   it('names the questions that only the master can answer', () => {
     const { status, onlyOnMaster } = answerQuestions({ ...HEALTHY, master: undefined });
-    assert.equal(status, 'ok');
-    assert.ok(onlyOnMaster.includes('resources'));
+    assert.equal(status, 'unknown');
+    assert.ok(onlyOnMaster.includes('instances'));
+  });
+
+  it('counts a node in maintenance as off, and names it', () => {
+    const { results } = answerQuestions({
+      ...HEALTHY,
+      ...withSnapshot({ node: { tags: [maintenanceTag] } }),
+    });
+    const statuses = Object.fromEntries(results.map(({ id, status }) => [id, status]));
+    assert.partialDeepStrictEqual(statuses, { maintenance: 'warning', quorum: 'failed' });
+  });
+
+  it('forecasts who fences, the next master, and the new node of each instance', () => {
+    const [ofMaster = assert.fail()] = HEALTHY.schedules;
+    assert.deepEqual(forecastAll(HEALTHY, { ...MASTER, repairs: repairsWith({ primary: 'a' }) }, ofMaster), {
+      nodes: [{ node: 'a', fencedBy: ['b', 'c'], devices: ['fence-a'], isMarkedOffline: true }],
+      master: 'b',
+      instances: [{ instance: 'web', from: 'a', to: 'b', because: '' }],
+    });
   });
 
   it('keeps the DRBD options of the administrator, but nothing that a shell would run', () => {
@@ -279,5 +507,8 @@ describe('the check of a cluster', () => {
 });
 
 it('each line has a fault that the drill causes in a real cluster', () => {
-  assert.deepEqual(new Set(FAULTS.map(({ id }) => id)), new Set(Object.keys(CHECK_QUESTIONS)));
+  assert.deepEqual(
+    new Set([...FAULTS.map(({ id }) => id), ...BREAKS.flatMap(({ line }) => line ?? [])]),
+    new Set(Object.keys(CHECK_QUESTIONS)),
+  );
 });

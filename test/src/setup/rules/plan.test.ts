@@ -20,7 +20,15 @@ import { planRemoteUndo } from '../../../../src/setup/rules/remote.ts';
 /** What Debian starts when the package corosync is installed. */
 const DEBIAN_DEFAULT = 'totem {\n}\nnodelist {\n  node {\n    name: node1\n    nodeid: 1\n  }\n}\n';
 
-const PACKAGES = { canBeMember: true, canBeRemote: false, remoteKeyHash: 'a', members: [], connections: [] };
+const PACKAGES = {
+  canBeMember: true,
+  canBeRemote: false,
+  remoteKeyHash: 'a',
+  members: [],
+  connections: [],
+  passwordHash: '',
+  bmcAddresses: [],
+};
 
 function facts(
   reports: Readonly<Record<string, Partial<HostReport> | undefined>>,
@@ -42,7 +50,15 @@ function facts(
       ...report,
     },
   }));
-  return { clusterName: 'gnt', self: 'h1.lab.test', nodes, offline, hasSystemd: true, maxMembers: 16 };
+  return {
+    clusterName: 'gnt',
+    self: 'h1.lab.test',
+    nodes,
+    offline,
+    hasSystemd: true,
+    maxMembers: 16,
+    ssh: { dataDir: '', sshPorts: new Map() },
+  };
 }
 
 /** Returns the new corosync.conf and the commands. */
@@ -140,15 +156,19 @@ describe('the Pacemaker cluster of a Ganeti cluster', () => {
     ]);
   });
 
-  it('is used as it is if an administrator made it', () => {
-    const corosyncConf = 'nodelist {\n node {\n name: h1\n }\n node {\n name: h2\n }\n}\n';
-    const report = { corosyncConf, resources: 3 };
+  it('is used as it is if an administrator made it, also without names in corosync.conf', () => {
+    const corosyncConf = 'nodelist {\n node {\n ring0_addr: h1\n }\n node {\n ring0_addr: h2\n }\n}\n';
+    const report = { corosyncConf, resources: 3, members: ['h1', 'h2'] };
+    assert.deepEqual(
+      planned(facts({ h1: { ...report, resources: 0 }, h2: { ...report, resources: 0 } })),
+      COMPLETE,
+    );
     assert.deepEqual(planned(facts({ h1: report, h2: report })), COMPLETE);
     assert.match(refusal(facts({ h1: report, h2: report, h3: {} })), /without h3\.lab\.test/);
   });
 
-  it('is not formed while a node has no package, or another version', () => {
-    assert.match(refusal(facts({ h1: {}, h2: undefined })), /does not run on h2\.lab\.test/);
+  it('is not formed while a node does not answer, or another version', () => {
+    assert.match(refusal(facts({ h1: {}, h2: undefined })), /h2\.lab\.test did not answer/);
     assert.match(refusal(facts({ h1: {}, h2: { version: '0' } })), /h2\.lab\.test has ganeti-ha 0/);
   });
 });

@@ -1,0 +1,144 @@
+// What users without root, and mistakes of an administrator, can do to a cluster that `gnt-ha setup` has made.
+
+import assert from 'node:assert/strict';
+import { MAINTD_LOG, MAINTD_PID_FILE } from '../../../src/env/paths.ts';
+import { flood, readDaemonMemory } from '../flood.ts';
+import { addInstances } from '../instances.ts';
+import { type Lab, NotYet } from '../lab.ts';
+import { bringBack, drillsOn } from './drill-lab.ts';
+import { waitForStatus } from './guest-drills.ts';
+import { check, waitUntilMoved, waitUntilReady } from './ready.ts';
+
+const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
+
+const DAEMON = `$(cut -d ' ' -f 1 ${MAINTD_PID_FILE})`;
+
+async function readDaemonPid(lab: Lab): Promise<string> {
+  return (await lab.exec('h1', `echo ${DAEMON}`)).stdout.trim();
+}
+
+/** ipmitool is replaced by a script that records its arguments. A loop over /proc could miss them. */
+const RECORD_ARGUMENTS = `mv /usr/bin/ipmitool /usr/bin/ipmitool.real
+printf '#!/bin/sh\\necho "$*" >>/root/arguments\\nexec /usr/bin/ipmitool.real "$@"\\n' >/usr/bin/ipmitool
+chmod 755 /usr/bin/ipmitool`;
+
+drill('the password of the BMC is in no argument list, and not in the configuration', async ({ lab }) => {
+  await lab.exec('h2', RECORD_ARGUMENTS);
+  await waitUntilReady(lab);
+  await lab.exec('h1', 'crm_resource --move -r fence-h3 -N h2; crm_resource --restart -r fence-h3', {
+    timeoutMs: 60_000,
+  });
+  const { stdout } = await lab.exec('h2', 'cat /root/arguments');
+  assert.match(stdout, /^-E .*chassis power status/m);
+  assert.doesNotMatch(stdout, /-P| p /);
+  assert.doesNotMatch((await lab.exec('h1', 'cibadmin --query')).stdout, /name="passw/);
+  const read = await lab.exec('h2', 'setpriv --reuid=65534 /usr/share/ganeti-ha/bmc-password', {
+    check: false,
+  });
+  assert.deepEqual([read.code === 0, read.stdout], [false, '']);
+  return undefined;
+});
+
+drill('the package is not removed from a node that Pacemaker uses', async ({ lab }) => {
+  const { code, stderr } = await lab.exec('h3', 'dpkg -r ganeti-ha', { check: false, timeoutMs: 60_000 });
+  assert.notEqual(code, 0);
+  assert.match(stderr, /gnt-ha setup --undo/);
+  await waitUntilReady(lab);
+  return undefined;
+});
+
+drill('a daemon that is stopped is a problem, and the monitor replaces it', async ({ lab }) => {
+  const stopped = await readDaemonPid(lab);
+  const { stdout } = await lab.exec('h1', `kill -STOP ${stopped}; gnt-ha status`, { check: false });
+  const isReplaced = async (): Promise<boolean> => ![stopped, ''].includes(await readDaemonPid(lab));
+  assert.ok(/GNH40[89]/.test(stdout) || (await isReplaced()), stdout);
+  await lab.waitFor('another daemon', isReplaced, 60_000);
+  await waitUntilReady(lab);
+  return undefined;
+});
+
+drill(
+  'a log that is a link, or on a full disk, harms no file and does not end the daemon',
+  async ({ lab }) => {
+    const pid = await readDaemonPid(lab);
+    await lab.exec('h1', `ln -sf /etc/chosen ${MAINTD_LOG}; gnt-cluster add-tags ocf:repair:typo`);
+    await waitForStatus(lab, /ocf:repair:typo/);
+    await lab.exec(
+      'h1',
+      'mount -t tmpfs -o size=4k,mode=750 full /var/log/ganeti-ha; head -c 4096 /dev/zero >/var/log/ganeti-ha/full',
+    );
+    await lab.exec('h1', 'gnt-cluster remove-tags ocf:repair:typo; gnt-cluster add-tags ocf:repair:second');
+    await waitForStatus(lab, /ocf:repair:second/);
+    await lab.exec('h1', `test ! -e /etc/chosen && kill -0 ${pid}`);
+    await lab.exec(
+      'h1',
+      `umount /var/log/ganeti-ha; rm ${MAINTD_LOG}; gnt-cluster remove-tags ocf:repair:second`,
+    );
+    return undefined;
+  },
+);
+
+const MANY_TAGS = `for id in $(seq 4000); do
+  echo "ganeti:watcher:autorepair:pending:migrate:id$id:1:$(seq -s + $((id * 11 + 100000)) $((id * 11 + 100010)) | cut -c 1-69)"
+done >/root/tags
+gnt-instance add-tags --from /root/tags noisy`;
+
+drill(
+  'neither a flood of port 1816 nor 4,000 tags of another instance stop a failover',
+  async ({ lab, mark }) => {
+    await addInstances(lab, [
+      { name: 'web', template: 'sharedfile', host: 'h3' },
+      { name: 'noisy', template: 'sharedfile', host: 'h2' },
+    ]);
+    await lab.exec('h1', MANY_TAGS, { timeoutMs: 120_000 });
+    const flooding = flood(lab, 'h2', 40);
+    await lab.kill('h3');
+    await waitUntilMoved(lab, 'web', 'h3', mark.since);
+    assert.ok((await flooding) > 1e6, 'the flood has reached the port');
+    const { daemon, http, httpUid } = await readDaemonMemory(lab, 'h1');
+    assert.ok(daemon < 150 && http < 150, `${daemon} MB and ${http} MB`);
+    assert.notEqual(httpUid, 0);
+    await waitForStatus(lab, /GNH405 .* of instance noisy/);
+    await lab.exec('h1', 'gnt-instance remove -f noisy', { timeoutMs: 60_000 });
+    await bringBack(lab, 'h3');
+    return { fenced: ['h3'], offlined: ['h3'] };
+  },
+);
+
+drill('the page follows a new master IP', async ({ lab }) => {
+  const rename = async (name: string, address: string): Promise<void> => {
+    await lab.exec('h1', ['gnt-cluster', 'rename', '-f', name], { timeoutMs: 90_000 });
+    const ask = async (): Promise<true | NotYet> => {
+      const { stdout } = await lab.exec('h2', ['curl', '-sm', '3', `http://${address}:1816/`], {
+        check: false,
+      });
+      return stdout === '[1]\n' || new NotYet(stdout);
+    };
+    await lab.waitFor(`an answer at ${address}`, ask, 60_000, 1_000);
+  };
+  await Promise.all(
+    lab.hosts.map((host) => lab.exec(host, 'echo "192.0.2.101 newname.lab.test" >>/etc/hosts')),
+  );
+  await rename('newname.lab.test', '192.0.2.101');
+  await rename('gcluster.lab.test', '192.0.2.100');
+  return undefined;
+});
+
+drill('a daemon that dies again and again is a problem', async ({ lab }) => {
+  const killAndAsk = async (): Promise<true | NotYet> => {
+    const { stdout } = await lab.exec('h1', `gnt-ha status; crm_mon -1; kill -9 ${DAEMON}`, { check: false });
+    return /Failed Resource Actions.*GNH413/s.test(stdout) || new NotYet(stdout);
+  };
+  await lab.waitFor('GNH413 from the monitor', killAndAsk, 180_000, 5_000);
+  await waitForStatus(lab, /GNH413/);
+  return undefined;
+});
+
+/** The last one: no job can remove that tag. */
+drill('a tag that is not ASCII is named', async ({ lab }) => {
+  await lab.exec('h1', 'gnt-instance add-tags web café', { check: false });
+  const { status, results } = await check(lab);
+  assert.equal(status, 'failed');
+  assert.match(results.find(({ id }) => id === 'tags')?.text ?? '', /not ASCII.*caf/);
+  return undefined;
+});

@@ -1,0 +1,53 @@
+// Floods port 1816 of the master from another host of the lab, for a limited time.
+
+import type { Lab } from './lab.ts';
+import { clusterAddress } from './network.ts';
+
+/**
+ * Each round has 100 connections: with 1 MB of pipelined requests, with an endless head, or without any data. A real
+ * attacker has a machine of its own. So this one gets only the CPU time that nobody else wants.
+ */
+const FLOOD = `
+import os, socket, sys, time
+os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+os.setuid(65534)
+loads = [b"GET %s HTTP/1.1\\r\\nHost:a\\r\\n\\r\\n" % path * 30000 for path in (b"/metrics", b"/ui")] + [b"G" * 10**6, b""]
+end, sent = time.time() + float(sys.argv[2]), 0
+while time.time() < end:
+    held = []
+    for index in range(100):
+        try:
+            held.append(socket.create_connection((sys.argv[1], 1816), 1))
+            held[-1].setblocking(False)
+            sent += held[-1].send(loads[index % 4])
+        except OSError:
+            pass
+    time.sleep(0.2)
+    for connection in held:
+        connection.close()
+print(sent)
+`;
+
+/** Returns how many bytes were sent. */
+export async function flood(lab: Lab, from: string, seconds: number): Promise<number> {
+  const words = ['python3', '-c', FLOOD, clusterAddress, String(seconds)];
+  return Number((await lab.exec(from, words, { timeoutMs: (seconds + 120) * 1_000 })).stdout);
+}
+
+/** The most memory that the maintenance daemon and its HTTP process have had, in MB, and the user of the latter. */
+export async function readDaemonMemory(
+  lab: Lab,
+  master: string,
+): Promise<{ daemon: number; http: number; httpUid: number }> {
+  const statusOf = async (pid: string): Promise<string> =>
+    (await lab.exec(master, `cat /proc/${pid}/status`)).stdout;
+  const daemon = await statusOf('$(cut -d " " -f 1 /run/ganeti-ha/maintd.pid)');
+  const http = await statusOf('$(pgrep -f "ganeti-ha-htt[p] ")');
+  const read = (status: string, key: string): number =>
+    Number(new RegExp(`^${key}:\\s+(\\d+)`, 'm').exec(status)?.[1]);
+  return {
+    daemon: (read(daemon, 'VmHWM') * 1_024) / 1e6,
+    http: (read(http, 'VmHWM') * 1_024) / 1e6,
+    httpUid: read(http, 'Uid'),
+  };
+}
