@@ -21,7 +21,7 @@ import { readCorosyncConf } from '../pacemaker/membership.ts';
 import { queryVotes, type VotesAnswer } from '../pacemaker/quorum.ts';
 import { querySchedule, type ScheduleAnswer } from '../pacemaker/scheduler.ts';
 import type { RepairFacts } from '../repair/facts.ts';
-import { loadForForecast } from '../repair/load.ts';
+import { loadForPrediction } from '../repair/load.ts';
 import { observeRepairs } from '../repair/pass.ts';
 import { withLock } from '../state/lock.ts';
 import { findDaemonProblem } from '../state/progress.ts';
@@ -162,7 +162,7 @@ async function loadRepairFacts(
   });
   if (observed.kind === 'refused') return toUnknown({ message: observed.text });
   if (!observed.isComplete) return toUnknown({ message: 'luxid describes an instance incompletely' });
-  return { kind: 'known', value: await loadForForecast(env, socket, observed) };
+  return { kind: 'known', value: await loadForPrediction(env, socket, observed) };
 }
 
 /** The jobs after a failure have these opcodes. */

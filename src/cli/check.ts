@@ -2,7 +2,7 @@
 
 import { Command } from 'commander';
 import { observeForCheck } from '../check/observe.ts';
-import { answerQuestions, type CheckReport, forecastAll } from '../check/rules/all.ts';
+import { answerQuestions, type CheckReport, predictAll } from '../check/rules/all.ts';
 import { type CheckStatus, PROBLEMS } from '../check/rules/finding.ts';
 import type { Env } from '../env/env.ts';
 import { resolveName } from '../ganeti/names.ts';
@@ -31,9 +31,9 @@ function summaryOf({ status, results }: CheckReport, failure = 'the next failure
 }
 
 /** Problems come first, each with its remedy on the next line. */
-function checkText(report: CheckReport, master: string, forecast: WholeForecast | undefined): string {
+function checkText(report: CheckReport, master: string, prediction: WholePrediction | undefined): string {
   const { results, onlyOnMaster } = report;
-  const rows = [...PROBLEMS, ...(forecast ? [] : ['ok' as const])].flatMap((wanted) =>
+  const rows = [...PROBLEMS, ...(prediction ? [] : ['ok' as const])].flatMap((wanted) =>
     results
       .filter(({ status }) => status === wanted)
       .flatMap(({ id, status, text, remedy }) => [
@@ -44,16 +44,19 @@ function checkText(report: CheckReport, master: string, forecast: WholeForecast 
   const skipped = onlyOnMaster.length === 0 ? [] : [onlyOnMaster.join(', ')];
   const lines = [...formatTable(rows), ...formatSection(`only the master can answer (${master})`, skipped)];
   const parts = [
-    [summaryOf(report, forecast && 'this failure')],
-    forecast ? forecastLines(forecast, master) : [],
+    [summaryOf(report, prediction && 'this failure')],
+    prediction ? predictionLines(prediction, master) : [],
     lines,
   ];
   return `${parts.flatMap((part) => (part.length === 0 ? [] : [part.join('\n')])).join('\n\n')}\n`;
 }
 
-type WholeForecast = ReturnType<typeof forecastAll>;
+type WholePrediction = ReturnType<typeof predictAll>;
 
-function forecastLines({ nodes, master, instances }: WholeForecast, masterNow: string): readonly string[] {
+function predictionLines(
+  { nodes, master, instances }: WholePrediction,
+  masterNow: string,
+): readonly string[] {
   const role = master === masterNow ? `stays on ${master}` : `moves to ${master}`;
   return formatTable([
     ...nodes.map(({ node, fencedBy, devices }) => [
@@ -132,12 +135,12 @@ export const checkCommand: Subcommand = {
     const facts = await observeForCheck(env, snapshot, parameters, together);
     const report = answerQuestions(facts);
     const [failure] = facts.schedules;
-    const forecast =
-      together && facts.master && failure ? forecastAll(facts, facts.master, failure) : undefined;
+    const prediction =
+      together && facts.master && failure ? predictAll(facts, facts.master, failure) : undefined;
     print(
       options.output === 'json'
-        ? formatJson('check', { ...report, forecast })
-        : checkText(report, ssconf.masterNode, forecast),
+        ? formatJson('check', { ...report, prediction })
+        : checkText(report, ssconf.masterNode, prediction),
     );
     return CHECK_EXIT_CODES[report.status];
   },

@@ -151,7 +151,7 @@ export const CHECK_SHAPE = v.strictObject({
     }),
   ),
   onlyOnMaster: v.array(v.string()),
-  forecast: v.optional(
+  prediction: v.optional(
     v.strictObject({
       nodes: v.array(
         v.strictObject({

@@ -1,4 +1,4 @@
-// Asks a fence device for the power status of its node, and a node for the address of its own BMC.
+// Asks a fence device for its power status, and a node for the address of its own BMC.
 
 import type { Env } from '../env/env.ts';
 import { BMC_PASSWORD_FILE } from '../env/paths.ts';

@@ -1,4 +1,4 @@
-// What a node must have for the master role and for each instance, and what breaks Ganeti in its own configuration.
+// What a node must have for the master role and for each instance, by Ganeti's configuration.
 
 import * as v from 'valibot';
 import { type Failure, failure } from '../env/attempt.ts';

@@ -12,9 +12,9 @@ import { type Parameters, readParameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
 import { type Placement, queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
-import { loadForForecast, type RepairSnapshot } from '../repair/load.ts';
+import { loadForPrediction, type RepairSnapshot } from '../repair/load.ts';
 import { observeRepairs } from '../repair/pass.ts';
-import { forecastInstances, isRiskAccepted, type Risk } from '../repair/rules/forecast.ts';
+import { isRiskAccepted, predictInstances, type Risk } from '../repair/rules/prediction.ts';
 import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
 import { findDaemonProblem } from '../state/progress.ts';
 
@@ -88,12 +88,12 @@ async function findUnprotected(
     ? findRepairs()
     : await observeRepairs({ env, dataDir, socket, evidence, trigger: 'metrics', unattended: true });
   if (repairs?.kind !== 'done') return undefined;
-  const facts = await loadForForecast(env, socket, repairs);
+  const facts = await loadForPrediction(env, socket, repairs);
   const isAccepted = isRiskAccepted(facts);
   return repairs.living
-    .flatMap((node) => forecastInstances(facts, [node]))
-    .filter((forecast) => forecast.kind === 'stays-down')
-    .filter((forecast) => !isAccepted(forecast));
+    .flatMap((node) => predictInstances(facts, [node]))
+    .filter((prediction) => prediction.kind === 'stays-down')
+    .filter((prediction) => !isAccepted(prediction));
 }
 
 /** Anybody can ask the daemon for metrics, and each snapshot starts some processes. So they are shared for this time. */

@@ -1,7 +1,7 @@
 // The metrics about instances, their repairs and their protection.
 
 import { REPAIR_OFF } from '../cluster/rules/protection.ts';
-import { RISKS } from '../repair/rules/forecast.ts';
+import { RISKS } from '../repair/rules/prediction.ts';
 import type { IncidentStatus } from '../state/incident-tags.ts';
 import { type ClusterMetric, type RepairMetric, reasonLabels, toSamples } from './metric.ts';
 

@@ -343,8 +343,8 @@ export async function loadFreeResources(
   );
 }
 
-/** Adds the free resources of all nodes, as a forecast needs them. */
-export async function loadForForecast(
+/** Adds the free resources of all nodes, as a prediction needs them. */
+export async function loadForPrediction(
   env: Env,
   socket: string,
   { facts, living }: RepairSnapshot,

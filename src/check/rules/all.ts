@@ -12,9 +12,9 @@ import {
   type Question,
   type SimulatedFailure,
 } from './finding.ts';
-import { forecastFailure, forecastRepairs } from './forecast.ts';
 import { GANETI_QUESTIONS } from './ganeti.ts';
 import { PACEMAKER_QUESTIONS } from './pacemaker.ts';
+import { predictFailure, predictRepairs } from './prediction.ts';
 
 export interface CheckResult extends Finding {
   /** Stable, for monitoring and for the table in the documentation. */
@@ -44,18 +44,18 @@ export function answerQuestions(facts: CheckFacts): CheckReport {
   return { status: worst ?? (onlyOnMaster.length === 0 ? 'ok' : 'unknown'), results, onlyOnMaster };
 }
 
-/** The whole forecast for the nodes that fail together. Names are Ganeti's. */
-export function forecastAll(facts: CheckFacts, master: MasterFacts, failure: SimulatedFailure) {
-  const { nodes, master: next } = forecastFailure(facts, master, failure);
+/** The whole prediction for the nodes that fail together. Names are Ganeti's. */
+export function predictAll(facts: CheckFacts, master: MasterFacts, failure: SimulatedFailure) {
+  const { nodes, master: next } = predictFailure(facts, master, failure);
   const isFatal = master.daemonProblems.some(stopsRepairs);
-  const instances = (forecastRepairs(facts, master, failure.failed) ?? []).map((forecast) => {
-    const { instance, from } = forecast;
+  const instances = (predictRepairs(facts, master, failure.failed) ?? []).map((prediction) => {
+    const { instance, from } = prediction;
     const isOffline = nodes.some(({ node, isMarkedOffline }) => node === from && isMarkedOffline);
-    if (forecast.kind === 'stays-down') return { instance, from, to: null, because: forecast.because };
+    if (prediction.kind === 'stays-down') return { instance, from, to: null, because: prediction.because };
     if (!isOffline) return { instance, from, to: null, because: 'its node would not be marked offline' };
     return isFatal
       ? { instance, from, to: null, because: 'ganeti-maintd repairs nothing' }
-      : { instance, from, to: forecast.to, because: '' };
+      : { instance, from, to: prediction.to, because: '' };
   });
   return { nodes: nodes.map(({ blocked: _, ...node }) => node), master: next, instances };
 }

@@ -1,10 +1,10 @@
-// The questions of `gnt-ha check` that the forecast answers, for the failure of each node.
+// The questions of `gnt-ha check` that the prediction answers, for the failure of each node.
 
 import { listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { successorsOf } from '../../cluster/rules/successors.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
-import { type InstanceForecast, isRiskAccepted, type Risk } from '../../repair/rules/forecast.ts';
 import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
+import { type InstancePrediction, isRiskAccepted, type Risk } from '../../repair/rules/prediction.ts';
 import { CLUSTER, UNPROTECTED } from '../../repair/tags.ts';
 import {
   type CheckFacts,
@@ -21,12 +21,12 @@ import {
   unknown,
   warning,
 } from './finding.ts';
-import { assessCandidate, type Forecast, forecastFailure, forecastRepairs } from './forecast.ts';
+import { assessCandidate, type Prediction, predictFailure, predictRepairs } from './prediction.ts';
 
 /** What would Pacemaker, the agents and the repair planner do? */
 export const FAILOVER_QUESTIONS: Readonly<Record<string, Question>> = {
-  failover: onMaster((master, facts) => withForecasts(facts, master, assessFailover)),
-  offline: onMaster((master, facts) => withForecasts(facts, master, assessOffline)),
+  failover: onMaster((master, facts) => withPredictions(facts, master, assessFailover)),
+  offline: onMaster((master, facts) => withPredictions(facts, master, assessOffline)),
   isolation: assessIsolation,
   successor: onMaster(assessSuccessors),
   instances: onMaster(assessInstances),
@@ -34,24 +34,24 @@ export const FAILOVER_QUESTIONS: Readonly<Record<string, Question>> = {
   simulations: onMaster(assessSimulations),
 };
 
-function withForecasts(
+function withPredictions(
   facts: CheckFacts,
   master: MasterFacts,
-  assess: (forecasts: readonly Forecast[]) => Finding,
+  assess: (predictions: readonly Prediction[]) => Finding,
 ): Finding {
   if (facts.snapshot.cluster.answer.kind === 'unavailable') return pacemakerUnavailable(facts);
-  return assess(facts.schedules.map((failure) => forecastFailure(facts, master, failure)));
+  return assess(facts.schedules.map((failure) => predictFailure(facts, master, failure)));
 }
 
-function assessFailover(forecasts: readonly Forecast[]): Finding {
+function assessFailover(predictions: readonly Prediction[]): Finding {
   return (
-    findWorst(forecasts.map(({ problem }) => problem)) ??
+    findWorst(predictions.map(({ problem }) => problem)) ??
     ok('Pacemaker would fence each failed node, and there would be a master')
   );
 }
 
-function assessOffline(forecasts: readonly Forecast[]): Finding {
-  const nodes = forecasts.flatMap((forecast) => forecast.nodes);
+function assessOffline(predictions: readonly Prediction[]): Finding {
+  const nodes = predictions.flatMap((prediction) => prediction.nodes);
   const blocked = nodes.map(({ blocked: why }) =>
     why === undefined ? undefined : failed(why, 'See the lines limit and pause of: gnt-ha status'),
   );
@@ -115,13 +115,13 @@ const REMEDIES: Readonly<Record<Risk, string>> = {
 function assessInstances(master: MasterFacts, facts: CheckFacts): Finding {
   const { repairs } = master;
   if (repairs.kind === 'unknown') return unknown(repairs.message, 'See: gnt-ha repair status');
-  const lists = facts.schedules.map(({ failed: nodes }) => forecastRepairs(facts, master, nodes));
+  const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, master, nodes));
   if (lists.includes(undefined))
     return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
   const all = lists.flatMap((list) => list ?? []);
-  const down = all.filter((forecast) => forecast.kind === 'stays-down');
+  const down = all.filter((prediction) => prediction.kind === 'stays-down');
   const isAccepted = isRiskAccepted(repairs.value);
-  const problem = describeUnprotected(down.filter((forecast) => !isAccepted(forecast)));
+  const problem = describeUnprotected(down.filter((prediction) => !isAccepted(prediction)));
   if (problem !== undefined) return problem;
   const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
   if (all.length > 0)
@@ -133,7 +133,7 @@ function assessInstances(master: MasterFacts, facts: CheckFacts): Finding {
 }
 
 function describeUnprotected(
-  down: readonly Extract<InstanceForecast, { kind: 'stays-down' }>[],
+  down: readonly Extract<InstancePrediction, { kind: 'stays-down' }>[],
 ): Finding | undefined {
   const known = down.filter(({ risk }) => risk !== 'unknown');
   const [first] = [...known, ...down];

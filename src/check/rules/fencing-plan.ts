@@ -77,12 +77,12 @@ export function planFencing(
   const by = others.filter((member) => isReset || devices.some((id) => usableBy(member)?.includes(id)));
   const harm = findWorst(ways.map((way) => findHarm(facts, name, way)));
   const useful = ways.filter((way) => way.some((id) => isPowerSwitch(setup, id)));
-  const mute = others.filter((member) => usableBy(member) === undefined);
+  const unresponsive = others.filter((member) => usableBy(member) === undefined);
   const answers = useful.map((way) => findWorst(way.map((id) => assessTrials(facts, name, id, failing))));
   return {
     by,
     devices: isReset && devices.length === 0 ? [WATCHDOG] : devices,
-    deviceProblem: harm ?? (useful.length > 0 || isReset ? undefined : describeMissing(name, mute)),
+    deviceProblem: harm ?? (useful.length > 0 || isReset ? undefined : describeMissing(name, unresponsive)),
     answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
   };
 }
@@ -106,10 +106,10 @@ function isPowerSwitch(setup: FencingSetup, id: string): boolean {
   return device !== undefined && device.agent !== 'fence_watchdog' && cutsPower(device);
 }
 
-function describeMissing(name: string, mute: readonly string[]): Finding {
-  return mute.length > 0
+function describeMissing(name: string, unresponsive: readonly string[]): Finding {
+  return unresponsive.length > 0
     ? unknown(
-        `the fencer of ${mute.join(', ')} does not say whether it could fence ${name}`,
+        `the fencer of ${unresponsive.join(', ')} does not say whether it could fence ${name}`,
         'Check noded and Pacemaker there',
       )
     : failed(

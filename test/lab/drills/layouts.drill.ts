@@ -7,7 +7,7 @@ import { addInstances } from '../instances.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
 import { hostAddress } from '../network.ts';
 import { ownFolder } from './drill-lab.ts';
-import { check, killAsForecast, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
+import { check, killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
 
 const LONG = { timeoutMs: 120_000 };
 
@@ -42,7 +42,7 @@ test('sbd without a fence device is OK once Pacemaker relies on it', () =>
     await waitForLine(lab, 'fencing-device', 'failed');
     await lab.exec('h1', 'crm_attribute -n stonith-watchdog-timeout -v 20');
     await waitUntilReady(lab);
-    await killAsForecast(lab, ['h2']);
+    await killAsPredicted(lab, ['h2']);
   }));
 
 async function waitForLine(lab: Lab, id: string, wanted: string): Promise<void> {
@@ -93,5 +93,5 @@ test('two nodes with a quorum device are OK only while it votes', () =>
     await lab.exec('h3', 'mkdir -p /run/corosync-qnetd; corosync-qnetd -s off');
     await onAll(lab, pair, 'mkdir -p /run/corosync-qdevice; corosync-qdevice');
     await waitUntilReady(lab);
-    await killAsForecast(lab, ['h2']);
+    await killAsPredicted(lab, ['h2']);
   }));

@@ -7,7 +7,7 @@ import { addInstances } from '../instances.ts';
 import { closeLab, type Lab, openLab } from '../lab.ts';
 import { BREAKS, type Break, type Scripts } from './breaks.ts';
 import { bootAndWait, ownFolder, readmit, SETTLE } from './drill-lab.ts';
-import { check, killAsForecast, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
+import { check, killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
 
 async function run(lab: Lab, scripts: Scripts): Promise<void> {
   for (const [host, script] of Object.entries(scripts))
@@ -20,7 +20,7 @@ async function tryBreak(lab: Lab, { make, mend, line, victim = 'h3' }: Break): P
   const { status, results } = await check(lab);
   const problems = results.filter((result) => result.status !== 'ok');
   if (status === 'ok') {
-    await killAsForecast(lab, [victim]);
+    await killAsPredicted(lab, [victim]);
     await run(lab, mend);
     await bootAndWait(lab, victim);
     await readmit(lab, victim);
@@ -32,7 +32,7 @@ async function tryBreak(lab: Lab, { make, mend, line, victim = 'h3' }: Break): P
 }
 
 /** `BREAKS=PATTERN` selects some of them by their titles. */
-test('whenever gnt-ha check says OK, the failure is handled as it has forecast', async (t) => {
+test('whenever gnt-ha check says OK, the failure is handled as it has predicted', async (t) => {
   const lab = await openLab({ hosts: 3, dir: ownFolder(), tied: true });
   try {
     await configurePcs(lab);

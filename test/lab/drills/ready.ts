@@ -56,15 +56,15 @@ export async function waitUntilMoved(
 }
 
 /** Kills the hosts. Then everything must happen that `gnt-ha check --fail` has said, and no other instance may move. */
-export async function killAsForecast(lab: Lab, victims: readonly string[]): Promise<void> {
-  const { forecast = assert.fail('no forecast') } = await check(lab, '--fail', ...victims);
+export async function killAsPredicted(lab: Lab, victims: readonly string[]): Promise<void> {
+  const { prediction = assert.fail('no prediction') } = await check(lab, '--fail', ...victims);
   const before = await instances(lab);
   const sinceSeconds = Date.now() / 1_000;
   await Promise.all(victims.map((host) => lab.kill(host)));
   for (const host of victims) await waitForOffline(lab, host, sinceSeconds, 150_000);
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
-  assert.equal(fullName(master), forecast.master);
-  for (const { node, fencedBy, isMarkedOffline } of forecast.nodes) {
+  assert.equal(fullName(master), prediction.master);
+  for (const { node, fencedBy, isMarkedOffline } of prediction.nodes) {
     const { stdout } = await lab.exec(master, [
       'stonith_admin',
       '--history',
@@ -76,7 +76,7 @@ export async function killAsForecast(lab: Lab, victims: readonly string[]): Prom
     assert.ok(isMarkedOffline, node);
   }
   const expected = new Map([...before].map(([name, { host }]) => [name, host]));
-  for (const { instance, from, to } of forecast.instances) {
+  for (const { instance, from, to } of prediction.instances) {
     if (to === null) continue;
     await waitUntilMoved(lab, shortName(instance), shortName(from), sinceSeconds);
     expected.set(shortName(instance), shortName(to));
@@ -84,6 +84,8 @@ export async function killAsForecast(lab: Lab, victims: readonly string[]): Prom
   const after = await instances(lab);
   assert.deepEqual(new Map([...after].map(([name, { host }]) => [name, host])), expected);
   const left = [...after.values()].filter(({ host, admin }) => admin === 'up' && victims.includes(host));
-  const named = forecast.instances.flatMap(({ instance, to }) => (to === null ? [shortName(instance)] : []));
+  const named = prediction.instances.flatMap(({ instance, to }) =>
+    to === null ? [shortName(instance)] : [],
+  );
   assert.deepEqual(left.map(({ name }) => name).sort(), named.sort(), 'the instances that stay down');
 }

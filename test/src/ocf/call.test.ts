@@ -98,6 +98,9 @@ const DEFAULTS = {
   nonCandidate: 'stopped',
   staleConfig: 'refuse',
   maintenanceDaemon: 'on',
+  httpAddress: undefined,
+  httpPort: undefined,
+  httpReports: 'hide',
   dataDir: '/var/lib/ganeti',
   runDir: '/var/run/ganeti',
 };

@@ -149,10 +149,15 @@ describe('a pass that luxid does not answer', () => {
   });
 });
 
-it('a pass that finds another one running changes no problem, however often that happens', () => {
+it('a pass that finds another one running keeps the problems, and notes since when that happens', () => {
   const busy: Refusal = { kind: 'refused', code: 'GNH411', text: 'another pass runs' };
   const twice = summarizePass(summarizePass(LAST, busy, BEFORE_MS), busy, NOW_MS);
-  assert.deepEqual(twice, { ...LAST, atMs: NOW_MS, open: true });
+  assert.deepEqual(twice, {
+    ...LAST,
+    atMs: NOW_MS,
+    open: true,
+    reasons: [{ code: 'GNH411', text: busy.text, sinceMs: BEFORE_MS }, ...LAST.reasons],
+  });
 });
 
 describe('after a complete pass', () => {

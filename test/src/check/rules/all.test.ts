@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Readiness } from '../../../../src/check/node-hook.ts';
 import type { AgentSetup } from '../../../../src/check/read-cib.ts';
-import { answerQuestions, CHECK_QUESTIONS, forecastAll } from '../../../../src/check/rules/all.ts';
+import { answerQuestions, CHECK_QUESTIONS, predictAll } from '../../../../src/check/rules/all.ts';
 import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
@@ -488,9 +488,9 @@ describe('the check of a cluster', () => {
     assert.partialDeepStrictEqual(statuses, { maintenance: 'warning', quorum: 'failed' });
   });
 
-  it('forecasts who fences, the next master, and the new node of each instance', () => {
+  it('predicts who fences, the next master, and the new node of each instance', () => {
     const [ofMaster = assert.fail()] = HEALTHY.schedules;
-    assert.deepEqual(forecastAll(HEALTHY, { ...MASTER, repairs: repairsWith({ primary: 'a' }) }, ofMaster), {
+    assert.deepEqual(predictAll(HEALTHY, { ...MASTER, repairs: repairsWith({ primary: 'a' }) }, ofMaster), {
       nodes: [{ node: 'a', fencedBy: ['b', 'c'], devices: ['fence-a'], isMarkedOffline: true }],
       master: 'b',
       instances: [{ instance: 'web', from: 'a', to: 'b', because: '' }],

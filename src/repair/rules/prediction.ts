@@ -22,7 +22,7 @@ export const RISKS = {
 export type Risk = keyof typeof RISKS;
 
 /** An instance that should run, and whose primary node fails. */
-export type InstanceForecast = {
+export type InstancePrediction = {
   readonly instance: string;
   readonly from: string;
 } & (
@@ -31,10 +31,10 @@ export type InstanceForecast = {
 );
 
 /** `facts` must have the free resources of all nodes. The failed nodes count as fenced and offline. */
-export function forecastInstances(
+export function predictInstances(
   facts: RepairFacts,
   failed: readonly string[],
-): readonly InstanceForecast[] {
+): readonly InstancePrediction[] {
   const hit = facts.instances.filter(
     ({ primary, adminState, observed }) =>
       failed.includes(primary) && adminState === 'up' && observed.state.kind !== 'user-down',
@@ -51,14 +51,14 @@ export function forecastInstances(
     // A job that runs now only delays the repair.
     jobs: facts.jobs.map((job) => (job.status === 'unfinished' ? { ...job, status: 'success' } : job)),
   };
-  const plans = new Map(planAhead(after, () => 'forecast').instances.map((plan) => [plan.instance, plan]));
+  const plans = new Map(planAhead(after, () => 'prediction').instances.map((plan) => [plan.instance, plan]));
   return hit.flatMap((instance) => {
     const plan = plans.get(instance.name);
     return plan === undefined ? [] : [readPlan(instance, plan, facts)];
   });
 }
 
-function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFacts): InstanceForecast {
+function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFacts): InstancePrediction {
   const about = { instance: instance.name, from: instance.primary };
   const { action } = plan;
   const to =
@@ -91,7 +91,7 @@ function findRisk(
 }
 
 /** With the tag `UNPROTECTED` on an instance, an administrator accepts that it stays down. Check and the metric leave it out. */
-export function isRiskAccepted({ instances }: RepairFacts): (forecast: InstanceForecast) => boolean {
+export function isRiskAccepted({ instances }: RepairFacts): (prediction: InstancePrediction) => boolean {
   const accepted = new Set(instances.flatMap(({ name, tags }) => (tags.includes(UNPROTECTED) ? [name] : [])));
   return ({ instance }) => accepted.has(instance);
 }

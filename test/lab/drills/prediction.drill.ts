@@ -5,13 +5,13 @@ import { addInstances, type NewInstance, withBlockStorage } from '../instances.t
 import { NotYet } from '../lab.ts';
 import { clusterAddress, shortName } from '../network.ts';
 import { drillsOn } from './drill-lab.ts';
-import { check, killAsForecast, MAY_FAIL_OVER } from './ready.ts';
+import { check, killAsPredicted, MAY_FAIL_OVER } from './ready.ts';
 
 const { drill } = drillsOn({ hosts: 3, hasScenarios: false });
 
 const tags = [MAY_FAIL_OVER];
 
-drill('the forecast for the master names each instance, and comes true', async ({ lab }) => {
+drill('the prediction for the master names each instance, and comes true', async ({ lab }) => {
   await withBlockStorage(lab);
   const free = await lab.exec('h1', 'gnt-node list --no-headers --units=m -o mfree h1.lab.test');
   const memory = Math.floor(Number(free.stdout) * 0.6);
@@ -25,8 +25,8 @@ drill('the forecast for the master names each instance, and comes true', async (
     { name: 'local', template: 'file', host: 'h1', tags },
     { name: 'untagged', template: 'sharedfile', host: 'h1' },
   ]);
-  const { forecast, results } = await check(lab, '--fail', 'h1');
-  const reasons = forecast?.instances.map(({ instance, because }) => [shortName(instance), because]);
+  const { prediction, results } = await check(lab, '--fail', 'h1');
+  const reasons = prediction?.instances.map(({ instance, because }) => [shortName(instance), because]);
   assert.deepEqual(Object.fromEntries(reasons ?? []), {
     'big-h1': 'no other node has room for it',
     local: 'its disks are only on its node',
@@ -37,7 +37,7 @@ drill('the forecast for the master names each instance, and comes true', async (
   assert.equal(results.find(({ id }) => id === 'instances')?.status, 'warning');
   const ofTwo = await check(lab, '--fail', 'h2', 'h3');
   assert.deepEqual(
-    [ofTwo.status, ofTwo.forecast?.master],
+    [ofTwo.status, ofTwo.prediction?.master],
     ['failed', null],
     'two of three nodes are no quorum',
   );
@@ -56,6 +56,6 @@ drill('the forecast for the master names each instance, and comes true', async (
     30_000,
     2_000,
   );
-  await killAsForecast(lab, ['h1']);
+  await killAsPredicted(lab, ['h1']);
   return { fenced: ['h1'], offlined: ['h1'] };
 });

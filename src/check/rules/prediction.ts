@@ -1,4 +1,4 @@
-// The forecast for one failure: who fences, where the master role goes, what is marked offline, where instances start.
+// The prediction for one failure: who fences, where the master role goes, what is marked offline, where instances start.
 
 import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
 import { listLoweredProtection } from '../../cluster/rules/protection.ts';
@@ -9,7 +9,7 @@ import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import type { Schedule } from '../../pacemaker/scheduler.ts';
-import { forecastInstances, type InstanceForecast } from '../../repair/rules/forecast.ts';
+import { type InstancePrediction, predictInstances } from '../../repair/rules/prediction.ts';
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
 import {
   type CheckFacts,
@@ -25,15 +25,15 @@ import {
 } from './finding.ts';
 
 /** Names are Ganeti's. */
-export interface Forecast {
-  readonly nodes: readonly NodeForecast[];
+export interface Prediction {
+  readonly nodes: readonly NodePrediction[];
   /** The master after the failure. Null: there would be none, or it is not known. */
   readonly master: string | null;
   /** What would go wrong in Pacemaker or with the master role. */
   readonly problem: Finding | undefined;
 }
 
-export interface NodeForecast {
+export interface NodePrediction {
   readonly node: string;
   /** Pacemaker chooses one of these members. Empty if the node would not be fenced. */
   readonly fencedBy: readonly string[];
@@ -45,11 +45,11 @@ export interface NodeForecast {
 
 const SEE_SCHEDULER = 'See: crm_simulate --live-check --run --node-fail=NODE';
 
-export function forecastFailure(
+export function predictFailure(
   facts: CheckFacts,
   master: MasterFacts,
   { failed, schedule }: SimulatedFailure,
-): Forecast {
+): Prediction {
   const nothing = failed.map((node) => ({
     node,
     fencedBy: [],
@@ -69,9 +69,9 @@ export function forecastFailure(
       master: null,
       problem: failure(`without ${failed.join(', ')} there is no quorum`, 'See the line quorum'),
     };
-  const fenced = failed.map((node) => forecastFencing(facts, master, { failed, schedule }, node));
+  const fenced = failed.map((node) => predictFencing(facts, master, { failed, schedule }, node));
   const after = assumeFailed(snapshot, fenced);
-  const next = forecastMaster(facts, after, schedule, failed);
+  const next = predictMaster(facts, after, schedule, failed);
   const decisions = decideOffline({
     ...buildOfflineInput(after, after.cluster.states),
     master: next.master ?? undefined,
@@ -92,11 +92,11 @@ export function forecastFailure(
   };
 }
 
-interface Fenced extends Pick<NodeForecast, 'node' | 'fencedBy' | 'devices'> {
+interface Fenced extends Pick<NodePrediction, 'node' | 'fencedBy' | 'devices'> {
   readonly problem: Finding | undefined;
 }
 
-function forecastFencing(
+function predictFencing(
   facts: CheckFacts,
   master: MasterFacts,
   { failed, schedule }: { readonly failed: readonly string[]; readonly schedule: Schedule },
@@ -171,12 +171,12 @@ function assumeFailed(snapshot: Snapshot, failed: readonly Fenced[]): Snapshot {
   return { ...snapshot, cluster: { ...snapshot.cluster, states } };
 }
 
-function forecastMaster(
+function predictMaster(
   facts: CheckFacts,
   after: Snapshot,
   schedule: Schedule,
   failed: readonly string[],
-): Pick<Forecast, 'master' | 'problem'> {
+): Pick<Prediction, 'master' | 'problem'> {
   const { cluster, ssconf } = after;
   const [name, ...more] = schedule.masters;
   const next = toGanetiName(after, name);
@@ -231,38 +231,38 @@ export function assessCandidate(
   if (serial < needs.serial)
     return failure(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf');
   // A new master asks all other candidates for their serial, and does not start without it (GNH104).
-  const mute = (snapshot.peers?.peerAnswers ?? []).flatMap(({ peer, report }) =>
+  const unresponsive = (snapshot.peers?.peerAnswers ?? []).flatMap(({ peer, report }) =>
     report.kind === 'no-reply' && peer !== node && findNodeState(snapshot.cluster, peer) === 'member'
       ? [peer]
       : [],
   );
-  return mute.length === 0 || node === snapshot.ssconf.masterNode
+  return unresponsive.length === 0 || node === snapshot.ssconf.masterNode
     ? undefined
     : failure(
-        `${node} would get no answer from ConfD on ${mute.join(', ')}`,
+        `${node} would get no answer from ConfD on ${unresponsive.join(', ')}`,
         'Run there: daemon-util start ganeti-confd',
       );
 }
 
 /** What becomes of the instances once the nodes are offline. Undefined if that is not known. */
-export function forecastRepairs(
+export function predictRepairs(
   { snapshot }: CheckFacts,
   master: MasterFacts,
   failed: readonly string[],
-): readonly InstanceForecast[] | undefined {
+): readonly InstancePrediction[] | undefined {
   const { repairs, readiness, needs, daemonSetting } = master;
   if (repairs.kind === 'unknown' || needs === undefined) return undefined;
   const isOff = listLoweredProtection(snapshot, daemonSetting).some(({ code }) => code === 'GNH415');
   const facts = isOff ? { ...repairs.value, stopped: 'repairs are switched off' } : repairs.value;
-  return forecastInstances(facts, failed).map((forecast) => {
-    if (forecast.kind === 'stays-down') return forecast;
-    const { instance, from, to } = forecast;
+  return predictInstances(facts, failed).map((prediction) => {
+    if (prediction.kind === 'stays-down') return prediction;
+    const { instance, from, to } = prediction;
     const answer = readiness.get(to);
     if (answer?.kind !== 'known')
       return { instance, from, kind: 'stays-down', risk: 'unknown', because: `${to} has not answered` };
     const missing = needs.ofInstances.get(instance)?.find((path) => answer.value.missingPaths.includes(path));
     return missing === undefined
-      ? forecast
+      ? prediction
       : { instance, from, kind: 'stays-down', risk: 'blocked', because: `${to} has no ${missing}` };
   });
 }
