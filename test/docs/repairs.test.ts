@@ -53,7 +53,7 @@ describe('docs/repair-tags.md', () => {
 
   it('lists our own tags with exactly the objects on which they have an effect', () => {
     const heading = 'Order and limits';
-    assert.equal(first(heading).length, 7);
+    assert.equal(first(heading).length, 8);
     for (const [tag = '', objects = ''] of rows(heading)) {
       const objectKinds = objects.split(', ');
       const warned = {
