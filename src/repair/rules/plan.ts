@@ -100,7 +100,14 @@ interface FreeNode {
   readonly group: string;
   /** MiB that are not reserved for more important instances. Undefined if the node did not report. */
   readonly left: { memory: number; disk: number } | undefined;
+  reservations: number;
 }
+
+/**
+ * Free memory changes each second. So nodes with nearly the most count as equal, and take turns. Otherwise the
+ * prediction of `gnt-ha check` would come true only by chance.
+ */
+const NEARLY = 0.9;
 
 /**
  * Reserves free resources. Call it in order of importance, because the first call gets them. A node that did not
@@ -113,7 +120,7 @@ class ResourcePool {
     this.#nodes = [...onlineNodes].flatMap(([group, names]) =>
       names.map((name) => {
         const reported = freeResources?.get(name);
-        return { name, group, left: reported && { ...reported } };
+        return { name, group, left: reported && { ...reported }, reservations: 0 };
       }),
     );
   }
@@ -127,7 +134,9 @@ class ResourcePool {
         return { kind: 'no-resources', because: this.#describeShortage(group, required, needsReport) };
       chosen.push(node);
     }
-    for (const [index, { left }] of chosen.entries()) {
+    for (const [index, node] of chosen.entries()) {
+      const { left } = node;
+      node.reservations += 1;
       if (left === undefined) continue;
       left.memory -= requirements[index]?.memory ?? 0;
       left.disk -= requirements[index]?.disk ?? 0;
@@ -145,12 +154,12 @@ class ResourcePool {
     const free = this.#candidates(group, required).filter((node) => !taken.includes(node));
     // The resource that is usually scarce: disk space if the step creates disks, otherwise memory.
     const scarce = required.disk > 0 ? 'disk' : 'memory';
-    let best: FreeNode | undefined;
-    for (const node of free) {
-      const { left } = node;
-      if (left === undefined || left.memory < required.memory || left.disk < required.disk) continue;
-      if (best?.left === undefined || left[scarce] > best.left[scarce]) best = node;
-    }
+    const fitting = free.filter(
+      ({ left }) => left && left.memory >= required.memory && left.disk >= required.disk,
+    );
+    const most = Math.max(...fitting.map(({ left }) => left?.[scarce] ?? 0));
+    const roomy = fitting.filter(({ left }) => (left?.[scarce] ?? 0) >= NEARLY * most);
+    const [best] = roomy.toSorted((first, second) => first.reservations - second.reservations);
     return best ?? (needsReport ? undefined : free.find(({ left }) => left === undefined));
   }
 

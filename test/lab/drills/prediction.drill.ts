@@ -57,5 +57,5 @@ drill('the prediction for the master names each instance, and comes true', async
     2_000,
   );
   await killAsPredicted(lab, ['h1']);
-  return { fenced: ['h1'], offlined: ['h1'] };
+  return { fenced: ['h1'], offlined: ['h1'], offlineNow: ['h1'] };
 });

@@ -25,9 +25,13 @@ chmod 755 /usr/bin/ipmitool`;
 drill('the password of the BMC is in no argument list, and not in the configuration', async ({ lab }) => {
   await lab.exec('h2', RECORD_ARGUMENTS);
   await waitUntilReady(lab);
-  await lab.exec('h1', 'crm_resource --move -r fence-h3 -N h2; crm_resource --restart -r fence-h3', {
-    timeoutMs: 60_000,
-  });
+  await lab.exec(
+    'h1',
+    'pcs stonith disable fence-h3 --wait; crm_resource --move -r fence-h3 -N h2; pcs stonith enable fence-h3 --wait',
+    {
+      timeoutMs: 60_000,
+    },
+  );
   const { stdout } = await lab.exec('h2', 'cat /root/arguments');
   assert.match(stdout, /^-E .*chassis power status/m);
   assert.doesNotMatch(stdout, /-P| p /);

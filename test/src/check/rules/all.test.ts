@@ -512,3 +512,19 @@ it('each line has a fault that the drill causes in a real cluster', () => {
     new Set(Object.keys(CHECK_QUESTIONS)),
   );
 });
+
+it('the predicted node stays the same while free memory changes a little', () => {
+  const {
+    schedules: [, ofB = assert.fail()],
+  } = HEALTHY;
+  const targetWith = (onC: number): unknown => {
+    assert.ok(MASTER.repairs.kind === 'known');
+    const freeResources = new Map([
+      ['a', { memory: 4_000, disk: 0 }],
+      ['c', { memory: onC, disk: 0 }],
+    ]);
+    return predictAll(HEALTHY, { ...MASTER, repairs: known({ ...MASTER.repairs.value, freeResources }) }, ofB)
+      .instances[0]?.to;
+  };
+  assert.deepEqual([3_900, 4_100, 8_000].map(targetWith), ['a', 'a', 'c']);
+});
