@@ -81,6 +81,8 @@ export interface RepairNode {
   /** One sentence: the evidence for this state. */
   readonly because: string;
   readonly tags?: readonly string[];
+  /** How many instances have it as their primary node. */
+  readonly instances?: number;
   /** The job that will mark this node offline. Until it succeeds, Ganeti has the node as online. */
   readonly offlineBy?: number | undefined;
   /** Why an instance that is down must not be started here now. Undefined if it may. */

@@ -299,13 +299,17 @@ async function loadNodes(
     (await askNetwork(env, dataDir, names, ssconf)).map((answer) => [answer.node, answer]),
   );
   const isWatcherOff = isWatcherPaused(env, dataDir);
+  const byPrimary = Map.groupBy(instances, ({ primary }) => primary);
   return new Map(
     nodes.map((node) => {
       const { name, offlineBy } = node;
       const isMember = states.size === 0 || states.get(name)?.state === 'member';
       const noStart = findStartObstacle(node, isMember, isWatcherOff);
       const evidence = { state: states.get(name), needsFencingProof, answer: answers.get(name) };
-      return [name, { ...toRepairNode(node, evidence), offlineBy, noStart }];
+      return [
+        name,
+        { ...toRepairNode(node, evidence), offlineBy, noStart, instances: byPrimary.get(name)?.length ?? 0 },
+      ];
     }),
   );
 }

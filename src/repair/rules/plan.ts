@@ -2,7 +2,6 @@
 
 import type {
   Diagnosis,
-  FreeResources,
   InstancePlan,
   RepairFacts,
   RepairInstance,
@@ -100,12 +99,13 @@ interface FreeNode {
   readonly group: string;
   /** MiB that are not reserved for more important instances. Undefined if the node did not report. */
   readonly left: { memory: number; disk: number } | undefined;
-  reservations: number;
+  /** Those that it has, and those that it will get. */
+  instances: number;
 }
 
 /**
- * Free memory changes each second. So nodes with nearly the most count as equal, and take turns. Otherwise the
- * prediction of `gnt-ha check` would come true only by chance.
+ * Free memory changes each second. So nodes with nearly the most count as equal, and the one with the fewest
+ * instances wins. Otherwise the prediction of `gnt-ha check` would come true only by chance.
  */
 const NEARLY = 0.9;
 
@@ -116,11 +116,11 @@ const NEARLY = 0.9;
 class ResourcePool {
   readonly #nodes: readonly FreeNode[];
 
-  constructor(onlineNodes: OnlineNodes, freeResources: FreeResources | undefined) {
+  constructor(onlineNodes: OnlineNodes, { nodes, freeResources }: RepairFacts) {
     this.#nodes = [...onlineNodes].flatMap(([group, names]) =>
       names.map((name) => {
         const reported = freeResources?.get(name);
-        return { name, group, left: reported && { ...reported }, reservations: 0 };
+        return { name, group, left: reported && { ...reported }, instances: nodes.get(name)?.instances ?? 0 };
       }),
     );
   }
@@ -136,7 +136,7 @@ class ResourcePool {
     }
     for (const [index, node] of chosen.entries()) {
       const { left } = node;
-      node.reservations += 1;
+      node.instances += 1;
       if (left === undefined) continue;
       left.memory -= requirements[index]?.memory ?? 0;
       left.disk -= requirements[index]?.disk ?? 0;
@@ -159,7 +159,7 @@ class ResourcePool {
     );
     const most = Math.max(...fitting.map(({ left }) => left?.[scarce] ?? 0));
     const roomy = fitting.filter(({ left }) => (left?.[scarce] ?? 0) >= NEARLY * most);
-    const [best] = roomy.toSorted((first, second) => first.reservations - second.reservations);
+    const [best] = roomy.toSorted((first, second) => first.instances - second.instances);
     return best ?? (needsReport ? undefined : free.find(({ left }) => left === undefined));
   }
 
@@ -193,7 +193,7 @@ function scheduleRepairs(
   facts: RepairFacts,
   onlineNodes: OnlineNodes,
 ): readonly InstanceDecision[] {
-  const pool = new ResourcePool(onlineNodes, facts.freeResources);
+  const pool = new ResourcePool(onlineNodes, facts);
   const underWay = countRunning(cases, facts);
   return cases.map(({ instanceCase, decided }) => {
     const { instance, diagnosis } = instanceCase;
