@@ -30,6 +30,7 @@ export async function runOnNode(
   const cluster = readClusterName(env.files, dataDir);
   const options = {
     BatchMode: 'yes',
+    StrictHostKeyChecking: 'yes',
     LogLevel: 'ERROR',
     ConnectTimeout: CONNECT_SECONDS,
     // A node that loses its power sends no end of the connection.

@@ -85,7 +85,8 @@ test('two nodes with a quorum device are OK only while it votes', () =>
     );
     await lab.exec(
       'h1',
-      "until crm_resource --locate -r ganeti-master | grep -q 'on: h'; do sleep 1; done; crm_node -R h3 --force",
+      `until crmadmin --dc_lookup --timeout 2s; do sleep 1; done; crm_node -R h3 --force
+      until crm_resource --locate -r ganeti-master 2>&1 | grep -q 'on: h'; do sleep 1; done`,
       LONG,
     );
     const { status, results } = await check(lab);
