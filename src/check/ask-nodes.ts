@@ -3,9 +3,9 @@
 import * as v from 'valibot';
 import type { Snapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
-import { parseJson } from '../ganeti/json.ts';
+import { asciiJson, parseJson } from '../ganeti/json.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
-import type { Needs } from '../ganeti/needs.ts';
+import { askForStorage, type Needs } from '../ganeti/needs.ts';
 import { askNodeReport, fileSizeOn, type NodeReport, runHookOn } from '../ganeti/noded.ts';
 import { CHECK_HOOK, type NodeRequest, READINESS, type Readiness } from './node-hook.ts';
 import {
@@ -95,12 +95,22 @@ function buildRequest(
 }
 
 async function askHook(env: Env, address: string, request: NodeRequest): Promise<Answer<Readiness>> {
-  const vars = { GANETI_MAINTD_REQUEST: JSON.stringify(request) };
-  const ran = await runHookOn(env, request.dataDir, address, CHECK_HOOK, vars, HOOK_TIMEOUT_MS);
+  const { dataDir, paths } = request;
+  const vars = {
+    GANETI_MAINTD_REQUEST: asciiJson({ ...request, paths: paths.filter((path) => path.startsWith('/')) }),
+  };
+  const [ran, lacking] = await Promise.all([
+    runHookOn(env, dataDir, address, CHECK_HOOK, vars, HOOK_TIMEOUT_MS),
+    askForStorage({ env, dataDir, address }, paths, TIMEOUT_MS),
+  ]);
   if (ran.kind === 'failed') return toUnknown(ran);
+  if ('kind' in lacking) return toUnknown(lacking);
   const parsed = v.safeParse(READINESS, parseJson(ran.output ?? ''));
   return parsed.success
-    ? { kind: 'known', value: parsed.output }
+    ? {
+        kind: 'known',
+        value: { ...parsed.output, missingPaths: [...parsed.output.missingPaths, ...lacking] },
+      }
     : toUnknown({
         message: `the hook ${CHECK_HOOK} gives no answer. Install this version of ganeti-ha there`,
       });

@@ -50,6 +50,8 @@ export const READINESS = v.object({
   simulations: TEXTS,
   /** Why it could not work as the master. Each is a clause that follows the name of the node. */
   obstacles: TEXTS,
+  /** What did not answer it in time. That may be an obstacle, or only a busy node. */
+  doubts: TEXTS,
   /** Of its copy of Ganeti's configuration. */
   serial: v.optional(v.number()),
 });
@@ -76,9 +78,10 @@ export async function reportReadiness(env: Env): Promise<Readiness> {
   return {
     ...fencing,
     bmcAddresses: [...bmcAddresses],
-    missingPaths: paths.filter((path) => env.files.stat(path).kind === 'missing'),
+    missingPaths: paths.filter((path) => ['missing', 'unreadable'].includes(env.files.stat(path).kind)),
     simulations: [...listAllSimulations(env)],
-    obstacles,
+    obstacles: obstacles.flatMap((found) => (typeof found === 'string' ? [found] : [])),
+    doubts: obstacles.flatMap((found) => (typeof found === 'string' ? [] : [found.doubt])),
     ...(configuration?.kind === 'known' && { serial: configuration.serial }),
   };
 }
@@ -109,9 +112,9 @@ async function askFencer(
   return { usable, trials: [...trials] };
 }
 
-/** The plugins of cluster-glue, such as `external/ipmi`, are no programs of their own. */
+/** The plugins of cluster-glue, such as `external/ipmi`, are no programs of their own. The status of the others here says nothing. */
 function canBeTried({ agent }: ConfiguredDevice): boolean {
-  return /^fence_\w+$/.test(agent) && agent !== 'fence_kdump' && agent !== 'fence_watchdog';
+  return /^fence_\w+$/.test(agent) && !/^fence_(?:kdump|watchdog|heuristics_\w+)$/.test(agent);
 }
 
 /** cibsecret(8) keeps the value in a file on each node. */
@@ -127,13 +130,16 @@ function addSecrets({ files }: Env, device: ConfiguredDevice): ConfiguredDevice 
 /** A master failover runs these programs. */
 const MASTER_PROGRAMS = ['gnt-cluster', 'ganeti-wconfd', 'ganeti-luxid'];
 
-async function findObstacles(env: Env, dataDir: string, me: string): Promise<string[]> {
+type Obstacle = string | { readonly doubt: string };
+
+async function findObstacles(env: Env, dataDir: string, me: string): Promise<Obstacle[]> {
   const configuration = readOwnConfiguration(env, dataDir);
   const found = await Promise.all([
     findWrongName(env, me),
     findRefusingNodes(env, dataDir),
     ...MASTER_PROGRAMS.map(async (program) => {
       const outcome = await env.run({ program, args: ['--version'], timeoutMs: TRIAL_TIMEOUT_MS });
+      if (outcome.kind === 'timed-out') return { doubt: `gets no answer from ${program} in time` };
       if (outcome.kind === 'not-found') return `has no program ${program}`;
       return outcome.kind === 'exited' && outcome.code === 0
         ? undefined
@@ -152,8 +158,9 @@ async function findObstacles(env: Env, dataDir: string, me: string): Promise<str
 }
 
 /** Ganeti looks for the full name of the host among its nodes (lib/netutils.py, GetSysName). */
-async function findWrongName(env: Env, me: string): Promise<string | undefined> {
+async function findWrongName(env: Env, me: string): Promise<Obstacle | undefined> {
   const outcome = await env.run({ program: 'hostname', args: ['--fqdn'], timeoutMs: TIMEOUT_MS });
+  if (outcome.kind === 'timed-out') return { doubt: 'gets no answer from hostname --fqdn in time' };
   const name = outcome.kind === 'exited' && outcome.code === 0 ? outcome.stdout.trim() : 'no name';
   return name === me
     ? undefined
@@ -161,16 +168,17 @@ async function findWrongName(env: Env, me: string): Promise<string | undefined> 
 }
 
 /** Ganeti's vote asks the same, with the certificate of this node. */
-async function findRefusingNodes(env: Env, dataDir: string): Promise<string | undefined> {
+async function findRefusingNodes(env: Env, dataDir: string): Promise<Obstacle | undefined> {
   const read = readSsconf(env.files, dataDir);
   if (read.kind !== 'ok') return `cannot read ${read.file}`;
   const { nodeList, offlineNodes, primaryIps, masterNode } = read.ssconf;
   const online = nodeList.filter((node) => !offlineNodes.includes(node));
-  const refusing = await mapLimited(online, AT_ONCE * AT_ONCE, async (node) => {
-    const answer = await askNodedForMaster(env, dataDir, primaryIps.get(node) ?? node, TIMEOUT_MS);
-    return answer.kind === 'names' && answer.master === masterNode ? [] : [node];
-  });
-  return refusing.flat().length === 0
-    ? undefined
-    : `would get no vote from noded on ${refusing.flat().join(', ')}`;
+  const answers = await mapLimited(online, AT_ONCE * AT_ONCE, async (node) => ({
+    node,
+    answer: await askNodedForMaster(env, dataDir, primaryIps.get(node) ?? node, TIMEOUT_MS),
+  }));
+  const missing = answers.filter(({ answer }) => answer.kind !== 'names' || answer.master !== masterNode);
+  if (missing.length === 0) return undefined;
+  const text = `gets no vote from noded on ${missing.map(({ node }) => node).join(', ')}`;
+  return missing.every(({ answer }) => answer.kind === 'no-reply') ? { doubt: text } : text;
 }

@@ -12,7 +12,7 @@ import { queryQueueProgress, runTrialJob } from '../ganeti/job-queue.ts';
 import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { readNeeds } from '../ganeti/needs.ts';
-import { findBlockingFilter, type JobFilter, queryDrbdOptions, queryJobSlots } from '../ganeti/queries.ts';
+import { findBlockingFilter, queryDrbdOptions, queryJobSlots } from '../ganeti/queries.ts';
 import type { Parameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
 import { findPacemakerMasters, queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
@@ -31,6 +31,7 @@ import { type PacemakerSetup, queryLostMonitors, readSetup } from './read-cib.ts
 import {
   type Answer,
   type CheckFacts,
+  type FoundFilter,
   listMembers,
   listPacemakerNodes,
   type MasterFacts,
@@ -166,18 +167,26 @@ async function loadRepairFacts(
 }
 
 /** The jobs after a failure have these opcodes. */
-const OPCODES = ['OP_NODE_SET_PARAMS', 'OP_TAGS_SET', 'OP_INSTANCE_FAILOVER'];
+const OPCODES = [
+  'OP_NODE_SET_PARAMS',
+  'OP_TAGS_SET',
+  'OP_TAGS_DEL',
+  'OP_INSTANCE_FAILOVER',
+  'OP_INSTANCE_STARTUP',
+];
 
-async function findFilter(call: LuxiCall): Promise<JobFilter | undefined> {
-  for (const opcode of OPCODES) {
-    const filter = await findBlockingFilter(
-      call,
-      { id: Number.MAX_SAFE_INTEGER, opcode, source: undefined },
-      'blocks',
-    );
-    if (filter !== undefined) return filter;
-  }
-  return undefined;
+async function findFilter(call: LuxiCall): Promise<FoundFilter | undefined> {
+  const found: FoundFilter[] = [];
+  for (const inDoubt of ['ignored', 'blocks'] as const)
+    for (const opcode of OPCODES) {
+      const filter = await findBlockingFilter(
+        call,
+        { id: Number.MAX_SAFE_INTEGER, opcode, source: undefined },
+        inDoubt,
+      );
+      if (filter !== undefined) found.push({ ...filter, isCertain: inDoubt === 'ignored' });
+    }
+  return found.find(({ action }) => action !== 'RATE_LIMIT') ?? found[0];
 }
 
 /** Whether the administrator wants the maintenance daemon. */

@@ -5,8 +5,10 @@ import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { MAX_CONFIG_BYTES } from './config.ts';
 import { parseJson } from './json.ts';
+import { callFunction } from './noded.ts';
+import type { Noded } from './noded-guests.ts';
 
-/** Each need is a path. A network device is a folder in `/sys/class/net`. */
+/** A need is a path, or see `askForStorage`. A network device is a folder in `/sys/class/net`. */
 export interface Needs {
   readonly kind: 'known';
   readonly serial: number;
@@ -71,13 +73,12 @@ export function readNeeds({ files }: Pick<Env, 'files'>, dataDir: string): Needs
   const needs = Object.values(instances).map(({ name, hypervisor, hvparams, nics, disks: uuids }) => {
     const parameters = { ...cluster.hvparams[hypervisor], ...hvparams };
     const links = nics.map(({ nicparams }) => ({ ...cluster.nicparams.default, ...nicparams }));
-    const shared = uuids.flatMap((uuid) =>
-      disks[uuid]?.dev_type === 'sharedfile' ? [disks[uuid].logical_id?.[1]] : [],
-    );
     const paths = [
-      ...links.flatMap(({ mode, link }) => (mode === 'routed' ? [] : [`${NETWORK_DEVICES}/${link}`])),
+      ...links.flatMap(({ mode, link }) =>
+        mode === 'routed' ? [] : [`${NETWORK_DEVICES}/${link}${mode === 'bridged' ? '/bridge' : ''}`],
+      ),
       ...FILE_PARAMETERS.map((parameter) => parameters[parameter]).filter(isPath),
-      ...shared.filter(isPath).map(findSample),
+      ...uuids.flatMap((uuid) => listDiskNeeds(disks[uuid], findSample)),
     ];
     return [name, paths] as const;
   });
@@ -100,12 +101,70 @@ function isPath(value: unknown): value is string {
   return typeof value === 'string' && value.startsWith('/');
 }
 
-/** A disk is `FOLDER/INSTANCE/FILE`. One disk shows for the whole folder whether a node has mounted it. */
-function createSampler(): (disk: string) => string {
+/** Only noded can say whether its node has a need with one of these beginnings. */
+const ASKED = { folder: 'the storage folder ', provider: 'the storage provider ' } as const;
+
+type Disk = v.InferOutput<typeof CONFIG>['disks'][string];
+
+function listDiskNeeds(
+  disk: Disk | undefined,
+  findSample: (folder: string, file: string) => string,
+): readonly string[] {
+  const [driver, path] = disk?.logical_id ?? [];
+  switch (disk?.dev_type) {
+    case 'sharedfile': {
+      // A disk is FOLDER/INSTANCE/FILE.
+      const folder = String(path).replace(/(?:\/[^/]*){2}$/, '');
+      return [findSample(folder, String(path)), ASKED.folder + folder];
+    }
+    case 'blockdev':
+      return [String(path)];
+    case 'ext':
+      return [`${ASKED.provider}${driver}`];
+    case 'rbd':
+      return ['/usr/bin/rbd', '/etc/ceph/ceph.conf'];
+    case 'gluster':
+      return ['/sbin/mount.glusterfs'];
+    default:
+      return [];
+  }
+}
+
+/** One disk shows for its whole folder whether a node has mounted it. */
+function createSampler(): (folder: string, file: string) => string {
   const samples = new Map<string, string>();
-  return (disk) => {
-    const folder = disk.replace(/(?:\/[^/]*){2}$/, '');
-    if (!samples.has(folder)) samples.set(folder, disk);
-    return samples.get(folder) ?? disk;
+  return (folder, file) => {
+    if (!samples.has(folder)) samples.set(folder, file);
+    return samples.get(folder) ?? file;
   };
+}
+
+const PATH_RESULT = v.object({ 'shared-file-storage-path': v.optional(v.string()) });
+
+/** Name, folder, and whether it is valid (lib/backend.py, DiagnoseExtStorage). */
+const PROVIDERS = v.array(v.looseTuple([v.string(), v.string(), v.boolean()]));
+
+/** Asks noded as `gnt-cluster verify` does. Returns those of the needs that are no paths, and that its node lacks. */
+export async function askForStorage(
+  { env, dataDir, address }: Noded,
+  needs: readonly string[],
+  timeoutMs: number,
+): Promise<readonly string[] | Failure> {
+  const named = (prefix: string): readonly string[] =>
+    needs.flatMap((need) => (need.startsWith(prefix) ? [need.slice(prefix.length)] : []));
+  const lacking: string[] = [];
+  for (const folder of named(ASKED.folder)) {
+    const args = [{ 'shared-file-storage-path': folder }, '', {}];
+    const answer = await callFunction(env, dataDir, address, 'node_verify', args, PATH_RESULT, timeoutMs);
+    if (answer.kind === 'failed') return answer;
+    if (answer.value['shared-file-storage-path'] !== undefined) lacking.push(ASKED.folder + folder);
+  }
+  const providers = named(ASKED.provider);
+  if (providers.length === 0) return lacking;
+  const answer = await callFunction(env, dataDir, address, 'extstorage_diagnose', [], PROVIDERS, timeoutMs);
+  if (answer.kind === 'failed') return answer;
+  const invalid = providers.filter(
+    (provider) => !answer.value.some(([name, , isValid]) => name === provider && isValid),
+  );
+  return [...lacking, ...invalid.map((provider) => ASKED.provider + provider)];
 }

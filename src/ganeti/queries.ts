@@ -122,7 +122,14 @@ function isConditionTrue(
   fields: Readonly<Record<string, string | number | undefined>>,
   watermark: number,
 ): boolean | undefined {
-  const [operator, field, given]: readonly unknown[] = Array.isArray(condition) ? condition : [];
+  const [operator, ...operands]: readonly unknown[] = Array.isArray(condition) ? condition : [];
+  if (operator === '|' || operator === '&' || operator === '!') {
+    const results = operands.map((operand) => isConditionTrue(operand, fields, watermark));
+    const deciding = operator !== '&';
+    if (results.includes(deciding)) return operator === '|';
+    return results.includes(undefined) ? undefined : operator !== '|';
+  }
+  const [field, given] = operands;
   const value = typeof field === 'string' ? fields[field] : undefined;
   const wanted = given === 'watermark' ? watermark : given;
   if (value === undefined) return undefined;

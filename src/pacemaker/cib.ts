@@ -384,8 +384,20 @@ export function isTrue(value: string | undefined): boolean {
   return value !== undefined && /^(?:true|on|yes|y|1)$/i.test(value);
 }
 
-/** Reads `20`, `20s` and `1min`. Undefined for any other form. */
+const SECONDS_BY_UNIT: Readonly<Record<string, number>> = {
+  ms: 0.001,
+  msec: 0.001,
+  s: 1,
+  sec: 1,
+  m: 60,
+  min: 60,
+  h: 3_600,
+  hr: 3_600,
+};
+
+/** Reads `20`, `20s`, `500ms`, `1min` and `1h`. Undefined for any other form. */
 export function parseSeconds(interval: string | undefined): number | undefined {
-  const [, number, unit = 's'] = /^(\d+)(s|sec|m|min)?$/.exec(interval ?? '') ?? [];
-  return number === undefined ? undefined : Number(number) * (unit.startsWith('m') ? 60 : 1);
+  const [, number, unit = 's'] = /^(\d+)([a-z]+)?$/.exec(interval ?? '') ?? [];
+  const seconds = Number(number) * (SECONDS_BY_UNIT[unit] ?? Number.NaN);
+  return Number.isNaN(seconds) ? undefined : seconds;
 }

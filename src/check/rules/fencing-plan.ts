@@ -76,7 +76,9 @@ export function planFencing(
     setup.hasWatchdog && target.type === 'member' && (usable.length === 0 || usable.includes(WATCHDOG));
   const by = others.filter((member) => isReset || devices.some((id) => usableBy(member)?.includes(id)));
   const harm = findWorst(ways.map((way) => findHarm(facts, name, way)));
-  const useful = ways.filter((way) => way.some((id) => isPowerSwitch(setup, id)));
+  const useful = ways.filter(
+    (way) => way.some((id) => isPowerSwitch(setup, id)) && !way.some((id) => isKdump(setup, id)),
+  );
   const unresponsive = others.filter((member) => usableBy(member) === undefined);
   const answers = useful.map((way) => findWorst(way.map((id) => assessTrials(facts, name, id, failing))));
   return {
@@ -106,6 +108,11 @@ function isPowerSwitch(setup: FencingSetup, id: string): boolean {
   return device !== undefined && device.agent !== 'fence_watchdog' && cutsPower(device);
 }
 
+/** It succeeds only while a kernel writes its dump. So a level with it fails after each other kind of failure. */
+function isKdump(setup: FencingSetup, id: string): boolean {
+  return findDevice(setup, id)?.agent === 'fence_kdump';
+}
+
 function describeMissing(name: string, unresponsive: readonly string[]): Finding {
   return unresponsive.length > 0
     ? unknown(
@@ -113,7 +120,7 @@ function describeMissing(name: string, unresponsive: readonly string[]): Finding
         'Check noded and Pacemaker there',
       )
     : failed(
-        `no other member has a fence device for ${name}`,
+        `no other member has a fence device, or a complete level, for ${name}`,
         'Create or enable one, or remove its ban. See: pcs stonith; pcs constraint',
       );
 }
@@ -162,7 +169,7 @@ function assessTrials(
   failing: readonly string[],
 ): Finding | undefined {
   const device = findDevice(setup, id);
-  if (device === undefined || !isPowerSwitch(setup, id)) return undefined;
+  if (device === undefined || device.agent === 'fence_watchdog') return undefined;
   const all = [...readiness].flatMap(([by, { trials }]) =>
     trials.flatMap(({ target, device: tried, result }) =>
       target === name && tried === id ? [{ by, result }] : [],
@@ -180,6 +187,8 @@ function assessTrials(
       error,
       'Check its network, address and password',
     );
+  if (trials.some(({ result }) => result.kind === 'off') && !cutsPower(device))
+    return unknown(`${id} says that ${name} is cut off already`, 'See: pcs stonith config');
   const { options } = aimAt(device, name);
   const waitSeconds = ['delay', 'power_wait'].reduce(
     (sum, option) => sum + (Number(options[option]) || 0),

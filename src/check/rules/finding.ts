@@ -55,6 +55,11 @@ export function toUnknown({ message }: { readonly message: string }): Answer<nev
   return { kind: 'unknown', message };
 }
 
+export interface FoundFilter extends JobFilter {
+  /** False if it has a condition that only luxid can evaluate. */
+  readonly isCertain: boolean;
+}
+
 /** What only the master can find out. */
 export interface MasterFacts {
   /** From the noded of each node that is online in Ganeti, by Ganeti's name. */
@@ -72,7 +77,7 @@ export interface MasterFacts {
   readonly trialJob: Answer<JobOutcome>;
   readonly queue: Answer<QueueProgress>;
   /** A job filter that may hold back the jobs after a failure. */
-  readonly filter: Answer<JobFilter | undefined>;
+  readonly filter: Answer<FoundFilter | undefined>;
   /** See `queryDrbdOptions`. */
   readonly drbdOptions: Answer<ReadonlyMap<string, string>>;
   readonly daemonSetting: 'on' | 'off';

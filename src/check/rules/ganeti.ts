@@ -10,6 +10,7 @@ import {
   type Answer,
   type CheckFacts,
   type Finding,
+  type FoundFilter,
   failed,
   findWorst,
   listSome,
@@ -41,11 +42,6 @@ function assessQueue(master: MasterFacts, { snapshot: { ganeti } }: CheckFacts):
   const { maxRunningJobs, trialJob, queue, filter } = master;
   if (ganeti?.queueDrained === true)
     return failed('the job queue is drained, so Ganeti refuses all jobs', 'Run: gnt-cluster queue undrain');
-  if (filter.kind === 'known' && filter.value !== undefined)
-    return failed(
-      `the job filter ${filter.value.uuid} (${filter.value.action}) may hold back the jobs after a failure`,
-      `Run: gnt-filter delete ${filter.value.uuid}`,
-    );
   if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, ASK_LUXID);
   if (ganeti === undefined) return unknown('luxid does not list its jobs', ASK_LUXID);
   const free = maxRunningJobs.value - ganeti.jobs.filter(({ status }) => status !== 'queued').length;
@@ -57,6 +53,7 @@ function assessQueue(master: MasterFacts, { snapshot: { ganeti } }: CheckFacts):
   const stalled = queue.kind === 'known' && queue.value.kind === 'stalled' ? queue.value.problem : undefined;
   return (
     findWorst([
+      filter.kind === 'known' && filter.value ? assessFilter(filter.value) : undefined,
       trialJob.kind === 'known' ? assessTrialJob(trialJob.value) : undefined,
       stalled &&
         failed(
@@ -68,6 +65,15 @@ function assessQueue(master: MasterFacts, { snapshot: { ganeti } }: CheckFacts):
       ),
     ]) ?? ok(`a job has run, and ${free} of ${maxRunningJobs.value} job slots are free`)
   );
+}
+
+function assessFilter({ uuid, action, isCertain }: FoundFilter): Finding {
+  const remedy = `See: gnt-filter info ${uuid}`;
+  if (!isCertain)
+    return unknown(`the job filter ${uuid} (${action}) may match the jobs after a failure`, remedy);
+  return action === 'RATE_LIMIT'
+    ? warning(`the job filter ${uuid} slows down the jobs after a failure`, remedy)
+    : failed(`the job filter ${uuid} (${action}) holds back the jobs after a failure`, remedy);
 }
 
 function assessTrialJob(outcome: JobOutcome): Finding | undefined {

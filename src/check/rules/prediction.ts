@@ -221,7 +221,7 @@ export function assessCandidate(
   if (answer.kind === 'unknown')
     return unknown(`${node}: ${answer.message}`, 'Run there: daemon-util start ganeti-noded');
   if (needs === undefined) return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
-  const { obstacles, missingPaths, serial = needs.serial } = answer.value;
+  const { obstacles, doubts, missingPaths, serial = needs.serial } = answer.value;
   const missing = missingPaths.filter(
     (path) => MASTER_AGENTS.includes(path) || needs.ofMaster.includes(path),
   );
@@ -230,6 +230,8 @@ export function assessCandidate(
     return failure(`${node} ${obstacle}`, 'Correct that. See also: gnt-cluster verify');
   if (serial < needs.serial)
     return failure(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf');
+  if (doubts.length > 0)
+    return unknown(`${node} ${doubts.join(', and ')}`, 'Check its load and its firewall');
   // A new master asks all other candidates for their serial, and does not start without it (GNH104).
   const unresponsive = (snapshot.peers?.peerAnswers ?? []).flatMap(({ peer, report }) =>
     report.kind === 'no-reply' && peer !== node && findNodeState(snapshot.cluster, peer) === 'member'
@@ -263,6 +265,6 @@ export function predictRepairs(
     const missing = needs.ofInstances.get(instance)?.find((path) => answer.value.missingPaths.includes(path));
     return missing === undefined
       ? prediction
-      : { instance, from, kind: 'stays-down', risk: 'blocked', because: `${to} has no ${missing}` };
+      : { instance, from, kind: 'stays-down', risk: 'blocked', because: `${to} cannot use ${missing}` };
   });
 }

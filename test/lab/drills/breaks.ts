@@ -155,6 +155,12 @@ const FENCING: readonly Break[] = [
     `cibadmin -C -o configuration -X '<fencing-topology><fencing-level id="l" target="h3" index="1" devices="gone"/></fencing-topology>'`,
     `cibadmin -D -X '<fencing-topology/>'`,
   ),
+  onMaster(
+    'kdump and the BMC in one level',
+    'fencing-device',
+    'pcs stonith create kd fence_kdump pcmk_host_list=h3 pcmk_monitor_action=metadata; pcs stonith level add 1 h3 kd,fence-h3',
+    'pcs stonith level clear; pcs stonith delete kd',
+  ),
   withProperty('too little time for a fencing', 'fencing-answer', 'stonith-timeout', '1s'),
   {
     title: 'a password that only the node itself has',
@@ -223,6 +229,16 @@ const REPAIRS: readonly Break[] = [
     `gnt-cluster add-tags ${TAG}failover`,
   ),
   withTag('a tag of the group that allows less', 'instances', `${TAG}migrate`, 'group', 'default'),
+  {
+    title: 'nodes that do not accept the folder of the disks',
+    line: 'instances',
+    make: Object.fromEntries(
+      ['h1', 'h2'].map((host) => [host, 'sed -i.good /shared/d /etc/ganeti/file-storage-paths']),
+    ),
+    mend: Object.fromEntries(
+      ['h1', 'h2'].map((host) => [host, 'cd /etc/ganeti; mv file-storage-paths.good file-storage-paths']),
+    ),
+  },
   withTag('a suspension', 'instances', `${TAG}suspend`, 'instance', 'web'),
   withTag(
     'a repair that has failed long ago',
@@ -277,7 +293,7 @@ const HARMLESS: readonly Break[] = [
     title: 'a victim in standby, and a job filter for other jobs',
     victim: 'h3',
     make: {
-      h1: `pcs node standby h3; gnt-filter add --action=REJECT '--predicates=[["opcode", ["=", "OP_ID", "OP_INSTANCE_REMOVE"]]]'`,
+      h1: `pcs node standby h3; gnt-filter add --action=REJECT '--predicates=[["opcode", ["|", ["=", "OP_ID", "OP_INSTANCE_REMOVE"], ["=", "OP_ID", "OP_BACKUP_EXPORT"]]]]'`,
     },
     mend: { h1: 'pcs node unstandby h3; gnt-filter delete $(gnt-filter list --no-headers -o uuid)' },
   },

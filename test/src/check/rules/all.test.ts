@@ -93,6 +93,7 @@ function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = 
     missingPaths: [],
     simulations: [],
     obstacles: [],
+    doubts: [],
     serial: 7,
   };
 }
@@ -358,6 +359,24 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'successor',
   ],
   ['candidates with an old configuration', answering('bc', { serial: 6 }), 'failed', 'failover successor'],
+  [
+    'candidates that are too busy to answer',
+    answering('bc', { doubts: ['is slow'] }),
+    'unknown',
+    'failover successor',
+  ],
+  [
+    'a rate limit',
+    master({ filter: known({ uuid: 'u', action: 'RATE_LIMIT', why: '', isCertain: true }) }),
+    'warning',
+    'job-queue',
+  ],
+  [
+    'a filter that may match',
+    master({ filter: known({ uuid: 'u', action: 'PAUSE', why: '', isCertain: false }) }),
+    'unknown',
+    'job-queue',
+  ],
   ['a simulation file', answering('c', { simulations: ['SIMULATED'] }), 'failed', 'simulations'],
   [
     'an offline limit of 0',
@@ -399,7 +418,12 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'failed',
     'job-queue',
   ],
-  ['a job filter', master({ filter: known({ uuid: 'u', action: 'PAUSE', why: '' }) }), 'failed', 'job-queue'],
+  [
+    'a job filter',
+    master({ filter: known({ uuid: 'u', action: 'PAUSE', why: '', isCertain: true }) }),
+    'failed',
+    'job-queue',
+  ],
   ['a tag that is not ASCII', master({ needs: { ...NEEDS, notAscii: ['café'] } }), 'failed', 'tags'],
   ['a fencing that failed after a good one', fencings('success', 'failed'), 'warning', 'fencing-last'],
   ['a fencing that succeeded after a bad one', fencings('failed', 'success'), 'ok'],
