@@ -18,7 +18,7 @@ import type { Reason } from '../ocf/result.ts';
 import { findPacemakerMasters, queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
 import { queryFencing } from '../pacemaker/fencing.ts';
 import { readCorosyncConf } from '../pacemaker/membership.ts';
-import { queryVotes, type VotesAnswer } from '../pacemaker/quorum.ts';
+import { queryVotes } from '../pacemaker/quorum.ts';
 import { querySchedule, type ScheduleAnswer } from '../pacemaker/scheduler.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import { loadForPrediction } from '../repair/load.ts';
@@ -69,7 +69,7 @@ export async function observeForCheck(
     snapshot.onMaster ? askAsMaster(env, snapshot, parameters, setup) : undefined,
     mapLimited(failures, SCHEDULERS_AT_ONCE, async (failed) => ({
       failed,
-      schedule: await askScheduler(env, snapshot, votes, failed),
+      schedule: await askScheduler(env, { snapshot, votes, placement }, failed),
     })),
     askAboutIsolation(env, snapshot),
   ]);
@@ -91,15 +91,15 @@ export async function observeForCheck(
 
 async function askScheduler(
   env: Env,
-  snapshot: Snapshot,
-  votes: VotesAnswer,
+  { snapshot, votes, placement }: Pick<CheckFacts, 'snapshot' | 'votes' | 'placement'>,
   failed: readonly string[],
 ): Promise<ScheduleAnswer> {
   if (votes.kind === 'unknown') return votes;
+  if (placement === undefined) return { kind: 'unknown', message: 'crm_mon does not list the resources' };
   const names = failed.map((node) => pacemakerNameOf(snapshot.cluster.names, node));
   const nodes = listPacemakerNodes(snapshot).filter(({ name, online }) => online && names.includes(name));
   const hasQuorum = keepsQuorumWithout(votes, snapshot.cluster, [...failed, ...listMayBeOff(snapshot)]);
-  return await querySchedule(env, nodes, hasQuorum);
+  return await querySchedule(env, nodes, hasQuorum, placement.instances);
 }
 
 /** What one member would do if it lost its network. */
@@ -109,6 +109,7 @@ function askAboutIsolation(env: Env, snapshot: Snapshot): Promise<ScheduleAnswer
     env,
     others.map((name) => ({ name, type: 'member' })),
     false,
+    [],
   );
 }
 

@@ -114,10 +114,7 @@ function addExitReason(ban: Ban, failures: readonly XmlElement[]): Ban {
 }
 
 /** Finds instances also in clones and groups. */
-export function readInstances(
-  element: XmlElement,
-  containers: readonly string[] = [],
-): readonly AgentInstance[] {
+function readInstances(element: XmlElement, containers: readonly string[] = []): readonly AgentInstance[] {
   return element.children.flatMap((child): readonly AgentInstance[] => {
     const { id = '', resource_agent: agent = '', role = '', target_role: target } = child.attributes;
     if (child.name !== 'resource') return readInstances(child, [...containers, id]);

@@ -1,9 +1,9 @@
 // Asks Pacemaker's own scheduler what it would do after a failure.
 
 import type { Env } from '../env/env.ts';
-import { findPacemakerMasters, readInstances } from './cib.ts';
+import { type AgentInstance, findPacemakerMasters } from './cib.ts';
 import type { PacemakerNode } from './crm-mon.ts';
-import { childOf, childrenOf, describeOutcome, parseXml } from './tools.ts';
+import { describeOutcome } from './tools.ts';
 
 /** The cluster after all actions of the scheduler have succeeded. Names are Pacemaker's. */
 export interface Schedule {
@@ -27,22 +27,43 @@ export async function querySchedule(
   env: Env,
   failed: readonly Pick<PacemakerNode, 'name' | 'type'>[],
   hasQuorum: boolean,
+  agents: readonly AgentInstance[],
 ): Promise<ScheduleAnswer> {
   const failures = await Promise.all(failed.map((node) => formatFailure(env, node)));
-  const args = ['--live-check', '--simulate', '--output-as=xml', `--quorum=${hasQuorum}`, ...failures];
+  const args = ['--live-check', '--simulate', `--quorum=${hasQuorum}`, ...failures];
   const outcome = await env.run({ program: 'crm_simulate', args, timeoutMs: TIMEOUT_MS });
-  const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
-  const revised = childOf(root, 'revised_cluster_status');
-  if (revised === undefined) return { kind: 'unknown', message: `crm_simulate: ${describeOutcome(outcome)}` };
-  const instances = childrenOf(revised, 'resources').flatMap((resources) => readInstances(resources));
+  const schedule =
+    outcome.kind === 'exited' && outcome.code === 0 ? parseSchedule(outcome.stdout, agents) : undefined;
+  return schedule ?? { kind: 'unknown', message: `crm_simulate: ${describeOutcome(outcome)}` };
+}
+
+/** Reads the text, because the XML of Pacemaker 3.0.0 ends after the first failure. Undefined for another form. */
+export function parseSchedule(text: string, agents: readonly AgentInstance[]): Schedule | undefined {
+  const [plan = '', revised] = text.split(/^Revised Cluster Status:$/im);
+  if (revised === undefined) return undefined;
+  const instances: AgentInstance[] = [];
+  let inClone: readonly AgentInstance[] = [];
+  for (const line of revised.split('\n')) {
+    const [, clone] = /\* Clone Set: (\S+) /.exec(line) ?? [];
+    if (clone !== undefined) inClone = agents.filter(({ containers }) => containers.includes(clone));
+    // A clone lists its nodes for each role. All other resources have a line for each instance.
+    const [, listed = '', list] = /\* (Started|Promoted|Master)s?: \[ (.*) \]/.exec(line) ?? [];
+    const [, type, role = listed, node] = /\(ocf:+ganeti:([\w-]+)\):\s+(\w+) (\S+)/.exec(line) ?? [];
+    const nodes = (list ?? node)?.split(' ') ?? [];
+    for (const agent of list === undefined ? agents.filter((known) => known.type === type) : inClone)
+      instances.push({ ...agent, role, nodes });
+  }
   return {
     kind: 'known',
-    fenced: childrenOf(childOf(root, 'actions'), 'node_action').flatMap(
-      ({ attributes: { task = '', node = '' } }) =>
-        /^Fence \((?:off|reboot|poweroff)\)/.test(task) ? [node] : [],
-    ),
+    fenced: [...plan.matchAll(/\* Fence \((?:off|reboot|poweroff)\) (\S+)/g)].map(([, node = '']) => node),
     masters: findPacemakerMasters({ instances }),
-    withNodeRole: instances.flatMap(({ type, nodes }) => (type === 'ganeti-node' ? nodes : [])),
+    withNodeRole: [
+      ...new Set(
+        instances.flatMap(({ type, role, nodes }) =>
+          type === 'ganeti-node' && role === 'Started' ? nodes : [],
+        ),
+      ),
+    ],
   };
 }
 

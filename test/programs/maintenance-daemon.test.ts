@@ -47,48 +47,56 @@ describe('the monitor of a master without a living maintenance daemon', { concur
     world.behave('ganeti-maintd', 'exits-1');
     const run = await world.run('ganeti-master', 'monitor');
     assertExit(run, 190);
-    assert.match(run.reason, /^GNH408 .*See \/var\/log\/ganeti\/maintenance-daemon\.log$/);
+    assert.match(run.reason, /^GNH408 .*See \/var\/log\/ganeti-ha\/maintd\.log$/);
     world.behave('ganeti-maintd', undefined);
     assertExit(await world.run('ganeti-master', 'monitor'), 0);
   });
 });
 
-inWorld('a monitor in partial mode finds the maintenance daemon with two reads', {}, async (world) => {
-  await markMaster(world);
-  const real = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
-  const reads: string[] = [];
-  const env: Env = {
-    ...real,
-    files: {
-      ...real.files,
-      read: (path, maxBytes) => {
-        reads.push(path);
-        return real.files.read(path, maxBytes);
+inWorld(
+  'a monitor in partial mode sees the progress of the maintenance daemon without starting a program',
+  {},
+  async (world) => {
+    await markMaster(world);
+    const real = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
+    const reads: string[] = [];
+    const env: Env = {
+      ...real,
+      files: {
+        ...real.files,
+        read: (path, maxBytes) => {
+          reads.push(path);
+          return real.files.read(path, maxBytes);
+        },
       },
-    },
-    host: {
-      ...real.host,
-      processStart: (pid) => {
-        reads.push(`/proc/${pid}/stat`);
-        return real.host.processStart(pid);
+      host: {
+        ...real.host,
+        processStart: (pid) => {
+          reads.push(`/proc/${pid}/stat`);
+          return real.host.processStart(pid);
+        },
       },
-    },
-    run: ({ program }) => assert.fail(`${program} was started`),
-  };
-  const vars = { OCF_RESKEY_CRM_meta_interval: '20000', OCF_RESKEY_CRM_meta_on_node: world.me };
-  const result = await monitor({
-    env,
-    call: readCall('ganeti-master', ['monitor'], vars),
-    parameters: readParameters({ mode: 'partial' }).parameters,
-    simulations: NO_SIMULATIONS,
-  });
-  assert.equal(result, SUCCESS);
-  assert.deepEqual(reads, [
-    '/var/lib/ganeti/ssconf_master_node',
-    MAINTD_PID_FILE,
-    `/proc/${process.pid}/stat`,
-  ]);
-});
+      run: ({ program }) => assert.fail(`${program} was started`),
+    };
+    const vars = { OCF_RESKEY_CRM_meta_interval: '20000', OCF_RESKEY_CRM_meta_on_node: world.me };
+    const result = await monitor({
+      env,
+      call: readCall('ganeti-master', ['monitor'], vars),
+      parameters: readParameters({ mode: 'partial' }).parameters,
+      simulations: NO_SIMULATIONS,
+    });
+    assert.equal(result, SUCCESS);
+    assert.deepEqual(reads, [
+      '/var/lib/ganeti/ssconf_master_node',
+      MAINTD_PID_FILE,
+      `/proc/${process.pid}/stat`,
+      `/proc/${process.pid}/stat`,
+      '/run/ganeti-ha/maintd.progress',
+      '/proc/uptime',
+      '/run/ganeti-ha/maintd.restarts',
+    ]);
+  },
+);
 
 /** Without repairs the daemon asks nothing, so it starts and ends quickly. */
 const IDLE = { tags: ['ocf:repair:off'] };

@@ -100,7 +100,7 @@ async function makeCandidate(lab: Lab): Promise<void> {
 async function maintain(lab: Lab): Promise<void> {
   assert.match(await run(lab, 'h1', 'gnt-ha maintenance h4 on'), /You may switch it off/);
   await run(lab, 'h4', 'service pacemaker_remote stop');
-  assert.match(await findingOf(lab, 'names'), /"failed".*no member is connected to h4/);
+  assert.match(await findingOf(lab, 'failover'), /"warning".*Pacemaker does not run on h4/);
   assert.match(await run(lab, 'h1', 'gnt-ha maintenance --dry-run h4 off'), /waiting: pacemaker_remote/);
   await run(lab, 'h4', 'setsid -w service pacemaker_remote start');
   assert.match(await run(lab, 'h1', 'gnt-ha maintenance h4 off'), /in service again/);
