@@ -2,11 +2,11 @@
 
 import { makePackage } from '../../packaging/deb/package.ts';
 import { configurePcs } from '../lab/configure.ts';
-import { ownFolder } from '../lab/drills/drill-lab.ts';
+import { openOwnLab } from '../lab/drills/drill-lab.ts';
 import { MAY_FAIL_OVER } from '../lab/drills/ready.ts';
 import { flood, readDaemonMemory } from '../lab/flood.ts';
 import { addInstances } from '../lab/instances.ts';
-import { closeLab, openLab } from '../lab/lab.ts';
+import { closeLab } from '../lab/lab.ts';
 import { movedAt } from '../lab/running.ts';
 import { median } from './instances.ts';
 
@@ -63,7 +63,7 @@ export async function benchFlood(): Promise<number> {
 type Round = Readonly<Record<'seconds' | 'sent' | 'daemon' | 'http', number>>;
 
 async function killNode(isFlooded: boolean): Promise<Round> {
-  const lab = await openLab({ hosts: 3, dir: ownFolder(), tied: true });
+  const lab = await openOwnLab(3);
   try {
     await configurePcs(lab);
     await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h3', tags: [MAY_FAIL_OVER] }]);

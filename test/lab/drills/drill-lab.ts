@@ -101,8 +101,8 @@ export function ownFolder(): string {
   return join(labPaths().dir, basename(file).replace(/\..*$/, ''));
 }
 
-async function openDrillLab(options: DrillOptions): Promise<Lab> {
-  const { hosts, realGuests = false, snippet = 'pcs', configure } = options;
+/** Opens a lab with new disks in the folder of this drill file. */
+export async function openOwnLab(hosts: number, realGuests = false): Promise<Lab> {
   const dir = ownFolder();
   const old = labAt(dir);
   if (findHolder(old.paths) !== undefined)
@@ -111,7 +111,11 @@ async function openDrillLab(options: DrillOptions): Promise<Lab> {
     );
   // A killed run may have left disks, and the new lab would use them.
   await closeLab(old);
-  const lab = await openLab({ hosts, realGuests, dir, tied: true });
+  return await openLab({ hosts, realGuests, dir, tied: true });
+}
+
+async function openDrillLab({ hosts, realGuests, snippet = 'pcs', configure }: DrillOptions): Promise<Lab> {
+  const lab = await openOwnLab(hosts, realGuests);
   try {
     if (snippet === 'setup') await configureBySetup(lab);
     else if (snippet === 'crmsh') await configureCrmsh(lab, configure);

@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { configurePcs } from '../configure.ts';
 import { addInstances } from '../instances.ts';
-import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
+import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { hostAddress } from '../network.ts';
-import { ownFolder } from './drill-lab.ts';
+import { openOwnLab } from './drill-lab.ts';
 import { check, killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
 
 const LONG = { timeoutMs: 120_000 };
 
 async function withCluster(steps: (lab: Lab) => Promise<void>): Promise<void> {
-  const lab = await openLab({ hosts: 3, dir: ownFolder(), tied: true });
+  const lab = await openOwnLab(3);
   try {
     await configurePcs(lab);
     await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h2', tags: [MAY_FAIL_OVER] }]);

@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { configurePcs } from '../configure.ts';
 import { addInstances } from '../instances.ts';
-import { closeLab, type Lab, openLab } from '../lab.ts';
+import { closeLab, type Lab } from '../lab.ts';
 import { BREAKS, type Break, type Scripts } from './breaks.ts';
-import { bootAndWait, ownFolder, readmit, SETTLE } from './drill-lab.ts';
+import { bootAndWait, openOwnLab, readmit, SETTLE } from './drill-lab.ts';
 import { check, killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
 
 async function run(lab: Lab, scripts: Scripts): Promise<void> {
@@ -33,7 +33,7 @@ async function tryBreak(lab: Lab, { make, mend, line, victim = 'h3' }: Break): P
 
 /** `BREAKS=PATTERN` selects some of them by their titles. */
 test('whenever gnt-ha check says OK, the failure is handled as it has predicted', async (t) => {
-  const lab = await openLab({ hosts: 3, dir: ownFolder(), tied: true });
+  const lab = await openOwnLab(3);
   try {
     await configurePcs(lab);
     await lab.exec('h1', ['gnt-cluster', 'add-tags', MAY_FAIL_OVER]);

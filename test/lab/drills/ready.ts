@@ -65,13 +65,13 @@ export async function killAsPredicted(lab: Lab, victims: readonly string[]): Pro
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
   assert.equal(fullName(master), prediction.master);
   for (const { node, fencedBy, isMarkedOffline } of prediction.nodes) {
-    const { stdout } = await lab.exec(master, [
-      'stonith_admin',
-      '--history',
-      shortName(node),
-      '--output-as=xml',
-    ]);
-    const [, delegate = ''] = /<fence_event [^>]*status="success"[^>]* delegate="(\w+)"/.exec(stdout) ?? [];
+    const { stdout } = await lab.exec(
+      master,
+      `stonith_admin --history ${shortName(node)} --verbose --output-as=xml`,
+    );
+    const events = [...stdout.matchAll(/status="success"[^>]* delegate="(\w+)" completed="([^"]+)"/g)];
+    const [, delegate = ''] =
+      events.toSorted(([, , first = ''], [, , second = '']) => first.localeCompare(second)).at(-1) ?? [];
     assert.ok(fencedBy.includes(fullName(delegate)), `${node} was fenced by ${delegate}: ${stdout}`);
     assert.ok(isMarkedOffline, node);
   }
