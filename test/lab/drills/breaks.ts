@@ -158,8 +158,8 @@ const FENCING: readonly Break[] = [
   onMaster(
     'kdump and the BMC in one level',
     'fencing-device',
-    'pcs stonith create kd fence_kdump pcmk_host_list=h3 pcmk_monitor_action=metadata; pcs stonith level add 1 h3 kd,fence-h3',
-    'pcs stonith level clear; pcs stonith delete kd',
+    `${addDevice('kd', 'fence_kdump')}; pcs stonith level add 1 h3 kd,fence-h3`,
+    `pcs stonith level clear; pcs stonith delete kd; ${CLEANUP}`,
   ),
   withProperty('too little time for a fencing', 'fencing-answer', 'stonith-timeout', '1s'),
   {
