@@ -84,6 +84,8 @@ test('Pacemaker follows gnt-node remove and gnt-node add by itself, and fences n
       [],
     );
 
+    // `gnt-node add` starts no ConfD. The watcher does that within five minutes, but the lab has no cron.
+    await run('h3', '/usr/lib/ganeti/daemon-util start ganeti-confd');
     await waitUntilReady(lab);
     const killed = Date.now() / 1000;
     await lab.kill('h3');
