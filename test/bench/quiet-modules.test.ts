@@ -46,6 +46,7 @@ const NEEDED = filesOf(
   'src/pacemaker/cib.ts',
   'src/pacemaker/membership.ts',
   'src/pacemaker/tools.ts',
+  'src/state/progress.ts',
   'src/state/repair-state.ts',
   'src/state/run-state.ts',
   'src/state/state-file.ts',

@@ -22,6 +22,9 @@ const NAMED: Readonly<Record<string, readonly string[]>> = {
   non_candidate: ['stopped', 'error'],
   stale_config: ['refuse', 'allow'],
   maintenance_daemon: ['on', 'off'],
+  http_address: ['0.0.0.0'],
+  http_port: ['0', '1816'],
+  http_reports: ['hide', 'show'],
   data_dir: ['/var/lib/ganeti'],
   run_dir: ['/var/run/ganeti'],
 };
