@@ -71,7 +71,7 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     assert.deepEqual(shown.jobs, [{ id: 1, status: 'queued', summary: 'NODE_SET_PARAMS(h3.lab.test)' }]);
     assert.deepEqual(shown.limit?.taken, ['h3.lab.test']);
     const text = (await world.gntHa('status')).stdout;
-    assert.match(text, /^cluster {2}acting, quorum: yes$/m);
+    assert.match(text, /^cluster {2}acting, quorum: yes, but not after the next failure$/m);
     assert.match(text, /^h3\.lab\.test {2}offline {4}\S+ +fenced +nothing to do \(job-pending\)$/m);
   });
 
