@@ -43,7 +43,7 @@ export async function askNodes(
       return typeof size === 'object' ? toUnknown(size) : { kind: 'known', value: size };
     }),
     askEachNode(ssconf, (address, node) =>
-      askHook(env, address, buildRequest(snapshot, node, dataDir, needs)),
+      askReadiness(env, address, buildRequest(snapshot, node, dataDir, needs)),
     ),
   ]);
   return { nodes, programs, readiness };
@@ -67,9 +67,6 @@ async function askEachNode<T>(
 /** A BMC serves only a few sessions. So only this many members try the devices of a node. */
 const TRIALS_PER_NODE = 2;
 
-/** A variable of a process holds 128 KiB. */
-const MAX_PATHS = 500;
-
 function buildRequest(
   snapshot: Snapshot,
   node: string,
@@ -87,30 +84,44 @@ function buildRequest(
   };
   const isCandidate = ssconf.masterCandidates.includes(node) && members.includes(me);
   const ofRole = isCandidate ? [...MASTER_AGENTS, ...(needs?.ofMaster ?? [])] : [];
-  const paths = [...new Set([...ofRole, ...[...(needs?.ofInstances.values() ?? [])].flat()])].slice(
-    0,
-    MAX_PATHS,
-  );
+  const paths = [...new Set([...ofRole, ...[...(needs?.ofInstances.values() ?? [])].flat()])];
   return { dataDir, targets, tried: targets.filter(tries), paths, ...(isCandidate && { candidate: node }) };
 }
 
-async function askHook(env: Env, address: string, request: NodeRequest): Promise<Answer<Readiness>> {
-  const { dataDir, paths } = request;
-  const vars = {
-    GANETI_MAINTD_REQUEST: asciiJson({ ...request, paths: paths.filter((path) => path.startsWith('/')) }),
-  };
-  const [ran, lacking] = await Promise.all([
-    runHookOn(env, dataDir, address, CHECK_HOOK, vars, HOOK_TIMEOUT_MS),
-    askForStorage({ env, dataDir, address }, paths, TIMEOUT_MS),
+/** A variable of a process holds 128 KiB. So a node gets more paths than these in further requests. */
+const PATHS_PER_REQUEST = 500;
+
+/** Asks one node. The answer is unknown unless the node has looked at every path of the request. */
+export async function askReadiness(
+  env: Env,
+  address: string,
+  request: NodeRequest,
+): Promise<Answer<Readiness>> {
+  const { dataDir } = request;
+  const paths = request.paths.filter((path) => path.startsWith('/'));
+  const [first, lacking] = await Promise.all([
+    askHook(env, address, { ...request, paths: paths.splice(0, PATHS_PER_REQUEST) }),
+    askForStorage({ env, dataDir, address }, request.paths, TIMEOUT_MS),
   ]);
-  if (ran.kind === 'failed') return toUnknown(ran);
+  if (first.kind === 'unknown') return first;
   if ('kind' in lacking) return toUnknown(lacking);
+  const missingPaths = [...first.value.missingPaths, ...lacking];
+  while (paths.length > 0) {
+    const more = { dataDir, targets: [], tried: [], paths: paths.splice(0, PATHS_PER_REQUEST) };
+    const answer = await askHook(env, address, more);
+    if (answer.kind === 'unknown') return answer;
+    missingPaths.push(...answer.value.missingPaths);
+  }
+  return { kind: 'known', value: { ...first.value, missingPaths } };
+}
+
+async function askHook(env: Env, address: string, request: NodeRequest): Promise<Answer<Readiness>> {
+  const vars = { GANETI_MAINTD_REQUEST: asciiJson(request) };
+  const ran = await runHookOn(env, request.dataDir, address, CHECK_HOOK, vars, HOOK_TIMEOUT_MS);
+  if (ran.kind === 'failed') return toUnknown(ran);
   const parsed = v.safeParse(READINESS, parseJson(ran.output ?? ''));
   return parsed.success
-    ? {
-        kind: 'known',
-        value: { ...parsed.output, missingPaths: [...parsed.output.missingPaths, ...lacking] },
-      }
+    ? { kind: 'known', value: parsed.output }
     : toUnknown({
         message: `the hook ${CHECK_HOOK} gives no answer. Install this version of ganeti-ha there`,
       });

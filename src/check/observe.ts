@@ -13,7 +13,7 @@ import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { readNeeds } from '../ganeti/needs.ts';
 import { findBlockingFilter, queryDrbdOptions, queryJobSlots } from '../ganeti/queries.ts';
-import type { Parameters } from '../ocf/call.ts';
+import { type Parameters, readParameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
 import { findPacemakerMasters, queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
 import { queryFencing } from '../pacemaker/fencing.ts';
@@ -192,7 +192,7 @@ async function findFilter(call: LuxiCall): Promise<FoundFilter | undefined> {
 
 /** Whether the administrator wants the maintenance daemon. */
 export async function readDaemonSetting(env: Env): Promise<'on' | 'off'> {
-  return (await roleConfiguration(env))?.masterParameters.maintenance_daemon === 'off' ? 'off' : 'on';
+  return readParameters((await roleConfiguration(env))?.masterParameters ?? {}).parameters.maintenanceDaemon;
 }
 
 const LOCK_IS_TAKEN: Reason = {

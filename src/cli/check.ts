@@ -54,28 +54,30 @@ function checkText(report: CheckReport, master: string, prediction: WholePredict
 type WholePrediction = ReturnType<typeof predictAll>;
 
 function predictionLines(
-  { nodes, master, instances }: WholePrediction,
+  { nodes, master, instances, isCertain }: WholePrediction,
   masterNow: string,
 ): readonly string[] {
   const role = master === masterNow ? `stays on ${master}` : `moves to ${master}`;
+  const deny = (text: string): string => (isCertain ? text : 'is not known');
   return formatTable([
     ...nodes.map(({ node, fencedBy, devices }) => [
       'fencing',
       node,
       fencedBy.length === 0
-        ? 'is not fenced'
+        ? deny('is not fenced')
         : `is fenced by ${fencedBy.join(' or ')}, with ${devices.join(', ')}`,
     ]),
-    ['master', 'the role', master === null ? 'runs on no node' : role],
+    ['master', 'the role', master === null ? deny('runs on no node') : role],
     ...nodes.map(({ node, isMarkedOffline }) => [
       'offline',
       node,
-      `is ${isMarkedOffline ? '' : 'not '}marked offline`,
+      isMarkedOffline ? 'is marked offline' : deny('is not marked offline'),
     ]),
-    ...instances.map(({ instance, to, because }) => [
+    ...(instances === null ? [['instance', 'each', 'is not known']] : []),
+    ...(instances ?? []).map(({ instance, to, because }) => [
       'instance',
       instance,
-      to === null ? `stays down: ${toOneLine(because)}` : `starts on ${to}`,
+      to === null ? `${isCertain ? 'stays' : 'may stay'} down: ${toOneLine(because)}` : `starts on ${to}`,
     ]),
   ]);
 }

@@ -130,7 +130,7 @@ export const STATUS_SHAPE = v.strictObject({
         ),
       ),
       incidents: v.array(INCIDENT_SHAPE),
-      withoutTag: COUNT,
+      withoutTag: v.nullable(COUNT),
     }),
   ),
   gaps: v.array(v.string()),
@@ -162,14 +162,17 @@ export const CHECK_SHAPE = v.strictObject({
         }),
       ),
       master: v.nullable(v.string()),
-      instances: v.array(
-        v.strictObject({
-          instance: v.string(),
-          from: v.string(),
-          to: v.nullable(v.string()),
-          because: v.string(),
-        }),
+      instances: v.nullable(
+        v.array(
+          v.strictObject({
+            instance: v.string(),
+            from: v.string(),
+            to: v.nullable(v.string()),
+            because: v.string(),
+          }),
+        ),
       ),
+      isCertain: v.boolean(),
     }),
   ),
 });

@@ -16,12 +16,14 @@ interface Redundancy {
   readonly mastersAgree: boolean | null;
   readonly successors: Successors | null;
   readonly mayFail: number | null;
+  /** Whether this host is a remote node of Pacemaker. */
+  readonly isRemote: boolean;
 }
 
 /** Returns the health of the whole cluster, and the problems that reduce it. */
 export function assessHealth(
   inspection: Inspection,
-  { mastersAgree, successors, mayFail }: Redundancy,
+  { mastersAgree, successors, mayFail, isRemote }: Redundancy,
   repairs: Pick<RepairState, 'open' | 'reasons' | 'observed'> | undefined,
   ofMaster: readonly Reason[],
 ): { readonly health: Health; readonly problems: readonly string[] } {
@@ -51,7 +53,11 @@ export function assessHealth(
   // Repairs that cannot go on are not under way.
   const isRepairing = repairs?.open === true && !reasons.some(stopsRepairs);
   if (isActing(inspection) || isRepairing) return { health: 'acting', problems };
-  return { health: problems.length === 0 ? 'healthy' : 'degraded', problems };
+  if (problems.length > 0) return { health: 'degraded', problems };
+  // A remote node has no Corosync to ask.
+  return mayFail === null && !isRemote
+    ? { health: 'unknown', problems: ['Corosync does not name its votes. See: corosync-quorumtool -s'] }
+    : { health: 'healthy', problems };
 }
 
 function formatReason({ code, text }: { readonly code: string; readonly text: string }): string {

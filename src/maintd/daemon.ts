@@ -86,6 +86,8 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
     return fail(`${text}. If you are sure, add: --no-voting --yes-do-it`);
   }
   const owner = ownerLine(env);
+  // This comes first: the monitor replaces a daemon that has promised nothing.
+  promiseProgress(env, owner, PROGRESS_MS.pass);
   // Two daemons would do no harm: only one pass runs at a time. So this file needs no lock.
   const written = env.files.write(MAINTD_PID_FILE, owner);
   if (written.kind === 'failed')

@@ -51,7 +51,7 @@ export async function viewCluster(
 ): Promise<ClusterView | Exclude<SsconfResult, { kind: 'ok' }>> {
   const configured = await roleConfiguration(env);
   const { parameters } = readParameters(configured?.nodeParameters ?? {});
-  const daemon = configured?.masterParameters.maintenance_daemon === 'off' ? 'off' : 'on';
+  const daemon = readParameters(configured?.masterParameters ?? {}).parameters.maintenanceDaemon;
   const read = readSsconf(env.files, parameters.dataDir);
   if (read.kind !== 'ok') return read;
   const luxid = openLocalLuxid(env, parameters);

@@ -35,7 +35,8 @@ export function readDaemonProgress(env: Env): DaemonProgress {
   if (isSuspended(env, pid)) return { kind: 'stuck', pid, because: 'a signal has stopped it' };
   const promised = readStateFile<Promised>(env, MAINTD_PROGRESS, { owner: isText, dueMs: isNumber });
   const nowMs = uptimeMs(env) ?? Number.NEGATIVE_INFINITY;
-  if (promised?.owner !== owner.text || nowMs <= promised.dueMs) return { kind: 'works' };
+  if (promised?.owner !== owner.text) return { kind: 'stuck', pid, because: 'it reports no progress' };
+  if (nowMs <= promised.dueMs) return { kind: 'works' };
   return {
     kind: 'stuck',
     pid,

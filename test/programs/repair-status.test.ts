@@ -93,6 +93,11 @@ describe('gnt-ha status', { concurrency: 2 }, () => {
     assert.doesNotMatch(stdout, /^cluster {2}acting/m);
   });
 
+  withRepairs('reports a maintenance daemon that runs, but reports no progress', {}, async (world) => {
+    world.remove('/run/ganeti-ha/maintd.progress');
+    assert.match((await world.gntHa('status')).stdout, /^ {2}GNH409 .*it reports no progress/m);
+  });
+
   withRepairs('reports a master without a living maintenance daemon', {}, async (world) => {
     world.remove(MAINTD_PID_FILE);
     assert.match((await world.gntHa('status')).stdout, /^ {2}GNH408 ganeti-maintd does not run/m);

@@ -15,6 +15,7 @@ import {
 import type { Server } from 'node:net';
 import { hostname, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { MAINTD_PROGRESS } from '../../src/env/paths.ts';
 import { ownerLine } from '../../src/env/process.ts';
 import { realEnv } from '../../src/env/real.ts';
 import { type AgentRun, runAgent } from './agent-run.ts';
@@ -262,7 +263,10 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
   world.behave('crm_node', 'crm-node');
   world.pacemaker({});
   world.put(CIB, '<cib><configuration><nodes/></configuration></cib>');
-  if (maintained) world.put(MAINTD_PID_FILE, TEST_PROCESS);
+  if (maintained) {
+    world.put(MAINTD_PROGRESS, JSON.stringify({ owner: TEST_PROCESS, dueMs: Number.MAX_SAFE_INTEGER }));
+    world.put(MAINTD_PID_FILE, TEST_PROCESS);
+  }
   world.put('/answers/new-master', `${ganetiName(me)}\n`);
   if (ganeti !== 'absent') {
     world.behave('gnt-cluster', 'failover-moves-exit-0');

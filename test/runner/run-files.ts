@@ -128,12 +128,18 @@ function printFailures(stream: TestsStream, log: Log): void {
   });
 }
 
+/** It takes as long as all other files together. So each bundle runs a part of it. */
+const SHARED_FILE = 'test/scenarios/scenarios.test.ts';
+
 /** Writes `count` modules that together import all files. Each module runs in one process. */
 function writeBundles(files: readonly string[], name: string, count: number): string[] {
   const folder = join(PROJECT, 'build', 'tests');
   mkdirSync(folder, { recursive: true });
   return Array.from({ length: count }, (_, index) => {
-    const own = files.filter((__, position) => position % count === index);
+    const own = files.flatMap((file, position) => {
+      if (file === SHARED_FILE) return [`${file}?part=${index}&parts=${count}`];
+      return position % count === index ? [file] : [];
+    });
     const bundle = join(folder, `${name}-${index + 1}.ts`);
     writeFileSync(bundle, own.map((file) => `import '${join(PROJECT, file)}';\n`).join(''));
     return bundle;

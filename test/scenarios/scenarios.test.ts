@@ -9,7 +9,12 @@ import { settleLog } from './golden-log.ts';
 
 const MODE = process.env.UPDATE_GOLDEN === '1' ? 'write' : 'compare';
 
-for (const [subject, folders] of Map.groupBy(listScenarios(), ({ subject }) => subject)) {
+// `npm test` spreads the scenarios over its processes: see `writeBundles`.
+const query = new URL(import.meta.url).searchParams;
+const [part, parts] = [Number(query.get('part') ?? 0), Number(query.get('parts') ?? 1)];
+const scenarios = listScenarios().filter((_, position) => position % parts === part);
+
+for (const [subject, folders] of Map.groupBy(scenarios, ({ subject }) => subject)) {
   describe(`scenarios of ${subject}`, () => {
     for (const { name, path } of folders) {
       it(name.replaceAll('-', ' '), async () => {

@@ -44,18 +44,30 @@ export function answerQuestions(facts: CheckFacts): CheckReport {
   return { status: worst ?? (onlyOnMaster.length === 0 ? 'ok' : 'unknown'), results, onlyOnMaster };
 }
 
-/** The whole prediction for the nodes that fail together. Names are Ganeti's. */
+/**
+ * The whole prediction for the nodes that fail together. Names are Ganeti's. `instances` is null if it is not known.
+ * `isCertain` is false if Pacemaker or a node has not answered: then a step that is missing here may still happen.
+ */
 export function predictAll(facts: CheckFacts, master: MasterFacts, failure: SimulatedFailure) {
-  const { nodes, master: next } = predictFailure(facts, master, failure);
+  const { nodes, master: next, problem } = predictFailure(facts, master, failure);
   const isFatal = master.daemonProblems.some(stopsRepairs);
-  const instances = (predictRepairs(facts, master, failure.failed) ?? []).map((prediction) => {
+  const isCertain = problem?.status !== 'unknown';
+  const instances = predictRepairs(facts, master, failure.failed)?.map((prediction) => {
     const { instance, from } = prediction;
     const isOffline = nodes.some(({ node, isMarkedOffline }) => node === from && isMarkedOffline);
     if (prediction.kind === 'stays-down') return { instance, from, to: null, because: prediction.because };
-    if (!isOffline) return { instance, from, to: null, because: 'its node would not be marked offline' };
+    if (!isOffline) {
+      const because = `its node ${isCertain ? 'would' : 'may'} not be marked offline`;
+      return { instance, from, to: null, because };
+    }
     return isFatal
       ? { instance, from, to: null, because: 'ganeti-maintd repairs nothing' }
       : { instance, from, to: prediction.to, because: '' };
   });
-  return { nodes: nodes.map(({ blocked: _, ...node }) => node), master: next, instances };
+  return {
+    nodes: nodes.map(({ blocked: _, ...node }) => node),
+    master: next,
+    instances: instances ?? null,
+    isCertain,
+  };
 }

@@ -55,7 +55,12 @@ function assessOffline(predictions: readonly Prediction[]): Finding {
   const blocked = nodes.map(({ blocked: why }) =>
     why === undefined ? undefined : failed(why, 'See the lines limit and pause of: gnt-ha status'),
   );
-  return findWorst(blocked) ?? ok('no limit and no pause would keep a fenced node online in Ganeti');
+  const doubt = predictions.some(({ problem }) => problem?.status === 'unknown')
+    ? unknown('it is not known whether each failed node would be fenced', 'See the line failover')
+    : undefined;
+  return (
+    findWorst([...blocked, doubt]) ?? ok('no limit and no pause would keep a fenced node online in Ganeti')
+  );
 }
 
 function assessIsolation({ isolated }: CheckFacts): Finding {

@@ -58,6 +58,7 @@ export async function waitUntilMoved(
 /** Kills the hosts. Then everything must happen that `gnt-ha check --fail` has said, and no other instance may move. */
 export async function killAsPredicted(lab: Lab, victims: readonly string[]): Promise<void> {
   const { prediction = assert.fail('no prediction') } = await check(lab, '--fail', ...victims);
+  const predicted = prediction.instances ?? assert.fail('the instances are not known');
   const before = await instances(lab);
   const sinceSeconds = Date.now() / 1_000;
   await Promise.all(victims.map((host) => lab.kill(host)));
@@ -76,7 +77,7 @@ export async function killAsPredicted(lab: Lab, victims: readonly string[]): Pro
     assert.ok(isMarkedOffline, node);
   }
   const expected = new Map([...before].map(([name, { host }]) => [name, host]));
-  for (const { instance, from, to } of prediction.instances) {
+  for (const { instance, from, to } of predicted) {
     if (to === null) continue;
     await waitUntilMoved(lab, shortName(instance), shortName(from), sinceSeconds);
     expected.set(shortName(instance), shortName(to));
@@ -84,8 +85,6 @@ export async function killAsPredicted(lab: Lab, victims: readonly string[]): Pro
   const after = await instances(lab);
   assert.deepEqual(new Map([...after].map(([name, { host }]) => [name, host])), expected);
   const left = [...after.values()].filter(({ host, admin }) => admin === 'up' && victims.includes(host));
-  const named = prediction.instances.flatMap(({ instance, to }) =>
-    to === null ? [shortName(instance)] : [],
-  );
+  const named = predicted.flatMap(({ instance, to }) => (to === null ? [shortName(instance)] : []));
   assert.deepEqual(left.map(({ name }) => name).sort(), named.sort(), 'the instances that stay down');
 }

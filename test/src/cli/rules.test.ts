@@ -13,11 +13,11 @@ import { NOW, snapshotOf } from '../cluster/rules/small-snapshot.ts';
 function assess(
   repairs: Partial<RepairState>,
   snapshot: Snapshot = snapshotOf(),
-  mayFail = 1,
+  mayFail: number | null = 1,
   ofMaster: readonly Reason[] = [],
 ) {
   const inspection = { snapshot, plan: decide(snapshot), gaps: [] };
-  const redundancy = { mastersAgree: true, successors: null, mayFail };
+  const redundancy = { mastersAgree: true, successors: null, mayFail, isRemote: false };
   return assessHealth(inspection, redundancy, { open: false, reasons: [], ...repairs }, ofMaster);
 }
 
@@ -29,6 +29,10 @@ describe('the health of a cluster', () => {
   it('is good while instances run, are stopped, or have a job', () => {
     const { health } = assess(counted({ running: 2, stopped: 1, 'user-down': 1, busy: 1 }));
     assert.equal(health, 'healthy');
+  });
+
+  it('is unknown while Corosync does not name its votes', () => {
+    assert.equal(assess({}, snapshotOf(), null).health, 'unknown');
   });
 
   for (const state of ['down', 'unknown', 'paused'])

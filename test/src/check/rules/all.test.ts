@@ -518,7 +518,15 @@ describe('the check of a cluster', () => {
       nodes: [{ node: 'a', fencedBy: ['b', 'c'], devices: ['fence-a'], isMarkedOffline: true }],
       master: 'b',
       instances: [{ instance: 'web', from: 'a', to: 'b', because: '' }],
+      isCertain: true,
     });
+  });
+
+  it('does not call the prediction certain without the scheduler, or an unknown list of instances empty', () => {
+    const silence = { kind: 'unknown', message: 'no answer' } as const;
+    const failure = { failed: ['a'], schedule: silence };
+    const { instances, isCertain } = predictAll(HEALTHY, { ...MASTER, repairs: silence }, failure);
+    assert.deepEqual({ instances, isCertain }, { instances: null, isCertain: false });
   });
 
   it('keeps the DRBD options of the administrator, but nothing that a shell would run', () => {
@@ -548,7 +556,7 @@ it('the predicted node stays the same while free memory changes a little', () =>
       ['c', { memory: onC, disk: 0 }],
     ]);
     return predictAll(HEALTHY, { ...MASTER, repairs: known({ ...MASTER.repairs.value, freeResources }) }, ofB)
-      .instances[0]?.to;
+      .instances?.[0]?.to;
   };
   assert.deepEqual([3_900, 4_100, 8_000].map(targetWith), ['a', 'a', 'c']);
 });
