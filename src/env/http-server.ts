@@ -78,9 +78,11 @@ function limitRate(): (address: string) => boolean {
   let second = 0;
   return (address) => {
     const now = Math.floor(performance.now() / 1_000);
-    if (now !== second) counts.clear();
-    if (now !== second) total = 0;
-    second = now;
+    if (now !== second) {
+      counts.clear();
+      total = 0;
+      second = now;
+    }
     const count = counts.get(address) ?? 0;
     if (count >= PER_SECOND.fromOneAddress || total >= PER_SECOND.fromAll) return false;
     counts.set(address, count + 1);

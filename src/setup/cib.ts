@@ -1,8 +1,9 @@
 // The XML that `gnt-ha setup` adds to Pacemaker's configuration, and how it differs from what is there.
 
+import { listFenceResources } from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
-import { configuredResources, isTrue, pairsOf } from '../pacemaker/cib.ts';
+import { isTrue, pairsOf } from '../pacemaker/cib.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
 
 /**
@@ -141,7 +142,7 @@ export function findOtherAgents({ name, attributes, children }: XmlElement): rea
 }
 
 export function hasFenceDevices(configuration: XmlElement | undefined): boolean {
-  return configuredResources(configuration).some(({ settings }) => settings.attributes.class === 'stonith');
+  return listFenceResources(configuration).length > 0;
 }
 
 /** Setup puts no device into a group or a clone. So those are not its own, and it copies none of them. */

@@ -26,7 +26,7 @@ drill('the prediction for the master names each instance, and comes true', async
     { name: 'untagged', template: 'sharedfile', host: 'h1' },
   ]);
   const { prediction, results } = await check(lab, '--fail', 'h1');
-  const reasons = prediction?.instances.map(({ instance, because }) => [shortName(instance), because]);
+  const reasons = prediction?.instances?.map(({ instance, because }) => [shortName(instance), because]);
   assert.deepEqual(Object.fromEntries(reasons ?? []), {
     'big-h1': 'no other node has room for it',
     local: 'its disks are only on its node',

@@ -296,7 +296,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ],
   ['fencing off', pacemaker({ stonithEnabled: false }), 'failed', 'fencing-enabled'],
   ['no answer of crm_mon about devices', { fencing: NO_REPLY }, 'unknown', 'fencing-answer'],
-  ['no answer of the fencers', answering('abc', { usable: {} }), 'unknown', NO_FENCING],
+  ['no answer of the fencers', answering('abc', { usable: {} }), 'unknown', `${NO_FENCING} offline`],
   ['a node without a device', fencingOfB([]), 'failed', NO_FENCING],
   ['a device that only one other node may use', answering('a', { usable: { b: [], c: ['fence-c'] } }), 'ok'],
   ['sbd', { ...fencingOfB([]), ...setup({ fencing: { ...SETUP.fencing, hasWatchdog: true } }) }, 'ok'],
@@ -343,7 +343,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'no answer of the scheduler',
     { schedules: [{ failed: ['a'], schedule: NO_REPLY }] },
     'unknown',
-    'failover',
+    'failover offline',
   ],
   ['no-quorum-policy=ignore', { isolated: { ...ISOLATED, fenced: ['b', 'c'] } }, 'warning', 'isolation'],
   [
@@ -363,7 +363,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'candidates that are too busy to answer',
     answering('bc', { doubts: ['is slow'] }),
     'unknown',
-    'failover successor',
+    'failover offline successor',
   ],
   [
     'a rate limit',
