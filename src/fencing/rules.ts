@@ -115,6 +115,16 @@ export function findExposedSecret({
   return WITH_OTHER_PROGRAM.test(agent) ? secrets[0] : undefined;
 }
 
+/** The value of an option that cibsecret(8) keeps in a file on each node. */
+export const IN_CIBSECRET = 'lrm://';
+
+const NAMES_SECRET = /(?:passw(?:or)?d|token|secret(?:_key)?|api_?key|community)$/i;
+
+/** Returns the name of an option whose secret is in Pacemaker's configuration. Pacemaker logs each change of that. */
+export function findLoggedSecret({ options }: Pick<FenceDevice, 'options'>): string | undefined {
+  return Object.keys(options).find((name) => NAMES_SECRET.test(name) && options[name] !== IN_CIBSECRET);
+}
+
 /** The address with which the device reaches the BMC of its node. Undefined for a device with several plugs. */
 export function findBmcAddress({ agent, options }: FenceDevice): string | undefined {
   return FOR_ONE_MACHINE.test(agent) ? (options.ip ?? options.ipaddr) : undefined;

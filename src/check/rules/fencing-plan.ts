@@ -75,7 +75,10 @@ export function planFencing(
   const isReset =
     setup.hasWatchdog && target.type === 'member' && (usable.length === 0 || usable.includes(WATCHDOG));
   const by = others.filter((member) => isReset || devices.some((id) => usableBy(member)?.includes(id)));
-  const harm = findWorst(ways.map((way) => findHarm(facts, name, way)));
+  const harm = findWorst([
+    ...ways.map((way) => findHarm(facts, name, way)),
+    isReset ? assessSbd(name, readiness.get(name)) : undefined,
+  ]);
   const useful = ways.filter(
     (way) => way.some((id) => isPowerSwitch(setup, id)) && !way.some((id) => isKdump(setup, id)),
   );
@@ -87,6 +90,21 @@ export function planFencing(
     deviceProblem: harm ?? (useful.length > 0 || isReset ? undefined : describeMissing(name, unresponsive)),
     answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
   };
+}
+
+/** Pacemaker only waits, and then believes that the node has reset itself. */
+function assessSbd(name: string, answer: Readiness | undefined): Finding | undefined {
+  if (answer?.runsSbd === undefined)
+    return unknown(
+      `${name} does not say whether sbd runs there`,
+      'Run there: daemon-util start ganeti-noded',
+    );
+  return answer.runsSbd
+    ? undefined
+    : failed(
+        `Pacemaker relies on sbd, which does not run on ${name}, so its instances could run twice`,
+        'Run there: systemctl enable sbd. Then restart Corosync on that node',
+      );
 }
 
 function isLevelOf({ target }: FencingLevel, { name, attributes }: PacemakerNode): boolean {
@@ -170,14 +188,13 @@ function assessTrials(
 ): Finding | undefined {
   const device = findDevice(setup, id);
   if (device === undefined || device.agent === 'fence_watchdog') return undefined;
-  const all = [...readiness].flatMap(([by, { trials }]) =>
-    trials.flatMap(({ target, device: tried, result }) =>
-      target === name && tried === id ? [{ by, result }] : [],
+  const trials = [...readiness].flatMap(([by, answer]) =>
+    answer.trials.flatMap(({ target, device: tried, result }) =>
+      target === name && tried === id && !failing.includes(by) ? [{ by, result }] : [],
     ),
   );
-  const ofSurvivors = all.filter(({ by }) => !failing.includes(by));
-  const trials = ofSurvivors.length > 0 ? ofSurvivors : all;
-  if (trials.length === 0) return unknown(`no member has tried ${id}`, `Test it: gnt-ha rehearse ${name}`);
+  if (trials.length === 0)
+    return unknown(`no remaining member has tried ${id}`, `Test it: gnt-ha rehearse ${name}`);
   const errors = trials.flatMap(({ by, result }) =>
     result.kind === 'no-answer' ? [`${id} does not answer ${by}: ${result.message}`] : [],
   );

@@ -2,8 +2,14 @@
 
 import { formatMinute } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE } from '../../env/paths.ts';
-import { aimAt } from '../../fencing/devices.ts';
-import { cutsPower, findExposedSecret, findSharedTarget, listPasswordOptions } from '../../fencing/rules.ts';
+import { aimAt, type ConfiguredDevice } from '../../fencing/devices.ts';
+import {
+  cutsPower,
+  findExposedSecret,
+  findLoggedSecret,
+  findSharedTarget,
+  listPasswordOptions,
+} from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { findLastFencing } from '../../pacemaker/fencing.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
@@ -116,13 +122,23 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
     const option = findExposedSecret(device);
     const text = `each user of a node can read ${option} of ${device.id} from the arguments of a process`;
     return option === undefined
-      ? undefined
+      ? assessLoggedSecret(device)
       : warning(
           text,
           `Remove the option. Put a password into ${BMC_PASSWORD_FILE} on each node, and set ${formatOptions(listPasswordOptions(device.agent))}`,
         );
   });
-  return findWorst(exposed) ?? ok('no known fence agent shows its password');
+  return findWorst(exposed) ?? ok('no known secret of a fence device is in an argument list or a log');
+}
+
+function assessLoggedSecret(device: ConfiguredDevice): Finding | undefined {
+  const option = findLoggedSecret(device);
+  return option === undefined
+    ? undefined
+    : warning(
+        `${option} of ${device.id} is in Pacemaker's configuration and log`,
+        `Move it into a file on each node: cibsecret stash ${device.id} ${option}`,
+      );
 }
 
 function formatOptions(options: Readonly<Record<string, string>>): string {

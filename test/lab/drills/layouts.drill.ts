@@ -33,7 +33,7 @@ setsid sbd -R -p /run/sbd.pid watch >/var/log/sbd.log 2>&1 </dev/null &
 until test -s /run/sbd.pid; do sleep 0.2; done
 svc start pacemaker`;
 
-test('sbd without a fence device is OK once Pacemaker relies on it', () =>
+test('sbd without a fence device is OK once Pacemaker relies on it, and only while it runs', () =>
   withCluster(async (lab) => {
     await lab.exec('h1', 'for host in h1 h2 h3; do pcs stonith delete fence-$host; done', LONG);
     await onAll(lab, lab.hosts, 'svc stop pacemaker');
@@ -43,6 +43,10 @@ test('sbd without a fence device is OK once Pacemaker relies on it', () =>
     await lab.exec('h1', 'crm_attribute -n stonith-watchdog-timeout -v 20');
     await waitUntilReady(lab);
     await killAsPredicted(lab, ['h2']);
+    // All are stopped first: one of sbd's processes resets the host when it misses another.
+    await lab.exec('h3', 'pids=$(pidof sbd); kill -STOP $pids; kill -KILL $pids');
+    const line = (await check(lab)).results.find(({ id }) => id === 'fencing-device');
+    assert.match(`${line?.status}: ${line?.text}`, /^failed: .*sbd, which does not run on h3/);
   }));
 
 async function waitForLine(lab: Lab, id: string, wanted: string): Promise<void> {

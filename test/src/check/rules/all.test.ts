@@ -263,6 +263,12 @@ const withScsi = (...levels: readonly (readonly string[])[]): Changes => ({
   }),
 });
 const RUNNING = { kind: 'running', hasRuntime: true } as const;
+/** `b` has no fence device, and Pacemaker relies on its watchdog. */
+function withSbd(runsSbd: boolean | undefined): Changes {
+  const readiness = answersOf((node) => ({ ...readinessOf(node, []), runsSbd }));
+  return { master: { ...MASTER, readiness }, ...setup({ fencing: { ...SETUP.fencing, hasWatchdog: true } }) };
+}
+
 const NO_FENCING = 'fencing-device failover';
 
 const REMOTE = withRemote(true);
@@ -299,7 +305,16 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['no answer of the fencers', answering('abc', { usable: {} }), 'unknown', `${NO_FENCING} offline`],
   ['a node without a device', fencingOfB([]), 'failed', NO_FENCING],
   ['a device that only one other node may use', answering('a', { usable: { b: [], c: ['fence-c'] } }), 'ok'],
-  ['sbd', { ...fencingOfB([]), ...setup({ fencing: { ...SETUP.fencing, hasWatchdog: true } }) }, 'ok'],
+  ['sbd', withSbd(true), 'ok'],
+  ['sbd that does not run on one node', withSbd(false), 'failed', NO_FENCING],
+  ['a node that does not say whether sbd runs', withSbd(undefined), 'unknown', `${NO_FENCING} offline`],
+  [
+    'a token in the configuration',
+    deviceOfB({ options: { ip: 'b', api_token: 't' } }),
+    'warning',
+    'fencing-secret',
+  ],
+  ['a token that cibsecret keeps', deviceOfB({ options: { ip: 'b', api_token: 'lrm://' } }), 'ok'],
   ['a device that says "off"', fencingOfB(['fence-b'], { kind: 'off' }), 'failed', NO_FENCING],
   [
     'a device without an answer',
