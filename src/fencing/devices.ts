@@ -14,8 +14,6 @@ import type { FenceDevice } from './rules.ts';
 /** A fence device as it is configured. It may switch several nodes. */
 export interface ConfiguredDevice extends Omit<FenceDevice, 'node'> {
   readonly id: string;
-  /** Pacemaker's names of the nodes that it fences. Undefined if only the device itself knows them. */
-  readonly hosts: readonly string[] | undefined;
   /** How long Pacemaker waits for a fencing with it. */
   readonly timeoutSeconds: number;
 }
@@ -45,10 +43,9 @@ export function readFencingSetup(configuration: XmlElement | undefined): Fencing
   const action = properties['stonith-action'] ?? 'reboot';
   const toDevice = ({ id, type: agent, settings }: ConfiguredResource): ConfiguredDevice => {
     const options = pairsOf(settings, 'instance_attributes');
-    const hosts = [...splitList(options.pcmk_host_list), ...readHostMap(options).keys()];
     const timeout = options[`pcmk_${action}_timeout`] ?? properties['stonith-timeout'];
     const timeoutSeconds = parseSeconds(timeout) ?? DEFAULT_TIMEOUT_SECONDS;
-    return { id, agent, options, hosts: hosts.length === 0 ? undefined : hosts, timeoutSeconds };
+    return { id, agent, options, timeoutSeconds };
   };
   const levels = childrenOf(childOf(configuration, 'fencing-topology'), 'fencing-level')
     .map(({ attributes }) => ({ target: attributes, devices: splitList(attributes.devices) }))

@@ -10,7 +10,7 @@ import {
   queryJobOutcomes,
   submitJob,
   timestampMs,
-  UNFINISHED_STATUSES,
+  UNFINISHED_FILTER,
 } from './jobs.ts';
 import type { LuxiCall } from './luxi.ts';
 import { queryTable } from './luxi-table.ts';
@@ -27,8 +27,7 @@ export type QueueProgress =
 
 /** Asks luxid for its unfinished jobs. `nowMs`: the wall clock. Throws LuxiError. */
 export async function queryQueueProgress(call: LuxiCall, nowMs: number): Promise<QueueProgress> {
-  const filter = ['|', ...UNFINISHED_STATUSES.map((status) => ['==', 'status', status])];
-  const rows = await queryTable(call, 'job', ['id', 'status', 'ops', 'received_ts'], filter);
+  const rows = await queryTable(call, 'job', ['id', 'status', 'ops', 'received_ts'], UNFINISHED_FILTER);
   const queued = rows.filter((row) => row.value('status') === 'queued');
   if (queued.length === 0) return { kind: 'flowing' };
   const late = queued.find(

@@ -11,6 +11,9 @@ import type { Opcode } from './opcodes.ts';
 /** The states of a job before its end, in their order (Types.hs:680). */
 export const UNFINISHED_STATUSES = ['queued', 'waiting', 'canceling', 'running'] as const;
 
+/** The filter of a query for such jobs. */
+export const UNFINISHED_FILTER = ['|', ...UNFINISHED_STATUSES.map((status) => ['==', 'status', status])];
+
 /**
  * Returns the source of an opcode's first reason. It names the program that submitted the job. Ganeti stores the
  * reasons as a list of `[source, text, nanoseconds]`.
@@ -349,8 +352,7 @@ export async function queryUnfinishedJobs(
   nodes: readonly string[],
 ): Promise<readonly UnfinishedJob[]> {
   const toFullName = (name: string): string => resolveName(name, nodes) ?? name;
-  const filter = ['|', ...UNFINISHED_STATUSES.map((status) => ['==', 'status', status])];
-  const rows = await query(call, 'job', ['id', 'status', 'summary', 'ops'], filter);
+  const rows = await query(call, 'job', ['id', 'status', 'summary', 'ops'], UNFINISHED_FILTER);
   const jobs: UnfinishedJob[] = [];
   for (const row of rows) {
     if (row.status.status !== 'ok') continue;

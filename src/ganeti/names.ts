@@ -173,3 +173,6 @@ export function nameRemedy({ byGaneti }: Pick<NameMap, 'byGaneti'>, node: string
   const match = byGaneti.get(node);
   return match === undefined || match.kind === 'mapped' ? '' : match.remedy;
 }
+
+/** Ganeti's maximum length of a tag (MAX_TAG_LEN). */
+export const MAX_TAG_LENGTH = 128;

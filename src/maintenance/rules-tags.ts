@@ -1,5 +1,6 @@
 // The tags in which a maintenance records what it has done, on the node and on its instances.
 
+import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
 import { maintenanceTag, PREFIX, wasDrainedTag, wasStandbyTag } from '../state/maintenance-tags.ts';
 
 /**
@@ -41,9 +42,6 @@ export function readAway(tags: readonly string[]): Away | undefined {
   const [home, at] = [readName('home'), readName('at')];
   return home === undefined || at === undefined ? undefined : { home, at };
 }
-
-/** Ganeti's limit. */
-const MAX_TAG_LENGTH = 128;
 
 /** On a node: its maintenance has moved or stopped this instance. */
 export function movedTag(instance: string): string {

@@ -1,6 +1,7 @@
 // Reads and formats the tags for repairs: policies, records of repairs, priorities and limits.
 
 import { type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
+import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
 import {
   type PendingRepair,
   type PolicySource,
@@ -152,9 +153,6 @@ function readRecord(tag: string, kind: keyof typeof RECORD_FORMS, fields: readon
   if (outcome === undefined) return unclear(`its result is none of ${OUTCOMES.join(', ')}`);
   return { kind, result: { ...record, at: Number(seconds), outcome } };
 }
-
-/** Ganeti's maximum length of a tag (MAX_TAG_LEN). */
-const MAX_TAG_LENGTH = 128;
 
 const START_TAG_PREFIX = 'ocf:repair:start:';
 

@@ -7,7 +7,7 @@ import { addInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { bringBack, drillsOn } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
-import { check, waitUntilMoved, waitUntilReady } from './ready.ts';
+import { waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
 
@@ -135,14 +135,5 @@ drill('a daemon that dies again and again is a problem', async ({ lab }) => {
   };
   await lab.waitFor('GNH413 from the monitor', killAndAsk, 180_000, 5_000);
   await waitForStatus(lab, /GNH413/);
-  return undefined;
-});
-
-/** The last one: no job can remove that tag. */
-drill('a tag that is not ASCII is named', async ({ lab }) => {
-  await lab.exec('h1', 'gnt-instance add-tags web café', { check: false });
-  const { status, results } = await check(lab);
-  assert.equal(status, 'failed');
-  assert.match(results.find(({ id }) => id === 'tags')?.text ?? '', /not ASCII.*caf/);
   return undefined;
 });

@@ -28,7 +28,6 @@ describe("Pacemaker's configuration", () => {
     });
     assert.partialDeepStrictEqual(setup?.fencing.devices[0], {
       id: 'fence-h1',
-      hosts: ['h1'],
       timeoutSeconds: 60,
     });
     assert.deepEqual(setup?.unmonitored, []);

@@ -57,7 +57,6 @@ const DEVICES = NODES.map(
     id: `fence-${node}`,
     agent: 'fence_ipmilan',
     options: { ip: `bmc-${node}` },
-    hosts: [node],
     timeoutSeconds: 60,
   }),
 );
@@ -249,7 +248,6 @@ const SCSI: ConfiguredDevice = {
   id: 'scsi',
   agent: 'fence_scsi',
   options: {},
-  hosts: ['b'],
   timeoutSeconds: 60,
 };
 const withScsi = (...levels: readonly (readonly string[])[]): Changes => ({
