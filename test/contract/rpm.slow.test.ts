@@ -50,4 +50,18 @@ describe('the rpm', { skip: needsRoot }, () => {
       find /etc /usr -xdev -name '*ganeti-ha*' ! -name 'ganeti-haskell*'`;
     assert.match(await run(['sh', '-exc', script]), /^ganeti-ha [\d.]+\n$/);
   });
+
+  it('is not removed while Pacemaker runs an agent of it', async () => {
+    const script = `
+      rpm --install --nodeps RPMS/*/*.rpm
+      mkdir -p /run/ganeti-ha
+      touch /run/ganeti-ha/node.started
+      cp /bin/sleep /tmp/pacemaker-execd
+      /tmp/pacemaker-execd 60 >/dev/null 2>&1 &
+      until grep -q pacemaker-execd /proc/$!/comm; do sleep 0.1; done
+      rpm --erase ganeti-ha 2>&1 || echo refused
+      kill $!
+      test -x /usr/lib/ocf/resource.d/ganeti/ganeti-node`;
+    assert.match(await run(['sh', '-exc', script]), /was not removed.*gnt-ha setup --undo.*refused\n$/s);
+  });
 });
