@@ -6,7 +6,7 @@ import type { Snapshot } from '../cluster/rules/snapshot.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { REPAIR_LOCK } from '../env/paths.ts';
-import { aimAt } from '../fencing/devices.ts';
+import { aimAt } from '../fencing/rules.ts';
 import { resolveBmc } from '../fencing/trial.ts';
 import { queryQueueProgress, runTrialJob } from '../ganeti/job-queue.ts';
 import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';

@@ -2,7 +2,14 @@
 
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { type FenceDevice, findForeignBmc, findUnsafeDevice, isHarmless } from '../fencing/rules.ts';
+import {
+  type FenceDevice,
+  findForeignBmc,
+  findSharedTarget,
+  findUnsafeDevice,
+  isHarmless,
+  withAddress,
+} from '../fencing/rules.ts';
 import { hashPassword, readPasswordHash, resolveBmc, tryFenceDevice } from '../fencing/trial.ts';
 import type { XmlElement } from '../pacemaker/tools.ts';
 import { hasFenceDevices } from '../setup/cib.ts';
@@ -49,7 +56,7 @@ export async function findWorkingDevices(
     return { kind: 'failed', exitCode: USAGE_ERROR };
   }
   const { devices, password } = plan;
-  const unsafe = findUnsafeDevice(devices);
+  const unsafe = findUnsafeDevice(devices) ?? (await findSharedBmc(env, devices));
   if (unsafe !== undefined) {
     warn(`${unsafe}. Nothing was changed, and no device was asked.\n`);
     return { kind: 'failed', exitCode: USAGE_ERROR };
@@ -65,6 +72,11 @@ export async function findWorkingDevices(
   }
   const hash = password === undefined ? readPasswordHash(env) : hashPassword(env, password);
   return { kind: 'working', devices, steps: planPasswordFile(facts, password, hash) };
+}
+
+async function findSharedBmc(env: Env, devices: readonly FenceDevice[]): Promise<string | undefined> {
+  const resolved = devices.map(async (device) => withAddress(device, await resolveBmc(env, device)));
+  return findSharedTarget(await Promise.all(resolved));
 }
 
 function planFromOptions(env: Env, options: FencingOptions, facts: SetupFacts, { warn }: CommandIo) {

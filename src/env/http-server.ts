@@ -129,7 +129,8 @@ function encodeText(status: number, text: string): Encoded {
 type AnswerFor = (path: string) => Encoded | Promise<Encoded>;
 
 async function respond(socket: Socket, line: string, answerFor: AnswerFor): Promise<void> {
-  const [, method, path = ''] = /^(\S+) ([^\s?]*)\S* HTTP\/1\.[01]\r?$/.exec(line) ?? [];
+  // No character may fit two parts of this pattern: a long line would cost quadratic time.
+  const [, method, path = ''] = /^(\S+) ([^\s?]*)(?:\?\S*)? HTTP\/1\.[01]\r?$/.exec(line) ?? [];
   const refusal =
     method === undefined
       ? encodeText(400, 'This is no HTTP request, or it is too long.')

@@ -1,6 +1,5 @@
 // Reads the fence devices and the fencing levels from Pacemaker's configuration.
 
-import { isSameNode } from '../ganeti/names.ts';
 import {
   type ConfiguredResource,
   configuredResources,
@@ -60,18 +59,4 @@ export function readFencingSetup(configuration: XmlElement | undefined): Fencing
 
 function splitList(text = ''): readonly string[] {
   return text.split(/[\s;,]+/).filter((word) => word !== '');
-}
-
-/** For example `h1:1;h2:2,3`. Pacemaker gives the agent everything after the colon as the plug. */
-function readHostMap({ pcmk_host_map: map = '' }: FenceDevice['options']): ReadonlyMap<string, string> {
-  return new Map(
-    [...map.matchAll(/([^\s;:=]+)[:=]([^\s;]*)/g)].map(([, host = '', plug = '']) => [host, plug]),
-  );
-}
-
-/** The device as Pacemaker calls it for one node. A plug among its own options wins (fencing/st_actions.c, make_args). */
-export function aimAt({ agent, options }: ConfiguredDevice, node: string): FenceDevice {
-  const mapped = [...readHostMap(options)].find(([host]) => isSameNode(host, node))?.[1];
-  const plug = options.plug ?? options.port ?? mapped;
-  return { node, agent, options: plug === undefined ? options : { ...options, plug } };
 }

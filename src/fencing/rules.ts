@@ -2,6 +2,7 @@
 
 import type { Outcome } from '../env/env.ts';
 import { BMC_PASSWORD_SCRIPT, IPMITOOL_WRAPPER } from '../env/paths.ts';
+import { isSameNode } from '../ganeti/names.ts';
 
 /** A fence device that switches one node off. */
 export interface FenceDevice {
@@ -10,6 +11,20 @@ export interface FenceDevice {
   /** For example `fence_ipmilan`. */
   readonly agent: string;
   readonly options: Readonly<Record<string, string>>;
+}
+
+/** For example `h1:1;h2:2,3`. Pacemaker gives the agent everything after the colon as the plug. */
+function readHostMap({ pcmk_host_map: map = '' }: FenceDevice['options']): ReadonlyMap<string, string> {
+  return new Map(
+    [...map.matchAll(/([^\s;:=]+)[:=]([^\s;]*)/g)].map(([, host = '', plug = '']) => [host, plug]),
+  );
+}
+
+/** The device as Pacemaker calls it for one node. A plug among its own options wins (fencing/st_actions.c, make_args). */
+export function aimAt({ agent, options }: Omit<FenceDevice, 'node'>, node: string): FenceDevice {
+  const mapped = [...readHostMap(options)].find(([host]) => isSameNode(host, node))?.[1];
+  const plug = options.plug ?? options.port ?? mapped;
+  return { node, agent, options: plug === undefined ? options : { ...options, plug } };
 }
 
 /** These agents leave the node running. A reservation protects no DRBD disk and no network address. */
@@ -42,6 +57,9 @@ const FOR_ONE_MACHINE =
 /** `option` and `operation` are old names of `action`. Pacemaker's `pcmk_monitor_action=off` would cut the power each minute. */
 const CHOOSES_ACTION = /^(?:action|option|operation|pcmk_\w+_action)$/i;
 
+/** Setup itself tells Pacemaker the node of each device. */
+const CHOOSES_NODES = /^pcmk_host_(?:list|check)$/i;
+
 /** The agent would run this program or command, or write this file, also when it is only asked. */
 const DOES_MORE = /(?:_path|_script|_program)$|^(?:exec|command|cmd|ssh_options|debug|debug_file)$/i;
 
@@ -51,7 +69,34 @@ const MAY_HAVE_BLANKS = /^(?:password|passwd|username|login|pcmk_\w+)$/;
 /** Returns why one of these devices must not even be tried. The text has no value of an option. */
 export function findUnsafeDevice(devices: readonly FenceDevice[]): string | undefined {
   const [fault] = devices.flatMap((device) => findFault(device) ?? []);
-  return fault ?? findSharedTarget(devices);
+  return fault ?? findStrayMap(devices) ?? findSharedTarget(devices);
+}
+
+/** Pacemaker uses a device for each node in its map, also for one that hangs on another device. */
+function findStrayMap(devices: readonly FenceDevice[]): string | undefined {
+  const addresses = new Set(
+    devices.map(({ options }) => `${options.ip ?? options.ipaddr}:${options.ipport}`),
+  );
+  return addresses.size > 1 && devices.some(({ options }) => 'pcmk_host_map' in options)
+    ? 'With pcmk_host_map each of these devices would be used for the nodes of the others. Leave it out'
+    : undefined;
+}
+
+/** An agent takes whichever of a new and an old name it reads last, and Pacemaker sends them in any order. */
+const OLD_NAMES = { ip: 'ipaddr', plug: 'port' } as const;
+
+/** Returns why it is a matter of chance which machine the device switches. */
+export function findAmbiguousTarget({ options }: Pick<FenceDevice, 'options'>): string | undefined {
+  const names = Object.entries(OLD_NAMES).find(
+    ([name, old]) => name in options && old in options && options[name] !== options[old],
+  );
+  return names && `The options ${names.join(' and ')} differ, so a healthy node could be switched off`;
+}
+
+/** Two names may lead to one BMC. `resolved`: see `resolveBmc`. */
+export function withAddress(device: FenceDevice, resolved: readonly string[]): FenceDevice {
+  const [ip] = resolved.toSorted();
+  return ip === undefined ? device : { ...device, options: { ...device.options, ip } };
 }
 
 /** Returns which nodes have the same device and plug. Several devices may belong to one node. */
@@ -68,7 +113,11 @@ function findFault(device: FenceDevice): string | undefined {
     return `${agent} does not cut the power, so the instances of a fenced node could run twice`;
   if (!maySwitch(options))
     return 'With this privlvl the BMC refuses to cut the power. Use operator or administrator';
+  const ambiguous = findAmbiguousTarget(device);
+  if (ambiguous !== undefined) return `${ambiguous}. Give only the first`;
   for (const [name, value] of Object.entries(options)) {
+    if (CHOOSES_NODES.test(name))
+      return `With the option ${name} the device of one node would be used for another. Leave it out`;
     if (CHOOSES_ACTION.test(name)) return `The option ${name} could switch a healthy node off. Leave it out`;
     if (DOES_MORE.test(name) && PASSWORD_PROGRAMS[name] !== value)
       return `With the option ${name} a trial could do more than ask. Add it after the setup, with pcs stonith update`;
@@ -142,8 +191,9 @@ export function findForeignBmc(
 }
 
 /** Two devices with the same text switch the same machine. */
-function describeTarget({ node, agent, options }: FenceDevice): string {
-  const { ip = options.ipaddr, ipport, target, systems_uri: system, plug = options.port } = options;
+function describeTarget(device: FenceDevice): string {
+  const { node, agent, options } = aimAt(device, device.node);
+  const { ip = options.ipaddr, ipport, target, systems_uri: system, plug } = options;
   const isForOneMachine = FOR_ONE_MACHINE.test(agent) && ip !== undefined;
   const port = ipport ?? (WITH_IPMITOOL.test(agent) ? IPMI_PORT : undefined);
   return JSON.stringify([ip?.toLowerCase(), port, target, system, isForOneMachine ? '' : (plug ?? node)]);
@@ -152,8 +202,9 @@ function describeTarget({ node, agent, options }: FenceDevice): string {
 const IPMI_PORT = '623';
 
 /** Returns the standard input of a trial. The action comes last, so that no option replaces it. */
-export function formatTrial({ node, options }: FenceDevice): string {
-  const plug = options.plug ?? options.port ?? node;
+export function formatTrial(device: FenceDevice): string {
+  const { node, options } = aimAt(device, device.node);
+  const { plug = node } = options;
   const given = Object.entries({ nodename: node, ...options, plug }).filter(
     ([name, value]) => !CHOOSES_ACTION.test(name) && !/[\r\n]/.test(name + value),
   );

@@ -18,7 +18,7 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { InstanceState } from '../instances/facts.ts';
 import { describeState } from '../instances/rules/health.ts';
 import type { Move } from './rules.ts';
-import { movedTag } from './rules-tags.ts';
+import { movedTag, stoppedTag } from './rules-tags.ts';
 import { awaitEndedJobs, findState, type MaintenanceCall, observeGuests, reasonOf } from './steps.ts';
 
 interface MoveOrder {
@@ -39,8 +39,8 @@ export async function moveInstances(
   const why = reasonOf(maintenance, node);
   const open = new Map<number, Move>();
   for (const move of moves) {
-    const record =
-      move.set.length === 0 ? [] : [setTags({ kind: 'node', name: node }, [movedTag(move.instance)], why)];
+    const tags = [movedTag(move.instance), ...(move.kind === 'stop' ? [stoppedTag(move.instance)] : [])];
+    const record = move.set.length === 0 ? [] : [setTags({ kind: 'node', name: node }, tags, why)];
     const job = await submitJob(call, [...record, ...buildMove(move, mayStop, why)]);
     open.set(job, move);
     onProgress(`${move.instance} ${move.text} (job ${job})`);

@@ -16,7 +16,7 @@ export function findNodeTags(tags: readonly string[]): readonly string[] {
   return tags.filter(
     (tag) =>
       [maintenanceTag, wasDrainedTag, wasStandbyTag].includes(tag) ||
-      [rollingTag('rolling', ''), rollingTag('boot', ''), movedTag('')].some((prefix) =>
+      [rollingTag('rolling', ''), rollingTag('boot', ''), movedTag(''), stoppedTag('')].some((prefix) =>
         tag.startsWith(prefix),
       ),
   );
@@ -46,6 +46,11 @@ export function readAway(tags: readonly string[]): Away | undefined {
 /** On a node: its maintenance has moved or stopped this instance. */
 export function movedTag(instance: string): string {
   return `${PREFIX}moved:${instance}`.slice(0, MAX_TAG_LENGTH);
+}
+
+/** On a node: its maintenance has stopped this instance, which may belong to another node that is in maintenance. */
+export function stoppedTag(instance: string): string {
+  return `${PREFIX}stopped:${instance}`.slice(0, MAX_TAG_LENGTH);
 }
 
 /** Others may tag an instance. So its tags about a maintenance count only if its home node has a record of it. */

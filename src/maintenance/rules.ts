@@ -12,7 +12,7 @@ import {
   wasDrainedTag,
   wasStandbyTag,
 } from '../state/maintenance-tags.ts';
-import { awayTags, findAwayTags, readAway } from './rules-tags.ts';
+import { awayTags, findAwayTags, readAway, stoppedTag } from './rules-tags.ts';
 
 export interface MaintainedNode {
   readonly name: string;
@@ -271,7 +271,9 @@ export function decideOff({ node, instances, busy, settled }: MaintenanceFacts):
     settled.has(instance.name) ? [] : (planReturn(instance, node) ?? []),
   );
   if (moves.length > 0) return { kind: 'move', moves };
-  const away = instances.filter((instance) => readAway(instance.tags)?.home === name);
+  const away = instances.filter(
+    (instance) => readAway(instance.tags)?.home === name || tags.includes(stoppedTag(instance.name)),
+  );
   const wait = findWait(away);
   if (wait !== undefined) return wait;
   const left = [
@@ -286,16 +288,19 @@ export function decideOff({ node, instances, busy, settled }: MaintenanceFacts):
   return left.length > 0 ? { kind: 'done', left } : { kind: 'unmark', text: 'its maintenance ends' };
 }
 
-function planReturn(instance: MaintainedInstance, { name: node, drained }: MaintainedNode): Move | undefined {
+/** Scenario: `an-instance-that-a-second-maintenance-has-stopped-starts-again`. */
+function planReturn(instance: MaintainedInstance, maintained: MaintainedNode): Move | undefined {
+  const { name: node, drained } = maintained;
   const { name, storage, state, primary, secondary, tags } = instance;
   const isUp = state.kind === 'running';
   if (!isUp && !isStopped(state)) return undefined;
   const away = readAway(tags);
   const connects = storage === 'mirrored' && isUp && (primary === node || secondary === node);
   const move = { instance: name, target: undefined, connects, set: [], remove: findAwayTags(tags) };
+  if (!isUp && primary === node && maintained.tags.includes(stoppedTag(name)))
+    return { ...move, kind: 'start', text: 'starts again', remove: away?.home === node ? move.remove : [] };
   if (away?.home !== node)
     return connects ? { ...move, kind: 'connect', text: 'connects its mirror', remove: [] } : undefined;
-  if (away.at === node && primary === node && !isUp) return { ...move, kind: 'start', text: 'starts again' };
   const isWhereItWasPut = primary === away.at && primary !== node;
   if (!isUp || drained || !isWhereItWasPut || (storage === 'mirrored' && secondary !== node))
     return { ...move, kind: 'forget', text: 'stays where it is' };

@@ -51,7 +51,7 @@ describe('the rpm', { skip: needsRoot }, () => {
     assert.match(await run(['sh', '-exc', script]), /^ganeti-ha [\d.]+\n$/);
   });
 
-  it('is not removed while Pacemaker runs an agent of it', async () => {
+  it('is not removed while Pacemaker needs an agent or a fence program of it', async () => {
     const script = `
       rpm --install --nodeps RPMS/*/*.rpm
       mkdir -p /run/ganeti-ha
@@ -60,8 +60,15 @@ describe('the rpm', { skip: needsRoot }, () => {
       /tmp/pacemaker-execd 60 >/dev/null 2>&1 &
       until grep -q pacemaker-execd /proc/$!/comm; do sleep 0.1; done
       rpm --erase ganeti-ha 2>&1 || echo refused
+      rm /run/ganeti-ha/node.started
+      mkdir -p /var/lib/pacemaker/cib
+      echo '<primitive type="fence_ganeti"/>' >/var/lib/pacemaker/cib/cib.xml
+      rpm --erase ganeti-ha 2>&1 || echo refused
       kill $!
       test -x /usr/lib/ocf/resource.d/ganeti/ganeti-node`;
-    assert.match(await run(['sh', '-exc', script]), /was not removed.*gnt-ha setup --undo.*refused\n$/s);
+    assert.match(
+      await run(['sh', '-exc', script]),
+      /was not removed.*gnt-ha setup --undo.*refused\n.*a fence device.*pcs stonith delete.*refused\n$/s,
+    );
   });
 });

@@ -174,6 +174,20 @@ describe('the diagnose script disks', () => {
     assert.equal(status({ ...mirror, ...mounted }), 'evacuate', 'a partition without a holder');
   });
 
+  it('reports evacuate if every copy in an array is on a failing disk', () => {
+    const members = ['sda', 'sdb'];
+    const mirror = Object.fromEntries(
+      members.flatMap((disk) => {
+        const array = `sys/block/${disk}/${disk}1/holders/md0/md`;
+        const states = members.map((member) => [`${array}/dev-${member}1/state`, 'in_sync\n']);
+        return [[`${array}/degraded`, '0\n'], [`${array}/level`, 'raid1\n'], ...states];
+      }),
+    );
+    const statusWith = (sdb: [number, string]): string =>
+      makeHost(mirror, smartctl({ sda: [8, FAILED], sdb })).diagnose('disks').status;
+    assert.deepEqual([statusWith([0, '']), statusWith([8, FAILED])], ['Ok', 'evacuate']);
+  });
+
   it('reports Ok for a disk without SMART, as a RAID controller shows them', () => {
     assert.deepEqual(reportFor('sda', 2, ''), { status: 'Ok', details: 'sda has no SMART status', code: 0 });
   });

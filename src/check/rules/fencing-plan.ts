@@ -1,7 +1,7 @@
 // How one node would be fenced, by what the fencers and the fence devices have answered.
 
-import { aimAt, type ConfiguredDevice, type FencingLevel, type FencingSetup } from '../../fencing/devices.ts';
-import { cutsPower, findForeignBmc } from '../../fencing/rules.ts';
+import type { ConfiguredDevice, FencingLevel, FencingSetup } from '../../fencing/devices.ts';
+import { aimAt, cutsPower, findAmbiguousTarget, findForeignBmc } from '../../fencing/rules.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { Readiness } from '../node-hook.ts';
@@ -165,13 +165,15 @@ function findHarm(
     );
   const trials = [...readiness.values()].flatMap((answer) => answer.trials);
   return findWorst(
-    devices.filter(cutsPower).map(({ id }) => {
+    devices.filter(cutsPower).map((configured) => {
+      const { id } = configured;
       const isOff = trials.some(
         ({ target, device, result }) => target === name && device === id && result.kind === 'off',
       );
       const text = isOff
         ? `${id} says that ${name} is off, but it runs: the device belongs to another machine`
-        : findForeignBmc(name, bmcAddresses.get(id) ?? [], readiness.get(name)?.bmcAddresses ?? []);
+        : (findAmbiguousTarget(configured) ??
+          findForeignBmc(name, bmcAddresses.get(id) ?? [], readiness.get(name)?.bmcAddresses ?? []));
       return text === undefined ? undefined : failed(text, `${CORRECT} ${id}`);
     }),
   );

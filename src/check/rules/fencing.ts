@@ -2,13 +2,15 @@
 
 import { formatMinute } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE } from '../../env/paths.ts';
-import { aimAt, type ConfiguredDevice } from '../../fencing/devices.ts';
+import type { ConfiguredDevice } from '../../fencing/devices.ts';
 import {
+  aimAt,
   cutsPower,
   findExposedSecret,
   findLoggedSecret,
   findSharedTarget,
   listPasswordOptions,
+  withAddress,
 } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { findLastFencing } from '../../pacemaker/fencing.ts';
@@ -42,7 +44,7 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
       : failed('fencing is off, so no dead node is marked offline', remedy);
   },
   'fencing-device': onMaster((master, facts) =>
-    withFencing(facts, (_, setup) => assessDevices(planAll(facts, setup, master), setup)),
+    withFencing(facts, (_, setup) => assessDevices(planAll(facts, setup, master), setup, master)),
   ),
   'fencing-answer': onMaster((master, facts) =>
     withFencing(facts, (_, setup) => assessAnswers(planAll(facts, setup, master), setup, facts)),
@@ -77,13 +79,14 @@ function planAll(facts: CheckFacts, { fencing }: PacemakerSetup, master: MasterF
   return new Map(up.map((node) => [node.name, planFencing(known, node, [])]));
 }
 
-function assessDevices(plans: Plans, { fencing }: PacemakerSetup): Finding {
+function assessDevices(plans: Plans, { fencing }: PacemakerSetup, { bmcAddresses }: MasterFacts): Finding {
   const aimed = [...plans].flatMap(([node, { devices }]) =>
     fencing.devices.flatMap((device) =>
-      devices.includes(device.id) && cutsPower(device) ? [aimAt(device, node)] : [],
+      devices.includes(device.id) && cutsPower(device) ? [{ ...aimAt(device, node), id: device.id }] : [],
     ),
   );
-  const shared = findSharedTarget(aimed);
+  const resolved = aimed.map((device) => withAddress(device, bmcAddresses.get(device.id) ?? []));
+  const shared = findSharedTarget(aimed) ?? findSharedTarget(resolved);
   return (
     findWorst([
       shared === undefined

@@ -14,6 +14,8 @@ const REFUSED = [
   ['--fence-option action=off', /action could switch a healthy node off/],
   ["--fence-option 'cipher=3 chassis power off'", /cipher has a blank/],
   ['--fence-option ipport=9621', /h1 and h2 and h3 have the same fence device/],
+  ['--fence-option ipaddr=192.0.2.11', /ip and ipaddr differ/],
+  ["--fence-option 'pcmk_host_list=h1 h2 h3'", /would be used for another/],
   ['--fence scsi', /does not cut the power/],
   ['--fence spare', /of h3 says "off", but that node runs/],
 ] as const;

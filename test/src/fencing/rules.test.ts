@@ -8,6 +8,7 @@ import {
   formatTrial,
   hideSecrets,
   readTrial,
+  withAddress,
 } from '../../../src/fencing/rules.ts';
 import { fencingConfiguration } from '../../../src/setup/cib.ts';
 
@@ -15,6 +16,10 @@ type Options = FenceDevice['options'];
 
 function devicesOf(agent: string, ...all: readonly Options[]): readonly FenceDevice[] {
   return all.map((options, index) => ({ node: `h${index + 1}`, agent: `fence_${agent}`, options }));
+}
+
+function withMap(map: string, ...addresses: readonly string[]): readonly FenceDevice[] {
+  return devicesOf('apc', ...addresses.map((ip) => ({ ip, pcmk_host_map: map })));
 }
 
 describe('setup refuses', () => {
@@ -42,6 +47,22 @@ describe('setup refuses', () => {
       devicesOf('apc', { ip: 'a', plug: '1' }, { ip: 'a', port: '1' }),
       /^h1 and h2 /,
     ],
+    [
+      'an address under its new and its old name',
+      devicesOf('ipmilan', { ip: 'a', ipaddr: 'b' }),
+      /ip and ipaddr differ/,
+    ],
+    ['a BMC that claims all nodes', devicesOf('ipmilan', { pcmk_host_list: 'h1 h2' }), /used for another/],
+    ['a BMC that claims any node', devicesOf('ipmilan', { pcmk_host_check: 'none' }), /used for another/],
+    ['a map with one plug for two nodes', withMap('h1:1;h2:1', 'a', 'a'), /^h1 and h2 /],
+    ['one map for two power strips', withMap('h1:1;h2:2', 'a', 'b'), /nodes of the others/],
+    [
+      'one BMC by its name and by its address',
+      devicesOf('ipmilan', { ip: 'a' }, { ip: '192.0.2.1' }).map((device) =>
+        withAddress(device, ['192.0.2.1']),
+      ),
+      /^h1 and h2 /,
+    ],
   ] as const)
     it(title, () => assert.match(findUnsafeDevice(devices) ?? '', reason));
 });
@@ -51,6 +72,7 @@ describe('setup accepts', () => {
     ['BMCs on different ports', devicesOf('ipmilan', { ip: 'a', ipport: '1' }, { ip: 'a', ipport: '2' })],
     ['one device that knows the nodes by name', devicesOf('apc', { ip: 'a' }, { ip: 'a' })],
     ['the out-of-band program of Ganeti', devicesOf('ganeti', {}, {})],
+    ['a power strip with a map', withMap('h1:1;h2:2', 'a', 'a')],
     ['a password with blanks', devicesOf('redfish', { password: 'two words' })],
   ] as const)
     it(title, () => assert.equal(findUnsafeDevice(devices), undefined));
@@ -61,6 +83,10 @@ it('a trial asks for the status last, whatever the options say', () => {
     formatTrial({ node: 'h1', agent: 'fence_x', options: { action: 'off' } }),
     /\naction=status\n$/,
   );
+});
+
+it('a trial asks for the plug that Pacemaker will switch', () => {
+  assert.match(withMap('h1:7;h2:8', 'a', 'a').map(formatTrial).join(''), /^plug=7$.*^plug=8$/ms);
 });
 
 it('a device that says "off" is not taken for one that says "on"', () => {

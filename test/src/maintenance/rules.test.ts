@@ -14,7 +14,7 @@ import {
   predictStep,
 } from '../../../src/maintenance/rules.ts';
 import { chooseNext, doneTag as formatDoneTag, isAbandoned } from '../../../src/maintenance/rules-rolling.ts';
-import { dropForgedTags, movedTag, rollingTag } from '../../../src/maintenance/rules-tags.ts';
+import { dropForgedTags, movedTag, rollingTag, stoppedTag } from '../../../src/maintenance/rules-tags.ts';
 import {
   findEvacuation,
   formatFinalTag,
@@ -190,16 +190,20 @@ describe('the end of a maintenance', () => {
       instance({ storage: 'mirrored', primary: 'h2', secondary: 'h3', tags: away }),
       ['web stays where it is'],
     ],
-    [
-      'starts an instance that was stopped for it',
-      instance({ storage: 'local', ...STOPPED, tags: ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h1'] }),
-      ['web starts again'],
-    ],
   ];
   for (const [title, web, expected] of cases)
     it(title, () => {
       const reported = stepsOf(decideOff, { ...FACTS, node, instances: [web] });
       assert.deepEqual(reported, [...before, ...expected, ...after]);
+    });
+
+  for (const home of ['h1', 'h2'])
+    it(`starts an instance that was stopped for it, and whose home is ${home}`, () => {
+      const tags = [`ocf:maintenance:home:${home}`, 'ocf:maintenance:at:h1'];
+      const instances = [instance({ storage: 'local', ...STOPPED, tags })];
+      const stopping = { ...node, tags: [...node.tags, stoppedTag('web')] };
+      const reported = stepsOf(decideOff, { ...FACTS, node: stopping, instances });
+      assert.deepEqual(reported, [...before, 'web starts again', ...after]);
     });
 
   it('sends no migration after an interrupted one, and keeps the tags', () => {

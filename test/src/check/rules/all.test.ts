@@ -303,6 +303,13 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['no answer of the fencers', answering('abc', { usable: {} }), 'unknown', `${NO_FENCING} offline`],
   ['a node without a device', fencingOfB([]), 'failed', NO_FENCING],
   ['a device that only one other node may use', answering('a', { usable: { b: [], c: ['fence-c'] } }), 'ok'],
+  ['a device with two addresses', deviceOfB({ options: { ip: 'b', ipaddr: 'c' } }), 'failed', NO_FENCING],
+  [
+    'two names of one BMC',
+    { master: { ...MASTER, bmcAddresses: new Map(['fence-b', 'fence-c'].map((id) => [id, ['192.0.2.2']])) } },
+    'failed',
+    'fencing-device',
+  ],
   ['sbd', withSbd(true), 'ok'],
   ['sbd that does not run on one node', withSbd(false), 'failed', NO_FENCING],
   ['a node that does not say whether sbd runs', withSbd(undefined), 'unknown', `${NO_FENCING} offline`],
