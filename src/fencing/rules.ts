@@ -69,11 +69,11 @@ const MAY_HAVE_BLANKS = /^(?:password|passwd|username|login|pcmk_\w+)$/;
 /** Returns why one of these devices must not even be tried. The text has no value of an option. */
 export function findUnsafeDevice(devices: readonly FenceDevice[]): string | undefined {
   const [fault] = devices.flatMap((device) => findFault(device) ?? []);
-  return fault ?? findStrayMap(devices) ?? findSharedTarget(devices);
+  return fault ?? findSharedMap(devices) ?? findSharedTarget(devices);
 }
 
 /** Pacemaker uses a device for each node in its map, also for one that hangs on another device. */
-function findStrayMap(devices: readonly FenceDevice[]): string | undefined {
+function findSharedMap(devices: readonly FenceDevice[]): string | undefined {
   const addresses = new Set(
     devices.map(({ options }) => `${options.ip ?? options.ipaddr}:${options.ipport}`),
   );
@@ -82,7 +82,7 @@ function findStrayMap(devices: readonly FenceDevice[]): string | undefined {
     : undefined;
 }
 
-/** An agent takes whichever of a new and an old name it reads last, and Pacemaker sends them in any order. */
+/** Of a new and an old name, an agent takes the last. Pacemaker sends them in any order. */
 const OLD_NAMES = { ip: 'ipaddr', plug: 'port' } as const;
 
 /** Returns why it is a matter of chance which machine the device switches. */

@@ -92,7 +92,7 @@ export function planFencing(
   };
 }
 
-/** Pacemaker only waits, and then believes that the node has reset itself. */
+/** Pacemaker only waits, and then assumes that the node has reset itself. */
 function assessSbd(name: string, answer: Readiness | undefined): Finding | undefined {
   if (answer?.runsSbd === undefined)
     return unknown(
