@@ -44,8 +44,8 @@ async function assertCandidate(host: string, shouldBeCandidate: boolean): Promis
 test('a rehearsal does not fence a node on which an unknown instance runs', async () => {
   const leftover = '/run/ganeti/fake-hypervisor/leftover';
   await lab.exec('h3', `mkdir -p $(dirname ${leftover}); printf '0\\n128\\n1\\n' >${leftover}`);
-  await run(`gnt-ha rehearse --yes h3 >/root/rehearsal 2>&1 &
-    until grep -s 'waiting: leftover runs on h3' /root/rehearsal; do kill -0 $! || exit 1; sleep 1; done; kill $!`);
+  const refusal = await run('timeout 200 gnt-ha rehearse --yes h3', 1);
+  assert.match(refusal, /leftover runs on h3\.lab\.test, but Ganeti does not know it/);
   assert.deepEqual(await lab.hostsOn(), lab.hosts);
   await lab.exec('h3', ['rm', leftover]);
   await run('gnt-ha maintenance h3 off');
