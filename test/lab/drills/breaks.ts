@@ -158,8 +158,8 @@ const FENCING: readonly Break[] = [
   onMaster(
     'kdump and the BMC in one level',
     'fencing-device',
-    `${addDevice('kd', 'fence_kdump')}; pcs stonith level add 1 h3 kd,fence-h3`,
-    `pcs stonith level clear; pcs stonith delete kd; ${CLEANUP}`,
+    `${addDevice('kd', 'fence_kdump')}; cibadmin -C -o configuration -X '<fencing-topology><fencing-level id="l" target="h3" index="1" devices="kd,fence-h3"/></fencing-topology>'`,
+    `cibadmin -D -X '<fencing-topology/>'; pcs stonith delete kd; ${CLEANUP}`,
   ),
   withProperty('too little time for a fencing', 'fencing-answer', 'stonith-timeout', '1s'),
   {
