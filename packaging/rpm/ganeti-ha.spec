@@ -17,6 +17,7 @@ Requires: (corosync or pacemaker-remote)
 Requires: (pacemaker or pacemaker-remote)
 Requires: pacemaker-cli
 Requires: resource-agents
+Requires: logrotate
 Recommends: fence-agents-all, ganeti, nftables
 Suggests: pcs
 
