@@ -18,7 +18,8 @@ const LOG_FILE = 'build/drills.log';
 const USAGE = `usage: npm run drills -- [--debian 12|13] [NAME...]
 
 Without a name all drills run: ${drillFiles([]).map(nameOf).join(' ')}.
-Without --debian the hosts have this machine's own Debian. A file of drills that fails is repeated once.`;
+Without --debian the hosts have this machine's own Debian. A file of drills that fails is repeated once,
+unless DRILL_ONCE=1 is set.`;
 
 async function main(argv: readonly string[]): Promise<number> {
   const { values, positionals } = parseArgs({
@@ -53,7 +54,7 @@ async function main(argv: readonly string[]): Promise<number> {
     { name: 'drills', concurrency: LABS, listsTests: true },
     log,
   );
-  const repeated = failedFiles(first);
+  const repeated = process.env.DRILL_ONCE === '1' ? [] : failedFiles(first);
   if (repeated.length > 0) log.print(`\nrepeating: ${repeated.map(nameOf).join(' ')}`);
   const second =
     repeated.length === 0
