@@ -16,8 +16,9 @@ import { findBlockingFilter, queryDrbdOptions, queryJobSlots } from '../ganeti/q
 import { type Parameters, readParameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
 import { findPacemakerMasters, queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
+import { readCorosyncConf } from '../pacemaker/corosync-conf.ts';
+import { queryDetection } from '../pacemaker/detection.ts';
 import { queryFencing } from '../pacemaker/fencing.ts';
-import { readCorosyncConf } from '../pacemaker/membership.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
 import { querySchedule, type ScheduleAnswer } from '../pacemaker/scheduler.ts';
 import type { RepairFacts } from '../repair/facts.ts';
@@ -58,12 +59,13 @@ export async function observeForCheck(
   const failures = together
     ? [together]
     : nodeList.flatMap((node) => (offlineNodes.includes(node) ? [] : [[node]]));
-  const [placement, setup, lostMonitors, fencing, votes] = await Promise.all([
+  const [placement, setup, lostMonitors, fencing, votes, detection] = await Promise.all([
     queryPlacement(env, TIMEOUT_MS),
     readSetup(env, TIMEOUT_MS),
     queryLostMonitors(env, TIMEOUT_MS),
     queryFencing(env, TIMEOUT_MS),
     queryVotes(env),
+    queryDetection(env),
   ]);
   const [master, schedules, isolated] = await Promise.all([
     snapshot.onMaster ? askAsMaster(env, snapshot, parameters, setup) : undefined,
@@ -79,6 +81,7 @@ export async function observeForCheck(
     roleHolders: placement && findPacemakerMasters(placement),
     corosync: readCorosyncConf(env),
     votes,
+    detection,
     setup,
     lostMonitors,
     fencing,

@@ -7,6 +7,7 @@ import type { Env } from '../env/env.ts';
 import { SETUP_LOCK } from '../env/paths.ts';
 import { type FenceDevice, hideSecrets } from '../fencing/rules.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
+import { MIN_TOKEN_MS } from '../pacemaker/detection.ts';
 import { parseXml, type XmlElement } from '../pacemaker/tools.ts';
 import { REPAIR_TYPES } from '../repair/facts.ts';
 import { AUTOREPAIR_PREFIX, readTag } from '../repair/tags.ts';
@@ -44,6 +45,7 @@ interface SetupOptions extends FencingOptions {
   readonly report?: boolean;
   readonly autorepair?: string;
   readonly members: number;
+  readonly token?: number;
   readonly dataDir: string;
 }
 
@@ -119,7 +121,8 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
     warn(`Nothing was changed. Run this on the Ganeti master, ${read.ssconf.masterNode}.\n`);
     return 1;
   }
-  const facts = await observeForSetup(env, options.dataDir, read.ssconf, options.members);
+  const observed = await observeForSetup(env, options.dataDir, read.ssconf, options.members);
+  const facts = { ...observed, tokenMs: options.token };
   const policy = read.ssconf.clusterTags.find((tag) => readTag(tag)?.kind === 'policy');
   if (options.undo === true) return await undo(env, { ...facts, policy }, options, io);
   const membership = options.nodesOnly === true ? planNodesOnly(facts) : planMembership(facts);
@@ -240,6 +243,7 @@ const OTHER_CHANGES = [
   'passwordFile',
   'fenceOption',
   'fenceOptionsFile',
+  'token',
   'undo',
 ];
 
@@ -267,6 +271,7 @@ export const setupCommand: Subcommand = {
         parseMembers,
         DEFAULT_MEMBERS,
       )
+      .option('--token <ms>', "Corosync's token timeout; below 3000 it needs two links", parseToken)
       .addOption(
         new Option(
           '--autorepair <type>',
@@ -303,6 +308,17 @@ function parseMembers(text: string): number {
   const members = Number(text);
   if (Number.isInteger(members) && members >= 3 && members <= 32) return members;
   throw new InvalidArgumentError('It must be a number from 3 to 32.');
+}
+
+/** With this value a dead node is noticed after more than a minute. */
+const MAX_TOKEN_MS = 30_000;
+
+function parseToken(text: string): number {
+  const tokenMs = /^\d+$/.test(text) ? Number(text) : 0;
+  if (tokenMs >= MIN_TOKEN_MS && tokenMs <= MAX_TOKEN_MS) return tokenMs;
+  throw new InvalidArgumentError(
+    `It must be a number of milliseconds from ${MIN_TOKEN_MS} to ${MAX_TOKEN_MS}.`,
+  );
 }
 
 function collect(value: string, before: readonly string[]): readonly string[] {

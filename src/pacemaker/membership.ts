@@ -1,4 +1,4 @@
-// What Corosync knows: members, quorum, the ring number, and the settings in corosync.conf.
+// What Corosync knows: members, quorum and the ring number.
 
 import type { Env } from '../env/env.ts';
 import { CIB_FILE } from './cib.ts';
@@ -117,67 +117,4 @@ export async function queryQuorum(env: Env, timeoutMs: number): Promise<QuorumAn
     return { kind: 'ok', quorum: output === '1' };
   }
   return { kind: 'unavailable', message: `crm_node -q: exit ${outcome.code} ${outcome.stderr.trim()}` };
-}
-
-export const COROSYNC_CONF = '/etc/corosync/corosync.conf';
-
-/** The settings that decide which partition has quorum. */
-export interface CorosyncConf {
-  readonly twoNode: boolean;
-  readonly nodes: number;
-  /** Further settings that change this, by their names in corosync.conf(5), such as `quorum.device`. */
-  readonly others: readonly string[];
-}
-
-export type CorosyncConfAnswer =
-  | { readonly kind: 'known'; readonly conf: CorosyncConf }
-  | { readonly kind: 'unknown'; readonly message: string };
-
-const OTHER_SETTINGS = [
-  'quorum.device',
-  'quorum.last_man_standing',
-  'quorum.auto_tie_breaker',
-  'quorum.expected_votes',
-  'nodelist.node.quorum_votes',
-] as const;
-
-const WAIT_FOR_ALL = 'quorum.wait_for_all';
-
-/** Reads the file on disk. The running Corosync may use older settings, if the file was changed without a reload. */
-export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAnswer {
-  const file = files.read(COROSYNC_CONF);
-  if (file.kind !== 'text') {
-    const message = file.kind === 'missing' ? 'is missing' : `cannot be read (${file.message})`;
-    return { kind: 'unknown', message: `${COROSYNC_CONF} ${message}` };
-  }
-  const settings = settingsOf(file.text);
-  const twoNode = settings.find(([path]) => path === 'quorum.two_node')?.[1];
-  const nodes = settings.filter(([path]) => path === 'nodelist.node').length;
-  return {
-    kind: 'known',
-    conf: {
-      twoNode: Number(twoNode) === 1,
-      nodes,
-      others: [
-        ...OTHER_SETTINGS.filter((name) => settings.some(([path, value]) => path === name && value !== '0')),
-        // `two_node` enables `wait_for_all` by itself, so only a disabled `wait_for_all` is listed.
-        ...settings.flatMap(([path, value]) => (path === WAIT_FOR_ALL && value === '0' ? [path] : [])),
-      ],
-    },
-  };
-}
-
-/** Returns each setting by its path, such as `quorum.two_node`, and each section with an empty value. */
-function settingsOf(text: string): readonly (readonly [path: string, value: string])[] {
-  const sections: string[] = [];
-  return text.split('\n').flatMap((line): readonly (readonly [string, string])[] => {
-    const [, section] = /^\s*(\w+)\s*\{\s*$/.exec(line) ?? [];
-    if (section !== undefined) {
-      sections.push(section);
-      return [[sections.join('.'), '']];
-    }
-    if (/^\s*\}\s*$/.test(line)) sections.pop();
-    const [, key, value = ''] = /^\s*(\w+)\s*:\s*(.*?)\s*$/.exec(line) ?? [];
-    return key === undefined ? [] : [[[...sections, key].join('.'), value]];
-  });
 }

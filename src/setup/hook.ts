@@ -13,13 +13,14 @@ import { queryCandidatePoolSize, queryNodes } from '../ganeti/queries.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { CANDIDATE_ATTRIBUTE, setAttributeOf } from '../pacemaker/attributes.ts';
+import { COROSYNC_CONF } from '../pacemaker/corosync-conf.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
-import { COROSYNC_CONF } from '../pacemaker/membership.ts';
 import { hasFenceDevices, readOwnDevices } from './cib.ts';
 import { queryConfiguration } from './observe.ts';
+import { isOwnConf } from './rules/corosync.ts';
 import { deviceFor } from './rules/devices.ts';
 import { FORCE_REASON, findAdvice, findRefusal, mayLeave, readNodeChange } from './rules/hook.ts';
-import { isUnedited, leaveCommand } from './rules/plan.ts';
+import { leaveCommand } from './rules/plan.ts';
 
 /** For the whole hook. The job holds its locks meanwhile. */
 const TIMEOUT_MS = 4_000;
@@ -97,7 +98,7 @@ async function notifyPacemaker(env: Env, call: LuxiCall, node: string): Promise<
 /** No hook changes what an administrator has made, or guesses a fence device. `name`: of the node in Pacemaker. */
 async function mayFollow(env: Env, name: string): Promise<boolean> {
   const conf = env.files.read(COROSYNC_CONF);
-  if (conf.kind !== 'text' || !isUnedited(conf.text)) return false;
+  if (conf.kind !== 'text' || !isOwnConf(conf.text)) return false;
   const present = await queryConfiguration(env);
   return (
     present !== undefined &&

@@ -3,7 +3,7 @@
 import { type FailureTimes, INTERVALS, type Interval, type Output, secondsOf } from '../lab/demo/figures.ts';
 import { type GuestDemoResult, prepareGuestDemo, runGuestDemo } from '../lab/demo/guests.ts';
 import { assertNothingLost, formatVerdict } from '../lab/guests/guests.ts';
-import { median } from './measure.ts';
+import { formatMedian } from './measure.ts';
 
 const SILENT: Output = { step: () => undefined, quote: () => undefined };
 
@@ -33,6 +33,5 @@ export async function benchDemo(runsText = '5'): Promise<number> {
 
 function formatCell(runs: readonly FailureTimes[], interval: Interval): string {
   const values = runs.flatMap((times) => secondsOf(times, interval) ?? []);
-  if (values.length === 0) return '-';
-  return `${median(values).toFixed(1)} (${Math.min(...values).toFixed(1)} to ${Math.max(...values).toFixed(1)})`;
+  return values.length === 0 ? '-' : formatMedian(values);
 }

@@ -8,12 +8,14 @@ import { configureFencing, configurePcs } from '../lab/configure.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab/lab.ts';
 import { failoverTimes, waitForOffline } from '../lab/timeline.ts';
 import { benchInstances } from './instances.ts';
+import { benchToken } from './token.ts';
 
 /**
  * `npm run bench -- failover`: measures the seconds from confirmed fencing until a dead node is offline, or a dead
  * master is replaced. Compares our agents with agents that work like upstream's examples. Then measures how soon
  * instances run again.
- * Further arguments select one part: `ganeti-ha`, `upstream`, or `instances`, their number and the number of rounds.
+ * `token` and the number of runs selects the first part: the absence of a guest with three settings of Corosync.
+ * Other arguments select another part: `ganeti-ha`, `upstream`, or `instances`, their number and the number of rounds.
  */
 const ROUNDS = 3;
 /**
@@ -32,6 +34,8 @@ interface Kill {
 
 export async function benchFailover(selected?: string, count?: string, rounds?: string): Promise<number> {
   await makePackage();
+  const hasToken = selected === undefined || selected === 'token';
+  const isWithin = !hasToken || (await benchToken(count === undefined ? undefined : Number(count)));
   for (const agents of ['ganeti-ha', 'upstream'] as const) {
     if (selected !== undefined && selected !== agents) continue;
     const plain: Kill[] = [];
@@ -47,7 +51,7 @@ export async function benchFailover(selected?: string, count?: string, rounds?: 
   }
   if (selected === undefined || selected === 'instances')
     await benchInstances(count, rounds === undefined ? undefined : Number(rounds));
-  return 0;
+  return isWithin ? 0 : 1;
 }
 
 function list(values: readonly (number | undefined)[]): string {

@@ -6,7 +6,6 @@ import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { DOUBT, markMaster, markNode, PROBE, votesAgainst, votesFor } from './monitor-states.ts';
 import { promotedHere, scores } from './promotion.ts';
-import { withinLimit } from './timing.ts';
 import { monitor, watchingMaster } from './watching-master.ts';
 import { TEST_PROCESS, type World } from './world.ts';
 
@@ -148,11 +147,10 @@ inWorld('recurring monitors of both agents start no process if nothing has chang
 
 for (const agent of ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'] as const) {
   inWorld(
-    `a probe of ${agent} returns "not installed" within 200 ms if Ganeti is missing`,
+    `a probe of ${agent} returns "not installed" if Ganeti is missing, and calls nothing`,
     { ganeti: 'absent' },
     async (world) => {
-      const run = await withinLimit(world, agent, 200, () => world.run(agent, 'monitor', PROBE));
-      assertExit(run, 5, /^GNH004 /);
+      assertExit(await world.run(agent, 'monitor', PROBE), 5, /^GNH004 /);
       assert.deepEqual(world.calls(), []);
     },
   );

@@ -8,9 +8,10 @@ import type { NodeReport } from '../../ganeti/noded.ts';
 import type { JobFilter } from '../../ganeti/queries.ts';
 import type { Reason } from '../../ocf/result.ts';
 import type { Placement } from '../../pacemaker/cib.ts';
+import type { CorosyncConfAnswer } from '../../pacemaker/corosync-conf.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import type { DetectionAnswer } from '../../pacemaker/detection.ts';
 import type { FencingAnswer } from '../../pacemaker/fencing.ts';
-import type { CorosyncConfAnswer } from '../../pacemaker/membership.ts';
 import type { VotesAnswer } from '../../pacemaker/quorum.ts';
 import type { ScheduleAnswer } from '../../pacemaker/scheduler.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
@@ -26,6 +27,7 @@ export interface CheckFacts {
   readonly roleHolders: readonly string[] | undefined;
   readonly corosync: CorosyncConfAnswer;
   readonly votes: VotesAnswer;
+  readonly detection: DetectionAnswer;
   /** Undefined if Pacemaker's configuration cannot be read. */
   readonly setup: PacemakerSetup | undefined;
   /** Monitors that may no longer run. Undefined if Pacemaker did not answer. */
@@ -156,6 +158,22 @@ export function ok(text: string): Finding {
 
 export function warning(text: string, remedy: string): Finding {
   return { status: 'warning', text, remedy };
+}
+
+/** With such a cluster tag an administrator accepts a weakness that only new hardware can end. */
+export const ACCEPT_PREFIX = 'ocf:check:accept:';
+
+/** A warning that a tag can accept. Otherwise it would stand for ever, and hide each new one. */
+export function warningUnlessAccepted(
+  { snapshot }: Pick<CheckFacts, 'snapshot'>,
+  weakness: string,
+  text: string,
+  remedy: string,
+): Finding {
+  const tag = ACCEPT_PREFIX + weakness;
+  return snapshot.ssconf.clusterTags.includes(tag)
+    ? ok(`${text} (accepted by a tag)`)
+    : warning(text, `${remedy}. To accept it: gnt-cluster add-tags ${tag}`);
 }
 
 export function failed(text: string, remedy: string): Finding {

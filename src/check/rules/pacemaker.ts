@@ -10,11 +10,14 @@ import {
   CONFIGURATION_UNREADABLE,
   type Finding,
   failed,
+  listPacemakerNodes,
+  listSome,
   ok,
   pacemakerUnavailable,
   type Question,
   unknown,
   warning,
+  warningUnlessAccepted,
 } from './finding.ts';
 
 /** Is Pacemaker configured as documented, and would it have quorum? */
@@ -26,6 +29,8 @@ export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   constraints: assessConstraints,
   quorum: assessQuorum,
   'two-nodes': assessTwoNodes,
+  detection: assessDetection,
+  links: assessLinks,
   names: assessNames,
   master: assessMaster,
   pause: assessPause,
@@ -189,6 +194,33 @@ function assessTwoNodes({ corosync }: CheckFacts): Finding {
   return twoNode && others.includes('quorum.wait_for_all')
     ? warning('after a start, both nodes may fence each other', edit('wait_for_all: 1'))
     : ok('after a start, the two nodes do not fence each other');
+}
+
+function assessDetection({ detection }: CheckFacts): Finding {
+  return detection.kind === 'unknown'
+    ? unknown(detection.message, 'See: systemctl status corosync')
+    : ok(`Corosync notices a dead member after ${(detection.detectionMs / 1000).toFixed(1)} s`);
+}
+
+/** If the last link to a healthy member fails, that member is fenced. */
+function assessLinks(facts: CheckFacts): Finding {
+  const { detection, snapshot } = facts;
+  if (detection.kind === 'unknown') return unknown(detection.message, 'See: systemctl status corosync');
+  if (detection.peers.length === 0) return unknown('Corosync reaches no other member', 'See the line quorum');
+  const broken = detection.peers.flatMap(({ id, links }) =>
+    links.includes(false) ? (listPacemakerNodes(snapshot).find((node) => node.id === id)?.name ?? id) : [],
+  );
+  if (broken.length > 0)
+    return warning(`a link of Corosync to ${listSome(broken)} is down`, 'See: corosync-cfgtool -n');
+  const fewest = Math.min(...detection.peers.map(({ links }) => links.length));
+  return fewest > 1
+    ? ok(`Corosync reaches each member over ${fewest} links`)
+    : warningUnlessAccepted(
+        facts,
+        'single-link',
+        'Corosync has a single link, so a failed cable or switch port gets a healthy node fenced',
+        'Give the nodes secondary addresses in Ganeti, and run gnt-ha setup again',
+      );
 }
 
 function assessNames(facts: CheckFacts): Finding {

@@ -55,6 +55,8 @@ export interface SetupFacts {
   readonly ssh: { readonly dataDir: string; readonly sshPorts: ReadonlyMap<string, number> };
   /** Nodes beyond this number become remote nodes. */
   readonly maxMembers: number;
+  /** The value of `--token`. Undefined: the token timeout stays as it is. */
+  readonly tokenMs?: number | undefined;
 }
 
 /** What has to be done so that all nodes are in one Pacemaker cluster. */

@@ -1,6 +1,7 @@
-// Plans the steps that make one Pacemaker cluster of Ganeti's nodes, with the text of corosync.conf.
+// Plans the steps that make one Pacemaker cluster of Ganeti's nodes.
 
 import { isSameNode } from '../../ganeti/names.ts';
+import { findConfObstacle, haveOtherSettings, isOwnConf, planConf, readEntries } from './corosync.ts';
 import type { HostReport, Membership, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
 import {
   chooseRemoteNodes,
@@ -16,9 +17,6 @@ import {
   reportOfMaster,
   runOn,
 } from './remote.ts';
-
-/** The first line of a corosync.conf that `gnt-ha setup` wrote. Only such a file is changed later. */
-const HEADER = '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
 
 /** Returns the step as an administrator would do it. */
 export function describeStep(step: MembershipStep): string {
@@ -65,7 +63,9 @@ function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
   if (!report.isRunning && (isOwnCluster(report) || isRemoteNow(facts, node)))
     return `Pacemaker is stopped on ${name}`;
   const entry = readEntries(report.corosyncConf).find((member) => isCalled(member.name, node));
-  const isAsWritten = isUnedited(report.corosyncConf) && entry?.addresses.join() === addresses.join();
+  const isAsWritten =
+    entry?.addresses.join() === addresses.join() &&
+    !haveOtherSettings(report.corosyncConf, reportOfMaster(facts)?.corosyncConf ?? '');
   return isOwnCluster(report) && !isAsWritten ? `Somebody has edited ${CONF} on ${name}` : undefined;
 }
 
@@ -78,14 +78,18 @@ export function planMembership(facts: SetupFacts): Membership {
   const refused = findObstacle(facts, online);
   if (refused !== undefined) return { kind: 'refused', text: refused };
   if (online.some(({ report }) => report !== undefined && !isReplaceable(report)))
-    return { kind: 'planned', steps: [], remote: [] };
+    return facts.tokenMs === undefined
+      ? { kind: 'planned', steps: [], remote: [] }
+      : { kind: 'refused', text: NOT_OUR_TOKEN };
   const masterReport = online.find(({ name }) => name === facts.self)?.report;
   const oldMembers = isOwnCluster(masterReport) ? memberNames(masterReport?.corosyncConf ?? '') : [];
   const remote = chooseRemoteNodes(facts, oldMembers);
   const members = online.filter((node) => !remote.includes(node));
   const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, oldMembers, remote);
   if (missing !== undefined) return { kind: 'refused', text: missing };
-  const conf = corosyncConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
+  const conf = planConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
+  const unusable = findConfObstacle(conf, facts.tokenMs);
+  if (unusable !== undefined) return { kind: 'refused', text: unusable };
   const votes = memberNames(conf).length;
   const running = members.filter(({ report }) => isOwnCluster(report) && report?.isRunning === true).length;
   if (running > 0 && votes > Math.max(2, oldMembers.length) && running * 2 <= votes)
@@ -98,6 +102,9 @@ export function planMembership(facts: SetupFacts): Membership {
   ];
   return { kind: 'planned', steps, remote };
 }
+
+const NOT_OUR_TOKEN =
+  'gnt-ha setup has not made this cluster, so --token cannot be used. Run: pcs cluster config update totem token=MS';
 
 /** New members count for the quorum before they run. */
 const TOO_MANY_NEW =
@@ -157,81 +164,12 @@ export function areAllNodesOwn(facts: SetupFacts): boolean {
 
 /** Whether `gnt-ha setup` made the cluster of this node. */
 function isOwnCluster(report: HostReport | undefined): boolean {
-  return report?.corosyncConf.startsWith(HEADER) === true;
+  return isOwnConf(report?.corosyncConf);
 }
 
 /** Only for a file that `gnt-ha setup` wrote. Another one need not have names: see `HostReport.members`. */
 function memberNames(text: string): readonly string[] {
   return readEntries(text).map(({ name }) => name);
-}
-
-/**
- * Nodes keep their ids when others are added or removed: Corosync must not mix up two members. An offline node stays in
- * the list, because it may come back. If it never was in it, it is added when it is online.
- */
-function corosyncConf({ clusterName, nodes, self, offline }: SetupFacts): string {
-  const before = nodes.find(({ name }) => name === self)?.report?.corosyncConf ?? '';
-  const oldEntries = readEntries(before);
-  let lastId = Math.max(0, ...oldEntries.map(({ id }) => id));
-  const entries = nodes.flatMap((node) => {
-    const { name, addresses, report } = node;
-    const old = oldEntries.find((member) => isCalled(member.name, node));
-    if (old === undefined && offline.includes(name)) return [];
-    const { id } = old ?? { id: ++lastId };
-    return { name: report?.hostname ?? old?.name ?? name, id, addresses };
-  });
-  // Running members reject another name, so `gnt-cluster rename` must not change it.
-  return formatConf((oldEntries.length > 0 ? readClusterName(before) : undefined) ?? clusterName, entries);
-}
-
-interface Entry {
-  readonly name: string;
-  readonly id: number;
-  readonly addresses: readonly string[];
-}
-
-/** Reads the members from a file that `gnt-ha setup` wrote. */
-function readEntries(conf: string): readonly Entry[] {
-  if (!conf.startsWith(HEADER)) return [];
-  return [...conf.matchAll(/name: (\S+)\n\s*nodeid: (\d+)([^}]*)/g)].map(([, name = '', id, rest = '']) => ({
-    name,
-    id: Number(id),
-    addresses: rest.match(/(?<=_addr: )\S+/g) ?? [],
-  }));
-}
-
-function readClusterName(conf: string): string | undefined {
-  return /cluster_name: (\S+)/.exec(conf)?.[1];
-}
-
-/** Whether corosync.conf has only what `gnt-ha setup` writes. A new file would lose a longer token, for example. */
-export function isUnedited(conf: string): boolean {
-  return conf === formatConf(readClusterName(conf) ?? '', readEntries(conf));
-}
-
-function formatConf(clusterName: string, members: readonly Entry[]): string {
-  const entries = members.map(({ name, id, addresses }) => {
-    const links = addresses.map((address, link) => `    ring${link}_addr: ${address}\n`);
-    return `  node {\n    name: ${name}\n    nodeid: ${id}\n${links.join('')}  }\n`;
-  });
-  return `${HEADER}
-totem {
-  version: 2
-  cluster_name: ${clusterName}
-  transport: knet
-  crypto_cipher: aes256
-  crypto_hash: sha256
-}
-nodelist {
-${entries.join('')}}
-quorum {
-  provider: corosync_votequorum
-${entries.length === 2 ? '  two_node: 1\n' : ''}}
-logging {
-  to_syslog: yes
-  to_stderr: no
-}
-`;
 }
 
 const COROSYNC_KEY = '/etc/corosync/authkey';
@@ -277,7 +215,9 @@ function stepsFor(
     ...runOn('end the clusters of one node', alone, `${stop}; rm -f /var/lib/pacemaker/cib/cib*`),
     ...(stale.length > others.length ? [{ text: `write ${CONF}`, file: CONF, content: conf }] : []),
     ...[COROSYNC_KEY, CONF].flatMap((path) => copyTo(others, path)),
-    ...(isChanged ? [{ text: 'use the new list of nodes', program: 'corosync-cfgtool', args: ['-R'] }] : []),
+    ...(isChanged || (!isNew && others.some(({ report }) => isOwnCluster(report) && report?.isRunning))
+      ? [{ text: 'let Corosync read the new file', program: 'corosync-cfgtool', args: ['-R'] }]
+      : []),
     ...removed.flatMap((name) => [deleteDevice(name), forgetNode(name)]),
     ...runOn(
       'start the cluster',

@@ -2,9 +2,10 @@
 
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
+import { ACCEPT_PREFIX } from '../../../src/check/rules/finding.ts';
 import { CHECK_EXIT_CODES } from '../../../src/cli/check.ts';
 import { CHECK_SHAPE } from '../../../src/cli/json-shapes.ts';
-import { instances } from '../instances.ts';
+import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName, shortName } from '../network.ts';
 import { ranTwice, runsOn } from '../running.ts';
@@ -23,7 +24,14 @@ export async function check(
   return report;
 }
 
+/** The lab has one network. */
+const ACCEPTED = ['single-link'].map((weakness) => ACCEPT_PREFIX + weakness);
+
+/** Accepts the weaknesses of the lab's hardware, and waits until nothing else is found. */
 export async function waitUntilReady(lab: Lab): Promise<void> {
+  const tags = (await lab.exec('h1', 'cat /var/lib/ganeti/ssconf_cluster_tags')).stdout.split('\n');
+  if (ACCEPTED.some((tag) => !tags.includes(tag)))
+    await lab.exec(await masterOf(lab), ['gnt-cluster', 'add-tags', ...ACCEPTED], { timeoutMs: 60_000 });
   await lab.waitFor(
     'gnt-ha check finds no problem',
     async () => {

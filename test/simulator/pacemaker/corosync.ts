@@ -1,6 +1,6 @@
 // The simulated corosync: memberships, their timeouts, and quorum.
 
-import { COROSYNC_CONF } from '../../../src/pacemaker/membership.ts';
+import { COROSYNC_CONF } from '../../../src/pacemaker/corosync-conf.ts';
 import type { SimHost, Timer, World } from '../world/world.ts';
 import { update } from '../world/world.ts';
 

@@ -85,6 +85,18 @@ export const FAULTS: readonly Fault[] = [
     mend: 'stonith_admin --cleanup --history h3',
   },
   {
+    id: 'detection',
+    status: 'unknown',
+    make: 'chmod -x /usr/sbin/corosync-cmapctl',
+    mend: 'chmod +x /usr/sbin/corosync-cmapctl',
+  },
+  {
+    id: 'links',
+    status: 'warning',
+    make: 'gnt-cluster remove-tags ocf:check:accept:single-link',
+    mend: 'gnt-cluster add-tags ocf:check:accept:single-link',
+  },
+  {
     id: 'agents',
     status: 'failed',
     make: 'pcs resource create second ocf:ganeti:ganeti-node --disabled',

@@ -3,14 +3,12 @@
 import assert from 'node:assert/strict';
 import { rmSync, utimesSync } from 'node:fs';
 import { describe, it } from 'node:test';
+import { COROSYNC_CONF, type CorosyncConf, readCorosyncConf } from '../../../src/pacemaker/corosync-conf.ts';
 import {
-  COROSYNC_CONF,
-  type CorosyncConf,
   cibIdentity,
   corosyncMembers,
   parseNodeList,
   queryQuorum,
-  readCorosyncConf,
   ringIdentity,
   ringSequence,
 } from '../../../src/pacemaker/membership.ts';

@@ -153,6 +153,10 @@ const ISOLATED: Schedule = { kind: 'known', fenced: [], masters: [], withNodeRol
 
 const VOTES: Votes = { kind: 'known', total: 3, needed: 2, byNode: new Map(NODES.map((node) => [node, 1])) };
 
+function linksToB(...links: boolean[]): CheckFacts['detection'] {
+  return { kind: 'known', detectionMs: 6_875, peers: [{ id: 'b', links }] };
+}
+
 /** A healthy cluster of three nodes, asked by its master `a`. */
 const HEALTHY: CheckFacts = {
   snapshot: withState({}),
@@ -160,6 +164,7 @@ const HEALTHY: CheckFacts = {
   roleHolders: ['a'],
   corosync: { kind: 'known', conf: { twoNode: false, nodes: 3, others: [] } },
   votes: VOTES,
+  detection: linksToB(true, true),
   setup: SETUP,
   lostMonitors: [],
   fencing: { kind: 'known', report: REPORT },
@@ -461,6 +466,9 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['the promotable form without constraints', PROMOTABLE, 'ok'],
   ['quorum that one more failure ends', { votes: { ...VOTES, needed: 3 } }, 'failed', 'quorum failover'],
   ['a quorum device that votes', { votes: { ...VOTES, total: 4, needed: 3 } }, 'ok'],
+  ['a single link', { detection: linksToB(true) }, 'warning', 'links'],
+  ['one of two links down', { detection: linksToB(true, false) }, 'warning', 'links'],
+  ['timeouts of Corosync that are not known', { detection: NO_REPLY }, 'unknown', 'detection links'],
   ['votes that are not known', { votes: NO_REPLY }, 'unknown', 'quorum'],
   ['two nodes that do not wait for all', corosync(2, true, ['quorum.wait_for_all']), 'warning', 'two-nodes'],
   ['another master in Pacemaker', { roleHolders: ['b'] }, 'failed', 'master'],

@@ -283,6 +283,84 @@ describe('a cluster with more nodes than members', () => {
   });
 });
 
+describe('corosync.conf', () => {
+  const byHand = upOfThree.corosyncConf
+    .replace('token_coefficient: 125', '# for our bond\n  token: 9000\n  token_coefficient: 300')
+    .replace('ring1_addr: 198.51.100.2', 'ring1_addr: 203.0.113.2')
+    .replace('to_stderr: no', 'to_stderr: no\n  debug: on');
+  const running = (corosyncConf: string, more = {}): SetupFacts => {
+    const report = { ...up, corosyncConf };
+    return facts({ h1: report, h2: report, h3: report, ...more });
+  };
+  const withOneLink = (given: SetupFacts): SetupFacts => ({
+    ...given,
+    nodes: given.nodes.map((node) => ({ ...node, addresses: node.addresses.slice(0, 1) })),
+  });
+
+  it("has a small token coefficient, and Corosync's own token timeout", () => {
+    assert.deepEqual(up.corosyncConf.match(/token.*/g), ['token_coefficient: 125']);
+  });
+
+  it('gets the token timeout of --token, and Corosync reads it at once', () => {
+    const { conf, commands } = planned({ ...running(byHand), tokenMs: 1_000 });
+    assert.equal(conf, byHand.replace('9000', '1000'));
+    assert.equal(commands.at(-1), 'corosync-cfgtool -R');
+  });
+
+  it('keeps what a person has set, also when a node is added', () => {
+    assert.deepEqual(planned(running(byHand)), COMPLETE);
+    const { conf } = planned(running(byHand, { h4: {} }));
+    assert.equal(conf.replace(/ {2}node \{\n {4}name: h4[^}]*\}\n/, ''), byHand);
+    assert.match(conf, /name: h4/);
+  });
+
+  it('keeps what a person has set when a hook adds a node', () => {
+    const plan = planNodesOnly(
+      running(upOfThree.corosyncConf.replace('totem {', 'totem {\n  token: 9000'), { h4: {} }),
+    );
+    assert.match(JSON.stringify(plan), /token: 9000.*name: h4/);
+  });
+
+  it('is copied and read again after a person has edited it on the master', () => {
+    const { commands } = planned(running(upOfThree.corosyncConf, { h1: { ...up, corosyncConf: byHand } }));
+    assert.match(
+      commands.join(),
+      /copyfile -n h2.lab.test -n h3.lab.test \S+corosync.conf,corosync-cfgtool -R$/,
+    );
+  });
+
+  it('gets a second link when Ganeti has got a second network', () => {
+    const { conf } = planned(withOneLink(facts({ h1: {}, h2: {}, h3: {} })));
+    assert.equal(planned(running(conf)).conf, upOfThree.corosyncConf);
+  });
+
+  it('gets no member that lacks a link of the others', () => {
+    assert.match(
+      refusal(withOneLink(running(byHand, { h4: {} }))),
+      /needs 2 addresses of each member, and h4 has fewer/,
+    );
+  });
+
+  it('gets no short token timeout with a single link', () => {
+    const single = withOneLink(facts({ h1: {}, h2: {}, h3: {} }));
+    assert.match(refusal({ ...single, tokenMs: 2_999 }), /needs two links/);
+    assert.match(planned({ ...single, tokenMs: 3_000 }).conf, /token: 3000/);
+  });
+
+  it('gets no new token timeout beside a fixed consensus timeout', () => {
+    const fixed = byHand.replace('token: 9000', 'consensus: 4000');
+    assert.match(refusal({ ...running(fixed), tokenMs: 5_000 }), /has consensus: 4000/);
+  });
+
+  it('of a cluster that a person has made is not changed by --token', () => {
+    const report = { corosyncConf: DEBIAN_DEFAULT, resources: 3, members: ['h1', 'h2'] };
+    assert.match(
+      refusal({ ...facts({ h1: report, h2: report }), tokenMs: 5_000 }),
+      /pcs cluster config update/,
+    );
+  });
+});
+
 describe('the setup that a hook starts', () => {
   const edited = (old: string, text: string): SetupFacts =>
     facts({ h1: up, h2: { ...up, corosyncConf: up.corosyncConf.replace(old, text) }, h3: {} });
@@ -292,7 +370,7 @@ describe('the setup that a hook starts', () => {
   });
 
   for (const [title, given] of [
-    ['keeps a longer token', edited('totem {', 'totem {\n  token: 9000')],
+    ['keeps a longer token that only one node has', edited('totem {', 'totem {\n  token: 9000')],
     ['keeps another address of a link', edited('198.51.100.2', '203.0.113.2')],
     ['changes only one member', facts({ h1: up, h3: {} })],
     ['forms no cluster', facts({ h1: {}, h2: {} })],

@@ -1,0 +1,52 @@
+// Reads the settings of corosync.conf that decide which partition has quorum.
+
+import type { Env } from '../env/env.ts';
+import { listSettings, parseConf } from './corosync-syntax.ts';
+
+export const COROSYNC_CONF = '/etc/corosync/corosync.conf';
+
+/** The settings that decide which partition has quorum. */
+export interface CorosyncConf {
+  readonly twoNode: boolean;
+  readonly nodes: number;
+  /** Further settings that change this, by their names in corosync.conf(5), such as `quorum.device`. */
+  readonly others: readonly string[];
+}
+
+export type CorosyncConfAnswer =
+  | { readonly kind: 'known'; readonly conf: CorosyncConf }
+  | { readonly kind: 'unknown'; readonly message: string };
+
+const OTHER_SETTINGS = [
+  'quorum.device',
+  'quorum.last_man_standing',
+  'quorum.auto_tie_breaker',
+  'quorum.expected_votes',
+  'nodelist.node.quorum_votes',
+] as const;
+
+const WAIT_FOR_ALL = 'quorum.wait_for_all';
+
+/** Reads the file on disk. The running Corosync may use older settings, if the file was changed without a reload. */
+export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAnswer {
+  const file = files.read(COROSYNC_CONF);
+  if (file.kind !== 'text') {
+    const message = file.kind === 'missing' ? 'is missing' : `cannot be read (${file.message})`;
+    return { kind: 'unknown', message: `${COROSYNC_CONF} ${message}` };
+  }
+  const settings = listSettings(parseConf(file.text));
+  const twoNode = settings.find(([path]) => path === 'quorum.two_node')?.[1];
+  const nodes = settings.filter(([path]) => path === 'nodelist.node').length;
+  return {
+    kind: 'known',
+    conf: {
+      twoNode: Number(twoNode) === 1,
+      nodes,
+      others: [
+        ...OTHER_SETTINGS.filter((name) => settings.some(([path, value]) => path === name && value !== '0')),
+        // `two_node` enables `wait_for_all` by itself, so only a disabled `wait_for_all` is listed.
+        ...settings.flatMap(([path, value]) => (path === WAIT_FOR_ALL && value === '0' ? [path] : [])),
+      ],
+    },
+  };
+}

@@ -1,0 +1,140 @@
+// Decides the text of corosync.conf. Setup owns the list of members. All else that a person has set there stays.
+
+import {
+  changeSection,
+  formatConf,
+  type Item,
+  listSettings,
+  parseConf,
+  readSetting,
+  type Section,
+  section,
+  sectionsIn,
+  setting,
+  withSetting,
+} from '../../pacemaker/corosync-syntax.ts';
+import { DEFAULT_TOKEN_MS } from '../../pacemaker/detection.ts';
+import type { SetupFacts, SetupNode } from './facts.ts';
+import { isCalled, reportOfMaster } from './remote.ts';
+
+/** The first line of a corosync.conf that `gnt-ha setup` wrote. Only such a file is changed later. */
+const HEADER = '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
+
+/** The token timeout grows by so many milliseconds with each member beyond two. Corosync's default is 650. */
+const TOKEN_COEFFICIENT_MS = 125;
+
+export function isOwnConf(conf: string | undefined): boolean {
+  return conf?.startsWith(HEADER) === true;
+}
+
+export interface Entry {
+  readonly name: string;
+  readonly id: number;
+  /** One for each link. */
+  readonly addresses: readonly string[];
+  readonly items: readonly Item[];
+}
+
+/** Reads the members from a file that `gnt-ha setup` wrote. Another file need not have names, so it gives none. */
+export function readEntries(conf: string): readonly Entry[] {
+  const lists = isOwnConf(conf) ? sectionsIn(parseConf(conf), 'nodelist') : [];
+  return lists
+    .flatMap(({ items }) => sectionsIn(items, 'node'))
+    .map(({ items }) => ({
+      name: readSetting(items, 'name') ?? '',
+      id: Number(readSetting(items, 'nodeid') ?? 0),
+      addresses: listSettings(items).flatMap(([path, value]) => (/^ring\d_addr$/.test(path) ? [value] : [])),
+      items,
+    }));
+}
+
+/**
+ * Returns the new corosync.conf, made from the master's. `facts.nodes`: without the remote nodes. An offline node stays
+ * in the list, because it may come back. If it never was in it, it is added when it is online.
+ */
+export function planConf(facts: SetupFacts): string {
+  const before = reportOfMaster(facts)?.corosyncConf ?? '';
+  const oldEntries = readEntries(before);
+  // Nodes keep their ids when others are added or removed: Corosync must not mix up two members.
+  let lastId = Math.max(0, ...oldEntries.map(({ id }) => id));
+  const members = facts.nodes.flatMap((node) => {
+    const old = oldEntries.find(({ name }) => isCalled(name, node));
+    if (old === undefined && facts.offline.includes(node.name)) return [];
+    return planEntry(node, old ?? { name: node.name, id: ++lastId, addresses: [], items: [] });
+  });
+  // Running members reject another cluster name, so `gnt-cluster rename` must not change it.
+  let conf = isOwnConf(before) ? parseConf(before) : newConf(facts.clusterName);
+  conf = changeSection(conf, 'totem', (totem) => planTimeouts(totem, facts.tokenMs));
+  conf = changeSection(conf, 'nodelist', (list) => [
+    ...list.filter(({ kind }) => kind !== 'section'),
+    ...members,
+  ]);
+  conf = changeSection(conf, 'quorum', (quorum) => planQuorum(quorum, members.length));
+  return formatConf(conf);
+}
+
+function newConf(clusterName: string): readonly Item[] {
+  return [
+    { kind: 'text', text: HEADER },
+    section('totem', [
+      setting('version', 2),
+      setting('cluster_name', clusterName),
+      setting('transport', 'knet'),
+      setting('crypto_cipher', 'aes256'),
+      setting('crypto_hash', 'sha256'),
+    ]),
+    section('nodelist', []),
+    section('quorum', [setting('provider', 'corosync_votequorum')]),
+    section('logging', [setting('to_syslog', 'yes'), setting('to_stderr', 'no')]),
+  ];
+}
+
+/** A member keeps its links. Only a node that was installed again takes them from Ganeti, where they may be new. */
+function planEntry({ addresses, report }: SetupNode, old: Entry): Section {
+  const isFresh = report !== undefined && !isOwnConf(report.corosyncConf);
+  let items = withSetting(withSetting(old.items, 'name', report?.hostname ?? old.name), 'nodeid', old.id);
+  for (const [link, address] of addresses.entries()) {
+    const key = `ring${link}_addr`;
+    if (!old.addresses.includes(address) && (isFresh || readSetting(items, key) === undefined))
+      items = withSetting(items, key, address);
+  }
+  return section('node', items);
+}
+
+function planTimeouts(totem: readonly Item[], tokenMs: number | undefined): readonly Item[] {
+  const coefficient = readSetting(totem, 'token_coefficient') ?? TOKEN_COEFFICIENT_MS;
+  const withToken = tokenMs === undefined ? totem : withSetting(totem, 'token', tokenMs);
+  return withSetting(withToken, 'token_coefficient', coefficient);
+}
+
+/** Corosync does not start with `two_node` beside a quorum device. A 0 that a person has written stays. */
+function planQuorum(quorum: readonly Item[], members: number): readonly Item[] {
+  if (readSetting(quorum, 'two_node') === '0') return quorum;
+  const isNeeded = members === 2 && sectionsIn(quorum, 'device').length === 0;
+  return withSetting(quorum, 'two_node', isNeeded ? 1 : undefined);
+}
+
+/** Returns why this new file must not be used, and what to do. `tokenMs`: the value of `--token`. */
+export function findConfObstacle(conf: string, tokenMs: number | undefined): string | undefined {
+  const entries = readEntries(conf);
+  const links = Math.max(...entries.map(({ addresses }) => addresses.length));
+  const short = entries.filter(({ addresses }) => addresses.length < links).map(({ name }) => name);
+  if (short.length > 0)
+    return `Corosync needs ${links} addresses of each member, and ${short.join(', ')} has fewer. Give it a secondary address in Ganeti. Or add its section to corosync.conf on the master`;
+  if (tokenMs === undefined) return undefined;
+  if (tokenMs < DEFAULT_TOKEN_MS && links < 2)
+    return `--token below ${DEFAULT_TOKEN_MS} needs two links. With one, a short network failure would fence a healthy node. Give the nodes secondary addresses in Ganeti`;
+  const consensus = readSetting(parseConf(conf), 'totem.consensus');
+  return consensus === undefined
+    ? undefined
+    : `corosync.conf has consensus: ${consensus}, which would not follow --token. Delete that line on the master`;
+}
+
+/** Whether two files differ in more than their members. Setup would then replace a setting of one of them. */
+export function haveOtherSettings(first: string, second: string): boolean {
+  const listOf = (conf: string): string =>
+    listSettings(parseConf(conf))
+      .filter(([path]) => !/^(nodelist\.node(\.(name|nodeid|ring\d_addr))?|quorum\.two_node)$/.test(path))
+      .join('\n');
+  return listOf(first) !== listOf(second);
+}
