@@ -8,7 +8,7 @@ import { HttpChild } from '../src/env/http-child.ts';
 import type { HttpAnswer } from '../src/env/http-server.ts';
 import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { openForAppend, realEnv, realFiles, testRoot } from '../src/env/real.ts';
-import { describeMaintenanceDaemon, type MaintenanceOptions } from '../src/maintd/options.ts';
+import { describeMaintenanceDaemon, lookUpPort, type MaintenanceOptions } from '../src/maintd/options.ts';
 import type { ClusterView } from '../src/monitoring/cluster-view.ts';
 import type { MaintdView } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
@@ -25,15 +25,16 @@ export async function main(args: readonly string[]): Promise<void> {
   const command = describeMaintenanceDaemon().version(`ganeti-ha ${project.version}`);
   command.parse([...args], { from: 'user' });
   const options = command.opts<MaintenanceOptions>();
-  const { foreground, port, bind, voting, yesDoIt } = options;
+  const { foreground, bind, voting, yesDoIt } = options;
   if (!voting && yesDoIt !== true)
     command.error('error: --no-voting needs --yes-do-it. Nothing was started.');
   if (foreground !== true) {
-    process.exitCode = await startInBackground(args);
+    process.exitCode = await startInBackground(args, voting ? VOTE_TIMEOUT_MS : START_TIMEOUT_MS);
     return;
   }
   setFlagsFromString(SMALL_V8);
   const env = realEnv(process.env, createLog(options));
+  const port = options.port ?? (await lookUpPort(env));
   const { runMaintenanceDaemon } = await import('../src/maintd/daemon.ts');
   let last: { readonly view: MaintdView; readonly pass: RepairPassReport | undefined } | undefined;
   const http = createHttp(env, options, () => last);
@@ -92,10 +93,13 @@ function openOutput(file: string): number | 'ignore' {
 /** From the start of this process, which itself takes seconds on a starved node. */
 const START_TIMEOUT_MS = 4_000;
 
+/** A vote is lost after six rounds. Its exit code must reach the caller. */
+const VOTE_TIMEOUT_MS = 120_000;
+
 const POLL_MS = 50;
 
 /** Returns 0 as soon as the daemon has written its file, or its exit code if it ends before. */
-async function startInBackground(args: readonly string[]): Promise<number> {
+async function startInBackground(args: readonly string[], timeoutMs: number): Promise<number> {
   const env = realEnv(process.env, () => {});
   const file = testRoot(process.env.GANETI_HA_ROOT, env.host.uid) + MAINTD_LOG;
   const output = openOutput(file);
@@ -115,8 +119,7 @@ async function startInBackground(args: readonly string[]): Promise<number> {
     const owner = env.files.read(MAINTD_PID_FILE);
     return owner.kind === 'text' && owner.text.startsWith(`${child.pid} `);
   };
-  while (code === undefined && !isReady() && performance.now() < START_TIMEOUT_MS)
-    await env.clock.sleep(POLL_MS);
+  while (code === undefined && !isReady() && performance.now() < timeoutMs) await env.clock.sleep(POLL_MS);
   child.unref();
   if (code !== undefined && code !== 0)
     process.stderr.write(`it ended with code ${code}: see ${MAINTD_LOG}\n`);

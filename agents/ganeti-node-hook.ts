@@ -2,6 +2,7 @@
 
 import { realEnv } from '../src/env/real.ts';
 import { asciiJson } from '../src/ganeti/json.ts';
+import { answerWithReports } from '../src/incidents/kept-reports.ts';
 import { diagnoseNode, repairNode } from '../src/incidents/node-hook.ts';
 import { reportGuests } from '../src/instances/node-hook.ts';
 
@@ -16,6 +17,9 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     case 'repair':
       process.stdout.write(`${asciiJson(await repairNode(env))}\n`);
       return;
+    case 'reports':
+      process.stdout.write(`${asciiJson(answerWithReports(env))}\n`);
+      return;
     case 'guests':
       process.stdout.write(`${asciiJson(await reportGuests(env))}\n`);
       return;
@@ -26,7 +30,7 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     }
     default:
       process.stderr.write(
-        'usage: ganeti-ha ganeti-node-hook {diagnose|repair|guests|check}; nothing was done\n',
+        'usage: ganeti-ha ganeti-node-hook {diagnose|repair|reports|guests|check}; nothing was done\n',
       );
       process.exitCode = 64;
   }

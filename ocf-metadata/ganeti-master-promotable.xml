@@ -85,9 +85,13 @@ Default: on.
 </parameter>
 
 <parameter name="http_port" unique="0" required="0">
-<longdesc lang="en">The port has no login. With 0 it is closed. Default: 1816.</longdesc>
+<longdesc lang="en">
+The port has no login. With 0 it is closed.
+
+Default: the port of ganeti-maintd in the services database, or 1816.
+</longdesc>
 <shortdesc lang="en">The TCP port on which ganeti-maintd answers HTTP requests; 0: none</shortdesc>
-<content type="string" default="1816"/>
+<content type="string"/>
 </parameter>
 
 <parameter name="http_reports" unique="0" required="0">

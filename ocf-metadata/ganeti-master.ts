@@ -1,5 +1,6 @@
 // Describes the master agent for Pacemaker and for its man page.
 
+import { MAINTD_PORT } from '../src/maintd/options.ts';
 import type { AgentDescription } from '../src/ocf/metadata.ts';
 import { modeParameter, PASS_PARAMETERS } from './parameters.ts';
 
@@ -78,9 +79,11 @@ export const ganetiMaster: AgentDescription = {
     {
       name: 'http_port',
       shortdesc: 'The TCP port on which ganeti-maintd answers HTTP requests; 0: none',
-      longdesc: ['The port has no login. With 0 it is closed. Default: 1816.'],
+      longdesc: [
+        'The port has no login. With 0 it is closed.',
+        `Default: the port of ganeti-maintd in the services database, or ${MAINTD_PORT}.`,
+      ],
       type: 'string',
-      default: '1816',
     },
     {
       name: 'http_reports',

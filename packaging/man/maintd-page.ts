@@ -4,6 +4,7 @@ import { REPAIR_OFF } from '../../src/cluster/rules/protection.ts';
 import { EVENT_LOG_FILE, MAINTD_LOG } from '../../src/env/paths.ts';
 import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../src/maintd/daemon.ts';
 import { describeMaintenanceDaemon } from '../../src/maintd/options.ts';
+import { JOB_MARK } from '../../src/maintd/rules.ts';
 import type { Edition } from './agent-page.ts';
 import { optionEntry } from './gnt-ha-page.ts';
 import { entry, heading, page, paragraph, title, verbatim } from './roff.ts';
@@ -33,6 +34,7 @@ export function maintdPage({ version, date }: Edition): string {
     paragraph(
       'With Pacemaker, the agent has checked who is master. Otherwise the daemon asks all nodes, and starts only if more than half of them name this one.',
     ),
+    paragraph(`Each of its jobs has the reason ${JOB_MARK}, for job filters. See gnt-filter(8).`),
     paragraph('To switch everything off, set this tag:'),
     verbatim(`gnt-cluster add-tags ${REPAIR_OFF}`),
     heading('OPTIONS'),
@@ -43,7 +45,7 @@ export function maintdPage({ version, date }: Edition): string {
     paragraph('The daemon answers GET requests. All answers but the last two are JSON.'),
     entry('/', ['The protocol versions: [1].']),
     entry('/1/status', [
-      'The faults that nodes reported. Each has uuid, node, original (the object that the node reported), repair-status (noted, pending, canceled, failed or completed), jobs, tag and action.',
+      'The faults that nodes reported. Each has uuid, node (its UUID), node-name, original (the object that the node reported), repair-status (noted, pending, canceled, failed or completed), jobs, tag and action.',
     ]),
     entry('/1/jobs', ['The jobs of the daemon that have not ended.']),
     entry('/1/evacuated', ['Instances that have just left a drained or offline node.']),
@@ -52,7 +54,9 @@ export function maintdPage({ version, date }: Edition): string {
     heading('EXIT STATUS'),
     entry('0', ['The daemon runs in the background. With -f: it was stopped.']),
     entry(`${EXIT_FAILURE}`, ['The daemon did not start, for example because it runs already.']),
-    entry(`${EXIT_NOT_MASTER}`, ['This node is not the Ganeti master, or has given up the master role.']),
+    entry(`${EXIT_NOT_MASTER}`, [
+      'This node is not the Ganeti master, has lost the vote, or has given up the master role.',
+    ]),
     heading('FILES'),
     entry(MAINTD_LOG, ['The log of the daemon.']),
     entry(EVENT_LOG_FILE, ['Every repair, and why an instance was not repaired. See: gnt-ha history']),

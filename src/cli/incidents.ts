@@ -6,7 +6,7 @@ import { submitJob } from '../ganeti/jobs.ts';
 import { luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { queryTable } from '../ganeti/luxi-table.ts';
 import { removeTags, setTags } from '../ganeti/opcodes.ts';
-import { formatFinalTag, type Incident, readIncidentTags } from '../state/incident-tags.ts';
+import { describeFault, formatFinalTag, type Incident, readIncidentTags } from '../state/incident-tags.ts';
 import { readRepairState } from '../state/repair-state.ts';
 import { formatJson } from './json.ts';
 import {
@@ -98,9 +98,12 @@ export const incidentsCommand: Subcommand = {
       status,
       text,
     ]);
-    io.print(
-      rows.length === 0 ? 'no node reports a fault\n' : `${formatTable([HEADER, ...rows]).join('\n')}\n`,
-    );
+    const [header, ...lines] = formatTable([HEADER, ...rows]);
+    const withFaults = incidents.map((incident, index) => {
+      const fault = describeFault(incident);
+      return fault === undefined ? lines[index] : `${lines[index]}\n  reported by ${fault}`;
+    });
+    io.print(rows.length === 0 ? 'no node reports a fault\n' : `${[header, ...withFaults].join('\n')}\n`);
     return 0;
   },
 };

@@ -50,6 +50,8 @@ export const WHY_SHAPE = v.strictObject({
 export const INCIDENT_SHAPE = v.strictObject({
   uuid: v.string(),
   node: v.string(),
+  nodeUuid: v.optional(v.string()),
+  script: v.optional(v.string()),
   action: v.optional(v.picklist(['live-repair', 'evacuate', 'evacuate-failover'])),
   status: v.picklist(['noted', 'pending', 'canceled', 'failed', 'completed']),
   original: v.optional(v.record(v.string(), v.unknown())),

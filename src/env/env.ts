@@ -16,6 +16,8 @@ export interface Env {
   /** Sends the log lines that are still buffered. Call it before a step that may end this process. Never fails. */
   sendLog(): Promise<void>;
   readonly host: Host;
+  /** A text that each Ganeti job of this program gets in its reason trail, whichever module submits it. */
+  readonly jobMark?: string;
   /** Runs a command until it ends or times out. Every failure is returned as an `Outcome`, nothing is thrown. */
   run(command: Command): Promise<Outcome>;
 }

@@ -134,5 +134,8 @@ export const NODE_REPAIR_LOCK = `${OWN_RUN_DIR}/node-repair.lock`;
 /** Contains one file for each diagnose script whose processes could not be killed. */
 export const UNKILLABLE_DIR = `${OWN_RUN_DIR}/node-diagnose`;
 
+/** What the nodes reported about their incidents. Each master candidate has a copy. */
+export const KEPT_REPORTS = `${OWN_STATE_DIR}/reports.json`;
+
 /** Contains one file for each incident. It survives a reboot, because a repair command may reboot the node. */
 export const NODE_REPAIRS_DIR = '/var/lib/ganeti-ha/node-repairs';

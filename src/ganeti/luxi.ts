@@ -225,7 +225,9 @@ export interface LuxiSession {
   close(): void;
 }
 
-export function openLuxi(env: Pick<Env, 'net' | 'clock'>, options: LuxiOptions): LuxiSession {
+type LuxiEnv = Pick<Env, 'net' | 'clock' | 'jobMark'>;
+
+export function openLuxi(env: LuxiEnv, options: LuxiOptions): LuxiSession {
   let connected: Promise<NetResult<Requests>> | undefined;
   let stream: Stream | undefined;
   const open = async (): Promise<Awaited<NonNullable<typeof connected>>> => {
@@ -243,7 +245,7 @@ export function openLuxi(env: Pick<Env, 'net' | 'clock'>, options: LuxiOptions):
         return { kind: 'failed', error: new LuxiError(connectFailure(options, code, message)) };
       }
       try {
-        return { kind: 'ok', value: await use(result.value.call) };
+        return { kind: 'ok', value: await use(markJobs(result.value.call, env)) };
       } catch (error) {
         if (error instanceof LuxiError) return { kind: 'failed', error };
         throw error;
@@ -253,9 +255,25 @@ export function openLuxi(env: Pick<Env, 'net' | 'clock'>, options: LuxiOptions):
   };
 }
 
+/**
+ * Appends `jobMark` to the reason of each submitted opcode. It is both source and text, because a job filter may ask for
+ * either. The first element stays: it tells what the job is for.
+ */
+function markJobs(call: LuxiCall, { jobMark, clock }: LuxiEnv): LuxiCall {
+  if (jobMark === undefined) return call;
+  // The arguments are lists of jobs, and a job is a list of opcodes.
+  const mark = (value: unknown): unknown => {
+    if (Array.isArray(value)) return value.map(mark);
+    const op: Readonly<Record<string, unknown>> = Object(value);
+    const trail: readonly unknown[] = Array.isArray(op.reason) ? op.reason : [];
+    return { ...op, reason: [...trail, [jobMark, jobMark, Math.round(clock.now()) * 1_000_000]] };
+  };
+  return (method, args) => call(method, method.startsWith('Submit') ? args.map(mark) : args);
+}
+
 /** Connects to luxid, calls `use`, and always closes the connection. Errors as in `LuxiSession`. */
 export async function withLuxi<T>(
-  env: Pick<Env, 'net' | 'clock'>,
+  env: LuxiEnv,
   options: LuxiOptions,
   use: (call: LuxiCall) => Promise<T>,
 ): Promise<LuxiResult<T>> {

@@ -14,11 +14,11 @@ import {
   INCIDENT_ACTIONS,
   readIncidentTags,
 } from '../state/incident-tags.ts';
+import { type KeptReport, ReportCopies } from './kept-reports.ts';
 import {
   type CommandState,
   commandKey,
   type Fault,
-  type IncidentFacts,
   type IncidentStep,
   mergeReports,
   type ReportedFaults,
@@ -34,75 +34,94 @@ const COMMAND_TIMEOUT_MS = 5_000;
  * The conversation with the nodes about their faults. It goes on in the background, because a node may need many
  * seconds for an answer. A node that does not answer changes nothing.
  */
-export interface NodeWatch extends Pick<IncidentFacts, 'commands' | 'problems'> {
-  readonly reports: Map<string, readonly FaultReport[]>;
-  /** Increases with each answer that differs from the last one. */
-  readonly changes: number;
-  /** Asks these nodes for their faults. Earlier reports of all other nodes are forgotten. */
-  diagnose(ssconf: Ssconf, nodes: readonly RepairNode[]): void;
-  /** Starts a repair command, or asks how far it is. */
-  command(ssconf: Ssconf, node: string, step: Extract<IncidentStep, { kind: 'command' }>): void;
-}
+export class NodeWatch {
+  readonly reports = new Map<string, readonly FaultReport[]>();
+  readonly commands = new Map<string, CommandState>();
+  readonly problems = new Map<string, readonly string[]>();
+  readonly #env: Env;
+  readonly #dataDir: string;
+  readonly #ask: ReturnType<typeof oneQuestionAtATime>;
+  readonly #copies: ReportCopies;
+  #changes = 0;
 
-export function watchNodes(env: Env, dataDir: string): NodeWatch {
-  const reports = new Map<string, readonly FaultReport[]>();
-  const commands = new Map<string, CommandState>();
-  const problems = new Map<string, readonly string[]>();
-  const ask = oneQuestionAtATime(env);
-  let changes = 0;
-  const save = <Value>(into: Map<string, Value>, key: string, value: Value): void => {
+  constructor(env: Env, dataDir: string) {
+    this.#env = env;
+    this.#dataDir = dataDir;
+    this.#ask = oneQuestionAtATime(env);
+    this.#copies = new ReportCopies(env, dataDir);
+  }
+
+  /** Increases with each answer that differs from the last one. */
+  get changes(): number {
+    return this.#changes + this.#copies.changes;
+  }
+
+  get kept(): readonly KeptReport[] {
+    return this.#copies.kept;
+  }
+
+  /** Asks these nodes for their faults. Earlier reports of all other nodes are forgotten. */
+  diagnose({ primaryIps }: Ssconf, nodes: readonly RepairNode[]): void {
+    const names = nodes.map(({ name }) => name);
+    for (const map of [this.reports, this.problems])
+      for (const node of [...map.keys()]) if (!names.includes(node)) map.delete(node);
+    for (const node of nodes) {
+      const address = primaryIps.get(node.name);
+      if (address !== undefined) this.#ask(node.name, () => this.#diagnose(node, address));
+    }
+  }
+
+  async #diagnose({ name, tags }: RepairNode, address: string): Promise<void> {
+    const env = this.#env;
+    const answer = await runHookOn(env, this.#dataDir, address, 'maintd-diagnose', {}, DIAGNOSE_TIMEOUT_MS);
+    const read = answer.kind === 'failed' ? answer : readReports(env, name, answer.output);
+    if (read.kind === 'failed') {
+      this.#save(this.problems, name, [
+        `${read.message}. New faults are not known. Check noded on that node`,
+      ]);
+      return;
+    }
+    this.#save(this.problems, name, read.problems);
+    this.#save(this.reports, name, mergeReports(this.reports.get(name) ?? [], read, tags));
+  }
+
+  /**
+   * Keeps the present reports of these incidents, here and on the `candidates`, and learns what those have kept.
+   * Scenario: `an-incident-still-names-its-part-under-the-next-master`.
+   */
+  keep({ primaryIps }: Ssconf, candidates: readonly string[], uuids: readonly string[]): void {
+    this.#copies.add([...this.reports.values()].flat().filter(({ uuid }) => uuids.includes(uuid)));
+    for (const address of candidates.flatMap((node) => primaryIps.get(node) ?? []))
+      this.#ask(`copy ${address}`, () => this.#copies.exchangeWith(address));
+  }
+
+  /** Starts a repair command, or asks how far it is. */
+  command({ primaryIps }: Ssconf, node: string, step: Extract<IncidentStep, { kind: 'command' }>): void {
+    const key = commandKey(step.incident);
+    this.#ask(key, async () => {
+      const state = await askCommand(this.#env, this.#dataDir, primaryIps.get(node), step);
+      if (state !== undefined) this.#save(this.commands, key, state);
+    });
+  }
+
+  /**
+   * A confirmation starts only one incident. After the removal of its tag, the node has to report the fault again.
+   * Scenario: `a-node-that-is-repaired-at-once-is-not-emptied-again`.
+   */
+  dropUsedConfirmations(nodes: ReadonlyMap<string, RepairNode>): void {
+    for (const [node, reports] of this.reports) {
+      const tagged = readIncidentTags(nodes.get(node)?.tags).map(({ uuid }) => uuid);
+      this.reports.set(
+        node,
+        reports.map((report) => (tagged.includes(report.uuid) ? { ...report, isConfirmed: false } : report)),
+      );
+    }
+  }
+
+  #save<Value>(into: Map<string, Value>, key: string, value: Value): void {
     if (JSON.stringify(into.get(key)) === JSON.stringify(value)) return;
     into.set(key, value);
-    changes += 1;
-  };
-  return {
-    reports,
-    commands,
-    problems,
-    get changes() {
-      return changes;
-    },
-    diagnose: ({ primaryIps }, nodes) => {
-      const names = nodes.map(({ name }) => name);
-      for (const map of [reports, problems])
-        for (const node of [...map.keys()]) if (!names.includes(node)) map.delete(node);
-      for (const { name: node, tags } of nodes)
-        ask(node, async () => {
-          const address = primaryIps.get(node);
-          if (address === undefined) return;
-          const answer = await runHookOn(env, dataDir, address, 'maintd-diagnose', {}, DIAGNOSE_TIMEOUT_MS);
-          const read = answer.kind === 'failed' ? answer : readReports(env, node, answer.output);
-          if (read.kind === 'failed')
-            return save(problems, node, [
-              `${read.message}. New faults are not known. Check noded on that node`,
-            ]);
-          save(problems, node, read.problems);
-          save(reports, node, mergeReports(reports.get(node) ?? [], read, tags));
-        });
-    },
-    command: ({ primaryIps }, node, step) => {
-      const key = commandKey(step.incident);
-      ask(key, async () => {
-        const state = await askCommand(env, dataDir, primaryIps.get(node), step);
-        if (state !== undefined) save(commands, key, state);
-      });
-    },
-  };
-}
-
-/**
- * A confirmation starts only one incident. After the removal of its tag, the node has to report the fault again.
- * Scenario: `a-node-that-is-repaired-at-once-is-not-emptied-again`.
- */
-export function dropUsedConfirmations({ reports }: NodeWatch, nodes: ReadonlyMap<string, RepairNode>): void {
-  for (const [node, nodeReports] of reports) {
-    const tagged = readIncidentTags(nodes.get(node)?.tags).map(({ uuid }) => uuid);
-    reports.set(
-      node,
-      nodeReports.map((report) =>
-        tagged.includes(report.uuid) ? { ...report, isConfirmed: false } : report,
-      ),
-    );
+    this.#changes += 1;
   }
 }
 
@@ -162,7 +181,7 @@ function toReport(
   const name = action === 'live-repair' && typeof command === 'string' ? command : undefined;
   // Without `details`: a temperature or a counter may change while the fault stays the same.
   const uuid = formatIncidentId(env.host.hmacSha1('', JSON.stringify([node, script, action, name])), action);
-  return { uuid, action, command: name, original };
+  return { uuid, script, action, command: name, original };
 }
 
 const COMMAND_STATE = v.variant('state', [

@@ -3,6 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { queryJobsByReason, submitJob } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { queryTable } from '../ganeti/luxi-table.ts';
 import {
   type JobReason,
   type Opcode,
@@ -16,13 +17,14 @@ import { prepareDrain } from '../nodes/members.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import type { FaultSummary } from '../repair/summary.ts';
 import { appendEvents } from '../state/event-log.ts';
-import { findEvacuation, hasLiveRepair, type Incident } from '../state/incident-tags.ts';
-import { dropUsedConfirmations, type NodeWatch } from './ask-nodes.ts';
+import { describeFault, findEvacuation, hasLiveRepair, type Incident } from '../state/incident-tags.ts';
+import type { NodeWatch } from './ask-nodes.ts';
 import {
   AGAIN_MS,
   decideIncidents,
   findProblems,
   findStarting,
+  type IncidentDecision,
   type IncidentJobs,
   isEnded,
   type TagStep,
@@ -47,41 +49,27 @@ export async function reactToFaults(
   const read = readSsconf(env.files, dataDir);
   if (read.kind !== 'ok') return { incidents: [], reasons: [] };
   const { ssconf } = read;
-  dropUsedConfirmations(watch, pass.facts.nodes);
-  const { reports, commands, problems } = watch;
+  watch.dropUsedConfirmations(pass.facts.nodes);
+  const { reports, commands, problems, kept } = watch;
   const decisions = decideIncidents(pass, {
     reports,
     commands,
     problems,
+    kept,
     starting: findStarting(pass, submitted, (tags) => findEvacuation(tags) !== undefined),
     startingRepair: findStarting(pass, submitted, hasLiveRepair),
     master: ssconf.masterNode,
   });
   for (const { node, step } of decisions) if (step?.kind === 'command') watch.command(ssconf, node, step);
-  const incidents = decisions.flatMap((decision) => decision.incidents);
-  // An incident that has ended gets no more jobs. To find them, luxid has to return all jobs, so this is done once.
-  const endedJobs = (incident: Pick<Incident, 'uuid' | 'status'>): readonly number[] | undefined =>
-    before.find(({ uuid, status }) => uuid === incident.uuid && status === incident.status && isEnded(status))
-      ?.jobs;
-  const ids = incidents.flatMap((incident) => (endedJobs(incident) === undefined ? [incident.uuid] : []));
-  const options = luxiOptions(socket, TIMEOUT_MS);
-  const submit = async (call: LuxiCall) => {
-    const refused: string[] = [];
-    for (const { node, step } of decisions)
-      if (step?.kind === 'tag') refused.push(...(await submitStep(call, env, node, step, submitted)));
-    return { refused, jobs: await queryJobsByReason(call, ids) };
-  };
-  const needsLuxid = ids.length > 0 || decisions.some(({ step }) => step?.kind === 'tag');
-  const answer = needsLuxid ? await withLuxi(env, options, submit) : undefined;
-  const { refused, jobs } = answer?.kind === 'ok' ? answer.value : { refused: [], jobs: undefined };
+  const others = ssconf.masterCandidates.filter((node) => node !== ssconf.masterNode && isUp(pass, node));
+  const begun = decisions.flatMap(listBegun);
+  if (begun.length > 0) watch.keep(ssconf, others, begun);
+  const { incidents, refused } = await submitSteps(env, socket, decisions, { submitted, before });
   // A node that has just failed may not have answered. That is no problem of its scripts.
   const asked = [...problems].filter(([node]) => pass.living.includes(node));
   const scripts = asked.flatMap(([node, texts]) => texts.map((text) => `${node}: ${text}`));
   return {
-    incidents: incidents.map((incident) => ({
-      ...incident,
-      jobs: endedJobs(incident) ?? jobs?.get(incident.uuid) ?? [],
-    })),
+    incidents,
     reasons: [
       ...[...findProblems(decisions), ...refused].map((text) => ({ code: 'GNH420', text }) as const),
       ...scripts.map((text) => ({ code: 'GNH421', text }) as const),
@@ -89,14 +77,60 @@ export async function reactToFaults(
   };
 }
 
+/** Submits the jobs, and adds to each incident what only luxid knows. `refused`: what went wrong. */
+async function submitSteps(
+  env: Env,
+  socket: string,
+  decisions: readonly IncidentDecision[],
+  { submitted, before }: Pick<FaultMemory, 'submitted' | 'before'>,
+): Promise<{ readonly incidents: readonly Incident[]; readonly refused: readonly string[] }> {
+  const incidents = decisions.flatMap((decision) => decision.incidents);
+  // An incident that has ended gets no more jobs. To find them, luxid has to return all jobs, so this is done once.
+  const endedJobs = (incident: Pick<Incident, 'uuid' | 'status'>): readonly number[] | undefined =>
+    before.find(({ uuid, status }) => uuid === incident.uuid && status === incident.status && isEnded(status))
+      ?.jobs;
+  const ids = incidents.flatMap((incident) => (endedJobs(incident) === undefined ? [incident.uuid] : []));
+  const nodeUuids = new Map(before.map(({ node, nodeUuid }) => [node, nodeUuid]));
+  const lacksUuid = incidents.some(({ node }) => nodeUuids.get(node) === undefined);
+  const submit = async (call: LuxiCall) => {
+    const refused: string[] = [];
+    for (const decision of decisions) refused.push(...(await submitStep(call, env, decision, submitted)));
+    const rows = lacksUuid ? await queryTable(call, 'node', ['name', 'uuid'], null) : [];
+    for (const row of rows) nodeUuids.set(row.text('name'), row.text('uuid'));
+    return { refused, jobs: await queryJobsByReason(call, ids) };
+  };
+  const needsLuxid = lacksUuid || ids.length > 0 || decisions.some(({ step }) => step?.kind === 'tag');
+  const answer = needsLuxid ? await withLuxi(env, luxiOptions(socket, TIMEOUT_MS), submit) : undefined;
+  const { refused, jobs } = answer?.kind === 'ok' ? answer.value : { refused: [], jobs: undefined };
+  return {
+    refused,
+    incidents: incidents.map((incident) => ({
+      ...incident,
+      nodeUuid: nodeUuids.get(incident.node),
+      jobs: endedJobs(incident) ?? jobs?.get(incident.uuid) ?? [],
+    })),
+  };
+}
+
+/** Also a node that runs no instances. */
+function isUp({ living, facts }: RepairSnapshot, node: string): boolean {
+  return living.includes(node) || facts.nodes.get(node)?.state === 'not-vm-capable';
+}
+
+/** The incidents that have a tag, or get one now. */
+function listBegun({ incidents, step }: IncidentDecision): readonly string[] {
+  const tagged = incidents.flatMap(({ uuid, status }) => (status === 'noted' ? [] : [uuid]));
+  return step?.kind === 'tag' ? [...tagged, ...step.uuids] : tagged;
+}
+
 /** Submits the job of a step, unless the last one may still help. Returns what went wrong. */
 async function submitStep(
   call: LuxiCall,
   env: Env,
-  node: string,
-  step: TagStep,
+  { node, step, incidents }: IncidentDecision,
   submitted: IncidentJobs,
 ): Promise<readonly string[]> {
+  if (step?.kind !== 'tag') return [];
   const nowMs = env.clock.now();
   const last = submitted.get(node);
   const isRepeated = last?.step.outcome === step.outcome && last.step.uuids.join() === step.uuids.join();
@@ -105,7 +139,11 @@ async function submitStep(
     const job = await submitJob(call, await buildOpcodes(call, node, step, nowMs));
     submitted.set(node, { step, job, atMs: nowMs });
     const { outcome, uuids, text } = step;
-    appendEvents(env, 'maintd', [{ event: 'incident', node, uuids, outcome, job, text }]);
+    const [started] = outcome === 'started' ? incidents.filter(({ uuid }) => uuids.includes(uuid)) : [];
+    const fault = started && describeFault(started);
+    // Not in the job, which other users can read.
+    const told = fault === undefined ? text : `${text} (${fault})`;
+    appendEvents(env, 'maintd', [{ event: 'incident', node, uuids, outcome, job, text: told }]);
     return isRepeated
       ? [
           `${node}: job ${last.job} for its fault did not succeed, and was submitted again. See: gnt-job info ${last.job}`,

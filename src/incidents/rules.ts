@@ -18,6 +18,7 @@ import {
   type OpenIncident,
   readIncidentTags,
 } from '../state/incident-tags.ts';
+import type { KeptReport } from './kept-reports.ts';
 import { findLiveRepairBlock } from './rules-live-repair.ts';
 
 /** The answer of a node about the repair command of an incident. */
@@ -32,6 +33,8 @@ export interface IncidentFacts {
   readonly master: string;
   /** Key: name of the node. A node that has not answered yet is missing. */
   readonly reports: ReadonlyMap<string, readonly FaultReport[]>;
+  /** Earlier reports, which the master candidates have kept. */
+  readonly kept?: readonly KeptReport[];
   /** Key: `commandKey`. */
   readonly commands: ReadonlyMap<string, CommandState>;
   /** What is wrong with the diagnose scripts of a node. Then a fault that it does not report may still exist. */
@@ -109,13 +112,20 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
     if (next.kind === 'tag' && findEvacuation(next.set) !== undefined) emptied = node.name;
     if (next.kind === 'tag' && hasLiveRepair(next.set)) repaired = node.name;
     const { text } = next;
-    const originalOf = (uuid: string): Incident['original'] =>
-      reports.find((report) => report.uuid === uuid)?.original;
+    const known = [...reports, ...(facts.kept ?? [])];
     const incidents = [
-      ...tags.map((tag) => ({ ...describeTag(tag, node.name, text), original: originalOf(tag.uuid) })),
-      ...noted.map(({ uuid, action, original }) => {
+      ...tags.map((tag) => {
+        const described = describeTag(tag, node.name, text);
+        const {
+          script,
+          action = described.action,
+          original,
+        } = known.find(({ uuid }) => uuid === tag.uuid) ?? {};
+        return { ...described, script, action, original };
+      }),
+      ...noted.map(({ uuid, script, action, original }) => {
         const tag = formatFinalTag('repairready', uuid);
-        return { uuid, node: node.name, action, status: 'noted' as const, original, tag, text };
+        return { uuid, node: node.name, script, action, status: 'noted' as const, original, tag, text };
       }),
     ];
     return [{ node: node.name, incidents, step: next.kind === 'wait' ? undefined : next }];

@@ -11,7 +11,7 @@ import { ownerLine } from '../env/process.ts';
 import { listKilledJobs } from '../ganeti/jobs.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
-import { type NodeWatch, watchNodes } from '../incidents/ask-nodes.ts';
+import { NodeWatch } from '../incidents/ask-nodes.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
 import type { IncidentJobs } from '../incidents/rules.ts';
 import { InstanceWatch } from '../instances/watch.ts';
@@ -31,7 +31,7 @@ import { NO_REPAIRS, type RepairState, writeRepairState } from '../state/repair-
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 import { balance } from './balance.ts';
 import { QueueWatch } from './queue-watch.ts';
-import { balanceSettings } from './rules.ts';
+import { balanceSettings, JOB_MARK } from './rules.ts';
 
 /** The same exit codes as Ganeti's own master daemons. */
 export const EXIT_NOT_MASTER = 11;
@@ -83,7 +83,8 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
   if (options.noVoting !== true && !(await isConfirmed(env, parameters.dataDir))) {
     const text =
       'most nodes do not confirm that this node is the master. The maintenance daemon does not start';
-    return fail(`${text}. If you are sure, add: --no-voting --yes-do-it`);
+    env.log('error', `${text}. If you are sure, add: --no-voting --yes-do-it`);
+    return EXIT_NOT_MASTER;
   }
   const owner = ownerLine(env);
   // This comes first: the monitor replaces a daemon that has promised nothing.
@@ -92,7 +93,7 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
   const written = env.files.write(MAINTD_PID_FILE, owner);
   if (written.kind === 'failed')
     return fail(`${written.message}. The maintenance daemon does not start. Free space under /run.`);
-  const code = await workWhileMaster(env, owner, parameters, options);
+  const code = await workWhileMaster({ ...env, jobMark: JOB_MARK }, owner, parameters, options);
   const why = code === 0 ? 'it was stopped' : 'this node is not master';
   env.log('info', `the maintenance daemon ends: ${why}`);
   return code;
@@ -131,7 +132,7 @@ interface Memory {
 
 function createMemory(env: Env, { dataDir }: Parameters): Memory {
   return {
-    watch: watchNodes(env, dataDir),
+    watch: new NodeWatch(env, dataDir),
     instances: new InstanceWatch(env),
     queue: new QueueWatch(env),
     jobs: new Map(),

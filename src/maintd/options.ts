@@ -1,11 +1,12 @@
 // The command line of `ganeti-maintd`.
 
 import { Command } from 'commander';
+import type { Env } from '../env/env.ts';
 
 export interface MaintenanceOptions {
   readonly foreground?: true;
   readonly debug?: true;
-  readonly port: number;
+  readonly port?: number;
   readonly bind?: string;
   readonly showReports?: true;
   /** `false` with `--no-voting`. */
@@ -15,7 +16,17 @@ export interface MaintenanceOptions {
 }
 
 /** The port of Ganeti's design for this daemon (Constants.hs, defaultMaintdPort). */
-const PORT = 1816;
+export const MAINTD_PORT = 1816;
+
+const LOOKUP_TIMEOUT_MS = 2_000;
+
+/** Returns the port of `ganeti-maintd/tcp` in the services database, as Ganeti's own daemons do, or the default. */
+export async function lookUpPort({ run }: Pick<Env, 'run'>): Promise<number> {
+  const args = ['services', 'ganeti-maintd/tcp'];
+  const outcome = await run({ program: 'getent', args, timeoutMs: LOOKUP_TIMEOUT_MS });
+  const found = outcome.kind === 'exited' ? /^\S+\s+(\d{1,5})\/tcp\b/.exec(outcome.stdout)?.[1] : undefined;
+  return found === undefined ? MAINTD_PORT : Number(found);
+}
 
 /** Describes the command line of the maintenance daemon, for its help and its man page. */
 export function describeMaintenanceDaemon(): Command {
@@ -23,7 +34,11 @@ export function describeMaintenanceDaemon(): Command {
     .description('repairs instances and empties failing nodes, as long as this node is the Ganeti master')
     .option('-f, --foreground', 'do not run in the background, and log to standard error')
     .option('-d, --debug', 'log each pass')
-    .option('-p, --port <port>', 'TCP port for HTTP requests; 0: none', Number, PORT)
+    .option(
+      '-p, --port <port>',
+      `TCP port for HTTP requests; 0: none; default: ganeti-maintd in the services database, or ${MAINTD_PORT}`,
+      Number,
+    )
     .option('-b, --bind <address>', 'address to listen on; default: the master IP; 0.0.0.0: all addresses')
     .option('--show-reports', 'let everybody read the whole reports of diagnose scripts in /1/status')
     .option('--no-voting', 'start even if the other nodes do not confirm that this node is the master')

@@ -8,6 +8,9 @@ import { groupOnlineNodes, STORAGE } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
 import { readRepairTagState } from '../repair/tags.ts';
 
+/** Each job of the daemon has this in its reason trail (Ganeti's doc/design-repaird.rst). */
+export const JOB_MARK = 'gnt:daemon:maintd';
+
 export interface BalanceSettings {
   /** hbal moves an instance only if this lowers the score of its node group by more than the threshold. */
   readonly threshold: number;
@@ -214,8 +217,9 @@ function listArguments(
     // So repairs overtake the moves in Ganeti's queue.
     '--priority',
     'low',
+    // The source is always `hbal`. A job filter can only compare the whole text.
     '--reason',
-    'balancing by ganeti-ha',
+    JOB_MARK,
     ...(diskMoves ? [] : ['--no-disk-moves']),
     ...(load === undefined ? [] : ['--mond=yes', '--exit-on-missing-mond-data']),
     ...(load === 'mond-xen' ? ['--mond-xen'] : []),

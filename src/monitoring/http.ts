@@ -47,12 +47,14 @@ function textOfMetrics({ cluster, seen, repairs, instances, healthyInstances }: 
   return metricsText({ cluster, view: seen, daemon: { repairs, instances: { healthy, problems } } });
 }
 
-/** The keys of ganeti-maintd(8), and `action`. */
-function toIncidentJson({ uuid, node, original, action, status, jobs, tag }: Incident, view: Shown): unknown {
+/** The keys of ganeti-maintd(8), `node-name` and `action`. */
+function toIncidentJson(incident: Incident, view: Shown): unknown {
+  const { uuid, node, nodeUuid, original, action, status, jobs, tag } = incident;
   const shown = view.showsReports === true ? original : original && { status: original.status };
   return {
     uuid,
-    node,
+    node: nodeUuid ?? null,
+    'node-name': node,
     original: shown ?? null,
     action: action ?? null,
     'repair-status': status,

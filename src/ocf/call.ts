@@ -67,8 +67,6 @@ export function readParameters(raw: Raw): ParsedParameters {
   return { kind: 'invalid', message: problems.join('; '), parameters };
 }
 
-const DEFAULT_HTTP_PORT = '1816';
-
 function readHttpParameters(
   { http_address: address, http_port: port }: Raw,
   problems: string[],
@@ -80,7 +78,7 @@ function readHttpParameters(
   if (!isPort) problems.push(`http_port=${port} is not a number from 0 to 65535`);
   // A mistake must not open the port on another address than was meant.
   return isAddress && isPort
-    ? { httpAddress: address, httpPort: port === DEFAULT_HTTP_PORT ? undefined : port }
+    ? { httpAddress: address, httpPort: port }
     : { httpAddress: undefined, httpPort: '0' };
 }
 

@@ -9,6 +9,8 @@ export type IncidentAction = (typeof INCIDENT_ACTIONS)[number];
 export interface FaultReport {
   /** The same fault always has the same ID, so a new master recognizes it. */
   readonly uuid: string;
+  /** Name of the diagnose script. */
+  readonly script: string;
   readonly action: IncidentAction;
   /** Only for `live-repair`: name of the command in `/etc/ganeti/node-repair-commands`. */
   readonly command: string | undefined;
@@ -28,10 +30,14 @@ export type IncidentStatus = 'noted' | 'pending' | 'canceled' | 'failed' | 'comp
 export interface Incident {
   readonly uuid: string;
   readonly node: string;
+  /** Ganeti's UUID of the node. Missing until luxid has told it. */
+  readonly nodeUuid?: string | undefined;
+  /** The diagnose script that reported it. Missing together with `original`. */
+  readonly script?: string | undefined;
   /** Undefined if only the final tag is left: it does not name the action. */
   readonly action: IncidentAction | undefined;
   readonly status: IncidentStatus;
-  /** The JSON object that the node reported. Undefined if it does not report it any more. */
+  /** The last JSON object that the node reported. Undefined if no master candidate has kept it. */
   readonly original: Readonly<Record<string, unknown>> | undefined;
   /** Numbers of the jobs that were submitted because of it. */
   readonly jobs: readonly number[];
@@ -39,6 +45,21 @@ export interface Incident {
   readonly tag: string;
   /** One sentence for the administrator: what is waited for, or what to do. */
   readonly text: string;
+}
+
+/** Longer details would hide the lines around them. The JSON output has all. */
+const MAX_DETAILS_LENGTH = 300;
+
+/** Says in one line which part is broken. It has output of a script, so it is for root's terminal only. */
+export function describeFault({
+  script,
+  original,
+}: Pick<Incident, 'script' | 'original'>): string | undefined {
+  if (script === undefined || original === undefined) return undefined;
+  const { details = 'no details' } = original;
+  const text = `${script}: ${typeof details === 'string' ? details : JSON.stringify(details)}`;
+  const line = text.replace(/[\p{C}\s]+/gu, ' ');
+  return line.length > MAX_DETAILS_LENGTH ? `${line.slice(0, MAX_DETAILS_LENGTH)} …` : line;
 }
 
 /** Prefix of all tags of incidents. They are on the node that reported the fault. */

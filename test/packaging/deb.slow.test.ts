@@ -16,6 +16,7 @@ const HOOKS = [
   '/etc/ganeti/hooks/maintd-diagnose-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-guests-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-repair-post.d/ganeti-ha',
+  '/etc/ganeti/hooks/maintd-reports-post.d/ganeti-ha',
   '/etc/ganeti/hooks/master-ip-turnup-post.d/ganeti-maintd',
 ];
 

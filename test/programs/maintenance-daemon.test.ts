@@ -7,7 +7,7 @@ import { monitor } from '../../src/agent/master-monitor.ts';
 import type { Env } from '../../src/env/env.ts';
 import { isOwnerRunning } from '../../src/env/process.ts';
 import { realEnv } from '../../src/env/real.ts';
-import { EXIT_FAILURE, runMaintenanceDaemon } from '../../src/maintd/daemon.ts';
+import { runMaintenanceDaemon } from '../../src/maintd/daemon.ts';
 import { readCall, readParameters } from '../../src/ocf/call.ts';
 import { SUCCESS } from '../../src/ocf/result.ts';
 import { NO_SIMULATIONS } from '../../src/ocf/simulation.ts';
@@ -127,14 +127,14 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
   });
 
   inWorld(
-    'does not start if most nodes do not confirm the master',
+    'exits with 11 if most nodes do not confirm the master',
     { ...IDLE, maintained: false },
     async (world) => {
       putCib(world);
       const warnings: string[] = [];
       const real = realEnv({ GANETI_HA_ROOT: world.root }, (_, text) => void warnings.push(text));
       const env: Env = { ...real, clock: { ...real.clock, sleep: async () => {} } };
-      assert.equal(await runMaintenanceDaemon(env), EXIT_FAILURE);
+      assert.equal(await runMaintenanceDaemon(env), 11);
       assert.match(warnings.join(' '), /most nodes do not confirm that this node is the master/);
       assert.equal(world.read(MAINTD_PID_FILE), undefined);
     },

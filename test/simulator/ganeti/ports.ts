@@ -3,6 +3,7 @@
 import { NODE_REPAIRS_DIR } from '../../../src/env/paths.ts';
 import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
+import { answerWithReports, REPORTS_HOOK } from '../../../src/incidents/kept-reports.ts';
 import { GUESTS_HOOK } from '../../../src/instances/node-hook.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
 import type { TcpAnswer } from '../world/world.ts';
@@ -139,6 +140,7 @@ function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: un
     });
     return { reports, problems: [] };
   }
+  if (name === REPORTS_HOOK) return answerWithReports({ files: disk, vars: Object(vars) });
   const { GANETI_MAINTD_EVENT: event, GANETI_MAINTD_COMMAND: command } = Object(vars);
   const file = `${NODE_REPAIRS_DIR}/${event}`;
   const begun = disk.read(file);

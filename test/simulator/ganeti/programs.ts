@@ -207,7 +207,7 @@ async function hbal(
   if (to === undefined || from === undefined || moved === undefined) return { code: 0, text: '' };
   if (from.isOnline && from.own.length - to.own.length < MIN_DIFFERENCE) return { code: 0, text: '' };
   const op = { OP_ID: 'OP_INSTANCE_MIGRATE', instance_name: moved.name, target_node: to.name };
-  const job = { ...op, reason: [['hbal', 'balancing', 0]], depends: null };
+  const job = { ...op, reason: [['hbal', args[args.indexOf('--reason') + 1], 0]], depends: null };
   const { result }: { readonly result?: unknown } = Object(
     answerLuxi(ganeti, ganetiHost, { method: 'SubmitJob', args: [[job]] }),
   );

@@ -10,6 +10,7 @@ import {
   type LuxiCall,
   LuxiError,
   type LuxiFailure,
+  luxiOptions,
   withLuxi,
 } from '../../../src/ganeti/luxi.ts';
 import { waitUntilComplete } from '../../../src/master/start-daemons.ts';
@@ -255,4 +256,21 @@ describe('when a time server sets the clock', () => {
       assert.ok(ms > 900 && ms < 2500, `${ms} ms`);
     });
   }
+});
+
+it('each opcode that a program with a job mark submits has the mark after its own reason', async () => {
+  const seen: unknown[] = [];
+  const { socket } = await scriptedLuxid(({ args }, connection) => {
+    seen.push(args);
+    connection.write(answerFrame(1));
+  });
+  const op = { OP_ID: 'OP_TEST_DELAY', reason: [['own', 'why', 1]] };
+  const marking = { ...env, jobMark: 'mark', clock: { ...env.clock, now: () => 2 } };
+  await withLuxi(marking, luxiOptions(socket, 2_000), async (call) => {
+    await call('SubmitJob', [[op, op]]);
+    await call('SubmitManyJobs', [[[op], [op]]]);
+    await call('CancelJob', [1, false]);
+  });
+  const marked = { ...op, reason: [...op.reason, ['mark', 'mark', 2_000_000]] };
+  assert.deepEqual(seen, [[[marked, marked]], [[[marked], [marked]]], [1, false]]);
 });

@@ -27,6 +27,7 @@ const open = (action: IncidentAction, uuid = ID): string => formatOpenTag({ uuid
 
 const report = (action: IncidentAction, given: Partial<FaultReport> = {}): FaultReport => ({
   uuid: ID,
+  script: 'disks',
   action,
   command: action === 'live-repair' ? 'mend' : undefined,
   original: { status: action },

@@ -118,7 +118,7 @@ describe('hbal', () => {
       '-L -X --first-job-group -G default -l 1 -g 0.1 --min-gain-limit 1000000 --priority low --reason';
     assert.deepEqual(decide(clusterOf([web])), {
       kind: 'run',
-      runs: [{ group: 'default', args: [...args.split(' '), 'balancing by ganeti-ha', '--no-disk-moves'] }],
+      runs: [{ group: 'default', args: [...args.split(' '), 'gnt:daemon:maintd', '--no-disk-moves'] }],
     });
   });
 

@@ -16,11 +16,22 @@ function get(path: HttpPath, view: Shown = viewOf()): HttpAnswer {
 }
 
 describe('the maintenance daemon answers as ganeti-maintd(8) says:', () => {
-  const { uuid, node, original, jobs, tag } = INCIDENT;
+  const { uuid, node, nodeUuid, original, jobs, tag } = INCIDENT;
   const answers = {
     '/': [1],
     '/1': null,
-    '/1/status': [{ uuid, node, original, action: 'evacuate', 'repair-status': 'pending', jobs, tag }],
+    '/1/status': [
+      {
+        uuid,
+        node: nodeUuid,
+        'node-name': node,
+        original,
+        action: 'evacuate',
+        'repair-status': 'pending',
+        jobs,
+        tag,
+      },
+    ],
     '/1/jobs': [17, 18],
     '/1/evacuated': ['web9'],
   };

@@ -9,6 +9,8 @@ import { clusterOf, instance, job, NOW, NOW_MS, P, passOf } from '../repair/smal
 export const INCIDENT: Incident = {
   uuid: '6f1c2f6e-4d3a-4c0e-9a43-0d5d5a1b7e11',
   node: 'h2.lab.test',
+  nodeUuid: '0b0c1d52-7a55-4b61-8d0e-3f2a9c4e6b02',
+  script: 'disks',
   action: 'evacuate',
   status: 'pending',
   original: { status: 'evacuate', details: 'disk sdb fails' },

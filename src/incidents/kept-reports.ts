@@ -1,0 +1,95 @@
+// Keeps what nodes reported about their incidents on all master candidates, because an emptied node is switched off.
+
+import * as v from 'valibot';
+import type { Env } from '../env/env.ts';
+import { KEPT_REPORTS } from '../env/paths.ts';
+import { asciiJson, parseJson } from '../ganeti/json.ts';
+import { runHookOn } from '../ganeti/noded.ts';
+import { INCIDENT_ACTIONS } from '../state/incident-tags.ts';
+
+export const REPORTS_HOOK = 'maintd-reports';
+
+const KEPT_REPORT = v.object({
+  uuid: v.string(),
+  script: v.string(),
+  action: v.picklist(INCIDENT_ACTIONS),
+  original: v.record(v.string(), v.unknown()),
+  /** Of two reports of one incident the later one counts. */
+  atMs: v.pipe(v.number(), v.finite()),
+});
+
+/** It is not in a tag or a job: Ganeti's RAPI shows those without a login, and a report may have a secret. */
+export type KeptReport = v.InferOutput<typeof KEPT_REPORT>;
+
+/** In characters of JSON. All reports go to a node in one environment variable, and Linux allows 128 KiB for it. */
+const MAX_LENGTH = 96_000;
+
+const TIMEOUT_MS = 10_000;
+
+function parseReports(text: string | undefined): readonly KeptReport[] {
+  const read = v.safeParse(v.array(KEPT_REPORT), parseJson(text ?? ''));
+  return read.success ? read.output : [];
+}
+
+/** Adds reports to the file of this node, and returns all, the newest first. The oldest are dropped to make room. */
+function store({ files }: Pick<Env, 'files'>, added: readonly KeptReport[]): readonly KeptReport[] {
+  const read = files.read(KEPT_REPORTS);
+  const before = read.kind === 'text' ? read.text : '[]';
+  const all = [...added, ...parseReports(before)].sort(
+    (left, right) => right.atMs - left.atMs || left.uuid.localeCompare(right.uuid),
+  );
+  const newest = [...Map.groupBy(all, ({ uuid }) => uuid).values()].flatMap((same) => same.slice(0, 1));
+  let length = 0;
+  const kept = newest.filter((report) => {
+    length += asciiJson(report).length + 1;
+    return length < MAX_LENGTH;
+  });
+  if (asciiJson(kept) !== before) files.write(KEPT_REPORTS, asciiJson(kept), 0o600);
+  return kept;
+}
+
+/** The hook on a master candidate: keeps the reports of the master, and answers with all that this node has. */
+export function answerWithReports(env: Pick<Env, 'files' | 'vars'>): readonly KeptReport[] {
+  return store(env, parseReports(env.vars.GANETI_MAINTD_REPORTS));
+}
+
+/** The master's copy. The exchange goes both ways, so a master that has missed a report still gets it. */
+export class ReportCopies {
+  kept: readonly KeptReport[];
+  /** Increases when another candidate knew more. */
+  changes = 0;
+  readonly #env: Env;
+  readonly #dataDir: string;
+  /** What each candidate got last, by address. */
+  readonly #sent = new Map<string, string>();
+
+  constructor(env: Env, dataDir: string) {
+    this.#env = env;
+    this.#dataDir = dataDir;
+    this.kept = store(env, []);
+  }
+
+  add(reports: readonly Omit<KeptReport, 'atMs'>[]): void {
+    const changed = reports.flatMap(({ uuid, script, action, original }) => {
+      const old = this.kept.find((report) => report.uuid === uuid);
+      if (JSON.stringify(old?.original) === JSON.stringify(original)) return [];
+      // The clock of an earlier master may have been ahead.
+      return [
+        { uuid, script, action, original, atMs: Math.max(this.#env.clock.now(), (old?.atMs ?? 0) + 1) },
+      ];
+    });
+    this.kept = store(this.#env, [...changed, ...this.kept]);
+  }
+
+  /** Calls the candidate only if it lacks something. After a failure the next call tries again. */
+  async exchangeWith(address: string): Promise<void> {
+    const text = asciiJson(this.kept);
+    if (this.#sent.get(address) === text) return;
+    const vars = { GANETI_MAINTD_REPORTS: text };
+    const answer = await runHookOn(this.#env, this.#dataDir, address, REPORTS_HOOK, vars, TIMEOUT_MS);
+    if (answer.kind === 'failed') return;
+    this.#sent.set(address, text);
+    this.kept = store(this.#env, [...this.kept, ...parseReports(answer.output)]);
+    if (asciiJson(this.kept) !== text) this.changes += 1;
+  }
+}

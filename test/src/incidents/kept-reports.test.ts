@@ -1,0 +1,42 @@
+// The copies of reports on the master candidates.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { KEPT_REPORTS } from '../../../src/env/paths.ts';
+import { answerWithReports, type KeptReport } from '../../../src/incidents/kept-reports.ts';
+import { describeFault } from '../../../src/state/incident-tags.ts';
+import { makeDisk } from '../../simulator/world/disk.ts';
+
+function report(uuid: string, atMs: number, details = 'sdb'): KeptReport {
+  return { uuid, script: 'disks', action: 'evacuate', original: { status: 'evacuate', details }, atMs };
+}
+
+function candidate() {
+  const files = makeDisk(() => 0);
+  const send = (reports: unknown) =>
+    answerWithReports({ files, vars: { GANETI_MAINTD_REPORTS: JSON.stringify(reports) } });
+  return { files, send };
+}
+
+it('a candidate tells a master what that has missed, and keeps the later of two reports', () => {
+  const { send } = candidate();
+  send([report('a', 2, 'sdb, sdc'), report('b', 1)]);
+  assert.deepEqual(send([report('a', 1)]), [report('a', 2, 'sdb, sdc'), report('b', 1)]);
+  assert.equal(send('nonsense').length, 2);
+});
+
+it('only root can read the reports', () => {
+  const { files, send } = candidate();
+  send([report('a', 1)]);
+  assert.partialDeepStrictEqual(files.stat(KEPT_REPORTS), { mode: 0o600 });
+});
+
+it('the oldest reports make room, so that all fit into one environment variable', () => {
+  const long = Array.from({ length: 9 }, (_, index) => report(`${index}`, index, 'x'.repeat(15_000)));
+  const kept = candidate().send(long);
+  assert.equal(kept.map(({ uuid }) => uuid).join(''), '876543');
+});
+
+it('the details of a script cannot control the terminal', () => {
+  assert.equal(describeFault(report('a', 1, 'sdb\n\u001b[2Jfails')), 'disks: sdb [2Jfails');
+});
