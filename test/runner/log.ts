@@ -40,6 +40,25 @@ export function openLog(path: string): Log {
   };
 }
 
+/** For work that runs beside other work. `held` keeps its output until `release` is called, and passes it on then. */
+export function holdBack(log: Log): { readonly held: Log; readonly release: () => void } {
+  let waiting: (() => void)[] | undefined = [];
+  const hold = (method: keyof Log) => (text: string) =>
+    waiting === undefined ? log[method](text) : void waiting.push(() => log[method](text));
+  return {
+    held: {
+      write: hold('write'),
+      print: hold('print'),
+      progress: hold('progress'),
+      endProgress: hold('endProgress'),
+    },
+    release: () => {
+      for (const output of waiting ?? []) output();
+      waiting = undefined;
+    },
+  };
+}
+
 /** The build and the lab run in this process, and report their steps on the console. This sends them to the file. */
 export function redirectConsole(log: Log): void {
   for (const method of ['log', 'info', 'warn', 'error'] as const)

@@ -5,7 +5,7 @@ import { packageLayer } from '../lab/layer/build.ts';
 import { hostNames } from '../lab/network.ts';
 import { snapshotLayers } from '../lab/snapshot.ts';
 import { filesOf } from './files.ts';
-import { type Log, openLog, redirectConsole } from './log.ts';
+import { holdBack, type Log, openLog, redirectConsole } from './log.ts';
 import { conclude, type Result } from './results.ts';
 import { type RunOptions, runFiles } from './run-files.ts';
 
@@ -17,6 +17,8 @@ interface Stage extends RunOptions {
   readonly needsRoot: boolean;
   /** Takes minutes, so it runs only if it is named. */
   readonly isLong?: true;
+  /** It mostly waits, so it begins together with this earlier stage. */
+  readonly beginsWith?: string;
 }
 
 const STAGES: readonly Stage[] = [
@@ -34,6 +36,7 @@ const STAGES: readonly Stage[] = [
     name: 'kill',
     patterns: ['test/lab/drills/kills.drill.ts'],
     only: 'a fenced master is replaced',
+    beginsWith: 'contract',
     concurrency: 1,
     needsRoot: true,
   },
@@ -71,21 +74,38 @@ async function main(wanted: readonly string[]): Promise<number> {
     await makePackage();
     return 'done';
   });
+  const stages = STAGES.filter(({ name, isLong }) => (wanted.length > 0 ? wanted.includes(name) : !isLong));
+  const skipped = stages.filter(({ needsRoot }) => needsRoot && !isRoot);
+  const results = await runStages(
+    stages.filter((stage) => !skipped.includes(stage)),
+    log,
+  );
+  for (const { name } of skipped)
+    results.push({ outcome: 'skipped', text: `the stage "${name}": it needs root`, file: '' });
+  log.print(`\nthe whole output is in ${logFile}`);
+  return conclude(results, log);
+}
+
+/** The output of the stages comes in their order, also where two run at the same time. */
+async function runStages(stages: readonly Stage[], log: Log): Promise<Result[]> {
   const results: Result[] = [];
-  for (const stage of STAGES) {
-    if (wanted.length > 0 ? !wanted.includes(stage.name) : stage.isLong) continue;
-    if (stage.needsRoot && !isRoot) {
-      results.push({ outcome: 'skipped', text: `the stage "${stage.name}": it needs root`, file: '' });
-      continue;
-    }
-    await runStep(stage.name, log, async () => {
-      const own = await runStage(stage, log);
+  const begin = (stage: Stage) => {
+    const { held, release } = holdBack(log);
+    const ended = runStep(stage.name, held, async () => {
+      const own = await runStage(stage, held);
       results.push(...own);
       return `${own.filter(({ outcome }) => outcome === 'passed').length} of ${own.length} passed`;
     });
+    return { ended, release };
+  };
+  const early = new Map<Stage, ReturnType<typeof begin>>();
+  for (const stage of stages) {
+    for (const later of stages) if (later.beginsWith === stage.name) early.set(later, begin(later));
+    const { ended, release } = early.get(stage) ?? begin(stage);
+    release();
+    await ended;
   }
-  log.print(`\nthe whole output is in ${logFile}`);
-  return conclude(results, log);
+  return results;
 }
 
 /** Shows one line: the name, the progress of `work`, the text that it returns, and its time. */
