@@ -4,14 +4,15 @@ import type { Lab } from './lab.ts';
 import { clusterAddress } from './network.ts';
 
 /**
- * Each round has 100 connections: with 1 MB of pipelined requests, with an endless head, or without any data. A real
- * attacker has a machine of its own. So this one gets only the CPU time that nobody else wants.
+ * Each round has 100 connections. They send 1 MB of pipelined requests, an endless head, a long wrong line, or nothing.
+ * A real attacker has a machine of its own. So this one gets only the CPU time that nobody else wants.
  */
 const FLOOD = `
 import os, socket, sys, time
 os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
 os.setuid(65534)
-loads = [b"GET %s HTTP/1.1\\r\\nHost:a\\r\\n\\r\\n" % path * 30000 for path in (b"/metrics", b"/ui")] + [b"G" * 10**6, b""]
+loads = [b"GET %s HTTP/1.1\\r\\nHost:a\\r\\n\\r\\n" % path * 30000 for path in (b"/metrics", b"/ui")]
+loads += [b"G" * 10**6, b"GET /" + b"a" * 8000 + b" x\\r\\n\\r\\n", b""]
 end, sent = time.time() + float(sys.argv[2]), 0
 while time.time() < end:
     held = []
@@ -19,7 +20,7 @@ while time.time() < end:
         try:
             held.append(socket.create_connection((sys.argv[1], 1816), 1))
             held[-1].setblocking(False)
-            sent += held[-1].send(loads[index % 4])
+            sent += held[-1].send(loads[index % len(loads)])
         except OSError:
             pass
     time.sleep(0.2)

@@ -44,14 +44,10 @@ export function answerQuestions(facts: CheckFacts): CheckReport {
   return { status: worst ?? (onlyOnMaster.length === 0 ? 'ok' : 'unknown'), results, onlyOnMaster };
 }
 
-/**
- * The whole prediction for the nodes that fail together. Names are Ganeti's. `instances` is null if it is not known.
- * `isCertain` is false if Pacemaker or a node has not answered: then a step that is missing here may still happen.
- */
+/** The whole prediction for the nodes that fail together. Names are Ganeti's. `instances` is null if it is not known. */
 export function predictAll(facts: CheckFacts, master: MasterFacts, failure: SimulatedFailure) {
-  const { nodes, master: next, problem } = predictFailure(facts, master, failure);
+  const { nodes, master: next, isCertain } = predictFailure(facts, master, failure);
   const isFatal = master.daemonProblems.some(stopsRepairs);
-  const isCertain = problem?.status !== 'unknown';
   const instances = predictRepairs(facts, master, failure.failed)?.map((prediction) => {
     const { instance, from } = prediction;
     const isOffline = nodes.some(({ node, isMarkedOffline }) => node === from && isMarkedOffline);

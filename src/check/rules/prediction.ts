@@ -31,6 +31,8 @@ export interface Prediction {
   readonly master: string | null;
   /** What would go wrong in Pacemaker or with the master role. */
   readonly problem: Finding | undefined;
+  /** False if Pacemaker or a node has not answered: then a step that is missing here may still happen. */
+  readonly isCertain: boolean;
 }
 
 export interface NodePrediction {
@@ -50,25 +52,16 @@ export function predictFailure(
   master: MasterFacts,
   { failed, schedule }: SimulatedFailure,
 ): Prediction {
-  const nothing = failed.map((node) => ({
-    node,
-    fencedBy: [],
-    devices: [],
-    isMarkedOffline: false,
-    blocked: undefined,
-  }));
-  if (schedule.kind === 'unknown')
-    return { nodes: nothing, master: null, problem: unknown(schedule.message, SEE_SCHEDULER) };
+  if (schedule.kind === 'unknown') return predictNothing(failed, unknown(schedule.message, SEE_SCHEDULER));
   const { snapshot, votes } = facts;
   if (
     votes.kind === 'known' &&
     !keepsQuorumWithout(votes, snapshot.cluster, [...failed, ...listMayBeOff(snapshot)])
   )
-    return {
-      nodes: nothing,
-      master: null,
-      problem: failure(`without ${failed.join(', ')} there is no quorum`, 'See the line quorum'),
-    };
+    return predictNothing(
+      failed,
+      failure(`without ${failed.join(', ')} there is no quorum`, 'See the line quorum'),
+    );
   const fenced = failed.map((node) => predictFencing(facts, master, { failed, schedule }, node));
   const after = assumeFailed(snapshot, fenced);
   const next = predictMaster(facts, after, schedule, failed);
@@ -85,11 +78,19 @@ export function predictFailure(
       blocked: isBlocked ? decision.text : undefined,
     };
   });
+  const problems = [...fenced.map(({ problem }) => problem), next.problem];
   return {
     nodes,
     master: next.master,
-    problem: findWorst([...fenced.map(({ problem }) => problem), next.problem]),
+    problem: findWorst(problems),
+    isCertain: problems.every((problem) => problem?.status !== 'unknown'),
   };
+}
+
+function predictNothing(failed: readonly string[], problem: Finding): Prediction {
+  const nothing = { fencedBy: [], devices: [], isMarkedOffline: false, blocked: undefined };
+  const nodes = failed.map((node) => ({ node, ...nothing }));
+  return { nodes, master: null, problem, isCertain: problem.status !== 'unknown' };
 }
 
 interface Fenced extends Pick<NodePrediction, 'node' | 'fencedBy' | 'devices'> {

@@ -557,6 +557,14 @@ describe('the check of a cluster', () => {
     assert.deepEqual({ instances, isCertain }, { instances: null, isCertain: false });
   });
 
+  it('does not hide a doubt about the fencing behind a certain loss of the master role', () => {
+    const [ofMaster = assert.fail()] = schedulesWith({ masters: [] });
+    const silence = { kind: 'unknown', message: 'no answer' } as const;
+    const readiness = new Map(NODES.map((node) => [node, silence]));
+    assert.equal(predictAll(HEALTHY, MASTER, ofMaster).isCertain, true);
+    assert.equal(predictAll(HEALTHY, { ...MASTER, readiness }, ofMaster).isCertain, false);
+  });
+
   it('keeps the DRBD options of the administrator, but nothing that a shell would run', () => {
     const remedyFor = (options: string): string | undefined =>
       answerQuestions({ ...HEALTHY, ...drbd(options) }).results.find(({ id }) => id === 'drbd-split-brain')
