@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { EVENT_LOG_FILE, OWN_LOG_DIR, SIMULATE_DIR } from '../../src/env/paths.ts';
+import { CONDITION_HOOKS } from '../../src/ganeti/conditions.ts';
 import { bashCompletion } from '../completion/bash.ts';
 import { agentPage, type Edition } from '../man/agent-page.ts';
 import { fencePage } from '../man/fence-page.ts';
@@ -21,9 +22,7 @@ const FOLDERS = [
   ['monitoring', 'usr/share/ganeti-ha/monitoring'],
 ] as const;
 
-const HOOK_SCRIPT = '/usr/share/ganeti-ha/ganeti-hook';
-
-const HOOKS = [
+const NODE_HOOKS = [
   'cluster-rename-post',
   'node-add-post',
   'node-modify-post',
@@ -33,12 +32,13 @@ const HOOKS = [
 ];
 
 /** Links are removed with the package. A configuration file would stay, and Ganeti would go on running it. */
-function stageHooks(stage: string): void {
-  cpSync(join(import.meta.dirname, '../ganeti-hook'), join(stage, HOOK_SCRIPT));
-  for (const hook of HOOKS) {
+function stageHooks(stage: string, script: string, hooks: readonly string[]): void {
+  const installed = `/usr/share/ganeti-ha/${script}`;
+  cpSync(join(import.meta.dirname, '..', script), join(stage, installed));
+  for (const hook of hooks) {
     const folder = join(stage, `etc/ganeti/hooks/${hook}.d`);
     mkdirSync(folder);
-    symlinkSync(HOOK_SCRIPT, join(folder, 'ganeti-ha'));
+    symlinkSync(installed, join(folder, 'ganeti-ha'));
   }
 }
 
@@ -54,7 +54,8 @@ export function stageContents(
     mkdirSync(join(stage, folder), { recursive: true });
   for (const [from, to] of FOLDERS)
     cpSync(join(import.meta.dirname, '..', from), join(stage, to), { recursive: true });
-  stageHooks(stage);
+  stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
+  stageHooks(stage, 'instance-hook', CONDITION_HOOKS);
   const doc = 'usr/share/doc/ganeti-ha';
   const [newest] = releases;
   if (newest === undefined) throw new Error('CHANGELOG.md has no release; nothing was packaged.');

@@ -293,6 +293,7 @@ const CARE = v.strictObject({
     'cleanup',
     'mark',
     'unmark',
+    'user-down',
     'reconnect',
   ]),
   job: v.optional(v.number()),

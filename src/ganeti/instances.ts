@@ -22,7 +22,10 @@ export interface InstanceJob {
   readonly tagsOnly: boolean;
   /** The job recreates disks or reinstalls the operating system. */
   readonly reinstalls: boolean;
-  /** The job has not started to move the instance or to change its disks. It may have changed tags already. */
+  /**
+   * The job has not begun to move the instance or to change its disks. If it only starts the instance, it has not begun
+   * that. It may have changed tags already.
+   */
   readonly untouched: boolean;
   /** Milliseconds since the epoch. */
   readonly endedMs: number | undefined;
@@ -140,17 +143,17 @@ function jobOf(row: JobRow): InstanceJob | undefined {
   try {
     const status = statusOf(row.value('status'));
     if (status === undefined) return undefined;
-    const ops = row.list('ops').filter(isOpcode);
+    const recorded = row.list('ops');
+    const ops = recorded.filter(isOpcode);
+    const touches = ops.some(isMoveOrReinstall) ? isMoveOrReinstall : isStart;
     const statuses = row.list('opstatus');
     const firstFailed = statuses.indexOf('error');
     // The opcodes after a failed one also have the status `error`, but they never ran ("Preceding opcode failed",
     // run, 3.0.2).
     const hasRun = (index: number): boolean => firstFailed === -1 || index <= firstFailed;
-    const moveOrReinstallStatuses = row
-      .list('ops')
-      .flatMap((op, index) =>
-        isOpcode(op) && isMoveOrReinstall(op) ? [hasRun(index) ? statuses[index] : 'canceled'] : [],
-      );
+    const touching = recorded.flatMap((op, index) =>
+      isOpcode(op) && touches(op) ? [hasRun(index) ? statuses[index] : 'canceled'] : [],
+    );
     const failed = status === 'failed' ? failureOf(row) : undefined;
     return {
       id: row.number('id'),
@@ -167,8 +170,7 @@ function jobOf(row: JobRow): InstanceJob | undefined {
         failed !== undefined && !failed.dependency && failedOps(row, firstFailed).some(isTagChange),
       reinstalls: ops.some(isReinstall),
       untouched:
-        moveOrReinstallStatuses.length > 0 &&
-        moveOrReinstallStatuses.every((status) => NEVER_RAN.some((known) => known === status)),
+        touching.length > 0 && touching.every((status) => NEVER_RAN.some((known) => known === status)),
       endedMs: timestampMs(row.value('end_ts')),
       error: failed?.text,
       noResources: failed?.noResources === true,
@@ -192,6 +194,10 @@ function statusOf(value: unknown): InstanceJob['status'] | undefined {
 }
 
 type RecordedOpcode = Readonly<Record<string, unknown>>;
+
+function isStart({ OP_ID: id }: RecordedOpcode): boolean {
+  return id === 'OP_INSTANCE_STARTUP';
+}
 
 function isTagChange({ OP_ID: id }: RecordedOpcode): boolean {
   return id === 'OP_TAGS_SET' || id === 'OP_TAGS_DEL';

@@ -15,6 +15,8 @@ export interface JobReason {
    * (doc/design-optables.rst, "Ad-Hoc Rate Limiting").
    */
   readonly limits?: Readonly<Record<string, number>>;
+  /** One of `CONDITIONS`. */
+  readonly condition?: string;
 }
 
 /** An opcode in the form that luxid accepts. */
@@ -59,12 +61,14 @@ function opcode(
     priority: PRIORITY[priority],
     depends: null,
     comment: null,
-    reason: [why.text, ...limitsOf(why)].map((text) => [
-      why.source,
-      toAscii(text),
-      // A double cannot store nanoseconds exactly. The error is below a microsecond.
-      Math.round(why.nowMs) * 1_000_000,
-    ]),
+    reason: [why.text, ...limitsOf(why), ...(why.condition === undefined ? [] : [why.condition])].map(
+      (text) => [
+        why.source,
+        toAscii(text),
+        // A double cannot store nanoseconds exactly. The error is below a microsecond.
+        Math.round(why.nowMs) * 1_000_000,
+      ],
+    ),
   };
 }
 
@@ -353,6 +357,11 @@ export function shutdown(instance: string, why: JobReason): Opcode {
     timeout: SHUTDOWN_SECONDS,
     no_remember: false,
   });
+}
+
+/** Marks the instance as down, as ganeti-watcher does. Ganeti refuses it unless the guest's user has shut it down. */
+export function recordUserShutdown(instance: string, why: JobReason): Opcode {
+  return { ...shutdown(instance, why), ignore_offline_nodes: false, admin_state_source: 'user' };
 }
 
 /**

@@ -1,4 +1,4 @@
-// Acts on an observation: ends interrupted migrations, reconnects mirrors, and keeps the tags of mirrors true.
+// Acts on an observation: ends interrupted migrations, looks after mirrors and their tags, records shutdowns by users.
 
 import { isoSeconds } from '../env/format.ts';
 import {
@@ -14,6 +14,7 @@ import {
   cleanUpMigration,
   type JobReason,
   type Opcode,
+  recordUserShutdown,
   removeTags,
   setTags,
   withDependencies,
@@ -38,6 +39,8 @@ export interface CareRequest extends Omit<ObserveRequest, 'reachability'> {
   readonly instances: readonly ConfiguredInstance[];
   /** False during a pause or a suspension. Then only the tag of its mirror is kept true. */
   mayAct(instance: string): boolean;
+  /** Whether it would be started now if it were down. */
+  wouldStart(instance: string): boolean;
   /** Unfinished failovers. Their instances are down, so jobs for mirrors wait for them. */
   readonly failovers: readonly number[];
   /** Gets each event at once, so that none is lost if luxid fails later. */
@@ -74,20 +77,20 @@ export async function careForInstances(
   const mayAct = (name: string): boolean => selected.has(name) && request.mayAct(name);
   const hasDoubtfulJobs = await failDeadJobs(call, observation.jobs, request);
   request.log(await endTransfersToDeadNodes(observation, mayAct));
-  const mirrorJobs = planMirrorJobs(observation, request);
+  const jobs = [...planMirrorJobs(observation, request), ...planShutdownRecords(observation, request)];
   const interrupted = request.instances.filter(({ name }) => mayAct(name) && findRemedy(observation, name));
-  if (mirrorJobs.length + interrupted.length === 0) return hasDoubtfulJobs;
-  const delayOf = await loadRetryDelays(call, mirrorJobs, request.env.clock.now());
+  if (jobs.length + interrupted.length === 0) return hasDoubtfulJobs;
+  const delayOf = await loadRetryDelays(call, jobs, request.env.clock.now());
   const dueJobs = (await isFencingAboutToEnd(request))
     ? []
-    : mirrorJobs.filter(({ kind, instance }) => delayOf(kind, instance) === 0);
+    : jobs.filter(({ kind, instance }) => delayOf(kind, instance) === 0);
   await submitJobs(call, dueJobs.slice(0, MAX_JOBS), request);
   const dueInstances = interrupted.filter((instance) => delayOf('cleanup', instance) === 0);
   if (dueInstances.length > 0) await settleMigrations(call, observation, dueInstances, request);
   return (
     hasDoubtfulJobs ||
     interrupted.length > 0 ||
-    mirrorJobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS)
+    jobs.some(({ kind, instance }) => delayOf(kind, instance) < SOON_MS)
   );
 }
 
@@ -126,6 +129,20 @@ function planMirrorJobs(observation: Observation, request: CareRequest): readonl
     return [{ kind, instance, oldNode: findOldNode(facts), after }];
   });
   return planned.toSorted((left, right) => Number(right.kind === 'mark') - Number(left.kind === 'mark'));
+}
+
+/**
+ * Only the node knows that a user has shut a guest down, and ganeti-watcher asks only every five minutes. If the node
+ * rebooted or died before that, the guest would be started.
+ * Scenario: `a-guest-that-its-user-shut-down-stays-off-after-a-reboot-of-its-node`.
+ */
+function planShutdownRecords(
+  observation: Observation,
+  { instances, wouldStart }: CareRequest,
+): readonly CareJob[] {
+  return instances
+    .filter(({ name }) => observation.instances.get(name)?.state.kind === 'user-down' && wouldStart(name))
+    .map((instance) => ({ kind: 'user-down', instance, after: [] }));
 }
 
 function createReachableTest({ answers, cluster }: Observation): (instance: ConfiguredInstance) => boolean {
@@ -227,6 +244,8 @@ function describeJob(
       return `its copy on ${secondary} is in sync again`;
     case 'reconnect':
       return `its mirror to ${secondary} is reconnected`;
+    case 'user-down':
+      return 'its user has shut it down, so it is marked as down';
     case 'cleanup':
       return adopt === undefined
         ? `it stays on ${primary}, and its migration is cleaned up`
@@ -247,6 +266,8 @@ function buildOpcode(
       return removeTags({ kind: 'instance', name }, findBehindTags(tags), why);
     case 'reconnect':
       return activateDisks(name, why);
+    case 'user-down':
+      return recordUserShutdown(name, why);
     case 'cleanup':
       return cleanUpMigration(
         name,

@@ -113,7 +113,7 @@ export interface RepairJob
   readonly step?: StepKind | undefined;
   /** Whether the job creates disks or installs an operating system. Undefined if not known. */
   readonly reinstalls?: boolean | undefined;
-  /** The job has not moved the instance or changed its disks. It still waits, or was canceled before that. */
+  /** The job has not moved or started the instance, or changed its disks. It still waits, or was canceled before that. */
   readonly untouched?: boolean | undefined;
 }
 
@@ -151,9 +151,15 @@ export type Diagnosis =
       /** The riskiest kind of repair that is needed until the instance is healthy. */
       readonly type: RepairType;
       readonly because: string;
+      /** Only for a start: how it can leave its node if it does not start there. */
+      readonly escape?: Escape;
     }
   /** Something is wrong, but no safe repair is possible now. */
   | { readonly kind: 'blocked'; readonly rule: BlockReason; readonly because: string };
+
+export type Escape =
+  | { readonly kind: 'possible'; readonly step: 'failover' | 'move' }
+  | { readonly kind: 'impossible'; readonly because: string };
 
 export type BrokenDiagnosis = Extract<Diagnosis, { kind: 'broken' }>;
 

@@ -40,6 +40,7 @@ import {
 } from './facts.ts';
 import { readRepairId } from './rules/jobs.ts';
 import { findStartObstacle, isNodeQueryNeeded, toRepairNode } from './rules/node-state.ts';
+import { findRecentStart } from './rules/restart.ts';
 import { keepFreeSlots, limitsFromTags, PREFER_AVAILABILITY, readRepairTagState } from './tags.ts';
 
 /** What a pass depends on, besides Ganeti's own configuration. */
@@ -231,13 +232,16 @@ const NOT_OBSERVED = { state: { kind: 'unknown', because: 'no node was asked' },
 async function loadJobs(
   call: LuxiCall,
   env: Env,
-  { cluster, jobs: running, askedMs }: Observation,
+  { cluster, jobs: running, askedMs, instances }: Observation,
   tagJobs: readonly number[],
 ): Promise<readonly RepairJob[]> {
   const ids = new Set(tagJobs);
   const repaired: string[] = [];
   for (const { name, tags } of cluster.instances) {
-    const { active, later } = readRepairTagState(tags);
+    const records = readRepairTagState(tags);
+    const { active, later } = records;
+    const isDown = active === undefined && instances.get(name)?.state.kind === 'down';
+    if (isDown && findRecentStart(records, askedMs) !== undefined) repaired.push(name);
     if (active === undefined) continue;
     repaired.push(name);
     for (const { jobs } of [active, ...later]) for (const id of jobs) ids.add(id);

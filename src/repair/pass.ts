@@ -358,6 +358,13 @@ async function runCare(
       const policy = instance && policyOf(instance).kind;
       return facts.stopped === undefined && (policy === 'allowed' || policy === 'none');
     },
+    wouldStart: (name) => {
+      const instance = selected.get(name);
+      if (instance === undefined || facts.stopped !== undefined) return false;
+      return (
+        policyOf(instance).kind === 'allowed' && facts.nodes.get(instance.primary)?.noStart === undefined
+      );
+    },
     failovers: [
       ...facts.jobs.flatMap(({ id, status, step }) =>
         status === 'unfinished' && isUrgent(step) ? [id] : [],

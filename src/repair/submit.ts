@@ -1,6 +1,7 @@
 // Turns a repair plan into Ganeti jobs and submits them. Cancels waiting jobs that are obsolete.
 
 import type { Env } from '../env/env.ts';
+import { startIfUp } from '../ganeti/conditions.ts';
 import { cancelJob, submitManyJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
@@ -17,7 +18,6 @@ import {
   removeTags,
   replaceSecondary,
   setTags,
-  startup,
   type TagTarget,
   withDependencies,
   withReasonElement,
@@ -38,8 +38,9 @@ import type {
   TagChange,
 } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
-import { diagnose, STORAGE } from './rules/diagnose.ts';
-import { formatJobSource, isObsolete, isUrgent } from './rules/jobs.ts';
+import { STORAGE } from './rules/diagnose.ts';
+import { findWhyObsolete, formatJobSource, isUrgent } from './rules/jobs.ts';
+import { orderUrgentSteps } from './rules/order.ts';
 import { permits } from './rules/policy.ts';
 import { readStartTag, readTag } from './tags.ts';
 
@@ -53,19 +54,17 @@ type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 export async function cancelObsoleteJobs(
   call: LuxiCall,
   env: Pick<Env, 'log'>,
-  { jobs, instances, nodes }: RepairFacts,
+  facts: RepairFacts,
 ): Promise<readonly CancelEvent[]> {
+  const { jobs, instances } = facts;
   const canceled: CancelEvent[] = [];
   for (const job of jobs) {
     if (job.status !== 'unfinished' || job.repair === undefined || job.untouched !== true) continue;
     const instance = instances.find(({ name }) => job.instances.includes(name));
     if (instance === undefined) continue;
-    const primary = nodes.get(instance.primary);
-    const secondary = nodes.get(instance.secondary ?? '');
-    const diagnosis = diagnose(instance, { primary, secondary, hasOtherNode: true });
-    if (!isObsolete(job, diagnosis)) continue;
+    const text = findWhyObsolete(job, instance, facts);
+    if (text === undefined) continue;
     const { name } = instance;
-    const { because: text } = diagnosis;
     const { done, message } = await tryCancel(call, job.id);
     const did = done ? 'was cancelled' : `could not be cancelled (${message})`;
     env.log('warning', `GNH402 ${name}: job ${job.id} (${job.step ?? 'repair'}) ${did}: ${text}`);
@@ -229,7 +228,7 @@ function opcodesOf(
   const to: Destination = isShared ? otherNode : { kind: 'secondary' };
   switch (step) {
     case 'start':
-      return [startup(name, why)];
+      return [startIfUp(name, why)];
     case 'replace-secondary':
       return [replaceSecondary(name, iallocator, why)];
     case 'migrate': {
@@ -285,23 +284,33 @@ export async function submitPlan(
     attempts.push(...made);
     return made.every((attempt) => 'job' in attempt || attempt.known);
   };
-  const requestFor = (step: Step, order: JobDependencies): PassJobRequest =>
-    requestStepJob(step, order, facts, withOperatorReason, delaySeconds);
+  const requestFor = (step: Step, after: readonly number[]): PassJobRequest =>
+    requestStepJob(
+      step,
+      { needs: findOfflineJobs(step, facts), after },
+      facts,
+      withOperatorReason,
+      delaySeconds,
+    );
 
   const steps = stepsOf(facts, plan);
   const failovers = steps.filter(({ action }) => isUrgent(action.step));
-  const ordered = failovers.map((step) =>
-    requestFor(step, { needs: findOfflineJobs(step, facts), after: [] }),
-  );
-  if (!(await submit(ordered))) return attempts;
-  const begun = attempts.flatMap((attempt) => ('job' in attempt ? [attempt.job] : []));
+  for (const { after: earlier, plain } of orderUrgentSteps(failovers, facts)) {
+    const higher = [...earlier, ...listJobs(attempts)];
+    if (!(await submit(plain.map((step) => requestFor(step, higher))))) return attempts;
+  }
+  const begun = listJobs(attempts);
   if (!(await submit(requestTagJobs(facts, plan, tagging, withOperatorReason).slice(0, MAX_TAG_JOBS))))
     return attempts;
   const open = facts.jobs.filter(({ status, step }) => status === 'unfinished' && isUrgent(step));
   const after = [...open.map(({ id }) => id), ...begun];
   const others = steps.filter(({ action }) => !isUrgent(action.step));
-  await submit(others.map((step) => requestFor(step, { needs: findOfflineJobs(step, facts), after })));
+  await submit(others.map((step) => requestFor(step, after)));
   return attempts;
+}
+
+function listJobs(attempts: readonly PassAttempt[]): readonly number[] {
+  return attempts.flatMap((attempt) => ('job' in attempt ? [attempt.job] : []));
 }
 
 interface PassJobRequest extends JobRequest {
@@ -319,10 +328,10 @@ const NO_CHANGE: TagChange = { set: [], remove: [] };
 
 function stepsOf({ instances }: RepairFacts, plan: RepairPlan): readonly Step[] {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
-  return plan.instances.flatMap(({ instance: name, action, diagnosis, tags = NO_CHANGE }) => {
+  return plan.instances.flatMap(({ instance: name, action, because, tags = NO_CHANGE }) => {
     const instance = byName.get(name);
     if (action.kind !== 'repair' || instance === undefined) return [];
-    return [{ instance, action, tags, because: diagnosis.because }];
+    return [{ instance, action, tags, because }];
   });
 }
 

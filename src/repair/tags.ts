@@ -243,6 +243,8 @@ export interface RepairTagState {
   readonly later: readonly PendingRepair[];
   /** Repairs that policy did not allow, newest first. A refusal is recorded only once. */
   readonly enoperm: readonly Result[];
+  /** The newest repair that has succeeded. */
+  readonly success: Result | undefined;
   /** Result tags that need no attention. The next tag change removes them. */
   readonly finished: readonly string[];
   /** Tag changes that are needed before anything else. Undefined if the tags are in order. */
@@ -293,6 +295,7 @@ export function readRepairTagState(tags: readonly string[]): RepairTagState {
     active,
     later,
     enoperm: results.filter(({ outcome }) => outcome === 'enoperm').sort(newestFirst),
+    success: results.filter(({ outcome }) => outcome === 'success').sort(newestFirst)[0],
     finished: results.filter(({ outcome }) => outcome !== 'failure').map(({ tag }) => tag),
     tidy: unclear.length > 0 ? undefined : planTagCleanup(copies, open, startTags),
     starts: new Set(startTags.map(({ id }) => id)),

@@ -4,8 +4,11 @@ import type { ConfiguredInstance, InstanceJob } from '../../ganeti/instances.ts'
 import type { ObservedInstance } from '../facts.ts';
 import { areTagsOfFormerNodes, findWriter, readBehindSince, readOldCopies } from './mirror.ts';
 
-/** `mark` and `unmark` change the tag of a mirror. `cleanup` tells Ganeti where a migration has ended. */
-export type CareKind = 'mark' | 'unmark' | 'reconnect' | 'cleanup';
+/**
+ * `mark` and `unmark` change the tag of a mirror. `cleanup` tells Ganeti where a migration has ended. `user-down` tells
+ * it that a user has shut the guest down.
+ */
+export type CareKind = 'mark' | 'unmark' | 'reconnect' | 'cleanup' | 'user-down';
 
 const SOURCE_PREFIX = 'gnt-ha:instances:';
 

@@ -2,6 +2,7 @@
 
 import { isoTime } from '../../env/format.ts';
 import type {
+  BrokenDiagnosis,
   Diagnosis,
   HealthState,
   InstancePlan,
@@ -26,6 +27,7 @@ import {
 import type { JobIndex } from './jobs.ts';
 import { isBlockedByObservation } from './observed.ts';
 import { mayStart, permits, stepType } from './policy.ts';
+import { decideRestart, findRecentStart } from './restart.ts';
 
 /** Everything that is known about one instance before the decision. */
 export interface InstanceCase extends Pick<RepairFacts, 'nowMs' | 'stopped' | 'reinstallDelayMs'> {
@@ -180,7 +182,7 @@ function failRepair(instanceCase: InstanceCase, pending: PendingRepair, why: str
 /** What the earlier jobs of a repair mean for its next step. */
 type RetryDecision =
   /** No job was tried yet, the last one succeeded, or it is time to try again. */
-  | { readonly kind: 'go' }
+  | { readonly kind: 'go'; readonly instead?: { readonly step: StepKind; readonly because: string } }
   | ({ readonly kind: 'wait' } & Wait)
   /** No safe step is left. */
   | { readonly kind: 'failure'; readonly because: string };
@@ -223,8 +225,11 @@ export function decideRetry(
   const same = countTrailing(jobs, (job) => job.status === 'success' && isSameStep(job, step));
   if (same >= MAX_SAME_STEPS)
     return giveUp(`its last ${MAX_SAME_STEPS} jobs succeeded, but it is still not healthy`);
-  if (last.step === undefined || same === 0 || !hasEndedWithin(last, CONFIG_VISIBLE_AFTER_MS, nowMs))
-    return { kind: 'go' };
+  return last.step === undefined || same === 0 ? { kind: 'go' } : afterSuccess(last, nowMs);
+}
+
+function afterSuccess(last: RepairJob, nowMs: number): RetryDecision {
+  if (!hasEndedWithin(last, CONFIG_VISIBLE_AFTER_MS, nowMs)) return { kind: 'go' };
   const because = `job ${last.id} has just done this, and Ganeti may not show the result yet`;
   return { kind: 'wait', wait: 'retry-later', because };
 }
@@ -242,18 +247,10 @@ function afterFailure(
   nowMs: number,
 ): RetryDecision {
   const outcomeText = describeOutcome(last);
-  const retryAfter = (delayMs: number, wait: Wait['wait']): RetryDecision =>
-    hasEndedWithin(last, delayMs, nowMs)
-      ? {
-          kind: 'wait',
-          wait,
-          because: `${outcomeText}; the next attempt starts ${delayMs / 1_000} s after that`,
-        }
-      : { kind: 'go' };
   if (last.noResources) {
     const refusals = countTrailing(jobs, ({ noResources }) => noResources);
     const { soon, later } = RESOURCES_RETRY_MS;
-    return retryAfter(refusals <= MAX_SOON_RETRIES ? soon : later, 'no-resources');
+    return retryAfter(last, refusals <= MAX_SOON_RETRIES ? soon : later, nowMs, 'no-resources');
   }
   if (mayHaveEmptyDisks(last, type)) return giveUp(`${outcomeText}, and its disks may be empty`);
   // A lack of free resources does not show whether the step itself works.
@@ -261,7 +258,47 @@ function afterFailure(
   const failures = countTrailing(tried, ({ status }) => status !== 'success');
   const retryMs = RETRY_AFTER_MS[failures - 1];
   if (retryMs === undefined) return giveUp(`${outcomeText}, after ${failures - 1} other failures`);
-  return retryAfter(retryMs, 'retry-later');
+  return retryAfter(last, retryMs, nowMs, 'retry-later');
+}
+
+function retryAfter(last: RepairJob, delayMs: number, nowMs: number, wait: Wait['wait']): RetryDecision {
+  if (delayMs === 0 || !hasEndedWithin(last, delayMs, nowMs)) return { kind: 'go' };
+  const because = `${describeOutcome(last)}; the next attempt starts ${delayMs / 1_000} s after that`;
+  return { kind: 'wait', wait, because };
+}
+
+/** Like `decideRetry`, for any diagnosis. After three starts the step may be a move instead. */
+function decideNextAttempt(
+  jobs: readonly RepairJob[],
+  { type }: PendingRepair,
+  { step, escape: way, because }: BrokenDiagnosis,
+  { policy, nowMs }: InstanceCase,
+): RetryDecision {
+  // Starts may have failed because their node was dying. They must not delay or end the failover.
+  if (way === undefined)
+    return decideRetry(jobs.slice(jobs.findLastIndex((job) => job.step === 'start') + 1), type, step, nowMs);
+  const last = jobs.at(-1);
+  if (last === undefined) return { kind: 'go' };
+  if (!last.noResources && mayHaveEmptyDisks(last, type)) return afterFailure(jobs, last, type, nowMs);
+  const isAllowed =
+    permits(type, 'failover') || (policy.kind === 'allowed' && permits(policy.type, 'failover'));
+  const obstacle = way.kind === 'impossible' ? way.because : undefined;
+  const whyNoMove = isAllowed ? obstacle : 'no tag allows a failover';
+  const next = decideRestart(jobs, whyNoMove, nowMs);
+  const isSuccess = last.status === 'success';
+  if (next.kind === 'failure')
+    return giveUp(
+      `${next.because}; ${isSuccess ? `it went down after job ${last.id}` : describeOutcome(last)}`,
+    );
+  const isWaitingForRoom = last.noResources && (last.step !== 'start' || whyNoMove !== undefined);
+  const due = isWaitingForRoom
+    ? afterFailure(jobs, last, type, nowMs)
+    : isSuccess
+      ? afterSuccess(last, nowMs)
+      : retryAfter(last, next.delayMs, nowMs, 'retry-later');
+  if (due.kind !== 'go' || next.kind === 'start' || way.kind === 'impossible') return due;
+  const moves = `${because}; three starts did not keep it running, so it moves to another node`;
+  return { kind: 'go', instead: { step: way.step, because: moves } };
 }
 
 /** If it is not known what a job did, assume the worst that its repair allows. */
@@ -342,7 +379,7 @@ function decideNewRepair(instanceCase: InstanceCase, newId: () => string): Insta
     return changeTags('needs-repair-disallowed', { set: [result], remove: records.finished }, why, 'enoperm');
   }
   if (stopped !== undefined) return waitUntilAllowed('needs-repair-allowed', because, stopped);
-  const id = newId();
+  const id = (step === 'start' ? findRecentStart(records, nowMs) : undefined) ?? newId();
   // Policy may allow the first step but not the last. Then the repair ends early, but the data is safer than before.
   const highest = permits(allowed, type) ? type : allowed;
   const pending = formatPending({ type: highest, id, since: Math.floor(nowMs / 1_000), jobs: [] });
@@ -362,7 +399,7 @@ function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair)
   const { diagnosis, instance, records, nowMs, stopped, reinstallDelayMs = 0 } = instanceCase;
   if (diagnosis.kind !== 'broken') return doNothing('pending', diagnosis.because);
   const { known } = findRepairJobs(pending, instanceCase);
-  const next = decideRetry(known, pending.type, diagnosis.step, nowMs);
+  const next = decideNextAttempt(known, pending, diagnosis, instanceCase);
   if (next.kind === 'failure') return failRepair(instanceCase, pending, next.because);
   if (!permits(pending.type, stepType(diagnosis))) {
     const why = `that needs ${stepType(diagnosis)}, but the repair ${pending.id} only allows ${pending.type}`;
@@ -371,7 +408,7 @@ function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair)
     return changeTags(state, change, `${diagnosis.because}; ${why}`, 'enoperm');
   }
   if (next.kind === 'wait') return waitFor('pending', next);
-  const { step, because } = diagnosis;
+  const { step, because } = next.instead ?? diagnosis;
   if (step === 'reinstall' && known.length === 0 && nowMs - pending.since * 1_000 < reinstallDelayMs) {
     const delayText = `it starts ${reinstallDelayMs / 1_000} s after the repair began, because the node may come back with the data`;
     return waitFor('pending', { wait: 'retry-later', because: `${because}; ${delayText}` });

@@ -1,10 +1,12 @@
 // What is wrong with an instance, and which step repairs it.
 
+import { readBehindSince } from '../../instances/rules/mirror.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type {
   BlockReason,
   Diagnosis,
+  Escape,
   RepairFacts,
   RepairInstance,
   RepairNode,
@@ -74,7 +76,27 @@ export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagno
   if (secondary === undefined && (isMirrored || (instance.template === 'unknown' && instance.secondary))) {
     return blockUnlistedNode('secondary', instance.secondary ?? '');
   }
-  return applyObservation(diagnoseByNodes(instance, primary, nodes), instance, primary);
+  const diagnosis = applyObservation(diagnoseByNodes(instance, primary, nodes), instance, primary);
+  const isStart = diagnosis.kind === 'broken' && diagnosis.step === 'start';
+  return isStart ? { ...diagnosis, escape: findEscape(instance, nodes) } : diagnosis;
+}
+
+/** How an instance that is down can leave a primary node that runs. */
+function findEscape(
+  { template, tags, observed: { mirror } }: RepairInstance,
+  { secondary, hasOtherNode }: InstanceNodes,
+): Escape {
+  const impossible = (because: string): Escape => ({ kind: 'impossible', because });
+  const storage = STORAGE[template];
+  if (storage === undefined) return impossible('its disk template is not known');
+  if (storage !== 'mirrored') {
+    const step = storage === 'shared' ? 'failover' : 'move';
+    return hasOtherNode ? { kind: 'possible', step } : impossible('its group has no other online node');
+  }
+  if (secondary?.state !== 'online') return impossible('its secondary node is not online');
+  // A failed start deactivates the disks. Then Ganeti fails over to an old copy without a word.
+  const isCurrent = readBehindSince(tags) === undefined && (mirror === 'none' || mirror === 'in-sync');
+  return isCurrent ? { kind: 'possible', step: 'failover' } : impossible('its mirror may be behind');
 }
 
 /** The diagnosis if the instance runs where Ganeti expects it. */

@@ -2,7 +2,9 @@
 
 import { timeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
-import type { Diagnosis, RepairJob, StepKind } from '../facts.ts';
+import type { Diagnosis, RepairFacts, RepairInstance, RepairJob, StepKind } from '../facts.ts';
+import { diagnose } from './diagnose.ts';
+import { listAttempts } from './restart.ts';
 
 /** Prefix of the repair ID in the reason of each job. Ganeti keeps the reason, so later passes find the job. */
 const JOB_SOURCE_PREFIX = 'gnt-ha:repair:';
@@ -47,10 +49,32 @@ export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
   };
 }
 
-/**
- * Whether a waiting job must not run any more. An unknown node state is no reason to cancel, because it is temporary.
- */
-export function isObsolete({ reinstalls }: RepairJob, diagnosis: Diagnosis): boolean {
+/** Returns why a job that still waits must not run any more. Undefined if it may. */
+export function findWhyObsolete(
+  job: RepairJob,
+  instance: RepairInstance,
+  { nodes, jobs }: Pick<RepairFacts, 'nodes' | 'jobs'>,
+): string | undefined {
+  const primary = nodes.get(instance.primary);
+  const secondary = nodes.get(instance.secondary ?? '');
+  const diagnosis = diagnose(instance, { primary, secondary, hasOtherNode: true });
+  if (!isRestart(job, jobs)) return isObsolete(job, diagnosis) ? diagnosis.because : undefined;
+  if (instance.adminState !== 'up') return 'somebody has stopped it';
+  if (instance.observed.state.kind === 'running') return job.step === 'start' ? undefined : 'it runs again';
+  return primary?.state === 'offline' ? undefined : primary?.noStart;
+}
+
+/** Whether it is a start, or the move after three starts. For these a primary node that runs is no news. */
+function isRestart(job: RepairJob, jobs: readonly RepairJob[]): boolean {
+  if (job.step === 'start') return true;
+  const [name = ''] = job.instances;
+  const own = jobs.filter(({ repair, instances }) => repair === job.repair && instances.includes(name));
+  const steps = own.filter(({ tagsOnly }) => !tagsOnly).sort((left, right) => left.id - right.id);
+  return listAttempts(steps).moves.includes(job);
+}
+
+/** An unknown node state is no reason to cancel, because it is temporary. */
+function isObsolete({ reinstalls }: RepairJob, diagnosis: Diagnosis): boolean {
   switch (diagnosis.kind) {
     case 'healthy':
       return true;

@@ -56,13 +56,15 @@ export function isNodeQueryNeeded(
   return offline && state?.state !== 'member';
 }
 
+export const WATCHER_PAUSED = 'ganeti-watcher is paused';
+
 /** Returns why an instance that is down must not be started on this node now. Undefined if it may. */
 export function findStartObstacle(
   { name, tags }: ConfiguredNode,
   isMember: boolean,
   isWatcherPaused: boolean,
 ): string | undefined {
-  if (isWatcherPaused) return 'ganeti-watcher is paused';
+  if (isWatcherPaused) return WATCHER_PAUSED;
   if (isInMaintenance(tags)) return `${name} is in maintenance`;
   // A node that shuts down leaves Pacemaker first, and then stops its guests.
   return isMember ? undefined : `${name} is not a member of the cluster`;

@@ -11,6 +11,7 @@ import {
   type RepairInstance,
   type RepairNode,
 } from '../facts.ts';
+import { WATCHER_PAUSED } from './node-state.ts';
 
 export function isBlockedByObservation(diagnosis: Diagnosis): boolean {
   return diagnosis.kind === 'blocked' && OBSERVED_BLOCK_REASONS.some((rule) => rule === diagnosis.rule);
@@ -69,10 +70,13 @@ function diagnoseByState(
             `${expected.because}; first ganeti-watcher must record that its user shut it down`,
           )
         : expected;
-    case 'down':
-      return isMove(expected)
+    case 'down': {
+      // A move from a drained node would start it, too. The pause does not hold up the failovers of a dead node.
+      const isHeld = primary.state !== 'offline' && primary.noStart === WATCHER_PAUSED;
+      return isMove(expected) && !isHeld
         ? checkCopy(expected, instance, primary)
         : diagnoseDown(expected, primary, state.waitsFor);
+    }
     case 'stopped':
     case 'running':
       return expected.kind === 'broken' ? checkCopy(expected, instance, primary) : checkMirror(instance);

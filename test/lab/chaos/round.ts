@@ -3,7 +3,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { maintenanceTag } from '../../../src/state/maintenance-tags.ts';
 import { forgetFailures, waitUntilHealthy } from '../drills/drill-lab.ts';
-import { killQemu, migrateByHand, waitUntilSettled } from '../drills/guest-drills.ts';
+import {
+  allowStarts,
+  breakStarts,
+  killQemu,
+  migrateByHand,
+  waitUntilSettled,
+} from '../drills/guest-drills.ts';
 import { type GuestClient, qemuStates } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -36,6 +42,8 @@ export async function runRound(chaos: Chaos, round: Round): Promise<void> {
   await ended;
   await lab.waitFor('all nodes in service', () => bringNodesIntoService(chaos), 420_000, 2_000);
   await waitUntilHealthy(lab, 180_000);
+  if (round.faults.some(({ kind }) => kind === 'guest that cannot start'))
+    await lab.waitFor('all repairs ended', () => allowNewRepairs(chaos), 480_000, 2_000);
   await waitUntilSettled(lab, client, guests, 480_000);
   await restartGuestsWithoutRuntime(chaos);
 }
@@ -88,15 +96,19 @@ async function causeFault(
       // The delay keeps Pacemaker below its limit of attempts.
       await lab.bmc({ fail: true, delaySeconds: 2 });
       return 'all BMCs';
-    case 'killed guest': {
+    case 'killed guest':
+    case 'guest that cannot start': {
       const guest = choose(guests, choice);
       const running = Object.keys(await qemuStates(lab, guest)).filter((name) => hosts.includes(name));
       if (running.length === 0) return undefined;
       const on = choose(running, (choice * guests.length) % 1);
-      return await killQemu(lab, on, guest).then(
-        () => `${guest} on ${on}`,
-        () => undefined,
-      );
+      const broken = kind === 'killed guest' ? Promise.resolve() : breakStarts(lab, on);
+      return await broken
+        .then(() => killQemu(lab, on, guest))
+        .then(
+          () => `${guest} on ${on}`,
+          () => undefined,
+        );
     }
     case 'killed job':
       return await killFirst(lab, hosts, 'jqueue/exec[.]py');
@@ -128,6 +140,7 @@ async function mendHosts({ lab, report }: Chaos, frozen: ReadonlySet<string>): P
     if (frozen.has(host)) await thawUnlessFenced(lab, host);
     await lab.heal(host);
   }
+  await Promise.allSettled((await lab.hostsOn()).map((host) => allowStarts(lab, host)));
   await restartDaemons(lab);
 }
 
@@ -159,6 +172,7 @@ async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | Not
   for (const host of lab.hosts.filter((name) => !hostsOn.includes(name))) {
     report(`${host} is switched on`);
     await lab.boot(host);
+    await allowStarts(lab, host);
   }
   const members = await lab.membersOnline();
   const master = await lab.ganetiMaster();
@@ -185,6 +199,19 @@ function findRemedy(host: string, role: string, isInMaintenance: boolean): reado
   if (isInMaintenance) return ['gnt-ha', 'maintenance', host, 'off'];
   if (role === 'drained') return ['gnt-node', 'modify', '-f', '--drained=no', host];
   return role === 'regular' ? ['gnt-node', 'modify', '-f', '--master-candidate=yes', host] : undefined;
+}
+
+/** As GNH401 advises. If starts have failed on two hosts, it was right to give up. */
+async function allowNewRepairs({ lab, report }: Chaos): Promise<true | NotYet> {
+  const master = await masterOf(lab);
+  for (const { name, tags } of (await instances(lab, master)).values()) {
+    for (const tag of tags.filter((text) => text.includes(':failure:'))) {
+      report(`the tag ${tag} of ${name} is removed`);
+      await lab.exec(master, ['gnt-instance', 'remove-tags', name, tag]);
+    }
+  }
+  const { code, stdout } = await lab.exec(master, ['gnt-ha', 'repair', 'status'], { check: false });
+  return code === 0 || new NotYet(stdout);
 }
 
 /** As GNH436 advises. These guests run, but could not take part in another migration. */

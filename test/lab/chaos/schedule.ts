@@ -10,7 +10,12 @@ export type Activity = (typeof ACTIVITIES)[number];
 /** These take a host away. A round has at most one, because three hosts keep quorum only with two. */
 export const HOST_FAULTS = ['power cut', 'network cut', 'freeze'] as const;
 
-export const SMALL_FAULTS = ['killed guest', 'killed job', 'killed daemon'] as const;
+export const SMALL_FAULTS = [
+  'killed guest',
+  'guest that cannot start',
+  'killed job',
+  'killed daemon',
+] as const;
 
 /** `failing BMC` comes only with a host fault. Alone nobody would notice it. */
 export type FaultKind = (typeof HOST_FAULTS)[number] | (typeof SMALL_FAULTS)[number] | 'failing BMC';

@@ -158,3 +158,23 @@ export async function waitForStatus(lab: Lab, wanted: RegExp, timeoutMs = 90_000
   };
   return await lab.waitFor(`${wanted} in gnt-ha status`, ask, timeoutMs, 2_000);
 }
+
+export async function maintain(lab: Lab, master: string, host: string, state: 'on' | 'off'): Promise<void> {
+  await lab.exec(master, ['gnt-ha', 'maintenance', host, state], { timeoutMs: 240_000 });
+}
+
+/** A host of the lab has no cron. On an old master the watcher hangs, because luxid wins no vote. */
+export async function runWatcher(lab: Lab, host: string): Promise<void> {
+  await lab.exec(host, ['ganeti-watcher'], { check: false, timeoutMs: 20_000 });
+}
+
+const KERNEL = '/boot/guest-kernel';
+
+/** No guest starts on this host until `allowStarts`. Guests that run there are not disturbed. */
+export async function breakStarts(lab: Lab, host: string): Promise<void> {
+  await lab.exec(host, `[ ! -e ${KERNEL} ] || mv ${KERNEL} ${KERNEL}.away`);
+}
+
+export async function allowStarts(lab: Lab, host: string): Promise<void> {
+  await lab.exec(host, `[ ! -e ${KERNEL}.away ] || mv ${KERNEL}.away ${KERNEL}`);
+}

@@ -1,5 +1,6 @@
 // Where instances really run and have their data, and the checks and the allocator that their opcodes use.
 
+import { CONDITIONS } from '../../../src/ganeti/conditions.ts';
 import {
   type Configuration,
   findNode,
@@ -310,9 +311,17 @@ export async function startInstance(operation: Operation): Promise<null> {
     );
     if (!isRunning) await checkMemory(operation, entry.primary_node, entry, 'starting instance');
   }
-  if (entry.admin_state !== 'up') await operation.save(withInstance(config(), started, now()));
+  checkCondition(operation, CONDITIONS.isUp, entry.admin_state === 'up');
+  if (entry.admin_state !== 'up' && op.no_remember !== true)
+    await operation.save(withInstance(config(), started, now()));
   if (!isPrimaryOffline) await startOnPrimary(operation, started, { needsSecondary: true });
   return null;
+}
+
+/** What the hook packaging/instance-hook does. Throws OpcodeError. */
+export function checkCondition({ op }: Operation, condition: string, holds: boolean): void {
+  if (!holds && JSON.stringify(op.reason ?? []).includes(`"${condition}"`))
+    throw new OpcodeError('HooksAbort', `ganeti-ha: ${condition} does not hold`);
 }
 
 function markedOfflineError(name: string): OpcodeError {
@@ -329,6 +338,11 @@ export async function stopInstance(operation: Operation): Promise<null> {
   if (entry.admin_state === 'offline') throw markedOfflineError(name);
   const isPrimaryOffline = nodeEntryOf(operation, on).offline;
   if (!isPrimaryOffline || op.ignore_offline_nodes !== true) checkOnline(operation, on);
+  if (op.admin_state_source === 'user') {
+    const errorText = `Error checking instance '${name}'`;
+    if (!(await callOrFail(operation, on, errorText, ({ userDown }) => userDown.has(name))))
+      throw prerequisiteError(`Instance '${name}' was not shutdown by the user`, 'wrong_state');
+  }
   if (entry.admin_state === 'up') {
     await operation.save(withInstance(config(), { ...entry, admin_state: 'down' }, now()));
   }

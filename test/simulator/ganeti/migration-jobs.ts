@@ -104,7 +104,9 @@ async function executeFailover(operation: Operation, entry: InstanceEntry, targe
   const { name, primary_node: source } = entry;
   const isForced = nodeEntryOf(operation, source).offline || op.ignore_consistency === true;
   const isUp = entry.admin_state === 'up';
-  if (isUp && !isForced)
+  // Ganeti checks the mirror only while the disks are active. A start that failed has deactivated them.
+  const isActive = [...ganeti.hosts.values()].some(({ drbd }) => drbd.has(name));
+  if (isUp && isActive && !isForced)
     await checkMirror(operation, entry, target, 'Disk 0 is degraded on target node, aborting failover');
   const stopped = await callInstanceNode(operation, source, (ganetiHost) =>
     stopGuest(ganeti, ganetiHost, name),

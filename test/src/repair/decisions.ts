@@ -77,6 +77,7 @@ function baseName(diagnosis: InstancePlan['diagnosis']): string {
   if (isBlockedByObservation(diagnosis)) return 'not healthy';
   if (diagnosis.kind !== 'broken') return diagnosis.kind;
   const { step, type } = diagnosis;
+  if (diagnosis.escape?.kind === 'impossible') return `${step} (${type}), no move`;
   return step === type ? step : `${step} (${type})`;
 }
 

@@ -30,7 +30,7 @@ export function checkPlan(facts: RepairFacts, plan: RepairPlan): readonly string
     const state: Begun['state'] = (node) => facts.nodes.get(node ?? '')?.state ?? 'not listed';
     const found = [
       ...checkTags(instance, instancePlan),
-      ...checkPermission(instance, instancePlan),
+      ...checkPermission(instance, instancePlan, hasNotStarted(facts, instance, instancePlan)),
       ...(facts.stopped === undefined ? [] : checkStopped(instancePlan)),
       ...checkHealth(instance, instancePlan),
       ...checkUnfinished(facts, instance, instancePlan),
@@ -40,6 +40,20 @@ export function checkPlan(facts: RepairFacts, plan: RepairPlan): readonly string
     ];
     return found.map((text) => `${instance.name}: ${text}`);
   });
+}
+
+/** Whether it is down after three starts, on a node that may start it. A job that is gone may have been a start. */
+function hasNotStarted(
+  { jobs, nodes }: RepairFacts,
+  instance: RepairInstance,
+  { action }: InstancePlan,
+): boolean {
+  const primary = nodes.get(instance.primary);
+  if (action.kind !== 'repair' || instance.observed.state.kind !== 'down') return false;
+  const { id, jobs: listed } = action.pending;
+  const own = jobs.filter((job) => job.repair === id || listed.includes(job.id));
+  const starts = own.filter(({ step = 'start' }) => step === 'start');
+  return primary?.state === 'online' && primary.noStart === undefined && starts.length >= 3;
 }
 
 function checkStep(begun: Begun, facts: RepairFacts): readonly string[] {
@@ -61,7 +75,9 @@ function checkStep(begun: Begun, facts: RepairFacts): readonly string[] {
   if (changesPrimary && runsAt !== 'offline' && !REACHABLE.includes(runsAt)) {
     found.push(`${step} starts it elsewhere although it may run on its primary, ${runsAt}`);
   }
-  if ((step === 'failover' || step === 'reinstall') && REACHABLE.includes(runsAt)) {
+  const needsDeath =
+    step === 'reinstall' || (step === 'failover' && !hasNotStarted(facts, instance, begun.plan));
+  if (needsDeath && REACHABLE.includes(runsAt)) {
     found.push(`${step} although its primary is alive`);
   }
   if ((step === 'move' || step === 'replace-secondary') && !REACHABLE.includes(runsAt)) {
@@ -152,17 +168,21 @@ const RISK = ['fix-storage', 'migrate', 'failover', 'reinstall'];
 function checkPermission(
   { adminState }: RepairInstance,
   { action, policy, diagnosis, tags }: InstancePlan,
+  isAfterStarts: boolean,
 ): readonly string[] {
+  const allowed = policy.kind === 'allowed' ? RISK.indexOf(policy.type) : -1;
   if (action.kind === 'repair') {
     const { step, pending } = action;
     // A move stops a running instance.
     const move = adminState === 'up' ? 2 : 1;
     const risk = { start: 0, 'replace-secondary': 0, migrate: 1, move, failover: 2, reinstall: 3 }[step];
-    if (risk > RISK.indexOf(pending.type)) return [`${step} although only ${pending.type} is allowed`];
+    // The repair began as a start. Only the policy can allow the move that follows.
+    const byPolicy = isAfterStarts && step !== 'reinstall' ? allowed : -1;
+    if (risk > Math.max(byPolicy, RISK.indexOf(pending.type)))
+      return [`${step} although only ${pending.type} is allowed`];
   }
   const change = action.kind === 'tag' ? action : tags;
   if (change === undefined || diagnosis.kind !== 'broken') return [];
-  const allowed = policy.kind === 'allowed' ? RISK.indexOf(policy.type) : -1;
   const known = new Set(change.remove.map((tag) => tag.split(':')[5]));
   return change.set
     .map((tag) => tag.split(':'))

@@ -1,0 +1,40 @@
+// Lets a job of the daemon wait in Ganeti's queue, so that an administrator's command can overtake it.
+
+import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
+import { type Lab, NotYet } from '../lab.ts';
+
+interface HeldJobs {
+  readonly lab: Lab;
+  readonly master: string;
+  readonly opcode: string;
+}
+
+const FILTER = '11111111-1111-4111-8111-111111111111';
+
+/** From now on a job filter pauses each job with this opcode. */
+export async function holdJobs(lab: Lab, master: string, opcode: string): Promise<HeldJobs> {
+  const predicates = JSON.stringify([['opcode', ['=', 'OP_ID', opcode]]]);
+  await lab.exec(master, ['gnt-filter', 'replace', '--action=PAUSE', `--predicates=${predicates}`, FILTER]);
+  return { lab, master, opcode };
+}
+
+/**
+ * Waits for a paused job, runs the command, and lets the job go on. The daemon is stopped meanwhile, because it would
+ * cancel the job. Returns `gnt-job info` of the ended job.
+ */
+export async function releaseWithoutDaemon(held: HeldJobs, command: readonly string[]): Promise<string> {
+  const { lab, master, opcode } = held;
+  const findJob = async (): Promise<string | NotYet> => {
+    const jobs = await lab.gntJobs(master);
+    const job = jobs.find(({ status, summary }) => status === 'queued' && summary.includes(opcode.slice(3)));
+    return job?.id ?? new NotYet(`no job with ${opcode} is queued`);
+  };
+  const id = await lab.waitFor('a paused job', findJob, 120_000, 1_000);
+  const signal = (name: string) => lab.exec(master, `read -r pid _ <${MAINTD_PID_FILE}; kill -${name} $pid`);
+  await signal('STOP');
+  await lab.exec(master, command, { timeoutMs: 90_000 });
+  await lab.exec(master, ['gnt-filter', 'delete', FILTER]);
+  await lab.exec(master, ['gnt-job', 'watch', id], { check: false, timeoutMs: 60_000 });
+  await signal('CONT');
+  return (await lab.exec(master, ['gnt-job', 'info', id])).stdout;
+}
