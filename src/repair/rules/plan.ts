@@ -12,7 +12,6 @@ import type {
 } from '../facts.ts';
 import { RunningRepairs, readRepairTagState } from '../tags.ts';
 import {
-  countTrailing,
   decideInstance,
   findRepairJobs,
   type InstanceCase,
@@ -30,6 +29,7 @@ import {
   moreImportantFirst,
   tagWarnings,
 } from './policy.ts';
+import { countTrailing } from './retry.ts';
 
 /** The free resources that a step needs on one node, in MiB. */
 interface RequiredResources {

@@ -7,12 +7,19 @@ import type * as decide from '../../../src/repair/rules/decide.ts';
 import type * as diagnose from '../../../src/repair/rules/diagnose.ts';
 import type * as observed from '../../../src/repair/rules/observed.ts';
 import type * as policy from '../../../src/repair/rules/policy.ts';
+import type * as retry from '../../../src/repair/rules/retry.ts';
 import type * as table from '../../../src/repair/rules/table.ts';
 import type * as tags from '../../../src/repair/tags.ts';
 import type { Broken } from '../../campaign/broken/replace.ts';
 import type { PROPERTIES } from './plan-properties.ts';
 
-type Code = typeof decide & typeof diagnose & typeof observed & typeof policy & typeof table & typeof tags;
+type Code = typeof decide &
+  typeof diagnose &
+  typeof observed &
+  typeof policy &
+  typeof retry &
+  typeof table &
+  typeof tags;
 
 interface Variant {
   /** A path below src/repair. */
@@ -238,8 +245,8 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [ALONE, /deep-equal/],
   },
   'a job that fails is repeated forever': {
-    file: 'rules/decide.ts',
-    replace: { decideRetry: () => () => ({ kind: 'go' }) },
+    file: 'rules/retry.ts',
+    replace: { decideNextAttempt: () => () => ({ kind: 'go' }) },
     caughtBy: [REST, /the passes never end/],
   },
   'a job whose id is not in a tag is not found': {

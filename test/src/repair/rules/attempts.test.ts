@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { RepairJob, RepairType, StepKind } from '../../../../src/repair/facts.ts';
-import { decideRetry } from '../../../../src/repair/rules/decide.ts';
+import { decideRetry } from '../../../../src/repair/rules/retry.ts';
 import { job, NOW } from '../small-cluster.ts';
 
 function after(

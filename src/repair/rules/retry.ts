@@ -1,0 +1,165 @@
+// What the ended jobs of a repair mean for its next step: it goes on, waits, or has failed.
+
+import type {
+  BrokenDiagnosis,
+  PendingRepair,
+  Policy,
+  RepairJob,
+  RepairType,
+  StepKind,
+  Wait,
+} from '../facts.ts';
+import { permits } from './policy.ts';
+import { decideRestart } from './restart.ts';
+
+/** What the earlier jobs of a repair mean for its next step. */
+type RetryDecision =
+  /** No job was tried yet, the last one succeeded, or it is time to try again. */
+  | { readonly kind: 'go'; readonly instead?: { readonly step: StepKind; readonly because: string } }
+  | ({ readonly kind: 'wait' } & Wait)
+  /** No safe step is left. */
+  | { readonly kind: 'failure'; readonly because: string };
+
+/** Delay after the first and after the second failure. The third failure ends the repair. */
+const RETRY_AFTER_MS = [60_000, 300_000] as const;
+
+/**
+ * Waiting for free resources never ends a repair. The first retries come soon. While a DRBD secondary is offline,
+ * Ganeti's allocator finds no free resources for any instance (GlobalN1.hs). Other repairs solve that.
+ */
+const RESOURCES_RETRY_MS = { soon: 60_000, later: 300_000 } as const;
+
+/** After more refusals in a row than this, the shortage is not temporary. Then retries become less frequent. */
+const MAX_SOON_RETRIES = 3;
+
+/**
+ * A repair ends if the same step succeeded this often in a row without making the instance healthy. Otherwise jobs
+ * that change nothing would repeat forever. A repair would need so many only if each new secondary failed at once.
+ */
+const MAX_SAME_STEPS = 4;
+
+/** luxid shows a changed configuration after some tenths of a second. A large configuration takes longer. */
+const CONFIG_VISIBLE_AFTER_MS = 5_000;
+
+/**
+ * Decides whether a repair continues, waits or has failed. `jobs`: all jobs of this repair, oldest first. All ended.
+ */
+export function decideRetry(
+  jobs: readonly RepairJob[],
+  type: RepairType,
+  step: StepKind,
+  nowMs: number,
+): RetryDecision {
+  const last = jobs.at(-1);
+  if (last === undefined) return { kind: 'go' };
+  // An administrator who cancels a reinstallation wants to keep the data.
+  if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeOutcome(last));
+  if (last.status !== 'success') return afterFailure(jobs, last, type, nowMs);
+  const same = countTrailing(jobs, (job) => job.status === 'success' && isSameStep(job, step));
+  if (same >= MAX_SAME_STEPS)
+    return giveUp(`its last ${MAX_SAME_STEPS} jobs succeeded, but it is still not healthy`);
+  return last.step === undefined || same === 0 ? { kind: 'go' } : afterSuccess(last, nowMs);
+}
+
+function afterSuccess(last: RepairJob, nowMs: number): RetryDecision {
+  if (!hasEndedWithin(last, CONFIG_VISIBLE_AFTER_MS, nowMs)) return { kind: 'go' };
+  const because = `job ${last.id} has just done this, and Ganeti may not show the result yet`;
+  return { kind: 'wait', wait: 'retry-later', because };
+}
+
+/** An instance that is down is migrated with the failover opcode, so both count as the same step. */
+function isSameStep({ step: done }: RepairJob, step: StepKind): boolean {
+  if (done === undefined || done === step) return true;
+  return (done === 'failover' || done === 'migrate') && (step === 'failover' || step === 'migrate');
+}
+
+function afterFailure(
+  jobs: readonly RepairJob[],
+  last: RepairJob,
+  type: RepairType,
+  nowMs: number,
+): RetryDecision {
+  const outcomeText = describeOutcome(last);
+  if (last.noResources) {
+    const refusals = countTrailing(jobs, ({ noResources }) => noResources);
+    const { soon, later } = RESOURCES_RETRY_MS;
+    return retryAfter(last, refusals <= MAX_SOON_RETRIES ? soon : later, nowMs, 'no-resources');
+  }
+  if (mayHaveEmptyDisks(last, type)) return giveUp(`${outcomeText}, and its disks may be empty`);
+  // A lack of free resources does not show whether the step itself works.
+  const tried = jobs.filter(({ noResources }) => !noResources);
+  const failures = countTrailing(tried, ({ status }) => status !== 'success');
+  const retryMs = RETRY_AFTER_MS[failures - 1];
+  if (retryMs === undefined) return giveUp(`${outcomeText}, after ${failures - 1} other failures`);
+  return retryAfter(last, retryMs, nowMs, 'retry-later');
+}
+
+function retryAfter(last: RepairJob, delayMs: number, nowMs: number, wait: Wait['wait']): RetryDecision {
+  if (delayMs === 0 || !hasEndedWithin(last, delayMs, nowMs)) return { kind: 'go' };
+  const because = `${describeOutcome(last)}; the next attempt starts ${delayMs / 1_000} s after that`;
+  return { kind: 'wait', wait, because };
+}
+
+/** Like `decideRetry`, for any diagnosis. After three starts the step may be a move instead. */
+export function decideNextAttempt(
+  jobs: readonly RepairJob[],
+  { type }: PendingRepair,
+  { step, escape: way, because }: BrokenDiagnosis,
+  { policy, nowMs }: { readonly policy: Policy; readonly nowMs: number },
+): RetryDecision {
+  // Starts may have failed because their node was dying. They must not delay or end the failover.
+  if (way === undefined)
+    return decideRetry(jobs.slice(jobs.findLastIndex((job) => job.step === 'start') + 1), type, step, nowMs);
+  const last = jobs.at(-1);
+  if (last === undefined) return { kind: 'go' };
+  if (!last.noResources && mayHaveEmptyDisks(last, type)) return afterFailure(jobs, last, type, nowMs);
+  const isAllowed =
+    permits(type, 'failover') || (policy.kind === 'allowed' && permits(policy.type, 'failover'));
+  const obstacle = way.kind === 'impossible' ? way.because : undefined;
+  const whyNoMove = isAllowed ? obstacle : 'no tag allows a failover';
+  const next = decideRestart(jobs, whyNoMove, nowMs);
+  const isSuccess = last.status === 'success';
+  if (next.kind === 'failure')
+    return giveUp(
+      `${next.because}; ${isSuccess ? `it went down after job ${last.id}` : describeOutcome(last)}`,
+    );
+  const isWaitingForRoom = last.noResources && (last.step !== 'start' || whyNoMove !== undefined);
+  const due = isWaitingForRoom
+    ? afterFailure(jobs, last, type, nowMs)
+    : isSuccess
+      ? afterSuccess(last, nowMs)
+      : retryAfter(last, next.delayMs, nowMs, 'retry-later');
+  if (due.kind !== 'go' || next.kind === 'start' || way.kind === 'impossible') return due;
+  const moves = `${because}; three starts did not keep it running, so it moves to another node`;
+  return { kind: 'go', instead: { step: way.step, because: moves } };
+}
+
+/** If it is not known what a job did, assume the worst that its repair allows. */
+export function mayReinstall({ reinstalls }: RepairJob, type: RepairType): boolean {
+  return reinstalls ?? type === 'reinstall';
+}
+
+/** Whether a job may have left empty disks, because it did not succeed. */
+export function mayHaveEmptyDisks(job: RepairJob, type: RepairType): boolean {
+  return job.status !== 'success' && mayReinstall(job, type) && job.untouched !== true;
+}
+
+export function describeOutcome({ id, status, error, noResources }: RepairJob): string {
+  if (status === 'gone') return `job ${id} is no longer in Ganeti's queue`;
+  if (status === 'canceled') return `job ${id} was cancelled`;
+  return `job ${id} ${noResources ? 'found no node with enough free resources' : 'failed'}${error === undefined ? '' : ` (${error})`}`;
+}
+
+/** Also true if the job ended slightly in the future. The clock was set, or another node's clock is ahead. */
+function hasEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs: number): boolean {
+  return endedMs !== undefined && Math.abs(nowMs - endedMs) < durationMs;
+}
+
+export function countTrailing(jobs: readonly RepairJob[], matches: (job: RepairJob) => boolean): number {
+  const lastMismatch = jobs.findLastIndex((job) => !matches(job));
+  return jobs.length - 1 - lastMismatch;
+}
+
+function giveUp(because: string): RetryDecision {
+  return { kind: 'failure', because };
+}
