@@ -7,6 +7,7 @@ import type { Env } from '../env/env.ts';
 import { type ConfiguredDevice, readFencingSetup } from '../fencing/devices.ts';
 import { aimAt, IN_CIBSECRET } from '../fencing/rules.ts';
 import { readOwnBmcAddresses, tryFenceDevice } from '../fencing/trial.ts';
+import { reportSbd, SBD_REPORT } from '../fencing/watchdog.ts';
 import { readOwnConfiguration } from '../ganeti/config.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { askNodedForMaster } from '../ganeti/noded.ts';
@@ -47,8 +48,7 @@ export const READINESS = v.object({
   usable: v.record(v.string(), TEXTS),
   trials: v.array(v.object({ target: v.string(), device: v.string(), result: TRIAL })),
   bmcAddresses: TEXTS,
-  /** Whether sbd runs there. Missing if that is not known. */
-  runsSbd: v.optional(v.boolean()),
+  sbd: v.optional(SBD_REPORT),
   missingPaths: TEXTS,
   simulations: TEXTS,
   /** Why it could not work as the master. Each is a clause that follows the name of the node. */
@@ -72,29 +72,23 @@ const AT_ONCE = 8;
 export async function reportReadiness(env: Env): Promise<Readiness> {
   const request = v.parse(REQUEST, parseJson(env.vars.GANETI_MAINTD_REQUEST ?? ''));
   const { dataDir, paths, candidate } = request;
-  const [fencing, bmcAddresses, runsSbd, obstacles] = await Promise.all([
+  const [fencing, bmcAddresses, sbd, obstacles] = await Promise.all([
     askFencer(env, request),
     readOwnBmcAddresses(env),
-    isSbdRunning(env),
+    reportSbd(env),
     candidate === undefined ? [] : findObstacles(env, dataDir, candidate),
   ]);
   const configuration = candidate === undefined ? undefined : readOwnConfiguration(env, dataDir);
   return {
     ...fencing,
     bmcAddresses: [...bmcAddresses],
-    runsSbd,
+    sbd,
     missingPaths: paths.filter((path) => ['missing', 'unreadable'].includes(env.files.stat(path).kind)),
     simulations: [...listAllSimulations(env)],
     obstacles: obstacles.flatMap((found) => (typeof found === 'string' ? [found] : [])),
     doubts: obstacles.flatMap((found) => (typeof found === 'string' ? [] : [found.doubt])),
     ...(configuration?.kind === 'known' && { serial: configuration.serial }),
   };
-}
-
-/** Undefined if that is not known. pidof ends with 1 if it finds no such process. */
-async function isSbdRunning(env: Env): Promise<boolean | undefined> {
-  const outcome = await env.run({ program: 'pidof', args: ['sbd'], timeoutMs: TIMEOUT_MS });
-  return outcome.kind === 'exited' && outcome.code <= 1 ? outcome.code === 0 : undefined;
 }
 
 async function askFencer(

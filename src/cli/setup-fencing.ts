@@ -5,16 +5,25 @@ import type { Env } from '../env/env.ts';
 import {
   type FenceDevice,
   findForeignBmc,
-  findSharedTarget,
   findUnsafeDevice,
   isHarmless,
-  withAddress,
+  type ResolvedDevice,
 } from '../fencing/rules.ts';
 import { hashPassword, readPasswordHash, resolveBmc, tryFenceDevice } from '../fencing/trial.ts';
 import type { XmlElement } from '../pacemaker/tools.ts';
-import { hasFenceDevices } from '../setup/cib.ts';
-import { type DeviceOptions, deriveDevices, planDevices, planPasswordFile } from '../setup/rules/devices.ts';
+import { hasFenceDevices, readOwnDevices } from '../setup/cib.ts';
+import { isOwnConf } from '../setup/rules/corosync.ts';
+import {
+  type DeviceOptions,
+  type DevicePlan,
+  deriveDevices,
+  PASSWORDS,
+  planDevices,
+  planPasswordFile,
+  planSecondDevices,
+} from '../setup/rules/devices.ts';
 import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
+import { isRemoteNow } from '../setup/rules/remote.ts';
 import { type CommandIo, USAGE_ERROR } from './shared.ts';
 
 export interface FencingOptions extends DeviceOptions {
@@ -23,6 +32,12 @@ export interface FencingOptions extends DeviceOptions {
   readonly fencing: boolean;
   readonly passwordFile?: string;
   readonly fenceOptionsFile?: string;
+  readonly secondFence?: string;
+  readonly secondPlugs?: string;
+  readonly secondUser?: string;
+  readonly secondPasswordFile?: string;
+  readonly secondOption: readonly string[];
+  readonly secondOptionsFile?: string;
 }
 
 interface ClusterToFence {
@@ -30,6 +45,7 @@ interface ClusterToFence {
   /** Pacemaker's configuration. Undefined if the cluster does not exist yet. */
   readonly present: XmlElement | undefined;
   readonly steps: readonly MembershipStep[];
+  readonly hasWatchdog: boolean;
 }
 
 type WorkingDevices =
@@ -45,52 +61,94 @@ type WorkingDevices =
 export async function findWorkingDevices(
   env: Env,
   options: FencingOptions,
-  { facts, present, steps }: ClusterToFence,
+  cluster: ClusterToFence,
   io: CommandIo,
 ): Promise<WorkingDevices> {
-  const { warn } = io;
-  const isKept = options.nodesOnly === true;
-  const plan = isKept ? deriveDevices(facts, present) : planFromOptions(env, options, facts, io);
-  if (plan.kind === 'failed') {
-    warn(`${plan.message}. Nothing was changed. See: gnt-ha setup --help\n`);
-    return { kind: 'failed', exitCode: USAGE_ERROR };
-  }
-  const { devices, password } = plan;
-  const unsafe = findUnsafeDevice(devices) ?? (await findSharedBmc(env, devices));
-  if (unsafe !== undefined) {
-    warn(`${unsafe}. Nothing was changed, and no device was asked.\n`);
-    return { kind: 'failed', exitCode: USAGE_ERROR };
-  }
-  const hasFencing = hasFenceDevices(present);
-  if (!isKept && devices.length === 0 && options.fencing && (!hasFencing || steps.length > 0)) {
-    warn(`${hasFencing ? NODES_CHANGED : WITHOUT_FENCING}\nNothing was changed.\n`);
-    return { kind: 'failed', exitCode: USAGE_ERROR };
-  }
-  if (!(await tryDevices(env, plan, facts, io))) {
-    warn('Nothing was changed. Correct the options of the fence devices.\n');
-    return { kind: 'failed', exitCode: 1 };
-  }
-  const hash = password === undefined ? readPasswordHash(env) : hashPassword(env, password);
-  return { kind: 'working', devices, steps: planPasswordFile(facts, password, hash) };
+  const { facts } = cluster;
+  const refuse = (text: string, exitCode = USAGE_ERROR): WorkingDevices => {
+    io.warn(`${text}\n`);
+    return { kind: 'failed', exitCode };
+  };
+  const first = planFirst(env, options, cluster, io);
+  if (first.kind === 'failed') return refuse(`${first.message}. ${SEE_HELP}`);
+  const second = planSecond(env, options, facts, io);
+  if (second.kind === 'failed') return refuse(`${second.message}. ${SEE_HELP}`);
+  const resolving = [first, second].flatMap(({ devices, password }) =>
+    devices.map(async (device) => ({ ...device, password, addresses: await resolveBmc(env, device) })),
+  );
+  const resolved = await Promise.all(resolving);
+  const unsafe = findUnsafeDevice(resolved);
+  if (unsafe !== undefined) return refuse(`${unsafe}. Nothing was changed, and no device was asked.`);
+  const missing = first.devices.length === 0 ? findMissingFencing(options, cluster) : undefined;
+  if (missing !== undefined) return refuse(`${missing}\nNothing was changed.`);
+  if (!(await tryDevices(env, resolved, facts, io)))
+    return refuse('Nothing was changed. Correct the options of the fence devices.', 1);
+  const steps = (
+    [
+      [PASSWORDS.first, first],
+      [PASSWORDS.second, second],
+    ] as const
+  ).flatMap(([place, { password }]) => {
+    const hash = password === undefined ? readPasswordHash(env, place.file) : hashPassword(env, password);
+    return planPasswordFile(facts, place, password, hash);
+  });
+  return { kind: 'working', devices: [...first.devices, ...second.devices], steps };
 }
 
-async function findSharedBmc(env: Env, devices: readonly FenceDevice[]): Promise<string | undefined> {
-  const resolved = devices.map(async (device) => withAddress(device, await resolveBmc(env, device)));
-  return findSharedTarget(await Promise.all(resolved));
+const SEE_HELP = 'Nothing was changed. See: gnt-ha setup --help';
+
+function findMissingFencing(
+  { nodesOnly, fencing }: FencingOptions,
+  { facts, present, steps, hasWatchdog }: ClusterToFence,
+): string | undefined {
+  if (nodesOnly === true || !fencing) return undefined;
+  if (!hasFenceDevices(present)) return hasWatchdog ? undefined : WITHOUT_FENCING;
+  const hasNewNode = facts.nodes.some(
+    (node) => node.report !== undefined && !isOwnConf(node.report.corosyncConf) && !isRemoteNow(facts, node),
+  );
+  return steps.length > 0 && hasNewNode && readOwnDevices(present).length === 0 ? NODES_CHANGED : undefined;
 }
 
-function planFromOptions(env: Env, options: FencingOptions, facts: SetupFacts, { warn }: CommandIo) {
+/** Without `--fence` the devices stay, and a new node gets a copy if that is safe. */
+function planFirst(env: Env, options: FencingOptions, cluster: ClusterToFence, io: CommandIo): DevicePlan {
+  const { facts, present, steps } = cluster;
+  const isKept = options.fence === undefined && options.fencing && steps.length > 0;
+  if (options.nodesOnly === true || (isKept && readOwnDevices(present).length > 0))
+    return deriveDevices(facts, present);
+  const read = readSecrets(env, options, '--fence-options-file', io);
+  return read.kind === 'failed' ? read : planDevices({ ...options, ...read }, read.password, facts);
+}
+
+function planSecond(env: Env, options: FencingOptions, facts: SetupFacts, io: CommandIo): DevicePlan {
+  const given = {
+    fence: options.secondFence,
+    bmc: options.secondPlugs,
+    user: options.secondUser,
+    fenceOption: options.secondOption,
+    passwordFile: options.secondPasswordFile,
+    fenceOptionsFile: options.secondOptionsFile,
+  };
+  const read = readSecrets(env, given, '--second-options-file', io);
+  return read.kind === 'failed' ? read : planSecondDevices({ ...given, ...read }, read.password, facts);
+}
+
+interface Secrets {
+  readonly fenceOption: readonly string[];
+  readonly passwordFile?: string | undefined;
+  readonly fenceOptionsFile?: string | undefined;
+}
+
+/** Returns the password, and the options from the file and from the command line. */
+function readSecrets(env: Env, options: Secrets, fileOption: string, { warn }: CommandIo) {
   const [password, more] = [readFile(env, options.passwordFile), readFile(env, options.fenceOptionsFile)];
   if (password?.kind === 'failed') return password;
   if (more?.kind === 'failed') return more;
   const names = options.fenceOption.map((pair) => pair.split('=')[0] ?? '');
   const secrets = names.filter((name) => !isHarmless(name));
   if (secrets.length > 0)
-    warn(
-      `Other users may have seen the value of ${secrets.join(', ')}. For a secret use: --fence-options-file\n`,
-    );
+    warn(`Other users may have seen the value of ${secrets.join(', ')}. For a secret use: ${fileOption}\n`);
   const lines = (more?.text ?? '').split('\n').filter((line) => !/^\s*(?:#|$)/.test(line));
-  return planDevices({ ...options, fenceOption: [...lines, ...options.fenceOption] }, password?.text, facts);
+  return { kind: 'read', password: password?.text, fenceOption: [...lines, ...options.fenceOption] } as const;
 }
 
 function readFile(
@@ -107,6 +165,7 @@ const NODES_CHANGED =
 
 const WITHOUT_FENCING = `Pacemaker has no fence devices. Without them no dead node is marked offline, and no instance fails over.
 Give a fence agent: --fence ipmilan --bmc NODE=ADDRESS,... --user NAME --password-file FILE
+Or let each node reset itself: --watchdog
 Or agree to work without: --no-fencing`;
 
 /** An answer that takes longer delays each failover. */
@@ -117,24 +176,27 @@ const DEVICE_TIMEOUT_MS = 60_000;
 /** Asks each device for the power status of its node. Returns whether all belong to their nodes, and say "on". */
 async function tryDevices(
   env: Env,
-  { devices, password }: { readonly devices: readonly FenceDevice[]; readonly password?: string | undefined },
+  devices: readonly (ResolvedDevice & { readonly password: string | undefined })[],
   { nodes }: SetupFacts,
   { print, warn }: CommandIo,
 ): Promise<boolean> {
   let isFine = true;
   for (const device of devices) {
-    const { node } = device;
+    const { node, cord, addresses = [], password } = device;
+    const name =
+      cord === undefined
+        ? `The fence device of ${node}`
+        : `Plug ${device.options.plug} of ${device.options.ip} for ${node}`;
     const own = nodes.find(({ report }) => report?.hostname === node)?.report?.bmcAddresses ?? [];
-    const foreign = own.length === 0 ? undefined : findForeignBmc(node, await resolveBmc(env, device), own);
+    const foreign = findForeignBmc(node, addresses, own);
     const trial = await tryFenceDevice(env, device, DEVICE_TIMEOUT_MS, password);
     isFine &&= foreign === undefined && trial.kind === 'on';
     if (foreign !== undefined) warn(`${foreign}\n`);
     else if (trial.kind === 'off')
-      warn(`The fence device of ${node} says "off", but that node runs. It belongs to another machine\n`);
-    else if (trial.kind === 'no-answer')
-      warn(`The fence device of ${node} does not answer: ${trial.message}\n`);
+      warn(`${name} says "off", but that node runs. It belongs to another machine\n`);
+    else if (trial.kind === 'no-answer') warn(`${name} does not answer: ${trial.message}\n`);
     else {
-      print(`The fence device of ${node} answers after ${(trial.durationMs / 1_000).toFixed(1)} s.\n`);
+      print(`${name} answers after ${(trial.durationMs / 1_000).toFixed(1)} s.\n`);
       if (trial.durationMs > SLOW_DEVICE_MS)
         warn(`That is slow, and delays each failover. With fence_ipmilan try: --fence-option cipher=3\n`);
     }

@@ -22,10 +22,17 @@ import {
   waitForRoles,
 } from '../setup/apply.ts';
 import { findDifferences, findOtherAgents, keepProperties } from '../setup/cib.ts';
-import { observeForSetup, queryConfiguration, reportHost } from '../setup/observe.ts';
+import {
+  observeForSetup,
+  observeQdeviceHost,
+  queryConfiguration,
+  readOwnClusterConfiguration,
+  reportHost,
+} from '../setup/observe.ts';
 import { type Part, planConfiguration } from '../setup/rules/configuration.ts';
 import { planPasswordRemovals } from '../setup/rules/devices.ts';
 import type { Membership, MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
+import { planLevels } from '../setup/rules/levels.ts';
 import {
   areAllNodesOwn,
   describeStep,
@@ -34,9 +41,10 @@ import {
   planNodesOnly,
 } from '../setup/rules/plan.ts';
 import { DEFAULT_MEMBERS, planRemoteUndo, REMOTE_PORT } from '../setup/rules/remote.ts';
+import { describeWatchdog } from '../setup/rules/watchdog.ts';
 import { withLock } from '../state/lock.ts';
 import { type FencingOptions, findWorkingDevices } from './setup-fencing.ts';
-import { type CommandIo, dataDirOption, noClusterText, type Subcommand } from './shared.ts';
+import { type CommandIo, dataDirOption, noClusterText, type Subcommand, USAGE_ERROR } from './shared.ts';
 
 interface SetupOptions extends FencingOptions {
   readonly dryRun?: boolean;
@@ -46,6 +54,8 @@ interface SetupOptions extends FencingOptions {
   readonly autorepair?: string;
   readonly members: number;
   readonly token?: number;
+  readonly watchdog?: boolean;
+  readonly qdevice?: string | false;
   readonly dataDir: string;
 }
 
@@ -64,7 +74,10 @@ interface SetupPlan {
  */
 async function completePlan(
   membership: Extract<Membership, { kind: 'planned' }>,
-  devices: readonly FenceDevice[] | undefined,
+  {
+    devices,
+    levels,
+  }: { readonly devices: readonly FenceDevice[] | undefined; readonly levels: string | undefined },
   present: XmlElement | undefined,
   { print, nodesOnly }: CommandIo & SetupOptions,
 ): Promise<Omit<SetupPlan, 'last'>> {
@@ -74,7 +87,7 @@ async function completePlan(
   for (const text of keepProperties(present).conflicts) print(`${text}\n`);
   const { wanted, remote } = planConfiguration(membership, devices, present, nodesOnly === true);
   const parts: Part[] = [];
-  for (const part of wanted) {
+  for (const part of levels === undefined ? wanted : [...wanted, { xml: levels, needsConnections: false }]) {
     const element = await parseXml(part.xml);
     if (element !== undefined && findDifferences(element, present).length > 0) parts.push(part);
   }
@@ -122,30 +135,75 @@ async function setup(env: Env, options: SetupOptions, io: CommandIo): Promise<nu
     return 1;
   }
   const observed = await observeForSetup(env, options.dataDir, read.ssconf, options.members);
-  const facts = { ...observed, tokenMs: options.token };
+  const qdevice =
+    typeof options.qdevice === 'string'
+      ? await observeQdeviceHost(env, observed, options.qdevice)
+      : options.qdevice;
+  if (qdevice && qdevice.kind === 'failed') {
+    warn(`${qdevice.message}. Nothing was changed.\n`);
+    return 1;
+  }
+  const facts = { ...observed, tokenMs: options.token, watchdog: options.watchdog, qdevice };
   const policy = read.ssconf.clusterTags.find((tag) => readTag(tag)?.kind === 'policy');
   if (options.undo === true) return await undo(env, { ...facts, policy }, options, io);
+  return await change(env, { ...facts, policy }, options, io);
+}
+
+/** Plans all that is missing, and offers it. Returns the exit code. */
+async function change(
+  env: Env,
+  facts: SetupFacts & { readonly policy: string | undefined },
+  options: SetupOptions,
+  io: CommandIo,
+): Promise<number> {
+  const { print, warn } = io;
   const membership = options.nodesOnly === true ? planNodesOnly(facts) : planMembership(facts);
   if (membership.kind === 'refused') {
     warn(`${membership.text}. Nothing was changed.\n`);
     return 1;
   }
-  const { steps } = membership;
-  // A cluster that is not formed yet has no configuration that counts.
+  const { steps, waitSeconds } = membership;
+  if (waitSeconds !== undefined && !options.fencing) {
+    warn('A watchdog is fencing. Nothing was changed. To work without both: --no-fencing --no-watchdog\n');
+    return USAGE_ERROR;
+  }
   const isFormed = steps.length === 0 || isOwnClusterRunning(facts);
-  const present = isFormed ? await queryConfiguration(env) : undefined;
+  const present = isFormed ? await queryConfiguration(env) : await readOwnClusterConfiguration(env);
   if (isFormed && present === undefined) {
     warn(NO_PACEMAKER);
     return 1;
   }
-  const tried = await findWorkingDevices(env, options, { facts, present, steps }, io);
+  const tried = await findWorkingDevices(
+    env,
+    options,
+    { facts, present, steps, hasWatchdog: waitSeconds !== undefined },
+    io,
+  );
   if (tried.kind === 'failed') return tried.exitCode;
-  const { devices } = tried;
-  const fencing = devices.length > 0 || !options.fencing ? devices : undefined;
-  const plan = await completePlan(membership, fencing, present, { ...io, ...options });
-  const last = [...planPasswordRemovals(devices, present), ...planAutorepair(policy, options, io)];
+  const levels = planLevels({ facts, devices: tried.devices, present, waitSeconds });
+  const { devices } = levels;
+  const fencing = devices.length > 0 || !options.fencing || options.watchdog === true ? devices : undefined;
+  const plan = await completePlan(membership, { devices: fencing, levels: levels.xml }, present, {
+    ...io,
+    ...options,
+  });
+  const last = [
+    ...levels.removals,
+    ...planPasswordRemovals(devices, present),
+    ...planAutorepair(facts.policy, options, io),
+    ...(membership.last ?? []),
+  ];
+  if (levels.foreign.length > 0)
+    print(
+      `Your fencing levels for ${levels.foreign.join(', ')} stay. Add further ways to them yourself: pcs stonith level\n`,
+    );
+  if (options.watchdog === true) print(describeWatchdog(facts));
+  if (membership.isRestart === true) print(RESTART);
   return await offer(env, facts, { ...plan, steps: [...tried.steps, ...steps], last }, options, io);
 }
+
+const RESTART =
+  'Corosync and Pacemaker are restarted on all nodes. Ganeti and its instances go on, but meanwhile no failure is handled.\n';
 
 /** Shows the plan, and carries it out after a yes. */
 async function offer(
@@ -244,27 +302,55 @@ const OTHER_CHANGES = [
   'fenceOption',
   'fenceOptionsFile',
   'token',
+  'watchdog',
+  'qdevice',
+  'secondFence',
   'undo',
 ];
 
+function addFencingOptions(command: Command): Command {
+  return command
+    .option('--fence <agent>', 'fence agent for all nodes, such as ipmilan')
+    .option('--bmc <list>', 'address of the fence device of each node: NODE=ADDRESS[:PORT],...')
+    .option('--user <name>', 'user name for the fence devices')
+    .option('--password-file <file>', 'file with the password for the fence devices')
+    .option(
+      '--fence-option <pair>',
+      'another option of the fence agent, as NAME=VALUE; may be repeated',
+      collect,
+      [],
+    )
+    .option('--fence-options-file <file>', 'file with such options, one in each line; for secrets')
+    .option('--second-fence <agent>', 'fence agent for the case that the first one fails, such as apc')
+    .option('--second-plugs <list>', 'its plugs: NODE=ADDRESS[:PORT]/PLUG,... Join two power cords with +')
+    .option('--second-user <name>', 'like --user')
+    .option('--second-password-file <file>', 'like --password-file')
+    .option('--second-option <pair>', 'like --fence-option', collect, [])
+    .option('--second-options-file <file>', 'like --fence-options-file')
+    .option(
+      '--watchdog',
+      'a node without quorum resets itself, with its guests: alone, or if all devices fail',
+    )
+    .option('--no-watchdog', 'end that')
+    .option('--qdevice <host>', 'for two nodes: a third machine with corosync-qnetd gets a vote', parseHost)
+    .option('--no-qdevice', 'end that')
+    .addOption(
+      new Option('--no-fencing', 'work without fencing. Then no dead node is marked offline').conflicts(
+        'secondFence',
+      ),
+    );
+}
+
 export const setupCommand: Subcommand = {
   describe: () =>
-    new Command('setup')
-      .description('make this Ganeti cluster highly available: form the Pacemaker cluster, and configure it')
-      .option('-n, --dry-run', 'show every file and command, and change nothing')
-      .option('-y, --yes', 'do not ask')
-      .option('--fence <agent>', 'fence agent for all nodes, such as ipmilan')
-      .option('--bmc <list>', 'address of the fence device of each node: NODE=ADDRESS[:PORT],...')
-      .option('--user <name>', 'user name for the fence devices')
-      .option('--password-file <file>', 'file with the password for the fence devices')
-      .option(
-        '--fence-option <pair>',
-        'another option of the fence agent, as NAME=VALUE; may be repeated',
-        collect,
-        [],
-      )
-      .option('--fence-options-file <file>', 'file with such options, one in each line; for secrets')
-      .option('--no-fencing', 'work without fencing. Then no dead node is marked offline')
+    addFencingOptions(
+      new Command('setup')
+        .description(
+          'make this Ganeti cluster highly available: form the Pacemaker cluster, and configure it',
+        )
+        .option('-n, --dry-run', 'show every file and command, and change nothing')
+        .option('-y, --yes', 'do not ask'),
+    )
       .option(
         '--members <number>',
         'how many nodes become full members; the others become remote nodes',
@@ -319,6 +405,12 @@ function parseToken(text: string): number {
   throw new InvalidArgumentError(
     `It must be a number of milliseconds from ${MIN_TOKEN_MS} to ${MAX_TOKEN_MS}.`,
   );
+}
+
+/** The name becomes a part of corosync.conf. */
+function parseHost(text: string): string {
+  if (/^[A-Za-z0-9:][\w.:-]*$/.test(text)) return text;
+  throw new InvalidArgumentError('It must be the name or the address of a host.');
 }
 
 function collect(value: string, before: readonly string[]): readonly string[] {

@@ -6,6 +6,7 @@ import { uptimeMs } from '../env/process.ts';
 import { mapNames, type NameMap, toListedSpelling } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { readSimulations, type Simulations } from '../ocf/simulation.ts';
+import { readStoredWatchdogSeconds } from '../pacemaker/cib.ts';
 import { type ClusterAnswer, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { corosyncMembers, ringSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
@@ -58,6 +59,7 @@ export async function observeCluster(env: Env, request: ObserveRequest): Promise
     nodeNames.map((name) => toListedSpelling(listed, name));
   const corosync = members?.kind === 'ok' ? toListed(members.members) : undefined;
   const notifiedFenced = toListed(request.notifiedFenced);
+  const watchdogSeconds = await readStoredWatchdogSeconds(env);
   const observeNow = (): Observations =>
     addObservation(
       storedObservations(env),
@@ -68,6 +70,7 @@ export async function observeCluster(env: Env, request: ObserveRequest): Promise
         ...(ring === undefined ? {} : { ring }),
         ...(corosync === undefined ? {} : { corosyncMembers: corosync }),
         notifiedFenced,
+        watchdogSeconds,
       },
       env.clock.now(),
     );

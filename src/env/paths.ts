@@ -16,6 +16,11 @@ export const BMC_PASSWORD_FILE = '/etc/ganeti-ha/bmc-password';
 
 export const BMC_PASSWORD_SCRIPT = '/usr/share/ganeti-ha/bmc-password';
 
+/** The same for the devices of `gnt-ha setup --second-fence`. */
+export const SECOND_PASSWORD_FILE = '/etc/ganeti-ha/second-password';
+
+export const SECOND_PASSWORD_SCRIPT = '/usr/share/ganeti-ha/second-password';
+
 export const IPMITOOL_WRAPPER = '/usr/share/ganeti-ha/ipmitool';
 
 export const SIMULATE_DIR = '/etc/ganeti-ha/simulate.d';

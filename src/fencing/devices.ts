@@ -6,6 +6,7 @@ import {
   isTrue,
   pairsOf,
   parseSeconds,
+  readWatchdogSeconds,
 } from '../pacemaker/cib.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
 import type { FenceDevice } from './rules.ts';
@@ -49,11 +50,10 @@ export function readFencingSetup(configuration: XmlElement | undefined): Fencing
   const levels = childrenOf(childOf(configuration, 'fencing-topology'), 'fencing-level')
     .map(({ attributes }) => ({ target: attributes, devices: splitList(attributes.devices) }))
     .toSorted((left, right) => Number(left.target.index) - Number(right.target.index));
-  const watchdogTimeout = Number.parseInt(properties['stonith-watchdog-timeout'] ?? '0', 10);
   return {
     devices: listFenceResources(configuration).map(toDevice),
     levels,
-    hasWatchdog: isTrue(properties['have-watchdog']) && watchdogTimeout !== 0,
+    hasWatchdog: isTrue(properties['have-watchdog']) && readWatchdogSeconds(configuration) !== undefined,
   };
 }
 

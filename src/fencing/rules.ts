@@ -1,7 +1,7 @@
 // What makes a fence device unsafe, what its trial proves, and how its secrets are kept. Setup and check use this.
 
 import type { Outcome } from '../env/env.ts';
-import { BMC_PASSWORD_SCRIPT, IPMITOOL_WRAPPER } from '../env/paths.ts';
+import { BMC_PASSWORD_SCRIPT, IPMITOOL_WRAPPER, SECOND_PASSWORD_SCRIPT } from '../env/paths.ts';
 import { isSameNode } from '../ganeti/names.ts';
 
 /** A fence device that switches one node off. */
@@ -11,6 +11,13 @@ export interface FenceDevice {
   /** For example `fence_ipmilan`. */
   readonly agent: string;
   readonly options: Readonly<Record<string, string>>;
+  /** Only for a device of the second level: the number of the node's power cord that it switches, from 1. */
+  readonly cord?: number;
+}
+
+/** `addresses`: see `resolveBmc`. Two names may lead to one BMC. */
+export interface ResolvedDevice extends FenceDevice {
+  readonly addresses?: readonly string[];
 }
 
 /** For example `h1:1;h2:2,3`. Pacemaker gives the agent everything after the colon as the plug. */
@@ -54,6 +61,11 @@ const WITH_IPMITOOL = /^fence_(?:ipmilan(?:plus)?|idrac|imm|ilo[345])$/;
 const FOR_ONE_MACHINE =
   /^fence_(?:ipmilan(?:plus)?|idrac|imm|ilo\d?(?:_ssh|_mp)?|redfish|amt(?:_ws)?|rsa|rsb|alom)$/;
 
+/** Whether the device loses its power together with the node. The program of `fence_ganeti` asks a BMC, as a rule. */
+export function isInsideNode({ agent }: Pick<FenceDevice, 'agent'>): boolean {
+  return FOR_ONE_MACHINE.test(agent) || agent === 'fence_ganeti';
+}
+
 /** `option` and `operation` are old names of `action`. Pacemaker's `pcmk_monitor_action=off` would cut the power each minute. */
 const CHOOSES_ACTION = /^(?:action|option|operation|pcmk_\w+_action)$/i;
 
@@ -67,9 +79,10 @@ const DOES_MORE = /(?:_path|_script|_program)$|^(?:exec|command|cmd|ssh_options|
 const MAY_HAVE_BLANKS = /^(?:password|passwd|username|login|pcmk_\w+)$/;
 
 /** Returns why one of these devices must not even be tried. The text has no value of an option. */
-export function findUnsafeDevice(devices: readonly FenceDevice[]): string | undefined {
+export function findUnsafeDevice(devices: readonly ResolvedDevice[]): string | undefined {
   const [fault] = devices.flatMap((device) => findFault(device) ?? []);
-  return fault ?? findSharedMap(devices) ?? findSharedTarget(devices);
+  const levels = [...Map.groupBy(devices, ({ cord }) => cord === undefined).values()];
+  return fault ?? levels.flatMap((level) => findSharedMap(level) ?? [])[0] ?? findSharedTarget(devices);
 }
 
 /** Pacemaker uses a device for each node in its map, also for one that hangs on another device. */
@@ -93,15 +106,16 @@ export function findAmbiguousTarget({ options }: Pick<FenceDevice, 'options'>): 
   return names && `The options ${names.join(' and ')} differ, so a healthy node could be switched off`;
 }
 
-/** Two names may lead to one BMC. `resolved`: see `resolveBmc`. */
-export function withAddress(device: FenceDevice, resolved: readonly string[]): FenceDevice {
-  const [ip] = resolved.toSorted();
+function withAddress(device: ResolvedDevice): FenceDevice {
+  const [ip] = device.addresses?.toSorted() ?? [];
   return ip === undefined ? device : { ...device, options: { ...device.options, ip } };
 }
 
-/** Returns which nodes have the same device and plug. Several devices may belong to one node. */
-export function findSharedTarget(devices: readonly FenceDevice[]): string | undefined {
-  const groups = [...Map.groupBy(devices, describeTarget).values()];
+/** Returns which nodes have the same device and plug, by name or by address. Several devices may belong to one node. */
+export function findSharedTarget(devices: readonly ResolvedDevice[]): string | undefined {
+  const groups = [devices, devices.map(withAddress)].flatMap((all) => [
+    ...Map.groupBy(all, describeTarget).values(),
+  ]);
   const shared = groups.map((group) => new Set(group.map(({ node }) => node))).find(({ size }) => size > 1);
   const nodes = shared && [...shared].join(' and ');
   return nodes && `${nodes} have the same fence device and plug, so a healthy node would be switched off`;
@@ -119,7 +133,7 @@ function findFault(device: FenceDevice): string | undefined {
     if (CHOOSES_NODES.test(name))
       return `With the option ${name} the device of one node would be used for another. Leave it out`;
     if (CHOOSES_ACTION.test(name)) return `The option ${name} could switch a healthy node off. Leave it out`;
-    if (DOES_MORE.test(name) && PASSWORD_PROGRAMS[name] !== value)
+    if (DOES_MORE.test(name) && !isPasswordProgram(name, value))
       return `With the option ${name} a trial could do more than ask. Add it after the setup, with pcs stonith update`;
     if (/[\p{Cc}\p{Zl}\p{Zp}]/u.test(value))
       return `The value of ${name} has a line break or a control character`;
@@ -133,20 +147,19 @@ function findFault(device: FenceDevice): string | undefined {
   );
 }
 
-const PASSWORD_PROGRAMS: Readonly<Record<string, string>> = {
-  ipmitool_path: IPMITOOL_WRAPPER,
-  password_script: BMC_PASSWORD_SCRIPT,
-};
+function isPasswordProgram(name: string, value: string): boolean {
+  return name === 'ipmitool_path'
+    ? value === IPMITOOL_WRAPPER
+    : name === 'password_script' && [BMC_PASSWORD_SCRIPT, SECOND_PASSWORD_SCRIPT].includes(value);
+}
 
-/** The options with which an agent gets its password from the file on the node, and not from Pacemaker. */
-export function listPasswordOptions(agent: string): FenceDevice['options'] {
-  return WITH_IPMITOOL.test(agent)
-    ? { ipmitool_path: IPMITOOL_WRAPPER }
-    : { password_script: BMC_PASSWORD_SCRIPT };
+/** The options with which an agent gets its password from a file on the node, and not from Pacemaker. */
+export function listPasswordOptions(agent: string, script = BMC_PASSWORD_SCRIPT): FenceDevice['options'] {
+  return WITH_IPMITOOL.test(agent) ? { ipmitool_path: IPMITOOL_WRAPPER } : { password_script: script };
 }
 
 export function needsPasswordFile({ options }: Pick<FenceDevice, 'options'>): boolean {
-  return Object.entries(PASSWORD_PROGRAMS).some(([name, program]) => options[name] === program);
+  return Object.entries(options).some(([name, value]) => isPasswordProgram(name, value));
 }
 
 /** These agents run `snmpget`, or a helper. SNMP's own `snmp.conf` can have the secrets instead. */

@@ -59,7 +59,12 @@ export async function readOwnBmcAddresses(env: Env): Promise<readonly string[]> 
 /** The IPv4 addresses with which a device reaches its BMC. Empty if they are not known. */
 export async function resolveBmc(env: Env, device: FenceDevice): Promise<readonly string[]> {
   const address = findBmcAddress(device);
-  if (address === undefined || address.includes(':')) return [];
+  return address === undefined ? [] : await resolveHost(env, address);
+}
+
+/** The IPv4 addresses of a name. Empty if they are not known. */
+export async function resolveHost(env: Env, address: string): Promise<readonly string[]> {
+  if (address.includes(':')) return [];
   if (/^[\d.]+$/.test(address)) return [address];
   const outcome = await env.run({
     program: 'getent',
@@ -70,8 +75,8 @@ export async function resolveBmc(env: Env, device: FenceDevice): Promise<readonl
 }
 
 /** Shows whether two nodes have the same password. Empty if this node has none. */
-export function readPasswordHash(env: Pick<Env, 'files' | 'host'>): string {
-  const read = env.files.read(BMC_PASSWORD_FILE);
+export function readPasswordHash(env: Pick<Env, 'files' | 'host'>, file = BMC_PASSWORD_FILE): string {
+  const read = env.files.read(file);
   return read.kind === 'text' ? hashPassword(env, read.text) : '';
 }
 

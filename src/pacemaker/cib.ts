@@ -18,6 +18,21 @@ export function isInPacemaker(env: Pick<Env, 'files'>): boolean {
   return read.kind === 'text' ? read.text.includes('type="ganeti-') : read.kind !== 'missing';
 }
 
+/** The element `configuration` of this member's copy. Undefined if it cannot be read. */
+export async function readStoredConfiguration({
+  files,
+}: Pick<Env, 'files'>): Promise<XmlElement | undefined> {
+  const file = files.read(CIB_FILE);
+  return file.kind === 'text' ? childOf(await parseXml(file.text), 'configuration') : undefined;
+}
+
+/** Like `readWatchdogSeconds`. The file on disk is parsed only if it has the property. */
+export async function readStoredWatchdogSeconds(env: Pick<Env, 'files'>): Promise<number | undefined> {
+  const file = env.files.read(CIB_FILE);
+  const isNamed = file.kind === 'text' && file.text.includes('-watchdog-timeout"');
+  return isNamed ? readWatchdogSeconds(await readStoredConfiguration(env)) : undefined;
+}
+
 /**
  * Returns the permanent node attribute `ganeti-name` of all nodes, by Pacemaker name. For offline nodes crm_mon
  * prints no attributes, so this reads the file on disk. The file is parsed only if it contains the attribute. Empty
@@ -28,6 +43,17 @@ export async function permanentGanetiNames(env: Env): Promise<ReadonlyMap<string
   if (file.kind !== 'text' || !file.text.includes(`"${GANETI_NAME_ATTRIBUTE}"`)) return new Map();
   const nodes = childOf(childOf(await parseXml(file.text), 'configuration'), 'nodes');
   return new Map(childrenOf(nodes, 'node').flatMap(ganetiNameOf));
+}
+
+/**
+ * How many seconds Pacemaker waits until it assumes that a node has reset itself. Undefined if it never assumes that.
+ * 0 if the time is not in the configuration: a negative value lets each node compute it.
+ */
+export function readWatchdogSeconds(configuration: XmlElement | undefined): number | undefined {
+  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
+  // Pacemaker 3.0.2 has the first name.
+  const text = properties['fencing-watchdog-timeout'] ?? properties['stonith-watchdog-timeout'] ?? '0';
+  return Number.parseInt(text, 10) === 0 ? undefined : (parseSeconds(text) ?? 0);
 }
 
 function ganetiNameOf(node: XmlElement): [string, string][] {

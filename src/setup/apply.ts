@@ -8,7 +8,8 @@ import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 import type { MembershipStep, SetupFacts } from './rules/facts.ts';
 import { leaveCommand } from './rules/plan.ts';
-import { isRemoteNow, planRemoteUndo, REMOTE_PORT } from './rules/remote.ts';
+import { isRemoteNow, planRemoteUndo, REMOTE_PORT, runOn } from './rules/remote.ts';
+import { stopPacemaker } from './rules/services.ts';
 
 const STEP_TIMEOUT_MS = 300_000;
 
@@ -29,6 +30,7 @@ export async function formCluster(
 
 async function runStep(env: Env, facts: SetupFacts, step: MembershipStep): Promise<Attempt> {
   if ('leaving' in step) return await waitUntilLeft(env, step.leaving);
+  if ('joining' in step) return await waitUntilJoined(env, step.joining);
   if ('file' in step) return env.files.write(step.file, step.content, step.isSecret ? 0o600 : 0o644);
   if ('command' in step)
     return await runOnNodes(env, facts, step.nodes, { words: ['sh', '-c', step.command] });
@@ -101,6 +103,15 @@ async function waitUntilLeft(env: Env, names: readonly string[]): Promise<Attemp
     : failure(
         `${names.join(', ')} has not left, and was not fenced. If it is off: stonith_admin --confirm ${names[0]}`,
       );
+}
+
+async function waitUntilJoined(env: Env, names: readonly string[]): Promise<Attempt> {
+  const haveJoined = await waitUntil(env, MEMBERS_TIMEOUT_MS, async () => {
+    const answer = await queryClusterState(env, POLL_MS * 5);
+    const nodes = answer.kind === 'ok' && answer.state.quorum ? answer.state.nodes : [];
+    return names.every((name) => nodes.some((node) => node.name === name && node.online && !node.pending));
+  });
+  return haveJoined ? DONE : failure('not all are. Until then no failure is handled. Check: crm_mon -1');
 }
 
 /** Returns false if not all nodes became members in time. `remote`: Pacemaker's names of nodes that do not count. */
@@ -199,6 +210,8 @@ export async function dissolveCluster(env: Env, facts: SetupFacts): Promise<Atte
   // The remote nodes leave first. Otherwise they would be fenced when their members stop.
   const undone = await formCluster(env, facts, planRemoteUndo(facts), () => {});
   if (undone.kind === 'failed') return undone;
-  const nodes = facts.nodes.flatMap(({ name }) => (facts.offline.includes(name) ? [] : [name]));
-  return await runStep(env, facts, { text: '', nodes, command: leaveCommand(facts.hasSystemd) });
+  const online = facts.nodes.filter(({ name }) => !facts.offline.includes(name));
+  const armed = online.filter(({ report }) => report?.sbd.isRunning);
+  const leave = runOn('end the cluster', online, leaveCommand(facts.hasSystemd));
+  return await formCluster(env, facts, [...stopPacemaker(facts, armed), ...leave], () => {});
 }

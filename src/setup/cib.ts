@@ -152,46 +152,103 @@ function listTopDevices(configuration: XmlElement | undefined): readonly XmlElem
   );
 }
 
+export function deviceId({ node, cord }: Pick<FenceDevice, 'node' | 'cord'>): string {
+  return cord === undefined ? `fence-${node}` : `fence2-${node}-${cord}`;
+}
+
 /** Reads what `fencingConfiguration` wrote. Empty while fencing is off, so that no hook switches it on again. */
-export function readOwnDevices(configuration: XmlElement | undefined): readonly FenceDevice[] {
+export function readOwnDevices(
+  configuration: XmlElement | undefined,
+  level: 'first' | 'second' = 'first',
+): readonly FenceDevice[] {
   const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
   if (!isTrue(properties['stonith-enabled'] ?? 'true')) return [];
-  return listTopDevices(configuration).flatMap((device) => {
-    const { id, type: agent = '' } = device.attributes;
-    const { pcmk_host_list: node = '', ...options } = pairsOf(device, 'instance_attributes');
-    return id === `fence-${node}` ? [{ node, agent, options }] : [];
+  return listTopDevices(configuration).flatMap((element) => {
+    const { id = '', type: agent = '' } = element.attributes;
+    const { pcmk_host_list: node = '', ...options } = pairsOf(element, 'instance_attributes');
+    const device = {
+      node,
+      agent,
+      options,
+      ...(level === 'second' && { cord: Number(id.split('-').at(-1)) }),
+    };
+    return id === deviceId(device) ? [device] : [];
   });
 }
 
-/** The configuration of these fence devices. Without any, fencing is switched off. */
-export function fencingConfiguration(devices: readonly FenceDevice[]): string {
-  const enabled = `<nvpair id="cib-bootstrap-options-stonith-enabled" name="stonith-enabled" value="${devices.length > 0}"/>`;
-  return `<configuration>
-  <crm_config>
+function formatPairs(prefix: string, pairs: Readonly<Record<string, string>>, indent: string): string {
+  const lines = Object.entries(pairs).map(
+    ([name, value]) =>
+      `${indent}<nvpair id="${escapeXml(`${prefix}-${name}`)}" name="${escapeXml(name)}" value="${escapeXml(value)}"/>\n`,
+  );
+  return lines.join('');
+}
+
+function propertiesXml(properties: Readonly<Record<string, string>>): string {
+  return `  <crm_config>
     <cluster_property_set id="cib-bootstrap-options">
-      ${enabled}
-    </cluster_property_set>
+${formatPairs('cib-bootstrap-options', properties, '      ')}    </cluster_property_set>
   </crm_config>
-  <resources>
+`;
+}
+
+function optionsXml(id: string, options: FenceDevice['options']): string {
+  return `      <instance_attributes id="${id}-instance_attributes">
+${formatPairs(`${id}-instance_attributes`, options, '        ')}      </instance_attributes>
+`;
+}
+
+/** The configuration of these fence devices. Without any, and without a watchdog, fencing is switched off. */
+export function fencingConfiguration(devices: readonly FenceDevice[], hasWatchdog = false): string {
+  return `<configuration>
+${propertiesXml({ 'stonith-enabled': String(hasWatchdog || devices.length > 0) })}  <resources>
 ${devices.map(deviceXml).join('')}  </resources>
 </configuration>
 `;
 }
 
-function deviceXml({ node, agent, options }: FenceDevice): string {
-  const id = `fence-${node}`;
-  const pairs = Object.entries({ pcmk_host_list: node, ...options }).map(
-    ([name, value]) =>
-      `        <nvpair id="${escapeXml(`${id}-instance_attributes-${name}`)}" name="${escapeXml(name)}" value="${escapeXml(value)}"/>\n`,
-  );
+function deviceXml(device: FenceDevice): string {
+  const { node, agent, options } = device;
+  const id = deviceId(device);
   return `    <primitive id="${id}" class="stonith" type="${escapeXml(agent)}">
-      <instance_attributes id="${id}-instance_attributes">
-${pairs.join('')}      </instance_attributes>
-      <operations>
+${optionsXml(id, { pcmk_host_list: node, ...options })}      <operations>
         <op id="${id}-monitor-interval-60s" name="monitor" interval="60s"/>
       </operations>
     </primitive>
 `;
+}
+
+/** Pacemaker tries the levels of a node by their index. `devices`: ids. */
+export interface Level {
+  readonly node: string;
+  readonly index: number;
+  readonly devices: readonly string[];
+}
+
+/** For a device that exists. */
+export interface AddedOptions {
+  readonly id: string;
+  readonly options: FenceDevice['options'];
+}
+
+export function levelId({ node, index }: Pick<Level, 'node' | 'index'>): string {
+  return `gnt-ha-level-${node}-${index}`;
+}
+
+export function levelsConfiguration(
+  levels: readonly Level[],
+  added: readonly AddedOptions[],
+  properties: Readonly<Record<string, string>>,
+): string {
+  const devices = added
+    .filter(({ options }) => Object.keys(options).length > 0)
+    .map(({ id, options }) => `    <primitive id="${id}">\n${optionsXml(id, options)}    </primitive>\n`);
+  const lines = levels.map(
+    (level) =>
+      `    <fencing-level id="${levelId(level)}" target="${level.node}" index="${level.index}" devices="${level.devices.join()}"/>\n`,
+  );
+  const topology = `  <resources>\n${devices.join('')}  </resources>\n  <fencing-topology>\n${lines.join('')}  </fencing-topology>\n`;
+  return `<configuration>\n${propertiesXml(properties)}${levels.length > 0 ? topology : ''}</configuration>\n`;
 }
 
 /**

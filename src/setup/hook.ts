@@ -13,14 +13,17 @@ import { queryCandidatePoolSize, queryNodes } from '../ganeti/queries.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
 import { CANDIDATE_ATTRIBUTE, setAttributeOf } from '../pacemaker/attributes.ts';
+import { readWatchdogSeconds } from '../pacemaker/cib.ts';
 import { COROSYNC_CONF } from '../pacemaker/corosync-conf.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
+import { queryVotes } from '../pacemaker/quorum.ts';
 import { hasFenceDevices, readOwnDevices } from './cib.ts';
 import { queryConfiguration } from './observe.ts';
-import { isOwnConf } from './rules/corosync.ts';
+import { isOwnConf, readEntries } from './rules/corosync.ts';
 import { deviceFor } from './rules/devices.ts';
 import { FORCE_REASON, findAdvice, findRefusal, mayLeave, readNodeChange } from './rules/hook.ts';
 import { leaveCommand } from './rules/plan.ts';
+import { hasQuorumDevice } from './rules/watchdog.ts';
 
 /** For the whole hook. The job holds its locks meanwhile. */
 const TIMEOUT_MS = 4_000;
@@ -100,6 +103,10 @@ async function mayFollow(env: Env, name: string): Promise<boolean> {
   const conf = env.files.read(COROSYNC_CONF);
   if (conf.kind !== 'text' || !isOwnConf(conf.text)) return false;
   const present = await queryConfiguration(env);
+  const isRemoval = env.vars.GANETI_HOOKS_PATH === 'node-remove';
+  const needsThree = readWatchdogSeconds(present) !== undefined && !hasQuorumDevice(conf.text);
+  // The two nodes that remain would reset themselves at the next failure.
+  if (isRemoval && needsThree && readEntries(conf.text).length <= 3) return false;
   return (
     present !== undefined &&
     (!hasFenceDevices(present) || deviceFor(readOwnDevices(present), name) !== undefined)
@@ -114,8 +121,14 @@ async function leaveIfRemoved(env: Env, removed: string): Promise<void> {
   const ownName = await findOwnName(env, { onNode: undefined }, nodes);
   if (ownName.kind !== 'known' || ownName.name !== removed || !(await mayFollow(env, env.host.nodename)))
     return;
-  const answer = await queryClusterState(env, TIMEOUT_MS);
-  if (answer.kind === 'ok' && mayLeave(answer.state, nodes.length - read.ssconf.offlineNodes.length))
+  const [answer, votes] = await Promise.all([queryClusterState(env, TIMEOUT_MS), queryVotes(env)]);
+  // A quorum device that does not vote still counts among the expected votes.
+  const keepsQuorum = votes.kind === 'known' && votes.total > votes.needed;
+  if (
+    answer.kind === 'ok' &&
+    keepsQuorum &&
+    mayLeave(answer.state, nodes.length - read.ssconf.offlineNodes.length)
+  )
     await runInBackground(env, ['sh', '-c', leaveCommand(hasSystemd(env))]);
 }
 

@@ -2,20 +2,32 @@
 
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
+import { type Failure, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { readOwnBmcAddresses, readPasswordHash } from '../fencing/trial.ts';
+import { SECOND_PASSWORD_FILE } from '../env/paths.ts';
+import { readOwnBmcAddresses, readPasswordHash, resolveHost } from '../fencing/trial.ts';
+import { reportSbd, SBD_REPORT } from '../fencing/watchdog.ts';
 import { hasSystemd } from '../ganeti/daemons.ts';
 import { parseJson } from '../ganeti/json.ts';
-import { readClusterName, type Ssconf } from '../ganeti/ssconf.ts';
+import { resolveName } from '../ganeti/names.ts';
+import { readClusterName, readSsconfLines, type Ssconf } from '../ganeti/ssconf.ts';
 import { describeFailureOn, runOnNode } from '../ganeti/ssh.ts';
-import { CIB_FILE, configuredConnections } from '../pacemaker/cib.ts';
+import {
+  configuredConnections,
+  isTrue,
+  readStoredConfiguration,
+  readWatchdogSeconds,
+} from '../pacemaker/cib.ts';
 import { COROSYNC_CONF } from '../pacemaker/corosync-conf.ts';
 import { corosyncMembers } from '../pacemaker/membership.ts';
 import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/tools.ts';
 import { OWN_CONNECTION } from './cib.ts';
+import { isOwnConf } from './rules/corosync.ts';
 import type { HostReport, SetupFacts, SetupNode } from './rules/facts.ts';
+import { OWN_AUTHORITY, QDEVICE_KEY_FILES, QNETD_AUTHORITY, QNETD_PORT } from './rules/qdevice.ts';
 import { REMOTE_KEY, WAS_CAPABLE_TAG } from './rules/remote.ts';
+import { OWN_MAINTENANCE } from './rules/services.ts';
 
 const REPORT = v.object({
   version: v.string(),
@@ -28,6 +40,16 @@ const REPORT = v.object({
   canBeRemote: v.boolean(),
   remoteKeyHash: v.string(),
   passwordHash: v.optional(v.string(), ''),
+  secondPasswordHash: v.string(),
+  sbd: SBD_REPORT,
+  watchdogSeconds: v.optional(v.number()),
+  maintenanceMode: v.picklist(['off', 'own', 'foreign']),
+  qdevice: v.object({
+    isInstalled: v.boolean(),
+    isConnected: v.boolean(),
+    authorityHash: v.string(),
+    keyHash: v.string(),
+  }),
   bmcAddresses: v.optional(v.array(v.string()), []),
   members: v.array(v.string()),
   connections: v.array(v.object({ name: v.string(), isOwn: v.boolean() })),
@@ -36,9 +58,7 @@ const REPORT = v.object({
 /** What this host reports about itself to `gnt-ha setup` on the master. */
 export async function reportHost(env: Env, version: string): Promise<HostReport> {
   const conf = env.files.read(COROSYNC_CONF);
-  const cib = env.files.read(CIB_FILE);
-  const configuration = cib.kind === 'text' ? childOf(await parseXml(cib.text), 'configuration') : undefined;
-  const key = env.files.readBase64(REMOTE_KEY);
+  const configuration = await readStoredConfiguration(env);
   return {
     version,
     hostname: env.host.nodename,
@@ -48,8 +68,13 @@ export async function reportHost(env: Env, version: string): Promise<HostReport>
       (await isRemoteDaemonRunning(env)) || (await corosyncMembers(env, QUERY_TIMEOUT_MS)).kind === 'ok',
     canBeMember: env.files.stat('/usr/sbin/pacemakerd').kind === 'file',
     canBeRemote: env.files.stat('/usr/sbin/pacemaker-remoted').kind === 'file',
-    remoteKeyHash: key.kind === 'text' ? createHash('sha256').update(key.text).digest('hex') : '',
+    remoteKeyHash: hashFiles(env, [REMOTE_KEY]),
     passwordHash: readPasswordHash(env),
+    secondPasswordHash: readPasswordHash(env, SECOND_PASSWORD_FILE),
+    sbd: await reportSbd(env),
+    watchdogSeconds: readWatchdogSeconds(configuration),
+    maintenanceMode: readMaintenanceMode(configuration),
+    qdevice: await reportQdevice(env),
     bmcAddresses: await readOwnBmcAddresses(env),
     members: childrenOf(childOf(configuration, 'nodes'), 'node').flatMap(({ attributes: { type, uname } }) =>
       type === 'remote' || !uname ? [] : [uname],
@@ -59,6 +84,84 @@ export async function reportHost(env: Env, version: string): Promise<HostReport>
       isOwn: settings.attributes.description === OWN_CONNECTION,
     })),
   };
+}
+
+/** Empty if one of the files is missing. */
+function hashFiles({ files }: Env, paths: readonly string[]): string {
+  const reads = paths.map((path) => files.readBase64(path));
+  return reads.every((read) => read.kind === 'text') ? hashText(reads.map(({ text }) => text).join()) : '';
+}
+
+function hashText(text: string): string {
+  return createHash('sha256').update(text).digest('hex');
+}
+
+function readMaintenanceMode(configuration: XmlElement | undefined): HostReport['maintenanceMode'] {
+  const pairs = childrenOf(childOf(configuration, 'crm_config'), 'cluster_property_set')
+    .flatMap(({ children }) => children)
+    .filter(({ attributes: { name, value } }) => name === 'maintenance-mode' && isTrue(value));
+  if (pairs.length === 0) return 'off';
+  return pairs.some(({ attributes }) => attributes.id === OWN_MAINTENANCE) ? 'own' : 'foreign';
+}
+
+async function reportQdevice(env: Env): Promise<HostReport['qdevice']> {
+  const status = await env.run({
+    program: 'corosync-qdevice-tool',
+    args: ['-s'],
+    timeoutMs: QUERY_TIMEOUT_MS,
+  });
+  return {
+    isInstalled: status.kind !== 'not-found',
+    isConnected: status.kind === 'exited' && /^State:\s*Connected/m.test(status.stdout),
+    authorityHash: hashFiles(env, [OWN_AUTHORITY]),
+    keyHash: hashFiles(env, [...QDEVICE_KEY_FILES, OWN_AUTHORITY]),
+  };
+}
+
+/**
+ * Asks the host of a quorum device for its certificate, with root's own settings for ssh. Changes nothing. Fails for a
+ * node or an instance of this cluster: its vote would be lost with the node.
+ */
+export async function observeQdeviceHost(
+  env: Env,
+  { nodes, ssh }: SetupFacts,
+  host: string,
+): Promise<{ readonly kind: 'found'; readonly host: string; readonly authorityHash: string } | Failure> {
+  const instances = readSsconfLines(env.files, ssh.dataDir, 'instance_list');
+  const names = [...nodes.map(({ name }) => name), ...(instances.kind === 'lines' ? instances.lines : [])];
+  const addresses = await resolveHost(env, host);
+  const isNode = nodes.some((node) =>
+    node.addresses.some((address) => [host, ...addresses].includes(address)),
+  );
+  if (
+    isNode ||
+    resolveName(host, names) !== undefined ||
+    addresses.some((ip) => env.host.addresses().includes(ip))
+  )
+    return failure(`${host} is a part of this cluster. The quorum device needs a machine outside of it`);
+  const args = [
+    '-oBatchMode=yes',
+    '-oConnectTimeout=10',
+    '-l',
+    'root',
+    '--',
+    host,
+    'base64',
+    '-w0',
+    QNETD_AUTHORITY,
+  ];
+  const outcome = await env.run({ program: 'ssh', args, timeoutMs: NODE_TIMEOUT_MS });
+  const message = describeFailureOn(host, outcome);
+  if (message !== undefined || outcome.kind !== 'exited')
+    return failure(
+      `${message}. It needs the package corosync-qnetd, and this must work without a question: ssh root@${host}`,
+    );
+  if ((await env.net.probeTcp(host, QNETD_PORT, QUERY_TIMEOUT_MS)).kind !== 'ok')
+    return failure(
+      `TCP port ${QNETD_PORT} of ${host} cannot be reached. Start corosync-qnetd there, or open its firewall`,
+    );
+  // The shell of that host may print something first.
+  return { kind: 'found', host, authorityHash: hashText(outcome.stdout.trim().split('\n').at(-1) ?? '') };
 }
 
 /** `crm_node --list` gives no list on a remote node. */
@@ -92,10 +195,10 @@ async function askForReport(
   const line = outcome.kind === 'exited' ? outcome.stdout.trim().split('\n').at(-1) : undefined;
   const parsed = v.safeParse(REPORT, parseJson(line ?? ''));
   if (parsed.success) return { report: parsed.output };
-  const failure =
+  const message =
     describeFailureOn(node, outcome) ??
     `The answer of ${node} cannot be read. Install the same version on all nodes`;
-  return { report: undefined, failure };
+  return { report: undefined, failure: message };
 }
 
 /** Asks all nodes that are not offline, with root's ssh, as Ganeti itself does. */
@@ -147,4 +250,10 @@ export async function queryConfiguration(env: Env): Promise<XmlElement | undefin
   const outcome = await env.run({ program: 'cibadmin', args: ['--query'], timeoutMs: QUERY_TIMEOUT_MS });
   if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
   return childOf(await parseXml(outcome.stdout), 'configuration');
+}
+
+/** For a cluster that is stopped. Undefined if setup has not made it: then its configuration is replaced. */
+export async function readOwnClusterConfiguration(env: Env): Promise<XmlElement | undefined> {
+  const conf = env.files.read(COROSYNC_CONF);
+  return conf.kind === 'text' && isOwnConf(conf.text) ? await readStoredConfiguration(env) : undefined;
 }

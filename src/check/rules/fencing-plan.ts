@@ -1,7 +1,8 @@
 // How one node would be fenced, by what the fencers and the fence devices have answered.
 
 import type { ConfiguredDevice, FencingLevel, FencingSetup } from '../../fencing/devices.ts';
-import { aimAt, cutsPower, findAmbiguousTarget, findForeignBmc } from '../../fencing/rules.ts';
+import { aimAt, cutsPower, findAmbiguousTarget, findForeignBmc, isInsideNode } from '../../fencing/rules.ts';
+import { SBD_SETTINGS, WATCHDOG } from '../../fencing/watchdog.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { Readiness } from '../node-hook.ts';
@@ -25,6 +26,8 @@ export interface FencingPlan {
   readonly deviceProblem: Finding | undefined;
   /** A device did not answer its trial. */
   readonly answerProblem: Finding | undefined;
+  /** Each way needs a device that loses its power together with the node. */
+  readonly needsPower: boolean;
 }
 
 export interface FencingFacts {
@@ -53,9 +56,6 @@ export function collectFencingFacts(
   };
 }
 
-/** The fencer's name for sbd's watchdog. */
-const WATCHDOG = 'watchdog';
-
 /** `failing`: all nodes that fail at the same time. A node that has failed fences nobody. */
 export function planFencing(
   facts: FencingFacts,
@@ -72,8 +72,7 @@ export function planFencing(
   const ways = (levels.length > 0 ? levels : usable.map((id) => [id])).filter((way) =>
     way.every((id) => usable.includes(id)),
   );
-  const isReset =
-    setup.hasWatchdog && target.type === 'member' && (usable.length === 0 || usable.includes(WATCHDOG));
+  const isReset = reliesOnWatchdog(setup, target, levels);
   const by = others.filter((member) => isReset || devices.some((id) => usableBy(member)?.includes(id)));
   const harm = findWorst([
     ...ways.map((way) => findHarm(facts, name, way)),
@@ -89,22 +88,48 @@ export function planFencing(
     devices: isReset && devices.length === 0 ? [WATCHDOG] : devices,
     deviceProblem: harm ?? (useful.length > 0 || isReset ? undefined : describeMissing(name, unresponsive)),
     answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
+    needsPower: !isReset && useful.length > 0 && useful.every((way) => way.some((id) => isBmc(setup, id))),
   };
+}
+
+/**
+ * Without levels Pacemaker waits for the watchdog when no device is left (fenced_remote.c, request_peer_fencing). A
+ * device `fence_watchdog` limits that to its nodes.
+ */
+function reliesOnWatchdog(
+  setup: FencingSetup,
+  { name, type }: PacemakerNode,
+  levels: readonly (readonly string[])[],
+): boolean {
+  const listed = findDevice(setup, WATCHDOG)?.options.pcmk_host_list?.split(/[\s;,]+/) ?? [name];
+  const isLevel = levels.length === 0 || levels.some((level) => level.includes(WATCHDOG));
+  return setup.hasWatchdog && type === 'member' && listed.includes(name) && isLevel;
+}
+
+function isBmc(setup: FencingSetup, id: string): boolean {
+  const device = findDevice(setup, id);
+  return device !== undefined && isInsideNode(device);
 }
 
 /** Pacemaker only waits, and then assumes that the node has reset itself. */
 function assessSbd(name: string, answer: Readiness | undefined): Finding | undefined {
-  if (answer?.runsSbd === undefined)
+  if (answer?.sbd?.isRunning === undefined)
     return unknown(
       `${name} does not say whether sbd runs there`,
       'Run there: daemon-util start ganeti-noded',
     );
-  return answer.runsSbd
-    ? undefined
-    : failed(
-        `Pacemaker relies on sbd, which does not run on ${name}, so its instances could run twice`,
-        'Run there: systemctl enable sbd. Then restart Corosync on that node',
-      );
+  const { isRunning, device, path } = answer.sbd;
+  if (!isRunning)
+    return failed(
+      `Pacemaker relies on sbd, which does not run on ${name}, so its instances could run twice`,
+      'Run there: systemctl enable sbd. Then restart Corosync on that node',
+    );
+  return device === undefined
+    ? failed(
+        `sbd on ${name} uses ${path}, which is no watchdog. If that node hangs, its instances could run twice`,
+        `Load the driver of its watchdog, and set SBD_WATCHDOG_DEV in ${SBD_SETTINGS}. Then restart Corosync there`,
+      )
+    : undefined;
 }
 
 function isLevelOf({ target }: FencingLevel, { name, attributes }: PacemakerNode): boolean {

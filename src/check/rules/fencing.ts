@@ -10,7 +10,6 @@ import {
   findLoggedSecret,
   findSharedTarget,
   listPasswordOptions,
-  withAddress,
 } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { findLastFencing } from '../../pacemaker/fencing.ts';
@@ -23,6 +22,7 @@ import {
   failed,
   findWorst,
   listPacemakerNodes,
+  listSome,
   type MasterFacts,
   ok,
   onMaster,
@@ -30,6 +30,7 @@ import {
   type Question,
   unknown,
   warning,
+  warningUnlessAccepted,
 } from './finding.ts';
 
 /** Can each node be fenced? Without fencing no dead node is marked offline. */
@@ -48,6 +49,9 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
   ),
   'fencing-answer': onMaster((master, facts) =>
     withFencing(facts, (_, setup) => assessAnswers(planAll(facts, setup, master), setup, facts)),
+  ),
+  'fencing-power': onMaster((master, facts) =>
+    withFencing(facts, (_, setup) => assessPowerLoss(planAll(facts, setup, master), facts)),
   ),
   'fencing-secret': (facts) => withFencing(facts, (_, setup) => assessSecrets(setup)),
   'fencing-last': (facts) =>
@@ -82,11 +86,12 @@ function planAll(facts: CheckFacts, { fencing }: PacemakerSetup, master: MasterF
 function assessDevices(plans: Plans, { fencing }: PacemakerSetup, { bmcAddresses }: MasterFacts): Finding {
   const aimed = [...plans].flatMap(([node, { devices }]) =>
     fencing.devices.flatMap((device) =>
-      devices.includes(device.id) && cutsPower(device) ? [{ ...aimAt(device, node), id: device.id }] : [],
+      devices.includes(device.id) && cutsPower(device)
+        ? [{ ...aimAt(device, node), addresses: bmcAddresses.get(device.id) ?? [] }]
+        : [],
     ),
   );
-  const resolved = aimed.map((device) => withAddress(device, bmcAddresses.get(device.id) ?? []));
-  const shared = findSharedTarget(aimed) ?? findSharedTarget(resolved);
+  const shared = findSharedTarget(aimed);
   return (
     findWorst([
       shared === undefined
@@ -117,6 +122,17 @@ function assessAnswers(plans: Plans, { unmonitored }: PacemakerSetup, { fencing 
   return (
     findWorst([...[...plans.values()].map(({ answerProblem }) => answerProblem), ...ofMonitors]) ??
     ok(`${used.length} fence devices answer`)
+  );
+}
+
+function assessPowerLoss(plans: Plans, facts: CheckFacts): Finding {
+  const nodes = [...plans].flatMap(([node, { needsPower }]) => (needsPower ? [node] : []));
+  if (nodes.length === 0) return ok('no node depends on its own BMC alone');
+  return warningUnlessAccepted(
+    facts,
+    'bmc-only',
+    `only a BMC can fence ${listSome(nodes)}. After a pulled plug that BMC is dead too, and the instances stay down`,
+    'Add another way: gnt-ha setup --watchdog, or --second-fence',
   );
 }
 

@@ -183,7 +183,7 @@ function assessQuorum(facts: CheckFacts): Finding {
 
 const COROSYNC_CONF = '/etc/corosync/corosync.conf';
 
-function assessTwoNodes({ corosync }: CheckFacts): Finding {
+function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   if (corosync.kind === 'unknown') return unknown(corosync.message, 'Run gnt-ha as root on a cluster node');
   const { nodes, twoNode, others } = corosync.conf;
   const edit = (setting: string): string =>
@@ -191,6 +191,11 @@ function assessTwoNodes({ corosync }: CheckFacts): Finding {
   if (nodes > 2 && twoNode)
     return failed(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
   if (nodes !== 2) return ok('not a cluster of two nodes');
+  if (twoNode && setup?.fencing.hasWatchdog === true && !hasSbdDisk(setup))
+    return failed(
+      'with two_node and a watchdog, the second node resets itself when the first one dies',
+      'Add a quorum device: gnt-ha setup --qdevice HOST',
+    );
   return twoNode && others.includes('quorum.wait_for_all')
     ? warning('after a start, both nodes may fence each other', edit('wait_for_all: 1'))
     : ok('after a start, the two nodes do not fence each other');
@@ -221,6 +226,11 @@ function assessLinks(facts: CheckFacts): Finding {
         'Corosync has a single link, so a failed cable or switch port gets a healthy node fenced',
         'Give the nodes secondary addresses in Ganeti, and run gnt-ha setup again',
       );
+}
+
+/** With a shared disk, sbd does not reset a single node. */
+function hasSbdDisk({ fencing }: NonNullable<CheckFacts['setup']>): boolean {
+  return fencing.devices.some(({ agent }) => agent.endsWith('sbd'));
 }
 
 function assessNames(facts: CheckFacts): Finding {

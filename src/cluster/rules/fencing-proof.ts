@@ -1,6 +1,13 @@
 // Decides whether a fencing proves that a node is off, from what this host has observed.
 
 import { isoTime } from '../../env/format.ts';
+import {
+  findWatchdogDoubt,
+  isWatchdogMemory,
+  rememberWatchdog,
+  WATCHDOG_DOUBT,
+  type WatchdogMemory,
+} from './watchdog-proof.ts';
 
 /**
  * The fencing events that this host has observed. They show whether a node was fenced after it last joined, without
@@ -25,6 +32,8 @@ interface NodeObservations {
   readonly events: readonly KnownEvent[];
   /** When this host first saw the last fencing after which the node rejoined. */
   readonly rejoinedAfterFencingMs?: number;
+  /** Only if Pacemaker relies on a watchdog. */
+  readonly watchdog?: WatchdogMemory;
 }
 
 export interface KnownEvent {
@@ -69,6 +78,8 @@ export interface FencingSnapshot {
   readonly corosyncMembers?: readonly string[] | undefined;
   /** Pacemaker names of the nodes that were fenced according to the notification of this call. */
   readonly notifiedFenced?: readonly string[] | undefined;
+  /** See `readWatchdogSeconds`. */
+  readonly watchdogSeconds?: number | undefined;
 }
 
 interface SeenNode {
@@ -76,6 +87,8 @@ interface SeenNode {
   readonly type?: string;
   readonly online: boolean;
   readonly pending: boolean;
+  readonly expectedUp?: boolean;
+  readonly shutdown?: boolean;
 }
 
 export interface SeenEvent {
@@ -85,6 +98,7 @@ export interface SeenEvent {
   readonly status: string;
   /** By the clock of the host that did the fencing. */
   readonly completedMs?: number;
+  readonly delegate?: string;
 }
 
 /** Whether the observations of this host prove that a node was fenced after it was last a member. */
@@ -113,9 +127,9 @@ export function findFencingEvidence(
   }
   const [doubtful] = events;
   if (doubtful === undefined) return { kind: 'none' };
-  const text =
-    `the fencing history says ${pacemakerName} was fenced (${describeEvent(doubtful)}), ` +
-    `but it is not known whether it has rejoined since: ${doubtful.doubt ?? 'not observed'}`;
+  const { doubt = 'not observed' } = doubtful;
+  const but = doubt === WATCHDOG_DOUBT ? doubt : `it is not known whether it has rejoined since: ${doubt}`;
+  const text = `the fencing history says ${pacemakerName} was fenced (${describeEvent(doubtful)}), but ${but}`;
   return { kind: 'not-observed', events, text };
 }
 
@@ -266,10 +280,25 @@ function updateNode(
   const known = new Set([...(memory?.olderEvents ?? []), ...kept.map(({ id }) => id)]);
   const arrived = snapshot.fenceEvents
     .filter((event) => isSuccessfulFencing(event, name) && !known.has(event.id))
-    .map((event) => toKnownEvent(event, doubt ?? findAgeDoubt(event, nowMs), nowMs));
+    .map((event) =>
+      toKnownEvent(
+        event,
+        doubt ??
+          findAgeDoubt(event, nowMs) ??
+          findWatchdogDoubt(event, memory?.watchdog, snapshot.watchdogSeconds, nowMs),
+        nowMs,
+      ),
+    );
   const isNotified = presence !== 'member' && snapshot.notifiedFenced?.includes(name) === true;
   const events = [...kept, ...arrived].map((event) => (isNotified ? withoutDoubt(event) : event));
-  const next = { olderEvents: [], ...memory, member: presence === 'member', events };
+  const watchdog = rememberWatchdog(name, memory?.watchdog, snapshot, nowMs);
+  const next = {
+    olderEvents: [],
+    ...memory,
+    member: presence === 'member',
+    events,
+    ...(watchdog && { watchdog }),
+  };
   return updateEvents(next, presence, nowMs);
 }
 
@@ -382,6 +411,7 @@ function isNodeMemory(value: unknown): boolean {
     value.olderEvents.every((id) => typeof id === 'string') &&
     Array.isArray(value.events) &&
     value.events.every(isKnownEvent) &&
+    (value.watchdog === undefined || isWatchdogMemory(value.watchdog)) &&
     (value.rejoinedAfterFencingMs === undefined || isValidTime(value.rejoinedAfterFencingMs))
   );
 }

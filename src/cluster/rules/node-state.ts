@@ -292,10 +292,9 @@ export interface PacemakerSnapshot {
 
 export interface HistoryEvent extends SeenEvent {
   readonly exitReason?: string;
-  /** Only for display: the program that requested the fencing, its host, and the host that did the fencing. */
+  /** Only for display: the program that requested the fencing, and its host. */
   readonly client?: string;
   readonly origin?: string;
-  readonly delegate?: string;
 }
 
 export interface NodeStateInput {

@@ -41,7 +41,9 @@ export function planConfiguration(
   const late = devices?.filter(({ node }) => remote.includes(node)) ?? [];
   const early = devices?.filter((device) => !late.includes(device));
   const first = [
-    early !== undefined && (early.length > 0 || late.length === 0) && fencingConfiguration(early),
+    early !== undefined &&
+      (early.length > 0 || late.length === 0) &&
+      fencingConfiguration(early, membership.waitSeconds !== undefined),
     changed.length > 0 && remoteConfiguration(changed),
   ];
   const second = [

@@ -69,7 +69,9 @@ export function planConf(facts: SetupFacts): string {
     ...list.filter(({ kind }) => kind !== 'section'),
     ...members,
   ]);
-  conf = changeSection(conf, 'quorum', (quorum) => planQuorum(quorum, members.length));
+  conf = changeSection(conf, 'quorum', (quorum) =>
+    planQuorum(withDevice(quorum, facts.qdevice), members.length),
+  );
   return formatConf(conf);
 }
 
@@ -105,6 +107,23 @@ function planTimeouts(totem: readonly Item[], tokenMs: number | undefined): read
   const coefficient = readSetting(totem, 'token_coefficient') ?? TOKEN_COEFFICIENT_MS;
   const withToken = tokenMs === undefined ? totem : withSetting(totem, 'token', tokenMs);
   return withSetting(withToken, 'token_coefficient', coefficient);
+}
+
+/** `ffsplit` gives its vote to exactly one half. With `tls: required` no other machine can pose as the device. */
+function withDevice(quorum: readonly Item[], qdevice: SetupFacts['qdevice']): readonly Item[] {
+  if (qdevice === undefined) return quorum;
+  const old: readonly Item[] = sectionsIn(quorum, 'device');
+  if (qdevice === false) return quorum.filter((item) => !old.includes(item));
+  const defaults = [
+    setting('model', 'net'),
+    setting('votes', 1),
+    section('net', [setting('algorithm', 'ffsplit')]),
+  ];
+  return changeSection(quorum, 'device', (device) =>
+    changeSection(device.length > 0 ? device : defaults, 'net', (net) =>
+      withSetting(withSetting(net, 'host', qdevice.host), 'tls', 'required'),
+    ),
+  );
 }
 
 /** Corosync does not start with `two_node` beside a quorum device. A 0 that a person has written stays. */

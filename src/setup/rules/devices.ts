@@ -1,24 +1,36 @@
 // Decides which fence device each node gets: from the options of `gnt-ha setup`, or from the devices that exist.
 
 import { type Failure, failure } from '../../env/attempt.ts';
-import { BMC_PASSWORD_FILE } from '../../env/paths.ts';
-import { type FenceDevice, listPasswordOptions, needsPasswordFile } from '../../fencing/rules.ts';
+import {
+  BMC_PASSWORD_FILE,
+  BMC_PASSWORD_SCRIPT,
+  SECOND_PASSWORD_FILE,
+  SECOND_PASSWORD_SCRIPT,
+} from '../../env/paths.ts';
+import {
+  type FenceDevice,
+  isInsideNode,
+  listPasswordOptions,
+  needsPasswordFile,
+} from '../../fencing/rules.ts';
 import { resolveName } from '../../ganeti/names.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
 import { hasFenceDevices, readOwnDevices } from '../cib.ts';
+import { planConf } from './corosync.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { copyTo } from './remote.ts';
+import { hasQuorumDevice } from './watchdog.ts';
 
 /** As the administrator typed them. */
 export interface DeviceOptions {
-  readonly fence?: string;
-  readonly bmc?: string;
-  readonly user?: string;
+  readonly fence?: string | undefined;
+  readonly bmc?: string | undefined;
+  readonly user?: string | undefined;
   readonly fenceOption: readonly string[];
 }
 
 /** `password`: it goes into a file on each node, and not into the devices. */
-type DevicePlan =
+export type DevicePlan =
   | {
       readonly kind: 'planned';
       readonly devices: readonly FenceDevice[];
@@ -32,18 +44,16 @@ function bmcOptions(address: string): Readonly<Record<string, string>> {
   return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
 }
 
-/** Plans one fence device for each node. `fromFile`: the content of `--password-file`. */
-export function planDevices(
-  { fence, bmc, user, fenceOption }: DeviceOptions,
+/** The agent, and the options that all nodes have in common. `fromFile`: the content of the password file. */
+function planAgent(
+  { fence = '', user, fenceOption }: DeviceOptions,
   fromFile: string | undefined,
-  facts: SetupFacts,
-): DevicePlan {
-  const { nodes } = facts;
-  if (fence === undefined) return { kind: 'planned', devices: [] };
+  passwordScript: string,
+) {
   const agent = fence === 'ganeti-oob' ? 'fence_ganeti' : fence.replace(/^(?!fence_)/, 'fence_');
   if (!/^fence_\w+$/.test(agent)) return failure(`"${fence}" is no name of a fence agent`);
   const pairs = fenceOption.map((pair) => /^(\w+)=(.*)$/s.exec(pair));
-  if (pairs.includes(null)) return failure('Each --fence-option needs the form NAME=VALUE');
+  if (pairs.includes(null)) return failure('Each option of a fence agent needs the form NAME=VALUE');
   const {
     password = fromFile?.trim(),
     passwd,
@@ -53,29 +63,78 @@ export function planDevices(
   );
   const secret = passwd ?? password;
   if (/\p{Cc}/u.test(secret ?? '')) return failure('The password has a line break or a control character');
-  const shared = {
+  const shared: FenceDevice['options'] = {
     ...(agent === 'fence_ipmilan' ? { lanplus: '1' } : {}),
     ...(user === undefined ? {} : { username: user }),
-    ...(secret === undefined ? {} : listPasswordOptions(agent)),
+    ...(secret === undefined ? {} : listPasswordOptions(agent, passwordScript)),
     ...common,
   };
-  const addresses = readAddresses(bmc ?? '', facts);
-  // The name of a node that is offline is not known. If it was set up before, it keeps its device.
-  const online = nodes.flatMap(({ name, report }) => (report === undefined ? [] : [{ name, ...report }]));
-  const without = online.filter(({ name }) => bmc !== undefined && !addresses.has(name));
+  return { kind: 'planned', agent, shared, password: secret } as const;
+}
+
+/** The name of a node that is offline is not known. If it was set up before, it keeps its devices. */
+function listOnline({ nodes }: SetupFacts): readonly { readonly name: string; readonly hostname: string }[] {
+  return nodes.flatMap(({ name, report }) =>
+    report === undefined ? [] : [{ name, hostname: report.hostname }],
+  );
+}
+
+/** Plans one fence device for each node. `fromFile`: the content of `--password-file`. */
+export function planDevices(
+  given: DeviceOptions,
+  fromFile: string | undefined,
+  facts: SetupFacts,
+): DevicePlan {
+  if (given.fence === undefined) return { kind: 'planned', devices: [] };
+  const plan = planAgent(given, fromFile, BMC_PASSWORD_SCRIPT);
+  if (plan.kind === 'failed') return plan;
+  const addresses = readAddresses(given.bmc ?? '', facts);
+  const without = listOnline(facts).filter(({ name }) => given.bmc !== undefined && !addresses.has(name));
   if (without.length > 0)
     return failure(`--bmc has no address for ${without.map(({ name }) => name).join(', ')}`);
-  const devices = online.map(({ name, hostname }) => {
+  const devices = listOnline(facts).map(({ name, hostname }) => {
     const address = addresses.get(name);
     const options = {
       ...(address === undefined ? {} : bmcOptions(address)),
       ...headStart(facts, name),
-      ...shared,
+      ...plan.shared,
     };
-    return { node: hostname, agent, options };
+    return { node: hostname, agent: plan.agent, options };
   });
-  return { kind: 'planned', devices, password: secret };
+  return { kind: 'planned', devices, password: plan.password };
 }
+
+/** Plans one device for each power cord. `given.bmc`: NODE=ADDRESS[:PORT]/PLUG+ADDRESS[:PORT]/PLUG,... */
+export function planSecondDevices(
+  given: DeviceOptions,
+  fromFile: string | undefined,
+  facts: SetupFacts,
+): DevicePlan {
+  if (given.fence === undefined)
+    return [given.bmc, given.user, fromFile, ...given.fenceOption].every((value) => value === undefined)
+      ? { kind: 'planned', devices: [] }
+      : failure('The second devices need an agent: --second-fence');
+  const plan = planAgent(given, fromFile, SECOND_PASSWORD_SCRIPT);
+  if (plan.kind === 'failed') return plan;
+  const { agent, shared, password } = plan;
+  if (isInsideNode(plan)) return failure(`${agent} talks to a BMC, which loses its power with the node`);
+  const plugs = readAddresses(given.bmc ?? '', facts);
+  const devices: FenceDevice[] = [];
+  for (const { name, hostname: node } of listOnline(facts))
+    for (const [index, text] of (plugs.get(name) ?? '').split('+').entries()) {
+      const [, address, plug] = /^([^/]+)\/(.+)$/.exec(text) ?? [];
+      if (address === undefined || plug === undefined)
+        return failure(`--second-plugs has no ADDRESS/PLUG for ${name}`);
+      devices.push({ node, agent, cord: index + 1, options: { ...bmcOptions(address), plug, ...shared } });
+    }
+  return { kind: 'planned', devices, password };
+}
+
+/** Where each node has the password of a level, and where it reports the hash of that. */
+export const PASSWORDS = {
+  first: { file: BMC_PASSWORD_FILE, reported: 'passwordHash' },
+  second: { file: SECOND_PASSWORD_FILE, reported: 'secondPasswordHash' },
+} as const;
 
 /**
  * Gives each node the password before a device needs it. `password`: undefined if that of the master stays. `hash`: of
@@ -83,18 +142,16 @@ export function planDevices(
  */
 export function planPasswordFile(
   { nodes, self }: SetupFacts,
+  { file, reported }: (typeof PASSWORDS)[keyof typeof PASSWORDS],
   password: string | undefined,
   hash: string,
 ): readonly MembershipStep[] {
   const stale = nodes.filter(
-    ({ report }) => report !== undefined && hash !== '' && report.passwordHash !== hash,
+    ({ report }) => report !== undefined && hash !== '' && report[reported] !== hash,
   );
   const others = stale.filter(({ name }) => name !== self);
-  const write = { text: `write ${BMC_PASSWORD_FILE}`, file: BMC_PASSWORD_FILE, isSecret: true } as const;
-  return [
-    ...(stale.length > others.length ? [{ ...write, content: `${password}\n` }] : []),
-    ...copyTo(others, BMC_PASSWORD_FILE),
-  ];
+  const write = { text: `write ${file}`, file, isSecret: true, content: `${password}\n` } as const;
+  return [...(stale.length > others.length ? [write] : []), ...copyTo(others, file)];
 }
 
 /** `cibadmin --modify` removes nothing. A password that was set by hand would stay in the device. */
@@ -103,7 +160,7 @@ export function planPasswordRemovals(
   present: XmlElement | undefined,
 ): readonly MembershipStep[] {
   const changed = readOwnDevices(present).filter(({ node }) =>
-    devices.some((device) => device.node === node && needsPasswordFile(device)),
+    devices.some((device) => device.node === node && device.cord === undefined && needsPasswordFile(device)),
   );
   return changed.flatMap(({ node, options }) =>
     ['password', 'passwd']
@@ -130,12 +187,14 @@ function readAddresses(bmc: string, { nodes }: SetupFacts): ReadonlyMap<string, 
   );
 }
 
-/** If two nodes lose contact, both fence each other at the same moment. The master gets a head start. */
-function headStart({ nodes, self }: SetupFacts, name: string): FenceDevice['options'] | undefined {
-  return nodes.length === 2 && name === self ? { pcmk_delay_base: '5s' } : undefined;
+/** If two nodes lose contact, both fence each other at the same moment. The master gets a head start, unless a quorum device decides. */
+function headStart(facts: SetupFacts, name: string): FenceDevice['options'] | undefined {
+  return facts.nodes.length === 2 && name === facts.self && !hasQuorumDevice(planConf(facts))
+    ? { pcmk_delay_base: '5s' }
+    : undefined;
 }
 
-/** For `--nodes-only`: plans the devices that are new or change. */
+/** For a run without `--fence`: plans the devices that are new or change. */
 export function deriveDevices(facts: SetupFacts, present: XmlElement | undefined): DevicePlan {
   if (!hasFenceDevices(present)) return { kind: 'planned', devices: [] };
   const ownDevices = readOwnDevices(present);
@@ -144,8 +203,8 @@ export function deriveDevices(facts: SetupFacts, present: XmlElement | undefined
       'pcmk_delay_base' in options && facts.nodes.some(({ report }) => report?.hostname === node),
   );
   const devices: FenceDevice[] = [];
-  for (const { name, report } of facts.nodes) {
-    const device = deviceFor(ownDevices, report?.hostname ?? name);
+  for (const { name, hostname } of listOnline(facts)) {
+    const device = deviceFor(ownDevices, hostname);
     if (device === undefined)
       return failure(`The fence device of ${name} is not known. Run your whole gnt-ha setup command`);
     const delay = isDelayed ? undefined : headStart(facts, name);

@@ -1,5 +1,7 @@
 // The types of the facts that `gnt-ha setup` decides on, and of the steps that it plans.
 
+import type { SbdReport } from '../../fencing/watchdog.ts';
+
 /** What a node reports about itself. */
 export interface HostReport {
   /** Version of ganeti-ha there. */
@@ -20,6 +22,19 @@ export interface HostReport {
   readonly remoteKeyHash: string;
   /** The same for the password of the fence devices. */
   readonly passwordHash: string;
+  readonly secondPasswordHash: string;
+  readonly sbd: SbdReport;
+  /** See `readWatchdogSeconds`. */
+  readonly watchdogSeconds?: number | undefined;
+  /** `own`: setup has begun Pacemaker's maintenance mode for a restart, and was interrupted. */
+  readonly maintenanceMode: 'off' | 'own' | 'foreign';
+  /** The client of a quorum device. The hashes are empty if setup has made no key. */
+  readonly qdevice: {
+    readonly isInstalled: boolean;
+    readonly isConnected: boolean;
+    readonly authorityHash: string;
+    readonly keyHash: string;
+  };
   /** See `readOwnBmcAddresses`. */
   readonly bmcAddresses: readonly string[];
   /** The members in Pacemaker's configuration. */
@@ -57,6 +72,10 @@ export interface SetupFacts {
   readonly maxMembers: number;
   /** The value of `--token`. Undefined: the token timeout stays as it is. */
   readonly tokenMs?: number | undefined;
+  /** `--watchdog` or `--no-watchdog`. Undefined: it stays as it is. */
+  readonly watchdog?: boolean | undefined;
+  /** The same for `--qdevice`. `authorityHash`: of the certificate with which that host signs keys. */
+  readonly qdevice?: false | { readonly host: string; readonly authorityHash: string } | undefined;
 }
 
 /** What has to be done so that all nodes are in one Pacemaker cluster. */
@@ -68,7 +87,23 @@ export type Membership =
       readonly kind: 'planned';
       readonly steps: readonly MembershipStep[];
       readonly remote: readonly SetupNode[];
+      /** Steps that are done when Pacemaker is configured. */
+      readonly last?: readonly MembershipStep[];
+      /** How long Pacemaker has to wait for the watchdog of a node. Undefined without a watchdog. */
+      readonly waitSeconds?: number | undefined;
+      /** The steps stop the cluster on all nodes, and start it again. */
+      readonly isRestart?: boolean;
     };
+
+/** The steps for a daemon that starts and stops with Corosync. */
+export interface ServicePlan {
+  /** The members whose settings change. If the cluster runs on one of them, it is restarted on all. */
+  readonly changed: readonly SetupNode[];
+  /** While the cluster still runs. */
+  readonly before: readonly MembershipStep[];
+  /** While it is stopped. So a run after an interruption finds the same difference, or a stopped cluster. */
+  readonly stopped: readonly MembershipStep[];
+}
 
 /** Runs on the master, which reaches the other nodes by ssh. Each step may be repeated. */
 export type MembershipStep =
@@ -78,5 +113,7 @@ export type MembershipStep =
   | { readonly text: string; readonly nodes: readonly string[]; readonly command: string }
   /** Copies a file of the master to these nodes. */
   | { readonly text: string; readonly nodes: readonly string[]; readonly copy: string }
+  /** Waits until these nodes are members of Pacemaker's cluster. */
+  | { readonly text: string; readonly joining: readonly string[] }
   /** Waits until these nodes have left Pacemaker's cluster. */
   | { readonly text: string; readonly leaving: readonly string[] };

@@ -4,6 +4,14 @@ import { isSameNode } from '../../ganeti/names.ts';
 import { findConfObstacle, haveOtherSettings, isOwnConf, planConf, readEntries } from './corosync.ts';
 import type { HostReport, Membership, MembershipStep, SetupFacts, SetupNode } from './facts.ts';
 import {
+  findQdeviceObstacle,
+  OWN_AUTHORITY,
+  planQdevice,
+  QDEVICE_KEY_FILES,
+  startQdevice,
+  waitForQdevice,
+} from './qdevice.ts';
+import {
   chooseRemoteNodes,
   copyTo,
   deleteDevice,
@@ -17,19 +25,27 @@ import {
   reportOfMaster,
   runOn,
 } from './remote.ts';
+import { deleteElement, OWN_MAINTENANCE, planStop, startCommand, stopCommand } from './services.ts';
+import {
+  findWatchdogObstacle,
+  hasQuorumDevice,
+  planSbd,
+  planWaitSeconds,
+  wantsWatchdog,
+} from './watchdog.ts';
 
 /** Returns the step as an administrator would do it. */
 export function describeStep(step: MembershipStep): string {
-  if ('leaving' in step) return `read -p '${step.text}, then press Enter'`;
+  if ('leaving' in step || 'joining' in step) return `read -p '${step.text}, then press Enter'`;
   if ('file' in step)
     return `${step.file}:\n${(step.isSecret ? '***' : step.content).trimEnd().replace(/^/gm, '  ')}`;
   return listWords(step)
-    .map((word) => (/^[\w./:-]+$/.test(word) ? word : `'${word}'`))
+    .map((word) => (/^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
     .join(' ');
 }
 
 function listWords(
-  step: Exclude<MembershipStep, { leaving: unknown } | { file: unknown }>,
+  step: Exclude<MembershipStep, { leaving: unknown } | { joining: unknown } | { file: unknown }>,
 ): readonly string[] {
   if ('program' in step) return [step.program, ...step.args];
   const nodes = step.nodes.flatMap((name) => ['-n', name]);
@@ -51,6 +67,7 @@ export function planNodesOnly(facts: SetupFacts): Membership {
   const members = facts.nodes.filter((node) => !plan.remote.includes(node));
   const kept = members.filter((node) => before.some((name) => isCalled(name, node)));
   const doubts = facts.nodes.flatMap((node) => findDoubt(facts, node) ?? []);
+  if (plan.isRestart === true) doubts.push('The cluster would have to be restarted');
   if (members.length + before.length - 2 * kept.length > 1) doubts.push('More than one member would change');
   return doubts.length === 0
     ? plan
@@ -78,9 +95,7 @@ export function planMembership(facts: SetupFacts): Membership {
   const refused = findObstacle(facts, online);
   if (refused !== undefined) return { kind: 'refused', text: refused };
   if (online.some(({ report }) => report !== undefined && !isReplaceable(report)))
-    return facts.tokenMs === undefined
-      ? { kind: 'planned', steps: [], remote: [] }
-      : { kind: 'refused', text: NOT_OUR_TOKEN };
+    return planForeignCluster(facts);
   const masterReport = online.find(({ name }) => name === facts.self)?.report;
   const oldMembers = isOwnCluster(masterReport) ? memberNames(masterReport?.corosyncConf ?? '') : [];
   const remote = chooseRemoteNodes(facts, oldMembers);
@@ -88,23 +103,66 @@ export function planMembership(facts: SetupFacts): Membership {
   const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, oldMembers, remote);
   if (missing !== undefined) return { kind: 'refused', text: missing };
   const conf = planConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
-  const unusable = findConfObstacle(conf, facts.tokenMs);
+  const unusable =
+    findConfObstacle(conf, facts.tokenMs) ??
+    findWatchdogObstacle(facts, members, conf) ??
+    findQdeviceObstacle(members, conf) ??
+    (wantsWatchdog(facts) && remote.length > 0 ? ONLY_MEMBERS : undefined);
   if (unusable !== undefined) return { kind: 'refused', text: unusable };
-  const votes = memberNames(conf).length;
-  const running = members.filter(({ report }) => isOwnCluster(report) && report?.isRunning === true).length;
-  if (running > 0 && votes > Math.max(2, oldMembers.length) && running * 2 <= votes)
-    return { kind: 'refused', text: TOO_MANY_NEW };
-  // A new member needs the key before it starts, because it may get a connection at once.
-  const steps = [
-    ...planRemoteNodes(facts, remote),
-    ...stepsFor(facts, members, conf),
-    ...planRemoteRemovals(facts),
-  ];
-  return { kind: 'planned', steps, remote };
+  const { steps, last, isRestart } = planMembers(facts, members, conf);
+  const risk = isRestart ? findRestartObstacle(facts, remote) : findQuorumRisk(members, oldMembers, conf);
+  if (risk !== undefined) return { kind: 'refused', text: risk };
+  return {
+    kind: 'planned',
+    // A new member needs the key before it starts, because it may get a connection at once.
+    steps: [...planRemoteNodes(facts, remote), ...steps, ...planRemoteRemovals(facts)],
+    remote,
+    last,
+    isRestart,
+    waitSeconds: wantsWatchdog(facts) ? planWaitSeconds(facts, conf) : undefined,
+  };
 }
 
-const NOT_OUR_TOKEN =
-  'gnt-ha setup has not made this cluster, so --token cannot be used. Run: pcs cluster config update totem token=MS';
+/** Setup changes nothing below Pacemaker in a cluster that an administrator has made. */
+function planForeignCluster({ tokenMs, watchdog, qdevice }: SetupFacts): Membership {
+  const options = [
+    [tokenMs, '--token', 'pcs cluster config update totem token=MS'],
+    [watchdog, '--watchdog', 'pcs stonith sbd'],
+    [qdevice, '--qdevice', 'pcs quorum device'],
+  ] as const;
+  const [, option, command] = options.find(([value]) => value !== undefined) ?? [];
+  const text = `gnt-ha setup has not made this cluster, so ${option} cannot be used. Run: ${command}`;
+  return option === undefined ? { kind: 'planned', steps: [], remote: [] } : { kind: 'refused', text };
+}
+
+const ONLY_MEMBERS = 'A watchdog is set up only if all nodes are full members. Raise --members';
+
+/** A node that is away would come back with other rules for the quorum, or without sbd. */
+function findRestartObstacle({ offline }: SetupFacts, remote: readonly SetupNode[]): string | undefined {
+  if (remote.length > 0) return 'This needs a restart of the cluster, and setup does none with remote nodes';
+  return offline.length === 0
+    ? undefined
+    : `This changes each node, but ${offline.join(', ')} is offline. Bring it back, or remove it`;
+}
+
+function findQuorumRisk(
+  members: readonly SetupNode[],
+  old: readonly string[],
+  conf: string,
+): string | undefined {
+  const running = members.filter(isRunningMember);
+  const count = memberNames(conf).length;
+  if (running.length === 0 || count <= Math.max(2, old.length)) return undefined;
+  const isVoting = running.every(({ report }) => report?.qdevice.isConnected);
+  if (2 * (running.length + Number(isVoting)) > count + Number(hasQuorumDevice(conf))) return undefined;
+  return hasQuorumDevice(conf) && !isVoting
+    ? 'The quorum device does not vote, so the cluster would lose quorum. See: corosync-qdevice-tool -s'
+    : TOO_MANY_NEW;
+}
+
+function isRunningMember({ report }: SetupNode): boolean {
+  return isOwnCluster(report) && report?.isRunning === true;
+}
 
 /** New members count for the quorum before they run. */
 const TOO_MANY_NEW =
@@ -179,52 +237,91 @@ const CONF = '/etc/corosync/corosync.conf';
 /** Returns the shell line that ends the cluster on one node, and deletes its files. */
 export function leaveCommand(hasSystemd: boolean): string {
   const stop = hasSystemd
-    ? 'systemctl disable --now pacemaker corosync'
-    : 'service pacemaker stop; service corosync stop';
-  return `${stop} && rm -f ${CONF} ${COROSYNC_KEY} /var/lib/pacemaker/cib/cib*`;
+    ? 'systemctl disable --quiet sbd corosync-qdevice; systemctl disable --now pacemaker corosync'
+    : stopCommand(false);
+  return `${stop} && rm -f ${CONF} ${COROSYNC_KEY} ${OWN_AUTHORITY} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib*`;
+}
+
+/** `isRestart`: sbd or the quorum device changes, so the steps stop the cluster on all nodes. */
+function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: string) {
+  const masterReport = isOwnCluster(reportOfMaster(facts)) ? reportOfMaster(facts) : undefined;
+  const { maintenanceMode: mode = 'off', isRunning = false } = masterReport ?? {};
+  const { removed, isChanged } = compareMembers(masterReport, conf);
+  const services = [planSbd(facts, online, conf), planQdevice(facts, online, conf)];
+  const isRestart =
+    (mode === 'own' && !isRunning) || services.some(({ changed }) => changed.some(isRunningMember));
+  const started = online.filter((node) => isRestart || !isRunningMember(node));
+  const isStale = online.some((node) => isRunningMember(node) && node.report?.corosyncConf !== conf);
+  const clients = online.filter(
+    (node) => hasQuorumDevice(conf) && (started.includes(node) || !node.report?.qdevice.isConnected),
+  );
+  const forget = removed.flatMap((name) => [deleteDevice(name), forgetNode(name)]);
+  const isResumed = isRestart || mode === 'own';
+  const steps: readonly MembershipStep[] = [
+    ...removed.map(waitUntilStopped),
+    ...services.flatMap(({ before }) => before),
+    ...(isRestart
+      ? planStop(
+          facts,
+          online.filter(({ report }) => isOwnCluster(report)),
+          mode,
+        )
+      : []),
+    ...planFiles(
+      facts,
+      online,
+      conf,
+      services.flatMap(({ stopped }) => stopped),
+    ),
+    ...(isRunning && !isRestart && (isChanged || isStale) ? [RELOAD] : []),
+    ...(isResumed ? [] : forget),
+    ...runOn('start the cluster', started, startCommand(facts.hasSystemd, wantsWatchdog(facts))),
+    ...startQdevice(facts, clients),
+    ...(isResumed ? planResume(online, forget, mode) : []),
+  ];
+  return { steps, last: waitForQdevice(clients), isRestart };
+}
+
+const RELOAD = { text: 'let Corosync read the new file', program: 'corosync-cfgtool', args: ['-R'] };
+
+/** A running member that is dropped from the list looks like a failed one, and is fenced. */
+function waitUntilStopped(name: string): MembershipStep {
+  return { text: `wait until Pacemaker and Corosync are stopped on ${name}`, leaving: [name] };
 }
 
 /**
- * The new corosync.conf is written after the old cluster of one node has ended. So an interrupted setup does all of
- * this again.
+ * The new corosync.conf is written after the old cluster of one node has ended, and after `ofServices`. So an
+ * interrupted setup does all of this again.
  */
-function stepsFor(
+function planFiles(
   { self, hasSystemd }: SetupFacts,
   online: readonly SetupNode[],
   conf: string,
+  ofServices: readonly MembershipStep[],
 ): readonly MembershipStep[] {
-  const start = hasSystemd
-    ? 'systemctl enable --now corosync pacemaker'
-    : 'service corosync start && service pacemaker start';
-  const stop = hasSystemd
-    ? 'systemctl stop pacemaker corosync'
-    : 'service pacemaker stop; service corosync stop';
   const stale = online.filter(({ report }) => report?.corosyncConf !== conf);
   const alone = stale.filter(({ report }) => !isOwnCluster(report));
   const others = stale.filter(({ name }) => name !== self);
   const isNew = alone.some(({ name }) => name === self);
-  const masterReport = online.find(({ name }) => name === self)?.report;
-  const { removed, isChanged } = compareMembers(isNew ? undefined : masterReport, conf);
+  const end = `${stopCommand(hasSystemd)}; rm -f /var/lib/pacemaker/cib/cib*`;
   return [
-    // A running member that is dropped from the list looks like a failed one, and is fenced.
-    ...removed.map((name) => ({
-      text: `wait until Pacemaker and Corosync are stopped on ${name}`,
-      leaving: [name],
-    })),
     ...(isNew ? [{ text: 'make the key of the cluster', program: 'corosync-keygen', args: [] }] : []),
-    ...runOn('end the clusters of one node', alone, `${stop}; rm -f /var/lib/pacemaker/cib/cib*`),
+    ...runOn('end the clusters of one node', alone, end),
+    ...ofServices,
     ...(stale.length > others.length ? [{ text: `write ${CONF}`, file: CONF, content: conf }] : []),
     ...[COROSYNC_KEY, CONF].flatMap((path) => copyTo(others, path)),
-    ...(isChanged || (!isNew && others.some(({ report }) => isOwnCluster(report) && report?.isRunning))
-      ? [{ text: 'let Corosync read the new file', program: 'corosync-cfgtool', args: ['-R'] }]
-      : []),
-    ...removed.flatMap((name) => [deleteDevice(name), forgetNode(name)]),
-    ...runOn(
-      'start the cluster',
-      online.filter((node) => alone.includes(node) || node.report?.isRunning !== true),
-      start,
-    ),
   ];
+}
+
+/** Ends the maintenance mode of a restart. Before that all nodes must be back, or Pacemaker would fence them. */
+function planResume(
+  online: readonly SetupNode[],
+  forget: readonly MembershipStep[],
+  mode: HostReport['maintenanceMode'],
+): readonly MembershipStep[] {
+  const joining = online.map(({ name, report }) => report?.hostname ?? name);
+  const end = mode === 'foreign' ? [] : [deleteElement('end maintenance mode', 'nvpair', OWN_MAINTENANCE)];
+  return [{ text: 'wait until all nodes are back', joining }, ...forget, ...end];
 }
 
 /** Compares with Pacemaker's nodes, too. After an interruption only they show what is left to do. */

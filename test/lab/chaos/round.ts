@@ -10,6 +10,7 @@ import {
   migrateByHand,
   waitUntilSettled,
 } from '../drills/guest-drills.ts';
+import { pullPlug } from '../fencing/hardware.ts';
 import { type GuestClient, qemuStates } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -86,6 +87,8 @@ async function causeFault(
   switch (kind) {
     case 'power cut':
       return (await lab.kill(host)) ? host : undefined;
+    case 'pulled plug':
+      return (await pullPlug(lab, host)) ? host : undefined;
     case 'network cut':
       return (await lab.cut(host)) ? host : undefined;
     case 'freeze':
@@ -135,7 +138,7 @@ async function killFirst(lab: Lab, hosts: readonly string[], pattern: string): P
 
 async function mendHosts({ lab, report }: Chaos, frozen: ReadonlySet<string>): Promise<void> {
   report('the faults end');
-  await lab.bmc({ fail: false, delaySeconds: 0 });
+  await lab.bmc({ fail: false, delaySeconds: 0, dead: [] });
   for (const host of lab.hosts) {
     if (frozen.has(host)) await thawUnlessFenced(lab, host);
     await lab.heal(host);

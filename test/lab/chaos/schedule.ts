@@ -8,7 +8,7 @@ export const ACTIVITIES = ['nothing', 'migration', 'drain', 'maintenance'] as co
 export type Activity = (typeof ACTIVITIES)[number];
 
 /** These take a host away. A round has at most one, because three hosts keep quorum only with two. */
-export const HOST_FAULTS = ['power cut', 'network cut', 'freeze'] as const;
+export const HOST_FAULTS = ['power cut', 'pulled plug', 'network cut', 'freeze'] as const;
 
 export const SMALL_FAULTS = [
   'killed guest',

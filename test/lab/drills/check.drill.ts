@@ -4,24 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { CheckStatus } from '../../../src/check/rules/finding.ts';
 import { type Change, FAULTS, runOn } from '../../src/check/lab-faults.ts';
 import { configurePcs } from '../configure.ts';
-import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
-import { check, waitUntilReady } from './ready.ts';
-
-/** Waits until the question has this answer. Pacemaker and Ganeti need a moment for each change. */
-async function waitForAnswer(lab: Lab, id: string, wanted: CheckStatus): Promise<void> {
-  await lab.waitFor(
-    `${id}: ${wanted}`,
-    async () => {
-      const found = (await check(lab)).results.find((result) => result.id === id);
-      return found?.status === wanted || new NotYet(JSON.stringify(found));
-    },
-    90_000,
-    500,
-  );
-}
+import { closeLab, openLab } from '../lab.ts';
+import { waitForLine, waitUntilReady } from './ready.ts';
 
 test('gnt-ha check finds nothing wrong in the documented cluster, and then each fault', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-check-'));
@@ -34,9 +20,9 @@ test('gnt-ha check finds nothing wrong in the documented cluster, and then each 
     for (const { id, status, make, mend } of FAULTS)
       await t.test(`${id}: ${status}`, async () => {
         await apply(make);
-        await waitForAnswer(lab, id, status);
+        await waitForLine(lab, id, status);
         await apply(mend);
-        await waitForAnswer(lab, id, 'ok');
+        await waitForLine(lab, id, 'ok');
       });
     await waitUntilReady(lab);
   } finally {

@@ -1,102 +1,78 @@
-// `gnt-ha check` in clusters with sbd and with a quorum device, compared with what then happens.
+// A second fence device and a watchdog alone, as `gnt-ha setup` makes them. `gnt-ha check` must predict what happens.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { configurePcs } from '../configure.ts';
+import { type TestContext, test } from 'node:test';
+import { forgetPacemaker, runSetup } from '../configure.ts';
+import { addPowerStrips, addWatchdogs, setUp } from '../fencing/hardware.ts';
 import { addInstances } from '../instances.ts';
-import { closeLab, type Lab, NotYet } from '../lab.ts';
-import { hostAddress } from '../network.ts';
-import { openOwnLab } from './drill-lab.ts';
-import { check, killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
+import { closeLab, type Lab } from '../lab.ts';
+import { bringBack, openOwnLab } from './drill-lab.ts';
+import { waitForStatus } from './guest-drills.ts';
+import { killAsPredicted, waitUntilMoved, waitUntilReady } from './ready.ts';
 
-const LONG = { timeoutMs: 120_000 };
-
-async function withCluster(steps: (lab: Lab) => Promise<void>): Promise<void> {
+async function withGaneti(t: TestContext, steps: (lab: Lab) => Promise<void>): Promise<void> {
   const lab = await openOwnLab(3);
   try {
-    await configurePcs(lab);
-    await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h2', tags: [MAY_FAIL_OVER] }]);
+    await forgetPacemaker(lab);
+    await addWatchdogs(lab);
+    await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h2' }]);
     await steps(lab);
+  } catch (error) {
+    t.diagnostic(`evidence in ${await lab.collect(t.name)}`);
+    throw error;
   } finally {
     await closeLab(lab);
   }
 }
 
-function onAll(lab: Lab, hosts: readonly string[], script: string): Promise<unknown> {
-  return Promise.all(hosts.map((host) => lab.exec(host, script, LONG)));
-}
-
-/** A host has no watchdog device. So sbd itself would reboot it, which ends only the namespaces of that host. */
-const START_SBD = `export SBD_WATCHDOG_DEV=/dev/null SBD_WATCHDOG_TIMEOUT=10 SBD_PACEMAKER=yes SBD_STARTMODE=always
-export SBD_DELAY_START=no SBD_TIMEOUT_ACTION=noflush,reboot SBD_MOVE_TO_ROOT_CGROUP=no SBD_SYNC_RESOURCE_STARTUP=yes
-setsid sbd -R -p /run/sbd.pid watch >/var/log/sbd.log 2>&1 </dev/null &
-until test -s /run/sbd.pid; do sleep 0.2; done
-svc start pacemaker`;
-
-test('sbd without a fence device is OK once Pacemaker relies on it, and only while it runs', () =>
-  withCluster(async (lab) => {
-    await lab.exec('h1', 'for host in h1 h2 h3; do pcs stonith delete fence-$host; done', LONG);
-    await onAll(lab, lab.hosts, 'svc stop pacemaker');
-    await onAll(lab, lab.hosts, START_SBD);
-    await lab.exec('h1', 'until crm_attribute -n have-watchdog -G -q | grep -q true; do sleep 1; done', LONG);
-    await waitForLine(lab, 'fencing-device', 'failed');
-    await lab.exec('h1', 'crm_attribute -n stonith-watchdog-timeout -v 20');
+test('two power strips fence a node whose BMC is dead, and go when the node is removed', (t) =>
+  withGaneti(t, async (lab) => {
+    const strips = await addPowerStrips(lab);
+    assert.match(await runSetup(lab, strips), /^Done/m);
+    assert.match(await runSetup(lab), /Everything is set up/);
+    assert.doesNotMatch((await lab.exec('h1', 'cibadmin --query')).stdout, /strip-secret/);
     await waitUntilReady(lab);
-    await killAsPredicted(lab, ['h2']);
-    // All are stopped first: one of sbd's processes resets the host when it misses another.
-    await lab.exec('h3', 'pids=$(pidof sbd); kill -STOP $pids; kill -KILL $pids');
-    const line = (await check(lab)).results.find(({ id }) => id === 'fencing-device');
-    assert.match(`${line?.status}: ${line?.text}`, /^failed: .*sbd, which does not run on h3/);
-  }));
-
-async function waitForLine(lab: Lab, id: string, wanted: string): Promise<void> {
-  const ask = async (): Promise<true | NotYet> => {
-    const found = (await check(lab)).results.find((result) => result.id === id);
-    return found?.status === wanted || new NotYet(JSON.stringify(found));
-  };
-  await lab.waitFor(`${id}: ${wanted}`, ask, 120_000, 1_000);
-}
-
-const WITH_DEVICE = `totem {
-  version: 2
-  cluster_name: lab
-}
-quorum {
-  provider: corosync_votequorum
-  device {
-    model: net
-    votes: 1
-    net {
-      host: ${hostAddress('h3')}
-      tls: off
-      algorithm: ffsplit
-    }
-  }
-}
-nodelist {
-${[1, 2].map((id) => `  node {\n    name: h${id}\n    nodeid: ${id}\n    ring0_addr: ${hostAddress(`h${id}`)}\n  }`).join('\n')}
-}`;
-
-test('two nodes with a quorum device are OK only while it votes', () =>
-  withCluster(async (lab) => {
-    const pair = ['h1', 'h2'];
-    await lab.exec('h1', 'gnt-node remove h3; pcs stonith delete fence-h3', LONG);
-    await onAll(lab, lab.hosts, 'svc stop cluster');
-    await onAll(
-      lab,
-      pair,
-      `echo '${WITH_DEVICE}' >/etc/corosync/corosync.conf; svc start corosync; svc start pacemaker`,
-    );
+    // The node runs on, so only the strips can end it.
+    const sinceSeconds = Date.now() / 1_000;
+    await lab.bmc({ dead: ['h2'] });
+    await lab.cut('h2');
+    await waitUntilMoved(lab, 'web', 'h2', sinceSeconds);
+    assert.deepEqual(await lab.hostsOn(), ['h1', 'h3']);
     await lab.exec(
       'h1',
-      `until crmadmin --dc_lookup --timeout 2s; do sleep 1; done; crm_node -R h3 --force
-      until crm_resource --locate -r ganeti-master 2>&1 | grep -q 'on: h'; do sleep 1; done`,
-      LONG,
+      'gnt-node remove h2; until grep -q ^Done /var/log/ganeti-ha/setup.log; do sleep 1; done',
+      {
+        timeoutMs: 150_000,
+      },
     );
-    const { status, results } = await check(lab);
-    assert.deepEqual([status, results.find(({ id }) => id === 'quorum')?.status], ['failed', 'failed']);
-    await lab.exec('h3', 'mkdir -p /run/corosync-qnetd; corosync-qnetd -s off');
-    await onAll(lab, pair, 'mkdir -p /run/corosync-qdevice; corosync-qdevice');
+    const { stdout } = await lab.exec('h1', 'cibadmin --query --scope configuration');
+    assert.doesNotMatch(stdout, /h2/);
+    assert.match(stdout, /devices="fence2-h3-1,fence2-h3-2"/);
+  }));
+
+test('a watchdog alone fences a node that is lost, but not one that was stopped', (t) =>
+  withGaneti(t, async (lab) => {
+    assert.match(await setUp(lab, '--watchdog --autorepair failover'), /^Done/m);
     await waitUntilReady(lab);
+
+    await lab.exec('h2', 'svc stop pacemaker; service sbd stop; svc stop corosync', { timeoutMs: 90_000 });
+    await lab.cut('h2');
+    await lab.exec('h1', 'stonith_admin --fence h2', { timeoutMs: 90_000 });
+    await waitForStatus(lab, /GNH309/);
+    assert.match((await lab.exec('h1', 'gnt-ha why h2', { check: false })).stdout, /waited for a watchdog/);
+    assert.equal((await lab.gntNodeFlags('h1')).get('h2')?.role, 'candidate');
+    await lab.heal('h2');
+    await lab.exec('h2', 'svc start corosync; service sbd start; svc start pacemaker');
+    await waitUntilReady(lab);
+
     await killAsPredicted(lab, ['h2']);
+    await bringBack(lab, 'h2');
+
+    // Without care the last node would lose its quorum, and reset itself.
+    assert.match(await setUp(lab, '--no-watchdog --no-fencing'), /^Done/m);
+    assert.doesNotMatch(
+      (await lab.exec('h1', 'cibadmin --query; pidof sbd || true')).stdout,
+      /watchdog-timeout|^\d/m,
+    );
+    assert.deepEqual(await lab.hostsOn(), lab.hosts);
   }));

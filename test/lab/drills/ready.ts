@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
-import { ACCEPT_PREFIX } from '../../../src/check/rules/finding.ts';
+import { ACCEPT_PREFIX, type CheckStatus } from '../../../src/check/rules/finding.ts';
 import { CHECK_EXIT_CODES } from '../../../src/cli/check.ts';
 import { CHECK_SHAPE } from '../../../src/cli/json-shapes.ts';
 import { instances, masterOf } from '../instances.ts';
@@ -25,7 +25,7 @@ export async function check(
 }
 
 /** The lab has one network. */
-const ACCEPTED = ['single-link'].map((weakness) => ACCEPT_PREFIX + weakness);
+const ACCEPTED = ['single-link', 'bmc-only'].map((weakness) => ACCEPT_PREFIX + weakness);
 
 /** Accepts the weaknesses of the lab's hardware, and waits until nothing else is found. */
 export async function waitUntilReady(lab: Lab): Promise<void> {
@@ -42,6 +42,15 @@ export async function waitUntilReady(lab: Lab): Promise<void> {
     90_000,
     500,
   );
+}
+
+/** Waits until the question has this answer. Pacemaker and Ganeti need a moment for each change. */
+export async function waitForLine(lab: Lab, id: string, wanted: CheckStatus): Promise<void> {
+  const ask = async (): Promise<true | NotYet> => {
+    const found = (await check(lab)).results.find((result) => result.id === id);
+    return found?.status === wanted || new NotYet(JSON.stringify(found));
+  };
+  await lab.waitFor(`${id}: ${wanted}`, ask, 90_000, 500);
 }
 
 /** Ganeti's own tag. Without it no instance is moved. */

@@ -4,13 +4,14 @@
 //   status|off|on|reboot HOST                      the answer is "on", "off", "ok" or "error ..."
 //   chassis HOST get power, chassis HOST set power 0|1     as ipmi_lan(5) describes `chassis_control`
 
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { bmcAddress, bmcControlPort, bmcLogin, bmcPort, hostNumber, shortName } from '../network.ts';
 import { labSourceDir } from '../paths.ts';
 import type { BmcState } from './messages.ts';
@@ -20,7 +21,8 @@ import type { Power } from './power.ts';
 const CHASSIS_ANSWER_MS = 600;
 
 export class Bmc {
-  state: BmcState = { fail: false, delaySeconds: 0 };
+  state: BmcState = { fail: false, delaySeconds: 0, dead: [] };
+  readonly #simulators = new Map<string, ChildProcess>();
   readonly #power: Power;
 
   constructor(power: Power) {
@@ -37,8 +39,21 @@ export class Bmc {
       writeFileSync(join(folder, `${host}.conf`), lanConfiguration(host));
       const simulator = ['ipmi_sim', '-n', '-p', '-c', `${host}.conf`, '-f', 'bmc.emu', '-s', '.'];
       const args = ['--pdeathsig', 'KILL', ...this.#power.bmcPrefix, ...simulator];
-      spawn('setpriv', args, { cwd: folder, stdio: ['ignore', 'inherit', 'inherit'] });
+      this.#simulators.set(
+        host,
+        spawn('setpriv', args, { cwd: folder, stdio: ['ignore', 'inherit', 'inherit'] }),
+      );
     }
+  }
+
+  /** Returns false if nothing changes. */
+  change(state: BmcState): boolean {
+    const hasChanged = !isDeepStrictEqual(state, this.state);
+    this.state = state;
+    this.#power.withoutBmc = state.dead;
+    for (const [host, simulator] of this.#simulators)
+      simulator.kill(state.dead.includes(host) ? 'SIGSTOP' : 'SIGCONT');
+    return hasChanged;
   }
 
   #serve(socket: Socket): void {

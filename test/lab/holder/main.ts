@@ -43,9 +43,7 @@ async function perform(request: HolderRequest): Promise<boolean> {
       return true;
     case 'bmc': {
       const { fail = bmc.state.fail, delaySeconds = bmc.state.delaySeconds } = request;
-      const hasChanged = fail !== bmc.state.fail || delaySeconds !== bmc.state.delaySeconds;
-      bmc.state = { fail, delaySeconds };
-      return hasChanged;
+      return bmc.change({ fail, delaySeconds, dead: request.dead ?? bmc.state.dead });
     }
   }
 }

@@ -5,6 +5,8 @@ export interface BmcState {
   readonly fail: boolean;
   /** Delay before each power action. */
   readonly delaySeconds: number;
+  /** The hosts whose BMC does not answer at all. */
+  readonly dead: readonly string[];
 }
 
 export type HolderRequest =

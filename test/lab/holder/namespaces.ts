@@ -131,6 +131,7 @@ export class Namespaces extends Power {
     const ended = new Promise<void>((resolve, reject) => {
       unshare.once('error', reject);
       unshare.once('exit', () => {
+        if (this.withoutBmc.includes(host)) this.note(host, 'power-off', 'without-bmc');
         // This also runs if the host has switched itself off. The veth pair disappears some time after the host's
         // network namespace. The next boot needs its name, so it is deleted here.
         Promise.all(SWITCHES.map(({ port }) => ip(['link', 'del', `${port}-${host}`], false)))

@@ -51,6 +51,7 @@ function crmConfigXml(configuration: Configuration, { properties }: Member): str
     'stonith-action': configuration.stonithAction,
     'no-quorum-policy': 'stop',
     'maintenance-mode': String(configuration.maintenanceMode),
+    ...(configuration.watchdogMs && { 'stonith-watchdog-timeout': `${configuration.watchdogMs / 1_000}s` }),
   };
   const sets = [...properties.sets].map(([id, set]) => propertySet(id, [...set]));
   return `<crm_config>${propertySet('cib-bootstrap-options', Object.entries(options))}${sets.join('')}</crm_config>`;

@@ -44,7 +44,7 @@ export async function fence(
   order: FencingOrder,
   watcher: FencingWatcher,
 ): Promise<boolean> {
-  const { world, faults, fenceMs } = cluster;
+  const { world } = cluster;
   const { origin, target, action, client } = order;
   const partitionBefore = origin.partition;
   const attempt = (partitionBefore?.attempts.get(target.name) ?? 0) + 1;
@@ -63,8 +63,7 @@ export async function fence(
     partitionBefore === undefined ? [origin] : runningMembers(partitionBefore, cluster.members);
   for (const member of observers) addEvent(member, event);
   world.log(origin.host, `fencing: ${action} ${target.name} requested`);
-  const outcome = faults.fence?.(target.name, attempt) ?? { ok: true };
-  await world.clock.sleep(outcome.ms ?? (outcome.ok ? fenceMs : Math.max(fenceMs, 1_000)));
+  const outcome = await askLevels(cluster, order, attempt);
   // If the member that asked has died or restarted, its fencing operation is lost.
   const isLost = (origin.run !== run || !origin.host.on) && origin !== target;
   if (isLost) {
@@ -81,6 +80,33 @@ export async function fence(
   );
   reportResult(cluster, event, outcome.ok, observers, watcher);
   return outcome.ok;
+}
+
+/** If the device fails, Pacemaker waits for the watchdog. That always succeeds, whatever the node does. */
+async function askLevels(
+  { world, faults, fenceMs, configuration: { watchdogMs } }: Cluster,
+  { origin, target, action }: FencingOrder,
+  attempt: number,
+): Promise<{ readonly ok: boolean; readonly effect?: boolean }> {
+  const outcome = faults.fence?.(target.name, attempt) ?? { ok: true };
+  await world.clock.sleep(outcome.ms ?? (outcome.ok ? fenceMs : Math.max(fenceMs, 1_000)));
+  if (outcome.ok || watchdogMs === undefined || action === 'on') return outcome;
+  world.log(origin.host, `fencing: the device failed, waiting for the watchdog of ${target.name}`);
+  await world.clock.sleep(watchdogMs);
+  return { ok: true, effect: false };
+}
+
+/** sbd reboots the host after its timeout, unless Pacemaker runs with quorum by then. */
+export function startWatchdog(cluster: Cluster, member: Member): void {
+  const { world, configuration } = cluster;
+  const { boot } = member.host;
+  if (configuration.watchdogMs === undefined) return;
+  world.clock.after(configuration.watchdogMs / 2, () => {
+    const isHealthy = member.pacemaker === 'running' && member.partition?.quorate === true;
+    if (isHealthy || !member.host.on || member.host.boot !== boot) return;
+    world.log(member.host, 'sbd: reset');
+    switchPower(cluster, member, 'reboot');
+  });
 }
 
 /** Adds `stonith_admin --fence NODE` and `--unfence NODE` to the programs of the hosts. */

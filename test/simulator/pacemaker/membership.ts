@@ -4,7 +4,7 @@ import { update } from '../world/world.ts';
 import type { Corosync, CorosyncMembership } from './corosync.ts';
 import { shareProperties, writeCib } from './crm-tools.ts';
 import { stopMonitors } from './executor.ts';
-import { shareHistory } from './fencer.ts';
+import { shareHistory, startWatchdog } from './fencer.ts';
 import {
   type Cluster,
   copyHistory,
@@ -41,6 +41,7 @@ export class Membership {
   ringFormed(ring: CorosyncMembership, restarted: readonly Member[]): void {
     const { members, world } = this.#cluster;
     const inRing = members.filter(({ host }) => ring.hosts.includes(host));
+    if (!ring.quorate) this.#loseQuorum(inRing);
     const before = [...new Set(inRing.flatMap(({ partition }) => partition ?? []))];
     const base = selectPartition(before, inRing);
     const known = new Set(inRing.filter((member) => member.partition === base && base !== undefined));
@@ -80,6 +81,12 @@ export class Membership {
     if (hasGainedQuorum && lost.length === 0)
       world.clock.after(QUORUM_GAINED_MS, () => this.#changed(partition));
     else this.#changed(partition);
+  }
+
+  /** sbd does not reset a node that never had quorum. */
+  #loseQuorum(members: readonly Member[]): void {
+    for (const member of members)
+      if (member.pacemaker === 'running' && member.partition?.quorate) startWatchdog(this.#cluster, member);
   }
 
   /** Continues the old partition if its DC is in the membership. Otherwise creates a copy of it. */
@@ -390,11 +397,13 @@ export class Daemons {
     if (member.pacemaker === 'stopped') return;
     this.#endMembership(member, false);
     this.#cluster.world.log(member.host, 'pacemaker: killed');
+    startWatchdog(this.#cluster, member);
   }
 
   /** Kills corosync, and Pacemaker ends with it. The host continues to run. */
   killWithCorosync(member: Member): void {
     this.dies(member);
     this.#corosync.kill(member.host);
+    startWatchdog(this.#cluster, member);
   }
 }

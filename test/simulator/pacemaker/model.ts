@@ -133,6 +133,8 @@ interface Rule {
 export interface Configuration {
   /** There is one fence device for each host. */
   readonly fenceDevices: boolean;
+  /** `stonith-watchdog-timeout`, if sbd stands behind the devices. sbd's own timeout is half of it. */
+  readonly watchdogMs: number | undefined;
   stonithEnabled: boolean;
   stonithAction: 'off' | 'reboot';
   concurrentFencing: boolean;
@@ -301,6 +303,7 @@ export interface PacemakerOptions {
   readonly dcDeadtimeMs?: number;
   /** How long a fence device takes. */
   readonly fenceMs?: number;
+  readonly watchdogMs?: number | undefined;
   /** Starts corosync and Pacemaker when a host boots. This is the default. */
   readonly startAtBoot?: boolean;
   /** Replaces the real agents, for tests of this model. */
@@ -312,6 +315,7 @@ export interface PacemakerOptions {
 export function makeConfiguration(options: PacemakerOptions, hosts: readonly SimHost[]): Configuration {
   return {
     fenceDevices: options.stonithEnabled ?? true,
+    watchdogMs: options.watchdogMs,
     stonithEnabled: options.stonithEnabled ?? true,
     stonithAction: options.stonithAction ?? 'off',
     concurrentFencing: options.concurrentFencing ?? true,

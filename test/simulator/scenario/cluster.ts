@@ -128,6 +128,8 @@ export const CLUSTER_JSON = v.strictObject({
   concurrent_fencing: v.optional(v.boolean(), true),
   /** How long a fence device needs. */
   fencing_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 1),
+  /** How long Pacemaker waits for sbd when a fence device fails. 0: there is no sbd. */
+  watchdog_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 0),
   node_parameters: parameters,
   master_parameters: parameters,
 });

@@ -178,6 +178,7 @@ function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
     monitorMs: cluster.monitor_seconds * 1_000,
     migrationThreshold: cluster.migration_threshold,
     fenceMs: cluster.fencing_seconds * 1_000,
+    watchdogMs: cluster.watchdog_seconds * 1_000 || undefined,
     parameters: { node: cluster.node_parameters, master: cluster.master_parameters },
   };
 }

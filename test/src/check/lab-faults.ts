@@ -69,6 +69,12 @@ export const FAULTS: readonly Fault[] = [
     mend: 'pcs stonith update fence-h3 username=u; crm_resource --cleanup',
   },
   {
+    id: 'fencing-power',
+    status: 'warning',
+    make: 'gnt-cluster remove-tags ocf:check:accept:bmc-only',
+    mend: 'gnt-cluster add-tags ocf:check:accept:bmc-only',
+  },
+  {
     id: 'fencing-secret',
     status: 'warning',
     make: 'pcs stonith update fence-h3 password=p',

@@ -8,7 +8,6 @@ import {
   formatTrial,
   hideSecrets,
   readTrial,
-  withAddress,
 } from '../../../src/fencing/rules.ts';
 import { fencingConfiguration } from '../../../src/setup/cib.ts';
 
@@ -58,9 +57,10 @@ describe('setup refuses', () => {
     ['one map for two power strips', withMap('h1:1;h2:2', 'a', 'b'), /nodes of the others/],
     [
       'one BMC by its name and by its address',
-      devicesOf('ipmilan', { ip: 'a' }, { ip: '192.0.2.1' }).map((device) =>
-        withAddress(device, ['192.0.2.1']),
-      ),
+      devicesOf('ipmilan', { ip: 'a' }, { ip: '192.0.2.1' }).map((device) => ({
+        ...device,
+        addresses: ['192.0.2.1'],
+      })),
       /^h1 and h2 /,
     ],
   ] as const)

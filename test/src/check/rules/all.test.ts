@@ -7,6 +7,7 @@ import type { AgentSetup } from '../../../../src/check/read-cib.ts';
 import { answerQuestions, CHECK_QUESTIONS, predictAll } from '../../../../src/check/rules/all.ts';
 import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
+import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { Needs } from '../../../../src/ganeti/needs.ts';
 import type { NodeReport } from '../../../../src/ganeti/noded.ts';
@@ -21,6 +22,7 @@ import { BREAKS } from '../../../lab/drills/breaks.ts';
 import { goneNode } from '../../cluster/rules/gone.ts';
 import { NOW, type SnapshotChanges, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 import { clusterOf, P, instance as repairInstance } from '../../repair/small-cluster.ts';
+import { SBD } from '../../setup/rules/hosts.ts';
 import { FAULTS } from '../lab-faults.ts';
 
 type Changes = Partial<CheckFacts>;
@@ -183,7 +185,8 @@ function withState(changes: Partial<State>): ReturnType<typeof snapshotOf> {
   const nodes = NODES.map(pacemakerNode);
   const state = { ...answer.state, nodes, ...changes };
   const names = mapNames(state.nodes, NODES);
-  return { ...snapshot, cluster: { ...snapshot.cluster, names, answer: { kind: 'ok', state } } };
+  const ssconf = { ...snapshot.ssconf, clusterTags: ['ocf:check:accept:bmc-only'] };
+  return { ...snapshot, ssconf, cluster: { ...snapshot.cluster, names, answer: { kind: 'ok', state } } };
 }
 
 function fenced(status: 'success' | 'failed', completedMs: number): State['fenceEvents'][number] {
@@ -244,7 +247,9 @@ function answering(nodes: string, changes: Partial<Readiness>): Changes {
 }
 
 function withSnapshot(changes: SnapshotChanges): Changes {
-  return { snapshot: { ...snapshotOf(changes), cluster: HEALTHY.snapshot.cluster } };
+  return {
+    snapshot: { ...snapshotOf(changes), ssconf: HEALTHY.snapshot.ssconf, cluster: HEALTHY.snapshot.cluster },
+  };
 }
 
 const reporting = (code: Reason['code']): Changes => master({ daemonProblems: [{ code, text: '' }] });
@@ -267,10 +272,25 @@ const withScsi = (...levels: readonly (readonly string[])[]): Changes => ({
 });
 const RUNNING = { kind: 'running', hasRuntime: true } as const;
 /** `b` has no fence device, and Pacemaker relies on its watchdog. */
-function withSbd(runsSbd: boolean | undefined): Changes {
-  const readiness = answersOf((node) => ({ ...readinessOf(node, []), runsSbd }));
-  return { master: { ...MASTER, readiness }, ...setup({ fencing: { ...SETUP.fencing, hasWatchdog: true } }) };
+function withSbd(
+  sbd: Partial<SbdReport>,
+  ofB: readonly string[] = [],
+  levels: readonly string[][] = [],
+): Changes {
+  const readiness = answersOf((node) => ({ ...readinessOf(node, ofB), sbd: { ...SBD, ...sbd } }));
+  const fencing = {
+    devices: DEVICES,
+    hasWatchdog: true,
+    levels: levels.map((devices) => ({ target: { target: 'b' }, devices })),
+  };
+  return { ...BMC_NOT_ACCEPTED, master: { ...MASTER, readiness }, ...setup({ fencing }) };
 }
+
+const BMC_NOT_ACCEPTED: Changes = { snapshot: { ...HEALTHY.snapshot, ssconf: snapshotOf().ssconf } };
+
+const WITH_STRIPS: Changes = setup({
+  fencing: { ...SETUP.fencing, devices: DEVICES.map((device) => ({ ...device, agent: 'fence_apc' })) },
+});
 
 const NO_FENCING = 'fencing-device failover';
 
@@ -315,9 +335,21 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'failed',
     'fencing-device',
   ],
-  ['sbd', withSbd(true), 'ok'],
-  ['sbd that does not run on one node', withSbd(false), 'failed', NO_FENCING],
-  ['a node that does not say whether sbd runs', withSbd(undefined), 'unknown', `${NO_FENCING} offline`],
+  ['BMCs as the only way', BMC_NOT_ACCEPTED, 'warning', 'fencing-power'],
+  ['power strips', { ...BMC_NOT_ACCEPTED, ...WITH_STRIPS }, 'ok'],
+  ['sbd', withSbd({}), 'ok'],
+  ['sbd behind a BMC', withSbd({}, ['fence-b'], [['fence-b'], ['watchdog']]), 'ok'],
+  ['levels that leave sbd out', withSbd({}, ['fence-b'], [['fence-b']]), 'warning', 'fencing-power'],
+  ['sbd behind a BMC that does not run', withSbd({ isRunning: false }, ['fence-b']), 'failed', NO_FENCING],
+  ['sbd without a watchdog device', withSbd({ device: undefined }), 'failed', NO_FENCING],
+  ['sbd and two_node', { ...withSbd({}), ...corosync(2, true) }, 'failed', 'two-nodes'],
+  ['sbd that does not run on one node', withSbd({ isRunning: false }), 'failed', NO_FENCING],
+  [
+    'a node that does not say whether sbd runs',
+    withSbd({ isRunning: undefined }),
+    'unknown',
+    `${NO_FENCING} offline`,
+  ],
   [
     'a token in the configuration',
     deviceOfB({ options: { ip: 'b', api_token: 't' } }),

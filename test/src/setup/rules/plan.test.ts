@@ -13,69 +13,13 @@ import {
   readOwnDevices,
 } from '../../../../src/setup/cib.ts';
 import { deviceFor } from '../../../../src/setup/rules/devices.ts';
-import type { HostReport, SetupFacts } from '../../../../src/setup/rules/facts.ts';
-import { describeStep, planMembership, planNodesOnly } from '../../../../src/setup/rules/plan.ts';
+import type { SetupFacts } from '../../../../src/setup/rules/facts.ts';
+import { planNodesOnly } from '../../../../src/setup/rules/plan.ts';
 import { planRemoteUndo } from '../../../../src/setup/rules/remote.ts';
+import { facts, planned, refusal } from './hosts.ts';
 
 /** What Debian starts when the package corosync is installed. */
 const DEBIAN_DEFAULT = 'totem {\n}\nnodelist {\n  node {\n    name: node1\n    nodeid: 1\n  }\n}\n';
-
-const PACKAGES = {
-  canBeMember: true,
-  canBeRemote: false,
-  remoteKeyHash: 'a',
-  members: [],
-  connections: [],
-  passwordHash: '',
-  bmcAddresses: [],
-};
-
-function facts(
-  reports: Readonly<Record<string, Partial<HostReport> | undefined>>,
-  offline: readonly string[] = [],
-): SetupFacts {
-  const nodes = Object.entries(reports).map(([hostname, report], index) => ({
-    name: `${hostname}.lab.test`,
-    addresses: [`192.0.2.${index + 1}`, `198.51.100.${index + 1}`],
-    isCandidate: index < 2,
-    isMasterCapable: true,
-    wasMasterCapable: false,
-    report: report && {
-      ...PACKAGES,
-      version: '1',
-      hostname,
-      corosyncConf: '',
-      resources: 0,
-      isRunning: true,
-      ...report,
-    },
-  }));
-  return {
-    clusterName: 'gnt',
-    self: 'h1.lab.test',
-    nodes,
-    offline,
-    hasSystemd: true,
-    maxMembers: 16,
-    ssh: { dataDir: '', sshPorts: new Map() },
-  };
-}
-
-/** Returns the new corosync.conf and the commands. */
-function planned(given: SetupFacts): { readonly conf: string; readonly commands: readonly string[] } {
-  const plan = planMembership(given);
-  if (plan.kind !== 'planned') return assert.fail(plan.text);
-  const conf = plan.steps.map((step) => ('file' in step ? step.content : '')).join('');
-  const commands = plan.steps.map((step) =>
-    'file' in step ? `write ${step.file}` : describeStep(step).replaceAll("'", ''),
-  );
-  return { conf, commands };
-}
-
-function refusal(given: SetupFacts): string {
-  const plan = planMembership(given);
-  return plan.kind === 'refused' ? plan.text : '';
-}
 
 /** A member of a running cluster of h1 and h2. */
 const up = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };

@@ -1,0 +1,134 @@
+// Decides the fencing levels: the first device of a node, then its second devices, then its watchdog.
+
+import { readFencingSetup } from '../../fencing/devices.ts';
+import type { FenceDevice } from '../../fencing/rules.ts';
+import { WATCHDOG } from '../../fencing/watchdog.ts';
+import { pairsOf, parseSeconds } from '../../pacemaker/cib.ts';
+import { childOf, type XmlElement } from '../../pacemaker/tools.ts';
+import {
+  type AddedOptions,
+  deviceId,
+  type Level,
+  levelId,
+  levelsConfiguration,
+  readOwnDevices,
+} from '../cib.ts';
+import type { MembershipStep, SetupFacts } from './facts.ts';
+import { isCalled } from './remote.ts';
+import { deleteElement } from './services.ts';
+import { WAIT_PROPERTY } from './watchdog.ts';
+
+/** Each kind keeps its index, so that another kind can be added later. */
+const INDEX = { first: 1, second: 2, watchdog: 3 } as const;
+
+/**
+ * Pacemaker 2.1.5 gives a whole fencing 1.2 times the timeouts of its devices, and nothing for the watchdog
+ * (fenced_remote.c, get_op_total_timeout). So the wait fits in also after a device that hangs.
+ */
+const WAITS_PER_TIMEOUT = 6;
+
+/** Pacemaker's default for a device. */
+const SECOND_TIMEOUT_SECONDS = 60;
+
+interface LevelFacts {
+  readonly facts: SetupFacts;
+  /** The devices that this run adds or changes. */
+  readonly devices: readonly FenceDevice[];
+  /** Undefined if the cluster does not exist yet. */
+  readonly present: XmlElement | undefined;
+  /** Undefined without a watchdog. */
+  readonly waitSeconds: number | undefined;
+}
+
+export interface LevelPlan {
+  /** The devices of this run, with the options that their levels need. */
+  readonly devices: readonly FenceDevice[];
+  /** Undefined if no node has more than one way, and there is no watchdog. */
+  readonly xml: string | undefined;
+  /** They delete our levels and second devices that are not needed any more. */
+  readonly removals: readonly MembershipStep[];
+  /** Nodes that would need our levels, but have those of a person. They stay as they are. */
+  readonly foreign: readonly string[];
+}
+
+export function planLevels({ facts, devices, present, waitSeconds }: LevelFacts): LevelPlan {
+  const isNode = (name: string): boolean => facts.nodes.some((node) => isCalled(name, node));
+  const isReplaced = ({ node, cord }: FenceDevice): boolean =>
+    devices.some((device) => device.node === node && (device.cord === undefined) === (cord === undefined));
+  const old = [...readOwnDevices(present), ...readOwnDevices(present, 'second')];
+  const all = [...old.filter((device) => isNode(device.node) && !isReplaced(device)), ...devices];
+  const nodes = [...new Set(all.map(({ node }) => node))];
+  const { own = [], other = [] } = Object.groupBy(
+    readFencingSetup(present).levels.map(({ target }) => target),
+    ({ id, target: node = '', index }) => (id === levelId({ node, index: Number(index) }) ? 'own' : 'other'),
+  );
+  const needed = nodes.flatMap((node) => listLevels(node, all, waitSeconds !== undefined));
+  // A level for a pattern or an attribute may be for any node.
+  const levels = needed.filter(({ node }) => !other.some(({ target = node }) => target === node));
+  const oldLevels = own.filter(
+    ({ id, target = '' }) =>
+      !isNode(target) || (nodes.includes(target) && !needed.some((level) => levelId(level) === id)),
+  );
+  const oldDevices = old.filter(
+    (device) => device.cord && !all.some((kept) => deviceId(kept) === deviceId(device)),
+  );
+  const leveled = all.filter(({ node }) => levels.some((level) => level.node === node));
+  const [added, properties] = planTimes(leveled, present, waitSeconds);
+  return {
+    devices: devices.map((device) => ({
+      ...device,
+      options: { ...device.options, ...added.find(({ id }) => id === deviceId(device))?.options },
+    })),
+    xml:
+      levels.length > 0 || waitSeconds !== undefined
+        ? levelsConfiguration(levels, added, properties)
+        : undefined,
+    removals: [
+      ...oldLevels.map(({ id = '' }) => deleteElement(`delete the level ${id}`, 'fencing-level', id)),
+      ...oldDevices
+        .map(deviceId)
+        .map((id) => deleteElement(`delete the fence device ${id}`, 'primitive', id)),
+    ],
+    foreign: [...new Set(needed.flatMap((level) => (levels.includes(level) ? [] : [level.node])))],
+  };
+}
+
+/** All cords of a node are in one level: it is off only when none of them has power. One way needs no level. */
+function listLevels(node: string, all: readonly FenceDevice[], hasWatchdog: boolean): readonly Level[] {
+  const own = all.filter((device) => device.node === node);
+  const levels = [
+    { node, index: INDEX.first, devices: own.filter(({ cord }) => cord === undefined).map(deviceId) },
+    { node, index: INDEX.second, devices: own.filter(({ cord }) => cord !== undefined).map(deviceId) },
+    { node, index: INDEX.watchdog, devices: hasWatchdog ? [WATCHDOG] : [] },
+  ].filter(({ devices }) => devices.length > 0);
+  return levels.length > 1 || own.length > 1 ? levels : [];
+}
+
+/** Returns the options and the cluster properties that let Pacemaker reach the last level. Larger values stay. */
+function planTimes(
+  devices: readonly FenceDevice[],
+  present: XmlElement | undefined,
+  waitSeconds: number | undefined,
+): readonly [readonly AddedOptions[], Readonly<Record<string, string>>] {
+  const properties = pairsOf(childOf(present, 'crm_config'), 'cluster_property_set');
+  const action = properties['stonith-action'] ?? 'off';
+  const [timeout, retries] = [`pcmk_${action}_timeout`, `pcmk_${action}_retries`];
+  const configured = readFencingSetup(present).devices;
+  const timed = devices.map((device) => {
+    const id = deviceId(device);
+    const given = { ...configured.find((known) => known.id === id)?.options, ...device.options };
+    const least = device.cord === undefined ? WAITS_PER_TIMEOUT * (waitSeconds ?? 0) : 0;
+    const seconds = Math.max(least, parseSeconds(given[timeout]) ?? SECOND_TIMEOUT_SECONDS);
+    // A BMC without power takes 20 s for each attempt. The next level is the second attempt.
+    const once = device.cord === undefined ? { [retries]: given[retries] ?? '1' } : {};
+    const options = { ...once, ...(waitSeconds === undefined ? {} : { [timeout]: `${seconds}s` }) };
+    return { node: device.node, id, seconds, options };
+  });
+  if (waitSeconds === undefined) return [timed, {}];
+  // After `stonith-timeout` Pacemaker does not begin to wait for a watchdog (fenced_remote.c, query_timer).
+  const sums = [...Map.groupBy(timed, ({ node }) => node).values()].map((own) =>
+    own.reduce((sum, { seconds }) => sum + seconds, 0),
+  );
+  const total = Math.max(2 * waitSeconds, ...sums, parseSeconds(properties['stonith-timeout']) ?? 0);
+  return [timed, { [WAIT_PROPERTY]: `${waitSeconds}s`, 'stonith-timeout': `${total}s` }];
+}

@@ -1,0 +1,56 @@
+// What fences a host when its BMC cannot: a watchdog, a power strip, and a third machine for the quorum.
+
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { isVagrant } from '../backend.ts';
+import type { Lab } from '../cluster.ts';
+import { fullName } from '../network.ts';
+
+async function install(lab: Lab, name: string, path: string, then = 'true'): Promise<void> {
+  const input = readFileSync(join(import.meta.dirname, name), 'utf8');
+  const script = `cat >${path} && chmod 755 ${path} && ${then}`;
+  await Promise.all(lab.hosts.map((host) => lab.exec(host, script, { input })));
+}
+
+/** Also for later boots. A virtual machine has a watchdog already. */
+export async function addWatchdogs(lab: Lab): Promise<void> {
+  const boot = '/etc/init.d/sbd boot';
+  if (!isVagrant)
+    await install(
+      lab,
+      'sbd',
+      '/etc/init.d/sbd',
+      `sed -i '/^.usr.sbin.sshd/a ${boot}' /etc/lab/rc.boot.sh && ${boot}`,
+    );
+}
+
+/** Returns the options of `gnt-ha setup` for two power strips. Each host has a cord in each. */
+export async function addPowerStrips(lab: Lab): Promise<string> {
+  await install(lab, 'fence_strip', '/usr/sbin/fence_strip');
+  await lab.exec('h1', 'echo strip-secret >/root/strip');
+  const plugs = lab.hosts.map((host) => `${host}=left/${host}.1+right/${host}.2`);
+  return `--second-fence strip --second-plugs ${plugs.join()} --second-password-file /root/strip`;
+}
+
+/** Takes the host out of Ganeti's cluster, starts `corosync-qnetd` there, and lets root on h1 log in. */
+export async function makeQuorumHost(lab: Lab, host: string): Promise<void> {
+  await lab.exec('h1', ['gnt-node', 'remove', fullName(host)], { timeoutMs: 120_000 });
+  const { stdout: input } = await lab.exec('h1', 'cat /root/.ssh/id_rsa.pub');
+  await lab.exec(host, 'cat >>/root/.ssh/authorized_keys; service corosync-qnetd start', { input });
+  await lab.exec('h1', `ssh-keyscan ${fullName(host)} >>/root/.ssh/known_hosts`);
+}
+
+/** A pulled plug: the host dies, and its BMC answers no more. `lab.bmc({ dead: [] })` ends that. False if it was off. */
+export async function pullPlug(lab: Lab, host: string): Promise<boolean> {
+  await lab.bmc({ dead: [host] });
+  return await lab.kill(host);
+}
+
+/** Runs `gnt-ha setup --yes` with only these options. Returns what it prints. */
+export async function setUp(lab: Lab, options: string, host = 'h1'): Promise<string> {
+  const { stdout, stderr } = await lab.exec(host, `gnt-ha setup --yes ${options}`, {
+    check: false,
+    timeoutMs: 600_000,
+  });
+  return stdout + stderr;
+}

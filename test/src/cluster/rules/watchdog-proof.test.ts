@@ -1,0 +1,47 @@
+// Tests which fencings count in a cluster where Pacemaker may only have waited for a watchdog.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  addObservation,
+  findFencingEvidence,
+  type Observations,
+  parseObservations,
+} from '../../../../src/cluster/rules/fencing-proof.ts';
+
+/** The node is gone. Its fencing is asked for after 1 s, and succeeds at `endMs`. */
+function evidenceAfter(
+  node: { expectedUp: boolean; shutdown?: boolean },
+  endMs: number,
+  delegate = 'a',
+): string {
+  const event = { id: '1', target: 'b', action: 'off' };
+  const steps = [
+    [0, node, []],
+    [1_000, node, [{ ...event, status: 'pending' }]],
+    [endMs, { expectedUp: false }, [{ ...event, status: 'success', completedMs: endMs, delegate }]],
+  ] as const;
+  let memory: Observations | undefined;
+  for (const [nowMs, flags, fenceEvents] of steps) {
+    const nodes = [{ name: 'b', online: false, pending: false, ...flags }];
+    const snapshot = { nodes, fenceEvents, fenceHistoryKnown: true, ring: 8, watchdogSeconds: 30 };
+    memory = parseObservations(JSON.stringify(addObservation(memory, snapshot, nowMs)));
+  }
+  return findFencingEvidence(memory, 'b').kind;
+}
+
+describe('with a watchdog, a fencing', () => {
+  it('counts for a node that was lost while Pacemaker ran there', () => {
+    assert.equal(evidenceAfter({ expectedUp: true }, 31_000), 'proof');
+  });
+
+  it('does not count for a node that had stopped Pacemaker, or was stopping it', () => {
+    assert.equal(evidenceAfter({ expectedUp: false }, 31_000), 'not-observed');
+    assert.equal(evidenceAfter({ expectedUp: true, shutdown: true }, 31_000), 'not-observed');
+  });
+
+  it('counts for such a node if it was too quick for the wait, or if a person has confirmed it', () => {
+    assert.equal(evidenceAfter({ expectedUp: false }, 5_000), 'proof');
+    assert.equal(evidenceAfter({ expectedUp: false }, 31_000, 'a human'), 'proof');
+  });
+});

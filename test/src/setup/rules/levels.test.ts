@@ -1,0 +1,100 @@
+// Tests the second fence devices, and the fencing levels that `gnt-ha setup` plans.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { type FenceDevice, findUnsafeDevice } from '../../../../src/fencing/rules.ts';
+import { parseXml, type XmlElement } from '../../../../src/pacemaker/tools.ts';
+import { fencingConfiguration } from '../../../../src/setup/cib.ts';
+import { planSecondDevices } from '../../../../src/setup/rules/devices.ts';
+import { planLevels } from '../../../../src/setup/rules/levels.ts';
+import { describeStep } from '../../../../src/setup/rules/plan.ts';
+import { facts } from './hosts.ts';
+
+const TWO = facts({ h1: {}, h2: {} });
+const BMCS: readonly FenceDevice[] = ['h1', 'h2'].map((node) => ({
+  node,
+  agent: 'fence_ipmilan',
+  options: { ip: `${node}-bmc` },
+}));
+
+const planStrips = (bmc: string, fence = 'apc') =>
+  planSecondDevices({ fence, bmc, fenceOption: [] }, 'x', TWO);
+
+function strips(plugs: string): readonly FenceDevice[] {
+  const plan = planStrips(plugs);
+  return plan.kind === 'planned' ? plan.devices : assert.fail(plan.message);
+}
+
+const STRIPS = strips('h1=a/1+b/1,h2=a/2');
+
+function configured(devices: readonly FenceDevice[], levels: string): Promise<XmlElement | undefined> {
+  const topology = `<fencing-topology>${levels}</fencing-topology></configuration>`;
+  return parseXml(fencingConfiguration(devices).replace('</configuration>', topology));
+}
+
+const levelsIn = (xml = ''): readonly string[] =>
+  [...xml.matchAll(/target="(\w+)" index="(\d)" devices="([^"]+)"/g)].map((found) =>
+    found.slice(1).join(' '),
+  );
+
+describe('the fencing levels', () => {
+  it('are the BMC, then all cords together, then the watchdog', () => {
+    const { xml } = planLevels({
+      facts: TWO,
+      devices: [...BMCS, ...STRIPS],
+      present: undefined,
+      waitSeconds: 30,
+    });
+    assert.deepEqual(levelsIn(xml).slice(0, 3), [
+      'h1 1 fence-h1',
+      'h1 2 fence2-h1-1,fence2-h1-2',
+      'h1 3 watchdog',
+    ]);
+  });
+
+  it('are not needed for a BMC alone, or for a watchdog alone', () => {
+    const given = { facts: TWO, present: undefined };
+    assert.equal(planLevels({ ...given, devices: BMCS, waitSeconds: undefined }).xml, undefined);
+    const { xml = '' } = planLevels({ ...given, devices: [], waitSeconds: 30 });
+    assert.deepEqual([levelsIn(xml), /stonith-watchdog-timeout" value="30s"/.test(xml)], [[], true]);
+  });
+
+  it('keep the second devices in a run that names only the first', async () => {
+    const present = await configured([...BMCS, ...STRIPS], '');
+    const { xml, removals } = planLevels({ facts: TWO, devices: BMCS, present, waitSeconds: undefined });
+    assert.deepEqual([levelsIn(xml).at(-1), removals], ['h2 2 fence2-h2-1', []]);
+  });
+
+  it('go with their node, and so do its second devices', async () => {
+    const level = '<fencing-level id="gnt-ha-level-h2-2" target="h2" index="2" devices="fence2-h2-1"/>';
+    const present = await configured([...BMCS, ...STRIPS], level);
+    const { removals } = planLevels({
+      facts: facts({ h1: {} }),
+      devices: [],
+      present,
+      waitSeconds: undefined,
+    });
+    const ids = removals.map((step) => /id="(.*)"/.exec(describeStep(step))?.[1]);
+    assert.deepEqual(ids, ['gnt-ha-level-h2-2', 'fence2-h2-1']);
+  });
+
+  it('of a person stay as they are', async () => {
+    const present = await configured(
+      BMCS,
+      '<fencing-level id="x" target="h1" index="1" devices="fence-h1"/>',
+    );
+    const { xml, foreign, removals } = planLevels({ facts: TWO, devices: [], present, waitSeconds: 30 });
+    assert.deepEqual([levelsIn(xml), foreign, removals], [['h2 1 fence-h2', 'h2 3 watchdog'], ['h1'], []]);
+  });
+});
+
+describe('second devices are refused', () => {
+  it('if two nodes have the same plug', () => {
+    assert.match(findUnsafeDevice(strips('h1=a/1+b/1,h2=b/1')) ?? '', /^h1 and h2 have the same/);
+  });
+
+  it('if a node has no plug, or if they are BMCs', () => {
+    assert.match(JSON.stringify(planStrips('h1=a/1,h2=a')), /no ADDRESS\/PLUG for h2/);
+    assert.match(JSON.stringify(planStrips('h1=a/1,h2=a/2', 'redfish')), /loses its power with the node/);
+  });
+});
