@@ -14,7 +14,7 @@ export function controlFile(version: string, installedKiB: number): string {
     ['Installed-Size', String(installedKiB)],
     ['Depends', DEPENDS.join(', ')],
     ['Recommends', 'fence-agents, ganeti, nftables'],
-    ['Suggests', 'corosync-qdevice, crmsh | pcs, sbd'],
+    ['Suggests', 'crmsh | pcs'],
     ['Section', 'admin'],
     ['Priority', 'optional'],
     ['Description', DESCRIPTION],

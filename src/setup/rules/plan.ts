@@ -29,6 +29,7 @@ import { deleteElement, OWN_MAINTENANCE, planStop, startCommand, stopCommand } f
 import {
   findWatchdogObstacle,
   hasQuorumDevice,
+  keepSbdOff,
   planSbd,
   planWaitSeconds,
   wantsWatchdog,
@@ -237,7 +238,7 @@ const CONF = '/etc/corosync/corosync.conf';
 /** Returns the shell line that ends the cluster on one node, and deletes its files. */
 export function leaveCommand(hasSystemd: boolean): string {
   const stop = hasSystemd
-    ? 'systemctl disable --quiet sbd corosync-qdevice; systemctl disable --now pacemaker corosync'
+    ? 'for unit in sbd corosync-qdevice; do systemctl disable $unit 2>/dev/null; done; systemctl disable --now pacemaker corosync'
     : stopCommand(false);
   return `${stop} && rm -f ${CONF} ${COROSYNC_KEY} ${OWN_AUTHORITY} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib*`;
 }
@@ -275,6 +276,7 @@ function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: stri
     ),
     ...(isRunning && !isRestart && (isChanged || isStale) ? [RELOAD] : []),
     ...(isResumed ? [] : forget),
+    ...keepSbdOff(facts, started),
     ...runOn('start the cluster', started, startCommand(facts.hasSystemd, wantsWatchdog(facts))),
     ...startQdevice(facts, clients),
     ...(isResumed ? planResume(online, forget, mode) : []),

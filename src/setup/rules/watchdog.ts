@@ -3,7 +3,7 @@
 import { isSoftdog, SBD_SETTINGS } from '../../fencing/watchdog.ts';
 import { parseConf, readSetting } from '../../pacemaker/corosync-syntax.ts';
 import { DEFAULT_TOKEN_MS } from '../../pacemaker/detection.ts';
-import { readEntries } from './corosync.ts';
+import { isOwnConf, readEntries } from './corosync.ts';
 import type { MembershipStep, ServicePlan, SetupFacts, SetupNode } from './facts.ts';
 import { reportOfMaster, runOn } from './remote.ts';
 import { setProperty } from './services.ts';
@@ -124,6 +124,21 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
       ...runOn('switch sbd on', idle, hasSystemd ? 'systemctl enable sbd' : 'update-rc.d sbd enable'),
     ],
   };
+}
+
+/**
+ * Debian enables sbd when its package is installed. Then Corosync does not start without a watchdog device, and with one
+ * the node resets itself unasked. `started`: the nodes on which setup starts the cluster.
+ */
+export function keepSbdOff(facts: SetupFacts, started: readonly SetupNode[]): readonly MembershipStep[] {
+  if (!facts.hasSystemd || facts.watchdog !== undefined || wantsWatchdog(facts)) return [];
+  const unused = started.filter(
+    ({ report }) =>
+      report?.sbd.isInstalled &&
+      !report.sbd.hasDisk &&
+      !(report.sbd.isRunning && isOwnConf(report.corosyncConf)),
+  );
+  return runOn('keep sbd off', unused, 'systemctl disable sbd');
 }
 
 /** What an administrator must know before a yes to `--watchdog`. */

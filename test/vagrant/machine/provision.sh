@@ -42,6 +42,8 @@ elif [ -e /dev/kvm ] && [ "$(systemd-detect-virt)" != qemu ]; then
   /etc/lab/tiny-guest.sh
 fi
 
+# Debian enables sbd with its package. Only `gnt-ha setup --watchdog` shall do that.
+systemctl disable --quiet sbd
 systemctl reload ssh
 systemctl enable --quiet lab corosync pacemaker
 systemctl start lab corosync pacemaker

@@ -33,7 +33,7 @@ const PACKAGES = {
   passwordHash: '',
   secondPasswordHash: '',
   bmcAddresses: [],
-  sbd: IDLE_SBD,
+  sbd: { ...IDLE_SBD, isInstalled: false },
   maintenanceMode: 'off',
   qdevice: { isInstalled: true, isConnected: false, authorityHash: '', keyHash: '' },
 } as const;

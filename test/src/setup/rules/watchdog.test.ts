@@ -12,13 +12,18 @@ type Report = Partial<HostReport>;
 const QDEVICE = { host: 'q.example.com', authorityHash: 'ca' };
 const CONNECTED = { isInstalled: true, isConnected: true, authorityHash: 'ca', keyHash: 'key' };
 
-const UP: Report = { corosyncConf: planned(facts({ h1: {}, h2: {}, h3: {} })).conf, resources: 5 };
+const UP: Report = {
+  corosyncConf: planned(facts({ h1: {}, h2: {}, h3: {} })).conf,
+  resources: 5,
+  sbd: IDLE_SBD,
+};
 const ARMED: Report = { ...UP, sbd: SBD, watchdogSeconds: 30 };
 const OF_TWO: Report = { corosyncConf: planned(facts({ h1: {}, h2: {} })).conf, resources: 5 };
 const WITH_DEVICE: Report = {
   corosyncConf: planned({ ...facts({ h1: {}, h2: {} }), qdevice: QDEVICE }).conf,
   resources: 5,
   qdevice: CONNECTED,
+  sbd: IDLE_SBD,
 };
 
 const three = (all: Report, h3 = all): SetupFacts => facts({ h1: all, h2: all, h3 });
@@ -95,7 +100,7 @@ describe('setup --watchdog', () => {
   });
 
   it('is given to a new node by the hook, and the others go on', () => {
-    const plan = planNodesOnly(facts({ h1: ARMED, h2: ARMED, h3: ARMED, h4: {} }));
+    const plan = planNodesOnly(facts({ h1: ARMED, h2: ARMED, h3: ARMED, h4: { sbd: IDLE_SBD } }));
     const lines = plan.kind === 'planned' ? plan.steps.map(describeStep) : assert.fail(plan.text);
     assert.ok(lines.includes("gnt-cluster command -n h4.lab.test 'systemctl enable sbd'"), lines.join('\n'));
     assert.doesNotMatch(lines.join('\n'), /-n h[123].*stop/);
@@ -108,6 +113,13 @@ describe('setup --watchdog', () => {
 
   it('is no reason for a hook to restart the cluster', () => {
     assert.equal(planNodesOnly(three(ARMED, { ...ARMED, sbd: IDLE_SBD })).kind, 'refused');
+  });
+
+  it('is not switched on by the mere package, which Debian enables', () => {
+    assertInOrder(three({}, { sbd: IDLE_SBD }), [
+      /command -n h3.lab.test systemctl disable sbd/,
+      /enable --now/,
+    ]);
   });
 
   it('ends only after Pacemaker relies on it no more', () => {
