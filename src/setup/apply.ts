@@ -35,8 +35,13 @@ async function runStep(env: Env, facts: SetupFacts, step: MembershipStep): Promi
   if ('command' in step)
     return await runOnNodes(env, facts, step.nodes, { words: ['sh', '-c', step.command] });
   if ('copy' in step) return await copyFile(env, facts, step.nodes, step.copy);
-  const { program, args } = step;
-  const outcome = await env.run({ program, args, timeoutMs: STEP_TIMEOUT_MS });
+  const { program, args, directory } = step;
+  const outcome = await env.run({
+    program,
+    args,
+    ...(directory && { directory }),
+    timeoutMs: STEP_TIMEOUT_MS,
+  });
   return outcome.kind === 'exited' && outcome.code === 0 ? DONE : failure(describeOutcome(outcome));
 }
 

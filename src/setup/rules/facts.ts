@@ -107,7 +107,12 @@ export interface ServicePlan {
 
 /** Runs on the master, which reaches the other nodes by ssh. Each step may be repeated. */
 export type MembershipStep =
-  | { readonly text: string; readonly program: string; readonly args: readonly string[] }
+  | {
+      readonly text: string;
+      readonly program: string;
+      readonly directory?: string;
+      readonly args: readonly string[];
+    }
   | { readonly text: string; readonly file: string; readonly content: string; readonly isSecret?: true }
   /** A shell line for each of these nodes. `gnt-cluster command` reports no failure, and mixes up the ports of ssh. */
   | { readonly text: string; readonly nodes: readonly string[]; readonly command: string }

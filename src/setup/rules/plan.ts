@@ -48,7 +48,8 @@ export function describeStep(step: MembershipStep): string {
 function listWords(
   step: Exclude<MembershipStep, { leaving: unknown } | { joining: unknown } | { file: unknown }>,
 ): readonly string[] {
-  if ('program' in step) return [step.program, ...step.args];
+  if ('program' in step)
+    return [step.directory ? `${step.directory}/${step.program}` : step.program, ...step.args];
   const nodes = step.nodes.flatMap((name) => ['-n', name]);
   return [
     'gnt-cluster',

@@ -20,7 +20,7 @@ export const QDEVICE_KEY_FILES = ['pwdfile.txt', 'pkcs11.txt', 'key4.db', 'cert9
   (name) => `${DATABASE}/${name}`,
 );
 
-const MAKE_KEY = '/usr/share/ganeti-ha/qdevice-certificate';
+const MAKE_KEY = { directory: '/usr/share/ganeti-ha', program: 'qdevice-certificate' };
 
 /** `conf`: the new corosync.conf. */
 export function findQdeviceObstacle(members: readonly SetupNode[], conf: string): string | undefined {
@@ -57,7 +57,7 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
   const cluster = readSetting(parseConf(conf), 'totem.cluster_name') ?? '';
   const make: readonly MembershipStep[] =
     qdevice && qdevice.authorityHash !== master?.authorityHash
-      ? [{ text: `let ${qdevice.host} sign a key`, program: MAKE_KEY, args: [qdevice.host, cluster] }]
+      ? [{ text: `let ${qdevice.host} sign a key`, ...MAKE_KEY, args: [qdevice.host, cluster] }]
       : [];
   // A device that a person has set up may have no TLS, or a key for each node.
   const keyless = members.filter(
