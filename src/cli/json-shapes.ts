@@ -52,7 +52,7 @@ export const INCIDENT_SHAPE = v.strictObject({
   node: v.string(),
   nodeUuid: v.optional(v.string()),
   script: v.optional(v.string()),
-  action: v.optional(v.picklist(['live-repair', 'evacuate', 'evacuate-failover'])),
+  action: v.optional(v.picklist(['live-repair', 'evacuate', 'evacuate-failover', 'fence'])),
   status: v.picklist(['noted', 'pending', 'canceled', 'failed', 'completed']),
   original: v.optional(v.record(v.string(), v.unknown())),
   jobs: v.array(v.number()),

@@ -111,6 +111,9 @@ export const MAINTD_PROGRESS = `${OWN_RUN_DIR}/maintd.progress`;
 /** When the monitor last replaced a maintenance daemon that had died or was stuck. */
 export const MAINTD_RESTARTS = `${OWN_RUN_DIR}/maintd.restarts`;
 
+/** To which nodes this master has tried to hand its role, because it reports a fault. */
+export const HAND_OVERS = `${OWN_RUN_DIR}/hand-overs.json`;
+
 /** Held by `gnt-ha setup`. Two at a time would write different lists of nodes. */
 export const SETUP_LOCK = `${OWN_RUN_DIR}/setup.lock`;
 

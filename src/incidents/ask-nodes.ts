@@ -1,7 +1,7 @@
 // How the master asks the nodes for their faults and starts their repair commands, in the background.
 
 import * as v from 'valibot';
-import { type Failure, failure } from '../env/attempt.ts';
+import { type Attempt, type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { NODE_REPAIRS_DIR } from '../env/paths.ts';
 import { parseJson } from '../ganeti/json.ts';
@@ -9,23 +9,24 @@ import { runHookOn } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { RepairNode } from '../repair/facts.ts';
 import {
+  FAULT_STATUSES,
   type FaultReport,
   formatIncidentId,
-  INCIDENT_ACTIONS,
+  type OpenIncident,
   readIncidentTags,
 } from '../state/incident-tags.ts';
 import { type KeptReport, ReportCopies } from './kept-reports.ts';
-import {
-  type CommandState,
-  commandKey,
-  type Fault,
-  type IncidentStep,
-  mergeReports,
-  type ReportedFaults,
-} from './rules.ts';
+import { type CommandState, commandKey, type IncidentStep } from './rules.ts';
+import { type Fault, findCommonFaults, mergeReports, type ReportedFaults } from './rules-common.ts';
 
 /** The diagnose scripts of a node have 20 s, see node-hook.ts. */
 const DIAGNOSE_TIMEOUT_MS = 30_000;
+
+/**
+ * How long a fault must last before instances move. Until then the other nodes may notice the same outage, or it ends.
+ * Nodes are asked every 10 s meanwhile, so this is the sixth answer after the first.
+ */
+const SETTLE_MS = 55_000;
 
 /** A repair command may run for minutes. Its node answers later calls at once, so nobody waits for the first one. */
 const COMMAND_TIMEOUT_MS = 5_000;
@@ -38,6 +39,10 @@ export class NodeWatch {
   readonly reports = new Map<string, readonly FaultReport[]>();
   readonly commands = new Map<string, CommandState>();
   readonly problems = new Map<string, readonly string[]>();
+  readonly healthy = new Map<string, readonly string[]>();
+  /** Since when each fault has been reported, and by few nodes. Key: its UUID. Monotonic clock. */
+  readonly #sinceMs = new Map<string, number>();
+  #nodes: readonly RepairNode[] = [];
   readonly #env: Env;
   readonly #dataDir: string;
   readonly #ask: ReturnType<typeof oneQuestionAtATime>;
@@ -63,7 +68,8 @@ export class NodeWatch {
   /** Asks these nodes for their faults. Earlier reports of all other nodes are forgotten. */
   diagnose({ primaryIps }: Ssconf, nodes: readonly RepairNode[]): void {
     const names = nodes.map(({ name }) => name);
-    for (const map of [this.reports, this.problems])
+    this.#nodes = nodes;
+    for (const map of [this.reports, this.problems, this.healthy])
       for (const node of [...map.keys()]) if (!names.includes(node)) map.delete(node);
     for (const node of nodes) {
       const address = primaryIps.get(node.name);
@@ -75,14 +81,48 @@ export class NodeWatch {
     const env = this.#env;
     const answer = await runHookOn(env, this.#dataDir, address, 'maintd-diagnose', {}, DIAGNOSE_TIMEOUT_MS);
     const read = answer.kind === 'failed' ? answer : readReports(env, name, answer.output);
+    // Before and after the answer: the last node to recover from an outage has no fault of its own.
+    this.#restartCommonFaults();
     if (read.kind === 'failed') {
       this.#save(this.problems, name, [
         `${read.message}. New faults are not known. Check noded on that node`,
       ]);
-      return;
+      this.healthy.delete(name);
+    } else {
+      const before = this.reports.get(name) ?? [];
+      const nowMs = env.clock.monotonic();
+      for (const { uuid } of read.reports)
+        if (!before.some((report) => report.uuid === uuid)) this.#sinceMs.set(uuid, nowMs);
+      const hasLasted = ({ uuid, action }: Fault): boolean =>
+        action === 'live-repair' || nowMs - (this.#sinceMs.get(uuid) ?? nowMs) >= SETTLE_MS;
+      const merged = mergeReports(before, read, tags, hasLasted);
+      for (const { uuid } of before)
+        if (!merged.some((report) => report.uuid === uuid)) this.#sinceMs.delete(uuid);
+      this.#save(this.problems, name, read.problems);
+      this.#save(this.healthy, name, read.healthy);
+      this.#save(this.reports, name, merged);
     }
-    this.#save(this.problems, name, read.problems);
-    this.#save(this.reports, name, mergeReports(this.reports.get(name) ?? [], read, tags));
+    this.#restartCommonFaults();
+  }
+
+  /** The time does not count while most nodes report a fault. Scenario: `nothing-moves-if-most-nodes-report-the-same`. */
+  #restartCommonFaults(): void {
+    if (this.#sinceMs.size === 0) return;
+    for (const { script, reporting } of findCommonFaults(this.#nodes, this))
+      for (const node of reporting) {
+        const isCommon = (report: FaultReport): boolean => report.script === script;
+        for (const { uuid } of this.reports.get(node)?.filter(isCommon) ?? [])
+          this.#sinceMs.set(uuid, this.#env.clock.monotonic());
+        this.#unconfirm(node, isCommon);
+      }
+  }
+
+  #unconfirm(node: string, isMeant: (report: FaultReport) => boolean): void {
+    const reports = this.reports.get(node) ?? [];
+    this.reports.set(
+      node,
+      reports.map((report) => (isMeant(report) ? { ...report, isConfirmed: false } : report)),
+    );
   }
 
   /**
@@ -104,17 +144,25 @@ export class NodeWatch {
     });
   }
 
+  /** Starts the fencing of the node, once for each incident. Its result is in `commands`. */
+  fence(incident: OpenIncident, fence: () => Promise<Attempt>): void {
+    const key = commandKey(incident);
+    this.commands.set(key, { kind: 'running' });
+    this.#ask(key, async () => {
+      const fenced = await fence();
+      const text = fenced.kind === 'done' ? 'it was fenced' : `it was not fenced: ${fenced.message}`;
+      this.#save(this.commands, key, { kind: 'ended', success: fenced.kind === 'done', text });
+    });
+  }
+
   /**
    * A confirmation starts only one incident. After the removal of its tag, the node has to report the fault again.
    * Scenario: `a-node-that-is-repaired-at-once-is-not-emptied-again`.
    */
   dropUsedConfirmations(nodes: ReadonlyMap<string, RepairNode>): void {
-    for (const [node, reports] of this.reports) {
+    for (const node of this.reports.keys()) {
       const tagged = readIncidentTags(nodes.get(node)?.tags).map(({ uuid }) => uuid);
-      this.reports.set(
-        node,
-        reports.map((report) => (tagged.includes(report.uuid) ? { ...report, isConfirmed: false } : report)),
-      );
+      this.#unconfirm(node, ({ uuid }) => tagged.includes(uuid));
     }
   }
 
@@ -155,17 +203,20 @@ async function askCommand(
 const DIAGNOSIS = v.object({
   reports: v.array(v.object({ script: v.string(), original: v.record(v.string(), v.unknown()) })),
   problems: v.array(v.string()),
+  healthy: v.optional(v.array(v.string()), []),
 });
 
 /** A node without our hook reports no faults. */
 function readReports(env: Env, node: string, output: string | undefined): ReportedFaults | Failure {
-  if (output === undefined || output === '') return { kind: 'answered', reports: [], problems: [] };
+  if (output === undefined || output === '')
+    return { kind: 'answered', reports: [], problems: [], healthy: [] };
   const read = v.safeParse(DIAGNOSIS, parseJson(output));
   if (!read.success) return failure(`its answer cannot be read: ${output.slice(0, 200)}`);
-  const { reports, problems } = read.output;
+  const { reports, problems, healthy } = read.output;
   return {
     kind: 'answered',
     problems,
+    healthy,
     reports: reports.flatMap((report) => toReport(env, node, report) ?? []),
   };
 }
@@ -176,8 +227,9 @@ function toReport(
   { script, original }: { readonly script: string; readonly original: Readonly<Record<string, unknown>> },
 ): Fault | undefined {
   const { status, command } = original;
-  const action = INCIDENT_ACTIONS.find((candidate) => candidate === status);
-  if (action === undefined) return undefined;
+  const asked = FAULT_STATUSES.find((candidate) => candidate === status);
+  if (asked === undefined) return undefined;
+  const action = asked === 'evacuate-failover' && original.fence === true ? 'fence' : asked;
   const name = action === 'live-repair' && typeof command === 'string' ? command : undefined;
   // Without `details`: a temperature or a counter may change while the fault stays the same.
   const uuid = formatIncidentId(env.host.hmacSha1('', JSON.stringify([node, script, action, name])), action);

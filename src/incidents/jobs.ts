@@ -12,13 +12,28 @@ import {
   setTags,
   withReasonElement,
 } from '../ganeti/opcodes.ts';
-import { readSsconf } from '../ganeti/ssconf.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { prepareDrain } from '../nodes/members.ts';
+import type { Reason } from '../ocf/result.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import type { FaultSummary } from '../repair/summary.ts';
 import { appendEvents } from '../state/event-log.ts';
-import { describeFault, findEvacuation, hasLiveRepair, type Incident } from '../state/incident-tags.ts';
+import {
+  describeFault,
+  type FaultReport,
+  findEvacuation,
+  hasLiveRepair,
+  type Incident,
+} from '../state/incident-tags.ts';
+import { isInMaintenance } from '../state/maintenance-tags.ts';
 import type { NodeWatch } from './ask-nodes.ts';
+import {
+  fenceNode,
+  forgetHandOvers,
+  type ObservedHandOver,
+  observeHandOver,
+  requestHandOver,
+} from './pacemaker.ts';
 import {
   AGAIN_MS,
   decideIncidents,
@@ -50,31 +65,88 @@ export async function reactToFaults(
   if (read.kind !== 'ok') return { incidents: [], reasons: [] };
   const { ssconf } = read;
   watch.dropUsedConfirmations(pass.facts.nodes);
-  const { reports, commands, problems, kept } = watch;
+  const { reports, commands, problems, healthy, kept } = watch;
+  const master = ssconf.masterNode;
+  const handOver = await observeMaster(env, ssconf, reports.get(master));
   const decisions = decideIncidents(pass, {
     reports,
     commands,
     problems,
+    healthy,
     kept,
     starting: findStarting(pass, submitted, (tags) => findEvacuation(tags) !== undefined),
     startingRepair: findStarting(pass, submitted, hasLiveRepair),
-    master: ssconf.masterNode,
+    master,
+    handOver,
   });
-  for (const { node, step } of decisions) if (step?.kind === 'command') watch.command(ssconf, node, step);
-  const others = ssconf.masterCandidates.filter((node) => node !== ssconf.masterNode && isUp(pass, node));
+  const others = ssconf.masterCandidates.filter((node) => node !== master && isUp(pass, node));
   const begun = decisions.flatMap(listBegun);
   if (begun.length > 0) watch.keep(ssconf, others, begun);
   const { incidents, refused } = await submitSteps(env, socket, decisions, { submitted, before });
+  const failures = await startSteps(env, { ssconf, pass, watch, handOver }, decisions);
   // A node that has just failed may not have answered. That is no problem of its scripts.
   const asked = [...problems].filter(([node]) => pass.living.includes(node));
   const scripts = asked.flatMap(([node, texts]) => texts.map((text) => `${node}: ${text}`));
+  const ofMaster = decisions.find(({ node }) => node === master);
   return {
     incidents,
+    isOpen: ofMaster?.step?.kind !== 'blocked' && ofMaster?.incidents.some(isNoted) === true,
     reasons: [
-      ...[...findProblems(decisions), ...refused].map((text) => ({ code: 'GNH420', text }) as const),
+      ...findProblems(decisions),
+      ...failures,
+      ...refused.map((text) => ({ code: 'GNH420', text }) as const),
       ...scripts.map((text) => ({ code: 'GNH421', text }) as const),
     ],
   };
+}
+
+function isNoted({ status }: Pick<Incident, 'status'>): boolean {
+  return status === 'noted';
+}
+
+/** Asks Pacemaker only if the master may have to be emptied. `reports`: undefined until it has answered. */
+async function observeMaster(
+  env: Env,
+  ssconf: Ssconf,
+  reports: readonly FaultReport[] | undefined,
+): Promise<ObservedHandOver | undefined> {
+  if (reports === undefined) return undefined;
+  if (reports.some(({ action }) => action !== 'live-repair')) return await observeHandOver(env, ssconf);
+  forgetHandOvers(env);
+  return undefined;
+}
+
+interface StepContext {
+  readonly ssconf: Ssconf;
+  readonly pass: RepairSnapshot;
+  readonly watch: NodeWatch;
+  readonly handOver: ObservedHandOver | undefined;
+}
+
+/** Starts the steps that are no jobs. Returns what went wrong. */
+async function startSteps(
+  env: Env,
+  { ssconf, pass, watch, handOver }: StepContext,
+  decisions: readonly IncidentDecision[],
+): Promise<readonly Reason[]> {
+  const failures: Reason[] = [];
+  for (const { node, step } of decisions) {
+    if (step?.kind === 'command') watch.command(ssconf, node, step);
+    if (step?.kind === 'fence') {
+      const resting = [...pass.facts.nodes.values()].flatMap(({ name, tags }) =>
+        isInMaintenance(tags) ? [name] : [],
+      );
+      watch.fence(step.incident, () => fenceNode(env, ssconf, node, resting));
+    }
+    if (step?.kind !== 'hand-over' || handOver === undefined) continue;
+    const asked = await requestHandOver(env, step, handOver);
+    if (asked.kind === 'failed')
+      failures.push({
+        code: 'GNH451',
+        text: `${node} reports a fault, but stays the master: ${asked.message}. Move the master role yourself`,
+      });
+  }
+  return failures;
 }
 
 /** Submits the jobs, and adds to each incident what only luxid knows. `refused`: what went wrong. */

@@ -5,7 +5,7 @@ import type { Command, Env, Log, Outcome } from '../env/env.ts';
 import { NODE_DIAGNOSE_LOCK, NODE_REPAIR_LOCK, NODE_REPAIRS_DIR, UNKILLABLE_DIR } from '../env/paths.ts';
 import { checkSafeToRun, isOwnerRunning, ownerLine } from '../env/process.ts';
 import { asciiJson, parseJson } from '../ganeti/json.ts';
-import { INCIDENT_ACTIONS } from '../state/incident-tags.ts';
+import { FAULT_STATUSES } from '../state/incident-tags.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isOptional, isText, readStateFile } from '../state/state-file.ts';
 
@@ -47,6 +47,8 @@ interface ScriptReports {
   readonly reports: readonly { readonly script: string; readonly original: Report }[];
   /** Says for each script without a valid report what happened and what to do. */
   readonly problems: readonly string[];
+  /** The scripts that have looked, and reported `Ok`. Missing if there is none. */
+  readonly healthy?: readonly string[];
 }
 
 /**
@@ -74,7 +76,9 @@ async function runScripts(env: Env): Promise<ScriptReports> {
   const results = await Promise.all(
     scripts.map(async (script) => ({ script, result: await runScript(env, script) })),
   );
+  const healthy = results.flatMap(({ script, result }) => (result.kind === 'healthy' ? [script] : []));
   return {
+    ...(healthy.length > 0 && { healthy }),
     reports: results.flatMap(({ script, result }) =>
       result.kind === 'fault' ? [{ script, original: result.report }] : [],
     ),
@@ -82,9 +86,9 @@ async function runScripts(env: Env): Promise<ScriptReports> {
   };
 }
 
-/** `failed`: the script itself has a problem, so it says nothing about the node. */
+/** `failed`: the script itself has a problem, so it says nothing about the node. `unchecked`: it had nothing to check. */
 type ScriptResult =
-  | { readonly kind: 'healthy' }
+  | { readonly kind: 'healthy' | 'unchecked' }
   | { readonly kind: 'fault'; readonly report: Report }
   | Failure;
 
@@ -124,8 +128,8 @@ function readReport(outcome: Outcome): ScriptResult {
   const report = parseJson(outcome.stdout);
   if (!hasFields<{ status: string }>(report, { status: isText }))
     return failure('printed no JSON object with a status');
-  if (report.status === 'Ok') return { kind: 'healthy' };
-  if (!INCIDENT_ACTIONS.some((action) => action === report.status))
+  if (report.status === 'Ok') return { kind: 'unchecked' in report ? 'unchecked' : 'healthy' };
+  if (!FAULT_STATUSES.some((action) => action === report.status))
     return failure(`reported the unknown status "${report.status.slice(0, 40)}"`);
   if (asciiJson(report).length > MAX_REPORT_LENGTH)
     return failure(`reported more than ${MAX_REPORT_LENGTH} characters`);

@@ -4,13 +4,8 @@ import type { RepairNode } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { type FaultReport, hasLiveRepair, isLiveRepairId, readIncidentTags } from '../state/incident-tags.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
-
-/** `blocked`: only an administrator ends it. */
-type Block = { readonly kind: 'wait' | 'blocked'; readonly text: string };
-
-interface Reports {
-  readonly reports: ReadonlyMap<string, readonly FaultReport[]>;
-}
+import type { NodeAnswers } from './rules-common.ts';
+import type { Block } from './rules-evacuation.ts';
 
 /**
  * A command may reboot its node, or restart its network. All nodes may report the same fault at once. `begun`: a node
@@ -20,7 +15,7 @@ export function findLiveRepairBlock(
   name: string,
   begun: string | undefined,
   { facts, living, tagging }: RepairSnapshot,
-  { reports }: Reports,
+  { reports }: NodeAnswers,
 ): Block | undefined {
   const blocks = [...facts.nodes.values()].flatMap((other): Block | [] => {
     if (other.name === name) return [];

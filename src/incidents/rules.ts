@@ -1,11 +1,12 @@
 // Decides the next step for each node that reports a fault.
 
-import { offlineSlots } from '../nodes/rules/limits.ts';
+import type { Reason } from '../ocf/result.ts';
 import type { BlockReason, InstancePlan, RepairNode } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import {
   type FaultReport,
   findEvacuation,
+  findFencing,
   findObsoleteTags,
   formatFinalTag,
   formatOpenTag,
@@ -19,9 +20,18 @@ import {
   readIncidentTags,
 } from '../state/incident-tags.ts';
 import type { KeptReport } from './kept-reports.ts';
+import type { NodeAnswers } from './rules-common.ts';
+import {
+  type Block,
+  findCommonBlock,
+  findEvacuationBlock,
+  listNames,
+  MAX_NAMED,
+} from './rules-evacuation.ts';
+import { decideHandOver, type HandOverFacts, type HandOverStep } from './rules-hand-over.ts';
 import { findLiveRepairBlock } from './rules-live-repair.ts';
 
-/** The answer of a node about the repair command of an incident. */
+/** The answer of a node about the repair command of an incident, or that of Pacemaker about its fencing. */
 export type CommandState =
   | { readonly kind: 'running' }
   | { readonly kind: 'ended'; readonly success: boolean; readonly text: string }
@@ -29,16 +39,14 @@ export type CommandState =
   | { readonly kind: 'unknown' };
 
 /** What the nodes themselves reported. Everything else comes from the last repair pass. */
-export interface IncidentFacts {
+export interface IncidentFacts extends NodeAnswers {
   readonly master: string;
-  /** Key: name of the node. A node that has not answered yet is missing. */
-  readonly reports: ReadonlyMap<string, readonly FaultReport[]>;
+  /** Only if the master reports a fault, and Pacemaker manages its role. */
+  readonly handOver?: HandOverFacts | undefined;
   /** Earlier reports, which the master candidates have kept. */
   readonly kept?: readonly KeptReport[];
   /** Key: `commandKey`. */
   readonly commands: ReadonlyMap<string, CommandState>;
-  /** What is wrong with the diagnose scripts of a node. Then a fault that it does not report may still exist. */
-  readonly problems: ReadonlyMap<string, readonly string[]>;
   /** A node that a job has just begun to empty. Ganeti may not show its tag yet. */
   readonly starting: string | undefined;
   /** The same for a live repair. */
@@ -64,8 +72,9 @@ export type IncidentStep =
       readonly incident: OpenIncident;
       readonly report: FaultReport | undefined;
     }
-  /** An administrator has to do something first. */
-  | { readonly kind: 'blocked'; readonly text: string };
+  | { readonly kind: 'fence'; readonly text: string; readonly incident: OpenIncident }
+  | HandOverStep
+  | Extract<Block, { kind: 'blocked' }>;
 
 export type TagStep = Extract<IncidentStep, { kind: 'tag' }>;
 
@@ -200,13 +209,18 @@ function decideStep(nodeCase: NodeCase, snapshot: RepairSnapshot, facts: Inciden
   const [worst] = noted.toSorted((a, b) => severityOf(b.action) - severityOf(a.action));
   // A more severe fault must not wait for the end of the first reaction.
   if (worst !== undefined && open.every(({ action }) => severityOf(action) < severityOf(worst.action))) {
+    const common = worst.action === 'live-repair' ? undefined : findCommonBlock(node.name, snapshot, facts);
+    if (common !== undefined) return common;
     if (!worst.isConfirmed) return wait(`${node.name} is asked again before anything is done`);
     const block =
       worst.action === 'live-repair'
         ? findLiveRepairBlock(node.name, nodeCase.repaired, snapshot, facts)
-        : findEvacuationBlock(nodeCase, worst, snapshot, facts.master);
+        : findObstacle(nodeCase, worst, snapshot, facts);
     return block ?? startIncident(node, worst, snapshot);
   }
+  const fencing = findFencing(node.tags);
+  if (fencing !== undefined && node.state !== 'offline' && node.state !== 'offline-running')
+    return continueFencing(nodeCase, fencing, snapshot, facts);
   if (findEvacuation(node.tags) !== undefined) return continueEvacuation(node, open, snapshot);
   const [incident] = open;
   if (incident !== undefined) return continueLiveRepair(node, incident, facts);
@@ -222,30 +236,50 @@ function severityOf(action: IncidentAction): number {
   return INCIDENT_ACTIONS.indexOf(action);
 }
 
-/**
- * Returns why the node must not be emptied now. A fault of the cooling or of a script may concern all nodes at once.
- * So one node after the other is emptied. Their number stays within the default offline limit:
- * fewer than half of all nodes, but at least one.
- */
-function findEvacuationBlock(
-  { node: { name, state }, emptied = name }: NodeCase,
-  { action }: FaultReport,
-  { facts: { nodes } }: RepairSnapshot,
-  master: string,
+/** Returns what has to happen before the node is emptied, if anything. */
+function findObstacle(
+  { node, emptied }: NodeCase,
+  report: FaultReport,
+  snapshot: RepairSnapshot,
+  facts: IncidentFacts,
 ): IncidentStep | Wait | undefined {
-  const fault = `${name} reports a fault (${action})`;
-  if (name === master) {
-    const text = `${fault}, but is the Ganeti master, which cannot be drained. Nothing was moved. First move the master role: pcs resource move ganeti-master`;
-    return { kind: 'blocked', text };
-  }
-  if (emptied !== name) return wait(`it waits until ${emptied} is empty`);
-  const away = [...nodes.values()].filter(
-    (node) => node.name !== name && node.state !== 'online' && node.state !== 'not-vm-capable',
+  const { master, handOver } = facts;
+  const block = findEvacuationBlock(node, emptied, report, snapshot, facts);
+  if (block !== undefined || node.name !== master) return block;
+  return decideHandOver({ master, isUrgent: report.action === 'fence' }, handOver, snapshot, facts);
+}
+
+/** A node that is still in service this long after its fencing has come back, or was never off. */
+const FENCING_MS = 600_000;
+
+/** Anybody who may write tags can forge this one. So the node's own report and all rules count again. */
+function continueFencing(
+  nodeCase: NodeCase,
+  incident: OpenIncident,
+  snapshot: RepairSnapshot,
+  facts: IncidentFacts,
+): IncidentStep | Wait {
+  const { name } = nodeCase.node;
+  const fencing = facts.commands.get(commandKey(incident));
+  if (fencing?.kind === 'ended' && !fencing.success) return endIncidents([incident], 'failed', fencing.text);
+  if (fencing?.kind === 'running') return wait(`Pacemaker fences ${name}`);
+  const reports = facts.reports.get(name);
+  const report = reports?.find(({ uuid, action }) => uuid === incident.uuid && action === 'fence');
+  if (reports === undefined || !snapshot.living.includes(name)) return wait(`${name} has not answered yet`);
+  if (report === undefined)
+    return endIncidents([incident], 'forgotten', `${name} does not report this fault any more`);
+  if (fencing !== undefined)
+    return snapshot.facts.nowMs - incident.since * 1_000 < FENCING_MS
+      ? wait(`${name} was fenced, and is marked offline next`)
+      : endIncidents([incident], 'failed', `${name} was fenced, but is still in service`);
+  return (
+    findCommonBlock(name, snapshot, facts) ??
+    findObstacle(nodeCase, report, snapshot, facts) ?? {
+      kind: 'fence',
+      incident,
+      text: `Pacemaker fences ${name}`,
+    }
   );
-  if (state === 'drained' || away.length < offlineSlots(undefined, nodes.size)) return undefined;
-  const others = away.map((node) => node.name).join(', ');
-  const text = `${fault}, but too many nodes are not online: ${others}. Set one online, or drain ${name} yourself`;
-  return { kind: 'blocked', text };
 }
 
 function startIncident(
@@ -268,7 +302,8 @@ function startIncident(
     text: isEvacuation
       ? `${name} reports a fault (${action}): its instances leave it`
       : `${name} reports a fault: the command ${command} repairs it`,
-    ...(isEvacuation && state !== 'drained' ? { flag: 'drained' } : {}),
+    // A drain would start failovers before the fencing.
+    ...(isEvacuation && action !== 'fence' && state !== 'drained' ? { flag: 'drained' } : {}),
   };
 }
 
@@ -283,9 +318,6 @@ function endIncidents(
   const set = outcome === 'forgotten' ? [] : uuids.map((uuid) => formatFinalTag(words[outcome], uuid));
   return { kind: 'tag', outcome, uuids, set, remove: tags.map(({ tag }) => tag), text };
 }
-
-/** How many instances a sentence names. */
-const MAX_NAMED = 5;
 
 function continueEvacuation(
   { name, state }: RepairNode,
@@ -312,9 +344,8 @@ function continueEvacuation(
   }
   const lines = plan.instances.filter(({ instance }) => left.has(instance));
   const blockedLines = lines.filter(isBlocked);
-  const names = [...left].slice(0, MAX_NAMED).join(', ') + (left.size > MAX_NAMED ? ' …' : '');
   if (blockedLines.length < left.size)
-    return wait(`instances that still have to leave ${name}: ${left.size} (${names})`);
+    return wait(`instances that still have to leave ${name}: ${left.size} (${listNames([...left])})`);
   const why = blockedLines.slice(0, MAX_NAMED).map(({ instance, because }) => `${instance} (${because})`);
   return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${why.join('; ')}`);
 }
@@ -381,41 +412,19 @@ export function findStarting(
 }
 
 /** What an administrator has to do. Everything else goes on by itself. */
-export function findProblems(decisions: readonly IncidentDecision[]): readonly string[] {
-  return decisions.flatMap(({ node, incidents, step }) => [
-    ...(step?.kind === 'blocked' ? [step.text] : []),
-    ...incidents.flatMap(({ status }) =>
-      status === 'failed' ? [`${node} reported a fault, and the reaction failed. See: gnt-ha incidents`] : [],
-    ),
-  ]);
+export function findProblems(decisions: readonly IncidentDecision[]): readonly Reason[] {
+  const all = decisions.flatMap(({ node, incidents, step }): readonly Reason[] => {
+    const failed = `${node} reported a fault, and the reaction failed. See: gnt-ha incidents`;
+    return [
+      ...(step?.kind === 'blocked' ? [{ code: step.code ?? 'GNH420', text: step.text } as const] : []),
+      ...(incidents.some(({ status }) => status === 'failed')
+        ? [{ code: 'GNH420', text: failed } as const]
+        : []),
+    ];
+  });
+  return [...new Map(all.map((reason) => [reason.text, reason])).values()];
 }
 
 export function isEnded(status: IncidentStatus): boolean {
   return status !== 'noted' && status !== 'pending';
-}
-
-export type Fault = Omit<FaultReport, 'isConfirmed'>;
-
-/** One answer of a node about its faults. */
-export interface ReportedFaults {
-  readonly kind: 'answered';
-  readonly reports: readonly Fault[];
-  readonly problems: readonly string[];
-}
-
-/** Returns the faults of a node after one more answer. A fault is confirmed when it is reported again. */
-export function mergeReports(
-  before: readonly FaultReport[],
-  read: ReportedFaults,
-  tags: RepairNode['tags'],
-): readonly FaultReport[] {
-  const tagged = readIncidentTags(tags).map(({ uuid }) => uuid);
-  const current = read.reports.map((report) => {
-    const isKnown = before.some(({ uuid }) => uuid === report.uuid);
-    return { ...report, isConfirmed: isKnown && !tagged.includes(report.uuid) };
-  });
-  // A script that failed says nothing about a fault that it reported before.
-  const old = read.problems.length === 0 ? [] : before;
-  const missing = old.filter(({ uuid }) => current.every((report) => report.uuid !== uuid));
-  return [...current, ...missing];
 }

@@ -37,8 +37,8 @@ export function forgetManualFailover({ files }: Env): void {
   if (files.stat(MANUAL_FAILOVER).kind === 'file') files.remove(MANUAL_FAILOVER);
 }
 
-/** Node attribute. A location rule on it makes Pacemaker follow a manual failover. */
-const MOVED_ATTRIBUTE = 'ganeti-master-moved';
+/** Node attribute. A location rule on it makes Pacemaker follow a manual failover, or a faulty master's choice. */
+export const MOVED_ATTRIBUTE = 'ganeti-master-moved';
 
 const TIMEOUT_MS = 5_000;
 

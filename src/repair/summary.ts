@@ -168,6 +168,8 @@ export function nextPassIn({ open }: Pick<RepairState, 'open'>, plan: RepairPlan
 /** What is known about the faults of the nodes after a pass. */
 export interface FaultSummary extends Pick<RepairState, 'incidents'> {
   readonly reasons: readonly Reason[];
+  /** A step waits for something that starts no pass by itself. */
+  readonly isOpen?: boolean;
 }
 
 /** Combines a pass with the state before it. A refused pass learned nothing, so the last results stay valid. */
@@ -189,7 +191,7 @@ export function summarizePass(
     counts,
     ...(observed && { observed }),
     incidents: faults.incidents,
-    open: open || faults.incidents.some(({ status }) => status === 'pending'),
+    open: open || faults.isOpen === true || faults.incidents.some(({ status }) => status === 'pending'),
     reasons: problems.map(({ code, text }) => ({ code, text, sinceMs: sinceMs.get(code) ?? atMs })),
   };
 }

@@ -1,7 +1,13 @@
 // Incidents, and the tags on a node that record how far each one is.
 
-/** What a node can ask for, least severe first (Ganeti's doc/design-repaird.rst). */
-export const INCIDENT_ACTIONS = ['live-repair', 'evacuate', 'evacuate-failover'] as const;
+/** The `status` with which a script reports a fault, least severe first (Ganeti's doc/design-repaird.rst). */
+export const FAULT_STATUSES = ['live-repair', 'evacuate', 'evacuate-failover'] as const;
+
+/**
+ * What a node can ask for. `fence` is `evacuate-failover` with `"fence": true`: its guests hang in writes to a lost
+ * storage. They cannot migrate. Even after a kill the kernel keeps those writes, and sends them when the storage is back.
+ */
+export const INCIDENT_ACTIONS = [...FAULT_STATUSES, 'fence'] as const;
 
 export type IncidentAction = (typeof INCIDENT_ACTIONS)[number];
 
@@ -17,7 +23,7 @@ export interface FaultReport {
   /** The JSON object that the script printed. */
   readonly original: Readonly<Record<string, unknown>>;
   /**
-   * The node was asked again, and reports it still. Before that it may be a mistake, or the node is already repaired
+   * The node was asked again, and reports it still: for an evacuation, a minute later. Before that it may be a mistake, or the node is already repaired
    * and only its tag was removed.
    */
   readonly isConfirmed: boolean;
@@ -162,13 +168,18 @@ export function isEmptied(tags?: readonly string[]): boolean {
   );
 }
 
+/** The open incident for which the node has to be fenced before any instance leaves it. */
+export function findFencing(tags?: readonly string[]): OpenIncident | undefined {
+  return openEvacuations(tags).find(({ action }) => action === 'fence');
+}
+
 export function hasLiveRepair(tags?: readonly string[]): boolean {
   return readIncidentTags(tags).some((tag) => tag.status === 'pending' && tag.action === 'live-repair');
 }
 
 /** How the instances of a node have to leave it, by the most severe open incident of the node. */
-export function findEvacuation(tags?: readonly string[]): Exclude<IncidentAction, 'live-repair'> | undefined {
+export function findEvacuation(tags?: readonly string[]): 'evacuate' | 'evacuate-failover' | undefined {
   const actions = openEvacuations(tags).map(({ action }) => action);
-  if (actions.includes('evacuate-failover')) return 'evacuate-failover';
+  if (actions.includes('evacuate-failover') || actions.includes('fence')) return 'evacuate-failover';
   return actions.includes('evacuate') ? 'evacuate' : undefined;
 }

@@ -14,7 +14,7 @@ export interface Candidacy {
   readonly isHealthy: boolean;
 }
 
-const CURRENT_CONFIG_SCORE = 100;
+export const CURRENT_CONFIG_SCORE = 100;
 
 const OLDER_CONFIG_SCORE = 10;
 

@@ -1,7 +1,7 @@
 // What is wrong with an instance, and which step repairs it.
 
 import { readBehindSince } from '../../instances/rules/mirror.ts';
-import { findEvacuation } from '../../state/incident-tags.ts';
+import { findEvacuation, findFencing } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type {
   BlockReason,
@@ -127,6 +127,9 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
     const why = 'its only copy is on that node, and its group has no other online node';
     return { kind: 'blocked', rule: 'no-target', because: `${found}: ${why}` };
   }
+  // Scenario: `a-drained-node-that-has-lost-its-storage-is-fenced-before-a-failover`.
+  if (primary.state === 'drained' && findFencing(primary.tags) !== undefined)
+    return { kind: 'blocked', rule: 'node-unknown', because: `${found}: it waits until that node is fenced` };
   const { step, type, sentence } = outcome;
   const isMigrationUnsafe = findEvacuation(primary.tags) === 'evacuate-failover';
   if (isMigrationUnsafe && step === 'migrate') {

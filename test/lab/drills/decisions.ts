@@ -84,6 +84,8 @@ function decisionOf(entry: EventLine): Decision | undefined {
     case 'queue-drained':
     case 'queue-undrained':
       return { what: event, hosts: [] };
+    // `master-taken` follows.
+    case 'master-handed-over':
     // If a job follows, the job is the decision.
     case 'decided':
     // An isolated master may lose its power before it steps down.

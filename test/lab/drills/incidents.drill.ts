@@ -14,15 +14,12 @@ import { fullName } from '../network.ts';
 import { ranTwice, runsOn } from '../running.ts';
 import { waitForOffline } from '../timeline.ts';
 import { bootAndWait, drillsOn, readmit, type Scene } from './drill-lab.ts';
+import { DIAGNOSE_DIR, FAULT_TIMEOUT_MS, putScript, report, tagsOf, waitForTag } from './faults.ts';
 import type { Mark } from './invariants.ts';
 
 const { drill } = drillsOn({ hosts: 4 });
 
-const DIAGNOSE_DIR = '/etc/ganeti/node-diagnose-commands';
-
 const COMMANDS_DIR = '/etc/ganeti/node-repair-commands';
-
-const TIMEOUT_MS = 240_000;
 
 drill('a node that reports a fault is emptied and marked offline', async (scene) => {
   const { victim, opcodes } = await evacuate(scene, 'evacuate');
@@ -52,7 +49,7 @@ drill('the next master finishes the evacuation of a node', async ({ lab, mark, c
         new NotYet('')
       );
     },
-    TIMEOUT_MS,
+    FAULT_TIMEOUT_MS,
     200,
   );
   await lab.kill(master);
@@ -153,36 +150,6 @@ async function assertLeft(lab: Lab, victim: string, mark: Mark): Promise<void> {
   assert.deepEqual(ranTwice(lab, mark.since), [], 'instances that ran on two hosts at once');
 }
 
-async function putScript(lab: Lab, host: string, path: string, text: string): Promise<void> {
-  await lab.exec(host, ['mkdir', '-p', DIAGNOSE_DIR, COMMANDS_DIR]);
-  await lab.exec(host, ['tee', path], { input: text });
-  await lab.exec(host, ['chmod', '755', path]);
-}
-
-async function report(lab: Lab, host: string, fault: object): Promise<void> {
-  const script = `#!/bin/sh\necho noise >&2\ncat <<'END'\n${JSON.stringify(fault)}\nEND\n`;
-  await putScript(lab, host, `${DIAGNOSE_DIR}/fault`, script);
-}
-
-/** Waits until the node has exactly one tag of an incident, and this is a final one. Returns the tag. */
-async function waitForTag(lab: Lab, master: string, host: string, prefix: string): Promise<string> {
-  return await lab.waitFor(
-    `${host} tagged ${prefix}`,
-    async () => {
-      const tags = await tagsOf(lab, master, host);
-      const [tag = '', ...otherTags] = tags;
-      return tag.startsWith(prefix) && otherTags.length === 0 ? tag : new NotYet(tags.join(' '));
-    },
-    TIMEOUT_MS,
-    1_000,
-  );
-}
-
-async function tagsOf(lab: Lab, master: string, host: string): Promise<readonly string[]> {
-  const { stdout } = await lab.exec(master, ['gnt-node', 'list-tags', fullName(host)], { check: false });
-  return stdout.split('\n').filter((tag) => tag.startsWith('maintd:'));
-}
-
 /** The node is healthy again, and an administrator removes the tag. Then the incident must be forgotten. */
 async function forgetFault(lab: Lab, master: string, host: string): Promise<void> {
   await lab.exec(host, ['rm', `${DIAGNOSE_DIR}/fault`]);
@@ -193,7 +160,7 @@ async function forgetFault(lab: Lab, master: string, host: string): Promise<void
       const { stdout } = await lab.exec(master, ['gnt-ha', 'incidents', '-o', 'json']);
       return stdout.trim() === '[]' || new NotYet(stdout);
     },
-    TIMEOUT_MS,
+    FAULT_TIMEOUT_MS,
     1_000,
   );
 }

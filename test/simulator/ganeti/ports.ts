@@ -138,7 +138,8 @@ function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: un
       const read = disk.read(`${DIAGNOSE_DIR}/${script}`);
       return read.kind === 'text' ? [{ script, original: JSON.parse(read.text) }] : [];
     });
-    return { reports, problems: [] };
+    const healthy = reports.flatMap(({ script, original }) => (original.status === 'ok' ? [script] : []));
+    return { reports: reports.filter(({ script }) => !healthy.includes(script)), problems: [], healthy };
   }
   if (name === REPORTS_HOOK) return answerWithReports({ files: disk, vars: Object(vars) });
   const { GANETI_MAINTD_EVENT: event, GANETI_MAINTD_COMMAND: command } = Object(vars);

@@ -59,18 +59,17 @@ const hostVerbs: Verbs = {
     if (owner.kind === 'text') pids.get(Number.parseInt(owner.text, 10))?.signal('SIGKILL');
   }),
   report: {
-    usage: 'HOST SCRIPT ok|live-repair|evacuate|evacuate-failover',
+    usage: 'HOST SCRIPT ok|live-repair|evacuate|evacuate-failover|fence',
     description: 'its diagnose script reports this from now on',
     act: ({ world }, [name, script, status]) => {
       const { disk } = hostOf(world, name);
       const file = `${DIAGNOSE_DIR}/${checkName(script ?? '')}`;
       const report = {
-        status,
+        ...(status === 'fence' ? { status: 'evacuate-failover', fence: true } : { status }),
         ...(status === 'live-repair' ? { command: 'mend' } : {}),
         details: 'simulated',
       };
-      if (status === 'ok') disk.remove(file);
-      else disk.put(file, JSON.stringify(report));
+      disk.put(file, JSON.stringify(report));
     },
   },
   'gnt-ha': {

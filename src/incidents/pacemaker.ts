@@ -1,0 +1,154 @@
+// What a fault needs from Pacemaker: another master, or the fencing of a node.
+
+import { observeForCommand } from '../cluster/observe.ts';
+import { keepsQuorumWithout } from '../cluster/rules/quorum.ts';
+import { obstaclesText, successorsOf } from '../cluster/rules/successors.ts';
+import { type Attempt, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { HAND_OVERS, QUEUE_DRAINED } from '../env/paths.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { MOVED_ATTRIBUTE } from '../master/manual-failover.ts';
+import { CURRENT_CONFIG_SCORE } from '../master/rules/score.ts';
+import { PROMOTED_SCORE } from '../master/score.ts';
+import { deleteAttributeOf, setAttributeOf } from '../pacemaker/attributes.ts';
+import { isInPacemaker, queryPlacement } from '../pacemaker/cib.ts';
+import { queryClusterState } from '../pacemaker/crm-mon.ts';
+import { switchPower } from '../pacemaker/fencing.ts';
+import { queryVotes } from '../pacemaker/quorum.ts';
+import { appendEvents } from '../state/event-log.ts';
+import { isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
+import type { HandOverFacts, HandOverStep } from './rules-hand-over.ts';
+
+/**
+ * A transient node attribute that makes Pacemaker prefer the successor. Unlike a ban or a standby, it leaves the role
+ * a way back if the successor fails. It is not in the configuration, and the start of the role removes it.
+ */
+interface Preference {
+  /** Pacemaker's name of the successor. */
+  readonly node: string;
+  readonly name: string;
+  readonly value: string;
+  readonly before: string | undefined;
+}
+
+/** It is below /run: it must outlast the daemon, and the fault may be a read-only disk. */
+interface HandOvers {
+  readonly tried: readonly string[];
+  /** Wall clock of the last attempt. */
+  readonly atMs: number;
+  /** Missing when the last attempt is over. */
+  readonly open?: Preference | undefined;
+}
+
+export interface ObservedHandOver extends HandOverFacts {
+  /** Key: each of `able`. */
+  readonly preferences: ReadonlyMap<string, Preference>;
+}
+
+const TIMEOUT_MS = 5_000;
+
+/** Pacemaker reacts within seconds, unless an action of another resource is under way. */
+const ATTEMPT_MS = 120_000;
+
+/** A fault that comes and goes must not move the role each time. */
+const REMEMBER_MS = 3_600_000;
+
+function readHandOvers(env: Env): HandOvers | undefined {
+  return readStateFile<HandOvers>(env, HAND_OVERS, {
+    tried: Array.isArray,
+    atMs: isNumber,
+    open: isOptional(isObject),
+  });
+}
+
+/** Undefined if Pacemaker does not manage the master role, or does not answer. */
+export async function observeHandOver(env: Env, ssconf: Ssconf): Promise<ObservedHandOver | undefined> {
+  if (!isInPacemaker(env)) return undefined;
+  const [cluster, placement] = await Promise.all([
+    observeForCommand(env, ssconf.nodeList),
+    queryPlacement(env, TIMEOUT_MS),
+  ]);
+  const successors = successorsOf(ssconf, cluster, placement);
+  if (successors === undefined || cluster.answer.kind !== 'ok') return undefined;
+  const { nodes } = cluster.answer.state;
+  const promotable = placement?.instances.find(({ type }) => type === 'ganeti-master-promotable');
+  const [name, value] =
+    promotable === undefined
+      ? [MOVED_ATTRIBUTE, 'true']
+      : [`master-${promotable.id}`, `${2 * PROMOTED_SCORE}`];
+  const preferences = new Map<string, Preference>();
+  for (const successor of successors.able) {
+    const node = pacemakerNameOf(cluster.names, successor) ?? '';
+    const score = promotable && nodes.find((seen) => seen.name === node)?.attributes[name];
+    if (promotable === undefined || Number(score) >= CURRENT_CONFIG_SCORE)
+      preferences.set(successor, { node, name, value, before: score });
+  }
+  const { tried = [], open } = readHandOvers(env) ?? {};
+  const obstacles =
+    successors.able.length > 0 ? 'none has the newest configuration' : obstaclesText(successors);
+  return { preferences, able: [...preferences.keys()], obstacles, tried, isOpen: open !== undefined };
+}
+
+/** Asks Pacemaker to move the master role, and does not wait for it. */
+export async function requestHandOver(
+  env: Env,
+  { to, text }: HandOverStep,
+  { preferences, tried }: ObservedHandOver,
+): Promise<Attempt> {
+  const open = preferences.get(to);
+  if (open === undefined) return failure(`Pacemaker cannot start the role on ${to}`);
+  // The record comes first: this daemon ends as soon as the role moves. Without it the attempts would have no bound.
+  const record: HandOvers = { tried: [...tried, to], atMs: env.clock.now(), open };
+  const written = env.files.write(HAND_OVERS, JSON.stringify(record));
+  if (written.kind === 'failed') return written;
+  appendEvents(env, 'maintd', [{ event: 'master-handed-over', text }]);
+  return await setAttributeOf(env, open.node, open.name, open.value, TIMEOUT_MS);
+}
+
+/**
+ * Takes the preference back if this node is still master after its time. Otherwise the role could move days later.
+ * Scenario: `a-master-role-that-pacemaker-does-not-move-leaves-nothing-behind`.
+ */
+export async function endHandOver(env: Env): Promise<void> {
+  const record = readHandOvers(env);
+  if (record?.open === undefined) return;
+  // `demote` drains the queue, and may wait longer than that for jobs.
+  const isUnderWay = env.files.stat(QUEUE_DRAINED).kind === 'file';
+  if (isUnderWay || Math.abs(env.clock.now() - record.atMs) < ATTEMPT_MS) return;
+  const answer = await queryClusterState(env, TIMEOUT_MS);
+  if (answer.kind !== 'ok') return;
+  const { node, name, value, before } = record.open;
+  if (answer.state.nodes.find((seen) => seen.name === node)?.attributes[name] === value) {
+    const undone = await (before === undefined
+      ? deleteAttributeOf(env, node, name, TIMEOUT_MS)
+      : setAttributeOf(env, node, name, before, TIMEOUT_MS));
+    if (undone.kind === 'failed') return;
+  }
+  env.files.write(HAND_OVERS, JSON.stringify({ ...record, open: undefined }));
+}
+
+/** Call it when the master reports no fault. Its next one then gets new attempts. */
+export function forgetHandOvers(env: Env): void {
+  const record = readHandOvers(env);
+  if (record === undefined || record.open !== undefined) return;
+  if (Math.abs(env.clock.now() - record.atMs) >= REMEMBER_MS) env.files.remove(HAND_OVERS);
+}
+
+/** Lets Pacemaker switch a node off. `resting`: nodes in maintenance, which may be switched off at any time. */
+export async function fenceNode(
+  env: Env,
+  { nodeList }: Ssconf,
+  node: string,
+  resting: readonly string[],
+): Promise<Attempt> {
+  const [cluster, votes] = await Promise.all([observeForCommand(env, nodeList), queryVotes(env)]);
+  const name = pacemakerNameOf(cluster.names, node);
+  const nodes = cluster.answer.kind === 'ok' ? cluster.answer.state.nodes : [];
+  const seen = nodes.find((candidate) => candidate.name === name);
+  if (seen === undefined) return failure('Pacemaker does not know it');
+  if (seen.maintenance) return failure('it is in maintenance mode');
+  if (votes.kind === 'unknown' || !keepsQuorumWithout(votes, cluster, [node, ...resting]))
+    return failure('without it the cluster may have no quorum');
+  return await switchPower(env, seen.name, 'off');
+}

@@ -1,0 +1,95 @@
+// When a node that reports a fault may be emptied, and what has to happen first.
+
+import { offlineSlots } from '../nodes/rules/limits.ts';
+import type { RepairInstance, RepairNode } from '../repair/facts.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
+import { STORAGE } from '../repair/rules/diagnose.ts';
+import type { FaultReport } from '../state/incident-tags.ts';
+import { isInMaintenance } from '../state/maintenance-tags.ts';
+import { findCommonFaults, type NodeAnswers } from './rules-common.ts';
+
+/** `blocked`: an administrator has to do something first. The default code is GNH420. */
+export type Block =
+  | { readonly kind: 'wait'; readonly text: string }
+  | { readonly kind: 'blocked'; readonly text: string; readonly code?: 'GNH450' | 'GNH451' | 'GNH452' };
+
+/** How many nodes or instances a sentence names. */
+export const MAX_NAMED = 5;
+
+export function listNames(names: readonly string[]): string {
+  return names.slice(0, MAX_NAMED).join(', ') + (names.length > MAX_NAMED ? ' …' : '');
+}
+
+/** Blocks a node while most nodes report the same. The text is the same for all of them, so it is told once. */
+export function findCommonBlock(
+  name: string,
+  snapshot: RepairSnapshot,
+  answers: NodeAnswers,
+): Block | undefined {
+  const asked = snapshot.living.flatMap((node) => snapshot.facts.nodes.get(node) ?? []);
+  const common = findCommonFaults(asked, answers).find(({ held }) => held.includes(name));
+  if (common === undefined) return undefined;
+  const { script, reporting, doubtful } = common;
+  const doubt = doubtful.length === 0 ? '' : `, and gives no answer on ${listNames(doubtful)}`;
+  const text = `The script ${script} reports a fault on ${listNames(reporting)}${doubt}. These are most nodes, so nothing was moved. Look for a common cause: gnt-ha incidents`;
+  return { kind: 'blocked', code: 'GNH450', text };
+}
+
+/**
+ * Returns why the node must not be emptied now. One node after the other is emptied. Their number stays within the
+ * default offline limit: fewer than half of all nodes, but at least one. `emptied`: the node whose turn it is.
+ */
+export function findEvacuationBlock(
+  node: RepairNode,
+  emptied: string | undefined,
+  report: FaultReport,
+  snapshot: RepairSnapshot,
+  answers: NodeAnswers,
+): Block | undefined {
+  const { name, state } = node;
+  const { nodes } = snapshot.facts;
+  if ((emptied ?? name) !== name) return { kind: 'wait', text: `it waits until ${emptied} is empty` };
+  const isFenced = report.action === 'fence';
+  const away = [...nodes.values()].filter(
+    (other) => other.name !== name && other.state !== 'online' && other.state !== 'not-vm-capable',
+  );
+  if ((state !== 'drained' || isFenced) && away.length >= offlineSlots(undefined, nodes.size)) {
+    const others = listNames(away.map((other) => other.name));
+    const remedy = isFenced ? 'Set one online' : `Set one online, or drain ${name} yourself`;
+    const text = `${name} reports a fault (${report.action}), but too many nodes are not online: ${others}. ${remedy}`;
+    return { kind: 'blocked', text };
+  }
+  const obstacle = isFenced ? findFenceObstacle(node, report, snapshot, answers) : undefined;
+  if (obstacle === undefined) return undefined;
+  const text = `${name} has lost its storage, but was not fenced: ${obstacle}. Its instances stay. Repair the storage, or fence it yourself`;
+  return { kind: 'blocked', code: 'GNH452', text };
+}
+
+/** Fencing stops all guests of the node. It must help some, and cost none of them its data. */
+function findFenceObstacle(
+  { name, group, tags }: RepairNode,
+  { script }: FaultReport,
+  { facts, isComplete }: RepairSnapshot,
+  { healthy }: NodeAnswers,
+): string | undefined {
+  if (isInMaintenance(tags)) return 'it is in maintenance';
+  const hasWitness = [...facts.nodes.values()].some(
+    (other) =>
+      other.name !== name &&
+      other.group === group &&
+      other.state === 'online' &&
+      healthy?.get(other.name)?.includes(script) === true,
+  );
+  if (!hasWitness) return `on no other node of its group does the script ${script} find the storage working`;
+  if (!isComplete) return 'luxid described an instance incompletely, which may be there';
+  const bound = facts.instances
+    .filter((instance) => needsNode(instance, name))
+    .map((instance) => instance.name);
+  return bound.length === 0 ? undefined : `it may have the only good copy of ${listNames(bound)}`;
+}
+
+function needsNode({ template, primary, secondary, observed }: RepairInstance, node: string): boolean {
+  if (primary !== node && secondary !== node) return false;
+  if (template === 'unknown' || STORAGE[template] === 'local') return true;
+  return observed.mirror !== 'none' && observed.mirror !== 'in-sync';
+}

@@ -1,0 +1,73 @@
+// What the drills about faults of nodes share.
+
+import assert from 'node:assert/strict';
+import { type Lab, NotYet } from '../lab.ts';
+import { fullName } from '../network.ts';
+
+export const DIAGNOSE_DIR = '/etc/ganeti/node-diagnose-commands';
+
+export const SHIPPED_DIR = '/usr/share/ganeti-ha/node-diagnose-commands';
+
+/** A fault is seen within a minute, and must last for another one. */
+export const FAULT_TIMEOUT_MS = 300_000;
+
+export async function putScript(lab: Lab, host: string, path: string, text: string): Promise<void> {
+  await lab.exec(host, ['install', '-D', '-m', '755', '/dev/null', path]);
+  await lab.exec(host, ['tee', path], { input: text });
+}
+
+export async function report(lab: Lab, host: string, fault: object): Promise<void> {
+  const script = `#!/bin/sh\necho noise >&2\ncat <<'END'\n${JSON.stringify(fault)}\nEND\n`;
+  await putScript(lab, host, `${DIAGNOSE_DIR}/fault`, script);
+}
+
+/** Waits until the node has exactly one tag of an incident, and this is a final one. Returns the tag. */
+export async function waitForTag(lab: Lab, master: string, host: string, prefix: string): Promise<string> {
+  return await lab.waitFor(
+    `${host} tagged ${prefix}`,
+    async () => {
+      const tags = await tagsOf(lab, master, host);
+      const [tag = '', ...otherTags] = tags;
+      return tag.startsWith(prefix) && otherTags.length === 0 ? tag : new NotYet(tags.join(' '));
+    },
+    FAULT_TIMEOUT_MS,
+    2_000,
+  );
+}
+
+export async function tagsOf(lab: Lab, master: string, host: string): Promise<readonly string[]> {
+  const { stdout } = await lab.exec(master, ['gnt-node', 'list-tags', fullName(host)], { check: false });
+  return stdout.split('\n').filter((tag) => tag.startsWith('maintd:'));
+}
+
+/** Returns the next master, when Pacemaker has finished its start. */
+export async function waitForNextMaster(lab: Lab, old: string): Promise<string> {
+  const find = async (): Promise<string | NotYet> => {
+    for (const host of lab.hosts.filter((name) => name !== old))
+      if ((await lab.exec(host, 'test -e /run/ganeti-ha/master.started', { check: false })).code === 0)
+        return host;
+    return new NotYet(`the master is ${old}`);
+  };
+  return await lab.waitFor('another master', find, FAULT_TIMEOUT_MS, 2_000);
+}
+
+export async function readConfiguration(lab: Lab, host: string): Promise<string> {
+  return (await lab.exec(host, ['cibadmin', '--query', '--scope', 'configuration'])).stdout;
+}
+
+/** Adds the filter of docs/maintenance-daemon.md, until `cause` has made a job that it holds. Other jobs still run. */
+export async function assertFilterHolds(
+  lab: Lab,
+  master: string,
+  cause: () => Promise<unknown>,
+): Promise<void> {
+  const predicates = '--predicates=[["reason", ["=", "reason", "gnt:daemon:maintd"]]]';
+  const filter = (await lab.exec(master, ['gnt-filter', 'add', '--action=PAUSE', predicates])).stdout.trim();
+  await cause();
+  const findQueued = async (): Promise<string | NotYet> =>
+    (await lab.gntJobs(master)).find(({ status }) => status === 'queued')?.id ?? new NotYet('none');
+  const id = await lab.waitFor('a job that is held', findQueued, FAULT_TIMEOUT_MS, 2_000);
+  await lab.exec(master, ['gnt-debug', 'delay', '3'], { timeoutMs: 60_000 });
+  assert.equal(await findQueued(), id, 'the job is still held');
+  await lab.exec(master, ['gnt-filter', 'delete', filter]);
+}
