@@ -112,7 +112,7 @@ export const MAINTD_PROGRESS = `${OWN_RUN_DIR}/maintd.progress`;
 export const MAINTD_RESTARTS = `${OWN_RUN_DIR}/maintd.restarts`;
 
 /** To which nodes this master has tried to hand its role, because it reports a fault. */
-export const HAND_OVERS = `${OWN_RUN_DIR}/hand-overs.json`;
+export const SWITCHOVERS = `${OWN_RUN_DIR}/switchovers.json`;
 
 /** Held by `gnt-ha setup`. Two at a time would write different lists of nodes. */
 export const SETUP_LOCK = `${OWN_RUN_DIR}/setup.lock`;

@@ -29,10 +29,10 @@ import { isInMaintenance } from '../state/maintenance-tags.ts';
 import type { NodeWatch } from './ask-nodes.ts';
 import {
   fenceNode,
-  forgetHandOvers,
-  type ObservedHandOver,
-  observeHandOver,
-  requestHandOver,
+  forgetSwitchovers,
+  type ObservedSwitchover,
+  observeSwitchover,
+  requestSwitchover,
 } from './pacemaker.ts';
 import {
   AGAIN_MS,
@@ -67,7 +67,7 @@ export async function reactToFaults(
   watch.dropUsedConfirmations(pass.facts.nodes);
   const { reports, commands, problems, healthy, kept } = watch;
   const master = ssconf.masterNode;
-  const handOver = await observeMaster(env, ssconf, reports.get(master));
+  const switchover = await observeMaster(env, ssconf, reports.get(master));
   const decisions = decideIncidents(pass, {
     reports,
     commands,
@@ -77,13 +77,13 @@ export async function reactToFaults(
     starting: findStarting(pass, submitted, (tags) => findEvacuation(tags) !== undefined),
     startingRepair: findStarting(pass, submitted, hasLiveRepair),
     master,
-    handOver,
+    switchover,
   });
   const others = ssconf.masterCandidates.filter((node) => node !== master && isUp(pass, node));
   const begun = decisions.flatMap(listBegun);
   if (begun.length > 0) watch.keep(ssconf, others, begun);
   const { incidents, refused } = await submitSteps(env, socket, decisions, { submitted, before });
-  const failures = await startSteps(env, { ssconf, pass, watch, handOver }, decisions);
+  const failures = await startSteps(env, { ssconf, pass, watch, switchover }, decisions);
   // A node that has just failed may not have answered. That is no problem of its scripts.
   const asked = [...problems].filter(([node]) => pass.living.includes(node));
   const scripts = asked.flatMap(([node, texts]) => texts.map((text) => `${node}: ${text}`));
@@ -109,10 +109,10 @@ async function observeMaster(
   env: Env,
   ssconf: Ssconf,
   reports: readonly FaultReport[] | undefined,
-): Promise<ObservedHandOver | undefined> {
+): Promise<ObservedSwitchover | undefined> {
   if (reports === undefined) return undefined;
-  if (reports.some(({ action }) => action !== 'live-repair')) return await observeHandOver(env, ssconf);
-  forgetHandOvers(env);
+  if (reports.some(({ action }) => action !== 'live-repair')) return await observeSwitchover(env, ssconf);
+  forgetSwitchovers(env);
   return undefined;
 }
 
@@ -120,13 +120,13 @@ interface StepContext {
   readonly ssconf: Ssconf;
   readonly pass: RepairSnapshot;
   readonly watch: NodeWatch;
-  readonly handOver: ObservedHandOver | undefined;
+  readonly switchover: ObservedSwitchover | undefined;
 }
 
 /** Starts the steps that are no jobs. Returns what went wrong. */
 async function startSteps(
   env: Env,
-  { ssconf, pass, watch, handOver }: StepContext,
+  { ssconf, pass, watch, switchover }: StepContext,
   decisions: readonly IncidentDecision[],
 ): Promise<readonly Reason[]> {
   const failures: Reason[] = [];
@@ -138,8 +138,8 @@ async function startSteps(
       );
       watch.fence(step.incident, () => fenceNode(env, ssconf, node, resting));
     }
-    if (step?.kind !== 'hand-over' || handOver === undefined) continue;
-    const asked = await requestHandOver(env, step, handOver);
+    if (step?.kind !== 'switchover' || switchover === undefined) continue;
+    const asked = await requestSwitchover(env, step, switchover);
     if (asked.kind === 'failed')
       failures.push({
         code: 'GNH451',

@@ -5,7 +5,7 @@ import { keepsQuorumWithout } from '../cluster/rules/quorum.ts';
 import { obstaclesText, successorsOf } from '../cluster/rules/successors.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { HAND_OVERS, QUEUE_DRAINED } from '../env/paths.ts';
+import { QUEUE_DRAINED, SWITCHOVERS } from '../env/paths.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { MOVED_ATTRIBUTE } from '../master/manual-failover.ts';
@@ -18,7 +18,7 @@ import { switchPower } from '../pacemaker/fencing.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
-import type { HandOverFacts, HandOverStep } from './rules-hand-over.ts';
+import type { SwitchoverFacts, SwitchoverStep } from './rules-switchover.ts';
 
 /**
  * A transient node attribute that makes Pacemaker prefer the successor. Unlike a ban or a standby, it leaves the role
@@ -33,7 +33,7 @@ interface Preference {
 }
 
 /** It is below /run: it must outlast the daemon, and the fault may be a read-only disk. */
-interface HandOvers {
+interface Switchovers {
   readonly tried: readonly string[];
   /** Wall clock of the last attempt. */
   readonly atMs: number;
@@ -41,7 +41,7 @@ interface HandOvers {
   readonly open?: Preference | undefined;
 }
 
-export interface ObservedHandOver extends HandOverFacts {
+export interface ObservedSwitchover extends SwitchoverFacts {
   /** Key: each of `able`. */
   readonly preferences: ReadonlyMap<string, Preference>;
 }
@@ -54,8 +54,8 @@ const ATTEMPT_MS = 120_000;
 /** A fault that comes and goes must not move the role each time. */
 const REMEMBER_MS = 3_600_000;
 
-function readHandOvers(env: Env): HandOvers | undefined {
-  return readStateFile<HandOvers>(env, HAND_OVERS, {
+function readSwitchovers(env: Env): Switchovers | undefined {
+  return readStateFile<Switchovers>(env, SWITCHOVERS, {
     tried: Array.isArray,
     atMs: isNumber,
     open: isOptional(isObject),
@@ -63,7 +63,7 @@ function readHandOvers(env: Env): HandOvers | undefined {
 }
 
 /** Undefined if Pacemaker does not manage the master role, or does not answer. */
-export async function observeHandOver(env: Env, ssconf: Ssconf): Promise<ObservedHandOver | undefined> {
+export async function observeSwitchover(env: Env, ssconf: Ssconf): Promise<ObservedSwitchover | undefined> {
   if (!isInPacemaker(env)) return undefined;
   const [cluster, placement] = await Promise.all([
     observeForCommand(env, ssconf.nodeList),
@@ -84,23 +84,23 @@ export async function observeHandOver(env: Env, ssconf: Ssconf): Promise<Observe
     if (promotable === undefined || Number(score) >= CURRENT_CONFIG_SCORE)
       preferences.set(successor, { node, name, value, before: score });
   }
-  const { tried = [], open } = readHandOvers(env) ?? {};
+  const { tried = [], open } = readSwitchovers(env) ?? {};
   const obstacles =
     successors.able.length > 0 ? 'none has the newest configuration' : obstaclesText(successors);
   return { preferences, able: [...preferences.keys()], obstacles, tried, isOpen: open !== undefined };
 }
 
 /** Asks Pacemaker to move the master role, and does not wait for it. */
-export async function requestHandOver(
+export async function requestSwitchover(
   env: Env,
-  { to, text }: HandOverStep,
-  { preferences, tried }: ObservedHandOver,
+  { to, text }: SwitchoverStep,
+  { preferences, tried }: ObservedSwitchover,
 ): Promise<Attempt> {
   const open = preferences.get(to);
   if (open === undefined) return failure(`Pacemaker cannot start the role on ${to}`);
   // The record comes first: this daemon ends as soon as the role moves. Without it the attempts would have no bound.
-  const record: HandOvers = { tried: [...tried, to], atMs: env.clock.now(), open };
-  const written = env.files.write(HAND_OVERS, JSON.stringify(record));
+  const record: Switchovers = { tried: [...tried, to], atMs: env.clock.now(), open };
+  const written = env.files.write(SWITCHOVERS, JSON.stringify(record));
   if (written.kind === 'failed') return written;
   appendEvents(env, 'maintd', [{ event: 'master-handed-over', text }]);
   return await setAttributeOf(env, open.node, open.name, open.value, TIMEOUT_MS);
@@ -110,8 +110,8 @@ export async function requestHandOver(
  * Takes the preference back if this node is still master after its time. Otherwise the role could move days later.
  * Scenario: `a-master-role-that-pacemaker-does-not-move-leaves-nothing-behind`.
  */
-export async function endHandOver(env: Env): Promise<void> {
-  const record = readHandOvers(env);
+export async function endSwitchover(env: Env): Promise<void> {
+  const record = readSwitchovers(env);
   if (record?.open === undefined) return;
   // `demote` drains the queue, and may wait longer than that for jobs.
   const isUnderWay = env.files.stat(QUEUE_DRAINED).kind === 'file';
@@ -125,14 +125,14 @@ export async function endHandOver(env: Env): Promise<void> {
       : setAttributeOf(env, node, name, before, TIMEOUT_MS));
     if (undone.kind === 'failed') return;
   }
-  env.files.write(HAND_OVERS, JSON.stringify({ ...record, open: undefined }));
+  env.files.write(SWITCHOVERS, JSON.stringify({ ...record, open: undefined }));
 }
 
 /** Call it when the master reports no fault. Its next one then gets new attempts. */
-export function forgetHandOvers(env: Env): void {
-  const record = readHandOvers(env);
+export function forgetSwitchovers(env: Env): void {
+  const record = readSwitchovers(env);
   if (record === undefined || record.open !== undefined) return;
-  if (Math.abs(env.clock.now() - record.atMs) >= REMEMBER_MS) env.files.remove(HAND_OVERS);
+  if (Math.abs(env.clock.now() - record.atMs) >= REMEMBER_MS) env.files.remove(SWITCHOVERS);
 }
 
 /** Lets Pacemaker switch a node off. `resting`: nodes in maintenance, which may be switched off at any time. */

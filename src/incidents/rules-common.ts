@@ -1,4 +1,4 @@
-// Judges what the nodes report: which faults are confirmed, and which ones most nodes have.
+// Assesses what the nodes report: which faults are confirmed, and which ones most nodes have.
 
 import type { RepairNode } from '../repair/facts.ts';
 import { type FaultReport, readIncidentTags } from '../state/incident-tags.ts';
@@ -40,7 +40,7 @@ export function mergeReports(
   return [...current, ...missing];
 }
 
-/** Its cause is outside the nodes, so no instance would be better off elsewhere. */
+/** Its cause is outside the nodes, so no instance would be better off on another node. */
 export interface CommonFault {
   readonly script: string;
   readonly reporting: readonly string[];
@@ -51,7 +51,7 @@ export interface CommonFault {
 }
 
 /**
- * Returns the faults that more than half of the nodes have or may have, in the cluster or in one node group. The same
+ * Returns the faults that more than half of the nodes have or may have. Each node group counts, too. The same
  * script reports the same fault, whatever it asks for. `nodes`: those that are asked.
  * Scenario: `nothing-moves-if-most-nodes-report-the-same`.
  */

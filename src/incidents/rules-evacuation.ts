@@ -73,14 +73,15 @@ function findFenceObstacle(
   { healthy }: NodeAnswers,
 ): string | undefined {
   if (isInMaintenance(tags)) return 'it is in maintenance';
-  const hasWitness = [...facts.nodes.values()].some(
+  const worksOnAnother = [...facts.nodes.values()].some(
     (other) =>
       other.name !== name &&
       other.group === group &&
       other.state === 'online' &&
       healthy?.get(other.name)?.includes(script) === true,
   );
-  if (!hasWitness) return `on no other node of its group does the script ${script} find the storage working`;
+  if (!worksOnAnother)
+    return `on no other node of its group does the script ${script} find the storage working`;
   if (!isComplete) return 'luxid described an instance incompletely, which may be there';
   const bound = facts.instances
     .filter((instance) => needsNode(instance, name))

@@ -28,8 +28,8 @@ import {
   listNames,
   MAX_NAMED,
 } from './rules-evacuation.ts';
-import { decideHandOver, type HandOverFacts, type HandOverStep } from './rules-hand-over.ts';
 import { findLiveRepairBlock } from './rules-live-repair.ts';
+import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './rules-switchover.ts';
 
 /** The answer of a node about the repair command of an incident, or that of Pacemaker about its fencing. */
 export type CommandState =
@@ -42,7 +42,7 @@ export type CommandState =
 export interface IncidentFacts extends NodeAnswers {
   readonly master: string;
   /** Only if the master reports a fault, and Pacemaker manages its role. */
-  readonly handOver?: HandOverFacts | undefined;
+  readonly switchover?: SwitchoverFacts | undefined;
   /** Earlier reports, which the master candidates have kept. */
   readonly kept?: readonly KeptReport[];
   /** Key: `commandKey`. */
@@ -73,7 +73,7 @@ export type IncidentStep =
       readonly report: FaultReport | undefined;
     }
   | { readonly kind: 'fence'; readonly text: string; readonly incident: OpenIncident }
-  | HandOverStep
+  | SwitchoverStep
   | Extract<Block, { kind: 'blocked' }>;
 
 export type TagStep = Extract<IncidentStep, { kind: 'tag' }>;
@@ -243,10 +243,10 @@ function findObstacle(
   snapshot: RepairSnapshot,
   facts: IncidentFacts,
 ): IncidentStep | Wait | undefined {
-  const { master, handOver } = facts;
+  const { master, switchover } = facts;
   const block = findEvacuationBlock(node, emptied, report, snapshot, facts);
   if (block !== undefined || node.name !== master) return block;
-  return decideHandOver({ master, isUrgent: report.action === 'fence' }, handOver, snapshot, facts);
+  return decideSwitchover({ master, isUrgent: report.action === 'fence' }, switchover, snapshot, facts);
 }
 
 /** A node that is still in service this long after its fencing has come back, or was never off. */

@@ -13,7 +13,7 @@ import { luxiSocket } from '../ganeti/luxi.ts';
 import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
 import { NodeWatch } from '../incidents/ask-nodes.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
-import { endHandOver } from '../incidents/pacemaker.ts';
+import { endSwitchover } from '../incidents/pacemaker.ts';
 import type { IncidentJobs } from '../incidents/rules.ts';
 import { InstanceWatch } from '../instances/watch.ts';
 import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
@@ -232,7 +232,7 @@ async function runMaintdPass(
   memory: Memory,
 ): Promise<{ readonly state: RepairState; readonly pass?: RepairPassReport }> {
   const atMs = env.clock.now();
-  await endHandOver(env);
+  await endSwitchover(env);
   if (readClusterTags(env.files, dataDir).includes(REPAIR_OFF))
     return { state: { ...NO_REPAIRS, atMs, off: true } };
   const socket = luxiSocket(runDir);

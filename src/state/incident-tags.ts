@@ -23,8 +23,8 @@ export interface FaultReport {
   /** The JSON object that the script printed. */
   readonly original: Readonly<Record<string, unknown>>;
   /**
-   * The node was asked again, and reports it still: for an evacuation, a minute later. Before that it may be a mistake, or the node is already repaired
-   * and only its tag was removed.
+   * The node was asked again, and reports it still: for an evacuation, a minute later. Before that it may be a
+   * mistake, or the node is already repaired and only its tag was removed.
    */
   readonly isConfirmed: boolean;
 }

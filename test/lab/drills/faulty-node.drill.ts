@@ -62,7 +62,7 @@ const DEAD_MOUNT = `[ -e /dev/fuse ] || mknod /dev/fuse c 10 229
   setsid sleep 3600 </dev/null >/dev/null 2>&1 &`;
 
 drill(
-  'a node whose storage hangs is fenced, and its guest starts elsewhere',
+  'a node whose storage hangs is fenced, and its guest starts on another node',
   { shop: 'third' },
   async ({ lab, client, master, third }) => {
     // The storage of a lab is a local file system.

@@ -39,25 +39,30 @@ async function until(condition: () => boolean): Promise<void> {
   assert.ok(condition());
 }
 
-onMachine('a diagnosis contains the reported faults, and nothing from healthy scripts', async (machine) => {
-  assert.deepEqual(await diagnoseNode(machine.env), HEALTHY);
-  script(
-    machine,
-    `${DIAGNOSE}/disks`,
-    `echo 'sda: 3 errors' >&2; echo '{"status":"live-repair","command":"fixdisk"}'`,
-  );
-  script(machine, `${DIAGNOSE}/memory`, `echo '{"status":"Ok","details":"16 GiB"}'`);
-  script(machine, `${DIAGNOSE}/disks.dpkg-old`, REPORT);
-  script(machine, '/usr/share/fans', `[ $# = 0 ] && [ "$PWD" = / ] && ${REPORT}`);
-  symlinkSync(`${machine.root}/usr/share/fans`, `${machine.root}${DIAGNOSE}/fans`);
-  assert.deepEqual(await diagnoseNode(machine.env), {
-    reports: [
-      { script: 'disks', original: { status: 'live-repair', command: 'fixdisk' } },
-      { script: 'fans', original: { status: 'evacuate' } },
-    ],
-    problems: [],
-  });
-});
+onMachine(
+  'a diagnosis contains the reported faults, and only the names of healthy scripts',
+  async (machine) => {
+    assert.deepEqual(await diagnoseNode(machine.env), HEALTHY);
+    script(
+      machine,
+      `${DIAGNOSE}/disks`,
+      `echo 'sda: 3 errors' >&2; echo '{"status":"live-repair","command":"fixdisk"}'`,
+    );
+    script(machine, `${DIAGNOSE}/memory`, `echo '{"status":"Ok","details":"16 GiB"}'`);
+    script(machine, `${DIAGNOSE}/nfs`, `echo '{"status":"Ok","unchecked":true}'`);
+    script(machine, `${DIAGNOSE}/disks.dpkg-old`, REPORT);
+    script(machine, '/usr/share/fans', `[ $# = 0 ] && [ "$PWD" = / ] && ${REPORT}`);
+    symlinkSync(`${machine.root}/usr/share/fans`, `${machine.root}${DIAGNOSE}/fans`);
+    assert.deepEqual(await diagnoseNode(machine.env), {
+      reports: [
+        { script: 'disks', original: { status: 'live-repair', command: 'fixdisk' } },
+        { script: 'fans', original: { status: 'evacuate' } },
+      ],
+      problems: [],
+      healthy: ['memory'],
+    });
+  },
+);
 
 const BROKEN: Readonly<Record<string, readonly [string, RegExp]>> = {
   'fails after its report': [

@@ -14,7 +14,7 @@ function fault(script: string, action: FaultReport['action'] = 'evacuate'): Faul
   return { uuid: ID, script, action, command: undefined, original: {}, isConfirmed: true };
 }
 
-interface Given extends Partial<Pick<IncidentFacts, 'master' | 'handOver'>> {
+interface Given extends Partial<Pick<IncidentFacts, 'master' | 'switchover'>> {
   readonly reports: Readonly<Record<string, FaultReport>>;
   readonly nodes?: Readonly<Record<string, Partial<RepairNode>>>;
   readonly instances?: readonly RepairInstance[];
@@ -45,7 +45,7 @@ function decide({ reports, nodes, instances = [], failing = [], healthy = ['n2']
     },
   )[0]?.step;
   if (step?.kind === 'blocked') return step.code ?? 'GNH420';
-  if (step?.kind === 'hand-over') return step.to;
+  if (step?.kind === 'switchover') return step.to;
   return step?.kind === 'tag' ? [step.outcome, step.flag].join(' ').trim() : step?.kind;
 }
 
@@ -113,7 +113,7 @@ table('a node that has lost its storage', [
   ],
 ]);
 
-const MASTER = { master: 'n1', handOver: { able: ['n2', 'n3'], obstacles: '', tried: [], isOpen: false } };
+const MASTER = { master: 'n1', switchover: { able: ['n2', 'n3'], obstacles: '', tried: [], isOpen: false } };
 
 table('a master that reports a fault', [
   ['skips a successor with a fault', { ...MASTER, reports: { n1: NFS, n2: fault('disks') } }, 'n3'],

@@ -6,7 +6,7 @@ import type { NodeAnswers } from './rules-common.ts';
 import type { Block } from './rules-evacuation.ts';
 
 /** What Pacemaker says about the master role. All names are Ganeti's. */
-export interface HandOverFacts {
+export interface SwitchoverFacts {
   /** The nodes on which Pacemaker could start the role with the newest configuration. */
   readonly able: readonly string[];
   /** Why the other nodes cannot take it. */
@@ -17,8 +17,8 @@ export interface HandOverFacts {
   readonly isOpen: boolean;
 }
 
-export interface HandOverStep {
-  readonly kind: 'hand-over';
+export interface SwitchoverStep {
+  readonly kind: 'switchover';
   readonly to: string;
   readonly text: string;
 }
@@ -27,12 +27,12 @@ export interface HandOverStep {
 const MAX_ATTEMPTS = 2;
 
 /** `pacemaker`: undefined if it does not manage the role. `isUrgent`: running jobs may never end on this node. */
-export function decideHandOver(
+export function decideSwitchover(
   { master, isUrgent }: { readonly master: string; readonly isUrgent: boolean },
-  pacemaker: HandOverFacts | undefined,
+  pacemaker: SwitchoverFacts | undefined,
   snapshot: RepairSnapshot,
   answers: NodeAnswers,
-): HandOverStep | Block {
+): SwitchoverStep | Block {
   const blocked = (why: string): Block => ({
     kind: 'blocked',
     code: 'GNH451',
@@ -54,7 +54,7 @@ export function decideHandOver(
   // With `ganeti-master` a running job fails when the role moves.
   if (job !== undefined && !isUrgent)
     return { kind: 'wait', text: `the master role moves when job ${job.id} has ended` };
-  return { kind: 'hand-over', to, text: `${master} reports a fault, so the master role moves to ${to}` };
+  return { kind: 'switchover', to, text: `${master} reports a fault, so the master role moves to ${to}` };
 }
 
 /** Otherwise it would hand the role on, or back. A fault that an administrator has cancelled does not count. */
