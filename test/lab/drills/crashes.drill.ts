@@ -83,7 +83,7 @@ drill(
     await lab.waitFor('the shutdown recorded in Ganeti', isRecorded, 60_000, 1_000);
     await lab.shutdown(third);
     await bootAndWait(lab, third);
-    await client.waitUntilHeard('wiki', { on: third, timeoutMs: 60_000 });
+    await client.waitUntilHeard('wiki', { on: third });
     await waitUntilHealthy(lab);
     assert.deepEqual(await qemuStates(lab, 'shop'), {});
     await runWatcher(lab, third);
