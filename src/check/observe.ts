@@ -22,8 +22,9 @@ import { queryFencing } from '../pacemaker/fencing.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
 import { querySchedule, type ScheduleAnswer } from '../pacemaker/scheduler.ts';
 import type { RepairFacts } from '../repair/facts.ts';
-import { loadForPrediction } from '../repair/load.ts';
+import { askHailAbout, loadPlaces } from '../repair/load-places.ts';
 import { observeRepairs } from '../repair/pass.ts';
+import { assumeFailure } from '../repair/rules/prediction.ts';
 import { withLock } from '../state/lock.ts';
 import { findDaemonProblem } from '../state/progress.ts';
 import { isAboutGuests, isAboutPasses, readRepairState } from '../state/repair-state.ts';
@@ -68,7 +69,7 @@ export async function observeForCheck(
     queryDetection(env),
   ]);
   const [master, schedules, isolated] = await Promise.all([
-    snapshot.onMaster ? askAsMaster(env, snapshot, parameters, setup) : undefined,
+    snapshot.onMaster ? askAsMaster(env, snapshot, parameters, setup, failures) : undefined,
     mapLimited(failures, SCHEDULERS_AT_ONCE, async (failed) => ({
       failed,
       schedule: await askScheduler(env, { snapshot, votes, placement }, failed),
@@ -124,6 +125,7 @@ async function askAsMaster(
   snapshot: Snapshot,
   parameters: Parameters,
   setup: PacemakerSetup | undefined,
+  failures: readonly (readonly string[])[],
 ): Promise<MasterFacts> {
   const { dataDir, runDir } = parameters;
   const askLuxid = async <T>(use: (call: LuxiCall) => Promise<T>): Promise<Answer<T>> => {
@@ -133,7 +135,7 @@ async function askAsMaster(
   const read = readNeeds(env, dataDir);
   const needs = read.kind === 'known' ? read : undefined;
   // It comes first, because the other questions load the nodes, and a late answer would count as none.
-  const repairs = await loadRepairFacts(env, parameters);
+  const repairs = await loadRepairFacts(env, parameters, failures);
   const [answers, bmcs, maxRunningJobs, trialJob, queue, filter, drbdOptions, daemon] = await Promise.all([
     askNodes(env, dataDir, snapshot, needs),
     Promise.all(
@@ -155,6 +157,7 @@ async function askAsMaster(
 async function loadRepairFacts(
   env: Env,
   { dataDir, runDir, evidence }: Parameters,
+  failures: readonly (readonly string[])[],
 ): Promise<Answer<RepairFacts>> {
   const socket = luxiSocket(runDir);
   const observed = await observeRepairs({
@@ -167,7 +170,19 @@ async function loadRepairFacts(
   });
   if (observed.kind === 'refused') return toUnknown({ message: observed.text });
   if (!observed.isComplete) return toUnknown({ message: 'luxid describes an instance incompletely' });
-  return { kind: 'known', value: await loadForPrediction(env, socket, observed) };
+  const [only = []] = failures.length === 1 ? failures : [];
+  const moving = observed.facts.instances.flatMap(({ name, primary }) =>
+    only.includes(primary) ? [name] : [],
+  );
+  const facts = await loadPlaces(env, socket, observed, moving);
+  // An instance is hit by only one of the failures, so one map holds the advice for all.
+  const advice = new Map<string, string>();
+  for (const failed of failures) {
+    const answer = await askHailAbout(env, assumeFailure(facts, failed));
+    if (answer.problem !== undefined) break;
+    for (const [instance, node] of answer.advice ?? []) advice.set(instance, node);
+  }
+  return { kind: 'known', value: { ...facts, advice } };
 }
 
 /** The jobs after a failure have these opcodes. */

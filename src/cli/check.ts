@@ -77,7 +77,9 @@ function predictionLines(
     ...(instances ?? []).map(({ instance, to, because }) => [
       'instance',
       instance,
-      to === null ? `${isCertain ? 'stays' : 'may stay'} down: ${toOneLine(because)}` : `starts on ${to}`,
+      to === null
+        ? `${isCertain ? 'stays' : 'may stay'} down: ${toOneLine(because)}`
+        : `starts on ${to}${because === '' ? '' : `, although ${toOneLine(because)}`}`,
     ]),
   ]);
 }

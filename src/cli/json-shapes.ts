@@ -289,6 +289,7 @@ const CARE = v.strictObject({
   did: v.picklist([
     'transfer-ended',
     'leftover-ended',
+    'volume-removed',
     'copy-ended',
     'cleanup',
     'mark',

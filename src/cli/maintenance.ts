@@ -9,11 +9,13 @@ import { isUnsynced, moveInstances } from '../maintenance/moves.ts';
 import {
   decideOff,
   decideOn,
+  listRequests,
   type MaintenanceFacts,
   type MaintenanceStep,
   predictStep,
 } from '../maintenance/rules.ts';
 import { changeNode, type MaintenanceCall, observeNode, withMaster } from '../maintenance/steps.ts';
+import { askHail } from '../placement/observe.ts';
 import type { CommandIo } from './shared.ts';
 
 export interface Options {
@@ -44,11 +46,11 @@ const MAX_WAIT_MS = 30 * 60_000;
 const POLL_MS = 2_000;
 
 /** `wait` says what has to happen first. An empty text: go on at once. */
-type Progress<T> = { readonly wait: string } | { readonly end: T };
+export type Progress<T> = { readonly wait: string } | { readonly end: T };
 
 /** Repeats until there is a result. Prints what it waits for. Undefined if the same wait lasts for half an hour. */
 export async function repeat<T>(
-  { env, io }: Session,
+  { env, io }: Pick<Session, 'env' | 'io'>,
   next: () => Promise<Progress<T>>,
 ): Promise<T | undefined> {
   let printed = '';
@@ -93,8 +95,18 @@ export async function maintain(
     }
     const result = await withMaster(session, async (call): Promise<Progress<Ending>> => {
       const observed = await observeNode(call, session, ssconf, node);
+      const isMoving =
+        wanted === 'on' &&
+        (options.dryRun === true || (observed.node.drained && observed.busy === undefined));
+      const hail = await askHail(
+        session.env,
+        observed.places,
+        isMoving ? listRequests({ ...observed, settled }) : [],
+      );
+      if (hail.problem !== undefined) io.warn(`${hail.problem}\n`);
       const facts = {
         ...observed,
+        places: { ...observed.places, advice: hail.advice },
         settled,
         mayStop: options.failover === true,
         isRehearsal: session.isRehearsal === true,

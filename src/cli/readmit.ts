@@ -1,4 +1,4 @@
-// `gnt-ha readmit`: checks a node that has rejoined, and sets it online.
+// `gnt-ha readmit`: checks a node that has rejoined, sets it online, and brings its instances back.
 
 import { Command } from 'commander';
 import { forgetUnchanged } from '../cluster/changes.ts';
@@ -6,6 +6,7 @@ import { checkNode } from '../cluster/luxid.ts';
 import { askMasterOf } from '../cluster/peers.ts';
 import type { Snapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
+import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { findLeftoverVolumes } from '../ganeti/config.ts';
 import { waitForJobs } from '../ganeti/job-wait.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
@@ -16,14 +17,17 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { openEventLog } from '../state/event-log.ts';
-import { withPassLock } from '../state/lock.ts';
+import { withLock, withPassLock } from '../state/lock.ts';
+import { bringBack } from './bring-back.ts';
 import { inspect } from './inspection.ts';
-import { type CommandIo, dataDirOption, runDirOption, type Subcommand } from './shared.ts';
+import { type CommandIo, dataDirOption, operatorName, runDirOption, type Subcommand } from './shared.ts';
 
 interface ReadmitOptions {
   /** As typed by the user. */
   readonly node: string;
   readonly dryRun: boolean;
+  readonly bringBack?: boolean;
+  readonly removeOldVolumes?: boolean;
   readonly dataDir: string;
   readonly runDir: string;
 }
@@ -40,8 +44,8 @@ const POLL_MS = 500;
 const JOB_TIMEOUT_MS = 180_000;
 
 /**
- * Checks the node and sets it online if there is no objection. Returns whether the node is online, or would be after
- * a dry run.
+ * Checks the node and sets it online if there is no objection. Returns whether the node is online, and all that
+ * the options ask for is done. After a dry run: whether it would be.
  */
 export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
   const inspected = await inspect(env, options);
@@ -64,10 +68,37 @@ export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo):
     io.warn(`Not set online: ${name}. ${why}\n`);
     return false;
   }
+  const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false } = options;
+  const hasMoreToDo = bringsBack || removesVolumes;
+  // The master may have set it online by itself, or an earlier call was interrupted.
+  if ((node.offline || !hasMoreToDo) && !(await setOnline(env, snapshot, node, options, io))) return false;
+  if (!hasMoreToDo) return true;
+  const session = {
+    ...options,
+    env,
+    io,
+    operator: operatorName(env),
+    node: name,
+    bringsBack,
+    removesVolumes,
+  };
+  const isDone = await withLock(env, MAINTENANCE_LOCK, 0, () => bringBack(session), true);
+  if (isDone === undefined)
+    io.warn('No instance was changed: another gnt-ha moves instances on this host.\n');
+  return isDone === true;
+}
+
+async function setOnline(
+  env: Env,
+  snapshot: Snapshot,
+  node: GanetiNode,
+  options: ReadmitOptions,
+  io: CommandIo,
+): Promise<boolean> {
   const luxi = luxiOptions(luxiSocket(options.runDir), REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
   const result = await withLuxi(env, luxi, (call) => checkAndSubmit(env, call, snapshot, node, options, io));
   if (result.kind === 'ok') return result.value;
-  io.warn(`luxid cannot be used here (${result.error.message}). Not set online: ${name}.\n`);
+  io.warn(`luxid cannot be used here (${result.error.message}). Not set online: ${node.name}.\n`);
   return false;
 }
 
@@ -76,7 +107,7 @@ async function checkAndSubmit(
   call: LuxiCall,
   snapshot: Snapshot,
   node: GanetiNode,
-  { dataDir, dryRun }: ReadmitOptions,
+  { dataDir, dryRun, removeOldVolumes }: ReadmitOptions,
   io: CommandIo,
 ): Promise<boolean> {
   const { ssconf } = snapshot;
@@ -95,7 +126,7 @@ async function checkAndSubmit(
   io.print(
     `${name} is a member, its daemons answer, its clock is right, and it runs no instance of another node.\n`,
   );
-  await reportLeftoverVolumes(env, dataDir, name, ssconf, io);
+  if (removeOldVolumes !== true) await reportLeftoverVolumes(env, dataDir, name, ssconf, io);
   if (dryRun) {
     io.print(`It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n`);
     return true;
@@ -120,7 +151,7 @@ async function reportLeftoverVolumes(
   const instances = search.leftover.map(({ instance }) => instance).join(', ');
   const volumes = search.leftover.flatMap((entry) => entry.volumes).join(' ');
   io.warn(
-    `${name} still has volumes of instances that moved away: ${instances}. Until they are removed, ${name} cannot get new mirrors of these instances. If you do not need this old data, run: ssh ${name} lvremove -f ${volumes}\n`,
+    `${name} still has volumes of instances that moved away: ${instances}. Until they are removed, ${name} cannot get new mirrors of these instances. To remove those whose data has two other copies: gnt-ha readmit --remove-old-volumes ${name}. If you need none of this old data, run: ssh ${name} lvremove -f ${volumes}\n`,
   );
 }
 
@@ -191,10 +222,15 @@ export const readmitCommand: Subcommand = {
       )
       .argument('<node>', "Ganeti's name of the node, or the short one")
       .option('-n, --dry-run', 'check, show what would be done, and change nothing')
+      .option(
+        '--bring-back',
+        'then migrate the instances back that a failure took from it, when their mirrors are in sync',
+      )
+      .option('--remove-old-volumes', 'then remove its old DRBD volumes, if their data has two other copies')
       .addOption(dataDirOption())
       .addOption(runDirOption()),
   run: async (env, command, io) => {
-    const options = command.opts<{ dryRun?: boolean; dataDir: string; runDir: string }>();
+    const options = command.opts<Omit<ReadmitOptions, 'node' | 'dryRun'> & { dryRun?: boolean }>();
     const [node = ''] = command.args;
     const isOnline = await readmit(env, { ...options, dryRun: options.dryRun === true, node }, io);
     return isOnline ? 0 : 1;

@@ -254,6 +254,8 @@ export interface ConfiguredCluster {
   readonly tags: readonly string[];
   /** The default allocator of the cluster. Undefined if the cluster has none. */
   readonly iallocator: string | undefined;
+  /** The default hypervisor, for example `kvm`. */
+  readonly hypervisor?: string | undefined;
   /** How many jobs luxid runs at the same time. */
   readonly maxRunningJobs: number;
   readonly groups: readonly ConfiguredGroup[];
@@ -289,6 +291,9 @@ export interface ConfiguredInstance {
   readonly tags: readonly string[];
   /** MiB that the instance needs to start. Ganeti also uses `minmem` to check a failover (instance_migration.py). */
   readonly memory: number;
+  /** MiB that it may use, and its virtual processors. Undefined if luxid does not say. */
+  readonly maxMemory?: number | undefined;
+  readonly vcpus?: number | undefined;
   /** MiB that the disks need on each node of the instance. */
   readonly disk: number;
 }
@@ -296,6 +301,7 @@ export interface ConfiguredInstance {
 const CLUSTER_INFO = v.object({
   tags: v.array(v.string()),
   default_iallocator: v.string(),
+  enabled_hypervisors: v.optional(v.array(v.string()), []),
   // Ganeti's default (Constants.hs, luxidMaximalRunningJobsDefault).
   max_running_jobs: v.optional(v.number(), 20),
 });
@@ -312,6 +318,8 @@ const INSTANCE_FIELDS = [
   'snodes',
   'tags',
   'be/minmem',
+  'be/maxmem',
+  'be/vcpus',
   'disk_usage',
   'forthcoming',
 ] as const;
@@ -343,6 +351,7 @@ export async function queryConfiguredCluster(call: LuxiCall): Promise<Configured
   return {
     tags,
     iallocator: iallocator === '' ? undefined : iallocator,
+    hypervisor: parsed.enabled_hypervisors[0],
     maxRunningJobs,
     groups: groups.map((row) => ({
       uuid: row.text('uuid'),
@@ -377,42 +386,8 @@ function instanceOf(row: TableRow<(typeof INSTANCE_FIELDS)[number]>): Configured
     secondaries: row.texts('snodes'),
     tags: row.texts('tags'),
     memory: row.number('be/minmem'),
+    maxMemory: Number(row.value('be/maxmem')) || undefined,
+    vcpus: Number(row.value('be/vcpus')) || undefined,
     disk: row.number('disk_usage'),
   };
-}
-
-/** Free resources that a node reports, in MiB. */
-interface FreeResources {
-  readonly memory: number;
-  /**
-   * Free space in the volume group. Infinite if the node has no volume group, because an instance that needs none
-   * must not wait for space.
-   */
-  readonly disk: number;
-}
-
-const FREE_RESOURCE_FIELDS = ['name', 'mfree', 'dfree'] as const;
-
-/**
- * Returns the free resources of these nodes. Nodes that do not answer are left out. Pass only nodes that are online,
- * because luxid asks each of them and waits for a node that is down. Throws LuxiError.
- */
-export async function queryFreeResources(
-  call: LuxiCall,
-  nodes: readonly string[],
-): Promise<ReadonlyMap<string, FreeResources>> {
-  // Without a filter luxid would ask every node.
-  if (nodes.length === 0) return new Map();
-  const filter = ['|', ...nodes.map((name) => ['==', 'name', name])];
-  const rows = await queryTable(call, 'node', FREE_RESOURCE_FIELDS, filter);
-  return new Map(
-    rows.flatMap((row): readonly (readonly [string, FreeResources])[] => {
-      const memory = row.value('mfree');
-      const disk = row.value('dfree');
-      if (typeof memory !== 'number') return [];
-      return [
-        [row.text('name'), { memory, disk: typeof disk === 'number' ? disk : Number.POSITIVE_INFINITY }],
-      ];
-    }),
-  );
 }

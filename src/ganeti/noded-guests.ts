@@ -92,3 +92,11 @@ export async function finalizeTarget(
   const args = [object, runtime.value, true];
   return toAttempt(await callFunction(env, dataDir, target.address, name, args, v.unknown(), SLOW_CALL_MS));
 }
+
+/** Removes a logical volume, named as `GROUP/NAME`. LVM refuses while a device uses it (lib/backend.py, BlockdevRemove). */
+export async function removeVolumeOn({ env, dataDir, address }: Noded, volume: string): Promise<Attempt> {
+  const disk = { dev_type: 'plain', logical_id: volume.split('/'), size: 0, params: {} };
+  return toAttempt(
+    await callFunction(env, dataDir, address, 'blockdev_remove', [disk], v.unknown(), SLOW_CALL_MS),
+  );
+}

@@ -246,14 +246,20 @@ function tagTargetFields(opId: string, target: TagTarget): Readonly<Record<strin
 const SHUTDOWN_SECONDS = 120;
 
 /**
- * Moves the DRBD mirror of an instance to another secondary node, which the allocator chooses. If the old secondary
+ * Moves the DRBD mirror of an instance to another secondary node. If the old secondary
  * node is offline, Ganeti sets `early_release` itself.
  */
-export function replaceSecondary(instance: string, iallocator: string, why: JobReason): Opcode {
+export function replaceSecondary(
+  instance: string,
+  to: Exclude<Destination, { kind: 'secondary' }>,
+  why: JobReason,
+): Opcode {
   return instanceOpcode('OP_INSTANCE_REPLACE_DISKS', instance, why, {
     mode: 'replace_new_secondary',
     disks: [],
-    iallocator,
+    ...(to.kind === 'node'
+      ? { remote_node: checkNodeName('OP_INSTANCE_REPLACE_DISKS', to.name) }
+      : { iallocator: to.by }),
     early_release: false,
     ignore_ipolicy: false,
   });
@@ -307,6 +313,11 @@ export function failover(instance: string, to: Destination, why: JobReason): Opc
     cleanup: false,
     ...destination('OP_INSTANCE_FAILOVER', to),
   });
+}
+
+/** Lets the opcodes move an instance that does not fit the instance policy of its group. Ganeti then only warns. */
+export function ignoringInstancePolicy(ops: readonly Opcode[]): readonly Opcode[] {
+  return ops.map((op) => ('ignore_ipolicy' in op ? { ...op, ignore_ipolicy: true } : op));
 }
 
 /** Shuts the instance down, copies its disks and starts it on the target node. */

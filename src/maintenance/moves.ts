@@ -6,6 +6,7 @@ import { submitJob } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   activateDisks,
+  ignoringInstancePolicy,
   type JobReason,
   migrate,
   type Opcode,
@@ -41,7 +42,8 @@ export async function moveInstances(
   for (const move of moves) {
     const tags = [movedTag(move.instance), ...(move.kind === 'stop' ? [stoppedTag(move.instance)] : [])];
     const record = move.set.length === 0 ? [] : [setTags({ kind: 'node', name: node }, tags, why)];
-    const job = await submitJob(call, [...record, ...buildMove(move, mayStop, why)]);
+    const ops = [...record, ...buildMove(move, mayStop, why)];
+    const job = await submitJob(call, move.ignoresPolicy === true ? ignoringInstancePolicy(ops) : ops);
     open.set(job, move);
     onProgress(`${move.instance} ${move.text} (job ${job})`);
   }

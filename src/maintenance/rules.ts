@@ -1,9 +1,12 @@
 // Decides the steps that empty a node and bring it back.
 
-import { type Attempt, DONE } from '../env/attempt.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { UnfinishedJob } from '../ganeti/jobs.ts';
 import type { InstanceState } from '../instances/facts.ts';
 import { describeState, isStopped } from '../instances/rules/health.ts';
+import type { Placement, PlacementFacts, PlacementRequest } from '../placement/facts.ts';
+import { breaksPolicy, describeBroken } from '../placement/rules/broken.ts';
+import { findObjectionsToReturn, placeAll } from '../placement/rules/place.ts';
 import { findEvacuation } from '../state/incident-tags.ts';
 import {
   isInMaintenance,
@@ -16,6 +19,8 @@ import { awayTags, findAwayTags, readAway, stoppedTag } from './rules-tags.ts';
 
 export interface MaintainedNode {
   readonly name: string;
+  /** UUID of its node group. */
+  readonly group: string;
   readonly tags: readonly string[];
   readonly isMaster: boolean;
   readonly offline: boolean;
@@ -45,8 +50,8 @@ export interface MaintainedInstance {
 
 export interface MaintenanceFacts {
   readonly node: MaintainedNode;
-  /** Nodes that can take its instances, with their free memory in MiB. */
-  readonly others: ReadonlyMap<string, number>;
+  /** The nodes that can take instances and have reported their free memory. The node itself may be one of them. */
+  readonly places: PlacementFacts;
   readonly instances: readonly MaintainedInstance[];
   /** What has to end first: jobs that work on the node or its instances, or a drained queue. */
   readonly busy: string | undefined;
@@ -86,6 +91,8 @@ export interface Move {
   readonly text: string;
   /** Only for `migrate` with shared storage. A mirrored instance can only move to its secondary node. */
   readonly target: string | undefined;
+  /** The instance does not fit the instance policy of its group, here or anywhere else. */
+  readonly ignoresPolicy?: boolean;
   /** Connects its mirror first: a reboot of the other node has disconnected it. */
   readonly connects: boolean;
   readonly set: readonly string[];
@@ -195,36 +202,53 @@ export function findFencingObstacle({
   return isNeeded ? `without ${node.name} the cluster has no quorum` : (node.problem ?? busy);
 }
 
-function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFacts): {
+/** The places that the running instances of the node need. */
+export function listRequests({
+  node,
+  instances,
+  settled,
+}: Pick<MaintenanceFacts, 'node' | 'instances' | 'settled'>): readonly PlacementRequest[] {
+  return instances.flatMap(({ name, storage, state, primary, secondary, memory }) => {
+    if (state.kind !== 'running' || primary !== node.name || storage === 'local' || settled.has(name))
+      return [];
+    const on = storage === 'mirrored' ? secondary : undefined;
+    return [
+      { instance: name, group: node.group, move: 'live', needs: [{ memory, disk: 0, on, not: [primary] }] },
+    ];
+  });
+}
+
+function planMoves(facts: MaintenanceFacts): {
   readonly moves: readonly Move[];
   readonly left: readonly string[];
 } {
-  const freeMemory = new Map(others);
+  const { node, places, instances, settled, mayStop } = facts;
+  const placements = placeAll(places, listRequests(facts));
   const moves: Move[] = [];
   const left: string[] = [];
   for (const instance of instances) {
-    const { name, storage, state, primary, secondary, memory, tags } = instance;
+    const { name, storage, state, primary, tags } = instance;
     if (state.kind !== 'running' || primary !== node.name) continue;
     const attempt = settled.get(name);
     const problem = attempt?.kind === 'done' ? 'it is still there after its job' : attempt?.message;
-    const possible = [...freeMemory].filter(([candidate, free]) =>
-      storage === 'mirrored' ? candidate === secondary : storage === 'shared' && free >= memory,
-    );
-    const [target] = possible.toSorted(([, a], [, b]) => b - a)[0] ?? [];
+    const placement = placements.get(name);
+    const { node: target, broken = [] } = placement?.kind === 'fits' ? placement : {};
     const mustStop = target === undefined && mayStop;
     if (problem !== undefined || (target === undefined && !mustStop)) {
-      left.push(`${name} (${problem ?? describeObstacle(instance)})`);
+      left.push(`${name} (${problem ?? describeObstacle(instance, placement, places)})`);
       continue;
     }
-    if (target !== undefined) freeMemory.set(target, (freeMemory.get(target) ?? 0) - memory);
+    const although =
+      broken.length === 0 ? '' : `; GNH460 nothing fits better, although ${describeBroken(broken)}`;
     const old = readAway(tags);
     const away = { home: old?.at === primary ? old.home : node.name, at: target ?? node.name };
     const set = awayTags(away);
     moves.push({
       instance: name,
       ...(mustStop
-        ? { kind: 'stop', text: `stops (${describeObstacle(instance)})` }
-        : { kind: 'migrate', text: `migrates to ${target}` }),
+        ? { kind: 'stop', text: `stops (${describeObstacle(instance, placement, places)})` }
+        : { kind: 'migrate', text: `migrates to ${target}${although}` }),
+      ignoresPolicy: breaksPolicy(broken),
       target: storage === 'shared' ? target : undefined,
       connects: storage === 'mirrored',
       set,
@@ -234,21 +258,18 @@ function planMoves({ node, others, instances, settled, mayStop }: MaintenanceFac
   return { moves, left };
 }
 
-function describeObstacle({ storage, secondary }: MaintainedInstance): string {
-  switch (storage) {
-    case 'local':
-      return 'its disks are only there';
-    case 'mirrored':
-      return `its other node ${secondary} cannot take it`;
-    case 'shared':
-      return 'no other node has enough free memory';
-    default:
-      return storage satisfies never;
-  }
+function describeObstacle(
+  { storage, secondary }: MaintainedInstance,
+  placement: Placement | undefined,
+  { targets }: PlacementFacts,
+): string {
+  if (storage === 'mirrored' && !targets.some(({ name }) => name === secondary))
+    return `its other node ${secondary} cannot take it`;
+  return placement?.kind === 'no-place' ? placement.because : 'its disks are only there';
 }
 
 /** Decides the next step until the node is in service again, with the instances that left it for the maintenance. */
-export function decideOff({ node, instances, busy, settled }: MaintenanceFacts): MaintenanceStep {
+export function decideOff({ node, places, instances, busy, settled }: MaintenanceFacts): MaintenanceStep {
   const { name, problem, drained, standby, tags } = node;
   // Also if it is offline, because only a connected node is readmitted.
   if ((node.connection ?? 'open') !== 'open' && isInMaintenance(tags) && problem === undefined)
@@ -267,9 +288,10 @@ export function decideOff({ node, instances, busy, settled }: MaintenanceFacts):
   // The node may be broken: somebody else has drained it, or it reports a fault.
   const staysDrained = tags.includes(wasDrainedTag) || findEvacuation(tags) !== undefined;
   if (drained && !staysDrained) return { kind: 'undrain', text: 'it is undrained' };
-  const moves = instances.flatMap((instance) =>
+  const returns = instances.flatMap((instance) =>
     settled.has(instance.name) ? [] : (planReturn(instance, node) ?? []),
   );
+  const moves = checkReturns(returns, name, places);
   if (moves.length > 0) return { kind: 'move', moves };
   const away = instances.filter(
     (instance) => readAway(instance.tags)?.home === name || tags.includes(stoppedTag(instance.name)),
@@ -286,6 +308,21 @@ export function decideOff({ node, instances, busy, settled }: MaintenanceFacts):
   ];
   // The tag stays until all instances are back, so that the same command can go on.
   return left.length > 0 ? { kind: 'done', left } : { kind: 'unmark', text: 'its maintenance ends' };
+}
+
+/** Other instances may have come to the node meanwhile, or its tags may have changed. */
+function checkReturns(moves: readonly Move[], node: string, places: PlacementFacts): readonly Move[] {
+  const migrating = moves.flatMap(({ kind, instance }) => (kind === 'migrate' ? [instance] : []));
+  const objections = findObjectionsToReturn(places, migrating, node);
+  return moves.map((move) => {
+    const objection = objections.get(move.instance);
+    if (objection !== undefined)
+      return { ...move, kind: 'forget', text: `stays where it is: ${objection}`, target: undefined };
+    return {
+      ...move,
+      ignoresPolicy: places.layout?.residents.get(move.instance)?.policyViolation !== undefined,
+    };
+  });
 }
 
 /** Scenario: `an-instance-that-a-second-maintenance-has-stopped-starts-again`. */
@@ -310,7 +347,7 @@ function planReturn(instance: MaintainedInstance, maintained: MaintainedNode): M
 
 /** The facts after a successful step. So all steps can be shown before the first one is done. */
 export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): MaintenanceFacts {
-  const { node, instances, settled } = facts;
+  const { node } = facts;
   const after = (change: Partial<MaintainedNode>): MaintenanceFacts => ({
     ...facts,
     node: { ...node, ...change },
@@ -334,21 +371,8 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
     case 'disconnect':
     case 'connect':
       return after({ connection: step.kind === 'connect' ? 'open' : 'closed' });
-    case 'move': {
-      const moved = new Map(step.moves.map(({ instance, target }) => [instance, target]));
-      const others = new Map(facts.others);
-      for (const { name, memory } of instances) {
-        const target = moved.get(name);
-        if (target !== undefined) others.set(target, (others.get(target) ?? 0) - memory);
-      }
-      return {
-        ...facts,
-        others,
-        node: { ...node, guests: node.guests.filter((name) => !moved.has(name)) },
-        instances: instances.filter(({ name }) => !moved.has(name)),
-        settled: new Map([...settled, ...[...moved.keys()].map((name) => [name, DONE] as const)]),
-      };
-    }
+    case 'move':
+      return predictMoves(facts, step.moves);
     case 'wait':
     case 'refuse':
     case 'done':
@@ -356,4 +380,24 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
     default:
       return step satisfies never;
   }
+}
+
+function predictMoves(facts: MaintenanceFacts, moves: readonly Move[]): MaintenanceFacts {
+  const { node, places, instances } = facts;
+  const moved = new Set(moves.map(({ instance }) => instance));
+  const placements = placeAll(places, node.drained ? listRequests(facts) : []);
+  const settled = new Map(facts.settled);
+  for (const instance of instances) {
+    const placement = placements.get(instance.name);
+    if (moved.has(instance.name)) settled.set(instance.name, DONE);
+    // It must not get the place that the others have just taken.
+    else if (placement?.kind === 'no-place')
+      settled.set(instance.name, failure(describeObstacle(instance, placement, places)));
+  }
+  return {
+    ...facts,
+    node: { ...node, guests: node.guests.filter((name) => !moved.has(name)) },
+    instances: instances.filter(({ name }) => !moved.has(name)),
+    settled,
+  };
 }

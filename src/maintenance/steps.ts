@@ -12,7 +12,6 @@ import {
   type ConfiguredCluster,
   type ConfiguredInstance,
   queryConfiguredCluster,
-  queryFreeResources,
 } from '../ganeti/instances.ts';
 import { type EndedOutcome, waitForJobs } from '../ganeti/job-wait.ts';
 import { queryJobOutcomes, submitJob } from '../ganeti/jobs.ts';
@@ -28,6 +27,8 @@ import { prepareDrain, undrainOps } from '../nodes/members.ts';
 import { isConnectionDisabled, setConnection, setStandby } from '../pacemaker/attributes.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { queryVotes, type VotesAnswer } from '../pacemaker/quorum.ts';
+import type { PlacementFacts } from '../placement/facts.ts';
+import { observeLayout } from '../placement/observe.ts';
 import { TEMPLATES } from '../repair/facts.ts';
 import { STORAGE } from '../repair/rules/diagnose.ts';
 import { REMOTE_PORT } from '../setup/rules/remote.ts';
@@ -88,7 +89,7 @@ export async function observeNode(
   const { cluster: configured } = observation;
   const entry = configured.nodes.find((node) => node.name === name);
   const instances = configured.instances.map((instance) => toMaintainedInstance(instance, observation));
-  const hosted = instances.filter((instance) => belongsTo(instance, name));
+  const hosted = instances.flatMap((instance) => (belongsTo(instance, name) ? [instance.name] : []));
   const answer = observation.answers.get(name);
   const problem =
     (await findNodeProblem(maintenance, ssconf, name, cluster)) ?? describeMissingList(name, answer);
@@ -98,6 +99,7 @@ export async function observeNode(
   );
   const node: MaintainedNode = {
     name,
+    group: entry?.group ?? '',
     tags: entry?.tags ?? [],
     isMaster: name === ssconf.masterNode,
     offline: entry?.offline === true,
@@ -110,8 +112,8 @@ export async function observeNode(
   return {
     node,
     instances,
-    others: await queryOthers(call, configured, cluster, name),
-    busy: findBusy([name, ...hosted.map((instance) => instance.name)], jobs, queueDrained),
+    places: await observePlaces(call, observation, cluster, node, hosted),
+    busy: findBusy([name, ...hosted], jobs, queueDrained),
     hasSuccessor: candidates.some(
       (candidate) => candidate !== pacemakerNode && candidate.online && !candidate.standby,
     ),
@@ -150,7 +152,10 @@ export function findState({ instances }: Observation, name: string): InstanceSta
   return instances.get(name)?.state ?? { kind: 'unknown', because: 'Ganeti does not list it' };
 }
 
-function toMaintainedInstance(instance: ConfiguredInstance, observation: Observation): MaintainedInstance {
+export function toMaintainedInstance(
+  instance: ConfiguredInstance,
+  observation: Observation,
+): MaintainedInstance {
   const { name, template, adminState, primary, secondaries, memory } = instance;
   const { nodes } = observation.cluster;
   const tags = dropForgedTags(instance, (home) => nodes.find((node) => node.name === home)?.tags);
@@ -209,26 +214,37 @@ export async function findNodeProblem(
   return clock.kind === 'failed' ? `noded on ${name} does not answer: ${clock.message}` : undefined;
 }
 
-/** Only members are asked for their memory, because luxid waits long for a node that is down. */
-async function queryOthers(
+/**
+ * Observes the group of the node. Only members are asked for their memory, because luxid waits long for a node that is
+ * down. `moving`: see `observeLayout`. Throws LuxiError.
+ */
+export async function observePlaces(
   call: LuxiCall,
-  { nodes }: ConfiguredCluster,
+  observation: Observation,
   { states }: ClusterSnapshot,
-  name: string,
-): Promise<MaintenanceFacts['others']> {
-  const group = nodes.find((node) => node.name === name)?.group;
+  { name, group }: Pick<MaintainedNode, 'name' | 'group'>,
+  moving: readonly string[],
+): Promise<PlacementFacts> {
+  const { nodes, instances } = observation.cluster;
   const usable = nodes.filter(
     (candidate) =>
-      candidate.name !== name &&
       candidate.group === group &&
-      !(candidate.offline || candidate.drained || !candidate.vmCapable || isInMaintenance(candidate.tags)) &&
+      !(candidate.offline || candidate.drained || !candidate.vmCapable) &&
+      (candidate.name === name || !isInMaintenance(candidate.tags)) &&
       states.some(({ node, state }) => node === candidate.name && state === 'member'),
   );
-  const free = await queryFreeResources(
-    call,
-    usable.map((node) => node.name),
-  );
-  return new Map([...free].map(([node, { memory }]) => [node, memory]));
+  const names = usable.map((node) => node.name).sort();
+  const { reports, layout } = await observeLayout(call, observation, { nodes: names, moving });
+  const byPrimary = Map.groupBy(instances, ({ primary }) => primary);
+  const targets = names
+    .filter((node) => reports.has(node))
+    .map((node) => ({
+      name: node,
+      group,
+      free: reports.get(node),
+      instances: byPrimary.get(node)?.length ?? 0,
+    }));
+  return { targets, layout };
 }
 
 type ChangeStep = Exclude<MaintenanceStep, { readonly kind: 'wait' | 'refuse' | 'done' | 'move' }>;
@@ -364,7 +380,8 @@ const POLL_MS = 500;
 /** luxid shows the result of a job up to half a second after its end. */
 const SETTLE_MS = 1_000;
 
-async function runJob(call: LuxiCall, env: Env, ops: readonly Opcode[]): Promise<Attempt> {
+/** Submits a job, and waits for its end. Throws LuxiError. */
+export async function runJob(call: LuxiCall, env: Env, ops: readonly Opcode[]): Promise<Attempt> {
   const job = await submitJob(call, ops);
   const attempt = (await awaitEndedJobs(call, env, [job])).get(job);
   return attempt?.kind === 'failed' ? failure(`job ${job} failed: ${attempt.message}`) : DONE;

@@ -12,7 +12,8 @@ import { type Parameters, readParameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
 import { type Placement, queryPlacement, roleConfiguration } from '../pacemaker/cib.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
-import { loadForPrediction, type RepairSnapshot } from '../repair/load.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
+import { loadPlaces } from '../repair/load-places.ts';
 import { observeRepairs } from '../repair/pass.ts';
 import { isRiskAccepted, predictInstances, type Risk } from '../repair/rules/prediction.ts';
 import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
@@ -88,7 +89,7 @@ async function findUnprotected(
     ? findRepairs()
     : await observeRepairs({ env, dataDir, socket, evidence, trigger: 'metrics', unattended: true });
   if (repairs?.kind !== 'done') return undefined;
-  const facts = await loadForPrediction(env, socket, repairs);
+  const facts = await loadPlaces(env, socket, repairs);
   const isAccepted = isRiskAccepted(facts);
   return repairs.living
     .flatMap((node) => predictInstances(facts, [node]))

@@ -120,6 +120,9 @@ export const REASONS = {
   GNH450: 'most nodes report the same fault',
   GNH451: 'the master reports a fault, and keeps its role',
   GNH452: 'a node has lost its storage, and is not fenced',
+
+  GNH460: 'a placement rule is broken',
+  GNH461: 'hail gives no advice',
 } as const;
 
 export type ReasonCode = keyof typeof REASONS;

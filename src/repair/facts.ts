@@ -5,6 +5,7 @@ import type { Env } from '../env/env.ts';
 import type { ConfiguredInstance, InstanceJob } from '../ganeti/instances.ts';
 import type { ObservedInstance } from '../instances/facts.ts';
 import type { Reachability } from '../instances/watch.ts';
+import type { Advice, BrokenRule, Layout } from '../placement/facts.ts';
 
 /** The kinds of repair in order of risk (Ganeti's Types.hs:410). Each kind allows those before it as well. */
 export const REPAIR_TYPES = ['fix-storage', 'migrate', 'failover', 'reinstall'] as const;
@@ -42,6 +43,9 @@ export interface RepairFacts {
   readonly jobs: readonly RepairJob[];
   /** Undefined if it could not be queried. Then Ganeti's allocator looks for a node. */
   readonly freeResources: FreeResources | undefined;
+  /** What the placement rules look at, and what `hail` would do. They are loaded with the free resources. */
+  readonly layout?: Layout | undefined;
+  readonly advice?: Advice | undefined;
   readonly limits: RepairLimits;
   /** Why no new repair may start (pause, no quorum, drained job queue). Running repairs are still followed. */
   readonly stopped: string | undefined;
@@ -249,6 +253,8 @@ export type Action =
       readonly start: boolean;
       /** The node to move to. Undefined: Ganeti's allocator decides, or DRBD uses its secondary. */
       readonly target: string | undefined;
+      /** The soft placement rules that the step breaks, because nothing else fits. */
+      readonly broken?: readonly BrokenRule[];
     };
 
 export type WaitReason =

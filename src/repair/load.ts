@@ -11,12 +11,11 @@ import type { Env } from '../env/env.ts';
 import {
   type ConfiguredCluster,
   type InstanceJob,
-  queryFreeResources,
   queryInstanceJobsById,
   queryRepairJobs,
 } from '../ganeti/instances.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
-import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import {
   createNameExpander,
@@ -28,7 +27,6 @@ import {
 import { isCareSource } from '../instances/rules/care.ts';
 import { isInPacemaker } from '../pacemaker/cib.ts';
 import {
-  type FreeResources,
   type RepairFacts,
   type RepairInstance,
   type RepairJob,
@@ -55,6 +53,8 @@ interface Preconditions extends Membership {
 export interface RepairSnapshot extends Omit<Loaded, 'unreadable'> {
   readonly kind: 'done';
   readonly plan: RepairPlan;
+  /** A line for the log, if the plan was made without the advice of `hail`. */
+  readonly hailProblem?: string | undefined;
   /** False if luxid described an instance incompletely. It is missing in `facts`. */
   readonly isComplete: boolean;
 }
@@ -322,50 +322,4 @@ async function loadNodes(
 function isWatcherPaused({ files, clock }: Env, dataDir: string): boolean {
   const read = files.read(`${dataDir}/watcher.pause`);
   return read.kind === 'text' && Number(read.text) * 1_000 > clock.now();
-}
-
-/** A node that runs answers within tenths of a second. Without an answer, Ganeti's allocator finds out by itself. */
-const RESOURCES_TIMEOUT_MS = 3_000;
-
-/**
- * Queries free resources in the groups whose instances need a repair. Returns undefined if luxid does not answer in
- * time. Uses its own connection: luxid answers in order, so one unresponsive node would delay all later queries.
- */
-export async function loadFreeResources(
-  env: Env,
-  socket: string,
-  { nodes, instances }: RepairFacts,
-  plan: RepairPlan,
-  living: readonly string[],
-): Promise<FreeResources | undefined> {
-  const moving = new Set(
-    plan.instances.flatMap(({ instance, diagnosis }) => (diagnosis.kind === 'healthy' ? [] : [instance])),
-  );
-  const groups = new Set(
-    instances.flatMap(({ name, primary }) => (moving.has(name) ? [nodes.get(primary)?.group] : [])),
-  );
-  return await askFreeResources(
-    env,
-    socket,
-    living.filter((name) => groups.has(nodes.get(name)?.group)),
-  );
-}
-
-/** Adds the free resources of all nodes, as a prediction needs them. */
-export async function loadForPrediction(
-  env: Env,
-  socket: string,
-  { facts, living }: RepairSnapshot,
-): Promise<RepairFacts> {
-  return { ...facts, freeResources: await askFreeResources(env, socket, living) };
-}
-
-async function askFreeResources(
-  env: Env,
-  socket: string,
-  asked: readonly string[],
-): Promise<FreeResources | undefined> {
-  const options = luxiOptions(socket, RESOURCES_TIMEOUT_MS);
-  const answer = await withLuxi(env, options, (call) => queryFreeResources(call, asked));
-  return answer.kind === 'ok' ? answer.value : undefined;
 }

@@ -8,6 +8,7 @@ import { queryConfigValues } from '../ganeti/queries.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { careForInstances } from '../instances/care.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
+import { describeBroken } from '../placement/rules/broken.ts';
 import {
   appendEvents,
   type InstanceEvent,
@@ -24,10 +25,10 @@ import type {
   Submitted,
   WaitReason,
 } from './facts.ts';
-import { checkPreconditions, loadFacts, loadFreeResources, type RepairSnapshot } from './load.ts';
+import { checkPreconditions, loadFacts, type RepairSnapshot } from './load.ts';
+import { planWithPlaces } from './load-places.ts';
 import { findTagFailures, isUrgent } from './rules/jobs.ts';
 import { isBlockedByObservation } from './rules/observed.ts';
-import { needsFreeResources, planAhead } from './rules/plan.ts';
 import { createPolicyLookup } from './rules/policy.ts';
 import { cancelObsoleteJobs, type PassAttempt, submitPlan } from './submit.ts';
 import { readTag } from './tags.ts';
@@ -120,16 +121,11 @@ async function observeWith(
     const busy = new Set(ownJobs.flatMap((job) => job.instances));
     facts = { ...facts, instances: facts.instances.filter(({ name }) => chosen.has(name) || busy.has(name)) };
   }
-  const newId = (): string => env.host.uuid();
-  let plan = planAhead(facts, newId);
-  if (needsFreeResources(plan)) {
-    facts = { ...facts, freeResources: await loadFreeResources(env, socket, facts, plan, living) };
-    plan = planAhead(facts, newId);
-  }
-  plan = { ...plan, warnings: [...plan.warnings, ...unreadable.map(formatUnreadable)] };
+  const placed = await planWithPlaces(env, socket, { ...loaded, facts });
+  const plan = { ...placed.plan, warnings: [...placed.plan.warnings, ...unreadable.map(formatUnreadable)] };
   return {
+    ...placed,
     kind: 'done',
-    facts,
     plan: chosen === undefined ? plan : onlySelected(plan, chosen),
     tagging,
     isFrozen,
@@ -193,6 +189,13 @@ export function logPass(
     ...blocked.filter((event) => !past.some((entry) => isSame(entry, event))),
   ];
   logEvents(env, trigger, events);
+  for (const event of events) {
+    if (event.event === 'repair-submitted' && event.broken !== undefined)
+      env.log(
+        'warning',
+        `GNH460 ${event.instance}: nothing fits better, although ${event.broken}. When there is room: hbal -L -C`,
+      );
+  }
 }
 
 export function logEvents(env: Env, trigger: string, events: readonly LogEvent[]): void {
@@ -228,7 +231,9 @@ function submittedEvent(attempt: PassAttempt, { instances }: RepairPlan): readon
   const { on, step, job } = attempt;
   const action = instances.find(({ instance }) => instance === on.name)?.action;
   if (action?.kind !== 'repair') return [];
-  return [{ event: 'repair-submitted', instance: on.name, step, job, repair: action.pending.id }];
+  const { pending, broken } = action;
+  const told = broken === undefined ? {} : { broken: describeBroken(broken) };
+  return [{ event: 'repair-submitted', instance: on.name, step, job, repair: pending.id, ...told }];
 }
 
 function endedEvent({ instance, ended, because, uncertainty }: Changed): readonly LogEvent[] {
@@ -328,6 +333,8 @@ function runLockedRepairPass(request: RepairRequest): Promise<RepairPassReport |
       isFrozen || select !== undefined ? new Map<string, string>() : await loadTagFailures(call, env, plan);
     const attempts = isFrozen ? [] : await submitPlan(call, snapshot, { reason, delaySeconds, failing });
     logPass(env, trigger, plan, attempts, canceled);
+    if (snapshot.hailProblem !== undefined && attempts.some(({ what }) => what === 'step'))
+      env.log('warning', snapshot.hailProblem);
     return {
       ...snapshot,
       care: isFrozen ? { events: [], isOpen: false } : await runCare(call, request, snapshot, attempts),

@@ -8,6 +8,7 @@ import {
   type Destination,
   delay,
   failover,
+  ignoringInstancePolicy,
   type JobDependencies,
   type JobReason,
   migrate,
@@ -22,7 +23,7 @@ import {
   withDependencies,
   withReasonElement,
 } from '../ganeti/opcodes.ts';
-import { findTagsNaming } from '../instances/rules/mirror.ts';
+import { breaksPolicy } from '../placement/rules/broken.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { openEvacuations } from '../state/incident-tags.ts';
 import type {
@@ -33,11 +34,11 @@ import type {
   RepairInstance,
   RepairLimits,
   RepairPlan,
-  StepKind,
   Submitted,
   TagChange,
 } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
+import { addRecords, findGivenUpTags } from './rules/departure.ts';
 import { STORAGE } from './rules/diagnose.ts';
 import { findWhyObsolete, formatJobSource, isUrgent } from './rules/jobs.ts';
 import { orderUrgentSteps } from './rules/order.ts';
@@ -137,6 +138,8 @@ async function submitValid(call: LuxiCall, jobs: readonly BuiltJob[]): Promise<r
 }
 
 interface TagJob extends TagChange {
+  /** The repair of the job. Default: the one that its tags name. */
+  readonly repair?: string;
   readonly on: PolicySource;
 }
 
@@ -147,8 +150,12 @@ const NO_REPAIR = 'tags';
  * Opcodes of one job. It sets tags before it removes others, so the instance never loses its repair state. Throws
  * OpcodeRefusedError.
  */
-function buildTagOpcodes({ on, set, remove }: TagJob, because: string, nowMs: number): readonly Opcode[] {
-  const id = [...set, ...remove].map(findRepairId).find((found) => found !== undefined);
+function buildTagOpcodes(
+  { on, set, remove, repair }: TagJob,
+  because: string,
+  nowMs: number,
+): readonly Opcode[] {
+  const id = repair ?? [...set, ...remove].map(findRepairId).find((found) => found !== undefined);
   const why: JobReason = { source: formatJobSource(id ?? NO_REPAIR), text: because, nowMs };
   const object = toTagTarget(on);
   return [
@@ -198,7 +205,8 @@ export function buildStepOpcodes(
     nowMs: context.nowMs,
     ...(isUrgent(step) ? { limits: failoverLimits(action, instance, context.limits) } : {}),
   };
-  const ops = opcodesOf(action, instance, context.iallocator, why);
+  const strict = opcodesOf(action, instance, context.iallocator, why);
+  const ops = breaksPolicy(action.broken) ? ignoringInstancePolicy(strict) : strict;
   return context.delaySeconds > 0 ? [delay(context.delaySeconds, why), ...ops] : ops;
 }
 
@@ -230,7 +238,7 @@ function opcodesOf(
     case 'start':
       return [startIfUp(name, why)];
     case 'replace-secondary':
-      return [replaceSecondary(name, iallocator, why)];
+      return [replaceSecondary(name, { kind: 'allocated', by: iallocator }, why)];
     case 'migrate': {
       // Ganeti migrates only running instances. A failover moves one that is down, and starts it if it should run.
       if (adminState !== 'up' || instance.observed.state.kind === 'down') return [failover(name, to, why)];
@@ -326,12 +334,12 @@ interface Step {
 
 const NO_CHANGE: TagChange = { set: [], remove: [] };
 
-function stepsOf({ instances }: RepairFacts, plan: RepairPlan): readonly Step[] {
+function stepsOf({ instances, nodes }: RepairFacts, plan: RepairPlan): readonly Step[] {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
   return plan.instances.flatMap(({ instance: name, action, because, tags = NO_CHANGE }) => {
     const instance = byName.get(name);
     if (action.kind !== 'repair' || instance === undefined) return [];
-    return [{ instance, action, tags, because }];
+    return [{ instance, action, tags: addRecords(tags, action.step, instance, nodes), because }];
   });
 }
 
@@ -349,7 +357,7 @@ function requestStepJob(
     writesTags: tags.set.length + tags.remove.length > 0,
     ops: () => {
       const ops = [
-        ...buildTagOpcodes({ on, ...tags }, context.because, nowMs),
+        ...buildTagOpcodes({ on, ...tags, repair: action.pending.id }, context.because, nowMs),
         ...buildStepOpcodes(action, instance, context),
         ...buildTagOpcodes(
           { on, set: [], remove: findGivenUpTags(action.step, instance) },
@@ -360,14 +368,6 @@ function requestStepJob(
       return withDependencies(findIncidents(instance, nodes).reduce(withReasonElement, ops), order);
     },
   };
-}
-
-/** After a step, the copy on the primary node is the valid one. If it was old, an administrator has accepted that. */
-function findGivenUpTags(
-  step: StepKind,
-  { tags, primary, secondary = primary }: RepairInstance,
-): readonly string[] {
-  return findTagsNaming(tags, step === 'failover' || step === 'migrate' ? secondary : primary);
 }
 
 /** The incidents that make the instance leave its node. Ganeti's design wants their IDs in the reason of each job. */

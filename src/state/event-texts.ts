@@ -86,7 +86,7 @@ function maintenanceEventText(entry: LogEntry): string | undefined {
     case 'repair-started':
       return `${instancesText(entry)}: to be repaired (${entry.type}): ${entry.text}`;
     case 'repair-submitted':
-      return `${entry.instance}: job ${entry.job}: ${stepText(entry.step)}`;
+      return `${entry.instance}: job ${entry.job}: ${stepText(entry.step)}${entry.broken === undefined ? '' : `; GNH460 nothing fits better, although ${entry.broken}`}`;
     case 'repair-ended':
       return `${entry.instance}: ${OUTCOME_TEXTS[entry.outcome]}: ${entry.text}`;
     case 'repair-cancelled':

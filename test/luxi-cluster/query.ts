@@ -65,6 +65,7 @@ function matches(row: Row, filter: unknown): boolean {
   if (cell === UNKNOWN_FIELD) throw new Error(`Unknown field in filter: ${field}`);
   const [, value] = cell;
   if (operator === '==' || operator === '=') return value === wanted;
+  if (operator === '?') return value === true;
   if (operator === '=[]') return Array.isArray(value) && value.includes(wanted);
   throw new Error(`this luxid does not support the filter ${JSON.stringify(filter)}`);
 }

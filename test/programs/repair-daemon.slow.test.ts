@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDepartureTag } from '../../src/state/departure-tags.ts';
 import type { ClusterDescription } from '../luxi-cluster/description.ts';
 import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import { assertExit } from './agent-run.ts';
@@ -30,7 +31,8 @@ const SHARED: Partial<ClusterDescription> = {
 /** Whether web.lab.test is healthy, and this is also in its tag. */
 function isRepaired(luxid: LuxiCluster): boolean {
   const { running, tags } = luxid.cluster.instance('web');
-  return running && tags.length === 1 && /:result:failover:\S+:success:/.test(tags[0] ?? '');
+  const [result = '', ...more] = tags.filter((tag) => !isDepartureTag(tag));
+  return running && more.length === 0 && /:result:failover:\S+:success:/.test(result);
 }
 
 /** Waits until luxid has got no request for two seconds. A daemon that always asks never gets there. */

@@ -144,8 +144,9 @@ describe('the next gnt-ha repair', { concurrency: 2 }, () => {
       assertExit(await world.gntHa('repair'), 0);
       const { history, tags } = luxid.cluster.instance('web');
       assert.deepEqual(history, ['INSTANCE_FAILOVER(web.lab.test)', 'INSTANCE_REPLACE_DISKS(web.lab.test)']);
-      assert.equal(tags.length, 1);
-      assert.match(tags[0] ?? '', /:result:failover:\S+:success:\d+\+\d+$/);
+      const [result = '', ...records] = tags.toSorted();
+      assert.deepEqual(records, ['ocf:repair:from:1:h3.lab.test', 'ocf:repair:replaced:h3.lab.test']);
+      assert.match(result, /:result:failover:\S+:success:\d+\+\d+$/);
     });
 });
 

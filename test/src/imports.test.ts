@@ -19,6 +19,7 @@ const SRC_FOLDERS = [
   'master',
   'agent',
   'instances',
+  'placement',
   'repair',
   'incidents',
   'check',

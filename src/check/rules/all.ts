@@ -58,7 +58,7 @@ export function predictAll(facts: CheckFacts, master: MasterFacts, failure: Simu
     }
     return isFatal
       ? { instance, from, to: null, because: 'ganeti-maintd repairs nothing' }
-      : { instance, from, to: prediction.to, because: '' };
+      : { instance, from, to: prediction.to, because: prediction.broken };
   });
   return {
     nodes: nodes.map(({ blocked: _, ...node }) => node),

@@ -1,5 +1,8 @@
 // Makes the repair plan for all instances, within the free resources and the limits.
 
+import type { PlacementRequest } from '../../placement/facts.ts';
+import { describeBroken } from '../../placement/rules/broken.ts';
+import { placeAll } from '../../placement/rules/place.ts';
 import type {
   Diagnosis,
   InstancePlan,
@@ -29,157 +32,15 @@ import {
   moreImportantFirst,
   tagWarnings,
 } from './policy.ts';
+import { keepPlace, listOwnNodes, requestPlace, toPlacementFacts } from './requests.ts';
 import { countTrailing } from './retry.ts';
-
-/** The free resources that a step needs on one node, in MiB. */
-interface RequiredResources {
-  readonly memory: number;
-  readonly disk: number;
-  /** The only possible node. Undefined: any node of the group, except those in `not`. */
-  readonly on: string | undefined;
-  readonly not: readonly string[];
-}
-
-/**
- * The free resources that a step needs, one entry for each node. `willRun`: whether the instance runs after the step.
- */
-function listRequiredResources(
-  step: StepKind,
-  instance: RepairInstance,
-  willRun: boolean,
-): readonly RequiredResources[] {
-  const memory = willRun ? instance.memory : 0;
-  // Nodes report only the free space of their volume group. For files, Ganeti checks the space itself.
-  const disk = instance.template === 'drbd' || instance.template === 'plain' ? instance.disk : 0;
-  const { primary, secondary } = instance;
-  switch (step) {
-    case 'start':
-      // It has run there before. Ganeti checks the memory itself.
-      return [];
-    case 'replace-secondary':
-      return [{ memory: 0, disk, on: undefined, not: both(primary, secondary) }];
-    case 'migrate':
-    case 'failover':
-      return [{ memory, disk: 0, on: secondaryOf(instance), not: [primary] }];
-    case 'move':
-      return [{ memory, disk, on: undefined, not: [primary] }];
-    case 'reinstall': {
-      const first: RequiredResources = { memory, disk, on: undefined, not: both(primary, secondary) };
-      return instance.template === 'drbd' ? [first, { ...first, memory: 0 }] : [first];
-    }
-    default:
-      return step satisfies never;
-  }
-}
 
 /** The nodes that a step puts under load, as far as they are known before it. A dead node has no load. */
 function findNodesUnderLoad(
   instance: RepairInstance,
   nodes: ReadonlyMap<string, RepairNode>,
 ): readonly string[] {
-  const names = both(instance.primary, secondaryOf(instance));
-  return names.filter((name) => nodes.get(name)?.state !== 'offline');
-}
-
-function secondaryOf({ template, secondary }: RepairInstance): string | undefined {
-  return template === 'drbd' ? secondary : undefined;
-}
-
-function both(primary: string, secondary: string | undefined): readonly string[] {
-  return secondary === undefined ? [primary] : [primary, secondary];
-}
-
-/** Whether there are enough free resources for a step, and on which nodes if that is known. */
-type Reservation =
-  | { readonly kind: 'fits'; readonly nodes: readonly (string | undefined)[] }
-  | { readonly kind: 'no-resources'; readonly because: string };
-
-interface FreeNode {
-  readonly name: string;
-  readonly group: string;
-  /** MiB that are not reserved for more important instances. Undefined if the node did not report. */
-  readonly left: { memory: number; disk: number } | undefined;
-  /** Those that it has, and those that it will get. */
-  instances: number;
-}
-
-/**
- * Free memory changes each second. So nodes with nearly the most count as equal, and the one with the fewest
- * instances wins. Otherwise the prediction of `gnt-ha check` would come true only by chance.
- */
-const NEARLY = 0.9;
-
-/**
- * Reserves free resources. Call it in order of importance, because the first call gets them. A node that did not
- * report is used only if no other node is known to have enough. Ganeti's allocator may know more about it.
- */
-class ResourcePool {
-  readonly #nodes: readonly FreeNode[];
-
-  constructor(onlineNodes: OnlineNodes, { nodes, freeResources }: RepairFacts) {
-    this.#nodes = [...onlineNodes].flatMap(([group, names]) =>
-      names.map((name) => {
-        const reported = freeResources?.get(name);
-        return { name, group, left: reported && { ...reported }, instances: nodes.get(name)?.instances ?? 0 };
-      }),
-    );
-  }
-
-  /** Reserves everything or nothing. `needsReport`: use only nodes that reported their free resources. */
-  reserve(group: string, requirements: readonly RequiredResources[], needsReport: boolean): Reservation {
-    const chosen: FreeNode[] = [];
-    for (const required of requirements) {
-      const node = this.#find(group, required, chosen, needsReport);
-      if (node === undefined)
-        return { kind: 'no-resources', because: this.#describeShortage(group, required, needsReport) };
-      chosen.push(node);
-    }
-    for (const [index, node] of chosen.entries()) {
-      const { left } = node;
-      node.instances += 1;
-      if (left === undefined) continue;
-      left.memory -= requirements[index]?.memory ?? 0;
-      left.disk -= requirements[index]?.disk ?? 0;
-    }
-    const nodes = chosen.map(({ name, left }) => (left === undefined ? undefined : name));
-    return { kind: 'fits', nodes };
-  }
-
-  #find(
-    group: string,
-    required: RequiredResources,
-    taken: readonly FreeNode[],
-    needsReport: boolean,
-  ): FreeNode | undefined {
-    const free = this.#candidates(group, required).filter((node) => !taken.includes(node));
-    // The resource that is usually scarce: disk space if the step creates disks, otherwise memory.
-    const scarce = required.disk > 0 ? 'disk' : 'memory';
-    const fitting = free.filter(
-      ({ left }) => left && left.memory >= required.memory && left.disk >= required.disk,
-    );
-    const most = Math.max(...fitting.map(({ left }) => left?.[scarce] ?? 0));
-    const roomy = fitting.filter(({ left }) => (left?.[scarce] ?? 0) >= NEARLY * most);
-    const [best] = roomy.toSorted((first, second) => first.instances - second.instances);
-    return best ?? (needsReport ? undefined : free.find(({ left }) => left === undefined));
-  }
-
-  #candidates(group: string, { on, not }: RequiredResources): readonly FreeNode[] {
-    return this.#nodes.filter((node) =>
-      on === undefined ? node.group === group && !not.includes(node.name) : node.name === on,
-    );
-  }
-
-  #describeShortage(group: string, required: RequiredResources, needsReport: boolean): string {
-    const nodes = this.#candidates(group, required);
-    if (nodes.length === 0) return 'its group has too few other online nodes';
-    const needs = [
-      ...(required.memory > 0 ? [`${required.memory} MiB of memory`] : []),
-      ...(required.disk > 0 ? [`${required.disk} MiB of disk`] : []),
-    ].join(' and ');
-    if (needsReport && nodes.every(({ left }) => left === undefined))
-      return 'no possible node reports its free resources';
-    return `no online node of its group has ${needs} free, apart from what more important instances need`;
-  }
+  return listOwnNodes(instance).filter((name) => nodes.get(name)?.state !== 'offline');
 }
 
 interface DecidedCase {
@@ -187,36 +48,19 @@ interface DecidedCase {
   readonly decided: InstanceDecision;
 }
 
-/** Checks free resources and limits for each decision. `cases`: most important first. */
-function scheduleRepairs(
-  cases: readonly DecidedCase[],
-  facts: RepairFacts,
-  onlineNodes: OnlineNodes,
-): readonly InstanceDecision[] {
-  const pool = new ResourcePool(onlineNodes, facts);
+/** Checks free resources, placement rules and limits for each decision. `cases`: most important first. */
+function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): readonly InstanceDecision[] {
+  const placements = placeAll(toPlacementFacts(facts), listRequests(cases, facts));
   const underWay = countRunning(cases, facts);
-  return cases.map(({ instanceCase, decided }) => {
-    const { instance, diagnosis } = instanceCase;
+  return cases.map(({ instanceCase: { instance }, decided }) => {
     const { action, state, because } = decided;
-    if (diagnosis.kind !== 'broken') return decided;
-    if (state === 'needs-repair-allowed' && action.kind === 'tag') {
-      // This pass only announces the repair. The reservation keeps less important instances from taking its
-      // resources.
-      const fit = reserve(diagnosis.step, instance, isRunningAfter(instanceCase));
-      return fit.kind === 'fits'
-        ? decided
-        : { ...decided, because: `${because}; it will wait: ${fit.because}` };
-    }
-    if (action.kind !== 'repair') {
-      // The repair starts later, or its job runs and does not show in the free resources yet.
-      if (isReservationNeeded(instanceCase, decided))
-        reserve(diagnosis.step, instance, isRunningAfter(instanceCase));
-      return decided;
-    }
-    const fit = reserve(action.step, instance, action.start);
-    if (fit.kind === 'no-resources')
+    const fit = placements.get(instance.name);
+    if (fit?.kind === 'no-place' && isAnnounced(decided))
+      return { ...decided, because: `${because}; it will wait: ${fit.because}` };
+    if (fit === undefined || action.kind !== 'repair') return decided;
+    if (fit.kind === 'no-place')
       return waitFor(state, { wait: 'no-resources', because: `${because}; it waits: ${fit.because}` });
-    const target = isTargetChosenHere(action.step, instance) ? fit.nodes[0] : undefined;
+    const target = isTargetChosenHere(action.step, instance) ? fit.node : undefined;
     const nodes = [...findNodesUnderLoad(instance, facts.nodes), ...(target === undefined ? [] : [target])];
     // All failovers and starts are submitted at once, so that Ganeti can start the next one without another pass. Ganeti itself
     // enforces their limits.
@@ -224,14 +68,48 @@ function scheduleRepairs(
     if (limitWait !== undefined)
       return waitFor(state, { ...limitWait, because: `${because}; it waits: ${limitWait.because}` });
     if (!isUrgent(action.step)) underWay.add(nodes);
-    return { ...decided, action: { ...action, target } };
+    // Nothing can tell Ganeti to reinstall against the instance policy.
+    const broken = action.step === 'reinstall' ? [] : fit.broken;
+    if (broken.length === 0) return { ...decided, action: { ...action, target } };
+    const told = `${because}; nothing fits better, although ${describeBroken(broken)}`;
+    return { ...decided, because: told, action: { ...action, target, broken } };
   });
+}
 
-  function reserve(step: StepKind, instance: RepairInstance, willRun: boolean): Reservation {
-    const group = facts.nodes.get(instance.primary)?.group ?? '';
-    // Only a move does not use Ganeti's allocator. So it needs a node whose free resources are known.
-    return pool.reserve(group, listRequiredResources(step, instance, willRun), step === 'move');
-  }
+/** This pass only announces the repair. */
+function isAnnounced({ state, action }: InstanceDecision): boolean {
+  return state === 'needs-repair-allowed' && action.kind === 'tag';
+}
+
+/**
+ * A repair also needs its place if it starts later. So does one whose job does not show in the free resources yet.
+ * Otherwise less important instances would take it.
+ */
+function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readonly PlacementRequest[] {
+  return cases.flatMap(({ instanceCase, decided }) => {
+    const { instance, diagnosis } = instanceCase;
+    const { action } = decided;
+    if (diagnosis.kind !== 'broken') return [];
+    if (action.kind === 'repair') return [requestPlace(facts, instance, action.step, action.start)];
+    if (!isReservationNeeded(instanceCase, decided)) return [];
+    return [keepPlace(facts, requestPlace(facts, instance, diagnosis.step, isRunningAfter(instanceCase)))];
+  });
+}
+
+/** What `hail` is asked for this plan. Empty unless a step waits for the answer. */
+export function listOpenRequests(facts: RepairFacts): readonly PlacementRequest[] {
+  const cases = decideCases(facts, () => 'request');
+  const isOpen = cases.some(
+    ({ decided }) => decided.action.kind === 'repair' || decided.action.kind === 'tag',
+  );
+  return isOpen ? listRequests(cases, facts) : [];
+}
+
+function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedCase[] {
+  return buildCases(facts, groupOnlineNodes(facts.nodes)).map((instanceCase) => ({
+    instanceCase,
+    decided: decideInstance(instanceCase, newId),
+  }));
 }
 
 /**
@@ -296,12 +174,8 @@ function countRunning(
 
 /** Makes one plan for the whole cluster. Pure: the same facts and the same IDs give the same plan. */
 export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
-  const onlineNodes = groupOnlineNodes(facts.nodes);
-  const cases = buildCases(facts, onlineNodes).map((instanceCase) => ({
-    instanceCase,
-    decided: decideInstance(instanceCase, newId),
-  }));
-  const scheduled = scheduleRepairs(cases, facts, onlineNodes);
+  const cases = decideCases(facts, newId);
+  const scheduled = scheduleRepairs(cases, facts);
   const instances = cases.map(({ instanceCase, decided }, index): InstancePlan => {
     const { instance, policy, diagnosis } = instanceCase;
     return { instance: instance.name, policy, diagnosis, ...(scheduled[index] ?? decided) };

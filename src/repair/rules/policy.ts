@@ -2,6 +2,7 @@
 
 import { REPAIR_OFF } from '../../cluster/rules/protection.ts';
 import { BEHIND_TAG } from '../../instances/rules/mirror.ts';
+import { isDepartureTag } from '../../state/departure-tags.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
   type BrokenDiagnosis,
@@ -130,7 +131,11 @@ function findOwnTagWarning(on: PolicySource, tag: string): string | undefined {
   const isClusterTag =
     tag === REPAIR_OFF || Object.values(LIMIT_TAGS).some((prefix) => tag.startsWith(prefix));
   const isKnown =
-    isClusterTag || tag === UNPROTECTED || tag.startsWith(BEHIND_TAG) || readStartTag(tag) !== undefined;
+    isClusterTag ||
+    tag === UNPROTECTED ||
+    isDepartureTag(tag) ||
+    tag.startsWith(BEHIND_TAG) ||
+    readStartTag(tag) !== undefined;
   if (!isKnown) return formatWarning(on, tag, 'is not known and has no effect');
   return on.object === (isClusterTag ? 'cluster' : 'instance') ? undefined : formatMisplaced(on, tag);
 }

@@ -1,5 +1,6 @@
 // What the repair planner would do with the instances of nodes that fail now.
 
+import { describeBroken } from '../../placement/rules/broken.ts';
 import type { InstancePlan, RepairFacts, RepairInstance, RepairNode } from '../facts.ts';
 import { UNPROTECTED } from '../tags.ts';
 import { selectReason } from '../texts.ts';
@@ -21,38 +22,56 @@ export const RISKS = {
 
 export type Risk = keyof typeof RISKS;
 
-/** An instance that should run, and whose primary node fails. */
+/**
+ * An instance that should run, and whose primary node fails. `broken`: the soft placement rules that it breaks on its
+ * new node, as a clause. Empty if it breaks none.
+ */
 export type InstancePrediction = {
   readonly instance: string;
   readonly from: string;
 } & (
-  | { readonly kind: 'fails-over'; readonly to: string }
+  | { readonly kind: 'fails-over'; readonly to: string; readonly broken: string }
   | { readonly kind: 'stays-down'; readonly risk: Risk; readonly because: string }
 );
 
-/** `facts` must have the free resources of all nodes. The failed nodes count as fenced and offline. */
+/** The instances that should run on these nodes. */
+function listHit({ instances }: RepairFacts, failed: readonly string[]): readonly RepairInstance[] {
+  return instances.filter(
+    ({ primary, adminState, observed }) =>
+      failed.includes(primary) && adminState === 'up' && observed.state.kind !== 'user-down',
+  );
+}
+
+/** The facts of the first pass after these nodes have failed. They count as fenced and offline. */
+export function assumeFailure(facts: RepairFacts, failed: readonly string[]): RepairFacts {
+  const toOffline = (node: RepairNode): RepairNode =>
+    failed.includes(node.name) ? { ...node, state: 'offline', because: 'it has failed' } : node;
+  return {
+    ...facts,
+    nodes: new Map([...facts.nodes].map(([name, node]) => [name, toOffline(node)])),
+    // Stopped instances fail over, too, and take their places.
+    instances: facts.instances
+      .filter(({ primary }) => failed.includes(primary))
+      .map((instance) => {
+        const { kind } = instance.observed.state;
+        const state = {
+          kind: instance.adminState !== 'up' ? 'stopped' : kind === 'user-down' ? kind : 'down',
+        } as const;
+        return { ...instance, observed: { state, mirror: 'none' } };
+      }),
+    // A job that runs now only delays the repair.
+    jobs: facts.jobs.map((job) => (job.status === 'unfinished' ? { ...job, status: 'success' } : job)),
+  };
+}
+
+/** `facts` must have the free resources of all nodes, and the advice of `hail` for this failure. */
 export function predictInstances(
   facts: RepairFacts,
   failed: readonly string[],
 ): readonly InstancePrediction[] {
-  const hit = facts.instances.filter(
-    ({ primary, adminState, observed }) =>
-      failed.includes(primary) && adminState === 'up' && observed.state.kind !== 'user-down',
-  );
-  const toOffline = (node: RepairNode): RepairNode =>
-    failed.includes(node.name) ? { ...node, state: 'offline', because: 'it has failed' } : node;
-  const after: RepairFacts = {
-    ...facts,
-    nodes: new Map([...facts.nodes].map(([name, node]) => [name, toOffline(node)])),
-    instances: hit.map((instance) => ({
-      ...instance,
-      observed: { state: { kind: 'down' }, mirror: 'none' },
-    })),
-    // A job that runs now only delays the repair.
-    jobs: facts.jobs.map((job) => (job.status === 'unfinished' ? { ...job, status: 'success' } : job)),
-  };
+  const after = assumeFailure(facts, failed);
   const plans = new Map(planAhead(after, () => 'prediction').instances.map((plan) => [plan.instance, plan]));
-  return hit.flatMap((instance) => {
+  return listHit(facts, failed).flatMap((instance) => {
     const plan = plans.get(instance.name);
     return plan === undefined ? [] : [readPlan(instance, plan, facts)];
   });
@@ -67,7 +86,8 @@ function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFac
       : undefined;
   const risk =
     findRisk(instance, plan) ?? (facts.freeResources?.has(to ?? '') === true ? undefined : 'unknown');
-  if (risk === undefined && to !== undefined) return { ...about, kind: 'fails-over', to };
+  const broken = describeBroken((action.kind === 'repair' && action.broken) || []);
+  if (risk === undefined && to !== undefined) return { ...about, kind: 'fails-over', to, broken };
   const because = risk === 'blocked' ? selectReason(plan) : RISKS[risk ?? 'unknown'];
   return { ...about, kind: 'stays-down', risk: risk ?? 'unknown', because };
 }

@@ -11,6 +11,13 @@ export function instanceOfDisk(uuid: string): string {
   return uuid.slice(DISK_PREFIX.length);
 }
 
+export const VOLUME_GROUP = 'xenvg';
+
+/** The disk of an instance has one logical volume, with the name of the disk. */
+export function volumeOf(instance: string): string {
+  return DISK_PREFIX + instance;
+}
+
 interface ConfigFile extends Omit<Configuration, 'instances'> {
   /** Key: uuid. */
   readonly instances: Readonly<Record<string, StoredInstance>>;
@@ -31,6 +38,7 @@ interface StoredDisk {
   readonly nodes: readonly (string | undefined)[];
   /** For DRBD: both nodes, the port, both minors, and the secret. */
   readonly logical_id: readonly (string | number | undefined)[];
+  readonly children: readonly { readonly dev_type: 'plain'; readonly logical_id: readonly string[] }[];
 }
 
 const FIRST_DRBD_PORT = 11_000;
@@ -47,7 +55,9 @@ function toFile(config: Configuration): ConfigFile {
     instances[entry.uuid] = { ...kept, ...stored, primary_node: primary };
     const nodes = secondary === undefined ? [primary] : [primary, uuids.get(secondary)];
     const id = secondary === undefined ? [] : [...nodes, FIRST_DRBD_PORT + minor, minor, minor, 'secret'];
-    disks[disk] = { dev_type: entry.disk_template, size, nodes, logical_id: id };
+    const volume = { dev_type: 'plain', logical_id: [VOLUME_GROUP, volumeOf(entry.name)] } as const;
+    const own = entry.disk_template === 'plain' ? volume : { dev_type: entry.disk_template, logical_id: id };
+    disks[disk] = { ...own, size, nodes, children: secondary === undefined ? [] : [volume] };
   }
   return { ...config, instances, disks };
 }
@@ -59,7 +69,7 @@ function fromFile({ instances, disks, ...config }: ConfigFile): Configuration {
     return {
       ...kept,
       primary_node: config.nodes[stored.primary_node]?.name ?? '',
-      secondary_node: config.nodes[disk?.logical_id[1] ?? '']?.name,
+      secondary_node: config.nodes[disk?.nodes[1] ?? '']?.name,
       memory: beparams.maxmem,
       disk: disk?.size ?? 0,
     };

@@ -79,6 +79,8 @@ export interface InstanceEntry {
   readonly admin_state: (typeof ADMIN_STATES)[number];
   /** In MiB. */
   readonly memory: number;
+  /** Default: 1. */
+  readonly vcpus?: number | undefined;
   /** Size of the only disk, in MiB. */
   readonly disk: number;
   readonly tags: readonly string[];
@@ -240,3 +242,10 @@ function renderSsconf(config: Configuration): SsconfSet {
 export function certificateOf(uuid: string): string {
   return `digest-of-${uuid}`;
 }
+
+/** Of the size of an instance, only its processors are limited. */
+export const INSTANCE_POLICY = {
+  'vcpu-ratio': 4,
+  'disk-templates': DISK_TEMPLATES,
+  minmax: [{ min: { 'cpu-count': 1 }, max: { 'cpu-count': 32 } }],
+} as const;

@@ -25,6 +25,8 @@ export interface GanetiOptions {
   readonly candidatePoolSize?: number;
   readonly instances?: readonly InitialInstance[];
   readonly groupTags?: readonly string[];
+  /** Key: name of the host. */
+  readonly nodeTags?: Readonly<Record<string, readonly string[]>>;
   /** Empty for none. Default: hail. */
   readonly iallocator?: string;
   /** For each node, in MiB. Default: 16384. */
@@ -47,6 +49,7 @@ export interface InitialInstance {
   readonly admin: InstanceEntry['admin_state'];
   /** In MiB. */
   readonly memory: number;
+  readonly vcpus?: number | undefined;
   /** In MiB. */
   readonly disk: number;
   readonly tags: readonly string[];
@@ -125,7 +128,7 @@ function createNodeEntries(
       drained: isListed(options.drained, host),
       powered: true,
       oob_program: options.oob === true ? OOB_PROGRAM : '',
-      tags: [],
+      tags: options.nodeTags?.[host.name] ?? [],
     };
   });
   return { master, nodes };
@@ -141,6 +144,7 @@ function createInstanceEntry(world: World, first: InitialInstance): InstanceEntr
     disk_template: first.template,
     admin_state: first.admin,
     memory: first.memory,
+    vcpus: first.vcpus,
     disk: first.disk,
     tags: first.tags,
   };

@@ -1,6 +1,6 @@
 // The opcodes for failover and live migration, step by step as in lib/cmdlib/instance_migration.py.
 
-import { type InstanceEntry, withInstance } from './config.ts';
+import { INSTANCE_POLICY, type InstanceEntry, withInstance } from './config.ts';
 import { beginTransfer, killGuest, stopGuest, wakeGuest } from './guests.ts';
 import {
   allocate,
@@ -67,6 +67,11 @@ async function chooseTarget(
 ): Promise<string> {
   const { op } = operation;
   const { disk_template: template, primary_node: source, secondary_node: secondary } = entry;
+  if ((entry.vcpus ?? 1) > INSTANCE_POLICY.minmax[0].max['cpu-count'] && op.ignore_ipolicy !== true)
+    throw prerequisiteError(
+      "Instance does not meet target node group's (default) instance policy",
+      'wrong_input',
+    );
   if (template === 'drbd') {
     const given = typeof op.target_node === 'string' ? op.target_node : undefined;
     const hasAllocator = typeof op.iallocator === 'string' && op.iallocator !== '';

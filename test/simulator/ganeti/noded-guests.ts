@@ -1,7 +1,7 @@
 // What noded and our hook answer when ganeti-ha asks about guests and mirrors, or ends what a migration left.
 
 import type { GuestsReport } from '../../../src/instances/node-hook.ts';
-import { instanceOfDisk, MIGRATION_PORT } from './config-file.ts';
+import { instanceOfDisk, MIGRATION_PORT, VOLUME_GROUP, volumeOf } from './config-file.ts';
 import { failTransfer, stopGuest } from './guests.ts';
 import { findConnectedEnds, readDrbdStatus } from './mirrors.ts';
 import { readConfig } from './network.ts';
@@ -23,9 +23,17 @@ export function executeGuestCall(
         const status = readDrbdStatus(ganeti, to, instanceOfDisk(uuid));
         return status === undefined ? [false, `Can't find device ${uuid}`] : [true, status];
       });
-    // The simulated disks have no logical volumes.
     case '/lv_list':
-      return {};
+      return Object.fromEntries(
+        [...to.copies.keys()].map((copy) => [`${VOLUME_GROUP}/${volumeOf(copy)}`, []]),
+      );
+    case '/blockdev_remove': {
+      const instance = instanceOfDisk(String(Object(argument).logical_id[1]));
+      // LVM removes no volume that is in use.
+      if (to.drbd.has(instance) || to.guests.has(instance)) return undefined;
+      to.copies.delete(instance);
+      return null;
+    }
     case '/instance_shutdown':
       stopGuest(ganeti, to, name);
       return null;

@@ -5,6 +5,7 @@ import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Program, SimHost } from '../world/world.ts';
 import { type ProgramResult, startDaemon, startMaster, stopDaemon, stopMaster } from './daemons.ts';
 import { masterFailover } from './failover.ts';
+import { hail } from './hail.ts';
 import { answerLuxi } from './luxi.ts';
 import { removeAddress } from './network.ts';
 import { addJob, isUnfinished } from './queue.ts';
@@ -52,6 +53,7 @@ export function ganetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
   return new Map([
     ['gnt-cluster', program(gntCluster)],
     ['daemon-util', program(daemonUtil)],
+    ['hail', program(hail)],
     ['hbal', program(hbal)],
     ['ip', program(ip)],
     ['nft', program(nft)],

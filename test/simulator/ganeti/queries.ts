@@ -1,13 +1,25 @@
 // The tables with which the simulated luxid answers queries.
 
-import { type Configuration, findNode, type InstanceEntry, masterOf, type NodeEntry } from './config.ts';
+import {
+  type Configuration,
+  findNode,
+  INSTANCE_POLICY,
+  type InstanceEntry,
+  masterOf,
+  type NodeEntry,
+} from './config.ts';
 import { freeDisk, freeMemory, groupOf } from './instances.ts';
 import { CONNECT_MS } from './network.ts';
 import { INSTANCE_LOCK, summaryOf } from './queue.ts';
 import { type Ganeti, type GanetiHost, isWorking, type SimJob } from './state.ts';
 
 /** Fields for which luxid must ask the nodes. */
-const LIVE_FIELDS = ['mtotal', 'mfree', 'dtotal', 'dfree'] as const;
+const LIVE_FIELDS = ['mtotal', 'mnode', 'mfree', 'dtotal', 'dfree', 'ctotal', 'cnos'] as const;
+
+/** What a node uses itself, in MiB. */
+const OWN_MEMORY = 4_096;
+
+const CPUS = 16;
 
 type LiveField = (typeof LIVE_FIELDS)[number];
 
@@ -24,7 +36,13 @@ export function liveNode(ganeti: Ganeti, from: GanetiHost, config: Configuration
     if (ganetiHost === undefined || !isNodedReachable(ganeti, from, ganetiHost)) return 'no-data';
     switch (field) {
       case 'mtotal':
-        return ganeti.nodeMemory;
+        return ganeti.nodeMemory + OWN_MEMORY;
+      case 'mnode':
+        return OWN_MEMORY;
+      case 'ctotal':
+        return CPUS;
+      case 'cnos':
+        return 1;
       case 'mfree':
         return freeMemory(ganeti, config, ganetiHost);
       case 'dtotal':
@@ -240,6 +258,7 @@ function groupRows(config: Configuration): readonly Fields[] {
     name,
     tags,
     alloc_policy: 'preferred',
+    ipolicy: INSTANCE_POLICY,
     node_cnt: nodes.length,
     node_list: nodes,
     pinst_cnt: instances.length,
@@ -268,7 +287,9 @@ function instanceRows(config: Configuration): readonly Fields[] {
       'be/maxmem': entry.memory,
       'be/minmem': entry.memory,
       'be/memory': entry.memory,
-      'be/vcpus': 1,
+      'be/vcpus': entry.vcpus ?? 1,
+      'be/spindle_use': 1,
+      'nic.count': 1,
       os: 'noop+default',
       hypervisor: 'kvm',
       forthcoming: false,

@@ -142,6 +142,7 @@ export interface GanetiFaults {
   failover?: (host: SimHost) => 'exit-1-after' | 'dies' | 'refused' | undefined;
   /** If true, no instance starts on this host. */
   startFails?: (host: SimHost) => boolean;
+  hail?: 'works' | 'hangs' | 'refuses';
   /** How long the transfers of live migrations take that begin from now on. */
   transferMs?: number;
   /** If false, the out-of-band program fails. */

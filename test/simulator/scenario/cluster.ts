@@ -82,6 +82,7 @@ const INSTANCE = v.strictObject({
   secondary: v.optional(hostName),
   admin: v.optional(v.picklist(ADMIN_STATES), 'up'),
   memory: v.optional(mebibytes, 1_024),
+  vcpus: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1))),
   disk: v.optional(mebibytes, 10_240),
   tags: v.optional(v.array(v.string()), []),
 });
@@ -108,6 +109,8 @@ export const CLUSTER_JSON = v.strictObject({
   tags: v.optional(v.array(v.string()), []),
   /** Tags of the only node group, `default`. */
   group_tags: v.optional(v.array(v.string()), []),
+  /** Key: name of the host. */
+  node_tags: v.optional(v.record(hostName, v.array(v.string())), {}),
   instances: v.optional(v.array(INSTANCE), []),
   /** Memory and disk space of each node, in MiB. */
   node_memory: v.optional(mebibytes, 16_384),

@@ -78,6 +78,15 @@ export const instanceVerbs: Verbs = {
       faults.instanceJobs = chosen;
     },
   },
+  hail: {
+    usage: 'works|hangs|refuses',
+    description: 'what hail does from now on, when ganeti-ha asks it',
+    act: ({ ganeti }, [mode]) => {
+      if (mode !== 'works' && mode !== 'hangs' && mode !== 'refuses')
+        throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
+      ganeti.faults.hail = mode;
+    },
+  },
   instances: {
     usage: '',
     description: 'the log shows where each instance really runs, and where its data really is',

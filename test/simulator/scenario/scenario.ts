@@ -193,6 +193,7 @@ function ganetiOptions(cluster: ScenarioCluster, ganetiName: (name: string) => s
     candidatePoolSize: cluster.candidate_pool_size,
     clusterTags: cluster.tags,
     groupTags: cluster.group_tags,
+    nodeTags: cluster.node_tags,
     instances: cluster.instances.map((instance) => ({ ...instance, name: ganetiName(instance.name) })),
     nodeMemory: cluster.node_memory,
     nodeDisk: cluster.node_disk,

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { queryNodeReports } from '../../../src/ganeti/capacity.ts';
 import {
   queryConfiguredCluster,
-  queryFreeResources,
   queryInstanceJobsById,
   queryUnfinishedInstanceJobs,
 } from '../../../src/ganeti/instances.ts';
@@ -45,7 +45,12 @@ function luxid(
 describe('the configured cluster', () => {
   it('is read with four queries, however many instances there are', async () => {
     const asked: string[] = [];
-    const many = Array.from({ length: 1_000 }, (_, index) => ({ ...INSTANCE, name: `i${index}` }));
+    const many = Array.from({ length: 1_000 }, (_, index) => ({
+      ...INSTANCE,
+      name: `i${index}`,
+      'be/maxmem': 256,
+      'be/vcpus': 2,
+    }));
     const group = { uuid: 'g', name: 'default', tags: [] };
     const read = await queryConfiguredCluster(luxid({ instance: many, node: [NODE], group: [group] }, asked));
     assert.equal(asked.length, 4);
@@ -62,6 +67,8 @@ describe('the configured cluster', () => {
       secondaries: ['h2'],
       tags: ['blue'],
       memory: 128,
+      maxMemory: 256,
+      vcpus: 2,
       disk: 1_152,
     });
   });
@@ -99,17 +106,17 @@ describe('the configured cluster', () => {
 describe('the query for free resources', () => {
   it('is not sent for an empty list of nodes, because luxid would query every node', async () => {
     const asked: string[] = [];
-    assert.deepEqual(await queryFreeResources(luxid({}, asked), []), new Map());
+    assert.deepEqual(await queryNodeReports(luxid({}, asked), []), new Map());
     assert.deepEqual(asked, []);
   });
 
   it('skips a node that does not answer, and sets no disk limit without a volume group', async () => {
     const rows = [{ name: 'h1', mfree: 100, dfree: 200 }, { name: 'h2' }, { name: 'h3', mfree: 300 }];
     assert.deepEqual(
-      await queryFreeResources(luxid({ node: rows }), ['h1', 'h2', 'h3']),
+      await queryNodeReports(luxid({ node: rows }), ['h1', 'h2', 'h3']),
       new Map([
-        ['h1', { memory: 100, disk: 200 }],
-        ['h3', { memory: 300, disk: Number.POSITIVE_INFINITY }],
+        ['h1', { memory: 100, disk: 200, size: undefined }],
+        ['h3', { memory: 300, disk: Number.POSITIVE_INFINITY, size: undefined }],
       ]),
     );
   });

@@ -63,7 +63,7 @@ const SECONDARY = { kind: 'secondary' } as const;
 
 /** Functions that build the opcodes of one repair step, for the instance with this name. */
 const MADE: Readonly<Record<string, (name: string) => readonly Opcode[]>> = {
-  'a new secondary': (name) => [replaceSecondary(name, 'hail', WHY)],
+  'a new secondary': (name) => [replaceSecondary(name, { kind: 'allocated', by: 'hail' }, WHY)],
   'a migration': (name) => [migrate(name, HAIL, { allowFailover: true }, WHY)],
   'a failover': (name) => [failover(name, SECONDARY, WHY)],
   'a move': (name) => [move(name, 'h2.lab.test', WHY)],

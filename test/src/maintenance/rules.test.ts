@@ -25,6 +25,7 @@ import { maintenanceTag, rehearsalTag } from '../../../src/state/maintenance-tag
 
 const NODE: MaintenanceFacts['node'] = {
   name: 'h1',
+  group: 'g',
   tags: [],
   isMaster: false,
   offline: false,
@@ -38,7 +39,7 @@ const REMOTE = { ...NODE, connection: 'open' } as const;
 
 const FACTS: MaintenanceFacts = {
   node: NODE,
-  others: new Map([['h2', 1000]]),
+  places: { targets: [{ name: 'h2', group: 'g', free: { memory: 1000, disk: 0 }, instances: 0 }] },
   instances: [],
   busy: undefined,
   isNeeded: false,
@@ -103,7 +104,12 @@ describe('the maintenance of a node', () => {
     [
       'does not plan more memory than there is',
       { instances: [instance({ memory: 600 }), instance({ name: 'wiki', memory: 600 })] },
-      ['mark', 'web migrates to h2', 'standby', 'done wiki (no other node has enough free memory)'],
+      [
+        'mark',
+        'web migrates to h2',
+        'standby',
+        'done wiki (no online node of its group has 600 MiB of memory free, apart from what more important instances need)',
+      ],
     ],
     ['is refused if the quorum needs it', { isNeeded: true }, ['refuse']],
     ['is refused while it is down', { node: { ...NODE, problem: 'down' } }, ['refuse']],

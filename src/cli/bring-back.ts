@@ -1,0 +1,125 @@
+// The loop of `gnt-ha readmit --bring-back` and `--remove-old-volumes`: observes, takes the next step, and prints it.
+
+import { locateMaster } from '../cluster/self.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { observeReturn, takeReturnStep } from '../maintenance/return.ts';
+import {
+  describeReturnStep,
+  planReturns,
+  type ReturnFacts,
+  type ReturnPlan,
+} from '../maintenance/rules-return.ts';
+import { type MaintenanceCall, withMaster } from '../maintenance/steps.ts';
+import { type Progress, repeat } from './maintenance.ts';
+import type { CommandIo } from './shared.ts';
+
+export interface ReturnSession
+  extends MaintenanceCall,
+    Pick<ReturnFacts, 'node' | 'bringsBack' | 'removesVolumes'> {
+  readonly io: CommandIo;
+  readonly dryRun: boolean;
+}
+
+/** What this call has done. No step is taken twice, and none after a failure of the same instance. */
+interface Attempts {
+  /** Name of the instance, and the step. */
+  readonly taken: Set<string>;
+  /** Key: name of the instance. */
+  readonly failures: Map<string, string>;
+}
+
+/**
+ * Takes one step after the other. All that must last is in Ganeti, so the same command goes on after an interruption.
+ * Returns whether everything is done.
+ */
+export async function bringBack(session: ReturnSession): Promise<boolean> {
+  const attempts: Attempts = { taken: new Set(), failures: new Map() };
+  const isDone = await repeat<boolean>(session, async () => {
+    const place = await locateMaster(session);
+    if (place.kind === 'unknown') return { wait: place.text };
+    if (place.kind === 'other')
+      return refuse(
+        session,
+        `${place.ssconf.masterNode} is the Ganeti master now. Run the same command there`,
+      );
+    const result = await withMaster(session, (call) => takeNextStep(call, session, place.ssconf, attempts));
+    return result.kind === 'failed' ? { wait: result.message } : result.value;
+  });
+  return isDone === true;
+}
+
+function refuse({ io }: ReturnSession, why: string): Progress<boolean> {
+  io.warn(`Nothing more is done: ${why}.\n`);
+  return { end: false };
+}
+
+async function takeNextStep(
+  call: LuxiCall,
+  session: ReturnSession,
+  ssconf: Ssconf,
+  { taken, failures }: Attempts,
+): Promise<Progress<boolean>> {
+  const { io, node, bringsBack, removesVolumes, dryRun } = session;
+  const facts = await observeReturn(call, session, ssconf, node);
+  if (facts.refusal !== undefined) return refuse(session, facts.refusal);
+  const instances = facts.instances.filter(({ name }) => !failures.has(name));
+  const plans = planReturns({ ...facts, instances, bringsBack, removesVolumes });
+  if (dryRun) return { end: showSteps(session, plans) };
+  // luxid may not show yet that the node is online.
+  if (facts.isOffline) return { wait: `${node} is offline in Ganeti` };
+  const { instance = '', steps: [step] = [] } = plans.find(({ steps }) => steps.length > 0) ?? {};
+  if (step === undefined) {
+    const waiting = plans.find(({ wait }) => wait !== undefined);
+    return waiting
+      ? { wait: `${waiting.instance}: ${waiting.wait}` }
+      : { end: reportEnd(session, plans, failures) };
+  }
+  const [key, text] = [JSON.stringify([instance, step]), describeReturnStep(step, node)];
+  if (taken.has(key)) failures.set(instance, `the step "${step.kind}" has had no effect`);
+  else {
+    taken.add(key);
+    if (text !== '') io.print(`${instance} ${text}\n`);
+    const attempt = await takeReturnStep(call, session, { ssconf, facts, instance }, step);
+    if (attempt.kind === 'failed') failures.set(instance, attempt.message);
+  }
+  return { wait: '' };
+}
+
+function listLeft(plans: readonly ReturnPlan[]): readonly string[] {
+  return plans.flatMap(({ instance, left }) => left.map((text) => `${instance} ${text}`));
+}
+
+function reportEnd(
+  { io, node, bringsBack, removesVolumes }: ReturnSession,
+  plans: readonly ReturnPlan[],
+  failures: Attempts['failures'],
+): boolean {
+  const left = [...listLeft(plans), ...[...failures].map(([instance, message]) => `${instance}: ${message}`)];
+  if (left.length > 0) {
+    io.warn(`${left.join('\n')}\n${node} is online, but this is left. To try again, run the same command.\n`);
+    return false;
+  }
+  if (removesVolumes) io.print(`${node} has no old volumes of Ganeti's instances.\n`);
+  if (bringsBack) io.print(`${node} has all instances that a failure took from it.\n`);
+  return true;
+}
+
+function showSteps({ io, node }: ReturnSession, plans: readonly ReturnPlan[]): boolean {
+  const lines = plans.flatMap(({ instance, steps, wait }) =>
+    [
+      ...(wait === undefined ? [] : [`waits: ${wait}`]),
+      ...steps.map((step) => describeReturnStep(step, node)),
+    ]
+      .filter((text) => text !== '')
+      .map((text) => `${instance} ${text}`),
+  );
+  const left = listLeft(plans);
+  const all = [...lines, ...left];
+  io.print(
+    all.length === 0
+      ? 'No instance would be changed.\n'
+      : `Nothing is done. These would be the steps:\n${all.join('\n')}\n`,
+  );
+  return left.length === 0;
+}

@@ -1,0 +1,119 @@
+// Queries what nodes can hold, what the node groups allow, and how large instances are.
+
+import * as v from 'valibot';
+import type { LuxiCall } from './luxi.ts';
+import { queryTable } from './luxi-table.ts';
+
+/** What a node reports about itself. Sizes are in MiB. */
+export interface NodeReport {
+  /** Free now. */
+  readonly memory: number;
+  /**
+   * Free space in the volume group. Infinite if the node has no volume group, because an instance that needs none
+   * must not wait for space.
+   */
+  readonly disk: number;
+  /** Undefined if the hypervisor does not report all of it. */
+  readonly size?: v.InferOutput<typeof NODE_SIZE> | undefined;
+}
+
+const POSITIVE = v.pipe(v.number(), v.minValue(1));
+
+/** Memory and processors: all that the node has, and what it uses itself. */
+const NODE_SIZE = v.object({ mtotal: POSITIVE, mnode: v.number(), ctotal: POSITIVE, cnos: v.number() });
+
+const SIZE_FIELDS = ['mtotal', 'mnode', 'ctotal', 'cnos'] as const;
+
+/**
+ * Returns the reports of these nodes. Nodes that do not answer are left out. Pass only nodes that are online, because
+ * luxid asks each of them and waits for a node that is down. Throws LuxiError.
+ */
+export async function queryNodeReports(
+  call: LuxiCall,
+  nodes: readonly string[],
+): Promise<ReadonlyMap<string, NodeReport>> {
+  // Without a filter luxid would ask every node.
+  if (nodes.length === 0) return new Map();
+  const rows = await queryTable(
+    call,
+    'node',
+    ['name', 'mfree', 'dfree', ...SIZE_FIELDS],
+    ['|', ...nodes.map(isNamed)],
+  );
+  const reports = new Map<string, NodeReport>();
+  for (const row of rows) {
+    const [memory, disk] = [row.value('mfree'), row.value('dfree')];
+    if (typeof memory !== 'number') continue;
+    reports.set(row.text('name'), {
+      memory,
+      disk: typeof disk === 'number' ? disk : Number.POSITIVE_INFINITY,
+      size: parseRow(NODE_SIZE, row, SIZE_FIELDS),
+    });
+  }
+  return reports;
+}
+
+function isNamed(name: string): readonly string[] {
+  return ['==', 'name', name];
+}
+
+/** Undefined if a value is missing. No failover waits for such a detail. */
+function parseRow<F extends string, S extends v.GenericSchema>(
+  schema: S,
+  row: { value(field: F): unknown },
+  fields: readonly F[],
+): v.InferOutput<S> | undefined {
+  const parsed = v.safeParse(schema, Object.fromEntries(fields.map((field) => [field, row.value(field)])));
+  return parsed.success ? parsed.output : undefined;
+}
+
+const LIMITS = v.record(v.string(), v.number());
+
+const INSTANCE_POLICY = v.object({
+  'vcpu-ratio': v.number(),
+  'disk-templates': v.array(v.string()),
+  /** An instance must fit one of these ranges. The keys are such as `memory-size`. */
+  minmax: v.array(v.object({ min: LIMITS, max: LIMITS })),
+});
+
+export type InstancePolicy = v.InferOutput<typeof INSTANCE_POLICY>;
+
+/** Returns the instance policy of each node group, with the cluster's defaults. Key: UUID. Throws LuxiError. */
+export async function queryInstancePolicies(call: LuxiCall): Promise<ReadonlyMap<string, InstancePolicy>> {
+  const policies = new Map<string, InstancePolicy>();
+  for (const row of await queryTable(call, 'group', ['uuid', 'ipolicy'], null)) {
+    const parsed = v.safeParse(INSTANCE_POLICY, row.value('ipolicy'));
+    if (parsed.success) policies.set(row.text('uuid'), parsed.output);
+  }
+  return policies;
+}
+
+const INSTANCE_SPEC = v.object({
+  name: v.string(),
+  forthcoming: v.boolean(),
+  pnode: v.string(),
+  tags: v.array(v.string()),
+  disk_template: v.string(),
+  'be/maxmem': v.number(),
+  'be/vcpus': v.number(),
+  'be/spindle_use': v.number(),
+  'disk.sizes': v.array(v.number()),
+  'nic.count': v.number(),
+});
+
+export type InstanceSpec = v.InferOutput<typeof INSTANCE_SPEC>;
+
+const SPEC_FIELDS = v.keyof(INSTANCE_SPEC).options;
+
+/**
+ * Returns what an instance policy limits, for these instances and for all forthcoming ones. Ganeti only reserves
+ * resources for those. Throws LuxiError.
+ */
+export async function queryInstanceSpecs(
+  call: LuxiCall,
+  names: readonly string[],
+): Promise<readonly InstanceSpec[]> {
+  const filter = ['|', ['?', 'forthcoming'], ...names.map(isNamed)];
+  const rows = await queryTable(call, 'instance', SPEC_FIELDS, filter);
+  return rows.flatMap((row) => parseRow(INSTANCE_SPEC, row, SPEC_FIELDS) ?? []);
+}

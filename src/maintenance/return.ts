@@ -1,0 +1,136 @@
+// Observes what a failure has taken from a node, and carries out the steps that bring it back.
+
+import { observeForCommand } from '../cluster/observe.ts';
+import { pauseReason } from '../cluster/rules/overrides.ts';
+import { readOverrides } from '../cluster/stored-overrides.ts';
+import type { Attempt } from '../env/attempt.ts';
+import { findLeftoverVolumes } from '../ganeti/config.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { removeVolumeOn } from '../ganeti/noded-guests.ts';
+import {
+  activateDisks,
+  type Destination,
+  failover,
+  ignoringInstancePolicy,
+  type JobReason,
+  migrate,
+  type Opcode,
+  removeTags,
+  replaceSecondary,
+} from '../ganeti/opcodes.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { logEvents } from '../repair/pass.ts';
+import { findDeparturesSince } from '../state/departure-tags.ts';
+import { isInMaintenance } from '../state/maintenance-tags.ts';
+import type { ReturnFacts, ReturningInstance, ReturnStep } from './rules-return.ts';
+import {
+  findNodeProblem,
+  type MaintenanceCall,
+  observeGuests,
+  observePlaces,
+  runJob,
+  toMaintainedInstance,
+} from './steps.ts';
+
+export interface ObservedReturn extends Pick<ReturnFacts, 'node' | 'instances' | 'places'> {
+  readonly isOffline: boolean;
+  /** Why nothing may be done now. */
+  readonly refusal: string | undefined;
+}
+
+/** Throws LuxiError. */
+export async function observeReturn(
+  call: LuxiCall,
+  session: MaintenanceCall,
+  ssconf: Ssconf,
+  node: string,
+): Promise<ObservedReturn> {
+  const { env, dataDir } = session;
+  const cluster = await observeForCommand(env, ssconf.nodeList);
+  const observation = await observeGuests(call, session, ssconf, cluster);
+  const { nodes, instances: configured } = observation.cluster;
+  const { group = '', offline = false, drained, tags } = nodes.find(({ name }) => name === node) ?? {};
+  const search = await findLeftoverVolumes(env, dataDir, node, ssconf.primaryIps.get(node) ?? '');
+  const volumes = new Map(
+    search.kind === 'known' ? search.leftover.map((left) => [left.instance, left.volumes]) : [],
+  );
+  const inGroup = new Set(nodes.flatMap((other) => (other.group === group ? [other.name] : [])));
+  const instances = configured.map((entry): ReturningInstance => {
+    const instance = toMaintainedInstance(entry, observation);
+    const isKnown = search.kind === 'known' || instance.storage === 'shared';
+    return {
+      ...instance,
+      mirror: observation.instances.get(entry.name)?.mirror ?? 'unknown',
+      isInGroup: inGroup.has(entry.primary),
+      oldVolumes: isKnown ? (volumes.get(entry.name) ?? []) : undefined,
+    };
+  });
+  const away = configured.flatMap(({ name, tags }) =>
+    findDeparturesSince(tags, node).length > 0 ? [name] : [],
+  );
+  const isKeptEmpty = drained === true || isInMaintenance(tags);
+  return {
+    node,
+    instances,
+    places: await observePlaces(call, observation, cluster, { name: node, group }, away),
+    isOffline: offline,
+    refusal:
+      pauseReason(await readOverrides(env, dataDir), env.clock.now()) ??
+      (isKeptEmpty
+        ? `${node} is drained, or in maintenance`
+        : await findNodeProblem(session, ssconf, node, cluster)),
+  };
+}
+
+/** Takes one step, and waits for its end. Throws LuxiError. */
+export async function takeReturnStep(
+  call: LuxiCall,
+  { env, dataDir, operator }: MaintenanceCall,
+  {
+    ssconf,
+    facts,
+    instance,
+  }: { readonly ssconf: Ssconf; readonly facts: ObservedReturn; readonly instance: string },
+  step: ReturnStep,
+): Promise<Attempt> {
+  const { node, instances, places } = facts;
+  if (step.kind === 'remove-volumes') {
+    const noded = { env, dataDir, address: ssconf.primaryIps.get(node) ?? '' };
+    for (const volume of step.volumes) {
+      const removed = await removeVolumeOn(noded, volume);
+      if (removed.kind === 'failed') return removed;
+      const text = `${operator} has removed its old volume ${volume} on ${node}`;
+      logEvents(env, 'readmit', [{ event: 'instance', instance, did: 'volume-removed', text }]);
+    }
+    return { kind: 'done' };
+  }
+  const why = { source: 'gnt-ha', text: `return to ${node} by ${operator}`, nowMs: env.clock.now() };
+  const isShared = instances.some(({ name, storage }) => name === instance && storage === 'shared');
+  const ops = [buildOpcode(step, instance, { node, isShared }, why)];
+  const ignoresPolicy = places.layout?.residents.get(instance)?.policyViolation !== undefined;
+  return await runJob(call, env, ignoresPolicy ? ignoringInstancePolicy(ops) : ops);
+}
+
+function buildOpcode(
+  step: Exclude<ReturnStep, { kind: 'remove-volumes' }>,
+  instance: string,
+  { node, isShared }: { readonly node: string; readonly isShared: boolean },
+  why: JobReason,
+): Opcode {
+  const named = { kind: 'node', name: node } as const;
+  const to: Destination = isShared ? named : { kind: 'secondary' };
+  switch (step.kind) {
+    case 'mirror':
+      return replaceSecondary(instance, named, why);
+    case 'connect':
+      return activateDisks(instance, why, true);
+    case 'migrate':
+      return migrate(instance, to, { allowFailover: false }, why);
+    case 'move':
+      return failover(instance, to, why);
+    case 'untag':
+      return removeTags({ kind: 'instance', name: instance }, step.tags, why);
+    default:
+      return step satisfies never;
+  }
+}

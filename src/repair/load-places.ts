@@ -1,0 +1,65 @@
+// Adds to the facts of a repair plan where there is room, and what `hail` would do.
+
+import type { Env } from '../env/env.ts';
+import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { askHail, type HailAnswer, observeLayout } from '../placement/observe.ts';
+import type { RepairFacts, RepairPlan } from './facts.ts';
+import type { Loaded, RepairSnapshot } from './load.ts';
+import { listOpenRequests, needsFreeResources, planAhead } from './rules/plan.ts';
+import { toPlacementFacts } from './rules/requests.ts';
+
+/** A node that runs answers within tenths of a second. Without an answer, Ganeti's allocator finds out by itself. */
+const RESOURCES_TIMEOUT_MS = 3_000;
+
+type Known = Pick<Loaded, 'facts' | 'observation' | 'living'>;
+
+/** Makes the plan. The nodes and `hail` are asked only if it needs a place for an instance. */
+export async function planWithPlaces(
+  env: Env,
+  socket: string,
+  known: Known,
+): Promise<Pick<RepairSnapshot, 'facts' | 'plan' | 'hailProblem'>> {
+  const newId = (): string => env.host.uuid();
+  const first = planAhead(known.facts, newId);
+  if (!needsFreeResources(first)) return { facts: known.facts, plan: first };
+  const loaded = await loadForPlan(env, socket, known, first);
+  const { advice, problem } = await askHailAbout(env, loaded);
+  const facts = { ...loaded, advice };
+  return { facts, plan: planAhead(facts, newId), hailProblem: problem };
+}
+
+/** Adds the free resources in the groups whose instances need a repair. */
+function loadForPlan(env: Env, socket: string, known: Known, plan: RepairPlan): Promise<RepairFacts> {
+  const { nodes, instances } = known.facts;
+  const moving = new Set(
+    plan.instances.flatMap(({ instance, diagnosis }) => (diagnosis.kind === 'healthy' ? [] : [instance])),
+  );
+  const groups = new Set(
+    instances.flatMap(({ name, primary }) => (moving.has(name) ? [nodes.get(primary)?.group] : [])),
+  );
+  const living = known.living.filter((name) => groups.has(nodes.get(name)?.group));
+  return loadPlaces(env, socket, { ...known, living }, [...moving]);
+}
+
+/**
+ * Adds the free resources of all `living` nodes. `moving`: see `observeLayout`. It adds nothing if luxid does not answer
+ * in time. It uses its own connection: luxid answers in order, so one unresponsive node would delay all later queries.
+ */
+export async function loadPlaces(
+  env: Env,
+  socket: string,
+  { facts, observation, living }: Known,
+  moving: readonly string[] = [],
+): Promise<RepairFacts> {
+  const options = luxiOptions(socket, RESOURCES_TIMEOUT_MS);
+  const answer = await withLuxi(env, options, (call) =>
+    observeLayout(call, observation, { nodes: living, moving }),
+  );
+  if (answer.kind !== 'ok') return { ...facts, freeResources: undefined, layout: undefined };
+  return { ...facts, freeResources: answer.value.reports, layout: answer.value.layout };
+}
+
+/** Asks `hail` about the instances that the plan for these facts moves. */
+export function askHailAbout(env: Env, facts: RepairFacts): Promise<HailAnswer> {
+  return askHail(env, toPlacementFacts(facts), listOpenRequests(facts));
+}

@@ -1,0 +1,41 @@
+// What a repair step leaves behind on a node. Tags record it, so that `gnt-ha readmit` can undo or remove it.
+
+import { findTagsNaming } from '../../instances/rules/mirror.ts';
+import { KEEP_VOLUMES, recordDeparture, replacedTag } from '../../state/departure-tags.ts';
+import { findEvacuation } from '../../state/incident-tags.ts';
+import type { RepairFacts, RepairInstance, StepKind, TagChange } from '../facts.ts';
+
+/** After a step, the copy on the primary node is the valid one. If it was old, an administrator has accepted that. */
+export function findGivenUpTags(
+  step: StepKind,
+  { tags, primary, secondary = primary }: RepairInstance,
+): readonly string[] {
+  return findTagsNaming(tags, step === 'failover' || step === 'migrate' ? secondary : primary);
+}
+
+/** Adds the records of a step to the tags that its job writes first. So they cost no opcode, and no step is without them. */
+export function addRecords(
+  change: TagChange,
+  step: StepKind,
+  instance: RepairInstance,
+  nodes: RepairFacts['nodes'],
+): TagChange {
+  const { tags, primary, secondary = '' } = instance;
+  const source = nodes.get(primary);
+  // An administrator who drains a node wants it empty.
+  const hasFailed = source?.state === 'offline' || findEvacuation(source?.tags) !== undefined;
+  const isTaken = hasFailed && (step === 'failover' || step === 'migrate');
+  const { set, remove } = isTaken ? recordDeparture(tags, primary) : { set: [], remove: [] };
+  const isReplaced = step === 'replace-secondary' && nodes.get(secondary)?.state === 'offline';
+  const hasOwnDisks = instance.template === 'drbd' || instance.template === 'plain';
+  const givesUp = hasOwnDisks && (step === 'reinstall' || findGivenUpTags(step, instance).length > 0);
+  const records = [
+    ...set,
+    ...(isReplaced ? [replacedTag(secondary)] : []),
+    ...(givesUp ? [KEEP_VOLUMES] : []),
+  ];
+  return {
+    set: [...change.set, ...records.filter((tag) => !tags.includes(tag))],
+    remove: [...change.remove, ...remove],
+  };
+}

@@ -1,0 +1,76 @@
+// What the steps of repairs ask of `src/placement`.
+
+import type { Need, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
+import type { RepairFacts, RepairInstance, StepKind } from '../facts.ts';
+import { groupOnlineNodes } from './diagnose.ts';
+
+export function toPlacementFacts({ nodes, freeResources, layout, advice }: RepairFacts): PlacementFacts {
+  const targets = [...groupOnlineNodes(nodes)].flatMap(([group, names]) =>
+    names.map((name) => ({
+      name,
+      group,
+      free: freeResources?.get(name),
+      instances: nodes.get(name)?.instances ?? 0,
+    })),
+  );
+  return { targets, layout, advice };
+}
+
+/** `willRun`: whether the instance runs after the step. */
+export function requestPlace(
+  { nodes }: RepairFacts,
+  instance: RepairInstance,
+  step: StepKind,
+  willRun: boolean,
+): PlacementRequest {
+  const isLive =
+    step === 'migrate' && instance.adminState === 'up' && instance.observed.state.kind !== 'down';
+  const isMove = step === 'migrate' || step === 'failover' || step === 'move';
+  return {
+    instance: instance.name,
+    group: nodes.get(instance.primary)?.group ?? '',
+    needs: listNeeds(step, instance, willRun),
+    move: isLive ? 'live' : isMove ? 'cold' : 'none',
+    isCopied: step === 'move',
+  };
+}
+
+/** If a job already takes the instance to a node, it needs its place there. */
+export function keepPlace({ layout }: RepairFacts, request: PlacementRequest): PlacementRequest {
+  const [need] = request.needs;
+  const on = layout?.residents.get(request.instance)?.primary;
+  if (request.move === 'none' || need === undefined || on === undefined || need.not.includes(on))
+    return request;
+  return { ...request, needs: [{ ...need, on }] };
+}
+
+function listNeeds(step: StepKind, instance: RepairInstance, willRun: boolean): readonly Need[] {
+  const { template, primary } = instance;
+  const memory = willRun ? instance.memory : 0;
+  // Nodes report only the free space of their volume group. For files, Ganeti checks the space itself.
+  const disk = template === 'drbd' || template === 'plain' ? instance.disk : 0;
+  const own = listOwnNodes(instance);
+  switch (step) {
+    case 'start':
+      // It has run there before. Ganeti checks the memory itself.
+      return [];
+    case 'replace-secondary':
+      return [{ memory: 0, disk, on: undefined, not: own }];
+    case 'migrate':
+    case 'failover':
+      return [{ memory, disk: 0, on: own[1], not: [primary] }];
+    case 'move':
+      return [{ memory, disk, on: undefined, not: [primary] }];
+    case 'reinstall': {
+      const first: Need = { memory, disk, on: undefined, not: own };
+      return template === 'drbd' ? [first, { ...first, memory: 0 }] : [first];
+    }
+    default:
+      return step satisfies never;
+  }
+}
+
+/** The primary node, and for DRBD the secondary node. */
+export function listOwnNodes({ template, primary, secondary }: RepairInstance): readonly string[] {
+  return template === 'drbd' && secondary !== undefined ? [primary, secondary] : [primary];
+}

@@ -1,0 +1,66 @@
+// When an instance returns to its node, and when its old volumes are removed.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { planReturns, type ReturningInstance } from '../../../src/maintenance/rules-return.ts';
+import { findDeparturesSince, KEEP_VOLUMES, recordDeparture } from '../../../src/state/departure-tags.ts';
+
+const [FROM, REPLACED] = ['ocf:repair:from:1:h3', 'ocf:repair:replaced:h3'];
+
+const DB: ReturningInstance = {
+  name: 'db',
+  storage: 'mirrored',
+  primary: 'h1',
+  secondary: 'h2',
+  state: { kind: 'running', hasRuntime: true },
+  shouldRun: true,
+  memory: 128,
+  tags: [FROM, REPLACED],
+  mirror: 'in-sync',
+  isInGroup: true,
+  oldVolumes: ['xenvg/old'],
+};
+
+function stepsOf(change: Partial<ReturningInstance>, removesVolumes = true): readonly string[] {
+  const instances = [{ ...DB, ...change }];
+  const plans = planReturns({
+    node: 'h3',
+    instances,
+    places: { targets: [] },
+    bringsBack: true,
+    removesVolumes,
+  });
+  return plans.flatMap(({ steps }) => steps.map(({ kind }) => kind)).filter((kind) => kind !== 'untag');
+}
+
+describe('a mirrored instance that a failure took away', () => {
+  it('loses its old volumes, gets a new mirror, and migrates', () => {
+    assert.deepEqual(stepsOf({}), ['remove-volumes', 'mirror', 'migrate']);
+  });
+
+  it('keeps its old volumes without the option', () => {
+    assert.deepEqual(stepsOf({}, false), []);
+  });
+
+  const doubts: Readonly<Record<string, Partial<ReturningInstance>>> = {
+    'the node does not list its volumes': { oldVolumes: undefined },
+    'a repair has given up data': { tags: [...DB.tags, KEEP_VOLUMES] },
+    'no repair has replaced that copy': { tags: [FROM] },
+    'it does not run': { state: { kind: 'stopped' } },
+    'its mirror is not known': { mirror: 'unknown' },
+    'its mirror catches up': { mirror: 'syncing' },
+    'a tag says that its mirror is behind': { tags: [...DB.tags, 'ocf:repair:mirror-behind:1:h2'] },
+  };
+  for (const [doubt, change] of Object.entries(doubts))
+    it(`is not touched if ${doubt}`, () => assert.deepEqual(stepsOf(change), []));
+
+  it('does not migrate first if its copy on the node may be old', () => {
+    assert.equal(stepsOf({ secondary: 'h3', oldVolumes: [], mirror: 'unknown' })[0], 'connect');
+  });
+});
+
+it('an instance that has returned to its first node does not return to the nodes of later failures', () => {
+  const tags = [FROM, ...recordDeparture([FROM], 'h1').set];
+  assert.deepEqual(findDeparturesSince(tags, 'h1'), ['ocf:repair:from:2:h1']);
+  assert.deepEqual(findDeparturesSince(tags, 'h3'), tags);
+});
