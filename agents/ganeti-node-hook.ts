@@ -1,4 +1,4 @@
-// Where the hooks start that diagnose a node, repair it, and report its guests and its readiness.
+// Where the hooks start that diagnose a node, repair it, report its guests and its readiness, and shun nodes.
 
 import { realEnv } from '../src/env/real.ts';
 import { asciiJson } from '../src/ganeti/json.ts';
@@ -28,9 +28,16 @@ export async function main([task = '']: readonly string[]): Promise<void> {
       process.stdout.write(`${asciiJson(await reportReadiness(env))}\n`);
       return;
     }
+    case 'shun': {
+      const { answerExchange } = await import('../src/shunning/lists.ts');
+      const answer = await answerExchange(env);
+      process.stdout.write(`${answer.kind === 'known' ? asciiJson(answer.entries) : answer.message}\n`);
+      process.exitCode = answer.kind === 'known' ? 0 : 1;
+      return;
+    }
     default:
       process.stderr.write(
-        'usage: ganeti-ha ganeti-node-hook {diagnose|repair|reports|guests|check}; nothing was done\n',
+        'usage: ganeti-ha ganeti-node-hook {diagnose|repair|reports|guests|check|shun}; nothing was done\n',
       );
       process.exitCode = 64;
   }

@@ -12,6 +12,7 @@ const PROGRAMS: Readonly<Record<string, () => Promise<{ main(args: readonly stri
   fence_ganeti: () => import('./fence_ganeti.ts'),
   'ganeti-hook': () => import('./ganeti-hook.ts'),
   'ganeti-node-hook': () => import('./ganeti-node-hook.ts'),
+  'ganeti-shun': () => import('./ganeti-shun.ts'),
   'gnt-ha': () => import('./gnt-ha.ts'),
 };
 

@@ -22,6 +22,8 @@ const FOLDERS = [
   ['monitoring', 'usr/share/ganeti-ha/monitoring'],
 ] as const;
 
+const UNITS = 'usr/lib/systemd/system';
+
 const NODE_HOOKS = [
   'cluster-rename-post',
   'node-add-post',
@@ -56,6 +58,9 @@ export function stageContents(
     cpSync(join(import.meta.dirname, '..', from), join(stage, to), { recursive: true });
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
   stageHooks(stage, 'instance-hook', CONDITION_HOOKS);
+  // No administrator must have to enable this: a node that forgets its rules at a boot gives no sign of that.
+  mkdirSync(join(stage, UNITS, 'multi-user.target.wants'), { recursive: true });
+  symlinkSync('../ganeti-shun.service', join(stage, UNITS, 'multi-user.target.wants/ganeti-shun.service'));
   const doc = 'usr/share/doc/ganeti-ha';
   const [newest] = releases;
   if (newest === undefined) throw new Error('CHANGELOG.md has no release; nothing was packaged.');
@@ -67,7 +72,8 @@ export function stageContents(
     ['usr/share/zsh/vendor-completions/_gnt-ha', source('../completion/_gnt-ha')],
     ['etc/logrotate.d/ganeti-ha', source('logrotate')],
     ['usr/lib/tmpfiles.d/ganeti-ha.conf', source('tmpfiles.conf')],
-    ['usr/lib/systemd/system/ganeti-maintd.service', source('ganeti-maintd.service')],
+    [`${UNITS}/ganeti-maintd.service`, source('ganeti-maintd.service')],
+    [`${UNITS}/ganeti-shun.service`, source('ganeti-shun.service')],
     ['usr/share/lintian/overrides/ganeti-ha', source('lintian-overrides')],
     [`${doc}/copyright`, source('copyright')],
     [`${doc}/changelog.gz`, compressed(debianChangelog(releases))],

@@ -63,7 +63,8 @@ set -- remove
 %config(noreplace) /etc/logrotate.d/ganeti-ha
 /usr/lib/ganeti-ha
 /usr/lib/ocf/resource.d/ganeti
-/usr/lib/systemd/system/*
+/usr/lib/systemd/system/*.service
+/usr/lib/systemd/system/multi-user.target.wants/*
 /usr/lib/tmpfiles.d/*
 /usr/sbin/*
 /usr/share/bash-completion/completions/*

@@ -15,6 +15,7 @@ import { observeAndDecide } from '../master/observe.ts';
 import type { Self } from '../master/rules/role.ts';
 import { decidePassRole, type PassRole, type PassRolePlan } from '../master/rules/stop.ts';
 import { applyStop } from '../master/stop-daemons.ts';
+import { watchMissingNodes } from '../nodes/missing.ts';
 import { type PassReport, runMasterPass } from '../nodes/pass.ts';
 import {
   checkFencingEnabled,
@@ -113,6 +114,7 @@ async function runFullPass(
   const role = await reconcileRole(context, { me, ssconf });
   const status = role.master;
   const outcome = await runPassForRole(context, ssconf, role, options);
+  const missing = await runMissingNodes(context, { me, ssconf }, status, outcome.view, options.trigger);
   const offline = status.kind === 'master' ? [] : await checkOwnOffline(context, ssconf, me);
   const isCandidate = ssconf.masterCandidates.includes(me) && status.kind !== 'stale' && offline.length === 0;
   await publishCandidateAttribute(
@@ -126,6 +128,7 @@ async function runFullPass(
     ...describeStaleMaster(status, offline),
     ...(await updateNoVoting(context, ssconf, status, outcome.view)),
     ...outcome.reasons,
+    ...missing.reasons,
     ...offline,
     ...checkFencingEnabled(context, ssconf, outcome.view),
     ...confdProblems,
@@ -136,10 +139,31 @@ async function runFullPass(
   // report them for too long.
   const needsRecheck =
     outcome.needsRecheck ||
+    missing.needsRecheck ||
     offline.length > 0 ||
     confdProblems.length > 0 ||
     hasRemoteNodes(outcome.view?.answer);
   return { reasons, needsRecheck };
+}
+
+/**
+ * A failover must not wait for a slow BMC. So this runs outside the lock of the pass, and only in a monitor. The
+ * exception is a start while the master is missing: the role comes next, and needs that proof.
+ */
+async function runMissingNodes(
+  context: ActionContext,
+  self: Self,
+  status: PassRole,
+  view: ClusterSnapshot | undefined,
+  trigger: string,
+): Promise<Omit<PassReport, 'view'>> {
+  if (view === undefined || status.kind === 'stale') return { reasons: [], needsRecheck: false };
+  const isMasterMissing = findNodeState(view, self.ssconf.masterNode) !== 'member';
+  if (trigger !== 'monitor' && !(trigger === 'start' && isMasterMissing))
+    return { reasons: [], needsRecheck: view.states.some(({ state }) => state !== 'member') };
+  const { env, parameters } = context;
+  const observe = (): Promise<ClusterSnapshot> => observeForAgent(context, self.ssconf);
+  return await watchMissingNodes({ env, dataDir: parameters.dataDir, ...self, trigger, observe }, view);
 }
 
 async function runPassForRole(

@@ -4,18 +4,20 @@ import * as v from 'valibot';
 import { checkStateDisk } from '../cluster/own-daemons.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { type ConfiguredDevice, readFencingSetup } from '../fencing/devices.ts';
-import { aimAt, IN_CIBSECRET } from '../fencing/rules.ts';
-import { readOwnBmcAddresses, tryFenceDevice } from '../fencing/trial.ts';
+import {
+  canBeTried,
+  readLocalFencingSetup,
+  readOwnBmcAddresses,
+  tryConfiguredDevice,
+} from '../fencing/trial.ts';
 import { reportSbd, SBD_REPORT } from '../fencing/watchdog.ts';
 import { readOwnConfiguration } from '../ganeti/config.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { askNodedForMaster } from '../ganeti/noded.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { listAllSimulations } from '../ocf/simulation.ts';
-import { CIB_FILE } from '../pacemaker/cib.ts';
 import { listUsableDevices } from '../pacemaker/fencing.ts';
-import { childOf, describeOutcome, parseXml } from '../pacemaker/tools.ts';
+import { describeOutcome } from '../pacemaker/tools.ts';
 
 /** The name of the hook, below `/etc/ganeti/hooks`. */
 export const CHECK_HOOK = 'maintd-check';
@@ -100,10 +102,7 @@ async function askFencer(
     return ids === undefined ? [] : [[target, ids] as const];
   });
   const usable = Object.fromEntries(lists.flat());
-  const file = env.files.read(CIB_FILE);
-  const { devices } = readFencingSetup(
-    childOf(file.kind === 'text' ? await parseXml(file.text) : undefined, 'configuration'),
-  );
+  const { devices } = await readLocalFencingSetup(env);
   const wanted = tried.flatMap((target) =>
     devices
       .filter((device) => usable[target]?.includes(device.id) && canBeTried(device))
@@ -112,24 +111,9 @@ async function askFencer(
   const trials = await mapLimited(wanted, AT_ONCE, async ({ target, device }) => ({
     target,
     device: device.id,
-    result: await tryFenceDevice(env, aimAt(addSecrets(env, device), target), TRIAL_TIMEOUT_MS),
+    result: await tryConfiguredDevice(env, device, target, TRIAL_TIMEOUT_MS),
   }));
   return { usable, trials: [...trials] };
-}
-
-/** The plugins of cluster-glue, such as `external/ipmi`, are no programs of their own. The status of the others here says nothing. */
-function canBeTried({ agent }: ConfiguredDevice): boolean {
-  return /^fence_\w+$/.test(agent) && !/^fence_(?:kdump|watchdog|heuristics_\w+)$/.test(agent);
-}
-
-/** cibsecret(8) keeps the value in a file on each node. */
-function addSecrets({ files }: Env, device: ConfiguredDevice): ConfiguredDevice {
-  const options = Object.entries(device.options).map(([name, value]) => {
-    const read =
-      value === IN_CIBSECRET ? files.read(`/var/lib/pacemaker/lrm/secrets/${device.id}/${name}`) : undefined;
-    return [name, read?.kind === 'text' ? read.text.trimEnd() : value];
-  });
-  return { ...device, options: Object.fromEntries(options) };
 }
 
 /** A master failover runs these programs. */

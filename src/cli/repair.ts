@@ -4,7 +4,7 @@ import { Command, Option } from 'commander';
 import type { Env } from '../env/env.ts';
 import { formatTime } from '../env/format.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
-import { isObservedHealthy } from '../instances/rules/health.ts';
+import { isObservedHealthy, toShownState } from '../instances/rules/health.ts';
 import type {
   HealthState,
   InstancePlan,
@@ -95,7 +95,7 @@ const ZERO_COUNTS: Record<HealthState, number> = {
 
 function observedOf(instance: RepairInstance | undefined) {
   const { state, mirror = 'unknown' } = instance?.observed ?? {};
-  return { observed: state?.kind ?? 'unknown', mirror };
+  return { observed: state === undefined ? 'unknown' : toShownState(state), mirror };
 }
 
 function problemOf({ diagnosis }: InstancePlan) {

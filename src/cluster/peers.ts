@@ -5,8 +5,9 @@ import { KNOWN_OFFLINE } from '../env/paths.ts';
 import { askConfigurations, askNodeRole, pingConfd } from '../ganeti/confd.ts';
 import { readOwnConfiguration } from '../ganeti/config.ts';
 import { askNodedForMaster, callNoded, isFromNoded, NODED_PORT } from '../ganeti/noded.ts';
-import type { Ssconf } from '../ganeti/ssconf.ts';
+import { addressesOf, SSH_PORT, type Ssconf } from '../ganeti/ssconf.ts';
 import { NOT_BEGUN } from '../ocf/deadline.ts';
+import { isShunnedWhileUp } from '../state/shunned-nodes.ts';
 import type { NetworkAnswer } from './rules/snapshot.ts';
 import {
   type Configurations,
@@ -131,11 +132,15 @@ export function askNetwork(
 ): Promise<readonly NetworkAnswer[]> {
   return Promise.all(
     nodes.map(async (node) => {
-      const answer = await askAddress(env, dataDir, primaryIps.get(node));
+      const answer = isShunnedWhileUp(env, node)
+        ? SHUNNED
+        : await askAddress(env, dataDir, primaryIps.get(node));
       return { node, ...answer, atMs: env.clock.now() };
     }),
   );
 }
+
+const SHUNNED = { answers: 'shunned', what: 'it was up when it was shunned' } as const;
 
 async function askAddress(
   env: Env,
@@ -162,6 +167,33 @@ async function askAddress(
     default:
       return noded satisfies never;
   }
+}
+
+/** A connection to a host that is off ends with one of these errors. */
+const NO_HOST = ['ETIMEDOUT', 'EHOSTUNREACH', 'EHOSTDOWN'];
+
+/**
+ * Returns why the host of this node seems to be on, as a clause. Undefined if nothing answers on either of its
+ * networks. A refused connection counts, because guests run on without any daemon. No answer is no proof of death.
+ */
+export async function findSignOfLife(
+  env: Env,
+  dataDir: string,
+  node: string,
+  ssconf: Pick<Ssconf, 'primaryIps' | 'secondaryIps' | 'sshPorts'>,
+  timeoutMs = PING_TIMEOUT_MS,
+): Promise<string | undefined> {
+  const addresses = addressesOf(node, ssconf);
+  if (addresses.length === 0) return 'its address is not known';
+  const probes = addresses.flatMap((address) =>
+    [NODED_PORT, ssconf.sshPorts.get(node) ?? SSH_PORT].map(async (port) => {
+      const connected = await env.net.probeTcp(address, port, timeoutMs);
+      if (connected.kind === 'ok' || connected.code === 'ECONNREFUSED') return `it answers at ${address}`;
+      return NO_HOST.includes(connected.code) ? undefined : `${address} was not asked (${connected.code})`;
+    }),
+  );
+  const [[asked], ...signs] = await Promise.all([askNetwork(env, dataDir, [node], ssconf), ...probes]);
+  return signs.find((sign) => sign !== undefined) ?? (asked?.answers === false ? undefined : asked?.what);
 }
 
 /** A refused connection proves nothing about the node: our own firewall rules refuse connections too. */

@@ -6,7 +6,7 @@
  */
 const OWN_RUN_DIR = '/run/ganeti-ha';
 
-const OWN_STATE_DIR = '/var/lib/ganeti-ha';
+export const OWN_STATE_DIR = '/var/lib/ganeti-ha';
 
 /** Not Ganeti's folder for logs: its daemons could put a link there, and root would write to the target. */
 export const OWN_LOG_DIR = '/var/log/ganeti-ha';
@@ -35,6 +35,14 @@ export const QUEUE_DRAINED = `${OWN_STATE_DIR}/queue-drained.json`;
 
 /** Another candidate has a newer configuration with this node offline. Contains the serial of that configuration. */
 export const KNOWN_OFFLINE = `${OWN_STATE_DIR}/known-offline`;
+
+/** The out-of-band program that shuns nodes. */
+export const SHUN_PROGRAM = '/usr/lib/ganeti-ha/ganeti-shun';
+
+/** The nodes whose traffic this host drops. `ganeti-shun.service` reads it at boot. */
+export const SHUNNED_FILE = `${OWN_STATE_DIR}/shunned.json`;
+
+export const SHUN_LOCK = `${OWN_RUN_DIR}/shun.lock`;
 
 /** The full mode of ganeti-node creates and removes this file, to find a full or read-only disk. */
 export const WRITE_PROBE = `${OWN_STATE_DIR}/write-probe`;
@@ -98,6 +106,9 @@ export const CLOCK_FILE = `${OWN_RUN_DIR}/clock.json`;
 
 /** Since when each node has been healthy or stopped. Some actions wait until this has lasted for a while. */
 export const HEALTHY_SINCE_FILE = `${OWN_RUN_DIR}/conditions.json`;
+
+/** Since when nodes have stayed away, and how often this host has requested their fencing. */
+export const MISSING_NODES_FILE = `${OWN_RUN_DIR}/missing-nodes.json`;
 
 /** Held by `gnt-ha maintenance`. Two at a time could empty two nodes. */
 export const MAINTENANCE_LOCK = `${OWN_RUN_DIR}/maintenance.lock`;

@@ -6,8 +6,9 @@ import { checkSafeToRun } from '../env/process.ts';
 import { readOobPrograms } from '../ganeti/config.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { askPower, callOob, rejectNodes } from './oob-program.ts';
+import { askPower, callOob, rejectNodes, SHUNNING_IS_NO_FENCING } from './oob-program.ts';
 import type { FenceSettings } from './parameters.ts';
+import { isShunProgram } from './rules.ts';
 
 /** 2 means for `status` that the node is off. Every failure is 1. */
 interface FenceResult {
@@ -93,7 +94,8 @@ function readCluster(env: Env, { dataDir, oobProgram }: FenceSettings): Cluster 
 /** Pacemaker finds a node by its full or its short name. */
 function listNodes({ programs }: Cluster): string {
   const nodes = [...programs.keys()];
-  const names = nodes.map((node) => {
+  const switchable = [...programs].flatMap(([node, program]) => (isShunProgram(program) ? [] : [node]));
+  const names = switchable.map((node) => {
     const short = node.split('.')[0] ?? node;
     return resolveName(short, nodes) === node && short !== node ? `${node},${short}` : node;
   });
@@ -114,6 +116,7 @@ function findTarget(env: Env, { ssconf, programs }: Cluster, name: string | unde
 function checkProgram(env: Env, program: string): Attempt {
   if (!program.startsWith('/'))
     return failure(`The out-of-band program ${program} must be an absolute path.`);
+  if (isShunProgram(program)) return failure(`${program} ${SHUNNING_IS_NO_FENCING}`);
   const checked = checkSafeToRun(env, program, 'file');
   return checked.kind === 'done' ? DONE : failure(`The out-of-band program was not run: ${checked.message}`);
 }
@@ -239,17 +242,19 @@ async function switchPower(
 ): Promise<Attempt> {
   const endMs = env.clock.monotonic() + timeoutMs;
   const remainingMs = (): number => endMs - env.clock.monotonic();
-  let order: Attempt = failure('not ordered yet');
+  const sendOrder = () => callOob(env, `power-${wanted}`, { ...target, timeoutMs: remainingMs() });
+  let order = await sendOrder();
+  // The end of the time may cut off the last order. So the first one says better what is wrong.
+  const refusal = order.kind === 'failed' ? order.message : '';
   for (;;) {
-    if (order.kind === 'failed')
-      order = await callOob(env, `power-${wanted}`, { ...target, timeoutMs: remainingMs() });
     const status = await askPower(env, { ...target, timeoutMs: remainingMs() });
     if (status.power === wanted) return DONE;
     if (remainingMs() <= POLL_MS) {
       const last = status.power === 'unknown' ? status.message : `it is still ${status.power}`;
-      return failure(`After ${timeoutMs / 1000} s: ${order.kind === 'failed' ? order.message : last}`);
+      return failure(`After ${timeoutMs / 1000} s: ${order.kind === 'failed' ? refusal : last}`);
     }
     await env.clock.sleep(POLL_MS);
+    if (order.kind === 'failed') order = await sendOrder();
   }
 }
 

@@ -11,6 +11,16 @@ import { parseJson } from '../ganeti/json.ts';
  */
 const GROUP = 181_100;
 
+/** Whether fence_ganeti has started this process, also through a script. */
+export function isCalledForFencing({ files }: Pick<Env, 'files'>): boolean {
+  const status = files.read('/proc/self/status');
+  return status.kind === 'text' && new RegExp(`^Gid:\\s+${GROUP}\\s`, 'm').test(status.text);
+}
+
+/** Follows the name of the program. */
+export const SHUNNING_IS_NO_FENCING =
+  'is no fencing: a shunned node runs on, and its instances can still write to shared storage.';
+
 /** Belongs to fence_ganeti alone. */
 export const OOB_TABLE = 'inet ganeti_ha_oob';
 
@@ -97,12 +107,14 @@ export async function callOob(
 
 type Power = { readonly power: 'on' | 'off' } | { readonly power: 'unknown'; readonly message: string };
 
-const POWER_STATUS = v.object({ powered: v.boolean() });
+const POWER_STATUS = v.object({ powered: v.boolean(), shunning: v.optional(v.boolean()) });
 
 export async function askPower(env: Env, call: OobCall): Promise<Power> {
   const answer = await callOob(env, 'power-status', call);
   if (answer.kind === 'failed') return { power: 'unknown', message: answer.message };
   const read = v.safeParse(POWER_STATUS, parseJson(answer.stdout));
+  if (read.success && read.output.shunning === true)
+    return { power: 'unknown', message: `${call.program} ${SHUNNING_IS_NO_FENCING}` };
   if (read.success) return { power: read.output.powered ? 'on' : 'off' };
   const message = `"${call.program} power-status ${call.node}" must print {"powered": true} or {"powered": false}`;
   return { power: 'unknown', message };

@@ -43,8 +43,14 @@ export function cutsPower({ agent, options }: Pick<FenceDevice, 'agent' | 'optio
   return (
     !WITHOUT_POWER_CUT.test(agent) &&
     maySwitch(options) &&
+    !isShunProgram(options.oob_program) &&
     actions.every((action = 'off') => SWITCHES_OFF.test(action))
   );
+}
+
+/** Under another name, or behind a script, the program itself refuses a call of fence_ganeti. */
+export function isShunProgram(path = ''): boolean {
+  return path.endsWith('/ganeti-shun');
 }
 
 /** With these privilege levels of IPMI a BMC tells its status, and refuses to switch. */
@@ -125,6 +131,8 @@ function findFault(device: FenceDevice): string | undefined {
   const { agent, options } = device;
   if (WITHOUT_POWER_CUT.test(agent))
     return `${agent} does not cut the power, so the instances of a fenced node could run twice`;
+  if (isShunProgram(options.oob_program))
+    return 'Shunning does not cut the power, so the instances of a fenced node could run twice';
   if (!maySwitch(options))
     return 'With this privlvl the BMC refuses to cut the power. Use operator or administrator';
   const ambiguous = findAmbiguousTarget(device);

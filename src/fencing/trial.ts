@@ -2,8 +2,20 @@
 
 import type { Env } from '../env/env.ts';
 import { BMC_PASSWORD_FILE } from '../env/paths.ts';
-import { describeOutcome } from '../pacemaker/tools.ts';
-import { type FenceDevice, findBmcAddress, formatTrial, hideValues, readTrial } from './rules.ts';
+import { CIB_FILE } from '../pacemaker/cib.ts';
+import { listUsableDevices } from '../pacemaker/fencing.ts';
+import { childOf, describeOutcome, parseXml } from '../pacemaker/tools.ts';
+import { type ConfiguredDevice, type FencingSetup, readFencingSetup } from './devices.ts';
+import {
+  aimAt,
+  cutsPower,
+  type FenceDevice,
+  findBmcAddress,
+  formatTrial,
+  hideValues,
+  IN_CIBSECRET,
+  readTrial,
+} from './rules.ts';
 
 export type Trial =
   | { readonly kind: 'on'; readonly durationMs: number }
@@ -33,6 +45,62 @@ export async function tryFenceDevice(
   const why =
     outcome.kind === 'not-found' ? 'it is not installed (package fence-agents)' : describeOutcome(outcome);
   return { kind: 'no-answer', message: `${agent}: ${hideValues(why, device, password)}` };
+}
+
+/** The plugins of cluster-glue, such as `external/ipmi`, are no programs of their own. The status of the others here says nothing. */
+export function canBeTried({ agent }: ConfiguredDevice): boolean {
+  return /^fence_\w+$/.test(agent) && !/^fence_(?:kdump|watchdog|heuristics_\w+)$/.test(agent);
+}
+
+/** cibsecret(8) keeps the value in a file on each node. */
+function addSecrets({ files }: Env, device: ConfiguredDevice): ConfiguredDevice {
+  const options = Object.entries(device.options).map(([name, value]) => {
+    const read =
+      value === IN_CIBSECRET ? files.read(`/var/lib/pacemaker/lrm/secrets/${device.id}/${name}`) : undefined;
+    return [name, read?.kind === 'text' ? read.text.trimEnd() : value];
+  });
+  return { ...device, options: Object.fromEntries(options) };
+}
+
+/** Tries a device of Pacemaker's configuration. `node`: Pacemaker's name. */
+export function tryConfiguredDevice(
+  env: Env,
+  device: ConfiguredDevice,
+  node: string,
+  timeoutMs: number,
+): Promise<Trial> {
+  return tryFenceDevice(env, aimAt(addSecrets(env, device), node), timeoutMs);
+}
+
+/** Reads this member's copy of Pacemaker's configuration. Without one, there are no devices. */
+export async function readLocalFencingSetup({ files }: Env): Promise<FencingSetup> {
+  const file = files.read(CIB_FILE);
+  return readFencingSetup(
+    childOf(file.kind === 'text' ? await parseXml(file.text) : undefined, 'configuration'),
+  );
+}
+
+export interface PowerStatus {
+  /** `off` only if a device says so, and none says `on`. */
+  readonly kind: Trial['kind'];
+  /** If the devices fail, Pacemaker may take the node for dead all the same. */
+  readonly hasWatchdog: boolean;
+}
+
+/** A BMC that works answers within seconds. */
+const STATUS_TIMEOUT_MS = 10_000;
+
+/** Asks all devices with which this member would cut the power of a node. `node`: Pacemaker's name. */
+export async function askPowerStatus(env: Env, node: string): Promise<PowerStatus> {
+  const usable = (await listUsableDevices(env, node, LOCAL_TIMEOUT_MS)) ?? [];
+  const { devices, hasWatchdog } = await readLocalFencingSetup(env);
+  const trials = await Promise.all(
+    devices
+      .filter((device) => usable.includes(device.id) && canBeTried(device) && cutsPower(device))
+      .map((device) => tryConfiguredDevice(env, device, node, STATUS_TIMEOUT_MS)),
+  );
+  const kind = (['on', 'off'] as const).find((power) => trials.some((trial) => trial.kind === power));
+  return { kind: kind ?? 'no-answer', hasWatchdog };
 }
 
 const LOCAL_TIMEOUT_MS = 5_000;

@@ -61,6 +61,7 @@ const CONFIG = v.object({
       secondary_ip: v.string(),
       offline: v.boolean(),
       vm_capable: v.boolean(),
+      tags: v.optional(v.array(v.string()), []),
     }),
   ),
   instances: v.optional(v.record(v.string(), v.unknown()), {}),
@@ -89,7 +90,10 @@ const DRBD_DISK = v.object({
 });
 
 /** Reads `<dataDir>/config.data`. With 10,000 instances that takes some tenths of a second. */
-export function readGuestConfig({ files }: Pick<Env, 'files'>, dataDir: string): GuestConfig | Failure {
+function readConfig(
+  { files }: Pick<Env, 'files'>,
+  dataDir: string,
+): { readonly kind: 'known'; readonly config: Config; readonly instances: readonly Instance[] } | Failure {
   const path = `${dataDir}/config.data`;
   const read = files.read(path, MAX_CONFIG_BYTES);
   if (read.kind === 'missing') return { kind: 'failed', message: `${path} is missing` };
@@ -101,6 +105,39 @@ export function readGuestConfig({ files }: Pick<Env, 'files'>, dataDir: string):
     const instance = v.safeParse(INSTANCE, entry);
     return instance.success ? [instance.output] : [];
   });
+  return { kind: 'known', config, instances };
+}
+
+export interface NodeUse {
+  readonly tags: readonly string[];
+  /** It is the primary or the secondary node of an instance. */
+  readonly hasInstances: boolean;
+}
+
+/** Needs no luxid, so it also works while there is no master. Key: name of the node. Empty if nothing can be read. */
+export function readNodeUse(env: Pick<Env, 'files'>, dataDir: string): ReadonlyMap<string, NodeUse> {
+  const read = readConfig(env, dataDir);
+  if (read.kind === 'failed') return new Map();
+  const { config, instances } = read;
+  const used = new Set(
+    instances.flatMap(({ name, primary_node: primary, disks }) => [
+      primary,
+      ...disks.flatMap((uuid) => listEnds(name, uuid, config).map(({ node }) => node)),
+    ]),
+  );
+  return new Map(
+    Object.entries(config.nodes).map(([uuid, { name, tags }]) => [
+      name,
+      { tags, hasInstances: used.has(uuid) },
+    ]),
+  );
+}
+
+/** Fails if config.data cannot be read. */
+export function readGuestConfig(env: Pick<Env, 'files'>, dataDir: string): GuestConfig | Failure {
+  const read = readConfig(env, dataDir);
+  if (read.kind === 'failed') return read;
+  const { config, instances } = read;
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
   return {
     kind: 'known',

@@ -218,3 +218,15 @@ export function readClusterTags(files: Files, dataDir: string): readonly string[
   const read = readSsconfLines(files, dataDir, 'cluster_tags');
   return read.kind === 'lines' ? read.lines : [];
 }
+
+/** For a node without an entry in `sshPorts`. */
+export const SSH_PORT = 22;
+
+/** The addresses of a node in both networks of Ganeti, each once. */
+export function addressesOf(
+  node: string,
+  ssconf: Pick<Ssconf, 'primaryIps' | 'secondaryIps'>,
+): readonly string[] {
+  const addresses = [ssconf.primaryIps.get(node), ssconf.secondaryIps.get(node)];
+  return [...new Set(addresses.filter((address) => address !== undefined))];
+}

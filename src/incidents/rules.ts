@@ -368,6 +368,7 @@ function findRemainingGuest(name: string, { observation }: RepairSnapshot): Inci
 const PASSING_BLOCKS: readonly BlockReason[] = [
   'node-unknown',
   'not-observed',
+  'node-off',
   'migration',
   'busy',
   'user-down',

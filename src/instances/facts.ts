@@ -45,7 +45,8 @@ export type NodeAnswer =
     }
   /** The node is proven to be down, so nothing runs there. */
   | { readonly kind: 'dead' }
-  | { readonly kind: 'no-reply'; readonly message: string };
+  /** `isOff`: it has left the cluster cleanly, and its host gives no sign of life. That is no proof. */
+  | { readonly kind: 'no-reply'; readonly message: string; readonly isOff?: true };
 
 /** How an interrupted migration is ended. The steps are done in this order. */
 export interface Remedy {
@@ -71,8 +72,8 @@ export type InstanceState =
   /** A migration has lost its job. Without a remedy, it has to wait for QEMU or for a node. */
   | { readonly kind: 'interrupted'; readonly because: string; readonly remedy: Remedy | undefined }
   | { readonly kind: 'twice'; readonly because: string; readonly nodes: readonly string[] }
-  /** A node did not answer, or the answers allow no safe conclusion. */
-  | { readonly kind: 'unknown'; readonly because: string };
+  /** A node did not answer, or the answers allow no safe conclusion. With `isNodeOff` it counts as down, but nothing acts on that. */
+  | { readonly kind: 'unknown'; readonly because: string; readonly isNodeOff?: true };
 
 /** Whether the secondary node has all writes. `none`: the instance has no mirror, or nothing writes to it. */
 export type MirrorState = 'none' | 'in-sync' | 'syncing' | 'behind' | 'unknown';

@@ -1,6 +1,6 @@
 // Finds out where each instance really runs. Everything that starts, stops or moves an instance asks this first.
 
-import { askNetwork } from '../cluster/peers.ts';
+import { askNetwork, findSignOfLife } from '../cluster/peers.ts';
 import { isUnproven, type ObservedNodeState } from '../cluster/rules/node-state.ts';
 import type { Settings } from '../cluster/rules/settings.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
@@ -16,6 +16,8 @@ import {
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { isShunnedWhileUp } from '../state/shunned-nodes.ts';
 import { askNode, type NodeAccess } from './ask-nodes.ts';
 import type { Guest, NodeAnswer, ObservedInstance } from './facts.ts';
 import { decideMirrorState } from './rules/mirror.ts';
@@ -161,11 +163,21 @@ async function askAllNodes(
     const answer = known ?? (await askNode(access, node, 'inspect'));
     if (answer.kind === 'answered' || state?.state === 'member') return answer;
     // The administrator who marked a node offline may be wrong. An isolated node still runs its instances.
-    const isDoubted = needsFencingProof && state !== undefined && isUnproven(state);
-    return state?.state === 'fenced' || (offline.has(node.name) && !isDoubted) ? { kind: 'dead' } : answer;
+    const isDoubted =
+      (needsFencingProof && state !== undefined && isUnproven(state)) ||
+      isShunnedWhileUp(access.env, node.name);
+    if (state?.state === 'fenced' || (offline.has(node.name) && !isDoubted)) return { kind: 'dead' };
+    return state?.state === 'left' && (await isHostOff(access, node.name)) ? IS_OFF : answer;
   };
   const nodes = [...access.config.nodes.values()];
   return new Map(await Promise.all(nodes.map(async (node) => [node.name, await ask(node)] as const)));
+}
+
+const IS_OFF = { kind: 'no-reply', message: 'it is switched off', isOff: true } as const;
+
+async function isHostOff({ env, dataDir }: NodeAccess, node: string): Promise<boolean> {
+  const read = readSsconf(env.files, dataDir);
+  return read.kind === 'ok' && (await findSignOfLife(env, dataDir, node, read.ssconf)) === undefined;
 }
 
 const HAS_LEFT = { kind: 'no-reply', message: 'it has left the cluster' } as const;

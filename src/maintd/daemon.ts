@@ -25,6 +25,7 @@ import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
 import type { RepairNode } from '../repair/facts.ts';
 import { type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { nextPassIn, summarizePass } from '../repair/summary.ts';
+import { ShunWatch } from '../shunning/watch.ts';
 import { appendEvents, readEntriesForPass } from '../state/event-log.ts';
 import { findEvacuation, readIncidentTags } from '../state/incident-tags.ts';
 import { promiseProgress } from '../state/progress.ts';
@@ -121,6 +122,7 @@ interface Memory {
   readonly watch: NodeWatch;
   readonly instances: InstanceWatch;
   readonly queue: QueueWatch;
+  readonly shunning: ShunWatch;
   readonly jobs: IncidentJobs;
   /** Nodes that can be asked, by the last pass. */
   nodes: readonly RepairNode[];
@@ -136,6 +138,7 @@ function createMemory(env: Env, { dataDir }: Parameters): Memory {
     watch: new NodeWatch(env, dataDir),
     instances: new InstanceWatch(env),
     queue: new QueueWatch(env),
+    shunning: new ShunWatch(env),
     jobs: new Map(),
     nodes: [],
     askedMs: Number.NEGATIVE_INFINITY,
@@ -184,6 +187,7 @@ async function workWhileMaster(
       }
       diagnoseNodes(env, parameters, memory);
       memory.queue.askIfDue(parameters);
+      memory.shunning.askIfDue(parameters.dataDir);
       memory.instances.askIfDue();
       await clock.sleep(POLL_MS[state.open ? 'busy' : 'idle']);
     } while (isWanted(env, owner) && (clock.monotonic() < restEndMs || isUnchanged()));
@@ -257,7 +261,12 @@ async function runMaintdPass(
       before: last.incidents,
     });
     const stalled = memory.queue.problem === undefined ? [] : [memory.queue.problem];
-    const reasons = [...stalled, ...faults.reasons, ...balanceInBackground(env, socket, pass, memory)];
+    const reasons = [
+      ...stalled,
+      ...memory.shunning.problems,
+      ...faults.reasons,
+      ...balanceInBackground(env, socket, pass, memory),
+    ];
     return { state: summarizePass(last, pass, atMs, { ...faults, reasons }), pass };
   } catch (error) {
     env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);
@@ -311,12 +320,13 @@ function offliningJobs(env: Env): ReadonlyMap<string, number> {
  * the agents. Also with each new answer of a node, and with a job that is killed.
  * Scenario: `a-killed-job-does-not-hold-up-a-maintenance`.
  */
-function readMarks(env: Env, { dataDir, runDir }: Parameters, { watch, instances, queue }: Memory): string {
+function readMarks(env: Env, { dataDir, runDir }: Parameters, memory: Memory): string {
   // Ganeti writes ssconf after config.data. So a new master may be missing when config.data has changed.
   const ssconf = ['master_node', 'master_ip', 'cluster_tags'].map((key) => `${dataDir}/ssconf_${key}`);
   const files = [`${dataDir}/config.data`, ...ssconf, EVENT_LOG_FILE].map((file) => env.files.stat(file));
   const marks = files.map((stat) => (stat.kind === 'file' ? `${stat.size}:${stat.mtimeMs}` : stat.kind));
   const killedJobs = listKilledJobs(env, dataDir, runDir);
-  const answers = [watch.changes, instances.changes, queue.problem?.text];
+  const { watch, instances, queue, shunning } = memory;
+  const answers = [watch.changes, instances.changes, queue.problem?.text, JSON.stringify(shunning.problems)];
   return [...marks, ringIdentity(env), ...answers, ...killedJobs].join(' ');
 }

@@ -3,7 +3,7 @@
 import { findAnsweringNodes } from '../cluster/peers.ts';
 import type { ObservedNodeState } from '../cluster/rules/node-state.ts';
 import type { Env } from '../env/env.ts';
-import type { Ssconf } from '../ganeti/ssconf.ts';
+import { addressesOf, SSH_PORT, type Ssconf } from '../ganeti/ssconf.ts';
 import { type EventLog, LOG_DECISION_AGAIN_MS } from '../state/event-log.ts';
 
 /** A fenced node. This host rejects TCP to it. */
@@ -223,8 +223,6 @@ export async function blockFenced(
   await closeDeadConnections(env, nodes, ssconf, eventLog);
 }
 
-const SSH_PORT = 22;
-
 /** Each pass renews the block while Ganeti still calls the node. It is logged only once. */
 function logBlocked(nodes: readonly string[], nowMs: number, eventLog: EventLog): void {
   const isLogged = eventLog
@@ -258,9 +256,4 @@ export async function closeDeadConnections(
       nodes,
       result: `${ended.count} closed, so that no job waits for a fenced node`,
     });
-}
-
-function addressesOf(node: string, ssconf: Ssconf): readonly string[] {
-  const addresses = [ssconf.primaryIps.get(node), ssconf.secondaryIps.get(node)];
-  return [...new Set(addresses.filter((address) => address !== undefined))];
 }

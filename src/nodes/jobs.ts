@@ -187,7 +187,7 @@ function describeFailure({ job, node, what }: PendingJob, text: string): Reason 
 
 /**
  * Finds jobs that luxid accepted although its answer was lost, and adds them to the event log. Without that entry
- * nobody would follow the job or know who marked the node offline. No power job or ownership tag follows: the node
+ * nobody would follow the job or know who marked the node offline. No power cycle or ownership tag follows: the node
  * may be starting again, or its entry may have changed. Throws LuxiError.
  * Scenario: `an-offline-job-whose-answer-is-lost-is-found-and-followed`.
  */

@@ -67,8 +67,8 @@ export async function submitPowerJobs(
 ): Promise<readonly string[]> {
   const done: string[] = [];
   // No power job with an old snapshot (`isExpired`): the node may be starting again.
-  for (const { node, power } of actionsOf(plan, 'power')) {
-    const offlineJob = offlined.find((submitted) => submitted.node === node)?.job;
+  for (const { node, power, offlineJob: earlier } of actionsOf(plan, 'power')) {
+    const offlineJob = offlined.find((submitted) => submitted.node === node)?.job ?? earlier;
     if (offlineJob === undefined) continue;
     if (isExpired()) break;
     const why = { source: from.source, text: `tag ocf:node-offline:use-${power}`, nowMs: from.nowMs };
@@ -158,9 +158,10 @@ export function describeExpiredSnapshot(
   const left = wanted.filter((node) => !offlined.includes(node));
   const unpowered = usePoweroff || usePowercycle ? offlined.filter((node) => !powered.includes(node)) : [];
   const untagged = onReturn === 'readmit' ? offlined.filter((node) => !tagged.includes(node)) : [];
+  const power = usePoweroff ? 'the next pass powers off' : 'no power job for';
   const undone = [
     ...(left.length === 0 ? [] : [`the next passes mark ${left.join(', ')} offline`]),
-    ...(unpowered.length === 0 ? [] : [`no power job for ${unpowered.join(', ')}`]),
+    ...(unpowered.length === 0 ? [] : [`${power} ${unpowered.join(', ')}`]),
     ...(untagged.length === 0 ? [] : [`${untagged.join(', ')} is not set online automatically`]),
   ];
   if (undone.length === 0) return undefined;

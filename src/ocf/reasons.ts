@@ -92,6 +92,11 @@ export const REASONS = {
   GNH370: 'not enough time for all checks',
   GNH371: 'disk full or read-only',
 
+  GNH385: 'a node stays away',
+  GNH386: 'no proof for a node that stays away',
+  GNH387: 'a node is shunned',
+  GNH388: 'a node may not drop the traffic of a shunned node',
+
   GNH400: 'repairs cannot be checked',
   GNH401: 'repair failed',
   GNH402: 'no repair: the node may be up',

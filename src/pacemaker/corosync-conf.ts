@@ -1,7 +1,7 @@
-// Reads the settings of corosync.conf that decide which partition has quorum.
+// Reads from corosync.conf the members, and the settings that decide which partition has quorum.
 
 import type { Env } from '../env/env.ts';
-import { listSettings, parseConf } from './corosync-syntax.ts';
+import { type Item, listSettings, parseConf, readSetting, sectionsIn } from './corosync-syntax.ts';
 
 export const COROSYNC_CONF = '/etc/corosync/corosync.conf';
 
@@ -49,4 +49,26 @@ export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAns
       ],
     },
   };
+}
+
+/** A section `node` of corosync.conf. */
+export interface Entry {
+  /** Empty if the section has none. */
+  readonly name: string;
+  readonly id: number;
+  /** One for each link. In a file that was written by hand, these may be host names. */
+  readonly addresses: readonly string[];
+  readonly items: readonly Item[];
+}
+
+/** `conf`: the text of corosync.conf. */
+export function listEntries(conf: string): readonly Entry[] {
+  return sectionsIn(parseConf(conf), 'nodelist')
+    .flatMap(({ items }) => sectionsIn(items, 'node'))
+    .map(({ items }) => ({
+      name: readSetting(items, 'name') ?? '',
+      id: Number(readSetting(items, 'nodeid') ?? 0),
+      addresses: listSettings(items).flatMap(([path, value]) => (/^ring\d_addr$/.test(path) ? [value] : [])),
+      items,
+    }));
 }

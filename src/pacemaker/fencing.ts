@@ -66,9 +66,14 @@ function devicesIn(element: XmlElement): readonly (readonly [string, DeviceState
 const POWER_TIMEOUT_MS = 300_000;
 
 /** Lets Pacemaker switch a node with its fence device. `node`: its name in Pacemaker. */
-export async function switchPower(env: Env, node: string, power: 'on' | 'off'): Promise<Attempt> {
+export async function switchPower(
+  env: Env,
+  node: string,
+  power: 'on' | 'off',
+  timeoutMs = POWER_TIMEOUT_MS,
+): Promise<Attempt> {
   const args = [power === 'on' ? '--unfence' : '--fence', node];
-  const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs: POWER_TIMEOUT_MS });
+  const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
   return failure(`stonith_admin ${args.join(' ')}: ${describeOutcome(outcome)}`);
 }

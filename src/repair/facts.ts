@@ -82,6 +82,8 @@ export interface RepairNode {
   readonly state: RepairNodeState;
   /** Only with the state `unknown`: the node is proven to be down, but Ganeti still has it as online. */
   readonly isFenced?: true;
+  /** It was shut down cleanly, and its host gives no sign of life. Every job that needs it would fail. */
+  readonly isOff?: boolean;
   /** One sentence: the evidence for this state. */
   readonly because: string;
   readonly tags?: readonly string[];
@@ -190,6 +192,8 @@ export const OBSERVED_BLOCK_REASONS = [
   'busy',
   /** It is paused, or it is down and may not be started now. */
   'not-running',
+  /** A node that it needs was shut down cleanly, and is not fenced. */
+  'node-off',
   'user-down',
   'mirror-behind',
 ] as const;

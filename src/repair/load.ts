@@ -8,12 +8,7 @@ import { type ClusterSnapshot, isInMaintenanceMode } from '../cluster/rules/snap
 import { checkPeerAgreement } from '../cluster/rules/votes.ts';
 import { readOverrides, readUpstreamPause } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
-import {
-  type ConfiguredCluster,
-  type InstanceJob,
-  queryInstanceJobsById,
-  queryRepairJobs,
-} from '../ganeti/instances.ts';
+import { type InstanceJob, queryInstanceJobsById, queryRepairJobs } from '../ganeti/instances.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
@@ -168,7 +163,7 @@ export async function loadFacts(
   const { states, stopped, isFrozen } = preconditions;
   const [jobs, nodes] = await Promise.all([
     loadJobs(call, env, observation, tagJobs),
-    loadNodes(env, dataDir, ssconf, cluster, preconditions, await onlyUnfinished(call, offlining)),
+    loadNodes(env, dataDir, ssconf, observation, preconditions, await onlyUnfinished(call, offlining)),
   ]);
   const facts: RepairFacts = {
     nowMs: env.clock.now(),
@@ -284,7 +279,7 @@ async function loadNodes(
   env: Env,
   dataDir: string,
   ssconf: Ssconf,
-  { nodes: configured, instances }: ConfiguredCluster,
+  { cluster: { nodes: configured, instances }, answers: observed }: Observation,
   { states, needsFencingProof }: Preconditions,
   offlining: ReadonlyMap<string, number>,
 ): Promise<ReadonlyMap<string, RepairNode>> {
@@ -310,9 +305,17 @@ async function loadNodes(
       const isMember = states.size === 0 || states.get(name)?.state === 'member';
       const noStart = findStartObstacle(node, isMember, isWatcherOff);
       const evidence = { state: states.get(name), needsFencingProof, answer: answers.get(name) };
+      const answer = observed.get(name);
+      const isOff = !node.offline && answer?.kind === 'no-reply' && answer.isOff === true;
       return [
         name,
-        { ...toRepairNode(node, evidence), offlineBy, noStart, instances: byPrimary.get(name)?.length ?? 0 },
+        {
+          ...toRepairNode(node, evidence),
+          isOff,
+          offlineBy,
+          noStart,
+          instances: byPrimary.get(name)?.length ?? 0,
+        },
       ];
     }),
   );

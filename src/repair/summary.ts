@@ -1,6 +1,6 @@
 // Sums up a repair pass for the monitor and the daemon: counts, problems, and the next pass.
 
-import { INSTANCE_STATES } from '../instances/rules/health.ts';
+import { INSTANCE_STATES, toShownState } from '../instances/rules/health.ts';
 import { readBehindSince } from '../instances/rules/mirror.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
 import type { Reason } from '../ocf/result.ts';
@@ -46,7 +46,7 @@ function summarizeObserved(facts: RepairFacts): ObservedSummary {
   const untagged = instances.filter(
     (instance) => instance.adminState === 'up' && lacksTag(policyOf(instance)),
   );
-  const byState = Map.groupBy(instances, ({ observed }) => observed.state.kind);
+  const byState = Map.groupBy(instances, ({ observed }) => toShownState(observed.state));
   const behind = instances.flatMap(({ name, tags }) => {
     const sinceMs = readBehindSince(tags);
     return sinceMs === undefined ? [] : [{ instance: name, sinceMs }];
@@ -74,6 +74,7 @@ const OBSERVED_CODES: Partial<Readonly<Record<BlockReason, ReasonCode>>> = {
   migration: 'GNH431',
   'not-observed': 'GNH432',
   'not-running': 'GNH433',
+  'node-off': 'GNH433',
   'mirror-behind': 'GNH435',
 };
 

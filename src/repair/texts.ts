@@ -51,6 +51,7 @@ const BLOCKER_TEXTS: Readonly<Record<BlockReason, string>> = {
   'not-observed': 'an answer of a node',
   busy: 'another job',
   'not-running': 'an administrator',
+  'node-off': 'a node that is off',
   'user-down': 'ganeti-watcher',
   'mirror-behind': 'its mirror',
 };

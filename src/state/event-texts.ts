@@ -28,6 +28,8 @@ export function logEntryText(entry: LogEntry): string {
       return `${entry.node}: blocked (${entry.rule}): ${entry.text}`;
     case 'offline-submitted':
       return `${entry.node}: job ${entry.job} to mark it offline: ${entry.because}`;
+    case 'fencing-requested':
+      return `${entry.node}: fencing requested: ${entry.because}`;
     case 'power-submitted':
       return `${entry.node}: job ${entry.job}, ${entry.power}`;
     case 'drain-submitted':

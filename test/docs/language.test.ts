@@ -28,7 +28,6 @@ const OLD_WORDS: Readonly<Record<string, string>> = {
   owed: 'unconfirmed',
   patience: 'timeout',
   'play(?:s|ed)?': 'run',
-  'shun\\w*': 'block traffic',
   'storms?': 'mass failure',
   'story|stories': 'scenario',
   stray: 'leftover',

@@ -48,7 +48,7 @@ describe('docs/reference.md', () => {
       assert.match(tag, /^ocf:/);
       assert.deepEqual(settingsFromTags([tag], 3).warnings, [], tag);
     }
-    assert.equal(tags.length, 13);
+    assert.equal(tags.length, 14);
   });
 
   it('lists every exit code', () => {

@@ -17,6 +17,7 @@ const HOOKS = [
   '/etc/ganeti/hooks/maintd-guests-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-repair-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-reports-post.d/ganeti-ha',
+  '/etc/ganeti/hooks/maintd-shun-post.d/ganeti-ha',
   '/etc/ganeti/hooks/master-ip-turnup-post.d/ganeti-maintd',
 ];
 
@@ -48,10 +49,13 @@ describe('the Debian package', () => {
         link,
       ),
       './usr/lib/ganeti-ha/ganeti-ha',
+      './usr/lib/ganeti-ha/ganeti-shun -> ganeti-ha',
       './usr/lib/ocf/resource.d/ganeti/ganeti-master -> ../../../ganeti-ha/ganeti-ha',
       './usr/lib/ocf/resource.d/ganeti/ganeti-master-promotable -> ../../../ganeti-ha/ganeti-ha',
       './usr/lib/ocf/resource.d/ganeti/ganeti-node -> ../../../ganeti-ha/ganeti-ha',
       './usr/lib/systemd/system/ganeti-maintd.service',
+      './usr/lib/systemd/system/ganeti-shun.service',
+      './usr/lib/systemd/system/multi-user.target.wants/ganeti-shun.service -> ../ganeti-shun.service',
       './usr/lib/tmpfiles.d/ganeti-ha.conf',
       './usr/sbin/fence_ganeti -> ../lib/ganeti-ha/ganeti-ha',
       './usr/sbin/ganeti-maintd -> ../lib/ganeti-ha/ganeti-ha',

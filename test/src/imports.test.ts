@@ -16,6 +16,7 @@ const SRC_FOLDERS = [
   'state',
   'cluster',
   'nodes',
+  'shunning',
   'master',
   'agent',
   'instances',

@@ -180,7 +180,7 @@ function findUnobservedInterval(
 /**
  * If the membership has changed since the last observation, a current member may have been fenced and have rejoined
  * already. If this node leaves later, the old fencing must not count as proof.
- * Scenario: `a-node-that-returns-during-its-fencing-is-not-marked-offline`.
+ * Scenario: `a-node-that-returns-during-its-fencing-needs-a-second-one`.
  */
 function findPossibleRejoin(
   previous: Observations | undefined,

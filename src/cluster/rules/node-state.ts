@@ -382,14 +382,14 @@ function findUnfinishedFencing(
 /** Whether the node answered over the network, see `NetworkAnswer`. */
 interface NodeAnswer {
   readonly node: string;
-  readonly answers: boolean | 'stranger' | undefined;
+  readonly answers: boolean | 'stranger' | 'shunned' | undefined;
 }
 
 /**
  * A node that answers with the cluster's key is up: its fencing did not work, or it has booted since. Its instances
  * may still run, so its state becomes `unknown`. An answer without the key contradicts only `lost`, because it may
  * come from the node itself, which hangs. It does not contradict `fenced`, because another host may use the address
- * now.
+ * now. The same holds for a node that was up when it was shunned.
  */
 export function applyNetworkAnswers(
   states: readonly ObservedNodeState[],
@@ -399,18 +399,19 @@ export function applyNetworkAnswers(
     const answers = nodeAnswers.find(({ node }) => node === state.node)?.answers;
     const isWrong =
       (state.state === 'fenced' && answers === true) ||
-      (state.state === 'lost' && (answers === true || answers === 'stranger'));
+      (state.state === 'lost' && answers !== false && answers !== undefined);
     return isWrong
       ? {
           node: state.node,
           state: 'unknown',
-          reasons: [answersReason(state), ...state.reasons.slice(1)],
+          reasons: [answersReason(state, answers === 'shunned'), ...state.reasons.slice(1)],
         }
       : state;
   });
 }
 
-function answersReason({ node, reasons }: ObservedNodeState): StateReason {
+function answersReason({ node, reasons }: ObservedNodeState, isShunned: boolean): StateReason {
   const before = reasons[0]?.text ?? 'it is gone';
-  return { rule: 'gone-but-answers', text: `${node} answers over the network, although ${before}` };
+  const sign = isShunned ? 'was up when it was shunned' : 'answers over the network';
+  return { rule: 'gone-but-answers', text: `${node} ${sign}, although ${before}` };
 }

@@ -47,6 +47,8 @@ interface TagSettings {
   readonly onReturn: 'offline' | 'readmit' | undefined;
   /** Seconds. */
   readonly readmitAfter: number | undefined;
+  /** After this time without an answer, a node that was shut down cleanly is fenced. */
+  readonly fenceAfterMinutes: number | undefined;
   /** One sentence for each tag that is ignored. */
   readonly warnings: readonly string[];
 }
@@ -65,6 +67,8 @@ const ON_RETURN = 'ocf:node-offline:on-return:';
 
 const READMIT_AFTER = 'ocf:node-offline:readmit-after:';
 
+const FENCE_AFTER = 'ocf:node-offline:fence-after-minutes:';
+
 const DRAIN_ON_LEAVE = 'ocf:node-offline:drain-on-leave';
 
 const POWERCYCLE = 'ocf:node-offline:use-powercycle';
@@ -78,6 +82,11 @@ const READMIT_AFTER_SECONDS = secondsSetting(READMIT_AFTER, 60, 86_400);
 
 /** Up to six hours. A pass does not read older entries of the event log, so it would not find the mass failure. */
 const COOLDOWN_SECONDS = secondsSetting(COOLDOWN, 0, 21_600);
+
+const FENCE_AFTER_MINUTES: NumberSetting = {
+  ...secondsSetting(FENCE_AFTER, 1, 1_440),
+  whyInvalid: () => '; it needs 1 to 1440 minutes',
+};
 
 function secondsSetting(prefix: string, min: number, max: number): NumberSetting {
   const whyInvalid = () => `; it needs ${min} to ${max} seconds`;
@@ -100,7 +109,9 @@ export function settingsFromTags(tags: readonly string[], nodeCount: number): Ta
   const onReturn = choose(ON_RETURN, 'offline', 'readmit');
   const readmitAfter = readNumberTags(tags.toSorted(), READMIT_AFTER_SECONDS);
   const cooldown = readNumberTags(tags.toSorted(), COOLDOWN_SECONDS);
+  const fenceAfter = readNumberTags(tags.toSorted(), FENCE_AFTER_MINUTES);
   warnings.push(
+    ...fenceAfter.warnings,
     ...readmitAfter.warnings,
     ...cooldown.warnings,
     ...tags
@@ -118,6 +129,7 @@ export function settingsFromTags(tags: readonly string[], nodeCount: number): Ta
     drainOnLeave: tags.includes(DRAIN_ON_LEAVE),
     onReturn,
     readmitAfter: readmitAfter.value,
+    fenceAfterMinutes: fenceAfter.value,
     warnings,
   };
 }
@@ -212,8 +224,8 @@ function valuesOf(tags: readonly string[], prefix: string): readonly string[] {
 /** An unknown tag with one of our prefixes is probably misspelled, and the administrator relies on it. */
 function isUnknownTag(tag: string): boolean {
   const isKnown =
-    [MASTER_MODE, NODE_MODE, EVIDENCE, MAX_OFFLINE, COOLDOWN, ON_RETURN, READMIT_AFTER].some((prefix) =>
-      tag.startsWith(prefix),
+    [MASTER_MODE, NODE_MODE, EVIDENCE, MAX_OFFLINE, COOLDOWN, ON_RETURN, READMIT_AFTER, FENCE_AFTER].some(
+      (prefix) => tag.startsWith(prefix),
     ) || [POWERCYCLE, POWEROFF, DRAIN_ON_LEAVE].includes(tag);
   return OWN_PREFIXES.some((prefix) => tag.startsWith(prefix)) && !isKnown;
 }

@@ -37,9 +37,9 @@ export interface NetworkAnswer {
   readonly node: string;
   /**
    * `stranger`: a program accepts connections at this address, but cannot prove that it is the node. Undefined: there
-   * was no time to ask, so nothing is known.
+   * was no time to ask, so nothing is known. `shunned`: it answered until all nodes began to drop its traffic.
    */
-  readonly answers: boolean | 'stranger' | undefined;
+  readonly answers: boolean | 'stranger' | 'shunned' | undefined;
   /** How this is known, as text for the evidence. */
   readonly what: string;
   /** Milliseconds since the epoch. */

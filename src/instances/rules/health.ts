@@ -15,6 +15,11 @@ export const INSTANCE_STATES = [
   'running',
 ] as const satisfies readonly InstanceState['kind'][];
 
+/** The state that people and metrics get. Only a fencing lets anything act on a node that seems to be off. */
+export function toShownState(state: InstanceState): InstanceState['kind'] {
+  return state.kind === 'unknown' && state.isNodeOff === true ? 'down' : state.kind;
+}
+
 /** It runs on no node, for whatever reason. */
 export function isStopped({ kind }: InstanceState): boolean {
   return kind === 'stopped' || kind === 'user-down' || kind === 'down';

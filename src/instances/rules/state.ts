@@ -97,6 +97,12 @@ function findMissingAnswer(sighting: Sighting, owners: readonly Guest[]): Instan
   for (const node of listPossibleNodes(sighting, owners)) {
     const answer = answers.get(node);
     if (answer?.kind !== 'no-reply') continue;
+    if (answer.isOff === true && guests.length === 0 && failedMigration === undefined)
+      return {
+        kind: 'unknown',
+        because: `it is down, because its node ${node} is switched off`,
+        isNodeOff: true,
+      };
     const migration =
       failedMigration === undefined ? '' : ` after the migration of job ${failedMigration.job}`;
     const because = `it may run on ${node}${migration}, and that node does not answer: ${answer.message}`;

@@ -246,6 +246,24 @@ export function findDecisionsWithoutJob(
   });
 }
 
+/** Later, somebody may already work on the machine. */
+const POWER_WINDOW_MS = 5 * 60 * 1000;
+
+/** Returns the offline jobs of the last minutes that have not failed, and that no power job has followed. */
+export function findOfflinesWithoutPowerJob(
+  entries: readonly LogEntry[],
+  nowMs: number,
+): readonly PendingJob[] {
+  const open = new Map<string, PendingJob>();
+  for (const entry of entries) {
+    if (entry.event === 'offline-submitted')
+      open.set(entry.node, { job: entry.job, what: 'offline', node: entry.node, sinceMs: entry.at });
+    const hasFailed = entry.event === 'job-ended' && entry.what === 'offline' && entry.outcome !== 'success';
+    if (hasFailed || entry.event === 'power-submitted') open.delete(entry.node);
+  }
+  return [...open.values()].filter(({ sinceMs }) => Math.abs(nowMs - sinceMs) < POWER_WINDOW_MS);
+}
+
 /** Whether the job acts against a node that is a member again. */
 export function isOutdated({ what, node }: PendingJob, members: ReadonlySet<string>): boolean {
   return (what === 'offline' || what === 'powercycle' || what === 'poweroff') && members.has(node);

@@ -2,11 +2,18 @@
 
 import { isFullMember } from '../../cluster/rules/members.ts';
 import { applyNetworkAnswers, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
+import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { type GanetiFacts, hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { candidatesOf, checkPeerAgreement, type PeerAgreement } from '../../cluster/rules/votes.ts';
 import type { Evidence } from '../../state/event-log.ts';
 import { type DrainDecision, decideDrain, isDrainManaged } from './drain.ts';
-import { findDecisionsWithoutJob, nodesBeingMarked, pendingJobs } from './jobs.ts';
+import {
+  findDecisionsWithoutJob,
+  findOfflinesWithoutPowerJob,
+  nodesBeingMarked,
+  type PendingJob,
+  pendingJobs,
+} from './jobs.ts';
 import {
   buildOfflineInput,
   decideOffline,
@@ -28,7 +35,13 @@ export type PassAction =
       readonly because: string;
       readonly evidence: readonly Evidence[];
     }
-  | { readonly do: 'power'; readonly node: string; readonly power: 'poweroff' | 'powercycle' }
+  /** `offlineJob`: only if an earlier pass has submitted it. */
+  | {
+      readonly do: 'power';
+      readonly node: string;
+      readonly power: 'poweroff' | 'powercycle';
+      readonly offlineJob?: number;
+    }
   /** `serial`: of the node, before its offline job. */
   | { readonly do: 'tag-offline'; readonly node: string; readonly serial: number }
   | { readonly do: 'push-config'; readonly nodes: readonly string[]; readonly because: string }
@@ -49,7 +62,7 @@ export interface Plan {
   readonly nodes: readonly NodeDecision[];
   /** The facts behind the offline limit. */
   readonly input: OfflineInput;
-  /** Nodes to mark offline that were not asked over the network yet. Nothing is done to them before. */
+  /** Nodes to mark offline or to power off that were not asked over the network yet. Nothing is done to them before. */
   readonly unasked: readonly string[];
   /** Nodes to set online that were not checked yet. Nothing is done to them before. */
   readonly unchecked: readonly string[];
@@ -68,6 +81,9 @@ export function decide(snapshot: Snapshot): Plan {
     nodes.flatMap((decision) =>
       decision.kind === kind && !asked.some(({ node }) => node === decision.node) ? [decision.node] : [],
     );
+  const unaskedForPower = listLatePowerOffs(states, snapshot).flatMap(({ node }) =>
+    snapshot.network.some((answer) => answer.node === node) ? [] : [node],
+  );
   const { ssconf, peers = { peerAnswers: [], mySerial: undefined } } = snapshot;
   const master = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
   const decisions = {
@@ -76,7 +92,7 @@ export function decide(snapshot: Snapshot): Plan {
     offline,
     nodes,
     input,
-    unasked: wanted('offline', snapshot.network),
+    unasked: [...new Set([...wanted('offline', snapshot.network), ...unaskedForPower])],
     unchecked: wanted('readmit', snapshot.checks),
   };
   return { ...decisions, actions: planActions(decisions, snapshot) };
@@ -109,7 +125,10 @@ export function needsLuxidForJobs(snapshot: Snapshot, plan: Plan): boolean {
     findDecisionsWithoutJob(entries, nowMs).length > 0 ||
     trigger === 'master-start';
   const hasNewWork =
-    plan.master.outdated.length > 0 || needsMasterIp(snapshot) || plan.offline.some(dependsOnLuxid);
+    listLatePowerOffs(plan.states, snapshot).length > 0 ||
+    plan.master.outdated.length > 0 ||
+    needsMasterIp(snapshot) ||
+    plan.offline.some(dependsOnLuxid);
   return hasEarlierWork || (hasNewWork && !plan.master.isReplaced);
 }
 
@@ -161,6 +180,9 @@ function planActions(plan: Decisions, snapshot: Snapshot): readonly PassAction[]
   // No node is drained or undrained then. The check before a readmit reports the drained queue.
   if (ganeti.queueDrained) return living;
   const actions = [...planTrafficBlock(plan, snapshot, ganeti), ...planOfflineJobs(plan, snapshot, ganeti)];
+  for (const { node, job } of listLatePowerOffs(plan.states, snapshot))
+    if (isOfflineInGaneti(node, snapshot) || nodesBeingMarked(ganeti).includes(node))
+      actions.push({ do: 'power', node, power: 'poweroff', offlineJob: job });
   const because = outdated.map(({ peer, master }) => `${peer} still names ${master} as master`).join(', ');
   if (outdated.length > 0) actions.push({ do: 'push-config', nodes: candidatesOf(outdated), because });
   if (needsMasterIp(snapshot)) actions.push({ do: 'activate-master-ip' });
@@ -211,6 +233,20 @@ function planOfflineJobs(plan: Decisions, snapshot: Snapshot, ganeti: GanetiFact
   if (onReturn === 'readmit')
     for (const { node, serial } of nodes) actions.push({ do: 'tag-offline', node, serial });
   return actions;
+}
+
+/**
+ * A slow luxid leaves a pass time only for the offline job. Without fencing that is the rule, and there the power job
+ * shuns the node. So a later pass submits it, if the node is still gone.
+ * Scenario: `after-a-slow-luxid-the-next-pass-submits-the-poweroff-job`.
+ */
+function listLatePowerOffs(
+  states: readonly ObservedNodeState[],
+  { settings, entries, overrides, nowMs }: Snapshot,
+): readonly PendingJob[] {
+  if (!settings.usePoweroff || pauseReason(overrides, nowMs) !== undefined) return [];
+  const gone = states.flatMap(({ node, state }) => (state === 'fenced' || state === 'lost' ? [node] : []));
+  return findOfflinesWithoutPowerJob(entries, nowMs).filter(({ node }) => gone.includes(node));
 }
 
 function evidenceOf(node: string, { cluster, network }: Snapshot): readonly Evidence[] {

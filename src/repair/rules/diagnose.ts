@@ -78,7 +78,8 @@ export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagno
   }
   const diagnosis = applyObservation(diagnoseByNodes(instance, primary, nodes), instance, primary);
   const isStart = diagnosis.kind === 'broken' && diagnosis.step === 'start';
-  return isStart ? { ...diagnosis, escape: findEscape(instance, nodes) } : diagnosis;
+  if (isStart) return { ...diagnosis, escape: findEscape(instance, nodes) };
+  return findNodeOff(diagnosis, nodes) ?? diagnosis;
 }
 
 /** How an instance that is down can leave a primary node that runs. */
@@ -93,10 +94,27 @@ function findEscape(
     const step = storage === 'shared' ? 'failover' : 'move';
     return hasOtherNode ? { kind: 'possible', step } : impossible('its group has no other online node');
   }
-  if (secondary?.state !== 'online') return impossible('its secondary node is not online');
+  if (secondary?.state !== 'online' || secondary.isOff === true)
+    return impossible('its secondary node is not online');
   // A failed start deactivates the disks. Then Ganeti fails over to an old copy without a word.
   const isCurrent = readBehindSince(tags) === undefined && (mirror === 'none' || mirror === 'in-sync');
   return isCurrent ? { kind: 'possible', step: 'failover' } : impossible('its mirror may be behind');
+}
+
+/**
+ * Three jobs would fail, and end the repair. The instance would then stay down after the fencing of that node, too.
+ * Scenario: `no-instance-is-moved-from-a-drained-node-that-is-off`.
+ */
+function findNodeOff(diagnosis: Diagnosis, { primary, secondary }: InstanceNodes): Diagnosis | undefined {
+  if (diagnosis.kind !== 'broken') return undefined;
+  const isToSecondary = diagnosis.step === 'migrate' || diagnosis.step === 'failover';
+  const off = [primary, isToSecondary ? secondary : undefined].find((node) => node?.isOff === true);
+  if (off === undefined) return undefined;
+  return {
+    kind: 'blocked',
+    rule: 'node-off',
+    because: `it is not moved, because ${off.name} is switched off`,
+  };
 }
 
 /** The diagnosis if the instance runs where Ganeti expects it. */

@@ -55,7 +55,7 @@ function diagnoseByState(
 ): Diagnosis {
   switch (state.kind) {
     case 'unknown':
-      return block('not-observed', state.because);
+      return block(state.isNodeOff === true ? 'node-off' : 'not-observed', state.because);
     case 'busy':
       // A broken instance waits for the job anyway, and keeps its free resources meanwhile.
       return expected.kind === 'broken' ? expected : block('busy', state.because);

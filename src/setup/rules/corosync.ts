@@ -1,5 +1,6 @@
 // Decides the text of corosync.conf. Setup owns the list of members. All else that a person has set there stays.
 
+import { type Entry, listEntries } from '../../pacemaker/corosync-conf.ts';
 import {
   changeSection,
   formatConf,
@@ -27,25 +28,9 @@ export function isOwnConf(conf: string | undefined): boolean {
   return conf?.startsWith(HEADER) === true;
 }
 
-export interface Entry {
-  readonly name: string;
-  readonly id: number;
-  /** One for each link. */
-  readonly addresses: readonly string[];
-  readonly items: readonly Item[];
-}
-
 /** Reads the members from a file that `gnt-ha setup` wrote. Another file need not have names, so it gives none. */
 export function readEntries(conf: string): readonly Entry[] {
-  const lists = isOwnConf(conf) ? sectionsIn(parseConf(conf), 'nodelist') : [];
-  return lists
-    .flatMap(({ items }) => sectionsIn(items, 'node'))
-    .map(({ items }) => ({
-      name: readSetting(items, 'name') ?? '',
-      id: Number(readSetting(items, 'nodeid') ?? 0),
-      addresses: listSettings(items).flatMap(([path, value]) => (/^ring\d_addr$/.test(path) ? [value] : [])),
-      items,
-    }));
+  return isOwnConf(conf) ? listEntries(conf) : [];
 }
 
 /**

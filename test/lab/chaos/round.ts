@@ -1,6 +1,7 @@
 // One round of `npm run chaos`: an administrator begins something, faults come, and the hosts are mended.
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { SHUN_PROGRAM, SHUNNED_FILE } from '../../../src/env/paths.ts';
 import { maintenanceTag } from '../../../src/state/maintenance-tags.ts';
 import { forgetFailures, waitUntilHealthy } from '../drills/drill-lab.ts';
 import {
@@ -95,6 +96,16 @@ async function causeFault(
       await lab.freeze(host);
       frozen.add(host);
       return host;
+    case 'shutdown':
+      // Pacemaker may fence the host meanwhile, if another fault lets a stop fail.
+      await lab.shutdown(host).catch(() => lab.kill(host));
+      return host;
+    case 'blackout':
+      await Promise.all(hosts.map((name) => lab.kill(name)));
+      await Promise.all(hosts.filter((name) => name !== host).map((name) => lab.boot(name)));
+      return `all hosts, and ${host} stays off`;
+    case 'shunning':
+      return await shunOne(lab, hosts, choice);
     case 'failing BMC':
       // The delay keeps Pacemaker below its limit of attempts.
       await lab.bmc({ fail: true, delaySeconds: 2 });
@@ -125,6 +136,29 @@ async function causeFault(
   }
 }
 
+/** The order fails if a noded is dead. It then holds on the master, which is a fault, too. */
+async function shunOne(lab: Lab, hosts: readonly string[], choice: number): Promise<string | undefined> {
+  const master = await lab.ganetiMaster();
+  const others = hosts.filter((name) => name !== master);
+  if (master === undefined || others.length === 0) return undefined;
+  const host = choose(others, choice);
+  const shun = lab.exec(master, [SHUN_PROGRAM, 'power-off', host], { check: false, timeoutMs: 60_000 });
+  return await shun.then(
+    () => host,
+    () => undefined,
+  );
+}
+
+/** On each host, because one that was off or had no noded has missed the order. */
+async function endShunning(lab: Lab): Promise<void> {
+  const script = `[ -e ${SHUNNED_FILE} ] || exit 0
+    for host in ${lab.hosts.join(' ')}; do
+      if ${SHUN_PROGRAM} health $host | grep -q WARNING; then ${SHUN_PROGRAM} power-on $host; fi
+    done`;
+  for (const host of await lab.hostsOn())
+    await lab.exec(host, script, { check: false, timeoutMs: 60_000 }).catch(() => undefined);
+}
+
 /** Kills the matching processes on the first of these hosts that has one. A host only sees its own processes. */
 async function killFirst(lab: Lab, hosts: readonly string[], pattern: string): Promise<string | undefined> {
   for (const host of hosts) {
@@ -144,6 +178,7 @@ async function mendHosts({ lab, report }: Chaos, frozen: ReadonlySet<string>): P
     await lab.heal(host);
   }
   await Promise.allSettled((await lab.hostsOn()).map((host) => allowStarts(lab, host)));
+  await endShunning(lab);
   await restartDaemons(lab);
 }
 
@@ -180,6 +215,7 @@ async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | Not
   const members = await lab.membersOnline();
   const master = await lab.ganetiMaster();
   if (master === undefined || members.length < lab.hosts.length) {
+    await endShunning(lab);
     await restartDaemons(lab);
     return new NotYet(`master: ${master}, members: ${members.join(' ')}`);
   }

@@ -6,7 +6,7 @@ import { ACTIVITIES, HOST_FAULTS, listRounds, type Round, SMALL_FAULTS } from '.
 
 function firstRounds(seed: number): readonly Round[] {
   const rounds = listRounds(seed);
-  return Array.from({ length: 200 }, () => rounds.next().value);
+  return Array.from({ length: 500 }, () => rounds.next().value);
 }
 
 it('a seed repeats its rounds, and another seed gives others', () => {

@@ -7,8 +7,19 @@ export const ACTIVITIES = ['nothing', 'migration', 'drain', 'maintenance'] as co
 
 export type Activity = (typeof ACTIVITIES)[number];
 
-/** These take a host away. A round has at most one, because three hosts keep quorum only with two. */
-export const HOST_FAULTS = ['power cut', 'pulled plug', 'network cut', 'freeze'] as const;
+/**
+ * These take a host away. A round has at most one, because three hosts keep quorum only with two. `blackout`: the
+ * others lose their power too, but boot again.
+ */
+export const HOST_FAULTS = [
+  'power cut',
+  'pulled plug',
+  'network cut',
+  'freeze',
+  'shutdown',
+  'blackout',
+  'shunning',
+] as const;
 
 export const SMALL_FAULTS = [
   'killed guest',

@@ -96,6 +96,7 @@ function decisionOf(entry: EventLine): Decision | undefined {
     case 'mass-failure':
     // These problems disappear by themselves, or the action is done only if it is still needed.
     case 'traffic-blocked':
+    case 'fencing-requested':
     case 'connections-closed':
     case 'job-blocked':
     case 'redist-submitted':

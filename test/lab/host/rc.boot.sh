@@ -9,6 +9,8 @@ setsid /etc/lab/watch.py &
 if [ -e /usr/lib/tmpfiles.d/ganeti-ha.conf ] && command -v systemd-tmpfiles >/dev/null; then
   systemd-tmpfiles --create /usr/lib/tmpfiles.d/ganeti-ha.conf
 fi
+unit=/usr/lib/systemd/system/multi-user.target.wants/ganeti-shun.service
+if [ -e $unit ] && [ -e "$(sed -n 's/^ConditionPathExists=//p' $unit)" ]; then $(sed -n 's/^ExecStart=//p' $unit); fi
 if [ -e /lab-pool/lvm ]; then block-storage; fi
 mkdir -p /run/sshd
 /usr/sbin/sshd

@@ -34,14 +34,15 @@ export function writeCib({ configuration, members }: Cluster, member: Member): v
 }
 
 /** Only shows that the resources exist, and whether the clone has `notify`. */
-function resourcesXml({ configured, cloneNotify }: Configuration): string {
+function resourcesXml({ configured, cloneNotify, fenceDevices }: Configuration): string {
   if (!configured) return '<resources/>';
   const [node, master] = ['ganeti-node', 'ganeti-master'].map(
     (type) => `<primitive id="${type}" class="ocf" provider="ganeti" type="${type}"/>`,
   );
   const notify = nvpairs('ganeti-node-clone', [['notify', String(cloneNotify)]]);
   const meta = `<meta_attributes id="ganeti-node-clone-meta">${notify}</meta_attributes>`;
-  return `<resources><clone id="ganeti-node-clone">${meta}${node}</clone>${master}</resources>`;
+  const device = fenceDevices ? '<primitive id="bmc" class="stonith" type="fence_bmc"/>' : '';
+  return `<resources><clone id="ganeti-node-clone">${meta}${node}</clone>${master}${device}</resources>`;
 }
 
 /** The cluster options, and the property sets that other programs keep in Pacemaker's configuration. */

@@ -21,6 +21,8 @@ const MAX_EVENTS = 500;
 /** A BMC needs about this long to switch a host off and on. */
 const REBOOT_MS = 1_000;
 
+const STATUS_MS = 300;
+
 export interface FencingWatcher {
   changed(partition: Partition): void;
   /** The member still runs although its fencing was reported as successful. Pacemaker then stops itself there. */
@@ -109,9 +111,19 @@ export function startWatchdog(cluster: Cluster, member: Member): void {
   });
 }
 
-/** Adds `stonith_admin --fence NODE` and `--unfence NODE` to the programs of the hosts. */
+/** Adds `stonith_admin --fence NODE`, `--unfence NODE` and `--list NODE` to the programs of the hosts. Also the fence agent. */
 export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void {
+  // It only answers `status`. A device that fails does not answer, and one that lies says "off".
+  cluster.world.programs.set('fence_bmc', async (_host, { input = '' }) => {
+    const target = cluster.members.find(({ name }) => input.includes(`\nplug=${name}\n`));
+    const outcome = target && (cluster.faults.fence?.(target.name, 0) ?? { ok: true });
+    await cluster.world.clock.sleep(STATUS_MS);
+    if (target === undefined || outcome?.ok !== true) return exited(1, '', 'Failed: no answer');
+    return exited(target.host.on && outcome.effect !== false ? 0 : 2, '');
+  });
   cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node] }) => {
+    if (option === '--list')
+      return exited(0, cluster.configuration.fenceDevices ? '<item name="device">bmc</item>' : '');
     const origin = cluster.members.find((member) => member.host === host);
     const target = cluster.members.find(({ name }) => name === node);
     const action = { '--fence': 'off', '--unfence': 'on' }[option];

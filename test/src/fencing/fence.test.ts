@@ -111,6 +111,17 @@ onMachine('a power-off without effect is a failure, also with exit code 0', asyn
   assert.match(result.text, /^h3\.lab\.test may still be on\. After 1 s: it is still on$/);
 });
 
+onMachine('a refused power-off is told, also if the time ends during the last one', async (machine) => {
+  const env = cluster(machine, ASKS_BMC.replace('power-off)', 'power-off) echo refused >&2; exit 1;'));
+  let sleptMs = 0;
+  const sleep = async (ms: number) => {
+    sleptMs += ms * 60;
+  };
+  const clock = { ...env.clock, sleep, monotonic: () => env.clock.monotonic() + sleptMs };
+  const result = await fence({ ...env, clock }, settings({ action: 'off', plug: 'h3', power_timeout: '60' }));
+  assert.match(result.text, /ended with code 1: refused$/);
+});
+
 onMachine('a node that is already off counts as fenced, also if power-off fails', async (machine) => {
   const env = cluster(machine, ASKS_BMC.replace('power-off)', 'power-off) exit 1;'));
   machine.put('/power/h3.lab.test', 'false\n');
@@ -211,4 +222,13 @@ onMachine('an unknown or missing node is an error', async (machine) => {
   assert.match((await fence(env, settings({ action: 'off', plug: 'h9' }))).text, /^h9 is no Ganeti node/);
   assert.match((await fence(env, settings({ action: 'off' }))).text, /^No node was given/);
   assert.equal(machine.read('/orders'), undefined);
+});
+
+onMachine('shunning is no fencing, by its name and by its answer', async (machine) => {
+  const env = cluster(machine, `echo '{"powered": false, "shunning": true}'`);
+  for (const program of [PROGRAM, '/usr/lib/ganeti-ha/ganeti-shun']) {
+    const result = await fence(env, settings({ action: 'status', plug: 'h3', oob_program: program }));
+    assert.equal(result.code, 1);
+    assert.match(result.text, /is no fencing: a shunned node runs on/);
+  }
 });

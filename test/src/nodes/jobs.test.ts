@@ -125,7 +125,9 @@ test('the message names what the next pass will do, and what will not be done at
   const readmit = { ...none, onReturn: 'readmit' } as const;
   const done = { offlined: ['h3'], powered: [], tagged: [] };
   assert.match(describeExpiredSnapshot(['h3', 'h4'], done, none) ?? '', /the next passes mark h4 offline\. /);
-  assert.match(describeExpiredSnapshot(['h3'], done, power) ?? '', /: no power job for h3\. /);
+  assert.match(describeExpiredSnapshot(['h3'], done, power) ?? '', /: the next pass powers off h3\. /);
+  const cycle = { ...none, usePowercycle: true };
+  assert.match(describeExpiredSnapshot(['h3'], done, cycle) ?? '', /: no power job for h3\. /);
   assert.match(
     describeExpiredSnapshot(['h3'], done, readmit) ?? '',
     /: h3 is not set online automatically\. /,

@@ -1,0 +1,135 @@
+// Applies the list of shunned nodes on this host, and exchanges it with the other nodes.
+
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { mapLimited } from '../env/concurrency.ts';
+import type { Env } from '../env/env.ts';
+import { OWN_STATE_DIR, SHUN_LOCK, SHUNNED_FILE } from '../env/paths.ts';
+import { parseJson } from '../ganeti/json.ts';
+import { runHookOn } from '../ganeti/noded.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { describeOutcome } from '../pacemaker/tools.ts';
+import { withLock } from '../state/lock.ts';
+import { isShunEntry, readShunEntries, type ShunEntry } from '../state/shunned-nodes.ts';
+import { buildShunRuleset, listShunned, mergeEntries } from './rules.ts';
+
+/** The name of the hook, below `/etc/ganeti/hooks`. */
+const SHUN_HOOK = 'maintd-shun';
+
+const LOCAL_TIMEOUT_MS = 5_000;
+
+/** Ganeti gives the whole program 60 s, and it makes up to four exchanges. */
+const HOOK_TIMEOUT_MS = 12_000;
+
+const AT_ONCE = 64;
+
+/** Merges these entries into the list of this host, and sets its firewall rules. */
+export async function applyEntries(env: Env, entries: readonly ShunEntry[]): Promise<Attempt> {
+  const applied = await withLock(env, SHUN_LOCK, LOCAL_TIMEOUT_MS, async () => {
+    const before = readShunEntries(env);
+    const merged = mergeEntries(before, entries);
+    const stored = isSame(merged, before) ? DONE : await store(env, merged);
+    // Also with a full disk the traffic must stop now.
+    const loaded = await loadRules(env, merged);
+    return loaded.kind === 'failed' ? loaded : stored;
+  });
+  return applied ?? failure('another process changes the list of shunned nodes');
+}
+
+/** Sets the firewall rules of this list. */
+export async function loadRules(env: Env, entries: readonly ShunEntry[]): Promise<Attempt> {
+  const input = buildShunRuleset(entries, env.host.addresses());
+  const outcome = await env.run({ program: 'nft', args: ['-f', '-'], input, timeoutMs: LOCAL_TIMEOUT_MS });
+  if (outcome.kind === 'not-found') return failure('nft is not installed (package nftables)');
+  return outcome.kind === 'exited' && outcome.code === 0 ? DONE : failure(`nft: ${describeOutcome(outcome)}`);
+}
+
+/** The next thing that happens to this host may be a power cut. */
+async function store(env: Env, entries: readonly ShunEntry[]): Promise<Attempt> {
+  const written = env.files.write(SHUNNED_FILE, `${JSON.stringify({ entries })}\n`);
+  if (written.kind === 'failed') return written;
+  const args = [OWN_STATE_DIR];
+  const outcome = await env.run({ program: 'sync', args, timeoutMs: LOCAL_TIMEOUT_MS });
+  return outcome.kind === 'exited' && outcome.code === 0
+    ? DONE
+    : failure(`sync: ${describeOutcome(outcome)}`);
+}
+
+function isSame(left: readonly ShunEntry[], right: readonly ShunEntry[]): boolean {
+  return JSON.stringify(left) === JSON.stringify(right);
+}
+
+function parseEntries(text: string): readonly ShunEntry[] | undefined {
+  const value = parseJson(text);
+  return Array.isArray(value) && value.every(isShunEntry) ? value : undefined;
+}
+
+type Entries = { readonly kind: 'known'; readonly entries: readonly ShunEntry[] } | Failure;
+
+/** The hook on each node. Applies the list in the variable `GANETI_MAINTD_REQUEST`, and returns the merged one. */
+export async function answerExchange(env: Env): Promise<Entries> {
+  const entries = parseEntries(env.vars.GANETI_MAINTD_REQUEST ?? '');
+  if (entries === undefined) return failure('the list of shunned nodes has an unknown form');
+  const applied = await applyEntries(env, entries);
+  return applied.kind === 'failed' ? applied : { kind: 'known', entries: readShunEntries(env) };
+}
+
+/** A node that is online in Ganeti, and may not have the rules of the list. */
+export interface Unconfirmed {
+  readonly node: string;
+  readonly message: string;
+}
+
+/**
+ * Sends the list of this host to all nodes that are not shunned, and merges their lists into it. So neither a node
+ * nor a master that was off misses an order. Only a master candidate may call other nodes.
+ */
+export async function exchangeEntries(
+  env: Env,
+  dataDir: string,
+  ssconf: Ssconf,
+): Promise<readonly Unconfirmed[]> {
+  const before = readShunEntries(env);
+  const first = await exchangeOnce(env, dataDir, ssconf);
+  // What one node knew, the others may lack.
+  return isSame(before, readShunEntries(env)) ? first : await exchangeOnce(env, dataDir, ssconf);
+}
+
+async function exchangeOnce(env: Env, dataDir: string, ssconf: Ssconf): Promise<readonly Unconfirmed[]> {
+  const sent = readShunEntries(env);
+  const shunned = listShunned(sent).map(({ node }) => node);
+  const nodes = ssconf.nodeList.filter((node) => !shunned.includes(node));
+  const unconfirmed = await mapLimited(nodes, AT_ONCE, async (node) => {
+    const answer = await sendEntries(env, dataDir, ssconf.primaryIps.get(node), sent);
+    const isNew = answer.kind === 'known' && !isSame(answer.entries, sent);
+    const result = isNew ? await applyEntries(env, answer.entries) : answer;
+    return result.kind === 'failed' && !ssconf.offlineNodes.includes(node)
+      ? [{ node, message: result.message }]
+      : [];
+  });
+  return unconfirmed.flat();
+}
+
+async function sendEntries(
+  env: Env,
+  dataDir: string,
+  address: string | undefined,
+  entries: readonly ShunEntry[],
+): Promise<Entries> {
+  if (address === undefined) return failure('its address is not known');
+  if (env.host.addresses().includes(address)) {
+    const applied = await applyEntries(env, entries);
+    return applied.kind === 'failed' ? applied : { kind: 'known', entries };
+  }
+  const vars = { GANETI_MAINTD_REQUEST: JSON.stringify(entries) };
+  const ran = await runHookOn(env, dataDir, address, SHUN_HOOK, vars, HOOK_TIMEOUT_MS);
+  if (ran.kind === 'failed') return ran;
+  if (ran.output === undefined) return failure(`the hook ${SHUN_HOOK} is missing. Install ganeti-ha there`);
+  const answered = parseEntries(ran.output);
+  return answered === undefined
+    ? failure(`the hook ${SHUN_HOOK} gave an unknown answer`)
+    : { kind: 'known', entries: answered };
+}
+
+export function describeUnconfirmed(unconfirmed: readonly Unconfirmed[]): string {
+  return `${unconfirmed.map(({ node }) => node).join(', ')} (${unconfirmed[0]?.message})`;
+}

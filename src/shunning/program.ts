@@ -1,0 +1,100 @@
+// The commands of `ganeti-shun`, an out-of-band program for Ganeti (doc/design-oob.rst there). It switches nothing.
+
+import { askNetwork } from '../cluster/peers.ts';
+import { type Failure, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { isCalledForFencing, SHUNNING_IS_NO_FENCING } from '../fencing/oob-program.ts';
+import { resolveName } from '../ganeti/names.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { COROSYNC_CONF, listEntries } from '../pacemaker/corosync-conf.ts';
+import { readShunEntries, type ShunEntry } from '../state/shunned-nodes.ts';
+import { applyEntries, describeUnconfirmed, exchangeEntries, loadRules } from './lists.ts';
+import { listAddresses, listShunned, nextSerial } from './rules.ts';
+
+/** Ganeti takes any output of `power-off` and `power-on` for an error. */
+type ShunResult = { readonly kind: 'done'; readonly output?: string } | Failure;
+
+const USAGE = 'usage: ganeti-shun {power-off|power-on|power-status|health} NODE | restore. Nothing was done.';
+
+/** Runs one command. `restore` sets the rules of this host again, for example at boot. */
+export async function runShun(
+  env: Env,
+  dataDir: string,
+  [command, typed]: readonly string[],
+): Promise<ShunResult> {
+  if (isCalledForFencing(env)) return failure(`ganeti-shun ${SHUNNING_IS_NO_FENCING}`);
+  const entries = readShunEntries(env);
+  if (command === 'restore') return await loadRules(env, entries);
+  if (typed === undefined) return failure(USAGE);
+  const read = readSsconf(env.files, dataDir);
+  if (read.kind !== 'ok') return failure(`${read.file} cannot be used. Nothing was done.`);
+  const { ssconf } = read;
+  // A shunned node may have been removed from Ganeti.
+  const node = resolveName(typed, [...new Set([...ssconf.nodeList, ...entries.map((entry) => entry.node)])]);
+  if (node === undefined) return failure(`${typed} is no Ganeti node. Nothing was done.`);
+  const shunned = listShunned(entries).find((entry) => entry.node === node);
+  switch (command) {
+    case 'power-status':
+      return { kind: 'done', output: JSON.stringify({ powered: shunned === undefined, shunning: true }) };
+    case 'health':
+      return {
+        kind: 'done',
+        output: JSON.stringify([['shunning', shunned === undefined ? 'OK' : 'WARNING']]),
+      };
+    case 'power-off':
+      return await shun({ env, dataDir, ssconf }, node, shunned);
+    case 'power-on':
+      return await order({ env, dataDir, ssconf }, { node, addresses: [], state: 'free' });
+    case 'power-cycle':
+      return failure(`Shunning cannot restart ${node}. Nothing was done.`);
+    default:
+      return failure(USAGE);
+  }
+}
+
+interface Cluster {
+  readonly env: Env;
+  readonly dataDir: string;
+  readonly ssconf: Ssconf;
+}
+
+async function shun(cluster: Cluster, node: string, before: ShunEntry | undefined): Promise<ShunResult> {
+  const { env, dataDir, ssconf } = cluster;
+  const { masterNode, primaryIps } = ssconf;
+  const own = env.host.addresses();
+  if (!own.includes(primaryIps.get(masterNode) ?? ''))
+    return failure(`Only the master shuns a node. Nothing was done. Run it on ${masterNode}.`);
+  if (before !== undefined) return await order(cluster, before);
+  const conf = env.files.read(COROSYNC_CONF);
+  const addresses = listAddresses(node, ssconf, listEntries(conf.kind === 'text' ? conf.text : ''));
+  if (addresses.length === 0) return failure(`No address of ${node} is known. Nothing was done.`);
+  if (addresses.some((address) => own.includes(address)))
+    return failure(`${node} is the master, which is never shunned. Nothing was done.`);
+  const [asked] = await askNetwork(env, dataDir, [node], ssconf);
+  return await order(cluster, {
+    node,
+    addresses,
+    state: asked?.answers === false ? 'shunned' : 'shunned-up',
+  });
+}
+
+/** This host comes first. So the master knows why the node gives no answer, before it stops answering. */
+async function order(
+  { env, dataDir, ssconf }: Cluster,
+  wanted: Omit<ShunEntry, 'serial'>,
+): Promise<ShunResult> {
+  const { node, addresses, state } = wanted;
+  // Another node may know a newer order, which this master has missed. The second attempt is newer than that one.
+  for (let attempt = 0; attempt < 2; attempt++) {
+    const serial = nextSerial(readShunEntries(env), env.clock.now());
+    const applied = await applyEntries(env, [{ node, addresses, state, serial }]);
+    if (applied.kind === 'failed') return failure(`The order failed on this host: ${applied.message}.`);
+    const unconfirmed = await exchangeEntries(env, dataDir, ssconf);
+    if (readShunEntries(env).find((entry) => entry.node === node)?.state !== state) continue;
+    if (unconfirmed.length === 0) return applied;
+    return failure(
+      `The order about ${node} has not reached ${describeUnconfirmed(unconfirmed)}. It holds on the other nodes. The maintenance daemon goes on sending it.`,
+    );
+  }
+  return failure(`Another order about ${node} came at the same time, and counts. See: gnt-node power status`);
+}

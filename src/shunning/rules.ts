@@ -1,0 +1,60 @@
+// How lists of shunned nodes are merged, and the firewall rules that follow from a list.
+
+import { resolveName } from '../ganeti/names.ts';
+import { addressesOf, type Ssconf } from '../ganeti/ssconf.ts';
+import { addressFamily } from '../nodes/firewall.ts';
+import type { Entry } from '../pacemaker/corosync-conf.ts';
+import type { ShunEntry } from '../state/shunned-nodes.ts';
+
+/** Belongs to ganeti-shun alone. */
+export const SHUN_TABLE = 'inet ganeti_ha_shun';
+
+/** Returns the node's addresses in Ganeti and in Corosync. Over a link of its own it would stay a member. */
+export function listAddresses(node: string, ssconf: Ssconf, members: readonly Entry[]): readonly string[] {
+  const inGaneti = addressesOf(node, ssconf);
+  const isNode = ({ name, addresses }: Entry): boolean =>
+    resolveName(name, ssconf.nodeList) === node || addresses.some((address) => inGaneti.includes(address));
+  const links = members.filter(isNode).flatMap(({ addresses }) => addresses);
+  return [...new Set([...inGaneti, ...links.filter((address) => addressFamily(address) !== undefined)])];
+}
+
+/** Returns the newest entry of each node, sorted by name. The order of the lists does not matter. */
+export function mergeEntries(...lists: readonly (readonly ShunEntry[])[]): readonly ShunEntry[] {
+  const oldestFirst = lists
+    .flat()
+    .toSorted((left, right) => left.serial - right.serial || left.state.localeCompare(right.state));
+  const newest = new Map(oldestFirst.map((entry) => [entry.node, entry]));
+  return [...newest.values()].sort((left, right) => left.node.localeCompare(right.node));
+}
+
+/** Newer than all that is known, also if a clock is wrong. The clock only helps against an order that is not known. */
+export function nextSerial(entries: readonly ShunEntry[], nowMs: number): number {
+  return Math.max(nowMs, ...entries.map(({ serial }) => serial + 1));
+}
+
+export function listShunned(entries: readonly ShunEntry[]): readonly ShunEntry[] {
+  return entries.filter(({ state }) => state !== 'free');
+}
+
+/**
+ * Returns the input for `nft -f -`: one transaction that replaces the whole table. All ports and protocols are
+ * dropped, also of open connections. So DRBD, Corosync and migrations end, too. `own`: the addresses of this host.
+ */
+export function buildShunRuleset(entries: readonly ShunEntry[], own: readonly string[]): string {
+  const addresses = listShunned(entries)
+    .filter((entry) => !entry.addresses.some((address) => own.includes(address)))
+    .flatMap((entry) => entry.addresses);
+  const chain = (hook: 'input' | 'output', side: 'saddr' | 'daddr'): string => {
+    const rules = (['ip', 'ip6'] as const).flatMap((family) => {
+      const elements = [...new Set(addresses.filter((address) => addressFamily(address) === family))];
+      // At boot this host has no addresses yet, and its list may name itself. Its own packets use `lo`.
+      const device = hook === 'input' ? 'iifname' : 'oifname';
+      return elements.length === 0
+        ? []
+        : [`    ${device} != "lo" ${family} ${side} { ${elements.join(', ')} } drop\n`];
+    });
+    return `  chain ${hook} {\n    type filter hook ${hook} priority raw; policy accept;\n${rules.join('')}  }\n`;
+  };
+  const table = `table ${SHUN_TABLE} {\n${chain('input', 'saddr')}${chain('output', 'daddr')}}\n`;
+  return `add table ${SHUN_TABLE}\ndelete table ${SHUN_TABLE}\n${addresses.length === 0 ? '' : table}`;
+}

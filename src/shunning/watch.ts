@@ -1,0 +1,72 @@
+// The maintenance daemon's care for shunning. Nodes that were off, or have lost their rules, get the list again.
+
+import type { Env } from '../env/env.ts';
+import { stackOf } from '../env/format.ts';
+import { SHUN_PROGRAM } from '../env/paths.ts';
+import { readOobPrograms } from '../ganeti/config.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import type { Reason } from '../ocf/result.ts';
+import { ringIdentity } from '../pacemaker/membership.ts';
+import { readShunEntries } from '../state/shunned-nodes.ts';
+import { describeUnconfirmed, exchangeEntries, type Unconfirmed } from './lists.ts';
+import { listShunned } from './rules.ts';
+
+const INTERVAL_MS = 30_000;
+
+export class ShunWatch {
+  problems: readonly Reason[] = [];
+  readonly #env: Env;
+  #dueMs: number;
+  /** The nodes and the list when all had that list, and none was shunned. */
+  #settled: string | undefined;
+
+  constructor(env: Env) {
+    this.#env = env;
+    this.#dueMs = env.clock.monotonic() + INTERVAL_MS;
+  }
+
+  /** Does not wait for the answers. Asks no node in a cluster that does not use shunning. */
+  askIfDue(dataDir: string): void {
+    const { clock, log } = this.#env;
+    if (clock.monotonic() < this.#dueMs) return;
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    void this.#exchange(dataDir)
+      .catch((error: unknown) => log('error', `GNH011 the shunned nodes were not sent: ${stackOf(error)}`))
+      .finally(() => {
+        this.#dueMs = clock.monotonic() + INTERVAL_MS;
+      });
+  }
+
+  async #exchange(dataDir: string): Promise<void> {
+    const env = this.#env;
+    const read = readSsconf(env.files, dataDir);
+    if (read.kind !== 'ok') return;
+    const { ssconf } = read;
+    const entries = readShunEntries(env);
+    const marks = JSON.stringify([ssconf.nodeList, ssconf.offlineNodes, ringIdentity(env), entries]);
+    if (marks === this.#settled) return;
+    const isUsed = entries.length > 0 || isConfigured(env, dataDir);
+    const unconfirmed = isUsed ? await exchangeEntries(env, dataDir, ssconf) : [];
+    this.problems = listProblems(env, unconfirmed);
+    this.#settled = unconfirmed.length + this.problems.length === 0 ? marks : undefined;
+  }
+}
+
+/** A new master may have missed the first order. */
+function isConfigured(env: Env, dataDir: string): boolean {
+  const found = readOobPrograms(env, dataDir);
+  return found.kind === 'known' && [...found.programs.values()].includes(SHUN_PROGRAM);
+}
+
+function listProblems(env: Env, unconfirmed: readonly Unconfirmed[]): readonly Reason[] {
+  const nodes = listShunned(readShunEntries(env)).map(({ node }) => node);
+  if (nodes.length === 0) return [];
+  const gap = `The shunning may not hold on ${describeUnconfirmed(unconfirmed)}; it is sent again`;
+  return [
+    ...(unconfirmed.length === 0 ? [] : [{ code: 'GNH388', text: gap } as const]),
+    {
+      code: 'GNH387',
+      text: `Shunned, but maybe still running: ${nodes.join(', ')}. To end that: gnt-node power on ${nodes[0]}`,
+    },
+  ];
+}

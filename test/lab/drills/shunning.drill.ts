@@ -1,0 +1,163 @@
+// Shunning in a cluster without fence devices, with real guests and both networks of Ganeti.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SHUN_PROGRAM } from '../../../src/env/paths.ts';
+import { configurePcs } from '../configure.ts';
+import { qemuStates } from '../guests/guests.ts';
+import { masterOf } from '../instances.ts';
+import { closeLab, type Lab } from '../lab.ts';
+import { addSecondNetwork } from '../links.ts';
+import { clusterDevice, fullName, hostAddress, replicationAddress } from '../network.ts';
+import { openOwnLab, readmit, waitUntilHealthy } from './drill-lab.ts';
+import { assertNeverAway, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
+
+let lab: Lab;
+
+before(async () => {
+  lab = await openOwnLab(3, true);
+  await addSecondNetwork(lab);
+  await onMaster('gnt-cluster', 'modify', '--node-parameters', `oob_program=${SHUN_PROGRAM}`);
+  const tags = ['evidence:lost', 'use-poweroff'].map((tag) => `ocf:node-offline:${tag}`);
+  await onMaster('gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover', ...tags);
+  await configurePcs(lab, { fencing: false });
+  await waitUntilHealthy(lab);
+});
+
+after(() => closeLab(lab));
+
+async function onMaster(...command: readonly string[]): Promise<string> {
+  return (await lab.exec(await masterOf(lab), command, { timeoutMs: 120_000 })).stdout;
+}
+
+/** The first port that Ganeti gives to DRBD. The lab's DRBD has no connections, so a plain listener stands in. */
+const DRBD_PORT = 11_000;
+
+const LISTEN = `setsid socat TCP-LISTEN:${DRBD_PORT},fork,reuseaddr OPEN:/run/received,creat,append </dev/null >/dev/null 2>&1 &`;
+
+/** Returns what `from` reaches on `to`, in both networks. */
+async function listReached(from: string, to: string): Promise<readonly string[]> {
+  const probes = [hostAddress(to), replicationAddress(to)].flatMap((address) => [
+    `ping -c 1 -W 2 ${address}`,
+    ...[22, 1811, DRBD_PORT].map((port) => `timeout 2 bash -c '</dev/tcp/${address}/${port}'`),
+  ]);
+  const results = await Promise.all(probes.map((probe) => lab.exec(from, probe, { check: false })));
+  return probes.filter((_, index) => results[index]?.code === 0);
+}
+
+const ALL_PROBES = 8;
+
+async function assertShunned(host: string): Promise<void> {
+  for (const other of lab.hosts.filter((name) => name !== host))
+    assert.deepEqual(
+      await Promise.all([listReached(host, other), listReached(other, host)]),
+      [[], []],
+      other,
+    );
+}
+
+async function bootWithBothNetworks(host: string): Promise<void> {
+  await lab.boot(host);
+  await lab.exec(host, ['ip', 'address', 'add', `${replicationAddress(host)}/24`, 'dev', clusterDevice]);
+  await lab.exec(host, LISTEN);
+  await lab.waitFor(`sshd on ${host}`, async () => (await lab.exec(host, 'pidof sshd')).code === 0, 30_000);
+}
+
+test('a shunned node reaches nobody, also after their reboots, and its guest is not started twice', async (t) => {
+  await withGuests(lab, t, { shop: 'third' }, async ({ client, master, second, third }) => {
+    for (const host of lab.hosts) await lab.exec(host, LISTEN);
+    const write = `while sleep 0.2; do echo x; done | socat - TCP:${replicationAddress(second)}:${DRBD_PORT}`;
+    await lab.exec(third, `setsid sh -c '${write}' </dev/null >/dev/null 2>&1 &`);
+    const countReceived = async () => (await lab.exec(second, 'wc -c </run/received')).stdout.trim();
+    assert.equal((await listReached(third, second)).length, ALL_PROBES);
+    assert.notEqual(await countReceived(), '0');
+
+    await onMaster('gnt-node', 'power', '--force', '--ignore-status', 'off', third);
+    const received = await countReceived();
+    await assertShunned(third);
+    assert.equal(await countReceived(), received, 'an open connection gets no data through');
+    assert.equal((await listReached(second, master)).length, ALL_PROBES);
+    assert.match(await onMaster('gnt-node', 'power', 'status', third), /unpowered/);
+
+    // Without the shunning it would answer. So it is no dead node, not even if somebody marks it offline.
+    await waitForStatus(lab, /was up when it was shunned, although/);
+    await onMaster('gnt-node', 'modify', '--force', '--offline=yes', '--reason=ha-force', third);
+    await waitForStatus(lab, /GNH402 shop.*still up \(it was up when it was shunned\)/);
+    await sleep(10_000);
+    assert.deepEqual(await qemuStates(lab, 'shop'), { [third]: 'running' });
+
+    await lab.exec(second, ['nft', 'flush', 'ruleset']);
+    const hasRules = async () =>
+      (await lab.exec(second, 'nft list ruleset')).stdout.includes('ganeti_ha_shun');
+    await lab.waitFor(`the rules on ${second} again`, hasRules, 60_000, 1_000);
+    await waitForStatus(lab, /GNH387/);
+
+    // The master is frozen, so that the rules can only come from the disk.
+    await lab.kill(second);
+    await lab.freeze(master);
+    await bootWithBothNetworks(second);
+    assert.deepEqual(await listReached(third, second), []);
+    await lab.thaw(master);
+    await lab.waitFor('a master', async () => (await masterOf(lab)) !== third, 180_000, 1_000);
+    await assertShunned(third);
+
+    await powerOn(third);
+    assert.equal((await listReached(third, second)).length, ALL_PROBES);
+    await readmit(lab, third);
+    assertNeverAway(client, 'shop');
+  });
+});
+
+async function powerOn(host: string): Promise<void> {
+  await lab.waitFor(
+    `the end of the shunning of ${host}`,
+    () => onMaster('gnt-node', 'power', 'on', host),
+    120_000,
+    2_000,
+  );
+}
+
+test('with use-poweroff a dead master is shunned, and its guest comes back on another node', async (t) => {
+  await withGuests(lab, t, { shop: 'master' }, async ({ client, master }) => {
+    await lab.kill(master);
+    await waitUntilSettled(lab, client, ['shop']);
+    await waitForStatus(lab, /GNH387/);
+    await bootWithBothNetworks(master);
+    await assertShunned(master);
+    await powerOn(master);
+    await readmit(lab, master);
+  });
+});
+
+test('fence_ganeti, setup and check refuse shunning, also behind a script', async () => {
+  const master = await masterOf(lab);
+  const node = fullName(lab.hosts.find((host) => host !== master) ?? '');
+  const run = (...command: readonly string[]) =>
+    lab.exec(master, command, { check: false, timeoutMs: 180_000 });
+  const input = `#!/bin/sh\nexec env -i ${SHUN_PROGRAM} "$@"\n`;
+  await lab.exec(master, 'cat >/etc/ganeti/oob-script && chmod 755 /etc/ganeti/oob-script', { input });
+  for (const program of [SHUN_PROGRAM, '/etc/ganeti/oob-script']) {
+    const off = await run(
+      'fence_ganeti',
+      '--action=off',
+      `--plug=${node}`,
+      '--power-timeout=2',
+      `--oob-program=${program}`,
+    );
+    assert.equal(off.code, 1, off.stdout);
+    assert.match(off.stderr, /is no fencing: a shunned node runs on/);
+  }
+  assert.doesNotMatch(await onMaster('gnt-node', 'power', 'status'), /unpowered/);
+
+  const setup = await run('gnt-ha', 'setup', '--fence', 'ganeti-oob', '--yes');
+  assert.notEqual(setup.code, 0);
+  assert.match(setup.stdout + setup.stderr, /is no fencing: a shunned node runs on/);
+
+  await onMaster('pcs', 'stonith', 'create', 'shun', 'fence_ganeti', `pcmk_host_list=${lab.hosts.join(',')}`);
+  await onMaster('pcs', 'property', 'set', 'stonith-enabled=true');
+  assert.match(
+    (await run('gnt-ha', 'check')).stdout,
+    /^FAILED +fencing-.*(is no fencing|no other member has)/m,
+  );
+});
