@@ -109,25 +109,26 @@ async function compareLocations(count: number): Promise<void> {
   assert.ok(decided > 0, 'no location has decided anything');
 }
 
+/** Only the instances that hail can place are compared. It would leave the others down. */
 async function compareChoices(count: number): Promise<string> {
-  const cases = generateClusters(count, false).map((cluster) => {
-    const names = listLeaving(cluster);
-    return { cluster, names, facts: toFacts(cluster), requests: toRequests(cluster, names) };
+  const clusters = generateClusters(count, false);
+  const choices = await askRealHail(
+    clusters.map((cluster) => toGanetiQuestion(cluster, listLeaving(cluster))),
+  );
+  const cases = clusters.flatMap((cluster, index) => {
+    const theirs = choices[index] ?? new Map<string, string>();
+    const requests = toRequests(cluster, [...theirs.keys()]);
+    return theirs.size === 0 ? [] : [{ cluster, theirs, requests, facts: toFacts(cluster) }];
   });
-  const answers = await askRealHail([
-    ...cases.map(({ facts, requests }) => formatQuestion(facts, requests)),
-    ...cases.map(({ cluster, names }) => toGanetiQuestion(cluster, names)),
-  ]);
+  const answers = await askRealHail(cases.map(({ facts, requests }) => formatQuestion(facts, requests)));
   const tally = { same: 0, better: 0, other: 0 };
-  for (const [index, { cluster, facts, requests }] of cases.entries()) {
-    const theirs = answers[count + index] ?? new Map<string, string>();
+  for (const [index, { cluster, theirs, facts, requests }] of cases.entries()) {
     const ours = placeAll({ ...facts, advice: answers[index] }, requests);
     for (const placement of ours.values())
       assert.ok(
         placement.kind !== 'fits' || listTargets(cluster).includes(placement.node ?? ''),
         'it left its group',
       );
-    if (theirs.size < requests.length) continue;
     const followed = requests.map((request) => ({
       ...request,
       needs: request.needs.map((need) => ({ ...need, on: theirs.get(request.instance) })),
