@@ -3,10 +3,13 @@
 import type { Lab } from './cluster.ts';
 import { clusterDevice, fullName, replicationAddress } from './network.ts';
 
-/** Gives each node a secondary address in Ganeti. It is on the same device, and ends when the host boots again. */
+/** Gives each node a secondary address in Ganeti. It is on the same device, and `host/init.sh` restores it. */
 export async function addSecondNetwork(lab: Lab): Promise<void> {
-  for (const host of lab.hosts)
-    await lab.exec(host, ['ip', 'address', 'add', `${replicationAddress(host)}/24`, 'dev', clusterDevice]);
+  for (const host of lab.hosts) {
+    const address = `${replicationAddress(host)}/24`;
+    await lab.exec(host, ['tee', '/etc/lab/second-address'], { input: address });
+    await lab.exec(host, ['ip', 'address', 'add', address, 'dev', clusterDevice]);
+  }
   // Ganeti wants the master first, and `--force` for it.
   for (const host of lab.hosts) {
     const modify = ['gnt-node', 'modify', '--force', `--secondary-ip=${replicationAddress(host)}`];

@@ -9,7 +9,7 @@ import { qemuStates } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
 import { closeLab, type Lab } from '../lab.ts';
 import { addSecondNetwork } from '../links.ts';
-import { clusterDevice, fullName, hostAddress, replicationAddress } from '../network.ts';
+import { fullName, hostAddress, replicationAddress } from '../network.ts';
 import { openOwnLab, readmit, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 
@@ -57,9 +57,8 @@ async function assertShunned(host: string): Promise<void> {
     );
 }
 
-async function bootWithBothNetworks(host: string): Promise<void> {
+async function bootAndListen(host: string): Promise<void> {
   await lab.boot(host);
-  await lab.exec(host, ['ip', 'address', 'add', `${replicationAddress(host)}/24`, 'dev', clusterDevice]);
   await lab.exec(host, LISTEN);
   await lab.waitFor(`sshd on ${host}`, async () => (await lab.exec(host, 'pidof sshd')).code === 0, 30_000);
 }
@@ -96,7 +95,7 @@ test('a shunned node reaches nobody, also after their reboots, and its guest is 
     // The master is frozen, so that the rules can only come from the disk.
     await lab.kill(second);
     await lab.freeze(master);
-    await bootWithBothNetworks(second);
+    await bootAndListen(second);
     assert.deepEqual(await listReached(third, second), []);
     await lab.thaw(master);
     await lab.waitFor('a master', async () => (await masterOf(lab)) !== third, 180_000, 1_000);
@@ -123,7 +122,7 @@ test('with use-poweroff a dead master is shunned, and its guest comes back on an
     await lab.kill(master);
     await waitUntilSettled(lab, client, ['shop']);
     await waitForStatus(lab, /GNH387/);
-    await bootWithBothNetworks(master);
+    await bootAndListen(master);
     await assertShunned(master);
     await powerOn(master);
     await readmit(lab, master);

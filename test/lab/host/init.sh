@@ -13,6 +13,8 @@ for _ in $(seq 500); do
   sleep 0.01
 done
 ip addr add "$LAB_ADDRESS/24" dev eth0
+# See links.ts.
+if [ -e /etc/lab/second-address ]; then ip addr add "$(cat /etc/lab/second-address)" dev eth0; fi
 ip link set eth0 up
 # The BMCs have a network of their own. So a host that is cut off can still fence.
 ip link set bmc0 up
