@@ -81,7 +81,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     agePast(world, 60_000, CONDITIONS);
     const run = await monitor(world);
     assert.deepEqual(luxid.jobs, []);
-    assert.match(run.reported, /^GNH333 .*db .*Stop them on h3\.lab\.test/);
+    assert.match(run.reported, /^GNH333 .*db .*gnt-ha repair stop-copy db h3\.lab\.test/);
   });
 
   inWorld('gets its ownership tag from a second job when it is marked offline', AUTOMATIC, async (world) => {

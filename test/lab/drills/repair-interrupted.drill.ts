@@ -2,6 +2,7 @@
 // exactly once.
 
 import assert from 'node:assert/strict';
+import { isDepartureTag } from '../../../src/state/departure-tags.ts';
 import { addInstances, instances, type LabInstance, masterOf, type NewInstance } from '../instances.ts';
 import type { GanetiJob, Lab } from '../lab.ts';
 import { fullName } from '../network.ts';
@@ -131,7 +132,7 @@ function assertRepairedOnce(
   const statuses = own.map(({ status }) => status);
   assert.deepEqual(statuses, ['success'], `${name}, ${description}: ${opcode}`);
   const { tags = [], host } = all.get(name) ?? {};
-  const others = tags.filter((tag) => tag !== PREFIX + policy).join(' ');
+  const others = tags.filter((tag) => tag !== PREFIX + policy && !isDepartureTag(tag)).join(' ');
   assert.match(
     others,
     new RegExp(`^${PREFIX}result:${policy}:[^:]+:\\d+:success:\\d+$`),
