@@ -52,7 +52,12 @@ test('each event of the event log has its own format, unless it has only a text'
   const words = file.slice(file.indexOf('export function logEntryText'));
   const unreported = [...events].filter((name) => !words.includes(`case ${name}:`));
   // These events have only a text, so they need no format of their own.
-  assert.deepEqual(unreported.sort(), ["'master-stepped-down'", "'queue-drained'", "'queue-undrained'"]);
+  assert.deepEqual(unreported.sort(), [
+    "'master-handed-over'",
+    "'master-stepped-down'",
+    "'queue-drained'",
+    "'queue-undrained'",
+  ]);
 });
 
 test('an invalid timestamp is printed as an unknown time', () => {
