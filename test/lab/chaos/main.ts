@@ -8,6 +8,7 @@ import { makePackage } from '../../../packaging/deb/package.ts';
 import { messageOf } from '../../../src/env/format.ts';
 import { configureBySetup } from '../configure.ts';
 import { waitUntilHealthy } from '../drills/drill-lab.ts';
+import { watchStorage, watchUplinks } from '../drills/faults.ts';
 import {
   addGuests,
   assertNothingLost,
@@ -52,6 +53,8 @@ async function main(argv: readonly string[]): Promise<number> {
     await configureBySetup(lab);
     await slowMigrations(lab);
     await addGuests(lab, GUESTS);
+    await watchUplinks(lab);
+    await watchStorage(lab);
     await waitUntilHealthy(lab);
     return await runRounds(lab, minutes, seed);
   } finally {

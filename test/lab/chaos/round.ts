@@ -16,6 +16,7 @@ import { type GuestClient, qemuStates } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
+import { acknowledgeIncidents, causeReportedFault, endReportedFaults } from './reported-faults.ts';
 import { choose, type Fault, type FaultKind, type Round } from './schedule.ts';
 
 export interface Chaos {
@@ -67,6 +68,10 @@ async function beginActivity(
     return {};
   }
   if (activity === 'nothing') return {};
+  if (activity === 'lost uplink') {
+    report(`${activity}: ${await causeReportedFault(lab, source, activity)}; the master was ${master}`);
+    return {};
+  }
   report(`${activity} of ${source}; the master is ${master}`);
   const command =
     activity === 'drain'
@@ -124,6 +129,8 @@ async function causeFault(
           () => undefined,
         );
     }
+    case 'lost storage':
+      return await causeReportedFault(lab, host, kind);
     case 'killed job':
       return await killFirst(lab, hosts, 'jqueue/exec[.]py');
     case 'killed daemon': {
@@ -179,6 +186,7 @@ async function mendHosts({ lab, report }: Chaos, frozen: ReadonlySet<string>): P
   }
   await Promise.allSettled((await lab.hostsOn()).map((host) => allowStarts(lab, host)));
   await endShunning(lab);
+  await endReportedFaults(lab);
   await restartDaemons(lab);
 }
 
@@ -219,6 +227,7 @@ async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | Not
     await restartDaemons(lab);
     return new NotYet(`master: ${master}, members: ${members.join(' ')}`);
   }
+  const hasNoIncident = await acknowledgeIncidents(lab, master);
   const { stdout: tagged } = await lab.exec(master, ['gnt-cluster', 'search-tags', `^${maintenanceTag}$`], {
     check: false,
   });
@@ -229,6 +238,7 @@ async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | Not
     if (code === 0) report(command.join(' '));
     return new NotYet(`${command.join(' ')}: exit code ${code} ${stderr}`);
   }
+  if (!hasNoIncident) return new NotYet('an incident is open');
   await forgetFailures(lab, master);
   return (await lab.hostsOn()).length === lab.hosts.length || new NotYet('a host was fenced late');
 }

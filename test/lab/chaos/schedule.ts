@@ -2,8 +2,8 @@
 
 import { createHash } from 'node:crypto';
 
-/** What the administrator has begun when the faults come. */
-export const ACTIVITIES = ['nothing', 'migration', 'drain', 'maintenance'] as const;
+/** What has begun when the faults come. `lost uplink`: the daemon empties that host. */
+export const ACTIVITIES = ['nothing', 'migration', 'drain', 'maintenance', 'lost uplink'] as const;
 
 export type Activity = (typeof ACTIVITIES)[number];
 
@@ -19,6 +19,7 @@ export const HOST_FAULTS = [
   'shutdown',
   'blackout',
   'shunning',
+  'lost storage',
 ] as const;
 
 export const SMALL_FAULTS = [

@@ -6,7 +6,7 @@ import { fullName } from '../network.ts';
 
 export const DIAGNOSE_DIR = '/etc/ganeti/node-diagnose-commands';
 
-export const SHIPPED_DIR = '/usr/share/ganeti-ha/node-diagnose-commands';
+const SHIPPED_DIR = '/usr/share/ganeti-ha/node-diagnose-commands';
 
 /** A fault is seen within a minute, and must last for another one. */
 export const FAULT_TIMEOUT_MS = 300_000;
@@ -19,6 +19,39 @@ export async function putScript(lab: Lab, host: string, path: string, text: stri
 export async function report(lab: Lab, host: string, fault: object): Promise<void> {
   const script = `#!/bin/sh\necho noise >&2\ncat <<'END'\n${JSON.stringify(fault)}\nEND\n`;
   await putScript(lab, host, `${DIAGNOSE_DIR}/fault`, script);
+}
+
+export async function watchUplinks(lab: Lab): Promise<void> {
+  for (const host of lab.hosts)
+    await lab.exec(host, `mkdir -p ${DIAGNOSE_DIR} && ln -s ${SHIPPED_DIR}/uplink ${DIAGNOSE_DIR}/`);
+}
+
+/** Installs the script nfs for every type of file system, because the storage of a lab is a local one. */
+export async function watchStorage(lab: Lab): Promise<void> {
+  for (const host of lab.hosts) {
+    const { stdout } = await lab.exec(host, ['cat', `${SHIPPED_DIR}/nfs`]);
+    await putScript(lab, host, `${DIAGNOSE_DIR}/nfs`, stdout.replace('|cifs)', '|[a-z0-9]+)'));
+  }
+}
+
+const STORAGE = '/srv/ganeti/shared-file-storage';
+
+const DEAD_SERVER = '/run/dead-mount.pid';
+
+/** Covers the storage with a FUSE mount whose server never answers. Each new access waits, as on NFS. */
+export async function loseStorage(lab: Lab, host: string): Promise<void> {
+  const script = `[ -e /dev/fuse ] || mknod /dev/fuse c 10 229
+    exec 3<>/dev/fuse
+    mount -i -c -t fuse.glusterfs -o fd=3,rootmode=40000,user_id=0,group_id=0 dead ${STORAGE}
+    setsid sh -c 'echo $$ >${DEAD_SERVER}; exec sleep 3600' </dev/null >/dev/null 2>&1 &`;
+  await lab.exec(host, script);
+}
+
+/** Does nothing on a host that has its storage. */
+export async function regainStorage(lab: Lab, host: string): Promise<void> {
+  const script = `[ -e ${DEAD_SERVER} ] || exit 0
+    umount -i -c -l ${STORAGE}; kill "$(cat ${DEAD_SERVER})"; rm ${DEAD_SERVER}`;
+  await lab.exec(host, script);
 }
 
 /** Waits until the node has exactly one tag of an incident, and this is a final one. Returns the tag. */

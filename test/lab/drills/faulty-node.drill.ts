@@ -7,11 +7,12 @@ import { readmit } from './drill-lab.ts';
 import {
   assertFilterHolds,
   DIAGNOSE_DIR,
-  putScript,
+  loseStorage,
   readConfiguration,
-  SHIPPED_DIR,
   waitForNextMaster,
   waitForTag,
+  watchStorage,
+  watchUplinks,
 } from './faults.ts';
 import { assertNeverRestarted, guestDrillsOn } from './guest-drills.ts';
 
@@ -23,9 +24,9 @@ drill(
   'a master that loses the uplink of its guests hands its role over, and is emptied',
   { shop: 'master' },
   async ({ lab, client, master }) => {
+    await watchUplinks(lab);
     for (const host of lab.hosts) {
       await lab.exec(host, `echo 'ganeti-maintd ${PORT}/tcp' >>/etc/services`);
-      await lab.exec(host, `mkdir -p ${DIAGNOSE_DIR} && ln -s ${SHIPPED_DIR}/uplink ${DIAGNOSE_DIR}/`);
       assert.match((await lab.exec(host, [`${DIAGNOSE_DIR}/uplink`])).stdout, /"Ok".*a carrier: gnt-br0"/);
     }
     const configuration = await readConfiguration(lab, master);
@@ -53,26 +54,13 @@ drill(
   },
 );
 
-const STORAGE = '/srv/ganeti/shared-file-storage';
-
-/** A FUSE mount whose server never answers. Each access waits, as on NFS. */
-const DEAD_MOUNT = `[ -e /dev/fuse ] || mknod /dev/fuse c 10 229
-  exec 3<>/dev/fuse
-  mount -i -c -t fuse.glusterfs -o fd=3,rootmode=40000,user_id=0,group_id=0 dead ${STORAGE}
-  setsid sleep 3600 </dev/null >/dev/null 2>&1 &`;
-
 drill(
   'a node whose storage hangs is fenced, and its guest starts on another node',
   { shop: 'third' },
   async ({ lab, client, master, third }) => {
-    // The storage of a lab is a local file system.
-    const script = (await lab.exec(master, ['cat', `${SHIPPED_DIR}/nfs`])).stdout.replace(
-      '|cifs)',
-      '|[a-z0-9]+)',
-    );
-    for (const host of lab.hosts) await putScript(lab, host, `${DIAGNOSE_DIR}/nfs`, script);
+    await watchStorage(lab);
     assert.match((await lab.exec(third, [`${DIAGNOSE_DIR}/nfs`])).stdout, /"Ok".*these answer: \/srv/);
-    await lab.exec(third, DEAD_MOUNT);
+    await loseStorage(lab, third);
 
     await waitForTag(lab, master, third, 'maintd:repairready:');
     await client.waitUntilHeard('shop');
