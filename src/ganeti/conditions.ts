@@ -1,14 +1,16 @@
 // Opcodes that run only while a condition holds. Our hook packaging/instance-hook checks it under Ganeti's locks.
 
-import { type JobReason, type Opcode, startup } from './opcodes.ts';
+import type { Files } from '../env/env.ts';
+import { failover, type JobReason, type Opcode, setPrimaryNode, startup } from './opcodes.ts';
 
 /** Elements of the reason trail. The hook looks for them in the opcode that runs. */
 export const CONDITIONS = {
   isUp: 'only-if:instance-up',
+  isPrimaryOffline: 'only-if:primary-offline',
 } as const;
 
 /** The hooks that check them, below `/etc/ganeti/hooks`. */
-export const CONDITION_HOOKS = ['instance-start-pre'] as const;
+export const CONDITION_HOOKS = ['instance-start-pre', 'instance-modify-pre'] as const;
 
 /**
  * Starts an instance whose admin state is still `up`, and leaves that state alone. Ganeti's own start would undo a
@@ -16,4 +18,34 @@ export const CONDITION_HOOKS = ['instance-start-pre'] as const;
  */
 export function startIfUp(instance: string, why: JobReason): Opcode {
   return { ...startup(instance, { ...why, condition: CONDITIONS.isUp }), no_remember: true };
+}
+
+/**
+ * A failover from an offline node, for shared storage. Ganeti's own holds the lock of that node until the instance
+ * has started. This one gives it back before the start. The admin state never changes. So after an interruption the
+ * instance should run and does not, and it is started as after a crash. Throws OpcodeRefusedError.
+ * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
+ */
+export function failOverInSteps(instance: string, target: string, why: JobReason): readonly Opcode[] {
+  return [
+    // Ganeti checks the target: its flags, its memory, its bridges and the instance policy.
+    { ...failover(instance, { kind: 'node', name: target }, why), dry_run: true },
+    // Ganeti would also take the instance from an online node that does not answer, where it may run.
+    setPrimaryNode(instance, target, { ...why, condition: CONDITIONS.isPrimaryOffline }),
+    startIfUp(instance, why),
+  ];
+}
+
+const HOOKS_DIR = '/etc/ganeti/hooks';
+
+/**
+ * Whether `failOverInSteps` is safe on this master. It needs our hooks. And it would leave out an administrator's hooks
+ * for failovers, which may prepare the storage or the network.
+ */
+export function canFailOverInSteps(files: Pick<Files, 'list'>): boolean {
+  const list = (hook: string): readonly string[] => files.list(`${HOOKS_DIR}/${hook}.d`);
+  return (
+    CONDITION_HOOKS.every((hook) => list(hook).includes('ganeti-ha')) &&
+    ['instance-failover-pre', 'instance-failover-post'].every((hook) => list(hook).length === 0)
+  );
 }

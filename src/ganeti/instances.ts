@@ -143,7 +143,7 @@ function jobOf(row: JobRow): InstanceJob | undefined {
   try {
     const status = statusOf(row.value('status'));
     if (status === undefined) return undefined;
-    const recorded = row.list('ops');
+    const recorded = row.list('ops').map(asFailover);
     const ops = recorded.filter(isOpcode);
     const touches = ops.some(isMoveOrReinstall) ? isMoveOrReinstall : isStart;
     const statuses = row.list('opstatus');
@@ -194,6 +194,12 @@ function statusOf(value: unknown): InstanceJob['status'] | undefined {
 }
 
 type RecordedOpcode = Readonly<Record<string, unknown>>;
+
+/** A new primary node is a failover without its start: see `failOverInSteps`. */
+function asFailover(op: unknown): unknown {
+  const isNewPrimary = isOpcode(op) && op.OP_ID === 'OP_INSTANCE_SET_PARAMS' && typeof op.pnode === 'string';
+  return isNewPrimary ? { ...op, OP_ID: 'OP_INSTANCE_FAILOVER' } : op;
+}
 
 function isStart({ OP_ID: id }: RecordedOpcode): boolean {
   return id === 'OP_INSTANCE_STARTUP';

@@ -320,6 +320,16 @@ export function ignoringInstancePolicy(ops: readonly Opcode[]): readonly Opcode[
   return ops.map((op) => ('ignore_ipolicy' in op ? { ...op, ignore_ipolicy: true } : op));
 }
 
+/** Changes only the configuration, as `gnt-instance modify --new-primary`. Ganeti checks nothing about the new node. */
+export function setPrimaryNode(instance: string, node: string, why: JobReason): Opcode {
+  return instanceOpcode('OP_INSTANCE_SET_PARAMS', instance, why, {
+    pnode: checkNodeName('OP_INSTANCE_SET_PARAMS', node),
+    force: false,
+    hotplug: false,
+    ignore_ipolicy: true,
+  });
+}
+
 /** Shuts the instance down, copies its disks and starts it on the target node. */
 export function move(instance: string, target: string, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_MOVE', instance, why, {

@@ -51,6 +51,8 @@ export interface RepairFacts {
   readonly stopped: string | undefined;
   /** How long a reinstallation waits for the return of the node with the data. 0 if a person started the repair. */
   readonly reinstallDelayMs?: number | undefined;
+  /** The hooks of this master allow failovers side by side. */
+  readonly canFailOverInSteps?: boolean;
 }
 
 export interface RepairGroup {

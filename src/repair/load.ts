@@ -8,6 +8,7 @@ import { type ClusterSnapshot, isInMaintenanceMode } from '../cluster/rules/snap
 import { checkPeerAgreement } from '../cluster/rules/votes.ts';
 import { readOverrides, readUpstreamPause } from '../cluster/stored-overrides.ts';
 import type { Env } from '../env/env.ts';
+import { canFailOverInSteps } from '../ganeti/conditions.ts';
 import { type InstanceJob, queryInstanceJobsById, queryRepairJobs } from '../ganeti/instances.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
@@ -176,6 +177,7 @@ export async function loadFacts(
     freeResources: undefined,
     limits: keepFreeSlots(limitsFromTags(cluster.tags).limits, cluster.maxRunningJobs),
     reinstallDelayMs: unattended === true ? REINSTALL_DELAY_MS : 0,
+    canFailOverInSteps: canFailOverInSteps(env.files),
     stopped: stopped ?? (isQueueDrained ? 'the job queue is drained (gnt-cluster queue undrain)' : undefined),
   };
   const living = [...nodes.values()].filter(

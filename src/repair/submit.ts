@@ -1,7 +1,7 @@
 // Turns a repair plan into Ganeti jobs and submits them. Cancels waiting jobs that are obsolete.
 
 import type { Env } from '../env/env.ts';
-import { startIfUp } from '../ganeti/conditions.ts';
+import { failOverInSteps, startIfUp } from '../ganeti/conditions.ts';
 import { cancelJob, submitManyJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
@@ -190,6 +190,8 @@ interface StepContext extends Pick<RepairFacts, 'nowMs' | 'iallocator' | 'limits
   readonly because: string;
   /** How long the job waits before its first step. */
   readonly delaySeconds: number;
+  /** A failover that lets others run beside it. */
+  readonly isInSteps?: boolean;
 }
 
 /** The opcodes of one step. Throws OpcodeRefusedError. */
@@ -198,14 +200,17 @@ export function buildStepOpcodes(
   instance: RepairInstance,
   context: StepContext,
 ): readonly Opcode[] {
-  const { step, pending } = action;
+  const { step, pending, target } = action;
   const why: JobReason = {
     source: formatJobSource(pending.id),
     text: `${step} of ${instance.name}: ${context.because}`,
     nowMs: context.nowMs,
     ...(isUrgent(step) ? { limits: failoverLimits(action, instance, context.limits) } : {}),
   };
-  const strict = opcodesOf(action, instance, context.iallocator, why);
+  const strict =
+    context.isInSteps === true && target !== undefined
+      ? failOverInSteps(instance.name, target, why)
+      : opcodesOf(action, instance, context.iallocator, why);
   const ops = breaksPolicy(action.broken) ? ignoringInstancePolicy(strict) : strict;
   return context.delaySeconds > 0 ? [delay(context.delaySeconds, why), ...ops] : ops;
 }
@@ -303,9 +308,13 @@ export async function submitPlan(
 
   const steps = stepsOf(facts, plan);
   const failovers = steps.filter(({ action }) => isUrgent(action.step));
-  for (const { after: earlier, plain } of orderUrgentSteps(failovers, facts)) {
+  for (const { after: earlier, plain, inSteps } of orderUrgentSteps(failovers, facts)) {
     const higher = [...earlier, ...listJobs(attempts)];
     if (!(await submit(plain.map((step) => requestFor(step, higher))))) return attempts;
+    const followers = inSteps.map(({ step, leader }) =>
+      requestFor({ ...step, isInSteps: true }, [...higher, ...listJobs(attempts, leader)]),
+    );
+    if (!(await submit(followers))) return attempts;
   }
   const begun = listJobs(attempts);
   if (!(await submit(requestTagJobs(facts, plan, tagging, withOperatorReason).slice(0, MAX_TAG_JOBS))))
@@ -317,8 +326,10 @@ export async function submitPlan(
   return attempts;
 }
 
-function listJobs(attempts: readonly PassAttempt[]): readonly number[] {
-  return attempts.flatMap((attempt) => ('job' in attempt ? [attempt.job] : []));
+/** The IDs of all submitted jobs, or of the one for this step. */
+function listJobs(attempts: readonly PassAttempt[], of?: Step): readonly number[] {
+  const chosen = of === undefined ? attempts : attempts.filter(({ on }) => on.name === of.instance.name);
+  return chosen.flatMap((attempt) => ('job' in attempt ? [attempt.job] : []));
 }
 
 interface PassJobRequest extends JobRequest {
@@ -330,6 +341,7 @@ interface Step {
   readonly action: RepairAction;
   readonly tags: TagChange;
   readonly because: string;
+  readonly isInSteps?: boolean;
 }
 
 const NO_CHANGE: TagChange = { set: [], remove: [] };
@@ -344,14 +356,21 @@ function stepsOf({ instances, nodes }: RepairFacts, plan: RepairPlan): readonly 
 }
 
 function requestStepJob(
-  { instance, action, tags, because }: Step,
+  { instance, action, tags, because, isInSteps = false }: Step,
   order: JobDependencies,
   { nowMs, iallocator, limits, nodes }: RepairFacts,
   withOperatorReason: (text: string) => string,
   delaySeconds: number,
 ): PassJobRequest {
   const on = { object: 'instance', name: instance.name } as const;
-  const context = { nowMs, iallocator, because: withOperatorReason(because), delaySeconds, limits };
+  const context = {
+    nowMs,
+    iallocator,
+    because: withOperatorReason(because),
+    delaySeconds,
+    limits,
+    isInSteps,
+  };
   return {
     of: { what: 'step', on, step: action.step },
     writesTags: tags.set.length + tags.remove.length > 0,

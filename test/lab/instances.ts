@@ -5,6 +5,7 @@ import type { Lab } from './cluster.ts';
 import { diskMiB, hasKvm } from './form.ts';
 import { kernelArguments } from './guests/hypervisor.ts';
 import { fullName, guestAddresses, shortName } from './network.ts';
+import { restartNoded } from './slow-starts.ts';
 
 /** plain and drbd need withBlockStorage first. */
 export type LabTemplate = 'diskless' | 'file' | 'sharedfile' | 'plain' | 'drbd';
@@ -39,10 +40,8 @@ export interface LabInstance {
  */
 export async function withBlockStorage(lab: Lab): Promise<void> {
   if (isVagrant) return;
-  // As after a boot, noded may not lock its memory: see host/boot.sh.
-  const daemonUtil = 'setpriv --inh-caps=-ipc_lock --bounding-set=-ipc_lock /usr/lib/ganeti/daemon-util';
-  const restart = `block-storage; ulimit -l 64; for what in stop start; do ${daemonUtil} $what ganeti-noded; done`;
-  await Promise.all(lab.hosts.map((host) => lab.exec(host, restart)));
+  await Promise.all(lab.hosts.map((host) => lab.exec(host, ['block-storage'])));
+  await Promise.all(lab.hosts.map((host) => restartNoded(lab, host)));
   const templates = 'file,sharedfile,diskless,plain,drbd';
   const enable = [`--enabled-disk-templates=${templates}`, `--ipolicy-disk-templates=${templates}`];
   enable.push('--vg-name=xenvg', '--drbd-usermode-helper=/bin/true');

@@ -88,6 +88,8 @@ const OWN: Readonly<Record<string, readonly string[]>> = {
     'no_remember',
     'admin_state_source',
   ],
+  // Only those for a new primary node. Ganeti allows many more.
+  OP_INSTANCE_SET_PARAMS: [...INSTANCE, 'pnode', 'pnode_uuid', 'force', 'hotplug', 'ignore_ipolicy'],
   OP_INSTANCE_ACTIVATE_DISKS: [...INSTANCE, 'ignore_size', 'wait_for_sync'],
   OP_NODE_SET_PARAMS: [
     ...NODE,

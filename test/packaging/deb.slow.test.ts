@@ -43,7 +43,9 @@ describe('the Debian package', () => {
       `./etc/ganeti/hooks/${hook}.d/ganeti-ha -> /usr/share/ganeti-ha/ganeti-hook`;
     assert.deepEqual(files.sort(), [
       link('cluster-rename-post'),
-      './etc/ganeti/hooks/instance-start-pre.d/ganeti-ha -> /usr/share/ganeti-ha/instance-hook',
+      ...['modify', 'start'].map(
+        (name) => `./etc/ganeti/hooks/instance-${name}-pre.d/ganeti-ha -> /usr/share/ganeti-ha/instance-hook`,
+      ),
       ...HOOKS.map((hook) => `.${hook}`),
       ...['node-add-post', 'node-modify-post', 'node-modify-pre', 'node-remove-post', 'node-remove-pre'].map(
         link,

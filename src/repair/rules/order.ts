@@ -1,12 +1,14 @@
-// In which order the failovers and starts of a pass run.
+// In which order the failovers and starts of a pass run, and which failovers run side by side.
 
-import type { RepairFacts, RepairInstance } from '../facts.ts';
+import type { RepairFacts, RepairInstance, StepKind } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
+import { STORAGE } from './diagnose.ts';
 import { isUrgent } from './jobs.ts';
 import { createImportanceLookup } from './policy.ts';
 
 interface UrgentStep {
   readonly instance: RepairInstance;
+  readonly action: { readonly step: StepKind; readonly target: string | undefined };
 }
 
 /** The steps of one priority. They wait for the jobs of all higher priorities. */
@@ -14,7 +16,12 @@ export interface PriorityClass<Step> {
   /** Unfinished jobs of earlier passes with a higher priority. */
   readonly after: readonly number[];
   readonly plain: readonly Step[];
+  /** Failovers that run side by side, each after the plain one of `leader`. See `failOverInSteps`. */
+  readonly inSteps: readonly { readonly step: Step; readonly leader: Step }[];
 }
+
+/** A failover in steps is more work for Ganeti. With fewer instances on a node, the last one would come later. */
+const MIN_SIDE_BY_SIDE = 4;
 
 /** A job of an earlier pass may hang. If its repair is older than this, it holds up no instance of another failure. */
 const MAX_WAIT_MS = 120_000;
@@ -34,7 +41,15 @@ export function orderUrgentSteps<Step extends UrgentStep>(
   const underWay = listRecentJobs(facts).map(({ id, instance }) => ({ id, rank: rank(instance) }));
   return [...Map.groupBy(steps, ({ instance }) => rank(instance))]
     .sort(([left], [right]) => right - left)
-    .map(([own, plain]) => ({ after: underWay.flatMap((job) => (job.rank > own ? [job.id] : [])), plain }));
+    .map(([own, members]) => {
+      const inSteps = findSideBySide(members, facts);
+      const followers = new Set(inSteps.map(({ step }) => step));
+      return {
+        after: underWay.flatMap((job) => (job.rank > own ? [job.id] : [])),
+        plain: members.filter((step) => !followers.has(step)),
+        inSteps,
+      };
+    });
 }
 
 function listRecentJobs({
@@ -51,4 +66,26 @@ function listRecentJobs({
     const since = readRepairTagState(instance.tags).active?.since;
     return since === undefined || nowMs - since * 1_000 < MAX_WAIT_MS ? [{ id, instance }] : [];
   });
+}
+
+/** The first instance of each node takes the plain way, alone. That is the fastest for one instance. */
+function findSideBySide<Step extends UrgentStep>(
+  steps: readonly Step[],
+  { nodes, limits, canFailOverInSteps }: RepairFacts,
+): PriorityClass<Step>['inSteps'] {
+  if (canFailOverInSteps !== true || limits.cluster < 2) return [];
+  const possible = steps.filter(
+    ({ instance: { template, primary, adminState }, action: { step, target } }) =>
+      step === 'failover' &&
+      target !== undefined &&
+      adminState === 'up' &&
+      STORAGE[template] === 'shared' &&
+      nodes.get(primary)?.state === 'offline',
+  );
+  return [...Map.groupBy(possible, ({ instance }) => instance.primary).values()].flatMap(
+    ([leader, ...others]) =>
+      leader === undefined || others.length + 1 < MIN_SIDE_BY_SIDE
+        ? []
+        : others.map((step) => ({ step, leader })),
+  );
 }

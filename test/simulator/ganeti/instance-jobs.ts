@@ -1,5 +1,6 @@
 // The opcodes that change instances, such as the replacement of disks. Migrations are in migration-jobs.ts.
 
+import { CONDITIONS } from '../../../src/ganeti/conditions.ts';
 import { type InstanceEntry, withInstance } from './config.ts';
 import { stopGuest } from './guests.ts';
 import {
@@ -8,6 +9,7 @@ import {
   assembleDisks,
   callInstanceNode,
   callOrFail,
+  checkCondition,
   checkDown,
   checkMemory,
   checkNotDrained,
@@ -71,6 +73,20 @@ async function moveInstance(operation: Operation): Promise<null> {
   setMirror(ganeti, name, [target]);
   await callInstanceNode(operation, source, (ganetiHost) => removeCopy(ganeti, ganetiHost, name));
   if (isUp) await startOnPrimary(operation, { ...entry, primary_node: target }, { needsSecondary: false });
+  return null;
+}
+
+/** OP_INSTANCE_SET_PARAMS, only with `pnode`. If the old primary node does not answer, Ganeti only warns. */
+async function setPrimaryNode(operation: Operation): Promise<null> {
+  const { op, config, now } = operation;
+  const entry = instanceOf(operation);
+  const { name, primary_node: source } = entry;
+  const target = nodeEntryOf(operation, String(op.pnode)).name;
+  const found = await callInstanceNode(operation, source, ({ guests }) => guests.has(name));
+  if (target !== source && found.kind === 'ok' && found.value)
+    throw prerequisiteError(`Instance is still running on ${source}`, 'wrong_state');
+  checkCondition(operation, CONDITIONS.isPrimaryOffline, nodeEntryOf(operation, source).offline);
+  await operation.save(withInstance(config(), { ...entry, primary_node: target }, now()));
   return null;
 }
 
@@ -263,6 +279,7 @@ const OPCODES: Readonly<Record<string, (operation: Operation) => Promise<unknown
   OP_INSTANCE_RECREATE_DISKS: recreateDisks,
   OP_INSTANCE_ACTIVATE_DISKS: activateDisks,
   OP_INSTANCE_REINSTALL: reinstall,
+  OP_INSTANCE_SET_PARAMS: setPrimaryNode,
   OP_INSTANCE_STARTUP: startInstance,
   OP_INSTANCE_SHUTDOWN: stopInstance,
 };

@@ -25,7 +25,7 @@ export async function failover(operation: Operation): Promise<null> {
   const target = await chooseTarget(operation, entry, 'failovers');
   if (entry.admin_state === 'up') await checkMemory(operation, target, entry, 'migrating instance');
   checkNotDrained(operation, target);
-  await executeFailover(operation, entry, target);
+  if (operation.op.dry_run !== true) await executeFailover(operation, entry, target);
   return null;
 }
 

@@ -64,6 +64,8 @@ function nodesOf(op: Opcode, config: Configuration): readonly unknown[] | undefi
       // Without a target node, an instance on shared storage may move to any node (instance_migration.py:86).
       if (entry.disk_template === 'drbd' || hasLocalDisks(entry)) return own;
       return typeof op.target_node === 'string' ? [entry.primary_node, op.target_node] : undefined;
+    case 'OP_INSTANCE_SET_PARAMS':
+      return own;
     case 'OP_INSTANCE_MOVE':
       return [entry.primary_node, op.target_node];
     case 'OP_INSTANCE_REPLACE_DISKS':
@@ -150,7 +152,12 @@ function describeOpcode(op: Opcode): string {
   const flags = ['offline', 'drained', 'master_candidate']
     .filter((flag) => typeof op[flag] === 'boolean')
     .map((flag) => ` ${flag}=${String(op[flag])}`);
-  const detail = typeof command === 'string' ? ` ${command}` : '';
+  const detail =
+    typeof command === 'string'
+      ? ` ${command}`
+      : op.dry_run === true && op.OP_ID === 'OP_INSTANCE_FAILOVER'
+        ? ' dry run'
+        : '';
   const tagsText = Array.isArray(tags) ? ` ${tags.join(' ')}` : '';
   return `${summaryOf(op)}${nodesText}${flags.join('')}${detail}${tagsText}`;
 }

@@ -23,8 +23,11 @@ export const instanceVerbs: Verbs = {
       if (results.length > 0) ganeti.changeTags('instance', full, 'OP_TAGS_DEL', results);
     },
   },
-  'start-instance': instanceVerb('gnt-instance startup', 'OP_INSTANCE_STARTUP'),
-  'stop-instance': instanceVerb('gnt-instance shutdown', 'OP_INSTANCE_SHUTDOWN'),
+  'start-instance': instanceVerb('gnt-instance startup', { OP_ID: 'OP_INSTANCE_STARTUP' }),
+  'stop-instance': instanceVerb('gnt-instance shutdown --ignore-offline', {
+    OP_ID: 'OP_INSTANCE_SHUTDOWN',
+    ignore_offline_nodes: true,
+  }),
   'migrate-instance': moveVerb('gnt-instance migrate, to this host if one is given', {
     OP_ID: 'OP_INSTANCE_MIGRATE',
   }),
@@ -63,10 +66,9 @@ export const instanceVerbs: Verbs = {
     description: 'gnt-cluster watcher pause',
     act: ({ ganeti }, [duration = '']) => ganeti.pauseWatcher(durationOf(duration)),
   },
-  'activate-disks': instanceVerb(
-    'gnt-instance activate-disks: DRBD updates a copy that is behind',
-    'OP_INSTANCE_ACTIVATE_DISKS',
-  ),
+  'activate-disks': instanceVerb('gnt-instance activate-disks: DRBD updates a copy that is behind', {
+    OP_ID: 'OP_INSTANCE_ACTIVATE_DISKS',
+  }),
   'instance-jobs': {
     usage: 'normal|slow|failing|stuck|waiting|without-resources',
     description:
@@ -121,8 +123,8 @@ function guestVerb(description: string, act: (ganeti: SimGaneti, name: string) =
   };
 }
 
-function instanceVerb(description: string, opId: string): Verb {
-  return guestVerb(description, (ganeti, name) => ganeti.submit([{ OP_ID: opId, instance_name: name }]));
+function instanceVerb(description: string, op: Opcode): Verb {
+  return guestVerb(description, (ganeti, name) => ganeti.submit([{ ...op, instance_name: name }]));
 }
 
 function moveVerb(description: string, op: Opcode): Verb {

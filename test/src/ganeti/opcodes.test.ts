@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { failOverInSteps } from '../../../src/ganeti/conditions.ts';
 import {
   delay,
   failover,
@@ -72,6 +73,7 @@ const MADE: Readonly<Record<string, (name: string) => readonly Opcode[]>> = {
     setTags({ kind: 'instance', name }, ['a'], WHY),
     removeTags({ kind: 'nodegroup', name }, ['a'], WHY),
   ],
+  'a failover side by side': (name) => failOverInSteps(name, 'h2', WHY),
 };
 
 describe('an opcode of a repair', () => {

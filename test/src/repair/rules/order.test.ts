@@ -1,0 +1,44 @@
+// Which failovers run side by side.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { canFailOverInSteps } from '../../../../src/ganeti/conditions.ts';
+import type { RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
+import { orderUrgentSteps } from '../../../../src/repair/rules/order.ts';
+import { clusterOf, instance } from '../small-cluster.ts';
+
+function sideBySide(
+  count: number,
+  given: Partial<RepairInstance> = {},
+  rest: Partial<RepairFacts> = {},
+): readonly string[] {
+  const instances = Array.from({ length: count }, (_, index) => instance(`web${index + 1}`, given));
+  const action = { step: 'failover', target: 'h4.lab.test' } as const;
+  const steps = instances.map((moved) => ({ instance: moved, action }));
+  return orderUrgentSteps(steps, clusterOf(instances, { canFailOverInSteps: true, ...rest })).flatMap(
+    ({ inSteps }) => inSteps.map(({ step, leader }) => `${step.instance.name} after ${leader.instance.name}`),
+  );
+}
+
+it('from four instances of a dead node on, all but the first fail over side by side', () => {
+  assert.deepEqual(sideBySide(3), []);
+  assert.deepEqual(sideBySide(4), ['web2 after web1', 'web3 after web1', 'web4 after web1']);
+});
+
+it('mirrored and stopped instances, and those of a node that runs, take the plain way', () => {
+  assert.deepEqual(sideBySide(4, { template: 'drbd', secondary: 'h4.lab.test' }), []);
+  assert.deepEqual(sideBySide(4, { adminState: 'down' }), []);
+  assert.deepEqual(sideBySide(4, { primary: 'h3.lab.test' }), []);
+});
+
+it('all take the plain way if our hook is missing, or an administrator has a hook for failovers', () => {
+  const withHooks = (...hooks: readonly string[]): boolean =>
+    canFailOverInSteps({
+      list: (folder) => (hooks.some((hook) => folder.endsWith(`/instance-${hook}.d`)) ? ['ganeti-ha'] : []),
+    });
+  assert.equal(withHooks('start-pre', 'modify-pre'), true);
+  assert.equal(withHooks('start-pre'), false);
+  assert.equal(withHooks('start-pre', 'modify-pre', 'failover-pre'), false);
+  assert.equal(withHooks('start-pre', 'modify-pre', 'failover-post'), false);
+  assert.deepEqual(sideBySide(4, {}, { canFailOverInSteps: false }), []);
+});
