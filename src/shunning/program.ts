@@ -7,9 +7,10 @@ import { isCalledForFencing, SHUNNING_IS_NO_FENCING } from '../fencing/oob-progr
 import { resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { COROSYNC_CONF, listEntries } from '../pacemaker/corosync-conf.ts';
+import { queryVotes } from '../pacemaker/quorum.ts';
 import { readShunEntries, type ShunEntry } from '../state/shunned-nodes.ts';
 import { applyEntries, describeUnconfirmed, exchangeEntries, loadRules } from './lists.ts';
-import { listAddresses, listShunned, nextSerial } from './rules.ts';
+import { endangersMaster, findOwnEntries, listAddresses, listShunned, nextSerial } from './rules.ts';
 
 /** Ganeti takes any output of `power-off` and `power-on` for an error. */
 type ShunResult = { readonly kind: 'done'; readonly output?: string } | Failure;
@@ -66,10 +67,15 @@ async function shun(cluster: Cluster, node: string, before: ShunEntry | undefine
     return failure(`Only the master shuns a node. Nothing was done. Run it on ${masterNode}.`);
   if (before !== undefined) return await order(cluster, before);
   const conf = env.files.read(COROSYNC_CONF);
-  const addresses = listAddresses(node, ssconf, listEntries(conf.kind === 'text' ? conf.text : ''));
+  const entries = findOwnEntries(node, ssconf, listEntries(conf.kind === 'text' ? conf.text : ''));
+  const addresses = listAddresses(node, ssconf, entries);
   if (addresses.length === 0) return failure(`No address of ${node} is known. Nothing was done.`);
   if (addresses.some((address) => own.includes(address)))
     return failure(`${node} is the master, which is never shunned. Nothing was done.`);
+  if (entries.length > 0 && endangersMaster(await queryVotes(env), entries))
+    return failure(
+      `Without ${node} the master could lose its quorum, or be fenced. Nothing was done. See: corosync-quorumtool -s`,
+    );
   const [asked] = await askNetwork(env, dataDir, [node], ssconf);
   return await order(cluster, {
     node,

@@ -4,18 +4,35 @@ import { resolveName } from '../ganeti/names.ts';
 import { addressesOf, type Ssconf } from '../ganeti/ssconf.ts';
 import { addressFamily } from '../nodes/firewall.ts';
 import type { Entry } from '../pacemaker/corosync-conf.ts';
+import type { VotesAnswer } from '../pacemaker/quorum.ts';
 import type { ShunEntry } from '../state/shunned-nodes.ts';
 
 /** Belongs to ganeti-shun alone. */
 export const SHUN_TABLE = 'inet ganeti_ha_shun';
 
-/** Returns the node's addresses in Ganeti and in Corosync. Over a link of its own it would stay a member. */
-export function listAddresses(node: string, ssconf: Ssconf, members: readonly Entry[]): readonly string[] {
+/** Returns the sections of corosync.conf that belong to this Ganeti node, by name or by address. */
+export function findOwnEntries(node: string, ssconf: Ssconf, members: readonly Entry[]): readonly Entry[] {
   const inGaneti = addressesOf(node, ssconf);
-  const isNode = ({ name, addresses }: Entry): boolean =>
-    resolveName(name, ssconf.nodeList) === node || addresses.some((address) => inGaneti.includes(address));
-  const links = members.filter(isNode).flatMap(({ addresses }) => addresses);
-  return [...new Set([...inGaneti, ...links.filter((address) => addressFamily(address) !== undefined)])];
+  return members.filter(
+    ({ name, addresses }) =>
+      resolveName(name, ssconf.nodeList) === node || addresses.some((address) => inGaneti.includes(address)),
+  );
+}
+
+/** Returns the node's addresses in Ganeti and in Corosync. Over a link of its own it would stay a member. */
+export function listAddresses(node: string, ssconf: Ssconf, own: readonly Entry[]): readonly string[] {
+  const links = own.flatMap(({ addresses }) => addresses).filter((link) => addressFamily(link) !== undefined);
+  return [...new Set([...addressesOf(node, ssconf), ...links])];
+}
+
+/**
+ * Whether the master could lose against this node. To shun a member splits Corosync. Without quorum the master stops,
+ * and a watchdog resets it with its guests. Of two members either may win, and fence the other.
+ */
+export function endangersMaster(votes: VotesAnswer, own: readonly Entry[]): boolean {
+  if (votes.kind === 'unknown') return false;
+  const [lost] = own.flatMap(({ id }) => votes.byNode.get(String(id)) ?? []);
+  return lost !== undefined && (votes.byNode.size <= 2 || votes.total - lost < votes.needed);
 }
 
 /** Returns the newest entry of each node, sorted by name. The order of the lists does not matter. */

@@ -25,7 +25,7 @@ const addressOf = (node: string): string => `192.0.2.${node.slice(1)}`;
 const NO_REPLY = { kind: 'failed', code: 'ETIMEDOUT', message: 'no answer' } as const;
 
 /** Four nodes that are on. h1 is the master. */
-function makeCluster() {
+function makeCluster(votes = '') {
   const off = new Set<string>();
   const rules = new Map<string, string>();
   const clock = { ms: 0 };
@@ -39,7 +39,13 @@ function makeCluster() {
     host: { ...realEnv.host, addresses: () => [addressOf(node)] },
     run: async ({ program, input = '' }) => {
       if (program === 'nft') rules.set(node, input);
-      return { kind: 'exited', code: 0, stdout: '', stderr: '', durationMs: 0 };
+      return {
+        kind: 'exited',
+        code: 0,
+        stdout: program === 'corosync-quorumtool' ? votes : '',
+        stderr: '',
+        durationMs: 0,
+      };
     },
     net: {
       ...realEnv.net,
@@ -139,6 +145,21 @@ test('the master is never shunned, and no other node shuns', async () => {
   assert.equal((await run('h2', 'power-off', 'h3')).kind, 'failed');
   assert.equal((await run('h1', 'power-off', '')).kind, 'failed');
   assert.equal(rules.size, 0);
+});
+
+test('a member is not shunned if the master could lose against it', async () => {
+  const conf = NODES.map((node) => `node {\nname: ${node}\nnodeid: ${node.slice(1)}\n}\n`).join('');
+  const shunH2 = async (members: readonly number[], total: number, needed: number) => {
+    const rows = members.map((id) => `  ${id}  1 192.0.2.${id}\n`).join('');
+    const { run, disks, listDropping } = makeCluster(`Total votes: ${total}\nQuorum: ${needed}\n${rows}`);
+    disks.get('h1')?.set(COROSYNC_CONF, `nodelist {\n${conf}}\n`);
+    return [(await run('h1', 'power-off', 'h2')).kind, listDropping('h2').length];
+  };
+  assert.deepEqual(await shunH2([1, 2, 3], 3, 3), ['failed', 0], 'no quorum without it');
+  assert.deepEqual(await shunH2([1, 2], 2, 1), ['failed', 0], 'two_node');
+  assert.deepEqual(await shunH2([1, 2], 3, 2), ['failed', 0], 'a quorum device');
+  assert.deepEqual(await shunH2([1, 2, 3, 4], 4, 3), ['done', 3]);
+  assert.deepEqual(await shunH2([1], 1, 1), ['done', 3], 'it is gone already');
 });
 
 test('an order that misses a node fails, and the daemon sends it when that node is back', async () => {
