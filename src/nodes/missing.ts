@@ -80,6 +80,9 @@ export async function watchMissingNodes(
     eventLog.add({ event: 'fencing-requested', node, because: `it ${decision.text}` });
     const fenced = await switchPower(env, name, 'off', FENCING_WAIT_MS);
     if (fenced.kind === 'failed') env.log('warning', fenced.message);
+    // By the next monitor, this success could also be the end of Pacemaker's wait for a watchdog.
+    // Scenario: `with-a-watchdog-the-device-still-proves-a-missing-node-dead`.
+    else await request.observe();
   });
   await Promise.all(fencings);
   for (const { reason } of watched) if (reason !== undefined) eventLog.report(reason.code, reason.text);

@@ -156,6 +156,10 @@ function decideByPower(missing: MissingNode, facts: MissingFacts): MissingDecisi
   // A device may fence although it tells no status. With a watchdog that fencing may only have been Pacemaker's wait.
   const hasDevice = power.kind === 'on' || (!power.hasWatchdog && wasJustFenced(missing, facts));
   if (!hasDevice) return { kind: 'blocked', text: 'is not fenced: no fence device answers for it', record };
+  // It may have rejoined since, and somebody may have stopped it to work on it.
+  // Scenario: `an-old-fencing-does-not-switch-off-a-node-that-was-stopped-since`.
+  if (missing.cause === 'unproven' && !wasJustFenced(missing, facts))
+    return { kind: 'blocked', text: 'is not fenced: it is on, and its last fencing is old', record };
   // Scenario: `a-node-that-boots-slowly-after-a-cold-start-is-not-switched-off`.
   return upMs - poweredMs < BOOT_MS
     ? { kind: 'wait', text: `may be booting, and is fenced after ${minutesText(BOOT_MS)} more`, record }
