@@ -283,14 +283,17 @@ function updateNode(
     .map((event) =>
       toKnownEvent(
         event,
-        doubt ??
-          findAgeDoubt(event, nowMs) ??
-          findWatchdogDoubt(event, memory?.watchdog, snapshot.watchdogSeconds, nowMs),
+        findWatchdogDoubt(event, memory?.watchdog, snapshot.watchdogSeconds, nowMs) ??
+          doubt ??
+          findAgeDoubt(event, nowMs),
         nowMs,
       ),
     );
   const isNotified = presence !== 'member' && snapshot.notifiedFenced?.includes(name) === true;
-  const events = [...kept, ...arrived].map((event) => (isNotified ? withoutDoubt(event) : event));
+  // A notification shows that a fencing is new. It also follows a mere wait for a watchdog.
+  const events = [...kept, ...arrived].map((event) =>
+    isNotified && event.doubt !== WATCHDOG_DOUBT ? withoutDoubt(event) : event,
+  );
   const watchdog = rememberWatchdog(name, memory?.watchdog, snapshot, nowMs);
   const next = {
     olderEvents: [],

@@ -60,8 +60,9 @@ export function findWatchdogDoubt(
 ): string | undefined {
   if (watchdogSeconds === undefined || delegate === ADMINISTRATOR || before?.isArmed === true)
     return undefined;
+  if (before === undefined) return 'this host has not observed it since there is a watchdog';
   const isQuick =
-    before?.idleMs !== undefined && Math.abs(nowMs - before.idleMs) < watchdogSeconds * 1_000 - LATE_MS;
+    before.idleMs !== undefined && Math.abs(nowMs - before.idleMs) < watchdogSeconds * 1_000 - LATE_MS;
   return isQuick ? undefined : WATCHDOG_DOUBT;
 }
 

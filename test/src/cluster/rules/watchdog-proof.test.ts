@@ -14,6 +14,7 @@ function evidenceAfter(
   node: { expectedUp: boolean; shutdown?: boolean },
   endMs: number,
   delegate = 'a',
+  isNotified = false,
 ): string {
   const event = { id: '1', target: 'b', action: 'off' };
   const steps = [
@@ -25,7 +26,10 @@ function evidenceAfter(
   for (const [nowMs, flags, fenceEvents] of steps) {
     const nodes = [{ name: 'b', online: false, pending: false, ...flags }];
     const snapshot = { nodes, fenceEvents, fenceHistoryKnown: true, ring: 8, watchdogSeconds: 30 };
-    memory = parseObservations(JSON.stringify(addObservation(memory, snapshot, nowMs)));
+    const notifiedFenced = isNotified && nowMs === endMs ? ['b'] : [];
+    memory = parseObservations(
+      JSON.stringify(addObservation(memory, { ...snapshot, notifiedFenced }, nowMs)),
+    );
   }
   return findFencingEvidence(memory, 'b').kind;
 }
@@ -38,6 +42,10 @@ describe('with a watchdog, a fencing', () => {
   it('does not count for a node that had stopped Pacemaker, or was stopping it', () => {
     assert.equal(evidenceAfter({ expectedUp: false }, 31_000), 'not-observed');
     assert.equal(evidenceAfter({ expectedUp: true, shutdown: true }, 31_000), 'not-observed');
+  });
+
+  it('does not count for such a node because a notification reports it', () => {
+    assert.equal(evidenceAfter({ expectedUp: false }, 31_000, 'a', true), 'not-observed');
   });
 
   it('counts for such a node if it was too quick for the wait, or if a person has confirmed it', () => {
