@@ -43,7 +43,7 @@ elif [ -e /dev/kvm ] && [ "$(systemd-detect-virt)" != qemu ]; then
 fi
 
 # Debian enables sbd with its package. Only `gnt-ha setup --watchdog` shall do that.
-systemctl disable --quiet sbd
+if command -v sbd >/dev/null; then systemctl disable --quiet sbd; fi
 systemctl reload ssh
 systemctl enable --quiet lab corosync pacemaker
 systemctl start lab corosync pacemaker
