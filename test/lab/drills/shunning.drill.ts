@@ -125,6 +125,11 @@ test('with use-poweroff a dead master is shunned, and its guest comes back on an
     await bootAndListen(master);
     await assertShunned(master);
     await powerOn(master);
+    // Its probe has failed while it was alone. So Pacemaker starts the role again, and may try that node first.
+    const isMember = async () => (await lab.membersOnline()).includes(master);
+    await lab.waitFor(`${master} a member again`, isMember, 60_000);
+    await lab.exec(master, ['crm_resource', '--wait'], { timeoutMs: 180_000 });
+    assert.notEqual(await masterOf(lab), master);
     await readmit(lab, master);
   });
 });
