@@ -8,7 +8,7 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import { readSimulations, type Simulations } from '../ocf/simulation.ts';
 import { readStoredWatchdogSeconds } from '../pacemaker/cib.ts';
 import { type ClusterAnswer, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { corosyncMembers, ringSequence } from '../pacemaker/membership.ts';
+import { corosyncMembers, readRingAgeMs, ringSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
 import { collectEvidence } from './rules/evidence.ts';
@@ -71,6 +71,7 @@ export async function observeCluster(env: Env, request: ObserveRequest): Promise
         ...(corosync === undefined ? {} : { corosyncMembers: corosync }),
         notifiedFenced,
         watchdogSeconds,
+        ringAgeMs: watchdogSeconds === undefined ? undefined : readRingAgeMs(env),
       },
       env.clock.now(),
     );

@@ -17,9 +17,14 @@ export function ringIdentity(env: Env): string | undefined {
   return parts.length === 0 ? undefined : parts.join(' ');
 }
 
+/** Milliseconds since Corosync's membership last changed. Infinite if that is not known. */
+export function readRingAgeMs(env: Env): number {
+  return Math.min(...ringFiles(env).map(({ mtimeMs }) => Math.abs(env.clock.now() - mtimeMs)));
+}
+
 /** Whether Corosync's membership has changed within this time, in milliseconds. */
 export function hasRingChangedWithin(env: Env, durationMs: number): boolean {
-  return ringFiles(env).some(({ mtimeMs }) => Math.abs(env.clock.now() - mtimeMs) < durationMs);
+  return readRingAgeMs(env) < durationMs;
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { isoTime } from '../../env/format.ts';
 import {
+  afterUnseenLeave,
   findWatchdogDoubt,
   isWatchdogMemory,
   rememberWatchdog,
@@ -80,6 +81,8 @@ export interface FencingSnapshot {
   readonly notifiedFenced?: readonly string[] | undefined;
   /** See `readWatchdogSeconds`. */
   readonly watchdogSeconds?: number | undefined;
+  /** How long ago Corosync's membership last changed. Only needed with a watchdog. */
+  readonly ringAgeMs?: number | undefined;
 }
 
 interface SeenNode {
@@ -278,12 +281,14 @@ function updateNode(
   const doubt = isRemote && memory !== undefined ? undefined : (unobserved ?? possibleRejoin);
   const kept = (memory?.events ?? []).map((event) => withDoubt(event, doubt));
   const known = new Set([...(memory?.olderEvents ?? []), ...kept.map(({ id }) => id)]);
+  const hasLeftUnseen = memory?.member === true && presence === 'gone' && !isRemote;
+  const watched = hasLeftUnseen ? afterUnseenLeave(memory.watchdog, snapshot) : memory?.watchdog;
   const arrived = snapshot.fenceEvents
     .filter((event) => isSuccessfulFencing(event, name) && !known.has(event.id))
     .map((event) =>
       toKnownEvent(
         event,
-        findWatchdogDoubt(event, memory?.watchdog, snapshot.watchdogSeconds, nowMs) ??
+        findWatchdogDoubt(event, watched, snapshot.watchdogSeconds, nowMs) ??
           doubt ??
           findAgeDoubt(event, nowMs),
         nowMs,

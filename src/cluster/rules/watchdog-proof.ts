@@ -19,6 +19,7 @@ interface WatchdogSnapshot {
   }[];
   readonly fenceEvents: readonly { readonly target: string; readonly status: string }[];
   readonly watchdogSeconds?: number | undefined;
+  readonly ringAgeMs?: number | undefined;
 }
 
 /** `name`: Pacemaker's. Undefined if Pacemaker has never relied on a watchdog. */
@@ -36,6 +37,22 @@ export function rememberWatchdog(
     isArmed: node?.expectedUp === true && node.shutdown !== true,
     ...(idleMs !== undefined && { idleMs }),
   };
+}
+
+/** Within this time a monitor sees a new membership. */
+const MONITOR_MS = 25_000;
+
+/**
+ * Returns what still holds for a node that this host last saw as a member. In maintenance mode no monitor runs, so the
+ * node may have stopped cleanly. Pacemaker then fences it when that mode ends, before any monitor starts again.
+ * A fencing that ended sooner after the new membership than the wait was done by a device.
+ */
+export function afterUnseenLeave(
+  before: WatchdogMemory | undefined,
+  { watchdogSeconds = 0, ringAgeMs = Number.POSITIVE_INFINITY }: WatchdogSnapshot,
+): WatchdogMemory | undefined {
+  const isRecent = ringAgeMs < Math.max(watchdogSeconds * 1_000, MONITOR_MS);
+  return isRecent ? before : { ...before, isArmed: false };
 }
 
 /** The delegate of `stonith_admin --confirm` (fenced_remote.c, fenced_handle_manual_confirmation). */

@@ -48,6 +48,19 @@ describe('with a watchdog, a fencing', () => {
     assert.equal(evidenceAfter({ expectedUp: false }, 31_000, 'a', true), 'not-observed');
   });
 
+  it('does not count for a node that left while no monitor ran, unless it was too quick for the wait', () => {
+    const evidenceAt = (ringAgeMs: number): string => {
+      const common = { fenceHistoryKnown: true, watchdogSeconds: 30 };
+      const node = { name: 'b', online: true, pending: false, expectedUp: true };
+      const before = addObservation(undefined, { ...common, nodes: [node], fenceEvents: [], ring: 8 }, 0);
+      const event = { id: '1', target: 'b', action: 'off', status: 'success', completedMs: 600_000 };
+      const gone = { nodes: [{ ...node, online: false, expectedUp: false }], corosyncMembers: ['a'] };
+      const fenced = { ...common, ...gone, fenceEvents: [event], notifiedFenced: ['b'], ring: 12, ringAgeMs };
+      return findFencingEvidence(addObservation(before, fenced, 600_000), 'b').kind;
+    };
+    assert.deepEqual([3_000, 31_000].map(evidenceAt), ['proof', 'not-observed']);
+  });
+
   it('counts for such a node if it was too quick for the wait, or if a person has confirmed it', () => {
     assert.equal(evidenceAfter({ expectedUp: false }, 5_000), 'proof');
     assert.equal(evidenceAfter({ expectedUp: false }, 31_000, 'a human'), 'proof');
