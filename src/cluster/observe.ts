@@ -12,7 +12,7 @@ import { corosyncMembers, readRingAgeMs, ringSequence } from '../pacemaker/membe
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
 import { collectEvidence } from './rules/evidence.ts';
-import { addObservation, markAnswered, type Observations, parseObservations } from './rules/fencing-proof.ts';
+import { addObservation, markAnswered, type Observations } from './rules/fencing-proof.ts';
 import {
   type ConditionRecord,
   findDeparture,
@@ -21,6 +21,7 @@ import {
   updateConditions,
 } from './rules/members.ts';
 import { determineNodeStates, type ObservedNodeState } from './rules/node-state.ts';
+import { parseObservations } from './rules/parse-observations.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from './rules/settings.ts';
 import type { ClusterSnapshot } from './rules/snapshot.ts';
 

@@ -31,6 +31,8 @@ export interface GuestNode {
   readonly drbdDisks: readonly {
     readonly instance: string;
     readonly minor: number;
+    /** Ganeti has activated the disks of the instance, and has not deactivated them since. */
+    readonly isActive: boolean;
     readonly disk: GanetiObject;
   }[];
 }
@@ -78,6 +80,7 @@ const INSTANCE = v.looseObject({
   hvparams: PARAMETERS,
   beparams: PARAMETERS,
   disks: v.optional(v.array(v.string()), []),
+  disks_active: v.optional(v.boolean()),
 });
 
 type Instance = v.InferOutput<typeof INSTANCE>;
@@ -120,9 +123,9 @@ export function readNodeUse(env: Pick<Env, 'files'>, dataDir: string): ReadonlyM
   if (read.kind === 'failed') return new Map();
   const { config, instances } = read;
   const used = new Set(
-    instances.flatMap(({ name, primary_node: primary, disks }) => [
-      primary,
-      ...disks.flatMap((uuid) => listEnds(name, uuid, config).map(({ node }) => node)),
+    instances.flatMap((instance) => [
+      instance.primary_node,
+      ...instance.disks.flatMap((uuid) => listEnds(instance, uuid, config).map(({ node }) => node)),
     ]),
   );
   return new Map(
@@ -152,7 +155,7 @@ export function readGuestConfig(env: Pick<Env, 'files'>, dataDir: string): Guest
 
 function listNodes(config: Config, instances: readonly Instance[]): GuestConfig['nodes'] {
   const ends = Map.groupBy(
-    instances.flatMap((instance) => instance.disks.flatMap((uuid) => listEnds(instance.name, uuid, config))),
+    instances.flatMap((instance) => instance.disks.flatMap((uuid) => listEnds(instance, uuid, config))),
     ({ node }) => node,
   );
   const withKvm = new Set(
@@ -182,7 +185,7 @@ function listNodes(config: Config, instances: readonly Instance[]): GuestConfig[
  * Returns both ends of a DRBD disk (lib/objects.py, UpdateDynamicDiskParams). The volumes below it are left out. Then
  * noded only reads /proc/drbd, and runs no LVM command.
  */
-function listEnds(instance: string, uuid: string, { disks, nodes }: Config) {
+function listEnds({ name, disks_active: isActive = true }: Instance, uuid: string, { disks, nodes }: Config) {
   const parsed = v.safeParse(DRBD_DISK, disks[uuid]);
   if (!parsed.success) return [];
   const { size, logical_id: id } = parsed.output;
@@ -196,7 +199,7 @@ function listEnds(instance: string, uuid: string, { disks, nodes }: Config) {
       'remote-minor': remote.minor,
     };
     const disk = { uuid, dev_type: 'drbd', size, logical_id: [...id, null], dynamic_params: addresses };
-    return { node: local.node, instance, minor: local.minor, disk };
+    return { node: local.node, instance: name, minor: local.minor, isActive, disk };
   };
   return [toEnd(first, second), toEnd(second, first)];
 }

@@ -28,9 +28,10 @@ const NAMES = v.array(v.string());
 
 /**
  * One end of a DRBD disk. `disconnected`: its own copy is up to date, but it has no peer. `bad`: its own copy is not
- * up to date. `inactive`: the node has no such device, for example after a boot.
+ * up to date. `inactive`: the node has no such device. `lost`: it has none, although Ganeti has activated it. That is
+ * so after a boot.
  */
-export type DrbdEnd = 'in-sync' | 'syncing' | 'disconnected' | 'bad' | 'inactive';
+export type DrbdEnd = 'in-sync' | 'syncing' | 'disconnected' | 'bad' | 'inactive' | 'lost';
 
 /** Ganeti's numbers for the state of the local disk (Constants.hs, ldsOkay and ldsSync). */
 const LOCAL_DISK = { okay: 1, syncing: 2 } as const;

@@ -116,7 +116,12 @@ async function askMirrors(noded: Noded, { drbdDisks }: GuestNode): Promise<Reado
     drbdDisks.map(({ disk }) => disk),
   );
   if (answer.kind === 'failed' || answer.value.length !== drbdDisks.length) return ends;
-  for (const [index, { instance }] of drbdDisks.entries())
-    ends.set(instance, worseEnd(ends.get(instance) ?? 'in-sync', answer.value[index] ?? 'inactive'));
+  for (const [index, { instance, isActive }] of drbdDisks.entries()) {
+    const said = answer.value[index] ?? 'inactive';
+    ends.set(
+      instance,
+      worseEnd(ends.get(instance) ?? 'in-sync', said === 'inactive' && isActive ? 'lost' : said),
+    );
+  }
   return ends;
 }

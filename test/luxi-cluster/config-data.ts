@@ -71,7 +71,7 @@ function describeInstance(instance: ClusterInstance, cluster: Cluster) {
     admin_state: adminState,
     admin_state_source: 'admin',
     disks: instance.disks.map(() => formatDiskUuid(instance)),
-    disks_active: adminState === 'up',
+    disks_active: instance.running || instance.processes.size > 0,
     nics: [{ uuid: `eeeeeeee${uuid.slice(8)}`, mac: 'aa:00:00:12:34:56', nicparams: {} }],
     forthcoming: false,
     tags,

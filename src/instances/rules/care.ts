@@ -58,7 +58,7 @@ export function decideMirrorJob(facts: MirrorFacts): CareKind | undefined {
  */
 export function findOldNode({ instance, guests, jobs }: MirrorFacts): string | undefined {
   const isMigrating = jobs.some(({ opcodes }) => opcodes.includes('OP_INSTANCE_MIGRATE'));
-  const peer = findWriter(instance, guests)?.peer;
+  const peer = findWriter(instance, guests)?.peer ?? instance.secondaries[0];
   return isMigrating && peer !== instance.primary ? undefined : peer;
 }
 

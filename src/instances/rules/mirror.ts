@@ -5,7 +5,7 @@ import type { Guest, MirrorState } from '../facts.ts';
 import { isLeftover, type Sighting } from './state.ts';
 
 /** From best to worst. An instance is only as well mirrored as its worst disk. */
-const ENDS: readonly DrbdEnd[] = ['in-sync', 'syncing', 'inactive', 'disconnected', 'bad'];
+const ENDS: readonly DrbdEnd[] = ['in-sync', 'syncing', 'inactive', 'disconnected', 'lost', 'bad'];
 
 export function worseEnd(left: DrbdEnd, right: DrbdEnd): DrbdEnd {
   return ENDS.indexOf(left) > ENDS.indexOf(right) ? left : right;
@@ -26,9 +26,10 @@ export function findWriter(
 
 /**
  * Only the node that writes knows that it does so alone. Its peer says "up to date, no peer" after a second and after a
- * month. It says the same if the writer has just died.
+ * month. It says the same if the writer has just died. But a peer that has booted meanwhile may have stopped first.
+ * Scenario: `after-a-cold-start-an-instance-does-not-fail-over-to-a-copy-that-may-be-old`.
  */
-export function decideMirrorState({ instance, guests, answers }: Sighting): MirrorState {
+export function decideMirrorState({ instance, guests, answers, job }: Sighting): MirrorState {
   const { name, template, primary, secondaries } = instance;
   if (template !== 'drbd') return 'none';
   const found = findWriter(instance, guests);
@@ -37,7 +38,11 @@ export function decideMirrorState({ instance, guests, answers }: Sighting): Mirr
     return answer?.kind === 'answered' ? answer.drbd.get(name) : undefined;
   });
   if (peer === 'in-sync' && own === 'in-sync') return 'in-sync';
-  if (found === undefined) return 'none';
+  if (found === undefined) {
+    // A job may have deactivated the disks while the nodes were asked.
+    const isUnseen = answers.get(primary)?.kind !== 'answered' && job === undefined;
+    return peer === 'lost' && isUnseen ? 'behind' : 'none';
+  }
   if (own === 'syncing' || peer === 'syncing') return 'syncing';
   return own === 'disconnected' || peer === 'bad' ? 'behind' : 'unknown';
 }

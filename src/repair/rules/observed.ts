@@ -132,14 +132,16 @@ function diagnoseDown(
  * Scenario: `an-instance-does-not-fail-over-to-an-old-copy`.
  */
 function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: RepairNode): Diagnosis {
-  const { name, template, secondary, mayUseOldCopy } = instance;
+  const { name, template, secondary, mayUseOldCopy, observed } = instance;
   const sinceMs = template === 'drbd' ? readOldCopies(instance).secondaryMs : undefined;
-  if (sinceMs === undefined || !isToSecondary(expected)) return expected;
-  const behind = `its copy on ${secondary} has no write since ${formatTime(sinceMs)}`;
+  // The pass that sees the lag first has only submitted the job for the tag.
+  if ((sinceMs === undefined && observed.mirror !== 'behind') || !isToSecondary(expected)) return expected;
+  const lag = sinceMs === undefined ? 'may miss writes' : `has no write since ${formatTime(sinceMs)}`;
+  const behind = `its copy on ${secondary} ${lag}`;
   if (primary.state !== 'offline') {
     // Ganeti checks the mirror only while the disks are active. The good copy is at hand, so nobody is asked.
     const remedy = `To update that copy, run: gnt-instance activate-disks ${name}`;
-    return instance.observed.state.kind === 'running'
+    return observed.state.kind === 'running'
       ? expected
       : block('mirror-behind', `it does not run, and ${behind}: it is not moved. ${remedy}`);
   }

@@ -77,6 +77,8 @@ export interface InstanceEntry {
   readonly secondary_node: string | undefined;
   readonly disk_template: string;
   readonly admin_state: (typeof ADMIN_STATES)[number];
+  /** Only kept true for DRBD. */
+  readonly disks_active: boolean;
   /** In MiB. */
   readonly memory: number;
   /** Default: 1. */

@@ -143,6 +143,7 @@ function createInstanceEntry(world: World, first: InitialInstance): InstanceEntr
     secondary_node: first.secondary === undefined ? undefined : node(first.secondary),
     disk_template: first.template,
     admin_state: first.admin,
+    disks_active: first.admin === 'up',
     memory: first.memory,
     vcpus: first.vcpus,
     disk: first.disk,

@@ -373,6 +373,7 @@ export async function assembleDisks(
     settleMirrors(ganeti);
   };
   const errorText = "Can't activate the instance's disks";
+  await markDisks(operation, name, true);
   if (secondary !== undefined && !nodeEntryOf(operation, secondary).offline) {
     const activated = await callInstanceNode(operation, secondary, activate);
     if (activated.kind === 'failed' && needsSecondary) throw new OpcodeError('OpExecError', errorText);
@@ -385,10 +386,20 @@ export async function assembleDisks(
   if (!hasData) throw new OpcodeError('OpExecError', errorText);
 }
 
+/** Ganeti records that before it calls the nodes (lib/cmdlib/instance_storage.py). */
+async function markDisks(operation: Operation, name: string, isActive: boolean): Promise<void> {
+  const entry = instanceOf(operation, name);
+  if (entry.secondary_node === undefined || entry.disks_active === isActive) return;
+  await operation.save(
+    withInstance(operation.config(), { ...entry, disks_active: isActive }, operation.now()),
+  );
+}
+
 /** Removes the DRBD devices of an instance. A device stays if a process has it open, or its node does not answer. */
 export async function shutDownDisks(operation: Operation, entry: InstanceEntry): Promise<void> {
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   if (secondary === undefined) return;
+  await markDisks(operation, name, false);
   for (const node of [primary, secondary]) {
     await callInstanceNode(operation, node, ({ guests, drbd }) => {
       if (!guests.has(name)) drbd.delete(name);

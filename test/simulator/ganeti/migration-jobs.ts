@@ -110,8 +110,7 @@ async function executeFailover(operation: Operation, entry: InstanceEntry, targe
   const isForced = nodeEntryOf(operation, source).offline || op.ignore_consistency === true;
   const isUp = entry.admin_state === 'up';
   // Ganeti checks the mirror only while the disks are active. A start that failed has deactivated them.
-  const isActive = [...ganeti.hosts.values()].some(({ drbd }) => drbd.has(name));
-  if (isUp && isActive && !isForced)
+  if (isUp && entry.disks_active && !isForced)
     await checkMirror(operation, entry, target, 'Disk 0 is degraded on target node, aborting failover');
   const stopped = await callInstanceNode(operation, source, (ganetiHost) =>
     stopGuest(ganeti, ganetiHost, name),
@@ -123,7 +122,7 @@ async function executeFailover(operation: Operation, entry: InstanceEntry, targe
     );
   }
   await shutDownDisks(operation, entry);
-  const moved = withPrimary(entry, target);
+  const moved = withPrimary(instanceOf(operation, name), target);
   await operation.save(withInstance(config(), moved, now()));
   if (isUp) await startOnPrimary(operation, moved, { needsSecondary: false });
 }

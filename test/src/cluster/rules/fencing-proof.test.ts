@@ -10,8 +10,8 @@ import {
   type KnownEvent,
   markAnswered,
   type Observations,
-  parseObservations,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
+import { parseObservations } from '../../../../src/cluster/rules/parse-observations.ts';
 
 const T0 = Date.parse('2026-05-01T10:00:00Z');
 

@@ -6,8 +6,8 @@ import {
   addObservation,
   findFencingEvidence,
   type Observations,
-  parseObservations,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
+import { parseObservations } from '../../../../src/cluster/rules/parse-observations.ts';
 
 /** The node is gone. Its fencing is asked for after 1 s, and succeeds at `endMs`. */
 function evidenceAfter(

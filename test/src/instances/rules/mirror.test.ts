@@ -44,6 +44,16 @@ describe('a mirror', () => {
     assert.equal(decide({ a: 'dead', drbd: { b: 'disconnected' } }), 'none');
   });
 
+  it('counts as behind if only its secondary node has come back from a power cut', () => {
+    for (const a of ['dead', 'no-reply'] as const) assert.equal(decide({ a, drbd: { b: 'lost' } }), 'behind');
+    assert.equal(decide({ drbd: { a: 'lost', b: 'lost' } }), 'none');
+  });
+
+  it('is not behind because a failover has deactivated its disks', () => {
+    assert.equal(decide({ a: 'dead', drbd: { b: 'inactive' } }), 'none');
+    assert.equal(decide({ a: 'dead', job: 7, drbd: { b: 'lost' } }), 'none');
+  });
+
   it('is behind if its guest has arrived on the secondary node, and writes alone there', () => {
     assert.equal(decide({ a: 'dead', b: 'running', drbd: { b: 'disconnected' } }), 'behind');
   });

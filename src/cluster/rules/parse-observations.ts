@@ -1,0 +1,67 @@
+// Checks the stored observations of fencings before they are believed.
+
+import type { Observations } from './fencing-proof.ts';
+import { isWatchdogMemory } from './watchdog-proof.ts';
+
+/**
+ * Reads the JSON of `Observations`. Returns undefined for invalid text or another version. It is safe to start
+ * without observations: this can only remove proofs.
+ */
+export function parseObservations(text: string): Observations | undefined {
+  try {
+    const value: unknown = JSON.parse(text);
+    return isObservations(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function isObservations(value: unknown): value is Observations {
+  return (
+    isRecord(value) &&
+    value.version === 1 &&
+    isValidTime(value.atMs) &&
+    (value.ring === undefined || isCount(value.ring)) &&
+    isRecord(value.nodes) &&
+    Object.values(value.nodes).every(isNodeMemory)
+  );
+}
+
+function isNodeMemory(value: unknown): boolean {
+  return (
+    isRecord(value) &&
+    typeof value.member === 'boolean' &&
+    Array.isArray(value.olderEvents) &&
+    value.olderEvents.every((id) => typeof id === 'string') &&
+    Array.isArray(value.events) &&
+    value.events.every(isKnownEvent) &&
+    (value.watchdog === undefined || isWatchdogMemory(value.watchdog)) &&
+    (value.rejoinedAfterFencingMs === undefined || isValidTime(value.rejoinedAfterFencingMs))
+  );
+}
+
+function isKnownEvent(value: unknown): boolean {
+  return (
+    isRecord(value) &&
+    typeof value.id === 'string' &&
+    typeof value.action === 'string' &&
+    isValidTime(value.firstSeenMs) &&
+    typeof value.wasObserved === 'boolean' &&
+    (value.doubt === undefined || typeof value.doubt === 'string') &&
+    typeof value.goneSince === 'boolean' &&
+    (value.answeredMs === undefined || isValidTime(value.answeredMs))
+  );
+}
+
+/** `Date` throws for larger values (ECMA-262, time values), and that would end the pass. */
+function isValidTime(value: unknown): boolean {
+  return isCount(value) && Number(value) <= 8.64e15;
+}
+
+function isCount(value: unknown): boolean {
+  return typeof value === 'number' && Number.isInteger(value) && value >= 0;
+}
+
+function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
