@@ -1,4 +1,4 @@
-// Checks the stored observations of fencings before they are believed.
+// Checks the stored observations of fencings before they are used.
 
 import type { Observations } from './fencing-proof.ts';
 import { isWatchdogMemory } from './watchdog-proof.ts';
