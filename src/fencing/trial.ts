@@ -2,9 +2,9 @@
 
 import type { Env } from '../env/env.ts';
 import { BMC_PASSWORD_FILE } from '../env/paths.ts';
-import { CIB_FILE } from '../pacemaker/cib.ts';
+import { readStoredConfiguration } from '../pacemaker/cib.ts';
 import { listUsableDevices } from '../pacemaker/fencing.ts';
-import { childOf, describeOutcome, parseXml } from '../pacemaker/tools.ts';
+import { describeOutcome } from '../pacemaker/tools.ts';
 import { type ConfiguredDevice, type FencingSetup, readFencingSetup } from './devices.ts';
 import {
   aimAt,
@@ -73,11 +73,8 @@ export function tryConfiguredDevice(
 }
 
 /** Reads this member's copy of Pacemaker's configuration. Without one, there are no devices. */
-export async function readLocalFencingSetup({ files }: Env): Promise<FencingSetup> {
-  const file = files.read(CIB_FILE);
-  return readFencingSetup(
-    childOf(file.kind === 'text' ? await parseXml(file.text) : undefined, 'configuration'),
-  );
+export async function readLocalFencingSetup(env: Env): Promise<FencingSetup> {
+  return readFencingSetup(await readStoredConfiguration(env));
 }
 
 export interface PowerStatus {

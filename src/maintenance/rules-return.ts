@@ -2,7 +2,7 @@
 
 import type { MirrorState } from '../instances/facts.ts';
 import { describeState } from '../instances/rules/health.ts';
-import { BEHIND_TAG } from '../instances/rules/mirror.ts';
+import { findBehindTags } from '../instances/rules/mirror.ts';
 import type { PlacementFacts } from '../placement/facts.ts';
 import { findObjectionsToReturn } from '../placement/rules/place.ts';
 import { findDeparturesSince, KEEP_VOLUMES, replacedTag } from '../state/departure-tags.ts';
@@ -99,7 +99,7 @@ function findDoubtAboutVolumes(
   if (tags.includes(KEEP_VOLUMES)) return `they may have data that a repair has given up (${KEEP_VOLUMES})`;
   if (!tags.includes(replacedTag(node))) return 'no repair has recorded that it made a new copy of them';
   if (state.kind !== 'running') return describeState(state);
-  const isMirrored = mirror === 'in-sync' && !tags.some((tag) => tag.startsWith(BEHIND_TAG));
+  const isMirrored = mirror === 'in-sync' && findBehindTags(tags).length === 0;
   return isMirrored ? undefined : 'it does not have two other copies that are in sync';
 }
 
