@@ -72,7 +72,7 @@ async function shun(cluster: Cluster, node: string, before: ShunEntry | undefine
   if (addresses.length === 0) return failure(`No address of ${node} is known. Nothing was done.`);
   if (addresses.some((address) => own.includes(address)))
     return failure(`${node} is the master, which is never shunned. Nothing was done.`);
-  if (entries.length > 0 && endangersMaster(await queryVotes(env), entries))
+  if (entries.length > 0 && endangersMaster(await queryVotes(env), entries) && (await mayCorosyncRun(env)))
     return failure(
       `Without ${node} the master could lose its quorum, or be fenced. Nothing was done. See: corosync-quorumtool -s`,
     );
@@ -82,6 +82,12 @@ async function shun(cluster: Cluster, node: string, before: ShunEntry | undefine
     addresses,
     state: asked?.answers === false ? 'shunned' : 'shunned-up',
   });
+}
+
+/** pidof ends with 1 if it finds no such process. */
+async function mayCorosyncRun(env: Env): Promise<boolean> {
+  const found = await env.run({ program: 'pidof', args: ['corosync'], timeoutMs: 5_000 });
+  return found.kind !== 'exited' || found.code !== 1;
 }
 
 /** This host comes first. So the master knows why the node gives no answer, before it stops answering. */

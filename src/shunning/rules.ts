@@ -28,9 +28,10 @@ export function listAddresses(node: string, ssconf: Ssconf, own: readonly Entry[
 /**
  * Whether the master could lose against this node. To shun a member splits Corosync. Without quorum the master stops,
  * and a watchdog resets it with its guests. Of two members either may win, and fence the other.
+ * Votes that cannot be read are a danger, too.
  */
 export function endangersMaster(votes: VotesAnswer, own: readonly Entry[]): boolean {
-  if (votes.kind === 'unknown') return false;
+  if (votes.kind === 'unknown') return true;
   const [lost] = own.flatMap(({ id }) => votes.byNode.get(String(id)) ?? []);
   return lost !== undefined && (votes.byNode.size <= 2 || votes.total - lost < votes.needed);
 }

@@ -13,6 +13,7 @@ const USAGE = `usage, as root: npm run vagrant -- COMMAND
   validate            check the Vagrantfile for libvirt and VirtualBox
   emulated            vagrant up, the demo, vagrant destroy: without KVM, and with a libvirt of its own
   drbd                the drills with real DRBD, in such machines with slow clocks
+  watchdog            the drills with sbd and a watchdog device, in such machines
   emulated COMMAND... run another command with that libvirt
 
 LAB_DEBIAN=12 selects Debian 12 for the machines. The default is 13.`;
@@ -50,7 +51,7 @@ const VAGRANT_PACKAGES = [
   'procps',
 ];
 
-const DRBD_DRILLS = ['sh', 'packaging/with-setup.sh', 'node', 'test/vagrant/drbd.drill.ts'];
+const DRILLS = ['drbd', 'watchdog'];
 
 const HOUR_MS = 3_600_000;
 
@@ -98,7 +99,7 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   const debian = process.env.LAB_DEBIAN ?? '13';
   const release = RELEASES[debian];
   if (
-    !['box', 'validate', 'emulated', 'drbd'].includes(command) ||
+    !['box', 'validate', 'emulated', ...DRILLS].includes(command) ||
     release === undefined ||
     process.getuid?.() !== 0
   ) {
@@ -116,7 +117,11 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   const box = join(CACHE, `debian-${debian}${isSlow ? '-slow' : ''}.box`);
   if (command === 'box' || !existsSync(box)) await makeBox(release, box, work, isSlow);
   if (command === 'box') return 0;
-  if (command === 'drbd') return await runWithLibvirt(DRBD_DRILLS, work);
+  if (DRILLS.includes(command))
+    return await runWithLibvirt(
+      ['sh', 'packaging/with-setup.sh', 'node', `test/vagrant/${command}.drill.ts`],
+      work,
+    );
   return await runWithLibvirt(argv.length === 0 ? ['test/vagrant/scenario.sh'] : argv, work);
 }
 

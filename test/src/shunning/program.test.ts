@@ -25,7 +25,7 @@ const addressOf = (node: string): string => `192.0.2.${node.slice(1)}`;
 const NO_REPLY = { kind: 'failed', code: 'ETIMEDOUT', message: 'no answer' } as const;
 
 /** Four nodes that are on. h1 is the master. */
-function makeCluster(votes = '') {
+function makeCluster(votes = '', isCorosyncRunning = true) {
   const off = new Set<string>();
   const rules = new Map<string, string>();
   const clock = { ms: 0 };
@@ -41,7 +41,7 @@ function makeCluster(votes = '') {
       if (program === 'nft') rules.set(node, input);
       return {
         kind: 'exited',
-        code: 0,
+        code: program === 'pidof' && !isCorosyncRunning ? 1 : 0,
         stdout: program === 'corosync-quorumtool' ? votes : '',
         stderr: '',
         durationMs: 0,
@@ -126,7 +126,7 @@ test('all other nodes drop both addresses of a node, from power-off until power-
 });
 
 test('the links of Corosync in a third network are dropped too, whatever the node is called there', async () => {
-  const { run, rules, disks } = makeCluster();
+  const { run, rules, disks } = makeCluster('', false);
   const nodes = [
     'name: h2\nring0_addr: 198.51.100.2',
     'name: h3\nring0_addr: 198.51.100.3\nring1_addr: h3-link',
@@ -160,6 +160,16 @@ test('a member is not shunned if the master could lose against it', async () => 
   assert.deepEqual(await shunH2([1, 2], 3, 2), ['failed', 0], 'a quorum device');
   assert.deepEqual(await shunH2([1, 2, 3, 4], 4, 3), ['done', 3]);
   assert.deepEqual(await shunH2([1], 1, 1), ['done', 3], 'it is gone already');
+});
+
+test('without known votes a node of Corosync is shunned only if Corosync does not run here', async () => {
+  const shunH2 = async (isCorosyncRunning: boolean) => {
+    const { run, disks } = makeCluster('', isCorosyncRunning);
+    disks.get('h1')?.set(COROSYNC_CONF, 'nodelist {\nnode {\nname: h2\nnodeid: 2\n}\n}\n');
+    return (await run('h1', 'power-off', 'h2')).kind;
+  };
+  assert.equal(await shunH2(true), 'failed');
+  assert.equal(await shunH2(false), 'done');
 });
 
 test('an order that misses a node fails, and the daemon sends it when that node is back', async () => {
