@@ -10,7 +10,7 @@ import { masterOf } from '../instances.ts';
 import { closeLab, type Lab } from '../lab.ts';
 import { addSecondNetwork } from '../links.ts';
 import { fullName, hostAddress, replicationAddress } from '../network.ts';
-import { openOwnLab, readmit, waitUntilHealthy } from './drill-lab.ts';
+import { openOwnLab, readmit, SETTLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 
 let lab: Lab;
@@ -128,7 +128,7 @@ test('with use-poweroff a dead master is shunned, and its guest comes back on an
     // Its probe has failed while it was alone. So Pacemaker starts the role again, and may try that node first.
     const isMember = async () => (await lab.membersOnline()).includes(master);
     await lab.waitFor(`${master} a member again`, isMember, 60_000);
-    await lab.exec(master, ['crm_resource', '--wait'], { timeoutMs: 180_000 });
+    await lab.exec(master, SETTLE, { timeoutMs: 180_000 });
     assert.notEqual(await masterOf(lab), master);
     await readmit(lab, master);
   });
