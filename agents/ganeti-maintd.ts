@@ -8,11 +8,10 @@ import { HttpChild } from '../src/env/http-child.ts';
 import type { HttpAnswer } from '../src/env/http-server.ts';
 import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { openForAppend, realEnv, realFiles, testRoot } from '../src/env/real.ts';
+import type { ClusterView } from '../src/health/observe.ts';
 import { describeMaintenanceDaemon, lookUpPort, type MaintenanceOptions } from '../src/maintd/options.ts';
-import type { ClusterView } from '../src/monitoring/cluster-view.ts';
 import type { MaintdView } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
-import type { RepairPassReport } from '../src/repair/pass.ts';
 
 /** The daemon mostly waits. So it does without V8's compilers and without a growing young heap, which cost memory. */
 const SMALL_V8 = '--no-turbofan --no-maglev --no-sparkplug --semi-space-growth-factor=1';
@@ -36,10 +35,10 @@ export async function main(args: readonly string[]): Promise<void> {
   const env = realEnv(process.env, createLog(options));
   const port = options.port ?? (await lookUpPort(env));
   const { runMaintenanceDaemon } = await import('../src/maintd/daemon.ts');
-  let last: { readonly view: MaintdView; readonly pass: RepairPassReport | undefined } | undefined;
+  let last: MaintdView | undefined;
   const http = createHttp(env, options, () => last);
-  const publish = (view: MaintdView, pass: RepairPassReport | undefined): void => {
-    last = { view, pass };
+  const publish = (view: MaintdView): void => {
+    last = view;
     if (port !== 0) http.listenAt({ host: bind ?? view.masterIp, port });
   };
   try {
@@ -64,16 +63,18 @@ function createLog({ debug, log: file }: MaintenanceOptions): Log {
 function createHttp(
   env: Env,
   { showReports }: MaintenanceOptions,
-  getLast: () => { readonly view: MaintdView; readonly pass: RepairPassReport | undefined } | undefined,
+  getLast: () => MaintdView | undefined,
 ): HttpChild {
   let sharedView: (() => Promise<ClusterView | undefined>) | undefined;
   // Loaded at the first request, because many daemons are never asked.
   const answer = async (path: HttpPath): Promise<HttpAnswer> => {
     const { answerRequest } = await import('../src/monitoring/http.ts');
-    const { shareClusterView } = await import('../src/monitoring/cluster-view.ts');
-    sharedView ??= shareClusterView(env, () => getLast()?.pass);
-    const seen = path === '/metrics' ? await sharedView() : undefined;
-    const view = getLast()?.view;
+    const { shareClusterView } = await import('../src/health/observe.ts');
+    const { readLogbook } = await import('../src/report/logbook.ts');
+    sharedView ??= shareClusterView(env);
+    const cluster = path === '/metrics' || path === '/ui' ? await sharedView() : undefined;
+    const seen = cluster && { ...cluster, failures: readLogbook(env).failures };
+    const view = getLast();
     if (view === undefined) throw new Error('there was no pass yet');
     return answerRequest(path, { ...view, seen, showsReports: showReports === true }, env.clock.now());
   };

@@ -28,6 +28,11 @@ export async function main([task = '']: readonly string[]): Promise<void> {
       process.stdout.write(`${asciiJson(await reportReadiness(env))}\n`);
       return;
     }
+    case 'logbook': {
+      const { answerWithLogbook } = await import('../src/report/logbook.ts');
+      process.stdout.write(`${asciiJson(answerWithLogbook(env))}\n`);
+      return;
+    }
     case 'shun': {
       const { answerExchange } = await import('../src/shunning/lists.ts');
       const answer = await answerExchange(env);
@@ -37,7 +42,7 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     }
     default:
       process.stderr.write(
-        'usage: ganeti-ha ganeti-node-hook {diagnose|repair|reports|guests|check|shun}; nothing was done\n',
+        'usage: ganeti-ha ganeti-node-hook {diagnose|repair|reports|guests|check|logbook|shun}; nothing was done\n',
       );
       process.exitCode = 64;
   }

@@ -6,7 +6,7 @@ import { realEnv } from '../src/env/real.ts';
 /** Runs the command line tool `gnt-ha`. */
 export async function main(args: readonly string[]): Promise<void> {
   // This overwrites the arguments in the list of processes. Setup may wait long at its question.
-  if (args.some((word) => word.startsWith('--fence-option'))) process.title = 'gnt-ha setup';
+  if (args.some((word) => /^--(?:fence-option|notify)/.test(word))) process.title = 'gnt-ha setup';
   const { runCommandLine } = await import('../src/cli/main.ts');
   const log = (level: string, message: string): void => {
     if (level !== 'debug') process.stderr.write(`${level.toUpperCase()}: ${message}\n`);

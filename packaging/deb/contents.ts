@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'nod
 import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
-import { EVENT_LOG_FILE, OWN_LOG_DIR, SIMULATE_DIR } from '../../src/env/paths.ts';
+import { EVENT_LOG_FILE, NOTIFY_DIR, OWN_LOG_DIR, SIMULATE_DIR } from '../../src/env/paths.ts';
 import { CONDITION_HOOKS } from '../../src/ganeti/conditions.ts';
 import { bashCompletion } from '../completion/bash.ts';
 import { agentPage, type Edition } from '../man/agent-page.ts';
@@ -19,6 +19,7 @@ const FOLDERS = [
   ['hooks', 'etc/ganeti/hooks'],
   ['diagnose', 'usr/share/ganeti-ha/node-diagnose-commands'],
   ['fencing', 'usr/share/ganeti-ha'],
+  ['notify', 'usr/share/ganeti-ha/notify'],
   ['monitoring', 'usr/share/ganeti-ha/monitoring'],
 ] as const;
 
@@ -52,7 +53,7 @@ export function stageContents(
   bundledPackages: readonly string[],
 ): void {
   cpSync(root, stage, { recursive: true, verbatimSymlinks: true });
-  for (const folder of [dirname(EVENT_LOG_FILE), OWN_LOG_DIR, SIMULATE_DIR])
+  for (const folder of [dirname(EVENT_LOG_FILE), OWN_LOG_DIR, SIMULATE_DIR, NOTIFY_DIR])
     mkdirSync(join(stage, folder), { recursive: true });
   for (const [from, to] of FOLDERS)
     cpSync(join(import.meta.dirname, '..', from), join(stage, to), { recursive: true });
@@ -70,6 +71,7 @@ export function stageContents(
     ['usr/share/bash-completion/completions/gnt-ha', bashCompletion()],
     ['usr/share/fish/vendor_completions.d/gnt-ha.fish', source('../completion/gnt-ha.fish')],
     ['usr/share/zsh/vendor-completions/_gnt-ha', source('../completion/_gnt-ha')],
+    ['etc/cron.d/ganeti-ha-notify', source('cron')],
     ['etc/logrotate.d/ganeti-ha', source('logrotate')],
     ['usr/lib/tmpfiles.d/ganeti-ha.conf', source('tmpfiles.conf')],
     [`${UNITS}/ganeti-maintd.service`, source('ganeti-maintd.service')],

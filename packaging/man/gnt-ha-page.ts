@@ -1,6 +1,7 @@
 // The man page of the command line tool.
 
 import type { Option } from 'commander';
+import { findHelp } from '../../src/cli/help.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { type Subcommand, USAGE_ERROR } from '../../src/cli/shared.ts';
 import { REPAIR_USAGE_ERROR } from '../../src/cli/texts.ts';
@@ -70,6 +71,7 @@ function sections(verb: Subcommand, above: string): readonly string[] {
     return argument.required ? ` ${word}` : ` [${word}]`;
   });
   const options = command.options.length === 0 ? '' : ' [options]';
+  const example = above === 'gnt-ha' ? findHelp(command.name())?.example : undefined;
   const parts = [
     subheading(`${name}${options}${words.join('')}`),
     paragraph(sentence(command.description())),
@@ -77,6 +79,7 @@ function sections(verb: Subcommand, above: string): readonly string[] {
       entry(`${argument.name()}`, [sentence(argument.description)]),
     ),
     ...command.options.map(optionEntry),
+    ...(example === undefined ? [] : [paragraph(`Example: gnt-ha ${example}`)]),
   ];
   return [...parts, ...(verb.subcommands ?? []).flatMap((below) => sections(below, name))];
 }

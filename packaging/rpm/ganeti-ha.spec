@@ -18,7 +18,8 @@ Requires: (pacemaker or pacemaker-remote)
 Requires: pacemaker-cli
 Requires: resource-agents
 Requires: logrotate
-Recommends: fence-agents-all, ganeti, nftables
+Requires: crontabs
+Recommends: curl, fence-agents-all, ganeti, nftables
 Suggests: pcs
 
 %description
@@ -60,6 +61,7 @@ set -- remove
 /etc/ganeti/hooks/instance-*.d/*
 /etc/ganeti/hooks/node-*.d/*
 /etc/ganeti-ha
+%config(noreplace) /etc/cron.d/ganeti-ha-notify
 %config(noreplace) /etc/logrotate.d/ganeti-ha
 /usr/lib/ganeti-ha
 /usr/lib/ocf/resource.d/ganeti

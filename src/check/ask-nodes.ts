@@ -91,6 +91,10 @@ function buildRequest(
 /** A variable of a process holds 128 KiB. So a node gets more paths than these in further requests. */
 const PATHS_PER_REQUEST = 500;
 
+export function requestPaths(dataDir: string, paths: readonly string[]): NodeRequest {
+  return { dataDir, targets: [], tried: [], paths: [...paths], isPathsOnly: true };
+}
+
 /** Asks one node. The answer is unknown unless the node has looked at every path of the request. */
 export async function askReadiness(
   env: Env,
@@ -107,8 +111,7 @@ export async function askReadiness(
   if ('kind' in lacking) return toUnknown(lacking);
   const missingPaths = [...first.value.missingPaths, ...lacking];
   while (paths.length > 0) {
-    const more = { dataDir, targets: [], tried: [], paths: paths.splice(0, PATHS_PER_REQUEST) };
-    const answer = await askHook(env, address, more);
+    const answer = await askHook(env, address, requestPaths(dataDir, paths.splice(0, PATHS_PER_REQUEST)));
     if (answer.kind === 'unknown') return answer;
     missingPaths.push(...answer.value.missingPaths);
   }

@@ -18,6 +18,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { listAllSimulations } from '../ocf/simulation.ts';
 import { listUsableDevices } from '../pacemaker/fencing.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
+import { listReceivers } from '../state/receivers.ts';
 
 /** The name of the hook, below `/etc/ganeti/hooks`. */
 export const CHECK_HOOK = 'maintd-check';
@@ -35,6 +36,8 @@ const REQUEST = v.object({
   paths: TEXTS,
   /** Only for a master candidate: its name in Ganeti. */
   candidate: v.optional(v.string()),
+  /** Nothing but `paths` is looked at. */
+  isPathsOnly: v.optional(v.boolean()),
 });
 
 export type NodeRequest = v.InferOutput<typeof REQUEST>;
@@ -53,6 +56,7 @@ export const READINESS = v.object({
   sbd: v.optional(SBD_REPORT),
   missingPaths: TEXTS,
   simulations: TEXTS,
+  notify: v.optional(v.object({ receivers: TEXTS, refusals: TEXTS, hasCron: v.boolean() })),
   /** Why it could not work as the master. Each is a clause that follows the name of the node. */
   obstacles: TEXTS,
   /** What did not answer it in time. That may be an obstacle, or only a busy node. */
@@ -74,22 +78,39 @@ const AT_ONCE = 8;
 export async function reportReadiness(env: Env): Promise<Readiness> {
   const request = v.parse(REQUEST, parseJson(env.vars.GANETI_MAINTD_REQUEST ?? ''));
   const { dataDir, paths, candidate } = request;
-  const [fencing, bmcAddresses, sbd, obstacles] = await Promise.all([
+  if (request.isPathsOnly === true) return reportPaths(env, paths);
+  const [fencing, bmcAddresses, sbd, obstacles, cron] = await Promise.all([
     askFencer(env, request),
     readOwnBmcAddresses(env),
     reportSbd(env),
     candidate === undefined ? [] : findObstacles(env, dataDir, candidate),
+    env.run({ program: 'pidof', args: ['cron', 'crond'], timeoutMs: TIMEOUT_MS }),
   ]);
   const configuration = candidate === undefined ? undefined : readOwnConfiguration(env, dataDir);
   return {
+    ...reportPaths(env, paths),
     ...fencing,
     bmcAddresses: [...bmcAddresses],
     sbd,
-    missingPaths: paths.filter((path) => ['missing', 'unreadable'].includes(env.files.stat(path).kind)),
+    notify: { ...listReceivers(env), hasCron: cron.kind === 'exited' && cron.code === 0 },
     simulations: [...listAllSimulations(env)],
     obstacles: obstacles.flatMap((found) => (typeof found === 'string' ? [found] : [])),
     doubts: obstacles.flatMap((found) => (typeof found === 'string' ? [] : [found.doubt])),
     ...(configuration?.kind === 'known' && { serial: configuration.serial }),
+  };
+}
+
+/** Starts no process, because the maintenance daemon asks this again and again. */
+export function reportPaths({ files }: Pick<Env, 'files'>, paths: readonly string[]): Readiness {
+  const missingPaths = paths.filter((path) => ['missing', 'unreadable'].includes(files.stat(path).kind));
+  return {
+    missingPaths,
+    usable: {},
+    trials: [],
+    bmcAddresses: [],
+    simulations: [],
+    obstacles: [],
+    doubts: [],
   };
 }
 

@@ -2,15 +2,23 @@
 
 import { Command } from 'commander';
 import { observeForCheck } from '../check/observe.ts';
-import { answerQuestions, type CheckReport, predictAll } from '../check/rules/all.ts';
+import { answerQuestions, type Cause, type CheckReport, listCauses, predictAll } from '../check/rules/all.ts';
 import { type CheckStatus, PROBLEMS } from '../check/rules/finding.ts';
-import type { Env } from '../env/env.ts';
 import { resolveName } from '../ganeti/names.ts';
-import type { Ssconf } from '../ganeti/ssconf.ts';
-import { runOnNode } from '../ganeti/ssh.ts';
-import { inspect } from './inspection.ts';
+import { inspect } from '../health/inspect.ts';
+import { NOT_SET_UP } from '../health/rules.ts';
+import { formatProblem } from '../health/texts.ts';
 import { formatJson } from './json.ts';
-import { formatSection, formatTable, outputOption, resourceDirs, type Subcommand } from './shared.ts';
+import {
+  askMaster,
+  formatSection,
+  formatTable,
+  hereOption,
+  outputOption,
+  resourceDirs,
+  type Subcommand,
+} from './shared.ts';
+import { colourStates } from './terminal.ts';
 
 /** The exit codes of Nagios plugins. */
 export const CHECK_EXIT_CODES: Readonly<Record<CheckStatus, number>> = {
@@ -21,26 +29,37 @@ export const CHECK_EXIT_CODES: Readonly<Record<CheckStatus, number>> = {
 };
 
 /** The first line. It fits into the status line of Nagios. */
-function summaryOf({ status, results }: CheckReport, failure = 'the next failure'): string {
+function summaryOf(report: CheckReport, failure = 'the next failure'): string {
+  const { status, results } = report;
   if (status === 'ok') return `OK: ${failure} would be handled (${results.length} checks)`;
   const groups = PROBLEMS.flatMap((problem) => {
-    const ids = results.filter((result) => result.status === problem).map(({ id }) => id);
+    const ids = listCauses(report)
+      .filter((cause) => cause.status === problem)
+      .map(nameCause);
     return ids.length === 0 ? [] : [`${problem.toUpperCase()}: ${ids.join(', ')}`];
   });
   return groups.join('; ') || 'UNKNOWN: only the master can answer some questions';
 }
 
-/** Problems come first, each with its remedy on the next line. */
-function checkText(report: CheckReport, master: string, prediction: WholePrediction | undefined): string {
+function nameCause({ ids: [first, ...others] }: Cause): string {
+  return others.length === 0 ? `${first}` : `${first} and ${others.length} more`;
+}
+
+/** Problems come first, each with its remedy on the next line. `isShort`: without the answers that are OK. */
+export function checkText(
+  report: CheckReport,
+  master: string,
+  prediction: WholePrediction | undefined,
+  isShort = prediction !== undefined,
+): string {
   const { results, onlyOnMaster } = report;
-  const rows = [...PROBLEMS, ...(prediction ? [] : ['ok' as const])].flatMap((wanted) =>
-    results
-      .filter(({ status }) => status === wanted)
-      .flatMap(({ id, status, text, remedy }) => [
-        [status.toUpperCase(), id, toOneLine(text)],
-        ...(remedy === '' ? [] : [['', '', toOneLine(remedy)]]),
-      ]),
+  const good = results.flatMap((result) =>
+    result.status === 'ok' && !isShort ? [{ ...result, ids: [result.id] }] : [],
   );
+  const rows = [...listCauses(report), ...good].flatMap((cause) => [
+    [cause.status.toUpperCase(), nameCause(cause), toOneLine(cause.text)],
+    ...(cause.remedy === '' ? [] : [['', '', toOneLine(cause.remedy)]]),
+  ]);
   const skipped = onlyOnMaster.length === 0 ? [] : [onlyOnMaster.join(', ')];
   const lines = [...formatTable(rows), ...formatSection(`only the master can answer (${master})`, skipped)];
   const parts = [
@@ -105,7 +124,7 @@ export const checkCommand: Subcommand = {
           'check whether the next failure would be handled. It asks the scheduler and the fencers of Pacemaker, the fence devices, the nodes and the repair planner. Changes nothing. Exit codes as for Nagios plugins: 0 OK, 1 WARNING, 2 FAILED, 3 UNKNOWN',
         )
         .option('--fail <nodes...>', 'show what would happen if these nodes failed now, at the same time')
-        .option('--here', 'on another node than the master: do not ask the master by ssh')
+        .addOption(hereOption())
         .addOption(outputOption()),
     ),
   usageCode: CHECK_EXIT_CODES.unknown,
@@ -118,22 +137,21 @@ export const checkCommand: Subcommand = {
     };
     const inspected = await inspect(env, options);
     if (inspected.kind === 'no-cluster') return giveUp(inspected.text);
-    const {
-      parameters,
-      inspection: { snapshot },
-    } = inspected;
+    if (!inspected.isSetUp) return giveUp(formatProblem(NOT_SET_UP));
+    const { parameters } = inspected;
+    const { snapshot } = inspected.inspection;
     const { ssconf, onMaster } = snapshot;
     const wrong = options.fail?.find((name) => resolveName(name, ssconf.nodeList) === undefined);
     if (wrong !== undefined) return giveUp(`"${wrong}" is not exactly one node. See: gnt-node list`);
     const together = options.fail && [
       ...new Set(options.fail.flatMap((name) => resolveName(name, ssconf.nodeList) ?? [])),
     ];
-    const answer =
-      onMaster || options.here === true
-        ? undefined
-        : await askMaster(env, parameters.dataDir, ssconf, options);
+    const words = ['check', `--output=${options.output}`, ...(together ? ['--fail', ...together] : [])];
+    const isAsked = !onMaster && options.here !== true;
+    const answer = isAsked ? await askMaster(env, parameters.dataDir, ssconf, words) : undefined;
+    const colour = options.output === 'json' ? undefined : colourStates;
     if (answer !== undefined) {
-      print(answer.stdout);
+      print(answer.stdout, colour);
       return answer.code;
     }
     const facts = await observeForCheck(env, snapshot, parameters, together);
@@ -141,26 +159,9 @@ export const checkCommand: Subcommand = {
     const [failure] = facts.schedules;
     const prediction =
       together && facts.master && failure ? predictAll(facts, facts.master, failure) : undefined;
-    print(
-      options.output === 'json'
-        ? formatJson('check', { ...report, prediction })
-        : checkText(report, ssconf.masterNode, prediction),
-    );
+    const results = report.results.map(({ fix: _, ...result }) => result);
+    const json = formatJson('check', { ...report, results, prediction });
+    print(options.output === 'json' ? json : checkText(report, ssconf.masterNode, prediction), colour);
     return CHECK_EXIT_CODES[report.status];
   },
 };
-
-const MASTER_TIMEOUT_MS = 60_000;
-
-/** Only the master can answer most questions. Undefined if it cannot be reached, or has another version. */
-async function askMaster(env: Env, dataDir: string, ssconf: Ssconf, { output, fail }: Options) {
-  const words = ['gnt-ha', 'check', '--here', `--output=${output}`, ...(fail ? ['--fail', ...fail] : [])];
-  const outcome = await runOnNode(env, dataDir, ssconf, {
-    node: ssconf.masterNode,
-    words,
-    timeoutMs: MASTER_TIMEOUT_MS,
-  });
-  return outcome.kind === 'exited' && outcome.code <= CHECK_EXIT_CODES.unknown && outcome.stdout !== ''
-    ? outcome
-    : undefined;
-}

@@ -67,6 +67,50 @@ const PAUSE = v.strictObject({
   untilMs: v.optional(TIMESTAMP),
 });
 
+const OBSERVED_STATE = v.picklist([
+  'twice',
+  'interrupted',
+  'unknown',
+  'down',
+  'paused',
+  'busy',
+  'user-down',
+  'stopped',
+  'running',
+]);
+
+const SECONDS = v.pipe(v.number(), v.description('since the first known moment of the failure'));
+
+/** `gnt-ha report`. Null means unknown. */
+export const REPORT_SHAPE = v.strictObject({
+  id: v.string(),
+  atMs: TIMESTAMP,
+  nodes: v.array(v.string()),
+  isOver: v.boolean(),
+  result: v.string(),
+  steps: v.array(
+    v.strictObject({
+      step: v.picklist(['died', 'noticed', 'fenced', 'master', 'offline']),
+      node: v.string(),
+      sinceSeconds: SECONDS,
+      seconds: SECONDS,
+    }),
+  ),
+  instances: v.nullable(
+    v.array(
+      v.strictObject({
+        instance: v.string(),
+        from: v.string(),
+        to: v.nullable(v.string()),
+        sinceSeconds: SECONDS,
+        seconds: v.nullable(SECONDS),
+        now: v.nullable(v.strictObject({ node: v.string(), state: OBSERVED_STATE })),
+      }),
+    ),
+  ),
+  left: v.nullable(v.array(v.string())),
+});
+
 /** Null means unknown. */
 export const STATUS_SHAPE = v.strictObject({
   health: v.picklist(['healthy', 'degraded', 'acting', 'unknown']),
@@ -103,6 +147,11 @@ export const STATUS_SHAPE = v.strictObject({
       pending: DECISION_SHAPE,
     }),
   ),
+  instances: v.nullable(
+    v.array(
+      v.strictObject({ instance: v.string(), node: v.string(), state: OBSERVED_STATE, protection: NAME }),
+    ),
+  ),
   limit: v.nullable(
     v.strictObject({
       slots: v.number(),
@@ -135,6 +184,7 @@ export const STATUS_SHAPE = v.strictObject({
       withoutTag: v.nullable(COUNT),
     }),
   ),
+  failure: v.nullable(v.pick(REPORT_SHAPE, ['id', 'atMs', 'nodes', 'result'])),
   gaps: v.array(v.string()),
   last: v.array(ENTRY),
 });
@@ -215,17 +265,7 @@ export const INSTANCE_SHAPE = v.strictObject({
   instance: v.string(),
   state: INSTANCE_STATE,
   because: v.string(),
-  observed: v.picklist([
-    'twice',
-    'interrupted',
-    'unknown',
-    'down',
-    'paused',
-    'busy',
-    'user-down',
-    'stopped',
-    'running',
-  ]),
+  observed: OBSERVED_STATE,
   mirror: v.picklist(['none', 'in-sync', 'syncing', 'behind', 'unknown']),
   problem: v.strictObject({
     kind: v.picklist(['healthy', 'broken', 'blocked']),
@@ -331,6 +371,8 @@ export const REPAIR_EVENT_SHAPE = v.variant('event', [
 export const JSON_SHAPES = {
   status: STATUS_SHAPE,
   check: CHECK_SHAPE,
+  report: REPORT_SHAPE,
+  'report --list': v.array(REPORT_SHAPE),
   why: WHY_SHAPE,
   history: v.array(ENTRY),
   'pause --list': v.array(PAUSE),

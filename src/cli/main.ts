@@ -4,18 +4,22 @@ import { Command, CommanderError } from 'commander';
 import type { Env, LogLevel } from '../env/env.ts';
 import { checkCommand } from './check.ts';
 import { harepCommand } from './harep.ts';
+import { findHelp } from './help.ts';
 import { incidentsCommand } from './incidents.ts';
 import { snapshotCommand } from './inspection.ts';
 import { maintenanceCommand } from './maintenance-command.ts';
 import { metricsCommand } from './metrics.ts';
+import { notifyCommand } from './notify.ts';
 import { pauseCommand, resumeCommand } from './pause.ts';
 import { readmitCommand } from './readmit.ts';
 import { rehearseCommand } from './rehearse.ts';
 import { releaseCommand } from './release.ts';
 import { repairCommand } from './repair.ts';
+import { reportCommand } from './report.ts';
 import { setupCommand } from './setup.ts';
 import { type CommandIo, type Subcommand, USAGE_ERROR } from './shared.ts';
-import { overwriteText, statusCommand, type Terminal } from './status.ts';
+import { statusCommand } from './status.ts';
+import { overwriteText, type Terminal } from './terminal.ts';
 import { historyCommand, whyCommand } from './why.ts';
 
 interface CliAnswer {
@@ -27,20 +31,22 @@ interface CliAnswer {
 /** In the order of the help and the man page. */
 export const SUBCOMMANDS: readonly Subcommand[] = [
   setupCommand,
-  statusCommand,
   checkCommand,
-  whyCommand,
-  snapshotCommand,
-  historyCommand,
-  maintenanceCommand,
+  notifyCommand,
   rehearseCommand,
-  metricsCommand,
-  pauseCommand,
-  resumeCommand,
-  releaseCommand,
+  statusCommand,
+  reportCommand,
+  whyCommand,
+  historyCommand,
+  incidentsCommand,
   readmitCommand,
   repairCommand,
-  incidentsCommand,
+  releaseCommand,
+  maintenanceCommand,
+  pauseCommand,
+  resumeCommand,
+  metricsCommand,
+  snapshotCommand,
   harepCommand,
 ];
 
@@ -75,10 +81,13 @@ export async function runCommandLine(
     if (live === undefined) out[stream] += text;
     else live(stream, text);
   };
-  const print = (text: string): void => write('stdout', replaceControlCharacters(text));
+  const hasColours = terminal() !== undefined && !env.vars.NO_COLOR && env.vars.TERM !== 'dumb';
+  const show = (text: string, colour?: (text: string) => string): void =>
+    write('stdout', hasColours && colour !== undefined ? colour(text) : text);
+  const print: CommandIo['print'] = (text, colour) => show(replaceControlCharacters(text), colour);
   const warn = (text: string): void => write('stderr', replaceControlCharacters(text));
-  const redraw = (text: string): void =>
-    write('stdout', overwriteText(replaceControlCharacters(text), terminal()));
+  const redraw: CommandIo['redraw'] = (text, colour) =>
+    show(overwriteText(replaceControlCharacters(text), terminal()), colour);
   const io: CommandIo = { print, warn, redraw, ...person };
   const safeEnv = {
     ...env,
@@ -88,6 +97,21 @@ export async function runCommandLine(
   return { code, ...out };
 }
 
+function describeProgram(version: string, io: CommandIo): Command {
+  return (
+    new Command('gnt-ha')
+      .description('High availability for Ganeti. Run it as root, and best on the Ganeti master.')
+      .version(`ganeti-ha ${version}`)
+      .exitOverride()
+      // Options after a subcommand belong to the subcommand, even if its parent has an option of the same name.
+      .enablePositionalOptions()
+      .commandsGroup('More:')
+      .configureHelp({ subcommandTerm: (command) => command.name() })
+      .helpCommand('help [command]', 'the details of a command, with an example')
+      .configureOutput({ writeOut: (text) => io.print(text), writeErr: io.warn })
+  );
+}
+
 /** Parses the arguments, runs the subcommand that they name, and returns the exit code. */
 async function runSubcommand(
   env: Env,
@@ -95,13 +119,7 @@ async function runSubcommand(
   version: string,
   io: CommandIo,
 ): Promise<number> {
-  const program = new Command('gnt-ha')
-    .description('high availability for Ganeti: the command line for administrators')
-    .version(`ganeti-ha ${version}`)
-    .exitOverride()
-    // Options after a subcommand belong to the subcommand, even if its parent has an option of the same name.
-    .enablePositionalOptions()
-    .configureOutput({ writeOut: io.print, writeErr: io.warn });
+  const program = describeProgram(version, io);
   let code = 0;
   let usageCode = USAGE_ERROR;
   const add = (to: Command, subcommand: Subcommand): void => {
@@ -111,6 +129,12 @@ async function runSubcommand(
       throw error;
     });
     command.enablePositionalOptions();
+    const help = to === program ? findHelp(command.name()) : undefined;
+    if (help !== undefined)
+      command
+        .helpGroup(help.group)
+        .summary(help.summary)
+        .addHelpText('after', `\nExample:\n  gnt-ha ${help.example}`);
     for (const child of subcommand.subcommands ?? []) add(command, child);
     command.action(async () => {
       code = await subcommand.run(env, command, io);

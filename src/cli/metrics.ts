@@ -1,10 +1,10 @@
 // `gnt-ha metrics`: prints the metrics for Prometheus, or writes them to a file.
 
 import { Command } from 'commander';
-import { viewCluster } from '../monitoring/cluster-view.ts';
+import { viewCluster } from '../health/observe.ts';
 import { metricsText } from '../monitoring/metrics.ts';
-import { readRepairState } from '../state/repair-state.ts';
-import { noClusterText, type Subcommand } from './shared.ts';
+import { readLogbook } from '../report/logbook.ts';
+import type { Subcommand } from './shared.ts';
 
 export const metricsCommand: Subcommand = {
   describe: () =>
@@ -20,11 +20,10 @@ export const metricsCommand: Subcommand = {
     const { write: path } = command.opts<{ write?: string }>();
     const view = await viewCluster(env);
     if (view.kind !== 'seen') {
-      warn(`${noClusterText(view)}\n`);
+      warn(`${view.text}\n`);
       return 3;
     }
-    const repairs = readRepairState(env);
-    const text = metricsText({ cluster: view.cluster, view, daemon: repairs && { repairs } });
+    const text = metricsText({ ...view, failures: readLogbook(env).failures });
     if (path === undefined) {
       print(text);
       return 0;

@@ -13,11 +13,11 @@ import { locateMaster } from '../cluster/self.ts';
 import { endPause, readOverrides, UPSTREAM_PAUSE_FILE, writePause } from '../cluster/stored-overrides.ts';
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { noClusterText } from '../ganeti/ssconf.ts';
 import { formatJson } from './json.ts';
 import {
   type CommandIo,
   dataDirOption,
-  noClusterText,
   operatorName,
   outputOption,
   parseDuration,

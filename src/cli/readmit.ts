@@ -14,12 +14,12 @@ import { type LuxiCall, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi
 import { resolveName } from '../ganeti/names.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
+import { inspect } from '../health/inspect.ts';
 import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withLock, withPassLock } from '../state/lock.ts';
 import { bringBack } from './bring-back.ts';
-import { inspect } from './inspection.ts';
 import { type CommandIo, dataDirOption, operatorName, runDirOption, type Subcommand } from './shared.ts';
 
 interface ReadmitOptions {

@@ -8,9 +8,9 @@ import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
+import { type Inspection, inspect } from '../health/inspect.ts';
 import { waitsForSlot } from '../nodes/rules/offline.ts';
 import type { Plan } from '../nodes/rules/plan.ts';
-import { type Inspection, inspect } from './inspection.ts';
 import { type CommandIo, dataDirOption, operatorName, type Subcommand, USAGE_ERROR } from './shared.ts';
 
 interface ReleaseOptions {

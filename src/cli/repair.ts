@@ -2,7 +2,7 @@
 
 import { Command, Option } from 'commander';
 import type { Env } from '../env/env.ts';
-import { formatTime } from '../env/format.ts';
+import { formatTime, inBrackets } from '../env/format.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import { isObservedHealthy, toShownState } from '../instances/rules/health.ts';
 import type {
@@ -230,7 +230,7 @@ function actionLines({ instance, policy, waitsFor, because, next }: InstanceView
   const actionText = outcome === undefined ? waitsFor.replace('the next pass: ', '') : OUTCOME_TEXTS[outcome];
   const { set = [], remove = [] } = 'set' in next ? next : {};
   return [
-    `${instance}: ${actionText} (policy ${policyText(policy)})`,
+    `${instance}: ${actionText} ${inBrackets(`policy ${policyText(policy)}`)}`,
     `  ${because}`,
     ...set.map((tag) => `  + ${tag}`),
     ...remove.map((tag) => `  - ${tag}`),

@@ -4,6 +4,8 @@ import { locateMaster } from '../cluster/self.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
+import { viewCluster } from '../health/observe.ts';
+import { formatProblem } from '../health/texts.ts';
 import { chooseNext, isAbandoned, isReboot, type RollingNode } from '../maintenance/rules-rolling.ts';
 import { rollingTag } from '../maintenance/rules-tags.ts';
 import {
@@ -15,7 +17,6 @@ import {
   withMaster,
 } from '../maintenance/steps.ts';
 import { type Ending, MAX_COMMAND_MS, maintain, repeat, type Session } from './maintenance.ts';
-import { gatherStatus } from './status.ts';
 
 /**
  * Runs the command on each node, while the node is empty. Goes on where an earlier call of the same command was
@@ -92,11 +93,12 @@ async function isClusterHealthy(session: Session): Promise<boolean> {
   const { env, io, dataDir, runDir } = session;
   let untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
   const isHealthy = await repeat(session, async () => {
-    const { health, problems } = await gatherStatus(env, { dataDir, runDir }, {});
-    if (health === 'healthy') return { end: true };
-    const why = problems[0] ?? `the cluster is ${health}`;
+    const view = await viewCluster(env, { dataDir, runDir }, {});
+    const { state, problems } = view.kind === 'seen' ? view.health : { state: 'unknown', problems: [] };
+    if (state === 'healthy') return { end: true };
+    const why = problems.map(formatProblem)[0] ?? `the cluster is ${state}`;
     // The mirrors of the node that has just come back may need much longer to catch up.
-    const isSyncing = problems.length > 0 && problems.every((problem) => problem.startsWith('GNH435 '));
+    const isSyncing = problems.length > 0 && problems.every(({ code }) => code === 'GNH435');
     if (isSyncing) untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
     if (env.clock.monotonic() < untilMs) return { wait: why };
     io.warn(`No further node was begun, because the cluster is not healthy: ${why} See: gnt-ha status\n`);

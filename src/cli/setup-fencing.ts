@@ -2,6 +2,7 @@
 
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { formatCount } from '../env/format.ts';
 import {
   type FenceDevice,
   findForeignBmc,
@@ -181,6 +182,8 @@ async function tryDevices(
   { print, warn }: CommandIo,
 ): Promise<boolean> {
   let isFine = true;
+  let slowestMs = 0;
+  if (devices.length > 0) print(`Trying ${formatCount(devices.length, 'fence device')} ...\n`);
   for (const device of devices) {
     const { node, cord, addresses = [], password } = device;
     const name =
@@ -195,11 +198,11 @@ async function tryDevices(
     else if (trial.kind === 'off')
       warn(`${name} says "off", but that node runs. It belongs to another machine\n`);
     else if (trial.kind === 'no-answer') warn(`${name} does not answer: ${trial.message}\n`);
-    else {
-      print(`${name} answers after ${(trial.durationMs / 1_000).toFixed(1)} s.\n`);
-      if (trial.durationMs > SLOW_DEVICE_MS)
-        warn(`That is slow, and delays each failover. With fence_ipmilan try: --fence-option cipher=3\n`);
-    }
+    else slowestMs = Math.max(slowestMs, trial.durationMs);
   }
+  if (isFine && devices.length > 0)
+    print(`All answer, the slowest after ${(slowestMs / 1_000).toFixed(1)} s.\n`);
+  if (slowestMs > SLOW_DEVICE_MS)
+    warn(`That is slow, and delays each failover. With fence_ipmilan try: --fence-option cipher=3\n`);
   return isFine;
 }

@@ -5,24 +5,16 @@ import { locateMaster } from '../cluster/self.ts';
 import { DONE } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { SETUP_LOCK } from '../env/paths.ts';
-import { type FenceDevice, hideSecrets } from '../fencing/rules.ts';
-import { readSsconf } from '../ganeti/ssconf.ts';
+import type { FenceDevice } from '../fencing/rules.ts';
+import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
 import { MIN_TOKEN_MS } from '../pacemaker/detection.ts';
 import { parseXml, type XmlElement } from '../pacemaker/tools.ts';
 import { REPAIR_TYPES } from '../repair/facts.ts';
 import { AUTOREPAIR_PREFIX, readTag } from '../repair/tags.ts';
-import {
-  configurePacemaker,
-  dissolveCluster,
-  findClosedPort,
-  formCluster,
-  removeRoles,
-  waitForConnections,
-  waitForMembers,
-  waitForRoles,
-} from '../setup/apply.ts';
+import { dissolveCluster, removeRoles } from '../setup/apply.ts';
 import { findDifferences, findOtherAgents, keepProperties } from '../setup/cib.ts';
 import {
+  hashText,
   observeForSetup,
   observeQdeviceHost,
   queryConfiguration,
@@ -33,18 +25,15 @@ import { type Part, planConfiguration } from '../setup/rules/configuration.ts';
 import { planPasswordRemovals } from '../setup/rules/devices.ts';
 import type { Membership, MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import { planLevels } from '../setup/rules/levels.ts';
-import {
-  areAllNodesOwn,
-  describeStep,
-  isOwnClusterRunning,
-  planMembership,
-  planNodesOnly,
-} from '../setup/rules/plan.ts';
-import { DEFAULT_MEMBERS, planRemoteUndo, REMOTE_PORT } from '../setup/rules/remote.ts';
+import { outlinePlan } from '../setup/rules/outline.ts';
+import { areAllNodesOwn, isOwnClusterRunning, planMembership, planNodesOnly } from '../setup/rules/plan.ts';
+import { isTarget, planReceivers } from '../setup/rules/receivers.ts';
+import { DEFAULT_MEMBERS, planRemoteUndo } from '../setup/rules/remote.ts';
 import { describeWatchdog } from '../setup/rules/watchdog.ts';
 import { withLock } from '../state/lock.ts';
 import { type FencingOptions, findWorkingDevices } from './setup-fencing.ts';
-import { type CommandIo, dataDirOption, noClusterText, type Subcommand, USAGE_ERROR } from './shared.ts';
+import { offer, type SetupPlan } from './setup-run.ts';
+import { type CommandIo, dataDirOption, type Subcommand, USAGE_ERROR } from './shared.ts';
 
 interface SetupOptions extends FencingOptions {
   readonly dryRun?: boolean;
@@ -56,16 +45,8 @@ interface SetupOptions extends FencingOptions {
   readonly token?: number;
   readonly watchdog?: boolean;
   readonly qdevice?: string | false;
+  readonly notify?: readonly string[] | false;
   readonly dataDir: string;
-}
-
-interface SetupPlan {
-  readonly steps: readonly MembershipStep[];
-  readonly parts: readonly Part[];
-  /** Pacemaker's names of the remote nodes. */
-  readonly remote: readonly string[];
-  /** Steps that are done after the agents have started. */
-  readonly last: readonly MembershipStep[];
 }
 
 /**
@@ -80,14 +61,16 @@ async function completePlan(
   }: { readonly devices: readonly FenceDevice[] | undefined; readonly levels: string | undefined },
   present: XmlElement | undefined,
   { print, nodesOnly }: CommandIo & SetupOptions,
-): Promise<Omit<SetupPlan, 'last'>> {
+): Promise<Omit<SetupPlan, 'last' | 'outline'>> {
   const others = present === undefined ? [] : findOtherAgents(present);
   if (others.length > 0)
     print(`Pacemaker already runs the agents of ganeti-ha: ${others.join(', ')}. They stay as they are.\n`);
   for (const text of keepProperties(present).conflicts) print(`${text}\n`);
   const { wanted, remote } = planConfiguration(membership, devices, present, nodesOnly === true);
   const parts: Part[] = [];
-  for (const part of levels === undefined ? wanted : [...wanted, { xml: levels, needsConnections: false }]) {
+  for (const part of levels === undefined
+    ? wanted
+    : [...wanted, { text: 'set the order of the ways of fencing', xml: levels, needsConnections: false }]) {
     const element = await parseXml(part.xml);
     if (element !== undefined && findDifferences(element, present).length > 0) parts.push(part);
   }
@@ -102,7 +85,13 @@ function planAutorepair(
 ): readonly MembershipStep[] {
   const tag = `${AUTOREPAIR_PREFIX}${autorepair}`;
   if (policy === undefined && autorepair !== undefined)
-    return [{ text: 'allow repairs of instances', program: 'gnt-cluster', args: ['add-tags', tag] }];
+    return [
+      {
+        text: `allow the repair "${autorepair}" for all instances`,
+        program: 'gnt-cluster',
+        args: ['add-tags', tag],
+      },
+    ];
   if (policy === undefined)
     print(
       'Only instances with an autorepair tag start on other nodes. To allow it for all: --autorepair failover\n',
@@ -110,13 +99,6 @@ function planAutorepair(
   else if (autorepair !== undefined && policy !== tag)
     print(`Your tag ${policy} stays. To use --autorepair, first run: gnt-cluster remove-tags ${policy}\n`);
   return [];
-}
-
-function describePlan({ steps, parts, last }: SetupPlan): string {
-  const changes = parts.map(
-    ({ xml }) => `cibadmin --modify --allow-create --xml-pipe <<END\n${hideSecrets(xml)}END`,
-  );
-  return `${[...steps.map(describeStep), ...changes, ...last.map(describeStep)].join('\n')}\n`;
 }
 
 const NO_PACEMAKER =
@@ -156,7 +138,7 @@ async function change(
   options: SetupOptions,
   io: CommandIo,
 ): Promise<number> {
-  const { print, warn } = io;
+  const { warn } = io;
   const membership = options.nodesOnly === true ? planNodesOnly(facts) : planMembership(facts);
   if (membership.kind === 'refused') {
     warn(`${membership.text}. Nothing was changed.\n`);
@@ -180,6 +162,27 @@ async function change(
     io,
   );
   if (tried.kind === 'failed') return tried.exitCode;
+  return await offer(
+    env,
+    facts,
+    await planAll({ facts, membership, present, tried }, options, io),
+    options,
+    io,
+  );
+}
+
+interface Findings {
+  readonly facts: SetupFacts & { readonly policy: string | undefined };
+  readonly membership: Extract<Membership, { kind: 'planned' }>;
+  readonly present: XmlElement | undefined;
+  readonly tried: { readonly devices: readonly FenceDevice[]; readonly steps: readonly MembershipStep[] };
+}
+
+/** Also prints what an administrator must know before the yes. */
+async function planAll(found: Findings, options: SetupOptions, io: CommandIo): Promise<SetupPlan> {
+  const { facts, membership, present, tried } = found;
+  const { steps, waitSeconds } = membership;
+  const { print } = io;
   const levels = planLevels({ facts, devices: tried.devices, present, waitSeconds });
   const { devices } = levels;
   const fencing = devices.length > 0 || !options.fencing || options.watchdog === true ? devices : undefined;
@@ -199,65 +202,19 @@ async function change(
     );
   if (options.watchdog === true) print(describeWatchdog(facts));
   if (membership.isRestart === true) print(RESTART);
-  return await offer(env, facts, { ...plan, steps: [...tried.steps, ...steps], last }, options, io);
+  const notify = planReceivers(facts, toReceivers(options.notify));
+  const outline = outlinePlan(facts, {
+    passwords: tried.steps,
+    steps,
+    notify: notify.outline,
+    parts: plan.parts,
+    last,
+  });
+  return { ...plan, outline, steps: [...tried.steps, ...notify.steps, ...steps], last };
 }
 
 const RESTART =
   'Corosync and Pacemaker are restarted on all nodes. Ganeti and its instances go on, but meanwhile no failure is handled.\n';
-
-/** Shows the plan, and carries it out after a yes. */
-async function offer(
-  env: Env,
-  facts: SetupFacts,
-  plan: SetupPlan,
-  options: SetupOptions,
-  io: CommandIo,
-): Promise<number> {
-  const { print, warn } = io;
-  if (plan.steps.length + plan.parts.length + plan.last.length === 0) {
-    print('Everything is set up. Nothing was changed. See: gnt-ha status\n');
-    return 0;
-  }
-  print(describePlan(plan));
-  if (options.dryRun === true) return 0;
-  if (options.yes !== true && !(await io.confirm('Do all this?'))) {
-    warn('Nothing was changed. To do it without a question: gnt-ha setup --yes\n');
-    return 1;
-  }
-  return await carryOut(env, facts, plan, io);
-}
-
-async function carryOut(
-  env: Env,
-  facts: SetupFacts,
-  { steps, parts, remote, last }: SetupPlan,
-  { print, warn }: CommandIo,
-): Promise<number> {
-  const stopped = (problem: string): number => {
-    warn(`${problem}. The steps before that were done. Correct this, then run the same command again.\n`);
-    return 1;
-  };
-  const formed = await formCluster(env, facts, steps, print);
-  if (formed.kind === 'failed') return stopped(formed.message);
-  print('wait until all nodes are members\n');
-  if (!(await waitForMembers(env, facts, remote)))
-    return stopped('Not all nodes became members. Check: crm_mon -1');
-  const closed = await findClosedPort(env, facts, remote);
-  if (closed !== undefined) return stopped(`TCP port ${REMOTE_PORT} of ${closed} cannot be reached`);
-  for (const { xml, needsConnections } of parts) {
-    const missing = needsConnections ? await waitForConnections(env, remote) : [];
-    if (missing.length > 0)
-      return stopped(`No member could connect to ${missing.join(', ')}. Check: crm_mon -1`);
-    const configured = await configurePacemaker(env, xml);
-    if (configured.kind === 'failed') return stopped(`cibadmin: ${configured.message}`);
-  }
-  print('wait until the agents run\n');
-  if (!(await waitForRoles(env, facts))) return stopped('Not all agents started. Check: crm_mon -1');
-  const finished = await formCluster(env, facts, last, print);
-  if (finished.kind === 'failed') return stopped(finished.message);
-  print('Done. See: gnt-ha status\n');
-  return 0;
-}
 
 async function undo(
   env: Env,
@@ -305,6 +262,7 @@ const OTHER_CHANGES = [
   'watchdog',
   'qdevice',
   'secondFence',
+  'notify',
   'undo',
 ];
 
@@ -364,6 +322,12 @@ export const setupCommand: Subcommand = {
           'allow this repair for all instances; `failover` starts them on other nodes',
         ).choices(REPAIR_TYPES),
       )
+      .option(
+        '--notify <target>',
+        'who is told of failures: mailto:ADDRESS, or the URL of a webhook; may be repeated',
+        parseTarget,
+      )
+      .option('--no-notify', 'end that')
       .addOption(
         new Option('--nodes-only', 'only add and remove nodes; the hooks of Ganeti run this').conflicts(
           OTHER_CHANGES,
@@ -411,6 +375,18 @@ function parseToken(text: string): number {
 function parseHost(text: string): string {
   if (/^[A-Za-z0-9:][\w.:-]*$/.test(text)) return text;
   throw new InvalidArgumentError('It must be the name or the address of a host.');
+}
+
+function parseTarget(text: string, before: readonly string[] | false | undefined): readonly string[] {
+  if (isTarget(text)) return [...(before || []), text];
+  throw new InvalidArgumentError('It must be mailto:NAME@DOMAIN, or begin with https:// or http://.');
+}
+
+/** The name of a receiver changes with its target, and does not show the secret in a URL. */
+function toReceivers(targets: SetupOptions['notify']) {
+  return targets === undefined
+    ? undefined
+    : (targets || []).map((target) => ({ target, hash: hashText(target) }));
 }
 
 function collect(value: string, before: readonly string[]): readonly string[] {

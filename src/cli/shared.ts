@@ -4,7 +4,8 @@ import { type Command, Option } from 'commander';
 import { failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { resolveName } from '../ganeti/names.ts';
-import type { SsconfResult } from '../ganeti/ssconf.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { runOnNode } from '../ganeti/ssh.ts';
 import type { InstanceSelection } from '../repair/facts.ts';
 
 /** A subcommand of `gnt-ha`. */
@@ -20,14 +21,14 @@ export interface Subcommand {
 }
 
 export interface CommandIo {
-  /** Writes to standard output at once. */
-  print(text: string): void;
+  /** Writes to standard output at once. `colour` is used only on a terminal, and not with `NO_COLOR`. */
+  print(text: string, colour?: (text: string) => string): void;
   /** Writes to standard error: what happened, what was not done, and what to do. */
   warn(text: string): void;
   /** Asks the user. Returns false if nobody can answer. */
   confirm(question: string): Promise<boolean>;
   /** Replaces the text that was shown before. Without a terminal, the new text follows the old one. */
-  redraw(text: string): void;
+  redraw(text: string, colour?: (text: string) => string): void;
   /** After this call the first Ctrl-C only resolves the promise. The second Ctrl-C ends the program. */
   interrupted(): Promise<void>;
 }
@@ -40,6 +41,32 @@ export const USAGE_ERROR = 64;
 
 export function outputOption(): Option {
   return new Option('-o, --output <format>', 'output format').choices(['text', 'json']).default('text');
+}
+
+export function hereOption(): Option {
+  return new Option('--here', 'on another node than the master: do not ask the master by ssh');
+}
+
+const MASTER_TIMEOUT_MS = 60_000;
+
+/** The exit codes of commands that only show. */
+const MAX_ANSWER_CODE = 3;
+
+/** Runs a command of `gnt-ha` on the master, which knows most. Undefined if it cannot be reached, or has another version. */
+export async function askMaster(
+  env: Env,
+  dataDir: string,
+  ssconf: Ssconf,
+  [verb = '', ...args]: readonly string[],
+) {
+  const outcome = await runOnNode(env, dataDir, ssconf, {
+    node: ssconf.masterNode,
+    words: ['gnt-ha', verb, '--here', ...args],
+    timeoutMs: MASTER_TIMEOUT_MS,
+  });
+  return outcome.kind === 'exited' && outcome.code <= MAX_ANSWER_CODE && outcome.stdout !== ''
+    ? outcome
+    : undefined;
 }
 
 export function dataDirOption(): Option {
@@ -60,20 +87,6 @@ export function resourceDirs(command: Command): Command {
       '--run-dir <path>',
       "directory of the sockets of Ganeti's daemons; default: run_dir of the resource",
     );
-}
-
-/** Explains why `gnt-ha` cannot work on this host, and what to do about it. */
-export function noClusterText(read: Exclude<SsconfResult, { kind: 'ok' }>): string {
-  switch (read.kind) {
-    case 'missing':
-      return `This host is not a node of a Ganeti cluster (${read.file} is missing). Run gnt-ha on a Ganeti node, best on the master.`;
-    case 'unreadable':
-      return `${read.file} cannot be read (${read.message}). Run gnt-ha as root.`;
-    case 'garbage':
-      return `${read.message}. Run on the Ganeti master: gnt-cluster redist-conf`;
-    default:
-      return read satisfies never;
-  }
 }
 
 /** Aligns the cells in columns. Lines have no blanks at the end. */

@@ -1,6 +1,7 @@
 // The checks of full mode: Ganeti's daemons, the master IP and the disk of this host.
 
 import type { Env } from '../env/env.ts';
+import { inBrackets } from '../env/format.ts';
 import { WRITE_PROBE } from '../env/paths.ts';
 import { removeStalePidFile, restartDaemon } from '../ganeti/daemons.ts';
 import type { GanetiDirs } from '../ganeti/master-daemons.ts';
@@ -80,19 +81,19 @@ export async function findOptionalProblems(
   const kvmd = probeKvmd(env, dataDir, runDir, me);
   const reasons: Reason[] = [];
   if (mond.kind !== 'ok') {
-    const text = `ganeti-mond is ${mond.kind} (${mond.message}); nothing was done, it is not essential. ${restartHint('ganeti-mond', mond)}`;
+    const text = `ganeti-mond is ${mond.kind} ${inBrackets(mond.message)}; nothing was done, it is not essential. ${restartHint('ganeti-mond', mond)}`;
     reasons.push({ code: 'GNH203', text });
   }
   if (confd.kind !== 'ok') {
-    const text = `ganeti-confd here is ${confd.kind} (${confd.message}); this node cannot become master. Run on the master: gnt-cluster redist-conf`;
+    const text = `ganeti-confd here is ${confd.kind} ${inBrackets(confd.message)}; this node cannot become master. Run on the master: gnt-cluster redist-conf`;
     reasons.push({ code: 'GNH366', text });
   }
   if (kvmd.kind !== 'ok') {
-    const text = `ganeti-kvmd is ${kvmd.kind} (${kvmd.message}); an instance that its user shuts down counts as crashed. ${restartHint('ganeti-kvmd', kvmd)}`;
+    const text = `ganeti-kvmd is ${kvmd.kind} ${inBrackets(kvmd.message)}; an instance that its user shuts down counts as crashed. ${restartHint('ganeti-kvmd', kvmd)}`;
     reasons.push({ code: 'GNH368', text });
   }
   if (metad.kind !== 'ok') {
-    const text = `ganeti-metad is ${metad.kind} (${metad.message}); instances get no metadata. Run: ${DAEMON_UTIL} stop ganeti-metad`;
+    const text = `ganeti-metad is ${metad.kind} ${inBrackets(metad.message)}; instances get no metadata. Run: ${DAEMON_UTIL} stop ganeti-metad`;
     reasons.push({ code: 'GNH369', text });
   }
   const disk = checkStateDisk(env);
@@ -135,7 +136,7 @@ export async function checkDaemons(
   for (const [index, { daemon, code, clientsCommand, keyFile }] of essential.entries()) {
     const result = results[index];
     if (result === undefined || result.kind === 'ok') continue;
-    const problem = `${daemon} is ${result.kind} (${result.message})`;
+    const problem = `${daemon} is ${result.kind} ${inBrackets(result.message)}`;
     if (isDown(result)) {
       const text = `${problem}; Pacemaker recovers it by restarting this resource. See /var/log/ganeti.`;
       return { failed: actionFailure(code, text), optional };
@@ -160,7 +161,7 @@ export async function restartBrokenDaemons(
   for (const { daemon, code, probe } of listEssentialDaemons(env, parameters, address)) {
     const before = await probe();
     if (before.kind === 'ok' || before.kind === 'busy') continue;
-    env.log('warning', `${code} ${daemon} is ${before.kind} (${before.message}); restarting it`);
+    env.log('warning', `${code} ${daemon} is ${before.kind} ${inBrackets(before.message)}; restarting it`);
     const restarted = await restartDaemon(env, parameters.runDir, daemon, deadline.cap(20_000));
     const after = await waitForAnswer(env, probe, deadline);
     if (after.kind === 'ok' || !isDown(after)) continue;
@@ -225,10 +226,10 @@ export async function findMissingParts(
   return {
     essentialParts: [
       ...(luxid.kind === 'no-reply' ? [`luxid is ${luxid.how} (${luxid.message})`] : []),
-      ...(wconfd.kind === 'ok' ? [] : [`wconfd is ${wconfd.kind} (${wconfd.message})`]),
+      ...(wconfd.kind === 'ok' ? [] : [`wconfd is ${wconfd.kind} ${inBrackets(wconfd.message)}`]),
     ],
     optional: [
-      ...(rapi.kind === 'ok' ? [] : [`rapi is ${rapi.kind} (${rapi.message})`]),
+      ...(rapi.kind === 'ok' ? [] : [`rapi is ${rapi.kind} ${inBrackets(rapi.message)}`]),
       ...(address.kind === 'ok' ? [] : [address.message]),
     ],
   };
@@ -277,7 +278,7 @@ export async function checkMasterDaemons({
   if (luxid.kind === 'no-reply')
     return actionFailure('GNH111', `luxid is ${luxid.how} (${luxid.message}); ${RECOVERY}`);
   if (wconfd.kind !== 'ok')
-    return actionFailure('GNH112', `wconfd is ${wconfd.kind} (${wconfd.message}); ${RECOVERY}`);
+    return actionFailure('GNH112', `wconfd is ${wconfd.kind} ${inBrackets(wconfd.message)}; ${RECOVERY}`);
   if (address.kind !== 'ok' && !withoutIp)
     return actionFailure('GNH114', `The master IP is missing (${address.message}); ${RECOVERY}`);
   // ganeti-watcher restarts rapi within 5 minutes, unless an old pid file prevents it.
@@ -341,7 +342,7 @@ function reportOtherProblems(
   if (rapi.kind === 'ok') return SUCCESS;
   return degraded({
     code: 'GNH113',
-    text: `rapi is ${rapi.kind} (${rapi.message}); the master role stays, ganeti-watcher restarts rapi. See: ss -tn sport = :5080`,
+    text: `rapi is ${rapi.kind} ${inBrackets(rapi.message)}; the master role stays, ganeti-watcher restarts rapi. See: ss -tn sport = :5080`,
   });
 }
 

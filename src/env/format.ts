@@ -24,9 +24,30 @@ export function formatMinute(ms: number): string {
   return `${isoTime(ms).slice(0, 16).replace('T', ' ')} UTC`;
 }
 
-/** As `isoSeconds`, but never throws. */
+/** For people, for example `2026-11-21 18:00:30 UTC`. Never throws. */
 export function formatTime(ms: number): string {
-  return fitsInDate(ms) ? isoSeconds(ms) : 'at an unknown time';
+  return fitsInDate(ms) ? `${isoTime(ms).slice(0, 19).replace('T', ' ')} UTC` : 'an unknown time';
+}
+
+/** For example `90 s`, `5 min` or `3 days`. */
+export function formatAge(ms: number): string {
+  const seconds = Math.max(0, Math.round(ms / 1_000));
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7_200) return `${Math.floor(seconds / 60)} min`;
+  return seconds < 172_800 ? `${Math.floor(seconds / 3_600)} h` : `${Math.floor(seconds / 86_400)} days`;
+}
+
+/** For example `1 node` or `3 nodes`. */
+export function formatCount(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+const MAX_LISTED = 10;
+
+/** Joins the first texts, and counts the others. A line must stay short enough to be read. */
+export function listSome(texts: readonly string[], separator = ', '): string {
+  const more = texts.length > MAX_LISTED ? ` and ${texts.length - MAX_LISTED} more` : '';
+  return texts.slice(0, MAX_LISTED).join(separator) + more;
 }
 
 /** For example `18:00:30 UTC`. Never throws. */
@@ -36,4 +57,9 @@ export function timeOfDay(ms: number): string {
 
 function fitsInDate(ms: number): boolean {
   return Math.abs(ms) <= 8.64e15;
+}
+
+/** Puts a text in brackets, and takes out those that it has. Nobody can read brackets inside brackets. */
+export function inBrackets(text: string): string {
+  return `(${text.replaceAll(' (', ', ').replaceAll('(', ' ').replaceAll(')', '')})`;
 }

@@ -142,6 +142,20 @@ export const REHEARSAL_LOG = `${OWN_STATE_DIR}/rehearsals.log`;
 /** What the last repair pass of the maintenance daemon left. */
 export const REPAIR_STATE = `${OWN_RUN_DIR}/repair.json`;
 
+/** The state and the protection of each instance, from the maintenance daemon. No monitor reads it: it may be large. */
+export const INSTANCE_LIST = `${OWN_RUN_DIR}/instances.json`;
+
+/** The last failures and notifications. Each master candidate has a copy. */
+export const LOGBOOK_FILE = `${OWN_STATE_DIR}/logbook.json`;
+
+/** Each executable in it gets the notifications. */
+export const NOTIFY_DIR = '/etc/ganeti-ha/notify.d';
+
+/** Since when each problem has been there, or has been gone. */
+export const NOTIFY_TIMES = `${OWN_RUN_DIR}/notify-times.json`;
+
+export const NOTIFY_LOCK = `${OWN_RUN_DIR}/notify.lock`;
+
 export const REPAIR_LOCK = `${OWN_RUN_DIR}/repair.lock`;
 
 export const PASS_LOCK = `${OWN_RUN_DIR}/pass.lock`;

@@ -230,3 +230,17 @@ export function addressesOf(
   const addresses = [ssconf.primaryIps.get(node), ssconf.secondaryIps.get(node)];
   return [...new Set(addresses.filter((address) => address !== undefined))];
 }
+
+/** Explains why `gnt-ha` cannot work on this host, and what to do about it. */
+export function noClusterText(read: Exclude<SsconfResult, { kind: 'ok' }>): string {
+  switch (read.kind) {
+    case 'missing':
+      return `This host is not a node of a Ganeti cluster (${read.file} is missing). Run gnt-ha on a Ganeti node, best on the master.`;
+    case 'unreadable':
+      return `${read.file} cannot be read (${read.message}). Run gnt-ha as root.`;
+    case 'garbage':
+      return `${read.message}. Run on the Ganeti master: gnt-cluster redist-conf`;
+    default:
+      return read satisfies never;
+  }
+}

@@ -1,6 +1,6 @@
 // Acts on an observation: ends interrupted migrations, looks after mirrors and their tags, records shutdowns by users.
 
-import { isoSeconds } from '../env/format.ts';
+import { formatTime } from '../env/format.ts';
 import {
   type ConfiguredInstance,
   type InstanceJob,
@@ -239,7 +239,7 @@ function describeJob(
   const secondary = secondaries[0] ?? 'its secondary node';
   switch (kind) {
     case 'mark':
-      return `its copy on ${oldNode ?? secondary} is behind since ${isoSeconds(nowMs)}`;
+      return `its copy on ${oldNode ?? secondary} is behind since ${formatTime(nowMs)}`;
     case 'unmark':
       return `its copy on ${secondary} is in sync again`;
     case 'reconnect':

@@ -30,11 +30,14 @@ export interface Membership {
   readonly states: ReadonlyMap<string, ObservedNodeState>;
   /** Pacemaker fences lost nodes, and only confirmed fencing proves that a node is down. */
   readonly needsFencingProof: boolean;
+  /** What this follows from. Undefined without Pacemaker. */
+  readonly view?: ClusterSnapshot | undefined;
 }
 
 /** `view`: undefined without Pacemaker. `evidence`: see `requiredEvidence`. */
 export function toMembership(view: ClusterSnapshot | undefined, evidence: Settings['evidence']): Membership {
   return {
+    view,
     states: new Map(view?.states.map((state) => [state.node, state])),
     needsFencingProof:
       view?.answer.kind === 'ok' && view.answer.state.stonithEnabled && evidence === 'fenced',

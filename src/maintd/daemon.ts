@@ -11,6 +11,7 @@ import { ownerLine } from '../env/process.ts';
 import { listKilledJobs } from '../ganeti/jobs.ts';
 import { luxiSocket } from '../ganeti/luxi.ts';
 import { readClusterTags, readMasterNode, readSsconf } from '../ganeti/ssconf.ts';
+import { InstanceList } from '../health/instances.ts';
 import { NodeWatch } from '../incidents/ask-nodes.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
 import { endSwitchover } from '../incidents/pacemaker.ts';
@@ -18,6 +19,7 @@ import type { IncidentJobs } from '../incidents/rules.ts';
 import { InstanceWatch } from '../instances/watch.ts';
 import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
 import { pendingJobs } from '../nodes/rules/jobs.ts';
+import { NotifyWatch } from '../notify/watch.ts';
 import { type Parameters, readParameters } from '../ocf/call.ts';
 import type { Reason } from '../ocf/result.ts';
 import { roleConfiguration } from '../pacemaker/cib.ts';
@@ -25,6 +27,8 @@ import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
 import type { RepairNode } from '../repair/facts.ts';
 import { type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { nextPassIn, summarizePass } from '../repair/summary.ts';
+import { OwnLogbook } from '../report/logbook.ts';
+import { FailureWatch } from '../report/watch.ts';
 import { ShunWatch } from '../shunning/watch.ts';
 import { appendEvents, readEntriesForPass } from '../state/event-log.ts';
 import { findEvacuation, readIncidentTags } from '../state/incident-tags.ts';
@@ -62,7 +66,7 @@ interface DaemonOptions {
   /** The caller has made sure that this node is the master. So the other nodes need not confirm it. */
   readonly noVoting?: boolean;
   /** Receives what the daemon shows over HTTP, after each pass. */
-  readonly publish?: (view: MaintdView, pass: RepairPassReport | undefined) => void;
+  readonly publish?: (view: MaintdView) => void;
 }
 
 /**
@@ -123,6 +127,9 @@ interface Memory {
   readonly instances: InstanceWatch;
   readonly queue: QueueWatch;
   readonly shunning: ShunWatch;
+  readonly list: InstanceList;
+  readonly failures: FailureWatch;
+  readonly notify: NotifyWatch;
   readonly jobs: IncidentJobs;
   /** Nodes that can be asked, by the last pass. */
   nodes: readonly RepairNode[];
@@ -134,11 +141,15 @@ interface Memory {
 }
 
 function createMemory(env: Env, { dataDir }: Parameters): Memory {
+  const logbook = new OwnLogbook(env);
   return {
     watch: new NodeWatch(env, dataDir),
     instances: new InstanceWatch(env),
     queue: new QueueWatch(env),
     shunning: new ShunWatch(env),
+    list: new InstanceList(env),
+    failures: new FailureWatch(env, logbook),
+    notify: new NotifyWatch(env, logbook),
     jobs: new Map(),
     nodes: [],
     askedMs: Number.NEGATIVE_INFINITY,
@@ -170,7 +181,8 @@ async function workWhileMaster(
     logNewReasons(env, state, result.state);
     state = result.state;
     writeRepairState(env, owner, state);
-    publish?.(viewOf(env, parameters.dataDir, state, pass), pass);
+    notePass(parameters, state, pass, memory);
+    publish?.(viewOf(env, parameters.dataDir, state, pass));
     // Waiting for the nodes takes no CPU time. A rest after a node that has just died would delay its failovers.
     const waitedMs = (pass?.observation.waitedMs ?? 0) + (pass?.care.tookMs ?? 0);
     const tookMs = clock.monotonic() - beganMs - waitedMs;
@@ -185,16 +197,36 @@ async function workWhileMaster(
         promiseProgress(env, owner, PROGRESS_MS.idle);
         renewMs = clock.monotonic() + PROGRESS_MS.idle / 3;
       }
-      diagnoseNodes(env, parameters, memory);
-      memory.queue.askIfDue(parameters);
-      memory.shunning.askIfDue(parameters.dataDir);
-      memory.instances.askIfDue();
+      beginDueWork(env, parameters, memory);
       await clock.sleep(POLL_MS[state.open ? 'busy' : 'idle']);
     } while (isWanted(env, owner) && (clock.monotonic() < restEndMs || isUnchanged()));
     const newCib = cibIdentity(env);
     if (newCib !== cib) parameters = await configuredParameters(env);
     cib = newCib;
   }
+}
+
+function notePass(
+  parameters: Parameters,
+  state: RepairState,
+  pass: RepairPassReport | undefined,
+  memory: Memory,
+): void {
+  // The pass of an administrator has only made this one wait.
+  if (!state.reasons.some(({ code }) => code === 'GNH411')) memory.list.follow(pass);
+  memory.failures.follow(parameters, state.off === true ? 'off' : pass);
+}
+
+/** All of this runs beside the passes. */
+function beginDueWork(env: Env, parameters: Parameters, memory: Memory): void {
+  const { dataDir } = parameters;
+  diagnoseNodes(env, parameters, memory);
+  memory.queue.askIfDue(parameters);
+  memory.shunning.askIfDue(dataDir);
+  memory.instances.askIfDue();
+  memory.list.predictIfDue(parameters);
+  memory.notify.notifyIfDue(dataDir);
+  memory.failures.sendIfDue(dataDir);
 }
 
 function diagnoseNodes({ clock, files }: Env, { dataDir }: Parameters, memory: Memory): void {
@@ -265,6 +297,7 @@ async function runMaintdPass(
       ...stalled,
       ...memory.shunning.problems,
       ...faults.reasons,
+      ...memory.notify.problems,
       ...balanceInBackground(env, socket, pass, memory),
     ];
     return { state: summarizePass(last, pass, atMs, { ...faults, reasons }), pass };
@@ -326,7 +359,11 @@ function readMarks(env: Env, { dataDir, runDir }: Parameters, memory: Memory): s
   const files = [`${dataDir}/config.data`, ...ssconf, EVENT_LOG_FILE].map((file) => env.files.stat(file));
   const marks = files.map((stat) => (stat.kind === 'file' ? `${stat.size}:${stat.mtimeMs}` : stat.kind));
   const killedJobs = listKilledJobs(env, dataDir, runDir);
-  const { watch, instances, queue, shunning } = memory;
-  const answers = [watch.changes, instances.changes, queue.problem?.text, JSON.stringify(shunning.problems)];
+  const { watch, instances, queue, shunning, notify } = memory;
+  const answers = [
+    watch.changes,
+    instances.changes,
+    JSON.stringify([queue.problem?.text, shunning.problems, notify.problems]),
+  ];
   return [...marks, ringIdentity(env), ...answers, ...killedJobs].join(' ');
 }

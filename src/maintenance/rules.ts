@@ -1,6 +1,7 @@
 // Decides the steps that empty a node and bring it back.
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { inBrackets } from '../env/format.ts';
 import type { UnfinishedJob } from '../ganeti/jobs.ts';
 import type { InstanceState } from '../instances/facts.ts';
 import { describeState, isStopped } from '../instances/rules/health.ts';
@@ -81,7 +82,9 @@ export function findBusy(
   if (queueDrained)
     return 'the job queue is drained. Unless the master role moves now: gnt-cluster queue undrain';
   const job = jobs.find(({ about }) => about.some((subject) => names.includes(subject)));
-  return job === undefined ? undefined : `job ${job.id} (${job.summary.join(', ')}) has to end first`;
+  return job === undefined
+    ? undefined
+    : `job ${job.id} ${inBrackets(job.summary.join(', '))} has to end first`;
 }
 
 /** One job for one instance. Its tags change first, so an interrupted maintenance can find its original node. */

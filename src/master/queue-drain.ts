@@ -2,7 +2,7 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { isoTime } from '../env/format.ts';
+import { formatTime } from '../env/format.ts';
 import { QUEUE_DRAINED } from '../env/paths.ts';
 import { type LuxiCall, type LuxiResult, luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
 import { isSameNode } from '../ganeti/names.ts';
@@ -151,7 +151,7 @@ export async function undrainQueue(
   if (config.value.queueDrained) {
     const set = await setDrainFlag(context, false, timeoutMs);
     if (set.kind === 'failed') return set;
-    const text = `it was drained by the ${drainRecord.why} of ${isoTime(drainRecord.at)}`;
+    const text = `it was drained by the ${drainRecord.why} of ${formatTime(drainRecord.at)}`;
     env.log('info', `GNH357 the job queue is undrained: ${text}`);
     appendEvents(env, call.action, [{ event: 'queue-undrained', text }]);
   }

@@ -3,6 +3,7 @@
 import { askMasterOf } from '../cluster/peers.ts';
 import { identifyNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
+import { inBrackets } from '../env/format.ts';
 import { SWITCHOVER_BEGUN } from '../env/paths.ts';
 import { queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
 import { luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
@@ -231,7 +232,9 @@ function logJobWait({ env }: ActionContext, awaited: JobWaitResult): void {
       env.log('warning', `GNH356 could not wait for running jobs: ${awaited.message}`);
       return;
     case 'still-running': {
-      const jobs = awaited.jobs.map(({ id, summary }) => `${id} (${summary.join(', ')})`).join(', ');
+      const jobs = awaited.jobs
+        .map(({ id, summary }) => `${id} ${inBrackets(summary.join(', '))}`)
+        .join(', ');
       const text = `jobs still running at the deadline of the switchover: ${jobs}; they fail when they next need the daemons of this node`;
       env.log('warning', `GNH355 ${text}`);
       appendEvents(env, 'demote', [{ event: 'problem', code: 'GNH355', text }]);

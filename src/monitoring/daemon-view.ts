@@ -2,35 +2,20 @@
 
 import type { Env } from '../env/env.ts';
 import { readSsconfLines } from '../ganeti/ssconf.ts';
-import type { InstancePlan, RepairFacts, RepairNode } from '../repair/facts.ts';
+import type { RepairFacts } from '../repair/facts.ts';
 import type { RepairPassReport } from '../repair/pass.ts';
 import { readTag } from '../repair/tags.ts';
-import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
 import type { RepairState } from '../state/repair-state.ts';
 
-/** Everything that the maintenance daemon shows over HTTP. It comes from its last pass: a request asks nobody. */
+/** What the maintenance daemon answers below `/1`. It comes from its last pass: a request asks nobody. */
 export interface MaintdView {
-  /** Name of the Ganeti cluster. */
-  readonly cluster: string;
-  /** Ganeti's name of the master. */
-  readonly master: string;
   readonly masterIp: string;
   readonly repairs: RepairState;
-  readonly nodes: readonly RepairNode[];
-  /** Most important first. Healthy instances without repair tags are only counted. */
-  readonly instances: readonly InstancePlan[];
-  readonly healthyInstances: number;
   /** Unfinished jobs of repairs and incidents. */
   readonly jobs: readonly number[];
   /** Instances that have just left a drained or offline node. */
   readonly evacuated: readonly string[];
-  /** Newest last. */
-  readonly events: readonly LogEntry[];
 }
-
-const DAY_MS = 24 * 60 * 60 * 1000;
-
-const SHOWN_ENTRIES = 20;
 
 /** `pass`: missing if the last pass learned nothing. */
 export function viewOf(
@@ -39,18 +24,10 @@ export function viewOf(
   repairs: RepairState,
   pass: RepairPassReport | undefined,
 ): MaintdView {
-  const read = (key: string): string => {
-    const result = readSsconfLines(env.files, dataDir, key);
-    return (result.kind === 'lines' ? result.lines[0] : undefined) ?? 'unknown';
-  };
+  const read = readSsconfLines(env.files, dataDir, 'master_ip');
   return {
-    cluster: read('cluster_name'),
-    master: read('master_node'),
-    masterIp: read('master_ip'),
+    masterIp: (read.kind === 'lines' ? read.lines[0] : undefined) ?? 'unknown',
     repairs,
-    nodes: [...(pass?.facts.nodes.values() ?? [])],
-    instances: pass?.plan.instances ?? [],
-    healthyInstances: pass?.plan.healthy ?? 0,
     jobs: [
       ...(pass?.submitted.map(({ job }) => job) ?? []),
       ...(pass?.facts.jobs.flatMap(({ id, status, repair }) =>
@@ -58,7 +35,6 @@ export function viewOf(
       ) ?? []),
     ],
     evacuated: pass === undefined ? [] : findEvacuated(pass.facts),
-    events: readEntriesSince(env, env.clock.now() - DAY_MS).slice(-SHOWN_ENTRIES),
   };
 }
 

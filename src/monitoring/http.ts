@@ -2,9 +2,9 @@
 
 import type { HttpAnswer } from '../env/http-server.ts';
 import type { Incident } from '../state/incident-tags.ts';
-import type { ClusterView } from './cluster-view.ts';
 import type { MaintdView } from './daemon-view.ts';
 import type { HttpPath } from './http-paths.ts';
+import type { ShownCluster } from './metric.ts';
 import { metricsText } from './metrics.ts';
 import { statusPage } from './page.ts';
 
@@ -13,14 +13,21 @@ const VERSIONS = [1];
 
 /** Everything that an answer may show. */
 export interface Shown extends MaintdView {
-  /** Only for `/metrics`. */
-  readonly seen?: ClusterView | undefined;
+  /** Only for `/metrics` and `/ui`. */
+  readonly seen?: ShownCluster | undefined;
   /** The administrator allows everybody to read the reports of diagnose scripts. */
   readonly showsReports?: boolean;
 }
 
+const NOT_SEEN: HttpAnswer = {
+  status: 503,
+  type: 'text/plain; charset=utf-8',
+  body: 'The cluster cannot be observed. Run on the master: gnt-ha status\n',
+};
+
 /** Returns the answer for a path. It has no login, so it shows no text of a script or of a person. */
 export function answerRequest(path: HttpPath, view: Shown, nowMs: number): HttpAnswer {
+  const { seen } = view;
   switch (path) {
     case '/':
       return jsonAnswer(VERSIONS);
@@ -33,18 +40,16 @@ export function answerRequest(path: HttpPath, view: Shown, nowMs: number): HttpA
     case '/1/evacuated':
       return jsonAnswer(view.evacuated);
     case '/metrics':
-      return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: textOfMetrics(view) };
+      return seen
+        ? { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: metricsText(seen) }
+        : NOT_SEEN;
     case '/ui':
-      return { status: 200, type: 'text/html; charset=utf-8', body: statusPage(view, nowMs) };
+      return seen
+        ? { status: 200, type: 'text/html; charset=utf-8', body: statusPage(seen, nowMs) }
+        : NOT_SEEN;
     default:
       return path satisfies never;
   }
-}
-
-function textOfMetrics({ cluster, seen, repairs, instances, healthyInstances }: Shown): string {
-  const problems = instances.filter(({ state }) => state !== 'healthy').length;
-  const healthy = healthyInstances + instances.length - problems;
-  return metricsText({ cluster, view: seen, daemon: { repairs, instances: { healthy, problems } } });
 }
 
 /** The keys of ganeti-maintd(8), `node-name` and `action`. */

@@ -1,8 +1,9 @@
 // What a metric is, and what its tables share.
 
+import type { ClusterView } from '../health/observe.ts';
 import { REASONS, type ReasonCode } from '../ocf/reasons.ts';
+import type { FailureRecord } from '../report/records.ts';
 import type { RepairState } from '../state/repair-state.ts';
-import type { ClusterView } from './cluster-view.ts';
 
 /** One number of a metric. All numbers also get the label `cluster`. */
 export interface Sample {
@@ -10,11 +11,15 @@ export interface Sample {
   readonly value: number;
 }
 
-/** What the maintenance daemon knows about instances and faults. */
-export interface RepairsView {
+/** What the metrics and the page show. */
+export interface ShownCluster extends ClusterView {
+  /** The newest last. */
+  readonly failures: readonly FailureRecord[];
+}
+
+/** On a host where the maintenance daemon runs. */
+export interface RepairsView extends ShownCluster {
   readonly repairs: RepairState;
-  /** Only the daemon itself knows these numbers. */
-  readonly instances?: { readonly healthy: number; readonly problems: number };
 }
 
 interface MetricHead {
@@ -30,7 +35,7 @@ interface MetricHead {
 export interface ClusterMetric extends MetricHead {
   /** `node`: every node knows it. `master`: only the Ganeti master. */
   readonly knownBy: 'node' | 'master';
-  samples(view: ClusterView): readonly Sample[];
+  samples(view: ShownCluster): readonly Sample[];
 }
 
 export interface RepairMetric extends MetricHead {

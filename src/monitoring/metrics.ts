@@ -1,24 +1,24 @@
 // The table of all metrics, and their text for Prometheus.
 
 import { activePauses, type Pause } from '../cluster/rules/overrides.ts';
-import { areMastersSame, successorsOf } from '../cluster/rules/successors.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
+import type { ClusterView } from '../health/observe.ts';
 import { cooldownEnd } from '../nodes/rules/limits.ts';
 import { codeOfBlocker, slotsOf, takenSlots } from '../nodes/rules/offline.ts';
 import { findPacemakerMasters } from '../pacemaker/cib.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
 import { findLastFencing } from '../pacemaker/fencing.ts';
-import type { ClusterView } from './cluster-view.ts';
+import { HEALTH_METRICS } from './health-metrics.ts';
 import {
   type ClusterMetric,
   type Metric,
-  type RepairsView,
   reasonLabels,
   type Sample,
+  type ShownCluster,
   toSamples,
 } from './metric.ts';
-import { PROTECTION_METRICS, REPAIR_METRICS } from './repair-metrics.ts';
+import { REPAIR_METRICS } from './repair-metrics.ts';
 
 const toNumber = (flag: boolean): number => (flag ? 1 : 0);
 
@@ -77,8 +77,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     type: 'gauge',
     labels: [],
     knownBy: 'master',
-    samples: ({ snapshot: { ssconf, cluster }, placement }) =>
-      toSamples(placement && areMastersSame(ssconf, cluster.names, findPacemakerMasters(placement))),
+    samples: ({ mastersAgree }) => toSamples(mastersAgree),
   },
   {
     name: 'ganeti_ha_master',
@@ -94,8 +93,7 @@ const CLUSTER_METRICS: readonly ClusterMetric[] = [
     type: 'gauge',
     labels: [],
     knownBy: 'node',
-    samples: ({ snapshot: { ssconf, cluster }, placement }) =>
-      toSamples(successorsOf(ssconf, cluster, placement)?.able.length),
+    samples: ({ successors }) => toSamples(successors?.able.length),
   },
   {
     name: 'ganeti_ha_pauses',
@@ -220,9 +218,9 @@ const NODE_METRICS: readonly ClusterMetric[] = [
 
 /** All metrics, for the output and for the documentation. */
 export const METRICS: readonly Metric[] = [
+  ...HEALTH_METRICS,
   ...CLUSTER_METRICS,
   ...NODE_METRICS,
-  ...PROTECTION_METRICS,
   ...REPAIR_METRICS,
 ];
 
@@ -255,30 +253,21 @@ function failedFencings(view: ClusterView): readonly Sample[] {
   });
 }
 
-/** The facts for the metrics. Metrics without facts are left out. */
-interface MetricsInput {
-  /** Name of the Ganeti cluster. */
-  readonly cluster: string;
-  readonly view: ClusterView | undefined;
-  /** Undefined where the maintenance daemon does not run. */
-  readonly daemon: RepairsView | undefined;
-}
-
-/** Formats all known metrics in Prometheus' text format 0.0.4. */
-export function metricsText(input: MetricsInput): string {
+/** Formats all known metrics in Prometheus' text format 0.0.4. Metrics without facts are left out. */
+export function metricsText(view: ShownCluster): string {
   return METRICS.map((metric) => {
     const { name, help, type } = metric;
-    const lines = samplesOf(metric, input).map(
-      ({ labels, value }) => `${name}{${formatLabels({ cluster: input.cluster, ...labels })}} ${value}\n`,
+    const lines = samplesOf(metric, view).map(
+      ({ labels, value }) => `${name}{${formatLabels({ cluster: view.cluster, ...labels })}} ${value}\n`,
     );
     return lines.length === 0 ? '' : `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join('')}`;
   }).join('');
 }
 
-function samplesOf(metric: Metric, { view, daemon }: MetricsInput): readonly Sample[] {
-  if (metric.knownBy === 'daemon') return daemon === undefined ? [] : metric.samples(daemon);
-  if (view === undefined || (metric.knownBy === 'master' && !view.snapshot.onMaster)) return [];
-  return metric.samples(view);
+function samplesOf(metric: Metric, view: ShownCluster): readonly Sample[] {
+  const { repairs, snapshot } = view;
+  if (metric.knownBy === 'daemon') return repairs === undefined ? [] : metric.samples({ ...view, repairs });
+  return metric.knownBy === 'master' && !snapshot.onMaster ? [] : metric.samples(view);
 }
 
 function formatLabels(labels: Readonly<Record<string, string>>): string {

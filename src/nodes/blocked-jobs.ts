@@ -3,7 +3,7 @@
 import { findAnsweringNodes } from '../cluster/peers.ts';
 import { type ClusterSnapshot, type GanetiFacts, nodesWithState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
-import { timeOfDay } from '../env/format.ts';
+import { inBrackets, timeOfDay } from '../env/format.ts';
 import { cancelJob, isAgentSource, queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
@@ -138,7 +138,9 @@ function reportBlockers(
   const left = blockers.filter(({ id }) => !freed.has(id));
   const [first] = left;
   if (first !== undefined) {
-    const blockingJobs = left.map(({ id, status, summary }) => `${id} (${summary.join(', ')}, ${status})`);
+    const blockingJobs = left.map(
+      ({ id, status, summary }) => `${id} ${inBrackets([...summary, status].join(', '))}`,
+    );
     eventLog.report(
       'GNH346',
       `Job ${job} to mark ${node} offline has waited since ${timeOfDay(overdueJob.sinceMs)} for the locks of job ${blockingJobs.join(', job ')}. See: gnt-job info ${first.id}`,
@@ -203,7 +205,9 @@ function explainFullSlots(
   begun: readonly UnfinishedJob[],
   jobsOnNode: ReadonlySet<number>,
 ): Reason {
-  const jobTexts = begun.map(({ id, summary, status }) => `${id} (${summary.join(', ')}, ${status})`);
+  const jobTexts = begun.map(
+    ({ id, summary, status }) => `${id} ${inBrackets([...summary, status].join(', '))}`,
+  );
   const blocked = begun.flatMap(({ id }) => (jobsOnNode.has(id) ? [id] : []));
   const blockedText = blocked.length === 0 ? '' : `; of these ${blocked.join(', ')} wait for ${node}`;
   // Ganeti cancels a waiting job at once, but a running job has to finish. So the message suggests a waiting one.

@@ -5,6 +5,7 @@ import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.t
 import { otherOnlineCandidates, without } from '../cluster/rules/votes.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { inBrackets } from '../env/format.ts';
 import { MASTER_IP_MISSING, MASTER_STEPPED_DOWN, MASTER_TAKEN } from '../env/paths.ts';
 import { failDeadJob, findJobProcess, submitJob, type UnfinishedJob } from '../ganeti/jobs.ts';
 import type { LuxiCall, LuxiResult } from '../ganeti/luxi.ts';
@@ -143,7 +144,7 @@ export async function failJobsOfDeadMaster(
   for (const job of jobs) {
     if (findJobProcess(env, dataDir, job.id).kind === 'not-here') {
       await failDeadJob(call, job.id);
-      env.log('info', `job ${job.id} (${job.summary.join(', ')}) ended when ${oldMaster} failed`);
+      env.log('info', `job ${job.id} ${inBrackets(job.summary.join(', '))} ended when ${oldMaster} failed`);
     } else left.push(job);
   }
   return left;

@@ -92,6 +92,11 @@ export const REASONS = {
   GNH370: 'not enough time for all checks',
   GNH371: 'disk full or read-only',
 
+  GNH375: 'the next failure would cost the quorum',
+  GNH376: 'a node is down',
+  GNH377: 'not set up',
+  GNH378: 'no master',
+
   GNH385: 'a node stays away',
   GNH386: 'no proof for a node that stays away',
   GNH387: 'a node is shunned',
@@ -128,6 +133,8 @@ export const REASONS = {
 
   GNH460: 'a placement rule is broken',
   GNH461: 'hail gives no advice',
+
+  GNH470: 'a notification is not delivered',
 } as const;
 
 export type ReasonCode = keyof typeof REASONS;

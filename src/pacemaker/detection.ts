@@ -28,21 +28,28 @@ export type DetectionAnswer =
 const TIMEOUT_MS = 5_000;
 
 /** The values of `runtime.config.totem` are those in use, with `token_coefficient`: cmap_keys(7). */
-export async function queryDetection(env: Env): Promise<DetectionAnswer> {
-  const [timeouts, links] = await Promise.all([
-    env.run({ program: 'corosync-cmapctl', args: ['runtime.config.totem.'], timeoutMs: TIMEOUT_MS }),
-    env.run({ program: 'corosync-cfgtool', args: ['-n'], timeoutMs: TIMEOUT_MS }),
-  ]);
+export async function queryDetectionTime(env: Env) {
+  const args = ['runtime.config.totem.'];
+  const timeouts = await env.run({ program: 'corosync-cmapctl', args, timeoutMs: TIMEOUT_MS });
   const read = (name: string): number =>
     timeouts.kind === 'exited'
       ? Number(new RegExp(`\\.${name} \\(u32\\) = (\\d+)$`, 'm').exec(timeouts.stdout)?.[1])
       : Number.NaN;
   const detectionMs = read('token') + read('consensus');
-  if (Number.isNaN(detectionMs))
-    return { kind: 'unknown', message: `corosync-cmapctl: ${describeOutcome(timeouts)}` };
+  return Number.isNaN(detectionMs)
+    ? ({ kind: 'unknown', message: `corosync-cmapctl: ${describeOutcome(timeouts)}` } as const)
+    : ({ kind: 'known', detectionMs } as const);
+}
+
+export async function queryDetection(env: Env): Promise<DetectionAnswer> {
+  const [time, links] = await Promise.all([
+    queryDetectionTime(env),
+    env.run({ program: 'corosync-cfgtool', args: ['-n'], timeoutMs: TIMEOUT_MS }),
+  ]);
+  if (time.kind === 'unknown') return time;
   if (links.kind !== 'exited' || links.code !== 0)
     return { kind: 'unknown', message: `corosync-cfgtool: ${describeOutcome(links)}` };
-  return { kind: 'known', detectionMs, peers: parsePeers(links.stdout) };
+  return { ...time, peers: parsePeers(links.stdout) };
 }
 
 /** Each peer has a line `nodeid: 2 reachable`, and then lines such as `LINK: 0 udp (A->B) enabled connected`. */

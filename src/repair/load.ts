@@ -87,6 +87,7 @@ export async function checkPreconditions(
       ? findFreezeReason(view)
       : `${newerPeer.peer} names ${newerPeer.master} as master, with a newer configuration than this node's`;
   return {
+    view,
     states,
     needsFencingProof,
     stopped:

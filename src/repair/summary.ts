@@ -231,6 +231,13 @@ function reasonForRefusal({ code, text }: Refusal): Reason {
   };
 }
 
+/** Whether the repair of this instance goes on without a person. */
+export function isUnderWay(line: InstancePlan): boolean {
+  const { action, diagnosis } = line;
+  const isBusy = diagnosis.kind === 'blocked' && diagnosis.rule === 'busy';
+  return isBusy || isWaitShort(line) || (isPending(line) && action.kind !== 'wait');
+}
+
 /** Whether the instance waits for something that ends soon or with a job. */
 function isWaitShort(line: InstancePlan): boolean {
   const { action, diagnosis } = line;

@@ -18,10 +18,10 @@ export async function formCluster(
   env: Env,
   facts: SetupFacts,
   steps: readonly MembershipStep[],
-  print: (text: string) => void,
+  announce: (text: string) => void,
 ): Promise<Attempt> {
   for (const step of steps) {
-    print(`${step.text}\n`);
+    announce(step.text);
     const attempt = await runStep(env, facts, step);
     if (attempt.kind === 'failed') return failure(`${step.text}: ${attempt.message}`);
   }
@@ -31,7 +31,12 @@ export async function formCluster(
 async function runStep(env: Env, facts: SetupFacts, step: MembershipStep): Promise<Attempt> {
   if ('leaving' in step) return await waitUntilLeft(env, step.leaving);
   if ('joining' in step) return await waitUntilJoined(env, step.joining);
-  if ('file' in step) return env.files.write(step.file, step.content, step.isSecret ? 0o600 : 0o644);
+  if ('file' in step)
+    return env.files.write(
+      step.file,
+      step.content,
+      (step.isSecret ? 0o600 : 0o644) | (step.isProgram ? 0o100 : 0),
+    );
   if ('command' in step)
     return await runOnNodes(env, facts, step.nodes, { words: ['sh', '-c', step.command] });
   if ('copy' in step) return await copyFile(env, facts, step.nodes, step.copy);

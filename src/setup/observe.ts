@@ -5,7 +5,7 @@ import * as v from 'valibot';
 import { type Failure, failure } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { SECOND_PASSWORD_FILE } from '../env/paths.ts';
+import { NOTIFY_DIR, SECOND_PASSWORD_FILE } from '../env/paths.ts';
 import { readOwnBmcAddresses, readPasswordHash, resolveHost } from '../fencing/trial.ts';
 import { reportSbd, SBD_REPORT } from '../fencing/watchdog.ts';
 import { hasSystemd } from '../ganeti/daemons.ts';
@@ -26,6 +26,7 @@ import { OWN_CONNECTION } from './cib.ts';
 import { isOwnConf } from './rules/corosync.ts';
 import type { HostReport, SetupFacts, SetupNode } from './rules/facts.ts';
 import { OWN_AUTHORITY, QDEVICE_KEY_FILES, QNETD_AUTHORITY, QNETD_PORT } from './rules/qdevice.ts';
+import { OWN_RECEIVER } from './rules/receivers.ts';
 import { REMOTE_KEY, WAS_CAPABLE_TAG } from './rules/remote.ts';
 import { OWN_MAINTENANCE } from './rules/services.ts';
 
@@ -41,6 +42,7 @@ const REPORT = v.object({
   remoteKeyHash: v.string(),
   passwordHash: v.optional(v.string(), ''),
   secondPasswordHash: v.string(),
+  receivers: v.optional(v.array(v.pipe(v.string(), v.regex(OWN_RECEIVER))), []),
   sbd: SBD_REPORT,
   watchdogSeconds: v.optional(v.number()),
   maintenanceMode: v.picklist(['off', 'own', 'foreign']),
@@ -71,6 +73,7 @@ export async function reportHost(env: Env, version: string): Promise<HostReport>
     remoteKeyHash: hashFiles(env, [REMOTE_KEY]),
     passwordHash: readPasswordHash(env),
     secondPasswordHash: readPasswordHash(env, SECOND_PASSWORD_FILE),
+    receivers: env.files.list(NOTIFY_DIR).filter((name) => OWN_RECEIVER.test(name)),
     sbd: await reportSbd(env),
     watchdogSeconds: readWatchdogSeconds(configuration),
     maintenanceMode: readMaintenanceMode(configuration),
@@ -92,7 +95,7 @@ function hashFiles({ files }: Env, paths: readonly string[]): string {
   return reads.every((read) => read.kind === 'text') ? hashText(reads.map(({ text }) => text).join()) : '';
 }
 
-function hashText(text: string): string {
+export function hashText(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 

@@ -23,12 +23,16 @@ export async function checkSchedule({ cluster, commands }: Schedule): Promise<Ch
   const { maxOffline, evidence } = settingsFromTags(scenario.cluster.tags, scenario.cluster.hosts.length);
   let watching: Watch | undefined;
   const { text } = await runScenario(scenario, (simCluster) => {
-    watching = watch(simCluster, {
-      limit: maxOffline,
-      evidence: evidence ?? 'fenced',
-      masterForm: scenario.cluster.master_form,
-      monitorMs: scenario.cluster.monitor_seconds * 1_000,
-    });
+    watching = watch(
+      simCluster,
+      {
+        limit: maxOffline,
+        evidence: evidence ?? 'fenced',
+        masterForm: scenario.cluster.master_form,
+        monitorMs: scenario.cluster.monitor_seconds * 1_000,
+      },
+      scenario.commands.at(-1)?.atMs,
+    );
   });
   const crash = internalErrorIn(text);
   const crashed = crash === undefined ? [] : [{ invariant: 0, atMs: 0, text: crash }];

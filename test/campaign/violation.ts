@@ -17,6 +17,7 @@ export interface Violation {
    * 8: no repair destroys the last good copy of the data of an instance.
    * 9: no acknowledged write is lost, and no guest runs twice.
    * 10: an instance counts as healthy or repaired only if its guest runs, and its mirror is in sync.
+   *     Status, the page, the metrics and the notifications give the same answer.
    * 11: the job queue does not stay drained.
    * 12: no node is emptied for a fault that it did not report.
    * 13: balancing moves only instances whose nodes are online, and whose repairs are neither suspended nor failed.

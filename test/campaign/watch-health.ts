@@ -39,7 +39,13 @@ export function watchHealth(watched: Watched): void {
 }
 
 /** Returns what is really wrong with an instance that should run. Undefined if it is well. */
-function findProblem({ entry, runsOn, processes, isUserDown, isInSync }: RealInstance): string | undefined {
+export function findProblem({
+  entry,
+  runsOn,
+  processes,
+  isUserDown,
+  isInSync,
+}: RealInstance): string | undefined {
   if (entry.admin_state !== 'up' || (isUserDown && processes.length === 0)) return undefined;
   if (!runsOn.some((host) => entry.primary_node.startsWith(`${host}.`)))
     return 'does not run on its primary node';
@@ -87,7 +93,7 @@ function collectFindings(simCluster: SimCluster): readonly Finding[] {
 }
 
 /** Returns the only master, if its maintenance daemon runs and nothing hinders it. */
-function findWorkingMaster({ ganeti, pacemaker, faults }: SimCluster): SimHost | undefined {
+export function findWorkingMaster({ ganeti, pacemaker, faults }: SimCluster): SimHost | undefined {
   const [master, second] = ganeti.hostsWithLuxid();
   if (master === undefined || second !== undefined || master.ganetiName !== ganeti.masterByConfig())
     return undefined;

@@ -6,6 +6,7 @@ import { fencingTruth } from './fencing-truth.ts';
 import { observeLuxid } from './observe-luxid.ts';
 import { BALANCE, FAULT, type Rules, type Violation, type Watched } from './violation.ts';
 import { watchActions } from './watch-actions.ts';
+import { watchAnswers } from './watch-answers.ts';
 import { watchCalls } from './watch-calls.ts';
 import { forgotten } from './watch-forgotten.ts';
 import { watchHealth } from './watch-health.ts';
@@ -21,7 +22,11 @@ export interface Watch {
   conclude(): readonly Violation[];
 }
 
-export function watch(simCluster: SimCluster, rules: Rules): Watch {
+/** How long before the end of a scenario its answers are compared. */
+const ANSWERS_MS = 10_000;
+
+/** `endMs`: how long the scenario lasts, if it ends quietly. */
+export function watch(simCluster: SimCluster, rules: Rules, endMs?: number): Watch {
   const { world } = simCluster;
   const violations: Violation[] = [];
   const report = (invariant: number, text: string): void => {
@@ -34,6 +39,7 @@ export function watch(simCluster: SimCluster, rules: Rules): Watch {
   watchLines(simCluster, watchInstances(watched));
   watchLines(simCluster, watchWrites(watched));
   watchHealth(watched);
+  if (endMs !== undefined) watchAnswers(watched, endMs - ANSWERS_MS);
   watchLines(simCluster, watchRepairs(watched));
   const submitted = watchActions(watched, truth);
   const eventLogs: EventLine[] = [];

@@ -9,7 +9,14 @@ import { formGaneti, waitForGaneti, waitForMembers } from './form.ts';
 import { switchToKvm } from './guests/hypervisor.ts';
 import { findHolder, startHolder, stopHolder } from './holder/client.ts';
 import type { LabConfig } from './holder/messages.ts';
-import { agentsLayer, builtPackage, guestLayer, type Layer, packageLayer } from './layer/build.ts';
+import {
+  agentsLayer,
+  builtPackage,
+  extraLayer,
+  guestLayer,
+  type Layer,
+  packageLayer,
+} from './layer/build.ts';
 import { withLock } from './lock.ts';
 import { hostNames, mostHosts } from './network.ts';
 import { type LabPaths, labPaths, vagrantDir } from './paths.ts';
@@ -29,6 +36,8 @@ export interface UpOptions {
   readonly agents?: boolean;
   /** Instances are Linux guests under QEMU: see guests/guests.ts. Default: Ganeti's hypervisor `fake`. */
   readonly realGuests?: boolean;
+  /** More of Debian's packages for each host. */
+  readonly packages?: readonly string[];
   /** Form the clusters now, without the cached snapshot. */
   readonly fresh?: boolean;
   /** True (default): start corosync, Pacemaker and Ganeti. False: hosts without clusters. */
@@ -162,9 +171,11 @@ async function layersBelow(
     needsSnapshot ? snapshotLayers(base, hosts, options.say) : undefined,
   ]);
   if (needsSnapshot) report('snapshot ready');
-  return Object.fromEntries(
-    hosts.map((host) => [host, [...(guests?.lower ?? []), ...(snapshot?.[host] ?? base.lower)]]),
-  );
+  const { packages = [] } = options;
+  const extra =
+    packages.length === 0 ? undefined : await extraLayer(guests ? [guests, base] : [base], packages);
+  const upper = [...(extra?.lower ?? []), ...(guests?.lower ?? [])];
+  return Object.fromEntries(hosts.map((host) => [host, [...upper, ...(snapshot?.[host] ?? base.lower)]]));
 }
 
 async function agents(base: Layer): Promise<Layer> {

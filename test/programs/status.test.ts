@@ -10,7 +10,7 @@ import * as v from 'valibot';
 import project from '../../package.json' with { type: 'json' };
 import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { realEnv } from '../../src/env/real.ts';
-import { shareClusterView, viewCluster } from '../../src/monitoring/cluster-view.ts';
+import { shareClusterView } from '../../src/health/observe.ts';
 import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { until } from './until.ts';
@@ -71,15 +71,15 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     assert.deepEqual(shown.jobs, [{ id: 1, status: 'queued', summary: 'NODE_SET_PARAMS(h3.lab.test)' }]);
     assert.deepEqual(shown.limit?.taken, ['h3.lab.test']);
     const text = (await world.gntHa('status')).stdout;
-    assert.match(text, /^cluster {2}acting, quorum: yes, but not after the next failure$/m);
-    assert.match(text, /^h3\.lab\.test {2}offline {4}\S+ +fenced +nothing to do \(job-pending\)$/m);
+    assert.match(text, /^cluster +acting, quorum: yes, but not after the next failure$/m);
+    assert.match(text, /^h3\.lab\.test {2}offline {4}\S+ +\S+ +fenced$/m);
   });
 
   onMaster('exits with 1 during a pause, and prints what caused it', {}, async (world) => {
     world.put('/var/lib/ganeti/ha_node_role_config', '');
     const { code, shown } = await status(world);
     assert.equal(code, 1);
-    assert.match(shown.problems.join(' '), /^Paused, so nothing new is started: ha_node_role_config/);
+    assert.match(shown.problems.join(' '), /^GNH320 Paused, so nothing new is started: ha_node_role_config/);
     assert.deepEqual(
       shown.pauses?.map(({ id }) => id),
       ['ha_node_role_config'],
@@ -114,11 +114,11 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     assert.deepEqual([await ended, output.stderr], [141, '']);
   });
 
-  onMaster('--watch redraws a terminal and ends with Ctrl-C', {}, async (world) => {
+  onMaster('--watch redraws a terminal in colours, and ends with Ctrl-C', {}, async (world) => {
     // `script` of util-linux runs the program in a terminal. The keys come from standard input.
-    const command = `stty rows 9 columns 100; exec ${process.execPath} ${MAIN} gnt-ha status --watch`;
+    const command = `stty rows 6 columns 200; exec ${process.execPath} ${MAIN} gnt-ha status --watch`;
     const child = spawn('script', ['--quiet', '--return', '--command', command, '/dev/null'], {
-      env: { ...process.env, GANETI_HA_ROOT: world.root },
+      env: { ...process.env, GANETI_HA_ROOT: world.root, TERM: 'xterm', NO_COLOR: '' },
     });
     let shown = '';
     let wasInterrupted = false;
@@ -129,8 +129,17 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
       child.stdin.write('\x03');
     }
     const [, first = ''] = shown.split('\x1b[H');
-    assert.match(first, /^cluster .*\x1b\[K\r\n.*\x1b\[J$/s);
-    assert.equal(first.split('\n').length, 9, 'eight lines and the one of the cursor: nothing scrolls');
+    assert.match(first, /^cluster +\x1b\[3\dm\w+\x1b\[0m.*\x1b\[K\r\n.*\x1b\[J$/s);
+    assert.equal(first.split('\n').length, 6, 'five lines and the one of the cursor: nothing scrolls');
+  });
+
+  onMaster('has no colours in a pipe, or with NO_COLOR', {}, async (world) => {
+    const command = `${process.execPath} ${MAIN} gnt-ha status`;
+    const child = spawn('script', ['--quiet', '--command', command, '/dev/null'], {
+      env: { ...process.env, GANETI_HA_ROOT: world.root, TERM: 'xterm', NO_COLOR: '1' },
+    });
+    for (const shown of [(await child.stdout.toArray()).join(''), (await world.gntHa('status')).stdout])
+      assert.match(shown, /^cluster [ -~\r\n]*$/);
   });
 
   onMaster('--watch with -o json prints one line for each update', {}, async (world) => {
@@ -228,27 +237,14 @@ describe('gnt-ha metrics', { concurrency: 3 }, () => {
   });
 });
 
-describe('the snapshot for the metrics', { concurrency: 2 }, () => {
-  onMaster('asks no other node, even if one is about to be marked offline', {}, async (world) => {
-    fence(world, 'h3');
-    const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
-    const refuse = async (): Promise<never> => assert.fail('another node was asked');
-    const net = { ...env.net, askUdp: refuse, httpsPost: refuse, probeTcp: refuse, httpGet: refuse };
-    const view = await viewCluster({ ...env, net }, () => undefined);
-    assert.ok(view.kind === 'seen');
-    assert.deepEqual(view.plan.unasked, ['h3.lab.test'], 'a pass would ask this node now');
-  });
-
-  onMaster('is shared by all requests within ten seconds', {}, async (world) => {
+describe('the view for the page and the metrics', () => {
+  onMaster('is shared by all requests within five seconds', {}, async (world) => {
     const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
     let ms = 0;
-    const observe = shareClusterView(
-      { ...env, clock: { ...env.clock, monotonic: () => ms } },
-      () => undefined,
-    );
+    const observe = shareClusterView({ ...env, clock: { ...env.clock, monotonic: () => ms } });
     const [first, second] = await Promise.all([observe(), observe()]);
     assert.ok(first !== undefined && first === second);
-    ms = 10_000;
+    ms = 5_000;
     assert.notEqual(await observe(), first);
   });
 });

@@ -8,6 +8,7 @@ import {
   type CheckStatus,
   type Finding,
   type MasterFacts,
+  NO_PACEMAKER,
   PROBLEMS,
   type Question,
   type SimulatedFailure,
@@ -42,6 +43,30 @@ export function answerQuestions(facts: CheckFacts): CheckReport {
   const onlyOnMaster = answers.flatMap(({ id, finding }) => (finding === undefined ? [id] : []));
   const worst = PROBLEMS.find((problem) => results.some(({ status }) => status === problem));
   return { status: worst ?? (onlyOnMaster.length === 0 ? 'ok' : 'unknown'), results, onlyOnMaster };
+}
+
+/** The answers that have one cause. `ids`: their questions. */
+export interface Cause extends Finding {
+  readonly ids: readonly string[];
+}
+
+/**
+ * Joins the problems that have one cause, the worst first. Answers are missing for one cause if the same remedy brings
+ * them. A Pacemaker that does not answer is the cause of all that is missing from Pacemaker and Corosync.
+ */
+export function listCauses({ results }: CheckReport): readonly Cause[] {
+  const isOfPacemaker = ({ id, status }: CheckResult): boolean =>
+    status === 'unknown' && !(id in GANETI_QUESTIONS);
+  const down = results.find((result) => isOfPacemaker(result) && result.text.startsWith(NO_PACEMAKER));
+  const problems = PROBLEMS.flatMap((status) => results.filter((result) => result.status === status));
+  const groups = Map.groupBy(problems, (result) => {
+    const { status, text, remedy } = down !== undefined && isOfPacemaker(result) ? down : result;
+    return status === 'unknown' && remedy !== '' ? remedy : `${status} ${text}`;
+  });
+  return [...groups.values()].flatMap((group) => {
+    const first = group.find((result) => result === down) ?? group[0];
+    return first === undefined ? [] : [{ ...first, ids: group.map(({ id }) => id) }];
+  });
 }
 
 /** The whole prediction for the nodes that fail together. Names are Ganeti's. `instances` is null if it is not known. */

@@ -2,6 +2,7 @@
 
 import { listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { successorsOf } from '../../cluster/rules/successors.ts';
+import { listSome } from '../../env/format.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
 import { type InstancePrediction, isRiskAccepted, type Risk } from '../../repair/rules/prediction.ts';
@@ -12,7 +13,6 @@ import {
   failed,
   findWorst,
   listPacemakerNodes,
-  listSome,
   type MasterFacts,
   ok,
   onMaster,
@@ -113,6 +113,7 @@ const REMEDIES: Readonly<Record<Risk, string>> = {
   'mirror-behind': 'See: gnt-ha repair status',
   'no-room': 'Free some memory, or balance the cluster: hbal -L -C',
   'repairs-stopped': 'See the lines maintenance-daemon, pause and job-queue',
+  'node-lacks': 'See: gnt-ha check --fail NODE',
   blocked: 'See: gnt-ha check --fail NODE',
   unknown: 'See: gnt-node list',
 };

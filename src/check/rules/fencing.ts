@@ -1,6 +1,6 @@
 // The questions of `gnt-ha check` about fencing.
 
-import { formatMinute } from '../../env/format.ts';
+import { formatMinute, listSome } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE } from '../../env/paths.ts';
 import type { ConfiguredDevice } from '../../fencing/devices.ts';
 import {
@@ -22,7 +22,6 @@ import {
   failed,
   findWorst,
   listPacemakerNodes,
-  listSome,
   type MasterFacts,
   ok,
   onMaster,

@@ -1,6 +1,7 @@
 // The facts that the questions of `gnt-ha check` get, and the findings that they return.
 
 import type { Snapshot } from '../../cluster/rules/snapshot.ts';
+import { listSome } from '../../env/format.ts';
 import type { QueueProgress } from '../../ganeti/job-queue.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { Needs } from '../../ganeti/needs.ts';
@@ -121,6 +122,8 @@ export interface Finding {
   readonly text: string;
   /** What to do about it. Empty if all is well. */
   readonly remedy: string;
+  /** The remedy as a command, if it can do no harm. `gnt-ha setup` offers it. */
+  readonly fix?: readonly [program: string, ...args: string[]];
 }
 
 /** Undefined: only the master can answer. */
@@ -142,14 +145,6 @@ export function findWorst(findings: readonly (Finding | undefined)[]): Finding |
   return (
     first && { ...first, text: listSome([...new Set(worst.map((finding) => finding?.text ?? ''))], '; ') }
   );
-}
-
-const MAX_LISTED = 10;
-
-/** A line of the check must stay short enough to be read. */
-export function listSome(texts: readonly string[], separator = ', '): string {
-  const more = texts.length > MAX_LISTED ? ` and ${texts.length - MAX_LISTED} more` : '';
-  return texts.slice(0, MAX_LISTED).join(separator) + more;
 }
 
 export function ok(text: string): Finding {
@@ -184,10 +179,12 @@ export function unknown(text: string, remedy: string): Finding {
   return { status: 'unknown', text, remedy };
 }
 
+export const NO_PACEMAKER = 'Pacemaker does not say';
+
 /** The answer to every question about Pacemaker while it does not answer. */
 export function pacemakerUnavailable({ snapshot: { cluster } }: CheckFacts): Finding {
   const why = cluster.answer.kind === 'unavailable' ? cluster.answer.message : 'its answer was incomplete';
-  return unknown(`Pacemaker does not say: ${why}`, 'See: systemctl status pacemaker');
+  return unknown(`${NO_PACEMAKER}: ${why}`, 'See: systemctl status pacemaker');
 }
 
 export const CONFIGURATION_UNREADABLE = unknown(

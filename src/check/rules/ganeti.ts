@@ -1,11 +1,13 @@
 // The questions of `gnt-ha check` about Ganeti: job queue, maintenance daemon, clocks, certificates and versions.
 
 import { listLoweredProtection } from '../../cluster/rules/protection.ts';
-import { MAINTD_LOG } from '../../env/paths.ts';
+import { listSome } from '../../env/format.ts';
+import { MAINTD_LOG, NOTIFY_DIR } from '../../env/paths.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { NodeReport } from '../../ganeti/noded.ts';
 import { REASONS } from '../../ocf/reasons.ts';
 import { isAboutGuests, stopsRepairs } from '../../state/repair-state.ts';
+import type { Readiness } from '../node-hook.ts';
 import {
   type Answer,
   type CheckFacts,
@@ -13,13 +15,13 @@ import {
   type FoundFilter,
   failed,
   findWorst,
-  listSome,
   type MasterFacts,
   ok,
   onMaster,
   type Question,
   unknown,
   warning,
+  warningUnlessAccepted,
 } from './finding.ts';
 
 /** Would Ganeti run the jobs after a failure? */
@@ -31,6 +33,7 @@ export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
   versions: onMaster(assessVersions),
   'drbd-split-brain': onMaster(assessDrbd),
   tags: assessTags,
+  notifications: onMaster(assessNotifications),
 };
 
 const ASK_LUXID = 'See: gnt-cluster master-ping';
@@ -248,10 +251,16 @@ function assessDrbd({ drbdOptions }: MasterFacts): Finding {
   const [, options] = first;
   // What others have written must not become a part of a command.
   const kept = /^[\w .=-]+$/.test(options) && !options.includes('after-sb-1pri') ? `${options} ` : '';
-  return warning(
+  const value = `${kept}--after-sb-1pri disconnect`;
+  const finding = warning(
     `the DRBD disk of a rejoined node can replace newer data (node group ${risky.map(([name]) => name).join(', ')})`,
-    `Run: gnt-cluster modify --disk-parameters drbd:net-custom='${kept}--after-sb-1pri disconnect'`,
+    `Run: gnt-cluster modify --disk-parameters drbd:net-custom='${value}'`,
   );
+  // Options of an administrator are changed only by an administrator.
+  const isUnset = groups.every(([, others]) => others === '');
+  return isUnset
+    ? { ...finding, fix: ['gnt-cluster', 'modify', '--disk-parameters', `drbd:net-custom=${value}`] }
+    : finding;
 }
 
 function assessTags({ snapshot: { settings }, master }: CheckFacts): Finding {
@@ -267,4 +276,47 @@ function assessTags({ snapshot: { settings }, master }: CheckFacts): Finding {
   );
   const warnings = [...new Set([...settings.warnings, ...ofDaemon])];
   return warnings.length === 0 ? ok('all tags have an effect') : warning(warnings.join('; '), '');
+}
+
+/** Each node may be the one that is left to send. */
+function assessNotifications({ readiness, daemonProblems }: MasterFacts, facts: CheckFacts): Finding {
+  const { known, unresponsive } = splitAnswers(readiness);
+  const all = [...new Set(known.flatMap(([, { notify }]) => notify?.receivers ?? []))];
+  const nodesWith = (isWanted: (notify: Readiness['notify']) => boolean): string =>
+    listSome(known.flatMap(([node, { notify }]) => (isWanted(notify) ? [node] : [])));
+  const refusals = known.flatMap(
+    ([node, { notify }]) => notify?.refusals.map((text) => `${node}: ${text}`) ?? [],
+  );
+  if (refusals.length > 0) return warning(listSome(refusals, '; '), '');
+  if (all.length === 0) {
+    const remedy = 'Run: gnt-ha setup --notify mailto:ADDRESS';
+    const nobody = warningUnlessAccepted(
+      facts,
+      'no-notifications',
+      'nobody would be told of a failure',
+      remedy,
+    );
+    return known.length === 0 ? (unresponsive ?? nobody) : nobody;
+  }
+  const lacking = nodesWith((notify) => all.some((name) => notify?.receivers.includes(name) !== true));
+  const withoutCron = nodesWith((notify) => notify?.hasCron !== true);
+  const stuck = daemonProblems.find(({ code }) => code === 'GNH470');
+  return (
+    findWorst([
+      lacking === ''
+        ? undefined
+        : warning(
+            `some receivers are missing on ${lacking}`,
+            `Run for each: gnt-cluster copyfile ${NOTIFY_DIR}/NAME`,
+          ),
+      withoutCron === ''
+        ? undefined
+        : warning(
+            `cron does not run on ${withoutCron}, so a lost quorum may not be told`,
+            'Run there: apt-get install cron',
+          ),
+      stuck && warning(`${stuck.code} ${stuck.text}`, ''),
+      unresponsive,
+    ]) ?? ok(`each node would notify ${listSome(all)}`)
+  );
 }

@@ -4,6 +4,7 @@ import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { countTolerableFailures, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
 import { areMastersSame } from '../../cluster/rules/successors.ts';
+import { listSome } from '../../env/format.ts';
 import type { AgentSetup } from '../read-cib.ts';
 import {
   type CheckFacts,
@@ -11,7 +12,6 @@ import {
   type Finding,
   failed,
   listPacemakerNodes,
-  listSome,
   ok,
   pacemakerUnavailable,
   type Question,

@@ -9,7 +9,7 @@ import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
 import type { Schedule } from '../../pacemaker/scheduler.ts';
-import { type InstancePrediction, predictInstances } from '../../repair/rules/prediction.ts';
+import { applyNeeds, type InstancePrediction, predictInstances } from '../../repair/rules/prediction.ts';
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
 import {
   type CheckFacts,
@@ -230,7 +230,10 @@ export function assessCandidate(
   if (obstacle !== undefined)
     return failure(`${node} ${obstacle}`, 'Correct that. See also: gnt-cluster verify');
   if (serial < needs.serial)
-    return failure(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf');
+    return {
+      ...failure(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf'),
+      fix: ['gnt-cluster', 'redist-conf'],
+    };
   if (doubts.length > 0)
     return unknown(`${node} ${doubts.join(', and ')}`, 'Check its load and its firewall');
   // A new master asks all other candidates for their serial, and does not start without it (GNH104).
@@ -257,15 +260,9 @@ export function predictRepairs(
   if (repairs.kind === 'unknown' || needs === undefined) return undefined;
   const isOff = listLoweredProtection(snapshot, daemonSetting).some(({ code }) => code === 'GNH415');
   const facts = isOff ? { ...repairs.value, stopped: 'repairs are switched off' } : repairs.value;
-  return predictInstances(facts, failed).map((prediction) => {
-    if (prediction.kind === 'stays-down') return prediction;
-    const { instance, from, to } = prediction;
-    const answer = readiness.get(to);
-    if (answer?.kind !== 'known')
-      return { instance, from, kind: 'stays-down', risk: 'unknown', because: `${to} has not answered` };
-    const missing = needs.ofInstances.get(instance)?.find((path) => answer.value.missingPaths.includes(path));
-    return missing === undefined
-      ? prediction
-      : { instance, from, kind: 'stays-down', risk: 'blocked', because: `${to} cannot use ${missing}` };
-  });
+  const findMissing = (node: string): readonly string[] | undefined => {
+    const answer = readiness.get(node);
+    return answer?.kind === 'known' ? answer.value.missingPaths : undefined;
+  };
+  return predictInstances(facts, failed).map((prediction) => applyNeeds(prediction, needs, findMissing));
 }

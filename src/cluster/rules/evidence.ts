@@ -1,6 +1,6 @@
 // Lists the facts behind the state of a node, for the event log and for `gnt-ha why`.
 
-import { isoTime } from '../../env/format.ts';
+import { formatTime } from '../../env/format.ts';
 import type { Evidence } from '../../state/event-log.ts';
 import { type KnownEvent, observationsOf } from './fencing-proof.ts';
 import {
@@ -96,7 +96,9 @@ function describeHistoryEvent(event: HistoryEvent, nowMs: number): [Evidence['so
 function describeKnownEvent({ action, wasObserved, doubt, goneSince, answeredMs }: KnownEvent): string {
   const goneNote = goneSince ? ', and the node has been gone since' : '';
   const answeredNote =
-    answeredMs === undefined ? '' : `; the node has answered over the network since (${isoTime(answeredMs)})`;
+    answeredMs === undefined
+      ? ''
+      : `; the node has answered over the network since (${formatTime(answeredMs)})`;
   return wasObserved
     ? `this host observed the fencing (${action})${goneNote}${answeredNote}`
     : `this host knows of the fencing (${action}), but: ${doubt ?? 'it did not observe it'}${goneNote}${answeredNote}`;

@@ -1,6 +1,6 @@
 // Decides whether a fencing proves that a node is off, from what this host has observed.
 
-import { isoTime } from '../../env/format.ts';
+import { formatTime } from '../../env/format.ts';
 import {
   afterUnseenLeave,
   findWatchdogDoubt,
@@ -120,24 +120,24 @@ export function findFencingEvidence(
   const proofs = events.filter(({ wasObserved, answeredMs }) => wasObserved && answeredMs === undefined);
   const [proof] = proofs;
   if (proof !== undefined)
-    return { kind: 'proof', events: proofs, text: `${pacemakerName} was fenced (${describeEvent(proof)})` };
+    return { kind: 'proof', events: proofs, text: `${pacemakerName} was ${describeEvent(proof)}` };
   const answered = events.findLast(({ answeredMs }) => answeredMs !== undefined);
   if (answered?.answeredMs !== undefined) {
-    const answeredTime = isoTime(answered.answeredMs);
-    const text = `${pacemakerName} was fenced (${describeEvent(answered)}), but has answered over the network since (${answeredTime})`;
+    const answeredTime = formatTime(answered.answeredMs);
+    const text = `${pacemakerName} was ${describeEvent(answered)}, but has answered over the network since, at ${answeredTime}`;
     return { kind: 'contradicted', events, text };
   }
   const [doubtful] = events;
   if (doubtful === undefined) return { kind: 'none' };
   const { doubt = 'not observed' } = doubtful;
   const but = doubt === WATCHDOG_DOUBT ? doubt : `it is not known whether it has rejoined since: ${doubt}`;
-  const text = `the fencing history says ${pacemakerName} was fenced (${describeEvent(doubtful)}), but ${but}`;
+  const text = `the fencing history says ${pacemakerName} was ${describeEvent(doubtful)}, but ${but}`;
   return { kind: 'not-observed', events, text };
 }
 
 /** The time is when this host first saw the event, by its own clock. */
 function describeEvent({ action, firstSeenMs }: KnownEvent): string {
-  return `${action}, known since ${isoTime(firstSeenMs)}`;
+  return `fenced${action === 'off' ? '' : ` by a ${action}`} at ${formatTime(firstSeenMs)}`;
 }
 
 /** Corosync increases the ring sequence number by at least this much for each new ring (totemsrp.c). */

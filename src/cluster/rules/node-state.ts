@@ -372,11 +372,11 @@ function findUnfinishedFencing(
     .find(({ status }) => status === 'failed');
   if (failed === undefined) {
     if (pending === undefined) return undefined;
-    return { kind: 'first-try', text: `its fencing (${pending.action}) is under way` };
+    return { kind: 'first-try', text: 'its fencing is under way' };
   }
   const outcome = pending === undefined ? 'failed' : 'has failed and is tried again';
   const why = failed.exitReason === undefined ? '' : `: ${failed.exitReason}`;
-  return { kind: 'failing', text: `its fencing (${failed.action}) ${outcome}${why}` };
+  return { kind: 'failing', text: `its fencing ${outcome}${why}` };
 }
 
 /** Whether the node answered over the network, see `NetworkAnswer`. */

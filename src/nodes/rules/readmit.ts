@@ -9,7 +9,7 @@ import {
   type NodeCheck,
   type Snapshot,
 } from '../../cluster/rules/snapshot.ts';
-import { isoTime } from '../../env/format.ts';
+import { formatTime } from '../../env/format.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { readIncidentTags } from '../../state/incident-tags.ts';
@@ -76,12 +76,12 @@ export function decideReadmit(state: ObservedNodeState, snapshot: Snapshot): Rea
   const sinceMs = conditionSinceMs(conditions, node, 'healthy') ?? nowMs;
   const untilMs = sinceMs + settings.readmitAfterMs;
   if (nowMs < untilMs) {
-    const text = `${node} is back, but offline in Ganeti; it is set online at ${isoTime(untilMs)} if it stays healthy`;
+    const text = `${node} is back, but offline in Ganeti; it is set online at ${formatTime(untilMs)} if it stays healthy`;
     return { about: 'readmit', node, kind: 'wait', rule: 'delay', text, untilMs };
   }
   const [objection] = findReadmitObjections(node, snapshot);
   if (objection !== undefined) return stays('objection', `${objection.text}. ${objection.remedy}`);
-  const text = `${node} is set online: in Pacemaker it has been healthy since ${isoTime(sinceMs)}`;
+  const text = `${node} is set online: in Pacemaker it has been healthy since ${formatTime(sinceMs)}`;
   return { about: 'readmit', node, kind: 'readmit', rule: 'healthy-long-enough', text };
 }
 
@@ -113,7 +113,7 @@ function findNodeBlocker(
   if (offlinedSerial !== serial)
     return { rule: 'changed-since', why: 'it was changed in Ganeti since it was marked offline' };
   if (readmittedMs === undefined || nowMs - readmittedMs >= MIN_READMIT_INTERVAL_MS) return undefined;
-  return { rule: 'readmitted-before', why: `it was set online before, at ${isoTime(readmittedMs)}` };
+  return { rule: 'readmitted-before', why: `it was set online before, at ${formatTime(readmittedMs)}` };
 }
 
 function unhealthy({ reasons }: ObservedNodeState): { readonly rule: ReadmitRule; readonly why: string } {

@@ -1,6 +1,6 @@
 // The state machine for one instance: when its repair starts, waits, is tried again, or ends.
 
-import { isoTime } from '../../env/format.ts';
+import { formatTime } from '../../env/format.ts';
 import type {
   Diagnosis,
   HealthState,
@@ -79,7 +79,7 @@ function decideSkipped({ instance, policy, records }: InstanceCase): InstanceDec
     return doNothing('failed', because);
   }
   if (policy.kind === 'suspended') {
-    const endText = policy.untilMs === undefined ? 'that tag is removed' : isoTime(policy.untilMs);
+    const endText = policy.untilMs === undefined ? 'that tag is removed' : formatTime(policy.untilMs);
     const on = describeSource(policy.from);
     return doNothing('suspended', `repairs are suspended by ${policy.tag} on ${on}, until ${endText}`);
   }

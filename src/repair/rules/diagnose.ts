@@ -1,5 +1,6 @@
 // What is wrong with an instance, and which step repairs it.
 
+import { inBrackets } from '../../env/format.ts';
 import { readBehindSince } from '../../instances/rules/mirror.ts';
 import { findEvacuation, findFencing } from '../../state/incident-tags.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
@@ -202,7 +203,7 @@ function findHostStatus({ state, tags }: RepairNode): HostStatus {
 function describeNode(role: 'primary' | 'secondary', node: RepairNode | undefined): string {
   if (node === undefined || node.state === 'online') return '';
   const state = node.isFenced === true ? 'fenced' : STATE_TEXTS[node.state];
-  return `its ${role} node ${node.name} is ${state} (${node.because})`;
+  return `its ${role} node ${node.name} is ${state} ${inBrackets(node.because)}`;
 }
 
 function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnosis {

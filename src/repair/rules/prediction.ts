@@ -1,5 +1,6 @@
 // What the repair planner would do with the instances of nodes that fail now.
 
+import type { Needs } from '../../ganeti/needs.ts';
 import { describeBroken } from '../../placement/rules/broken.ts';
 import type { InstancePlan, RepairFacts, RepairInstance, RepairNode } from '../facts.ts';
 import { UNPROTECTED } from '../tags.ts';
@@ -15,6 +16,7 @@ export const RISKS = {
   suspended: 'its repairs are suspended',
   'mirror-behind': 'its mirror is not in sync',
   'no-room': 'no other node has room for it',
+  'node-lacks': 'its next node lacks a bridge, a file or its storage',
   'repairs-stopped': 'no repair may start',
   blocked: 'its repair is blocked',
   unknown: 'a node has not answered',
@@ -108,6 +110,23 @@ function findRisk(
   if (action.kind === 'wait' && action.wait === 'no-resources') return 'no-room';
   if (action.kind !== 'repair' || action.step !== 'failover') return 'blocked';
   return observed.state.kind === 'unknown' || observed.mirror === 'unknown' ? 'unknown' : undefined;
+}
+
+/** An instance stays down if its new node lacks what it needs. `findMissing`: undefined if that node has not answered. */
+export function applyNeeds(
+  prediction: InstancePrediction,
+  needs: Needs,
+  findMissing: (node: string) => readonly string[] | undefined,
+): InstancePrediction {
+  if (prediction.kind === 'stays-down') return prediction;
+  const { instance, from, to } = prediction;
+  const lacking = findMissing(to);
+  if (lacking === undefined)
+    return { instance, from, kind: 'stays-down', risk: 'unknown', because: `${to} has not answered` };
+  const missing = needs.ofInstances.get(instance)?.find((path) => lacking.includes(path));
+  return missing === undefined
+    ? prediction
+    : { instance, from, kind: 'stays-down', risk: 'node-lacks', because: `${to} cannot use ${missing}` };
 }
 
 /** With the tag `UNPROTECTED` on an instance, an administrator accepts that it stays down. Check and the metric leave it out. */

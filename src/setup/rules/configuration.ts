@@ -1,5 +1,6 @@
 // Decides which parts Pacemaker's configuration must have after `gnt-ha setup`, and in which order they are added.
 
+import { formatCount } from '../../env/format.ts';
 import type { FenceDevice } from '../../fencing/rules.ts';
 import { configuredConnections } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
@@ -14,6 +15,8 @@ import type { Membership } from './facts.ts';
 
 /** A part of Pacemaker's configuration. */
 export interface Part {
+  /** What it does, for the administrator. */
+  readonly text: string;
   readonly xml: string;
   /** It is added only when all remote nodes are connected. */
   readonly needsConnections: boolean;
@@ -40,20 +43,36 @@ export function planConfiguration(
   // Pacemaker fences a new remote node that it cannot reach. So its device comes later: a firewall must not kill it.
   const late = devices?.filter(({ node }) => remote.includes(node)) ?? [];
   const early = devices?.filter((device) => !late.includes(device));
+  const hasWatchdog = membership.waitSeconds !== undefined;
   const first = [
     early !== undefined &&
-      (early.length > 0 || late.length === 0) &&
-      fencingConfiguration(early, membership.waitSeconds !== undefined),
-    changed.length > 0 && remoteConfiguration(changed),
+      (early.length > 0 || late.length === 0) && {
+        text: describeFencing(early, hasWatchdog),
+        xml: fencingConfiguration(early, hasWatchdog),
+      },
+    changed.length > 0 && {
+      text: `connect ${formatCount(changed.length, 'remote node')}`,
+      xml: remoteConfiguration(changed),
+    },
+  ];
+  const agents = [
+    !isNodesOnly && { text: AGENTS, xml: keepProperties(present).xml },
+    remote.length > 0 && { text: 'keep the master role on full members', xml: MEMBERS_ONLY_CONFIGURATION },
   ];
   const second = [
-    late.length > 0 && fencingConfiguration(late),
-    ...(hasOtherAgents
-      ? []
-      : [!isNodesOnly && keepProperties(present).xml, remote.length > 0 && MEMBERS_ONLY_CONFIGURATION]),
+    late.length > 0 && { text: describeFencing(late, false), xml: fencingConfiguration(late) },
+    ...(hasOtherAgents ? [] : agents),
   ];
   const wanted = [...first, ...second]
-    .filter((xml) => xml !== false)
-    .map((xml) => ({ xml, needsConnections: remote.length > 0 && second.includes(xml) }));
+    .filter((part) => part !== false)
+    .map((part) => ({ ...part, needsConnections: remote.length > 0 && second.includes(part) }));
   return { wanted, remote };
+}
+
+const AGENTS = 'start the agents that mark a dead node offline, and move the master role';
+
+function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean): string {
+  if (devices.length === 0) return hasWatchdog ? 'rely on the watchdog for fencing' : 'work WITHOUT fencing';
+  const agents = [...new Set(devices.map(({ agent }) => agent))].join(' and ');
+  return `let Pacemaker switch off a node that fails, with ${formatCount(devices.length, 'device')} of ${agents}`;
 }

@@ -23,6 +23,8 @@ export interface HostReport {
   /** The same for the password of the fence devices. */
   readonly passwordHash: string;
   readonly secondPasswordHash: string;
+  /** The names of the receivers of notifications that setup has written. */
+  readonly receivers: readonly string[];
   readonly sbd: SbdReport;
   /** See `readWatchdogSeconds`. */
   readonly watchdogSeconds?: number | undefined;
@@ -113,7 +115,13 @@ export type MembershipStep =
       readonly directory?: string;
       readonly args: readonly string[];
     }
-  | { readonly text: string; readonly file: string; readonly content: string; readonly isSecret?: true }
+  | {
+      readonly text: string;
+      readonly file: string;
+      readonly content: string;
+      readonly isSecret?: true;
+      readonly isProgram?: true;
+    }
   /** A shell line for each of these nodes. `gnt-cluster command` reports no failure, and mixes up the ports of ssh. */
   | { readonly text: string; readonly nodes: readonly string[]; readonly command: string }
   /** Copies a file of the master to these nodes. */

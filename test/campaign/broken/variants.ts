@@ -325,6 +325,28 @@ export const VARIANTS: readonly Variant[] = [
     subject: 'instances',
   },
   {
+    name: 'calls-all-healthy',
+    replaces: ['src/health/rules.ts'],
+    invariant: 10,
+    message: 'is called healthy',
+    sentence: 'a cluster with a dead node is called healthy',
+  },
+  {
+    name: 'has-a-health-of-its-own',
+    replaces: ['src/monitoring/page.ts'],
+    invariant: 10,
+    message: 'the answers differ',
+    sentence: 'the page shows another health than status',
+  },
+  {
+    name: 'tells-nobody',
+    replaces: ['src/notify/rules.ts'],
+    invariant: 10,
+    message: 'nobody was told|no message says',
+    sentence: 'nobody is told of a failure',
+    subject: 'instances',
+  },
+  {
     name: 'never-undrains',
     replaces: ['src/master/queue-drain.ts'],
     invariant: 11,

@@ -102,7 +102,11 @@ export function ownFolder(): string {
 }
 
 /** Opens a lab with new disks in the folder of this drill file. */
-export async function openOwnLab(hosts: number, realGuests = false): Promise<Lab> {
+export async function openOwnLab(
+  hosts: number,
+  realGuests = false,
+  packages: readonly string[] = [],
+): Promise<Lab> {
   const dir = ownFolder();
   const old = labAt(dir);
   if (findHolder(old.paths) !== undefined)
@@ -111,7 +115,7 @@ export async function openOwnLab(hosts: number, realGuests = false): Promise<Lab
     );
   // A killed run may have left disks, and the new lab would use them.
   await closeLab(old);
-  return await openLab({ hosts, realGuests, dir, tied: true });
+  return await openLab({ hosts, realGuests, packages, dir, tied: true });
 }
 
 async function openDrillLab({ hosts, realGuests, snippet = 'pcs', configure }: DrillOptions): Promise<Lab> {

@@ -25,6 +25,7 @@ interface ClusterEntry {
   readonly default_iallocator: string;
   readonly enabled_hypervisors: readonly string[];
   readonly hvparams: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
+  readonly nicparams: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
   readonly tags: readonly string[];
 }
 

@@ -83,6 +83,7 @@ export function createInitialConfiguration(world: World, options: GanetiOptions)
       candidate_pool_size: poolSize,
       default_iallocator: options.iallocator ?? 'hail',
       enabled_hypervisors: ['kvm'],
+      nicparams: { default: { mode: 'routed' } },
       hvparams: { kvm: { migration_port: MIGRATION_PORT } },
       tags: options.clusterTags ?? [],
     },

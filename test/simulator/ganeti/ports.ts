@@ -1,10 +1,12 @@
 // What Ganeti's daemons answer over the network.
 
+import { CHECK_HOOK, reportPaths } from '../../../src/check/node-hook.ts';
 import { NODE_REPAIRS_DIR } from '../../../src/env/paths.ts';
 import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { answerWithReports, REPORTS_HOOK } from '../../../src/incidents/kept-reports.ts';
 import { GUESTS_HOOK } from '../../../src/instances/node-hook.ts';
+import { answerWithLogbook, LOGBOOK_HOOK } from '../../../src/report/logbook.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
 import type { TcpAnswer } from '../world/world.ts';
 import { type Configuration, masterOf } from './config.ts';
@@ -141,6 +143,9 @@ function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: un
     const healthy = reports.flatMap(({ script, original }) => (original.status === 'ok' ? [script] : []));
     return { reports: reports.filter(({ script }) => !healthy.includes(script)), problems: [], healthy };
   }
+  if (name === LOGBOOK_HOOK) return answerWithLogbook({ files: disk, vars: Object(vars) });
+  // A simulated host has all that its instances need.
+  if (name === CHECK_HOOK) return reportPaths({ files: disk }, []);
   if (name === REPORTS_HOOK) return answerWithReports({ files: disk, vars: Object(vars) });
   const { GANETI_MAINTD_EVENT: event, GANETI_MAINTD_COMMAND: command } = Object(vars);
   const file = `${NODE_REPAIRS_DIR}/${event}`;

@@ -17,7 +17,7 @@ import {
   type ResourceId,
   runningMembers,
 } from './model.ts';
-import { formatQuorumStatus } from './quorumtool.ts';
+import { formatQuorumStatus, formatTimeouts } from './quorumtool.ts';
 import { nodeStatesXml } from './remote.ts';
 import { countDevices } from './scheduler.ts';
 
@@ -299,6 +299,7 @@ export function addCrmPrograms(
   program('corosync-quorumtool', SMALL_PROGRAM_MS, ({ partition }) =>
     exited(0, formatQuorumStatus(cluster, partition)),
   );
+  program('corosync-cmapctl', SMALL_PROGRAM_MS, () => exited(0, formatTimeouts(cluster)));
   program('attrd_updater', SMALL_PROGRAM_MS, runAttrdUpdater);
   program('crm_attribute', SMALL_PROGRAM_MS, runCrmAttribute);
   program('cibadmin', SMALL_PROGRAM_MS, runCibadmin);

@@ -1,5 +1,6 @@
-// The output of `corosync-quorumtool -s -i`.
+// The output of `corosync-quorumtool -s -i`, and of `corosync-cmapctl`.
 
+import { defaultTokenMs } from './corosync.ts';
 import type { Cluster, Partition } from './model.ts';
 
 /** The lines are those of Corosync 3.1. */
@@ -15,4 +16,11 @@ export function formatQuorumStatus({ members }: Cluster, { hosts, neededVotes, q
     ...ids.map((id) => `${id.padStart(10)}          1 192.0.2.${id}`),
     '',
   ].join('\n');
+}
+
+export function formatTimeouts({ members }: Cluster): string {
+  const tokenMs = defaultTokenMs(members.filter(({ isRemote }) => !isRemote).length);
+  const line = (name: string, ms: number): string =>
+    `runtime.config.totem.${name} (u32) = ${Math.round(ms)}\n`;
+  return line('consensus', 1.2 * tokenMs) + line('token', tokenMs);
 }

@@ -17,6 +17,7 @@ import {
 } from './cluster.ts';
 import { faultVerbs } from './faults.ts';
 import { instanceVerbs } from './instance-verbs.ts';
+import { receiverVerbs } from './receiver.ts';
 
 /** Commands for hosts: power, network, disks, clocks and `gnt-ha`. */
 const hostVerbs: Verbs = {
@@ -317,5 +318,6 @@ export const VERBS: Verbs = {
   ...ganetiVerbs,
   ...instanceVerbs,
   ...faultVerbs,
+  ...receiverVerbs,
   when,
 };

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, describe, it, test } from 'node:test';
 import { CommanderError } from 'commander';
 import { harepCommand } from '../../../src/cli/harep.ts';
-import { runCommandLine } from '../../../src/cli/main.ts';
+import { runCommandLine, SUBCOMMANDS } from '../../../src/cli/main.ts';
 import { parseDuration, parseTimestamp } from '../../../src/cli/shared.ts';
 import { makeMachine } from '../ganeti/machine.ts';
 
@@ -23,10 +23,20 @@ test('status --output json prints JSON also if the health is unknown', async () 
   assert.equal(JSON.parse(answer.stdout).health, 'unknown');
 });
 
-test('--help exits with 0', async () => {
+test('--help has one short line for each command, and its own help has an example that it accepts', async () => {
   const answer = await runCommandLine(machine.env, ['--help']);
   assert.equal(answer.code, 0);
-  assert.match(answer.stdout, /status/);
+  assert.doesNotMatch(answer.stdout, /^ {3}|^.{81}/m);
+  for (const { describe, subcommands = [] } of SUBCOMMANDS) {
+    const command = describe()
+      .exitOverride()
+      .allowExcessArguments(subcommands.length > 0);
+    assert.match(answer.stdout, new RegExp(`^  ${command.name()} +\\S`, 'm'));
+    const { stdout } = await runCommandLine(machine.env, [command.name(), '--help']);
+    const [, , ...words] =
+      /^Example:\n(.*)$/m.exec(stdout)?.[1]?.match(/"[^"]*"|\S+/g) ?? assert.fail(command.name());
+    command.parse(words, { from: 'user' });
+  }
 });
 
 test('a wrong command line exits with 64, or with 2 for repair and harep', async () => {

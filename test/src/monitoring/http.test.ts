@@ -1,15 +1,17 @@
 // The HTTP answers of the maintenance daemon, and what its page shows.
 
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { describe, it } from 'node:test';
 import type { HttpAnswer } from '../../../src/env/http-server.ts';
-import type { MaintdView } from '../../../src/monitoring/daemon-view.ts';
 import { answerRequest, type Shown } from '../../../src/monitoring/http.ts';
 import type { HttpPath } from '../../../src/monitoring/http-paths.ts';
+import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { statusPage } from '../../../src/monitoring/page.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW_MS } from '../repair/small-cluster.ts';
-import { healthyView, INCIDENT, viewOf } from './views.ts';
+import { failureOf } from '../report/records.ts';
+import { clusterView, INCIDENT, lineOf, viewOf } from './views.ts';
 
 function get(path: HttpPath, view: Shown = viewOf()): HttpAnswer {
   return answerRequest(path, view, NOW_MS);
@@ -67,103 +69,89 @@ it('the page shows no text of a script or of a person', () => {
     { at: NOW_MS, trigger: 'notify', event: 'master-stepped-down', text: 'by SECRET' },
   ] as const;
   const incident = { ...INCIDENT, original: { status: 'evacuate', details: 'SECRET' } };
-  assert.doesNotMatch(get('/ui', viewOf({ events, incidents: [incident] })).body, /SECRET/);
+  const found = [{ code: 'GNH320', text: 'Paused: SECRET' }] as const;
+  assert.doesNotMatch(get('/ui', viewOf({ events, found, incidents: [incident] })).body, /SECRET/);
 });
 
 /** Returns what a reader sees, one line for each element. */
-function textOf(view: MaintdView): string {
-  const [, body = ''] = statusPage(view, NOW_MS).split('<body>');
+function textOf(view: ShownCluster, nowMs = NOW_MS): string {
+  const [, body = ''] = statusPage(view, nowMs).split(/<\/?main>/);
   return body
-    .replaceAll(/<wbr>|<\/?(small|code)>/g, '')
+    .replaceAll(/<\/?code>/g, '')
     .replaceAll(/<[^>]+>/g, '\n')
-    .replaceAll(/\n\s*/g, '\n');
+    .replaceAll(/\s*\n\s*/g, '\n');
 }
 
-function headline(view: MaintdView, nowMs = NOW_MS): string {
-  return /<h1>(.*)<\/h1>/.exec(statusPage(view, nowMs))?.[1] ?? assert.fail('no headline');
-}
-
-describe('the headline says whether an administrator has to act:', () => {
-  const quiet = { ...NO_REPAIRS, atMs: NOW_MS };
-  const cases: readonly (readonly [string, MaintdView])[] = [
-    ['All instances are healthy.', healthyView()],
-    ['1 problem needs attention.', viewOf()],
-    [
-      'Repairs are under way, and nothing needs attention.',
-      healthyView({ repairs: { ...quiet, open: true } }),
-    ],
-    ['Repairs are switched off.', healthyView({ repairs: { ...quiet, off: true } })],
-    [
-      '2 of 5 instances are not healthy, and no repair is allowed.',
-      healthyView({ instances: viewOf().instances }),
-    ],
-  ];
-  for (const [text, view] of cases) it(text, () => assert.equal(headline(view), text));
-
-  it('the last check is too old', () => {
-    // A healthy cluster is checked every five minutes, and a check may take a while.
-    assert.equal(headline(healthyView(), NOW_MS + 360_000), 'All instances are healthy.');
-    assert.match(headline(healthyView(), NOW_MS + 840_000), /^The last check was 14 min ago/);
-    // While repairs run, there is a check every few seconds.
-    assert.match(headline(viewOf(), NOW_MS + 180_000), /^The last check was 3 min ago/);
-  });
-});
+const seenOf = (given: Parameters<typeof viewOf>[0] = {}): ShownCluster =>
+  viewOf(given).seen ?? assert.fail('not seen');
 
 describe('the page shows', () => {
-  const text = textOf(viewOf());
-
-  it('problems with their codes', () => {
-    assert.match(text, /\nRepair failed\nGNH401\nSee: gnt-ha status\nfor 0 s\n/);
+  it('a healthy cluster with the protection of each instance', () => {
+    const instances = [lineOf('web'), lineOf('db', { protection: 'local-disks' })];
+    const text = textOf(clusterView({}, { instances }));
+    assert.match(text, /\nThe cluster is healthy\.\nInstances: 2 running; 1 not protected, 1 protected\n/);
+    assert.match(
+      text,
+      /\na\nmaster\ndb\nrunning\nnot protected: its disks are only on its node\nweb\nrunning\nprotected\n/,
+    );
   });
 
-  it('what each repair waits for', () => {
-    assert.match(text, /\nweb1\nFAILED\nWaits for an administrator\n/);
-    assert.match(text, /\nweb2\npending\nWaits for its own job\n/);
-    assert.doesNotMatch(text, /\nweb3\n/);
+  it('that the cluster is degraded after a failure, although all instances run', () => {
+    const changes = { state: 'fenced fencing-proven', node: { offline: true } } as const;
+    const text = textOf(clusterView(changes, { mayFail: 0, instances: [lineOf('web')] }));
+    assert.match(text, /\nThe cluster is degraded: 2 problems\.\nInstances: 1 running; 1 not protected\n/);
+    assert.match(text, /\nGNH376\nb is down, and offline in Ganeti\. Repair it, then: gnt-ha readmit b\./);
+    assert.ok(text.indexOf('\nb\nfenced, offline\n') < text.indexOf('\na\nmaster\n'));
   });
 
-  it('repairs that wait for an administrator before all others', () => {
-    assert.equal(viewOf().instances[0]?.instance, 'web2');
-    assert.ok(text.indexOf('\nweb1\n') < text.indexOf('\nweb2\n'));
+  it('only the title of a problem that may quote somebody', () => {
+    assert.match(textOf(seenOf()), /\nGNH401\nrepair failed\. See: gnt-ha status\n/);
   });
 
   it('incidents with their jobs and tag', () => {
-    assert.match(text, /\nh2\.lab\.test\npending\nevacuate; jobs: 18; tag: maintd:repairready:6f1c/);
+    assert.match(
+      textOf(seenOf()),
+      /\nh2\.lab\.test\npending\nevacuate; jobs: 18; tag: maintd:repairready:6f1c/,
+    );
   });
 
-  it('nodes, those that are not online first', () => {
-    assert.match(text, /\nh1\.lab\.test\noffline\nh2\.lab\.test\ndrained\n2 nodes\nonline\nh3, h4\n/);
+  it('the last failure with a bar for each step and each instance', () => {
+    const page = statusPage(clusterView({}, { failures: [failureOf()] }), NOW_MS);
+    const bars = [...page.matchAll(/left:([\d.]+)%;width:([\d.]+)%/g)].map(
+      ([, left, width]) => `${left} ${width}`,
+    );
+    assert.deepEqual(bars, ['0.0 0.0', '0.0 23.3', '23.3 6.7', '30.0 11.0', '41.0 25.7', '66.7 33.3']);
   });
 
-  it('the last events, the newest first', () => {
-    assert.match(text, /\n22:12:20\nweb2: repair submitted, a failover, job 17\n22:11:50\n/);
-  });
-
-  it('only the most important of hundreds of instances', () => {
-    const [plan = assert.fail('none')] = viewOf().instances;
-    const many = Array.from({ length: 300 }, (_, index) => ({ ...plan, instance: `web${index}` }));
-    const shown = textOf(viewOf({ instances: many }));
-    assert.match(shown, /\nweb49\n[\s\S]*\nand 250 more\n/);
-    assert.doesNotMatch(shown, /\nweb50\n/);
+  it('that the last pass is too old', () => {
+    // A healthy cluster is checked every five minutes, and a check may take a while.
+    const quiet = seenOf({ repairs: { ...NO_REPAIRS, atMs: NOW_MS } });
+    assert.doesNotMatch(textOf(quiet, NOW_MS + 360_000), / old\./);
+    assert.match(textOf(quiet, NOW_MS + 840_000), /instances are 14 min old/);
+    // While repairs run, there is a check every few seconds.
+    assert.match(textOf(seenOf(), NOW_MS + 180_000), /instances are 3 min old/);
   });
 });
 
 /** A view that has this text wherever other users can write one. */
-function viewWith(text: string): MaintdView {
-  const { repairs, instances, nodes } = viewOf();
-  return viewOf({
+function viewWith(text: string): ShownCluster {
+  const failure = failureOf({ instances: [{ instance: text, from: text, to: text, runningMs: null }] });
+  return seenOf({
     cluster: text,
-    master: text,
-    repairs: { ...repairs, reasons: repairs.reasons.map((reason) => ({ ...reason, text })) },
-    instances: instances.map((plan) => ({ ...plan, instance: text, because: text })),
-    nodes: nodes.map((node) => ({ ...node, name: text, because: text })),
+    found: [
+      { code: 'GNH335', text, isPublic: true },
+      { code: 'GNH376', text, node: text },
+    ],
+    instances: [lineOf(text, { because: text })],
+    failures: [{ ...failure, nodes: failure.nodes.map((node) => ({ ...node, node: text })) }],
     incidents: [{ ...INCIDENT, node: text, tag: text, text }],
     events: [{ at: NOW_MS, trigger: text, event: 'problem', code: text, text }],
   });
 }
 
 it('no text of another user becomes part of the page itself', () => {
-  const elements = (view: MaintdView): readonly string[] => statusPage(view, NOW_MS).match(/<[^>]*>/g) ?? [];
+  const elements = (view: ShownCluster): readonly string[] =>
+    statusPage(view, NOW_MS).match(/<[^>]*>/g) ?? [];
   for (const attack of [
     '<script>alert(1)</script>',
     '"><img src=x onerror=alert(1)>',
@@ -175,8 +163,14 @@ it('no text of another user becomes part of the page itself', () => {
   assert.ok(shown.length >= 10, 'the texts are shown as they are');
 });
 
-it('the page has no scripts, and loads nothing but itself', () => {
-  const page = statusPage(viewOf(), NOW_MS);
-  assert.doesNotMatch(page, /<(script|link|img|iframe|object|form)\b|\bon\w+=|\/\/|url\(|@import/i);
-  assert.match(page, /default-src 'none'/);
+it('the page allows only its own script, and loads nothing but itself', () => {
+  const page = statusPage(seenOf(), NOW_MS);
+  assert.doesNotMatch(page, /<(link|img|iframe|object|form)\b|\bon\w+=|:\/\/|url\(|@import/i);
+  const [, script = ''] = page.split(/<\/?script>/);
+  const hash = createHash('sha256').update(script).digest('base64');
+  assert.ok(
+    page.includes(
+      `default-src 'none'; connect-src 'self'; style-src 'unsafe-inline'; script-src 'sha256-${hash}'"`,
+    ),
+  );
 });

@@ -2,20 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
-import { mapNames } from '../../../src/ganeti/names.ts';
-import type { ClusterView } from '../../../src/monitoring/cluster-view.ts';
 import { answerRequest, type Shown } from '../../../src/monitoring/http.ts';
+import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { METRICS, metricsText } from '../../../src/monitoring/metrics.ts';
-import { decide } from '../../../src/nodes/rules/plan.ts';
 import { REASONS } from '../../../src/ocf/reasons.ts';
-import type { Placement } from '../../../src/pacemaker/cib.ts';
-import { summarizePass } from '../../../src/repair/summary.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
-import { goneNode } from '../cluster/rules/gone.ts';
-import { NOW, type SnapshotChanges, snapshotOf } from '../cluster/rules/small-snapshot.ts';
-import { clusterOf, instance, NOW_MS, passOf } from '../repair/small-cluster.ts';
-import { healthyView, viewOf } from './views.ts';
+import { NOW } from '../cluster/rules/small-snapshot.ts';
+import { clusterOf, instance, NOW_MS } from '../repair/small-cluster.ts';
+import { DIED_MS, failureOf } from '../report/records.ts';
+import { afterPass, clusterView, lineOf, viewOf } from './views.ts';
 
 const SAMPLE = /^([a-z_]+)\{((?:[a-z_]+="(?:[^"\\\n]|\\[\\"n])*",?)+)\} (-?[\d.]+)$/;
 
@@ -53,70 +48,9 @@ function read(shown: Shown): Readonly<Record<string, number>> {
   return parse(answerRequest('/metrics', shown, NOW_MS).body);
 }
 
-const PLACEMENT: Placement = {
-  bans: [],
-  instances: [
-    {
-      id: 'ganeti-master',
-      type: 'ganeti-master',
-      role: 'Started',
-      disabled: false,
-      containers: [],
-      nodes: ['a'],
-    },
-  ],
-};
-
-/** A cluster of the nodes a, b and c, as its master `a` sees it. */
-function clusterView(changes: SnapshotChanges = {}, rest: Partial<ClusterView> = {}): ClusterView {
-  const snapshot = snapshotOf(changes);
-  const { answer } = snapshot.cluster;
-  assert.ok(answer.kind === 'ok');
-  const isUp = changes.state === undefined;
-  const nodes = ['a', 'b', 'c'].map((name) => ({
-    ...goneNode(name),
-    id: name,
-    attributes: {},
-    online: isUp || name !== 'b',
-  }));
-  const fencing = { id: 'x', target: 'b', action: 'off', client: '', origin: '' };
-  const full: Snapshot = {
-    ...snapshot,
-    cluster: {
-      ...snapshot.cluster,
-      answer: {
-        kind: 'ok',
-        state: {
-          ...answer.state,
-          nodes,
-          fenceEvents: [
-            { ...fencing, status: 'success', completedMs: NOW - 90_000 },
-            { ...fencing, status: 'failed', completedMs: NOW - 60_000 },
-            { ...fencing, status: 'pending' },
-          ],
-        },
-      },
-      names: mapNames(nodes, ['a', 'b', 'c']),
-    },
-  };
-  return {
-    kind: 'seen',
-    cluster: 'small',
-    snapshot: full,
-    plan: decide(full),
-    placement: PLACEMENT,
-    mayFail: 1,
-    lowered: [],
-    daemonProblem: undefined,
-    unprotected: [],
-    events: [],
-    ...rest,
-  };
-}
-
 /** What `gnt-ha metrics` prints where no maintenance daemon runs. */
-function print(view: ClusterView): Readonly<Record<string, number>> {
-  return parse(metricsText({ cluster: view.cluster, view, daemon: undefined }));
+function print(view: ShownCluster): Readonly<Record<string, number>> {
+  return parse(metricsText(view));
 }
 
 /** Asserts that these series have these values. Undefined: the series must be missing. */
@@ -129,16 +63,21 @@ function assertHas(
 
 describe('the metrics of the cluster', () => {
   it('name what lowers the protection, and the instances that would not come back', () => {
-    const lowered = [{ code: 'GNH335', text: '', node: 'b' }] as const;
-    const unprotected = [{ instance: 'web', risk: 'no-tag' }] as const;
-    assertHas(print(clusterView({}, { lowered, unprotected, daemonProblem: { code: 'GNH409', text: '' } })), {
+    const found = [
+      { code: 'GNH335', text: '', node: 'b' },
+      { code: 'GNH409', text: '' },
+    ] as const;
+    const instances = [lineOf('web', { protection: 'no-tag' })];
+    assertHas(print(clusterView({}, { found, instances })), {
+      'ganeti_ha_health state="degraded"': 1,
+      'ganeti_ha_health state="healthy"': 0,
       [`ganeti_ha_protection_lowered code="GNH335",reason="${REASONS.GNH335}"`]: 1,
       [`ganeti_ha_daemon_problem code="GNH409",reason="${REASONS.GNH409}"`]: 1,
       'ganeti_ha_instance_unprotected name="web",reason="no-tag"': 1,
       'ganeti_ha_unprotected_instances reason="no-tag"': 1,
       'ganeti_ha_unprotected_instances reason="no-room"': 0,
     });
-    assertHas(print(clusterView({}, { unprotected: undefined })), {
+    assertHas(print(clusterView({}, { instances: null })), {
       'ganeti_ha_unprotected_instances reason="no-tag"': undefined,
     });
   });
@@ -220,17 +159,14 @@ describe('the metrics of the cluster', () => {
     const answer = { kind: 'unavailable', message: 'crm_mon hangs' } as const;
     const snapshot = { ...view.snapshot, cluster: { ...view.snapshot.cluster, answer } };
     const overrides = { kind: 'unknown', message: 'cibadmin hangs' } as const;
-    const blind = {
-      ...view,
-      snapshot: { ...snapshot, overrides },
-      placement: undefined,
-      mayFail: null,
-      unprotected: undefined,
-    };
+    const unknown = { placement: undefined, mayFail: null, successors: null, mastersAgree: null };
+    const blind = clusterView({}, { snapshot: { ...snapshot, overrides }, ...unknown });
     const names = Object.keys(print(blind)).map((key) => key.split(' ')[0]);
     assert.deepEqual(
       [...new Set(names)],
       [
+        'health',
+        'problem',
         'observed_timestamp_seconds',
         'master',
         'unfinished_jobs',
@@ -260,7 +196,9 @@ describe('the metrics of the maintenance daemon', () => {
   });
 
   it('lack what is not known while repairs are switched off', () => {
-    const names = Object.keys(read(healthyView({ repairs: { ...NO_REPAIRS, atMs: NOW_MS, off: true } })));
+    const names = Object.keys(
+      read(viewOf({ repairs: { ...NO_REPAIRS, atMs: NOW_MS, off: true }, instances: null })),
+    );
     assert.ok(names.includes('ganeti_ha_repairs_off'));
     assert.deepEqual(
       names.filter((name) => /^ganeti_ha_(instances|repairs) /.test(name)),
@@ -272,7 +210,7 @@ describe('the metrics of the maintenance daemon', () => {
     const reasons = ['one', 'two'].map((text) => ({ code: 'GNH406', text, sinceMs: NOW_MS }) as const);
     const repairs = { ...NO_REPAIRS, atMs: NOW_MS, reasons };
     assert.equal(
-      read(healthyView({ repairs }))['ganeti_ha_problem code="GNH406",reason="repair not submitted"'],
+      read(viewOf({ repairs }))['ganeti_ha_problem code="GNH406",reason="repair not submitted"'],
       1,
     );
   });
@@ -297,15 +235,14 @@ describe('each metric follows the rules of promtool:', () => {
   });
 });
 
-it('the metrics and the page say what the nodes report about instances', () => {
+it('the metrics say what the nodes report about instances', () => {
   const twice = { kind: 'twice', nodes: ['h1.lab.test', 'h3.lab.test'], because: '' } as const;
   const instances = [
     instance('down'),
     instance('double', { observed: { state: twice, mirror: 'none' } }),
     instance('db', { primary: 'h3.lab.test', tags: ['ocf:repair:mirror-behind:1699999000'] }),
   ];
-  const pass = passOf(clusterOf([], { instances }));
-  const view = viewOf({ repairs: summarizePass({ ...NO_REPAIRS, atMs: NOW_MS }, pass, NOW_MS) });
+  const view = viewOf(afterPass(clusterOf([], { instances })));
   assertHas(read(view), {
     'ganeti_ha_observed_instances state="down"': 1,
     'ganeti_ha_observed_instances state="running"': 1,
@@ -314,6 +251,15 @@ it('the metrics and the page say what the nodes report about instances', () => {
     'ganeti_ha_instance_runs_twice name="db"': undefined,
     'ganeti_ha_mirror_behind_timestamp_seconds name="db"': 1_699_999_000,
   });
-  const { body } = answerRequest('/ui', view, NOW_MS);
-  assert.match(body, /<h3>1 instance<\/h3> <strong>twice<\/strong>\s*<p class="details">double</);
+});
+
+it('the metrics have the last failure, and its duration only if all instances came back', () => {
+  assertHas(print(clusterView({}, { failures: [failureOf()] })), {
+    'ganeti_ha_last_failure_timestamp_seconds node="b"': DIED_MS / 1_000,
+    ganeti_ha_last_recovery_seconds: 30,
+  });
+  const instances = [{ instance: 'web', from: 'b', to: null, runningMs: null }];
+  assertHas(print(clusterView({}, { failures: [failureOf({ instances })] })), {
+    ganeti_ha_last_recovery_seconds: undefined,
+  });
 });

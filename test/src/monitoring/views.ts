@@ -1,9 +1,26 @@
-// Views of the maintenance daemon for the tests of the page and the metrics.
+// Views of a cluster for the tests of the page and the metrics.
 
-import type { MaintdView } from '../../../src/monitoring/daemon-view.ts';
+import assert from 'node:assert/strict';
+import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
+import { areMastersSame, successorsOf } from '../../../src/cluster/rules/successors.ts';
+import { mapNames } from '../../../src/ganeti/names.ts';
+import { assessHealth, type HealthFacts } from '../../../src/health/rules.ts';
+import { type InstanceHealth, listInstances } from '../../../src/health/rules-instances.ts';
+import type { Shown } from '../../../src/monitoring/http.ts';
+import type { ShownCluster } from '../../../src/monitoring/metric.ts';
+import { decide } from '../../../src/nodes/rules/plan.ts';
+import type { Placement } from '../../../src/pacemaker/cib.ts';
+import type { RepairFacts } from '../../../src/repair/facts.ts';
 import { summarizePass } from '../../../src/repair/summary.ts';
 import type { Incident } from '../../../src/state/incident-tags.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
+import { goneNode } from '../cluster/rules/gone.ts';
+import {
+  NOW as SNAPSHOT_MS,
+  type SnapshotChanges,
+  snapshotOf,
+  stateOf,
+} from '../cluster/rules/small-snapshot.ts';
 import { clusterOf, instance, job, NOW, NOW_MS, P, passOf } from '../repair/small-cluster.ts';
 
 export const INCIDENT: Incident = {
@@ -19,10 +36,101 @@ export const INCIDENT: Incident = {
   text: 'its instances move to other nodes',
 };
 
-type Given = Partial<MaintdView> & { readonly incidents?: readonly Incident[] };
+const PLACEMENT: Placement = {
+  bans: [],
+  instances: [
+    {
+      id: 'ganeti-master',
+      type: 'ganeti-master',
+      role: 'Started',
+      disabled: false,
+      containers: [],
+      nodes: ['a'],
+    },
+  ],
+};
 
-/** h1 is dead and h2 is drained. The repair of web1 has failed, the one of web2 runs, and web3 is healthy. */
-export function viewOf({ incidents = [INCIDENT], ...given }: Given = {}): MaintdView {
+function withPacemaker(changes: SnapshotChanges): Snapshot {
+  const snapshot = snapshotOf(changes);
+  const { answer } = snapshot.cluster;
+  assert.ok(answer.kind === 'ok');
+  const isUp = changes.state === undefined;
+  const nodes = ['a', 'b', 'c'].map((name) => ({
+    ...goneNode(name),
+    id: name,
+    attributes: {},
+    online: isUp || name !== 'b',
+  }));
+  const fencing = { id: 'x', target: 'b', action: 'off', client: '', origin: '' };
+  const fenceEvents = [
+    { ...fencing, status: 'success', completedMs: SNAPSHOT_MS - 90_000 },
+    { ...fencing, status: 'failed', completedMs: SNAPSHOT_MS - 60_000 },
+    { ...fencing, status: 'pending' },
+  ] as const;
+  return {
+    ...snapshot,
+    cluster: {
+      ...snapshot.cluster,
+      answer: { kind: 'ok', state: { ...answer.state, nodes, fenceEvents } },
+      names: mapNames(nodes, ['a', 'b', 'c']),
+    },
+  };
+}
+
+export type Given = Partial<ShownCluster & Pick<HealthFacts, 'instances' | 'found'>>;
+
+/** A cluster of the nodes a, b and c, as its master `a` sees it. Its health follows from the rest. */
+export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): ShownCluster {
+  const snapshot = withPacemaker(changes);
+  const { ssconf, cluster } = snapshot;
+  const facts = {
+    kind: 'seen' as const,
+    cluster: 'small',
+    dataDir: '/var/lib/ganeti',
+    snapshot,
+    plan: decide(snapshot),
+    placement: PLACEMENT,
+    roleHolders: ['a'],
+    mastersAgree: areMastersSame(ssconf, cluster.names, ['a']),
+    successors: successorsOf(ssconf, cluster, PLACEMENT) ?? null,
+    mayFail: 1,
+    isSetUp: true,
+    isRemote: false,
+    repairs: undefined,
+    instances: null,
+    found: [],
+    gaps: [],
+    events: [],
+    failures: [],
+    ...given,
+  };
+  return { ...facts, health: assessHealth(facts) };
+}
+
+export function lineOf(name: string, given: Partial<InstanceHealth> = {}): InstanceHealth {
+  return {
+    instance: name,
+    node: 'a',
+    state: 'running',
+    protection: 'protected',
+    repair: 'healthy',
+    because: '',
+    ...given,
+  };
+}
+
+/** What the daemon knows after a pass over these facts. */
+export function afterPass(facts: RepairFacts, incidents: readonly Incident[] = []): Given {
+  const pass = passOf(facts);
+  const repairs = { ...summarizePass({ ...NO_REPAIRS, atMs: NOW_MS - 5_000 }, pass, NOW_MS), incidents };
+  return { repairs, instances: listInstances(pass, new Map()) };
+}
+
+/** The repair of web1 has failed, the one of web2 runs, and web3 is healthy. */
+export function viewOf({
+  incidents = [INCIDENT],
+  ...given
+}: Given & { incidents?: readonly Incident[] } = {}): Shown {
   const facts = clusterOf(
     [
       instance('web1', { tags: [`${P}result:failover:first:${NOW - 900}:failure:4`] }),
@@ -31,37 +139,27 @@ export function viewOf({ incidents = [INCIDENT], ...given }: Given = {}): Maintd
     ],
     { jobs: [job(17, { status: 'unfinished', endedMs: undefined, instances: ['web2'] })] },
   );
-  const pass = passOf(facts);
-  const { plan } = pass;
-  const before = { ...NO_REPAIRS, atMs: NOW_MS - 5_000 };
-  return {
-    cluster: 'cluster.lab.test',
-    master: 'h3.lab.test',
-    masterIp: '192.0.2.1',
-    nodes: [...facts.nodes.values()],
-    instances: plan.instances,
-    healthyInstances: plan.healthy,
-    jobs: [17, 18],
-    evacuated: ['web9'],
-    events: [
-      { at: NOW_MS - 90_000, trigger: 'notify', event: 'master-stepped-down', text: 'by an administrator' },
-      {
-        at: NOW_MS - 60_000,
-        trigger: 'maintd',
-        event: 'repair-submitted',
-        instance: 'web2',
-        step: 'failover',
-        job: 17,
-        repair: 'second',
-      },
-    ],
-    ...given,
-    repairs: { ...(given.repairs ?? summarizePass(before, pass, NOW_MS)), incidents },
-  };
+  const seen = clusterView({}, { ...afterPass(facts, incidents), ...given });
+  const repairs = seen.repairs ?? assert.fail('no repairs');
+  return { masterIp: '192.0.2.1', jobs: [17, 18], evacuated: ['web9'], repairs, seen };
 }
 
-/** The same cluster without any problem. */
-export function healthyView(given: Given = {}): MaintdView {
-  const repairs = { ...NO_REPAIRS, atMs: NOW_MS };
-  return viewOf({ repairs, instances: [], healthyInstances: 3, incidents: [], jobs: [], ...given });
+/** 100 nodes with 20 instances each. node77 is fenced, and its instances are down. */
+export function largeView(): ShownCluster {
+  const nodes = Array.from({ length: 100 }, (_, index) => `node${index + 1}.example.org`);
+  const dead = 'node77.example.org';
+  const instances = nodes.flatMap((node, first) =>
+    Array.from({ length: 20 }, (_, index) =>
+      lineOf(`web${20 * first + index}.example.org`, {
+        node,
+        ...(node === dead && { state: 'down', protection: 'not-checked', repair: 'pending' }),
+      }),
+    ),
+  );
+  const { plan } = clusterView();
+  const states = nodes.map((node) =>
+    stateOf(node, node === dead ? 'fenced fencing-proven' : 'member online'),
+  );
+  const input = { ...plan.input, offlineInGaneti: [dead] };
+  return clusterView({}, { cluster: 'big.example.org', instances, plan: { ...plan, states, input } });
 }

@@ -78,8 +78,8 @@ describe('the node state from recorded output of a real cluster', () => {
     ['fenced', { simulatedUnproven: true }, 'lost simulated-unproven', /^SIMULATED/],
     ['confirmed-by-hand', {}, 'fenced fencing-proven'],
     ['clean-shutdown', OLD, 'left clean-stop'],
-    ['fencing-pending', OLD, 'lost fencing-under-way', /^.*its fencing \(off\) is under way/],
-    ['fencing-failed', OLD, 'lost gone-unfenced', /^.*its fencing \(off\) has failed and is tried again/],
+    ['fencing-pending', OLD, 'lost fencing-under-way', /^.*its fencing is under way/],
+    ['fencing-failed', OLD, 'lost gone-unfenced', /^.*its fencing has failed and is tried again/],
     ['lost-no-fencing', {}, 'lost gone-unfenced', /^.*fencing is off/],
     ['no-quorum', OLD, 'unknown gone-without-quorum'],
     ['healthy', {}, 'member online'],
@@ -156,7 +156,7 @@ table('a node with a confirmed fencing', PROOF, [
   ],
 ]);
 
-const FAILING = { openFencing: { kind: 'failing', text: 'its fencing (off) failed' } } as const;
+const FAILING = { openFencing: { kind: 'failing', text: 'its fencing failed' } } as const;
 table('a node that is gone without a confirmed fencing', {}, [
   ['after a notification', { notifiedFenced: true }, 'unknown notified-without-event'],
   [

@@ -32,6 +32,7 @@ const PACKAGES = {
   connections: [],
   passwordHash: '',
   secondPasswordHash: '',
+  receivers: [],
   bmcAddresses: [],
   sbd: { ...IDLE_SBD, isInstalled: false },
   maintenanceMode: 'off',

@@ -1,0 +1,50 @@
+// The groups of `gnt-ha --help`, with one line and one example for each command.
+
+interface HelpEntry {
+  readonly summary: string;
+  readonly example: string;
+}
+
+const BMCS = 'node1=10.0.9.1,node2=10.0.9.2,node3=10.0.9.3';
+
+/** By group and by command, in the order of the help and the man page. */
+export const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
+  'Set up:': {
+    setup: {
+      summary: 'make this Ganeti cluster highly available',
+      example: `setup --fence ipmilan --bmc ${BMCS} --user admin --password-file /root/bmc --autorepair failover --notify mailto:ops@example.org`,
+    },
+    check: { summary: 'would the next failure be handled?', example: 'check --fail node3' },
+    notify: { summary: 'who gets notifications, and a test of that', example: 'notify --test' },
+    rehearse: { summary: 'empty a node, fence it, and bring it back', example: 'rehearse node3' },
+  },
+  'Look:': {
+    status: { summary: 'the health of the cluster, its nodes and instances', example: 'status --watch' },
+    report: { summary: 'the last failure, from its beginning to its end', example: 'report node3' },
+    why: { summary: 'what is decided about a node, and why', example: 'why node3' },
+    history: { summary: 'each job and decision of this node', example: 'history --since 2h' },
+    incidents: { summary: 'faults that nodes have reported', example: 'incidents' },
+  },
+  'After a failure:': {
+    readmit: { summary: 'set a repaired node online', example: 'readmit --bring-back node3' },
+    repair: { summary: 'repair instances now, or show how their repairs stand', example: 'repair status' },
+    release: { summary: 'go on although too many nodes have failed at once', example: 'release node3' },
+  },
+  'Planned work:': {
+    maintenance: { summary: 'empty a node for a reboot, and use it again', example: 'maintenance node3 on' },
+    pause: { summary: 'start nothing new for a while', example: 'pause --for 2h --reason "new switches"' },
+    resume: { summary: 'end a pause', example: 'resume --all' },
+  },
+  'For programs:': {
+    metrics: { summary: 'numbers for Prometheus', example: 'metrics' },
+    snapshot: { summary: 'save all facts for a bug report', example: 'snapshot /root/cluster.json' },
+    harep: { summary: "in place of Ganeti's harep, for an old cron line", example: 'harep -L' },
+  },
+};
+
+/** Undefined for a name that is no command of `gnt-ha` itself. */
+export function findHelp(name: string): (HelpEntry & { readonly group: string }) | undefined {
+  return Object.entries(HELP).flatMap(([group, { [name]: entry }]) =>
+    entry ? [{ ...entry, group }] : [],
+  )[0];
+}

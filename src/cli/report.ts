@@ -1,0 +1,76 @@
+// `gnt-ha report`: one failure from its beginning to its end.
+
+import { Command } from 'commander';
+import { LOGBOOK_FILE } from '../env/paths.ts';
+import { resolveName } from '../ganeti/names.ts';
+import { viewCluster } from '../health/observe.ts';
+import { NOT_SET_UP } from '../health/rules.ts';
+import { formatProblem } from '../health/texts.ts';
+import { readLogbook } from '../report/logbook.ts';
+import type { FailureRecord } from '../report/records.ts';
+import { formatReport, makeReport } from '../report/rules-report.ts';
+import { formatJson } from './json.ts';
+import { askMaster, formatTable, hereOption, outputOption, type Subcommand } from './shared.ts';
+import { canAskMaster } from './status.ts';
+
+interface Options {
+  readonly output: string;
+  readonly list?: boolean;
+  readonly here?: boolean;
+}
+
+function isSelected({ id, nodes }: FailureRecord, typed: string | undefined): boolean {
+  return (
+    typed === undefined || id === typed || nodes.some(({ node }) => resolveName(typed, [node]) !== undefined)
+  );
+}
+
+export const reportCommand: Subcommand = {
+  describe: () =>
+    new Command('report')
+      .description(
+        'show the newest failure: what died and when, the seconds for each step and instance, and what is left for you. Changes nothing',
+      )
+      .argument('[node]', 'the newest failure of this node; or the id of a failure')
+      .option('-l, --list', 'one line for each of the last failures')
+      .addOption(outputOption())
+      .addOption(hereOption()),
+  run: async (env, command, { print, warn }) => {
+    const { output, list, here } = command.opts<Options>();
+    const [typed] = command.args;
+    const refuse = (text: string, code: number): number => {
+      warn(`${text}\n`);
+      return code;
+    };
+    const stored = env.files.read(LOGBOOK_FILE);
+    if (stored.kind === 'unreadable') return refuse(`${stored.message}. Run it as root.`, 3);
+    const view = await viewCluster(env);
+    if (view.kind !== 'seen') return refuse(view.text, 3);
+    if (!view.isSetUp) return refuse(formatProblem(NOT_SET_UP), 3);
+    const words = [
+      'report',
+      `--output=${output}`,
+      ...(list === true ? ['--list'] : []),
+      '--',
+      ...command.args,
+    ];
+    const isAsked = here !== true && canAskMaster(view);
+    const answer = isAsked ? await askMaster(env, view.dataDir, view.snapshot.ssconf, words) : undefined;
+    if (answer !== undefined) {
+      print(answer.stdout);
+      return answer.code;
+    }
+    const selected = readLogbook(env).failures.filter((failure) => isSelected(failure, typed));
+    const reports = selected.map((failure) => makeReport(failure, view.health));
+    const newest = reports.at(-1);
+    if (list === true && output === 'json') print(formatJson('report --list', reports));
+    else if (newest === undefined)
+      return refuse(`This node knows no such failure. The jobs and decisions are in: gnt-ha history`, 1);
+    else if (list === true)
+      print(
+        `${formatTable(reports.map(({ id, nodes, result }) => [id, nodes.join(', '), result])).join('\n')}\n`,
+      );
+    else print(output === 'json' ? formatJson('report', newest) : formatReport(newest));
+    return 0;
+  },
+};

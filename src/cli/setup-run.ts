@@ -1,0 +1,152 @@
+// How `gnt-ha setup` shows its plan, carries it out, and checks the result.
+
+import { observeForCheck } from '../check/observe.ts';
+import { answerQuestions, type CheckReport, listCauses } from '../check/rules/all.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { hideSecrets } from '../fencing/rules.ts';
+import { inspect } from '../health/inspect.ts';
+import {
+  configurePacemaker,
+  findClosedPort,
+  formCluster,
+  waitForConnections,
+  waitForMembers,
+  waitForRoles,
+} from '../setup/apply.ts';
+import type { Part } from '../setup/rules/configuration.ts';
+import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
+import { describeStep } from '../setup/rules/plan.ts';
+import { REMOTE_PORT } from '../setup/rules/remote.ts';
+import { checkText } from './check.ts';
+import type { CommandIo } from './shared.ts';
+import { colourStates } from './terminal.ts';
+
+export interface SetupPlan {
+  /** What it does, in a few lines. */
+  readonly outline: readonly string[];
+  readonly steps: readonly MembershipStep[];
+  readonly parts: readonly Part[];
+  /** Pacemaker's names of the remote nodes. */
+  readonly remote: readonly string[];
+  /** Steps that are done after the agents have started. */
+  readonly last: readonly MembershipStep[];
+}
+
+interface RunOptions {
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+  readonly nodesOnly?: boolean;
+  readonly dataDir: string;
+}
+
+function describePlan({ steps, parts, last }: SetupPlan): string {
+  const changes = parts.map(
+    ({ xml }) => `cibadmin --modify --allow-create --xml-pipe <<END\n${hideSecrets(xml)}END`,
+  );
+  return `${[...steps.map(describeStep), ...changes, ...last.map(describeStep)].join('\n')}\n`;
+}
+
+/** Shows the plan, and carries it out after a yes. Returns the exit code, which does not depend on the check. */
+export async function offer(
+  env: Env,
+  facts: SetupFacts,
+  plan: SetupPlan,
+  options: RunOptions,
+  io: CommandIo,
+): Promise<number> {
+  const { print, warn } = io;
+  if (plan.steps.length + plan.parts.length + plan.last.length === 0) {
+    print('Everything is set up. Nothing was changed. See: gnt-ha check\n');
+    return 0;
+  }
+  print(`\nSetup will:\n${plan.outline.map((line) => `  - ${line}\n`).join('')}`);
+  if (options.dryRun === true) {
+    print(`\n${describePlan(plan)}`);
+    return 0;
+  }
+  print('Ganeti and its instances go on. To see each file and command: --dry-run\n\n');
+  if (options.yes !== true && !(await io.confirm('Do all this?'))) {
+    warn('Nothing was changed. To do it without a question, add: --yes\n');
+    return 1;
+  }
+  const done = await carryOut(env, facts, plan, io);
+  if (done.kind === 'failed') {
+    warn(
+      `${done.message}. The steps before that were done. Correct this, then run the same command again.\n`,
+    );
+    return 1;
+  }
+  // Nobody reads what a hook prints.
+  if (options.nodesOnly !== true) await checkResult(env, facts, options, io);
+  print('Done. See: gnt-ha status\n');
+  return 0;
+}
+
+async function carryOut(
+  env: Env,
+  facts: SetupFacts,
+  { steps, parts, remote, last }: SetupPlan,
+  { print }: CommandIo,
+): Promise<Attempt> {
+  const total = steps.length + parts.length + last.length + 2;
+  let count = 0;
+  const announce = (text: string): void => print(`[${++count}/${total}] ${text}\n`);
+  const formed = await formCluster(env, facts, steps, announce);
+  if (formed.kind === 'failed') return formed;
+  announce('wait until all nodes are members');
+  if (!(await waitForMembers(env, facts, remote)))
+    return failure('Not all nodes became members. Check: crm_mon -1');
+  const closed = await findClosedPort(env, facts, remote);
+  if (closed !== undefined) return failure(`TCP port ${REMOTE_PORT} of ${closed} cannot be reached`);
+  for (const { text, xml, needsConnections } of parts) {
+    announce(text);
+    const missing = needsConnections ? await waitForConnections(env, remote) : [];
+    if (missing.length > 0)
+      return failure(`No member could connect to ${missing.join(', ')}. Check: crm_mon -1`);
+    const configured = await configurePacemaker(env, xml);
+    if (configured.kind === 'failed') return failure(`cibadmin: ${configured.message}`);
+  }
+  announce('wait until the agents run');
+  if (!(await waitForRoles(env, facts))) return failure('Not all agents started. Check: crm_mon -1');
+  return last.length === 0 ? DONE : await formCluster(env, facts, last, announce);
+}
+
+async function runCheck(env: Env, dataDir: string): Promise<CheckReport | undefined> {
+  const inspected = await inspect(env, { dataDir });
+  if (inspected.kind !== 'ok') return undefined;
+  return answerQuestions(await observeForCheck(env, inspected.inspection.snapshot, inspected.parameters));
+}
+
+/** Fence devices and the maintenance daemon may start some seconds after the agents. */
+const SETTLE_MS = 3_000;
+
+/** Ends with the problems that `gnt-ha check` finds. Before that it offers the remedies that can do no harm. */
+async function checkResult(
+  env: Env,
+  facts: SetupFacts,
+  { dataDir, yes }: RunOptions,
+  io: CommandIo,
+): Promise<void> {
+  io.print('\nWould the next failure be handled? Running gnt-ha check ...\n');
+  let report = await runCheck(env, dataDir);
+  let isOutdated = report?.results.some(({ status }) => status === 'failed' || status === 'unknown') === true;
+  for (const { text, fix } of report === undefined ? [] : listCauses(report)) {
+    if (fix === undefined) continue;
+    const [program, ...args] = fix;
+    const step = { text: 'the remedy', program, args };
+    io.print(`Found: ${text}. The remedy: ${describeStep(step)}\n`);
+    if (yes !== true && !(await io.confirm('Run it?'))) continue;
+    const fixed = await formCluster(env, facts, [step], () => {});
+    if (fixed.kind === 'failed') io.warn(`${fixed.message}\n`);
+    isOutdated = true;
+  }
+  if (isOutdated) {
+    await env.clock.sleep(SETTLE_MS);
+    report = await runCheck(env, dataDir);
+  }
+  io.print(
+    report === undefined ? 'It gives no answer.\n' : `${checkText(report, facts.self, undefined, true)}\n`,
+    colourStates,
+  );
+}

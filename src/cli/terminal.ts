@@ -1,0 +1,47 @@
+// What only a terminal gets: colours, and a screen that is drawn again.
+
+/** Size of the terminal, in characters. */
+export interface Terminal {
+  readonly rows: number;
+  readonly columns: number;
+}
+
+/** Escape sequences: cursor to the top left, clear the rest of the line, clear the rest of the screen. */
+const [HOME, REST_OF_LINE, REST_OF_SCREEN] = ['\x1b[H', '\x1b[K', '\x1b[J'];
+
+/**
+ * Writes the text over the previous one, line by line, so that nothing flickers and no old text remains. Lines that
+ * do not fit are left out: the terminal would scroll, and old text would stay visible. Without a terminal, each text
+ * follows the previous one.
+ */
+export function overwriteText(text: string, terminal: Terminal | undefined): string {
+  if (terminal === undefined) return `${text}\n`;
+  const lines: string[] = [];
+  let free = terminal.rows - 1;
+  for (const line of text.trimEnd().split('\n')) {
+    free -= Math.max(1, Math.ceil(line.length / terminal.columns));
+    if (free < 0) break;
+    lines.push(`${line}${REST_OF_LINE}\n`);
+  }
+  return `${HOME}${lines.join('')}${REST_OF_SCREEN}`;
+}
+
+/** The numbers of the colours red, green and yellow (ECMA-48, 8.3.117), and the words that get them. */
+const COLOURS = [
+  [31, 'down|twice|fenced|lost|unclean|NO|THEY DO NOT AGREE|FAILED|problems:'],
+  [32, 'healthy|running|protected|OK'],
+  [33, 'degraded|acting|unknown|offline|drained|paused|interrupted|not protected|WARNING|UNKNOWN'],
+] as const;
+
+/** Such a word begins a line or a cell of a table, and is no part of a name. */
+const STATE = new RegExp(
+  `(?<=^|\\x1b\\[H|\\S {2,})(?:${COLOURS.map(([, words]) => `(${words})`).join('|')})(?![\\w.-])`,
+  'gm',
+);
+
+export function colourStates(text: string): string {
+  return text.replace(STATE, (word, ...groups: readonly unknown[]) => {
+    const [colour] = COLOURS.find((_, index) => groups[index] !== undefined) ?? [0];
+    return `\x1b[${colour}m${word}\x1b[0m`;
+  });
+}

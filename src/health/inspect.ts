@@ -1,0 +1,138 @@
+// Observes and decides like a pass of the agents, for everything that only shows.
+
+import { openLocalLuxid, takeLocalSnapshot } from '../cluster/local.ts';
+import { checkNode } from '../cluster/luxid.ts';
+import { askNetwork, askOnlineCandidates } from '../cluster/peers.ts';
+import { nodesWithState, type Snapshot } from '../cluster/rules/snapshot.ts';
+import { findOwnName } from '../cluster/self.ts';
+import type { Env } from '../env/env.ts';
+import type { LuxiSession } from '../ganeti/luxi.ts';
+import { isSameNode, resolveName } from '../ganeti/names.ts';
+import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
+import { observeRole } from '../master/observe.ts';
+import type { RoleSnapshot } from '../master/rules/role.ts';
+import { decideStart, type StartPlan } from '../master/rules/start.ts';
+import { decide, type Plan } from '../nodes/rules/plan.ts';
+import { type Parameters, readCall, readParameters } from '../ocf/call.ts';
+import { readSimulations } from '../ocf/simulation.ts';
+import { isInPacemaker, roleConfiguration } from '../pacemaker/cib.ts';
+
+/** What a pass would observe and decide now. Nothing is carried out or stored. */
+export interface Inspection {
+  readonly snapshot: Snapshot;
+  readonly plan: Plan;
+  /** What a start of the master role on this host would observe and decide. */
+  readonly role?: { readonly snapshot: RoleSnapshot; readonly decision: StartPlan };
+  /** What this host cannot know, in sentences. */
+  readonly gaps: readonly string[];
+}
+
+type InspectionResult =
+  | {
+      readonly kind: 'ok';
+      readonly inspection: Inspection;
+      readonly parameters: Parameters;
+      /** Whether the administrator wants the maintenance daemon. */
+      readonly daemonSetting: 'on' | 'off';
+      /** False as long as nobody has run `gnt-ha setup`, or made such a cluster by hand. */
+      readonly isSetUp: boolean;
+    }
+  | { readonly kind: 'no-cluster'; readonly text: string };
+
+/**
+ * Observes and decides like a pass of the agents, with their stored observations. Changes and stores nothing.
+ * `roleOf`: adds the master role, if this is `true` or the name of this host.
+ */
+export async function inspect(
+  env: Env,
+  dirs: { dataDir?: string; runDir?: string },
+  roleOf?: string | true,
+): Promise<InspectionResult> {
+  const configured = await roleConfiguration(env);
+  const given = {
+    ...(dirs.dataDir === undefined ? {} : { data_dir: dirs.dataDir }),
+    ...(dirs.runDir === undefined ? {} : { run_dir: dirs.runDir }),
+  };
+  const { parameters } = readParameters({ ...configured?.nodeParameters, ...given });
+  const read = readSsconf(env.files, parameters.dataDir);
+  if (read.kind !== 'ok') return { kind: 'no-cluster', text: noClusterText(read) };
+  const luxid = openLocalLuxid(env, parameters);
+  try {
+    const { snapshot, gaps } = await takeLocalSnapshot(env, parameters, read.ssconf, luxid);
+    const complete = await completeSnapshot(env, parameters, snapshot, luxid);
+    const agent = configured?.promotable ? 'ganeti-master-promotable' : 'ganeti-master';
+    const raw = { ...configured?.masterParameters, ...given };
+    const role = roleOf && (await inspectRole(env, { agent, raw }, snapshot, roleOf));
+    const allGaps = [...gaps, ...describeNewerConfigurations(complete.plan)];
+    return {
+      kind: 'ok',
+      inspection: { ...complete, gaps: allGaps, ...(role && { role }) },
+      parameters,
+      daemonSetting: readParameters(raw).parameters.maintenanceDaemon,
+      isSetUp: isInPacemaker(env) || nodesWithState(snapshot.cluster, 'member').size > 1,
+    };
+  } finally {
+    luxid.close();
+  }
+}
+
+function describeNewerConfigurations({ master: { isReplaced, newer } }: Plan): readonly string[] {
+  return (isReplaced ? newer : []).map(
+    ({ peer, master }) =>
+      `${peer} has a newer configuration and names ${master} as master. So this host submits no jobs. Run this on ${master}.`,
+  );
+}
+
+/** A real start waits for some obstacles to end. A command shows them. */
+export function decideStartNow(snapshot: RoleSnapshot): ReturnType<typeof decideStart> {
+  return decideStart(snapshot, { confirmation: -1, manualFailover: -1, preconditions: -1 });
+}
+
+export function isOnRemoteNode({ host }: Env, { answer }: Snapshot['cluster']): boolean {
+  const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
+  return nodes.some(({ name, type }) => type === 'remote' && isSameNode(name, host.nodename));
+}
+
+/** Undefined on a remote node, which never takes the role. Also without root: no node answers without the keys. */
+async function inspectRole(
+  env: Env,
+  { agent, raw }: { readonly agent: string; readonly raw: Readonly<Record<string, string>> },
+  { cluster, ssconf: { nodeList } }: Snapshot,
+  roleOf: string | true,
+): Promise<Inspection['role']> {
+  const call = readCall(agent, [], {});
+  const ownName = await findOwnName(env, call, nodeList);
+  const isWanted =
+    roleOf === true || (ownName.kind === 'known' && ownName.name === resolveName(roleOf, nodeList));
+  if (!isWanted || isOnRemoteNode(env, cluster) || env.host.uid !== 0) return undefined;
+  const { parameters } = readParameters(raw);
+  const simulations = readSimulations(env, agent);
+  return observeRole({ env, call, parameters, simulations }, decideStartNow, { cluster });
+}
+
+/** Asks the candidates and the nodes that are to be changed, as a pass does, and decides again. */
+async function completeSnapshot(
+  env: Env,
+  { dataDir }: Parameters,
+  first: Snapshot,
+  luxid: LuxiSession,
+): Promise<Pick<Inspection, 'snapshot' | 'plan'>> {
+  const members = nodesWithState(first.cluster, 'member');
+  let snapshot = first.onMaster
+    ? { ...first, peers: await askOnlineCandidates(env, dataDir, first.ssconf, members) }
+    : first;
+  for (;;) {
+    const plan = decide(snapshot);
+    const { unasked, unchecked } = plan;
+    if (unasked.length > 0) {
+      const answers = await askNetwork(env, dataDir, unasked, snapshot.ssconf);
+      snapshot = { ...snapshot, network: [...snapshot.network, ...answers] };
+    } else if (unchecked.length > 0) {
+      const checked = await luxid.use((call) =>
+        Promise.all(unchecked.map((node) => checkNode(call, env, dataDir, snapshot.ssconf, node))),
+      );
+      if (checked.kind === 'failed') return { snapshot, plan };
+      snapshot = { ...snapshot, checks: [...snapshot.checks, ...checked.value] };
+    } else return { snapshot, plan };
+  }
+}

@@ -1,0 +1,227 @@
+// The one answer about the cluster. Status, the page, the metrics and the notifications show it, and decide nothing.
+
+import { activePauses, pauseText } from '../cluster/rules/overrides.ts';
+import { findNodeState } from '../cluster/rules/snapshot.ts';
+import { obstaclesText, type Successors } from '../cluster/rules/successors.ts';
+import { listSome } from '../env/format.ts';
+import { isAgentSource } from '../ganeti/jobs.ts';
+import { codeOfBlocker } from '../nodes/rules/offline.ts';
+import type { NodeDecision } from '../nodes/rules/plan.ts';
+import type { Reason } from '../ocf/result.ts';
+import { type RepairState, stopsRepairs } from '../state/repair-state.ts';
+import type { Inspection } from './inspect.ts';
+import { type InstanceHealth, isUnwell, type Protection } from './rules-instances.ts';
+
+/** `acting`: a job is unfinished, or ganeti-ha is about to act. */
+export const HEALTH_STATES = ['healthy', 'degraded', 'acting', 'unknown'] as const;
+
+export type Health = (typeof HEALTH_STATES)[number];
+
+/** Something that lowers the health. Its text says what to do. */
+export interface Problem extends Reason {
+  /** The node that it is about. */
+  readonly node?: string | undefined;
+  /** Its text quotes no person and no script. So it may be shown without a login. */
+  readonly isPublic?: true;
+}
+
+export interface ClusterHealth {
+  readonly state: Health;
+  /** The most urgent first. Empty if the cluster is healthy. */
+  readonly problems: readonly Problem[];
+  /** Null where no maintenance daemon has asked the nodes, so on each node but the master. */
+  readonly instances: readonly InstanceHealth[] | null;
+}
+
+/** All that the health follows from. Null means unknown. */
+export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'> {
+  readonly isSetUp: boolean;
+  /** Pacemaker's names of the nodes with the master role. */
+  readonly roleHolders: readonly string[] | null;
+  readonly mastersAgree: boolean | null;
+  readonly successors: Successors | null;
+  /** How many more nodes may fail before quorum is lost. */
+  readonly mayFail: number | null;
+  /** Whether this host is a remote node of Pacemaker. */
+  readonly isRemote: boolean;
+  readonly repairs: Pick<RepairState, 'open' | 'reasons'> | undefined;
+  readonly instances: readonly InstanceHealth[] | null;
+  /** Problems that were found without a decision, such as a missing daemon. */
+  readonly found: readonly Problem[];
+}
+
+export const NOT_SET_UP: Problem = {
+  code: 'GNH377',
+  text: 'This cluster is not highly available yet. Run on the Ganeti master: gnt-ha setup',
+  isPublic: true,
+};
+
+const NO_VOTES: Problem = {
+  code: 'GNH301',
+  text: 'Corosync does not name its votes. See: corosync-quorumtool -s',
+  isPublic: true,
+};
+
+/** Returns the health of the cluster, its problems, and the state and the protection of each instance. */
+export function assessHealth(facts: HealthFacts): ClusterHealth {
+  const { snapshot, repairs, found } = facts;
+  if (!facts.isSetUp) return { state: 'unknown', problems: [NOT_SET_UP], instances: null };
+  const reasons = [...found, ...(repairs?.reasons ?? [])];
+  const instances = limitProtection(facts, reasons);
+  // Each second of it may damage data.
+  const secondCopies = reasons.filter(({ code }) => code === 'GNH430');
+  const { answer } = snapshot.cluster;
+  if (answer.kind === 'unavailable') {
+    const text = `Pacemaker does not answer on this node: ${answer.message}. See: systemctl status pacemaker`;
+    return { state: 'unknown', problems: [...secondCopies, { code: 'GNH301', text }], instances };
+  }
+  const named = [
+    ...secondCopies,
+    ...listRedundancyProblems(facts),
+    ...listPauses(snapshot),
+    ...(answer.state.quorum ? listNodeProblems(facts) : []),
+    ...findBlockedOfflineJobs(snapshot),
+    ...reasons.filter(({ code }) => code !== 'GNH430'),
+  ];
+  const problems = [...named, ...findUnwell(instances ?? [], named)];
+  // Repairs that cannot go on are not under way.
+  const isRepairing = repairs?.open === true && !reasons.some(stopsRepairs);
+  if (isActing(facts) || isRepairing) return { state: 'acting', problems, instances };
+  if (problems.length > 0) return { state: 'degraded', problems, instances };
+  // A remote node has no Corosync to ask.
+  return facts.mayFail === null && !facts.isRemote
+    ? { state: 'unknown', problems: [NO_VOTES], instances }
+    : { state: 'healthy', problems, instances };
+}
+
+/** The repair planner assumes that the failed node gets fenced and offline. If it would not, nothing is protected. */
+function limitProtection(facts: HealthFacts, reasons: readonly Reason[]): HealthFacts['instances'] {
+  const limit = findCommonRisk(facts, reasons);
+  const apply = (line: InstanceHealth): InstanceHealth =>
+    limit !== undefined && line.protection === 'protected' ? { ...line, protection: limit } : line;
+  return facts.instances?.map(apply) ?? null;
+}
+
+function findCommonRisk(
+  { snapshot, mayFail }: HealthFacts,
+  reasons: readonly Reason[],
+): Protection | undefined {
+  const { answer } = snapshot.cluster;
+  if (answer.kind === 'unavailable' || mayFail === null) return 'not-checked';
+  if (!answer.state.quorum || mayFail === 0) return 'no-quorum';
+  if (!answer.state.stonithEnabled && snapshot.settings.evidence === 'fenced') return 'no-fencing';
+  return reasons.some(stopsRepairs) ? 'repairs-stopped' : undefined;
+}
+
+/** Without quorum that is the one cause of all these problems. */
+function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
+  const { snapshot, plan, mastersAgree, roleHolders, successors, mayFail } = facts;
+  const problem = (code: Reason['code'], text: string): Problem => ({ code, text, isPublic: true });
+  const { masterNode } = snapshot.ssconf;
+  const gone = plan.states.flatMap(({ node, state }) => (state === 'member' ? [] : [node]));
+  if (!plan.input.quorum) {
+    const remedy = gone.length === 0 ? 'See: crm_mon -1' : `Bring nodes back: ${listSome(gone)}`;
+    return [problem('GNH102', `This partition has no quorum, so no node is marked offline. ${remedy}`)];
+  }
+  const isMasterLost = findNodeState(snapshot.cluster, masterNode) === 'lost';
+  const masters =
+    roleHolders?.length === 0 || isMasterLost
+      ? problem(
+          'GNH378',
+          'Pacemaker runs the master role on no node that is up, so no instance is repaired. See: crm_mon -1',
+        )
+      : problem('GNH109', 'Pacemaker and Ganeti name different masters. See: crm_mon -1');
+  const noSuccessor = successors?.able.length === 0 && {
+    code: 'GNH347' as const,
+    text: `No other node could take the master role: ${obstaclesText(successors)}. ${successors.remedy}`,
+  };
+  return [
+    (mastersAgree === false || isMasterLost) && masters,
+    noSuccessor,
+    mayFail === 0 &&
+      problem('GNH375', 'If one more node fails, quorum is lost, and no failover is possible.'),
+  ].filter((found) => found !== false);
+}
+
+/** The maintenance daemon reports no reason for an instance that it may not repair. It is down all the same. */
+function findUnwell(instances: readonly InstanceHealth[], named: readonly Problem[]): readonly Problem[] {
+  const isLeft = ({ repair }: InstanceHealth): boolean =>
+    repair === 'needs-repair-disallowed' || repair === 'suspended';
+  const [first, ...others] = instances.filter(
+    (line) =>
+      isUnwell(line) &&
+      (named.length === 0 || isLeft(line)) &&
+      !named.some(({ code, text }) => code.startsWith('GNH43') && text.startsWith(`${line.instance}:`)),
+  );
+  if (first === undefined) return [];
+  const more =
+    others.length === 0 ? '' : ` Also not well: ${listSome(others.map(({ instance }) => instance))}.`;
+  // What ails its node is a problem of its own.
+  const cause = first.because.replace(/ \([^()]*\)/, '').replace(/\.$/, '');
+  const why = cause === '' ? '' : `: ${cause}`;
+  const text = `${first.instance} is ${first.state}${why}.${more} See: gnt-ha repair status`;
+  return [{ code: first.state === 'unknown' ? 'GNH432' : 'GNH433', text }];
+}
+
+/** Only a pass of the agents finds out which job has the locks. Its last report counts while the offline job waits. */
+function findBlockedOfflineJobs({ ganeti, entries }: Inspection['snapshot']): readonly Problem[] {
+  const reports = entries.flatMap((entry) =>
+    entry.event === 'problem' && entry.code === 'GNH346'
+      ? [{ code: 'GNH346', text: entry.text } as const]
+      : [],
+  );
+  return (ganeti?.jobs ?? []).flatMap(({ id, status }) =>
+    status === 'running' ? [] : (reports.findLast(({ text }) => text.startsWith(`Job ${id} `)) ?? []),
+  );
+}
+
+function listPauses({ overrides, nowMs }: Inspection['snapshot']): readonly Problem[] {
+  if (overrides.kind === 'unknown')
+    return [{ code: 'GNH321', text: `It is not known whether a pause is active: ${overrides.message}` }];
+  const pauses = activePauses(overrides.pauses, nowMs);
+  const text = `Paused, so nothing new is started: ${pauseText(pauses)}`;
+  return pauses.length === 0 ? [] : [{ code: 'GNH320', text }];
+}
+
+function listNodeProblems({ plan }: HealthFacts): readonly Problem[] {
+  return plan.states.flatMap(({ node, state, reasons }): readonly Problem[] => {
+    const isOffline = plan.input.offlineInGaneti.includes(node);
+    if (state === 'member') {
+      const text = `${node} is back, but still offline in Ganeti. When it is healthy: gnt-ha readmit ${node}`;
+      return isOffline ? [{ code: 'GNH330', node, text, isPublic: true }] : [];
+    }
+    if (isOffline) {
+      const text = `${node} is down, and offline in Ganeti. Repair it, then: gnt-ha readmit ${node}. Or remove it: gnt-node remove ${node}`;
+      return [{ code: 'GNH376', node, text, isPublic: true }];
+    }
+    const decision = plan.offline.find((entry) => entry.node === node);
+    const isBlocked = decision?.kind === 'blocked';
+    const why = isBlocked ? `, and not marked offline: ${decision.text}` : `: ${reasons[0]?.text ?? ''}`;
+    const text = `${node} is ${state}${why}. See: gnt-ha why ${node}`;
+    return [{ code: isBlocked ? codeOfBlocker(decision.rule) : 'GNH376', node, text }];
+  });
+}
+
+function isActing({ plan, snapshot }: HealthFacts): boolean {
+  return (
+    plan.nodes.some(isUnderWay) || snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true
+  );
+}
+
+function isUnderWay({ kind, ...decision }: NodeDecision): boolean {
+  switch (kind) {
+    case 'offline':
+    case 'readmit':
+    case 'drain':
+    case 'undrain':
+      return true;
+    case 'nothing':
+      return 'rule' in decision && decision.rule === 'job-pending';
+    case 'blocked':
+      return 'rule' in decision && decision.rule === 'fencing';
+    case 'wait':
+      return false;
+    default:
+      return kind satisfies never;
+  }
+}

@@ -1,0 +1,56 @@
+// The words for the health. Each place that shows it uses them.
+
+import { INSTANCE_STATES } from '../instances/rules/health.ts';
+import { REASONS } from '../ocf/reasons.ts';
+import type { Problem } from './rules.ts';
+import { ALL_RISKS, type InstanceHealth, isAtRisk, type Protection } from './rules-instances.ts';
+
+export function formatProblem({ code, text }: Problem): string {
+  return `${code} ${text}`;
+}
+
+/** The title of a problem, and its node. It quotes nobody. */
+export function outlineProblem({ code, node }: Problem): string {
+  return node === undefined ? REASONS[code] : `${node}: ${REASONS[code]}`;
+}
+
+const OTHER_PROTECTIONS = {
+  protected: 'protected',
+  'not-needed': '',
+  accepted: 'not protected, as you have accepted',
+  'not-checked': 'not checked',
+} as const;
+
+export function describeProtection(protection: Protection): string {
+  return isAtRisk(protection) ? `not protected: ${ALL_RISKS[protection]}` : OTHER_PROTECTIONS[protection];
+}
+
+type Shown = Pick<InstanceHealth, 'state' | 'protection'>;
+
+/** For example `1 down, 7 running; 7 not protected`. */
+export function summarizeInstances(instances: readonly Shown[] | null): string {
+  if (instances === null) return 'unknown';
+  if (instances.length === 0) return 'none';
+  const formatCounts = (counts: readonly (readonly [string, number])[]): string =>
+    counts.flatMap(([word, count]) => (count === 0 ? [] : [`${count} ${word}`])).join(', ');
+  const count = (isCounted: (line: Shown) => boolean): number => instances.filter(isCounted).length;
+  const states = INSTANCE_STATES.map((state) => [state, count((line) => line.state === state)] as const);
+  const protections = [
+    ['not protected', count(({ protection }) => isAtRisk(protection) || protection === 'accepted')],
+    ['not checked', count(({ protection }) => protection === 'not-checked')],
+    ['protected', count(({ protection }) => protection === 'protected')],
+  ] as const;
+  return [states, protections]
+    .map(formatCounts)
+    .filter((text) => text !== '')
+    .join('; ');
+}
+
+/** The worst state first, and then those that are not protected. Equal ones keep their order. */
+export function sortByUrgency<Line extends Shown>(instances: readonly Line[]): readonly Line[] {
+  const rank = ({ state, protection }: Shown): number => {
+    const isWell = state === 'running' || state === 'stopped' || state === 'user-down';
+    return isWell ? INSTANCE_STATES.length + Number(!isAtRisk(protection)) : INSTANCE_STATES.indexOf(state);
+  };
+  return instances.toSorted((left, right) => rank(left) - rank(right));
+}

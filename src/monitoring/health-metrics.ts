@@ -1,0 +1,156 @@
+// The health of the cluster and its last failure as metrics. They count, and decide nothing.
+
+import { HEALTH_STATES } from '../health/rules.ts';
+import { ALL_RISKS, type InstanceHealth, isAtRisk } from '../health/rules-instances.ts';
+import { INSTANCE_STATES } from '../instances/rules/health.ts';
+import type { ReasonCode } from '../ocf/reasons.ts';
+import { makeReport } from '../report/rules-report.ts';
+import { type ClusterMetric, reasonLabels, type Sample, type ShownCluster } from './metric.ts';
+
+/** Each name is one more time series in Prometheus. */
+const MAX_NAMED = 200;
+
+/** Two problems may have the same code, but Prometheus refuses all metrics if one appears twice. */
+function listProblems({ health }: ShownCluster, only?: readonly ReasonCode[]): readonly Sample[] {
+  const codes = new Set(
+    health.problems.map(({ code }) => code).filter((code) => only?.includes(code) ?? true),
+  );
+  return [...codes].map((code) => ({ labels: reasonLabels(code), value: 1 }));
+}
+
+function countInstances(
+  { health: { instances } }: ShownCluster,
+  label: string,
+  values: readonly string[],
+  toValue: (line: InstanceHealth) => string,
+): readonly Sample[] {
+  if (instances === null) return [];
+  const groups = Map.groupBy(instances, toValue);
+  return values.map((value) => ({ labels: { [label]: value }, value: groups.get(value)?.length ?? 0 }));
+}
+
+/** Prometheus uses the label `instance` for the host that it asks. So an instance has the label `name`. */
+function nameInstances({ health }: ShownCluster, isNamed: (line: InstanceHealth) => boolean) {
+  return (health.instances ?? []).filter(isNamed).slice(0, MAX_NAMED);
+}
+
+function listLastReport({ failures }: ShownCluster) {
+  return failures.slice(-1).map((failure) => makeReport(failure, undefined));
+}
+
+export const HEALTH_METRICS: readonly ClusterMetric[] = [
+  {
+    name: 'ganeti_ha_health',
+    help: '1 for the health that gnt-ha status shows: healthy, degraded, acting or unknown. 0 for the others.',
+    type: 'gauge',
+    labels: ['state'],
+    knownBy: 'master',
+    samples: ({ health }) =>
+      HEALTH_STATES.map((state) => ({ labels: { state }, value: Number(state === health.state) })),
+  },
+  {
+    name: 'ganeti_ha_problem',
+    help: 'Always 1: a problem that gnt-ha status shows, with its reason code.',
+    type: 'gauge',
+    labels: ['code', 'reason'],
+    knownBy: 'master',
+    samples: (view) => listProblems(view),
+  },
+  {
+    name: 'ganeti_ha_protection_lowered',
+    help: 'Always 1: a maintenance, a rehearsal or switched off repairs, with the reason code.',
+    type: 'gauge',
+    labels: ['code', 'reason'],
+    knownBy: 'master',
+    samples: (view) => listProblems(view, ['GNH335', 'GNH336', 'GNH415']),
+  },
+  {
+    name: 'ganeti_ha_daemon_problem',
+    help: 'Always 1: the maintenance daemon is missing, is stuck or restarts often, with the reason code.',
+    type: 'gauge',
+    labels: ['code', 'reason'],
+    knownBy: 'master',
+    samples: (view) => listProblems(view, ['GNH408', 'GNH409', 'GNH413']),
+  },
+  {
+    name: 'ganeti_ha_instances',
+    help: 'Number of instances that are healthy, and of those with a problem.',
+    type: 'gauge',
+    labels: ['state'],
+    knownBy: 'master',
+    samples: (view) =>
+      countInstances(view, 'state', ['healthy', 'problem'], ({ repair }) =>
+        repair === 'healthy' ? repair : 'problem',
+      ),
+  },
+  {
+    name: 'ganeti_ha_observed_instances',
+    help: 'Number of instances by the state that the nodes report, such as running, down or unknown.',
+    type: 'gauge',
+    labels: ['state'],
+    knownBy: 'master',
+    samples: (view) => countInstances(view, 'state', INSTANCE_STATES, ({ state }) => state),
+  },
+  {
+    name: 'ganeti_ha_instance_runs_twice',
+    help: 'Always 1: an instance that runs on two nodes.',
+    type: 'gauge',
+    labels: ['name'],
+    knownBy: 'master',
+    samples: (view) =>
+      nameInstances(view, ({ state }) => state === 'twice').map(({ instance }) => ({
+        labels: { name: instance },
+        value: 1,
+      })),
+  },
+  {
+    name: 'ganeti_ha_unprotected_instances',
+    help: 'Number of instances that would not come back after a failure of their node, by the reason.',
+    type: 'gauge',
+    labels: ['reason'],
+    knownBy: 'master',
+    samples: (view) =>
+      countInstances(
+        view,
+        'reason',
+        [...Object.keys(ALL_RISKS), 'not-checked'],
+        ({ protection }) => protection,
+      ),
+  },
+  {
+    name: 'ganeti_ha_instance_unprotected',
+    help: `Always 1: one of the first ${MAX_NAMED} instances that would not come back, with the reason.`,
+    type: 'gauge',
+    labels: ['name', 'reason'],
+    knownBy: 'master',
+    samples: (view) =>
+      nameInstances(view, ({ protection }) => isAtRisk(protection)).map(({ instance, protection }) => ({
+        labels: { name: instance, reason: protection },
+        value: 1,
+      })),
+  },
+  {
+    name: 'ganeti_ha_last_failure_timestamp_seconds',
+    help: 'When the last failure began, in seconds since 1970, for each of its nodes.',
+    type: 'gauge',
+    labels: ['node'],
+    knownBy: 'master',
+    samples: (view) =>
+      listLastReport(view).flatMap(({ nodes, atMs }) =>
+        [...new Set(nodes)].map((node) => ({ labels: { node }, value: atMs / 1_000 })),
+      ),
+  },
+  {
+    name: 'ganeti_ha_last_recovery_seconds',
+    help: 'How long the last failure took until its last instance ran again. Missing if one did not come back.',
+    type: 'gauge',
+    labels: [],
+    knownBy: 'master',
+    samples: (view) =>
+      listLastReport(view).flatMap(({ isOver, steps, instances }) => {
+        const seconds = [...steps, ...(instances ?? [])].map((part) => part.seconds ?? Number.NaN);
+        const value = Math.max(0, ...seconds);
+        return isOver && instances !== null && !Number.isNaN(value) ? [{ value }] : [];
+      }),
+  },
+];

@@ -1,0 +1,56 @@
+// The last failure as a picture: a timeline with a bar for each step and each instance.
+
+import { formatAge } from '../env/format.ts';
+import type { ClusterHealth } from '../health/rules.ts';
+import type { FailureRecord } from '../report/records.ts';
+import { describeFailure, describeInstance, describeStep, makeReport } from '../report/rules-report.ts';
+import { type Html, html, type Tone } from './html.ts';
+
+interface Bar {
+  readonly text: string;
+  readonly tone: Tone;
+  readonly sinceSeconds: number;
+  /** Null: it has no end. */
+  readonly seconds: number | null;
+}
+
+/** The slowest instances are shown. The others are folded. */
+const MAX_OPEN = 12;
+
+export function failureSection(
+  failure: FailureRecord,
+  health: ClusterHealth,
+  shorten: (text: string) => string,
+  nowMs: number,
+): Html {
+  const report = makeReport(failure, health);
+  const steps = report.steps.map(
+    (step): Bar => ({ ...step, text: describeStep(step), tone: step.step === 'died' ? 'bad' : 'busy' }),
+  );
+  const instances = (report.instances ?? []).map((instance): Bar => {
+    const waiting = report.isOver ? 'bad' : 'warn';
+    return {
+      ...instance,
+      text: describeInstance(instance),
+      tone: instance.seconds === null ? waiting : 'good',
+    };
+  });
+  const ends = [...steps, ...instances].map(({ seconds, sinceSeconds }) => seconds ?? 1.2 * sinceSeconds);
+  const total = Math.max(1, ...ends);
+  const draw = (bars: readonly Bar[]): Html =>
+    html`<ol class="timeline">${bars.map((bar) => barHtml({ ...bar, text: shorten(bar.text) }, total))}</ol>`;
+  const folded = instances.slice(0, -MAX_OPEN);
+  return html`<section id="failure">
+<h2>Last failure, ${formatAge(nowMs - report.atMs)} ago</h2>
+<p>${shorten(describeFailure(report))}. <b>${report.result}</b></p>
+${draw(steps)}
+${folded.length === 0 ? [] : html`<details id="faster"><summary>${folded.length} more instances</summary>${draw(folded)}</details>`}
+${draw(instances.slice(-MAX_OPEN))}
+</section>`;
+}
+
+function barHtml({ text, tone, sinceSeconds, seconds }: Bar, total: number): Html {
+  const toPercent = (part: number): string => ((100 * part) / total).toFixed(1);
+  const place = `left:${toPercent(sinceSeconds)}%;width:${toPercent((seconds ?? total) - sinceSeconds)}%`;
+  return html`<li class="${tone}"><span>${text}</span> <time>${seconds === null ? '-' : `${seconds.toFixed(1)} s`}</time> <div><i style="${place}"></i></div></li>`;
+}

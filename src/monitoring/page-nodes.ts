@@ -1,0 +1,95 @@
+// The nodes as cards, each with its instances. What needs a look comes first, and what is well is folded in a large cluster.
+
+import { type InstanceHealth, isAtRisk } from '../health/rules-instances.ts';
+import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
+import { type Html, html, type Tone } from './html.ts';
+import type { ShownCluster } from './metric.ts';
+
+const STATE_TONES: Readonly<Record<InstanceHealth['state'], Tone>> = {
+  twice: 'bad',
+  interrupted: 'warn',
+  unknown: 'bad',
+  down: 'bad',
+  paused: 'bad',
+  busy: 'busy',
+  'user-down': 'idle',
+  stopped: 'idle',
+  running: 'good',
+};
+
+const BY_URGENCY: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'idle'];
+
+/** How many instances a card shows without a click, and up to which size of the cluster those that are well count. */
+const MAX_OPEN = { card: 8, cluster: 60 } as const;
+
+function toneOf({ state, protection }: InstanceHealth): Tone {
+  return state === 'running' && isAtRisk(protection) ? 'warn' : STATE_TONES[state];
+}
+
+interface Card {
+  readonly node: string;
+  readonly label: string;
+  readonly tone: Tone;
+  /** Null if they are not known. */
+  readonly instances: readonly InstanceHealth[] | null;
+}
+
+function listCards({ plan, snapshot, health }: ShownCluster): readonly Card[] {
+  const byNode = Map.groupBy(sortByUrgency(health.instances ?? []), ({ node }) => node);
+  const roles = new Map(snapshot.ganeti?.nodes.map(({ name, role }) => [name, role]));
+  const cards = plan.states.map(({ node, state }): Card => {
+    const isOffline = plan.input.offlineInGaneti.includes(node);
+    const isMaster = node === snapshot.ssconf.masterNode;
+    const flags = [
+      isMaster && 'master',
+      state !== 'member' && state,
+      isOffline && 'offline',
+      roles.get(node) === 'drained' && 'drained',
+    ];
+    const words = flags.filter((word) => word !== false);
+    const isWell = words.length === Number(isMaster);
+    const tone = state === 'member' ? (isWell ? 'good' : 'warn') : 'bad';
+    return {
+      node,
+      label: words.join(', ') || 'online',
+      tone,
+      instances: health.instances && (byNode.get(node) ?? []),
+    };
+  });
+  const rank = ({ tone, instances }: Card): number =>
+    Math.min(
+      ...[tone, ...(instances ?? []).slice(0, 1).map(toneOf)].map((shown) => BY_URGENCY.indexOf(shown)),
+    );
+  return cards.sort(
+    (left, right) => rank(left) - rank(right) || left.node.localeCompare(right.node, 'en', { numeric: true }),
+  );
+}
+
+export function nodeSection(view: ShownCluster, shorten: (text: string) => string): Html {
+  const isLarge = (view.health.instances?.length ?? 0) > MAX_OPEN.cluster;
+  return html`<div class="cards">${listCards(view).map((card) => cardHtml(card, isLarge, shorten))}</div>`;
+}
+
+function cardHtml(
+  { node, label, tone, instances }: Card,
+  isLarge: boolean,
+  shorten: (text: string) => string,
+): Html {
+  const list = (lines: readonly InstanceHealth[]): Html =>
+    html`<ul>${lines.map(
+      (line) =>
+        html`<li class="${toneOf(line)}"><b>${shorten(line.instance)}</b> <span>${line.state}</span> <small>${describeProtection(line.protection)}</small></li>`,
+    )}</ul>`;
+  const all = instances ?? [];
+  const unwell = all.filter(
+    (line) => STATE_TONES[line.state] !== 'good' && STATE_TONES[line.state] !== 'idle',
+  );
+  const count = Math.min(MAX_OPEN.card, isLarge ? unwell.length : all.length);
+  const folded = all.slice(count);
+  const rest = html`<details id="node-${node}"><summary>${summarizeInstances(folded)}</summary>${list(folded)}</details>`;
+  return html`<article class="${tone}">
+<h3>${shorten(node)} <strong>${label}</strong></h3>
+${all.length === 0 ? html`<small>Instances: ${summarizeInstances(instances)}</small>` : list(all.slice(0, count))}
+${folded.length === 0 ? [] : rest}
+</article>`;
+}

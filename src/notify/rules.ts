@@ -1,0 +1,257 @@
+// Decides which notifications are due: a node failed, the recovery is complete, something needs a person, that is over.
+
+import { formatCount, listSome } from '../env/format.ts';
+import type { ClusterHealth, Problem } from '../health/rules.ts';
+import { isUnwell } from '../health/rules-instances.ts';
+import { formatProblem, outlineProblem, summarizeInstances } from '../health/texts.ts';
+import type { FailureRecord, Logbook, Message } from '../report/records.ts';
+import { describeFailure, formatReport, makeReport } from '../report/rules-report.ts';
+
+/** Since when each key has been there, or has been gone. In milliseconds of the uptime. */
+export interface Times {
+  readonly present: Readonly<Record<string, number>>;
+  readonly gone: Readonly<Record<string, number>>;
+}
+
+export const NO_TIMES: Times = { present: {}, gone: {} };
+
+export interface NotifyFacts {
+  /** Milliseconds since the epoch. */
+  readonly nowMs: number;
+  readonly uptimeMs: number;
+  readonly cluster: string;
+  /** The node that sends. */
+  readonly host: string;
+  readonly receivers: readonly string[];
+  /** Undefined if it was not observed now: see `needsHealth`. */
+  readonly health: ClusterHealth | undefined;
+  /** Only the master can say that a problem is over. */
+  readonly isMaster: boolean;
+}
+
+const WAIT_MS = {
+  /** Shorter than the minute between two runs of cron. */
+  problem: 45_000,
+  /** For what a maintenance or a pause brings about. The administrator knows of it. */
+  planned: 3_600_000,
+  /** A new daemon reports some problems only after a minute. */
+  over: 90_000,
+  /** The problems of a failure are in its report, unless the recovery takes longer than this. */
+  recovery: 120_000,
+  /** The last jobs of a recovery only change tags. Mirrors may need hours. */
+  calm: 30_000,
+} as const;
+
+const PLANS: readonly string[] = ['GNH320', 'GNH335', 'GNH336'];
+
+const OF_PLANS: readonly string[] = [...PLANS, 'GNH330', 'GNH347', 'GNH375', 'GNH376', 'GNH435'];
+
+/** A message must fit into a chat. */
+const MAX = { instances: 12, problems: 8, characters: 400, keys: 500 } as const;
+
+/** While a recovery is young, only its end is awaited. To observe the cluster then would slow it down. */
+export function needsHealth({ failures }: Logbook, nowMs: number): boolean {
+  return !failures.some(
+    ({ endedMs, seenMs }) => endedMs === null && Math.abs(nowMs - seenMs) < WAIT_MS.recovery,
+  );
+}
+
+/** Returns the logbook with the new messages, and the times for the next call. */
+export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts) {
+  const logbook = before.failures.reduce((book, failure) => announceFailure(book, failure, facts), before);
+  const { health, uptimeMs } = facts;
+  if (health === undefined) return { logbook, times };
+  const keys = listKeys(health);
+  const announced = logbook.messages.flatMap(({ open }) => open);
+  const keep = (from: Times['present'], kept: readonly string[]) =>
+    Object.fromEntries(kept.map((key) => [key, from[key] ?? uptimeMs]));
+  const gone = announced.filter((key) => !keys.has(key) && canBeOver(key, health, facts));
+  const next = { present: keep(times.present, [...keys.keys()]), gone: keep(times.gone, gone) };
+  const isRecovering = logbook.failures.some(
+    ({ nodes, notified }) =>
+      notified !== 'recovered' &&
+      health.state === 'acting' &&
+      nodes.every(({ offlineMs }) => offlineMs !== null),
+  );
+  const closed = closeProblems(logbook, next, health, facts);
+  return { logbook: isRecovering ? closed : announceProblems(closed, next, health, facts), times: next };
+}
+
+/**
+ * Returns what a person is told only once, with the time that it must last. A node keeps its key from its failure
+ * until it is online again.
+ */
+function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, number> {
+  const isPlanned = problems.some(({ code }) => PLANS.includes(code));
+  const waitFor = ({ code }: Problem): number => {
+    if (code === 'GNH430') return 0;
+    return isPlanned && OF_PLANS.includes(code) ? WAIT_MS.planned : WAIT_MS.problem;
+  };
+  const ofProblems = problems.map((problem) => [toKey(problem), waitFor(problem)] as const);
+  const ofInstances = (instances ?? [])
+    .filter((line) => isUnwell(line) || line.state === 'twice')
+    .map(({ instance }) => [`instance ${instance}`, WAIT_MS.problem] as const);
+  return new Map([...ofProblems, ...ofInstances].slice(0, MAX.keys));
+}
+
+function toKey({ code, node }: Problem): string {
+  return node === undefined || PLANS.includes(code) ? code : `node ${node}`;
+}
+
+/** A problem that cannot be seen now is not over. */
+function canBeOver(
+  key: string,
+  { state, problems, instances }: ClusterHealth,
+  { isMaster }: NotifyFacts,
+): boolean {
+  const isOfDaemon = key.startsWith('instance ') || key.startsWith('GNH4');
+  return (
+    isMaster &&
+    state !== 'unknown' &&
+    !problems.some(({ code }) => code === 'GNH102') &&
+    (instances !== null || !isOfDaemon)
+  );
+}
+
+function listNewKeys({ messages }: Logbook, health: ClusterHealth): readonly (readonly [string, number])[] {
+  const announced = new Set(messages.flatMap(({ open }) => open));
+  return [...listKeys(health)].filter(([key]) => !announced.has(key));
+}
+
+type Draft = Pick<Message, 'id' | 'event' | 'subject' | 'text'> & Partial<Message>;
+
+/** Without receivers nothing is kept: one that is added later must not get old news. */
+function addMessage(logbook: Logbook, draft: Draft, facts: NotifyFacts): Logbook {
+  if (facts.receivers.length === 0 || logbook.messages.some(({ id }) => id === draft.id)) return logbook;
+  return { ...logbook, messages: [...logbook.messages, completeMessage(draft, facts)] };
+}
+
+export function completeMessage(
+  draft: Draft,
+  { nowMs, cluster, receivers }: Pick<NotifyFacts, 'nowMs' | 'cluster' | 'receivers'>,
+): Message {
+  // Names and reasons were written by other users. They must not add a header to a mail.
+  const clean = (text: string): string => text.replaceAll(/[^\n -~]/g, '?');
+  return {
+    id: draft.id,
+    atMs: nowMs,
+    event: draft.event,
+    cluster,
+    subject: clean(`${cluster}: ${draft.subject}`).replaceAll('\n', ' '),
+    text: clean(draft.text),
+    problems: draft.problems ?? [],
+    failure: draft.failure ?? null,
+    open: draft.open ?? [],
+    waitsFor: [...receivers],
+  };
+}
+
+function shorten(texts: readonly string[]): string[] {
+  const cut = (text: string): string =>
+    text.length > MAX.characters ? `${text.slice(0, MAX.characters)}...` : text;
+  const more = texts.length > MAX.problems ? [`${texts.length - MAX.problems} more. See: gnt-ha status`] : [];
+  return [...texts.slice(0, MAX.problems).map(cut), ...more];
+}
+
+function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyFacts): Logbook {
+  const { id, notified, endedMs, instances } = failure;
+  const { health, nowMs, receivers } = facts;
+  if (notified === 'recovered') return before;
+  const report = makeReport(failure, health);
+  const names = listSome(report.nodes);
+  const hit = instances?.length ? ` It ran ${listSome(instances.map(({ instance }) => instance))}.` : '';
+  const text = `${describeFailure(report)}.${hit}\nThe recovery has begun. A report follows.\n`;
+  const first = {
+    id: `${id}-failed`,
+    event: 'failed',
+    subject: `${names} failed`,
+    text,
+    failure: id,
+  } as const;
+  let logbook = notified === 'nothing' ? addMessage(before, first, facts) : before;
+  const isCalm =
+    health !== undefined && (health.state !== 'acting' || Math.abs(nowMs - (endedMs ?? 0)) >= WAIT_MS.calm);
+  const isOver = endedMs !== null && (isCalm || receivers.length === 0);
+  if (isOver && health !== undefined) {
+    const problems = shorten(report.left ?? []);
+    const isLeft = health.problems.some((problem) => report.left?.includes(formatProblem(problem)));
+    const second = {
+      id: `${id}-recovered`,
+      event: 'recovered' as const,
+      subject: `${names} failed. ${report.result.replace(/\.$/, '')}`,
+      text: formatReport({ ...report, left: problems }, MAX.instances),
+      problems,
+      failure: id,
+      open: isLeft ? listNewKeys(logbook, health).map(([key]) => key) : [],
+    };
+    logbook = addMessage(logbook, second, facts);
+  }
+  const next = isOver ? 'recovered' : 'failed';
+  if (next === notified) return logbook;
+  const noted: FailureRecord = { ...failure, serial: failure.serial + 1, notified: next };
+  return { ...logbook, failures: logbook.failures.map((known) => (known.id === id ? noted : known)) };
+}
+
+function describeState({ state, instances }: ClusterHealth, { host }: NotifyFacts): string {
+  return `${host} says: the cluster is ${state}. Instances: ${summarizeInstances(instances)}.`;
+}
+
+const indent = (texts: readonly string[]): string => texts.map((text) => `  ${text}\n`).join('');
+
+/** One message for all that is new, as soon as one of it has lasted. */
+function announceProblems(
+  logbook: Logbook,
+  { present }: Times,
+  health: ClusterHealth,
+  facts: NotifyFacts,
+): Logbook {
+  const { uptimeMs, nowMs, host } = facts;
+  const fresh = listNewKeys(logbook, health);
+  if (!fresh.some(([key, waitMs]) => uptimeMs - (present[key] ?? uptimeMs) >= waitMs)) return logbook;
+  const open = fresh.map(([key]) => key);
+  const news = health.problems.filter((problem) => open.includes(toKey(problem)));
+  // The danger to the quorum follows from another problem.
+  const first = news.find(({ code }) => code !== 'GNH375') ?? news[0];
+  const down = open.flatMap((key) => /^instance (.*)/.exec(key)?.[1] ?? []);
+  const title =
+    first === undefined ? `${formatCount(down.length, 'more instance')} not well` : outlineProblem(first);
+  const problems = shorten(health.problems.map(formatProblem));
+  const names = down.length === 0 ? '' : `Not well: ${listSome(down)}.\n`;
+  const text = `${describeState(health, facts)}\n${names}\nproblems:\n${indent(problems)}`;
+  const id = `${nowMs}-${host}-attention`;
+  return addMessage(
+    logbook,
+    { id, event: 'attention', subject: `needs you: ${title}`, text, problems, open },
+    facts,
+  );
+}
+
+/** A message is over when the last of its problems is. Each problem that returns after its end is announced again. */
+function closeProblems(
+  logbook: Logbook,
+  { gone }: Times,
+  health: ClusterHealth,
+  facts: NotifyFacts,
+): Logbook {
+  const isOver = (key: string): boolean => facts.uptimeMs - (gone[key] ?? facts.uptimeMs) >= WAIT_MS.over;
+  const ended = logbook.messages.filter(({ open }) => open.length > 0 && open.every(isOver));
+  const messages = logbook.messages.map((message) => ({
+    ...message,
+    open: message.open.filter((key) => !isOver(key)),
+  }));
+  const [first] = ended;
+  if (first === undefined) return { ...logbook, messages };
+  const problems = shorten(health.problems.map(formatProblem));
+  const earlier = ended.map(({ subject, cluster }) =>
+    subject.slice(cluster.length + 2).replace('needs you: ', ''),
+  );
+  const rest = problems.length === 0 ? '' : `\nother problems:\n${indent(problems)}`;
+  const draft = {
+    id: `${first.id}-resolved`,
+    event: 'resolved' as const,
+    subject: health.state === 'healthy' ? 'healthy again' : `over: ${earlier[0]}`,
+    text: `${describeState(health, facts)}\n\nover:\n${indent(shorten(earlier))}${rest}`,
+    problems,
+  };
+  return addMessage({ ...logbook, messages }, draft, facts);
+}

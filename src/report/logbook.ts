@@ -1,0 +1,90 @@
+// The logbook on this host, and its exchange with the other master candidates. So the next master has it, too.
+
+import { gunzipSync, gzipSync } from 'node:zlib';
+import * as v from 'valibot';
+import type { Env } from '../env/env.ts';
+import { LOGBOOK_FILE } from '../env/paths.ts';
+import { parseJson } from '../ganeti/json.ts';
+import { runHookOn } from '../ganeti/noded.ts';
+import { LOGBOOK, type Logbook } from './records.ts';
+import { mergeLogbooks } from './rules-logbook.ts';
+
+/** The name of the hook, below `/etc/ganeti/hooks`. */
+export const LOGBOOK_HOOK = 'maintd-logbook';
+
+const EMPTY: Logbook = { failures: [], messages: [] };
+
+const TIMEOUT_MS = 10_000;
+
+const MAX_BYTES = 4 * 1024 * 1024;
+
+function parseLogbook(text: string): Logbook {
+  const read = v.safeParse(LOGBOOK, parseJson(text));
+  return read.success ? read.output : EMPTY;
+}
+
+/** Empty if the file is missing or damaged, or if this user is not root. */
+export function readLogbook({ files }: Pick<Env, 'files'>): Logbook {
+  const read = files.read(LOGBOOK_FILE);
+  return read.kind === 'text' ? parseLogbook(read.text) : EMPTY;
+}
+
+/** It goes to a node in one environment variable, and Linux allows 128 KiB for that. */
+function pack(logbook: Logbook): string {
+  return gzipSync(JSON.stringify(logbook)).toString('base64');
+}
+
+function unpack(packed: unknown): Logbook {
+  try {
+    const bytes = gunzipSync(Buffer.from(String(packed), 'base64'), { maxOutputLength: MAX_BYTES });
+    return parseLogbook(bytes.toString());
+  } catch {
+    return EMPTY;
+  }
+}
+
+/** Merges a logbook into the file, and returns the result. Only root may read it: a problem may quote a script. */
+function store(env: Pick<Env, 'files'>, logbook: Logbook): Logbook {
+  const before = readLogbook(env);
+  const merged = mergeLogbooks(logbook, before);
+  const text = JSON.stringify(merged);
+  if (text !== JSON.stringify(before)) env.files.write(LOGBOOK_FILE, text, 0o600);
+  return merged;
+}
+
+/** The hook on a master candidate: keeps the logbook of the master, and answers with all that this node has. */
+export function answerWithLogbook(env: Pick<Env, 'files' | 'vars'>): string {
+  return pack(store(env, unpack(env.vars.GANETI_MAINTD_REQUEST)));
+}
+
+/** The copy that a process works with. It is also in memory, so a full disk causes no message twice. */
+export class OwnLogbook {
+  /** Grows with each change. */
+  changes = 0;
+  #content: Logbook;
+  readonly #env: Env;
+
+  constructor(env: Env) {
+    this.#env = env;
+    this.#content = readLogbook(env);
+  }
+
+  get content(): Logbook {
+    return this.#content;
+  }
+
+  replace(logbook: Logbook): void {
+    if (JSON.stringify(logbook) === JSON.stringify(this.#content)) return;
+    this.#content = store(this.#env, logbook);
+    this.changes += 1;
+  }
+
+  /** Both learn from each other. Returns false if the node did not answer. */
+  async exchangeWith(dataDir: string, address: string): Promise<boolean> {
+    const vars = { GANETI_MAINTD_REQUEST: pack(this.#content) };
+    const answer = await runHookOn(this.#env, dataDir, address, LOGBOOK_HOOK, vars, TIMEOUT_MS);
+    if (answer.kind === 'failed') return false;
+    this.replace(mergeLogbooks(this.#content, unpack(parseJson(answer.output ?? ''))));
+    return true;
+  }
+}

@@ -1,0 +1,77 @@
+// The types of the logbook: the last failures, and the notifications about them and about problems.
+
+import * as v from 'valibot';
+
+/** Milliseconds since the epoch. */
+const TIME = v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15));
+
+/** Null: it has not happened, or nobody knows when. */
+const MAYBE_TIME = v.nullable(TIME);
+
+const TEXTS = v.array(v.string());
+
+const FAILED_NODE = v.object({
+  node: v.string(),
+  /** Computed: Corosync notices a death after its token timeout and its consensus timeout. */
+  diedMs: MAYBE_TIME,
+  noticedMs: MAYBE_TIME,
+  fencedMs: MAYBE_TIME,
+  offlineMs: MAYBE_TIME,
+  /** When it was a member again, or was removed from Ganeti. */
+  returnedMs: MAYBE_TIME,
+});
+
+const HIT_INSTANCE = v.object({
+  instance: v.string(),
+  from: v.string(),
+  to: v.nullable(v.string()),
+  runningMs: MAYBE_TIME,
+});
+
+const FAILURE = v.object({
+  id: v.string(),
+  /** Of two copies the one with the higher number counts. */
+  serial: v.number(),
+  seenMs: TIME,
+  changedMs: TIME,
+  nodes: v.array(FAILED_NODE),
+  masters: v.array(v.object({ from: v.string(), to: v.string(), atMs: TIME })),
+  /** Those that should have run on the failed nodes. Null as long as no pass has seen the instances. */
+  instances: v.nullable(v.array(HIT_INSTANCE)),
+  /** When ganeti-ha had done all that it could. */
+  endedMs: MAYBE_TIME,
+  /** The last notification that was made about it. */
+  notified: v.picklist(['nothing', 'failed', 'recovered']),
+});
+
+export const MESSAGE_EVENTS = ['failed', 'recovered', 'attention', 'resolved', 'test'] as const;
+
+const MESSAGE = v.object({
+  id: v.string(),
+  atMs: TIME,
+  event: v.picklist(MESSAGE_EVENTS),
+  cluster: v.string(),
+  subject: v.string(),
+  text: v.string(),
+  problems: TEXTS,
+  /** The id of the failure that it is about. */
+  failure: v.nullable(v.string()),
+  /** The problems that it has announced, and that are not over yet: see `listKeys`. */
+  open: TEXTS,
+  /** The receivers that have not taken it yet. */
+  waitsFor: TEXTS,
+});
+
+export const LOGBOOK = v.object({ failures: v.array(FAILURE), messages: v.array(MESSAGE) });
+
+export type FailedNode = v.InferOutput<typeof FAILED_NODE>;
+
+export type HitInstance = v.InferOutput<typeof HIT_INSTANCE>;
+
+/** Nodes that fail before the recovery has ended belong to the same failure. */
+export type FailureRecord = v.InferOutput<typeof FAILURE>;
+
+export type Message = v.InferOutput<typeof MESSAGE>;
+
+/** Both lists have the newest last. */
+export type Logbook = v.InferOutput<typeof LOGBOOK>;

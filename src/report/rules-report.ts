@@ -1,0 +1,181 @@
+// Turns the record of a failure into its report. The command, the page and the notifications show the same one.
+
+import { formatCount, formatTime, listSome } from '../env/format.ts';
+import type { ClusterHealth } from '../health/rules.ts';
+import { type InstanceHealth, isUnwell } from '../health/rules-instances.ts';
+import { formatProblem } from '../health/texts.ts';
+import type { FailureRecord } from './records.ts';
+
+export type Step = 'died' | 'noticed' | 'fenced' | 'master' | 'offline';
+
+/** All seconds count from `atMs` of the report. A step or an instance has waited since `sinceSeconds`. */
+interface ReportStep {
+  readonly step: Step;
+  /** For `master`: the new master. */
+  readonly node: string;
+  readonly sinceSeconds: number;
+  readonly seconds: number;
+}
+
+interface ReportInstance {
+  readonly instance: string;
+  readonly from: string;
+  /** Where it was started. Null, like `seconds`, if the recovery has not started it. */
+  readonly to: string | null;
+  readonly sinceSeconds: number;
+  readonly seconds: number | null;
+  /** Null if that is not known here, or if it was removed. */
+  readonly now: Pick<InstanceHealth, 'node' | 'state'> | null;
+}
+
+export interface Report {
+  readonly id: string;
+  /** The first known moment of the failure, in milliseconds since the epoch. */
+  readonly atMs: number;
+  readonly nodes: readonly string[];
+  /** False while ganeti-ha still works on it. */
+  readonly isOver: boolean;
+  /** How the recovery stands, in one sentence. */
+  readonly result: string;
+  readonly steps: readonly ReportStep[];
+  /** Null if they are not known. */
+  readonly instances: readonly ReportInstance[] | null;
+  /** What a person has to do now. Null if that is not known here. */
+  readonly left: readonly string[] | null;
+}
+
+/** `health`: undefined if only the record is known. */
+export function makeReport(record: FailureRecord, health: ClusterHealth | undefined): Report {
+  const times = listTimes(record);
+  const atMs = Math.round(Math.min(record.seenMs, ...times.map(({ endMs }) => endMs)));
+  const toSeconds = (ms: number): number => Math.max(0, Math.round((ms - atMs) / 100) / 10);
+  const current = new Map(health?.instances?.map(({ instance, node, state }) => [instance, { node, state }]));
+  const instances = record.instances?.map(({ instance, from, to, runningMs }): ReportInstance => {
+    const { offlineMs, returnedMs } = record.nodes.find(({ node }) => node === from) ?? {};
+    return {
+      instance,
+      from,
+      to,
+      sinceSeconds: toSeconds(
+        Math.min(offlineMs ?? returnedMs ?? atMs, runningMs ?? Number.POSITIVE_INFINITY),
+      ),
+      seconds: runningMs === null ? null : toSeconds(runningMs),
+      now: current.get(instance) ?? null,
+    };
+  });
+  const sorted = instances?.sort((left, right) => (left.seconds ?? 1e9) - (right.seconds ?? 1e9)) ?? null;
+  return {
+    id: record.id,
+    atMs,
+    nodes: record.nodes.map(({ node }) => node),
+    isOver: record.endedMs !== null,
+    result: describeResult(record, sorted),
+    steps: times.map(({ sinceMs, endMs, ...step }) => ({
+      ...step,
+      sinceSeconds: toSeconds(sinceMs),
+      seconds: toSeconds(endMs),
+    })),
+    instances: sorted,
+    left: health === undefined ? null : listLeft(record, sorted ?? [], health),
+  };
+}
+
+/** Each step of a node begins when the one before it ends. */
+function listTimes({ nodes, masters }: FailureRecord) {
+  const steps = nodes.flatMap(({ node, diedMs, noticedMs, fencedMs, offlineMs }) => {
+    const master = masters.find(({ from }) => from === node);
+    const all: readonly (readonly [Step, string, number | null])[] = [
+      ['died', node, diedMs],
+      ['noticed', node, noticedMs],
+      ['fenced', node, fencedMs],
+      ['master', master?.to ?? '', master?.atMs ?? null],
+      ['offline', node, offlineMs],
+    ];
+    const done = all.flatMap(([step, name, endMs]) => (endMs === null ? [] : [{ step, node: name, endMs }]));
+    return done.map((step, index) => ({
+      ...step,
+      sinceMs: Math.min(step.endMs, done[index - 1]?.endMs ?? step.endMs),
+    }));
+  });
+  return steps.sort((left, right) => left.endMs - right.endMs);
+}
+
+function describeResult({ endedMs }: FailureRecord, instances: Report['instances']): string {
+  if (instances === null)
+    return endedMs === null
+      ? 'The recovery is not complete.'
+      : 'Repairs were off, so no instance was started.';
+  const seconds = instances.flatMap((instance) => instance.seconds ?? []);
+  const all = formatCount(instances.length, 'instance');
+  if (endedMs === null) return `The recovery is not complete: ${seconds.length} of ${all} started so far.`;
+  if (instances.length === 0) return 'No instance ran there.';
+  return seconds.length === instances.length
+    ? `${all} ran again after ${Math.max(...seconds).toFixed(1)} s.`
+    : `${instances.length - seconds.length} of ${all} did not come back.`;
+}
+
+/** The problems of the cluster belong to a failure as long as one of its nodes or instances is not well. */
+function listLeft(
+  { nodes, endedMs }: FailureRecord,
+  instances: readonly ReportInstance[],
+  health: ClusterHealth,
+) {
+  const isOpen =
+    endedMs === null ||
+    nodes.some(({ node }) => health.problems.some((problem) => problem.node === node)) ||
+    instances.some(({ now }) => now !== null && isUnwell(now));
+  if (isOpen || health.state === 'unknown') return health.problems.map(formatProblem);
+  if (health.instances === null) return null;
+  const homes = new Set(
+    instances.flatMap(({ from, now }) => (now !== null && now.node !== from ? [from] : [])),
+  );
+  return [...homes].map((node) => `To return the instances of ${node}: gnt-ha readmit --bring-back ${node}`);
+}
+
+/** For example `h3.example.org failed at 2026-11-21 18:00:30 UTC`. */
+export function describeFailure({ nodes, atMs }: Report): string {
+  return `${listSome(nodes)} failed at ${formatTime(atMs)}`;
+}
+
+export function describeStep({ step, node }: ReportStep): string {
+  switch (step) {
+    case 'died':
+      return `${node} stops answering`;
+    case 'noticed':
+      return `Corosync notices that ${node} is gone`;
+    case 'fenced':
+      return `${node} is fenced`;
+    case 'master':
+      return `${node} has the master role`;
+    case 'offline':
+      return `${node} is offline in Ganeti`;
+    default:
+      return step satisfies never;
+  }
+}
+
+export function describeInstance({ instance, to, now }: ReportInstance): string {
+  const then = to === null ? `${instance} is not started` : `${instance} runs on ${to}`;
+  const isSame =
+    now === null || (to === null ? now.state === 'down' : now.state === 'running' && now.node === to);
+  return isSame ? then : `${then}; now it is ${now.state} on ${now.node}`;
+}
+
+/** Formats the report. Beyond `maxInstances` it leaves out the fastest instances. */
+export function formatReport(report: Report, maxInstances = Number.POSITIVE_INFINITY): string {
+  const { steps, left } = report;
+  const instances = report.instances ?? [];
+  const hidden = Math.max(0, instances.length - maxInstances);
+  const row = (seconds: number | null, text: string): string =>
+    `${(seconds === null ? '-' : `${seconds.toFixed(1)} s`).padStart(9)}  ${text}`;
+  return [
+    `${describeFailure(report)}. ${report.result}`,
+    '',
+    ...steps.map((step) => row(step.seconds, describeStep(step))),
+    ...(hidden === 0 ? [] : [row(null, `${formatCount(hidden, 'instance')} left out here: gnt-ha report`)]),
+    ...instances.slice(hidden).map((instance) => row(instance.seconds, describeInstance(instance))),
+    ...(left === null ? [] : ['', left.length === 0 ? 'Nothing is left for you.' : 'left for you:']),
+    ...(left ?? []).map((text) => `  ${text}`),
+    '',
+  ].join('\n');
+}

@@ -1,0 +1,197 @@
+// Follows each failure from its first sign to its end, and notes when each step was done.
+
+import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
+import { isoSeconds } from '../env/format.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import type { RepairFacts, RepairPlan } from '../repair/facts.ts';
+import { isUnderWay } from '../repair/summary.ts';
+import type { LogEntry } from '../state/event-log.ts';
+import type { FailedNode, FailureRecord, HitInstance } from './records.ts';
+
+/** What the master knows after a pass. All times are in milliseconds since the epoch. */
+export interface FailureFacts {
+  readonly nowMs: number;
+  readonly ssconf: Pick<Ssconf, 'nodeList' | 'offlineNodes'>;
+  readonly cluster: Pick<ClusterSnapshot, 'answer' | 'names' | 'states'>;
+  /** The event log of this host, for `RECENT_MS`. */
+  readonly entries: readonly LogEntry[];
+  /** When Corosync's membership last changed. Undefined if this host was not in the cluster before that. */
+  readonly ringMs: number | undefined;
+  /** From which node this master has taken its role, and when its luxid started. */
+  readonly taken: FailureRecord['masters'][number] | undefined;
+  /** How long Corosync needs to notice a death. */
+  readonly detectionMs: number | undefined;
+  /** When the jobs ended that marked nodes offline. Key: id of the job. */
+  readonly jobEnds: ReadonlyMap<number, number>;
+  /** `off`: repairs are switched off. Undefined: the pass has learned nothing. */
+  readonly pass: { readonly facts: RepairFacts; readonly plan: RepairPlan } | 'off' | undefined;
+}
+
+/** An older sign of a failure is no news. A recovery without progress ends after this time, too. */
+export const RECENT_MS = 600_000;
+
+/** Keeps the logbook small enough to be sent to the other candidates. */
+export const MAX_INSTANCES = 1_000;
+
+/** Returns the records, with the new failures and the new steps. Without quorum this host itself may be the failure. */
+export function followFailures(before: readonly FailureRecord[], facts: FailureFacts): FailureRecord[] {
+  const { cluster, ssconf, nowMs } = facts;
+  if (cluster.answer.kind !== 'ok' || !cluster.answer.state.quorum) return [...before];
+  const failed = ssconf.nodeList.flatMap((node) => findNewFailure(node, before, facts) ?? []);
+  const last = before.at(-1);
+  const isJoined = last?.endedMs === null && nowMs - last.changedMs < RECENT_MS;
+  const [first] = failed;
+  const records = first === undefined || isJoined ? before : [...before, beginRecord(first.node, nowMs)];
+  return records.map((record) => {
+    const nodes = record === records.at(-1) ? [...record.nodes, ...failed] : record.nodes;
+    const next = followRecord({ ...record, nodes }, facts);
+    const isSame = JSON.stringify(next) === JSON.stringify(record);
+    const changed = isSame ? record : { ...next, serial: record.serial + 1, changedMs: nowMs };
+    return changed.endedMs === null && hasEnded(changed, facts)
+      ? { ...changed, serial: changed.serial + 1, endedMs: nowMs }
+      : changed;
+  });
+}
+
+function beginRecord(node: string, nowMs: number): FailureRecord {
+  return {
+    id: `${isoSeconds(nowMs).replaceAll(/[-:Z]/g, '').replace('T', '-')}-${node.split('.')[0]}`,
+    serial: 0,
+    seenMs: nowMs,
+    changedMs: nowMs,
+    nodes: [],
+    masters: [],
+    instances: null,
+    endedMs: null,
+    notified: 'nothing',
+  };
+}
+
+/** A new master may find a node that is offline already, or that has booted again. Then only the logs show its failure. */
+function findNewFailure(
+  node: string,
+  records: readonly FailureRecord[],
+  facts: FailureFacts,
+): FailedNode | undefined {
+  const { nowMs, ssconf, cluster, entries, ringMs, detectionMs } = facts;
+  const known = records.flatMap(({ nodes }) => nodes.filter((failed) => failed.node === node));
+  if (known.some(({ returnedMs }) => returnedMs === null)) return undefined;
+  const sinceMs = Math.max(nowMs - RECENT_MS, ...known.map(({ returnedMs }) => returnedMs ?? 0));
+  const isLogged = (event: LogEntry['event']): boolean =>
+    entries.some(
+      (entry) =>
+        entry.event === event &&
+        'node' in entry &&
+        entry.node === node &&
+        entry.at > sinceMs &&
+        entry.at <= nowMs,
+    );
+  const fencedMs = findFencingTime(node, sinceMs, facts);
+  const isGone = ['lost', 'fenced'].includes(findNodeState(cluster, node)) || fencedMs !== null;
+  if (!isLogged('offline-submitted') && (!isGone || ssconf.offlineNodes.includes(node))) return undefined;
+  // The last change of the membership may have had another cause. A node that had to be fenced on request left earlier.
+  const isNoticed =
+    ringMs !== undefined &&
+    ringMs > sinceMs &&
+    ringMs <= (fencedMs ?? nowMs) + WHOLE_SECOND_MS &&
+    !isLogged('fencing-requested') &&
+    !isRemote(node, facts);
+  const noticedMs = isNoticed ? ringMs : null;
+  const diedMs = noticedMs === null || detectionMs === undefined ? null : noticedMs - detectionMs;
+  return { node, diedMs, noticedMs, fencedMs, offlineMs: null, returnedMs: null };
+}
+
+/** Pacemaker 2.1 gives the time of a fencing without fractions. */
+const WHOLE_SECOND_MS = 1_000;
+
+function isRemote(node: string, { cluster: { answer, names } }: FailureFacts): boolean {
+  const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
+  return nodes.some(({ name, type }) => type === 'remote' && name === pacemakerNameOf(names, node));
+}
+
+/** Returns the first successful fencing after this time. */
+function findFencingTime(node: string, sinceMs: number, { cluster, nowMs }: FailureFacts): number | null {
+  const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
+  const name = pacemakerNameOf(cluster.names, node);
+  const times = events.flatMap(({ target, action, status, completedMs = 0 }) => {
+    const isFencing = target === name && status === 'success' && action !== 'on';
+    return isFencing && completedMs > sinceMs && completedMs <= nowMs ? [completedMs] : [];
+  });
+  return times.length === 0 ? null : Math.min(...times);
+}
+
+function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord {
+  const nodes = record.nodes.map((failed) => followNode(failed, record, facts));
+  if (record.endedMs !== null) return { ...record, nodes };
+  const { taken } = facts;
+  const old = nodes.find(({ node }) => node === taken?.from);
+  const isNew =
+    taken !== undefined &&
+    old !== undefined &&
+    taken.atMs >= (old.noticedMs ?? old.fencedMs ?? 0) &&
+    !record.masters.some(({ from }) => from === old.node);
+  const masters = isNew ? [...record.masters, taken] : record.masters;
+  return { ...record, nodes, masters, instances: followInstances(record, facts) };
+}
+
+function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: FailureFacts): FailedNode {
+  if (failed.returnedMs !== null) return failed;
+  const { node, noticedMs } = failed;
+  const { nowMs, ssconf, cluster, entries, jobEnds } = facts;
+  const state = findNodeState(cluster, node);
+  // The clock of the node that did the fencing may be wrong.
+  const fencedMs =
+    failed.fencedMs ??
+    findFencingTime(node, (noticedMs ?? seenMs) - WHOLE_SECOND_MS, facts) ??
+    (state === 'fenced' ? nowMs : null);
+  const submitted = entries.findLast((entry) => entry.event === 'offline-submitted' && entry.node === node);
+  const jobEndMs = submitted?.event === 'offline-submitted' ? jobEnds.get(submitted.job) : undefined;
+  const isOwnJob = jobEndMs !== undefined && jobEndMs >= (fencedMs ?? noticedMs ?? 0);
+  const offlineMs = ssconf.offlineNodes.includes(node) ? (isOwnJob ? jobEndMs : nowMs) : null;
+  return {
+    ...failed,
+    fencedMs: fencedMs === null ? null : Math.max(fencedMs, noticedMs ?? 0),
+    offlineMs: failed.offlineMs ?? offlineMs,
+    returnedMs: state === 'member' || !ssconf.nodeList.includes(node) ? nowMs : null,
+  };
+}
+
+function followInstances(
+  record: FailureRecord,
+  { pass, cluster, nowMs }: FailureFacts,
+): HitInstance[] | null {
+  if (pass === undefined || pass === 'off') return record.instances;
+  const { instances, jobs } = pass.facts;
+  const known = new Map(record.instances?.map((hit) => [hit.instance, hit]));
+  const gone = record.nodes.flatMap(({ node, returnedMs }) => (returnedMs === null ? [node] : []));
+  for (const { name, primary, adminState, observed } of instances) {
+    const hit = known.get(name);
+    const shouldRun = adminState === 'up' && observed.state.kind !== 'user-down';
+    const isHit = shouldRun && gone.includes(primary) && (hit !== undefined || known.size < MAX_INSTANCES);
+    const isRunning = observed.state.kind === 'running' && findNodeState(cluster, primary) === 'member';
+    // It is hit a second time if its new node fails, too.
+    if (isHit) known.set(name, { instance: name, from: hit?.from ?? primary, to: null, runningMs: null });
+    if (!isRunning || known.get(name)?.runningMs !== null) continue;
+    const ends = jobs.flatMap(({ instances: names, status, step, endedMs = 0 }) =>
+      names.includes(name) && status === 'success' && STARTS.includes(step) && endedMs > record.seenMs
+        ? [endedMs]
+        : [],
+    );
+    const runningMs = ends.length === 0 ? nowMs : Math.max(...ends);
+    known.set(name, { instance: name, from: hit?.from ?? primary, to: primary, runningMs });
+  }
+  return [...known.values()];
+}
+
+const STARTS: readonly (string | undefined)[] = ['start', 'failover', 'reinstall'];
+
+/** Each node is offline or back, and each instance runs or waits for a person. */
+function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs }: FailureFacts): boolean {
+  if (nodes.some(({ offlineMs, returnedMs }) => offlineMs === null && returnedMs === null)) return false;
+  if (pass === 'off' || nowMs - changedMs >= RECENT_MS) return true;
+  const waiting = new Set(
+    instances?.flatMap(({ instance, runningMs }) => (runningMs === null ? [instance] : [])),
+  );
+  return pass?.plan.instances.some((line) => waiting.has(line.instance) && isUnderWay(line)) === false;
+}

@@ -1,0 +1,146 @@
+// The maintenance daemon's care for the logbook: it notes each failure, and sends the notes to the other candidates.
+
+import { observeForCommand } from '../cluster/observe.ts';
+import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
+import type { Env } from '../env/env.ts';
+import { stackOf } from '../env/format.ts';
+import { NODE_STARTED } from '../env/paths.ts';
+import { queryInstanceJobsById } from '../ganeti/instances.ts';
+import { luxiOptions, luxiSocket, withLuxi } from '../ganeti/luxi.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { readStopRounds } from '../nodes/old-masters.ts';
+import type { Parameters } from '../ocf/call.ts';
+import { isInPacemaker } from '../pacemaker/cib.ts';
+import { queryDetectionTime } from '../pacemaker/detection.ts';
+import { readRingAgeMs } from '../pacemaker/membership.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
+import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
+import type { OwnLogbook } from './logbook.ts';
+import { type FailureFacts, followFailures, RECENT_MS } from './rules.ts';
+
+const LUXI_TIMEOUT_MS = 3_000;
+
+const RETRY_MS = 10_000;
+
+export class FailureWatch {
+  readonly #env: Env;
+  readonly #logbook: OwnLogbook;
+  #work: Promise<void> = Promise.resolve();
+  #cluster: ClusterSnapshot | undefined;
+  #ssconf: Ssconf | undefined;
+  readonly #jobEnds = new Map<number, number>();
+  /** By the name of the candidate: what it has got, and when it may be called again. */
+  readonly #copies = new Map<string, { mark: string; dueMs: number }>();
+
+  constructor(env: Env, logbook: OwnLogbook) {
+    this.#env = env;
+    this.#logbook = logbook;
+  }
+
+  /** Does not wait. Each pass is noted in its turn, because the next one may no longer show what ran on a dead node. */
+  follow(parameters: Parameters, pass: RepairSnapshot | 'off' | undefined): void {
+    const nowMs = this.#env.clock.now();
+    this.#work = this.#work
+      .then(() => this.#note(parameters, pass, nowMs))
+      .catch((error: unknown) => this.#env.log('error', `GNH011 a failure was not noted: ${stackOf(error)}`));
+  }
+
+  async #note(
+    parameters: Parameters,
+    pass: RepairSnapshot | 'off' | undefined,
+    nowMs: number,
+  ): Promise<void> {
+    const env = this.#env;
+    const read = readSsconf(env.files, parameters.dataDir);
+    if (read.kind !== 'ok') return;
+    const { ssconf } = read;
+    const seen = typeof pass === 'object' ? pass.membership.view : undefined;
+    const cluster = seen ?? (isInPacemaker(env) ? await observeForCommand(env, ssconf.nodeList) : undefined);
+    [this.#cluster, this.#ssconf] = [cluster, ssconf];
+    if (cluster === undefined) return;
+    const entries = readEntriesSince(env, nowMs - RECENT_MS);
+    const ringMs = readRingTime(env);
+    await this.#loadJobEnds(parameters, entries, ssconf);
+    const facts: FailureFacts = {
+      nowMs,
+      ssconf,
+      cluster,
+      entries,
+      ringMs,
+      taken: readTakenRole(env, parameters, ssconf),
+      detectionMs: undefined,
+      jobEnds: this.#jobEnds,
+      pass,
+    };
+    const countNodes = (failures: typeof before): number => failures.flatMap(({ nodes }) => nodes).length;
+    const before = this.#logbook.content.failures;
+    const isNew = countNodes(followFailures(before, facts)) > countNodes(before);
+    const time = isNew ? await queryDetectionTime(env) : undefined;
+    const detectionMs = time?.kind === 'known' ? time.detectionMs : undefined;
+    const { content } = this.#logbook;
+    this.#logbook.replace({
+      ...content,
+      failures: followFailures(content.failures, { ...facts, detectionMs }),
+    });
+  }
+
+  /** The agent logs the end of its job only at its next monitor. */
+  async #loadJobEnds(
+    { runDir }: Parameters,
+    entries: readonly LogEntry[],
+    { offlineNodes }: Ssconf,
+  ): Promise<void> {
+    const ids = entries.flatMap((entry) =>
+      entry.event === 'offline-submitted' &&
+      offlineNodes.includes(entry.node) &&
+      !this.#jobEnds.has(entry.job)
+        ? [entry.job]
+        : [],
+    );
+    if (ids.length === 0) return;
+    const options = luxiOptions(luxiSocket(runDir), LUXI_TIMEOUT_MS);
+    const answer = await withLuxi(this.#env, options, (call) => queryInstanceJobsById(call, ids));
+    for (const { id, status, endedMs } of answer.kind === 'ok' ? answer.value.jobs : [])
+      if (status === 'success' && endedMs !== undefined) this.#jobEnds.set(id, endedMs);
+  }
+
+  /** Calls a candidate only after a change, here or in the membership. Does not wait for the answers. */
+  sendIfDue(dataDir: string): void {
+    const [cluster, ssconf, { clock, log }] = [this.#cluster, this.#ssconf, this.#env];
+    if (ssconf === undefined) return;
+    const mark = `${this.#logbook.changes} ${cluster?.ring}`;
+    for (const node of ssconf.masterCandidates) {
+      const address = ssconf.primaryIps.get(node);
+      const copy = this.#copies.get(node) ?? { mark: '', dueMs: 0 };
+      const isUp = cluster === undefined || findNodeState(cluster, node) === 'member';
+      const isDue = copy.mark !== mark && clock.monotonic() >= copy.dueMs;
+      if (node === ssconf.masterNode || address === undefined || !isUp || !isDue) continue;
+      this.#copies.set(node, { ...copy, dueMs: Number.POSITIVE_INFINITY });
+      void this.#logbook
+        .exchangeWith(dataDir, address)
+        .catch((error: unknown) => log('error', `GNH011 the logbook was not sent: ${stackOf(error)}`))
+        .then((isSent) =>
+          this.#copies.set(
+            node,
+            isSent ? { mark, dueMs: 0 } : { ...copy, dueMs: clock.monotonic() + RETRY_MS },
+          ),
+        );
+    }
+  }
+}
+
+/** After a start of the whole cluster the membership is new, although no node has died at that time. */
+function readRingTime(env: Env): number | undefined {
+  const ringMs = Math.round(env.clock.now() - readRingAgeMs(env));
+  const started = env.files.stat(NODE_STARTED);
+  return started.kind === 'file' && started.mtimeMs < ringMs ? ringMs : undefined;
+}
+
+/** The event log has it only when the whole start of the role is over. The instances may run by then. */
+function readTakenRole(env: Env, { runDir }: Parameters, { masterNode }: Ssconf): FailureFacts['taken'] {
+  const from = readStopRounds(env)?.takenFrom;
+  const luxid = env.files.stat(`${runDir}/ganeti-luxid.pid`);
+  return from !== undefined && luxid.kind === 'file'
+    ? { from, to: masterNode, atMs: Math.round(luxid.mtimeMs) }
+    : undefined;
+}

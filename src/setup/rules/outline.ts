@@ -1,0 +1,38 @@
+// Says in a few lines what a plan of setup does.
+
+import { listSome } from '../../env/format.ts';
+import type { Part } from './configuration.ts';
+import { isOwnConf } from './corosync.ts';
+import type { MembershipStep, SetupFacts } from './facts.ts';
+import { reportOfMaster } from './remote.ts';
+
+interface Pieces {
+  /** The steps that give each node the passwords of the fence devices. */
+  readonly passwords: readonly MembershipStep[];
+  readonly steps: readonly MembershipStep[];
+  readonly notify: readonly string[];
+  readonly parts: readonly Part[];
+  readonly last: readonly MembershipStep[];
+}
+
+/** At most ten lines. Each begins with a verb. */
+export function outlinePlan(
+  facts: SetupFacts,
+  { passwords, steps, notify, parts, last }: Pieces,
+): readonly string[] {
+  const join = (pieces: readonly { readonly text: string }[]): readonly string[] =>
+    pieces.length === 0 ? [] : [listSome([...new Set(pieces.map(({ text }) => text))], '; ')];
+  const nodes = facts.nodes.flatMap(({ name, report }) => (report === undefined ? [] : [name]));
+  const isNew = steps.length > 0 && !isOwnConf(reportOfMaster(facts)?.corosyncConf);
+  return [
+    ...(isNew
+      ? [`form a new Pacemaker cluster of ${listSome(nodes)}, which starts at each boot`]
+      : join(steps)),
+    ...(passwords.length === 0
+      ? []
+      : ['store the password of the fence devices on each node, for root only']),
+    ...parts.map(({ text }) => text),
+    ...notify,
+    ...join(last),
+  ];
+}

@@ -1,0 +1,20 @@
+// Finds the executables that get the notifications on this host.
+
+import type { Env } from '../env/env.ts';
+import { NOTIFY_DIR } from '../env/paths.ts';
+import { checkSafeToRun } from '../env/process.ts';
+
+/** As run-parts(8). So the backup of an editor, or of dpkg, gets nothing. */
+const NAME = /^[\w-]+$/;
+
+/** `receivers`: the names of those that root may run. `refusals`: one sentence for each other file. */
+export function listReceivers(env: Env): { receivers: string[]; refusals: string[] } {
+  const checked = env.files
+    .list(NOTIFY_DIR)
+    .filter((name) => NAME.test(name))
+    .map((name) => ({ name, safety: checkSafeToRun(env, `${NOTIFY_DIR}/${name}`, 'file') }));
+  return {
+    receivers: checked.flatMap(({ name, safety }) => (safety.kind === 'done' ? [name] : [])),
+    refusals: checked.flatMap(({ safety }) => (safety.kind === 'failed' ? [safety.message] : [])),
+  };
+}

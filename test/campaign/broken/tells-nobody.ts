@@ -1,0 +1,9 @@
+// A deliberate mistake: no message is made.
+
+import type * as real from '../../../src/notify/rules.ts';
+import type { Broken } from './replace.ts';
+
+export const decideMessages: Broken<typeof real.decideMessages> = () => (logbook, times) => ({
+  logbook,
+  times,
+});

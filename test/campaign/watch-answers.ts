@@ -1,0 +1,108 @@
+// Invariant 10: status, the page, the metrics and the notifications agree with each other, and with the world.
+
+import * as v from 'valibot';
+import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
+import { runCommandLine } from '../../src/cli/main.ts';
+import type { Env } from '../../src/env/env.ts';
+import { viewCluster } from '../../src/health/observe.ts';
+import { statusPage } from '../../src/monitoring/page.ts';
+import { readLogbook } from '../../src/report/logbook.ts';
+import { isUnfinished } from '../simulator/ganeti/queue.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
+import { setReceiver } from '../simulator/scenario/receiver.ts';
+import { HEALTH, type Watched } from './violation.ts';
+import { findProblem, findWorkingMaster } from './watch-health.ts';
+
+type Status = v.InferOutput<typeof STATUS_SHAPE>;
+
+/** All are asked at the same moment, `afterMs` from now. The cluster must have been quiet for a while by then. */
+export function watchAnswers({ simCluster, report }: Watched, afterMs: number): void {
+  const { world, ganeti } = simCluster;
+  // With a receiver the daemon observes much more. So only the schedules with instances have one.
+  const hasReceiver = ganeti.instances().length > 0;
+  if (hasReceiver) setReceiver(world, 'works');
+  const compare = async (env: Env): Promise<void> => {
+    const [json, metrics, view] = await Promise.all([
+      runCommandLine(env, ['status', '-o', 'json']),
+      runCommandLine(env, ['metrics']),
+      viewCluster(env),
+    ]);
+    if (view.kind !== 'seen') return;
+    const status = v.parse(STATUS_SHAPE, JSON.parse(json.stdout));
+    const page = statusPage({ ...view, failures: readLogbook(env).failures }, env.clock.now());
+    const differences = [
+      ...compareAnswers(status, metrics.stdout, page),
+      ...compareWithWorld(status, simCluster),
+      ...(hasReceiver ? compareWithMessages(status, simCluster) : []),
+    ];
+    for (const text of differences) report(HEALTH, text);
+  };
+  world.clock.after(afterMs, () => {
+    const master = findWorkingMaster(simCluster);
+    if (master !== undefined && !ganeti.jobsOn(master.name).some(isUnfinished))
+      world.start(master, { vars: {}, timeoutMs: 60_000, run: compare });
+  });
+}
+
+function compareAnswers(
+  { health, problems, instances }: Status,
+  metrics: string,
+  page: string,
+): readonly string[] {
+  const listCodes = (text: string, pattern: RegExp): string =>
+    [...new Set([...text.matchAll(pattern)].map(([, code]) => code))].join();
+  const running = instances?.filter(({ state }) => state === 'running').length;
+  const answers = {
+    status: [health, listCodes(problems.join('\n'), /^(GNH\d+)/gm), running ?? 0],
+    metrics: [
+      /^ganeti_ha_health.*state="(\w+)"\} 1$/m.exec(metrics)?.[1],
+      listCodes(metrics, /^ganeti_ha_problem.*code="(\w+)"/gm),
+      /^ganeti_ha_observed_instances.*state="running"\} (\d+)$/m.exec(metrics)?.[1] ?? 0,
+    ],
+    page: [
+      /<h1>The cluster is (\w+)/.exec(page)?.[1],
+      listCodes(page, /<strong>(GNH\d+)</g),
+      page.split('<span>running</span>').length - 1,
+    ],
+  };
+  const isSame = new Set(Object.values(answers).map((answer) => answer.join(' '))).size === 1;
+  return isSame ? [] : [`the answers differ: ${JSON.stringify(answers)}`];
+}
+
+function compareWithWorld({ health, instances }: Status, { world, ganeti }: SimCluster): readonly string[] {
+  const isUnwell = ({ name, on }: (typeof world.hosts)[number]): boolean => !on || ganeti.isOffline(name);
+  const real = ganeti.instances();
+  const wrong = [
+    ...world.hosts.filter(isUnwell).map(({ name }) => `${name} is off or offline`),
+    ...real.flatMap((instance) =>
+      findProblem(instance)?.startsWith('does not run') ? [`${instance.entry.name} is down`] : [],
+    ),
+  ];
+  const misplaced = (instances ?? []).filter(({ instance, node, state }) => {
+    const runsOn = real.find(({ entry }) => entry.name === instance)?.runsOn ?? [];
+    const isThere = runsOn.some((host) => node.startsWith(`${host}.`));
+    return state === 'running' ? !isThere : state === 'down' && runsOn.length > 0;
+  });
+  return [
+    ...(health === 'healthy' ? wrong.map((text) => `the cluster is called healthy, but ${text}`) : []),
+    ...misplaced.map(({ instance, state, node }) => `${instance} is called ${state} on ${node}, but is not`),
+  ];
+}
+
+/** The last failure was told, with the result that status shows. A node that we have marked offline has such a failure. */
+function compareWithMessages({ failure, nodes }: Status, { world }: SimCluster): readonly string[] {
+  const lines = world.lines.map(({ text }) => text);
+  const subjects = lines.filter((text) => /^message (?:failed|recovered)/.test(text));
+  const untold = nodes.filter(
+    ({ node, ganeti }) =>
+      ganeti === 'offline' &&
+      lines.some((text) => text.includes('offline-submitted') && text.includes(`node=${node}`)) &&
+      !subjects.some((subject) => subject.includes(node)),
+  );
+  const result = failure?.result.replace(/\.$/, '');
+  const isOpen = result === undefined || result.startsWith('The recovery is not complete');
+  return [
+    ...untold.map(({ node }) => `${node} was marked offline, but nobody was told`),
+    ...(isOpen || subjects.some((subject) => subject.endsWith(result)) ? [] : [`no message says: ${result}`]),
+  ];
+}

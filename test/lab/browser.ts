@@ -1,0 +1,16 @@
+// A real browser on a host of the lab. The lab needs `BROWSER_PACKAGES`.
+
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Browser, chromium } from 'playwright-core';
+import type { Lab } from './cluster.ts';
+
+export const BROWSER_PACKAGES = ['chromium', 'fonts-inter', 'fonts-dejavu-core'];
+
+/** It is driven through pipes, so this process needs no way into the lab's network. */
+export async function openBrowser(lab: Lab, host: string): Promise<Browser> {
+  const enter = await lab.enterCommand(host, ['env', 'HOME=/root', 'chromium']);
+  const executablePath = join(lab.paths.run, 'chromium');
+  writeFileSync(executablePath, `#!/bin/sh\nexec ${enter.join(' ')} "$@"\n`, { mode: 0o755 });
+  return await chromium.launch({ executablePath, args: ['--disable-gpu', '--no-proxy-server'] });
+}

@@ -1,0 +1,71 @@
+// A real mail server on each host, and an HTTP receiver. One host has the mailbox. The lab needs `RECEIVER_PACKAGES`.
+
+import type { Lab } from './cluster.ts';
+import { hostAddress } from './network.ts';
+
+export const RECEIVER_PACKAGES = ['opensmtpd', 'cron'];
+
+const WEBHOOK_PORT = 8065;
+
+const WEBHOOK = `
+import http.server, json
+class Hook(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        with open("/run/webhook.jsonl", "a") as log: log.write(json.dumps(body) + "\\n")
+        self.send_response(200)
+        self.end_headers()
+http.server.HTTPServer(("", ${WEBHOOK_PORT}), Hook).serve_forever()
+`;
+
+export interface Received {
+  readonly subject: string;
+  readonly text: string;
+}
+
+export function receiversOn(lab: Lab, mailHost: string) {
+  const address = hostAddress(mailHost);
+  const read = async (file: string) => (await lab.exec(mailHost, `cat ${file} 2>/dev/null || true`)).stdout;
+  return {
+    options: ['--notify', 'mailto:lp@lab.test', '--notify', `http://${address}:${WEBHOOK_PORT}/hooks/SECRET`],
+    /** Also after a boot. The watcher stays off, as in all labs. */
+    async startOn(host: string): Promise<void> {
+      const input =
+        host === mailHost
+          ? `listen on ${address}\naction "keep" mbox\nmatch from any for any action "keep"\n`
+          : `action "send" relay host smtp://${address}\nmatch for any action "send"\n`;
+      await lab.exec(
+        host,
+        'cat >/etc/smtpd.conf; rm -f /etc/cron.d/ganeti; (smtpd && cron) >/run/started.log 2>&1',
+        { input },
+      );
+    },
+    async startWebhook(): Promise<void> {
+      const start =
+        'cat >/run/webhook.py; setsid python3 /run/webhook.py </dev/null >/dev/null 2>&1 & echo $! >/run/webhook.pid';
+      await lab.exec(mailHost, start, { input: WEBHOOK });
+      await lab.waitFor(
+        'the webhook',
+        () => lab.exec(mailHost, `</dev/tcp/${address}/${WEBHOOK_PORT}`),
+        20_000,
+      );
+    },
+    async stopWebhook(): Promise<void> {
+      await lab.exec(mailHost, 'kill $(cat /run/webhook.pid)');
+    },
+    async listMails(): Promise<readonly Received[]> {
+      const mails = (await read('/var/mail/lp')).split(/^From .*\n/m).slice(1);
+      return mails.map((mail) => ({
+        subject: /^Subject: (.*)$/m.exec(mail)?.[1] ?? '',
+        text: mail.slice(mail.indexOf('\n\n')).trim(),
+      }));
+    },
+    async listPosts(): Promise<readonly Received[]> {
+      const lines = (await read('/run/webhook.jsonl')).split('\n').filter((line) => line !== '');
+      return lines.map((line) => {
+        const [subject = '', text = ''] = String(JSON.parse(line).text).split('```');
+        return { subject: subject.trim(), text: text.trim() };
+      });
+    },
+  };
+}

@@ -1,0 +1,55 @@
+// A receiver of notifications on each simulated host, and the cron job that notifies without a daemon.
+
+import { NOTIFY_DIR } from '../../../src/env/paths.ts';
+import { notifyWithoutDaemon } from '../../../src/notify/stand-in.ts';
+import { DATA_DIR } from '../ganeti/state.ts';
+import type { World } from '../world/world.ts';
+import { VerbError, type Verbs } from './cluster.ts';
+
+const BEHAVIOURS = ['works', 'fails', 'hangs'] as const;
+
+const NAME = 'receiver';
+
+const CRON_MS = 60_000;
+
+function runCron(world: World): void {
+  for (const host of world.hosts.filter(({ on }) => on)) {
+    world.start(host, {
+      vars: {},
+      timeoutMs: 600_000,
+      run: async (env) => void (await notifyWithoutDaemon(env, DATA_DIR)),
+    });
+  }
+  world.clock.after(CRON_MS, () => runCron(world));
+}
+
+/** The messages that it takes go to the log of the scenario. */
+export function setReceiver(world: World, behaviour: (typeof BEHAVIOURS)[number]): void {
+  if (!world.programs.has(NAME)) {
+    for (const { disk } of world.hosts) disk.put(`${NOTIFY_DIR}/${NAME}`, '', { mode: 0o755 });
+    runCron(world);
+  }
+  world.programs.set(NAME, async (host, { env = {} }) => {
+    if (behaviour === 'hangs') return await new Promise<never>(() => {});
+    const lines = [
+      env.GANETI_HA_SUBJECT,
+      ...(env.GANETI_HA_TEXT ?? '').split('\n').filter((line) => line !== ''),
+    ];
+    if (behaviour === 'works')
+      for (const [index, line] of lines.entries())
+        world.log(host, index === 0 ? `message ${env.GANETI_HA_EVENT}: ${line}` : `  | ${line}`);
+    return { kind: 'exited', code: behaviour === 'works' ? 0 : 1, stdout: '', stderr: '', durationMs: 0 };
+  });
+}
+
+export const receiverVerbs: Verbs = {
+  receiver: {
+    usage: BEHAVIOURS.join('|'),
+    description: 'each host has a receiver of notifications that behaves like this',
+    act: ({ world }, [word]) => {
+      const behaviour = BEHAVIOURS.find((known) => known === word);
+      if (behaviour === undefined) throw new VerbError(`"${word}" is not known`);
+      setReceiver(world, behaviour);
+    },
+  },
+};

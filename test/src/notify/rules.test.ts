@@ -1,0 +1,166 @@
+// When a problem is announced, and when it is over. The scenarios in test/scenarios/notify have whole failures.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { ClusterHealth, Problem } from '../../../src/health/rules.ts';
+import { decideMessages, NO_TIMES, type NotifyFacts } from '../../../src/notify/rules.ts';
+import type { Logbook } from '../../../src/report/records.ts';
+import { lineOf } from '../monitoring/views.ts';
+import { failureOf } from '../report/records.ts';
+
+const HEALTHY: ClusterHealth = { state: 'healthy', problems: [], instances: [] };
+
+function degraded(...problems: readonly (Problem['code'] | Problem)[]): ClusterHealth {
+  const toProblem = (given: (typeof problems)[number]) =>
+    typeof given === 'string' ? { code: given, text: 'x' } : given;
+  return { state: 'degraded', problems: problems.map(toProblem), instances: [] };
+}
+
+/** Each phase lasts for so many seconds, and is looked at every 20 s. Returns the messages. */
+function run(
+  phases: readonly (readonly [number, ClusterHealth])[],
+  given: Partial<NotifyFacts> = {},
+  failures: Logbook['failures'] = [],
+) {
+  let state = { logbook: { failures, messages: [] } as Logbook, times: NO_TIMES };
+  let nowMs = 0;
+  for (const [seconds, health] of phases) {
+    for (const endMs = nowMs + seconds * 1_000; nowMs < endMs; nowMs += 20_000) {
+      const facts = {
+        nowMs,
+        uptimeMs: nowMs,
+        health,
+        cluster: 'small',
+        host: 'a',
+        receivers: ['mail'],
+        isMaster: true,
+      };
+      state = decideMessages(state.logbook, state.times, { ...facts, ...given });
+    }
+  }
+  return state.logbook.messages;
+}
+
+const listEvents = (...args: Parameters<typeof run>): string =>
+  run(...args)
+    .map(({ event }) => event)
+    .join(' ');
+
+const [DOWN, BACK] = (['GNH376', 'GNH330'] as const).map(
+  (code): Problem => ({ code, text: 'x', node: 'b' }),
+) as [Problem, Problem];
+
+const withDown = (...names: readonly string[]): ClusterHealth => ({
+  ...degraded('GNH433'),
+  instances: names.map((name) => lineOf(name, { state: 'down' })),
+});
+
+describe('messages about problems:', () => {
+  const cases: readonly (readonly [string, Parameters<typeof run>[0], string])[] = [
+    [
+      'a short problem makes none',
+      [
+        [40, degraded('GNH433')],
+        [600, HEALTHY],
+      ],
+      '',
+    ],
+    ['one that lasts is told once', [[7_200, degraded('GNH401')]], 'attention'],
+    ['a second copy is told at once', [[1, degraded('GNH430')]], 'attention'],
+    [
+      'its end is told',
+      [
+        [100, degraded('GNH401')],
+        [120, HEALTHY],
+      ],
+      'attention resolved',
+    ],
+    [
+      'a short break is no end',
+      [
+        [100, degraded('GNH401')],
+        [60, HEALTHY],
+        [100, degraded('GNH401')],
+      ],
+      'attention',
+    ],
+    [
+      'a node that is back but offline is the same problem',
+      [
+        [100, degraded('GNH375', DOWN)],
+        [300, degraded(BACK)],
+        [120, HEALTHY],
+      ],
+      'attention resolved',
+    ],
+    [
+      'a problem that returns beside an old one is told again',
+      [
+        [100, degraded(DOWN, 'GNH401')],
+        [200, degraded(DOWN)],
+        [100, degraded(DOWN, 'GNH401')],
+      ],
+      'attention attention',
+    ],
+    [
+      'a second instance that goes down is told',
+      [
+        [100, withDown('web')],
+        [100, withDown('web', 'db')],
+      ],
+      'attention attention',
+    ],
+    [
+      'a short maintenance makes none',
+      [
+        [3_000, degraded('GNH335', 'GNH375', DOWN)],
+        [200, HEALTHY],
+      ],
+      '',
+    ],
+    ['a forgotten maintenance is told', [[3_700, degraded('GNH335')]], 'attention'],
+    ['a maintenance hides no failed repair', [[100, degraded('GNH335', 'GNH401')]], 'attention'],
+    [
+      'nothing is over while the health is unknown',
+      [
+        [100, degraded(DOWN)],
+        [600, { ...HEALTHY, state: 'unknown' }],
+      ],
+      'attention',
+    ],
+    [
+      'no instance is well while the instances are unknown',
+      [
+        [100, withDown('web')],
+        [600, { ...HEALTHY, instances: null }],
+      ],
+      'attention',
+    ],
+  ];
+  for (const [title, phases, events] of cases) it(title, () => assert.equal(listEvents(phases), events));
+
+  it('only the master says that a problem is over', () => {
+    assert.equal(
+      listEvents(
+        [
+          [100, degraded('GNH102')],
+          [600, HEALTHY],
+        ],
+        { isMaster: false },
+      ),
+      'attention',
+    );
+  });
+});
+
+it('no message is kept while there is no receiver', () => {
+  assert.equal(
+    listEvents([[100, degraded(DOWN)]], { receivers: [] }, [failureOf({ notified: 'nothing' })]),
+    '',
+  );
+});
+
+it('a name cannot add a header to a mail', () => {
+  const [{ subject } = assert.fail('no message')] = run([[100, degraded({ ...DOWN, node: 'b\r\nBcc: x' })]]);
+  assert.match(subject, /^[ -~]+$/);
+});

@@ -1,0 +1,109 @@
+// How two copies of the logbook are merged, and what a report makes of a record.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { LOGBOOK_FILE } from '../../../src/env/paths.ts';
+import { answerWithLogbook, readLogbook } from '../../../src/report/logbook.ts';
+import type { Logbook } from '../../../src/report/records.ts';
+import { MAX_INSTANCES } from '../../../src/report/rules.ts';
+import { mergeLogbooks } from '../../../src/report/rules-logbook.ts';
+import { formatReport, makeReport } from '../../../src/report/rules-report.ts';
+import { makeDisk } from '../../simulator/world/disk.ts';
+import { clusterView, lineOf } from '../monitoring/views.ts';
+import { DIED_MS, failureOf, messageOf } from './records.ts';
+
+const logbookOf = (given: Partial<Logbook>): Logbook => ({ failures: [], messages: [], ...given });
+
+describe('of two copies of the logbook', () => {
+  it('one is enough to say that a message was delivered, or that a problem is over', () => {
+    const own = logbookOf({ messages: [messageOf('x', { waitsFor: ['mail', 'chat'], open: ['GNH102'] })] });
+    const other = logbookOf({ messages: [messageOf('x', { waitsFor: ['chat'], open: [] })] });
+    assert.deepEqual([mergeLogbooks(own, other), mergeLogbooks(other, own)], [other, other]);
+  });
+
+  it('the later version of a failure counts', () => {
+    const [old, later] = [failureOf({ endedMs: null }), failureOf({ serial: 2 })];
+    assert.deepEqual(
+      mergeLogbooks(logbookOf({ failures: [old] }), logbookOf({ failures: [later] })).failures,
+      [later],
+    );
+  });
+
+  it('an old master adds no second record of the same failure', () => {
+    const own = logbookOf({ failures: [failureOf()] });
+    const other = logbookOf({ failures: [failureOf({ id: 'rival', seenMs: DIED_MS + 8_000 })] });
+    assert.deepEqual(mergeLogbooks(own, other), own);
+  });
+
+  it('a candidate learns of a second failure of a node that had returned', () => {
+    const first = failureOf();
+    const returned = {
+      ...first,
+      serial: 2,
+      nodes: first.nodes.map((node) => ({ ...node, returnedMs: DIED_MS + 60_000 })),
+    };
+    const master = logbookOf({ failures: [returned, failureOf({ id: 'second', seenMs: DIED_MS + 90_000 })] });
+    assert.deepEqual(mergeLogbooks(logbookOf({ failures: [first] }), master), master);
+  });
+
+  it('messages that still wait outlast those that are done', () => {
+    const done = Array.from({ length: 100 }, (_, index) => messageOf(`${index}`, { atMs: DIED_MS + index }));
+    const waiting = messageOf('oldest', { atMs: 1, waitsFor: ['mail'] });
+    const { messages } = mergeLogbooks(logbookOf({ messages: [waiting, ...done] }), logbookOf({}));
+    assert.deepEqual([messages.length, messages[0]], [60, waiting]);
+  });
+});
+
+describe('the hook of a candidate', () => {
+  it('sends the largest logbook in one variable of a process', () => {
+    const instances = Array.from({ length: MAX_INSTANCES }, (_, index) => ({
+      instance: `customer-${(index * 2_654_435_761) % 4_294_967_296}.vm.example.org`,
+      from: `node${index % 7}.dc1.example.org`,
+      to: `node${index % 97}.dc1.example.org`,
+      runningMs: DIED_MS + index * 1_237,
+    }));
+    const failures = Array.from({ length: 20 }, (_, index) => failureOf({ id: `${index}`, instances }));
+    const files = makeDisk(() => 0);
+    files.put(LOGBOOK_FILE, JSON.stringify(logbookOf({ failures })));
+    assert.ok(answerWithLogbook({ files, vars: {} }).length < 120_000);
+    assert.equal(readLogbook({ files }).failures.at(-1)?.instances?.length, MAX_INSTANCES);
+  });
+
+  it('keeps its logbook if the request is garbage', () => {
+    const [files, logbook] = [makeDisk(() => 0), logbookOf({ failures: [failureOf()] })];
+    files.put(LOGBOOK_FILE, JSON.stringify(logbook));
+    answerWithLogbook({ files, vars: { GANETI_MAINTD_REQUEST: 'garbage' } });
+    assert.deepEqual(readLogbook({ files }), logbook);
+  });
+});
+
+describe('a report', () => {
+  const healthWith = (node: string) => clusterView({}, { instances: [lineOf('web', { node })] }).health;
+
+  it('counts all seconds from the death of the node', () => {
+    assert.equal(
+      formatReport(makeReport(failureOf(), healthWith('a'))),
+      `b failed at 2026-11-21 03:00:00 UTC. 1 instance ran again after 30.0 s.
+
+    0.0 s  b stops answering
+    7.0 s  Corosync notices that b is gone
+    9.0 s  b is fenced
+   12.3 s  a has the master role
+   20.0 s  b is offline in Ganeti
+   30.0 s  web runs on a
+
+left for you:
+  To return the instances of b: gnt-ha readmit --bring-back b
+`,
+    );
+  });
+
+  it('says where an instance runs now, if it has moved since', () => {
+    const text = formatReport(makeReport(failureOf(), healthWith('b')));
+    assert.match(text, /web runs on a; now it is running on b\n\nNothing is left for you\.\n$/);
+  });
+
+  it('does not say that nothing is left where the instances are not known', () => {
+    assert.doesNotMatch(formatReport(makeReport(failureOf(), clusterView().health)), /Nothing is left/);
+  });
+});

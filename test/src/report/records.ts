@@ -1,0 +1,29 @@
+// Builds records of failures and messages for tests.
+
+import type { FailureRecord, Message } from '../../../src/report/records.ts';
+
+export const DIED_MS = Date.UTC(2026, 10, 21, 3, 0, 0);
+
+/** The master b has died. Its instance web runs on a after 30 s. */
+export function failureOf(given: Partial<FailureRecord> = {}): FailureRecord {
+  const at = (seconds: number): number => DIED_MS + seconds * 1_000;
+  return {
+    id: 'first',
+    serial: 1,
+    seenMs: at(13),
+    changedMs: at(30),
+    nodes: [
+      { node: 'b', diedMs: at(0), noticedMs: at(7), fencedMs: at(9), offlineMs: at(20), returnedMs: null },
+    ],
+    masters: [{ from: 'b', to: 'a', atMs: at(12.34) }],
+    instances: [{ instance: 'web', from: 'b', to: 'a', runningMs: at(30) }],
+    endedMs: at(31),
+    notified: 'recovered',
+    ...given,
+  };
+}
+
+export function messageOf(id: string, given: Partial<Message> = {}): Message {
+  const texts = { cluster: 'small', subject: `small: ${id}`, text: '', problems: [] };
+  return { id, atMs: DIED_MS, event: 'attention', failure: null, open: [], waitsFor: [], ...texts, ...given };
+}
