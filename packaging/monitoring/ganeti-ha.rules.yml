@@ -21,6 +21,16 @@ groups:
           description: "Its textfile is no longer written, so other alerts may be wrong. Run there: gnt-ha metrics"
           page: docs/monitoring.md
 
+      - alert: GanetiHaFailover
+        # Also if all went well: the node stays off until somebody looks.
+        expr: time() - max by (cluster, node) (ganeti_ha_last_failure_timestamp_seconds) < 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} of {{ $labels.cluster }} has failed"
+          description: "The report says what was done, and what is left for you. Run on the master: gnt-ha report"
+          page: docs/after-a-failure.md
+
       - alert: GanetiHaNoQuorum
         expr: max by (cluster) (ganeti_ha_quorum) == 0
         for: 1m
@@ -58,7 +68,7 @@ groups:
           severity: warning
         annotations:
           summary: "If the master of {{ $labels.cluster }} fails, no node can replace it"
-          description: "The line `failover` says why, and what to do. Run: gnt-ha status"
+          description: "Its problem says why, and what to do. Run: gnt-ha status"
           page: docs/reasons/GNH347.md
 
       - alert: GanetiHaNodeWaits
@@ -195,7 +205,11 @@ groups:
           page: docs/reasons/GNH420.md
 
       - alert: GanetiHaProblem
-        expr: max by (cluster, code, reason) (ganeti_ha_problem{code!~"GNH401|GNH414|GNH420|GNH430|GNH433|GNH435"}) == 1
+        # Not for the problems that have an alert of their own.
+        expr: >-
+          max by (cluster, code, reason) (ganeti_ha_problem{
+            code!~"GNH(102|109|30[3-6]|309|32[0-4]|33[56]|345|347|375|378|40[189]|41[345]|420|43[035])"
+          }) == 1
         for: 10m
         labels:
           severity: warning

@@ -82,7 +82,7 @@ const STYLE: Html = {
 body {
   max-width: 80rem; margin: auto; padding: .75rem;
   background: var(--page); color: var(--text);
-  font: 1rem/1.45 system-ui, sans-serif; overflow-wrap: anywhere;
+  font: 1rem/1.45 Inter, system-ui, sans-serif; overflow-wrap: anywhere;
 }
 main { display: grid; grid-template-columns: minmax(0, 1fr); gap: .75rem; }
 .old { position: sticky; top: 0; z-index: 1; margin-bottom: .75rem; padding: .75rem 1rem; border-radius: .5rem; }
@@ -95,7 +95,7 @@ h2, h3 { font-size: 1rem; }
 header > p:first-child, small, summary, footer { color: var(--quiet); font-size: .875rem; }
 summary { cursor: pointer; padding: .25rem 0; }
 ul, ol { list-style: none; }
-code { padding: 0 .25rem; border-radius: .25rem; background: var(--page); font-size: .875em; }
+code { display: inline-block; padding: 0 .25rem; border-radius: .25rem; background: var(--page); font-size: .875em; }
 strong { flex: none; padding: 0 .5rem; border: 1px solid; border-radius: 1rem; color: var(--tone); font-size: .8rem; }
 a { color: var(--busy); }
 .problems li { display: flex; gap: .5rem; align-items: baseline; margin-top: .5rem; }
@@ -109,6 +109,7 @@ article { border-top: .25rem solid var(--tone); }
 article h3 { display: flex; justify-content: space-between; align-items: center; gap: .5rem; margin-bottom: .25rem; }
 article li { display: flex; flex-wrap: wrap; gap: 0 .5rem; align-items: baseline; padding: .25rem 0; border-top: 1px solid var(--line); }
 article li b { margin-right: auto; font-weight: 500; }
+article li small.warn { color: var(--tone); }
 article li span { color: var(--tone); font-size: .875rem; font-weight: 600; }
 @media (min-width: 48rem) {
   body { padding: 1.25rem; }

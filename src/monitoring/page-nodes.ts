@@ -19,7 +19,7 @@ const STATE_TONES: Readonly<Record<InstanceHealth['state'], Tone>> = {
 
 const BY_URGENCY: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'idle'];
 
-/** How many instances a card shows without a click, and up to which size of the cluster those that are well count. */
+/** How many instances a card shows without a click. In a larger cluster it shows only those that are not well. */
 const MAX_OPEN = { card: 8, cluster: 60 } as const;
 
 function toneOf({ state, protection }: InstanceHealth): Tone {
@@ -78,7 +78,7 @@ function cardHtml(
   const list = (lines: readonly InstanceHealth[]): Html =>
     html`<ul>${lines.map(
       (line) =>
-        html`<li class="${toneOf(line)}"><b>${shorten(line.instance)}</b> <span>${line.state}</span> <small>${describeProtection(line.protection)}</small></li>`,
+        html`<li class="${STATE_TONES[line.state]}"><b>${shorten(line.instance)}</b> <span>${line.state}</span> <small class="${toneOf(line)}">${describeProtection(line.protection)}</small></li>`,
     )}</ul>`;
   const all = instances ?? [];
   const unwell = all.filter(

@@ -4,11 +4,11 @@ import type { FailureRecord, Logbook, Message } from './records.ts';
 
 const MAX = { failures: 20, messages: 60, characters: 400_000 } as const;
 
-/** Two masters that each saw a node fail within this time saw the same failure. */
+/** An old and a new master that each saw a node fail within this time saw the same failure. */
 const SAME_FAILURE_MS = 300_000;
 
 /**
- * A message stays delivered, and a problem stays over, whichever copy says so. `own` wins if two masters have each made
+ * A message stays delivered, and a problem stays over, whichever copy says so. `own` wins if each master has made
  * a record of one failure.
  */
 export function mergeLogbooks(own: Logbook, other: Logbook): Logbook {

@@ -114,7 +114,7 @@ function describeResult({ endedMs }: FailureRecord, instances: Report['instances
     : `${instances.length - seconds.length} of ${all} did not come back.`;
 }
 
-/** The problems of the cluster belong to a failure as long as one of its nodes or instances is not well. */
+/** The cluster's problems belong to a failure while one of its nodes or instances is not well. */
 function listLeft(
   { nodes, endedMs }: FailureRecord,
   instances: readonly ReportInstance[],

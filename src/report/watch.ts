@@ -37,7 +37,7 @@ export class FailureWatch {
     this.#logbook = logbook;
   }
 
-  /** Does not wait. Each pass is noted in its turn, because the next one may no longer show what ran on a dead node. */
+  /** Does not wait. Each pass is noted in its turn: the next one may no longer show what ran on a dead node. */
   follow(parameters: Parameters, pass: RepairSnapshot | 'off' | undefined): void {
     const nowMs = this.#env.clock.now();
     this.#work = this.#work

@@ -14,6 +14,7 @@ import {
   REPAIR_EVENT_SHAPE,
   REPAIR_SHAPE,
   REPAIR_STATUS_SHAPE,
+  REPORT_SHAPE,
   STATUS_SHAPE,
   WHY_SHAPE,
 } from '../../src/cli/json-shapes.ts';
@@ -70,7 +71,7 @@ describe('docs/check.md', () => {
   });
 });
 
-const PAGE = readText('docs/json.md');
+const PAGE = readText('docs/json.md') + readText('docs/json-report.md');
 
 /** Returns the rows of the table that follows this line. Key: first column. */
 function rows(line: string): ReadonlyMap<string, string> {
@@ -92,6 +93,7 @@ function names(text = ''): readonly string[] {
 describe('docs/json.md', () => {
   for (const [line, shape] of [
     ['`status`:', STATUS_SHAPE],
+    ['`report`:', REPORT_SHAPE],
     ['`check`:', CHECK_SHAPE],
     ['`why`:', WHY_SHAPE],
     [DECISION, DECISION_SHAPE],
@@ -155,7 +157,7 @@ describe('docs/json.md', () => {
 });
 
 const SCENARIO = findScenario('gnt-ha-shows-the-cluster-before-and-after-a-node-fails');
-const SHOWN = /^ *# (gnt-ha (?:status|why|history|repair status).*)\n([\s\S]*)/;
+const SHOWN = /^ *# (gnt-ha (?:status|report|why|history|repair status).*)\n([\s\S]*)/;
 
 interface Run {
   readonly command: string;
@@ -164,7 +166,7 @@ interface Run {
 
 /** Replaces timestamps. A page must not become outdated because something takes a little longer. */
 function withoutTimes(text: string): string {
-  return text.replaceAll(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME');
+  return text.replaceAll(/\d{4}-\d\d-\d\d [\d:]+ UTC/g, 'TIME');
 }
 
 /** Returns what each `gnt-ha` command of the scenario printed. */
@@ -210,4 +212,12 @@ describe('the documentation shows real output of gnt-ha', () => {
   it('in at least one example in README.md and in docs/gnt-ha.md', () => {
     for (const file of ['README.md', 'docs/gnt-ha.md']) assert.ok(shown(readText(file)).length > 0, file);
   });
+});
+
+it('no command prints brackets inside brackets in any scenario', () => {
+  const lines = filesOf('test/scenarios/*/*/log').flatMap((file) => readText(file).split('\n'));
+  assert.deepEqual(
+    lines.filter((line) => / gnt-ha: .*\([^()]*\(/.test(line)),
+    [],
+  );
 });

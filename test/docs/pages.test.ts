@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { INTERVALS } from '../lab/demo/figures.ts';
 import { commandsOf, documentedSnippet } from '../lab/snippet.ts';
@@ -69,9 +69,9 @@ describe('the README', () => {
   });
 
   it('shows the same table lines as the demo prints', () => {
-    const table = /^seconds .*\n([\s\S]*?)\n\n/m.exec(README)?.[1] ?? '';
+    const table = /^\| seconds.*\n.*\n([\s\S]*?)\n\n/m.exec(README)?.[1] ?? '';
     assert.deepEqual(
-      table.split('\n').map((line) => line.split(/ {2,}/)[0]),
+      table.split('\n').map((line) => line.split('|')[1]?.trim()),
       INTERVALS.map(({ title }) => title),
     );
   });
@@ -87,6 +87,15 @@ describe('the README', () => {
 });
 
 describe('the documentation', () => {
+  it('has an index that names each page', () => {
+    const index = readText('docs/README.md');
+    const pages = filesOf('docs/*.md').map((file) => basename(file));
+    assert.deepEqual(
+      pages.filter((page) => !index.includes(`(${page})`)),
+      ['README.md'],
+    );
+  });
+
   for (const name of ['pcs', 'crmsh', 'pcs-promotable', 'crmsh-promotable'] as const) {
     it(`has the ${name} snippet that the lab runs and the man pages show`, () => {
       const snippet = documentedSnippet(name);

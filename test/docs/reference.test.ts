@@ -59,15 +59,18 @@ describe('docs/reference.md', () => {
       Object.values(ExitCode).sort((a, b) => a - b),
     );
   });
+});
 
+describe('docs/files.md', () => {
   it('names every file of ganeti-ha and its nftables table', () => {
+    const page = readText('docs/files.md');
     // One constant of the module is not a path, but the content of a file.
     for (const path of Object.values(paths).filter((value) => value.startsWith('/'))) {
       const name = path.startsWith('/run/') ? path.slice(path.lastIndexOf('/') + 1) : path;
-      assert.ok(REFERENCE.includes(`\`${name}`), path);
+      assert.ok(page.includes(`\`${name}`), path);
     }
-    assert.ok(REFERENCE.includes(`\`${BLOCK_TABLE}\``));
-    assert.ok(REFERENCE.includes(`\`${OOB_TABLE}\``));
+    assert.ok(page.includes(`\`${BLOCK_TABLE}\``));
+    assert.ok(page.includes(`\`${OOB_TABLE}\``));
   });
 });
 

@@ -62,6 +62,9 @@ tests:
       - alertname: GanetiHaIncident
         eval_time: 30h
         exp_alerts: []
+      - alertname: GanetiHaFailover
+        eval_time: 30h
+        exp_alerts: []
       - alertname: GanetiHaProblem
         eval_time: 30h
         exp_alerts: []
@@ -180,7 +183,7 @@ tests:
           - exp_labels: {cluster: c1, severity: warning}
             exp_annotations:
               summary: "If the master of c1 fails, no node can replace it"
-              description: "The line `failover` says why, and what to do. Run: gnt-ha status"
+              description: "Its problem says why, and what to do. Run: gnt-ha status"
               page: "docs/reasons/GNH347.md"
   - name: a node waits for its fencing
     interval: 1m
@@ -300,6 +303,23 @@ tests:
               summary: "2 faults of nodes are open in c1"
               description: "A node says that its hardware fails. Run on the master: gnt-ha incidents"
               page: "docs/reasons/GNH420.md"
+  - name: a failover went well
+    interval: 1m
+    input_series:
+      - series: 'ganeti_ha_last_failure_timestamp_seconds{cluster="c1",node="h3"}'
+        values: '_x10 540x100'
+    alert_rule_test:
+      - alertname: GanetiHaFailover
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {cluster: c1, node: h3, severity: warning}
+            exp_annotations:
+              summary: "h3 of c1 has failed"
+              description: "The report says what was done, and what is left for you. Run on the master: gnt-ha report"
+              page: "docs/after-a-failure.md"
+      - alertname: GanetiHaFailover
+        eval_time: 70m
+        exp_alerts: []
   - name: a repair waits
     interval: 1m
     input_series:

@@ -33,6 +33,12 @@ const certificate = (days: number): string =>
 
 export const FAULTS: readonly Fault[] = [
   {
+    id: 'notifications',
+    status: 'warning',
+    make: 'install -m 755 /bin/true /etc/ganeti-ha/notify.d/only-here',
+    mend: 'rm /etc/ganeti-ha/notify.d/only-here',
+  },
+  {
     id: 'fencing-enabled',
     status: 'failed',
     make: 'pcs property set stonith-enabled=false',

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Readiness } from '../../../../src/check/node-hook.ts';
 import type { AgentSetup } from '../../../../src/check/read-cib.ts';
-import { answerQuestions, CHECK_QUESTIONS, predictAll } from '../../../../src/check/rules/all.ts';
+import { answerQuestions, CHECK_QUESTIONS, listCauses, predictAll } from '../../../../src/check/rules/all.ts';
 import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
@@ -28,6 +28,7 @@ import { FAULTS } from '../lab-faults.ts';
 type Changes = Partial<CheckFacts>;
 
 const NODES = ['a', 'b', 'c'];
+const NOTIFY = { receivers: ['mail'], refusals: [], hasCron: true };
 const DAY_MS = 86_400_000;
 
 function pacemakerNode(name: string): PacemakerNode {
@@ -93,6 +94,7 @@ function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = 
     bmcAddresses: [],
     missingPaths: [],
     simulations: [],
+    notify: NOTIFY,
     obstacles: [],
     doubts: [],
     serial: 7,
@@ -326,6 +328,19 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['fencing off', pacemaker({ stonithEnabled: false }), 'failed', 'fencing-enabled'],
   ['no answer of crm_mon about devices', { fencing: NO_REPLY }, 'unknown', 'fencing-answer'],
   ['no answer of the fencers', answering('abc', { usable: {} }), 'unknown', `${NO_FENCING} offline`],
+  ['no receiver', answering('abc', { notify: { ...NOTIFY, receivers: [] } }), 'warning', 'notifications'],
+  [
+    'a node without the receiver',
+    answering('b', { notify: { ...NOTIFY, receivers: [] } }),
+    'warning',
+    'notifications',
+  ],
+  [
+    'a node without cron',
+    answering('b', { notify: { ...NOTIFY, hasCron: false } }),
+    'warning',
+    'notifications',
+  ],
   ['a node without a device', fencingOfB([]), 'failed', NO_FENCING],
   ['a device that only one other node may use', answering('a', { usable: { b: [], c: ['fence-c'] } }), 'ok'],
   ['a device with two addresses', deviceOfB({ options: { ip: 'b', ipaddr: 'c' } }), 'failed', NO_FENCING],
@@ -627,4 +642,22 @@ it('the predicted node stays the same while free memory changes a little', () =>
       .instances?.[0]?.to;
   };
   assert.deepEqual([3_900, 4_100, 8_000].map(targetWith), ['a', 'a', 'c']);
+});
+
+it('a Pacemaker that does not answer is one cause, however many answers are missing', () => {
+  const { snapshot } = HEALTHY;
+  const cluster = { ...snapshot.cluster, answer: { kind: 'unavailable', message: 'not connected' } } as const;
+  const missing = {
+    votes: NO_REPLY,
+    detection: NO_REPLY,
+    fencing: NO_REPLY,
+    isolated: NO_REPLY,
+    placement: undefined,
+  };
+  const causes = listCauses(answerQuestions({ ...HEALTHY, ...missing, snapshot: { ...snapshot, cluster } }));
+  assert.deepEqual(
+    causes.map(({ text }) => text),
+    ['Pacemaker does not say: not connected'],
+  );
+  assert.ok(causes.every(({ ids }) => ids.length > 5));
 });
