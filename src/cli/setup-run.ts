@@ -57,7 +57,8 @@ export async function offer(
 ): Promise<number> {
   const { print, warn } = io;
   if (plan.steps.length + plan.parts.length + plan.last.length === 0) {
-    print('Everything is set up. Nothing was changed. See: gnt-ha check\n');
+    print('Everything is set up. Nothing was changed.\n');
+    if (options.nodesOnly !== true && options.dryRun !== true) await checkResult(env, facts, options, io);
     return 0;
   }
   print(`\nSetup will:\n${plan.outline.map((line) => `  - ${line}\n`).join('')}`);

@@ -16,6 +16,7 @@ import { decide, type Plan } from '../nodes/rules/plan.ts';
 import { type Parameters, readCall, readParameters } from '../ocf/call.ts';
 import { readSimulations } from '../ocf/simulation.ts';
 import { isInPacemaker, roleConfiguration } from '../pacemaker/cib.ts';
+import { cibIdentity } from '../pacemaker/membership.ts';
 
 /** What a pass would observe and decide now. Nothing is carried out or stored. */
 export interface Inspection {
@@ -69,7 +70,10 @@ export async function inspect(
       inspection: { ...complete, gaps: allGaps, ...(role && { role }) },
       parameters,
       daemonSetting: readParameters(raw).parameters.maintenanceDaemon,
-      isSetUp: isInPacemaker(env) || nodesWithState(snapshot.cluster, 'member').size > 1,
+      // A remote node has no copy of Pacemaker's configuration.
+      isSetUp:
+        isInPacemaker(env) ||
+        (cibIdentity(env) === undefined && nodesWithState(snapshot.cluster, 'member').size > 1),
     };
   } finally {
     luxid.close();

@@ -186,6 +186,8 @@ function followInstances(
 
 const STARTS: readonly (string | undefined)[] = ['start', 'failover', 'reinstall'];
 
+const BOOT_MS = 120_000;
+
 /** Each node is offline or back, and each instance runs or waits for a person. */
 function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs }: FailureFacts): boolean {
   if (nodes.some(({ offlineMs, returnedMs }) => offlineMs === null && returnedMs === null)) return false;
@@ -193,5 +195,10 @@ function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs 
   const waiting = new Set(
     instances?.flatMap(({ instance, runningMs }) => (runningMs === null ? [instance] : [])),
   );
+  // A node that has booted before it was marked offline starts its instances itself, when its daemons are up.
+  const isBooting = nodes.some(
+    ({ offlineMs, returnedMs }) => offlineMs === null && nowMs - (returnedMs ?? 0) < BOOT_MS,
+  );
+  if (isBooting && waiting.size > 0) return false;
   return pass?.plan.instances.some((line) => waiting.has(line.instance) && isUnderWay(line)) === false;
 }

@@ -55,6 +55,6 @@ describe('gnt-ha history', { concurrency: 3 }, () => {
   inWorld('skips an incomplete line, and prints an entry of a newer version', {}, async (world) => {
     world.put(EVENTS, '{"at":1,"trigger":"monitor","event":"moonrise","text":"full"}\n{"at":2,"trig');
     const run = await world.gntHa('history');
-    assert.equal(run.stdout, '1970-01-01T00:00:00Z  moonrise full  [monitor]\n');
+    assert.equal(run.stdout, '1970-01-01 00:00:00 UTC  moonrise full  [monitor]\n');
   });
 });

@@ -125,7 +125,8 @@ describe('decisions', () => {
 
 describe('the world outside', () => {
   for (const file of [...SRC_FILES, ...SIMULATOR_FILES]) {
-    if (file.startsWith('src/env/')) continue;
+    // The script in the frame of the page runs in a browser.
+    if (file.startsWith('src/env/') || file === 'src/monitoring/page-frame.ts') continue;
     it(`is reached by ${file} through Env only`, () => {
       assert.doesNotMatch(
         codeOf(file),

@@ -79,7 +79,7 @@ describe('the status of repairs', () => {
     const shown = view([{}], { clusterTags: [FAILOVER, `${P}suspend:${until}`] });
     const [listed] = shown.instances;
     assert.deepEqual([listed?.state, untilMsOf(listed)], ['suspended', until * 1_000]);
-    assert.match(repairStatusText(shown), /suspended until 2023-11-14T23:13:20Z \(cluster\)/);
+    assert.match(repairStatusText(shown), /suspended until 2023-11-14 23:13:20 UTC \(cluster\)/);
     const [forEver] = view([{ tags: [`${P}suspend`] }]).instances;
     assert.deepEqual([forEver?.state, untilMsOf(forEver)], ['suspended', undefined]);
   });
@@ -94,7 +94,7 @@ describe('the status of repairs', () => {
     );
     assert.match(
       repairStatusText(shown),
-      /^web1 {6}FAILED +failover \(cluster\) +an administrator +17 18 +2023-11-14T22:03:20Z$/m,
+      /^web1 {6}FAILED +failover \(cluster\) +an administrator +17 18 +2023-11-14 22:03:20 UTC$/m,
     );
   });
 
@@ -154,7 +154,7 @@ it('a node that is fenced, but not yet offline, is not called unknown', () => {
 const WEB = { object: 'instance', name: 'web.lab.test' } as const;
 const CLUSTER = { object: 'cluster', name: 'cluster' } as const;
 const AT = { atMs: NOW_MS };
-const WHEN = '2023-11-14T22:13:20Z  ';
+const WHEN = '2023-11-14 22:13:20 UTC  ';
 
 const EVENTS: readonly (readonly [what: string, event: RepairEvent, text: string | undefined])[] = [
   [

@@ -39,7 +39,7 @@ const ENTRIES: readonly (readonly [LogEvent, string])[] = [
 
 for (const [entry, text] of ENTRIES) {
   test(`the event ${entry.event} is printed as text`, () =>
-    assert.equal(entryText({ ...AT, ...entry }), `2026-11-21T11:12:57Z  ${text}  [monitor]`));
+    assert.equal(entryText({ ...AT, ...entry }), `2026-11-21 11:12:57 UTC  ${text}  [monitor]`));
 }
 
 test('each event of the event log has its own format, unless it has only a text', () => {
@@ -61,10 +61,7 @@ test('each event of the event log has its own format, unless it has only a text'
 });
 
 test('an invalid timestamp is printed as an unknown time', () => {
-  assert.match(
-    entryText({ ...AT, at: 1e300, event: 'master-stepped-down', text: '' }),
-    /^at an unknown time/,
-  );
+  assert.match(entryText({ ...AT, at: 1e300, event: 'master-stepped-down', text: '' }), /^an unknown time/);
 });
 
 const WHY = readFileSync(join(import.meta.dirname, '../../../docs/why.md'), 'utf8');

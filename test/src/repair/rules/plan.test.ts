@@ -142,7 +142,7 @@ table('the reason why an instance is not repaired', {
   ],
   'names the object that has the suspend tag': [
     [{ tags: [`${P}suspend`] }, { because: /suspended by \S+:suspend on web1, until that tag is removed$/ }],
-    [onGroup(`${P}suspend:${NOW + 60}`), { because: /on group red, until 2023-11-14T22:14:20\.000Z/ }],
+    [onGroup(`${P}suspend:${NOW + 60}`), { because: /on group red, until 2023-11-14 22:14:20 UTC/ }],
     [{ clusterTags: [`${P}suspend`] }, { because: /suspend on the cluster, until that tag is removed/ }],
   ],
   'names the object that has an unknown tag': [
