@@ -148,6 +148,9 @@ export const INSTANCE_LIST = `${OWN_RUN_DIR}/instances.json`;
 /** The last failures and notifications. Each master candidate has a copy. */
 export const LOGBOOK_FILE = `${OWN_STATE_DIR}/logbook.json`;
 
+/** Its place while that disk is full. */
+export const SPARE_LOGBOOK_FILE = `${OWN_RUN_DIR}/logbook.json`;
+
 /** Each executable in it gets the notifications. */
 export const NOTIFY_DIR = '/etc/ganeti-ha/notify.d';
 

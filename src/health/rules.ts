@@ -44,7 +44,7 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'> {
   readonly mayFail: number | null;
   /** Whether this host is a remote node of Pacemaker. */
   readonly isRemote: boolean;
-  readonly repairs: Pick<RepairState, 'open' | 'reasons'> | undefined;
+  readonly repairs: Pick<RepairState, 'open' | 'reasons' | 'incidents'> | undefined;
   readonly instances: readonly InstanceHealth[] | null;
   /** Problems that were found without a decision, such as a missing daemon. */
   readonly found: readonly Problem[];
@@ -53,6 +53,12 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'> {
 export const NOT_SET_UP: Problem = {
   code: 'GNH377',
   text: 'This cluster is not highly available yet. Run on the Ganeti master: gnt-ha setup',
+  isPublic: true,
+};
+
+const NO_LUXID: Problem = {
+  code: 'GNH302',
+  text: 'luxid does not answer on the master. See: gnt-cluster master-ping',
   isPublic: true,
 };
 
@@ -85,13 +91,20 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
   ];
   const problems = [...named, ...findUnwell(instances ?? [], named)];
   // Repairs that cannot go on are not under way.
-  const isRepairing = repairs?.open === true && !reasons.some(stopsRepairs);
-  if (isActing(facts) || isRepairing) return { state: 'acting', problems, instances };
+  const isBlocked = facts.plan.offline.some(({ kind }) => kind === 'blocked') || reasons.some(stopsRepairs);
+  if (isActing(facts) || (repairs?.open === true && !isBlocked))
+    return { state: 'acting', problems, instances };
   if (problems.length > 0) return { state: 'degraded', problems, instances };
-  // A remote node has no Corosync to ask.
-  return facts.mayFail === null && !facts.isRemote
-    ? { state: 'unknown', problems: [NO_VOTES], instances }
-    : { state: 'healthy', problems, instances };
+  const doubt = findDoubt(facts);
+  return doubt === undefined
+    ? { state: 'healthy', problems, instances }
+    : { state: 'unknown', problems: [doubt], instances };
+}
+
+/** A remote node has no Corosync to ask, and only the master has a luxid. */
+function findDoubt({ snapshot, mayFail, isRemote }: HealthFacts): Problem | undefined {
+  if (snapshot.onMaster && snapshot.ganeti === undefined) return NO_LUXID;
+  return mayFail === null && !isRemote ? NO_VOTES : undefined;
 }
 
 /** The repair planner assumes that the failed node gets fenced and offline. If it would not, nothing is protected. */
@@ -107,7 +120,8 @@ function findCommonRisk(
   reasons: readonly Reason[],
 ): Protection | undefined {
   const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable' || mayFail === null) return 'not-checked';
+  if (answer.kind === 'unavailable' || mayFail === null || snapshot.ganeti === undefined)
+    return 'not-checked';
   if (!answer.state.quorum || mayFail === 0) return 'no-quorum';
   if (!answer.state.stonithEnabled && snapshot.settings.evidence === 'fenced') return 'no-fencing';
   return reasons.some(stopsRepairs) ? 'repairs-stopped' : undefined;
@@ -183,9 +197,16 @@ function listPauses({ overrides, nowMs }: Inspection['snapshot']): readonly Prob
   return pauses.length === 0 ? [] : [{ code: 'GNH320', text }];
 }
 
-function listNodeProblems({ plan }: HealthFacts): readonly Problem[] {
+function listNodeProblems({ plan, repairs }: HealthFacts): readonly Problem[] {
   return plan.states.flatMap(({ node, state, reasons }): readonly Problem[] => {
     const isOffline = plan.input.offlineInGaneti.includes(node);
+    const fault = repairs?.incidents.find(
+      (incident) => incident.node === node && incident.status === 'completed',
+    );
+    if (isOffline && fault !== undefined) {
+      const text = `${node} has reported a fault, and is offline in Ganeti: ${fault.text}. See: gnt-ha incidents`;
+      return [{ code: 'GNH420', node, text }];
+    }
     if (state === 'member') {
       const text = `${node} is back, but still offline in Ganeti. When it is healthy: gnt-ha readmit ${node}`;
       return isOffline ? [{ code: 'GNH330', node, text, isPublic: true }] : [];

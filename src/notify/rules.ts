@@ -1,6 +1,6 @@
 // Decides which notifications are due: a node failed, the recovery is complete, something needs a person, that is over.
 
-import { formatCount, listSome } from '../env/format.ts';
+import { formatCount, formatTime, listSome } from '../env/format.ts';
 import type { ClusterHealth, Problem } from '../health/rules.ts';
 import { isUnwell } from '../health/rules-instances.ts';
 import { formatProblem, outlineProblem, summarizeInstances } from '../health/texts.ts';
@@ -38,6 +38,8 @@ const WAIT_MS = {
   over: 90_000,
   /** The problems of a failure are in its report, unless the recovery takes longer than this. */
   recovery: 120_000,
+  /** The same while a failed node is not offline yet. */
+  offline: 30_000,
   /** The last jobs of a recovery only change tags. Mirrors may need hours. */
   calm: 30_000,
 } as const;
@@ -52,7 +54,10 @@ const MAX = { instances: 12, problems: 8, characters: 400, keys: 500 } as const;
 /** While a recovery is young, only its end is awaited. To observe the cluster then would slow it down. */
 export function needsHealth({ failures }: Logbook, nowMs: number): boolean {
   return !failures.some(
-    ({ endedMs, seenMs }) => endedMs === null && Math.abs(nowMs - seenMs) < WAIT_MS.recovery,
+    ({ endedMs, seenMs, nodes }) =>
+      endedMs === null &&
+      Math.abs(nowMs - seenMs) <
+        WAIT_MS[nodes.every(({ offlineMs }) => offlineMs !== null) ? 'recovery' : 'offline'],
   );
 }
 
@@ -139,7 +144,7 @@ export function completeMessage(
     cluster,
     subject: clean(`${cluster}: ${draft.subject}`).replaceAll('\n', ' '),
     text: clean(draft.text),
-    problems: draft.problems ?? [],
+    problems: draft.problems?.map(clean) ?? [],
     failure: draft.failure ?? null,
     open: draft.open ?? [],
     waitsFor: [...receivers],
@@ -160,11 +165,11 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
   const report = makeReport(failure, health);
   const names = listSome(report.nodes);
   const hit = instances?.length ? ` It ran ${listSome(instances.map(({ instance }) => instance))}.` : '';
-  const text = `${describeFailure(report)}.${hit}\nThe recovery has begun. A report follows.\n`;
+  const text = `${describeFailure(report)}.${hit}\nAnother message follows.\n`;
   const first = {
     id: `${id}-failed`,
     event: 'failed',
-    subject: `${names} failed`,
+    subject: `${names} failed${failure.isRehearsal ? ' in a rehearsal' : ''}`,
     text,
     failure: id,
   } as const;
@@ -192,8 +197,8 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
   return { ...logbook, failures: logbook.failures.map((known) => (known.id === id ? noted : known)) };
 }
 
-function describeState({ state, instances }: ClusterHealth, { host }: NotifyFacts): string {
-  return `${host} says: the cluster is ${state}. Instances: ${summarizeInstances(instances)}.`;
+function describeState({ state, instances }: ClusterHealth, { host, nowMs }: NotifyFacts): string {
+  return `${host} says at ${formatTime(nowMs)}: the cluster is ${state}. Instances: ${summarizeInstances(instances)}.`;
 }
 
 const indent = (texts: readonly string[]): string => texts.map((text) => `  ${text}\n`).join('');

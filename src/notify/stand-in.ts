@@ -7,7 +7,7 @@ import type { Env } from '../env/env.ts';
 import { NOTIFY_LOCK } from '../env/paths.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { NODED_PORT } from '../ganeti/noded.ts';
-import { readSsconfLines } from '../ganeti/ssconf.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
 import { OwnLogbook } from '../report/logbook.ts';
 import { withLock } from '../state/lock.ts';
@@ -21,7 +21,12 @@ const PROBE_TIMEOUT_MS = 3_000;
 export async function notifyWithoutDaemon(env: Env, dataDir: string): Promise<readonly string[]> {
   const { receivers } = listReceivers(env);
   const isNeeded = receivers.length > 0 && !isOnRemoteNode(env) && readDaemonProgress(env).kind !== 'works';
-  if (!isNeeded || (await isMasterOnAnotherHost(env, dataDir))) return [];
+  const read = readSsconf(env.files, dataDir);
+  if (!isNeeded || read.kind !== 'ok') return [];
+  if (await isMasterOnAnotherHost(env, read.ssconf)) {
+    forgetProblems(env, read.ssconf);
+    return [];
+  }
   const view = await viewCluster(env);
   if (view.kind !== 'seen' || !view.isSetUp || !(await isSender(env, view))) return [];
   const failures = await withLock(env, NOTIFY_LOCK, 0, async () => {
@@ -37,11 +42,20 @@ export async function notifyWithoutDaemon(env: Env, dataDir: string): Promise<re
   return failures ?? [];
 }
 
-async function isMasterOnAnotherHost(env: Env, dataDir: string): Promise<boolean> {
-  const read = readSsconfLines(env.files, dataDir, 'master_ip');
-  const [address] = read.kind === 'lines' ? read.lines : [];
-  if (address === undefined || env.host.addresses().includes(address)) return false;
-  return (await env.net.probeTcp(address, NODED_PORT, PROBE_TIMEOUT_MS)).kind === 'ok';
+async function isMasterOnAnotherHost(env: Env, { masterIp }: Ssconf): Promise<boolean> {
+  if (masterIp === undefined || env.host.addresses().includes(masterIp)) return false;
+  return (await env.net.probeTcp(masterIp, NODED_PORT, PROBE_TIMEOUT_MS)).kind === 'ok';
+}
+
+/**
+ * The master ends the problems that a candidate has announced. It never learns those of another node, which would then
+ * never be announced again. Scenario: `a-node-that-is-no-candidate-tells-each-loss-of-quorum`.
+ */
+function forgetProblems(env: Env, { masterCandidates, primaryIps }: Ssconf): void {
+  if (masterCandidates.some((node) => env.host.addresses().includes(primaryIps.get(node) ?? ''))) return;
+  const logbook = new OwnLogbook(env);
+  const messages = logbook.content.messages.map((message) => ({ ...message, open: [] }));
+  logbook.replace({ ...logbook.content, messages });
 }
 
 /** One node of each partition sends: the master, or else the first member. Without Pacemaker no other node is known. */

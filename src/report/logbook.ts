@@ -3,7 +3,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
-import { LOGBOOK_FILE } from '../env/paths.ts';
+import { LOGBOOK_FILE, SPARE_LOGBOOK_FILE } from '../env/paths.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { runHookOn } from '../ganeti/noded.ts';
 import { LOGBOOK, type Logbook } from './records.ts';
@@ -25,7 +25,8 @@ function parseLogbook(text: string): Logbook {
 
 /** Empty if the file is missing or damaged, or if this user is not root. */
 export function readLogbook({ files }: Pick<Env, 'files'>): Logbook {
-  const read = files.read(LOGBOOK_FILE);
+  const spare = files.read(SPARE_LOGBOOK_FILE);
+  const read = spare.kind === 'text' ? spare : files.read(LOGBOOK_FILE);
   return read.kind === 'text' ? parseLogbook(read.text) : EMPTY;
 }
 
@@ -48,7 +49,11 @@ function store(env: Pick<Env, 'files'>, logbook: Logbook): Logbook {
   const before = readLogbook(env);
   const merged = mergeLogbooks(logbook, before);
   const text = JSON.stringify(merged);
-  if (text !== JSON.stringify(before)) env.files.write(LOGBOOK_FILE, text, 0o600);
+  if (text === JSON.stringify(before)) return merged;
+  // Otherwise each run of cron would send the same message. Scenario: `a-full-disk-does-not-repeat-a-message`.
+  if (env.files.write(LOGBOOK_FILE, text, 0o600).kind === 'failed')
+    env.files.write(SPARE_LOGBOOK_FILE, text, 0o600);
+  else env.files.remove(SPARE_LOGBOOK_FILE);
   return merged;
 }
 
@@ -57,7 +62,7 @@ export function answerWithLogbook(env: Pick<Env, 'files' | 'vars'>): string {
   return pack(store(env, unpack(env.vars.GANETI_MAINTD_REQUEST)));
 }
 
-/** The copy that a process works with. It is also in memory, so a full disk causes no message twice. */
+/** The copy that a process works with. */
 export class OwnLogbook {
   /** Grows with each change. */
   changes = 0;

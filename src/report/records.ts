@@ -40,6 +40,8 @@ const FAILURE = v.object({
   instances: v.nullable(v.array(HIT_INSTANCE)),
   /** When ganeti-ha had done all that it could. */
   endedMs: MAYBE_TIME,
+  /** `gnt-ha rehearse` has fenced its node. */
+  isRehearsal: v.boolean(),
   /** The last notification that was made about it. */
   notified: v.picklist(['nothing', 'failed', 'recovered']),
 });

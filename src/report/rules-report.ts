@@ -69,14 +69,14 @@ export function makeReport(record: FailureRecord, health: ClusterHealth | undefi
     atMs,
     nodes: record.nodes.map(({ node }) => node),
     isOver: record.endedMs !== null,
-    result: describeResult(record, sorted),
+    result: describeResult(record, sorted, times[0]?.step),
     steps: times.map(({ sinceMs, endMs, ...step }) => ({
       ...step,
       sinceSeconds: toSeconds(sinceMs),
       seconds: toSeconds(endMs),
     })),
     instances: sorted,
-    left: health === undefined ? null : listLeft(record, sorted ?? [], health),
+    left: record.isRehearsal ? [] : health === undefined ? null : listLeft(record, sorted ?? [], health),
   };
 }
 
@@ -100,18 +100,33 @@ function listTimes({ nodes, masters }: FailureRecord) {
   return steps.sort((left, right) => left.endMs - right.endMs);
 }
 
-function describeResult({ endedMs }: FailureRecord, instances: Report['instances']): string {
+/** If nobody knows when the node died, the seconds are not those of the whole outage. */
+function describeResult(
+  record: FailureRecord,
+  instances: Report['instances'],
+  first: Step | undefined,
+): string {
+  const { endedMs, nodes, isRehearsal } = record;
+  if (isRehearsal) return 'This was a rehearsal.';
   if (instances === null)
-    return endedMs === null
-      ? 'The recovery is not complete.'
-      : 'Repairs were off, so no instance was started.';
+    return endedMs === null ? 'The recovery is not complete.' : 'Nothing is known about its instances.';
   const seconds = instances.flatMap((instance) => instance.seconds ?? []);
   const all = formatCount(instances.length, 'instance');
   if (endedMs === null) return `The recovery is not complete: ${seconds.length} of ${all} started so far.`;
-  if (instances.length === 0) return 'No instance ran there.';
-  return seconds.length === instances.length
-    ? `${all} ran again after ${Math.max(...seconds).toFixed(1)} s.`
-    : `${instances.length - seconds.length} of ${all} did not come back.`;
+  if (instances.length === 0)
+    return nodes.every(({ fencedMs, offlineMs }) => fencedMs === null && offlineMs === null)
+      ? 'It came back without a fencing, and no instance had to be started.'
+      : 'No instance had to be started.';
+  if (seconds.length < instances.length)
+    return `${instances.length - seconds.length} of ${all} did not come back.`;
+  const time = `${Math.max(...seconds).toFixed(1)} s`;
+  return isDeath(first)
+    ? `${all} ran again after ${time}.`
+    : `${all} ran again ${time} after the failure was proven.`;
+}
+
+function isDeath(step: Step | undefined): boolean {
+  return step === 'died' || step === 'noticed';
 }
 
 /** The cluster's problems belong to a failure while one of its nodes or instances is not well. */
@@ -133,8 +148,8 @@ function listLeft(
 }
 
 /** For example `h3.example.org failed at 2026-11-21 18:00:30 UTC`. */
-export function describeFailure({ nodes, atMs }: Report): string {
-  return `${listSome(nodes)} failed at ${formatTime(atMs)}`;
+export function describeFailure({ nodes, atMs, steps }: Report): string {
+  return `${listSome(nodes)} ${isDeath(steps[0]?.step) ? 'failed at' : 'had failed by'} ${formatTime(atMs)}`;
 }
 
 export function describeStep({ step, node }: ReportStep): string {

@@ -7,6 +7,7 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { RepairFacts, RepairPlan } from '../repair/facts.ts';
 import { isUnderWay } from '../repair/summary.ts';
 import type { LogEntry } from '../state/event-log.ts';
+import { rehearsalTag } from '../state/maintenance-tags.ts';
 import type { FailedNode, FailureRecord, HitInstance } from './records.ts';
 
 /** What the master knows after a pass. All times are in milliseconds since the epoch. */
@@ -42,10 +43,13 @@ export function followFailures(before: readonly FailureRecord[], facts: FailureF
   const last = before.at(-1);
   const isJoined = last?.endedMs === null && nowMs - last.changedMs < RECENT_MS;
   const [first] = failed;
-  const records = first === undefined || isJoined ? before : [...before, beginRecord(first.node, nowMs)];
+  const records = first === undefined || isJoined ? before : [...before, beginRecord(first.node, facts)];
   return records.map((record) => {
     const nodes = record === records.at(-1) ? [...record.nodes, ...failed] : record.nodes;
-    const next = followRecord({ ...record, nodes }, facts);
+    const next = followRecord(
+      { ...record, nodes, isRehearsal: record.isRehearsal && nodes.length === 1 },
+      facts,
+    );
     const isSame = JSON.stringify(next) === JSON.stringify(record);
     const changed = isSame ? record : { ...next, serial: record.serial + 1, changedMs: nowMs };
     return changed.endedMs === null && hasEnded(changed, facts)
@@ -54,7 +58,8 @@ export function followFailures(before: readonly FailureRecord[], facts: FailureF
   });
 }
 
-function beginRecord(node: string, nowMs: number): FailureRecord {
+function beginRecord(node: string, { nowMs, pass }: FailureFacts): FailureRecord {
+  const tags = typeof pass === 'object' ? pass.facts.nodes.get(node)?.tags : undefined;
   return {
     id: `${isoSeconds(nowMs).replaceAll(/[-:Z]/g, '').replace('T', '-')}-${node.split('.')[0]}`,
     serial: 0,
@@ -64,6 +69,7 @@ function beginRecord(node: string, nowMs: number): FailureRecord {
     masters: [],
     instances: null,
     endedMs: null,
+    isRehearsal: tags?.includes(rehearsalTag) === true,
     notified: 'nothing',
   };
 }
@@ -74,10 +80,11 @@ function findNewFailure(
   records: readonly FailureRecord[],
   facts: FailureFacts,
 ): FailedNode | undefined {
-  const { nowMs, ssconf, cluster, entries, ringMs, detectionMs } = facts;
+  const { nowMs, ssconf, cluster, entries, ringMs, detectionMs, taken } = facts;
   const known = records.flatMap(({ nodes }) => nodes.filter((failed) => failed.node === node));
   if (known.some(({ returnedMs }) => returnedMs === null)) return undefined;
-  const sinceMs = Math.max(nowMs - RECENT_MS, ...known.map(({ returnedMs }) => returnedMs ?? 0));
+  const returnMs = Math.max(0, ...known.map(({ returnedMs }) => returnedMs ?? 0));
+  const sinceMs = Math.max(nowMs - RECENT_MS, returnMs);
   const isLogged = (event: LogEntry['event']): boolean =>
     entries.some(
       (entry) =>
@@ -88,12 +95,14 @@ function findNewFailure(
         entry.at <= nowMs,
     );
   const fencedMs = findFencingTime(node, sinceMs, facts);
-  const isGone = ['lost', 'fenced'].includes(findNodeState(cluster, node)) || fencedMs !== null;
+  // The time of a fencing comes from another clock, so it is no sign by itself.
+  const wasMaster = fencedMs !== null && taken?.from === node && taken.atMs > sinceMs;
+  const isGone = ['lost', 'fenced'].includes(findNodeState(cluster, node)) || wasMaster;
   if (!isLogged('offline-submitted') && (!isGone || ssconf.offlineNodes.includes(node))) return undefined;
   // The last change of the membership may have had another cause. A node that had to be fenced on request left earlier.
   const isNoticed =
     ringMs !== undefined &&
-    ringMs > sinceMs &&
+    ringMs > returnMs &&
     ringMs <= (fencedMs ?? nowMs) + WHOLE_SECOND_MS &&
     !isLogged('fencing-requested') &&
     !isRemote(node, facts);
@@ -179,7 +188,11 @@ function followInstances(
         : [],
     );
     const runningMs = ends.length === 0 ? nowMs : Math.max(...ends);
-    known.set(name, { instance: name, from: hit?.from ?? primary, to: primary, runningMs });
+    const from = hit?.from ?? primary;
+    const wasFenced = record.nodes.some(({ node, fencedMs }) => node === from && fencedMs !== null);
+    // A node that was only cut off has run it all the time.
+    if (primary === from && ends.length === 0 && !wasFenced) known.delete(name);
+    else known.set(name, { instance: name, from, to: primary, runningMs });
   }
   return [...known.values()];
 }

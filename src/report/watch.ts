@@ -53,12 +53,15 @@ export class FailureWatch {
     const env = this.#env;
     const read = readSsconf(env.files, parameters.dataDir);
     if (read.kind !== 'ok') return;
-    const { ssconf } = read;
+    const ssconf = typeof pass === 'object' ? withNodesOf(pass, read.ssconf) : read.ssconf;
     const seen = typeof pass === 'object' ? pass.membership.view : undefined;
     const cluster = seen ?? (isInPacemaker(env) ? await observeForCommand(env, ssconf.nodeList) : undefined);
     [this.#cluster, this.#ssconf] = [cluster, ssconf];
     if (cluster === undefined) return;
-    const entries = readEntriesSince(env, nowMs - RECENT_MS);
+    // A pass may wait long for a node that has just died. Newer facts would not fit what it saw.
+    // Scenario: `a-pass-from-before-a-death-does-not-end-its-report`.
+    const observedMs = env.clock.now() - (env.clock.monotonic() - cluster.observedMs);
+    const entries = readEntriesSince(env, nowMs - RECENT_MS).filter(({ at }) => at <= observedMs);
     const ringMs = readRingTime(env);
     await this.#loadJobEnds(parameters, entries, ssconf);
     const facts: FailureFacts = {
@@ -143,4 +146,12 @@ function readTakenRole(env: Env, { runDir }: Parameters, { masterNode }: Ssconf)
   return from !== undefined && luxid.kind === 'file'
     ? { from, to: masterNode, atMs: Math.round(luxid.mtimeMs) }
     : undefined;
+}
+
+/** The plan of a pass rests on the nodes that were offline when it began. */
+function withNodesOf({ observation }: RepairSnapshot, ssconf: Ssconf): Ssconf {
+  return {
+    ...ssconf,
+    offlineNodes: observation.cluster.nodes.flatMap(({ name, offline }) => (offline ? [name] : [])),
+  };
 }

@@ -174,5 +174,5 @@ test('the last node says that it has no quorum', async () => {
   await Promise.all(['h1', 'h2'].map((host) => lab.kill(host)));
   const { subject, text } = await waitForMessages(5);
   assert.equal(subject, `${clusterName}: needs you: no quorum`);
-  assert.match(text, /^h3 says: the cluster is degraded/);
+  assert.match(text, /^h3 says at .* UTC: the cluster is degraded/);
 });

@@ -18,6 +18,7 @@ export function failureOf(given: Partial<FailureRecord> = {}): FailureRecord {
     masters: [{ from: 'b', to: 'a', atMs: at(12.34) }],
     instances: [{ instance: 'web', from: 'b', to: 'a', runningMs: at(30) }],
     endedMs: at(31),
+    isRehearsal: false,
     notified: 'recovered',
     ...given,
   };
