@@ -90,3 +90,9 @@ export function cibNodesXml(host: string, ganetiName: string): string {
   const name = `<nvpair id="n" name="ganeti-name" value="${ganetiName}"/>`;
   return `<nodes><node id="1" uname="${host}"><instance_attributes id="i">${name}</instance_attributes></node></nodes>`;
 }
+
+/** Returns cib.xml of a cluster that is set up. */
+export function formatCib(properties = ''): string {
+  const agent = '<primitive id="ganeti-master" class="ocf" provider="ganeti" type="ganeti-master"/>';
+  return `<cib>${properties}<configuration><nodes/><resources>${agent}</resources></configuration></cib>`;
+}

@@ -1,7 +1,6 @@
 // A master with a dead node and instances to repair, and the steps that the tests of repairs share.
 
 import assert from 'node:assert/strict';
-import { CIB_FILE as CIB } from '../../src/pacemaker/cib.ts';
 import type { RepairState } from '../../src/state/repair-state.ts';
 import type { ClusterDescription, InstanceDescription } from '../luxi-cluster/description.ts';
 import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
@@ -45,10 +44,6 @@ export function withRepairs(
   inWorld(title, {}, async (world) => {
     world.put('/var/lib/ganeti/ssconf_offline_nodes', 'h3.lab.test\n');
     fence(world, 'h3');
-    // Without our agent in it, the repairs do not ask Pacemaker.
-    const agent = '<primitive id="ganeti-master" class="ocf" provider="ganeti" type="ganeti-master"/>';
-    const resources = `<resources>${agent}</resources>`;
-    world.put(CIB, `<cib><configuration><nodes/>${resources}</configuration></cib>`);
     const luxid = await clusterOnWorld(world, describedCluster(change));
     try {
       await body(world, luxid);

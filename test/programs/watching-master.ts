@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import type { AgentRun } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import type { LuxidServer } from './luxid-server.ts';
-import type { MonNode } from './pacemaker-xml.ts';
+import { formatCib, type MonNode } from './pacemaker-xml.ts';
 import type { RunOptions, World, WorldOptions } from './world.ts';
 
 /**
@@ -79,7 +79,7 @@ export function setOverrides(world: World, properties: Readonly<Record<string, s
   const set = `<cluster_property_set id="ganeti-ha-orders">${pairs.join('')}</cluster_property_set>`;
   world.put('/answers/cibadmin', `<crm_config>${set}</crm_config>`);
   // Pacemaker changes this file, too. The agents notice the change there.
-  world.put('/var/lib/pacemaker/cib/cib.xml', `<cib>${set}<configuration><nodes/></configuration></cib>`);
+  world.put('/var/lib/pacemaker/cib/cib.xml', formatCib(set));
 }
 
 /** Returns the value of an override that ends at `untilMs`. It was set one hour before that. */

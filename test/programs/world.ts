@@ -24,7 +24,7 @@ import { type ConfdScript, confdServer } from './confd-server.ts';
 import { type LuxidServer, luxidServer } from './luxid-server.ts';
 import { type DaemonRun, runDaemon } from './maintenance-daemon.ts';
 import { CERTIFICATES, type NodedScript, type NodedServer, nodedServer } from './noded-server.ts';
-import { cibNodesXml, crmMonXml, type MonNode, type MonState } from './pacemaker-xml.ts';
+import { cibNodesXml, crmMonXml, formatCib, type MonNode, type MonState } from './pacemaker-xml.ts';
 
 /** A simulated host. A folder stands for `/`, with Ganeti's files and with stubs for all programs. */
 export interface World {
@@ -262,7 +262,7 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
   world.put('/answers/cibadmin', '<crm_config/>');
   world.behave('crm_node', 'crm-node');
   world.pacemaker({});
-  world.put(CIB, '<cib><configuration><nodes/></configuration></cib>');
+  world.put(CIB, formatCib());
   if (maintained) {
     world.put(MAINTD_PROGRESS, JSON.stringify({ owner: TEST_PROCESS, dueMs: Number.MAX_SAFE_INTEGER }));
     world.put(MAINTD_PID_FILE, TEST_PROCESS);

@@ -4,16 +4,15 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { SHUNNED_FILE } from '../../src/env/paths.ts';
 import { SHUN_TABLE } from '../../src/shunning/rules.ts';
-import { waitForResources } from '../lab/configure.ts';
+import { forgetPacemaker, runSetup, waitForResources } from '../lab/configure.ts';
 import { bootAndWait } from '../lab/drills/drill-lab.ts';
-import { setUp } from '../lab/fencing/hardware.ts';
 import { closeLab, labAt, openMachines } from '../lab/lab.ts';
 
 const lab = labAt();
 const wasUp = lab.hosts.length > 0;
 
 before(async () => {
-  if (!wasUp) await openMachines(3, 'setup');
+  if (!wasUp) await openMachines(3, 'empty');
 });
 
 after(async () => {
@@ -26,7 +25,8 @@ async function assertWatched(host: string): Promise<void> {
 }
 
 test('setup starts sbd with systemd, and sbd starts the watchdog of each node', async () => {
-  assert.match(await setUp(lab, '--watchdog'), /^Done/m);
+  await forgetPacemaker(lab);
+  await runSetup(lab, '--watchdog');
   await waitForResources(lab);
   for (const host of lab.hosts) await assertWatched(host);
 });
