@@ -90,7 +90,7 @@ const LAST_COPY = block(
 const REINSTALL = repair(
   'reinstall',
   'reinstall',
-  'no copy of its data can be reached; it gets empty disks and a new operating system',
+  'no copy of its data can be reached; only a reinstall, on empty disks, would start it',
 );
 
 const MIGRATE = repair('migrate', 'migrate', 'none of its data is on that node; it migrates to another node');
