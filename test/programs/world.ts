@@ -240,7 +240,9 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
     },
     maintenanceDaemon: () => {
       if (world.read(MAINTD_PID_FILE) === TEST_PROCESS) world.remove(MAINTD_PID_FILE);
-      world.put(CIB, (world.read(CIB) ?? '').replace('<nodes/>', cibNodesXml(hostname(), ganetiName(me))));
+      // A daemon that runs already would read the file while it is empty.
+      if (daemons.length === 0)
+        world.put(CIB, (world.read(CIB) ?? '').replace('<nodes/>', cibNodesXml(hostname(), ganetiName(me))));
       const daemon = runDaemon(root);
       daemons.push(daemon);
       return daemon;
