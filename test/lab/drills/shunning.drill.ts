@@ -70,7 +70,7 @@ test('a shunned node reaches nobody, also after their reboots, and its guest is 
     await lab.exec(third, `setsid sh -c '${write}' </dev/null >/dev/null 2>&1 &`);
     const countReceived = async () => (await lab.exec(second, 'wc -c </run/received')).stdout.trim();
     assert.equal((await listReached(third, second)).length, ALL_PROBES);
-    assert.notEqual(await countReceived(), '0');
+    await lab.waitFor('data on the open connection', async () => (await countReceived()) !== '0', 10_000);
 
     await onMaster('gnt-node', 'power', '--force', '--ignore-status', 'off', third);
     const received = await countReceived();
