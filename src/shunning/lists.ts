@@ -17,6 +17,9 @@ const SHUN_HOOK = 'maintd-shun';
 
 const LOCAL_TIMEOUT_MS = 5_000;
 
+/** At the boot of a slow node, nft took more than five seconds. Giving up there lets all traffic through. */
+const NFT_TIMEOUT_MS = 60_000;
+
 /** Ganeti gives the whole program 60 s, and it makes up to four exchanges. */
 const HOOK_TIMEOUT_MS = 12_000;
 
@@ -38,7 +41,7 @@ export async function applyEntries(env: Env, entries: readonly ShunEntry[]): Pro
 /** Sets the firewall rules of this list. */
 export async function loadRules(env: Env, entries: readonly ShunEntry[]): Promise<Attempt> {
   const input = buildShunRuleset(entries, env.host.addresses());
-  const outcome = await env.run({ program: 'nft', args: ['-f', '-'], input, timeoutMs: LOCAL_TIMEOUT_MS });
+  const outcome = await env.run({ program: 'nft', args: ['-f', '-'], input, timeoutMs: NFT_TIMEOUT_MS });
   if (outcome.kind === 'not-found') return failure('nft is not installed (package nftables)');
   return outcome.kind === 'exited' && outcome.code === 0 ? DONE : failure(`nft: ${describeOutcome(outcome)}`);
 }

@@ -4,20 +4,34 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { SHUNNED_FILE } from '../../src/env/paths.ts';
 import { SHUN_TABLE } from '../../src/shunning/rules.ts';
+import { runCommand } from '../lab/command.ts';
 import { forgetPacemaker, runSetup, waitForResources } from '../lab/configure.ts';
 import { bootAndWait } from '../lab/drills/drill-lab.ts';
+import { findMachine } from '../lab/holder/machines.ts';
 import { closeLab, labAt, openMachines } from '../lab/lab.ts';
 
 const lab = labAt();
 const wasUp = lab.hosts.length > 0;
 
 before(async () => {
-  if (!wasUp) await openMachines(3, 'empty');
+  if (wasUp) return;
+  await openMachines(3, 'empty');
+  await forgetPacemaker(lab);
+  // Emulated machines may need longer for their agents than setup waits. The first test waits for them.
+  await runSetup(lab, '--watchdog').catch((error: unknown) => {
+    assert.match(String(error), /Not all agents started/);
+  });
 });
 
 after(async () => {
   if (!wasUp) await closeLab(lab);
 });
+
+/** Asks libvirt. The lab itself notices only after a minute that a machine has lost its power. */
+async function isOff(host: string): Promise<boolean> {
+  const machine = findMachine(host) ?? assert.fail(`Vagrant has no machine ${host}`);
+  return !(await runCommand(machine.command('running'))).stdout.includes(machine.id);
+}
 
 async function assertWatched(host: string): Promise<void> {
   const ask = 'systemctl is-active sbd; cd /sys/class/watchdog/watchdog0 && cat identity state timeout';
@@ -25,8 +39,6 @@ async function assertWatched(host: string): Promise<void> {
 }
 
 test('setup starts sbd with systemd, and sbd starts the watchdog of each node', async () => {
-  await forgetPacemaker(lab);
-  await runSetup(lab, '--watchdog');
   await waitForResources(lab);
   for (const host of lab.hosts) await assertWatched(host);
 });
@@ -40,7 +52,7 @@ test('the device ends a node whose sbd hangs and whose BMC is dead, before it is
   await lab.exec('h3', 'pkill -STOP -x sbd');
   const isOffline = async () =>
     (await lab.exec('h1', 'cat /var/lib/ganeti/ssconf_offline_nodes')).stdout.includes('h3');
-  await lab.waitFor('h3 switched off', async () => !(await lab.hostsOn()).includes('h3'), 6_000, 100);
+  await lab.waitFor('h3 switched off', () => isOff('h3'), 6_000, 100);
   assert.equal(await isOffline(), false);
   await lab.waitFor('h3 marked offline', isOffline, 60_000, 500);
 });
