@@ -2,6 +2,7 @@
 // The compiler compares it with what is printed: see `formatJson`. docs/json.md explains the fields.
 
 import * as v from 'valibot';
+import { INSTANCE_STATES } from '../instances/rules/health.ts';
 
 const TIMESTAMP = v.pipe(v.number(), v.integer(), v.description('milliseconds since the epoch'));
 
@@ -67,17 +68,7 @@ const PAUSE = v.strictObject({
   untilMs: v.optional(TIMESTAMP),
 });
 
-const OBSERVED_STATE = v.picklist([
-  'twice',
-  'interrupted',
-  'unknown',
-  'down',
-  'paused',
-  'busy',
-  'user-down',
-  'stopped',
-  'running',
-]);
+const OBSERVED_STATE = v.picklist(INSTANCE_STATES);
 
 const SECONDS = v.pipe(v.number(), v.description('since the first known moment of the failure'));
 
