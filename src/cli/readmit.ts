@@ -64,7 +64,9 @@ export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo):
   }
   const node = ganeti?.nodes.find((entry) => entry.name === name);
   if (node === undefined) {
-    const why = gaps[0] ?? `luxid does not know ${name}. Run: gnt-cluster redist-conf`;
+    const why = snapshot.onMaster
+      ? (gaps[0] ?? `luxid does not know ${name}. Run: gnt-cluster redist-conf`)
+      : `Run this on the Ganeti master, ${ssconf.masterNode}.`;
     io.warn(`Not set online: ${name}. ${why}\n`);
     return false;
   }
@@ -181,7 +183,7 @@ async function submitAndWait(
     );
     return false;
   }
-  io.print(`${node.name} is online again. To clear old errors in Pacemaker: pcs resource cleanup\n`);
+  io.print(`${node.name} is online again.\n`);
   return true;
 }
 

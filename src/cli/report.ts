@@ -65,7 +65,10 @@ export const reportCommand: Subcommand = {
     const newest = reports.at(-1);
     if (list === true && output === 'json') print(formatJson('report --list', reports));
     else if (newest === undefined)
-      return refuse(`This node knows no such failure. The jobs and decisions are in: gnt-ha history`, 1);
+      return refuse(
+        `This node knows ${typed === undefined ? 'of no failure' : `no failure of ${typed}`}. The jobs and decisions are in: gnt-ha history`,
+        1,
+      );
     else if (list === true)
       print(
         `${formatTable(reports.map(({ id, nodes, result }) => [id, nodes.join(', '), result])).join('\n')}\n`,

@@ -324,7 +324,7 @@ export const setupCommand: Subcommand = {
       )
       .option(
         '--notify <target>',
-        'who is told of failures: mailto:ADDRESS, or the URL of a webhook; may be repeated',
+        'who is told of failures: mailto:ADDRESS, or the URL of a webhook; may be repeated; replaces those of earlier runs',
         parseTarget,
       )
       .option('--no-notify', 'end that')

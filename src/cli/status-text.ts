@@ -2,7 +2,7 @@
 
 import type { InferOutput } from 'valibot';
 import { type Pause, pauseText } from '../cluster/rules/overrides.ts';
-import { formatAge, listSome } from '../env/format.ts';
+import { formatAge, formatCount, listSome } from '../env/format.ts';
 import type { InstanceHealth } from '../health/rules-instances.ts';
 import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
 import type { DecisionJson } from './inspection.ts';
@@ -52,7 +52,7 @@ function listClusterLines(status: Status, nowMs: number): readonly (readonly [st
     ['repairs', counts.map(([name, count]) => `${count} ${name}`).join(', ')],
     ['jobs', (jobs ?? []).map(({ id, status: stage, summary }) => `${id} ${stage} ${summary}`).join('; ')],
     ['pause', pauseText(pauses ?? [])],
-    ['limit', limit === null ? '' : limitText(limit)],
+    ['limit', limit === null ? '' : limitText(limit, mayFail)],
     ['failure', failed === null ? '' : `${failed} See: gnt-ha report`],
   ];
 }
@@ -62,7 +62,7 @@ function quorumText(quorum: boolean | null, mayFail: number | null): string {
   if (mayFail === null) return 'yes';
   return mayFail === 0
     ? 'yes, but not after the next failure'
-    : `yes, also after the loss of ${mayFail} more`;
+    : `yes, also after the loss of ${formatCount(mayFail, 'node')}`;
 }
 
 function masterText({ master: { ganeti, pacemaker, agree }, successors }: Status): string {
@@ -72,11 +72,14 @@ function masterText({ master: { ganeti, pacemaker, agree }, successors }: Status
   return `${ganeti}; the role could move to ${listSome(successors.able) || 'no node'}`;
 }
 
-/** The offline limit matters only while it would hold up the next failure. */
-function limitText({ slots, taken, windowMs, massFailure }: NonNullable<Status['limit']>): string {
+/** The offline limit matters only while it would hold up the next failure. One that costs the quorum waits anyway. */
+function limitText(
+  { slots, taken, windowMs, massFailure }: NonNullable<Status['limit']>,
+  mayFail: number | null,
+): string {
   if (massFailure !== 'none') return `more nodes failed than the ${slots} that may be marked offline at once`;
-  if (taken.length === 0 || taken.length < slots) return '';
-  return `reached by ${listSome(taken)}: one more failed node would wait up to ${windowMs / 60_000} minutes`;
+  if (taken.length === 0 || taken.length < slots || mayFail === 0) return '';
+  return `after ${listSome(taken)}, one more failed node would wait up to ${windowMs / 60_000} minutes to be marked offline`;
 }
 
 function listNodes({ nodes, instances }: Status): readonly string[] {

@@ -27,6 +27,12 @@ function readHostMap({ pcmk_host_map: map = '' }: FenceDevice['options']): Reado
   );
 }
 
+/** Whether a device may be meant for this node. One without a list is asked for its nodes when it is needed. */
+export function maySwitchNode({ options }: Pick<FenceDevice, 'options'>, node: string): boolean {
+  const hosts = [...(options.pcmk_host_list?.match(/[^\s;,]+/g) ?? []), ...readHostMap(options).keys()];
+  return hosts.length === 0 || hosts.some((host) => isSameNode(host, node));
+}
+
 /** The device as Pacemaker calls it for one node. A plug among its own options wins (fencing/st_actions.c, make_args). */
 export function aimAt({ agent, options }: Omit<FenceDevice, 'node'>, node: string): FenceDevice {
   const mapped = [...readHostMap(options)].find(([host]) => isSameNode(host, node))?.[1];

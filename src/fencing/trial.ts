@@ -1,6 +1,6 @@
 // Asks a fence device for its power status, and a node for the address of its own BMC.
 
-import type { Env } from '../env/env.ts';
+import type { Env, Outcome } from '../env/env.ts';
 import { BMC_PASSWORD_FILE } from '../env/paths.ts';
 import { readStoredConfiguration } from '../pacemaker/cib.ts';
 import { listUsableDevices } from '../pacemaker/fencing.ts';
@@ -43,8 +43,18 @@ export async function tryFenceDevice(
   if (kind === 'off') return { kind };
   if (kind === 'on' && outcome.kind === 'exited') return { kind, durationMs: outcome.durationMs };
   const why =
-    outcome.kind === 'not-found' ? 'it is not installed (package fence-agents)' : describeOutcome(outcome);
+    outcome.kind === 'not-found'
+      ? 'it is not installed (package fence-agents)'
+      : describeOutcome(keepErrors(outcome));
   return { kind: 'no-answer', message: `${agent}: ${hideValues(why, device, password)}` };
+}
+
+/** Before its error, an agent prints the warnings of Python, and one for each option of Pacemaker. */
+function keepErrors(outcome: Outcome): Outcome {
+  const errors = outcome.kind === 'exited' ? outcome.stderr.match(/(?<=\bERROR: ).+/g) : null;
+  return outcome.kind === 'exited' && errors !== null
+    ? { ...outcome, stderr: [...new Set(errors)].join('; ') }
+    : outcome;
 }
 
 /** The plugins of cluster-glue, such as `external/ipmi`, are no programs of their own. The status of the others here says nothing. */

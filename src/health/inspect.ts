@@ -8,7 +8,7 @@ import { findOwnName } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import type { LuxiSession } from '../ganeti/luxi.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
-import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
+import { noClusterText, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { observeRole } from '../master/observe.ts';
 import type { RoleSnapshot } from '../master/rules/role.ts';
 import { decideStart, type StartPlan } from '../master/rules/start.ts';
@@ -59,15 +59,14 @@ export async function inspect(
   if (read.kind !== 'ok') return { kind: 'no-cluster', text: noClusterText(read) };
   const luxid = openLocalLuxid(env, parameters);
   try {
-    const { snapshot, gaps } = await takeLocalSnapshot(env, parameters, read.ssconf, luxid);
-    const complete = await completeSnapshot(env, parameters, snapshot, luxid);
+    const complete = await observeAndDecide(env, parameters, read.ssconf, luxid);
+    const { snapshot } = complete;
     const agent = configured?.promotable ? 'ganeti-master-promotable' : 'ganeti-master';
     const raw = { ...configured?.masterParameters, ...given };
     const role = roleOf && (await inspectRole(env, { agent, raw }, snapshot, roleOf));
-    const allGaps = [...gaps, ...describeNewerConfigurations(complete.plan)];
     return {
       kind: 'ok',
-      inspection: { ...complete, gaps: allGaps, ...(role && { role }) },
+      inspection: { ...complete, ...(role && { role }) },
       parameters,
       daemonSetting: readParameters(raw).parameters.maintenanceDaemon,
       // A remote node has no copy of Pacemaker's configuration.
@@ -78,6 +77,31 @@ export async function inspect(
   } finally {
     luxid.close();
   }
+}
+
+/**
+ * A failed master comes back with files that still name it. Then the other nodes know better.
+ * Scenario: `an-old-master-that-is-back-names-the-new-one`.
+ */
+async function observeAndDecide(
+  env: Env,
+  parameters: Parameters,
+  ssconf: Ssconf,
+  luxid: LuxiSession,
+): Promise<Omit<Inspection, 'role'>> {
+  const first = await takeLocalSnapshot(env, parameters, ssconf, luxid);
+  const { snapshot, plan } = await completeSnapshot(env, parameters, first.snapshot, luxid);
+  const masterNode = plan.master.isReplaced ? plan.master.newer[0]?.master : undefined;
+  if (masterNode === undefined || snapshot.ganeti !== undefined)
+    return { snapshot, plan, gaps: [...first.gaps, ...describeNewerConfigurations(plan)] };
+  const masterCandidates = ssconf.masterCandidates.filter((node) => node !== ssconf.masterNode);
+  const corrected = await takeLocalSnapshot(
+    env,
+    parameters,
+    { ...ssconf, masterNode, masterCandidates },
+    luxid,
+  );
+  return { ...corrected, plan: decide(corrected.snapshot) };
 }
 
 function describeNewerConfigurations({ master: { isReplaced, newer } }: Plan): readonly string[] {

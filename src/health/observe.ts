@@ -6,10 +6,16 @@ import { areMastersSame, successorsOf } from '../cluster/rules/successors.ts';
 import { without } from '../cluster/rules/votes.ts';
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
+import { readFencingSetup } from '../fencing/devices.ts';
 import { readClusterName } from '../ganeti/ssconf.ts';
 import { readMissingReasons } from '../nodes/missing.ts';
 import { listAllSimulations } from '../ocf/simulation.ts';
-import { findPacemakerMasters, type Placement, queryPlacement } from '../pacemaker/cib.ts';
+import {
+  findPacemakerMasters,
+  type Placement,
+  queryPlacement,
+  readStoredConfiguration,
+} from '../pacemaker/cib.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
 import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
 import { findDaemonProblem } from '../state/progress.ts';
@@ -67,6 +73,7 @@ export async function viewCluster(
     mayFail: countTolerableFailures(votes, cluster, mayBeOff),
     isRemote: isOnRemoteNode(env, cluster),
     repairs: readRepairsFor(env, caller),
+    brokenDevices: await readBrokenDevices(env, placement),
   };
   const found = findProblems(env, inspection, daemonSetting, caller);
   return {
@@ -78,6 +85,15 @@ export async function viewCluster(
     placement,
     events: readEntriesSince(env, nowMs - DAY_MS),
   };
+}
+
+async function readBrokenDevices(
+  env: Env,
+  placement: Placement | undefined,
+): Promise<HealthFacts['brokenDevices']> {
+  const ids = placement?.brokenDevices ?? [];
+  const devices = ids.length === 0 ? [] : readFencingSetup(await readStoredConfiguration(env)).devices;
+  return ids.map((id) => devices.find((device) => device.id === id) ?? { id, options: {} });
 }
 
 function findProblems(

@@ -1,10 +1,14 @@
 // The one answer about the cluster. Status, the page, the metrics and the notifications show it, and decide nothing.
 
 import { activePauses, pauseText } from '../cluster/rules/overrides.ts';
-import { findNodeState } from '../cluster/rules/snapshot.ts';
+import { findFencingOff } from '../cluster/rules/protection.ts';
+import { findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
 import { obstaclesText, type Successors } from '../cluster/rules/successors.ts';
 import { listSome } from '../env/format.ts';
+import type { ConfiguredDevice } from '../fencing/devices.ts';
+import { maySwitchNode } from '../fencing/rules.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
 import { codeOfBlocker } from '../nodes/rules/offline.ts';
 import type { NodeDecision } from '../nodes/rules/plan.ts';
 import type { Reason } from '../ocf/result.ts';
@@ -46,6 +50,8 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'> {
   readonly isRemote: boolean;
   readonly repairs: Pick<RepairState, 'open' | 'reasons' | 'incidents'> | undefined;
   readonly instances: readonly InstanceHealth[] | null;
+  /** The fence devices that Pacemaker has stopped. */
+  readonly brokenDevices: readonly Pick<ConfiguredDevice, 'id' | 'options'>[];
   /** Problems that were found without a decision, such as a missing daemon. */
   readonly found: readonly Problem[];
 }
@@ -84,6 +90,7 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
   const named = [
     ...secondCopies,
     ...listRedundancyProblems(facts),
+    ...listFencingProblems(facts),
     ...listPauses(snapshot),
     ...(answer.state.quorum ? listNodeProblems(facts) : []),
     ...findBlockedOfflineJobs(snapshot),
@@ -101,6 +108,16 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
     : { state: 'unknown', problems: [doubt], instances };
 }
 
+/** For a node that has asked the master in vain. It sees no instances, so it cannot say that all is well. */
+export function withoutMaster(health: ClusterHealth, master: string): ClusterHealth {
+  const text = `The master ${master} cannot be asked with ssh, so the instances are not known. Run there: gnt-ha status`;
+  return {
+    ...health,
+    state: health.state === 'healthy' ? 'unknown' : health.state,
+    problems: [...health.problems, { code: 'GNH380', text }],
+  };
+}
+
 /** A remote node has no Corosync to ask, and only the master has a luxid. */
 function findDoubt({ snapshot, mayFail, isRemote }: HealthFacts): Problem | undefined {
   if (snapshot.onMaster && snapshot.ganeti === undefined) return NO_LUXID;
@@ -109,9 +126,12 @@ function findDoubt({ snapshot, mayFail, isRemote }: HealthFacts): Problem | unde
 
 /** The repair planner assumes that the failed node gets fenced and offline. If it would not, nothing is protected. */
 function limitProtection(facts: HealthFacts, reasons: readonly Reason[]): HealthFacts['instances'] {
-  const limit = findCommonRisk(facts, reasons);
-  const apply = (line: InstanceHealth): InstanceHealth =>
-    limit !== undefined && line.protection === 'protected' ? { ...line, protection: limit } : line;
+  const common = findCommonRisk(facts, reasons);
+  const apply = (line: InstanceHealth): InstanceHealth => {
+    // Only the trial of `gnt-ha check` shows whether another way of fencing is left.
+    const limit = common ?? (listBrokenDevices(facts, line.node).length > 0 ? 'not-checked' : undefined);
+    return limit !== undefined && line.protection === 'protected' ? { ...line, protection: limit } : line;
+  };
   return facts.instances?.map(apply) ?? null;
 }
 
@@ -123,8 +143,34 @@ function findCommonRisk(
   if (answer.kind === 'unavailable' || mayFail === null || snapshot.ganeti === undefined)
     return 'not-checked';
   if (!answer.state.quorum || mayFail === 0) return 'no-quorum';
-  if (!answer.state.stonithEnabled && snapshot.settings.evidence === 'fenced') return 'no-fencing';
+  if (answer.state.maintenanceMode || findFencingOff(answer, snapshot.settings.evidence).length > 0)
+    return 'no-fencing';
   return reasons.some(stopsRepairs) ? 'repairs-stopped' : undefined;
+}
+
+function listBrokenDevices(
+  { brokenDevices, snapshot: { cluster } }: HealthFacts,
+  node: string,
+): readonly string[] {
+  const { answer, names } = cluster;
+  if (answer.kind === 'unavailable' || !answer.state.stonithEnabled) return [];
+  const name = pacemakerNameOf(names, node) ?? node;
+  return brokenDevices.flatMap((device) => (maySwitchNode(device, name) ? [device.id] : []));
+}
+
+/** The BMC of a node that is down may have no power either. That is no second problem. */
+function listFencingProblems(facts: HealthFacts): readonly Problem[] {
+  const { cluster, settings } = facts.snapshot;
+  const nodes = [...nodesWithState(cluster, 'member')].filter(
+    (node) => listBrokenDevices(facts, node).length > 0,
+  );
+  const devices = [...new Set(nodes.flatMap((node) => listBrokenDevices(facts, node)))];
+  const text = `Pacemaker has stopped ${listSome(devices)}, so the fencing of ${listSome(nodes)} may fail. See: gnt-ha check`;
+  const broken = nodes.length === 0 ? [] : [{ code: 'GNH379', text } as const];
+  return [...findFencingOff(cluster.answer, settings.evidence), ...broken].map((problem) => ({
+    ...problem,
+    isPublic: true,
+  }));
 }
 
 /** Without quorum that is the one cause of all these problems. */
@@ -208,11 +254,11 @@ function listNodeProblems({ plan, repairs }: HealthFacts): readonly Problem[] {
       return [{ code: 'GNH420', node, text }];
     }
     if (state === 'member') {
-      const text = `${node} is back, but still offline in Ganeti. When it is healthy: gnt-ha readmit ${node}`;
+      const text = `${node} is back, but still offline in Ganeti. When it is healthy, run on the master: gnt-ha readmit --bring-back ${node}`;
       return isOffline ? [{ code: 'GNH330', node, text, isPublic: true }] : [];
     }
     if (isOffline) {
-      const text = `${node} is down, and offline in Ganeti. Repair it, then: gnt-ha readmit ${node}. Or remove it: gnt-node remove ${node}`;
+      const text = `${node} is down, and offline in Ganeti. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back ${node}. Or remove it: gnt-node remove ${node}`;
       return [{ code: 'GNH376', node, text, isPublic: true }];
     }
     const decision = plan.offline.find((entry) => entry.node === node);

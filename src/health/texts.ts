@@ -18,7 +18,7 @@ const OTHER_PROTECTIONS = {
   protected: 'protected',
   'not-needed': '',
   accepted: 'not protected, as you have accepted',
-  'not-checked': 'not checked',
+  'not-checked': 'not checked yet; see: gnt-ha check',
 } as const;
 
 export function describeProtection(protection: Protection): string {

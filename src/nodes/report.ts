@@ -2,6 +2,7 @@
 
 import { askPeers, readKnownOfflineSerial } from '../cluster/peers.ts';
 import { activePauses, type Overrides, pauseText } from '../cluster/rules/overrides.ts';
+import { findFencingOff } from '../cluster/rules/protection.ts';
 import { requiredEvidence } from '../cluster/rules/settings.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../cluster/rules/successors.ts';
@@ -257,14 +258,7 @@ export function checkFencingEnabled(
   ssconf: Ssconf,
   view: ClusterSnapshot | undefined,
 ): readonly Reason[] {
-  if (view?.answer.kind !== 'ok' || view.answer.state.stonithEnabled) return [];
-  if (requiredEvidence(context.parameters.evidence, ssconf.clusterTags) !== 'fenced') return [];
-  return [
-    {
-      code: 'GNH205',
-      text: 'Fencing is off; no failed node will be marked offline. Configure it, then: pcs property set stonith-enabled=true',
-    },
-  ];
+  return findFencingOff(view?.answer, requiredEvidence(context.parameters.evidence, ssconf.clusterTags));
 }
 
 /**

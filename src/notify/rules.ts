@@ -164,12 +164,13 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
   if (notified === 'recovered') return before;
   const report = makeReport(failure, health);
   const names = listSome(report.nodes);
+  const what = failure.isRehearsal ? `rehearsal: ${names} was fenced` : `${names} failed`;
   const hit = instances?.length ? ` It ran ${listSome(instances.map(({ instance }) => instance))}.` : '';
   const text = `${describeFailure(report)}.${hit}\nAnother message follows.\n`;
   const first = {
     id: `${id}-failed`,
     event: 'failed',
-    subject: `${names} failed${failure.isRehearsal ? ' in a rehearsal' : ''}`,
+    subject: what,
     text,
     failure: id,
   } as const;
@@ -183,7 +184,9 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
     const second = {
       id: `${id}-recovered`,
       event: 'recovered' as const,
-      subject: `${names} failed. ${report.result.replace(/\.$/, '')}`,
+      subject: failure.isRehearsal
+        ? `${what}, and is marked offline`
+        : `${what}. ${report.result.replace(/\.$/, '')}`,
       text: formatReport({ ...report, left: problems }, MAX.instances),
       problems,
       failure: id,

@@ -1,11 +1,10 @@
 // Notifies while no maintenance daemon can: without a master, without quorum, or without the daemon.
 // cron runs this on each node, because Pacemaker runs no agent without quorum.
 
-import { nodesWithState } from '../cluster/rules/snapshot.ts';
+import { isRemoteNode, nodesWithState } from '../cluster/rules/snapshot.ts';
 import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { NOTIFY_LOCK } from '../env/paths.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
 import { NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
@@ -60,12 +59,9 @@ function forgetProblems(env: Env, { masterCandidates, primaryIps }: Ssconf): voi
 
 /** One node of each partition sends: the master, or else the first member. Without Pacemaker no other node is known. */
 async function isSender(env: Env, { snapshot: { ssconf, cluster } }: ClusterView): Promise<boolean> {
-  const { answer, names } = cluster;
   const own = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
   const members = nodesWithState(cluster, 'member');
-  const remote = answer.kind === 'ok' ? answer.state.nodes.filter(({ type }) => type === 'remote') : [];
-  const isFullMember = (node: string): boolean =>
-    members.has(node) && !remote.some(({ name }) => name === pacemakerNameOf(names, node));
+  const isFullMember = (node: string): boolean => members.has(node) && !isRemoteNode(cluster, node);
   const sender = [ssconf.masterNode, ...ssconf.masterCandidates, ...ssconf.nodeList].find(isFullMember);
   return sender === undefined || own.kind !== 'known' || own.name === sender;
 }

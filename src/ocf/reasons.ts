@@ -96,6 +96,8 @@ export const REASONS = {
   GNH376: 'a node is down',
   GNH377: 'not set up',
   GNH378: 'no master',
+  GNH379: 'a fence device is stopped',
+  GNH380: 'the master cannot be asked',
 
   GNH385: 'a node stays away',
   GNH386: 'no proof for a node that stays away',

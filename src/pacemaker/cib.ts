@@ -76,6 +76,8 @@ const RESOURCE_ARGS = [
 export interface Placement {
   readonly instances: readonly AgentInstance[];
   readonly bans: readonly Ban[];
+  /** Ids of the fence devices that are disabled, or that Pacemaker has given up after their failures. */
+  readonly brokenDevices: readonly string[];
 }
 
 /** An instance of one of our agents, in its current state. */
@@ -128,7 +130,26 @@ export async function queryPlacement(env: Env, timeoutMs: number): Promise<Place
   const failed = childrenOf(childOf(root, 'node_history'), 'node')
     .flatMap(failuresOn)
     .map((ban) => addExitReason(ban, failures));
-  return { instances: readInstances(resources), bans: [...bans, ...failed] };
+  // A device is also stopped for a moment while it moves to another node.
+  const brokenDevices = devicesIn(resources).flatMap(([id, state]) =>
+    state === 'disabled' || (state !== 'started' && failed.some(({ resource }) => resource === id))
+      ? [id]
+      : [],
+  );
+  return { instances: readInstances(resources), bans: [...bans, ...failed], brokenDevices };
+}
+
+export type DeviceState = 'started' | 'stopped' | 'failed' | 'disabled';
+
+/** Takes the element `resources` of crm_mon. Returns the id and the state of each fence device. */
+export function devicesIn(element: XmlElement): readonly (readonly [string, DeviceState])[] {
+  return element.children.flatMap((child) => {
+    const { id = '', resource_agent: agent = '', role, failed, target_role: target } = child.attributes;
+    if (child.name !== 'resource') return devicesIn(child);
+    if (!agent.startsWith('stonith:')) return [];
+    const running = role === 'Started' ? 'started' : 'stopped';
+    return [[id, target === 'Stopped' ? 'disabled' : failed === 'true' ? 'failed' : running] as const];
+  });
 }
 
 function addExitReason(ban: Ban, failures: readonly XmlElement[]): Ban {

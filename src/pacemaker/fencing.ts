@@ -2,13 +2,14 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
+import { type DeviceState, devicesIn } from './cib.ts';
 import type { ClusterState } from './crm-mon.ts';
-import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
+import { childOf, childrenOf, describeOutcome, parseXml } from './tools.ts';
 
 /** What Pacemaker reports about fencing and about versions now. Names are Pacemaker's. */
 export interface FencingReport {
   /** The fence devices, and whether they run. Pacemaker stops a device that does not answer. */
-  readonly devices: ReadonlyMap<string, 'started' | 'stopped' | 'failed' | 'disabled'>;
+  readonly devices: ReadonlyMap<string, DeviceState>;
   /** Differs between nodes while Pacemaker is being upgraded. Missing before 2.1.5. */
   readonly featureSets: ReadonlyMap<string, string>;
 }
@@ -48,18 +49,6 @@ export async function listUsableDevices(
   const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs });
   if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
   return [...outcome.stdout.matchAll(/<item name="device">([^<]*)<\/item>/g)].flatMap(([, id = '']) => id);
-}
-
-type DeviceState = 'started' | 'stopped' | 'failed' | 'disabled';
-
-function devicesIn(element: XmlElement): readonly (readonly [string, DeviceState])[] {
-  return element.children.flatMap((child) => {
-    const { id = '', resource_agent: agent = '', role, failed, target_role: target } = child.attributes;
-    if (child.name !== 'resource') return devicesIn(child);
-    if (!agent.startsWith('stonith:')) return [];
-    const running = role === 'Started' ? 'started' : 'stopped';
-    return [[id, target === 'Stopped' ? 'disabled' : failed === 'true' ? 'failed' : running] as const];
-  });
 }
 
 /** Longer than the 120 s that stonith_admin gives a device. */

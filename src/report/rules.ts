@@ -1,6 +1,6 @@
 // Follows each failure from its first sign to its end, and notes when each step was done.
 
-import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
+import { type ClusterSnapshot, findNodeState, isRemoteNode } from '../cluster/rules/snapshot.ts';
 import { isoSeconds } from '../env/format.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
@@ -105,7 +105,7 @@ function findNewFailure(
     ringMs > returnMs &&
     ringMs <= (fencedMs ?? nowMs) + WHOLE_SECOND_MS &&
     !isLogged('fencing-requested') &&
-    !isRemote(node, facts);
+    !isRemoteNode(cluster, node);
   const noticedMs = isNoticed ? ringMs : null;
   const diedMs = noticedMs === null || detectionMs === undefined ? null : noticedMs - detectionMs;
   return { node, diedMs, noticedMs, fencedMs, offlineMs: null, returnedMs: null };
@@ -113,11 +113,6 @@ function findNewFailure(
 
 /** Pacemaker 2.1 gives the time of a fencing without fractions. */
 const WHOLE_SECOND_MS = 1_000;
-
-function isRemote(node: string, { cluster: { answer, names } }: FailureFacts): boolean {
-  const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
-  return nodes.some(({ name, type }) => type === 'remote' && name === pacemakerNameOf(names, node));
-}
 
 /** Returns the first successful fencing after this time. */
 function findFencingTime(node: string, sinceMs: number, { cluster, nowMs }: FailureFacts): number | null {

@@ -77,14 +77,13 @@ export class FailureWatch {
     };
     const countNodes = (failures: typeof before): number => failures.flatMap(({ nodes }) => nodes).length;
     const before = this.#logbook.content.failures;
-    const isNew = countNodes(followFailures(before, facts)) > countNodes(before);
-    const time = isNew ? await queryDetectionTime(env) : undefined;
-    const detectionMs = time?.kind === 'known' ? time.detectionMs : undefined;
-    const { content } = this.#logbook;
-    this.#logbook.replace({
-      ...content,
-      failures: followFailures(content.failures, { ...facts, detectionMs }),
-    });
+    let failures = followFailures(before, facts);
+    if (countNodes(failures) > countNodes(before)) {
+      const time = await queryDetectionTime(env);
+      const detectionMs = time.kind === 'known' ? time.detectionMs : undefined;
+      failures = followFailures(this.#logbook.content.failures, { ...facts, detectionMs });
+    }
+    this.#logbook.replace({ ...this.#logbook.content, failures });
   }
 
   /** The agent logs the end of its job only at its next monitor. */

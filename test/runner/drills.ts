@@ -13,6 +13,13 @@ import { runFiles } from './run-files.ts';
 /** Labs that run at the same time. Drills mostly wait, but more labs would overload two CPU cores during fencing. */
 const LABS = isVagrant ? 1 : 2;
 
+/** Each takes more than five minutes. They start first, so that none of them runs alone at the end. */
+const LONG =
+  `away bring-back check crashes faulty-node guests hooks incidents layouts maintenance migrations mirrors
+  ok-is-proven prediction remote repair repair-interrupted shunning side-by-side strangers told watchdog`.split(
+    /\s+/,
+  );
+
 const LOG_FILE = 'build/drills.log';
 
 const USAGE = `usage: npm run drills -- [--debian 12|13] [NAME...]
@@ -48,9 +55,9 @@ async function main(argv: readonly string[]): Promise<number> {
   }
   const startedMs = performance.now();
   const files = drillFiles(positionals);
-  // The longest drills come last by name. They start first, so that none of them runs alone at the end.
+  const isLong = (file: string): number => Number(LONG.includes(nameOf(file)));
   const first = await runFiles(
-    files.toReversed(),
+    files.toSorted((left, right) => isLong(right) - isLong(left)),
     { name: 'drills', concurrency: LABS, listsTests: true },
     log,
   );

@@ -1,6 +1,7 @@
 // The states that an administrator has chosen, and that lower the protection until somebody ends them.
 
 import type { Reason } from '../../ocf/result.ts';
+import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { Snapshot } from './snapshot.ts';
 
@@ -43,4 +44,15 @@ export function listLoweredProtection(
     }),
   );
   return [...ofNodes, ...off];
+}
+
+/** Fencing may be off if the administrator asks for no proof of a death. */
+export function findFencingOff(
+  answer: ClusterAnswer | undefined,
+  evidence: Snapshot['settings']['evidence'],
+): readonly Reason[] {
+  if (answer?.kind !== 'ok' || answer.state.stonithEnabled || evidence !== 'fenced') return [];
+  const text =
+    'Fencing is off; no failed node will be marked offline. Configure it, then: pcs property set stonith-enabled=true';
+  return [{ code: 'GNH205', text }];
 }

@@ -1,7 +1,7 @@
 // The snapshot: everything on which a pass decides, as plain data.
 
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { NameMap } from '../../ganeti/names.ts';
+import { type NameMap, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { ConfigValues, GanetiNode } from '../../ganeti/queries.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
@@ -113,4 +113,15 @@ export function nodesWithState(
   ...wanted: readonly NodeStateName[]
 ): ReadonlySet<string> {
   return new Set(states.flatMap(({ node, state }) => (wanted.includes(state) ? [node] : [])));
+}
+
+/** Whether this node of Ganeti is a remote node in Pacemaker. False if that is not known. */
+export function isRemoteNode(
+  { answer, names }: Pick<ClusterSnapshot, 'answer' | 'names'>,
+  node: string,
+): boolean {
+  const name = pacemakerNameOf(names, node);
+  return (
+    answer.kind === 'ok' && answer.state.nodes.some((seen) => seen.type === 'remote' && seen.name === name)
+  );
 }

@@ -4,7 +4,7 @@ import { isSameNode, type NameMap, pacemakerNameOf } from '../../ganeti/names.ts
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { AgentInstance, Placement } from '../../pacemaker/cib.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
-import type { ClusterSnapshot } from './snapshot.ts';
+import { type ClusterSnapshot, isRemoteNode } from './snapshot.ts';
 
 /** The nodes to which Pacemaker could move the master role if the master failed. Names are Ganeti's. */
 export interface Successors {
@@ -35,11 +35,8 @@ export function successorsOf(
   if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
   const { maintenanceMode, nodes } = answer.state;
   // A remote node never takes the role, and no remedy changes that.
-  const remote = new Set<string | undefined>(
-    nodes.flatMap(({ name, type }) => (type === 'remote' ? [name] : [])),
-  );
   const others = ssconf.nodeList.filter(
-    (node) => node !== ssconf.masterNode && !remote.has(pacemakerNameOf(names, node)),
+    (node) => node !== ssconf.masterNode && !isRemoteNode({ answer, names }, node),
   );
   const unable = others.flatMap((node): readonly Obstacle[] => {
     const name = pacemakerNameOf(names, node);

@@ -4,6 +4,7 @@ import { conditionSinceMs, isFullMember, isHealthy } from '../../cluster/rules/m
 import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
 import { pauseReason } from '../../cluster/rules/overrides.ts';
 import {
+  findNodeState,
   hasQuorum,
   isInMaintenanceMode,
   type NodeCheck,
@@ -143,10 +144,12 @@ const MAX_CLOCK_SKEW_MS = 150_000;
 /** Returns all known reasons against setting the node online, the most serious first. */
 export function findReadmitObjections(node: string, snapshot: Snapshot): readonly ReadmitObjection[] {
   const check = snapshot.checks.find((nodeCheck) => nodeCheck.node === node);
+  // A node that is off has no noded either.
+  const isDown = check?.daemons.kind === 'failed' && findNodeState(snapshot.cluster, node) !== 'member';
   return [
     ...pacemakerObjections(node, snapshot),
     ...ganetiObjections(node, snapshot),
-    ...(check === undefined ? [] : nodeObjections(check)),
+    ...(check === undefined || isDown ? [] : nodeObjections(check)),
   ];
 }
 
@@ -155,7 +158,10 @@ function pacemakerObjections(node: string, { cluster }: Snapshot): readonly Read
   const state = cluster.states.find((nodeState) => nodeState.node === node);
   const because = state?.reasons.map(({ text }) => text).join('; ') ?? 'nothing is known about it';
   if (state === undefined || !isFullMember(state))
-    found.push({ text: `${node} is not a member of the cluster: ${because}`, remedy: 'See: crm_mon -1' });
+    found.push({
+      text: `${node} is not a member of the cluster: ${because}`,
+      remedy: 'If it is off, switch it on. See: crm_mon -1',
+    });
   const name = pacemakerNameOf(cluster.names, node);
   const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
   const isBeingFenced = events.some(({ target, status }) => target === name && status === 'pending');

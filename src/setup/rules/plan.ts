@@ -309,7 +309,7 @@ function planFiles(
   const end = `${stopCommand(hasSystemd)}; rm -f /var/lib/pacemaker/cib/cib*`;
   return [
     ...(isNew ? [{ text: 'make the key of the cluster', program: 'corosync-keygen', args: [] }] : []),
-    ...runOn('end the clusters of one node', alone, end),
+    ...runOn("stop the unused Pacemaker that Debian's package has started", alone, end),
     ...ofServices,
     ...(stale.length > others.length ? [{ text: `write ${CONF}`, file: CONF, content: conf }] : []),
     ...[COROSYNC_KEY, CONF].flatMap((path) => copyTo(others, path)),

@@ -1,5 +1,6 @@
 // Decides which receivers of notifications setup writes, copies and removes. Those of an administrator stay.
 
+import { formatCount } from '../../env/format.ts';
 import { NOTIFY_DIR } from '../../env/paths.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { copyTo, reportOfMaster, runOn } from './remote.ts';
@@ -69,5 +70,9 @@ export function planReceivers(
   const told = given.map(({ shown }) => shown).join(' and ') || 'nobody';
   const text =
     targets === undefined ? 'give each node the receivers of notifications' : `notify ${told} of failures`;
-  return { steps, outline: steps.length === 0 ? [] : [text] };
+  const dropped =
+    old.length === 0 || given.length === 0
+      ? ''
+      : `, in place of ${formatCount(old.length, 'earlier receiver')}`;
+  return { steps, outline: steps.length === 0 ? [] : [text + dropped] };
 }

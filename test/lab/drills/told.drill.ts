@@ -2,6 +2,7 @@
 // The pictures of the page go to build/pictures.
 
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Browser, Page } from 'playwright-core';
@@ -89,6 +90,9 @@ test('before setup each command says once what to do, and setup ends with the ch
   assert.doesNotMatch(output, /SECRET|</);
   assert.match(output, /\[(\d+)\/\1\] .*Running gnt-ha check.*\nDone/s);
   assert.equal((await check(lab)).results.find(({ id }) => id === 'notifications')?.status, 'ok');
+  const { stdout: sockets } = await lab.exec('h2', 'ss -Hlunp | grep corosync');
+  const ports = [...new Set(sockets.match(/(?<=:)\d+(?= )/g))].toSorted().join(' and ');
+  assert.ok(readFileSync(join(projectDir, 'README.md'), 'utf8').includes(`UDP ports ${ports}.`), sockets);
   await lab.exec('h2', ['gnt-ha', 'notify', '--test']);
   assert.match((await waitForMessages(1)).text, /test from h2/);
 });
@@ -170,9 +174,18 @@ test('the return of the node makes the third and last message', async () => {
   assert.equal((await waitForMessages(4)).subject, `${clusterName}: healthy again`);
 });
 
+test('a BMC that dies while all is well makes a message', async () => {
+  await lab.bmc({ dead: [OUTSIDE] });
+  const { subject, text } = await waitForMessages(5);
+  assert.equal(subject, `${clusterName}: needs you: a fence device is stopped`);
+  const status = await gntHa('h1', 'status');
+  assert.ok(status.includes(/GNH379 .*/.exec(text)?.[0] ?? assert.fail(text)), status);
+  assert.match(status, /^cluster +degraded/);
+});
+
 test('the last node says that it has no quorum', async () => {
   await Promise.all(['h1', 'h2'].map((host) => lab.kill(host)));
-  const { subject, text } = await waitForMessages(5);
+  const { subject, text } = await waitForMessages(6);
   assert.equal(subject, `${clusterName}: needs you: no quorum`);
   assert.match(text, /^h3 says at .* UTC: the cluster is degraded/);
 });

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { UnfinishedJob } from '../../../src/ganeti/jobs.ts';
+import { withoutMaster } from '../../../src/health/rules.ts';
 import { formatProblem } from '../../../src/health/texts.ts';
 import { NO_REPAIRS, type RepairState } from '../../../src/state/repair-state.ts';
 import { NOW, type SnapshotChanges, snapshotOf } from '../cluster/rules/small-snapshot.ts';
@@ -72,6 +73,40 @@ describe('an instance that the planner would fail over is not protected', () => 
       const { instances } = clusterView({}, { ...given, instances: [lineOf('web')] }).health;
       assert.equal(instances?.[0]?.protection, protection);
     });
+});
+
+describe('a fence device that Pacemaker has stopped', () => {
+  const stopped = (options: Record<string, string>): Given => ({
+    brokenDevices: [{ id: 'bmc', options }],
+    instances: [lineOf('web', { node: 'b' }), lineOf('db', { node: 'c' })],
+  });
+  const cases = [
+    ['with a list', { pcmk_host_list: 'b' }, 'b', ['not-checked', 'protected']],
+    ['with a map', { pcmk_host_map: 'a:1;c:2,3' }, 'a, c', ['protected', 'not-checked']],
+    ['for all nodes', {}, 'a, b, c', ['not-checked', 'not-checked']],
+  ] as const;
+  for (const [title, options, nodes, protections] of cases)
+    it(`${title} is a problem, and the instances of its nodes do not count as protected`, () => {
+      const { state, problems, instances } = clusterView({}, stopped(options)).health;
+      assert.deepEqual(
+        [state, problems.map(formatProblem), instances?.map(({ protection }) => protection)],
+        [
+          'degraded',
+          [`GNH379 Pacemaker has stopped bmc, so the fencing of ${nodes} may fail. See: gnt-ha check`],
+          protections,
+        ],
+      );
+    });
+
+  it('is no second problem while its node is down', () => {
+    const { problems } = assess(stopped({ pcmk_host_list: 'b' }), { state: 'fenced fencing-proven' });
+    assert.doesNotMatch(problems.join(), /GNH379/);
+  });
+});
+
+it('a node that has asked the master in vain does not say "healthy"', () => {
+  const { state, problems } = withoutMaster(clusterView().health, 'a');
+  assert.deepEqual([state, problems.map(({ code }) => code)], ['unknown', ['GNH380']]);
 });
 
 describe('an offline job that waits for another job', () => {

@@ -100,7 +100,10 @@ describe('the page shows', () => {
     const changes = { state: 'fenced fencing-proven', node: { offline: true } } as const;
     const text = textOf(clusterView(changes, { mayFail: 0, instances: [lineOf('web')] }));
     assert.match(text, /\nThe cluster is degraded: 2 problems\.\nInstances: 1 running; 1 not protected\n/);
-    assert.match(text, /\nGNH376\nb is down, and offline in Ganeti\. Repair it, then: gnt-ha readmit b\./);
+    assert.match(
+      text,
+      /\nGNH376\nb is down, and offline in Ganeti\. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back b\./,
+    );
     assert.ok(text.indexOf('\nb\nfenced, offline\n') < text.indexOf('\na\nmaster\n'));
   });
 

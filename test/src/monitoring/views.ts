@@ -38,6 +38,7 @@ export const INCIDENT: Incident = {
 
 const PLACEMENT: Placement = {
   bans: [],
+  brokenDevices: [],
   instances: [
     {
       id: 'ganeti-master',
@@ -96,6 +97,7 @@ export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): S
     mayFail: 1,
     isSetUp: true,
     isRemote: false,
+    brokenDevices: [],
     repairs: undefined,
     instances: null,
     found: [],

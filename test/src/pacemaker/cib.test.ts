@@ -9,6 +9,7 @@ import {
   findPacemakerMasters,
   isMasterConfigured,
   permanentGanetiNames,
+  queryPlacement,
   roleConfiguration,
 } from '../../../src/pacemaker/cib.ts';
 import { listUsableDevices, queryFencing } from '../../../src/pacemaker/fencing.ts';
@@ -92,6 +93,18 @@ describe('the fence devices', () => {
     const devices = Object.fromEntries(answer.report.devices);
     assert.deepEqual(devices, { 'fence-h1': 'started', 'fence-h2': 'stopped' });
     assert.deepEqual(await listUsableDevices(answering(list), 'h1', 1_000), ['fence-h1']);
+  });
+
+  it('are broken if Pacemaker has given them up or they are disabled, but not while they move', async () => {
+    const device = (id: string, rest: string) =>
+      `<resource id="${id}" resource_agent="stonith:fence_lab" ${rest}/>`;
+    const failed = (id: string) =>
+      `<resource_history id="${id}" migration-threshold="1000000" fail-count="1000000"/>`;
+    const xml = `<pacemaker-result><resources>${device('dead', 'role="Stopped"')}${device('moves', 'role="Stopped"')}
+      ${device('off', 'role="Stopped" target_role="Stopped"')}${device('moved', 'role="Started"')}</resources>
+      <node_history><node name="h1">${failed('dead')}${failed('moved')}</node></node_history></pacemaker-result>`;
+    const placement = await queryPlacement({ ...machine.env, run: async () => printed(xml) }, 1_000);
+    assert.deepEqual(placement?.brokenDevices, ['dead', 'off']);
   });
 
   it('are unknown if the fencer does not answer', async () => {

@@ -137,7 +137,11 @@ const MASTER: MasterFacts = {
   daemonProblems: [],
 };
 
-const PLACEMENT = { instances: [instance('ganeti-node', NODES), instance('ganeti-master', ['a'])], bans: [] };
+const PLACEMENT = {
+  instances: [instance('ganeti-node', NODES), instance('ganeti-master', ['a'])],
+  bans: [],
+  brokenDevices: [],
+};
 
 /** The scheduler's answers. `changes`: of that for the failure of the master. */
 function schedulesWith(changes: Partial<Schedule> = {}): CheckFacts['schedules'] {

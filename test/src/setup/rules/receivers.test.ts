@@ -17,7 +17,9 @@ const WEBHOOK = { target: 'https://user:SECRET@chat.example.org/hooks/SECRET', h
 
 it('a new target replaces those of earlier runs on all nodes, and its secret is not shown', () => {
   const { steps, outline } = planReceivers(factsWith([OLD], [OLD]), [WEBHOOK]);
-  assert.deepEqual(outline, ['notify the webhook at chat.example.org of failures']);
+  assert.deepEqual(outline, [
+    'notify the webhook at chat.example.org of failures, in place of 1 earlier receiver',
+  ]);
   const shown = steps.map(describeStep).join('\n');
   assert.doesNotMatch(shown, /SECRET/);
   assert.match(

@@ -1,0 +1,22 @@
+// What the trial of a fence device says.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { tryFenceDevice } from '../../../src/fencing/trial.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
+
+const machine = scopedMachine();
+
+it('a device that does not answer is quoted with its error, and without the warnings before it', async () => {
+  const stderr = `fence_ipmilan:5: DeprecationWarning: 'pipes' is deprecated
+2026-12-27 12:42:40,101 WARNING: Parse error: Ignoring unknown option 'pcmk_host_list=h2'
+
+2026-12-27 12:42:44,202 ERROR: Connection timed out
+`;
+  const run = async () => ({ kind: 'exited', code: 1, stdout: '', stderr, durationMs: 4_000 }) as const;
+  const device = { node: 'h2', agent: 'fence_ipmilan', options: {} };
+  assert.deepEqual(await tryFenceDevice({ ...machine.env, run }, device, 10_000), {
+    kind: 'no-answer',
+    message: 'fence_ipmilan: exit code 1 (Connection timed out)',
+  });
+});
