@@ -46,11 +46,14 @@ export function listInstances(
     const state = toShownState(observed.state);
     const line = plans.get(name);
     const isStopped = state === 'stopped' || state === 'user-down' || state === 'down';
+    const predicted = protections.get(name) ?? 'not-checked';
+    // The planner leaves it alone only until its job has ended.
+    const protection = state === 'busy' && predicted === 'blocked' ? 'not-checked' : predicted;
     return {
       instance: name,
       node: primary,
       state,
-      protection: isStopped ? 'not-needed' : (protections.get(name) ?? 'not-checked'),
+      protection: isStopped ? 'not-needed' : protection,
       repair: line?.state ?? 'healthy',
       because: line === undefined || line.state === 'healthy' ? '' : selectReason(line),
     };

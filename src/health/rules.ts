@@ -62,6 +62,13 @@ export const NOT_SET_UP: Problem = {
   isPublic: true,
 };
 
+/** It follows from another problem, so it is named last. */
+const LAST_VOTE: Problem = {
+  code: 'GNH375',
+  text: 'If one more node fails, quorum is lost, and no failover is possible.',
+  isPublic: true,
+};
+
 const NO_LUXID: Problem = {
   code: 'GNH302',
   text: 'luxid does not answer on the master. See: gnt-cluster master-ping',
@@ -87,16 +94,20 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
     const text = `Pacemaker does not answer on this node: ${answer.message}. See: systemctl status pacemaker`;
     return { state: 'unknown', problems: [...secondCopies, { code: 'GNH301', text }], instances };
   }
+  const ofNodes = answer.state.quorum ? listNodeProblems(facts) : [];
+  // A node without fencing is the one cause of the repairs that wait for it.
+  const repeated = ofNodes.some(({ code }) => code === 'GNH303') ? ['GNH430', 'GNH402'] : ['GNH430'];
   const named = [
     ...secondCopies,
     ...listRedundancyProblems(facts),
     ...listFencingProblems(facts),
     ...listPauses(snapshot),
-    ...(answer.state.quorum ? listNodeProblems(facts) : []),
+    ...ofNodes,
     ...findBlockedOfflineJobs(snapshot),
-    ...reasons.filter(({ code }) => code !== 'GNH430'),
+    ...reasons.filter(({ code }) => !repeated.includes(code)),
   ];
-  const problems = [...named, ...findUnwell(instances ?? [], named)];
+  const isLastVote = answer.state.quorum && facts.mayFail === 0;
+  const problems = [...named, ...findUnwell(instances ?? [], named), ...(isLastVote ? [LAST_VOTE] : [])];
   // Repairs that cannot go on are not under way.
   const isBlocked = facts.plan.offline.some(({ kind }) => kind === 'blocked') || reasons.some(stopsRepairs);
   if (isActing(facts) || (repairs?.open === true && !isBlocked))
@@ -175,7 +186,7 @@ function listFencingProblems(facts: HealthFacts): readonly Problem[] {
 
 /** Without quorum that is the one cause of all these problems. */
 function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
-  const { snapshot, plan, mastersAgree, roleHolders, successors, mayFail } = facts;
+  const { snapshot, plan, mastersAgree, roleHolders, successors } = facts;
   const problem = (code: Reason['code'], text: string): Problem => ({ code, text, isPublic: true });
   const { masterNode } = snapshot.ssconf;
   const gone = plan.states.flatMap(({ node, state }) => (state === 'member' ? [] : [node]));
@@ -195,12 +206,9 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
     code: 'GNH347' as const,
     text: `No other node could take the master role: ${obstaclesText(successors)}. ${successors.remedy}`,
   };
-  return [
-    (mastersAgree === false || isMasterLost) && masters,
-    noSuccessor,
-    mayFail === 0 &&
-      problem('GNH375', 'If one more node fails, quorum is lost, and no failover is possible.'),
-  ].filter((found) => found !== false);
+  return [(mastersAgree === false || isMasterLost) && masters, noSuccessor].filter(
+    (found) => found !== false,
+  );
 }
 
 /** The maintenance daemon reports no reason for an instance that it may not repair. It is down all the same. */
@@ -239,11 +247,11 @@ function listPauses({ overrides, nowMs }: Inspection['snapshot']): readonly Prob
   if (overrides.kind === 'unknown')
     return [{ code: 'GNH321', text: `It is not known whether a pause is active: ${overrides.message}` }];
   const pauses = activePauses(overrides.pauses, nowMs);
-  const text = `Paused, so nothing new is started: ${pauseText(pauses)}`;
+  const text = `Paused, so nothing new is started: ${pauseText(pauses)}. To end it: gnt-ha resume --all`;
   return pauses.length === 0 ? [] : [{ code: 'GNH320', text }];
 }
 
-function listNodeProblems({ plan, repairs }: HealthFacts): readonly Problem[] {
+function listNodeProblems({ snapshot, plan, repairs }: HealthFacts): readonly Problem[] {
   return plan.states.flatMap(({ node, state, reasons }): readonly Problem[] => {
     const isOffline = plan.input.offlineInGaneti.includes(node);
     const fault = repairs?.incidents.find(
@@ -264,9 +272,23 @@ function listNodeProblems({ plan, repairs }: HealthFacts): readonly Problem[] {
     const decision = plan.offline.find((entry) => entry.node === node);
     const isBlocked = decision?.kind === 'blocked';
     const why = isBlocked ? `, and not marked offline: ${decision.text}` : `: ${reasons[0]?.text ?? ''}`;
-    const text = `${node} is ${state}${why}. See: gnt-ha why ${node}`;
+    const remedy =
+      (isBlocked && decision.rule === 'evidence' && findFencingRemedy(snapshot, node)) ||
+      `See: gnt-ha why ${node}`;
+    const text = `${node} is ${state}${why}. ${remedy}`;
     return [{ code: isBlocked ? codeOfBlocker(decision.rule) : 'GNH376', node, text }];
   });
+}
+
+/** Only after a failed attempt. A false confirmation lets instances run twice. */
+function findFencingRemedy(
+  { cluster: { answer, names } }: Inspection['snapshot'],
+  node: string,
+): string | undefined {
+  const name = pacemakerNameOf(names, node);
+  const events = answer.kind === 'ok' && answer.state.stonithEnabled ? answer.state.fenceEvents : [];
+  if (!events.some(({ target, status }) => target === name && status === 'failed')) return undefined;
+  return `Repair its fence device. Or cut its power by hand, and only then run: stonith_admin --confirm ${name}`;
 }
 
 function isActing({ plan, snapshot }: HealthFacts): boolean {

@@ -1,6 +1,6 @@
 // Decides which notifications are due: a node failed, the recovery is complete, something needs a person, that is over.
 
-import { formatCount, formatTime, listSome } from '../env/format.ts';
+import { formatTime, listSome } from '../env/format.ts';
 import type { ClusterHealth, Problem } from '../health/rules.ts';
 import { isUnwell } from '../health/rules-instances.ts';
 import { formatProblem, outlineProblem, summarizeInstances } from '../health/texts.ts';
@@ -218,11 +218,11 @@ function announceProblems(
   if (!fresh.some(([key, waitMs]) => uptimeMs - (present[key] ?? uptimeMs) >= waitMs)) return logbook;
   const open = fresh.map(([key]) => key);
   const news = health.problems.filter((problem) => open.includes(toKey(problem)));
-  // The danger to the quorum follows from another problem.
-  const first = news.find(({ code }) => code !== 'GNH375') ?? news[0];
+  const [first] = news;
   const down = open.flatMap((key) => /^instance (.*)/.exec(key)?.[1] ?? []);
-  const title =
-    first === undefined ? `${formatCount(down.length, 'more instance')} not well` : outlineProblem(first);
+  // The message about the end repeats this title, when other instances may be down.
+  const what = first === undefined ? 'more instances are not well' : outlineProblem(first);
+  const title = down.length === 0 ? what : `${what}; affects ${listSome(down)}`;
   const problems = shorten(health.problems.map(formatProblem));
   const names = down.length === 0 ? '' : `Not well: ${listSome(down)}.\n`;
   const text = `${describeState(health, facts)}\n${names}\nproblems:\n${indent(problems)}`;

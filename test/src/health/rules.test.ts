@@ -57,7 +57,7 @@ describe('the health of a cluster', () => {
     const { problems } = assess({ repairs: repairsOf({ reasons }), mayFail: 0 });
     assert.deepEqual(
       problems.map((problem) => problem.slice(0, 6)),
-      ['GNH430', 'GNH375', 'GNH400'],
+      ['GNH430', 'GNH400', 'GNH375'],
     );
   });
 });

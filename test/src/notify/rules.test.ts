@@ -164,3 +164,12 @@ it('a name cannot add a header to a mail', () => {
   const [{ subject } = assert.fail('no message')] = run([[100, degraded({ ...DOWN, node: 'b\r\nBcc: x' })]]);
   assert.match(subject, /^[ -~]+$/);
 });
+
+it('the end of a problem names its instance, because another one may be down by then', () => {
+  const messages = run([
+    [100, withDown('web')],
+    [120, degraded('GNH320')],
+  ]);
+  const subjects = messages.map(({ subject }) => subject);
+  assert.ok(subjects.includes('small: over: an instance does not run; affects web'), subjects.join('\n'));
+});
