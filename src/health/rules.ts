@@ -251,7 +251,7 @@ function listPauses({ overrides, nowMs }: Inspection['snapshot']): readonly Prob
   return pauses.length === 0 ? [] : [{ code: 'GNH320', text }];
 }
 
-function listNodeProblems({ snapshot, plan, repairs }: HealthFacts): readonly Problem[] {
+function listNodeProblems({ snapshot, plan, repairs, found }: HealthFacts): readonly Problem[] {
   return plan.states.flatMap(({ node, state, reasons }): readonly Problem[] => {
     const isOffline = plan.input.offlineInGaneti.includes(node);
     const fault = repairs?.incidents.find(
@@ -268,6 +268,11 @@ function listNodeProblems({ snapshot, plan, repairs }: HealthFacts): readonly Pr
     if (isOffline) {
       const text = `${node} is down, and offline in Ganeti. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back ${node}. Or remove it: gnt-node remove ${node}`;
       return [{ code: 'GNH376', node, text, isPublic: true }];
+    }
+    if (state === 'left') {
+      const isPlanned = found.some((problem) => problem.code === 'GNH335' && problem.node === node);
+      const text = `${node} was shut down, or its Pacemaker was stopped. Start it again. See: gnt-ha why ${node}`;
+      return isPlanned ? [] : [{ code: 'GNH376', node, text, isPublic: true }];
     }
     const decision = plan.offline.find((entry) => entry.node === node);
     const isBlocked = decision?.kind === 'blocked';

@@ -8,7 +8,7 @@ import { NOTIFY_LOCK } from '../env/paths.ts';
 import { NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { type ClusterView, viewCluster } from '../health/observe.ts';
-import { OwnLogbook } from '../report/logbook.ts';
+import { OwnLogbook, removeLogbook } from '../report/logbook.ts';
 import { withLock } from '../state/lock.ts';
 import { readDaemonProgress } from '../state/progress.ts';
 import { listReceivers } from '../state/receivers.ts';
@@ -51,10 +51,10 @@ async function isMasterOnAnotherHost(env: Env, { masterIp }: Ssconf): Promise<bo
  * never be announced again. Scenario: `a-node-that-is-no-candidate-tells-each-loss-of-quorum`.
  */
 function forgetProblems(env: Env, { masterCandidates, primaryIps }: Ssconf): void {
-  if (masterCandidates.some((node) => env.host.addresses().includes(primaryIps.get(node) ?? ''))) return;
-  const logbook = new OwnLogbook(env);
-  const messages = logbook.content.messages.map((message) => ({ ...message, open: [] }));
-  logbook.replace({ ...logbook.content, messages });
+  const isCandidate = masterCandidates.some((node) =>
+    env.host.addresses().includes(primaryIps.get(node) ?? ''),
+  );
+  if (!isCandidate) removeLogbook(env);
 }
 
 /** One node of each partition sends: the master, or else the first member. Without Pacemaker no other node is known. */

@@ -57,6 +57,14 @@ function store(env: Pick<Env, 'files'>, logbook: Logbook): Logbook {
   return merged;
 }
 
+/**
+ * For a node that is no candidate. It must not change its copy instead: later the master would take that change.
+ * Scenario: `a-drained-node-does-not-make-the-master-forget-a-problem`.
+ */
+export function removeLogbook({ files }: Pick<Env, 'files'>): void {
+  for (const file of [LOGBOOK_FILE, SPARE_LOGBOOK_FILE]) files.remove(file);
+}
+
 /** The hook on a master candidate: keeps the logbook of the master, and answers with all that this node has. */
 export function answerWithLogbook(env: Pick<Env, 'files' | 'vars'>): string {
   return pack(store(env, unpack(env.vars.GANETI_MAINTD_REQUEST)));

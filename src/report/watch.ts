@@ -111,6 +111,9 @@ export class FailureWatch {
     const [cluster, ssconf, { clock, log }] = [this.#cluster, this.#ssconf, this.#env];
     if (ssconf === undefined) return;
     const mark = `${this.#logbook.changes} ${cluster?.ring}`;
+    // A node that is no candidate removes its copy.
+    for (const node of this.#copies.keys())
+      if (!ssconf.masterCandidates.includes(node)) this.#copies.delete(node);
     for (const node of ssconf.masterCandidates) {
       const address = ssconf.primaryIps.get(node);
       const copy = this.#copies.get(node) ?? { mark: '', dueMs: 0 };

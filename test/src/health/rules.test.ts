@@ -52,6 +52,12 @@ describe('the health of a cluster', () => {
     assert.equal(problems.at(-1), 'GNH433 web is down: no tag. See: gnt-ha repair status');
   });
 
+  it('has one problem for a node that was shut down for its maintenance', () => {
+    const found = [{ code: 'GNH335', node: 'b', text: 'x' }] as const;
+    assert.deepEqual(assess({ found }, { state: 'left clean-stop' }).problems, ['GNH335 x']);
+    assert.match(assess({}, { state: 'left clean-stop' }).problems.join(), /GNH376 b was shut down/);
+  });
+
   it('names a second copy before all other problems', () => {
     const reasons = (['GNH400', 'GNH430'] as const).map((code) => ({ code, text: 'web', sinceMs: NOW }));
     const { problems } = assess({ repairs: repairsOf({ reasons }), mayFail: 0 });
