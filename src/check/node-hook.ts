@@ -79,12 +79,12 @@ export async function reportReadiness(env: Env): Promise<Readiness> {
   const request = v.parse(REQUEST, parseJson(env.vars.GANETI_MAINTD_REQUEST ?? ''));
   const { dataDir, paths, candidate } = request;
   if (request.isPathsOnly === true) return reportPaths(env, paths);
-  const [fencing, bmcAddresses, sbd, obstacles, cron] = await Promise.all([
+  const [fencing, bmcAddresses, sbd, obstacles, notify] = await Promise.all([
     askFencer(env, request),
     readOwnBmcAddresses(env),
     reportSbd(env),
     candidate === undefined ? [] : findObstacles(env, dataDir, candidate),
-    env.run({ program: 'pidof', args: ['cron', 'crond'], timeoutMs: TIMEOUT_MS }),
+    reportReceivers(env),
   ]);
   const configuration = candidate === undefined ? undefined : readOwnConfiguration(env, dataDir);
   return {
@@ -92,12 +92,29 @@ export async function reportReadiness(env: Env): Promise<Readiness> {
     ...fencing,
     bmcAddresses: [...bmcAddresses],
     sbd,
-    notify: { ...listReceivers(env), hasCron: cron.kind === 'exited' && cron.code === 0 },
+    notify,
     simulations: [...listAllSimulations(env)],
     obstacles: obstacles.flatMap((found) => (typeof found === 'string' ? [found] : [])),
     doubts: obstacles.flatMap((found) => (typeof found === 'string' ? [] : [found.doubt])),
     ...(configuration?.kind === 'known' && { serial: configuration.serial }),
   };
+}
+
+/** What the receivers of setup need, by the beginning of their names. */
+const SENDERS = { 'setup-mail-': 'sendmail', 'setup-webhook-': 'curl' } as const;
+
+async function reportReceivers(env: Env): Promise<NonNullable<Readiness['notify']>> {
+  const succeeds = async (program: string, ...args: readonly string[]): Promise<boolean> => {
+    const outcome = await env.run({ program, args, timeoutMs: TIMEOUT_MS });
+    return outcome.kind === 'exited' && outcome.code === 0;
+  };
+  const { receivers, refusals } = listReceivers(env);
+  for (const [prefix, program] of Object.entries(SENDERS)) {
+    const isNeeded = receivers.some((name) => name.startsWith(prefix));
+    if (isNeeded && !(await succeeds('sh', '-c', 'command -v "$0"', program)))
+      refusals.push(`${program} is missing, so this node could not notify. Install it`);
+  }
+  return { receivers, refusals, hasCron: await succeeds('pidof', 'cron', 'crond') };
 }
 
 /** Starts no process, because the maintenance daemon asks this again and again. */

@@ -1,11 +1,12 @@
 // Observes the cluster from this host, and assesses its health.
 
+import { queryLostMonitors } from '../check/read-cib.ts';
 import { listLoweredProtection } from '../cluster/rules/protection.ts';
 import { countTolerableFailures, listMayBeOff } from '../cluster/rules/quorum.ts';
 import { areMastersSame, successorsOf } from '../cluster/rules/successors.ts';
 import { without } from '../cluster/rules/votes.ts';
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
+import { listSome, stackOf } from '../env/format.ts';
 import { readFencingSetup } from '../fencing/devices.ts';
 import { readClusterName } from '../ganeti/ssconf.ts';
 import { readMissingReasons } from '../nodes/missing.ts';
@@ -75,7 +76,11 @@ export async function viewCluster(
     repairs: readRepairsFor(env, caller),
     brokenDevices: await readBrokenDevices(env, placement),
   };
-  const found = findProblems(env, inspection, daemonSetting, caller);
+  const isAsked = inspection.snapshot.onMaster && caller === undefined && placement !== undefined;
+  const found = [
+    ...(isAsked ? await findLostMonitors(env) : []),
+    ...findProblems(env, inspection, daemonSetting, caller),
+  ];
   return {
     ...facts,
     kind: 'seen',
@@ -94,6 +99,12 @@ async function readBrokenDevices(
   const ids = placement?.brokenDevices ?? [];
   const devices = ids.length === 0 ? [] : readFencingSetup(await readStoredConfiguration(env)).devices;
   return ids.map((id) => devices.find((device) => device.id === id) ?? { id, options: {} });
+}
+
+async function findLostMonitors(env: Env): Promise<readonly Problem[]> {
+  const lost = (await queryLostMonitors(env, TIMEOUT_MS)) ?? [];
+  const text = `Pacemaker no longer monitors ${listSome(lost)}, so a failure may not be handled. Run: crm_resource --cleanup`;
+  return lost.length === 0 ? [] : [{ code: 'GNH381', text, isPublic: true }];
 }
 
 function findProblems(

@@ -101,6 +101,7 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
     ...secondCopies,
     ...listRedundancyProblems(facts),
     ...listFencingProblems(facts),
+    ...snapshot.ssconf.nodeList.flatMap((node) => findUnmanaged(snapshot, node) ?? []),
     ...listPauses(snapshot),
     ...ofNodes,
     ...findBlockedOfflineJobs(snapshot),
@@ -109,7 +110,10 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
   const isLastVote = answer.state.quorum && facts.mayFail === 0;
   const problems = [...named, ...findUnwell(instances ?? [], named), ...(isLastVote ? [LAST_VOTE] : [])];
   // Repairs that cannot go on are not under way.
-  const isBlocked = facts.plan.offline.some(({ kind }) => kind === 'blocked') || reasons.some(stopsRepairs);
+  const isBlocked =
+    facts.plan.offline.some(({ kind }) => kind === 'blocked') ||
+    reasons.some(stopsRepairs) ||
+    hasLostMonitors(facts);
   if (isActing(facts) || (repairs?.open === true && !isBlocked))
     return { state: 'acting', problems, instances };
   if (problems.length > 0) return { state: 'degraded', problems, instances };
@@ -140,7 +144,9 @@ function limitProtection(facts: HealthFacts, reasons: readonly Reason[]): Health
   const common = findCommonRisk(facts, reasons);
   const apply = (line: InstanceHealth): InstanceHealth => {
     // Only the trial of `gnt-ha check` shows whether another way of fencing is left.
-    const limit = common ?? (listBrokenDevices(facts, line.node).length > 0 ? 'not-checked' : undefined);
+    const isInDoubt = hasLostMonitors(facts) || listBrokenDevices(facts, line.node).length > 0;
+    const own = findUnmanaged(facts.snapshot, line.node) === undefined ? undefined : 'no-fencing';
+    const limit = common ?? own ?? (isInDoubt ? 'not-checked' : undefined);
     return limit !== undefined && line.protection === 'protected' ? { ...line, protection: limit } : line;
   };
   return facts.instances?.map(apply) ?? null;
@@ -157,6 +163,22 @@ function findCommonRisk(
   if (answer.state.maintenanceMode || findFencingOff(answer, snapshot.settings.evidence).length > 0)
     return 'no-fencing';
   return reasons.some(stopsRepairs) ? 'repairs-stopped' : undefined;
+}
+
+function hasLostMonitors({ found }: HealthFacts): boolean {
+  return found.some(({ code }) => code === 'GNH381');
+}
+
+/** Returns a problem if this node is in the maintenance mode of Pacemaker. */
+function findUnmanaged(
+  { cluster: { states, names } }: Inspection['snapshot'],
+  node: string,
+): Problem | undefined {
+  const seen = states.find((entry) => entry.node === node);
+  if (seen?.state !== 'member' || !seen.reasons.some(({ rule }) => rule === 'maintenance')) return undefined;
+  const remedy = `crm_attribute --node ${pacemakerNameOf(names, node)} --name maintenance --delete`;
+  const text = `${node} is in the maintenance mode of Pacemaker, so its failure would not be handled. To end it: ${remedy}`;
+  return { code: 'GNH335', node, text, isPublic: true };
 }
 
 function listBrokenDevices(
@@ -296,9 +318,12 @@ function findFencingRemedy(
   return `Repair its fence device. Or cut its power by hand, and only then run: stonith_admin --confirm ${name}`;
 }
 
-function isActing({ plan, snapshot }: HealthFacts): boolean {
+/** Without its monitor no agent may ever carry out the plan. */
+function isActing(facts: HealthFacts): boolean {
+  const { plan, snapshot } = facts;
   return (
-    plan.nodes.some(isUnderWay) || snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true
+    (plan.nodes.some(isUnderWay) && !hasLostMonitors(facts)) ||
+    snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true
   );
 }
 

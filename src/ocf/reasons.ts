@@ -98,6 +98,7 @@ export const REASONS = {
   GNH378: 'no master',
   GNH379: 'a fence device is stopped',
   GNH380: 'the master cannot be asked',
+  GNH381: 'Pacemaker has lost a monitor',
 
   GNH385: 'a node stays away',
   GNH386: 'no proof for a node that stays away',

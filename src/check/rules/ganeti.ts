@@ -313,7 +313,7 @@ function assessNotifications({ readiness, daemonProblems }: MasterFacts, facts: 
         ? undefined
         : warning(
             `cron does not run on ${withoutCron}, so a lost quorum may not be told`,
-            'Run there: apt-get install cron',
+            'Install it there, and run: systemctl enable --now cron',
           ),
       stuck && warning(`${stuck.code} ${stuck.text}`, ''),
       unresponsive,

@@ -40,6 +40,8 @@ export interface KnownEvent {
   readonly id: string;
   readonly action: string;
   readonly firstSeenMs: number;
+  /** Only for texts, and only if it is earlier. It is by the clock of the host that did the fencing. */
+  readonly completedMs?: number;
   /** False if the node may have rejoined after this fencing without this host noticing. */
   readonly wasObserved: boolean;
   /** Why `wasObserved` is false. */
@@ -135,9 +137,9 @@ export function findFencingEvidence(
   return { kind: 'not-observed', events, text };
 }
 
-/** The time is when this host first saw the event, by its own clock. */
-function describeEvent({ action, firstSeenMs }: KnownEvent): string {
-  return `fenced${action === 'off' ? '' : ` by a ${action}`} at ${formatTime(firstSeenMs)}`;
+/** Names the same time as `gnt-ha report`, however late this host has seen the event. */
+function describeEvent({ action, firstSeenMs, completedMs }: KnownEvent): string {
+  return `fenced${action === 'off' ? '' : ` by a ${action}`} at ${formatTime(completedMs ?? firstSeenMs)}`;
 }
 
 /** Corosync increases the ring sequence number by at least this much for each new ring (totemsrp.c). */
@@ -336,10 +338,12 @@ function updateEvents(memory: NodeObservations, presence: Presence, nowMs: numbe
 }
 
 function toKnownEvent(event: SeenEvent, doubt: string | undefined, nowMs: number): KnownEvent {
+  const { completedMs = nowMs } = event;
   return {
     id: event.id,
     action: event.action,
     firstSeenMs: nowMs,
+    ...(completedMs >= 0 && completedMs < nowMs ? { completedMs: Math.floor(completedMs) } : {}),
     wasObserved: doubt === undefined,
     ...(doubt === undefined ? {} : { doubt }),
     goneSince: false,

@@ -46,6 +46,7 @@ function isKnownEvent(value: unknown): boolean {
     typeof value.id === 'string' &&
     typeof value.action === 'string' &&
     isValidTime(value.firstSeenMs) &&
+    (value.completedMs === undefined || isValidTime(value.completedMs)) &&
     typeof value.wasObserved === 'boolean' &&
     (value.doubt === undefined || typeof value.doubt === 'string') &&
     typeof value.goneSince === 'boolean' &&

@@ -1,8 +1,10 @@
 // For each line of `gnt-ha check`: how to cause its fault in a real cluster, and how to mend it.
 // The drill test/lab/drills/check.drill.ts does this.
 
+import assert from 'node:assert/strict';
 import type { CheckStatus } from '../../../src/check/rules/finding.ts';
 import { SETTLE } from '../../lab/drills/drill-lab.ts';
+import { check } from '../../lab/drills/ready.ts';
 import { addInstances, withBlockStorage } from '../../lab/instances.ts';
 import { type Lab, NotYet } from '../../lab/lab.ts';
 
@@ -19,6 +21,7 @@ interface Fault {
 const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
 const BACKEND = '/usr/share/ganeti/default/ganeti/backend.py';
 const RAPI = '/var/lib/ganeti/rapi.pem';
+const MAIL_RECEIVER = '/etc/ganeti-ha/notify.d/setup-mail-00000000';
 const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
 
 export const runOn = (host: string, script: string) => (lab: Lab) =>
@@ -37,6 +40,15 @@ export const FAULTS: readonly Fault[] = [
     status: 'warning',
     make: 'install -m 755 /bin/true /etc/ganeti-ha/notify.d/only-here',
     mend: 'rm /etc/ganeti-ha/notify.d/only-here',
+  },
+  {
+    id: 'notifications',
+    status: 'warning',
+    make: async (lab) => {
+      await runOn('h1', `gnt-cluster command -- install -m 755 /bin/true ${MAIL_RECEIVER}`)(lab);
+      assert.match(JSON.stringify(await check(lab)), /h2\.lab\.test: sendmail is missing/);
+    },
+    mend: `gnt-cluster command rm ${MAIL_RECEIVER}`,
   },
   {
     id: 'fencing-enabled',
@@ -148,6 +160,8 @@ export const FAULTS: readonly Fault[] = [
       const record = `cibadmin --query --xpath '//lrm_rsc_op[@id="ganeti-node_monitor_20000"]'`;
       await runOn('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=false; ${SETTLE}`)(lab);
+      const { stdout } = await runOn('h2', 'gnt-ha status || true')(lab);
+      assert.match(stdout, /GNH381 Pacemaker no longer monitors ganeti-node on h1/);
     },
     mend: `gnt-ha resume --all; pcs resource cleanup; ${SETTLE}`,
   },

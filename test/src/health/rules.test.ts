@@ -72,6 +72,7 @@ describe('an instance that the planner would fail over is not protected', () => 
   const cases: readonly (readonly [string, Given, string])[] = [
     ['if the next failure costs the quorum', { mayFail: 0 }, 'no-quorum'],
     ['if the votes are not known', { mayFail: null }, 'not-checked'],
+    ['if Pacemaker has lost a monitor', { found: [{ code: 'GNH381', text: '' }] }, 'not-checked'],
     ['if the daemon is stuck', { found: [{ code: 'GNH409', text: '' }] }, 'repairs-stopped'],
   ];
   for (const [title, given, protection] of cases)
@@ -108,6 +109,22 @@ describe('a fence device that Pacemaker has stopped', () => {
     const { problems } = assess(stopped({ pcmk_host_list: 'b' }), { state: 'fenced fencing-proven' });
     assert.doesNotMatch(problems.join(), /GNH379/);
   });
+});
+
+it('a node that waits for a lost monitor to mark it offline is no sign of work', () => {
+  const fenced = { state: 'fenced fencing-proven' } as const;
+  assert.equal(assess({}, fenced).state, 'acting');
+  assert.equal(assess({ found: [{ code: 'GNH381', text: 'x' }] }, fenced).state, 'degraded');
+});
+
+it('a node in the maintenance mode of Pacemaker is a problem, and its instances are not protected', () => {
+  const instances = [lineOf('web', { node: 'b' }), lineOf('db', { node: 'c' })];
+  const { health } = clusterView({ state: 'member maintenance' }, { instances });
+  assert.match(health.problems.map(formatProblem).join(), /GNH335 b is in the maintenance mode of Pacemaker/);
+  assert.deepEqual(
+    health.instances?.map(({ protection }) => protection),
+    ['no-fencing', 'protected'],
+  );
 });
 
 it('a node that has asked the master in vain does not say "healthy"', () => {
