@@ -82,6 +82,16 @@ async function compareRefusals(count: number): Promise<void> {
   assert.deepEqual([...seen].sort(), [...REFUSALS, 'none'].sort(), 'the clusters try each rule');
 }
 
+/** For hail a location with rivals costs the same, however many they are. Among those we prefer fewer rivals. */
+function weighLikeHail(broken: readonly BrokenRule[]): number {
+  const locations = new Set(broken.flatMap(({ rule, text }) => (rule === 'location-tag' ? [text] : [])));
+  const others = broken.filter(({ rule }) => rule !== 'location-tag');
+  return others.reduce(
+    (sum, { rule, weight }) => sum + (REFUSALS.includes(rule) ? 100 : weight),
+    locations.size,
+  );
+}
+
 async function compareLocations(count: number): Promise<void> {
   const clusters = generateClusters(count, true);
   const answers = await askRealHail(
@@ -91,11 +101,7 @@ async function compareLocations(count: number): Promise<void> {
   for (const [index, cluster] of clusters.entries()) {
     const [[instance, chosen] = []] = answers[index] ?? [];
     if (instance === undefined || chosen === undefined) continue;
-    const weigh = (node: string): number =>
-      assess(cluster, instance, node).reduce(
-        (sum, { rule, weight }) => sum + (REFUSALS.includes(rule) ? 100 : weight),
-        0,
-      );
+    const weigh = (node: string): number => weighLikeHail(assess(cluster, instance, node));
     const weights = listTargets(cluster)
       .map(weigh)
       .filter((weight) => weight < 100);

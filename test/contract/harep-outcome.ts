@@ -1,6 +1,7 @@
 // Describes what harep or gnt-ha has done to a cluster, so that both can be compared.
 
 import { BEHIND_TAG } from '../../src/instances/rules/mirror.ts';
+import { isDepartureTag } from '../../src/state/departure-tags.ts';
 import type { ClusterInstance } from '../luxi-cluster/cluster.ts';
 import type { ClusterOpcode } from '../luxi-cluster/opcode.ts';
 import type { LuxiCluster } from '../luxi-cluster/server.ts';
@@ -53,7 +54,7 @@ function lineOf(luxid: LuxiCluster, instance: ClusterInstance): string {
   );
   const done = opcodesOn(luxid, name).join(', ');
   const tagText = tags
-    .filter((tag) => !isMirrorTag(tag))
+    .filter((tag) => !isMirrorTag(tag) && !isDepartureTag(tag))
     .map(tagWords)
     .sort()
     .join(', ');

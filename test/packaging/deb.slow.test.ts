@@ -12,9 +12,13 @@ import { debianChangelog, readReleases } from '../../packaging/deb/release.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const DIAGNOSE = './usr/share/ganeti-ha/node-diagnose-commands/';
+const CRON = '/etc/cron.d/ganeti-ha-notify';
+const LOGROTATE = '/etc/logrotate.d/ganeti-ha';
 const HOOKS = [
+  '/etc/ganeti/hooks/maintd-check-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-diagnose-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-guests-post.d/ganeti-ha',
+  '/etc/ganeti/hooks/maintd-logbook-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-repair-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-reports-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-shun-post.d/ganeti-ha',
@@ -42,6 +46,7 @@ describe('the Debian package', () => {
     const link = (hook: string) =>
       `./etc/ganeti/hooks/${hook}.d/ganeti-ha -> /usr/share/ganeti-ha/ganeti-hook`;
     assert.deepEqual(files.sort(), [
+      `.${CRON}`,
       link('cluster-rename-post'),
       ...['modify', 'start'].map(
         (name) => `./etc/ganeti/hooks/instance-${name}-pre.d/ganeti-ha -> /usr/share/ganeti-ha/instance-hook`,
@@ -50,6 +55,7 @@ describe('the Debian package', () => {
       ...['node-add-post', 'node-modify-post', 'node-modify-pre', 'node-remove-post', 'node-remove-pre'].map(
         link,
       ),
+      `.${LOGROTATE}`,
       './usr/lib/ganeti-ha/ganeti-ha',
       './usr/lib/ganeti-ha/ganeti-shun -> ganeti-ha',
       './usr/lib/ocf/resource.d/ganeti/ganeti-master -> ../../../ganeti-ha/ganeti-ha',
@@ -67,9 +73,16 @@ describe('the Debian package', () => {
       './usr/share/doc/ganeti-ha/copyright',
       './usr/share/doc/ganeti-ha/third-party.txt.gz',
       './usr/share/fish/vendor_completions.d/gnt-ha.fish',
+      './usr/share/ganeti-ha/bmc-password',
       './usr/share/ganeti-ha/ganeti-hook',
+      './usr/share/ganeti-ha/instance-hook',
+      './usr/share/ganeti-ha/ipmitool',
       './usr/share/ganeti-ha/monitoring/ganeti-ha-dashboard.json',
       './usr/share/ganeti-ha/monitoring/ganeti-ha.rules.yml',
+      './usr/share/ganeti-ha/notify/mail',
+      './usr/share/ganeti-ha/notify/webhook',
+      './usr/share/ganeti-ha/qdevice-certificate',
+      './usr/share/ganeti-ha/second-password',
       './usr/share/lintian/overrides/ganeti-ha',
       './usr/share/man/man7/ocf_ganeti_ganeti-master-promotable.7.gz',
       './usr/share/man/man7/ocf_ganeti_ganeti-master.7.gz',
@@ -97,9 +110,9 @@ describe('the Debian package', () => {
       );
   });
 
-  it('keeps changes of the administrator to the hooks', () => {
+  it('keeps changes of the administrator to the files in /etc', () => {
     const conffiles = execFileSync('dpkg-deb', ['--info', deb, 'conffiles'], { encoding: 'utf8' });
-    assert.deepEqual(conffiles.trim().split('\n'), HOOKS);
+    assert.deepEqual(conffiles.trim().split('\n'), [CRON, ...HOOKS, LOGROTATE]);
   });
 
   it('depends on the programs that the agents call and on the libraries of the binary', () => {

@@ -82,7 +82,10 @@ describe('stop of ganeti-master', { concurrency: 3 }, () => {
       prepare(world);
       assertExit(await world.run('ganeti-master', 'stop', { ...STOP, ...options }), 0, /^$/);
       assert.deepEqual(living(pids), effect === 'stops' ? [] : pids);
-      assertExit(await world.run('ganeti-master', 'monitor'), 7);
+      const probe = await world.run('ganeti-master', 'monitor');
+      // A luxid without quorum must not pass as stopped.
+      if (options === RELEASE) assertExit(probe, 1, /^GNH110 /);
+      else assertExit(probe, 7);
     });
 
   inWorld('stops suspended master daemons within seconds without quorum', {}, async (world) => {
