@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, before, type TestContext, test } from 'node:test';
 import type { Browser, Page } from 'playwright-core';
 import * as v from 'valibot';
 import { REPORT_SHAPE } from '../../../src/cli/json-shapes.ts';
@@ -41,6 +41,18 @@ after(async () => {
   await browser?.close();
   await closeLab(lab);
 });
+
+let failed: string | undefined;
+
+/** Each step counts the messages of those before it. So after a failure the others are skipped. */
+function step(title: string, run: (t: TestContext) => Promise<void>): void {
+  test(title, async (t) => {
+    if (failed !== undefined) return t.skip(`"${failed}" has failed`);
+    failed = title;
+    await run(t);
+    failed = undefined;
+  });
+}
 
 async function gntHa(host: string, ...words: readonly string[]): Promise<string> {
   const { stdout, stderr } = await lab.exec(host, ['gnt-ha', ...words], { check: false, timeoutMs: 120_000 });
@@ -81,7 +93,7 @@ async function takePictures(page: Page, name: string): Promise<void> {
   assert.equal(backgrounds.size, screens.length);
 }
 
-test('before setup each command says once what to do, and setup ends with the check', async (t) => {
+step('before setup each command says once what to do, and setup ends with the check', async (t) => {
   for (const command of ['status', 'check', 'report'])
     assert.match(await gntHa('h1', command), /^[^\n]*gnt-ha setup\n$/, command);
   const output = await runSetup(lab, ...receivers.options);
@@ -91,8 +103,9 @@ test('before setup each command says once what to do, and setup ends with the ch
   assert.match(output, /\[(\d+)\/\1\] .*Running gnt-ha check.*\nDone/s);
   assert.equal((await check(lab)).results.find(({ id }) => id === 'notifications')?.status, 'ok');
   const { stdout: sockets } = await lab.exec('h2', 'ss -Hlunp | grep corosync');
-  const ports = [...new Set(sockets.match(/(?<=:)\d+(?= )/g))].toSorted().join(' and ');
-  assert.ok(readFileSync(join(projectDir, 'README.md'), 'utf8').includes(`UDP ports ${ports}.`), sockets);
+  // The README's second port is that of a second link.
+  const [, port = ''] = /UDP ports (\d+) and/.exec(readFileSync(join(projectDir, 'README.md'), 'utf8')) ?? [];
+  assert.deepEqual(sockets.match(/(?<=:)\d+(?= )/g), [port]);
   await lab.exec('h2', ['gnt-ha', 'notify', '--test']);
   assert.match((await waitForMessages(1)).text, /test from h2/);
 });
@@ -128,53 +141,59 @@ async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number)
   assert.deepEqual(await page.locator('.problems li').allTextContents(), report.left);
 }
 
-test('after a power cut of the master all say the same, although a script hangs and the webhook is down', async (t) => {
-  const hangs = `printf '#!/bin/sh\\nsleep 999\\n' >${NOTIFY_DIR}/hangs; chmod 755 ${NOTIFY_DIR}/hangs`;
-  for (const host of lab.hosts) await lab.exec(host, hangs);
-  await withGuests(lab, t, { shop: 'master', mail: 'master', wiki: 'second' }, async ({ client }) => {
-    await waitForStatus(lab, /^instances +3 running; 3 protected$/m);
-    browser = await openBrowser(lab, OUTSIDE);
-    const page = await browser.newPage();
-    page.setDefaultTimeout(90_000);
-    await page.goto(`http://${clusterName}:1816/ui`);
-    await page.getByText('Instances: 3 running; 3 protected').waitFor();
-    assert.equal(await page.locator('h1').textContent(), 'The cluster is healthy.');
-    await takePictures(page, 'before');
-    await receivers.stopWebhook();
-    const killedMs = Date.now();
-    await lab.kill('h1');
-    await page.getByText(/These data are \d+ s old/).waitFor();
-    await takePictures(page, 'old');
-    await waitUntilSettled(lab, client, ['shop', 'mail']);
-    await receivers.startWebhook();
-    const mail = await waitForMessages(3);
-    for (const line of mail.text.split('\n')) t.diagnostic(line);
-    await assertAllSayTheSame(page, mail, killedMs);
-    assert.ok(await page.locator('#old').isHidden());
-    await takePictures(page, 'after');
-    await page.close();
-  });
-});
+step(
+  'after a power cut of the master all say the same, although a script hangs and the webhook is down',
+  async (t) => {
+    const hangs = `printf '#!/bin/sh\\nsleep 999\\n' >${NOTIFY_DIR}/hangs; chmod 755 ${NOTIFY_DIR}/hangs`;
+    for (const host of lab.hosts) await lab.exec(host, hangs);
+    await withGuests(lab, t, { shop: 'master', mail: 'master', wiki: 'second' }, async ({ client }) => {
+      await waitForStatus(lab, /^instances +3 running; 3 protected$/m);
+      browser = await openBrowser(lab, OUTSIDE);
+      const page = await browser.newPage();
+      page.setDefaultTimeout(90_000);
+      await page.goto(`http://${clusterName}:1816/ui`);
+      await page.getByText('Instances: 3 running; 3 protected').waitFor();
+      assert.equal(await page.locator('h1').textContent(), 'The cluster is healthy.');
+      await takePictures(page, 'before');
+      await receivers.stopWebhook();
+      const killedMs = Date.now();
+      await lab.kill('h1');
+      await page.getByText(/These data are \d+ s old/).waitFor();
+      await takePictures(page, 'old');
+      await waitUntilSettled(lab, client, ['shop', 'mail']);
+      await receivers.startWebhook();
+      const mail = await waitForMessages(3);
+      for (const line of mail.text.split('\n')) t.diagnostic(line);
+      await assertAllSayTheSame(page, mail, killedMs);
+      assert.ok(await page.locator('#old').isHidden());
+      await takePictures(page, 'after');
+      await page.close();
+    });
+  },
+);
 
-test('with 100 nodes and 2,000 instances the page shows the dead node first, and folds the rest', async () => {
-  const page = (await browser?.newPage()) ?? assert.fail('no browser');
-  await page.setContent(statusPage(largeView(), Date.now()));
-  await takePictures(page, 'large');
-  assert.equal(await page.locator('article h3').first().textContent(), 'node77 fenced, offline');
-  assert.deepEqual(
-    [await page.locator('article li').count(), await page.locator('article li:visible').count()],
-    [2_000, 8],
-  );
-  await browser?.close();
-});
+step(
+  'with 100 nodes and 2,000 instances the page shows the dead node first, and folds the rest',
+  async () => {
+    const page = (await browser?.newPage()) ?? assert.fail('no browser');
+    await page.setContent(statusPage(largeView(), Date.now()));
+    await takePictures(page, 'large');
+    assert.equal(await page.locator('article h3').first().textContent(), 'node77 fenced, offline');
+    assert.deepEqual(
+      [await page.locator('article li').count(), await page.locator('article li:visible').count()],
+      [2_000, 8],
+    );
+    await browser?.close();
+  },
+);
 
-test('the return of the node makes the third and last message', async () => {
+step('the return of the node makes the third and last message', async () => {
   for (const host of ['h2', 'h3']) await lab.exec(host, ['rm', `${NOTIFY_DIR}/hangs`]);
   await bringBack(lab, 'h1');
   assert.equal((await waitForMessages(4)).subject, `${clusterName}: healthy again`);
 });
 
-test('a BMC that dies while all is well makes a message', async () => {
+step('a BMC that dies while all is well makes a message', async () => {
   await lab.bmc({ dead: [OUTSIDE] });
   const { subject, text } = await waitForMessages(5);
   assert.equal(subject, `${clusterName}: needs you: a fence device is stopped`);
@@ -183,7 +202,7 @@ test('a BMC that dies while all is well makes a message', async () => {
   assert.match(status, /^cluster +degraded/);
 });
 
-test('the last node says that it has no quorum', async () => {
+step('the last node says that it has no quorum', async () => {
   await Promise.all(['h1', 'h2'].map((host) => lab.kill(host)));
   const { subject, text } = await waitForMessages(6);
   assert.equal(subject, `${clusterName}: needs you: no quorum`);
