@@ -6,6 +6,7 @@ import {
   CIB_FILE,
   type ConfiguredResource,
   configuredAgents,
+  configuredConnections,
   INFINITY,
   isTrue,
   pairsOf,
@@ -17,6 +18,7 @@ import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/too
 /** The parts of Pacemaker's configuration that `gnt-ha check` compares with the documentation. */
 export interface PacemakerSetup {
   readonly agents: readonly AgentSetup[];
+  readonly hasRemoteNodes: boolean;
   readonly constraints: ConstraintSetup;
   readonly fencing: FencingSetup;
   /** Fence devices that Pacemaker never asks whether they answer. */
@@ -69,6 +71,7 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
         agentSetup(agent, await advertisedTimeouts(env, agent.type, timeoutMs), fallbackSeconds),
       ),
     ),
+    hasRemoteNodes: configuredConnections(configuration).length > 0,
     constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
     fencing: readFencingSetup(configuration),
     unmonitored: listFenceResources(configuration).flatMap((device) =>

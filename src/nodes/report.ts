@@ -264,10 +264,11 @@ export function checkFencingEnabled(
 /**
  * Reports a clone without `notify=true`: only the next monitor then finds a failed node. Reads the configuration and
  * not the environment. A recurring monitor keeps the environment of its first call, even after the setting was
- * corrected.
+ * corrected. With remote nodes the clone must not have it: see `NO_NOTIFY_CONFIGURATION`.
  */
 export async function checkNotifyEnabled({ env, call }: ActionContext): Promise<readonly Reason[]> {
-  if (!call.clone || (await roleConfiguration(env))?.notify !== false) return [];
+  const configuration = call.clone ? await roleConfiguration(env) : undefined;
+  if (configuration === undefined || configuration.notify || configuration.hasRemoteNodes) return [];
   return [
     {
       code: 'GNH204',

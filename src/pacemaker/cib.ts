@@ -362,6 +362,7 @@ async function changeProperty(
 interface RoleConfiguration {
   /** `notify=true` on the clone of ganeti-node. */
   readonly notify: boolean;
+  readonly hasRemoteNodes: boolean;
   readonly promotable: boolean;
   readonly nodeParameters: Readonly<Record<string, string>>;
   readonly masterParameters: Readonly<Record<string, string>>;
@@ -397,6 +398,7 @@ export async function roleConfiguration(env: Env): Promise<RoleConfiguration | u
   return {
     notify:
       node?.containers.some((container) => isTrue(pairsOf(container, 'meta_attributes').notify)) === true,
+    hasRemoteNodes: configuredConnections(configuration).length > 0,
     promotable: master?.type === 'ganeti-master-promotable',
     nodeParameters,
     masterParameters,

@@ -101,6 +101,22 @@ export const MEMBERS_ONLY_CONFIGURATION = `<configuration>
 </configuration>
 `;
 
+/**
+ * For a cluster with remote nodes. When a member dies that held a connection, Pacemaker sends the notification for that
+ * remote node through the dead member (`pcmk__connection_host_for_action`, 2.1.5 and 3.0.0). It starts no master until
+ * the timeout of `notify` and `cluster-delay` have passed: two minutes. The next monitor is faster.
+ */
+export const NO_NOTIFY_CONFIGURATION = `<configuration>
+  <resources>
+    <clone id="ganeti-node-clone">
+      <meta_attributes id="ganeti-node-clone-meta_attributes">
+        <nvpair id="ganeti-node-clone-meta_attributes-notify" name="notify" value="false"/>
+      </meta_attributes>
+    </clone>
+  </resources>
+</configuration>
+`;
+
 /** The description of a connection that `gnt-ha setup` made. Only such a connection is removed later. */
 export const OWN_CONNECTION = 'Made by gnt-ha setup';
 

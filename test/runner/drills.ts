@@ -13,10 +13,10 @@ import { runFiles } from './run-files.ts';
 /** Labs that run at the same time. Drills mostly wait, but more labs would overload two CPU cores during fencing. */
 const LABS = isVagrant ? 1 : 2;
 
-/** Each takes more than five minutes. They start first, so that none of them runs alone at the end. */
+/** Each takes more than five minutes. They start first, in this order, so that none of them runs alone at the end. */
 const LONG =
-  `away bring-back check crashes faulty-node guests hooks incidents layouts maintenance migrations mirrors
-  ok-is-proven prediction remote repair repair-interrupted shunning side-by-side strangers told watchdog`.split(
+  `remote ok-is-proven away bring-back check crashes faulty-node guests hooks incidents layouts maintenance
+  migrations mirrors prediction repair repair-interrupted shunning side-by-side strangers told watchdog`.split(
     /\s+/,
   );
 
@@ -55,9 +55,10 @@ async function main(argv: readonly string[]): Promise<number> {
   }
   const startedMs = performance.now();
   const files = drillFiles(positionals);
-  const isLong = (file: string): number => Number(LONG.includes(nameOf(file)));
+  const rank = (file: string): number =>
+    LONG.includes(nameOf(file)) ? LONG.indexOf(nameOf(file)) : LONG.length;
   const first = await runFiles(
-    files.toSorted((left, right) => isLong(right) - isLong(left)),
+    files.toSorted((left, right) => rank(left) - rank(right)),
     { name: 'drills', concurrency: LABS, listsTests: true },
     log,
   );

@@ -23,7 +23,7 @@ import {
 /** Is Pacemaker configured as documented, and would it have quorum? */
 export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   agents: (facts) => findUnmanaged(facts) ?? withSetup(facts, findWrongAgents),
-  notify: (facts) => withSetup(facts, assessNotify),
+  notify: (facts) => withSetup(facts, facts.setup?.hasRemoteNodes === true ? assessNoNotify : assessNotify),
   timeouts: (facts) => withSetup(facts, findShortTimeouts),
   monitors: assessMonitors,
   constraints: assessConstraints,
@@ -83,6 +83,17 @@ function assessNotify(agents: readonly AgentSetup[]): Finding {
     : warning(
         `${first.id} has no notify=true, so a dead node is marked offline up to 20 s later`,
         `Run: pcs resource meta ${first.id} notify=true`,
+      );
+}
+
+/** For a cluster with remote nodes. `NO_NOTIFY_CONFIGURATION` says why. */
+function assessNoNotify(agents: readonly AgentSetup[]): Finding {
+  const notified = agents.find(({ type, notify }) => type === 'ganeti-node' && notify);
+  return notified === undefined
+    ? ok('no failover waits for a notification of a remote node')
+    : warning(
+        `${notified.id} has notify=true. With remote nodes, this can delay a failover by two minutes`,
+        `Run: pcs resource meta ${notified.id} notify=false`,
       );
 }
 

@@ -2,13 +2,14 @@
 
 import { formatCount } from '../../env/format.ts';
 import type { FenceDevice } from '../../fencing/rules.ts';
-import { configuredConnections } from '../../pacemaker/cib.ts';
+import { configuredAgents, configuredConnections } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/tools.ts';
 import {
   fencingConfiguration,
   findOtherAgents,
   keepProperties,
   MEMBERS_ONLY_CONFIGURATION,
+  NO_NOTIFY_CONFIGURATION,
   remoteConfiguration,
 } from '../cib.ts';
 import type { Membership } from './facts.ts';
@@ -55,8 +56,17 @@ export function planConfiguration(
       xml: remoteConfiguration(changed),
     },
   ];
+  const hasRemoteNodes = remote.length > 0 || configuredConnections(present).length > 0;
+  const roles = keepProperties(present).xml.replace(
+    '"notify" value="true"',
+    `"notify" value="${!hasRemoteNodes}"`,
+  );
+  const hasClone = configuredAgents(present).some(({ containers }) =>
+    containers.some(({ attributes }) => attributes.id === 'ganeti-node-clone'),
+  );
   const agents = [
-    !isNodesOnly && { text: AGENTS, xml: keepProperties(present).xml },
+    !isNodesOnly && { text: AGENTS, xml: roles },
+    isNodesOnly && hasRemoteNodes && hasClone && { text: NO_NOTIFY, xml: NO_NOTIFY_CONFIGURATION },
     remote.length > 0 && { text: 'keep the master role on full members', xml: MEMBERS_ONLY_CONFIGURATION },
   ];
   const second = [
@@ -70,6 +80,7 @@ export function planConfiguration(
 }
 
 const AGENTS = 'start the agents that mark a dead node offline, and move the master role';
+const NO_NOTIFY = 'let no failover wait for a notification of a remote node';
 
 function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean): string {
   if (devices.length === 0) return hasWatchdog ? 'rely on the watchdog for fencing' : 'work WITHOUT fencing';

@@ -24,6 +24,8 @@ const NEW_KEY = 'head -c 4096 /dev/urandom >/etc/pacemaker/authkey';
 const AFTER_BOOT = `setsid -w service pacemaker_remote start
 until ss -Hltn sport = :3121 | grep -q .; do sleep 0.5; done`;
 
+const H4_ON_H1 = '<rsc_location id="h4-on-h1" rsc="h4" node="h1" score="100"/>';
+
 const SETUP = `${setupCommand(hostNames(6))} --members 3`;
 
 async function run(lab: Lab, host: string, script: string): Promise<string> {
@@ -82,6 +84,7 @@ async function setUp(lab: Lab): Promise<void> {
   assert.deepEqual([health, mayFail, successors?.able], ['healthy', 1, ['h2', 'h3'].map(fullName)]);
   const remote = nodes.filter(({ pacemaker }) => pacemaker === 'online remote').map(({ node }) => node);
   assert.deepEqual(remote, REMOTE.map(fullName));
+  assert.match(await findingOf(lab, 'notify'), /"ok".*no failover waits/);
   const files = await run(lab, 'h4', 'ls /run/ganeti-ha');
   assert.doesNotMatch(files, /observations/, 'the agent knows that it runs on a remote node');
 }
@@ -144,8 +147,10 @@ async function cutWithoutFencing(lab: Lab): Promise<void> {
   await waitForOffline(lab, 'h6', mended, 90_000);
 }
 
-/** The worst moment: a member is trying to connect to the dead h6. */
+/** The worst moment: the master holds the connection to h4, and a member is trying to connect to the dead h6. */
 async function killMaster(lab: Lab): Promise<void> {
+  await run(lab, 'h1', `cibadmin --create -o constraints --xml-text '${H4_ON_H1}' && crm_resource --wait`);
+  assert.match(await run(lab, 'h1', 'crm_resource --locate --resource h4'), /running on: h1/);
   await run(lab, 'h1', `${SETTLE}; crm_resource --cleanup --resource h6`);
   const isTrying = async (): Promise<boolean> =>
     /<resource id="h6" [^>]*"Starting"/.test(await lab.crmMon('h1'));
@@ -153,9 +158,10 @@ async function killMaster(lab: Lab): Promise<void> {
   assert.equal(await stateOf(lab, 'h6'), 'fenced');
   const killed = Date.now() / 1000;
   await lab.kill('h1');
-  await waitForOffline(lab, 'h1', killed, 120_000);
+  await waitForOffline(lab, 'h1', killed, 100_000);
   assert.match(await masterOf(lab), /^h[23]$/);
   await run(lab, 'h2', 'crm_resource --wait');
+  await run(lab, 'h2', `cibadmin --delete --xml-text '${H4_ON_H1}'`);
   assert.deepEqual(await lab.hostsOn(), ['h2', 'h3', 'h4', 'h5'], 'no living node was fenced');
 }
 

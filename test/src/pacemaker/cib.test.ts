@@ -24,6 +24,7 @@ describe('the configuration of the roles', () => {
     const roles = await roleConfiguration(machine.env);
     assert.partialDeepStrictEqual(roles, {
       notify: true,
+      hasRemoteNodes: false,
       promotable: false,
       nodeParameters: { max_offline: '1', evidence: 'lost' },
     });

@@ -69,6 +69,7 @@ const SETUP: NonNullable<CheckFacts['setup']> = {
   constraints: { colocation: true, order: 'optional', candidates: true, manualFailover: true },
   fencing: { devices: DEVICES, levels: [], hasWatchdog: false },
   unmonitored: [],
+  hasRemoteNodes: false,
 };
 
 const REPORT = {
