@@ -28,13 +28,16 @@ export function writeCib({ configuration, members }: Cluster, member: Member): v
     const pairs = [...(configuration.permanent.get(name) ?? [])];
     return `<node id="${id}" uname="${name}"><instance_attributes id="nodes-${id}">${nvpairs(`nodes-${id}`, pairs)}</instance_attributes></node>`;
   });
-  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="0"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration)}</configuration></cib>\n`;
+  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="0"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}</configuration></cib>\n`;
   const before = member.host.disk.read(CIB_FILE);
   if (before.kind !== 'text' || before.text !== text) member.host.disk.put(CIB_FILE, text, { mode: 0o600 });
 }
 
 /** Only shows that the resources exist, and whether the clone has `notify`. */
-function resourcesXml({ configured, cloneNotify, fenceDevices }: Configuration): string {
+function resourcesXml(
+  { configured, cloneNotify, fenceDevices }: Configuration,
+  members: readonly Member[],
+): string {
   if (!configured) return '<resources/>';
   const [node, master] = ['ganeti-node', 'ganeti-master'].map(
     (type) => `<primitive id="${type}" class="ocf" provider="ganeti" type="${type}"/>`,
@@ -42,7 +45,10 @@ function resourcesXml({ configured, cloneNotify, fenceDevices }: Configuration):
   const notify = nvpairs('ganeti-node-clone', [['notify', String(cloneNotify)]]);
   const meta = `<meta_attributes id="ganeti-node-clone-meta">${notify}</meta_attributes>`;
   const device = fenceDevices ? '<primitive id="bmc" class="stonith" type="fence_bmc"/>' : '';
-  return `<resources><clone id="ganeti-node-clone">${meta}${node}</clone>${master}${device}</resources>`;
+  const connections = members.flatMap(({ name, isRemote }) =>
+    isRemote ? [`<primitive id="${name}" class="ocf" provider="pacemaker" type="remote"/>`] : [],
+  );
+  return `<resources><clone id="ganeti-node-clone">${meta}${node}</clone>${master}${device}${connections.join('')}</resources>`;
 }
 
 /** The cluster options, and the property sets that other programs keep in Pacemaker's configuration. */

@@ -119,8 +119,8 @@ export const CLUSTER_JSON = v.strictObject({
   iallocator: v.optional(v.string(), 'hail'),
   /** How the master role is configured in Pacemaker. */
   master_form: v.optional(v.picklist(['primitive', 'promotable']), 'primitive'),
-  /** The clone's meta attribute `notify`. */
-  notify: v.optional(v.boolean(), true),
+  /** The clone's meta attribute `notify`. Default: as `gnt-ha setup` sets it, which is false with remote nodes. */
+  notify: v.optional(v.boolean()),
   /** `migration-threshold` of the master role. */
   migration_threshold: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1)), 3),
   /** Whether the nodes have an out-of-band program. */

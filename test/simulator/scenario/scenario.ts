@@ -173,7 +173,7 @@ function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
     stonithAction: cluster.stonith_action,
     concurrentFencing: cluster.concurrent_fencing,
     twoNode: cluster.hosts.length - cluster.remote.length === 2,
-    cloneNotify: cluster.notify,
+    cloneNotify: cluster.notify ?? cluster.remote.length === 0,
     masterForm: cluster.master_form,
     monitorMs: cluster.monitor_seconds * 1_000,
     migrationThreshold: cluster.migration_threshold,

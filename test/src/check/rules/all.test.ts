@@ -507,6 +507,12 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['the node agent twice', setup({ agents: [...AGENTS, agent('ganeti-node')] }), 'failed', 'agents'],
   ['no resource for the master', setup({ agents: AGENTS.slice(0, 1) }), 'failed', 'agents'],
   ['no notify', nodeAgent({ notify: false }), 'warning', 'notify'],
+  ['notify and remote nodes', setup({ hasRemoteNodes: true }), 'warning', 'notify'],
+  [
+    'remote nodes and no notify',
+    setup({ hasRemoteNodes: true, agents: AGENTS.with(0, agent('ganeti-node', { notify: false })) }),
+    'ok',
+  ],
   ['an agent that does not answer', nodeAgent({ short: undefined }), 'unknown', 'timeouts'],
   ['a lost monitor', { lostMonitors: ['ganeti-node on a'] }, 'warning', 'monitors'],
   [

@@ -12,9 +12,10 @@ import {
   ROLE_CONFIGURATION,
   readOwnDevices,
 } from '../../../../src/setup/cib.ts';
+import { planConfiguration } from '../../../../src/setup/rules/configuration.ts';
 import { deviceFor } from '../../../../src/setup/rules/devices.ts';
 import type { SetupFacts } from '../../../../src/setup/rules/facts.ts';
-import { planNodesOnly } from '../../../../src/setup/rules/plan.ts';
+import { planMembership, planNodesOnly } from '../../../../src/setup/rules/plan.ts';
 import { planRemoteUndo } from '../../../../src/setup/rules/remote.ts';
 import { facts, planned, refusal } from './hosts.ts';
 
@@ -190,6 +191,20 @@ describe('a cluster with more nodes than members', () => {
       refusal(small({ h1: {}, h2: {}, h3: {}, h4: {} })),
       /command -n h4.lab.test 'apt-get install -y pacemaker-remote'/,
     );
+  });
+
+  it('gets a clone without notify, also when a hook adds the first remote node', async () => {
+    const notifyOf = (given: SetupFacts, present: XmlElement | undefined, isNodesOnly: boolean): string[] => {
+      const membership = planMembership(given);
+      assert.equal(membership.kind, 'planned');
+      const { wanted } = planConfiguration(membership, undefined, present, isNodesOnly);
+      return wanted.flatMap(({ xml }) => /"notify" value="(\w+)"/.exec(xml)?.[1] ?? []);
+    };
+    const running = await parseXml(ROLE_CONFIGURATION);
+    assert.deepEqual(notifyOf(fresh, undefined, false), ['false']);
+    assert.deepEqual(notifyOf(fresh, running, true), ['false']);
+    assert.deepEqual(notifyOf(fresh, undefined, true), [], 'a hook makes no clone');
+    assert.deepEqual(notifyOf(facts({ h1: {}, h2: {} }), undefined, false), ['true']);
   });
 
   it('never makes a remote node of a master candidate', () => {
