@@ -33,7 +33,6 @@ export function planConfiguration(
   present: XmlElement | undefined,
   isNodesOnly: boolean,
 ): { readonly wanted: readonly Part[]; readonly remote: readonly string[] } {
-  const hasOtherAgents = present !== undefined && findOtherAgents(present).length > 0;
   const connections = membership.remote.map(({ name, report, addresses: [address = name] }) => ({
     name: report?.hostname ?? name,
     address,
@@ -56,7 +55,24 @@ export function planConfiguration(
       xml: remoteConfiguration(changed),
     },
   ];
-  const hasRemoteNodes = remote.length > 0 || configuredConnections(present).length > 0;
+  const second = [
+    late.length > 0 && { text: describeFencing(late, false), xml: fencingConfiguration(late) },
+    ...planAgents(present, remote.length > 0, isNodesOnly),
+  ];
+  const wanted = [...first, ...second]
+    .filter((part) => part !== false)
+    .map((part) => ({ ...part, needsConnections: remote.length > 0 && second.includes(part) }));
+  return { wanted, remote };
+}
+
+/** Agents that the administrator has configured under other names stay as they are. */
+function planAgents(
+  present: XmlElement | undefined,
+  getsRemoteNodes: boolean,
+  isNodesOnly: boolean,
+): readonly Pick<Part, 'text' | 'xml'>[] {
+  if (present !== undefined && findOtherAgents(present).length > 0) return [];
+  const hasRemoteNodes = getsRemoteNodes || configuredConnections(present).length > 0;
   const roles = keepProperties(present).xml.replace(
     '"notify" value="true"',
     `"notify" value="${!hasRemoteNodes}"`,
@@ -64,19 +80,11 @@ export function planConfiguration(
   const hasClone = configuredAgents(present).some(({ containers }) =>
     containers.some(({ attributes }) => attributes.id === 'ganeti-node-clone'),
   );
-  const agents = [
+  return [
     !isNodesOnly && { text: AGENTS, xml: roles },
     isNodesOnly && hasRemoteNodes && hasClone && { text: NO_NOTIFY, xml: NO_NOTIFY_CONFIGURATION },
-    remote.length > 0 && { text: 'keep the master role on full members', xml: MEMBERS_ONLY_CONFIGURATION },
-  ];
-  const second = [
-    late.length > 0 && { text: describeFencing(late, false), xml: fencingConfiguration(late) },
-    ...(hasOtherAgents ? [] : agents),
-  ];
-  const wanted = [...first, ...second]
-    .filter((part) => part !== false)
-    .map((part) => ({ ...part, needsConnections: remote.length > 0 && second.includes(part) }));
-  return { wanted, remote };
+    getsRemoteNodes && { text: 'keep the master role on full members', xml: MEMBERS_ONLY_CONFIGURATION },
+  ].filter((part) => part !== false);
 }
 
 const AGENTS = 'start the agents that mark a dead node offline, and move the master role';
