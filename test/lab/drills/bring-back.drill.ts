@@ -1,6 +1,7 @@
 // `gnt-ha readmit --bring-back --remove-old-volumes`, with mirrors. The data on the disks is checked.
 
 import assert from 'node:assert/strict';
+import { BEHIND_TAG, findBehindTags } from '../../../src/instances/rules/mirror.ts';
 import { readFromDisk, writeToDisk } from '../disks.ts';
 import { addInstances, instances, masterOf, withBlockStorage } from '../instances.ts';
 import { NotYet } from '../lab.ts';
@@ -44,9 +45,15 @@ drill(
     const db = (await instances(lab, master)).get('db');
     assert.deepEqual([db?.host, db?.secondary, runsOn(lab, 'db')], [home, secondary, [home]]);
     assert.deepEqual(
-      db?.tags.filter((tag) => tag.startsWith('ocf:')),
+      db?.tags.filter((tag) => tag.startsWith('ocf:') && !tag.startsWith(BEHIND_TAG)),
       [],
     );
+    // The daemon marks a new mirror if a pass sees it catch up. It removes the mark when no job is left.
+    const isUnmarked = async (): Promise<true | NotYet> => {
+      const marks = findBehindTags((await instances(lab, master)).get('db')?.tags ?? []);
+      return marks.length === 0 || new NotYet(marks.join(' '));
+    };
+    await lab.waitFor('db without the mark of an old copy', isUnmarked, 90_000, 2_000);
     for (const host of [home, secondary]) assert.equal(await readFromDisk(lab, host, 'db'), 'later write');
     return { fenced: [home], offlined: [home] };
   },

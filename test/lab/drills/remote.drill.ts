@@ -170,12 +170,10 @@ async function removeAndUndo(lab: Lab): Promise<void> {
   await run(lab, master, 'gnt-node remove h6');
   const refusal = 'grep "h1.lab.test is offline" /var/log/ganeti-ha/setup.log';
   await lab.waitFor('the refusal of the hook', () => lab.exec(master, refusal), 60_000);
-  await assert.rejects(run(lab, master, 'gnt-ha setup --yes'), /the same options for fencing/);
-  assert.doesNotMatch(
-    await run(lab, master, `${SETUP} --yes`),
-    /--allow-create/,
-    'nothing is configured again',
-  );
+  const plan = await run(lab, master, 'gnt-ha setup --dry-run');
+  assert.match(plan, /crm_node --force --remove h6/);
+  assert.doesNotMatch(plan, /--allow-create/, 'nothing is configured again');
+  await run(lab, master, 'gnt-ha setup --yes');
   assert.doesNotMatch(await lab.crmMon(master), /<node name="h6"|fence-h6/);
   assert.match(await run(lab, master, 'gnt-ha setup --undo --yes'), /^Done/m);
   for (const host of ['h2', 'h3', 'h4', 'h5'])
