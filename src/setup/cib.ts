@@ -102,8 +102,8 @@ export const MEMBERS_ONLY_CONFIGURATION = `<configuration>
 `;
 
 /**
- * For a cluster with remote nodes. When a member dies that held a connection, Pacemaker sends the notification for that
- * remote node through the dead member (`pcmk__connection_host_for_action`, 2.1.5 and 3.0.0). It starts no master until
+ * For a cluster with remote nodes. A member that dies may have held a connection. Pacemaker still sends the notification
+ * for that remote node through it (`pcmk__connection_host_for_action`, 2.1.5 and 3.0.0). It starts no master until
  * the timeout of `notify` and `cluster-delay` have passed: two minutes. The next monitor is faster.
  */
 export const NO_NOTIFY_CONFIGURATION = `<configuration>
