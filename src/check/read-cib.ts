@@ -212,7 +212,7 @@ export async function queryLostMonitors(env: Env, timeoutMs: number): Promise<re
   const outcome = await env.run({ program: 'cibadmin', args: HISTORY_ARGS, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === NO_SUCH_OBJECT) return [];
   const root = outcome.kind === 'exited' && outcome.code === 0 ? await parseXml(outcome.stdout) : undefined;
-  return root && [root, ...root.children].flatMap(findLostMonitor);
+  return root && [root, ...root.children].flatMap(findLostMonitor).toSorted();
 }
 
 function findLostMonitor(resource: XmlElement): readonly string[] {
