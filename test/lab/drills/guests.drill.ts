@@ -65,7 +65,7 @@ drill(
     // The delay keeps Pacemaker below its limit of attempts.
     await lab.bmc({ fail: true, delaySeconds: 2 });
     await lab.cut(third);
-    await waitForStatus(lab, /GNH402/);
+    await waitForStatus(lab, /repairs +2 blocked.*GNH303 .*its fencing has failed/s);
     for (const name of GUESTS) assert.deepEqual(await qemuStates(lab, name), { [third]: 'running' });
     await lab.bmc({ fail: false, delaySeconds: 0 });
     await waitUntilSettled(lab, client, GUESTS);
