@@ -20,6 +20,9 @@ const LONG =
     /\s+/,
   );
 
+/** These hold a promise in seconds. The load of a second lab would count as the product's time. */
+const ALONE = ['killed-qemu'];
+
 const LOG_FILE = 'build/drills.log';
 
 const USAGE = `usage: npm run drills -- [--debian 12|13] [NAME...]
@@ -54,21 +57,15 @@ async function main(argv: readonly string[]): Promise<number> {
     else process.env.LAB_BASE = await ownRoot(release);
   }
   const startedMs = performance.now();
-  const files = drillFiles(positionals);
-  const rank = (file: string): number =>
-    LONG.includes(nameOf(file)) ? LONG.indexOf(nameOf(file)) : LONG.length;
-  const first = await runFiles(
-    files.toSorted((left, right) => rank(left) - rank(right)),
-    { name: 'drills', concurrency: LABS, listsTests: true },
-    log,
-  );
+  const run = async (name: string, concurrency: number, files: readonly string[]) =>
+    files.length === 0 ? [] : await runFiles(files, { name, concurrency, listsTests: true }, log);
+  const files = drillFiles(positionals).toSorted((left, right) => rankOf(left) - rankOf(right));
+  const alone = files.filter((file) => ALONE.includes(nameOf(file)));
+  const paired = files.filter((file) => !alone.includes(file));
+  const first = [...(await run('alone', 1, alone)), ...(await run('drills', LABS, paired))];
   const repeated = process.env.DRILL_ONCE === '1' ? [] : failedFiles(first);
   if (repeated.length > 0) log.print(`\nrepeating: ${repeated.map(nameOf).join(' ')}`);
-  const second =
-    repeated.length === 0
-      ? []
-      : await runFiles(repeated, { name: 'again', concurrency: 1, listsTests: true }, log);
-  const results = afterRepeat(first, second);
+  const results = afterRepeat(first, await run('again', 1, repeated));
   log.print(
     `\ndrills ${((performance.now() - startedMs) / 1000).toFixed(0)} s; the whole output is in ${LOG_FILE}`,
   );
@@ -81,6 +78,10 @@ async function main(argv: readonly string[]): Promise<number> {
 function drillFiles(names: readonly string[]): readonly string[] {
   const files = filesOf('test/lab/drills/*.drill.ts');
   return names.length === 0 ? files : files.filter((file) => names.includes(nameOf(file)));
+}
+
+function rankOf(file: string): number {
+  return LONG.includes(nameOf(file)) ? LONG.indexOf(nameOf(file)) : LONG.length;
 }
 
 function nameOf(file: string): string {

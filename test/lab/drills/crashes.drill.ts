@@ -1,4 +1,4 @@
-// Real guests that stop on a node that runs: QEMU crashes, starts fail, the node reboots, a user shuts a guest down.
+// Real guests that stop on a node that runs: starts fail, the node reboots, a user shuts a guest down.
 
 import assert from 'node:assert/strict';
 import { qemuStates, shutDownFromInside } from '../guests/guests.ts';
@@ -17,27 +17,6 @@ import {
 import { holdJobs, releaseWithoutDaemon } from './held-jobs.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
-
-const MAX_AWAY_SECONDS = 30;
-
-drill(
-  'a guest whose QEMU is killed writes again within 30 s',
-  { shop: 'third', wiki: 'second' },
-  async ({ lab, client, third, t }) => {
-    await client.waitUntilHeard('shop');
-    const killedMs = Date.now();
-    await killQemu(lab, third, 'shop');
-    await client.waitUntilHeard('shop', { on: third });
-    const seconds = (Date.now() - killedMs) / 1000;
-    const start = (await lab.gntJobs()).findLast(({ summary }) => summary.includes('INSTANCE_STARTUP'));
-    const submitted = (start?.received ?? Number.NaN) - killedMs / 1000;
-    t.diagnostic(`its start was submitted after ${submitted.toFixed(1)} s; it wrote after ${seconds} s`);
-    assert.equal(client.verdict().guests.get('shop')?.runs.length, 2, 'boots of shop');
-    assert.ok(seconds <= MAX_AWAY_SECONDS, `shop wrote again after ${seconds} s`);
-    assertNeverAway(client, 'wiki');
-    return {};
-  },
-);
 
 drill(
   'a guest that does not start on its node moves after three starts',
