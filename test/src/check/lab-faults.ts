@@ -161,7 +161,7 @@ export const FAULTS: readonly Fault[] = [
       await runOn('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=false; ${SETTLE}`)(lab);
       const { stdout } = await runOn('h2', 'gnt-ha status || true')(lab);
-      assert.match(stdout, /GNH381 Pacemaker no longer monitors .*ganeti-node on h1/);
+      assert.match(stdout, /GNH381 Pacemaker no longer monitors ganeti-node on h1/);
     },
     mend: `gnt-ha resume --all; pcs resource cleanup; ${SETTLE}`,
   },

@@ -57,6 +57,12 @@ describe("Pacemaker's configuration", () => {
     assert.equal(await lostIn('garbage'), undefined);
   });
 
+  it('lists lost monitors by name, whatever their order in the CIB', async () => {
+    const history = capture('cib/lost-monitors.xml').replaceAll('on_node="h1"', 'on_node="h4"');
+    const lost = await queryLostMonitors({ ...env, run: async () => printed(history) }, 1_000);
+    assert.deepEqual(lost, ['ganeti-node on h3', 'ganeti-node on h4']);
+  });
+
   it('is undefined without a configuration', async () => {
     machine.put(CIB_FILE, 'garbage');
     assert.equal(await readSetup(env, 1_000), undefined);
