@@ -1,13 +1,13 @@
 // The list of the subcommands of `gnt-ha`, and the code that parses a command line and runs one.
 
 import { Command, CommanderError } from 'commander';
-import type { Env, LogLevel } from '../env/env.ts';
+import type { CommandIo, Env, LogLevel } from '../env/env.ts';
 import { checkCommand } from './check.ts';
 import { harepCommand } from './harep.ts';
 import { findHelp } from './help.ts';
 import { incidentsCommand } from './incidents.ts';
 import { snapshotCommand } from './inspection.ts';
-import { maintenanceCommand } from './maintenance-command.ts';
+import { maintenanceCommand } from './maintenance.ts';
 import { metricsCommand } from './metrics.ts';
 import { notifyCommand } from './notify.ts';
 import { pauseCommand, resumeCommand } from './pause.ts';
@@ -17,7 +17,7 @@ import { releaseCommand } from './release.ts';
 import { repairCommand } from './repair.ts';
 import { reportCommand } from './report.ts';
 import { setupCommand } from './setup.ts';
-import { type CommandIo, type Subcommand, USAGE_ERROR } from './shared.ts';
+import { type Subcommand, USAGE_ERROR } from './shared.ts';
 import { statusCommand } from './status.ts';
 import { overwriteText, type Terminal } from './terminal.ts';
 import { historyCommand, whyCommand } from './why.ts';

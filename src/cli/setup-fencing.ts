@@ -1,7 +1,7 @@
 // Where `gnt-ha setup` gets its fence devices from, and how it tries them.
 
 import { type Failure, failure } from '../env/attempt.ts';
-import type { Env } from '../env/env.ts';
+import type { CommandIo, Env } from '../env/env.ts';
 import { formatCount } from '../env/format.ts';
 import {
   type FenceDevice,
@@ -25,7 +25,7 @@ import {
 } from '../setup/rules/devices.ts';
 import type { MembershipStep, SetupFacts } from '../setup/rules/facts.ts';
 import { isRemoteNow } from '../setup/rules/remote.ts';
-import { type CommandIo, USAGE_ERROR } from './shared.ts';
+import { USAGE_ERROR } from './shared.ts';
 
 export interface FencingOptions extends DeviceOptions {
   readonly nodesOnly?: boolean;

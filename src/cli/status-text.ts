@@ -2,12 +2,12 @@
 
 import type { InferOutput } from 'valibot';
 import { type Pause, pauseText } from '../cluster/rules/overrides.ts';
-import { formatAge, formatCount, listSome } from '../env/format.ts';
-import type { InstanceHealth } from '../health/rules-instances.ts';
+import { formatAge, formatCount, formatTable, listSome } from '../env/format.ts';
+import type { InstanceHealth } from '../health/rules/instances.ts';
 import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
 import type { DecisionJson } from './inspection.ts';
 import type { STATUS_SHAPE } from './json-shapes.ts';
-import { formatSection, formatTable } from './shared.ts';
+import { formatSection } from './shared.ts';
 import { decisionText } from './why.ts';
 
 type Frozen<T> = unknown extends T ? T : { readonly [Key in keyof T]: Frozen<T[Key]> };

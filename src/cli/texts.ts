@@ -1,5 +1,6 @@
 // Texts that several commands print: entries of the event log, repair policies, and the events of a repair round.
 
+import type { CommandIo } from '../env/env.ts';
 import { formatTime } from '../env/format.ts';
 import type { NotSubmitted, Policy, PolicySource, Submitted } from '../repair/facts.ts';
 import type { Refusal } from '../repair/pass.ts';
@@ -7,7 +8,6 @@ import type { EndedRepair, RepairEvent } from '../repair/round.ts';
 import type { InstanceEvent, LogEntry } from '../state/event-log.ts';
 import { instanceEventText, logEntryText, OUTCOME_TEXTS, STEP_TEXTS } from '../state/event-texts.ts';
 import { formatJson } from './json.ts';
-import type { CommandIo } from './shared.ts';
 
 /** Whether the event log entry concerns this node or this instance. */
 export function isAbout(entry: LogEntry, node: string): boolean {

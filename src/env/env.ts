@@ -202,3 +202,17 @@ export interface Host {
   /** Sends a signal to one process. Returns false if that fails, for example because the process has ended. */
   signal(pid: number, signal: 'SIGTERM' | 'SIGKILL'): boolean;
 }
+
+/** The terminal of a command. */
+export interface CommandIo {
+  /** Writes to standard output at once. `colour` is used only on a terminal, and not with `NO_COLOR`. */
+  print(text: string, colour?: (text: string) => string): void;
+  /** Writes to standard error: what happened, what was not done, and what to do. */
+  warn(text: string): void;
+  /** Asks the user. Returns false if nobody can answer. */
+  confirm(question: string): Promise<boolean>;
+  /** Replaces the text that was shown before. Without a terminal, the new text follows the old one. */
+  redraw(text: string, colour?: (text: string) => string): void;
+  /** After this call the first Ctrl-C only resolves the promise. The second Ctrl-C ends the program. */
+  interrupted(): Promise<void>;
+}

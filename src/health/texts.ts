@@ -2,8 +2,8 @@
 
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { REASONS } from '../ocf/reasons.ts';
-import type { Problem } from './rules.ts';
-import { ALL_RISKS, type InstanceHealth, isAtRisk, type Protection } from './rules-instances.ts';
+import type { Problem } from './rules/health.ts';
+import { ALL_RISKS, type InstanceHealth, isAtRisk, type Protection } from './rules/instances.ts';
 
 export function formatProblem({ code, text }: Problem): string {
   return `${code} ${text}`;

@@ -18,7 +18,7 @@ import { switchPower } from '../pacemaker/fencing.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
-import type { SwitchoverFacts, SwitchoverStep } from './rules-switchover.ts';
+import type { SwitchoverFacts, SwitchoverStep } from './rules/switchover.ts';
 
 /**
  * A transient node attribute that makes Pacemaker prefer the successor. Unlike a ban or a standby, it leaves the role

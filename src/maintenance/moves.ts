@@ -18,8 +18,8 @@ import {
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { InstanceState } from '../instances/facts.ts';
 import { describeState } from '../instances/rules/health.ts';
-import type { Move } from './rules.ts';
-import { movedTag, stoppedTag } from './rules-tags.ts';
+import type { Move } from './rules/steps.ts';
+import { movedTag, stoppedTag } from './rules/tags.ts';
 import { awaitEndedJobs, findState, type MaintenanceCall, observeGuests, reasonOf } from './steps.ts';
 
 interface MoveOrder {

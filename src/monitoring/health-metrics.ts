@@ -1,10 +1,10 @@
 // The health of the cluster and its last failure as metrics. They count, and decide nothing.
 
-import { HEALTH_STATES } from '../health/rules.ts';
-import { ALL_RISKS, type InstanceHealth, isAtRisk } from '../health/rules-instances.ts';
+import { HEALTH_STATES } from '../health/rules/health.ts';
+import { ALL_RISKS, type InstanceHealth, isAtRisk } from '../health/rules/instances.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
-import { makeReport } from '../report/rules-report.ts';
+import { makeReport } from '../report/rules/report.ts';
 import { type ClusterMetric, reasonLabels, type Sample, type ShownCluster } from './metric.ts';
 
 /** Each name is one more time series in Prometheus. */

@@ -1,9 +1,9 @@
 // The last failure as a picture: a timeline with a bar for each step and each instance.
 
 import { formatAge } from '../env/format.ts';
-import type { ClusterHealth } from '../health/rules.ts';
+import type { ClusterHealth } from '../health/rules/health.ts';
 import type { FailureRecord } from '../report/records.ts';
-import { describeFailure, describeInstance, describeStep, makeReport } from '../report/rules-report.ts';
+import { describeFailure, describeInstance, describeStep, makeReport } from '../report/rules/report.ts';
 import { type Html, html, type Tone } from './html.ts';
 
 interface Bar {

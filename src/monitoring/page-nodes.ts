@@ -1,6 +1,6 @@
 // The nodes as cards, each with its instances. What needs a look comes first, and what is well is folded in a large cluster.
 
-import { type InstanceHealth, isAtRisk } from '../health/rules-instances.ts';
+import { type InstanceHealth, isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
 import { type Html, html, type Tone } from './html.ts';
 import type { ShownCluster } from './metric.ts';

@@ -2,7 +2,7 @@
 
 import { formatAge, formatCount, formatTime, timeOfDay } from '../env/format.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
-import type { Health, Problem } from '../health/rules.ts';
+import type { Health, Problem } from '../health/rules/health.ts';
 import { outlineProblem, summarizeInstances } from '../health/texts.ts';
 import { nextPassIn } from '../repair/summary.ts';
 import { outlineEntry } from '../state/event-texts.ts';

@@ -4,11 +4,11 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { NOTIFY_DIR, NOTIFY_TIMES } from '../env/paths.ts';
 import { uptimeMs } from '../env/process.ts';
-import type { ClusterHealth } from '../health/rules.ts';
+import type { ClusterHealth } from '../health/rules/health.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 import type { OwnLogbook } from '../report/logbook.ts';
 import type { FailureRecord, Logbook, Message } from '../report/records.ts';
-import { makeReport } from '../report/rules-report.ts';
+import { makeReport } from '../report/rules/report.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
 import { decideMessages, NO_TIMES, type Times } from './rules.ts';
 

@@ -1,11 +1,11 @@
 // Decides which notifications are due: a node failed, the recovery is complete, something needs a person, that is over.
 
 import { formatTime, listSome } from '../env/format.ts';
-import type { ClusterHealth, Problem } from '../health/rules.ts';
-import { isUnwell } from '../health/rules-instances.ts';
+import type { ClusterHealth, Problem } from '../health/rules/health.ts';
+import { isUnwell } from '../health/rules/instances.ts';
 import { formatProblem, outlineProblem, summarizeInstances } from '../health/texts.ts';
 import type { FailureRecord, Logbook, Message } from '../report/records.ts';
-import { describeFailure, formatReport, makeReport } from '../report/rules-report.ts';
+import { describeFailure, formatReport, makeReport } from '../report/rules/report.ts';
 
 /** Since when each key has been there, or has been gone. In milliseconds of the uptime. */
 export interface Times {

@@ -326,7 +326,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'calls-all-healthy',
-    replaces: ['src/health/rules.ts'],
+    replaces: ['src/health/rules/health.ts'],
     invariant: 10,
     message: 'is called healthy',
     sentence: 'a cluster with a dead node is called healthy',

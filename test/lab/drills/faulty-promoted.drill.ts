@@ -1,7 +1,7 @@
 // In the promotable form, the master reports a fault.
 
 import assert from 'node:assert/strict';
-import { JOB_MARK } from '../../../src/maintd/rules.ts';
+import { JOB_MARK } from '../../../src/balancing/rules.ts';
 import { addInstances, instances, masterOf } from '../instances.ts';
 import { drillsOn } from './drill-lab.ts';
 import { assertFilterHolds, readConfiguration, report, waitForNextMaster, waitForTag } from './faults.ts';

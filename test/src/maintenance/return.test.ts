@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { planReturns, type ReturningInstance } from '../../../src/maintenance/rules-return.ts';
+import { planReturns, type ReturningInstance } from '../../../src/maintenance/rules/return.ts';
 import { findDeparturesSince, KEEP_VOLUMES, recordDeparture } from '../../../src/state/departure-tags.ts';
 
 const [FROM, REPLACED] = ['ocf:repair:from:1:h3', 'ocf:repair:replaced:h3'];

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { ClusterHealth, Problem } from '../../../src/health/rules.ts';
+import type { ClusterHealth, Problem } from '../../../src/health/rules/health.ts';
 import { decideMessages, NO_TIMES, type NotifyFacts } from '../../../src/notify/rules.ts';
 import type { Logbook } from '../../../src/report/records.ts';
 import { lineOf } from '../monitoring/views.ts';

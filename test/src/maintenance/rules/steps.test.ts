@@ -2,8 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { DONE, failure } from '../../../src/env/attempt.ts';
-import { checkMove } from '../../../src/maintenance/moves.ts';
+import { DONE, failure } from '../../../../src/env/attempt.ts';
+import { checkMove } from '../../../../src/maintenance/moves.ts';
+import {
+  chooseNext,
+  doneTag as formatDoneTag,
+  isAbandoned,
+} from '../../../../src/maintenance/rules/rolling.ts';
 import {
   decideOff,
   decideOn,
@@ -12,16 +17,15 @@ import {
   type MaintenanceFacts,
   type MaintenanceStep,
   predictStep,
-} from '../../../src/maintenance/rules.ts';
-import { chooseNext, doneTag as formatDoneTag, isAbandoned } from '../../../src/maintenance/rules-rolling.ts';
-import { dropForgedTags, movedTag, rollingTag, stoppedTag } from '../../../src/maintenance/rules-tags.ts';
+} from '../../../../src/maintenance/rules/steps.ts';
+import { dropForgedTags, movedTag, rollingTag, stoppedTag } from '../../../../src/maintenance/rules/tags.ts';
 import {
   findEvacuation,
   formatFinalTag,
   formatOpenTag,
   readIncidentTags,
-} from '../../../src/state/incident-tags.ts';
-import { maintenanceTag, rehearsalTag } from '../../../src/state/maintenance-tags.ts';
+} from '../../../../src/state/incident-tags.ts';
+import { maintenanceTag, rehearsalTag } from '../../../../src/state/maintenance-tags.ts';
 
 const NODE: MaintenanceFacts['node'] = {
   name: 'h1',

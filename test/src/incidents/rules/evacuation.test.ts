@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { decideIncidents, type IncidentFacts } from '../../../src/incidents/rules.ts';
-import type { RepairInstance, RepairNode } from '../../../src/repair/facts.ts';
-import { type FaultReport, formatIncidentId, formatOpenTag } from '../../../src/state/incident-tags.ts';
-import { maintenanceTag } from '../../../src/state/maintenance-tags.ts';
-import { clusterOf, instance, NOW, passOf } from '../repair/small-cluster.ts';
+import { decideIncidents, type IncidentFacts } from '../../../../src/incidents/rules/plan.ts';
+import type { RepairInstance, RepairNode } from '../../../../src/repair/facts.ts';
+import { type FaultReport, formatIncidentId, formatOpenTag } from '../../../../src/state/incident-tags.ts';
+import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
+import { clusterOf, instance, NOW, passOf } from '../../repair/small-cluster.ts';
 
 const ID = formatIncidentId('0'.repeat(32), 'evacuate');
 

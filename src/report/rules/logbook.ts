@@ -1,6 +1,6 @@
 // Merges two copies of the logbook, and keeps it small.
 
-import type { FailureRecord, Logbook, Message } from './records.ts';
+import type { FailureRecord, Logbook, Message } from '../records.ts';
 
 const MAX = { failures: 20, messages: 60, characters: 400_000 } as const;
 

@@ -8,16 +8,16 @@ import {
   decideIncidents,
   type IncidentDecision,
   type IncidentFacts,
-} from '../../../src/incidents/rules.ts';
-import type { NodeAnswer } from '../../../src/instances/facts.ts';
-import type { RepairFacts, RepairInstance, RepairNodeState } from '../../../src/repair/facts.ts';
+} from '../../../../src/incidents/rules/plan.ts';
+import type { NodeAnswer } from '../../../../src/instances/facts.ts';
+import type { RepairFacts, RepairInstance, RepairNodeState } from '../../../../src/repair/facts.ts';
 import {
   type FaultReport,
   formatFinalTag,
   formatOpenTag,
   type IncidentAction,
-} from '../../../src/state/incident-tags.ts';
-import { clusterOf, instance, NOW, passOf, withNode } from '../repair/small-cluster.ts';
+} from '../../../../src/state/incident-tags.ts';
+import { clusterOf, instance, NOW, passOf, withNode } from '../../repair/small-cluster.ts';
 
 const ID = '0f9c6a52-1111-8222-8333-444455556666';
 const OTHER_ID = ID.replace('0', '1');

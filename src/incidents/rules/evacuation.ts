@@ -1,12 +1,12 @@
 // When a node that reports a fault may be emptied, and what has to happen first.
 
-import { offlineSlots } from '../nodes/rules/limits.ts';
-import type { RepairInstance, RepairNode } from '../repair/facts.ts';
-import type { RepairSnapshot } from '../repair/load.ts';
-import { STORAGE } from '../repair/rules/diagnose.ts';
-import type { FaultReport } from '../state/incident-tags.ts';
-import { isInMaintenance } from '../state/maintenance-tags.ts';
-import { findCommonFaults, type NodeAnswers } from './rules-common.ts';
+import { offlineSlots } from '../../nodes/rules/limits.ts';
+import type { RepairInstance, RepairNode } from '../../repair/facts.ts';
+import type { RepairSnapshot } from '../../repair/load.ts';
+import { STORAGE } from '../../repair/rules/diagnose.ts';
+import type { FaultReport } from '../../state/incident-tags.ts';
+import { isInMaintenance } from '../../state/maintenance-tags.ts';
+import { findCommonFaults, type NodeAnswers } from './common.ts';
 
 /** `blocked`: an administrator has to do something first. The default code is GNH420. */
 export type Block =

@@ -1,20 +1,20 @@
 // The one answer about the cluster. Status, the page, the metrics and the notifications show it, and decide nothing.
 
-import { activePauses, pauseText } from '../cluster/rules/overrides.ts';
-import { findFencingOff } from '../cluster/rules/protection.ts';
-import { findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
-import { obstaclesText, type Successors } from '../cluster/rules/successors.ts';
-import { listSome } from '../env/format.ts';
-import type { ConfiguredDevice } from '../fencing/devices.ts';
-import { maySwitchNode } from '../fencing/rules.ts';
-import { isAgentSource } from '../ganeti/jobs.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
-import { codeOfBlocker } from '../nodes/rules/offline.ts';
-import type { NodeDecision } from '../nodes/rules/plan.ts';
-import type { Reason } from '../ocf/result.ts';
-import { type RepairState, stopsRepairs } from '../state/repair-state.ts';
-import type { Inspection } from './inspect.ts';
-import { type InstanceHealth, isUnwell, type Protection } from './rules-instances.ts';
+import { activePauses, pauseText } from '../../cluster/rules/overrides.ts';
+import { findFencingOff } from '../../cluster/rules/protection.ts';
+import { findNodeState, nodesWithState } from '../../cluster/rules/snapshot.ts';
+import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
+import { listSome } from '../../env/format.ts';
+import type { ConfiguredDevice } from '../../fencing/devices.ts';
+import { maySwitchNode } from '../../fencing/rules.ts';
+import { isAgentSource } from '../../ganeti/jobs.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import { codeOfBlocker } from '../../nodes/rules/offline.ts';
+import type { NodeDecision } from '../../nodes/rules/plan.ts';
+import type { Reason } from '../../ocf/result.ts';
+import { type RepairState, stopsRepairs } from '../../state/repair-state.ts';
+import type { Inspection } from '../inspect.ts';
+import { type InstanceHealth, isUnwell, type Protection } from './instances.ts';
 
 /** `acting`: a job is unfinished, or ganeti-ha is about to act. */
 export const HEALTH_STATES = ['healthy', 'degraded', 'acting', 'unknown'] as const;

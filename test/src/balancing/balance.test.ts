@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
-import type { Env } from '../../../src/env/env.ts';
-import { realEnv } from '../../../src/env/real.ts';
-import { luxiSocket } from '../../../src/ganeti/luxi.ts';
-import { type BalancingResult, balance } from '../../../src/maintd/balance.ts';
+import { type BalancingResult, balance } from '../../../src/balancing/balance.ts';
 import {
   type BalanceSettings,
   type BalancingFacts,
   type BalancingPlan,
   balanceSettings,
   planBalancing,
-} from '../../../src/maintd/rules.ts';
+} from '../../../src/balancing/rules.ts';
+import type { Env } from '../../../src/env/env.ts';
+import { realEnv } from '../../../src/env/real.ts';
+import { luxiSocket } from '../../../src/ganeti/luxi.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import type { ClusterOpcode } from '../../luxi-cluster/opcode.ts';
 import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
@@ -270,7 +270,7 @@ function balancing(
       { nowMs: Date.now() },
     );
     const input = { settings: SETTINGS, facts, plan: planned(facts), lastMs: 0 };
-    await body(luxid, (env = real) => balance(env,  input), real);
+    await body(luxid, (env = real) => balance(env, input), real);
   });
 }
 

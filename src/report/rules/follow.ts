@@ -1,14 +1,14 @@
 // Follows each failure from its first sign to its end, and notes when each step was done.
 
-import { type ClusterSnapshot, findNodeState, isRemoteNode } from '../cluster/rules/snapshot.ts';
-import { isoSeconds } from '../env/format.ts';
-import { pacemakerNameOf } from '../ganeti/names.ts';
-import type { Ssconf } from '../ganeti/ssconf.ts';
-import type { RepairFacts, RepairPlan } from '../repair/facts.ts';
-import { isUnderWay } from '../repair/summary.ts';
-import type { LogEntry } from '../state/event-log.ts';
-import { rehearsalTag } from '../state/maintenance-tags.ts';
-import type { FailedNode, FailureRecord, HitInstance } from './records.ts';
+import { type ClusterSnapshot, findNodeState, isRemoteNode } from '../../cluster/rules/snapshot.ts';
+import { isoSeconds } from '../../env/format.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import type { Ssconf } from '../../ganeti/ssconf.ts';
+import type { RepairFacts, RepairPlan } from '../../repair/facts.ts';
+import { isUnderWay } from '../../repair/summary.ts';
+import type { LogEntry } from '../../state/event-log.ts';
+import { rehearsalTag } from '../../state/maintenance-tags.ts';
+import type { FailedNode, FailureRecord, HitInstance } from '../records.ts';
 
 /** What the master knows after a pass. All times are in milliseconds since the epoch. */
 export interface FailureFacts {

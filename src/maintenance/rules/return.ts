@@ -1,12 +1,12 @@
 // Decides how instances return to a node that had failed, and which of its old volumes may be removed.
 
-import type { MirrorState } from '../instances/facts.ts';
-import { describeState } from '../instances/rules/health.ts';
-import { findBehindTags } from '../instances/rules/mirror.ts';
-import type { PlacementFacts } from '../placement/facts.ts';
-import { findObjectionsToReturn } from '../placement/rules/place.ts';
-import { findDeparturesSince, KEEP_VOLUMES, replacedTag } from '../state/departure-tags.ts';
-import type { MaintainedInstance } from './rules.ts';
+import type { MirrorState } from '../../instances/facts.ts';
+import { describeState } from '../../instances/rules/health.ts';
+import { findBehindTags } from '../../instances/rules/mirror.ts';
+import type { PlacementFacts } from '../../placement/facts.ts';
+import { findObjectionsToReturn } from '../../placement/rules/place.ts';
+import { findDeparturesSince, KEEP_VOLUMES, replacedTag } from '../../state/departure-tags.ts';
+import type { MaintainedInstance } from './steps.ts';
 
 export interface ReturningInstance extends MaintainedInstance {
   readonly mirror: MirrorState;

@@ -1,7 +1,7 @@
 // Decides the order of a rolling maintenance, and when its command has ended.
 
-import { isInMaintenance, PREFIX } from '../state/maintenance-tags.ts';
-import { rollingTag } from './rules-tags.ts';
+import { isInMaintenance, PREFIX } from '../../state/maintenance-tags.ts';
+import { rollingTag } from './tags.ts';
 
 /** The rolling maintenance with this ID has finished the node at this time. */
 export function doneTag(run: string, nowMs: number): string {

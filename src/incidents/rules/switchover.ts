@@ -1,9 +1,9 @@
 // Decides to which node a master that reports a fault hands its role. Ganeti drains no master.
 
-import type { RepairSnapshot } from '../repair/load.ts';
-import { readIncidentTags } from '../state/incident-tags.ts';
-import type { NodeAnswers } from './rules-common.ts';
-import type { Block } from './rules-evacuation.ts';
+import type { RepairSnapshot } from '../../repair/load.ts';
+import { readIncidentTags } from '../../state/incident-tags.ts';
+import type { NodeAnswers } from './common.ts';
+import type { Block } from './evacuation.ts';
 
 /** What Pacemaker says about the master role. All names are Ganeti's. */
 export interface SwitchoverFacts {

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { UnfinishedJob } from '../../../src/ganeti/jobs.ts';
-import { withoutMaster } from '../../../src/health/rules.ts';
-import { formatProblem } from '../../../src/health/texts.ts';
-import { NO_REPAIRS, type RepairState } from '../../../src/state/repair-state.ts';
-import { NOW, type SnapshotChanges, snapshotOf } from '../cluster/rules/small-snapshot.ts';
-import { clusterView, type Given, lineOf } from '../monitoring/views.ts';
+import type { UnfinishedJob } from '../../../../src/ganeti/jobs.ts';
+import { withoutMaster } from '../../../../src/health/rules/health.ts';
+import { formatProblem } from '../../../../src/health/texts.ts';
+import { NO_REPAIRS, type RepairState } from '../../../../src/state/repair-state.ts';
+import { NOW, type SnapshotChanges, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
+import { clusterView, type Given, lineOf } from '../../monitoring/views.ts';
 
 function assess(given: Given, changes: SnapshotChanges = {}) {
   const { state, problems } = clusterView(changes, given).health;

@@ -1,8 +1,8 @@
 // Decides the next step for each node that reports a fault.
 
-import type { Reason } from '../ocf/result.ts';
-import type { BlockReason, InstancePlan, RepairNode } from '../repair/facts.ts';
-import type { RepairSnapshot } from '../repair/load.ts';
+import type { Reason } from '../../ocf/result.ts';
+import type { BlockReason, InstancePlan, RepairNode } from '../../repair/facts.ts';
+import type { RepairSnapshot } from '../../repair/load.ts';
 import {
   type FaultReport,
   findEvacuation,
@@ -18,18 +18,12 @@ import {
   type IncidentTag,
   type OpenIncident,
   readIncidentTags,
-} from '../state/incident-tags.ts';
-import type { KeptReport } from './kept-reports.ts';
-import type { NodeAnswers } from './rules-common.ts';
-import {
-  type Block,
-  findCommonBlock,
-  findEvacuationBlock,
-  listNames,
-  MAX_NAMED,
-} from './rules-evacuation.ts';
-import { findLiveRepairBlock } from './rules-live-repair.ts';
-import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './rules-switchover.ts';
+} from '../../state/incident-tags.ts';
+import type { KeptReport } from '../kept-reports.ts';
+import type { NodeAnswers } from './common.ts';
+import { type Block, findCommonBlock, findEvacuationBlock, listNames, MAX_NAMED } from './evacuation.ts';
+import { findLiveRepairBlock } from './live-repair.ts';
+import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './switchover.ts';
 
 /** The answer of a node about the repair command of an incident, or that of Pacemaker about its fencing. */
 export type CommandState =

@@ -6,8 +6,9 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import { viewCluster } from '../health/observe.ts';
 import { formatProblem } from '../health/texts.ts';
-import { chooseNext, isAbandoned, isReboot, type RollingNode } from '../maintenance/rules-rolling.ts';
-import { rollingTag } from '../maintenance/rules-tags.ts';
+import { type Ending, MAX_COMMAND_MS, maintain, repeat, type Session } from './maintain.ts';
+import { chooseNext, isAbandoned, isReboot, type RollingNode } from './rules/rolling.ts';
+import { rollingTag } from './rules/tags.ts';
 import {
   attemptOnMaster,
   findNodeProblem,
@@ -15,8 +16,7 @@ import {
   queryRollingNodes,
   rememberBoot,
   withMaster,
-} from '../maintenance/steps.ts';
-import { type Ending, MAX_COMMAND_MS, maintain, repeat, type Session } from './maintenance.ts';
+} from './steps.ts';
 
 /**
  * Runs the command on each node, while the node is empty. Goes on where an earlier call of the same command was

@@ -1,10 +1,10 @@
 // Turns the record of a failure into its report. The command, the page and the notifications show the same one.
 
-import { formatCount, formatTime, listSome } from '../env/format.ts';
-import type { ClusterHealth } from '../health/rules.ts';
-import { type InstanceHealth, isUnwell } from '../health/rules-instances.ts';
-import { formatProblem } from '../health/texts.ts';
-import type { FailureRecord } from './records.ts';
+import { formatCount, formatTime, listSome } from '../../env/format.ts';
+import type { ClusterHealth } from '../../health/rules/health.ts';
+import { type InstanceHealth, isUnwell } from '../../health/rules/instances.ts';
+import { formatProblem } from '../../health/texts.ts';
+import type { FailureRecord } from '../records.ts';
 
 export type Step = 'died' | 'noticed' | 'fenced' | 'master' | 'offline';
 

@@ -1,10 +1,10 @@
 // The state and the protection of each instance, from a pass of the maintenance daemon.
 
-import type { InstanceState } from '../instances/facts.ts';
-import { toShownState } from '../instances/rules/health.ts';
-import type { HealthState, RepairFacts, RepairPlan } from '../repair/facts.ts';
-import { type InstancePrediction, isRiskAccepted, RISKS } from '../repair/rules/prediction.ts';
-import { selectReason } from '../repair/texts.ts';
+import type { InstanceState } from '../../instances/facts.ts';
+import { toShownState } from '../../instances/rules/health.ts';
+import type { HealthState, RepairFacts, RepairPlan } from '../../repair/facts.ts';
+import { type InstancePrediction, isRiskAccepted, RISKS } from '../../repair/rules/prediction.ts';
+import { selectReason } from '../../repair/texts.ts';
 
 /** Why an instance would not come back after a failure of its node. The names are labels of a metric. */
 export const ALL_RISKS = {

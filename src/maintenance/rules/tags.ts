@@ -1,7 +1,7 @@
 // The tags in which a maintenance records what it has done, on the node and on its instances.
 
-import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
-import { maintenanceTag, PREFIX, wasDrainedTag, wasStandbyTag } from '../state/maintenance-tags.ts';
+import { MAX_TAG_LENGTH } from '../../ganeti/names.ts';
+import { maintenanceTag, PREFIX, wasDrainedTag, wasStandbyTag } from '../../state/maintenance-tags.ts';
 
 /**
  * Tags of a rolling maintenance. `rolling`: it works on this node. The value is the ID of the command.

@@ -1,18 +1,13 @@
 // The loop of `gnt-ha readmit --bring-back` and `--remove-old-volumes`: observes, takes the next step, and prints it.
 
 import { locateMaster } from '../cluster/self.ts';
+import type { CommandIo } from '../env/env.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { observeReturn, takeReturnStep } from '../maintenance/return.ts';
-import {
-  describeReturnStep,
-  planReturns,
-  type ReturnFacts,
-  type ReturnPlan,
-} from '../maintenance/rules-return.ts';
-import { type MaintenanceCall, withMaster } from '../maintenance/steps.ts';
-import { type Progress, repeat } from './maintenance.ts';
-import type { CommandIo } from './shared.ts';
+import { type Progress, repeat } from './maintain.ts';
+import { observeReturn, takeReturnStep } from './return.ts';
+import { describeReturnStep, planReturns, type ReturnFacts, type ReturnPlan } from './rules/return.ts';
+import { type MaintenanceCall, withMaster } from './steps.ts';
 
 export interface ReturnSession
   extends MaintenanceCall,

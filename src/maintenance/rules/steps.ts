@@ -1,22 +1,22 @@
 // Decides the steps that empty a node and bring it back.
 
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
-import { inBrackets } from '../env/format.ts';
-import type { UnfinishedJob } from '../ganeti/jobs.ts';
-import type { InstanceState } from '../instances/facts.ts';
-import { describeState, isStopped } from '../instances/rules/health.ts';
-import type { Placement, PlacementFacts, PlacementRequest } from '../placement/facts.ts';
-import { breaksPolicy, describeBroken } from '../placement/rules/broken.ts';
-import { findObjectionsToReturn, placeAll } from '../placement/rules/place.ts';
-import { findEvacuation } from '../state/incident-tags.ts';
+import { type Attempt, DONE, failure } from '../../env/attempt.ts';
+import { inBrackets } from '../../env/format.ts';
+import type { UnfinishedJob } from '../../ganeti/jobs.ts';
+import type { InstanceState } from '../../instances/facts.ts';
+import { describeState, isStopped } from '../../instances/rules/health.ts';
+import type { Placement, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
+import { breaksPolicy, describeBroken } from '../../placement/rules/broken.ts';
+import { findObjectionsToReturn, placeAll } from '../../placement/rules/place.ts';
+import { findEvacuation } from '../../state/incident-tags.ts';
 import {
   isInMaintenance,
   maintenanceTag,
   rehearsalTag,
   wasDrainedTag,
   wasStandbyTag,
-} from '../state/maintenance-tags.ts';
-import { awayTags, findAwayTags, readAway, stoppedTag } from './rules-tags.ts';
+} from '../../state/maintenance-tags.ts';
+import { awayTags, findAwayTags, readAway, stoppedTag } from './tags.ts';
 
 export interface MaintainedNode {
   readonly name: string;

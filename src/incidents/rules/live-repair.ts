@@ -1,11 +1,16 @@
 // When the repair command of a node may start: on one node at a time, and only after the last one is healthy again.
 
-import type { RepairNode } from '../repair/facts.ts';
-import type { RepairSnapshot } from '../repair/load.ts';
-import { type FaultReport, hasLiveRepair, isLiveRepairId, readIncidentTags } from '../state/incident-tags.ts';
-import { isInMaintenance } from '../state/maintenance-tags.ts';
-import type { NodeAnswers } from './rules-common.ts';
-import type { Block } from './rules-evacuation.ts';
+import type { RepairNode } from '../../repair/facts.ts';
+import type { RepairSnapshot } from '../../repair/load.ts';
+import {
+  type FaultReport,
+  hasLiveRepair,
+  isLiveRepairId,
+  readIncidentTags,
+} from '../../state/incident-tags.ts';
+import { isInMaintenance } from '../../state/maintenance-tags.ts';
+import type { NodeAnswers } from './common.ts';
+import type { Block } from './evacuation.ts';
 
 /**
  * A command may reboot its node, or restart its network. All nodes may report the same fault at once. `begun`: a node

@@ -1,7 +1,7 @@
 // Assesses what the nodes report: which faults are confirmed, and which ones most nodes have.
 
-import type { RepairNode } from '../repair/facts.ts';
-import { type FaultReport, readIncidentTags } from '../state/incident-tags.ts';
+import type { RepairNode } from '../../repair/facts.ts';
+import { type FaultReport, readIncidentTags } from '../../state/incident-tags.ts';
 
 /** The last answers of the nodes. Key: name of the node. A node that has not answered yet is missing. */
 export interface NodeAnswers {

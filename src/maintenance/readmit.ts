@@ -1,0 +1,214 @@
+// Checks a node that has rejoined, sets it online, and brings its instances back.
+
+import { forgetUnchanged } from '../cluster/changes.ts';
+import { checkNode } from '../cluster/luxid.ts';
+import { askMasterOf } from '../cluster/peers.ts';
+import type { Snapshot } from '../cluster/rules/snapshot.ts';
+import type { CommandIo, Env } from '../env/env.ts';
+import { MAINTENANCE_LOCK } from '../env/paths.ts';
+import { operatorName } from '../env/process.ts';
+import { findLeftoverVolumes } from '../ganeti/config.ts';
+import { waitForJobs } from '../ganeti/job-wait.ts';
+import { queryJobOutcomes } from '../ganeti/jobs.ts';
+import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { resolveName } from '../ganeti/names.ts';
+import type { GanetiNode } from '../ganeti/queries.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { inspect } from '../health/inspect.ts';
+import { submitReadmit } from '../nodes/members.ts';
+import { findReadmitObjections } from '../nodes/rules/readmit.ts';
+import { openEventLog } from '../state/event-log.ts';
+import { withLock, withPassLock } from '../state/lock.ts';
+import { bringBack } from './bring-back.ts';
+
+export interface ReadmitOptions {
+  /** As typed by the user. */
+  readonly node: string;
+  readonly dryRun: boolean;
+  readonly bringBack?: boolean;
+  readonly removeOldVolumes?: boolean;
+}
+
+const CONNECT_TIMEOUT_MS = 2_000;
+
+const REQUEST_TIMEOUT_MS = 10_000;
+
+const LOCK_WAIT_MS = 15_000;
+
+/** The job takes some seconds, or longer if it waits for the lock of another job. */
+const POLL_MS = 500;
+
+const JOB_TIMEOUT_MS = 180_000;
+
+/**
+ * Checks the node and sets it online if there is no objection. Returns whether the node is online, and all that
+ * the options ask for is done. After a dry run: whether it would be.
+ */
+export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
+  const inspected = await inspect(env, options);
+  if (inspected.kind === 'no-cluster') {
+    io.warn(`${inspected.text} Nothing was done.\n`);
+    return false;
+  }
+  const { snapshot, gaps } = inspected.inspection;
+  const { ssconf, ganeti } = snapshot;
+  const name = resolveName(options.node, ssconf.nodeList);
+  if (name === undefined) {
+    io.warn(
+      `The node name "${options.node}" is unknown or ambiguous. Nothing was done. See: gnt-node list\n`,
+    );
+    return false;
+  }
+  const node = ganeti?.nodes.find((entry) => entry.name === name);
+  if (node === undefined) {
+    const why = snapshot.onMaster
+      ? (gaps[0] ?? `luxid does not know ${name}. Run: gnt-cluster redist-conf`)
+      : `Run this on the Ganeti master, ${ssconf.masterNode}.`;
+    io.warn(`Not set online: ${name}. ${why}\n`);
+    return false;
+  }
+  const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false } = options;
+  const hasMoreToDo = bringsBack || removesVolumes;
+  // The master may have set it online by itself, or an earlier call was interrupted.
+  if ((node.offline || !hasMoreToDo) && !(await setOnline(env, snapshot, node, options, io))) return false;
+  if (!hasMoreToDo) return true;
+  const session = {
+    ...options,
+    env,
+    io,
+    operator: operatorName(env),
+    node: name,
+    bringsBack,
+    removesVolumes,
+  };
+  const isDone = await withLock(env, MAINTENANCE_LOCK, 0, () => bringBack(session), true);
+  if (isDone === undefined)
+    io.warn('No instance was changed: another gnt-ha moves instances on this host.\n');
+  return isDone === true;
+}
+
+async function setOnline(
+  env: Env,
+  snapshot: Snapshot,
+  node: GanetiNode,
+  options: ReadmitOptions,
+  io: CommandIo,
+): Promise<boolean> {
+  const luxi = luxiOptions(REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
+  const result = await withLuxi(env, luxi, (call) => checkAndSubmit(env, call, snapshot, node, options, io));
+  if (result.kind === 'ok') return result.value;
+  io.warn(`luxid cannot be used here (${result.error.message}). Not set online: ${node.name}.\n`);
+  return false;
+}
+
+async function checkAndSubmit(
+  env: Env,
+  call: LuxiCall,
+  snapshot: Snapshot,
+  node: GanetiNode,
+  { dryRun, removeOldVolumes }: ReadmitOptions,
+  io: CommandIo,
+): Promise<boolean> {
+  const { ssconf } = snapshot;
+  const { name } = node;
+  const check = await checkNode(call, env, ssconf, name);
+  const objections = findReadmitObjections(name, { ...snapshot, checks: [check] });
+  for (const { text, remedy } of objections) io.warn(`${text}. ${remedy}\n`);
+  if (objections.length > 0) {
+    io.warn(`Not set online: ${name}.\n`);
+    return false;
+  }
+  const running = check.daemons.kind === 'answered' ? check.daemons.running : [];
+  const unknownInstances = running.filter((instance) => !check.primaries.has(instance));
+  if (unknownInstances.length > 0)
+    io.warn(`${name} also runs ${unknownInstances.join(', ')}, which Ganeti does not know.\n`);
+  io.print(
+    `${name} is a member, its daemons answer, its clock is right, and it runs no instance of another node.\n`,
+  );
+  if (removeOldVolumes !== true) await reportLeftoverVolumes(env, name, ssconf, io);
+  if (dryRun) {
+    io.print(`It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n`);
+    return true;
+  }
+  return await submitAndWait(env, call, ssconf, node, io);
+}
+
+/** Only reports old volumes, and the node is set online anyway. A person must decide whether to delete them. */
+async function reportLeftoverVolumes(
+  env: Env,
+
+  name: string,
+  { primaryIps }: Ssconf,
+  io: CommandIo,
+): Promise<void> {
+  const search = await findLeftoverVolumes(env, name, primaryIps.get(name) ?? '');
+  if (search.kind === 'unknown') {
+    io.warn(`Whether instances left volumes on ${name} is not known: ${search.message}\n`);
+    return;
+  }
+  if (search.leftover.length === 0) return;
+  const instances = search.leftover.map(({ instance }) => instance).join(', ');
+  const volumes = search.leftover.flatMap((entry) => entry.volumes).join(' ');
+  io.warn(
+    `${name} still has volumes of instances that moved away: ${instances}. Until they are removed, ${name} cannot get new mirrors of these instances. To remove those whose data has two other copies: gnt-ha readmit --remove-old-volumes ${name}. If you need none of this old data, run: ssh ${name} lvremove -f ${volumes}\n`,
+  );
+}
+
+async function submitAndWait(
+  env: Env,
+  call: LuxiCall,
+  ssconf: Ssconf,
+  node: GanetiNode,
+
+  io: CommandIo,
+): Promise<boolean> {
+  const eventLog = openEventLog(env, 'readmit');
+  const job = await withPassLock(env, LOCK_WAIT_MS, () => {
+    const from = { source: 'gnt-ha', nowMs: env.clock.now() };
+    return submitReadmit(call, node, 'requested by an administrator', from, eventLog);
+  });
+  if (job === undefined) {
+    io.warn(`Another pass of the agents still runs. Not set online: ${node.name}. Try again.\n`);
+    return false;
+  }
+  io.print(`Job ${job} sets it online...\n`);
+  if (!(await awaitSuccess(env, call, { job, node }, io))) return false;
+  const namedMaster = await askMasterOf(env, ssconf, { node: node.name });
+  if (namedMaster !== ssconf.masterNode) {
+    io.warn(
+      `${node.name} is online, but still names ${namedMaster ?? 'no node'} as master. Run: gnt-cluster redist-conf\n`,
+    );
+    return false;
+  }
+  io.print(`${node.name} is online again.\n`);
+  return true;
+}
+
+/** Waits for the job that sets the node online. Prints why, if it does not succeed in time. */
+async function awaitSuccess(
+  env: Env,
+  call: LuxiCall,
+  { job, node }: { readonly job: number; readonly node: GanetiNode },
+  io: CommandIo,
+): Promise<boolean> {
+  const wait = { until: 'all', pollMs: POLL_MS, timeoutMs: JOB_TIMEOUT_MS } as const;
+  const outcomes = await waitForJobs(env.clock, (open) => queryJobOutcomes(call, open), [job], wait);
+  const outcome = outcomes.get(job);
+  forgetUnchanged(env);
+  switch (outcome?.kind) {
+    case 'success':
+      return true;
+    case 'unfinished':
+      io.warn(
+        `The job has not ended after ${JOB_TIMEOUT_MS / 1000} s, and still runs. See: gnt-job info ${job}\n`,
+      );
+      return false;
+    default: {
+      const why = outcome?.kind === 'failed' ? outcome.error : 'Ganeti no longer knows it';
+      io.warn(
+        `The job failed: ${why}. See: gnt-job info ${job}. If only the certificates do not match: gnt-node add --readd ${node.name}\n`,
+      );
+      return false;
+    }
+  }
+}

@@ -1,0 +1,250 @@
+// A rehearsal: empties a node, fences it, brings it back, and measures each step.
+
+import { observeForCommand } from '../cluster/observe.ts';
+import { pauseReason } from '../cluster/rules/overrides.ts';
+import { locateMaster } from '../cluster/self.ts';
+import { type Attempt, type Failure, failure } from '../env/attempt.ts';
+import { formatTable, formatTime } from '../env/format.ts';
+import { MAINTENANCE_LOCK, REHEARSAL_LOG } from '../env/paths.ts';
+import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { pacemakerNameOf, resolveName } from '../ganeti/names.ts';
+import { queryNodes } from '../ganeti/queries.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { viewCluster } from '../health/observe.ts';
+import { formatProblem } from '../health/texts.ts';
+import { switchPower } from '../pacemaker/fencing.ts';
+import { withLock } from '../state/lock.ts';
+import { isInMaintenance, wasDrainedTag } from '../state/maintenance-tags.ts';
+import { maintain, repeat, type Session } from './maintain.ts';
+import { readmit } from './readmit.ts';
+import { findFencingObstacle } from './rules/steps.ts';
+import { attemptOnMaster, findNodeProblem, markRehearsal, observeNode, withMaster } from './steps.ts';
+
+/** Asks first, unless `isConfirmed`. Returns the exit code. */
+export async function rehearseNode(session: Session, isConfirmed: boolean): Promise<number> {
+  const { env, io } = session;
+  const refuse = (why: string): number => {
+    io.warn(`Nothing was done. ${why}\n`);
+    return 1;
+  };
+  const prepared = await prepare({ ...session, isRehearsal: true });
+  if (prepared.kind === 'failed') return refuse(prepared.message);
+  const { rehearsal } = prepared;
+  if (!isConfirmed && !(await io.confirm(`Empty ${rehearsal.node}, and cut its power?`)))
+    return refuse('To go on without a question, add --yes.');
+  void io.interrupted().then(() => endAtOnce(rehearsal));
+  const code = await withLock(env, MAINTENANCE_LOCK, 0, () => rehearse(rehearsal), true);
+  return code ?? refuse('A maintenance or another rehearsal runs on this host.');
+}
+
+/** The node may be drained, in standby or off. Nothing undoes that without the administrator. */
+function endAtOnce(rehearsal: Rehearsal): void {
+  const { env, io } = rehearsal;
+  io.warn(describeStop(rehearsal));
+  env.host.signal(env.host.pid, 'SIGTERM');
+}
+
+function describeStop({ node }: Rehearsal): string {
+  return `The rehearsal has stopped. If ${node} is off, switch it on, and run: gnt-ha readmit ${node}. At the end run: gnt-ha maintenance ${node} off\n`;
+}
+
+interface Rehearsal extends Session {
+  readonly ssconf: Ssconf;
+  readonly node: string;
+  readonly pacemakerName: string;
+}
+
+/** Fails if the rehearsal must not begin. */
+async function prepare(
+  session: Session,
+): Promise<{ readonly kind: 'ready'; readonly rehearsal: Rehearsal } | Failure> {
+  const [typed = ''] = session.words;
+  const place = await locateMaster(session);
+  if (place.kind === 'unknown') return failure(`The master is not known: ${place.text}.`);
+  const { ssconf } = place;
+  if (place.kind === 'other') return failure(`Run this on the Ganeti master, ${ssconf.masterNode}.`);
+  const node = resolveName(typed, ssconf.nodeList);
+  if (node === undefined)
+    return failure(`The node name "${typed}" is unknown or ambiguous. See: gnt-node list`);
+  if (node === ssconf.masterNode)
+    return failure(
+      `This host cannot watch its own fencing. Run: gnt-ha maintenance ${node} on. Then rehearse on the new master.`,
+    );
+  const obstacle = await findObstacleOnMaster(
+    session,
+    async (call) => (await findOtherMaintenance(call, node)) ?? (await findForeignDrain(call, node)),
+  );
+  if (obstacle !== undefined) return failure(obstacle);
+  const view = await viewCluster(session.env, session, { node });
+  if (view.kind !== 'seen') return failure(view.text);
+  const [problem] = view.health.problems.map(formatProblem);
+  if (view.health.state !== 'healthy')
+    return failure(`${problem ?? `The cluster is ${view.health.state}.`} See: gnt-ha status`);
+  const { answer, names } = await observeForCommand(session.env, ssconf.nodeList);
+  const pacemakerName = pacemakerNameOf(names, node);
+  if (answer.kind !== 'ok' || !answer.state.stonithEnabled || pacemakerName === undefined)
+    return failure(`Pacemaker cannot fence ${node}. See: gnt-ha check`);
+  return { kind: 'ready', rehearsal: { ...session, ssconf, node, pacemakerName } };
+}
+
+/** A luxid that does not answer is an obstacle, too. */
+async function findObstacleOnMaster(
+  session: Session,
+  find: (call: LuxiCall) => Promise<string | undefined>,
+): Promise<string | undefined> {
+  const answer = await withMaster(session, find);
+  return answer.kind === 'ok' ? answer.value : answer.message;
+}
+
+/** Each step returns whether it succeeded. If not, it has printed why. */
+const STEPS: Readonly<Record<string, (rehearsal: Rehearsal) => Promise<boolean>>> = {
+  'move the instances away': empty,
+  fence,
+  'mark offline': waitUntilOffline,
+  boot,
+  'set online': setOnline,
+  'move the instances home': async (rehearsal) =>
+    (await maintain(rehearsal, rehearsal.node, 'off', undefined)) === 'done',
+};
+
+async function rehearse(rehearsal: Rehearsal): Promise<number> {
+  const { env, io, node, operator } = rehearsal;
+  const title = `Rehearsal of ${node} by ${operator}, ${formatTime(env.clock.now())}`;
+  const rows: string[][] = [];
+  let isGood = true;
+  for (const [name, step] of Object.entries(STEPS)) {
+    io.print(`== ${name}\n`);
+    const beganMs = env.clock.monotonic();
+    isGood = await step(rehearsal);
+    const seconds = ((env.clock.monotonic() - beganMs) / 1_000).toFixed(1);
+    rows.push([name, `${seconds.padStart(6)} s`, isGood ? '' : 'FAILED']);
+    if (!isGood) break;
+  }
+  const report = `\n${[title, ...formatTable(rows)].join('\n')}\n`;
+  io.print(report);
+  const saved = env.files.append(REHEARSAL_LOG, report);
+  if (saved.kind === 'failed') io.warn(`These times were not saved: ${saved.message}\n`);
+  if (isGood) io.print(`The rehearsal has passed. ${node} is back in the cluster.\n`);
+  else io.warn(describeStop(rehearsal));
+  return isGood ? 0 : 1;
+}
+
+/** Prints a failure. Returns whether the attempt succeeded. */
+function reportAttempt({ io }: Rehearsal, attempt: Attempt): boolean {
+  if (attempt.kind === 'failed') io.warn(`Not done: ${attempt.message}\n`);
+  return attempt.kind === 'done';
+}
+
+/** For what normally takes seconds. */
+const STEP_TIMEOUT_MS = 180_000;
+
+const BOOT_TIMEOUT_MS = 25 * 60_000;
+
+/** Waits until `findMissing` returns nothing. */
+async function waitFor(
+  rehearsal: Rehearsal,
+  findMissing: () => Promise<string | undefined>,
+  timeoutMs = STEP_TIMEOUT_MS,
+): Promise<boolean> {
+  const { clock } = rehearsal.env;
+  const untilMs = clock.monotonic() + timeoutMs;
+  const isDone = await repeat(rehearsal, async () => {
+    const wait = await findMissing();
+    if (wait === undefined) return { end: true };
+    return clock.monotonic() < untilMs ? { wait } : { end: reportAttempt(rehearsal, failure(wait)) };
+  });
+  return isDone === true;
+}
+
+async function empty(rehearsal: Rehearsal): Promise<boolean> {
+  const { node } = rehearsal;
+  if ((await maintain(rehearsal, node, 'on', undefined)) !== 'done') return false;
+  const marked = await attemptOnMaster(rehearsal, (call) => markRehearsal(call, rehearsal, node));
+  return reportAttempt(rehearsal, marked);
+}
+
+/** The migrations may have taken hours. So the cluster is checked again. */
+async function fence(rehearsal: Rehearsal): Promise<boolean> {
+  const { env, ssconf, node, pacemakerName } = rehearsal;
+  const isSafe = await waitFor(rehearsal, async () => {
+    const view = await viewCluster(env, rehearsal);
+    if (view.kind !== 'seen') return view.text;
+    const { overrides, nowMs } = view.snapshot;
+    if (pauseReason(overrides, nowMs) !== undefined) return 'a pause has to end';
+    if (view.plan.states.some(({ state }) => state !== 'member')) return 'all nodes have to be up';
+    return await findObstacleOnMaster(
+      rehearsal,
+      async (call) =>
+        findFencingObstacle(await observeNode(call, rehearsal, ssconf, node)) ??
+        (await findOtherMaintenance(call, node)),
+    );
+  });
+  return isSafe && reportAttempt(rehearsal, await switchPower(env, pacemakerName, 'off'));
+}
+
+/** An administrator may switch that node off at any time. Without two nodes the cluster may lose quorum. */
+async function findOtherMaintenance(call: LuxiCall, node: string): Promise<string | undefined> {
+  const maintained = (await queryNodes(call)).find(
+    ({ name, tags }) => name !== node && isInMaintenance(tags),
+  );
+  return (
+    maintained &&
+    `${maintained.name} is in maintenance. End this first: gnt-ha maintenance ${maintained.name} off`
+  );
+}
+
+/** Setting the node online again would also end that drain. */
+async function findForeignDrain(call: LuxiCall, node: string): Promise<string | undefined> {
+  const { drained, tags = [] } = (await queryNodes(call)).find(({ name }) => name === node) ?? {};
+  if (drained !== true || (isInMaintenance(tags) && !tags.includes(wasDrainedTag))) return undefined;
+  return `Somebody has drained ${node}. If it is healthy: gnt-node modify --drained=no ${node}`;
+}
+
+/** The agents do this by themselves. A job that switches the node off must end before the node boots. */
+function waitUntilOffline(rehearsal: Rehearsal): Promise<boolean> {
+  const { node, ssconf } = rehearsal;
+  return waitFor(rehearsal, async () => {
+    if ((await queryOfflineFlag(rehearsal)) !== 'offline')
+      return `${node} has to be marked offline. See: gnt-ha why ${node}`;
+    return await findObstacleOnMaster(rehearsal, async (call) => {
+      const job = (await queryUnfinishedJobs(call, ssconf.nodeList)).find(({ powers }) =>
+        powers.includes(node),
+      );
+      return job && `job ${job.id} has to end`;
+    });
+  });
+}
+
+/** `unknown`: luxid does not answer. */
+async function queryOfflineFlag(rehearsal: Rehearsal): Promise<'offline' | 'online' | 'unknown'> {
+  const answer = await withMaster(rehearsal, queryNodes);
+  if (answer.kind === 'failed') return 'unknown';
+  return answer.value.some(({ name, offline }) => name === rehearsal.node && offline) ? 'offline' : 'online';
+}
+
+/** Not every fence device can switch a node on. Then the administrator does it. */
+async function boot(rehearsal: Rehearsal): Promise<boolean> {
+  const { env, io, ssconf, node, pacemakerName } = rehearsal;
+  const switched = await switchPower(env, pacemakerName, 'on');
+  if (switched.kind === 'failed') io.warn(`${switched.message}. Switch ${node} on yourself.\n`);
+  const findMissing = async (): Promise<string | undefined> =>
+    (await findNodeProblem(rehearsal, ssconf, node)) && `Pacemaker and noded have to start on ${node}`;
+  return await waitFor(rehearsal, findMissing, BOOT_TIMEOUT_MS);
+}
+
+/** Some daemons of the node start later than noded. With on_return=readmit the agents may be first. */
+async function setOnline(rehearsal: Rehearsal): Promise<boolean> {
+  const { env, io } = rehearsal;
+  const isReady = await waitFor(rehearsal, async () => {
+    const objections: string[] = [];
+    const quiet = { ...io, print: () => {}, warn: (text: string) => objections.push(text.trim()) };
+    const mayReturn = await readmit(env, { ...rehearsal, dryRun: true }, quiet);
+    return mayReturn || (await queryOfflineFlag(rehearsal)) === 'online' ? undefined : objections[0];
+  });
+  if (!isReady) return false;
+  return (
+    (await queryOfflineFlag(rehearsal)) === 'online' ||
+    (await readmit(env, { ...rehearsal, dryRun: false }, io))
+  );
+}
