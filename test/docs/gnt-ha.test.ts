@@ -71,7 +71,7 @@ describe('docs/check.md', () => {
   });
 });
 
-const PAGE = readText('docs/json.md') + readText('docs/json-report.md');
+const PAGE = readText('docs/json.md');
 
 /** Returns the rows of the table that follows this line. Key: first column. */
 function rows(line: string): ReadonlyMap<string, string> {

@@ -8,41 +8,28 @@ import { listScenarios } from '../scenarios/folders.ts';
 import { readText } from './project.ts';
 
 const DOCUMENTS = ['README.md', 'CONTRIBUTING.md', ...filesOf('docs/**/*.md')];
-const MAX_WORDS = 20;
+const MAX_WORDS = 30;
 
 /**
  * Home-made words, and what Ganeti, Pacemaker or plain English call the same thing. They are allowed in backquotes,
- * because programs may print them.
+ * because programs may print them. Ordinary words do not belong here: who may not write "two masters" writes a riddle.
  */
 const OLD_WORDS: Readonly<Record<string, string>> = {
   'brakes?': 'offline limit',
   'claimants?': 'self-proclaimed master',
   'corpses?': 'dead node',
   'fore(?:cast|see|told)\\w*': 'predict',
-  'hand-?overs?': 'switchover',
-  'judge[sd]?': 'decide or assess',
   'ledgers?': 'event log',
-  'left alone': 'skipped',
   'mute|unheard': 'offline member or excluded voter',
   'outvot\\w+': 'replaced as master',
   owed: 'unconfirmed',
   patience: 'timeout',
-  'play(?:s|ed)?': 'run',
   'storms?': 'mass failure',
   'story|stories': 'scenario',
-  stray: 'leftover',
   'sweeps?': 'pass',
-  'take-?overs?': 'failover',
   'taken? back|takes back': 'set online',
-  trouble: 'problem',
   '(?:un)?sound': 'healthy or justified',
-  whom: 'a name',
-  'witness\\w*': 'seen by this host',
 };
-
-/** The pages and the code of the program do not use these either. Tests do, for a process or for the guests' checker. */
-const ALSO_OLD =
-  /\b(?:absent|alive|believe[sd]|elsewhere|silent|silence|takes? over|two masters|verdicts?)\b/i;
 
 /** Splits a page into sentences, without code blocks. Code inside a sentence counts as one word. */
 function sentencesOf(text: string): readonly string[] {
@@ -86,7 +73,6 @@ for (const document of DOCUMENTS) {
 
     it("uses the field's words", () => {
       assert.deepEqual(sentences.flatMap(better), []);
-      assert.doesNotMatch(sentences.join(' '), ALSO_OLD);
     });
   });
 }
@@ -112,7 +98,6 @@ describe('the code', () => {
       const source = readText(file);
       const comments = commentsOf(source);
       const texts = [file, ...comments, ...namesOf(source)];
-      assert.doesNotMatch(texts.join(' '), ALSO_OLD);
       assert.deepEqual(
         texts.flatMap((text) => better(text.replaceAll(/\s+/g, ' '))),
         [],

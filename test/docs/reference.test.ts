@@ -143,8 +143,7 @@ describe('docs/failures.md', () => {
 });
 
 const PAGE = readText('docs/simulator.md');
-const CLUSTER = readText('docs/simulator-cluster.md');
-const COMMANDS = readText('docs/simulator-commands.md') + readText('docs/simulator-instances.md');
+const [, CLUSTER = '', COMMANDS = ''] = PAGE.split(/^## (?:The cluster|Commands) of a scenario$/m);
 const SHOWN = findScenario('a-failed-monitor-of-the-node-agent-restarts-only-that-resource');
 
 /** Formats a text like a code block of the page. */
@@ -156,7 +155,7 @@ function indented(text: string): string {
     .join('\n');
 }
 
-describe('docs/simulator-commands.md', () => {
+describe('the commands in docs/simulator.md', () => {
   it('lists every command with its arguments and its effect, in the order of the code', () => {
     const rows = COMMANDS.split('\n').filter((line) => line.startsWith('| `'));
     const verbs = Object.entries(VERBS).map(([name, { usage, description }]) => {
@@ -168,7 +167,7 @@ describe('docs/simulator-commands.md', () => {
   });
 });
 
-describe('docs/simulator-cluster.md', () => {
+describe('the cluster in docs/simulator.md', () => {
   const rows = [...CLUSTER.matchAll(/^\| `(\w+)` \| (.*?) ?\| /gm)].map(([, field = '', fallback = '']) => ({
     field,
     fallback,
