@@ -156,18 +156,6 @@ Default: the value of the cluster tag ocf:node-offline:readmit-after:SECONDS, ot
 <content type="string"/>
 </parameter>
 
-<parameter name="data_dir" unique="0" required="0">
-<longdesc lang="en">The directory with the ssconf files and the cluster certificates of Ganeti. Default: /var/lib/ganeti.</longdesc>
-<shortdesc lang="en">Ganeti's data directory</shortdesc>
-<content type="string" default="/var/lib/ganeti"/>
-</parameter>
-
-<parameter name="run_dir" unique="0" required="0">
-<longdesc lang="en">The directory with the sockets of the Ganeti daemons. Default: /var/run/ganeti.</longdesc>
-<shortdesc lang="en">Ganeti's run directory</shortdesc>
-<content type="string" default="/var/run/ganeti"/>
-</parameter>
-
 </parameters>
 
 <actions>

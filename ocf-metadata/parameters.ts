@@ -63,20 +63,4 @@ export const PASS_PARAMETERS: readonly ParameterDescription[] = [
     ],
     type: 'string',
   },
-  {
-    name: 'data_dir',
-    shortdesc: "Ganeti's data directory",
-    longdesc: [
-      'The directory with the ssconf files and the cluster certificates of Ganeti. Default: /var/lib/ganeti.',
-    ],
-    type: 'string',
-    default: '/var/lib/ganeti',
-  },
-  {
-    name: 'run_dir',
-    shortdesc: "Ganeti's run directory",
-    longdesc: ['The directory with the sockets of the Ganeti daemons. Default: /var/run/ganeti.'],
-    type: 'string',
-    default: '/var/run/ganeti',
-  },
 ];

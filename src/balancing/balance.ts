@@ -31,13 +31,9 @@ const HBAL_TIMEOUT_MS = 120_000;
 
 /**
  * Lets hbal submit the first set of moves in each node group, if `planBalancing` allows it. This can take some minutes,
- * so a loop must not wait for it. Never start it twice at the same time. `socket`: see `luxiSocket`.
+ * so a loop must not wait for it. Never start it twice at the same time.
  */
-export async function balance(
-  env: Env,
-
-  input: Omit<BalancingFacts, 'moved'>,
-): Promise<BalancingResult> {
+export async function balance(env: Env, input: Omit<BalancingFacts, 'moved'>): Promise<BalancingResult> {
   // luxid is asked only if nothing else forbids balancing.
   const early = planBalancing({ ...input, moved: new Set() });
   if (early.kind === 'wait') return early;
@@ -73,11 +69,7 @@ function loadMoves(env: Env): Promise<LuxiResult<readonly InstanceJob[]>> {
 }
 
 /** hbal prints its jobs only at its end (run, 3.0.2). So if it was killed, only luxid knows the jobs. */
-async function findNewJobs(
-  env: Env,
-
-  before: readonly InstanceJob[],
-): Promise<readonly number[]> {
+async function findNewJobs(env: Env, before: readonly InstanceJob[]): Promise<readonly number[]> {
   const moves = await loadMoves(env);
   if (moves.kind === 'failed') return [];
   const old = new Set(before.map(({ id }) => id));

@@ -18,6 +18,8 @@ export interface Env {
   readonly host: Host;
   /** A text that each Ganeti job of this program gets in its reason trail, whichever module submits it. */
   readonly jobMark?: string;
+  /** Replaces the socket of luxid in all connections. Only `gnt-ha harep -L SOCKET` sets it. */
+  readonly luxiSocket?: string;
   /** Runs a command until it ends or times out. Every failure is returned as an `Outcome`, nothing is thrown. */
   run(command: Command): Promise<Outcome>;
 }

@@ -31,7 +31,7 @@ interface Attempts {
 export async function bringBack(session: ReturnSession): Promise<boolean> {
   const attempts: Attempts = { taken: new Set(), failures: new Map() };
   const isDone = await repeat<boolean>(session, async () => {
-    const place = await locateMaster(session);
+    const place = await locateMaster(session.env);
     if (place.kind === 'unknown') return { wait: place.text };
     if (place.kind === 'other')
       return refuse(

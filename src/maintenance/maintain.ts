@@ -82,7 +82,7 @@ export async function maintain(
   const { io, options } = session;
   const settled = new Map<string, Attempt>();
   const ending = await repeat<Ending>(session, async () => {
-    const place = await locateMaster(session);
+    const place = await locateMaster(session.env);
     if (place.kind === 'unknown') return { wait: place.text };
     if (place.kind === 'other') return { end: 'not-master' };
     const { ssconf } = place;

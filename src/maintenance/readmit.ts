@@ -45,7 +45,7 @@ const JOB_TIMEOUT_MS = 180_000;
  * the options ask for is done. After a dry run: whether it would be.
  */
 export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
-  const inspected = await inspect(env, options);
+  const inspected = await inspect(env);
   if (inspected.kind === 'no-cluster') {
     io.warn(`${inspected.text} Nothing was done.\n`);
     return false;
@@ -136,7 +136,6 @@ async function checkAndSubmit(
 /** Only reports old volumes, and the node is set online anyway. A person must decide whether to delete them. */
 async function reportLeftoverVolumes(
   env: Env,
-
   name: string,
   { primaryIps }: Ssconf,
   io: CommandIo,
@@ -159,7 +158,6 @@ async function submitAndWait(
   call: LuxiCall,
   ssconf: Ssconf,
   node: GanetiNode,
-
   io: CommandIo,
 ): Promise<boolean> {
   const eventLog = openEventLog(env, 'readmit');

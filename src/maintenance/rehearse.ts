@@ -60,7 +60,7 @@ async function prepare(
   session: Session,
 ): Promise<{ readonly kind: 'ready'; readonly rehearsal: Rehearsal } | Failure> {
   const [typed = ''] = session.words;
-  const place = await locateMaster(session);
+  const place = await locateMaster(session.env);
   if (place.kind === 'unknown') return failure(`The master is not known: ${place.text}.`);
   const { ssconf } = place;
   if (place.kind === 'other') return failure(`Run this on the Ganeti master, ${ssconf.masterNode}.`);
@@ -76,7 +76,7 @@ async function prepare(
     async (call) => (await findOtherMaintenance(call, node)) ?? (await findForeignDrain(call, node)),
   );
   if (obstacle !== undefined) return failure(obstacle);
-  const view = await viewCluster(session.env, session, { node });
+  const view = await viewCluster(session.env, { node });
   if (view.kind !== 'seen') return failure(view.text);
   const [problem] = view.health.problems.map(formatProblem);
   if (view.health.state !== 'healthy')
@@ -168,7 +168,7 @@ async function empty(rehearsal: Rehearsal): Promise<boolean> {
 async function fence(rehearsal: Rehearsal): Promise<boolean> {
   const { env, ssconf, node, pacemakerName } = rehearsal;
   const isSafe = await waitFor(rehearsal, async () => {
-    const view = await viewCluster(env, rehearsal);
+    const view = await viewCluster(env);
     if (view.kind !== 'seen') return view.text;
     const { overrides, nowMs } = view.snapshot;
     if (pauseReason(overrides, nowMs) !== undefined) return 'a pause has to end';

@@ -59,7 +59,7 @@ export async function maintainAll(session: Session): Promise<Ending> {
 
 function waitForMaster(session: Session) {
   return repeat(session, async () => {
-    const located = await locateMaster(session);
+    const located = await locateMaster(session.env);
     return located.kind === 'unknown' ? { wait: located.text } : { end: located };
   });
 }
@@ -93,7 +93,7 @@ async function isClusterHealthy(session: Session): Promise<boolean> {
   const { env, io } = session;
   let untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
   const isHealthy = await repeat(session, async () => {
-    const view = await viewCluster(env, {}, {});
+    const view = await viewCluster(env, {});
     const { state, problems } = view.kind === 'seen' ? view.health : { state: 'unknown', problems: [] };
     if (state === 'healthy') return { end: true };
     const why = problems.map(formatProblem)[0] ?? `the cluster is ${state}`;

@@ -16,7 +16,7 @@ const PROGRAMS = {
 const HOST = `
 ip link set lo up; ip address add 10.9.9.1/32 dev lo; ip address add 10.9.9.2/32 dev lo
 python3 -m http.server --bind 10.9.9.2 2222 > /dev/null 2>&1 &
-mkdir -p /etc/oob /tmp/data; cd /tmp/data
+mkdir -p /etc/oob /var/lib/ganeti; cd /var/lib/ganeti
 for name in offline_nodes cluster_tags; do : > ssconf_$name; done
 for name in master_node; do echo h1 > ssconf_$name; done
 for name in node_list master_candidates; do printf 'h1\\nh2\\n' > ssconf_$name; done
@@ -35,7 +35,7 @@ describe('fence_ganeti', { skip: needsRoot }, () => {
 ${text}
 END
 chmod 755 /etc/oob /etc/oob/${name}
-echo "${name}: $(fence_ganeti -o monitor --data-dir=/tmp/data --oob-program=/etc/oob/${name} 2>&1)"
+echo "${name}: $(fence_ganeti -o monitor --oob-program=/etc/oob/${name} 2>&1)"
 `,
     );
     const others = `(exec 3<> /dev/tcp/10.9.9.2/2222) && echo 'others: connected'\nkill %1\n`;

@@ -64,8 +64,10 @@ describe('docs/reference.md', () => {
 describe('docs/files.md', () => {
   it('names every file of ganeti-ha and its nftables table', () => {
     const page = readText('docs/files.md');
+    const isGanetis = (path: string) =>
+      path === paths.GANETI_DATA_DIR || path.startsWith(paths.GANETI_RUN_DIR);
     // One constant of the module is not a path, but the content of a file.
-    for (const path of Object.values(paths).filter((value) => value.startsWith('/'))) {
+    for (const path of Object.values(paths).filter((value) => value.startsWith('/') && !isGanetis(value))) {
       const name = path.startsWith('/run/') ? path.slice(path.lastIndexOf('/') + 1) : path;
       assert.ok(page.includes(`\`${name}`), path);
     }

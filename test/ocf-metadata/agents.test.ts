@@ -25,8 +25,6 @@ const NAMED: Readonly<Record<string, readonly string[]>> = {
   http_address: ['0.0.0.0'],
   http_port: ['0', '1816'],
   http_reports: ['hide', 'show'],
-  data_dir: ['/var/lib/ganeti'],
-  run_dir: ['/var/run/ganeti'],
 };
 
 for (const agent of AGENTS) {

@@ -63,7 +63,7 @@ const STATES: readonly State[] = [
     },
   },
   { name: 'without quorum', prepare: (world) => world.pacemaker({ quorum: false }) },
-  { name: 'with invalid parameters', options: { parameters: { mode: 'half', data_dir: '../x' } } },
+  { name: 'with invalid parameters', options: { parameters: { mode: 'half', stop_mode: 'kill' } } },
   { name: 'without environment variables', options: { bare: true } },
 ];
 

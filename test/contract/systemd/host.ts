@@ -4,8 +4,8 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { GANETI_DATA_DIR, GANETI_RUN_DIR } from '../../../src/env/paths.ts';
 
-export const DIRS = { dataDir: '/var/lib/ganeti', runDir: '/var/run/ganeti' };
 export const SERVICES = ['ganeti-wconfd', 'ganeti-luxid', 'ganeti-rapi'] as const;
 export type Service = (typeof SERVICES)[number];
 const POLL_MS = 10;
@@ -17,13 +17,13 @@ export function systemctl(...args: readonly string[]): string {
 
 /** Enables Ganeti's units, creates empty configuration files, and replaces the daemons with scripts. */
 export function installGaneti(): void {
-  mkdirSync(DIRS.dataDir, { recursive: true });
-  for (const file of ['config.data', 'rapi.pem']) writeFileSync(join(DIRS.dataDir, file), '');
+  mkdirSync(GANETI_DATA_DIR, { recursive: true });
+  for (const file of ['config.data', 'rapi.pem']) writeFileSync(join(GANETI_DATA_DIR, file), '');
   // A start of the master role waits for the master IP. Every host has this address.
-  writeFileSync(join(DIRS.dataDir, 'ssconf_master_ip'), '127.0.0.1\n');
-  mkdirSync(DIRS.runDir, { recursive: true });
+  writeFileSync(join(GANETI_DATA_DIR, 'ssconf_master_ip'), '127.0.0.1\n');
+  mkdirSync(GANETI_RUN_DIR, { recursive: true });
   // The daemons run as several users, and Ganeti's ensure-dirs does not run here to set the permissions.
-  chmodSync(DIRS.runDir, 0o1777);
+  chmodSync(GANETI_RUN_DIR, 0o1777);
   for (const name of SERVICES) {
     // Debian installs a link here. Without this, the copy would overwrite the file that it points to.
     rmSync(`/usr/sbin/${name}`, { force: true });

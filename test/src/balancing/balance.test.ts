@@ -11,8 +11,8 @@ import {
   planBalancing,
 } from '../../../src/balancing/rules.ts';
 import type { Env } from '../../../src/env/env.ts';
+import { LUXI_SOCKET } from '../../../src/env/paths.ts';
 import { realEnv } from '../../../src/env/real.ts';
-import { luxiSocket } from '../../../src/ganeti/luxi.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import type { ClusterOpcode } from '../../luxi-cluster/opcode.ts';
 import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
@@ -248,7 +248,6 @@ describe('hbal', () => {
 });
 
 const { root, script, lines } = scriptRoot();
-const SOCKET = luxiSocket();
 const HOUR_MS = 3_600_000;
 
 /** Runs `body` with a real luxid client, and with the program `hbal` as this shell script. */
@@ -259,7 +258,7 @@ function balancing(
 ): void {
   test(title, async () => {
     const names = ['a.lab.test', 'b.lab.test'];
-    await using luxid = await luxiCluster(root + SOCKET, {
+    await using luxid = await luxiCluster(root + LUXI_SOCKET, {
       nodes: [{ name: 'h3.lab.test' }, { name: 'h4.lab.test' }],
       instances: names.map((name) => ({ name, template: 'rbd', pnode: 'h3.lab.test' })),
     });

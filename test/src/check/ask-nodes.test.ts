@@ -6,7 +6,7 @@ import { askReadiness } from '../../../src/check/ask-nodes.ts';
 import type { ClusterOnWorld } from '../../luxi-cluster/on-world.ts';
 import type { World } from '../../programs/world.ts';
 import { H2, withInstance } from '../instances/on-cluster.ts';
-import { mortal, REQUEST } from '../repair/on-master.ts';
+import { mortal } from '../repair/on-master.ts';
 
 const PATHS = Array.from({ length: 1_200 }, (_, index) => `/dev/disk/by-id/lun-${index}`);
 
@@ -26,7 +26,7 @@ function ask(luxid: ClusterOnWorld, world: World, atLast: 'answers' | 'fails') {
     if (missingPaths.length > 0 && atLast === 'fails') return [false, 'no luck'];
     return [true, [['maintd-check-post.d/ganeti-ha', 2, JSON.stringify({ ...NOTHING, missingPaths })]]];
   };
-  const request = { dataDir: REQUEST.dataDir, targets: [], tried: [], paths: PATHS };
+  const request = { targets: [], tried: [], paths: PATHS };
   return askReadiness(mortal(world.root).env, world.address(H2), request);
 }
 

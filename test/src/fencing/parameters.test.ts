@@ -27,7 +27,6 @@ describe('the parameters of fence_ganeti', () => {
       action: 'off',
       node: 'h2',
       oobProgram: undefined,
-      dataDir: '/var/lib/ganeti',
       powerTimeoutMs: 40_000,
       delayMs: 3_000,
     });

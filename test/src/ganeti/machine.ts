@@ -50,7 +50,6 @@ export interface Machine {
 
 export const DATA = '/var/lib/ganeti';
 export const RUN = '/var/run/ganeti';
-export const DIRS = { dataDir: DATA, runDir: RUN };
 const STUBS = join(import.meta.dirname, '..', '..', 'stubs');
 const DAEMONS = ['noded', 'confd', 'mond', 'wconfd', 'luxid', 'rapi', 'kvmd', 'metad'];
 
@@ -107,6 +106,7 @@ export function makeMachine(): Machine {
     },
     socket: async (path, answer = '') => {
       mkdirSync(dirname(root + path), { recursive: true });
+      rmSync(root + path, { force: true });
       const server = createServer((socket) =>
         socket.on('data', (data) => data.includes('\x03') && socket.write(answer)),
       );

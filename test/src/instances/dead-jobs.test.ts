@@ -17,7 +17,7 @@ async function listCalls(world: World): Promise<readonly unknown[]> {
   env.files.write(`${DATA_DIR}/queue/job-7`, JSON.stringify(job));
   const calls: unknown[] = [];
   const call: LuxiCall = async (method, args) => calls.push([method, args]);
-  assert.equal(await failDeadJobs(call, [{ id: 7 }], { env, dataDir: DATA_DIR }), true);
+  assert.equal(await failDeadJobs(call, [{ id: 7 }], env), true);
   return calls;
 }
 

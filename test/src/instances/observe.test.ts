@@ -1,18 +1,19 @@
 // Where an instance runs, by the answers of a simulated luxid and of the noded of each node.
 
 import assert from 'node:assert/strict';
+import { LUXI_SOCKET } from '../../../src/env/paths.ts';
 import { withLuxi } from '../../../src/ganeti/luxi.ts';
 import type { ObservedInstance } from '../../../src/instances/facts.ts';
 import { type ObserveRequest, observeInstances } from '../../../src/instances/observe.ts';
 import { fails } from '../../luxi-cluster/queue.ts';
 import type { World } from '../../programs/world.ts';
-import { mortal, REQUEST } from '../repair/on-master.ts';
+import { mortal } from '../repair/on-master.ts';
 import { beforeListing, H2, H3, membershipOf, refuse, WEB, withInstance } from './on-cluster.ts';
 
 async function observe(world: World, given: Partial<ObserveRequest> = {}): Promise<ObservedInstance> {
   const { env } = mortal(world.root);
-  const options = { socket: REQUEST.socket, connectTimeoutMs: 2_000, requestTimeoutMs: 5_000 };
-  const request = { env, dataDir: REQUEST.dataDir, membership: membershipOf(), ...given };
+  const options = { socket: LUXI_SOCKET, connectTimeoutMs: 2_000, requestTimeoutMs: 5_000 };
+  const request = { env, membership: membershipOf(), ...given };
   const done = await withLuxi(env, options, (call) => observeInstances(call, request));
   if (done.kind === 'failed') throw done.error;
   return done.value.instances.get(WEB.name) ?? assert.fail('web was not observed');

@@ -27,7 +27,7 @@ import {
 import { isNoVoting, restoreVoting } from '../../../src/state/run-state.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../cluster/rules/gone.ts';
 import { snapshotOf } from '../cluster/rules/small-snapshot.ts';
-import { DIRS, type Machine, makeMachine } from '../ganeti/machine.ts';
+import { type Machine, makeMachine } from '../ganeti/machine.ts';
 
 /** Like the file in Debian 12, but the administrator has added `-d` for luxid. */
 const OWN = 'RAPI_ARGS="-b 127.0.0.1 --require-authentication"\nWCONFD_ARGS=""\nLUXID_ARGS="-d"\n';
@@ -250,7 +250,7 @@ describe('no-voting, after a pass on the master', () => {
   const TWO = ssconfOf(DEAD);
 
   async function keep(cluster: ClusterSnapshot | undefined, ssconf = TWO): Promise<boolean> {
-    assert.deepEqual(await keepNoVoting({ env: machine.env, parameters: DIRS }, ssconf, ME, cluster), []);
+    assert.deepEqual(await keepNoVoting(machine.env, ssconf, ME, cluster), []);
     return isNoVoting(machine.env);
   }
 
@@ -305,7 +305,7 @@ describe('no-voting, after a pass on the master', () => {
         },
       },
     };
-    await keepNoVoting({ env, parameters: DIRS }, TWO, ME, DEAD);
+    await keepNoVoting(env, TWO, ME, DEAD);
     assert.equal(isNoVoting(machine.env), false);
   });
 

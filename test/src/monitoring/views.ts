@@ -87,7 +87,6 @@ export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): S
   const facts = {
     kind: 'seen' as const,
     cluster: 'small',
-    dataDir: '/var/lib/ganeti',
     snapshot,
     plan: decide(snapshot),
     placement: PLACEMENT,

@@ -101,8 +101,6 @@ const DEFAULTS = {
   httpAddress: undefined,
   httpPort: undefined,
   httpReports: 'hide',
-  dataDir: '/var/lib/ganeti',
-  runDir: '/var/run/ganeti',
 };
 
 test('without parameters the defaults apply', () => {
@@ -120,8 +118,6 @@ const PARAMETERS: readonly [string, string, object, string[]][] = [
   ['non_candidate', 'error', { nonCandidate: 'error' }, ['yes']],
   ['stale_config', 'allow', { staleConfig: 'allow' }, ['maybe']],
   ['maintenance_daemon', 'off', { maintenanceDaemon: 'off' }, ['no']],
-  ['data_dir', '/srv/ganeti/', { dataDir: '/srv/ganeti' }, ['relative', '/var/../etc']],
-  ['run_dir', '/run/ganeti', { runDir: '/run/ganeti' }, ['/var/../etc', '/var/run\n/etc']],
 ];
 
 for (const [name, valid, parsed, invalid] of PARAMETERS) {
@@ -144,19 +140,9 @@ test('the message names all invalid parameters', () => {
   assert.match(read.kind === 'invalid' ? read.message : '', /^mode=x .*; evidence=y /);
 });
 
-test('unknown parameters are ignored', () => {
+test('unknown parameters are ignored, also those that an earlier configuration has left', () => {
+  assert.deepEqual(readParameters({ data_dir: '/srv', run_dir: 'x' }), { kind: 'ok', parameters: DEFAULTS });
   assert.equal(readParameters({ trace_ra: '1', constructor: 'x' }).kind, 'ok');
-});
-
-test('a directory never contains ".." and never ends with a slash', () => {
-  fc.assert(
-    fc.property(fc.array(fc.constantFrom('a', '..', '.', '', 'b c', '\n'), { maxLength: 5 }), (parts) => {
-      const read = readParameters({ data_dir: `/${parts.join('/')}` });
-      const { dataDir } = read.parameters;
-      assert.ok(dataDir.startsWith('/') && !dataDir.split('/').includes('..') && !dataDir.includes('\n'));
-      assert.ok(dataDir === '/' || !dataDir.endsWith('/'));
-    }),
-  );
 });
 
 test('the mode comes from the check level, then the parameter, then the tag, else it is partial', () => {

@@ -66,7 +66,7 @@ export function facts(
     offline,
     hasSystemd: true,
     maxMembers: 16,
-    ssh: { dataDir: '', sshPorts: new Map() },
+    ssh: { sshPorts: new Map() },
   };
 }
 
