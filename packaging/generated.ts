@@ -6,6 +6,7 @@ import { AGENTS } from '../ocf-metadata/agents.ts';
 import { metadataXml } from '../src/ocf/metadata.ts';
 import { MONITORING_PAGE, monitoringPage } from './metrics-table.ts';
 import { repairPage } from './repair-page.ts';
+import { tagsPage } from './tags-page.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
 
@@ -16,7 +17,7 @@ export interface GeneratedFile {
 }
 
 /**
- * Returns the files that `npm run generate` writes: the agents' metadata, the page on repairs and the table of metrics.
+ * Returns the files that `npm run generate` writes: the agents' metadata, the pages on repairs and tags, and the metrics.
  * The XML files are for readers and for validation. An agent does not read them, because a package upgrade may replace
  * files while the agent runs.
  */
@@ -28,6 +29,7 @@ export function generatedFiles(): GeneratedFile[] {
   return [
     ...metadata,
     { path: 'docs/repair-decisions.md', text: repairPage() },
+    { path: 'docs/tags.md', text: tagsPage() },
     { path: MONITORING_PAGE, text: monitoringPage() },
   ];
 }

@@ -15,7 +15,7 @@ const HEAD = `# What is done for each kind of disk
 
 Generated from the code by \`npm run generate\`. Do not edit it.
 
-The tables show what is done first, and in brackets which [tag](repair-tags.md#permission) allows the whole repair.
+The tables show what is done first, and in brackets which [repair tag](repairs.md#switch-it-on) allows the whole repair.
 After each step ganeti-ha checks the instance again. So a failover of a DRBD instance is followed by a new mirror.
 
 | state of a node | meaning |
@@ -69,10 +69,10 @@ const END = `## Exceptions
 - An instance whose admin state is \`offline\` is never repaired.
 - An instance that you have stopped stays stopped.
 - An instance that should run, and runs on no node, is started. Any repair tag allows that.
-- [What the nodes say](instances.md) about an instance can block each step, and so can an old copy.
+- [What the nodes say](instances.md) about an instance can block each step, and so can an [old DRBD copy](instances.md#old-copies).
 - To copy an instance to another node, Ganeti stops it.
-- "It may run" means: fence the node, or set it online with \`gnt-ha readmit NODE\`.
-- "Undrain the secondary" means: only that node has a good copy, and Ganeti starts nothing on it while it is drained.
+- "It may run" means that the instance may still run on the offline node. Fence that node, or set it online with \`gnt-ha readmit NODE\`.
+- "Undrain the secondary" means that only the secondary node has a good copy, and Ganeti starts nothing on a drained node.
 `;
 
 export function repairPage(): string {

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { determineNodeState, type NodeFacts } from '../../src/cluster/rules/node-state.ts';
-import { settingsFromTags } from '../../src/cluster/rules/settings.ts';
 import * as paths from '../../src/env/paths.ts';
 import { OOB_TABLE } from '../../src/fencing/oob-program.ts';
 import { BLOCK_TABLE } from '../../src/nodes/firewall.ts';
@@ -40,15 +39,6 @@ describe('docs/reference.md', () => {
       const row = REFERENCE.split('\n').find((line) => line.startsWith(`| \`${name}\` |`)) ?? '';
       assert.ok(fallback === undefined || row.endsWith(`| \`${fallback}\` |`), row);
     }
-  });
-
-  it('lists only tags that the agents understand', () => {
-    const tags = firstColumn(REFERENCE, 'Tags');
-    for (const tag of tags) {
-      assert.match(tag, /^ocf:/);
-      assert.deepEqual(settingsFromTags([tag], 3).warnings, [], tag);
-    }
-    assert.equal(tags.length, 14);
   });
 
   it('lists every exit code', () => {

@@ -1,0 +1,445 @@
+// All tags that ganeti-ha reads or sets, for docs/tags.md. test/docs/tags.test.ts compares them with the code.
+
+import { ACCEPT_PREFIX } from '../src/check/rules/finding.ts';
+import { REPAIR_OFF } from '../src/cluster/rules/protection.ts';
+import { BEHIND_TAG } from '../src/instances/rules/mirror.ts';
+import { movedTag, rollingTag, stoppedTag } from '../src/maintenance/rules/tags.ts';
+import { DEFAULT_PRIORITY } from '../src/repair/rules/policy.ts';
+import {
+  AUTOREPAIR_PREFIX,
+  DEFAULT_LIMITS,
+  LIMIT_TAGS,
+  PREFER_AVAILABILITY,
+  PRIORITY,
+  UNPROTECTED,
+} from '../src/repair/tags.ts';
+import { WAS_CAPABLE_TAG } from '../src/setup/rules/remote.ts';
+import { KEEP_VOLUMES, replacedTag } from '../src/state/departure-tags.ts';
+import { formatFinalTag } from '../src/state/incident-tags.ts';
+import { maintenanceTag, rehearsalTag, wasDrainedTag, wasStandbyTag } from '../src/state/maintenance-tags.ts';
+
+type TaggedObject = 'cluster' | 'group' | 'node' | 'instance';
+
+export interface TagGroup {
+  readonly title: string;
+  /** Stands before the table. */
+  readonly text: string;
+  readonly tags: readonly Tag[];
+}
+
+export interface Tag {
+  /** A number in it is an example, and a word in capitals is a placeholder. */
+  readonly name: string;
+  readonly on: readonly TaggedObject[];
+  readonly setBy: string;
+  readonly meaning: string;
+  /** What holds without the tag. */
+  readonly fallback: string;
+}
+
+const CLUSTER = ['cluster'] as const;
+const INSTANCE = ['instance'] as const;
+const NODE = ['node'] as const;
+const NEAREST = ['instance', 'group', 'cluster'] as const;
+
+function yours(name: string, on: Tag['on'], meaning: string, fallback = ''): Tag {
+  return { name, on, setBy: 'you', meaning, fallback };
+}
+
+function ours(name: string, on: Tag['on'], setBy: string, meaning: string): Tag {
+  return { name, on, setBy, meaning, fallback: '' };
+}
+
+const REPAIRS: TagGroup = {
+  title: 'Repairs of instances',
+  text: 'The tag on the instance counts first, then that on its node group, then that on the cluster: [the rules](repair-tags.md).',
+  tags: [
+    yours(
+      `${AUTOREPAIR_PREFIX}fix-storage`,
+      NEAREST,
+      'A DRBD instance may get a new mirror, and an instance that is down may be started on its node.',
+      'no repair',
+    ),
+    yours(
+      `${AUTOREPAIR_PREFIX}migrate`,
+      NEAREST,
+      'As `fix-storage`, and the instance may migrate live from a drained node.',
+    ),
+    yours(
+      `${AUTOREPAIR_PREFIX}failover`,
+      NEAREST,
+      'As `migrate`, and the instance may start on another node. Begin with this tag.',
+    ),
+    yours(
+      `${AUTOREPAIR_PREFIX}reinstall`,
+      NEAREST,
+      'As `failover`, and the instance may get empty disks and a new operating system. **Its data is lost.**',
+    ),
+    yours(`${AUTOREPAIR_PREFIX}suspend`, NEAREST, 'No repair until you remove the tag.'),
+    yours(
+      `${AUTOREPAIR_PREFIX}suspend:1763740800`,
+      NEAREST,
+      'No repair until this time, in seconds since 1970.',
+    ),
+    yours(
+      `${PRIORITY}80`,
+      NEAREST,
+      'From 0 to 100. Instances with a higher number start first.',
+      `${DEFAULT_PRIORITY}`,
+    ),
+    yours(
+      `${LIMIT_TAGS.cluster}12`,
+      CLUSTER,
+      'How many failovers run at a time.',
+      `${DEFAULT_LIMITS.cluster}`,
+    ),
+    yours(
+      `${LIMIT_TAGS.node}4`,
+      CLUSTER,
+      'How many failovers to the same node run at a time.',
+      `${DEFAULT_LIMITS.node}`,
+    ),
+    yours(
+      PREFER_AVAILABILITY,
+      NEAREST,
+      'The instance also fails over to an [old DRBD copy](instances.md#old-copies). **Its newer writes are lost.**',
+      'it stays down',
+    ),
+    yours(
+      UNPROTECTED,
+      INSTANCE,
+      'You accept that this instance would stay down if its node died.',
+      '[`gnt-ha check`](check.md) warns',
+    ),
+    yours(
+      REPAIR_OFF,
+      CLUSTER,
+      'The [maintenance daemon](maintenance-daemon.md) does nothing: no repairs, no balancing, no reaction to faults. `gnt-ha repair` still works.',
+    ),
+  ],
+};
+
+const NODES: TagGroup = {
+  title: 'Nodes that fail',
+  text: 'These tags also work while the master is dead. A [parameter](reference.md#parameters) for the same setting is stronger than the tag.\nIf two tags contradict each other, the safer one counts. A default in backquotes is a valid last word of its tag, too.',
+  tags: [
+    yours(
+      'ocf:ganeti-master:mode:full',
+      CLUSTER,
+      '[Full mode](configure.md#full-mode-check-ganetis-daemons-too) for the master: Pacemaker restarts luxid and wconfd if they fail.',
+      '`partial`',
+    ),
+    yours(
+      'ocf:ganeti-node:mode:full',
+      CLUSTER,
+      'Full mode for all nodes: Pacemaker restarts noded and confd if they fail.',
+      '`partial`',
+    ),
+    yours(
+      'ocf:node-offline:evidence:lost',
+      CLUSTER,
+      'A node that is gone is marked offline even if it was not fenced. **Its instances may then run twice.**',
+      '`fenced`',
+    ),
+    yours(
+      'ocf:node-offline:max:2',
+      CLUSTER,
+      'The [offline limit](how-it-works.md#limits): how many nodes are marked offline within ten minutes. A count, or a fraction such as `1/3`.',
+      'fewer than half, at least one',
+    ),
+    yours(
+      'ocf:node-offline:cooldown:1800',
+      CLUSTER,
+      'For how many seconds a mass failure must be over before more nodes are marked offline; 0 to 21600.',
+      '600',
+    ),
+    yours(
+      'ocf:node-offline:on-return:readmit',
+      CLUSTER,
+      'A node that is back is [set online without you](after-a-failure.md#set-nodes-online-without-you).',
+      '`offline`',
+    ),
+    yours(
+      'ocf:node-offline:readmit-after:1800',
+      CLUSTER,
+      'With `on-return:readmit`: for how many seconds the node must be healthy first; 60 to 86400.',
+      '600',
+    ),
+    yours(
+      'ocf:node-offline:drain-on-leave',
+      CLUSTER,
+      'A node that is [shut down or in standby](maintenance.md#drain-nodes-that-leave) is drained.',
+    ),
+    yours(
+      'ocf:node-offline:fence-after-minutes:10',
+      CLUSTER,
+      'A node that was [shut down with its instances](nodes-that-stay-away.md#after-a-clean-shutdown) is fenced after so many minutes; 1 to 1440.',
+      'never',
+    ),
+    yours(
+      'ocf:node-offline:use-poweroff',
+      CLUSTER,
+      "A node that is marked offline is also switched off with Ganeti's out-of-band program, or [shunned](shunning.md).",
+    ),
+    yours(
+      'ocf:node-offline:use-powercycle',
+      CLUSTER,
+      'A node that is marked offline also gets a `gnt-node powercycle`. This hardly ever acts: it needs a noded that answers, and such a node is [not marked offline](reasons/GNH345.md).',
+    ),
+  ],
+};
+
+const BALANCING: TagGroup = {
+  title: 'Balancing',
+  text: 'If two tags contradict each other, the one that moves fewer instances counts.',
+  tags: [
+    yours(
+      'ocf:balance:on',
+      CLUSTER,
+      'The maintenance daemon [balances the cluster](balancing.md) with `hbal`.',
+      'no balancing',
+    ),
+    yours('ocf:balance:off', CLUSTER, 'No balancing, even if `ocf:balance:on` is set.'),
+    yours(
+      'ocf:balance:threshold:0.5',
+      CLUSTER,
+      'A move must lower the score of `hbal` by more than this.',
+      '0.1',
+    ),
+    yours(
+      'ocf:balance:interval:3600',
+      CLUSTER,
+      'The seconds between two runs of `hbal`; 600 to 86400.',
+      '600',
+    ),
+    yours(
+      'ocf:balance:disk-moves',
+      CLUSTER,
+      'DRBD instances may get other secondary nodes, which copies their disks.',
+      'no disk is copied',
+    ),
+    yours(
+      'ocf:balance:load:mond',
+      CLUSTER,
+      '`hbal` also compares the CPU load that `ganeti-mond` measures.',
+      'memory, disks and virtual CPUs count',
+    ),
+    yours('ocf:balance:load:mond-xen', CLUSTER, 'The same, for clusters with Xen.'),
+  ],
+};
+
+const PLACEMENT: TagGroup = {
+  title: 'Placement',
+  text: "These are Ganeti's own tags: see `man hbal`. ganeti-ha obeys them when it [chooses a node](placement.md) for an instance.",
+  tags: [
+    yours(
+      'htools:iextags:PREFIX',
+      CLUSTER,
+      'Instances with the same tag `PREFIX:…` are kept on different nodes.',
+    ),
+    yours(
+      'htools:nlocation:PREFIX',
+      CLUSTER,
+      'Nodes with the same tag `PREFIX:…` are in one location, and may fail together.',
+    ),
+    yours(
+      'htools:desiredlocation:PREFIX',
+      CLUSTER,
+      'An instance with a tag `PREFIX:…` prefers the nodes of that location.',
+    ),
+    yours(
+      'htools:migration:PREFIX',
+      CLUSTER,
+      'An instance migrates only to a node that has all tags `PREFIX:…` of its old node.',
+    ),
+    yours(
+      'htools:allowmigration:FROM::TO',
+      CLUSTER,
+      'A node with the migration tag TO also takes instances from nodes with the tag FROM.',
+    ),
+  ],
+};
+
+const ACCEPTED: TagGroup = {
+  title: 'Warnings that you accept',
+  text: 'Each of these ends one warning of [`gnt-ha check`](check.md). The risk stays.',
+  tags: [
+    yours(
+      `${ACCEPT_PREFIX}bmc-only`,
+      CLUSTER,
+      'A node whose [BMC dies with it](power-loss.md) cannot be fenced.',
+    ),
+    yours(`${ACCEPT_PREFIX}single-link`, CLUSTER, 'Corosync has only one network.'),
+    yours(
+      `${ACCEPT_PREFIX}no-notifications`,
+      CLUSTER,
+      'ganeti-ha [tells nobody](notifications.md) of a failure.',
+    ),
+  ],
+};
+
+const REPAIR = 'a repair';
+const DAEMON = 'the maintenance daemon';
+const AGENTS = 'the agents';
+const MAINTENANCE = '`gnt-ha maintenance`';
+
+const RECORDS: TagGroup = {
+  title: 'Tags that ganeti-ha sets',
+  text: 'ganeti-ha keeps its records in tags, so that the next master finds them. Do not remove one unless its row says so.',
+  tags: [
+    ours(
+      `${AUTOREPAIR_PREFIX}pending:TYPE:ID:TIME:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'A repair is wanted or runs since this time. You can [ask for a repair](repair-tags.md#state-of-a-repair) with such a tag.',
+    ),
+    ours(
+      `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:success:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'The repair was done at this time.',
+    ),
+    ours(
+      `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:enoperm:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'The repair needs more than the repair tags allow.',
+    ),
+    ours(
+      `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:failure:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'The repair was given up. **Nothing happens to the instance until you remove this tag.**',
+    ),
+    ours('ocf:repair:start:ID', INSTANCE, REPAIR, 'The instance must be started after its reinstallation.'),
+    ours(
+      'ocf:repair:from:NUMBER:NODE',
+      INSTANCE,
+      REPAIR,
+      'A failure took the instance from this node, so [`--bring-back`](placement.md#bring-instances-back) returns it there. Remove the tag if the instance shall stay where it is.',
+    ),
+    ours(
+      replacedTag('NODE'),
+      INSTANCE,
+      REPAIR,
+      'The DRBD copy on this node was replaced, so `--remove-old-volumes` may remove its volumes.',
+    ),
+    ours(
+      KEEP_VOLUMES,
+      INSTANCE,
+      REPAIR,
+      'Data of the instance was given up, and its old volumes may be all that is left. Remove the tag when you no longer need them.',
+    ),
+    ours(
+      `${BEHIND_TAG}TIME:NODE`,
+      INSTANCE,
+      DAEMON,
+      'The DRBD copy on this node [misses the writes](instances.md#old-copies) since this time.',
+    ),
+    ours(
+      'ocf:node-offline:offlined:SERIAL',
+      NODE,
+      AGENTS,
+      'ganeti-ha has marked this node offline, and not an administrator.',
+    ),
+    ours(
+      'ocf:node-offline:drained:SERIAL',
+      NODE,
+      AGENTS,
+      'ganeti-ha has drained this node because of `drain-on-leave`. Remove the tag if [GNH332](reasons/GNH332.md) says so.',
+    ),
+    ours(
+      'ocf:node-offline:readmitted:TIME',
+      NODE,
+      AGENTS,
+      'ganeti-ha has set this node online at this time, and does not do so again within a day.',
+    ),
+    ours(
+      'maintd:event:ID:ACTION:TIME',
+      NODE,
+      DAEMON,
+      'The node has reported a [fault](incidents.md), and the reaction runs.',
+    ),
+    ours(
+      formatFinalTag('repairready', 'ID'),
+      NODE,
+      DAEMON,
+      'The reaction to the fault is complete. Remove the tag when you have [repaired the node](incidents.md#what-you-do).',
+    ),
+    ours(
+      formatFinalTag('repairfailed', 'ID'),
+      NODE,
+      DAEMON,
+      'The reaction to the fault has failed. Remove the tag when you have repaired the node.',
+    ),
+    ours(
+      formatFinalTag('repaircanceled', 'ID'),
+      NODE,
+      `${DAEMON}, \`gnt-ha incidents cancel\``,
+      'The fault is ignored as long as the node reports it.',
+    ),
+    ours(maintenanceTag, NODE, MAINTENANCE, 'The node is in a [maintenance](maintenance.md).'),
+    ours(
+      wasDrainedTag,
+      NODE,
+      MAINTENANCE,
+      'The node was drained before its maintenance, and stays drained after it.',
+    ),
+    ours(
+      wasStandbyTag,
+      NODE,
+      MAINTENANCE,
+      'The node was in standby before its maintenance, and stays in standby after it.',
+    ),
+    ours(
+      movedTag('INSTANCE'),
+      NODE,
+      MAINTENANCE,
+      'The maintenance of this node has moved or stopped this instance.',
+    ),
+    ours(
+      stoppedTag('INSTANCE'),
+      NODE,
+      MAINTENANCE,
+      'The maintenance of this node has stopped this instance.',
+    ),
+    ours(
+      'ocf:maintenance:home:NODE',
+      INSTANCE,
+      MAINTENANCE,
+      'The instance returns to this node after the maintenance.',
+    ),
+    ours(
+      'ocf:maintenance:at:NODE',
+      INSTANCE,
+      MAINTENANCE,
+      'The maintenance has put the instance on this node.',
+    ),
+    ours(
+      rollingTag('rolling', 'ID'),
+      NODE,
+      MAINTENANCE,
+      'The run of `--rolling` with this ID has reached this node.',
+    ),
+    ours(
+      rollingTag('boot', 'ID'),
+      NODE,
+      MAINTENANCE,
+      'The command of `--rolling` has begun here. The boot ID shows whether the node has rebooted since.',
+    ),
+    ours(
+      rehearsalTag,
+      NODE,
+      '`gnt-ha rehearse`',
+      'The node is fenced for a [rehearsal](practice.md#rehearse), so its mirrors are not replaced.',
+    ),
+    ours(
+      WAS_CAPABLE_TAG,
+      NODE,
+      '`gnt-ha setup`',
+      'This [remote node](setup.md#more-than-16-nodes) was `master_capable` before, and `gnt-ha setup --undo` restores that.',
+    ),
+  ],
+};
+
+export const TAG_GROUPS: readonly TagGroup[] = [REPAIRS, NODES, BALANCING, PLACEMENT, ACCEPTED, RECORDS];

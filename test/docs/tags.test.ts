@@ -1,0 +1,127 @@
+// Compares the table of all tags (packaging/tags.ts, docs/tags.md) with the code.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { TAG_GROUPS } from '../../packaging/tags.ts';
+import { balanceSettings } from '../../src/balancing/rules.ts';
+import { resolveSettings, settingsFromTags } from '../../src/cluster/rules/settings.ts';
+import type { Parameters } from '../../src/ocf/call.ts';
+import { REPAIR_TYPES } from '../../src/repair/facts.ts';
+import { tagWarnings } from '../../src/repair/rules/policy.ts';
+import { AUTOREPAIR_PREFIX, OUTCOMES, readTag } from '../../src/repair/tags.ts';
+import { filesOf } from '../runner/files.ts';
+import { taggedCluster } from '../src/repair/small-cluster.ts';
+import { readText } from './project.ts';
+
+const TAGS = TAG_GROUPS.flatMap(({ tags }) => tags);
+const SETTINGS = TAGS.filter(({ setBy }) => setBy === 'you');
+
+/** A tag that is written out, up to its value. `ocf:ganeti:` begins the name of an agent, and is no tag. */
+const WHOLE_TAG =
+  /(?<![\w:-])((?:ocf:(?!ganeti:)|ganeti:watcher:|maintd:|htools:)[a-z:-]*[a-z:])(?![a-z:-])/g;
+
+/** Where the code joins a prefix and a word to a tag, and how it writes the word there. */
+const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegExp])[] = [
+  [AUTOREPAIR_PREFIX, 'src/**/*.ts', /\$\{AUTOREPAIR_PREFIX\}([a-z]+)/g],
+  ['ocf:node-offline:', 'src/ganeti/config.ts', /\bvalue\('(\w+)'\)/g],
+  ['ocf:balance:', 'src/balancing/*.ts', /(?:words\.has|numberSetting)\('([a-z:-]+)'\)/g],
+  ['ocf:check:accept:', 'src/check/**/*.ts', /warningUnlessAccepted\(\s*\w+,\s*'([a-z-]+)'/g],
+  ['ocf:maintenance:', 'src/state/maintenance-tags.ts', /\$\{PREFIX\}([a-z-]+)/g],
+  ['ocf:maintenance:', 'src/maintenance/rules/tags.ts', /(?:\$\{PREFIX\}|rollingTag\(')([a-z-]+)/g],
+  ['maintd:', 'src/state/incident-tags.ts', /(?:\$\{PREFIX\}|^ {2}(?=repair))([a-z]+)/gm],
+  ['htools:', 'src/placement/**/*.ts', /readPrefixes\(cluster\.tags, '(\w+)'\)/g],
+];
+
+/** These alone name no tag. */
+const PREFIXES = [
+  ...JOINED_TAGS.map(([prefix]) => prefix),
+  'ocf:ganeti-master:',
+  'ocf:ganeti-node:',
+  'ocf:repair:',
+];
+
+function findInCode(files: string, pattern: RegExp): readonly string[] {
+  return filesOf(files).flatMap((file) => [...readText(file).matchAll(pattern)].map(([, text = '']) => text));
+}
+
+/** Returns each tag of the code, up to its value and without a colon at its end. */
+function listTagsOfCode(): readonly string[] {
+  const whole = findInCode('src/**/*.ts', WHOLE_TAG).filter((tag) => !PREFIXES.includes(tag));
+  const joined = JOINED_TAGS.flatMap(([prefix, files, word]) =>
+    findInCode(files, word).map((found) => prefix + found),
+  );
+  const permissions = REPAIR_TYPES.map((type) => AUTOREPAIR_PREFIX + type);
+  return [...new Set([...whole, ...joined, ...permissions].map((tag) => tag.replace(/:$/, '')))];
+}
+
+function isFormOf(name: string, tagOfCode: string): boolean {
+  return `${name}:`.startsWith(`${tagOfCode}:`);
+}
+
+function defaultOf(prefix: string): number {
+  return Number(TAGS.find(({ name }) => name.startsWith(prefix))?.fallback);
+}
+
+describe('the table of all tags', () => {
+  const tagsOfCode = listTagsOfCode();
+
+  it('has every tag that the code knows', () => {
+    assert.deepEqual(
+      tagsOfCode.filter((tag) => !TAGS.some(({ name }) => isFormOf(name, tag))),
+      [],
+    );
+  });
+
+  it('has no tag that the code does not know', () => {
+    assert.deepEqual(
+      TAGS.map(({ name }) => name).filter((name) => !tagsOfCode.some((tag) => isFormOf(name, tag))),
+      [],
+    );
+  });
+
+  it('has only examples that the agents and the balancing accept', () => {
+    for (const { name } of SETTINGS) {
+      assert.deepEqual(settingsFromTags([name], 3).warnings, []);
+      assert.deepEqual(balanceSettings([name]).warnings, []);
+    }
+  });
+
+  it('names exactly the objects on which a tag for repairs has an effect', () => {
+    const forRepairs = [
+      ...TAGS.filter(({ name }) => name.startsWith('ocf:repair:')),
+      ...SETTINGS.filter(({ name }) => name.startsWith(AUTOREPAIR_PREFIX)),
+    ];
+    for (const { name, on } of forRepairs) {
+      const clusters = {
+        instance: taggedCluster({ instances: { web: [name] } }),
+        group: taggedCluster({ group: [name] }),
+        cluster: taggedCluster({ cluster: [name] }),
+      };
+      const accepting = Object.entries(clusters).filter(([, cluster]) => tagWarnings(cluster).length === 0);
+      assert.deepEqual(
+        accepting.map(([object]) => object),
+        on,
+        name,
+      );
+    }
+  });
+
+  it('has the pending tag and every outcome of a repair as the code reads them', () => {
+    const records = TAGS.filter(({ name }) => name.includes(':TYPE:')).map(({ name }) =>
+      readTag(name.replace('TYPE', 'failover').replace('TIME', '1763740800').replace('JOBS', '12+15')),
+    );
+    assert.deepEqual(
+      records.map((read) => (read?.kind === 'result' ? read.result.outcome : read?.kind)).sort(),
+      ['pending', ...OUTCOMES].sort(),
+    );
+  });
+
+  it('has the same default numbers as the code', () => {
+    const { cooldownMs, readmitAfterMs } = resolveSettings({} as Parameters, [], 3);
+    const { settings } = balanceSettings(['ocf:balance:on']);
+    assert.equal(defaultOf('ocf:node-offline:cooldown:'), cooldownMs / 1000);
+    assert.equal(defaultOf('ocf:node-offline:readmit-after:'), readmitAfterMs / 1000);
+    assert.equal(defaultOf('ocf:balance:threshold:'), settings?.threshold);
+    assert.equal(defaultOf('ocf:balance:interval:'), settings?.intervalSeconds);
+  });
+});
