@@ -428,6 +428,12 @@ const RECORDS: TagGroup = {
       'The command of `--rolling` has begun here. The boot ID shows whether the node has rebooted since.',
     ),
     ours(
+      'ocf:maintenance:done:ID:TIME',
+      NODE,
+      MAINTENANCE,
+      'The run of `--rolling` with this ID has finished this node.',
+    ),
+    ours(
       rehearsalTag,
       NODE,
       '`gnt-ha rehearse`',

@@ -27,7 +27,7 @@ const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegE
   ['ocf:balance:', 'src/balancing/*.ts', /(?:words\.has|numberSetting)\('([a-z:-]+)'\)/g],
   ['ocf:check:accept:', 'src/check/**/*.ts', /warningUnlessAccepted\(\s*\w+,\s*'([a-z-]+)'/g],
   ['ocf:maintenance:', 'src/state/maintenance-tags.ts', /\$\{PREFIX\}([a-z-]+)/g],
-  ['ocf:maintenance:', 'src/maintenance/rules/tags.ts', /(?:\$\{PREFIX\}|rollingTag\(')([a-z-]+)/g],
+  ['ocf:maintenance:', 'src/maintenance/**/*.ts', /(?:\$\{PREFIX\}|rollingTag\(')([a-z-]+)/g],
   ['maintd:', 'src/state/incident-tags.ts', /(?:\$\{PREFIX\}|^ {2}(?=repair))([a-z]+)/gm],
   ['htools:', 'src/placement/**/*.ts', /readPrefixes\(cluster\.tags, '(\w+)'\)/g],
 ];
