@@ -10,10 +10,10 @@ const RETRY_MS = 5_000;
 /** However often the server asks, the daemon reads from it only once in this time. */
 const READ_EVERY_MS = 100;
 
-/** The same for each single answer. The server itself asks only once a second. */
+/** The daemon makes each answer at most once in this time. A server that works properly asks only once a second. */
 const ANSWER_EVERY_MS = 500;
 
-/** A server that does not read gets nothing more. */
+/** If the server has left this many bytes unread, the daemon sends it no further answer. */
 const MAX_UNREAD_BYTES = 4 * 1024 * 1024;
 
 const MAX_ERROR_LENGTH = 200;
@@ -37,7 +37,7 @@ export class HttpChild {
     this.#options = options;
   }
 
-  /** From now on requests are answered here, and no longer at the place before. */
+  /** Moves the server to this address and port. It no longer listens at the old ones. */
   listenAt(place: HttpPlace): void {
     if (place.host === this.#place?.host && place.port === this.#place.port) return;
     this.stop();

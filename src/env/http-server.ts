@@ -1,4 +1,4 @@
-// The process that faces the network for the maintenance daemon. It has no root, and its work has a bound.
+// The process that faces the network for the maintenance daemon. It gives up root, and limits its own work.
 
 import { STATUS_CODES } from 'node:http';
 import { createServer, type Socket } from 'node:net';
@@ -43,7 +43,7 @@ export function serveHttp(place: HttpPlace, paths: readonly string[]): void {
   const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) => {
     socket.on('error', () => {});
     if (!isAdmitted(socket.remoteAddress ?? '')) return void socket.destroy();
-    // The oldest goes, so that idle connections cannot keep everybody else out.
+    // The oldest connection is closed, so that idle connections cannot keep everybody else out.
     const [oldest] = open;
     if (open.size >= MAX_CONNECTIONS && oldest !== undefined && open.delete(oldest)) oldest.destroy();
     open.add(socket);

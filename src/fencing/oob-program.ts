@@ -17,7 +17,7 @@ export function isCalledForFencing({ files }: Pick<Env, 'files'>): boolean {
   return status.kind === 'text' && new RegExp(`^Gid:\\s+${GROUP}\\s`, 'm').test(status.text);
 }
 
-/** Follows the name of the program. */
+/** The rest of a message that begins with the name of the shunning program. */
 export const SHUNNING_IS_NO_FENCING =
   'is no fencing: a shunned node runs on, and its instances can still write to shared storage.';
 

@@ -54,7 +54,10 @@ export function cutsPower({ agent, options }: Pick<FenceDevice, 'agent' | 'optio
   );
 }
 
-/** Under another name, or behind a script, the program itself refuses a call of fence_ganeti. */
+/**
+ * Knows `ganeti-shun` only by its name. Under another name, or behind a script, that program itself refuses a call from
+ * fence_ganeti.
+ */
 export function isShunProgram(path = ''): boolean {
   return path.endsWith('/ganeti-shun');
 }
@@ -107,7 +110,10 @@ function findSharedMap(devices: readonly FenceDevice[]): string | undefined {
     : undefined;
 }
 
-/** Of a new and an old name, an agent takes the last. Pacemaker sends them in any order. */
+/**
+ * If an option is given under both its new and its old name, the fence agent takes the last one, and Pacemaker sends
+ * them in any order.
+ */
 const OLD_NAMES = { ip: 'ipaddr', plug: 'port' } as const;
 
 /** Returns why it is a matter of chance which machine the device switches. */
@@ -257,7 +263,10 @@ export function isHarmless(name: string): boolean {
   return HARMLESS.test(name);
 }
 
-/** An agent may repeat its options in an error. Very short values would hide parts of all words. */
+/**
+ * Hides secrets in an error of a fence agent, which may repeat its options. Very short values stay, because they would
+ * match parts of many words.
+ */
 export function hideValues(text: string, { options }: FenceDevice, password = ''): string {
   const secrets = Object.entries(options).flatMap(([name, value]) => (isHarmless(name) ? [] : [value]));
   return [...secrets, password].reduce(

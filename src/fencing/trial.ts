@@ -57,7 +57,10 @@ function keepErrors(outcome: Outcome): Outcome {
     : outcome;
 }
 
-/** The plugins of cluster-glue, such as `external/ipmi`, are no programs of their own. The status of the others here says nothing. */
+/**
+ * The plugins of cluster-glue, such as `external/ipmi`, are no programs of their own. The status of the three agents
+ * named below says nothing about the power of a node.
+ */
 export function canBeTried({ agent }: ConfiguredDevice): boolean {
   return /^fence_\w+$/.test(agent) && !/^fence_(?:kdump|watchdog|heuristics_\w+)$/.test(agent);
 }
@@ -90,7 +93,7 @@ export async function readLocalFencingSetup(env: Env): Promise<FencingSetup> {
 export interface PowerStatus {
   /** `off` only if a device says so, and none says `on`. */
   readonly kind: Trial['kind'];
-  /** If the devices fail, Pacemaker may take the node for dead all the same. */
+  /** With a watchdog, Pacemaker may take the node for dead even if all its fence devices fail. */
   readonly hasWatchdog: boolean;
 }
 
@@ -123,7 +126,7 @@ export async function readOwnBmcAddresses(env: Env): Promise<readonly string[]> 
       env.run({ program: 'ipmitool', args: ['lan', 'print', channel], timeoutMs: LOCAL_TIMEOUT_MS }),
     ),
   );
-  // A channel without an answer may have the address.
+  // If one channel gave no answer, the BMC's address may be on that channel. An incomplete list would mislead.
   if (outcomes.some(({ kind }) => kind !== 'exited')) return [];
   const addresses = outcomes.flatMap((outcome) =>
     'stdout' in outcome ? (/^IP Address +: ([\d.]+)/m.exec(outcome.stdout)?.[1] ?? []) : [],

@@ -21,8 +21,8 @@ export function startIfUp(instance: string, why: JobReason): Opcode {
 }
 
 /**
- * A failover from an offline node, for shared storage. Ganeti's own holds the lock of that node until the instance
- * has started. This one gives it back before the start. The admin state never changes. So after an interruption the
+ * A failover from an offline node, for shared storage. Ganeti's failover locks that node until the instance
+ * has started. These steps unlock it before the start. The admin state never changes. So after an interruption the
  * instance should run and does not, and it is started as after a crash. Throws OpcodeRefusedError.
  * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
  */
@@ -30,7 +30,8 @@ export function failOverInSteps(instance: string, target: string, why: JobReason
   return [
     // Ganeti checks the target: its flags, its memory, its bridges and the instance policy.
     { ...failover(instance, { kind: 'node', name: target }, why), dry_run: true },
-    // Ganeti would also take the instance from an online node that does not answer, where it may run.
+    // Without the condition, Ganeti would also take the instance from an online node that does not answer, although the
+    // instance may run there.
     setPrimaryNode(instance, target, { ...why, condition: CONDITIONS.isPrimaryOffline }),
     startIfUp(instance, why),
   ];

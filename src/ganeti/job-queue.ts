@@ -45,7 +45,7 @@ const OPCODES = v.array(
   v.object({ depends: v.nullish(v.array(v.unknown())), reason: v.nullish(v.array(v.array(v.unknown()))) }),
 );
 
-/** It waits for other jobs, or has a rate limit (doc/design-optables.rst). */
+/** Whether a job with these opcodes waits for other jobs, or has a rate limit (doc/design-optables.rst). */
 function isHeldBack(ops: unknown): boolean {
   const parsed = v.safeParse(OPCODES, ops);
   return (parsed.success ? parsed.output : []).some(
@@ -54,7 +54,7 @@ function isHeldBack(ops: unknown): boolean {
   );
 }
 
-/** Ganeti refuses 0. */
+/** The trial job sleeps this long, because Ganeti refuses a duration of 0. */
 const TRIAL_SECONDS = 0.001;
 
 /**

@@ -25,7 +25,7 @@ interface Attempts {
 }
 
 /**
- * Takes one step after the other. All that must last is in Ganeti, so the same command goes on after an interruption.
+ * Takes one step after the other. All lasting state is in Ganeti, so the same command goes on after an interruption.
  * Returns whether everything is done.
  */
 export async function bringBack(session: ReturnSession): Promise<boolean> {

@@ -58,7 +58,7 @@ export async function repeat<T>(
     if ('end' in progress) return progress.end;
     const { wait } = progress;
     if (wait !== '' && wait !== printed) io.print(`waiting: ${wait}\n`);
-    // A step may take hours. Only a wait can last too long.
+    // A step may take hours, so the time limit applies only while the same wait goes on.
     if (wait === '' || wait !== printed) sinceMs = env.clock.monotonic();
     printed = wait;
     if (env.clock.monotonic() - sinceMs > MAX_WAIT_MS) {
@@ -70,7 +70,7 @@ export async function repeat<T>(
 }
 
 /**
- * Does one step after the other. All that must last is in Ganeti and Pacemaker, so the same command goes on after an
+ * Does one step after the other. All lasting state is in Ganeti and Pacemaker, so the same command goes on after an
  * interruption. `run`: the rolling maintenance that this belongs to.
  */
 export async function maintain(

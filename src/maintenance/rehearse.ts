@@ -183,7 +183,10 @@ async function fence(rehearsal: Rehearsal): Promise<boolean> {
   return isSafe && reportAttempt(rehearsal, await switchPower(env, pacemakerName, 'off'));
 }
 
-/** An administrator may switch that node off at any time. Without two nodes the cluster may lose quorum. */
+/**
+ * Another node in maintenance may be switched off at any time. With the rehearsed node off as well, the cluster may
+ * lose quorum.
+ */
 async function findOtherMaintenance(call: LuxiCall, node: string): Promise<string | undefined> {
   const maintained = (await queryNodes(call)).find(
     ({ name, tags }) => name !== node && isInMaintenance(tags),
@@ -194,14 +197,17 @@ async function findOtherMaintenance(call: LuxiCall, node: string): Promise<strin
   );
 }
 
-/** Setting the node online again would also end that drain. */
+/**
+ * Refuses a node that somebody else has drained, because the rehearsal sets the node online again, which would end that
+ * drain.
+ */
 async function findForeignDrain(call: LuxiCall, node: string): Promise<string | undefined> {
   const { drained, tags = [] } = (await queryNodes(call)).find(({ name }) => name === node) ?? {};
   if (drained !== true || (isInMaintenance(tags) && !tags.includes(wasDrainedTag))) return undefined;
   return `Somebody has drained ${node}. If it is healthy: gnt-node modify --drained=no ${node}`;
 }
 
-/** The agents do this by themselves. A job that switches the node off must end before the node boots. */
+/** The agents mark the node offline by themselves. A job that switches the node off must end before the node boots. */
 function waitUntilOffline(rehearsal: Rehearsal): Promise<boolean> {
   const { node, ssconf } = rehearsal;
   return waitFor(rehearsal, async () => {

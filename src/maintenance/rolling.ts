@@ -148,7 +148,7 @@ async function runCommand(session: Session, ssconf: Ssconf, node: string): Promi
   const reboots = session.options.reboot === true || isReboot(words);
   const bootAfter = await waitUntilBack(session, ssconf, node, reboots ? bootBefore : undefined);
   if (bootAfter === undefined) return stop('it did not come back');
-  // Without a reboot, the command may still run there.
+  // If the connection broke and the node has not rebooted, the command may still run there.
   return (
     outcome.code === 0 || bootAfter !== bootBefore || stop('the connection broke, but it did not reboot')
   );

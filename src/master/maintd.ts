@@ -38,7 +38,7 @@ export async function startMaintenanceDaemon({
   // A full monitor needs the rest of its time for Ganeti's daemons.
   const timeoutMs = Math.min(START_TIMEOUT_MS, call.timeoutMs / 4);
   const outcome = await env.run({ program: 'ganeti-maintd', args: listArguments(parameters), timeoutMs });
-  // 11: the role has just moved.
+  // The daemon exits with 11 if this node is not the master, which means here that the role has just moved.
   const isFine = outcome.kind === 'exited' && (outcome.code === 0 || outcome.code === 11);
   return isFine ? DONE : failure(describeOutcome(outcome));
 }
@@ -49,7 +49,7 @@ export async function replaceMaintenanceDaemon(
   progress: DaemonProgress,
 ): Promise<Reason | undefined> {
   const { env } = context;
-  // It may be killed at any time: all that must last is in Ganeti.
+  // The daemon may be killed at any time, because it keeps all lasting state in Ganeti.
   if (progress.kind === 'stuck') env.host.signal(progress.pid, 'SIGKILL');
   if (progress.kind !== 'none') noteRestart(env);
   stopMaintenanceDaemon(env);
@@ -62,7 +62,9 @@ export async function replaceMaintenanceDaemon(
   return { code: 'GNH409', text: `ganeti-maintd was restarted: ${progress.because}. See ${MAINTD_LOG}` };
 }
 
-/** The daemon ends when its file is gone. Nobody waits for that: a pass does no harm during a switchover. */
+/**
+ * The daemon ends when its pid file is gone. Nobody waits for its end, because a pass does no harm during a switchover.
+ */
 export function stopMaintenanceDaemon({ files }: Env): void {
   files.remove(MAINTD_PID_FILE);
 }

@@ -51,7 +51,7 @@ export async function permanentGanetiNames(env: Env): Promise<ReadonlyMap<string
  */
 export function readWatchdogSeconds(configuration: XmlElement | undefined): number | undefined {
   const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
-  // Pacemaker 3.0.2 has the first name.
+  // Pacemaker 3.0.2 calls this property `fencing-watchdog-timeout`.
   const text = properties['fencing-watchdog-timeout'] ?? properties['stonith-watchdog-timeout'] ?? '0';
   return Number.parseInt(text, 10) === 0 ? undefined : (parseSeconds(text) ?? 0);
 }
@@ -156,7 +156,7 @@ function addExitReason(ban: Ban, failures: readonly XmlElement[]): Ban {
   const reason = failures.find(
     ({ attributes: { node, op_key: key = '' } }) => node === ban.node && key.startsWith(`${ban.resource}_`),
   )?.attributes.exitreason;
-  // Its last sentence is the remedy, which the caller gives itself.
+  // What follows "..." in the exit reason is the agent's remedy. It is cut off, because the caller gives its own.
   return reason ? { ...ban, why: `${ban.why}: ${reason.replace(/\.\.\. .*/, '...')}` } : ban;
 }
 

@@ -32,7 +32,10 @@ export async function observeLayout(
 /** Where Debian and the rpm of Ganeti have it. Only root can write there. */
 const HAIL_DIRS = ['/usr/lib/ganeti/iallocators', '/usr/lib64/ganeti/iallocators'] as const;
 
-/** It answers within some hundredths of a second. Instances are down meanwhile. */
+/**
+ * `hail` normally answers within some hundredths of a second. The timeout is short, because instances are down
+ * meanwhile.
+ */
 const HAIL_TIMEOUT_MS = 1_000;
 
 export interface HailAnswer {

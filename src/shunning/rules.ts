@@ -26,7 +26,7 @@ export function listAddresses(node: string, ssconf: Ssconf, own: readonly Entry[
 }
 
 /**
- * Whether the master could lose against this node. To shun a member splits Corosync. Without quorum the master stops,
+ * Whether shunning this node could end the master. To shun a member splits Corosync. Without quorum the master stops,
  * and a watchdog resets it with its guests. Of two members either may win, and fence the other.
  * Votes that cannot be read are a danger, too.
  */
@@ -45,7 +45,10 @@ export function mergeEntries(...lists: readonly (readonly ShunEntry[])[]): reado
   return [...newest.values()].sort((left, right) => left.node.localeCompare(right.node));
 }
 
-/** Newer than all that is known, also if a clock is wrong. The clock only helps against an order that is not known. */
+/**
+ * Returns a serial above those of all known entries, even if a clock is wrong. The clock is used only to exceed an
+ * entry that this host has not heard of.
+ */
 export function nextSerial(entries: readonly ShunEntry[], nowMs: number): number {
   return Math.max(nowMs, ...entries.map(({ serial }) => serial + 1));
 }

@@ -14,7 +14,10 @@ export function findDoneTags(tags: readonly string[], run: string): readonly str
 
 const ABANDONED_AFTER_MS = 7 * 86_400_000;
 
-/** After a week the same command is a new one: its nodes need the next upgrade, too. */
+/**
+ * After a week, the same command starts a new run and does not continue the old one, because the finished nodes need
+ * the next upgrade, too.
+ */
 export function isAbandoned(nodes: readonly RollingNode[], run: string, nowMs: number): boolean {
   const times = nodes
     .flatMap(({ tags }) => findDoneTags(tags, run))

@@ -99,7 +99,7 @@ export interface Move {
   /** Connects its mirror first: a reboot of the other node has disconnected it. */
   readonly connects: boolean;
   readonly set: readonly string[];
-  /** Removed before the move if others are set, and otherwise after it. */
+  /** These tags are removed before the move if `set` has tags, and otherwise after the move. */
   readonly remove: readonly string[];
 }
 
@@ -163,7 +163,7 @@ function findWait(instances: readonly MaintainedInstance[]): MaintenanceStep | u
   return { kind: 'wait', text: `${name}: ${describeState(state)}${remedy}` };
 }
 
-/** Waiting does not help, and no move is safe. */
+/** Whether the instance is in a state that waiting does not end, and in which no move is safe. */
 function isInDoubt({ state: { kind } }: MaintainedInstance): boolean {
   return kind === 'twice' || kind === 'unknown' || kind === 'paused';
 }
@@ -196,7 +196,7 @@ export function findFencingObstacle({
   busy,
 }: Pick<MaintenanceFacts, 'node' | 'instances' | 'isNeeded' | 'busy'>): string | undefined {
   if (node.guests.length > 0) return `${node.guests.join(', ')} runs on ${node.name}`;
-  // The repairs would take its fencing for a real failure of this instance.
+  // If Ganeti expects an instance on the node, the repairs would treat the fencing as a real failure of that instance.
   const expected = instances.find(({ shouldRun, primary }) => shouldRun && primary === node.name);
   if (expected !== undefined)
     return `Ganeti expects ${expected.name} to run on ${node.name}. If it may stay down: gnt-instance shutdown ${expected.name}`;
@@ -274,7 +274,7 @@ function describeObstacle(
 /** Decides the next step until the node is in service again, with the instances that left it for the maintenance. */
 export function decideOff({ node, places, instances, busy, settled }: MaintenanceFacts): MaintenanceStep {
   const { name, problem, drained, standby, tags } = node;
-  // Also if it is offline, because only a connected node is readmitted.
+  // Connect a remote node even if it is offline in Ganeti, because `gnt-ha readmit` accepts only a connected node.
   if ((node.connection ?? 'open') !== 'open' && isInMaintenance(tags) && problem === undefined)
     return { kind: 'connect', text: 'Pacemaker connects to it' };
   if (node.offline)
@@ -284,7 +284,7 @@ export function decideOff({ node, places, instances, busy, settled }: Maintenanc
     };
   if (problem !== undefined) return { kind: 'wait', text: problem };
   if (busy !== undefined) return { kind: 'wait', text: busy };
-  // First, because the tag stops the repairs after a real failure of the node.
+  // The rehearsal ends first, because its tag would stop the repairs after a real failure of the node.
   if (tags.includes(rehearsalTag)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
   if (standby && !tags.includes(wasStandbyTag)) return { kind: 'unstandby', text: 'its standby ends' };
@@ -393,7 +393,8 @@ function predictMoves(facts: MaintenanceFacts, moves: readonly Move[]): Maintena
   for (const instance of instances) {
     const placement = placements.get(instance.name);
     if (moved.has(instance.name)) settled.set(instance.name, DONE);
-    // It must not get the place that the others have just taken.
+    // An instance without a place is settled as failed. Otherwise it could get a place that the moved instances have
+    // just taken.
     else if (placement?.kind === 'no-place')
       settled.set(instance.name, failure(describeObstacle(instance, placement, places)));
   }

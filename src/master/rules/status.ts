@@ -66,7 +66,7 @@ export function decideMaster(
     return { kind: 'doubtful', message: simulated.votesUnreachable };
   if (candidates === undefined) return askCandidates(self);
   const agreement = checkPeerAgreement({ me, ssconfMaster: me, ...candidates });
-  // Their answers still count if a luxid has come up while they were asked.
+  // If the recent candidates were already asked, their answers count, even if luxid has come up here meanwhile.
   const isVoteEnough = daemons.includes('ganeti-luxid') && snapshot.recentCandidates === undefined;
   const recent =
     agreement.kind === 'contradicted' || isVoteEnough

@@ -102,7 +102,7 @@ function checkTags(resident: Resident, node: NodeLoad, rivals: readonly NodeLoad
   ];
 }
 
-/** It is the same on each node of the group. */
+/** Checks the instance policy. The result is the same for each node of the group. */
 export function checkPolicy({ policyViolation }: Resident): readonly BrokenRule[] {
   return breaks(
     'instance-policy',

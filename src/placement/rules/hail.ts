@@ -15,7 +15,7 @@ import { movedTo } from './layout.ts';
 
 /**
  * `hail` rates the whole group for each instance on each node. Beyond this product it needs more than some tenths of a
- * second. The limit is no time, so that a prediction and the failover both have advice, or both have none.
+ * second. The limit is a count, not a time, so that a prediction and the failover both get advice, or neither does.
  */
 const MAX_RATINGS = 20_000;
 

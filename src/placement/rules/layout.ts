@@ -7,7 +7,7 @@ import type { Layout, NodeLoad, Resident } from '../facts.ts';
 
 export interface LayoutSources {
   readonly cluster: Pick<ConfiguredCluster, 'tags' | 'nodes' | 'instances' | 'hypervisor'>;
-  /** Those that are unfinished. */
+  /** The jobs that have not ended. */
   readonly jobs: readonly Pick<InstanceJob, 'instances' | 'target' | 'opcodes'>[];
   readonly reports: ReadonlyMap<string, NodeReport>;
   /** Key: UUID of the node group. */
@@ -22,7 +22,8 @@ export function buildLayout(sources: LayoutSources): Layout {
   const nodes = new Map(
     cluster.nodes.map((node) => [node.name, describeNode(node, byPrimary.get(node.name) ?? [], sources)]),
   );
-  // Otherwise the next pass would give away the same place again.
+  // Count each instance on the node to which its job moves it. Otherwise the next pass would give that place to another
+  // instance.
   // Scenario: `instances-of-two-nodes-that-die-in-a-row-stay-apart`.
   for (const { instances, target, opcodes } of jobs) {
     const resident = residents.get(instances[0] ?? '');

@@ -15,7 +15,7 @@ import { count, movedTo } from './layout.ts';
 /** Key: name of the instance. */
 export type Placements = ReadonlyMap<string, Placement>;
 
-/** Each further order costs as much as the first. */
+/** How many other orders of the instances are tried. Each try takes as long as the first placement. */
 const MAX_REORDERINGS = 3;
 
 /** More instances than a node has are placed only once, so that a plan for a whole cluster stays quick. */
@@ -29,7 +29,8 @@ export function placeAll(facts: PlacementFacts, requests: readonly PlacementRequ
   if (requests.length === 0) return new Map();
   let best = new Placer(facts).placeInOrder(requests);
   let [order, last] = [requests, best];
-  // An instance that could go anywhere may have taken the only good place of another. So that one chooses first.
+  // An instance that could go anywhere may have taken the only good place of another. So try again, and let the badly
+  // placed instances choose first.
   for (let round = 0; round < MAX_REORDERINGS && requests.length <= MAX_REORDERED; round++) {
     const unlucky = order.filter(
       ({ instance, move }) => move !== 'none' && !isWellPlaced(last.get(instance)),
@@ -46,7 +47,7 @@ function isWellPlaced(placement: Placement | undefined): boolean {
   return placement?.kind === 'fits' && placement.broken.every(({ rule }) => rule === 'instance-policy');
 }
 
-/** No instance may lose its place for that. */
+/** Whether the new placements are better than the old ones. They are not if any instance loses its place. */
 function isBetter(next: Placements, before: Placements): boolean {
   const rate = (placement: Placement | undefined): number =>
     placement?.kind === 'fits' ? 1 + Number(placement.node !== undefined) : 0;
@@ -148,7 +149,7 @@ class Placer {
     };
   }
 
-  /** Takes everything or nothing. */
+  /** Reserves room on all nodes that the request needs, or on none of them. */
   #place(request: PlacementRequest): Placement {
     const { instance, needs, move } = request;
     const chosen: Choice[] = [];
@@ -183,7 +184,8 @@ class Placer {
     );
     if (possible.length === 0) return 'its group has too few other online nodes';
     const assessed = possible.map((room) => ({ room, broken: assess(room.name) }));
-    // Such a migration would fail, or crash the guest. A guest that boots does not mind.
+    // A live migration against the migration tags would fail, or crash the guest. A guest that boots anew is not
+    // affected.
     const allowed = assessed.filter(({ broken }) => move !== 'live' || broken[0]?.rule !== 'migration-tag');
     if (allowed.length === 0) return `it cannot migrate: ${assessed[0]?.broken[0]?.text}`;
     const open = allowed.filter(({ room }) => !taken.some((choice) => choice.room === room));
