@@ -6,7 +6,7 @@ import { AGENTS } from '../ocf-metadata/agents.ts';
 import { metadataXml } from '../src/ocf/metadata.ts';
 import { MONITORING_PAGE, monitoringPage } from './metrics-table.ts';
 import { repairPage } from './repair-page.ts';
-import { tagsPage } from './tags-page.ts';
+import { tagsPage } from './tags/page.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
 

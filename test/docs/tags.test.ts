@@ -1,8 +1,8 @@
-// Compares the table of all tags (packaging/tags.ts, docs/tags.md) with the code.
+// Compares the table of all tags (packaging/tags/, docs/tags.md) with the code.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { TAG_GROUPS } from '../../packaging/tags.ts';
+import { TAG_GROUPS } from '../../packaging/tags/page.ts';
 import { balanceSettings } from '../../src/balancing/rules.ts';
 import { resolveSettings, settingsFromTags } from '../../src/cluster/rules/settings.ts';
 import type { Parameters } from '../../src/ocf/call.ts';

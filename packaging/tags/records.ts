@@ -1,0 +1,192 @@
+// The tags in which ganeti-ha keeps its own records.
+
+import { BEHIND_TAG } from '../../src/instances/rules/mirror.ts';
+import { movedTag, rollingTag, stoppedTag } from '../../src/maintenance/rules/tags.ts';
+import { AUTOREPAIR_PREFIX } from '../../src/repair/tags.ts';
+import { WAS_CAPABLE_TAG } from '../../src/setup/rules/remote.ts';
+import { KEEP_VOLUMES, replacedTag } from '../../src/state/departure-tags.ts';
+import { formatFinalTag } from '../../src/state/incident-tags.ts';
+import {
+  maintenanceTag,
+  rehearsalTag,
+  wasDrainedTag,
+  wasStandbyTag,
+} from '../../src/state/maintenance-tags.ts';
+import type { Tag, TagGroup } from './tag.ts';
+
+const INSTANCE = ['instance'] as const;
+const NODE = ['node'] as const;
+
+const REPAIR = 'a repair';
+const DAEMON = 'the maintenance daemon';
+const AGENTS = 'the agents';
+const MAINTENANCE = '`gnt-ha maintenance`';
+
+function ours(name: string, on: Tag['on'], setBy: string, meaning: string): Tag {
+  return { name, on, setBy, meaning, fallback: '' };
+}
+
+export const RECORDS: TagGroup = {
+  title: 'Tags that ganeti-ha sets',
+  text: 'ganeti-ha keeps its records in tags, so that the next master finds them. Do not remove one unless its row says so.',
+  tags: [
+    ours(
+      `${AUTOREPAIR_PREFIX}pending:TYPE:ID:TIME:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'A repair is wanted or runs since this time. You can [ask for a repair](repair-tags.md#state-of-a-repair) with such a tag.',
+    ),
+    ours(
+      `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:success:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'The repair was done at this time.',
+    ),
+    ours(
+      `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:enoperm:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'The repair needs more than the repair tags allow.',
+    ),
+    ours(
+      `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:failure:JOBS`,
+      INSTANCE,
+      REPAIR,
+      'The repair was given up. **Nothing happens to the instance until you remove this tag.**',
+    ),
+    ours('ocf:repair:start:ID', INSTANCE, REPAIR, 'The instance must be started after its reinstallation.'),
+    ours(
+      'ocf:repair:from:NUMBER:NODE',
+      INSTANCE,
+      REPAIR,
+      'A failure took the instance from this node, so [`--bring-back`](placement.md#bring-instances-back) returns it there. Remove the tag if the instance shall stay where it is.',
+    ),
+    ours(
+      replacedTag('NODE'),
+      INSTANCE,
+      REPAIR,
+      'The DRBD copy on this node was replaced, so `--remove-old-volumes` may remove its volumes.',
+    ),
+    ours(
+      KEEP_VOLUMES,
+      INSTANCE,
+      REPAIR,
+      'Data of the instance was given up, and its old volumes may be all that is left. Remove the tag when you no longer need them.',
+    ),
+    ours(
+      `${BEHIND_TAG}TIME:NODE`,
+      INSTANCE,
+      DAEMON,
+      'The DRBD copy on this node [misses the writes](instances.md#old-copies) since this time.',
+    ),
+    ours(
+      'ocf:node-offline:offlined:SERIAL',
+      NODE,
+      AGENTS,
+      'ganeti-ha has marked this node offline, and not an administrator.',
+    ),
+    ours(
+      'ocf:node-offline:drained:SERIAL',
+      NODE,
+      AGENTS,
+      'ganeti-ha has drained this node because of `drain-on-leave`. Remove the tag if [GNH332](reasons/GNH332.md) says so.',
+    ),
+    ours(
+      'ocf:node-offline:readmitted:TIME',
+      NODE,
+      AGENTS,
+      'ganeti-ha has set this node online at this time, and does not do so again within a day.',
+    ),
+    ours(
+      'maintd:event:ID:ACTION:TIME',
+      NODE,
+      DAEMON,
+      'The node has reported a [fault](incidents.md), and the reaction runs.',
+    ),
+    ours(
+      formatFinalTag('repairready', 'ID'),
+      NODE,
+      DAEMON,
+      'The reaction to the fault is complete. Remove the tag when you have [repaired the node](incidents.md#what-you-do).',
+    ),
+    ours(
+      formatFinalTag('repairfailed', 'ID'),
+      NODE,
+      DAEMON,
+      'The reaction to the fault has failed. Remove the tag when you have repaired the node.',
+    ),
+    ours(
+      formatFinalTag('repaircanceled', 'ID'),
+      NODE,
+      `${DAEMON}, \`gnt-ha incidents cancel\``,
+      'The fault is ignored as long as the node reports it.',
+    ),
+    ours(maintenanceTag, NODE, MAINTENANCE, 'The node is in a [maintenance](maintenance.md).'),
+    ours(
+      wasDrainedTag,
+      NODE,
+      MAINTENANCE,
+      'The node was drained before its maintenance, and stays drained after it.',
+    ),
+    ours(
+      wasStandbyTag,
+      NODE,
+      MAINTENANCE,
+      'The node was in standby before its maintenance, and stays in standby after it.',
+    ),
+    ours(
+      movedTag('INSTANCE'),
+      NODE,
+      MAINTENANCE,
+      'The maintenance of this node has moved or stopped this instance.',
+    ),
+    ours(
+      stoppedTag('INSTANCE'),
+      NODE,
+      MAINTENANCE,
+      'The maintenance of this node has stopped this instance.',
+    ),
+    ours(
+      'ocf:maintenance:home:NODE',
+      INSTANCE,
+      MAINTENANCE,
+      'The instance returns to this node after the maintenance.',
+    ),
+    ours(
+      'ocf:maintenance:at:NODE',
+      INSTANCE,
+      MAINTENANCE,
+      'The maintenance has put the instance on this node.',
+    ),
+    ours(
+      rollingTag('rolling', 'ID'),
+      NODE,
+      MAINTENANCE,
+      'The run of `--rolling` with this ID has reached this node.',
+    ),
+    ours(
+      rollingTag('boot', 'ID'),
+      NODE,
+      MAINTENANCE,
+      'The command of `--rolling` has begun here. The boot ID shows whether the node has rebooted since.',
+    ),
+    ours(
+      'ocf:maintenance:done:ID:TIME',
+      NODE,
+      MAINTENANCE,
+      'The run of `--rolling` with this ID has finished this node.',
+    ),
+    ours(
+      rehearsalTag,
+      NODE,
+      '`gnt-ha rehearse`',
+      'The node is fenced for a [rehearsal](practice.md#rehearse), so its mirrors are not replaced.',
+    ),
+    ours(
+      WAS_CAPABLE_TAG,
+      NODE,
+      '`gnt-ha setup`',
+      'This [remote node](setup.md#more-than-16-nodes) was `master_capable` before, and `gnt-ha setup --undo` restores that.',
+    ),
+  ],
+};
