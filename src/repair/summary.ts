@@ -14,7 +14,7 @@ import type { BlockReason, InstancePlan, NotSubmitted, RepairFacts, RepairPlan }
 import type { Refusal, RepairPassReport } from './pass.ts';
 import { isBlockedByObservation } from './rules/observed.ts';
 import { createPolicyLookup, lacksTag } from './rules/policy.ts';
-import { isRepairRequested, selectReason } from './texts.ts';
+import { isRepairRequested, isWaitingForSlowRetry, selectReason } from './texts.ts';
 
 function countProblems({ instances }: RepairPlan): RepairCounts {
   const count = (state: string): number => instances.filter((line) => line.state === state).length;
@@ -149,7 +149,7 @@ function findReasonCode(line: InstancePlan): ReasonCode | undefined {
 /** While repairs are open. A job that fails changes nothing that the daemon notices at once. */
 const OPEN_INTERVAL_MS = 5_000;
 
-/** While repairs are paused, or a guest is not well. The end of a pause, or a QEMU that goes on, changes nothing either. */
+/** While repairs are paused or retried slowly, or a guest is not well. The end of a pause, or a QEMU that goes on, changes nothing either. */
 const PAUSED_INTERVAL_MS = 20_000;
 
 /** While a repair waits for free resources. Other repairs may free some. */
@@ -162,7 +162,7 @@ export function nextPassIn({ open }: Pick<RepairState, 'open'>, plan: RepairPlan
   if (open) return OPEN_INTERVAL_MS;
   const waits = plan?.instances.flatMap(({ action }) => (action.kind === 'wait' ? [action.wait] : [])) ?? [];
   const isUnwell = plan?.instances.some(({ diagnosis }) => isBlockedByObservation(diagnosis)) === true;
-  if (isUnwell || waits.includes('stopped')) return PAUSED_INTERVAL_MS;
+  if (isUnwell || waits.includes('stopped') || waits.includes('retry-later')) return PAUSED_INTERVAL_MS;
   return waits.includes('no-resources') ? RESOURCES_INTERVAL_MS : MAX_INTERVAL_MS;
 }
 
@@ -241,6 +241,7 @@ export function isUnderWay(line: InstancePlan): boolean {
 /** Whether the instance waits for something that ends soon or with a job. */
 function isWaitShort(line: InstancePlan): boolean {
   const { action, diagnosis } = line;
+  if (isWaitingForSlowRetry(line)) return false;
   if (action.kind === 'wait' && action.wait !== 'stopped' && action.wait !== 'no-resources') return true;
   if (diagnosis.kind === 'blocked' && diagnosis.rule === 'migration') return true;
   // Such a node is soon fenced, or answers again.

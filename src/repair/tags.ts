@@ -235,7 +235,7 @@ function planTagCleanup(
 export interface RepairTagState {
   /** Tags that cannot be read, or that contradict each other. So the state of a repair is not known. */
   readonly unclear: readonly { readonly tag: string; readonly because: string }[];
-  /** Failed repairs, newest first. The instance is skipped until somebody removes all of these tags. */
+  /** Failed repairs, newest first. The instance is skipped while it has one of these tags: see `decideFailed`. */
   readonly failures: readonly Result[];
   /** The oldest pending repair. It is worked on first. */
   readonly active: PendingRepair | undefined;

@@ -98,3 +98,8 @@ export function selectReason({ diagnosis, because, state, ended }: InstancePlan)
 export function isRepairRequested({ state, policy }: InstancePlan): boolean {
   return state === 'pending' || policy.kind === 'allowed';
 }
+
+/** The usual attempts to start the instance have failed. The next one may be minutes away, so nobody waits for it. */
+export function isWaitingForSlowRetry({ state, action }: InstancePlan): boolean {
+  return state === 'failed' && action.kind === 'wait' && action.wait === 'retry-later';
+}

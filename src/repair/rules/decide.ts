@@ -2,6 +2,7 @@
 
 import { formatTime } from '../../env/format.ts';
 import type {
+  BrokenDiagnosis,
   Diagnosis,
   HealthState,
   InstancePlan,
@@ -11,6 +12,7 @@ import type {
   RepairFacts,
   RepairInstance,
   RepairJob,
+  RepairType,
   TagChange,
   Wait,
 } from '../facts.ts';
@@ -21,10 +23,10 @@ import {
   type RepairOutcome,
   type RepairTagState,
 } from '../tags.ts';
-import type { JobIndex } from './jobs.ts';
+import { isUrgent, type JobIndex } from './jobs.ts';
 import { isBlockedByObservation } from './observed.ts';
 import { mayStart, permits, stepType } from './policy.ts';
-import { findRecentStart } from './restart.ts';
+import { findRecentStart, listAttempts, MAX_STARTS } from './restart.ts';
 import { decideNextAttempt, describeOutcome, mayHaveEmptyDisks, mayReinstall } from './retry.ts';
 
 /** Everything that is known about one instance before the decision. */
@@ -69,15 +71,43 @@ function changeTags(
   return { state, action: { kind: 'tag', set, remove }, because, ended };
 }
 
+/**
+ * Whether the failure of a repair of this type no longer counts: the instance is healthy, or it needs a start or a
+ * failover, and a less risky repair has failed. After a reinstallation only a person can tell whether the disks are
+ * empty. Scenario: `a-failed-migration-forbids-no-failover-and-is-forgotten-when-a-person-has-mended-it`.
+ */
+function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceCase): boolean {
+  if (type === 'reinstall') return false;
+  if (diagnosis.kind !== 'broken') return diagnosis.kind === 'healthy';
+  const isNeeded = diagnosis.step === 'start' || (diagnosis.step === 'failover' && type !== 'failover');
+  return isNeeded && mayStart(policy, diagnosis);
+}
+
+/** An instance with a `failure` tag is skipped, as Ganeti's design wants it, until that failure is over. */
+function decideFailed(instanceCase: InstanceCase): InstanceDecision | undefined {
+  const { instance, diagnosis, records } = instanceCase;
+  const [failure] = records.failures;
+  if (failure === undefined) return undefined;
+  const tags = records.failures.map(({ tag }) => tag);
+  const isOver = records.failures.every(({ type }) => isFailureOver(type, instanceCase));
+  if (!isOver || decideSkipped(instanceCase) !== undefined) {
+    const remedy = `gnt-instance remove-tags ${instance.name} ${tags.join(' ')}`;
+    return doNothing(
+      'failed',
+      `its repair ${failure.id} failed; no new repair starts. To allow one: ${remedy}`,
+    );
+  }
+  const busy = findRunningWork(instanceCase);
+  if (busy !== undefined) return waitFor('failed', busy);
+  // Without its result, a `pending` tag that was left over would count again.
+  const change = records.tidy ?? { set: [], remove: tags };
+  const because = `${diagnosis.because}; the failure of its repair ${failure.id} no longer counts`;
+  const isMended = diagnosis.kind === 'healthy' && records.tidy === undefined;
+  return changeTags(deriveHealthState(instanceCase), change, because, isMended ? 'success' : undefined);
+}
+
 /** Instances that are skipped completely. Even their tags are not changed. */
 function decideSkipped({ instance, policy, records }: InstanceCase): InstanceDecision | undefined {
-  const [failure] = records.failures;
-  if (failure !== undefined) {
-    const tags = records.failures.map(({ tag }) => tag).join(' ');
-    const remedy = `gnt-instance remove-tags ${instance.name} ${tags}`;
-    const because = `its repair ${failure.id} failed; no new repair starts. To allow one: ${remedy}`;
-    return doNothing('failed', because);
-  }
   if (policy.kind === 'suspended') {
     const endText = policy.untilMs === undefined ? 'that tag is removed' : formatTime(policy.untilMs);
     const on = describeSource(policy.from);
@@ -172,9 +202,20 @@ export function endRepairs(
   return { set, remove: [...over, ...records.finished].filter((tag) => instance.tags.includes(tag)) };
 }
 
-function failRepair(instanceCase: InstanceCase, pending: PendingRepair, why: string): InstanceDecision {
-  const because = `the repair ${pending.id} failed: ${why}. No new repair starts until you remove its result tag`;
-  return changeTags('failed', endRepairs(instanceCase, [pending], 'failure'), because, 'failure');
+/** `type`: of the step that has failed. The result names it, because `isFailureOver` depends on it. */
+function failRepair(
+  instanceCase: InstanceCase,
+  pending: PendingRepair,
+  type: RepairType,
+  why: string,
+): InstanceDecision {
+  const because = `the repair ${pending.id} failed: ${why}. It is not tried again until you remove its result tag`;
+  return changeTags(
+    'failed',
+    endRepairs(instanceCase, [{ ...pending, type }], 'failure'),
+    because,
+    'failure',
+  );
 }
 
 /** The instance is healthy and no job works on it. Its pending repairs are over, no matter who repaired it. */
@@ -184,7 +225,7 @@ export function decideHealthy(instanceCase: InstanceCase): InstanceDecision {
   if (pendings.length === 0) return doNothing('healthy', diagnosis.because);
   for (const pending of pendings) {
     const doubt = findDoubt(pending, instanceCase);
-    if (doubt !== undefined) return failRepair(instanceCase, pending, doubt);
+    if (doubt !== undefined) return failRepair(instanceCase, pending, 'reinstall', doubt);
   }
   const because = `${diagnosis.because}; ${pendings.length === 1 ? 'its repair is' : 'its repairs are'} done`;
   return changeTags('healthy', endRepairs(instanceCase, pendings, 'success'), because, 'success');
@@ -246,15 +287,19 @@ function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair)
   if (diagnosis.kind !== 'broken') return doNothing('pending', diagnosis.because);
   const { known } = findRepairJobs(pending, instanceCase);
   const next = decideNextAttempt(known, pending, diagnosis, instanceCase);
-  if (next.kind === 'failure') return failRepair(instanceCase, pending, next.because);
-  if (!permits(pending.type, stepType(diagnosis))) {
-    const why = `that needs ${stepType(diagnosis)}, but the repair ${pending.id} only allows ${pending.type}`;
-    const state = deriveHealthState({ ...instanceCase, records: { ...records, active: records.later[0] } });
-    const change = endRepairs(instanceCase, [pending], 'enoperm');
-    return changeTags(state, change, `${diagnosis.because}; ${why}`, 'enoperm');
-  }
+  const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
+  if (next.kind === 'failure')
+    return failRepair(
+      instanceCase,
+      pending,
+      wasReinstallTried ? 'reinstall' : stepType(diagnosis),
+      next.because,
+    );
+  if (!permits(pending.type, stepType(diagnosis))) return endTooWeakRepair(instanceCase, pending, diagnosis);
   if (next.kind === 'wait') return waitFor('pending', next);
-  const { step, because } = next.instead ?? diagnosis;
+  if (next.kind === 'slow' && !next.isDue)
+    return waitFor('pending', { wait: 'retry-later', because: next.because });
+  const { step, because } = (next.kind === 'go' ? next.instead : undefined) ?? diagnosis;
   if (step === 'reinstall' && known.length === 0 && nowMs - pending.since * 1_000 < reinstallDelayMs) {
     const delayText = `it starts ${reinstallDelayMs / 1_000} s after the repair began, because the node may come back with the data`;
     return waitFor('pending', { wait: 'retry-later', because: `${because}; ${delayText}` });
@@ -262,11 +307,45 @@ function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair)
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
   const hasStartTag = records.starts.has(pending.id);
   const isUp = instance.adminState === 'up';
-  const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
   if (step === 'reinstall' && isUp !== hasStartTag && (isUp || !wasReinstallTried))
     return saveAdminState(pending, isUp, because);
   const action = { kind: 'repair', step, pending, start: isUp || hasStartTag, target: undefined } as const;
   return { state: 'pending', action, because, ended: undefined };
+}
+
+/**
+ * Ends a repair whose type does not allow the step that is needed now. If the policy allows a failover, that is no
+ * result to report: the new repair follows in the same job, see `planAhead`.
+ * Scenario: `failed-starts-do-not-delay-a-failover`.
+ */
+function endTooWeakRepair(
+  instanceCase: InstanceCase,
+  pending: PendingRepair,
+  diagnosis: BrokenDiagnosis,
+): InstanceDecision {
+  const { records, policy } = instanceCase;
+  const why = `that needs ${stepType(diagnosis)}, but the repair ${pending.id} only allows ${pending.type}`;
+  const state = deriveHealthState({ ...instanceCase, records: { ...records, active: records.later[0] } });
+  const change = endRepairs(instanceCase, [pending], 'enoperm');
+  const isReplaced = isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
+  return changeTags(state, change, `${diagnosis.because}; ${why}`, isReplaced ? undefined : 'enoperm');
+}
+
+/**
+ * Returns why only slow retries are left, or undefined. That stays so while one of them runs, so the problem does not
+ * come and go.
+ */
+function findWhySlow(instanceCase: InstanceCase): string | undefined {
+  const { diagnosis, records } = instanceCase;
+  if (records.active === undefined || diagnosis.kind === 'healthy') return undefined;
+  const { known } = findRepairJobs(records.active, instanceCase);
+  if (diagnosis.kind === 'blocked') {
+    const isLate = diagnosis.rule === 'busy' && listAttempts(known).starts.length > MAX_STARTS;
+    return isLate ? `several starts did not keep it running; now ${diagnosis.because}` : undefined;
+  }
+  const ended = known.filter(({ status }) => status !== 'unfinished');
+  const next = decideNextAttempt(ended, records.active, diagnosis, instanceCase);
+  return next.kind === 'slow' ? next.because : undefined;
 }
 
 /**
@@ -284,8 +363,17 @@ function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): 
  * The state machine: decides what this pass does with one instance. The plan checks free resources and limits later.
  */
 export function decideInstance(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
-  const settled = decideSkipped(instanceCase);
+  const settled = decideFailed(instanceCase) ?? decideSkipped(instanceCase);
   if (settled !== undefined) return settled;
+  const decision = decideByRepairs(instanceCase, newId);
+  const whySlow = decision.state === 'pending' ? findWhySlow(instanceCase) : undefined;
+  // A pause is the better reason: no retry follows during it.
+  const isStopped = decision.action.kind === 'wait' && decision.action.wait === 'stopped';
+  if (whySlow === undefined || isStopped) return decision;
+  return { ...decision, state: 'failed', because: `its repair has failed so far: ${whySlow}` };
+}
+
+function decideByRepairs(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
   const busy = findRunningWork(instanceCase);
   const bookkeeping = busy === undefined ? correctTags(instanceCase) : undefined;
   if (bookkeeping !== undefined) return bookkeeping;

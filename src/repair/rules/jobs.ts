@@ -97,7 +97,8 @@ const TAG_RETRY_MS = 60_000;
 
 const TAG_RETRY_FACTOR = 4;
 
-const MAX_TAG_RETRY_MS = 3_600_000;
+/** A start or a failover writes tags, too. So this is how long they may wait after the cause has passed. */
+const MAX_TAG_RETRY_MS = 300_000;
 
 /**
  * Finds objects whose tag jobs failed, and returns why the next job must wait. Key: `taggedKey`. Without this delay,

@@ -15,6 +15,9 @@ export const RISKS = {
   'no-tag': 'no tag allows its failover',
   suspended: 'its repairs are suspended',
   'mirror-behind': 'its mirror is not in sync',
+  'new-mirror': 'its new mirror is being copied',
+  'no-secondary': 'its secondary node is not online',
+  'repair-failed': 'an earlier repair has failed',
   'no-room': 'no other node has room for it',
   'node-lacks': 'its next node lacks a bridge, a file or its storage',
   'repairs-stopped': 'no repair may start',
@@ -87,7 +90,7 @@ function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFac
       ? (action.target ?? instance.secondary)
       : undefined;
   const risk =
-    findRisk(instance, plan) ?? (facts.freeResources?.has(to ?? '') === true ? undefined : 'unknown');
+    findRisk(instance, plan, facts) ?? (facts.freeResources?.has(to ?? '') === true ? undefined : 'unknown');
   const broken = describeBroken((action.kind === 'repair' && action.broken) || []);
   if (risk === undefined && to !== undefined) return { ...about, kind: 'fails-over', to, broken };
   const because = risk === 'blocked' ? selectReason(plan) : RISKS[risk ?? 'unknown'];
@@ -97,11 +100,15 @@ function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFac
 function findRisk(
   instance: RepairInstance,
   { state, policy, diagnosis, action }: InstancePlan,
+  facts: RepairFacts,
 ): Risk | undefined {
   const { template, observed, mayUseOldCopy } = instance;
   if (STORAGE[template] === 'local') return 'local-disks';
   if (lacksTag(policy)) return 'no-tag';
   if (state === 'suspended') return 'suspended';
+  if (state === 'failed' && action.kind === 'none') return 'repair-failed';
+  const ofSecondary = template === 'drbd' ? findSecondaryRisk(instance, facts) : undefined;
+  if (ofSecondary !== undefined) return ofSecondary;
   // The daemon has not tagged a mirror that has just fallen behind.
   const isBehind = (observed.mirror === 'behind' || observed.mirror === 'syncing') && mayUseOldCopy !== true;
   if (isBehind || (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy')) return 'mirror-behind';
@@ -110,6 +117,19 @@ function findRisk(
   if (action.kind === 'wait' && action.wait === 'no-resources') return 'no-room';
   if (action.kind !== 'repair' || action.step !== 'failover') return 'blocked';
   return observed.state.kind === 'unknown' || observed.mirror === 'unknown' ? 'unknown' : undefined;
+}
+
+/** `facts`: those from before the failure, because the job that copies a mirror would die with the primary node. */
+function findSecondaryRisk(
+  { name, secondary = '' }: RepairInstance,
+  { jobs, nodes }: RepairFacts,
+): Risk | undefined {
+  const isCopied = jobs.some(
+    ({ status, step, instances }) =>
+      status === 'unfinished' && step === 'replace-secondary' && instances.includes(name),
+  );
+  if (isCopied) return 'new-mirror';
+  return nodes.get(secondary)?.state === 'online' ? undefined : 'no-secondary';
 }
 
 /** An instance stays down if its new node lacks what it needs. `findMissing`: undefined if that node has not answered. */

@@ -1,10 +1,10 @@
-// What follows when an instance does not start, or does not stay up: another start, a move, or the end.
+// What follows when an instance does not start, or does not stay up: another start, a move, or slow retries.
 
 import type { RepairJob } from '../facts.ts';
 import type { RepairTagState } from '../tags.ts';
 
 /** After this many starts the instance moves to another node. */
-const MAX_STARTS = 3;
+export const MAX_STARTS = 3;
 
 /** A move that did not get as far as the start says nothing about the other node. It may have lost its master. */
 const MAX_MOVES = 3;
@@ -14,7 +14,7 @@ const MIN_UPTIME_MS = 60_000;
 
 /**
  * Returns the ID of the repair that has just started this instance. If it is down again, that repair goes on. With a
- * new one each time, a guest that crashes at its boot would be started for ever.
+ * new one each time, a guest that crashes at its boot would be started every few seconds, and never move.
  * Scenario: `a-guest-that-crashes-after-each-start-moves-once-and-then-has-failed`.
  */
 export function findRecentStart({ success }: RepairTagState, nowMs: number): string | undefined {
@@ -42,13 +42,13 @@ export function listAttempts(jobs: readonly RepairJob[]): Attempts {
   return { starts, moves };
 }
 
-/** `delayMs`: how long the step waits after a job that failed. */
+/** `delayMs`: how long the step waits after a job that failed. `failure`: only slow retries are left. */
 export type Restart =
   | { readonly kind: 'start' | 'move'; readonly delayMs: number }
   | { readonly kind: 'failure'; readonly because: string };
 
 /**
- * Delays after the first and the second failure. If no move can follow, the third failure is the end. Then the node
+ * Delays after the first and the second failure. If no move can follow, the third failure is reported. So the node
  * gets more time, for example to mount its storage after a boot.
  */
 const DELAYS_MS = { beforeMove: [10_000, 20_000], beforeEnd: [60_000, 300_000] } as const;

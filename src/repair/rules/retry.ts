@@ -9,6 +9,7 @@ import type {
   StepKind,
   Wait,
 } from '../facts.ts';
+import { isUrgent } from './jobs.ts';
 import { permits } from './policy.ts';
 import { decideRestart } from './restart.ts';
 
@@ -17,10 +18,12 @@ type RetryDecision =
   /** No job was tried yet, the last one succeeded, or it is time to try again. */
   | { readonly kind: 'go'; readonly instead?: { readonly step: StepKind; readonly because: string } }
   | ({ readonly kind: 'wait' } & Wait)
+  /** The usual attempts have failed. The step is tried again all the same, but seldom. */
+  | { readonly kind: 'slow'; readonly isDue: boolean; readonly because: string }
   /** No safe step is left. */
   | { readonly kind: 'failure'; readonly because: string };
 
-/** Delay after the first and after the second failure. The third failure ends the repair. */
+/** Delay after the first and after the second failure. After the third one the repair has failed. */
 const RETRY_AFTER_MS = [60_000, 300_000] as const;
 
 /**
@@ -100,12 +103,42 @@ function retryAfter(last: RepairJob, delayMs: number, nowMs: number, wait: Wait[
   return { kind: 'wait', wait, because };
 }
 
-/** Like `decideRetry`, for any diagnosis. After three starts the step may be a move instead. */
+interface AttemptFacts {
+  readonly policy: Policy;
+  readonly nowMs: number;
+}
+
+/** The pause before a slow retry is half of the time for which the attempts have failed, within these limits. */
+const SLOW_RETRY_MS = { min: 60_000, max: 300_000 } as const;
+
+/**
+ * Like `decideRetry`, for any diagnosis. A start or a failover is never given up: the instance is down, the cause may
+ * pass, and another attempt harms no data.
+ * Scenarios: `storage-that-is-away-for-two-minutes-leaves-nothing-behind`, `a-failover-that-fails-is-never-given-up`.
+ */
 export function decideNextAttempt(
+  jobs: readonly RepairJob[],
+  pending: PendingRepair,
+  diagnosis: BrokenDiagnosis,
+  facts: AttemptFacts,
+): RetryDecision {
+  const next = decideUsualAttempt(jobs, pending, diagnosis, facts);
+  const last = jobs.at(-1);
+  if (next.kind !== 'failure' || !isUrgent(diagnosis.step) || last === undefined) return next;
+  if (mayHaveEmptyDisks(last, pending.type)) return next;
+  const { min, max } = SLOW_RETRY_MS;
+  const failingMs = (last.endedMs ?? facts.nowMs) - (jobs[0]?.endedMs ?? 0);
+  const delayMs = Math.min(max, Math.max(min, failingMs / 2));
+  const because = `${next.because}. ganeti-ha tries again within ${max / 60_000} minutes`;
+  return { kind: 'slow', isDue: !hasEndedWithin(last, delayMs, facts.nowMs), because };
+}
+
+/** After three starts the step may be a move instead. */
+function decideUsualAttempt(
   jobs: readonly RepairJob[],
   { type }: PendingRepair,
   { step, escape: way, because }: BrokenDiagnosis,
-  { policy, nowMs }: { readonly policy: Policy; readonly nowMs: number },
+  { policy, nowMs }: AttemptFacts,
 ): RetryDecision {
   // Starts may have failed because their node was dying. They must not delay or end the failover.
   if (way === undefined)

@@ -250,7 +250,7 @@ function findRemedy(host: string, role: string, isInMaintenance: boolean): reado
   return role === 'regular' ? ['gnt-node', 'modify', '-f', '--master-candidate=yes', host] : undefined;
 }
 
-/** As GNH401 advises. If starts have failed on two hosts, it was right to give up. */
+/** As GNH401 advises. If a migration has failed three times, it was right to give up. */
 async function allowNewRepairs({ lab, report }: Chaos): Promise<true | NotYet> {
   const master = await masterOf(lab);
   for (const { name, tags } of (await instances(lab, master)).values()) {

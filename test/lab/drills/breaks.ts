@@ -241,9 +241,9 @@ const REPAIRS: readonly Break[] = [
   },
   withTag('a suspension', 'instances', `${TAG}suspend`, 'instance', 'web'),
   withTag(
-    'a repair that has failed long ago',
+    'a reinstallation that has failed long ago',
     'instances',
-    `${TAG}result:failover:old:1700000000:failure:4`,
+    `${TAG}result:reinstall:old:1700000000:failure:4`,
     'instance',
     'web',
   ),

@@ -30,6 +30,7 @@ export function checkPlan(facts: RepairFacts, plan: RepairPlan): readonly string
     const state: Begun['state'] = (node) => facts.nodes.get(node ?? '')?.state ?? 'not listed';
     const found = [
       ...checkTags(instance, instancePlan),
+      ...checkFailureTags(instance, instancePlan),
       ...checkPermission(instance, instancePlan, hasNotStarted(facts, instance, instancePlan)),
       ...(facts.stopped === undefined ? [] : checkStopped(instancePlan)),
       ...checkHealth(instance, instancePlan),
@@ -216,17 +217,29 @@ function checkUnfinished(
   return unfinished.map((job) => `a step starts while job ${job.id} has not ended`);
 }
 
+/** A failure tag goes only if no reinstallation has failed, and the instance is well or has to be brought up. */
+function checkFailureTags({ tags }: RepairInstance, plan: InstancePlan): readonly string[] {
+  const { action, diagnosis } = plan;
+  const types = tags.flatMap(
+    (tag) => /^ganeti:watcher:autorepair:result:([a-z-]+):[^:]+:\d+:failure:[\d+]*$/.exec(tag)?.[1] ?? [],
+  );
+  if (types.length === 0 || (action.kind !== 'repair' && action.kind !== 'tag')) return [];
+  const step = diagnosis.kind === 'broken' ? diagnosis.step : diagnosis.kind;
+  const isOver =
+    step === 'healthy' || step === 'start' || (step === 'failover' && !types.includes('failover'));
+  const removed = (action.kind === 'tag' ? action : plan.tags)?.remove ?? [];
+  const isKept = action.kind === 'repair' && !removed.some((tag) => tag.includes(':failure:'));
+  return isOver && !isKept && !types.includes('reinstall')
+    ? []
+    : ['something is done although it has a failure tag'];
+}
+
 function checkTags({ tags }: RepairInstance, { action, tags: withStep }: InstancePlan): readonly string[] {
   const starts = (word: string) => (tag: string) => tag.startsWith(P + word);
   const found: string[] = [];
   const isSuspended = tags.some((tag) => tag === `${P}suspend` || tag === `${P}suspend:`);
-  const hasFailed = tags.some((tag) =>
-    /^ganeti:watcher:autorepair:result:[a-z-]+:[^:]+:\d+:failure:[\d+]*$/.test(tag),
-  );
   if (isSuspended && (action.kind === 'repair' || action.kind === 'tag'))
     found.push('something is done although it is suspended');
-  if (hasFailed && (action.kind === 'repair' || action.kind === 'tag'))
-    found.push('something is done although it has a failure tag');
   const change = action.kind === 'tag' ? action : withStep;
   const tagsAfter = [...tags.filter((tag) => change?.remove.includes(tag) !== true), ...(change?.set ?? [])];
   if (action.kind === 'repair' && !tagsAfter.some(starts('pending:')))
@@ -249,7 +262,6 @@ function checkTags({ tags }: RepairInstance, { action, tags: withStep }: Instanc
       .filter((tag) => !removable.some((may) => may(tag)))
       .map((tag) => `${tag} is not ours to remove`),
   );
-  found.push(...remove.filter((tag) => /:failure:/.test(tag)).map((tag) => `${tag} is removed`));
   const before = tags.filter(starts('pending:'));
   if (set.some(starts('pending:')) && before.some((tag) => !remove.includes(tag)) && ids(before).size === 1) {
     const after = ids([...before, ...set.filter(starts('pending:'))]);

@@ -86,7 +86,12 @@ export function runToEnd(
     const plan = planPass(facts, () => UUID + String(id++).padStart(12, '0'));
     check(facts, plan);
     const begun: Running[] = [];
-    const isBusy = facts.jobs.some(({ status }) => status === 'unfinished');
+    // Starts and failovers are tried for ever. That counts as rest once they are reported as failed.
+    const others = plan.instances.filter(({ state, ended }) => state !== 'failed' || ended !== undefined);
+    const failed = plan.instances.filter((line) => !others.includes(line)).map(({ instance }) => instance);
+    const isBusy = facts.jobs.some(
+      ({ status, instances }) => status === 'unfinished' && !instances.some((name) => failed.includes(name)),
+    );
     for (const { instance, action, tags } of plan.instances) {
       if (action.kind === 'tag') {
         const fate = course.tagFates[tagJobs++] ?? 'done';
@@ -100,8 +105,7 @@ export function runToEnd(
       begun.push({ id: FIRST_JOB + jobs, fate, instance, action });
       if (tags !== undefined) facts = withTags(facts, instance, tags.set, tags.remove);
     }
-    const isActive =
-      isBusy || plan.instances.some(({ action }) => action.kind === 'tag' || action.kind === 'repair');
+    const isActive = isBusy || others.some(({ action }) => action.kind === 'tag' || action.kind === 'repair');
     quiet = isActive || pass <= lastEvent ? 0 : quiet + 1;
     if (quiet === 2) return { facts, plan };
     facts = ended(facts, running);

@@ -190,9 +190,9 @@ describe('after jobs have failed to write tags', () => {
     [[100, 61], false],
     [[400, 300, 239], true],
     [[400, 300, 241], false],
-    [[4_000, 3_000, 2_000, 959], true],
-    [[20_000, 10_000, 5_000, 4_000, 3_599], true],
-    [[20_000, 10_000, 5_000, 4_000, 3_601], false],
+    [[4_000, 3_000, 2_000, 299], true],
+    [[20_000, 10_000, 5_000, 4_000, 299], true],
+    [[20_000, 10_000, 5_000, 4_000, 301], false],
   ] as const)
     it(`${isWaiting ? 'no new job' : 'a new job'} is submitted if they failed ${agesSeconds.join(', ')} s ago`, () => {
       assert.equal(waits(failed(...agesSeconds)), isWaiting);

@@ -1,8 +1,13 @@
-// What follows for an instance that is down on a node that runs: a start, a move, or the end.
+// What follows for an instance that is down on a node that runs: a start, a move, or slow retries.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { RepairFacts, RepairInstance, RepairJob } from '../../../../src/repair/facts.ts';
+import {
+  REPAIR_TYPES,
+  type RepairFacts,
+  type RepairInstance,
+  type RepairJob,
+} from '../../../../src/repair/facts.ts';
 import { findWhyObsolete } from '../../../../src/repair/rules/jobs.ts';
 import { WATCHER_PAUSED } from '../../../../src/repair/rules/node-state.ts';
 import { orderUrgentSteps } from '../../../../src/repair/rules/order.ts';
@@ -29,9 +34,10 @@ function crashed(
   return { ...facts, instances: [{ ...web1, observed: given.observed ?? DOWN }] };
 }
 
-/** The step, the reason of the wait, or the end of the repair. */
+/** The step, the reason of the wait, or the end of the repair. `failure`: only slow retries are left. */
 function next(facts: RepairFacts): string | undefined {
-  const { action, ended } = plans(facts).web1 ?? assert.fail('web1 has no plan');
+  const { action, ended, state } = plans(facts).web1 ?? assert.fail('web1 has no plan');
+  if (state === 'failed') return 'failure';
   if (action.kind === 'repair') return action.step;
   return action.kind === 'wait' ? action.wait : ended;
 }
@@ -66,6 +72,22 @@ describe('an instance that does not start', () => {
     assert.equal(next(crashed([...THREE, move, move, move])), 'failure');
   });
 
+  it('is started again after it has failed: after one minute at first, and at least every five minutes', () => {
+    const after = (firstSeconds: number, lastSeconds: number): string => {
+      const jobs = [firstSeconds, lastSeconds, lastSeconds].map((age) => ({ ...FAILED, ...ago(age) }));
+      return plans(crashed(jobs, {}, 'migrate')).web1?.action.kind ?? '';
+    };
+    assert.deepEqual([after(100, 59), after(100, 60)], ['wait', 'repair']);
+    assert.deepEqual([after(9_000, 299), after(9_000, 300)], ['wait', 'repair']);
+  });
+
+  it('stays failed while such a start runs', () => {
+    const running = { step: 'start', status: 'unfinished', endedMs: undefined } as const;
+    const observed = { ...DOWN, state: INSTANCE_STATES.busy };
+    assert.equal(next(crashed([FAILED, FAILED, running], { observed }, 'migrate')), 'jobs-running');
+    assert.equal(next(crashed([...THREE, running], { observed }, 'migrate')), 'failure');
+  });
+
   it('fails over at once when its node dies, whatever its starts did', () => {
     const starts = THREE.map((start) => ({ ...start, ...ago(1) }));
     const facts = withNode(crashed(starts), NODE, { state: 'offline' });
@@ -79,6 +101,36 @@ describe('an instance that does not start', () => {
       const { nodes } = withNode(crashed([]), NODE, { state, noStart: WATCHER_PAUSED });
       for (const jobs of [[], THREE]) assert.equal(next({ ...crashed(jobs), nodes }), undefined);
     }
+  });
+});
+
+describe('a failure tag', () => {
+  const tagged = (type: string, given: Partial<RepairInstance> = {}): RepairFacts => {
+    const web1 = instance('web1', { primary: NODE, tags: [`${P}result:${type}:a:${NOW - 900}:failure:1`] });
+    return { ...clusterOf([], { clusterTags: [`${P}failover`] }), instances: [{ ...web1, ...given }] };
+  };
+  const listRemoved = (change: (type: string) => RepairFacts): readonly string[] =>
+    REPAIR_TYPES.filter((type) => plans(change(type)).web1?.action.kind === 'tag');
+
+  it('is removed when the instance is healthy or has crashed, unless a reinstallation has failed', () => {
+    const removed = ['fix-storage', 'migrate', 'failover'];
+    assert.deepEqual(listRemoved(tagged), removed);
+    assert.deepEqual(
+      listRemoved((type) => tagged(type, { observed: DOWN })),
+      removed,
+    );
+  });
+
+  it('forbids a failover only if a failover or a reinstallation has failed', () => {
+    const onDeadNode = (type: string) => withNode(tagged(type), NODE, { state: 'offline' });
+    assert.deepEqual(listRemoved(onDeadNode), ['fix-storage', 'migrate']);
+  });
+
+  it('forbids a migration', () => {
+    assert.deepEqual(
+      listRemoved((type) => withNode(tagged(type), NODE, { state: 'drained' })),
+      [],
+    );
   });
 });
 
