@@ -120,7 +120,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} instances of {{ $labels.cluster }} could not be repaired"
-          description: "They are not repaired again without you. Run on the master: gnt-ha repair status"
+          description: "They may need you. Run on the master: gnt-ha repair status"
           page: docs/reasons/GNH401.md
 
       - alert: GanetiHaInstanceRunsTwice

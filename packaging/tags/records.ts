@@ -52,7 +52,7 @@ export const RECORDS: TagGroup = {
       `${AUTOREPAIR_PREFIX}result:TYPE:ID:TIME:failure:JOBS`,
       INSTANCE,
       REPAIR,
-      'The repair was given up. **Nothing happens to the instance until you remove this tag.**',
+      'The repair was given up, and is not tried again until you remove this tag. [When it goes by itself](repairs.md#after-a-failed-repair).',
     ),
     ours('ocf:repair:start:ID', INSTANCE, REPAIR, 'The instance must be started after its reinstallation.'),
     ours(

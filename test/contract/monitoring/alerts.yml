@@ -280,7 +280,7 @@ tests:
           - exp_labels: {cluster: c1, severity: critical}
             exp_annotations:
               summary: "2 instances of c1 could not be repaired"
-              description: "They are not repaired again without you. Run on the master: gnt-ha repair status"
+              description: "They may need you. Run on the master: gnt-ha repair status"
               page: "docs/reasons/GNH401.md"
       - alertname: GanetiHaProblem
         eval_time: 30m
