@@ -1,7 +1,12 @@
 // Reads what `gnt-ha check` needs from the CIB: agents, timeouts, constraints, fence devices and lost monitors.
 
 import type { Env } from '../env/env.ts';
-import { type FencingSetup, listFenceResources, readFencingSetup } from '../fencing/devices.ts';
+import {
+  type FencingSetup,
+  listFenceResources,
+  listNeverRetried,
+  readFencingSetup,
+} from '../fencing/devices.ts';
 import {
   CIB_FILE,
   type ConfiguredResource,
@@ -23,6 +28,8 @@ export interface PacemakerSetup {
   readonly fencing: FencingSetup;
   /** Fence devices that Pacemaker never asks whether they answer. */
   readonly unmonitored: readonly string[];
+  /** Fence devices and agents without `failure-timeout`. */
+  readonly neverRetried: readonly string[];
 }
 
 /** A resource of one of our agents. */
@@ -77,6 +84,7 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
     unmonitored: listFenceResources(configuration).flatMap((device) =>
       hasMonitor(device) ? [] : [device.id],
     ),
+    neverRetried: listNeverRetried(configuration),
   };
 }
 

@@ -2,6 +2,7 @@
 
 import {
   type ConfiguredResource,
+  configuredAgents,
   configuredResources,
   isTrue,
   pairsOf,
@@ -36,6 +37,19 @@ const DEFAULT_TIMEOUT_SECONDS = 60;
 
 export function listFenceResources(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
   return configuredResources(configuration).filter(({ settings }) => settings.attributes.class === 'stonith');
+}
+
+/** Returns the ids of the fence devices and of our agents whose failures Pacemaker never forgets. */
+export function listNeverRetried(configuration: XmlElement | undefined): readonly string[] {
+  const defaults = childOf(configuration, 'rsc_defaults');
+  const isRetried = ({ settings, containers }: ConfiguredResource): boolean => {
+    const [timeout = '0'] = [settings, ...containers.toReversed(), defaults].flatMap(
+      (element) => pairsOf(element, 'meta_attributes')['failure-timeout'] ?? [],
+    );
+    return parseSeconds(timeout) !== 0;
+  };
+  const resources = [...configuredAgents(configuration), ...listFenceResources(configuration)];
+  return resources.filter((resource) => !isRetried(resource)).map(({ id }) => id);
 }
 
 export function readFencingSetup(configuration: XmlElement | undefined): FencingSetup {

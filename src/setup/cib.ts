@@ -1,6 +1,6 @@
 // The XML that `gnt-ha setup` adds to Pacemaker's configuration, and how it differs from what is there.
 
-import { listFenceResources } from '../fencing/devices.ts';
+import { listFenceResources, listNeverRetried } from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { isTrue, pairsOf } from '../pacemaker/cib.ts';
@@ -21,6 +21,9 @@ export const ROLE_CONFIGURATION = `<configuration>
   <resources>
     <clone id="ganeti-node-clone">
       <primitive id="ganeti-node" class="ocf" provider="ganeti" type="ganeti-node">
+        <meta_attributes id="ganeti-node-meta_attributes">
+          <nvpair id="ganeti-node-meta_attributes-failure-timeout" name="failure-timeout" value="10min"/>
+        </meta_attributes>
         <operations>
           <op id="ganeti-node-monitor-interval-20s" name="monitor" interval="20s" timeout="30s"/>
           <op id="ganeti-node-notify-interval-0s" name="notify" interval="0s" timeout="60s"/>
@@ -227,11 +230,32 @@ function deviceXml(device: FenceDevice): string {
   const { node, agent, options } = device;
   const id = deviceId(device);
   return `    <primitive id="${id}" class="stonith" type="${escapeXml(agent)}">
-${optionsXml(id, { pcmk_host_list: node, ...options })}      <operations>
+${optionsXml(id, { pcmk_host_list: node, ...options })}${retryXml(id)}      <operations>
         <op id="${id}-monitor-interval-60s" name="monitor" interval="60s"/>
       </operations>
     </primitive>
 `;
+}
+
+/**
+ * Without `failure-timeout` Pacemaker never tries a device again that has failed to start. Without stickiness the device
+ * would then return, every ten minutes, to a node that cannot reach the BMC.
+ */
+function retryXml(id: string): string {
+  const pairs = { 'failure-timeout': '10min', 'resource-stickiness': '1' };
+  return `      <meta_attributes id="${id}-meta_attributes">
+${formatPairs(`${id}-meta_attributes`, pairs, '        ')}      </meta_attributes>
+`;
+}
+
+/** Mends the devices of an earlier setup that have no `failure-timeout`. Undefined if there is none. */
+export function retryConfiguration(present: XmlElement | undefined): string | undefined {
+  const own = [...readOwnDevices(present), ...readOwnDevices(present, 'second')].map(deviceId);
+  const devices = listNeverRetried(present)
+    .filter((id) => own.includes(id))
+    .map((id) => `    <primitive id="${id}">\n${retryXml(id)}    </primitive>\n`);
+  if (devices.length === 0) return undefined;
+  return `<configuration>\n  <resources>\n${devices.join('')}  </resources>\n</configuration>\n`;
 }
 
 /** Pacemaker tries the levels of a node by their index. `devices`: ids. */

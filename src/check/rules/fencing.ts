@@ -109,7 +109,7 @@ function assessAnswers(plans: Plans, { unmonitored }: PacemakerSetup, { fencing 
     if (state === 'failed' || state === 'stopped')
       return warning(
         `Pacemaker has stopped ${id}, and no longer watches it`,
-        'If it answers again, run: crm_resource --cleanup',
+        'ganeti-maintd has the device started within a minute after it answers again',
       );
     return unmonitored.includes(id)
       ? warning(

@@ -11,6 +11,7 @@ import {
   CONFIGURATION_UNREADABLE,
   type Finding,
   failed,
+  findWorst,
   listPacemakerNodes,
   ok,
   pacemakerUnavailable,
@@ -24,7 +25,8 @@ import {
 export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   agents: (facts) => findUnmanaged(facts) ?? withSetup(facts, findWrongAgents),
   notify: (facts) => withSetup(facts, facts.setup?.hasRemoteNodes === true ? assessNoNotify : assessNotify),
-  timeouts: (facts) => withSetup(facts, findShortTimeouts),
+  timeouts: (facts) =>
+    findWorst([withSetup(facts, findShortTimeouts), findNeverRetried(facts)]) ?? ENOUGH_TIME,
   monitors: assessMonitors,
   constraints: assessConstraints,
   quorum: assessQuorum,
@@ -97,6 +99,17 @@ function assessNoNotify(agents: readonly AgentSetup[]): Finding {
       );
 }
 
+const ENOUGH_TIME = ok('all operations have enough time');
+
+function findNeverRetried({ setup }: CheckFacts): Finding | undefined {
+  const ids = setup?.neverRetried ?? [];
+  if (ids.length === 0) return undefined;
+  return warning(
+    `Pacemaker never tries ${listSome(ids)} again after a failed start, because failure-timeout is not set`,
+    `${SETUP}. For a resource that you made yourself: crm_resource -r ${ids[0]} --meta -p failure-timeout -v 10min`,
+  );
+}
+
 function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
   const unwatched = agents.find(({ monitored }) => !monitored);
   if (unwatched !== undefined)
@@ -120,7 +133,7 @@ function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
   }
   const withoutTimeouts = agents.find(({ short: timeouts }) => timeouts === undefined);
   return withoutTimeouts === undefined
-    ? ok('all operations have enough time')
+    ? ENOUGH_TIME
     : unknown(
         `${withoutTimeouts.type} does not say how much time it needs`,
         `See: crm_resource --show-metadata ocf:ganeti:${withoutTimeouts.type}`,
@@ -132,7 +145,10 @@ function assessMonitors(facts: CheckFacts): Finding {
   if (lostMonitors === undefined) return pacemakerUnavailable(facts);
   return lostMonitors.length === 0
     ? ok('Pacemaker has lost no monitor')
-    : warning(`Pacemaker may no longer monitor ${lostMonitors.join(', ')}`, 'Run: pcs resource cleanup');
+    : warning(
+        `Pacemaker may no longer monitor ${lostMonitors.join(', ')}`,
+        'ganeti-maintd mends this within a minute. If it does not, run: crm_resource --cleanup',
+      );
 }
 
 /** The promotable form needs no constraints: its scores do the same. */

@@ -11,6 +11,7 @@ import {
   MEMBERS_ONLY_CONFIGURATION,
   NO_NOTIFY_CONFIGURATION,
   remoteConfiguration,
+  retryConfiguration,
 } from '../cib.ts';
 import type { Membership } from './facts.ts';
 
@@ -44,7 +45,9 @@ export function planConfiguration(
   const late = devices?.filter(({ node }) => remote.includes(node)) ?? [];
   const early = devices?.filter((device) => !late.includes(device));
   const hasWatchdog = membership.waitSeconds !== undefined;
+  const retry = isNodesOnly ? undefined : retryConfiguration(present);
   const first = [
+    retry !== undefined && { text: RETRY, xml: retry },
     early !== undefined &&
       (early.length > 0 || late.length === 0) && {
         text: describeFencing(early, hasWatchdog),
@@ -88,6 +91,7 @@ function planAgents(
 }
 
 const AGENTS = 'start the agents that mark a dead node offline, and move the master role';
+const RETRY = 'let Pacemaker try a fence device again that has failed';
 const NO_NOTIFY = 'let no failover wait for a notification of a remote node';
 
 function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean): string {

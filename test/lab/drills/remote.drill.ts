@@ -173,7 +173,8 @@ async function removeAndUndo(lab: Lab): Promise<void> {
   const plan = await run(lab, master, 'gnt-ha setup --dry-run');
   assert.match(plan, /crm_node --force --remove h6/);
   assert.doesNotMatch(plan, /--allow-create/, 'nothing is configured again');
-  await run(lab, master, 'gnt-ha setup --yes');
+  // With a member offline the check at the end has FAILED.
+  await run(lab, master, 'gnt-ha setup --yes; [ $? = 2 ]');
   assert.doesNotMatch(await lab.crmMon(master), /<node name="h6"|fence-h6/);
   assert.match(await run(lab, master, 'gnt-ha setup --undo --yes'), /^Done/m);
   for (const host of ['h2', 'h3', 'h4', 'h5'])

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { forgetPacemaker, runSetup, waitForResources } from '../configure.ts';
+import { forgetPacemaker, runSetup, setupCommand, waitForResources } from '../configure.ts';
 import { addInstances } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
@@ -28,7 +28,12 @@ test('gnt-ha setup makes a Ganeti cluster highly available, also over the boot o
     await lab.kill('h3');
     await waitForOffline(lab, 'h3', killed, 90_000);
     await waitUntilMoved(lab, 'web1', 'h3', killed);
-    assert.match(await setup(), /Nothing was changed/, 'an offline node stays in the cluster');
+    const again = await lab.exec('h1', `${setupCommand(lab.hosts)} --yes`, {
+      check: false,
+      timeoutMs: 400_000,
+    });
+    assert.match(again.stdout, /Nothing was changed/, 'an offline node stays in the cluster');
+    assert.equal(again.code, 2, 'the check has FAILED, because no further node may fail');
 
     await bringBack(lab, 'h3');
     const filesOn = async (host: string) => (await lab.exec(host, COROSYNC_FILES)).stdout;

@@ -10,6 +10,7 @@ import {
   type Partition,
   RESOURCES,
   type ResourceId,
+  type ResourceRecord,
   runningMembers,
 } from './model.ts';
 import { computePlan, FAILURE_TIMEOUT_MS, isEmpty } from './scheduler.ts';
@@ -109,11 +110,9 @@ export class Controller {
 
   #forgetOldFailures(partition: Partition): void {
     const nowMs = this.#cluster.world.clock.now();
-    for (const { history } of partition.nodes.values()) {
-      const recorded = getRecord(history, 'ganeti-master');
-      if (recorded.failCount === 0 || nowMs - recorded.lastFailureMs < FAILURE_TIMEOUT_MS) continue;
-      recorded.failCount = 0;
-    }
+    for (const recorded of listFailed(partition))
+      if (nowMs - recorded.lastFailureMs >= FAILURE_TIMEOUT_MS)
+        update(recorded, { failCount: 0, banned: false, fatal: false });
   }
 
   /** Computes a new transition when the next failure expires (failure-timeout). */
@@ -121,14 +120,18 @@ export class Controller {
     const { world } = this.#cluster;
     partition.recheck?.cancel();
     const nowMs = world.clock.now();
-    const dues = [...partition.nodes.values()]
-      .map(({ history }) => getRecord(history, 'ganeti-master'))
-      .filter(({ failCount }) => failCount > 0)
-      .map(({ lastFailureMs }) => lastFailureMs + FAILURE_TIMEOUT_MS);
+    const dues = listFailed(partition).map(({ lastFailureMs }) => lastFailureMs + FAILURE_TIMEOUT_MS);
     if (withinMs !== undefined) dues.push(nowMs + withinMs);
     if (dues.length === 0) return;
     partition.recheck = world.clock.after(Math.min(...dues) - nowMs, () => this.changed(partition));
   }
+}
+
+/** The records with a fail count. Both resources have a `failure-timeout`. */
+function listFailed({ nodes }: Partition): readonly ResourceRecord[] {
+  return [...nodes.values()]
+    .flatMap(({ history }) => RESOURCES.map((resource) => getRecord(history, resource)))
+    .filter(({ failCount }) => failCount > 0);
 }
 
 /**

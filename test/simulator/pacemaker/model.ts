@@ -25,7 +25,7 @@ export interface ResourceRecord {
   stopFailed: boolean;
   failCount: number;
   lastFailureMs: number;
-  /** The exit code excludes this node until a cleanup (2, 4, 5). */
+  /** The exit code excludes this node until a cleanup, or until the failure expires (2, 4, 5). */
   banned: boolean;
   /** The exit code excludes all nodes (6). */
   fatal: boolean;

@@ -8,6 +8,8 @@ import { check } from '../../lab/drills/ready.ts';
 import { addInstances, withBlockStorage } from '../../lab/instances.ts';
 import { type Lab, NotYet } from '../../lab/lab.ts';
 
+const MAINTD_PID = `$(cut -d' ' -f1 /run/ganeti-ha/maintd.pid)`;
+
 export type Change = string | ((lab: Lab) => Promise<unknown>);
 
 interface Fault {
@@ -158,12 +160,14 @@ export const FAULTS: readonly Fault[] = [
         'gnt-ha pause --reason drill; until crm_mon -1 | grep -q GNH320; do sleep 1; done',
       )(lab);
       const record = `cibadmin --query --xpath '//lrm_rsc_op[@id="ganeti-node_monitor_20000"]'`;
+      // ganeti-maintd would mend the monitor before anybody has seen the loss.
+      await runOn('h1', `kill -STOP ${MAINTD_PID}`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=false; ${SETTLE}`)(lab);
       const { stdout } = await runOn('h2', 'gnt-ha status || true')(lab);
       assert.match(stdout, /GNH381 Pacemaker no longer monitors ganeti-node on h1/);
     },
-    mend: `gnt-ha resume --all; pcs resource cleanup; ${SETTLE}`,
+    mend: `kill -CONT ${MAINTD_PID}; gnt-ha resume --all; pcs resource cleanup; ${SETTLE}`,
   },
   {
     id: 'constraints',

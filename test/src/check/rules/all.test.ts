@@ -69,6 +69,7 @@ const SETUP: NonNullable<CheckFacts['setup']> = {
   constraints: { colocation: true, order: 'optional', candidates: true, manualFailover: true },
   fencing: { devices: DEVICES, levels: [], hasWatchdog: false },
   unmonitored: [],
+  neverRetried: [],
   hasRemoteNodes: false,
 };
 
@@ -514,6 +515,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'ok',
   ],
   ['an agent that does not answer', nodeAgent({ short: undefined }), 'unknown', 'timeouts'],
+  ['a device that is never tried again', setup({ neverRetried: ['fence-a'] }), 'warning', 'timeouts'],
   ['a lost monitor', { lostMonitors: ['ganeti-node on a'] }, 'warning', 'monitors'],
   [
     'a mandatory order',

@@ -1,0 +1,69 @@
+// The daemon's look at what a trouble has left behind in Pacemaker: stopped fence devices, and lost monitors.
+
+import { queryLostMonitors } from '../check/read-cib.ts';
+import type { Env } from '../env/env.ts';
+import { stackOf } from '../env/format.ts';
+import { isInPacemaker, type Placement, queryPlacement } from '../pacemaker/cib.ts';
+import { cleanUpResources, restartAnsweringDevices } from '../pacemaker/cleanup.ts';
+import { cibIdentity } from '../pacemaker/membership.ts';
+
+/** A change of Pacemaker's configuration may be the start or the end of its maintenance mode. */
+const INTERVAL_MS = { normal: 60_000, afterChange: 10_000 } as const;
+
+const TIMEOUT_MS = 5_000;
+
+export class CleanupWatch {
+  readonly #env: Env;
+  #lookedMs: number;
+  #isLooking = false;
+  /** Pacemaker's configuration at the last look. */
+  #cib: string | undefined;
+  /** Pacemaker has cancelled monitors of our agents, and no cleanup has followed yet. */
+  #wasUnmanaged = false;
+  /** The last cleanup was for these lost monitors. It also resets fail counts, so it is not repeated if it did not help. */
+  #cleanedFor = '';
+
+  constructor(env: Env) {
+    this.#env = env;
+    this.#lookedMs = env.clock.monotonic();
+    this.#cib = cibIdentity(env);
+  }
+
+  /** Does not wait for Pacemaker. */
+  lookIfDue(): void {
+    const env = this.#env;
+    const cib = cibIdentity(env);
+    const intervalMs = INTERVAL_MS[cib === this.#cib ? 'normal' : 'afterChange'];
+    if (this.#isLooking || env.clock.monotonic() - this.#lookedMs < intervalMs) return;
+    [this.#lookedMs, this.#cib, this.#isLooking] = [env.clock.monotonic(), cib, true];
+    void this.#look()
+      .catch((error: unknown) =>
+        env.log('error', `GNH011 the cleanup of Pacemaker failed: ${stackOf(error)}`),
+      )
+      .finally(() => {
+        this.#isLooking = false;
+      });
+  }
+
+  async #look(): Promise<void> {
+    const env = this.#env;
+    const placement = isInPacemaker(env) ? await queryPlacement(env, TIMEOUT_MS) : undefined;
+    if (placement === undefined) return;
+    if (placement.instances.some(({ unmanaged }) => unmanaged)) this.#wasUnmanaged = true;
+    else await this.#restartMonitors(placement);
+    for (const id of await restartAnsweringDevices(env, placement))
+      env.log('info', `the fence device ${id} answers again, so Pacemaker was told to start it`);
+  }
+
+  /** Pacemaker's records do not show each lost monitor. So the end of a maintenance mode is reason enough. */
+  async #restartMonitors({ instances }: Placement): Promise<void> {
+    const env = this.#env;
+    const lost = (await queryLostMonitors(env, TIMEOUT_MS))?.join(', ');
+    if (lost === undefined) return;
+    if (this.#wasUnmanaged || (lost !== '' && lost !== this.#cleanedFor)) {
+      if (!(await cleanUpResources(env, [...new Set(instances.map(({ id }) => id))]))) return;
+      env.log('info', 'Pacemaker was told to start the monitors that its maintenance mode may have stopped');
+    }
+    [this.#wasUnmanaged, this.#cleanedFor] = [false, lost];
+  }
+}
