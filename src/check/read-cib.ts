@@ -24,6 +24,7 @@ import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/too
 export interface PacemakerSetup {
   readonly agents: readonly AgentSetup[];
   readonly hasRemoteNodes: boolean;
+  readonly hasStartupFencing: boolean;
   readonly constraints: ConstraintSetup;
   readonly fencing: FencingSetup;
   /** Fence devices that Pacemaker never asks whether they answer. */
@@ -70,6 +71,7 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
     file.kind === 'text' ? childOf(await parseXml(file.text), 'configuration') : undefined;
   if (configuration === undefined) return undefined;
   const defaults = pairsOf(childOf(configuration, 'op_defaults'), 'meta_attributes');
+  const properties = pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set');
   const fallbackSeconds = parseSeconds(defaults.timeout) ?? DEFAULT_TIMEOUT_SECONDS;
   const agents = configuredAgents(configuration);
   return {
@@ -79,6 +81,7 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
       ),
     ),
     hasRemoteNodes: configuredConnections(configuration).length > 0,
+    hasStartupFencing: isTrue(properties['startup-fencing'] ?? 'true'),
     constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
     fencing: readFencingSetup(configuration),
     unmonitored: listFenceResources(configuration).flatMap((device) =>

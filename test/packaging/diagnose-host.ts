@@ -25,6 +25,7 @@ const ESSENTIAL = [
   'cat',
   'cksum',
   'cut',
+  'date',
   'find',
   'flock',
   'grep',

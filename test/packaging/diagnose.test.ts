@@ -217,7 +217,9 @@ describe('the diagnose script sensors', () => {
 
   /** Makes an ipmitool that prints the files `log` and `sensors`. Without such a file, it finds no hardware. */
   const makeBoard = (files: Files): Host =>
-    makeHost(files, { ipmitool: 'cd "$DIAGNOSE_ROOT"\ncase $1 in sel) cat log ;; *) cat sensors ;; esac' });
+    makeHost(files, {
+      ipmitool: 'cd "$DIAGNOSE_ROOT"\ncase $2 in list) cat log ;; time) cat clock ;; *) cat sensors ;; esac',
+    });
 
   it('reports Ok for cool processors and an empty event log', () => {
     const details = 'event log: nothing new; processors: not too hot';
@@ -256,7 +258,7 @@ describe('the diagnose script sensors', () => {
   });
 
   it('reports evacuate for a memory error since the last boot, but not for an older one', () => {
-    const host = makeBoard({ log: `${OLD}\n`, sensors: COOL });
+    const host = makeBoard({ log: `${OLD}\n`, sensors: COOL, clock: '01/02/26 03:04:30 UTC' });
     assert.equal(host.diagnose('sensors').status, 'Ok');
     const fan = '   2 | 02/02/26 | 03:04:05 UTC | Fan #0x30 | Lower Critical going low | Asserted';
     // The administrator has also changed the time zone.
@@ -269,6 +271,19 @@ describe('the diagnose script sensors', () => {
     assert.match(details, /^new in the event log: +3 +Memory 0x53 +Uncorrectable ECC +Asserted$/);
     host.reboot();
     assert.equal(host.diagnose('sensors').status, 'Ok');
+  });
+
+  it('takes an event that the first list lacked for new only if its date is after that list', () => {
+    const host = makeBoard({ log: '', sensors: COOL, clock: '03/02/26 12:00:00 UTC' });
+    host.diagnose('sensors');
+    host.pass(30);
+    const at = (time: string) => `${OLD.replace('01/02/26 | 03:04:05 UTC', time)}\n`;
+    for (const time of ['01/02/26 | 03:04:05 UTC', '03/02/26 | 11:20:00 UTC', 'Pre-Init | 0000000012']) {
+      host.put({ log: at(time) });
+      assert.equal(host.diagnose('sensors').status, 'Ok', time);
+    }
+    host.put({ log: at('03/02/26 | 11:40:00 UTC') });
+    assert.equal(host.diagnose('sensors').status, 'evacuate');
   });
 
   it('reports Ok without a management controller, and without ipmitool', () => {

@@ -32,12 +32,18 @@ import {
   warningUnlessAccepted,
 } from './finding.ts';
 
+const NO_STARTUP_FENCING = warning(
+  'startup-fencing is off. After a start of the cluster, Pacemaker takes a missing node for stopped without fencing it, although that node may still be the master',
+  'Run: pcs property set startup-fencing=true',
+);
+
 /** Can each node be fenced? Without fencing no dead node is marked offline. */
 export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
   'fencing-enabled': (facts) => {
     const { answer } = facts.snapshot.cluster;
     if (answer.kind === 'unavailable') return pacemakerUnavailable(facts);
-    if (answer.state.stonithEnabled) return ok('fencing is on');
+    if (answer.state.stonithEnabled)
+      return facts.setup?.hasStartupFencing === false ? NO_STARTUP_FENCING : ok('fencing is on');
     const remedy = 'When each node has a fence device, run: pcs property set stonith-enabled=true';
     return facts.snapshot.settings.evidence === 'lost'
       ? warning('fencing is off, and you allow to go on without it: an instance may run twice', remedy)

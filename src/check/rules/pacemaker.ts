@@ -3,7 +3,7 @@
 import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { countTolerableFailures, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
-import { areMastersSame } from '../../cluster/rules/successors.ts';
+import { areMastersSame, explainUnmanaged } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
 import type { AgentSetup } from '../read-cib.ts';
 import {
@@ -51,7 +51,7 @@ function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined
   const { id, nodes } = instance;
   return failed(
     `Pacemaker does not manage ${[id, ...nodes].join(' on ')}`,
-    `Run: pcs resource manage ${id}. Or: pcs node unmaintenance --all`,
+    explainUnmanaged(instance, listPacemakerNodes(snapshot)).remedy,
   );
 }
 

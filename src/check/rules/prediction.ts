@@ -5,6 +5,7 @@ import { listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
+import { explainSilence } from '../../cluster/rules/votes.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
@@ -237,17 +238,22 @@ export function assessCandidate(
   if (doubts.length > 0)
     return unknown(`${node} ${doubts.join(', and ')}`, 'Check its load and its firewall');
   // A new master asks all other candidates for their serial, and does not start without it (GNH104).
-  const unresponsive = (snapshot.peers?.peerAnswers ?? []).flatMap(({ peer, report }) =>
-    report.kind === 'no-reply' && peer !== node && findNodeState(snapshot.cluster, peer) === 'member'
-      ? [peer]
-      : [],
+  const answers = snapshot.peers?.peerAnswers ?? [];
+  const silent = answers.filter(
+    ({ peer, report }) =>
+      report.kind === 'no-reply' &&
+      // With a wrong clock of its own, the candidate gets no answer from the others either.
+      (peer !== node || (report.clockMs !== undefined && answers.length > 1)) &&
+      findNodeState(snapshot.cluster, peer) === 'member',
   );
-  return unresponsive.length === 0 || node === snapshot.ssconf.masterNode
-    ? undefined
-    : failure(
-        `${node} would get no answer from ConfD on ${unresponsive.join(', ')}`,
-        'Run there: daemon-util start ganeti-confd',
-      );
+  if (silent.length === 0 || node === snapshot.ssconf.masterNode) return undefined;
+  const { cause, remedy } = explainSilence(silent);
+  return failure(
+    cause === undefined
+      ? `${node} would get no answer from ConfD on ${silent.map(({ peer }) => peer).join(', ')}`
+      : `${node} would get no answer from ConfD, because ${cause}`,
+    remedy,
+  );
 }
 
 /** What becomes of the instances once the nodes are offline. Undefined if that is not known. */

@@ -45,18 +45,32 @@ export function successorsOf(
     return found === undefined ? [] : [{ node, ...found }];
   });
   const inMaintenance = maintenanceMode ? 'the cluster is in maintenance mode' : null;
-  const unmanaged = role.unmanaged === true ? 'the role is unmanaged' : null;
-  const stopped = role.disabled ? 'the role is disabled' : (inMaintenance ?? unmanaged);
+  const unmanaged = role.unmanaged === true ? explainUnmanaged(role, nodes) : undefined;
+  const stopped = role.disabled ? 'the role is disabled' : (inMaintenance ?? unmanaged?.why ?? null);
   const free = others.filter((node) => !unable.some((obstacle) => obstacle.node === node));
   const able = stopped === null ? free : [];
   const remedy = (): string => {
     if (role.disabled) return `Run: pcs resource enable ${role.id}`;
     if (maintenanceMode) return 'To end it: pcs property set maintenance-mode=false';
-    if (unmanaged !== null) return `Run: pcs resource manage ${role.id}`;
+    if (unmanaged !== undefined) return unmanaged.remedy;
     const isUp = states.some(({ node, state }) => node === ssconf.masterNode && state === 'member');
     return remedyFor(unable, role.id, isUp ? undefined : ssconf.masterNode);
   };
   return { able, unable, stopped, remedy: able.length > 0 ? null : remedy() };
+}
+
+/** Pacemaker also shows a resource as unmanaged while its node is in maintenance mode. */
+export function explainUnmanaged(
+  { id, nodes: activeOn }: AgentInstance,
+  nodes: readonly PacemakerNode[],
+): { readonly why: string; readonly remedy: string } {
+  const node = nodes.find(({ name, maintenance }) => maintenance && activeOn.includes(name));
+  return node === undefined
+    ? { why: `${id} is unmanaged`, remedy: `Run: pcs resource manage ${id}` }
+    : {
+        why: `${node.name} is in Pacemaker's maintenance mode`,
+        remedy: `Run: pcs node unmaintenance ${node.name}`,
+      };
 }
 
 /**

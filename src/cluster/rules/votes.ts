@@ -16,7 +16,9 @@ export type PeerQuestion = {
   readonly nodes: readonly string[];
   readonly timeoutMs?: number;
 } /** `confd`: the master and the serial in their configuration. `noded`: the master in their ssconf. */ & (
-  | { readonly ask: 'confd' | 'noded' }
+  | { readonly ask: 'noded' }
+  /** `explainsSilence`: see `addClocks`. */
+  | { readonly ask: 'confd'; readonly explainsSilence?: true }
   /** Their ConfD: the role of one node. */
   | { readonly ask: 'role'; readonly of: string }
 );
@@ -37,6 +39,20 @@ export type Poll = Configurations & Pick<Peers, 'noded'>;
 export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): string | undefined {
   const answer = noded.get(node);
   return answer?.kind === 'names' ? answer.master : undefined;
+}
+
+/** Why ConfD on these nodes is silent, as a clause if a cause was seen, and what to do. */
+export function explainSilence(silent: readonly PeerAnswer[]): { cause?: string; remedy: string } {
+  const causes = silent.flatMap(({ peer, report }) => {
+    if (report.kind !== 'no-reply' || report.clockMs === undefined) return [];
+    const seconds = Math.round(Math.abs(report.clockMs) / 1000);
+    return [
+      `the clock of ${peer} is ${seconds} s ${report.clockMs > 0 ? 'ahead of' : 'behind'} the clock here`,
+    ];
+  });
+  return causes.length === 0
+    ? { remedy: 'Run there: daemon-util start ganeti-confd' }
+    : { cause: causes.join(', and '), remedy: 'Correct the wrong clock: timedatectl' };
 }
 
 export function without(nodes: readonly string[], ...excluded: readonly string[]): readonly string[] {

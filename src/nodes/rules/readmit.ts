@@ -11,6 +11,7 @@ import {
   type Snapshot,
 } from '../../cluster/rules/snapshot.ts';
 import { formatTime } from '../../env/format.ts';
+import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { readIncidentTags } from '../../state/incident-tags.ts';
@@ -211,7 +212,7 @@ function nodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonl
     const seconds = Math.round(daemons.clockMs / 1000);
     found.push({ text: `the clock of ${node} is ${seconds} s off`, remedy: 'Set the clock' });
   }
-  if (!confd) {
+  if (!confd && !isSkewTooLargeForConfd(daemons.clockMs)) {
     found.push({
       text: `ConfD on ${node} does not answer`,
       remedy: `Run there: /usr/lib/ganeti/daemon-util start ganeti-confd`,

@@ -48,6 +48,23 @@ describe("Pacemaker's configuration", () => {
     assert.deepEqual(setup?.agents[1]?.short, [{ operation: 'stop', seconds: 20, neededSeconds: 60 }]);
   });
 
+  it('never tries a resource again without a failure-timeout of its own, or a default', async () => {
+    const cib = capture('cib/documented.xml');
+    machine.put(CIB_FILE, cib);
+    assert.deepEqual((await readSetup(env, 1_000))?.neverRetried.slice(0, 2), ['ganeti-node', 'fence-h1']);
+    const defaults = '<meta_attributes><nvpair name="failure-timeout" value="1h"/></meta_attributes>';
+    machine.put(CIB_FILE, cib.replace('<resources>', `<rsc_defaults>${defaults}</rsc_defaults><resources>`));
+    assert.deepEqual((await readSetup(env, 1_000))?.neverRetried, []);
+  });
+
+  it('fences missing nodes at its start, unless startup-fencing is off', async () => {
+    const cib = capture('cib/documented.xml');
+    machine.put(CIB_FILE, cib);
+    assert.equal((await readSetup(env, 1_000))?.hasStartupFencing, true);
+    machine.put(CIB_FILE, cib.replace('<nvpair ', '<nvpair name="startup-fencing" value="false"/><nvpair '));
+    assert.equal((await readSetup(env, 1_000))?.hasStartupFencing, false);
+  });
+
   it('has lost a degraded monitor after maintenance mode, until the resource starts again', async () => {
     const lostIn = (xml: string) => queryLostMonitors({ ...env, run: async () => printed(xml) }, 1_000);
     const history = capture('cib/lost-monitors.xml');

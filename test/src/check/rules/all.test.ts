@@ -70,6 +70,7 @@ const SETUP: NonNullable<CheckFacts['setup']> = {
   fencing: { devices: DEVICES, levels: [], hasWatchdog: false },
   unmonitored: [],
   neverRetried: [],
+  hasStartupFencing: true,
   hasRemoteNodes: false,
 };
 
@@ -516,6 +517,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ],
   ['an agent that does not answer', nodeAgent({ short: undefined }), 'unknown', 'timeouts'],
   ['a device that is never tried again', setup({ neverRetried: ['fence-a'] }), 'warning', 'timeouts'],
+  ['startup-fencing=false', setup({ hasStartupFencing: false }), 'warning', 'fencing-enabled'],
   ['a lost monitor', { lostMonitors: ['ganeti-node on a'] }, 'warning', 'monitors'],
   [
     'a mandatory order',
