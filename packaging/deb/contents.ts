@@ -1,10 +1,10 @@
 // The files that the deb and the rpm install.
 
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
-import { EVENT_LOG_FILE, NOTIFY_DIR, OWN_LOG_DIR, SIMULATE_DIR } from '../../src/env/paths.ts';
+import { DOCS_DIR, EVENT_LOG_FILE, NOTIFY_DIR, OWN_LOG_DIR, SIMULATE_DIR } from '../../src/env/paths.ts';
 import { CONDITION_HOOKS } from '../../src/ganeti/conditions.ts';
 import { bashCompletion } from '../completion/bash.ts';
 import { agentPage, type Edition } from '../man/agent-page.ts';
@@ -24,6 +24,8 @@ const FOLDERS = [
 ] as const;
 
 const UNITS = 'usr/lib/systemd/system';
+
+const DOC = 'usr/share/doc/ganeti-ha';
 
 const NODE_HOOKS = [
   'cluster-rename-post',
@@ -45,6 +47,18 @@ function stageHooks(stage: string, script: string, hooks: readonly string[]): vo
   }
 }
 
+/** The files of the project that the package has as documentation. The pages link to those beside their folder. */
+export const DOCUMENTS = ['docs', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'];
+
+function stageDocumentation(stage: string): void {
+  for (const name of DOCUMENTS)
+    cpSync(join(import.meta.dirname, '../..', name), join(stage, dirname(DOCS_DIR), name), {
+      recursive: true,
+    });
+  mkdirSync(join(stage, DOC), { recursive: true });
+  symlinkSync(relative(`/${DOC}`, DOCS_DIR), join(stage, DOC, 'docs'));
+}
+
 /** Fills the staging folder with all files that the package installs, and with the empty folders that it needs. */
 export function stageContents(
   stage: string,
@@ -62,7 +76,7 @@ export function stageContents(
   // No administrator must have to enable this: a node that forgets its rules at a boot gives no sign of that.
   mkdirSync(join(stage, UNITS, 'multi-user.target.wants'), { recursive: true });
   symlinkSync('../ganeti-shun.service', join(stage, UNITS, 'multi-user.target.wants/ganeti-shun.service'));
-  const doc = 'usr/share/doc/ganeti-ha';
+  stageDocumentation(stage);
   const [newest] = releases;
   if (newest === undefined) throw new Error('CHANGELOG.md has no release; nothing was packaged.');
   const date = new Date(newest.epoch * 1000).toISOString().slice(0, 10);
@@ -77,9 +91,9 @@ export function stageContents(
     [`${UNITS}/ganeti-maintd.service`, source('ganeti-maintd.service')],
     [`${UNITS}/ganeti-shun.service`, source('ganeti-shun.service')],
     ['usr/share/lintian/overrides/ganeti-ha', source('lintian-overrides')],
-    [`${doc}/copyright`, source('copyright')],
-    [`${doc}/changelog.gz`, compressed(debianChangelog(releases))],
-    [`${doc}/third-party.txt.gz`, compressed(thirdPartyLicences(bundledPackages))],
+    [`${DOC}/copyright`, source('copyright')],
+    [`${DOC}/changelog.gz`, compressed(debianChangelog(releases))],
+    [`${DOC}/third-party.txt.gz`, compressed(thirdPartyLicences(bundledPackages))],
   ];
   for (const [path, content] of files) {
     mkdirSync(dirname(join(stage, path)), { recursive: true });

@@ -19,7 +19,7 @@ import {
 import { join, relative } from 'node:path';
 import { BUNDLED_PACKAGES, buildRoot, ROOT } from '../binary/build.ts';
 import { BINARY_INPUTS, hashOfInputs } from '../binary/inputs.ts';
-import { stageContents } from './contents.ts';
+import { DOCUMENTS, stageContents } from './contents.ts';
 import { controlFile } from './control.ts';
 import { type Release, readReleases } from './release.ts';
 
@@ -33,7 +33,7 @@ export async function makePackage(): Promise<string> {
   await buildRoot();
   const deb = join(PROJECT, `build/ganeti-ha_${newestRelease().version}_amd64.deb`);
   const stamp = `${deb}.inputs`;
-  const inputs = hashOfInputs(PROJECT, [...BINARY_INPUTS, 'packaging', 'CHANGELOG.md']);
+  const inputs = hashOfInputs(PROJECT, [...BINARY_INPUTS, 'packaging', ...DOCUMENTS]);
   if (existsSync(deb) && existsSync(stamp) && readFileSync(stamp, 'utf8') === inputs) return deb;
   packInto(deb);
   writeFileSync(stamp, inputs);

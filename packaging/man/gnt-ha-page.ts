@@ -5,7 +5,7 @@ import { findHelp } from '../../src/cli/help.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import { type Subcommand, USAGE_ERROR } from '../../src/cli/shared.ts';
 import { REPAIR_USAGE_ERROR } from '../../src/cli/texts.ts';
-import { EVENT_LOG_FILE } from '../../src/env/paths.ts';
+import { DOCS_DIR, EVENT_LOG_FILE } from '../../src/env/paths.ts';
 import type { Edition } from './agent-page.ts';
 import { entry, heading, page, paragraph, subheading, title } from './roff.ts';
 
@@ -42,6 +42,11 @@ export function gntHaPage({ version, date }: Edition): string {
     entry('0', ['There was nothing to do, or everything succeeded.']),
     entry('1', ['A repair failed, now or earlier, or was not done, or is still running.']),
     entry(`${REPAIR_USAGE_ERROR}`, ['The command line was wrong. Nothing was done.']),
+    paragraph('Of setup:'),
+    entry('0', ['Everything is set up, and the check at the end has found at most warnings.']),
+    entry('1', ['A step was refused, or has failed.']),
+    entry('2', ['All steps are done, but the check has FAILED.']),
+    entry('3', ['All steps are done, but the result of the check is unknown.']),
     paragraph('Of harep:'),
     entry('0', ['The round is complete. Repairs can have failed.']),
     entry('1', ['Nothing could be done.']),
@@ -52,6 +57,9 @@ export function gntHaPage({ version, date }: Edition): string {
     entry('3', ['The answer is unknown.']),
     entry(`${USAGE_ERROR}`, ['The command line was wrong. Nothing was done.']),
     heading('FILES'),
+    entry(DOCS_DIR, [
+      'The documentation. Begin with README.md. The folder reasons has the page of each code, which gnt-ha explain prints.',
+    ]),
     entry(EVENT_LOG_FILE, [
       'What the agents observed, decided and did, and what they did not do and why. One JSON object per line.',
     ]),

@@ -10,7 +10,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} reports nothing"
           description: "For 5 minutes no node has sent new metrics. The cluster may have no master. Run on any node: gnt-ha status"
-          page: docs/monitoring.md
+          page: /usr/share/ganeti-ha/docs/monitoring.md
 
       - alert: GanetiHaOldMetrics
         expr: time() - max by (cluster, instance) (ganeti_ha_observed_timestamp_seconds) > 600
@@ -19,7 +19,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sends old metrics of {{ $labels.cluster }}"
           description: "Its textfile is no longer written, so other alerts may be wrong. Run there: gnt-ha metrics"
-          page: docs/monitoring.md
+          page: /usr/share/ganeti-ha/docs/monitoring.md
 
       - alert: GanetiHaFailover
         # Also if all went well: the node stays off until somebody looks.
@@ -29,7 +29,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} of {{ $labels.cluster }} has failed"
           description: "The report says what was done, and what is left for you. Run on the master: gnt-ha report"
-          page: docs/after-a-failure.md
+          page: /usr/share/ganeti-ha/docs/after-a-failure.md
 
       - alert: GanetiHaNoQuorum
         expr: max by (cluster) (ganeti_ha_quorum) == 0
@@ -39,7 +39,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} has no quorum"
           description: "No failed node is marked offline, and the master stops. Bring nodes back. See: crm_mon -1"
-          page: docs/reasons/GNH102.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH102.md
 
       - alert: GanetiHaNoMaster
         expr: max by (cluster) (ganeti_ha_master_role_nodes) == 0
@@ -49,7 +49,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} has no master"
           description: "Pacemaker runs the master role on no node. Run on any node that is up: gnt-ha status"
-          page: docs/reasons/GNH347.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH347.md
 
       - alert: GanetiHaMastersDisagree
         expr: min by (cluster) (ganeti_ha_masters_agree) == 0
@@ -59,7 +59,7 @@ groups:
         annotations:
           summary: "Ganeti and Pacemaker name different masters of {{ $labels.cluster }}"
           description: "Run on the Ganeti master: gnt-ha status"
-          page: docs/reasons/GNH109.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH109.md
 
       - alert: GanetiHaNoSuccessor
         expr: max by (cluster) (ganeti_ha_successors) == 0
@@ -69,7 +69,7 @@ groups:
         annotations:
           summary: "If the master of {{ $labels.cluster }} fails, no node can replace it"
           description: "Its problem says why, and what to do. Run: gnt-ha status"
-          page: docs/reasons/GNH347.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH347.md
 
       - alert: GanetiHaNodeWaits
         # Not for a node whose fencing failed: it has an alert of its own.
@@ -82,7 +82,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} failed, but is not marked offline: {{ $labels.reason }}"
           description: "Its instances do not start on other nodes. Run on the master: gnt-ha why {{ $labels.node }}"
-          page: "docs/reasons/{{ $labels.code }}.md"
+          page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"
 
       - alert: GanetiHaLimitReached
         expr: max by (cluster, node, code, reason) (ganeti_ha_node_blocked{code=~"GNH304|GNH323"}) == 1
@@ -92,7 +92,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} failed, but is not marked offline: {{ $labels.reason }}"
           description: "First find out why so many nodes failed. If it is really down, run on the master: gnt-ha release {{ $labels.node }}"
-          page: "docs/reasons/{{ $labels.code }}.md"
+          page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"
 
       - alert: GanetiHaFencingFails
         expr: max by (cluster, node) (ganeti_ha_node_fencing_failed) == 1
@@ -102,7 +102,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} is down, and its fencing failed"
           description: "Nothing replaces this node until it is fenced. Check its fence device. See: pcs stonith history"
-          page: docs/reasons/GNH303.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH303.md
 
       - alert: GanetiHaPausedForLong
         expr: max by (cluster) (ganeti_ha_pauses) > 0
@@ -112,7 +112,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} has been paused for more than a day"
           description: "If a node fails, nothing happens. To end the pause: gnt-ha resume --all"
-          page: docs/reasons/GNH320.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH320.md
 
       - alert: GanetiHaRepairFailed
         expr: max by (cluster) (ganeti_ha_repairs{state="failed"}) > 0
@@ -121,7 +121,7 @@ groups:
         annotations:
           summary: "{{ $value }} instances of {{ $labels.cluster }} could not be repaired"
           description: "They may need you. Run on the master: gnt-ha repair status"
-          page: docs/reasons/GNH401.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH401.md
 
       - alert: GanetiHaInstanceRunsTwice
         expr: max by (cluster, name) (ganeti_ha_instance_runs_twice) == 1
@@ -131,7 +131,7 @@ groups:
         annotations:
           summary: "{{ $labels.name }} runs on two nodes"
           description: "Both copies may write to its disks. The first problem names the command that ends one. Run on the master: gnt-ha status"
-          page: docs/reasons/GNH430.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH430.md
 
       - alert: GanetiHaInstancesDown
         # A failover passes through several of these states, and ends within this time.
@@ -142,7 +142,7 @@ groups:
         annotations:
           summary: "{{ $value }} instances of {{ $labels.cluster }} should run, but no node says that they do"
           description: "Run on the master: gnt-ha repair status"
-          page: docs/reasons/GNH433.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH433.md
 
       - alert: GanetiHaMirrorBehind
         # A reboot of the secondary node ends within this time.
@@ -152,7 +152,7 @@ groups:
         annotations:
           summary: "The DRBD copy of {{ $labels.name }} has been behind for more than 30 minutes"
           description: "If its primary node fails now, it does not fail over. Run on the master: gnt-ha repair status"
-          page: docs/reasons/GNH435.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH435.md
 
       - alert: GanetiHaUnprotected
         # A rolling maintenance moves instances, and their mirrors catch up within this time.
@@ -163,7 +163,7 @@ groups:
         annotations:
           summary: "{{ $value }} instances of {{ $labels.cluster }} would not come back: {{ $labels.reason }}"
           description: "The line `instances` names them. Run on the master: gnt-ha check"
-          page: docs/check.md
+          page: /usr/share/ganeti-ha/docs/check.md
 
       - alert: GanetiHaProtectionLowered
         expr: max by (cluster, code, reason) (ganeti_ha_protection_lowered) == 1
@@ -173,7 +173,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: {{ $labels.reason }}"
           description: "The next failure may not be handled. The problems name the command that ends it. Run on the master: gnt-ha status"
-          page: "docs/reasons/{{ $labels.code }}.md"
+          page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"
 
       - alert: GanetiHaRepairsStuck
         expr: max by (cluster, code, reason) (ganeti_ha_daemon_problem or ganeti_ha_problem{code="GNH414"}) == 1
@@ -183,7 +183,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: {{ $labels.reason }}"
           description: "After a failure no instance would start on another node. Run on the master: gnt-ha check"
-          page: "docs/reasons/{{ $labels.code }}.md"
+          page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"
 
       - alert: GanetiHaNoPass
         # A pass begins at least every 5 minutes.
@@ -193,7 +193,7 @@ groups:
         annotations:
           summary: "ganeti-maintd of {{ $labels.cluster }} has completed no pass for 15 minutes"
           description: "After a failure no instance would start on another node. Run on the master: gnt-ha check"
-          page: docs/reasons/GNH409.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH409.md
 
       - alert: GanetiHaIncident
         expr: sum by (cluster) (max by (cluster, status) (ganeti_ha_incidents{status=~"noted|pending|failed"})) > 0
@@ -202,7 +202,7 @@ groups:
         annotations:
           summary: "{{ $value }} faults of nodes are open in {{ $labels.cluster }}"
           description: "A node says that its hardware fails. Run on the master: gnt-ha incidents"
-          page: docs/reasons/GNH420.md
+          page: /usr/share/ganeti-ha/docs/reasons/GNH420.md
 
       - alert: GanetiHaProblem
         # Not for the problems that have an alert of their own.
@@ -216,4 +216,4 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: {{ $labels.reason }}"
           description: "The page of {{ $labels.code }} says what to do. Run on the master: gnt-ha status"
-          page: "docs/reasons/{{ $labels.code }}.md"
+          page: "/usr/share/ganeti-ha/docs/reasons/{{ $labels.code }}.md"

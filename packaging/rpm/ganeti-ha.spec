@@ -75,6 +75,7 @@ set -- remove
 /usr/share/ganeti-ha
 %dir /usr/share/doc/ganeti-ha
 %doc /usr/share/doc/ganeti-ha/changelog.gz
+%doc /usr/share/doc/ganeti-ha/docs
 %license /usr/share/doc/ganeti-ha/copyright
 %license /usr/share/doc/ganeti-ha/third-party.txt.gz
 %doc /usr/share/man/man?/*

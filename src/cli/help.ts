@@ -22,6 +22,7 @@ export const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>>
     status: { summary: 'the health of the cluster, its nodes and instances', example: 'status --watch' },
     report: { summary: 'the last failure, from its beginning to its end', example: 'report node3' },
     why: { summary: 'what is decided about a node, and why', example: 'why node3' },
+    explain: { summary: 'what a code means, and what to do', example: 'explain GNH330' },
     history: { summary: 'each job and decision of this node', example: 'history --since 2h' },
     incidents: { summary: 'faults that nodes have reported', example: 'incidents' },
   },

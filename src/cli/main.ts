@@ -3,6 +3,7 @@
 import { Command, CommanderError } from 'commander';
 import type { CommandIo, Env, LogLevel } from '../env/env.ts';
 import { checkCommand } from './check.ts';
+import { explainCommand } from './explain.ts';
 import { harepCommand } from './harep.ts';
 import { findHelp } from './help.ts';
 import { incidentsCommand } from './incidents.ts';
@@ -37,6 +38,7 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
   statusCommand,
   reportCommand,
   whyCommand,
+  explainCommand,
   historyCommand,
   incidentsCommand,
   readmitCommand,

@@ -29,14 +29,14 @@ export class CleanupWatch {
     this.#cib = cibIdentity(env);
   }
 
-  /** Does not wait for Pacemaker. */
-  lookIfDue(): void {
+  /** Never rejects, so that the daemon need not wait for it. */
+  async lookIfDue(): Promise<void> {
     const env = this.#env;
     const cib = cibIdentity(env);
     const intervalMs = INTERVAL_MS[cib === this.#cib ? 'normal' : 'afterChange'];
     if (this.#isLooking || env.clock.monotonic() - this.#lookedMs < intervalMs) return;
     [this.#lookedMs, this.#cib, this.#isLooking] = [env.clock.monotonic(), cib, true];
-    void this.#look()
+    await this.#look()
       .catch((error: unknown) =>
         env.log('error', `GNH011 the cleanup of Pacemaker failed: ${stackOf(error)}`),
       )

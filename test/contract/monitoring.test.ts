@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { DOCS_DIR } from '../../src/env/paths.ts';
 import { METRICS } from '../../src/monitoring/metrics.ts';
 import { REASONS } from '../../src/ocf/reasons.ts';
 
@@ -32,7 +33,7 @@ function assertIsKnown(text: string): void {
 describe('the alert rules', () => {
   it('use only metrics that exist', () => assertIsKnown(RULES));
 
-  it('name a summary, a remedy and an existing page for each alert', () => {
+  it('name a summary, a remedy and a page that the package installs for each alert', () => {
     const alerts = RULES.split('- alert: ').slice(1);
     assert.ok(alerts.length > 10);
     for (const alert of alerts) {
@@ -41,7 +42,10 @@ describe('the alert rules', () => {
       const page = /page: "?([^"\n]+)/.exec(alert)?.[1] ?? '';
       const pages = Object.keys(REASONS).map((code) => page.replace('{{ $labels.code }}', code));
       assert.deepEqual(
-        pages.filter((path) => !existsSync(join(PROJECT, path))),
+        pages.filter(
+          (path) =>
+            !path.startsWith(DOCS_DIR) || !existsSync(join(PROJECT, 'docs', path.slice(DOCS_DIR.length))),
+        ),
         [],
         alert,
       );

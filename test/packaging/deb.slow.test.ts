@@ -9,6 +9,8 @@ import { join } from 'node:path';
 import { before, describe, it } from 'node:test';
 import { makePackage, packInto } from '../../packaging/deb/package.ts';
 import { debianChangelog, readReleases } from '../../packaging/deb/release.ts';
+import { DOCS_DIR } from '../../src/env/paths.ts';
+import { REASONS } from '../../src/ocf/reasons.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const DIAGNOSE = './usr/share/ganeti-ha/node-diagnose-commands/';
@@ -42,7 +44,9 @@ describe('the Debian package', () => {
       [],
     );
     const paths = listing.map((line) => line.split(/\s+/).slice(5).join(' '));
-    const files = paths.filter((path) => !path.endsWith('/') && !path.startsWith(DIAGNOSE));
+    const files = paths.filter(
+      (path) => !path.endsWith('/') && !path.startsWith(DIAGNOSE) && !path.startsWith(`.${DOCS_DIR}/`),
+    );
     const link = (hook: string) =>
       `./etc/ganeti/hooks/${hook}.d/ganeti-ha -> /usr/share/ganeti-ha/ganeti-hook`;
     assert.deepEqual(files.sort(), [
@@ -71,8 +75,10 @@ describe('the Debian package', () => {
       './usr/share/bash-completion/completions/gnt-ha',
       './usr/share/doc/ganeti-ha/changelog.gz',
       './usr/share/doc/ganeti-ha/copyright',
+      './usr/share/doc/ganeti-ha/docs -> ../../ganeti-ha/docs',
       './usr/share/doc/ganeti-ha/third-party.txt.gz',
       './usr/share/fish/vendor_completions.d/gnt-ha.fish',
+      ...['CHANGELOG', 'CONTRIBUTING', 'SECURITY'].map((name) => `./usr/share/ganeti-ha/${name}.md`),
       './usr/share/ganeti-ha/bmc-password',
       './usr/share/ganeti-ha/ganeti-hook',
       './usr/share/ganeti-ha/instance-hook',
@@ -108,6 +114,12 @@ describe('the Debian package', () => {
         listing.some((line) => line.startsWith('-rwxr-xr-x') && line.endsWith(` ${path}`)),
         path,
       );
+  });
+
+  it('has the page of each reason code', () => {
+    const listing = execFileSync('dpkg-deb', ['--contents', deb], { encoding: 'utf8' });
+    for (const code of Object.keys(REASONS))
+      assert.ok(listing.includes(` .${DOCS_DIR}/reasons/${code}.md\n`), code);
   });
 
   it('keeps changes of the administrator to the files in /etc', () => {

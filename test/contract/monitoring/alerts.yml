@@ -84,7 +84,7 @@ tests:
             exp_annotations:
               summary: "c1 reports nothing"
               description: "For 5 minutes no node has sent new metrics. The cluster may have no master. Run on any node: gnt-ha status"
-              page: "docs/monitoring.md"
+              page: "/usr/share/ganeti-ha/docs/monitoring.md"
       - alertname: GanetiHaNoMetrics
         eval_time: 20h
         exp_alerts:
@@ -92,7 +92,7 @@ tests:
             exp_annotations:
               summary: "c1 reports nothing"
               description: "For 5 minutes no node has sent new metrics. The cluster may have no master. Run on any node: gnt-ha status"
-              page: "docs/monitoring.md"
+              page: "/usr/share/ganeti-ha/docs/monitoring.md"
   - name: one textfile is no longer written
     interval: 1m
     input_series:
@@ -111,7 +111,7 @@ tests:
             exp_annotations:
               summary: "h2 sends old metrics of c1"
               description: "Its textfile is no longer written, so other alerts may be wrong. Run there: gnt-ha metrics"
-              page: "docs/monitoring.md"
+              page: "/usr/share/ganeti-ha/docs/monitoring.md"
       - alertname: GanetiHaNoMetrics
         eval_time: 30m
         exp_alerts: []
@@ -133,7 +133,7 @@ tests:
             exp_annotations:
               summary: "c1 has no quorum"
               description: "No failed node is marked offline, and the master stops. Bring nodes back. See: crm_mon -1"
-              page: "docs/reasons/GNH102.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH102.md"
   - name: the master is gone
     interval: 1m
     input_series:
@@ -150,7 +150,7 @@ tests:
             exp_annotations:
               summary: "c1 has no master"
               description: "Pacemaker runs the master role on no node. Run on any node that is up: gnt-ha status"
-              page: "docs/reasons/GNH347.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH347.md"
   - name: Ganeti and Pacemaker have different masters
     interval: 1m
     input_series:
@@ -167,7 +167,7 @@ tests:
             exp_annotations:
               summary: "Ganeti and Pacemaker name different masters of c1"
               description: "Run on the Ganeti master: gnt-ha status"
-              page: "docs/reasons/GNH109.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH109.md"
   - name: no node could replace the master
     interval: 1m
     input_series:
@@ -184,7 +184,7 @@ tests:
             exp_annotations:
               summary: "If the master of c1 fails, no node can replace it"
               description: "Its problem says why, and what to do. Run: gnt-ha status"
-              page: "docs/reasons/GNH347.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH347.md"
   - name: a node waits for its fencing
     interval: 1m
     input_series:
@@ -203,7 +203,7 @@ tests:
             exp_annotations:
               summary: "h3 failed, but is not marked offline: node lost but not fenced"
               description: "Its instances do not start on other nodes. Run on the master: gnt-ha why h3"
-              page: "docs/reasons/GNH303.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH303.md"
   - name: the fencing of a node fails
     interval: 1m
     input_series:
@@ -228,7 +228,7 @@ tests:
             exp_annotations:
               summary: "h3 is down, and its fencing failed"
               description: "Nothing replaces this node until it is fenced. Check its fence device. See: pcs stonith history"
-              page: "docs/reasons/GNH303.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH303.md"
   - name: too many nodes failed
     interval: 1m
     input_series:
@@ -242,7 +242,7 @@ tests:
             exp_annotations:
               summary: "h3 failed, but is not marked offline: too many nodes failed at once"
               description: "First find out why so many nodes failed. If it is really down, run on the master: gnt-ha release h3"
-              page: "docs/reasons/GNH304.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH304.md"
       - alertname: GanetiHaNodeWaits
         eval_time: 5m
         exp_alerts: []
@@ -262,7 +262,7 @@ tests:
             exp_annotations:
               summary: "c1 has been paused for more than a day"
               description: "If a node fails, nothing happens. To end the pause: gnt-ha resume --all"
-              page: "docs/reasons/GNH320.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH320.md"
   - name: repairs failed
     interval: 1m
     input_series:
@@ -281,7 +281,7 @@ tests:
             exp_annotations:
               summary: "2 instances of c1 could not be repaired"
               description: "They may need you. Run on the master: gnt-ha repair status"
-              page: "docs/reasons/GNH401.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH401.md"
       - alertname: GanetiHaProblem
         eval_time: 30m
         exp_alerts: []
@@ -302,7 +302,7 @@ tests:
             exp_annotations:
               summary: "2 faults of nodes are open in c1"
               description: "A node says that its hardware fails. Run on the master: gnt-ha incidents"
-              page: "docs/reasons/GNH420.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH420.md"
   - name: a failover went well
     interval: 1m
     input_series:
@@ -316,7 +316,7 @@ tests:
             exp_annotations:
               summary: "h3 of c1 has failed"
               description: "The report says what was done, and what is left for you. Run on the master: gnt-ha report"
-              page: "docs/after-a-failure.md"
+              page: "/usr/share/ganeti-ha/docs/after-a-failure.md"
       - alertname: GanetiHaFailover
         eval_time: 70m
         exp_alerts: []
@@ -336,7 +336,7 @@ tests:
             exp_annotations:
               summary: "c1: repair waits for free resources"
               description: "The page of GNH404 says what to do. Run on the master: gnt-ha status"
-              page: "docs/reasons/GNH404.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH404.md"
   - name: an instance runs twice
     interval: 15s
     input_series:
@@ -352,7 +352,7 @@ tests:
             exp_annotations:
               summary: "web runs on two nodes"
               description: "Both copies may write to its disks. The first problem names the command that ends one. Run on the master: gnt-ha status"
-              page: "docs/reasons/GNH430.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH430.md"
       - alertname: GanetiHaProblem
         eval_time: 15m
         exp_alerts: []
@@ -379,7 +379,7 @@ tests:
             exp_annotations:
               summary: "2 instances of c1 should run, but no node says that they do"
               description: "Run on the master: gnt-ha repair status"
-              page: "docs/reasons/GNH433.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH433.md"
   - name: a mirror is behind for longer than a reboot takes
     interval: 1m
     input_series:
@@ -396,7 +396,7 @@ tests:
             exp_annotations:
               summary: "The DRBD copy of db has been behind for more than 30 minutes"
               description: "If its primary node fails now, it does not fail over. Run on the master: gnt-ha repair status"
-              page: "docs/reasons/GNH435.md"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH435.md"
 
   - name: instances without protection, and a forgotten maintenance
     interval: 1m
@@ -418,7 +418,7 @@ tests:
             exp_annotations:
               summary: "c1: a node is in maintenance"
               description: "The next failure may not be handled. The problems name the command that ends it. Run on the master: gnt-ha status"
-              page: docs/reasons/GNH335.md
+              page: /usr/share/ganeti-ha/docs/reasons/GNH335.md
       - alertname: GanetiHaUnprotected
         eval_time: 70m
         exp_alerts:
@@ -426,7 +426,7 @@ tests:
             exp_annotations:
               summary: "2 instances of c1 would not come back: no-tag"
               description: "The line `instances` names them. Run on the master: gnt-ha check"
-              page: docs/check.md
+              page: /usr/share/ganeti-ha/docs/check.md
 
   - name: a daemon that is stuck
     interval: 1m
@@ -443,7 +443,7 @@ tests:
             exp_annotations:
               summary: "c1: maintenance daemon is stuck"
               description: "After a failure no instance would start on another node. Run on the master: gnt-ha check"
-              page: docs/reasons/GNH409.md
+              page: /usr/share/ganeti-ha/docs/reasons/GNH409.md
       - alertname: GanetiHaNoPass
         eval_time: 14m
         exp_alerts: []
@@ -454,4 +454,4 @@ tests:
             exp_annotations:
               summary: "ganeti-maintd of c1 has completed no pass for 15 minutes"
               description: "After a failure no instance would start on another node. Run on the master: gnt-ha check"
-              page: docs/reasons/GNH409.md
+              page: /usr/share/ganeti-ha/docs/reasons/GNH409.md

@@ -5,6 +5,7 @@ import { after, describe, it, test } from 'node:test';
 import { CommanderError } from 'commander';
 import { harepCommand } from '../../../src/cli/harep.ts';
 import { runCommandLine, SUBCOMMANDS } from '../../../src/cli/main.ts';
+import { exitCodeAfter } from '../../../src/cli/setup-run.ts';
 import { parseDuration, parseTimestamp } from '../../../src/cli/shared.ts';
 import { makeMachine } from '../ganeti/machine.ts';
 
@@ -52,6 +53,11 @@ test('a wrong command line exits with 64, or with 2 for repair and harep', async
     assert.deepEqual([words, answer.code, answer.stdout], [words, code, '']);
     assert.notEqual(answer.stderr, '');
   }
+});
+
+test('setup ends with 0 only if its check has found at most warnings', () => {
+  const codes = (['ok', 'warning', 'failed', 'unknown'] as const).map((status) => exitCodeAfter({ status }));
+  assert.deepEqual([...codes, exitCodeAfter(undefined)], [0, 0, 2, 3, 3]);
 });
 
 test('an option after a subcommand belongs to that subcommand', async () => {

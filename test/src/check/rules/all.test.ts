@@ -587,6 +587,17 @@ describe('the check of a cluster', () => {
     for (const { id, status: result } of results) if (asked.includes(id)) assert.equal(result, 'unknown', id);
   });
 
+  it('names a wrong clock as the cause of a silent ConfD, for each candidate', () => {
+    const peerAnswers = [
+      { peer: 'b', report: { kind: 'no-reply', reason: '', clockMs: 600_000 } },
+      { peer: 'c', report: { kind: 'answered', master: 'a', serial: 7 } },
+    ] as const;
+    const snapshot = { ...HEALTHY.snapshot, peers: { peerAnswers, mySerial: undefined } };
+    const line = answerQuestions({ ...HEALTHY, snapshot }).results.find(({ id }) => id === 'successor');
+    assert.deepEqual([line?.status, line?.remedy], ['failed', 'Correct the wrong clock: timedatectl']);
+    assert.match(line?.text ?? '', /the clock of b is 600 s ahead/);
+  });
+
   it('names the questions that only the master can answer', () => {
     const { status, onlyOnMaster } = answerQuestions({ ...HEALTHY, master: undefined });
     assert.equal(status, 'unknown');

@@ -72,6 +72,18 @@ describe('the nodes to which the master role can move', () => {
     ]);
   });
 
+  it('are none while the node of the role is in maintenance mode, and the remedy ends that mode', async () => {
+    const unmanaged = HEALTHY.replace(
+      /(ganeti-master".* managed=)"true"(.*\s*<node name=)"h1"/,
+      '$1"false"$2"h3"',
+    );
+    assert.deepEqual(await targets(unmanaged, { maintenance: true }), [
+      "no node (h3 is in Pacemaker's maintenance mode)",
+      'Run: pcs node unmaintenance h3',
+    ]);
+    assert.equal((await targets(unmanaged))?.[1], 'Run: pcs resource manage ganeti-master');
+  });
+
   it('are unknown if Pacemaker does not manage the role or does not answer', async () => {
     assert.equal(await targets(HEALTHY.replaceAll('ganeti-master', 'other')), undefined);
     assert.equal(await targets(''), undefined);

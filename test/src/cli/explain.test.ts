@@ -1,0 +1,51 @@
+// `gnt-ha explain` on a host that has the documentation, and no cluster.
+
+import assert from 'node:assert/strict';
+import { cpSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import { runCommandLine } from '../../../src/cli/main.ts';
+import { DOCS_DIR } from '../../../src/env/paths.ts';
+import { REASONS } from '../../../src/ocf/reasons.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
+
+describe('gnt-ha explain', () => {
+  const { env, root } = scopedMachine();
+  cpSync(join(import.meta.dirname, '../../../docs'), root + DOCS_DIR, { recursive: true });
+  const explain = (typed: string) => runCommandLine(env, ['explain', typed]);
+
+  it('prints the page of each code, and each link as a file that exists', async () => {
+    for (const code of Object.keys(REASONS)) {
+      const { stdout } = await explain(code);
+      assert.ok(stdout.startsWith(`# ${code}: `), code);
+      assert.doesNotMatch(stdout, /\]\((?!http)/, code);
+      for (const [path] of stdout.matchAll(/\/usr\/share\/ganeti-ha\/[\w/-]+\.md/g))
+        assert.equal(env.files.stat(path).kind, 'file', path);
+    }
+  });
+
+  it('accepts lower case, and a bare number', async () => {
+    for (const typed of ['gnh004', '004', '4']) assert.match((await explain(typed)).stdout, /^# GNH004: /);
+  });
+
+  it('refuses anything else, and says what a code looks like', async () => {
+    for (const typed of ['GNH999', '', 'GNH', 'h3', '../files', 'README']) {
+      const { code, stdout, stderr } = await explain(typed);
+      assert.deepEqual([code, stdout], [64, ''], typed);
+      assert.match(stderr, /is no reason code. A code looks like GNH330/);
+    }
+  });
+
+  it('is named by gnt-ha why, if that gets a code', async () => {
+    const { code, stderr } = await runCommandLine(env, ['why', 'gnh330']);
+    assert.equal(code, 64);
+    assert.match(stderr, /Run: gnt-ha explain GNH330\n$/);
+  });
+
+  it('names a page that is missing', async () => {
+    env.files.remove(`${DOCS_DIR}/reasons/GNH001.md`);
+    const { code, stderr } = await explain('1');
+    assert.equal(code, 1);
+    assert.match(stderr, /GNH001.md cannot be read/);
+  });
+});

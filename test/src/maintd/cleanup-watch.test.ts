@@ -1,0 +1,76 @@
+// When the daemon makes Pacemaker forget failures, on recorded answers of Pacemaker's tools.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { Env } from '../../../src/env/env.ts';
+import { CleanupWatch } from '../../../src/maintd/cleanup-watch.ts';
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
+import { capture, printed } from '../pacemaker/fixtures.ts';
+
+const machine = scopedMachine();
+machine.put(CIB_FILE, capture('cib/documented.xml'));
+
+const HEALTHY = { placement: capture('crm_mon/banned.xml'), history: '<none/>', state: 'S_IDLE', bmcCode: 0 };
+
+const GIVEN_UP = HEALTHY.placement
+  .replace('<resources>', '$&<resource id="bmc" resource_agent="stonith:fence_ipmilan" role="Stopped"/>')
+  .replace(
+    /<resource_history .*\/>/,
+    '<resource_history id="bmc" migration-threshold="1000000" fail-count="1000000"/>',
+  );
+
+const UNMANAGED = HEALTHY.placement.replaceAll('managed="true"', 'managed="false"');
+
+const LOST = capture('cib/lost-monitors.xml');
+
+const AGENTS = 'ganeti-master ganeti-node';
+
+/** Lets the daemon look once each minute. Returns the resources that were cleaned up after each look. */
+async function cleanupsAfter(...looks: readonly Partial<typeof HEALTHY>[]): Promise<readonly string[]> {
+  let [nowMs, pacemaker] = [0, HEALTHY];
+  const cleaned: string[] = [];
+  const run: Env['run'] = async ({ program, args }) => {
+    if (program === 'crm_resource') cleaned.push(args.at(-1) ?? '');
+    if (program === 'stonith_admin') return printed('', pacemaker.bmcCode);
+    if (program === 'crmadmin') return printed(args.includes('--status') ? pacemaker.state : 'h1\n');
+    return printed(program === 'crm_mon' ? pacemaker.placement : pacemaker.history);
+  };
+  const watch = new CleanupWatch({
+    ...machine.env,
+    run,
+    clock: { ...machine.env.clock, monotonic: () => nowMs },
+  });
+  const results: string[] = [];
+  for (const changes of looks) {
+    [nowMs, pacemaker] = [nowMs + 60_000, { ...HEALTHY, ...changes }];
+    await watch.lookIfDue();
+    results.push(cleaned.splice(0).sort().join(' '));
+  }
+  return results;
+}
+
+describe('the maintenance daemon', () => {
+  it('cleans up nothing in a healthy cluster', async () => {
+    assert.deepEqual(await cleanupsAfter({}), ['']);
+  });
+
+  it('has a fence device started again only when it answers', async () => {
+    const looks = [{ placement: GIVEN_UP, bmcCode: 1 }, { placement: GIVEN_UP }];
+    assert.deepEqual(await cleanupsAfter(...looks), ['', 'bmc']);
+  });
+
+  it('has the monitors started again after a maintenance mode, and not during it', async () => {
+    assert.deepEqual(await cleanupsAfter({ placement: UNMANAGED, history: LOST }, {}, {}), ['', AGENTS, '']);
+  });
+
+  it('waits with a cleanup while Pacemaker acts', async () => {
+    const busy = { placement: GIVEN_UP, history: LOST, state: 'S_TRANSITION_ENGINE' };
+    assert.deepEqual(await cleanupsAfter(busy, { history: LOST }), ['', AGENTS]);
+  });
+
+  it('cleans up once for each loss of a monitor, because a cleanup also resets the fail counts', async () => {
+    const lost = { history: LOST };
+    assert.deepEqual(await cleanupsAfter(lost, lost, {}, lost), [AGENTS, '', '', AGENTS]);
+  });
+});
