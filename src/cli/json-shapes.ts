@@ -76,7 +76,10 @@ const SECONDS = v.pipe(v.number(), v.description('since the first known moment o
 export const REPORT_SHAPE = v.strictObject({
   id: v.string(),
   atMs: TIMESTAMP,
+  kind: v.picklist(['failure', 'fencing', 'rehearsal']),
   nodes: v.array(v.string()),
+  what: v.string(),
+  notes: v.array(v.string()),
   isOver: v.boolean(),
   result: v.string(),
   steps: v.array(
@@ -175,7 +178,7 @@ export const STATUS_SHAPE = v.strictObject({
       withoutTag: v.nullable(COUNT),
     }),
   ),
-  failure: v.nullable(v.pick(REPORT_SHAPE, ['id', 'atMs', 'nodes', 'result'])),
+  failure: v.nullable(v.pick(REPORT_SHAPE, ['id', 'atMs', 'kind', 'nodes', 'what', 'result'])),
   gaps: v.array(v.string()),
   last: v.array(ENTRY),
 });

@@ -43,8 +43,7 @@ export function statusText(status: Status, nowMs: number): string {
 function listClusterLines(status: Status, nowMs: number): readonly (readonly [string, string])[] {
   const { health, quorum, mayFail, instances, limit, pauses, jobs, repairs, failure } = status;
   const counts = Object.entries(repairs?.counts ?? {}).filter(([, count]) => count > 0);
-  const failed =
-    failure && `${listSome(failure.nodes)}, ${formatAge(nowMs - failure.atMs)} ago. ${failure.result}`;
+  const failed = failure && `${failure.what} ${formatAge(nowMs - failure.atMs)} ago. ${failure.result}`;
   return [
     ['cluster', `${health}, quorum: ${quorumText(quorum, mayFail)}`],
     ['master', masterText(status)],
@@ -53,7 +52,7 @@ function listClusterLines(status: Status, nowMs: number): readonly (readonly [st
     ['jobs', (jobs ?? []).map(({ id, status: stage, summary }) => `${id} ${stage} ${summary}`).join('; ')],
     ['pause', pauseText(pauses ?? [])],
     ['limit', limit === null ? '' : limitText(limit, mayFail)],
-    ['failure', failed === null ? '' : `${failed} See: gnt-ha report`],
+    [failure?.kind ?? '', failed === null ? '' : `${failed} See: gnt-ha report`],
   ];
 }
 

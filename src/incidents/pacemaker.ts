@@ -150,5 +150,5 @@ export async function fenceNode(
   if (seen.maintenance) return failure('it is in maintenance mode');
   if (votes.kind === 'unknown' || !keepsQuorumWithout(votes, cluster, [node, ...resting]))
     return failure('without it the cluster may have no quorum');
-  return await switchPower(env, seen.name, 'off');
+  return await switchPower(env, seen.name, 'off', 'fault');
 }

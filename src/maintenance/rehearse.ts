@@ -180,7 +180,7 @@ async function fence(rehearsal: Rehearsal): Promise<boolean> {
         (await findOtherMaintenance(call, node)),
     );
   });
-  return isSafe && reportAttempt(rehearsal, await switchPower(env, pacemakerName, 'off'));
+  return isSafe && reportAttempt(rehearsal, await switchPower(env, pacemakerName, 'off', 'rehearsal'));
 }
 
 /**
@@ -232,7 +232,7 @@ async function queryOfflineFlag(rehearsal: Rehearsal): Promise<'offline' | 'onli
 /** Not every fence device can switch a node on. Then the administrator does it. */
 async function boot(rehearsal: Rehearsal): Promise<boolean> {
   const { env, io, ssconf, node, pacemakerName } = rehearsal;
-  const switched = await switchPower(env, pacemakerName, 'on');
+  const switched = await switchPower(env, pacemakerName, 'on', 'rehearsal');
   if (switched.kind === 'failed') io.warn(`${switched.message}. Switch ${node} on yourself.\n`);
   const findMissing = async (): Promise<string | undefined> =>
     (await findNodeProblem(rehearsal, ssconf, node)) && `Pacemaker and noded have to start on ${node}`;

@@ -4,7 +4,7 @@ import { HEALTH_STATES } from '../health/rules/health.ts';
 import { ALL_RISKS, type InstanceHealth, isAtRisk } from '../health/rules/instances.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
-import { makeReport } from '../report/rules/report.ts';
+import { findKind, makeReport } from '../report/rules/report.ts';
 import { type ClusterMetric, reasonLabels, type Sample, type ShownCluster } from './metric.ts';
 
 /** Each name is one more time series in Prometheus. */
@@ -34,8 +34,9 @@ function nameInstances({ health }: ShownCluster, isNamed: (line: InstanceHealth)
   return (health.instances ?? []).filter(isNamed).slice(0, MAX_NAMED);
 }
 
-function listLastReport({ failures }: ShownCluster) {
-  return failures.slice(-1).map((failure) => makeReport(failure, undefined));
+/** A rehearsal is no failure, and must not hide the failure before it. */
+function listLastFailure({ failures }: ShownCluster) {
+  return failures.filter(({ nodes }) => findKind(nodes) !== 'rehearsal').slice(-1);
 }
 
 export const HEALTH_METRICS: readonly ClusterMetric[] = [
@@ -131,14 +132,16 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
   },
   {
     name: 'ganeti_ha_last_failure_timestamp_seconds',
-    help: 'When the last failure began, in seconds since 1970, for each of its nodes.',
+    help: 'When the last failure began, in seconds since 1970, for each of its nodes. The kind is failure, or fencing if nobody saw the node fail. A rehearsal does not count.',
     type: 'gauge',
-    labels: ['node'],
+    labels: ['node', 'kind'],
     knownBy: 'master',
     samples: (view) =>
-      listLastReport(view).flatMap(({ nodes, atMs }) =>
-        [...new Set(nodes)].map((node) => ({ labels: { node }, value: atMs / 1_000 })),
-      ),
+      listLastFailure(view).flatMap((failure) => {
+        const value = makeReport(failure, undefined).atMs / 1_000;
+        const byNode = Map.groupBy(failure.nodes, ({ node }) => node);
+        return [...byNode].map(([node, failed]) => ({ labels: { node, kind: findKind(failed) }, value }));
+      }),
   },
   {
     name: 'ganeti_ha_last_recovery_seconds',
@@ -147,7 +150,8 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
     labels: [],
     knownBy: 'master',
     samples: (view) =>
-      listLastReport(view).flatMap(({ isOver, steps, instances }) => {
+      listLastFailure(view).flatMap((failure) => {
+        const { isOver, steps, instances } = makeReport(failure, undefined);
         const seconds = [...steps, ...(instances ?? [])].map((part) => part.seconds ?? Number.NaN);
         const value = Math.max(0, ...seconds);
         return isOver && instances !== null && !Number.isNaN(value) ? [{ value }] : [];

@@ -41,8 +41,9 @@ export function failureSection(
     html`<ol class="timeline">${bars.map((bar) => barHtml({ ...bar, text: shorten(bar.text) }, total))}</ol>`;
   const folded = instances.slice(0, -MAX_OPEN);
   return html`<section id="failure">
-<h2>Last failure, ${formatAge(nowMs - report.atMs)} ago</h2>
+<h2>Last ${report.kind}, ${formatAge(nowMs - report.atMs)} ago</h2>
 <p>${shorten(describeFailure(report))}. <b>${report.result}</b></p>
+${report.notes.map((note) => html`<p>${shorten(note)}</p>`)}
 ${draw(steps)}
 ${folded.length === 0 ? [] : html`<details id="faster"><summary>${folded.length} more instances</summary>${draw(folded)}</details>`}
 ${draw(instances.slice(-MAX_OPEN))}

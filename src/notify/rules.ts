@@ -159,14 +159,14 @@ function shorten(texts: readonly string[]): string[] {
 }
 
 function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyFacts): Logbook {
-  const { id, notified, endedMs, instances } = failure;
+  const { id, notified, endedMs } = failure;
   const { health, nowMs, receivers } = facts;
   if (notified === 'recovered') return before;
   const report = makeReport(failure, health);
-  const names = listSome(report.nodes);
-  const what = failure.isRehearsal ? `rehearsal: ${names} was fenced` : `${names} failed`;
+  const { kind, instances, notes } = report;
+  const what = kind === 'rehearsal' ? `rehearsal: ${report.what}` : report.what;
   const hit = instances?.length ? ` It ran ${listSome(instances.map(({ instance }) => instance))}.` : '';
-  const text = `${describeFailure(report)}.${hit}\nAnother message follows.\n`;
+  const text = [`${describeFailure(report)}.${hit}`, ...notes, 'Another message follows.\n'].join('\n');
   const first = {
     id: `${id}-failed`,
     event: 'failed',
@@ -184,9 +184,10 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
     const second = {
       id: `${id}-recovered`,
       event: 'recovered' as const,
-      subject: failure.isRehearsal
-        ? `${what}, and is marked offline`
-        : `${what}. ${report.result.replace(/\.$/, '')}`,
+      subject:
+        kind === 'rehearsal'
+          ? `${what}, and is marked offline`
+          : `${what}. ${report.result.replace(/\.$/, '')}`,
       text: formatReport({ ...report, left: problems }, MAX.instances),
       problems,
       failure: id,

@@ -54,14 +54,30 @@ export async function listUsableDevices(
 /** Longer than the 120 s that stonith_admin gives a device. */
 const POWER_TIMEOUT_MS = 300_000;
 
+/** Why ganeti-ha asks for a fencing: a rehearsal, a node that stays away, or a fault that the node has reported. */
+const PURPOSES = ['rehearsal', 'missing', 'fault'] as const;
+
+type Purpose = (typeof PURPOSES)[number];
+
+/** Pacemaker adds the tag of a request to the name of its client. So the fencing history of each node has it. */
+const TAG_PREFIX = 'ganeti-ha-';
+
+/** Says who has asked for a fencing. `client` is from the fencing history, such as `pacemaker-controld.108`. */
+export function findRequesterOf(client: string): Purpose | 'pacemaker' | 'other' {
+  const parts = client.split('.');
+  if (parts[0] === 'pacemaker-controld') return 'pacemaker';
+  return PURPOSES.find((purpose) => parts.includes(TAG_PREFIX + purpose)) ?? 'other';
+}
+
 /** Lets Pacemaker switch a node with its fence device. `node`: its name in Pacemaker. */
 export async function switchPower(
   env: Env,
   node: string,
   power: 'on' | 'off',
+  purpose: Purpose,
   timeoutMs = POWER_TIMEOUT_MS,
 ): Promise<Attempt> {
-  const args = [power === 'on' ? '--unfence' : '--fence', node];
+  const args = [power === 'on' ? '--unfence' : '--fence', node, '--tag', TAG_PREFIX + purpose];
   const outcome = await env.run({ program: 'stonith_admin', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
   return failure(`stonith_admin ${args.join(' ')}: ${describeOutcome(outcome)}`);
@@ -69,7 +85,7 @@ export async function switchPower(
 
 /** Returns the last fencing of this node that has ended. `node`: Pacemaker's name. */
 export function findLastFencing(
-  { fenceEvents }: ClusterState,
+  { fenceEvents }: Pick<ClusterState, 'fenceEvents'>,
   node: string | undefined,
 ): ClusterState['fenceEvents'][number] | undefined {
   const ended = fenceEvents.filter(({ target, status }) => target === node && status !== 'pending');

@@ -10,8 +10,22 @@ const MAYBE_TIME = v.nullable(TIME);
 
 const TEXTS = v.array(v.string());
 
+/** A request for a fencing, from Pacemaker's fencing history. */
+const FENCING_REQUEST = v.object({
+  /** The program that asked: see `findRequesterOf`. */
+  client: v.string(),
+  /** Pacemaker's name of the node on which that program ran. */
+  origin: v.string(),
+  /** Pacemaker's own words. Null if another program asked, or if the log of `origin` could not be read. */
+  reason: v.nullable(v.string()),
+});
+
 const FAILED_NODE = v.object({
   node: v.string(),
+  /** It was gone before anybody asked for its fencing. False: it may have run until its power was cut. */
+  hasFailed: v.boolean(),
+  /** Null as long as no request is known. */
+  request: v.nullable(FENCING_REQUEST),
   /** Computed: Corosync notices a death after its token timeout and its consensus timeout. */
   diedMs: MAYBE_TIME,
   noticedMs: MAYBE_TIME,
@@ -26,6 +40,8 @@ const HIT_INSTANCE = v.object({
   from: v.string(),
   to: v.nullable(v.string()),
   runningMs: MAYBE_TIME,
+  /** A migration had taken the guest to `to` before its node failed. So it had no outage. */
+  hasKeptRunning: v.optional(v.literal(true)),
 });
 
 const FAILURE = v.object({
@@ -40,8 +56,6 @@ const FAILURE = v.object({
   instances: v.nullable(v.array(HIT_INSTANCE)),
   /** When ganeti-ha had done all that it could. */
   endedMs: MAYBE_TIME,
-  /** `gnt-ha rehearse` has fenced its node. */
-  isRehearsal: v.boolean(),
   /** The last notification that was made about it. */
   notified: v.picklist(['nothing', 'failed', 'recovered']),
 });

@@ -19,6 +19,7 @@ const LOGROTATE = '/etc/logrotate.d/ganeti-ha';
 const HOOKS = [
   '/etc/ganeti/hooks/maintd-check-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-diagnose-post.d/ganeti-ha',
+  '/etc/ganeti/hooks/maintd-fenced-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-guests-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-logbook-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-repair-post.d/ganeti-ha',

@@ -4,10 +4,10 @@ import { type ClusterSnapshot, findNodeState, isRemoteNode } from '../../cluster
 import { isoSeconds } from '../../env/format.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import type { RepairFacts, RepairPlan } from '../../repair/facts.ts';
+import { findLastFencing, findRequesterOf } from '../../pacemaker/fencing.ts';
+import type { RepairSnapshot } from '../../repair/load.ts';
 import { isUnderWay } from '../../repair/summary.ts';
 import type { LogEntry } from '../../state/event-log.ts';
-import { rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { FailedNode, FailureRecord, HitInstance } from '../records.ts';
 
 /** What the master knows after a pass. All times are in milliseconds since the epoch. */
@@ -23,10 +23,12 @@ export interface FailureFacts {
   readonly taken: FailureRecord['masters'][number] | undefined;
   /** How long Corosync needs to notice a death. */
   readonly detectionMs: number | undefined;
+  /** Why Pacemaker fences a node, in its own words. Key: Ganeti's name of the node. */
+  readonly reasons: ReadonlyMap<string, string>;
   /** When the jobs ended that marked nodes offline. Key: id of the job. */
   readonly jobEnds: ReadonlyMap<number, number>;
   /** `off`: repairs are switched off. Undefined: the pass has learned nothing. */
-  readonly pass: { readonly facts: RepairFacts; readonly plan: RepairPlan } | 'off' | undefined;
+  readonly pass: Pick<RepairSnapshot, 'facts' | 'plan' | 'observation'> | 'off' | undefined;
 }
 
 /** An older sign of a failure is no news. A recovery without progress ends after this time, too. */
@@ -46,10 +48,7 @@ export function followFailures(before: readonly FailureRecord[], facts: FailureF
   const records = first === undefined || isJoined ? before : [...before, beginRecord(first.node, facts)];
   return records.map((record) => {
     const nodes = record === records.at(-1) ? [...record.nodes, ...failed] : record.nodes;
-    const next = followRecord(
-      { ...record, nodes, isRehearsal: record.isRehearsal && nodes.length === 1 },
-      facts,
-    );
+    const next = followRecord({ ...record, nodes }, facts);
     const isSame = JSON.stringify(next) === JSON.stringify(record);
     const changed = isSame ? record : { ...next, serial: record.serial + 1, changedMs: nowMs };
     return changed.endedMs === null && hasEnded(changed, facts)
@@ -58,8 +57,7 @@ export function followFailures(before: readonly FailureRecord[], facts: FailureF
   });
 }
 
-function beginRecord(node: string, { nowMs, pass }: FailureFacts): FailureRecord {
-  const tags = typeof pass === 'object' ? pass.facts.nodes.get(node)?.tags : undefined;
+function beginRecord(node: string, { nowMs }: FailureFacts): FailureRecord {
   return {
     id: `${isoSeconds(nowMs).replaceAll(/[-:Z]/g, '').replace('T', '-')}-${node.split('.')[0]}`,
     serial: 0,
@@ -69,7 +67,6 @@ function beginRecord(node: string, { nowMs, pass }: FailureFacts): FailureRecord
     masters: [],
     instances: null,
     endedMs: null,
-    isRehearsal: tags?.includes(rehearsalTag) === true,
     notified: 'nothing',
   };
 }
@@ -85,30 +82,60 @@ function findNewFailure(
   if (known.some(({ returnedMs }) => returnedMs === null)) return undefined;
   const returnMs = Math.max(0, ...known.map(({ returnedMs }) => returnedMs ?? 0));
   const sinceMs = Math.max(nowMs - RECENT_MS, returnMs);
-  const isLogged = (event: LogEntry['event']): boolean =>
-    entries.some(
-      (entry) =>
-        entry.event === event &&
-        'node' in entry &&
-        entry.node === node &&
-        entry.at > sinceMs &&
-        entry.at <= nowMs,
-    );
+  const isMarkedOffline = entries.some(
+    (entry) =>
+      entry.event === 'offline-submitted' && entry.node === node && entry.at > sinceMs && entry.at <= nowMs,
+  );
   const fencedMs = findFencingTime(node, sinceMs, facts);
   // The time of a fencing comes from another clock, so it is no sign by itself.
   const wasMaster = fencedMs !== null && taken?.from === node && taken.atMs > sinceMs;
-  const isGone = ['lost', 'fenced'].includes(findNodeState(cluster, node)) || wasMaster;
-  if (!isLogged('offline-submitted') && (!isGone || ssconf.offlineNodes.includes(node))) return undefined;
-  // The last change of the membership may have had another cause. A node that had to be fenced on request left earlier.
+  const state = findNodeState(cluster, node);
+  const isGone = state === 'lost' || state === 'fenced' || wasMaster;
+  if (!isMarkedOffline && (!isGone || ssconf.offlineNodes.includes(node))) return undefined;
+  const request = findRequest(node, sinceMs, facts);
+  // Corosync also loses a healthy node, when a fencing cuts its power. That is no time of death.
+  // Scenario: `a-node-that-is-fenced-alive-has-no-time-of-death`.
+  const hasFailed = request === null ? state === 'lost' : GONE_REASONS.includes(request.reason);
+  // The last change of the membership may have had another cause.
   const isNoticed =
+    hasFailed &&
     ringMs !== undefined &&
     ringMs > returnMs &&
     ringMs <= (fencedMs ?? nowMs) + WHOLE_SECOND_MS &&
-    !isLogged('fencing-requested') &&
     !isRemoteNode(cluster, node);
   const noticedMs = isNoticed ? ringMs : null;
   const diedMs = noticedMs === null || detectionMs === undefined ? null : noticedMs - detectionMs;
-  return { node, diedMs, noticedMs, fencedMs, offlineMs: null, returnedMs: null };
+  return { node, hasFailed, request, diedMs, noticedMs, fencedMs, offlineMs: null, returnedMs: null };
+}
+
+/** What Pacemaker 2.1 and 3.0 say of a member, and of a remote node, that no longer answers (unpack.c). */
+const GONE_REASONS: readonly (string | null)[] = [
+  'peer is no longer part of the cluster',
+  'remote connection is unrecoverable',
+];
+
+/** Returns the request for a fencing that belongs to a failure after this time, whether it has succeeded or not. */
+function findRequest(node: string, sinceMs: number, facts: FailureFacts): FailedNode['request'] {
+  const { cluster, reasons, ringMs = Number.POSITIVE_INFINITY } = facts;
+  if (cluster.answer.kind !== 'ok') return null;
+  const name = pacemakerNameOf(cluster.names, node);
+  const fenceEvents = cluster.answer.state.fenceEvents.filter(({ action }) => action !== 'on');
+  const pending = fenceEvents.find(({ target, status }) => target === name && status === 'pending');
+  const last = findLastFencing({ fenceEvents }, name);
+  // The clock of the node that did the fencing may be wrong.
+  const isRecent = (last?.completedMs ?? 0) > sinceMs || findNodeState(cluster, node) === 'fenced';
+  // An administrator may end what Pacemaker has tried in vain. Scenario: `a-report-counts-the-time-in-which-the-fencing-failed`.
+  const tried = fenceEvents.find(
+    ({ target, status, client, completedMs = 0 }) =>
+      target === name &&
+      status === 'failed' &&
+      completedMs >= ringMs - WHOLE_SECOND_MS &&
+      findRequesterOf(client) === 'pacemaker',
+  );
+  const event = tried ?? pending ?? (isRecent ? last : undefined);
+  return event === undefined
+    ? null
+    : { client: event.client, origin: event.origin, reason: reasons.get(node) ?? null };
 }
 
 /** Pacemaker 2.1 gives the time of a fencing without fractions. */
@@ -156,6 +183,7 @@ function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: Failur
   return {
     ...failed,
     fencedMs: fencedMs === null ? null : Math.max(fencedMs, noticedMs ?? 0),
+    request: failed.request ?? findRequest(node, (noticedMs ?? seenMs) - WHOLE_SECOND_MS, facts),
     offlineMs: failed.offlineMs ?? offlineMs,
     returnedMs: state === 'member' || !ssconf.nodeList.includes(node) ? nowMs : null,
   };
@@ -174,8 +202,13 @@ function followInstances(
     const shouldRun = adminState === 'up' && observed.state.kind !== 'user-down';
     const isHit = shouldRun && gone.includes(primary) && (hit !== undefined || known.size < MAX_INSTANCES);
     const isRunning = observed.state.kind === 'running' && findNodeState(cluster, primary) === 'member';
+    const from = hit?.from ?? primary;
+    if (hit?.hasKeptRunning === true && !gone.includes(hit.to ?? '')) continue;
+    const host = isHit ? findOtherHost(name, gone, pass.observation) : undefined;
+    if (host !== undefined)
+      known.set(name, { instance: name, from, to: host, runningMs: nowMs, hasKeptRunning: true });
     // It is hit a second time if its new node fails, too.
-    if (isHit) known.set(name, { instance: name, from: hit?.from ?? primary, to: null, runningMs: null });
+    else if (isHit) known.set(name, { instance: name, from, to: null, runningMs: null });
     if (!isRunning || known.get(name)?.runningMs !== null) continue;
     const ends = jobs.flatMap(({ instances: names, status, step, endedMs = 0 }) =>
       names.includes(name) && status === 'success' && STARTS.includes(step) && endedMs > record.seenMs
@@ -183,13 +216,28 @@ function followInstances(
         : [],
     );
     const runningMs = ends.length === 0 ? nowMs : Math.max(...ends);
-    const from = hit?.from ?? primary;
     const wasFenced = record.nodes.some(({ node, fencedMs }) => node === from && fencedMs !== null);
     // A node that was only cut off has run it all the time.
     if (primary === from && ends.length === 0 && !wasFenced) known.delete(name);
     else known.set(name, { instance: name, from, to: primary, runningMs });
   }
   return [...known.values()];
+}
+
+/**
+ * Returns the node on which a guest runs, although Ganeti has it on a node that is gone, and no job has started it.
+ * Scenario: `a-guest-that-was-never-away-has-no-outage-in-the-report`.
+ */
+function findOtherHost(
+  name: string,
+  gone: readonly string[],
+  { instances, jobs }: RepairSnapshot['observation'],
+): string | undefined {
+  const isStarted = jobs.some(
+    (job) => job.instances.includes(name) && job.opcodes.includes('OP_INSTANCE_FAILOVER'),
+  );
+  const guests = isStarted ? [] : (instances.get(name)?.guests ?? []);
+  return guests.find(({ node, activity }) => activity === 'running' && !gone.includes(node))?.node;
 }
 
 const STARTS: readonly (string | undefined)[] = ['start', 'failover', 'reinstall'];

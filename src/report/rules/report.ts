@@ -4,7 +4,11 @@ import { formatCount, formatTime, listSome } from '../../env/format.ts';
 import type { ClusterHealth } from '../../health/rules/health.ts';
 import { type InstanceHealth, isUnwell } from '../../health/rules/instances.ts';
 import { formatProblem } from '../../health/texts.ts';
-import type { FailureRecord } from '../records.ts';
+import { findRequesterOf } from '../../pacemaker/fencing.ts';
+import type { FailedNode, FailureRecord } from '../records.ts';
+
+/** `fencing`: nobody saw the node fail. It may have run until its power was cut. */
+export type ReportKind = 'failure' | 'fencing' | 'rehearsal';
 
 export type Step = 'died' | 'noticed' | 'fenced' | 'master' | 'offline';
 
@@ -32,7 +36,12 @@ export interface Report {
   readonly id: string;
   /** The first known moment of the failure, in milliseconds since the epoch. */
   readonly atMs: number;
+  readonly kind: ReportKind;
   readonly nodes: readonly string[];
+  /** What happened to the nodes, for example `h3 failed`. */
+  readonly what: string;
+  /** One sentence for the cause of each fencing, and for each guest that had left its node in time. */
+  readonly notes: readonly string[];
   /** False while ganeti-ha still works on it. */
   readonly isOver: boolean;
   /** How the recovery stands, in one sentence. */
@@ -50,7 +59,8 @@ export function makeReport(record: FailureRecord, health: ClusterHealth | undefi
   const atMs = Math.round(Math.min(record.seenMs, ...times.map(({ endMs }) => endMs)));
   const toSeconds = (ms: number): number => Math.max(0, Math.round((ms - atMs) / 100) / 10);
   const current = new Map(health?.instances?.map(({ instance, node, state }) => [instance, { node, state }]));
-  const instances = record.instances?.map(({ instance, from, to, runningMs }): ReportInstance => {
+  const hit = record.instances?.filter(({ hasKeptRunning }) => hasKeptRunning !== true);
+  const instances = hit?.map(({ instance, from, to, runningMs }): ReportInstance => {
     const { offlineMs, returnedMs } = record.nodes.find(({ node }) => node === from) ?? {};
     return {
       instance,
@@ -64,10 +74,14 @@ export function makeReport(record: FailureRecord, health: ClusterHealth | undefi
     };
   });
   const sorted = instances?.sort((left, right) => (left.seconds ?? 1e9) - (right.seconds ?? 1e9)) ?? null;
+  const kind = findKind(record.nodes);
   return {
     id: record.id,
     atMs,
+    kind,
     nodes: record.nodes.map(({ node }) => node),
+    what: describeNodes(record.nodes),
+    notes: listNotes(record),
     isOver: record.endedMs !== null,
     result: describeResult(record, sorted, times[0]?.step),
     steps: times.map(({ sinceMs, endMs, ...step }) => ({
@@ -76,8 +90,65 @@ export function makeReport(record: FailureRecord, health: ClusterHealth | undefi
       seconds: toSeconds(endMs),
     })),
     instances: sorted,
-    left: record.isRehearsal ? [] : health === undefined ? null : listLeft(record, sorted ?? [], health),
+    left: kind === 'rehearsal' ? [] : health === undefined ? null : listLeft(record, sorted ?? [], health),
   };
+}
+
+/** Mail, page, status and alerts all call a failure, a fencing and a rehearsal by this word. */
+export function findKind(nodes: readonly FailedNode[]): ReportKind {
+  if (nodes.some(({ hasFailed }) => hasFailed)) return 'failure';
+  const isRehearsal = nodes.every(({ request }) => findRequesterOf(request?.client ?? '') === 'rehearsal');
+  return isRehearsal ? 'rehearsal' : 'fencing';
+}
+
+function describeNodes(nodes: readonly FailedNode[]): string {
+  const groups = Map.groupBy(nodes, ({ hasFailed, fencedMs }) =>
+    hasFailed ? 'failed' : fencedMs === null ? 'left the cluster' : 'fenced',
+  );
+  const parts = [...groups].map(([verb, group]) => {
+    const names = listSome(group.map(({ node }) => node));
+    return verb === 'fenced' ? `${names} ${group.length === 1 ? 'was' : 'were'} fenced` : `${names} ${verb}`;
+  });
+  return parts.join(' and ');
+}
+
+function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
+  const kept = (instances ?? []).filter(({ hasKeptRunning }) => hasKeptRunning === true);
+  return [
+    ...nodes.flatMap((failed) => describeCause(failed) ?? []),
+    ...kept.map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`),
+  ];
+}
+
+/** Undefined as long as there is no sign of a fencing. */
+function describeCause({ node, request, fencedMs }: FailedNode): string | undefined {
+  if (request === null) return fencedMs === null ? undefined : `It is not known why ${node} was fenced.`;
+  const { client, origin, reason } = request;
+  const requester = findRequesterOf(client);
+  switch (requester) {
+    case 'pacemaker':
+      return reason === null
+        ? `Pacemaker's reason to fence ${node} is not known. Search Pacemaker's log on ${origin} for "Fence".`
+        : `Pacemaker's reason to fence ${node}: "${reason}".${explainReason(reason)}`;
+    case 'rehearsal':
+      return `gnt-ha rehearse asked for the fencing of ${node}.`;
+    case 'missing':
+      return `ganeti-ha asked for the fencing of ${node}, because the node stayed away from the cluster.`;
+    case 'fault':
+      return `ganeti-ha asked for the fencing of ${node}, because the node reported a fault. See: gnt-ha incidents`;
+    case 'other':
+      return `The fencing of ${node} was not Pacemaker's decision: somebody used ${client.replace(/\.\d+$/, '')} on ${origin}.`;
+    default:
+      return requester satisfies never;
+  }
+}
+
+/** Two of Pacemaker's reasons say nothing to somebody who does not know Pacemaker. */
+function explainReason(reason: string): string {
+  if (reason.endsWith(' failed there')) return ' Usually the stop of that resource has failed or hung.';
+  return reason === 'node is unclean'
+    ? ' Usually the node did not join in time when the cluster started.'
+    : '';
 }
 
 /** Each step of a node begins when the one before it ends. */
@@ -106,8 +177,8 @@ function describeResult(
   instances: Report['instances'],
   first: Step | undefined,
 ): string {
-  const { endedMs, nodes, isRehearsal } = record;
-  if (isRehearsal) return 'This was a rehearsal.';
+  const { endedMs, nodes } = record;
+  if (findKind(nodes) === 'rehearsal') return 'This was a rehearsal.';
   if (instances === null)
     return endedMs === null ? 'The recovery is not complete.' : 'Nothing is known about its instances.';
   const seconds = instances.flatMap((instance) => instance.seconds ?? []);
@@ -120,9 +191,8 @@ function describeResult(
   if (seconds.length < instances.length)
     return `${instances.length - seconds.length} of ${all} did not come back.`;
   const time = `${Math.max(...seconds).toFixed(1)} s`;
-  return isDeath(first)
-    ? `${all} ran again after ${time}.`
-    : `${all} ran again ${time} after the failure was proven.`;
+  if (isDeath(first)) return `${all} ran again after ${time}.`;
+  return `${all} ran again ${time} after ${first === 'fenced' ? 'the fencing' : 'the failure was noticed'}.`;
 }
 
 function isDeath(step: Step | undefined): boolean {
@@ -147,9 +217,11 @@ function listLeft(
   return [...homes].map((node) => `To return the instances of ${node}: gnt-ha readmit --bring-back ${node}`);
 }
 
-/** For example `h3.example.org failed at 2026-11-21 18:00:30 UTC`. */
-export function describeFailure({ nodes, atMs, steps }: Report): string {
-  return `${listSome(nodes)} ${isDeath(steps[0]?.step) ? 'failed at' : 'had failed by'} ${formatTime(atMs)}`;
+/** For example `h3.example.org failed at 2026-11-21 18:00:30 UTC`. A node may have failed long before its fencing. */
+export function describeFailure({ kind, what, atMs, steps }: Report): string {
+  const first = steps[0]?.step;
+  const isExact = isDeath(first) || (first === 'fenced' && kind !== 'failure');
+  return `${what} ${isExact ? 'at' : 'no later than'} ${formatTime(atMs)}`;
 }
 
 export function describeStep({ step, node }: ReportStep): string {
@@ -170,10 +242,15 @@ export function describeStep({ step, node }: ReportStep): string {
 }
 
 export function describeInstance({ instance, to, now }: ReportInstance): string {
-  const then = to === null ? `${instance} is not started` : `${instance} runs on ${to}`;
-  const isSame =
-    now === null || (to === null ? now.state === 'down' : now.state === 'running' && now.node === to);
-  return isSame ? then : `${then}; now it is ${now.state} on ${now.node}`;
+  if (to !== null) {
+    const isSame = now === null || (now.state === 'running' && now.node === to);
+    return `${instance} runs on ${to}${isSame ? '' : `; now it is ${now.state} on ${now.node}`}`;
+  }
+  // The record is older than `now`. So only `now` can say that the instance does not run.
+  if (now === null || now.state === 'unknown') return `${instance} was not seen running again`;
+  if (now.state === 'down') return `${instance} is not started`;
+  if (now.state === 'busy') return `${instance} is on ${now.node}, and a job of Ganeti works on it`;
+  return `${instance} is ${now.state} on ${now.node} now`;
 }
 
 /** Formats the report. Beyond `maxInstances` it leaves out the fastest instances. */
@@ -185,6 +262,7 @@ export function formatReport(report: Report, maxInstances = Number.POSITIVE_INFI
     `${(seconds === null ? '-' : `${seconds.toFixed(1)} s`).padStart(9)}  ${text}`;
   return [
     `${describeFailure(report)}. ${report.result}`,
+    ...report.notes,
     '',
     ...steps.map((step) => row(step.seconds, describeStep(step))),
     ...(hidden === 0 ? [] : [row(null, `${formatCount(hidden, 'instance')} left out here: gnt-ha report`)]),

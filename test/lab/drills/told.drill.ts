@@ -115,6 +115,11 @@ async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number)
   const other = master === 'h2' ? 'h3' : 'h2';
   const report = v.parse(REPORT_SHAPE, JSON.parse(await gntHa(master, 'report', '-o', 'json')));
   assert.match(report.result, /^2 instances ran again after/);
+  assert.match(
+    report.notes.join(),
+    /^Pacemaker's reason to fence h1\S*: "peer is no longer part of the cluster"/,
+  );
+  await page.getByText('peer is no longer part of the cluster').waitFor();
   assert.deepEqual(
     report.steps.map(({ step }) => step),
     ['died', 'noticed', 'fenced', 'master', 'offline'],

@@ -6,7 +6,9 @@ import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { answerWithReports, REPORTS_HOOK } from '../../../src/incidents/kept-reports.ts';
 import { GUESTS_HOOK } from '../../../src/instances/node-hook.ts';
+import { FENCED_HOOK } from '../../../src/report/fencing-reason.ts';
 import { answerWithLogbook, LOGBOOK_HOOK } from '../../../src/report/logbook.ts';
+import { FENCING_REASONS_DIR } from '../world/disk.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
 import type { TcpAnswer } from '../world/world.ts';
 import { type Configuration, masterOf } from './config.ts';
@@ -114,6 +116,10 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
     case '/node_verify':
       return { time: [Math.floor(wallMs / 1000), (wallMs % 1000) * 1000] };
     case '/hooks_runner': {
+      if (argument === FENCED_HOOK) {
+        const read = to.host.disk.read(`${FENCING_REASONS_DIR}/${Object(vars).GANETI_MAINTD_REQUEST}`);
+        return [[`${FENCED_HOOK}-post.d/ganeti-ha`, 2, read.kind === 'text' ? read.text : '']];
+      }
       const output =
         argument === GUESTS_HOOK
           ? runGuestsHook(ganeti, to, vars)

@@ -9,9 +9,12 @@ import {
   downStatus,
   type FencingEvent,
   fullMembers,
+  getRecord,
   type Member,
   markChanged,
+  type NodeStatus,
   type Partition,
+  RESOURCES,
   runningMembers,
 } from './model.ts';
 
@@ -84,6 +87,17 @@ export async function fence(
   return outcome.ok;
 }
 
+/** The words that Pacemaker's scheduler logs with a fencing. */
+export function findFencingReason(status: NodeStatus | undefined): string {
+  if (status?.seen !== true) return 'node is unclean';
+  if (!status.inCcm)
+    return status.member.isRemote
+      ? 'remote connection is unrecoverable'
+      : 'peer is no longer part of the cluster';
+  const failed = RESOURCES.find((resource) => getRecord(status.history, resource).stopFailed);
+  return failed === undefined ? 'peer process is no longer available' : `${failed} failed there`;
+}
+
 /** If the device fails, Pacemaker waits for the watchdog. That always succeeds, whatever the node does. */
 async function askLevels(
   { world, faults, fenceMs, configuration: { watchdogMs } }: Cluster,
@@ -121,7 +135,7 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
     if (target === undefined || outcome?.ok !== true) return exited(1, '', 'Failed: no answer');
     return exited(target.host.on && outcome.effect !== false ? 0 : 2, '');
   });
-  cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node] }) => {
+  cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node, , tag] }) => {
     if (option === '--list')
       return exited(0, cluster.configuration.fenceDevices ? '<item name="device">bmc</item>' : '');
     const origin = cluster.members.find((member) => member.host === host);
@@ -129,7 +143,8 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
     const action = { '--fence': 'off', '--unfence': 'on' }[option];
     if (origin === undefined || target === undefined || action === undefined)
       return exited(64, '', 'not simulated');
-    const client = `stonith_admin.${host.nextPid()}`;
+    // With a tag, Pacemaker 2.1.5 loses the name of the program.
+    const client = `${tag === undefined ? 'stonith_admin' : `(null).${tag}`}.${host.nextPid()}`;
     return exited((await fence(cluster, { origin, target, action, client }, watcher)) ? 0 : 1, '');
   });
 }

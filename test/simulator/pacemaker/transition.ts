@@ -1,7 +1,8 @@
 // Runs the actions of one plan of the scheduler, in Pacemaker's order.
 
+import { FENCING_REASONS_DIR } from '../world/disk.ts';
 import { callAgent, type NotificationBatch, notifyAll, stopMonitor } from './executor.ts';
-import { type FencingWatcher, fence } from './fencer.ts';
+import { type FencingWatcher, fence, findFencingReason } from './fencer.ts';
 import {
   type CallResult,
   type Cluster,
@@ -104,6 +105,7 @@ export class Transition {
     const underWay = partition.fencingNow.get(name);
     if (underWay !== undefined) return await underWay;
     if (dc === undefined || target === undefined) return false;
+    dc.host.disk.put(`${FENCING_REASONS_DIR}/${name}`, findFencingReason(partition.nodes.get(name)));
     const client = `pacemaker-controld.${100 + dc.id}`;
     const order = { origin: dc, target, action: this.#cluster.configuration.stonithAction, client };
     const done = fence(this.#cluster, order, {

@@ -182,3 +182,6 @@ function countNames(folders: Map<string, Map<string, number>>, path: string, cha
     if (end === 0) return;
   }
 }
+
+/** Stands for Pacemaker's log: for each node a file with the last reason of this host's scheduler to fence it. */
+export const FENCING_REASONS_DIR = '/var/log/pacemaker/reasons';

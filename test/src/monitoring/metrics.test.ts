@@ -6,10 +6,11 @@ import { answerRequest, type Shown } from '../../../src/monitoring/http.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { METRICS, metricsText } from '../../../src/monitoring/metrics.ts';
 import { REASONS } from '../../../src/ocf/reasons.ts';
+import type { FailureRecord } from '../../../src/report/records.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW } from '../cluster/rules/small-snapshot.ts';
 import { clusterOf, instance, NOW_MS } from '../repair/small-cluster.ts';
-import { DIED_MS, failureOf } from '../report/records.ts';
+import { DIED_MS, failureOf, fencingBy } from '../report/records.ts';
 import { afterPass, clusterView, lineOf, viewOf } from './views.ts';
 
 const SAMPLE = /^([a-z_]+)\{((?:[a-z_]+="(?:[^"\\\n]|\\[\\"n])*",?)+)\} (-?[\d.]+)$/;
@@ -255,11 +256,22 @@ it('the metrics say what the nodes report about instances', () => {
 
 it('the metrics have the last failure, and its duration only if all instances came back', () => {
   assertHas(print(clusterView({}, { failures: [failureOf()] })), {
-    'ganeti_ha_last_failure_timestamp_seconds node="b"': DIED_MS / 1_000,
+    'ganeti_ha_last_failure_timestamp_seconds node="b",kind="failure"': DIED_MS / 1_000,
     ganeti_ha_last_recovery_seconds: 30,
   });
   const instances = [{ instance: 'web', from: 'b', to: null, runningMs: null }];
   assertHas(print(clusterView({}, { failures: [failureOf({ instances })] })), {
     ganeti_ha_last_recovery_seconds: undefined,
   });
+});
+
+it('the metrics call a fencing no failure, and a rehearsal neither counts nor hides the failure before it', () => {
+  const listLast = (...failures: FailureRecord[]) =>
+    Object.keys(print(clusterView({}, { failures })))
+      .filter((series) => series.startsWith('ganeti_ha_last_failure'))
+      .map((series) => /kind="\w+"/.exec(series)?.[0]);
+  const rehearsal = fencingBy('(null).ganeti-ha-rehearsal.606');
+  assert.deepEqual(listLast(fencingBy('stonith_admin.606')), ['kind="fencing"']);
+  assert.deepEqual(listLast(rehearsal), []);
+  assert.deepEqual(listLast(failureOf(), rehearsal), ['kind="failure"']);
 });

@@ -10,7 +10,7 @@ import { mergeLogbooks } from '../../../src/report/rules/logbook.ts';
 import { formatReport, makeReport } from '../../../src/report/rules/report.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
 import { clusterView, lineOf } from '../monitoring/views.ts';
-import { DIED_MS, failureOf, messageOf } from './records.ts';
+import { DIED_MS, failedNodeOf, failureOf, fencingBy, messageOf } from './records.ts';
 
 const logbookOf = (given: Partial<Logbook>): Logbook => ({ failures: [], messages: [], ...given });
 
@@ -84,6 +84,7 @@ describe('a report', () => {
     assert.equal(
       formatReport(makeReport(failureOf(), healthWith('a'))),
       `b failed at 2026-11-21 03:00:00 UTC. 1 instance ran again after 30.0 s.
+Pacemaker's reason to fence b: "peer is no longer part of the cluster".
 
     0.0 s  b stops answering
     7.0 s  Corosync notices that b is gone
@@ -96,6 +97,42 @@ left for you:
   To return the instances of b: gnt-ha readmit --bring-back b
 `,
     );
+  });
+
+  it('says that the reason for a fencing is not known, and has no time of death then', () => {
+    const text = formatReport(makeReport(fencingBy('pacemaker-controld.108'), undefined));
+    assert.match(
+      text,
+      /^b was fenced at 2026-11-21 03:00:09 UTC\. 1 instance ran again 21\.0 s after the fencing\./,
+    );
+    assert.match(text, /reason to fence b is not known\. Search Pacemaker's log on a /);
+    assert.doesNotMatch(text, /failed|stops answering/);
+  });
+
+  it('is no rehearsal if another node has failed during one', () => {
+    const rehearsal = fencingBy('(null).ganeti-ha-rehearsal.606');
+    const { kind, what } = makeReport(
+      { ...rehearsal, nodes: [...rehearsal.nodes, failedNodeOf({ node: 'c' })] },
+      undefined,
+    );
+    assert.deepEqual(
+      [makeReport(rehearsal, undefined).kind, kind, what],
+      ['rehearsal', 'failure', 'b was fenced and c failed'],
+    );
+  });
+
+  it('says that an instance is not started only while it is seen down', () => {
+    const instances = [{ instance: 'web', from: 'b', to: null, runningMs: null }];
+    const lines = (['down', 'busy', 'running', 'unknown'] as const).map((state) => {
+      const { health } = clusterView({}, { instances: [lineOf('web', { node: 'a', state })] });
+      return /- {2}(web .*)/.exec(formatReport(makeReport(failureOf({ instances }), health)))?.[1];
+    });
+    assert.deepEqual(lines, [
+      'web is not started',
+      'web is on a, and a job of Ganeti works on it',
+      'web is running on a now',
+      'web was not seen running again',
+    ]);
   });
 
   it('says where an instance runs now, if it has moved since', () => {

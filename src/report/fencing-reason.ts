@@ -1,0 +1,48 @@
+// Asks why Pacemaker fences a node.
+
+import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
+import type { Env } from '../env/env.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import { runHookOn } from '../ganeti/noded.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { findRequesterOf } from '../pacemaker/fencing.ts';
+import { readRingAgeMs } from '../pacemaker/membership.ts';
+import type { FailedNode } from './records.ts';
+
+/** The name of the hook, below `/etc/ganeti/hooks`. */
+export const FENCED_HOOK = 'maintd-fenced';
+
+/** The first notification waits for the answer. */
+const TIMEOUT_MS = 5_000;
+
+/** A decision is older than the last change of the membership at most by the time that a fencing takes. */
+const FENCING_MS = 600_000;
+
+/**
+ * Returns Pacemaker's reasons, by Ganeti's name of the fenced node. Only the node whose scheduler has decided knows a
+ * reason, in its log. The fencing history has none, and a fencing erases the failed actions of its node (2.1.5, 3.0.0).
+ */
+export async function askForReasons(
+  env: Env,
+  failed: readonly FailedNode[],
+  cluster: ClusterSnapshot,
+  { nodeList, primaryIps }: Ssconf,
+): Promise<ReadonlyMap<string, string>> {
+  const reasons = new Map<string, string>();
+  const ringAgeMs = readRingAgeMs(env);
+  const maxAgeSeconds = Math.round((FENCING_MS + (Number.isFinite(ringAgeMs) ? ringAgeMs : 0)) / 1_000);
+  const ask = async ({ node, request }: FailedNode): Promise<void> => {
+    if (request === null || findRequesterOf(request.client) !== 'pacemaker') return;
+    const origin = nodeList.find((other) => pacemakerNameOf(cluster.names, other) === request.origin);
+    if (origin === undefined || findNodeState(cluster, origin) !== 'member') return;
+    const [address, name] = [primaryIps.get(origin), pacemakerNameOf(cluster.names, node)];
+    if (address === undefined || name === undefined) return;
+    const vars = { GANETI_MAINTD_REQUEST: name, GANETI_MAINTD_MAX_AGE: String(maxAgeSeconds) };
+    const answer = await runHookOn(env, address, FENCED_HOOK, vars, TIMEOUT_MS);
+    if (answer.kind === 'failed')
+      env.log('warning', `${origin} did not say why ${node} is fenced: ${answer.message}`);
+    else if (answer.output) reasons.set(node, answer.output);
+  };
+  await Promise.all(failed.map(ask));
+  return reasons;
+}
