@@ -1,4 +1,5 @@
 # Alerts for Prometheus. All nodes may report the same numbers, so each rule joins them by cluster.
+# A rule adds numbers up within one source first: an older source has the same fault or instance in another state.
 # `page` is the page of the documentation that explains the alert.
 groups:
   - name: ganeti-ha
@@ -22,12 +23,12 @@ groups:
           page: /usr/share/ganeti-ha/docs/monitoring.md
 
       - alert: GanetiHaFailover
-        # Also if all went well: the node stays off until somebody looks.
-        expr: time() - max by (cluster, node) (ganeti_ha_last_failure_timestamp_seconds) < 3600
+        # Also if all went well: the node stays off until somebody looks. A rehearsal is not in this metric.
+        expr: time() - max by (cluster, node, kind) (ganeti_ha_last_failure_timestamp_seconds) < 3600
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} of {{ $labels.cluster }} has failed"
+          summary: "{{ $labels.node }} of {{ $labels.cluster }} {{ if eq $labels.kind `failure` }}has failed{{ else }}was fenced{{ end }}"
           description: "The report says what was done, and what is left for you. Run on the master: gnt-ha report"
           page: /usr/share/ganeti-ha/docs/after-a-failure.md
 
@@ -62,7 +63,10 @@ groups:
           page: /usr/share/ganeti-ha/docs/reasons/GNH109.md
 
       - alert: GanetiHaNoSuccessor
-        expr: max by (cluster) (ganeti_ha_successors) == 0
+        # During a maintenance or a rehearsal, GanetiHaProtectionLowered comes after an hour instead. So does the mail.
+        expr: >-
+          max by (cluster) (ganeti_ha_successors) == 0
+          unless on (cluster) ganeti_ha_protection_lowered{code=~"GNH33[56]"}
         for: 10m
         labels:
           severity: warning
@@ -135,7 +139,7 @@ groups:
 
       - alert: GanetiHaInstancesDown
         # A failover passes through several of these states, and ends within this time.
-        expr: sum by (cluster) (max by (cluster, state) (ganeti_ha_observed_instances{state=~"down|paused|unknown"})) > 0
+        expr: max by (cluster) (sum without (state) (ganeti_ha_observed_instances{state=~"down|paused|unknown"})) > 0
         for: 5m
         labels:
           severity: critical
@@ -196,7 +200,7 @@ groups:
           page: /usr/share/ganeti-ha/docs/reasons/GNH409.md
 
       - alert: GanetiHaIncident
-        expr: sum by (cluster) (max by (cluster, status) (ganeti_ha_incidents{status=~"noted|pending|failed"})) > 0
+        expr: max by (cluster) (sum without (status) (ganeti_ha_incidents{status=~"noted|pending|failed"})) > 0
         labels:
           severity: warning
         annotations:
@@ -205,11 +209,14 @@ groups:
           page: /usr/share/ganeti-ha/docs/reasons/GNH420.md
 
       - alert: GanetiHaProblem
-        # Not for the problems that have an alert of their own.
+        # Not for the problems that have an alert of their own, nor for a node that is away as planned.
         expr: >-
           max by (cluster, code, reason) (ganeti_ha_problem{
             code!~"GNH(102|109|30[3-6]|309|32[0-4]|33[56]|345|347|375|378|40[189]|41[345]|420|43[035])"
           }) == 1
+          unless on (cluster, code) (
+            ganeti_ha_problem{code=~"GNH(330|376)"} and on (cluster) ganeti_ha_protection_lowered{code=~"GNH33[56]"}
+          )
         for: 10m
         labels:
           severity: warning

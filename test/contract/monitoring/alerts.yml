@@ -306,13 +306,13 @@ tests:
   - name: a failover went well
     interval: 1m
     input_series:
-      - series: 'ganeti_ha_last_failure_timestamp_seconds{cluster="c1",node="h3"}'
+      - series: 'ganeti_ha_last_failure_timestamp_seconds{cluster="c1",node="h3",kind="failure"}'
         values: '_x10 540x100'
     alert_rule_test:
       - alertname: GanetiHaFailover
         eval_time: 11m
         exp_alerts:
-          - exp_labels: {cluster: c1, node: h3, severity: warning}
+          - exp_labels: {cluster: c1, node: h3, kind: failure, severity: warning}
             exp_annotations:
               summary: "h3 of c1 has failed"
               description: "The report says what was done, and what is left for you. Run on the master: gnt-ha report"
@@ -455,3 +455,69 @@ tests:
               summary: "ganeti-maintd of c1 has completed no pass for 15 minutes"
               description: "After a failure no instance would start on another node. Run on the master: gnt-ha check"
               page: /usr/share/ganeti-ha/docs/reasons/GNH409.md
+  - name: a node that was fenced has not failed
+    interval: 1m
+    input_series:
+      - series: 'ganeti_ha_last_failure_timestamp_seconds{cluster="c1",node="h3",kind="fencing"}'
+        values: '0x10'
+    alert_rule_test:
+      - alertname: GanetiHaFailover
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {cluster: c1, node: h3, kind: fencing, severity: warning}
+            exp_annotations:
+              summary: "h3 of c1 was fenced"
+              description: "The report says what was done, and what is left for you. Run on the master: gnt-ha report"
+              page: "/usr/share/ganeti-ha/docs/after-a-failure.md"
+  - name: the daemon and an older textfile have one fault and one instance in different states
+    interval: 1m
+    input_series:
+      - series: 'ganeti_ha_incidents{cluster="c1",job="ganeti-ha",instance="m",status="pending"}'
+        values: '1x10'
+      - series: 'ganeti_ha_incidents{cluster="c1",job="node",instance="h1",status="noted"}'
+        values: '1x10'
+      - series: 'ganeti_ha_observed_instances{cluster="c1",job="ganeti-ha",instance="m",state="down"}'
+        values: '1x10'
+      - series: 'ganeti_ha_observed_instances{cluster="c1",job="node",instance="h1",state="unknown"}'
+        values: '1x10'
+    alert_rule_test:
+      - alertname: GanetiHaIncident
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: c1, severity: warning}
+            exp_annotations:
+              summary: "1 faults of nodes are open in c1"
+              description: "A node says that its hardware fails. Run on the master: gnt-ha incidents"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH420.md"
+      - alertname: GanetiHaInstancesDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: c1, severity: critical}
+            exp_annotations:
+              summary: "1 instances of c1 should run, but no node says that they do"
+              description: "Run on the master: gnt-ha repair status"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH433.md"
+  - name: the node of a rehearsal is away for half an hour, and stays away after its end
+    interval: 1m
+    input_series:
+      - series: 'ganeti_ha_protection_lowered{cluster="c1",code="GNH336",reason="rehearsal"}'
+        values: '1x30 stale'
+      - series: 'ganeti_ha_problem{cluster="c1",code="GNH376",reason="node is down"}'
+        values: '1x60'
+      - series: 'ganeti_ha_successors{cluster="c1"}'
+        values: '0x60'
+    alert_rule_test:
+      - alertname: GanetiHaProblem
+        eval_time: 30m
+        exp_alerts: []
+      - alertname: GanetiHaNoSuccessor
+        eval_time: 30m
+        exp_alerts: []
+      - alertname: GanetiHaProblem
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {cluster: c1, code: GNH376, reason: node is down, severity: warning}
+            exp_annotations:
+              summary: "c1: node is down"
+              description: "The page of GNH376 says what to do. Run on the master: gnt-ha status"
+              page: "/usr/share/ganeti-ha/docs/reasons/GNH376.md"
