@@ -4,6 +4,8 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env, Outcome } from '../env/env.ts';
 import { type InstanceJob, queryMoves } from '../ganeti/instances.ts';
 import { type LuxiResult, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import type { RepairFacts } from '../repair/facts.ts';
+import type { LogEvent } from '../state/event-log.ts';
 import { type BalancingFacts, planBalancing } from './rules.ts';
 
 export type BalancingResult =
@@ -62,6 +64,25 @@ export async function balance(env: Env, input: Omit<BalancingFacts, 'moved'>): P
   });
   return { kind: 'ran', jobs: [...jobs], failures };
 }
+
+/** Says which instance each of these jobs moves, and where. `facts`: from before the jobs. Leaves out unknown jobs. */
+export async function describeMoves(env: Env, jobs: readonly number[], facts: RepairFacts) {
+  const moves = jobs.length === 0 ? undefined : await loadMoves(env);
+  return (moves?.kind === 'ok' ? moves.value : []).flatMap((job): readonly BalancedEvent[] => {
+    const moved = facts.instances.find(({ name }) => job.instances.includes(name));
+    if (!jobs.includes(job.id) || moved === undefined) return [];
+    const { opcodes, status } = job;
+    const to = opcodes.includes('OP_INSTANCE_REPLACE_DISKS') ? undefined : (job.target ?? moved.secondary);
+    const step = to === undefined ? 'move' : opcodes.includes('OP_INSTANCE_MIGRATE') ? 'migrate' : 'failover';
+    return [{
+      event: 'balanced', instance: moved.name, job: job.id, from: moved.primary,
+      ...(to !== undefined && { to }), step,
+      ...((status === 'failed' || status === 'canceled') && { hasFailed: true }),
+    }];
+  });
+}
+
+type BalancedEvent = Extract<LogEvent, { event: 'balanced' }>;
 
 function loadMoves(env: Env): Promise<LuxiResult<readonly InstanceJob[]>> {
   const options = luxiOptions(30_000, 5_000);

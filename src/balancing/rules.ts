@@ -1,6 +1,8 @@
 // Reads the settings of balancing from the cluster tags, and decides when hbal runs and what it may move.
 
 import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
+import { formatTime } from '../env/format.ts';
+import { findEvacuation } from '../state/incident-tags.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';
 import { readBehindSince } from '../instances/rules/mirror.ts';
 import type { RepairFacts, RepairInstance, RepairPlan } from '../repair/facts.ts';
@@ -135,10 +137,15 @@ export function planBalancing(input: BalancingFacts): BalancingPlan {
     : { kind: 'run', runs };
 }
 
-/** Returns why nothing at all may be moved. */
+export const REPAIRS_STOPPED = 'repairs are paused, switched off or not possible now';
+
+/** Returns why nothing at all may be moved. The page shows it, so it has only names and numbers. */
 function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string | undefined {
   const { nowMs, stopped, jobs } = facts;
-  if (stopped !== undefined) return stopped;
+  // `stopped` may quote the reason of a pause, which the page must not show.
+  if (stopped !== undefined) return REPAIRS_STOPPED;
+  const emptied = [...facts.nodes.values()].find(({ tags }) => findEvacuation(tags) !== undefined);
+  if (emptied !== undefined) return `${emptied.name} has reported a fault, and is being emptied`;
   const open = plan.instances.find(({ state, action }) => state === 'pending' || action.kind !== 'none');
   if (open !== undefined) return `the repair of ${open.instance} has not ended`;
   const busy = jobs.find(({ status, instances }) => status === 'unfinished' && instances.length > 0);
@@ -156,9 +163,10 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
     ({ observed }) => !isObservedHealthy(observed.state.kind, observed.mirror),
   );
   if (unwell !== undefined) return `the nodes do not report ${unwell.name} as healthy`;
+  const intervalMs = settings.intervalSeconds * 1_000;
   // The clock may have been set back.
-  return Math.abs(nowMs - lastMs) < settings.intervalSeconds * 1_000
-    ? `the last balancing, or the start of the daemon, was less than ${settings.intervalSeconds} s ago`
+  return Math.abs(nowMs - lastMs) < intervalMs
+    ? `the next run of hbal is not due before ${formatTime(lastMs + intervalMs)}`
     : undefined;
 }
 

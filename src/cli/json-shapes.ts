@@ -178,6 +178,7 @@ export const STATUS_SHAPE = v.strictObject({
       withoutTag: v.nullable(COUNT),
     }),
   ),
+  balancing: v.nullable(v.string()),
   failure: v.nullable(v.pick(REPORT_SHAPE, ['id', 'atMs', 'kind', 'nodes', 'what', 'result'])),
   gaps: v.array(v.string()),
   last: v.array(ENTRY),

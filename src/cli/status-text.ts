@@ -50,6 +50,7 @@ function listClusterLines(status: Status, nowMs: number): readonly (readonly [st
     ['instances', summarizeInstances(instances)],
     ['repairs', counts.map(([name, count]) => `${count} ${name}`).join(', ')],
     ['jobs', (jobs ?? []).map(({ id, status: stage, summary }) => `${id} ${stage} ${summary}`).join('; ')],
+    ['balancing', status.balancing ?? ''],
     ['pause', pauseText(pauses ?? [])],
     ['limit', limit === null ? '' : limitText(limit, mayFail)],
     [failure?.kind ?? '', failed === null ? '' : `${failed} See: gnt-ha report`],

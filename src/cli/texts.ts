@@ -18,6 +18,10 @@ export function isAbout(entry: LogEntry, node: string): boolean {
       return entry.blocked.includes(node);
     case 'master-taken':
       return entry.from === node || entry.to === node;
+    case 'master-handed-over':
+      return entry.to === node;
+    case 'balanced':
+      return [entry.instance, entry.from, entry.to].includes(node);
     case 'repair-started':
     case 'repair-blocked':
       return entry.instances.includes(node) || entry.text.includes(node);

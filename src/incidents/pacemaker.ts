@@ -102,7 +102,7 @@ export async function requestSwitchover(
   const record: Switchovers = { tried: [...tried, to], atMs: env.clock.now(), open };
   const written = env.files.write(SWITCHOVERS, JSON.stringify(record));
   if (written.kind === 'failed') return written;
-  appendEvents(env, 'maintd', [{ event: 'master-handed-over', text }]);
+  appendEvents(env, 'maintd', [{ event: 'master-handed-over', to, text }]);
   return await setAttributeOf(env, open.node, open.name, open.value, TIMEOUT_MS);
 }
 

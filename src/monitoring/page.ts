@@ -41,6 +41,7 @@ ${problemList(health.problems)}
 ${incidentSection(view)}
 ${failures.slice(-1).map((failure) => failureSection(failure, health, shorten, nowMs))}
 ${nodeSection(view, shorten)}
+${view.repairs?.balancing === undefined ? [] : html`<p>Balancing is ${messageHtml(view.repairs.balancing)}</p>`}
 ${eventSection(view, shorten)}
 <footer>For programs: <a href="1/status">incidents</a>, <a href="metrics">metrics</a>. More on ${masterNode}: <code>gnt-ha status</code></footer>`,
   );

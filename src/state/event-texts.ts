@@ -48,8 +48,6 @@ export function logEntryText(entry: LogEntry): string {
       return `${entry.nodes.join(', ')}: job ${entry.job}, redist-conf: ${entry.text}`;
     case 'master-ip-submitted':
       return `${entry.node}: job ${entry.job}, master IP: ${entry.text}`;
-    case 'master-taken':
-      return `master role from ${entry.from} to ${entry.to}: ${entry.text}`;
     case 'mass-failure':
       return entry.state === 'on'
         ? `more nodes failed than the offline limit allows, blocked: ${entry.blocked.join(', ')}`
@@ -57,7 +55,7 @@ export function logEntryText(entry: LogEntry): string {
     case 'problem':
       return `${entry.code} ${entry.text}`;
     default:
-      return maintenanceEventText(entry) ?? otherEventText(entry);
+      return masterEventText(entry) ?? maintenanceEventText(entry) ?? otherEventText(entry);
   }
 }
 
@@ -68,18 +66,38 @@ export function outlineEntry(entry: LogEntry): string {
     'nodes' in entry ? entry.nodes : [],
     'instance' in entry ? entry.instance : [],
     'instances' in entry ? instancesText(entry) : [],
-    'to' in entry ? entry.to : [],
+    'blocked' in entry ? entry.blocked : [],
   ].flat();
   const facts = [
     entry.event.replaceAll('-', ' '),
     'code' in entry ? entry.code : [],
     'rule' in entry ? entry.rule : [],
     'step' in entry ? stepText(entry.step) : [],
+    'from' in entry ? `from ${entry.from}` : [],
+    'to' in entry && entry.to !== undefined ? `to ${entry.to}` : [],
     'did' in entry ? entry.did : [],
     'outcome' in entry ? entry.outcome : [],
     'job' in entry && entry.job !== undefined ? `job ${entry.job}` : [],
   ].flat();
   return `${names.length === 0 ? '' : `${names.join(', ')}: `}${facts.join(', ')}`;
+}
+
+/** Describes an entry about the master role. Undefined for other entries. */
+function masterEventText(entry: LogEntry): string | undefined {
+  switch (entry.event) {
+    case 'master-taken':
+      return `master role from ${entry.from} to ${entry.to}: ${entry.text}`;
+    case 'master-handed-over':
+      return `this node hands the master role over to ${entry.to}: ${entry.text}`;
+    case 'master-stepped-down':
+      return `this node gives up the master role: ${entry.text}`;
+    case 'queue-drained':
+      return `Ganeti's job queue is drained, and takes no new jobs: ${entry.text}`;
+    case 'queue-undrained':
+      return `Ganeti's job queue takes jobs again: ${entry.text}`;
+    default:
+      return undefined;
+  }
 }
 
 /** Describes an entry about repairs, balancing or faults. Undefined for other entries. */
@@ -98,12 +116,18 @@ function maintenanceEventText(entry: LogEntry): string | undefined {
     case 'instance':
       return instanceEventText(entry);
     case 'balanced':
-      return `jobs ${entry.jobs.join(', ')}: instances move to nodes with less load`;
+      return balancedText(entry);
     case 'incident':
       return `${entry.node}: fault ${entry.outcome}, job ${entry.job}: ${entry.text}`;
     default:
       return undefined;
   }
+}
+
+function balancedText({ instance, job, from, to, step, hasFailed }: LogEntry & { event: 'balanced' }): string {
+  const verb = step === 'migrate' ? 'migrates' : 'fails over';
+  const move = to === undefined ? `on ${from} gets its disks copied to other nodes` : `${verb} from ${from} to ${to}`;
+  return `${instance} ${move} (balancing): job ${job}${hasFailed === true ? ' has FAILED' : ''}`;
 }
 
 /** A newer version may have logged a step that this version does not know. Its name is then printed unchanged. */

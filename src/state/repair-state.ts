@@ -23,6 +23,8 @@ export interface RepairState {
   readonly reasons: readonly UnresolvedProblem[];
   /** Faults that nodes reported. */
   readonly incidents: readonly Incident[];
+  /** What balancing does or waits for, in names and numbers only. Missing if balancing is off. */
+  readonly balancing?: string | undefined;
 }
 
 /** What the nodes said about the instances. */
@@ -113,6 +115,7 @@ export function readRepairState(
     observed: isOptional(isObject),
     reasons: Array.isArray,
     incidents: Array.isArray,
+    balancing: isOptional(isText),
   });
   if (state === undefined || !isOwnerRunning(env, state.owner)) return undefined;
   const nowMs = env.clock.now();

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
-import { type BalancingResult, balance } from '../../../src/balancing/balance.ts';
+import { type BalancingResult, balance, describeMoves } from '../../../src/balancing/balance.ts';
 import {
   type BalanceSettings,
   type BalancingFacts,
@@ -14,6 +14,7 @@ import type { Env } from '../../../src/env/env.ts';
 import { LUXI_SOCKET } from '../../../src/env/paths.ts';
 import { realEnv } from '../../../src/env/real.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
+import { logEntryText } from '../../../src/state/event-texts.ts';
 import type { ClusterOpcode } from '../../luxi-cluster/opcode.ts';
 import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
 import { scriptRoot } from '../env/scripts.ts';
@@ -108,6 +109,11 @@ function decide(facts: RepairFacts, rest: Partial<BalancingFacts> = {}): Balanci
 function excluded(plan: BalancingPlan): string | undefined {
   const args = plan.kind === 'run' ? plan.runs[0]?.args : undefined;
   return args?.[args.indexOf('--exclude-instances') + 1];
+}
+
+function withNodeTag(facts: RepairFacts, name: string, tag: string): RepairFacts {
+  const node = facts.nodes.get(name) ?? assert.fail(name);
+  return { ...facts, nodes: new Map(facts.nodes).set(name, { ...node, tags: [tag] }) };
 }
 
 describe('hbal', () => {
@@ -205,7 +211,7 @@ describe('hbal', () => {
     ],
     [
       'the last balancing has just ended',
-      /less than 600 s ago/,
+      /^the next run of hbal is not due before /,
       clusterOf([web]),
       { lastMs: clusterOf([]).nowMs - 599_000 },
     ],
@@ -225,6 +231,11 @@ describe('hbal', () => {
         state: { kind: 'running', hasRuntime: true },
         mirror: 'syncing',
       }),
+    ],
+    [
+      'a node is emptied because of a fault',
+      /^h4\.lab\.test has reported a fault/,
+      withNodeTag(clusterOf([web]), 'h4.lab.test', `maintd:event:${'0'.repeat(36)}:evacuate:1`),
     ],
     ['no instance may move', nothing, clusterOf([web]), { moved: new Set(['web']) }],
     ['there is no instance', nothing, clusterOf([])],
@@ -294,6 +305,19 @@ balancing(
     assert.match(lines('/calls').at(-1) ?? '', /^-L -X .* --exclude-instances a\.lab\.test$/);
   },
 );
+
+balancing('each move is told with its instance and its nodes', 'true', async ({ queue }, _, env) => {
+  const facts = clusterOf([movable('a.lab.test'), movable('b.lab.test')]);
+  const jobs = [
+    queue.submit([{ ...migration('a.lab.test'), target_node: 'h4.lab.test' }]),
+    queue.submit([{ OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: 'b.lab.test' }]),
+  ];
+  const events = await describeMoves(env, jobs, facts);
+  assert.deepEqual(events.map((event) => logEntryText({ at: 0, trigger: 'maintd', ...event })), [
+    'a.lab.test migrates from h3.lab.test to h4.lab.test (balancing): job 1',
+    'b.lab.test on h3.lab.test gets its disks copied to other nodes (balancing): job 2 has FAILED',
+  ]);
+});
 
 balancing('hbal may find nothing to move', 'echo "No solution found"', async (_, run) => {
   assert.deepEqual(await run(), { kind: 'ran', jobs: [], failures: [] });

@@ -42,7 +42,7 @@ for (const [entry, text] of ENTRIES) {
     assert.equal(entryText({ ...AT, ...entry }), `2026-11-21 11:12:57 UTC  ${text}  [monitor]`));
 }
 
-test('each event of the event log has its own format, unless it has only a text', () => {
+test('each event of the event log has its own format', () => {
   const source = readFileSync(join(import.meta.dirname, '../../../src/state/event-log.ts'), 'utf8');
   const events = new Set(
     [...source.matchAll(/event: ((?:'[a-z-]+'(?: \| )?)+)/g)].flatMap(([, names = '']) => names.split(' | ')),
@@ -51,13 +51,7 @@ test('each event of the event log has its own format, unless it has only a text'
   const file = readFileSync(join(import.meta.dirname, '../../../src/state/event-texts.ts'), 'utf8');
   const words = file.slice(file.indexOf('export function logEntryText'));
   const unreported = [...events].filter((name) => !words.includes(`case ${name}:`));
-  // These events have only a text, so they need no format of their own.
-  assert.deepEqual(unreported.sort(), [
-    "'master-handed-over'",
-    "'master-stepped-down'",
-    "'queue-drained'",
-    "'queue-undrained'",
-  ]);
+  assert.deepEqual(unreported, []);
 });
 
 test('an invalid timestamp is printed as an unknown time', () => {

@@ -126,6 +126,11 @@ describe('the page shows', () => {
     assert.deepEqual(bars, ['0.0 0.0', '0.0 23.3', '23.3 6.7', '30.0 11.0', '41.0 25.7', '66.7 33.3']);
   });
 
+  it('why balancing waits', () => {
+    const repairs = { ...NO_REPAIRS, atMs: NOW_MS, balancing: 'on; it waits, because job 7 works on web' };
+    assert.match(textOf(seenOf({ repairs })), /\nBalancing is on; it waits, because job 7 works on web\n/);
+  });
+
   it('that the last pass is too old', () => {
     // A healthy cluster is checked every five minutes, and a check may take a while.
     const quiet = seenOf({ repairs: { ...NO_REPAIRS, atMs: NOW_MS } });
