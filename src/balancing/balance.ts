@@ -74,11 +74,17 @@ export async function describeMoves(env: Env, jobs: readonly number[], facts: Re
     const { opcodes, status } = job;
     const to = opcodes.includes('OP_INSTANCE_REPLACE_DISKS') ? undefined : (job.target ?? moved.secondary);
     const step = to === undefined ? 'move' : opcodes.includes('OP_INSTANCE_MIGRATE') ? 'migrate' : 'failover';
-    return [{
-      event: 'balanced', instance: moved.name, job: job.id, from: moved.primary,
-      ...(to !== undefined && { to }), step,
-      ...((status === 'failed' || status === 'canceled') && { hasFailed: true }),
-    }];
+    return [
+      {
+        event: 'balanced',
+        instance: moved.name,
+        job: job.id,
+        from: moved.primary,
+        ...(to !== undefined && { to }),
+        step,
+        ...((status === 'failed' || status === 'canceled') && { hasFailed: true }),
+      },
+    ];
   });
 }
 

@@ -2,13 +2,13 @@
 
 import { describeUnusedTag, type NumberSetting, readNumberTags } from '../cluster/rules/settings.ts';
 import { formatTime } from '../env/format.ts';
-import { findEvacuation } from '../state/incident-tags.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';
 import { readBehindSince } from '../instances/rules/mirror.ts';
 import type { RepairFacts, RepairInstance, RepairPlan } from '../repair/facts.ts';
 import { groupOnlineNodes, STORAGE } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
 import { readRepairTagState } from '../repair/tags.ts';
+import { findEvacuation } from '../state/incident-tags.ts';
 
 /** Each job of the daemon has this in its reason trail (Ganeti's doc/design-repaird.rst). */
 export const JOB_MARK = 'gnt:daemon:maintd';

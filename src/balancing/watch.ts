@@ -65,9 +65,13 @@ async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'moved'>): Pr
   const { jobs, failures } = result;
   const events = await describeMoves(env, jobs, input.facts);
   logEvents(env, 'maintd', events);
-  for (const event of events) env.log('info', logEntryText({ at: env.clock.now(), trigger: 'maintd', ...event }));
+  for (const event of events)
+    env.log('info', logEntryText({ at: env.clock.now(), trigger: 'maintd', ...event }));
   for (const job of jobs.filter((id) => !events.some((event) => event.job === id)))
-    env.log('warning', `luxid did not say which instance the balancing moves with job ${job}. See: gnt-job info ${job}`);
+    env.log(
+      'warning',
+      `luxid did not say which instance the balancing moves with job ${job}. See: gnt-job info ${job}`,
+    );
   for (const failure of failures) env.log('warning', failure);
   if (failures.length > 0) return FAILED;
   return jobs.length === 0

@@ -8,7 +8,7 @@ import { describeProtection, sortByUrgency, summarizeInstances } from '../health
 import type { DecisionJson } from './inspection.ts';
 import type { STATUS_SHAPE } from './json-shapes.ts';
 import { formatSection } from './shared.ts';
-import { decisionText } from './why.ts';
+import { outlineDecision } from './why.ts';
 
 type Frozen<T> = unknown extends T ? T : { readonly [Key in keyof T]: Frozen<T[Key]> };
 
@@ -85,7 +85,11 @@ function limitText(
 function listNodes({ nodes, instances }: Status): readonly string[] {
   const byNode = Map.groupBy(instances ?? [], ({ node }) => node);
   const rows = nodes.map(({ node, pacemaker, ganeti, state, pending }) => {
-    const notes = [state === 'member' ? [] : state, pending.kind === 'nothing' ? [] : decisionText(pending)];
+    const see = pending.kind === 'blocked' || pending.kind === 'wait' ? `; see: gnt-ha why ${node}` : '';
+    const notes = [
+      state === 'member' ? [] : state,
+      pending.kind === 'nothing' ? [] : outlineDecision(pending) + see,
+    ];
     const count = instances === null ? '?' : String(byNode.get(node)?.length ?? 0);
     return [node, pacemaker, ganeti, count, notes.flat().join(', ')];
   });

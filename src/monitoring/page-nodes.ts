@@ -1,4 +1,4 @@
-// The nodes as cards, each with its instances. What needs a look comes first, and what is well is folded in a large cluster.
+// The nodes as cards, each with its instances. In a large cluster the cards that need a look come first, and what is well is folded.
 
 import { type InstanceHealth, isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
@@ -17,7 +17,8 @@ const STATE_TONES: Readonly<Record<InstanceHealth['state'], Tone>> = {
   running: 'good',
 };
 
-const BY_URGENCY: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'idle'];
+/** Up to this many cards keep their places, because a reader sees all of them at once. */
+const MAX_FIXED_CARDS = 12;
 
 /** How many instances a card shows without a click. In a larger cluster it shows only those that are not well. */
 const MAX_OPEN = { card: 8, cluster: 60 } as const;
@@ -56,10 +57,11 @@ function listCards({ plan, snapshot, health }: ShownCluster): readonly Card[] {
       instances: health.instances && (byNode.get(node) ?? []),
     };
   });
-  const rank = ({ tone, instances }: Card): number =>
-    Math.min(
-      ...[tone, ...(instances ?? []).slice(0, 1).map(toneOf)].map((shown) => BY_URGENCY.indexOf(shown)),
-    );
+  const rank = ({ tone, instances }: Card): number => {
+    const tones = [tone, ...(instances ?? []).slice(0, 1).map(({ state }) => STATE_TONES[state])];
+    if (cards.length <= MAX_FIXED_CARDS || tones.includes('bad')) return 0;
+    return tones.includes('warn') ? 1 : 2;
+  };
   return cards.sort(
     (left, right) => rank(left) - rank(right) || left.node.localeCompare(right.node, 'en', { numeric: true }),
   );

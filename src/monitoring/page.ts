@@ -6,6 +6,7 @@ import type { Health, Problem } from '../health/rules/health.ts';
 import { outlineProblem, summarizeInstances } from '../health/texts.ts';
 import { nextPassIn } from '../repair/summary.ts';
 import { outlineEntry } from '../state/event-texts.ts';
+import { describeReaction } from '../state/incident-tags.ts';
 import { type Html, html, messageHtml, shortenNames, type Tone } from './html.ts';
 import type { ShownCluster } from './metric.ts';
 import { failureSection } from './page-failure.ts';
@@ -70,10 +71,10 @@ function problemList(problems: readonly Problem[]): Html {
 }
 
 function incidentSection({ repairs }: ShownCluster): readonly Html[] {
-  const items = (repairs?.incidents ?? []).map(({ node, action, status, jobs, tag }) => {
-    const details = [action ?? [], jobs.length === 0 ? [] : `jobs: ${jobs.join(', ')}`, `tag: ${tag}`].flat();
-    return html`<li><b>${node}</b> ${status} <small>${details.join('; ')}</small></li>`;
-  });
+  const items = (repairs?.incidents ?? []).map(
+    (incident) =>
+      html`<li><b>${incident.node}</b>: ${describeReaction(incident)}. <small>See: <code>gnt-ha incidents</code></small></li>`,
+  );
   return items.length === 0
     ? []
     : [html`<section><h2>Faults that nodes reported</h2><ul>${items}</ul></section>`];

@@ -124,9 +124,17 @@ function maintenanceEventText(entry: LogEntry): string | undefined {
   }
 }
 
-function balancedText({ instance, job, from, to, step, hasFailed }: LogEntry & { event: 'balanced' }): string {
+function balancedText({
+  instance,
+  job,
+  from,
+  to,
+  step,
+  hasFailed,
+}: LogEntry & { event: 'balanced' }): string {
   const verb = step === 'migrate' ? 'migrates' : 'fails over';
-  const move = to === undefined ? `on ${from} gets its disks copied to other nodes` : `${verb} from ${from} to ${to}`;
+  const move =
+    to === undefined ? `on ${from} gets its disks copied to other nodes` : `${verb} from ${from} to ${to}`;
   return `${instance} ${move} (balancing): job ${job}${hasFailed === true ? ' has FAILED' : ''}`;
 }
 

@@ -53,6 +53,19 @@ export interface Incident {
   readonly text: string;
 }
 
+/** Says how far the reaction to a fault is. It quotes no script, so the page may show it. */
+export function describeReaction({ uuid, status }: Pick<Incident, 'uuid' | 'status'>): string {
+  const isLive = isLiveRepairId(uuid);
+  const texts: Readonly<Record<IncidentStatus, string>> = {
+    noted: 'nothing is done about the fault yet',
+    pending: isLive ? 'its repair command runs, or waits for its turn' : 'its instances move to other nodes',
+    completed: isLive ? 'its repair command has succeeded' : 'its instances have left it',
+    failed: isLive ? 'its repair has failed' : 'the node could not be emptied',
+    canceled: 'an administrator has cancelled the reaction to the fault',
+  };
+  return texts[status];
+}
+
 /** Longer details would hide the lines around them. The JSON output has all. */
 const MAX_DETAILS_LENGTH = 300;
 

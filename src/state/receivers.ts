@@ -26,3 +26,13 @@ export function listReceivers(env: Env): { receivers: string[]; refusals: string
     refusals: checked.flatMap(({ safety }) => (safety.kind === 'failed' ? [safety.message] : [])),
   };
 }
+
+/** Names a receiver of `gnt-ha setup` by its address, and another one by its file. A URL may have a secret after its host. */
+export function describeReceiver({ files }: Pick<Env, 'files'>, name: string): string {
+  const read = files.read(`${NOTIFY_DIR}/${name}`);
+  const [, variable, value = ''] =
+    /^(TO|URL)='([^']*)' exec /m.exec(read.kind === 'text' ? read.text : '') ?? [];
+  const host = URL.parse(value)?.host;
+  if (variable === 'TO') return `${name} (mail to ${value})`;
+  return variable === 'URL' && host !== undefined ? `${name} (the webhook at ${host})` : name;
+}

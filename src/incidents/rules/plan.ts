@@ -4,6 +4,7 @@ import type { Reason } from '../../ocf/result.ts';
 import type { BlockReason, InstancePlan, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import {
+  describeReaction,
   type FaultReport,
   findEvacuation,
   findFencing,
@@ -168,14 +169,14 @@ function describeTag(tag: IncidentTag, node: string, text: string): Omit<Inciden
         action: undefined,
         status,
         tag: tag.tag,
-        text: `done. When ${node} is healthy: ${remove}`,
+        text: `${describeReaction(tag)}. When ${node} is healthy, run: ${remove}`,
       };
     case 'failed': {
-      const reported = `failed. Why: gnt-ha history ${node}. When ${node} is healthy: ${remove}`;
+      const reported = `${describeReaction(tag)}. To see why: gnt-ha history ${node}. When ${node} is healthy, run: ${remove}`;
       return { uuid, node, action: undefined, status, tag: tag.tag, text: reported };
     }
     case 'canceled': {
-      const reported = `ignored as long as ${node} reports it. To react to it again: ${remove}`;
+      const reported = `the fault is ignored as long as ${node} reports it. To react to it again: ${remove}`;
       return { uuid, node, action: undefined, status, tag: tag.tag, text: reported };
     }
     default:

@@ -106,7 +106,10 @@ step('before setup each command says once what to do, and setup ends with the ch
   // The README's second port is that of a second link.
   const [, port = ''] = /UDP ports (\d+) and/.exec(readFileSync(join(projectDir, 'README.md'), 'utf8')) ?? [];
   assert.deepEqual(sockets.match(/(?<=:)\d+(?= )/g), [port]);
-  await lab.exec('h2', ['gnt-ha', 'notify', '--test']);
+  assert.match(
+    (await lab.exec('h2', ['gnt-ha', 'notify', '--test'])).stdout,
+    /\(mail to \S+\) has taken the message/,
+  );
   assert.match((await waitForMessages(1)).text, /test from h2/);
 });
 

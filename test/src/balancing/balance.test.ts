@@ -313,10 +313,13 @@ balancing('each move is told with its instance and its nodes', 'true', async ({ 
     queue.submit([{ OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: 'b.lab.test' }]),
   ];
   const events = await describeMoves(env, jobs, facts);
-  assert.deepEqual(events.map((event) => logEntryText({ at: 0, trigger: 'maintd', ...event })), [
-    'a.lab.test migrates from h3.lab.test to h4.lab.test (balancing): job 1',
-    'b.lab.test on h3.lab.test gets its disks copied to other nodes (balancing): job 2 has FAILED',
-  ]);
+  assert.deepEqual(
+    events.map((event) => logEntryText({ at: 0, trigger: 'maintd', ...event })),
+    [
+      'a.lab.test migrates from h3.lab.test to h4.lab.test (balancing): job 1',
+      'b.lab.test on h3.lab.test gets its disks copied to other nodes (balancing): job 2 has FAILED',
+    ],
+  );
 });
 
 balancing('hbal may find nothing to move', 'echo "No solution found"', async (_, run) => {

@@ -11,7 +11,7 @@ import { statusPage } from '../../../src/monitoring/page.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW_MS } from '../repair/small-cluster.ts';
 import { failureOf } from '../report/records.ts';
-import { clusterView, INCIDENT, lineOf, viewOf } from './views.ts';
+import { clusterView, INCIDENT, largeView, lineOf, viewOf } from './views.ts';
 
 function get(path: HttpPath, view: Shown = viewOf()): HttpAnswer {
   return answerRequest(path, view, NOW_MS);
@@ -104,17 +104,22 @@ describe('the page shows', () => {
       text,
       /\nGNH376\nb is down, and offline in Ganeti\. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back b\./,
     );
-    assert.ok(text.indexOf('\nb\nfenced, offline\n') < text.indexOf('\na\nmaster\n'));
+  });
+
+  it('a few nodes always in the same order, and of many nodes the failed one first', () => {
+    const few = textOf(clusterView({ state: 'fenced fencing-proven', node: { offline: true } }));
+    assert.match(few, /\na\nmaster\n.*\nb\nfenced, offline\n/s);
+    assert.match(textOf(largeView()), /\nnode77\nfenced, offline\n.*\nnode1\n/s);
   });
 
   it('only the title of a problem that may quote somebody', () => {
     assert.match(textOf(seenOf()), /\nGNH401\nrepair failed\. See: gnt-ha status\n/);
   });
 
-  it('incidents with their jobs and tag', () => {
+  it('what is done about each fault', () => {
     assert.match(
       textOf(seenOf()),
-      /\nh2\.lab\.test\npending\nevacuate; jobs: 18; tag: maintd:repairready:6f1c/,
+      /\nh2\.lab\.test\n: its instances move to other nodes\.\nSee: gnt-ha incidents\n/,
     );
   });
 

@@ -2,7 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { listReceivers } from '../../../src/state/receivers.ts';
+import { NOTIFY_DIR } from '../../../src/env/paths.ts';
+import { describeReceiver, listReceivers } from '../../../src/state/receivers.ts';
+import { makeDisk } from '../../simulator/world/disk.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
 const machine = scopedMachine();
@@ -14,4 +16,15 @@ it('a script with a dot in its name is refused with a reason, and a backup witho
     receivers: [],
     refusals: ['/etc/ganeti-ha/notify.d/pager.sh needs a name of only letters, digits, - and _'],
   });
+});
+
+it('a receiver of setup is named with its address, but without the secrets of a URL', () => {
+  const files = makeDisk(() => 0);
+  files.put(`${NOTIFY_DIR}/a`, "#!/bin/sh\nTO='ops@example.org' exec mail\n");
+  files.put(`${NOTIFY_DIR}/b`, "#!/bin/sh\nURL='https://me:SECRET@chat.example.org/SECRET' exec webhook\n");
+  files.put(`${NOTIFY_DIR}/c`, '#!/bin/sh\n');
+  assert.deepEqual(
+    ['a', 'b', 'c'].map((name) => describeReceiver({ files }, name)),
+    ['a (mail to ops@example.org)', 'b (the webhook at chat.example.org)', 'c'],
+  );
 });
