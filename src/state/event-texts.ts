@@ -88,7 +88,7 @@ function masterEventText(entry: LogEntry): string | undefined {
     case 'master-taken':
       return `master role from ${entry.from} to ${entry.to}: ${entry.text}`;
     case 'master-handed-over':
-      return `this node hands the master role over to ${entry.to}: ${entry.text}`;
+      return entry.text;
     case 'master-stepped-down':
       return `this node gives up the master role: ${entry.text}`;
     case 'queue-drained':

@@ -179,8 +179,8 @@ function describeResult(
 ): string {
   const { endedMs, nodes } = record;
   if (findKind(nodes) === 'rehearsal') return 'This was a rehearsal.';
-  if (instances === null)
-    return endedMs === null ? 'The recovery is not complete.' : 'Nothing is known about its instances.';
+  if (endedMs === null && !instances?.length) return 'The recovery is not complete.';
+  if (instances === null) return 'Nothing is known about its instances.';
   const seconds = instances.flatMap((instance) => instance.seconds ?? []);
   const all = formatCount(instances.length, 'instance');
   if (endedMs === null) return `The recovery is not complete: ${seconds.length} of ${all} started so far.`;
