@@ -80,6 +80,8 @@ drill(
     const expected = await recover(scene, third);
     assertNeverAway(client, 'shop');
     await waitForStatus(lab, /GNH436 .*gnt-instance reboot shop/);
+    const { stdout: report } = await lab.exec(master, ['gnt-ha', 'report']);
+    assert.match(report, /No instance had to be started\.\n.*\nshop\S* kept running/);
     await lab.exec(master, ['gnt-instance', 'reboot', '--shutdown-timeout=0', 'shop'], { timeoutMs: 90_000 });
     return expected;
   },

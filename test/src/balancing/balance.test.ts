@@ -189,7 +189,11 @@ describe('hbal', () => {
   const allowed = { clusterTags: [`${P}failover`] };
   const nothing = /^no instance may move/;
   const waits: readonly (readonly [string, RegExp, RepairFacts, Partial<BalancingFacts>?])[] = [
-    ['repairs are paused', /^repairs are paused, switched off or not possible now$/, clusterOf([web], { stopped: 'paused by root' })],
+    [
+      'repairs are paused',
+      /^repairs are paused, switched off or not possible now$/,
+      clusterOf([web], { stopped: 'paused by root' }),
+    ],
     ['a repair starts', /^the repair of db has/, clusterOf([web, instance('db')], allowed)],
     [
       'a repair is pending',
