@@ -86,7 +86,7 @@ function findNewFailure(
     (entry) =>
       entry.event === 'offline-submitted' && entry.node === node && entry.at > sinceMs && entry.at <= nowMs,
   );
-  const fencedMs = findFencingTime(node, sinceMs, facts);
+  const fencedMs = findFirstFencing(node, sinceMs, facts)?.completedMs ?? null;
   // The time of a fencing comes from another clock, so it is no sign by itself.
   const wasMaster = fencedMs !== null && taken?.from === node && taken.atMs > sinceMs;
   const state = findNodeState(cluster, node);
@@ -132,7 +132,8 @@ function findRequest(node: string, sinceMs: number, facts: FailureFacts): Failed
       completedMs >= ringMs - WHOLE_SECOND_MS &&
       findRequesterOf(client) === 'pacemaker',
   );
-  const event = tried ?? pending ?? (isRecent ? last : undefined);
+  // A second fencing only repeats the proof. Scenario: `a-report-gives-the-cause-of-the-first-fencing`.
+  const event = tried ?? findFirstFencing(node, sinceMs, facts) ?? pending ?? (isRecent ? last : undefined);
   return event === undefined
     ? null
     : { client: event.client, origin: event.origin, reason: reasons.get(node) ?? null };
@@ -142,14 +143,14 @@ function findRequest(node: string, sinceMs: number, facts: FailureFacts): Failed
 const WHOLE_SECOND_MS = 1_000;
 
 /** Returns the first successful fencing after this time. */
-function findFencingTime(node: string, sinceMs: number, { cluster, nowMs }: FailureFacts): number | null {
+function findFirstFencing(node: string, sinceMs: number, { cluster, nowMs }: FailureFacts) {
   const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
   const name = pacemakerNameOf(cluster.names, node);
-  const times = events.flatMap(({ target, action, status, completedMs = 0 }) => {
+  const fencings = events.filter(({ target, action, status, completedMs = 0 }) => {
     const isFencing = target === name && status === 'success' && action !== 'on';
-    return isFencing && completedMs > sinceMs && completedMs <= nowMs ? [completedMs] : [];
+    return isFencing && completedMs > sinceMs && completedMs <= nowMs;
   });
-  return times.length === 0 ? null : Math.min(...times);
+  return fencings.toSorted((left, right) => (left.completedMs ?? 0) - (right.completedMs ?? 0))[0];
 }
 
 function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord {
@@ -174,7 +175,7 @@ function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: Failur
   // The clock of the node that did the fencing may be wrong.
   const fencedMs =
     failed.fencedMs ??
-    findFencingTime(node, (noticedMs ?? seenMs) - WHOLE_SECOND_MS, facts) ??
+    findFirstFencing(node, (noticedMs ?? seenMs) - WHOLE_SECOND_MS, facts)?.completedMs ??
     (state === 'fenced' ? nowMs : null);
   const submitted = entries.findLast((entry) => entry.event === 'offline-submitted' && entry.node === node);
   const jobEndMs = submitted?.event === 'offline-submitted' ? jobEnds.get(submitted.job) : undefined;
