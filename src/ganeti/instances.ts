@@ -116,14 +116,19 @@ export function queryFailedInstanceJobs(call: LuxiCall): Promise<readonly Instan
  * missing, because ganeti-watcher archives them. Throws LuxiError.
  */
 export async function queryMoves(call: LuxiCall, sinceMs: number): Promise<readonly InstanceJob[]> {
-  const statuses = [...UNFINISHED_STATUSES, 'success', 'error', 'canceled'];
-  const jobs = await queryInstanceJobs(
-    call,
-    statuses.map((status) => ['==', 'status', status]),
-  );
+  const jobs = await queryAllInstanceJobs(call);
   const moves = REPAIR_OPCODES.map((name) => `OP_${name}`);
   return jobs.filter(
     ({ opcodes, endedMs = sinceMs }) => endedMs >= sinceMs && opcodes.some((id) => moves.includes(id)),
+  );
+}
+
+/** Returns all jobs that are not archived yet. Throws LuxiError. */
+export function queryAllInstanceJobs(call: LuxiCall): Promise<readonly InstanceJob[]> {
+  const statuses = [...UNFINISHED_STATUSES, 'success', 'error', 'canceled'];
+  return queryInstanceJobs(
+    call,
+    statuses.map((status) => ['==', 'status', status]),
   );
 }
 

@@ -27,6 +27,8 @@ export interface Guest {
   /** The hypervisor's own word for its state, or why that is not known. */
   readonly detail: string;
   readonly transferMs?: number | undefined;
+  /** Only KVM has it. */
+  readonly pid?: number | undefined;
   /** False if Ganeti has no runtime file for it on this node. */
   readonly hasRuntime?: boolean | undefined;
   /** Both ends of one of its DRBD disks are primary. Only a migration does that. */

@@ -21,6 +21,8 @@ const QEMU_STATE = v.object({
   transferMs: v.optional(v.number()),
   /** Whether Ganeti has its runtime file on this node. */
   hasRuntime: v.boolean(),
+  /** From its pid file. Another number means that the guest was started again. */
+  pid: v.optional(v.number()),
 });
 
 export type QemuState = v.InferOutput<typeof QEMU_STATE>;
@@ -100,9 +102,12 @@ async function askQemu(env: Env, name: string): Promise<QemuState | undefined> {
   connected.value.close();
   if (!parsed.success) return undefined;
   const [, { status: migration, 'total-time': transferMs }, { status }] = parsed.output;
+  const pidFile = env.files.read(`${KVM_DIR}/pid/${name}`);
+  const pid = pidFile.kind === 'text' ? Number(pidFile.text) : 0;
   return {
     name,
     status,
+    ...(Number.isSafeInteger(pid) && pid > 0 && { pid }),
     ...(migration === undefined ? {} : { migration }),
     ...(transferMs === undefined ? {} : { transferMs }),
     hasRuntime: env.files.stat(`${KVM_DIR}/conf/${name}.runtime`).kind === 'file',

@@ -63,7 +63,10 @@ export function needsHealth({ failures }: Logbook, nowMs: number): boolean {
 
 /** Returns the logbook with the new messages, and the times for the next call. */
 export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts) {
-  const logbook = before.failures.reduce((book, failure) => announceFailure(book, failure, facts), before);
+  const logbook = before.failures.reduce(
+    (book, failure) => announceFailure(book, failure, facts),
+    announceRestarts(before, facts),
+  );
   const { health, uptimeMs } = facts;
   if (health === undefined) return { logbook, times };
   const keys = listKeys(health);
@@ -199,6 +202,48 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
   if (next === notified) return logbook;
   const noted: FailureRecord = { ...failure, serial: failure.serial + 1, notified: next };
   return { ...logbook, failures: logbook.failures.map((known) => (known.id === id ? noted : known)) };
+}
+
+/** Guests that crash together start one after the other. `apart`: the least time between two such messages. */
+const RESTARTS_MS = { quiet: 20_000, max: 120_000, apart: 600_000 } as const;
+
+/** One message for all guests that run again after their first crash. Further crashes are a problem: GNH437. */
+function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
+  const ageOf = (atMs: number): number => Math.abs(facts.nowMs - atMs);
+  const untold = logbook.crashes.filter(({ isTold }) => !isTold);
+  const news = untold.flatMap(({ restart, ...crash }) => (restart === null ? [] : [{ ...crash, restart }]));
+  const [first] = news;
+  if (first === undefined) return logbook;
+  const isQuiet = untold.every(({ atMs, restart }) => ageOf(restart?.atMs ?? atMs) >= RESTARTS_MS.quiet);
+  const isOverdue = news.some(({ atMs, count }) => count > 1 || ageOf(atMs) >= RESTARTS_MS.max);
+  const isTooSoon = logbook.messages.some(
+    ({ event, atMs }) => event === 'restarted' && ageOf(atMs) < RESTARTS_MS.apart,
+  );
+  if (isTooSoon || !(isQuiet || isOverdue)) return logbook;
+  const lines = news
+    .slice(0, MAX.instances)
+    .map(
+      ({ instance, node, atMs, restart }) =>
+        `${instance} crashed on ${node} at ${formatTime(atMs)}, and was started again on ${restart.node}.`,
+    );
+  const more =
+    news.length > lines.length ? [`So did ${news.length - lines.length} more. See: gnt-ha history`] : [];
+  const names = news.map(({ instance }) => instance);
+  const draft = {
+    id: `${first.atMs}-${first.instance}-restarted`,
+    event: 'restarted' as const,
+    subject: `restarted after a crash: ${listSome(names)}`,
+    text: [
+      ...lines,
+      ...more,
+      'Another crash of the same guest within a day is reported as a problem.',
+      '',
+    ].join('\n'),
+  };
+  const crashes = logbook.crashes.map((crash) =>
+    names.includes(crash.instance) ? { ...crash, isTold: true } : crash,
+  );
+  return addMessage({ ...logbook, crashes }, draft, facts);
 }
 
 function describeState({ state, instances }: ClusterHealth, { host, nowMs }: NotifyFacts): string {

@@ -130,6 +130,7 @@ export const REASONS = {
   GNH434: 'no failover: the other copy is old',
   GNH435: 'a mirror is behind',
   GNH436: 'Ganeti has no runtime file of a guest',
+  GNH437: 'a guest crashes again and again',
   GNH450: 'most nodes report the same fault',
   GNH451: 'the master reports a fault, and keeps its role',
   GNH452: 'a node has lost its storage, and is not fenced',

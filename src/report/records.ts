@@ -1,4 +1,4 @@
-// The types of the logbook: the last failures, and the notifications about them and about problems.
+// The types of the logbook: the last failures and crashes, and the notifications about them and about problems.
 
 import * as v from 'valibot';
 
@@ -60,7 +60,20 @@ const FAILURE = v.object({
   notified: v.picklist(['nothing', 'failed', 'recovered']),
 });
 
-export const MESSAGE_EVENTS = ['failed', 'recovered', 'attention', 'resolved', 'test'] as const;
+const CRASH = v.object({
+  instance: v.string(),
+  /** Where its last crash was, and when it was noticed. */
+  node: v.string(),
+  atMs: TIME,
+  /** How many crashes it has had, each within a day of the one before. */
+  count: v.number(),
+  /** Where and when it was seen running after its last crash. */
+  restart: v.nullable(v.object({ node: v.string(), atMs: TIME })),
+  /** A message has told the first restart of these crashes. */
+  isTold: v.boolean(),
+});
+
+export const MESSAGE_EVENTS = ['failed', 'recovered', 'restarted', 'attention', 'resolved', 'test'] as const;
 
 const MESSAGE = v.object({
   id: v.string(),
@@ -78,7 +91,11 @@ const MESSAGE = v.object({
   waitsFor: TEXTS,
 });
 
-export const LOGBOOK = v.object({ failures: v.array(FAILURE), messages: v.array(MESSAGE) });
+export const LOGBOOK = v.object({
+  failures: v.array(FAILURE),
+  crashes: v.optional(v.array(CRASH), []),
+  messages: v.array(MESSAGE),
+});
 
 export type FailedNode = v.InferOutput<typeof FAILED_NODE>;
 
@@ -87,7 +104,10 @@ export type HitInstance = v.InferOutput<typeof HIT_INSTANCE>;
 /** Nodes that fail before the recovery has ended belong to the same failure. */
 export type FailureRecord = v.InferOutput<typeof FAILURE>;
 
+/** There is at most one for each instance. */
+export type CrashRecord = v.InferOutput<typeof CRASH>;
+
 export type Message = v.InferOutput<typeof MESSAGE>;
 
-/** Both lists have the newest last. */
+/** All lists have the newest last. */
 export type Logbook = v.InferOutput<typeof LOGBOOK>;

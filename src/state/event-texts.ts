@@ -115,6 +115,8 @@ function maintenanceEventText(entry: LogEntry): string | undefined {
       return `${instancesText(entry)}: not repaired (${entry.rule}): ${entry.text}`;
     case 'instance':
       return instanceEventText(entry);
+    case 'crashed':
+      return `${entry.instance}: ${entry.text}`;
     case 'balanced':
       return balancedText(entry);
     case 'incident':

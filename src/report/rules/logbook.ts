@@ -1,8 +1,8 @@
 // Merges two copies of the logbook, and keeps it small.
 
-import type { FailureRecord, Logbook, Message } from '../records.ts';
+import type { CrashRecord, FailureRecord, Logbook, Message } from '../records.ts';
 
-const MAX = { failures: 20, messages: 60, characters: 400_000 } as const;
+const MAX = { failures: 20, crashes: 500, messages: 60, characters: 400_000 } as const;
 
 /** An old and a new master that each saw a node fail within this time saw the same failure. */
 const SAME_FAILURE_MS = 300_000;
@@ -30,6 +30,7 @@ export function mergeLogbooks(own: Logbook, other: Logbook): Logbook {
   ];
   return shrink({
     failures: failures.sort((left, right) => left.seenMs - right.seenMs).slice(-MAX.failures),
+    crashes: mergeCrashes([...own.crashes, ...other.crashes]).slice(-MAX.crashes),
     messages: messages.sort((left, right) => left.atMs - right.atMs),
   });
 }
@@ -43,6 +44,19 @@ function isSameFailure(left: FailureRecord, right: FailureRecord): boolean {
   return isSameNode && !hadReturned && second.seenMs - first.seenMs < SAME_FAILURE_MS;
 }
 
+/** Of each instance the record of its last crash counts, in the copy that knows most about it. */
+function mergeCrashes(records: readonly CrashRecord[]): CrashRecord[] {
+  const progress = ({ restart, isTold }: CrashRecord): number => Number(restart !== null) + Number(isTold);
+  const oldestFirst = records.toSorted(
+    (left, right) =>
+      left.atMs - right.atMs ||
+      left.instance.localeCompare(right.instance) ||
+      progress(left) - progress(right),
+  );
+  const newest = new Map(oldestFirst.map(({ instance }, index) => [instance, index]));
+  return oldestFirst.filter(({ instance }, index) => newest.get(instance) === index);
+}
+
 function mergeMessage(message: Message, others: readonly Message[]): Message {
   const { open, waitsFor } = others.find(({ id }) => id === message.id) ?? message;
   return {
@@ -53,13 +67,13 @@ function mergeMessage(message: Message, others: readonly Message[]): Message {
 }
 
 /** Drops the oldest entries. Messages that are done go first, and the newest failure stays. */
-function shrink({ failures, messages }: Logbook): Logbook {
+function shrink(logbook: Logbook): Logbook {
+  const { failures, messages } = logbook;
   const hasTooMany = messages.length > MAX.messages;
-  if (!hasTooMany && JSON.stringify([failures, messages]).length <= MAX.characters)
-    return { failures, messages };
+  if (!hasTooMany && JSON.stringify([failures, messages]).length <= MAX.characters) return logbook;
   const done = messages.find(({ open, waitsFor }) => open.length + waitsFor.length === 0);
-  if (!hasTooMany && failures.length > 1) return shrink({ failures: failures.slice(1), messages });
+  if (!hasTooMany && failures.length > 1) return shrink({ ...logbook, failures: failures.slice(1) });
   const dropped = done ?? messages[0];
-  if (dropped === undefined) return { failures, messages };
-  return shrink({ failures, messages: messages.filter((message) => message !== dropped) });
+  if (dropped === undefined) return logbook;
+  return shrink({ ...logbook, messages: messages.filter((message) => message !== dropped) });
 }

@@ -1,10 +1,11 @@
 // Real guests that stop on a node that runs: starts fail, the node reboots, a user shuts a guest down.
 
 import assert from 'node:assert/strict';
+import { MAINTD_PID_FILE, NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { qemuStates, shutDownFromInside } from '../guests/guests.ts';
 import { instances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { bootAndWait, waitUntilHealthy } from './drill-lab.ts';
+import { bootAndWait, bringBack, waitUntilHealthy } from './drill-lab.ts';
 import {
   allowStarts,
   assertNeverAway,
@@ -13,10 +14,48 @@ import {
   killQemu,
   maintain,
   runWatcher,
+  waitForStatus,
+  waitUntilSettled,
 } from './guest-drills.ts';
 import { holdJobs, releaseWithoutDaemon } from './held-jobs.ts';
 
+const RECEIVER = `${NOTIFY_DIR}/drill`;
+
+const MESSAGES = '/run/messages';
+
+const DAEMON_PID = `$(cut -d' ' -f1 ${MAINTD_PID_FILE})`;
+
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
+
+// This comes first: a crash of an earlier drill would count, too.
+drill(
+  'the first restart of a guest is told, and its second crash is a problem, although the watcher has started it',
+  { shop: 'third' },
+  async ({ lab, client, master, third }) => {
+    const receiver = `#!/bin/sh\necho "$GANETI_HA_EVENT $GANETI_HA_SUBJECT" >>${MESSAGES}\n`;
+    await lab.exec(master, `mkdir -p ${NOTIFY_DIR}; cat >${RECEIVER}; chmod 755 ${RECEIVER}`, {
+      input: receiver,
+    });
+    await waitForStatus(lab, /1 protected/);
+    await lab.exec(master, ['gnt-instance', 'reboot', '--shutdown-timeout=0', 'shop'], { timeoutMs: 90_000 });
+    await client.waitUntilHeard('shop');
+    await passOnce(lab, master);
+    await killQemu(lab, third, 'shop');
+    await lab.waitFor('the message', () => lab.exec(master, ['test', '-s', MESSAGES]), 120_000, 2_000);
+    await waitForStatus(lab, /^cluster +healthy/m);
+    await lab.exec(master, `kill -STOP ${DAEMON_PID}`);
+    await killQemu(lab, third, 'shop');
+    await runWatcher(lab, master);
+    await lab.exec(master, `kill -CONT ${DAEMON_PID}`);
+    await passOnce(lab, master);
+    await waitForStatus(lab, /1 protected.*GNH437 shop\S+ keeps crashing: 2 times/s);
+    const history = await lab.exec(master, ['gnt-ha', 'history']);
+    assert.match(history.stdout, /has crashed on \S+; ganeti-watcher/);
+    const messages = await lab.exec(master, `cat ${MESSAGES}; rm ${RECEIVER}`);
+    assert.equal(messages.stdout.match(/^restarted .*after a crash: shop/gm)?.length, 1);
+    return {};
+  },
+);
 
 drill(
   'a guest that does not start on its node moves after three starts',
@@ -85,6 +124,32 @@ drill(
     return {};
   },
 );
+
+drill(
+  'a guest that starts nowhere for a while is started afterwards, and still fails over',
+  { shop: 'third', wiki: 'master' },
+  async ({ lab, client, second, third }) => {
+    for (const host of lab.hosts) await breakStarts(lab, host);
+    await killQemu(lab, third, 'shop');
+    await waitForStatus(lab, /GNH401 shop/, 180_000);
+    for (const host of lab.hosts) await allowStarts(lab, host);
+    await client.waitUntilHeard('shop', { timeoutMs: 150_000 });
+    assert.doesNotMatch(await waitForStatus(lab, /^shop\S+ +\S+ +running +protected/m), /GNH401/);
+    const host = (await instances(lab)).get('shop')?.host ?? second;
+    await lab.kill(host);
+    assert.notEqual(await client.waitUntilHeard('shop', { timeoutMs: 150_000 }), host);
+    await waitUntilSettled(lab, client, ['shop', 'wiki']);
+    await bringBack(lab, host);
+    return { fenced: [host], offlined: [host] };
+  },
+);
+
+/** A change of Ganeti's configuration starts a pass. Otherwise the daemon may see a new process only after five minutes. */
+async function passOnce(lab: Lab, master: string): Promise<void> {
+  await lab.exec(master, 'gnt-cluster add-tags drill && gnt-cluster remove-tags drill', {
+    timeoutMs: 60_000,
+  });
+}
 
 /** QEMU gets the socket for ganeti-kvmd only at its start. The watcher starts that daemon. */
 async function detectShutdownsOfShop(lab: Lab, master: string, host: string): Promise<void> {

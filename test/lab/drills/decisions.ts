@@ -109,6 +109,7 @@ function decisionOf(entry: EventLine): Decision | undefined {
     case 'repair-cancelled':
     case 'balanced':
     // It is about an instance, and no decision on a node.
+    case 'crashed':
     case 'instance':
       return undefined;
     default:

@@ -5,7 +5,7 @@ import { instanceOfDisk, MIGRATION_PORT, VOLUME_GROUP, volumeOf } from './config
 import { failTransfer, stopGuest } from './guests.ts';
 import { findConnectedEnds, readDrbdStatus } from './mirrors.ts';
 import { readConfig } from './network.ts';
-import type { Ganeti, GanetiHost } from './state.ts';
+import type { Ganeti, GanetiHost, Qemu } from './state.ts';
 
 /** Returns the payload of the answer. Undefined if the call fails, or if it is none of these calls. */
 export function executeGuestCall(
@@ -57,17 +57,30 @@ export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unkn
   );
   for (const [name] of closed) failTransfer(ganeti, ganetiHost, name);
   return {
-    guests: [...ganetiHost.guests].map(([name, { status, migration, transfer }]) => ({
+    guests: [...ganetiHost.guests].map(([name, qemu]) => ({
       name,
-      status,
-      ...(migration === undefined ? {} : { migration }),
-      ...(transfer === undefined ? {} : { transferMs: ganeti.world.clock.now() - transfer.beganMs }),
+      status: qemu.status,
+      pid: pidOf(qemu),
+      ...(qemu.migration === undefined ? {} : { migration: qemu.migration }),
+      ...(qemu.transfer === undefined
+        ? {}
+        : { transferMs: ganeti.world.clock.now() - qemu.transfer.beganMs }),
       hasRuntime: ganetiHost.runtimes.has(name),
     })),
     userDown: [...ganetiHost.userDown],
     twoPrimaries: listTwoPrimaries(ganeti, ganetiHost),
     ...(dead === undefined ? {} : { closed: closed.length }),
   };
+}
+
+const pids = new WeakMap<Qemu, number>();
+
+let lastPid = 0;
+
+/** Each process gets its number when it is first asked. No log shows it. */
+function pidOf(qemu: Qemu): number {
+  if (!pids.has(qemu)) pids.set(qemu, ++lastPid);
+  return pids.get(qemu) ?? 0;
 }
 
 /** The minor of an instance is its place in the configuration: see config-file.ts. */

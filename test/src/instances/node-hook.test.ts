@@ -40,6 +40,13 @@ describe('the report of the guests of a node', () => {
     assert.deepEqual(commands, ['qmp_capabilities', 'query-migrate', 'query-status']);
   });
 
+  it('has the pid of a QEMU', async () => {
+    const machine = scopedMachine();
+    await startQmp(machine, 'web.lab.test', RUNS);
+    machine.put(`${KVM_DIR}/pid/web.lab.test`, '4711\n');
+    assert.deepEqual((await reportGuests(machine.env)).guests, [{ ...RUNNING, pid: 4711 }]);
+  });
+
   it('names the instances that their users have shut down', async () => {
     const machine = scopedMachine();
     for (const file of ['web.lab.test.shutdown', 'db.lab.test.monitor'])

@@ -22,7 +22,7 @@ function run(
   given: Partial<NotifyFacts> = {},
   failures: Logbook['failures'] = [],
 ) {
-  let state = { logbook: { failures, messages: [] } as Logbook, times: NO_TIMES };
+  let state = { logbook: { failures, crashes: [], messages: [] } as Logbook, times: NO_TIMES };
   let nowMs = 0;
   for (const [seconds, health] of phases) {
     for (const endMs = nowMs + seconds * 1_000; nowMs < endMs; nowMs += 20_000) {

@@ -12,7 +12,12 @@ import { makeDisk } from '../../simulator/world/disk.ts';
 import { clusterView, lineOf } from '../monitoring/views.ts';
 import { DIED_MS, failedNodeOf, failureOf, fencingBy, messageOf } from './records.ts';
 
-const logbookOf = (given: Partial<Logbook>): Logbook => ({ failures: [], messages: [], ...given });
+const logbookOf = (given: Partial<Logbook>): Logbook => ({
+  failures: [],
+  crashes: [],
+  messages: [],
+  ...given,
+});
 
 describe('of two copies of the logbook', () => {
   it('one is enough to say that a message was delivered, or that a problem is over', () => {

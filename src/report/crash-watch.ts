@@ -1,0 +1,76 @@
+// The maintenance daemon notes each crash of a guest in the logbook and in the event log.
+
+import type { Env } from '../env/env.ts';
+import { stackOf } from '../env/format.ts';
+import { queryAllInstanceJobs } from '../ganeti/instances.ts';
+import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { createNameExpander } from '../instances/observe.ts';
+import type { Reason } from '../ocf/result.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
+import { logEvents } from '../repair/pass.ts';
+import type { LogEvent } from '../state/event-log.ts';
+import type { OwnLogbook } from './logbook.ts';
+import {
+  type Crash,
+  type EndedGuest,
+  findCrash,
+  findRepeatedCrashes,
+  followGuests,
+  noteCrashes,
+  type SeenGuest,
+} from './rules/crashes.ts';
+
+const LUXI_TIMEOUT_MS = 30_000;
+
+export class CrashWatch {
+  readonly #env: Env;
+  readonly #logbook: OwnLogbook;
+  #work: Promise<void> = Promise.resolve();
+  #seen: ReadonlyMap<string, SeenGuest> = new Map();
+
+  constructor(env: Env, logbook: OwnLogbook) {
+    this.#env = env;
+    this.#logbook = logbook;
+  }
+
+  listProblems({ facts }: RepairSnapshot): readonly Reason[] {
+    return findRepeatedCrashes(this.#logbook.content.crashes, facts);
+  }
+
+  /** Does not wait. Each pass is noted in its turn, so that a restart comes after its crash. */
+  follow(pass: RepairSnapshot): void {
+    this.#work = this.#work
+      .then(() => this.#note(pass))
+      .catch((error: unknown) => this.#env.log('error', `GNH011 a crash was not noted: ${stackOf(error)}`));
+  }
+
+  async #note(pass: RepairSnapshot): Promise<void> {
+    const { seen, ended } = followGuests(this.#seen, pass);
+    this.#seen = seen;
+    const crashed = ended.length === 0 ? [] : await this.#selectCrashes(ended, pass);
+    const running = new Map([...seen].filter(([, { seenMs }]) => seenMs === pass.observation.askedMs));
+    const { content } = this.#logbook;
+    this.#logbook.replace({
+      ...content,
+      crashes: noteCrashes(content.crashes, crashed, running, pass.facts.nowMs),
+    });
+    // The new line in the event log also starts the pass that reports a repeated crash.
+    logEvents(this.#env, 'maintd', crashed.map(toEvent));
+  }
+
+  async #selectCrashes(
+    ended: readonly EndedGuest[],
+    { observation, facts }: RepairSnapshot,
+  ): Promise<readonly Crash[]> {
+    const answer = await withLuxi(this.#env, luxiOptions(LUXI_TIMEOUT_MS), queryAllInstanceJobs);
+    // Without the jobs nobody knows whether an administrator has restarted these guests.
+    if (answer.kind !== 'ok') return [];
+    const jobs = answer.value.map(createNameExpander(observation.cluster));
+    return ended.flatMap((guest) => findCrash(guest, jobs, facts.nowMs) ?? []);
+  }
+}
+
+function toEvent({ instance, node, isReplaced }: Crash): LogEvent {
+  const restart = isReplaced ? '; ganeti-watcher or an administrator has started it again' : '';
+  return { event: 'crashed', instance, node, text: `the guest has crashed on ${node}${restart}` };
+}
