@@ -29,9 +29,8 @@ describe('the man page of gnt-ha', () => {
   for (const [name, flags] of commands(SUBCOMMANDS, 'gnt-ha')) {
     it(`has a section for ${name} with all its options`, () => {
       const escaped = name.replaceAll('-', '\\-');
-      const section = PAGE.split('.SS ').find(
-        (part) => part.startsWith(`${escaped} [`) || part.startsWith(`${escaped}\n`),
-      );
+      const heading = flags.length > 0 ? `${escaped} [options]` : `${escaped} `;
+      const section = PAGE.split('.SS ').find((part) => part.replace('\n', ' ').startsWith(heading));
       assert.ok(section !== undefined);
       for (const flag of flags) assert.ok(section.includes(`.B ${flag.replaceAll('-', '\\-')}\n`), flag);
     });
@@ -91,6 +90,10 @@ describe('completion for bash', () => {
     assert.deepEqual(offered(['gnt-ha', 'repair', 's'], lists), ['store.lab.test', 'status', 'stop-copy']);
     assert.deepEqual(offered(['gnt-ha', 'repair', 'status', '--dry'], lists), []);
     assert.deepEqual(offered(['gnt-ha', 'repair', 'web.lab.test', '--dry'], lists), ['--dry-run']);
+  });
+
+  it('offers the reason codes to explain', () => {
+    assert.deepEqual(offered(['gnt-ha', 'explain', 'GNH47']), ['GNH470']);
   });
 
   it('offers nothing for free text', () => {
