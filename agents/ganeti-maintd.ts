@@ -8,7 +8,7 @@ import { HttpChild } from '../src/env/http-child.ts';
 import type { HttpAnswer } from '../src/env/http-server.ts';
 import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { openForAppend, realEnv, realFiles, testRoot } from '../src/env/real.ts';
-import type { ClusterView } from '../src/health/observe.ts';
+import type { SharedView } from '../src/health/observe.ts';
 import { describeMaintenanceDaemon, lookUpPort, type MaintenanceOptions } from '../src/maintd/options.ts';
 import type { MaintdView } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
@@ -35,14 +35,16 @@ export async function main(args: readonly string[]): Promise<void> {
   const env = realEnv(process.env, createLog(options));
   const port = options.port ?? (await lookUpPort(env));
   const { runMaintenanceDaemon } = await import('../src/maintd/daemon.ts');
+  const { shareClusterView } = await import('../src/health/observe.ts');
+  const sharedView = shareClusterView(env);
   let last: MaintdView | undefined;
-  const http = createHttp(env, options, () => last);
+  const http = createHttp(env, options, sharedView, () => last);
   const publish = (view: MaintdView): void => {
     last = view;
     if (port !== 0) http.listenAt({ host: bind ?? view.masterIp, port });
   };
   try {
-    process.exitCode = await runMaintenanceDaemon(env, { noVoting: !voting, publish });
+    process.exitCode = await runMaintenanceDaemon(env, { noVoting: !voting, publish, view: sharedView });
   } finally {
     http.stop();
   }
@@ -60,19 +62,20 @@ function createLog({ debug, log: file }: MaintenanceOptions): Log {
   };
 }
 
+/** Anybody can ask the daemon for its page. So all requests within this time get the same view. */
+const HTTP_VIEW_AGE_MS = 5_000;
+
 function createHttp(
   env: Env,
   { showReports }: MaintenanceOptions,
+  sharedView: SharedView,
   getLast: () => MaintdView | undefined,
 ): HttpChild {
-  let sharedView: (() => Promise<ClusterView | undefined>) | undefined;
   // Loaded at the first request, because many daemons are never asked.
   const answer = async (path: HttpPath): Promise<HttpAnswer> => {
     const { answerRequest } = await import('../src/monitoring/http.ts');
-    const { shareClusterView } = await import('../src/health/observe.ts');
     const { readLogbook } = await import('../src/report/logbook.ts');
-    sharedView ??= shareClusterView(env);
-    const cluster = path === '/metrics' || path === '/ui' ? await sharedView() : undefined;
+    const cluster = path === '/metrics' || path === '/ui' ? await sharedView(HTTP_VIEW_AGE_MS) : undefined;
     const seen = cluster && { ...cluster, failures: readLogbook(env).failures };
     const view = getLast();
     if (view === undefined) throw new Error('there was no pass yet');

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { AGENTS } from '../ocf-metadata/agents.ts';
 import { metadataXml } from '../src/ocf/metadata.ts';
 import { MONITORING_PAGE, monitoringPage } from './metrics-table.ts';
+import { reasonPages } from './reason-pages.ts';
 import { repairPage } from './repair-page.ts';
 import { tagsPage } from './tags/page.ts';
 
@@ -28,6 +29,7 @@ export function generatedFiles(): GeneratedFile[] {
   }));
   return [
     ...metadata,
+    ...reasonPages(current),
     { path: 'docs/repair-decisions.md', text: repairPage() },
     { path: 'docs/tags.md', text: tagsPage() },
     { path: MONITORING_PAGE, text: monitoringPage() },

@@ -86,7 +86,9 @@ function action({ name, timeoutSeconds, intervalSeconds, role, depth }: ActionDe
 function reasonsOf(agent: string): [string, string][] {
   const foreign = agent === 'ganeti-node' ? 'GNH1' : 'GNH2';
   const switchover = agent === 'ganeti-master-promotable' ? undefined : 'GNH35';
-  return Object.entries(REASONS).filter(
-    ([code]) => !code.startsWith(foreign) && (switchover === undefined || !code.startsWith(switchover)),
-  );
+  return Object.entries(REASONS)
+    .map(([code, { title }]): [string, string] => [code, title])
+    .filter(
+      ([code]) => !code.startsWith(foreign) && (switchover === undefined || !code.startsWith(switchover)),
+    );
 }

@@ -1,9 +1,10 @@
 // The actions of each agent. A module is loaded only when Pacemaker calls its action.
 
 import type { Agent } from '../ocf/run-agent.ts';
+import { publishAs } from './publish.ts';
 
 /** The actions of `ocf:ganeti:ganeti-node`. The caller adds `meta-data` and `validate-all`. */
-export const nodeActions: Pick<Agent, 'actions' | 'giveUp'> = {
+export const nodeActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
   actions: {
     start: async () => (await import('./node.ts')).start,
     stop: async () => (await import('./node.ts')).stop,
@@ -11,10 +12,11 @@ export const nodeActions: Pick<Agent, 'actions' | 'giveUp'> = {
     notify: async () => (await import('./node.ts')).notify,
   },
   giveUp: async () => (await import('../state/run-state.ts')).markNodeStopped,
+  publish: publishAs('ganeti-node'),
 };
 
 /** The actions of `ocf:ganeti:ganeti-master-promotable`. The caller adds `meta-data` and `validate-all`. */
-export const promotableActions: Pick<Agent, 'actions' | 'giveUp'> = {
+export const promotableActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
   actions: {
     start: async () => (await import('./promotable.ts')).start,
     promote: async () => (await import('./promotable.ts')).promote,
@@ -23,14 +25,16 @@ export const promotableActions: Pick<Agent, 'actions' | 'giveUp'> = {
     monitor: async () => (await import('./promotable-monitor.ts')).monitor,
   },
   giveUp: async () => (await import('../state/run-state.ts')).markAllStopped,
+  publish: publishAs('ganeti-master'),
 };
 
 /** The actions of `ocf:ganeti:ganeti-master`. The caller adds `meta-data` and `validate-all`. */
-export const masterActions: Pick<Agent, 'actions' | 'giveUp'> = {
+export const masterActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
   actions: {
     start: async () => (await import('./master.ts')).start,
     stop: async () => (await import('./master-stop.ts')).stop,
     monitor: async () => (await import('./master-monitor.ts')).monitor,
   },
   giveUp: async () => (await import('../state/run-state.ts')).markSteppedDown,
+  publish: publishAs('ganeti-master'),
 };

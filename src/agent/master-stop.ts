@@ -10,6 +10,7 @@ import { type ActionResult, actionFailure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { markSteppedDown, readRunState } from '../state/run-state.ts';
+import { noteUnrecordedStop } from './publish.ts';
 
 /** Steps down as master, in every state of the host. The record comes first, because it works on a full disk. */
 export async function stop(context: ActionContext): Promise<ActionResult> {
@@ -20,8 +21,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   stopMaintenanceDaemon(env);
   const before = readRunState(env);
   const steppedDown = markSteppedDown(env, parameters.stopMode === 'release');
-  if (steppedDown.kind === 'failed')
-    env.log('warning', `GNH116 stepped down, but this could not be recorded: ${steppedDown.message}`);
+  if (steppedDown.kind === 'failed') noteUnrecordedStop(env, steppedDown.message);
   forgetUnchanged(env);
   const actions = await observeAndDecide(context, (snapshot) => decideStop(snapshot, before));
   const record = (text: string): void => {

@@ -42,7 +42,7 @@ export const WHY_SHAPE = v.strictObject({
       start: v.string(),
     }),
   ),
-  maintenanceDaemon: v.optional(v.array(v.string())),
+  problems: v.optional(v.array(v.string())),
   gaps: v.array(v.string()),
   last: v.array(ENTRY),
 });

@@ -32,7 +32,7 @@ export function isAbout(entry: LogEntry, node: string): boolean {
     case 'instance':
       return entry.instance === node || entry.text.includes(node);
     case 'problem':
-      return entry.text.includes(node);
+      return entry.about?.includes(node) === true;
     default:
       return false;
   }

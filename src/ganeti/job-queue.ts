@@ -37,8 +37,8 @@ export async function queryQueueProgress(call: LuxiCall, nowMs: number): Promise
   );
   if (late === undefined || rows.length - queued.length >= (await queryJobSlots(call)))
     return { kind: 'waiting' };
-  const text = `Job ${late.number('id')} does not start although job slots are free, so a failover may not start either. See: gnt-ha check`;
-  return { kind: 'stalled', problem: { code: 'GNH414', text } };
+  const text = `Job ${late.number('id')} does not start although job slots are free, so a failover may not start either. See: gnt-job list; gnt-filter list`;
+  return { kind: 'stalled', problem: { code: 'GNH414', job: late.number('id'), text } };
 }
 
 const OPCODES = v.array(

@@ -2,7 +2,7 @@
 
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { REASONS } from '../ocf/reasons.ts';
-import type { Problem } from './rules/health.ts';
+import type { Problem } from '../ocf/result.ts';
 import { ALL_RISKS, type InstanceHealth, isAtRisk, type Protection } from './rules/instances.ts';
 
 export function formatProblem({ code, text }: Problem): string {
@@ -11,7 +11,7 @@ export function formatProblem({ code, text }: Problem): string {
 
 /** The title of a problem, and its node. It quotes nobody. */
 export function outlineProblem({ code, node }: Problem): string {
-  return node === undefined ? REASONS[code] : `${node}: ${REASONS[code]}`;
+  return node === undefined ? REASONS[code].title : `${node}: ${REASONS[code].title}`;
 }
 
 const OTHER_PROTECTIONS = {

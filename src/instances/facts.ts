@@ -69,8 +69,8 @@ export type InstanceState =
   /** It should run, and runs on no node. Ganeti cannot start it while the node `waitsFor` is online, but does not answer. */
   | { readonly kind: 'down'; readonly waitsFor?: string }
   | { readonly kind: 'paused'; readonly because: string }
-  /** A job works on it, so what the nodes say is about to change. */
-  | { readonly kind: 'busy'; readonly because: string }
+  /** A job works on it, or waits for its turn. `isAbsent`: it should run, and no node runs it meanwhile. */
+  | { readonly kind: 'busy'; readonly because: string; readonly job?: number; readonly isAbsent?: boolean }
   /** A migration has lost its job. Without a remedy, it has to wait for QEMU or for a node. */
   | { readonly kind: 'interrupted'; readonly because: string; readonly remedy: Remedy | undefined }
   | { readonly kind: 'twice'; readonly because: string; readonly nodes: readonly string[] }

@@ -1,10 +1,10 @@
 // The daemon's look at what a trouble has left behind in Pacemaker: stopped fence devices, and lost monitors.
 
-import { queryLostMonitors } from '../check/read-cib.ts';
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
 import { isInPacemaker, type Placement, queryPlacement } from '../pacemaker/cib.ts';
 import { cleanUpResources, restartAnsweringDevices } from '../pacemaker/cleanup.ts';
+import { queryLostMonitors } from '../pacemaker/lost-monitors.ts';
 import { cibIdentity } from '../pacemaker/membership.ts';
 
 /** A change of Pacemaker's configuration may be the start or the end of its maintenance mode. */

@@ -6,6 +6,7 @@ import type { CommandIo } from '../env/env.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
+import { formatProblem } from '../health/texts.ts';
 import { askHail } from '../placement/observe.ts';
 import { isUnsynced, moveInstances } from './moves.ts';
 import {
@@ -101,7 +102,7 @@ export async function maintain(
         observed.places,
         isMoving ? listRequests({ ...observed, settled }) : [],
       );
-      if (hail.problem !== undefined) io.warn(`${hail.problem}\n`);
+      if (hail.problem !== undefined) io.warn(`${formatProblem(hail.problem)}\n`);
       const facts = {
         ...observed,
         places: { ...observed.places, advice: hail.advice },

@@ -3,7 +3,8 @@
 import { HEALTH_STATES } from '../health/rules/health.ts';
 import { ALL_RISKS, type InstanceHealth, isAtRisk } from '../health/rules/instances.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
-import type { ReasonCode } from '../ocf/reasons.ts';
+import { is } from '../ocf/reasons.ts';
+import type { Problem } from '../ocf/result.ts';
 import { findKind, makeReport } from '../report/rules/report.ts';
 import { type ClusterMetric, reasonLabels, type Sample, type ShownCluster } from './metric.ts';
 
@@ -11,10 +12,11 @@ import { type ClusterMetric, reasonLabels, type Sample, type ShownCluster } from
 const MAX_NAMED = 200;
 
 /** Two problems may have the same code, but Prometheus refuses all metrics if one appears twice. */
-function listProblems({ health }: ShownCluster, only?: readonly ReasonCode[]): readonly Sample[] {
-  const codes = new Set(
-    health.problems.map(({ code }) => code).filter((code) => only?.includes(code) ?? true),
-  );
+function listProblems(
+  { health }: ShownCluster,
+  only: (problem: Problem) => boolean = () => true,
+): readonly Sample[] {
+  const codes = new Set(health.problems.filter(only).map(({ code }) => code));
   return [...codes].map((code) => ({ labels: reasonLabels(code), value: 1 }));
 }
 
@@ -63,7 +65,7 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
     type: 'gauge',
     labels: ['code', 'reason'],
     knownBy: 'master',
-    samples: (view) => listProblems(view, ['GNH335', 'GNH336', 'GNH415']),
+    samples: (view) => listProblems(view, is('chosen')),
   },
   {
     name: 'ganeti_ha_daemon_problem',
@@ -71,7 +73,7 @@ export const HEALTH_METRICS: readonly ClusterMetric[] = [
     type: 'gauge',
     labels: ['code', 'reason'],
     knownBy: 'master',
-    samples: (view) => listProblems(view, ['GNH408', 'GNH409', 'GNH413']),
+    samples: (view) => listProblems(view, is('of-daemon')),
   },
   {
     name: 'ganeti_ha_instances',

@@ -51,5 +51,5 @@ export function toSamples(value: number | boolean | null | undefined): readonly 
 }
 
 export function reasonLabels(code: ReasonCode): Readonly<Record<string, string>> {
-  return { code, reason: REASONS[code] };
+  return { code, reason: REASONS[code].title };
 }

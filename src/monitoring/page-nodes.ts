@@ -23,7 +23,14 @@ const MAX_FIXED_CARDS = 12;
 /** How many instances a card shows without a click. In a larger cluster it shows only those that are not well. */
 const MAX_OPEN = { card: 8, cluster: 60 } as const;
 
-function toneOf({ state, protection }: InstanceHealth): Tone {
+/** The head of the page has the reason, and says once how many are not checked yet. */
+function outlineProtection({ protection }: InstanceHealth): string {
+  if (isAtRisk(protection)) return 'not protected';
+  return protection === 'not-checked' ? '' : describeProtection(protection);
+}
+
+function toneOf({ state, protection, isAbsent }: InstanceHealth): Tone {
+  if (isAbsent) return 'bad';
   return state === 'running' && isAtRisk(protection) ? 'warn' : STATE_TONES[state];
 }
 
@@ -80,7 +87,7 @@ function cardHtml(
   const list = (lines: readonly InstanceHealth[]): Html =>
     html`<ul>${lines.map(
       (line) =>
-        html`<li class="${STATE_TONES[line.state]}"><b>${shorten(line.instance)}</b> <span>${line.state}</span> <small class="${toneOf(line)}">${describeProtection(line.protection)}</small></li>`,
+        html`<li class="${STATE_TONES[line.state]}"><b>${shorten(line.instance)}</b> <span>${line.state}</span> <small class="${toneOf(line)}">${outlineProtection(line)}</small></li>`,
     )}</ul>`;
   const all = instances ?? [];
   const unwell = all.filter(

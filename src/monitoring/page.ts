@@ -1,9 +1,13 @@
 // The page `/ui`: the health, the last failure, and a card for each node.
 
-import { formatAge, formatCount, formatTime, timeOfDay } from '../env/format.ts';
+import { formatAge, formatCount, formatTime, listSome, timeOfDay } from '../env/format.ts';
 import { MAINTD_LOG } from '../env/paths.ts';
-import type { Health, Problem } from '../health/rules/health.ts';
-import { outlineProblem, summarizeInstances } from '../health/texts.ts';
+import type { ClusterHealth, Health } from '../health/rules/health.ts';
+import type { InstanceHealth } from '../health/rules/instances.ts';
+import { isAtRisk } from '../health/rules/instances.ts';
+import { describeProtection, summarizeInstances } from '../health/texts.ts';
+import { REASONS } from '../ocf/reasons.ts';
+import type { Problem } from '../ocf/result.ts';
 import { nextPassIn } from '../repair/summary.ts';
 import { outlineEntry } from '../state/event-texts.ts';
 import { describeReaction } from '../state/incident-tags.ts';
@@ -27,16 +31,16 @@ const HEALTH_TONES: Readonly<Record<Health, Tone>> = {
 export function statusPage(view: ShownCluster, nowMs: number): string {
   const { cluster, health, snapshot, failures } = view;
   const { masterNode } = snapshot.ssconf;
-  const { length } = health.problems;
-  const headline = `The cluster is ${health.state}${length === 0 ? '' : `: ${formatCount(length, 'problem')}`}.`;
+  const { headline, tone } = describeHealth(health);
   const shorten = shortenNames(cluster);
   return wholePage(
     `${health.state}: ${cluster}`,
     html`${warnOfOldPass(view, nowMs)}
-<header class="${HEALTH_TONES[health.state]}">
+<header class="${tone}">
 <p>${cluster}, as its master ${shorten(masterNode)} saw it at ${formatTime(snapshot.nowMs)}</p>
 <h1>${headline}</h1>
 <p class="count">Instances: ${summarizeInstances(health.instances)}</p>
+${listRisks(health.instances ?? [], shorten)}
 ${problemList(health.problems)}
 </header>
 ${incidentSection(view)}
@@ -46,6 +50,33 @@ ${view.repairs?.balancing === undefined ? [] : html`<p>Balancing is ${messageHtm
 ${eventSection(view, shorten)}
 <footer>For programs: <a href="1/status">incidents</a>, <a href="metrics">metrics</a>. More on ${masterNode}: <code>gnt-ha status</code></footer>`,
   );
+}
+
+/** While instances are down, nothing else is the news. */
+function describeHealth({ state, problems, instances }: ClusterHealth): { headline: string; tone: Tone } {
+  const count = problems.length === 0 ? '' : `: ${formatCount(groupByCode(problems).length, 'problem')}`;
+  const ofCluster = `The cluster is ${state}${count}.`;
+  const absent = (instances ?? []).filter(({ isAbsent }) => isAbsent);
+  if (absent.length === 0) return { headline: ofCluster, tone: HEALTH_TONES[state] };
+  const verb = absent.length === 1 ? 'is' : 'are';
+  const word = absent.some((line) => line.state === 'unknown') ? 'not seen running' : 'down';
+  return { headline: `${formatCount(absent.length, 'instance')} ${verb} ${word}. ${ofCluster}`, tone: 'bad' };
+}
+
+/** One line for each reason why instances are not protected. The cards do not repeat it for each of them. */
+function listRisks(instances: readonly InstanceHealth[], shorten: (text: string) => string): readonly Html[] {
+  const exposed = instances.filter(({ protection }) => isAtRisk(protection));
+  return [...Map.groupBy(exposed, ({ protection }) => protection)].map(
+    ([protection, lines]) =>
+      html`<p class="count">${listSome(lines.map(({ instance }) => shorten(instance)))}: ${describeProtection(protection)}</p>`,
+  );
+}
+
+/** A text that is not public is replaced by the title of its code. So all of these with one code make one line. */
+function groupByCode(problems: readonly Problem[]): readonly (readonly Problem[])[] {
+  return [
+    ...Map.groupBy(problems, (problem) => (problem.isPublic === true ? problem : problem.code)).values(),
+  ];
 }
 
 /** How much later than planned a pass may end. A luxid that is busy makes it slow. */
@@ -62,11 +93,15 @@ function warnOfOldPass({ repairs, snapshot }: ShownCluster, nowMs: number): read
 const MAX_PROBLEMS = 20;
 
 function problemList(problems: readonly Problem[]): Html {
-  const items = problems.slice(0, MAX_PROBLEMS).map((problem) => {
-    const text = problem.isPublic === true ? problem.text : `${outlineProblem(problem)}. See: gnt-ha status`;
-    return html`<li><strong>${problem.code}</strong> <span>${messageHtml(text)}</span></li>`;
+  const groups = groupByCode(problems);
+  const items = groups.slice(0, MAX_PROBLEMS).flatMap(([first, ...same]) => {
+    if (first === undefined) return [];
+    const subjects = [...new Set([first, ...same].flatMap(({ node, instances }) => instances ?? node ?? []))];
+    const outline = `${subjects.length === 0 ? '' : `${listSome(subjects)}: `}${REASONS[first.code].title}`;
+    const text = first.isPublic === true ? first.text : `${outline}. See: gnt-ha status`;
+    return [html`<li><strong>${first.code}</strong> <span>${messageHtml(text)}</span></li>`];
   });
-  const more = problems.length - items.length;
+  const more = groups.length - items.length;
   return html`<ul class="problems">${items}${more > 0 ? html`<li>and ${more} more</li>` : []}</ul>`;
 }
 

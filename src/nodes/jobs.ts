@@ -1,6 +1,7 @@
 // Follows and cancels the jobs of earlier passes. Also has what all steps need to submit a job.
 
 import type { Env } from '../env/env.ts';
+import { timeOfDay } from '../env/format.ts';
 import {
   cancelJob,
   isAgentSource,
@@ -14,7 +15,7 @@ import { type LuxiCall, LuxiError, type LuxiSession } from '../ganeti/luxi.ts';
 import { findBlockingFilter, type JobFilter } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { Parameters } from '../ocf/call.ts';
-import type { Reason } from '../ocf/result.ts';
+import type { Problem } from '../ocf/result.ts';
 import type { Simulations } from '../ocf/simulation.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } from './rules/jobs.ts';
@@ -52,11 +53,15 @@ export async function followJobs(
     const filter = await findRejectingFilter(call, job, outcome);
     const rejected = filter === undefined ? {} : { filter };
     eventLog.add({ event: 'job-ended', node: job.node, job: job.job, what: job.what, ...ended, ...rejected });
-    if (filter !== undefined) eventLog.report('GNH349', describeFilter(job.job, job.node, filter));
-    else if (ended.outcome === 'failed') {
-      const { code, text } = describeFailure(job, ended.text);
-      eventLog.report(code, text);
-    }
+    if (filter !== undefined)
+      eventLog.report({
+        code: 'GNH349',
+        node: job.node,
+        job: job.job,
+        text: describeFilter(job.job, job.node, filter),
+      });
+    else if (ended.outcome === 'failed')
+      eventLog.report({ ...describeFailure(job, ended.text), node: job.node, job: job.job });
   }
 }
 
@@ -130,28 +135,37 @@ async function cancelOutdatedJob(call: LuxiCall, job: PendingJob, eventLog: Even
       outcome: 'gone',
       text: 'cancelled: the node is a member again',
     });
-    eventLog.report(
-      'GNH310',
-      `${node} is a member again; its ${what} job ${job.job} had not started and was cancelled. Nothing to do.`,
-    );
+    eventLog.report({
+      code: 'GNH310',
+      node: job.node,
+      job: job.job,
+      text: `${node} is a member again; its ${what} job ${job.job} had not started and was cancelled. Nothing to do.`,
+    });
     return;
   }
   const remedy =
     job.what === 'offline'
       ? `When it is healthy, run: gnt-ha readmit ${job.node}`
       : `It may still lose power. See: gnt-job info ${job.job}`;
-  eventLog.report(
-    'GNH310',
-    `${job.node} is a member again, but its ${job.what} job ${job.job} could not be cancelled (${message}). ${remedy}`,
-  );
+  eventLog.report({
+    code: 'GNH310',
+    node: job.node,
+    job: job.job,
+    text: `${job.node} is a member again, but its ${job.what} job ${job.job} could not be cancelled (${message}). ${remedy}`,
+  });
 }
 
-function describeFailure({ job, node, what }: PendingJob, text: string): Reason {
+export function describeFailure(
+  { job, node, what }: Pick<PendingJob, 'job' | 'node' | 'what'>,
+  text: string,
+  againMs?: number,
+): Problem {
+  const when = againMs === undefined ? '' : ` at ${timeOfDay(againMs)}`;
   switch (what) {
     case 'offline':
       return {
         code: 'GNH307',
-        text: `Job ${job} to mark ${node} offline failed (${text}); it is tried again. See: gnt-job info ${job}`,
+        text: `Job ${job} to mark ${node} offline failed (${text}); it is tried again${when}. See: gnt-job info ${job}`,
       };
     case 'poweroff':
     case 'powercycle':
@@ -230,10 +244,10 @@ export async function submitOrReport(
     await submit();
   } catch (error) {
     if (!(error instanceof LuxiError) || error.failure.kind !== 'rejected') throw error;
-    eventLog.report(
-      'GNH302',
-      `${error.message}; not done: ${subject}. It is tried again. See: gnt-cluster queue info`,
-    );
+    eventLog.report({
+      code: 'GNH302',
+      text: `${error.message}; not done: ${subject}. It is tried again. See: gnt-cluster queue info`,
+    });
   }
 }
 

@@ -1,11 +1,14 @@
 // Decides which notifications are due: a node failed, the recovery is complete, something needs a person, that is over.
 
 import { formatTime, listSome } from '../env/format.ts';
-import type { ClusterHealth, Problem } from '../health/rules/health.ts';
+import type { ClusterHealth } from '../health/rules/health.ts';
 import { isUnwell } from '../health/rules/instances.ts';
 import { formatProblem, outlineProblem, summarizeInstances } from '../health/texts.ts';
+import { is, isReasonCode } from '../ocf/reasons.ts';
+import type { Problem } from '../ocf/result.ts';
 import type { FailureRecord, Logbook, Message } from '../report/records.ts';
 import { describeFailure, formatReport, makeReport } from '../report/rules/report.ts';
+import { keyOf } from '../state/problems.ts';
 
 /** Since when each key has been there, or has been gone. In milliseconds of the uptime. */
 export interface Times {
@@ -44,10 +47,6 @@ const WAIT_MS = {
   calm: 30_000,
 } as const;
 
-const PLANS: readonly string[] = ['GNH320', 'GNH335', 'GNH336'];
-
-const OF_PLANS: readonly string[] = [...PLANS, 'GNH330', 'GNH347', 'GNH375', 'GNH376', 'GNH435'];
-
 /** A message must fit into a chat. */
 const MAX = { instances: 12, problems: 8, characters: 400, keys: 500 } as const;
 
@@ -76,8 +75,9 @@ export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts
   const gone = announced.filter((key) => !keys.has(key) && canBeOver(key, health, facts));
   const next = { present: keep(times.present, [...keys.keys()]), gone: keep(times.gone, gone) };
   const isRecovering = logbook.failures.some(
-    ({ nodes, notified }) =>
+    ({ nodes, notified, seenMs, endedMs }) =>
       notified !== 'recovered' &&
+      (endedMs !== null || Math.abs(facts.nowMs - seenMs) < WAIT_MS.recovery) &&
       health.state === 'acting' &&
       nodes.every(({ offlineMs }) => offlineMs !== null),
   );
@@ -85,25 +85,29 @@ export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts
   return { logbook: isRecovering ? closed : announceProblems(closed, next, health, facts), times: next };
 }
 
-/**
- * Returns what a person is told only once, with the time that it must last. A node keeps its key from its failure
- * until it is online again.
- */
+/** Returns what a person is told only once, with the time that it must last. */
 function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, number> {
-  const isPlanned = problems.some(({ code }) => PLANS.includes(code));
-  const waitFor = ({ code }: Problem): number => {
-    if (code === 'GNH430') return 0;
-    return isPlanned && OF_PLANS.includes(code) ? WAIT_MS.planned : WAIT_MS.problem;
+  const isPlanned = problems.some(is('planned'));
+  const waitFor = (problem: Problem): number => {
+    if (problem.code === 'GNH430') return 0;
+    return isPlanned && is('planned', 'follows-plan')(problem) ? WAIT_MS.planned : WAIT_MS.problem;
   };
-  const ofProblems = problems.map((problem) => [toKey(problem), waitFor(problem)] as const);
+  const ofProblems = problems.flatMap((problem) =>
+    toKeys(problem).map((key) => [key, waitFor(problem)] as const),
+  );
   const ofInstances = (instances ?? [])
     .filter((line) => isUnwell(line) || line.state === 'twice')
     .map(({ instance }) => [`instance ${instance}`, WAIT_MS.problem] as const);
   return new Map([...ofProblems, ...ofInstances].slice(0, MAX.keys));
 }
 
-function toKey({ code, node }: Problem): string {
-  return node === undefined || PLANS.includes(code) ? code : `node ${node}`;
+/** One key for each subject. A node or an instance that is away keeps its key until it is back. */
+function toKeys(problem: Problem): readonly string[] {
+  const { code, node, instances = [] } = problem;
+  const isAway = is('absence')(problem);
+  if (instances.length > 0) return instances.map((instance) => `${isAway ? 'instance' : code} ${instance}`);
+  if (is('planned')(problem)) return [code];
+  return [isAway && node !== undefined ? `node ${node}` : keyOf(problem)];
 }
 
 /** A problem that cannot be seen now is not over. */
@@ -112,7 +116,8 @@ function canBeOver(
   { state, problems, instances }: ClusterHealth,
   { isMaster }: NotifyFacts,
 ): boolean {
-  const isOfDaemon = key.startsWith('instance ') || key.startsWith('GNH4');
+  const [code = ''] = key.split(' ');
+  const isOfDaemon = code === 'instance' || (isReasonCode(code) && is('daemon')({ code }));
   return (
     isMaster &&
     state !== 'unknown' &&
@@ -263,15 +268,20 @@ function announceProblems(
   const fresh = listNewKeys(logbook, health);
   if (!fresh.some(([key, waitMs]) => uptimeMs - (present[key] ?? uptimeMs) >= waitMs)) return logbook;
   const open = fresh.map(([key]) => key);
-  const news = health.problems.filter((problem) => open.includes(toKey(problem)));
+  const news = health.problems.filter((problem) => toKeys(problem).some((key) => open.includes(key)));
   const [first] = news;
-  const down = open.flatMap((key) => /^instance (.*)/.exec(key)?.[1] ?? []);
+  const isNew = (instance: string): boolean => open.some((key) => key.endsWith(` ${instance}`));
+  const names = [
+    ...(health.instances ?? []).map(({ instance }) => instance),
+    ...news.flatMap(({ instances = [] }) => instances),
+  ];
+  const down = [...new Set(names)].filter(isNew);
   // The message about the end repeats this title, when other instances may be down.
   const what = first === undefined ? 'more instances are not well' : outlineProblem(first);
   const title = down.length === 0 ? what : `${what}; affects ${listSome(down)}`;
   const problems = shorten(health.problems.map(formatProblem));
-  const names = down.length === 0 ? '' : `Not well: ${listSome(down)}.\n`;
-  const text = `${describeState(health, facts)}\n${names}\nproblems:\n${indent(problems)}`;
+  const affected = down.length === 0 ? '' : `Not well: ${listSome(down)}.\n`;
+  const text = `${describeState(health, facts)}\n${affected}\nproblems:\n${indent(problems)}`;
   const id = `${nowMs}-${host}-attention`;
   return addMessage(
     logbook,

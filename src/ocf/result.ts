@@ -29,16 +29,40 @@ export const ExitCode = {
 
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
-/** Why an action ended with its exit code. The last sentence of `text` says what to do. */
-export interface Reason {
+/**
+ * Something that is wrong. The last sentence of `text` says what to do. No code reads that text: it tests the code, and
+ * the subject. Without a subject the problem is about the whole cluster, or about the node whose agent has found it.
+ */
+export interface Problem {
   readonly code: ReasonCode;
   readonly text: string;
+  /** Ganeti's name of the node that it is about. */
+  readonly node?: string | undefined;
+  /** The instances that it is about. The text may name only the first. */
+  readonly instances?: readonly string[] | undefined;
+  /** The job that it is about. */
+  readonly job?: number | undefined;
+  /** Any other subject, such as a tag, a receiver of notifications, or a line of `gnt-ha check`. */
+  readonly topic?: string | undefined;
+  /** Since when its finder has found it, in milliseconds since the epoch. Missing if it follows from one snapshot. */
+  readonly sinceMs?: number | undefined;
+  /** Its text quotes no person and no script. So it may be shown without a login. */
+  readonly isPublic?: true;
+  /** A simulation file has caused it. */
+  readonly isSimulated?: true | undefined;
 }
 
+/** The problem with which an action ends: Pacemaker's exit reason. */
+export type Reason = Problem;
+
 /** The result of an action. Every failure has a reason. */
-export type ActionResult =
+export type ActionResult = (
   | { readonly code: 0 | 7 | 8; readonly reason?: Reason }
-  | { readonly code: Exclude<ExitCode, 0 | 7 | 8>; readonly reason: Reason };
+  | { readonly code: Exclude<ExitCode, 0 | 7 | 8>; readonly reason: Reason }
+) & {
+  /** All that a monitor has found itself, if that is not just `reason`. */
+  readonly found?: readonly Problem[];
+};
 
 export const SUCCESS: ActionResult = { code: ExitCode.success };
 
@@ -59,12 +83,22 @@ export function actionFailure(
 }
 
 export function failureFor(reason: Reason): ActionResult {
-  return actionFailure(reason.code, reason.text);
+  return { code: ExitCode.generic, reason };
 }
 
 /** Success, with a problem that Pacemaker shows but does not act on. */
 export function degraded(reason: Reason): ActionResult {
   return { code: ExitCode.degraded, reason };
+}
+
+/** Whether Pacemaker takes the result for a failure. `notRunning` is one only if the resource should run. */
+export function isFailure(
+  result: ActionResult,
+): result is Extract<ActionResult, { readonly reason: Reason }> {
+  const { success, notRunning, runningPromoted, degraded, degradedPromoted } = ExitCode;
+  return ![success, notRunning, runningPromoted, degraded, degradedPromoted].some(
+    (code) => code === result.code,
+  );
 }
 
 /** Pacemaker keeps only this many bytes of an exit reason (2.1.5, measured). */
@@ -79,10 +113,9 @@ export function exitReasonLine(reason: Reason): string {
 }
 
 /** Returns code and text on one line. A simulated failure starts with `SIMULATED`. */
-export function formatReason(reason: Reason): string {
-  const text = reason.text.replace(/\s+/g, ' ').trim();
-  if (!/\bSIMULATED\b/.test(text)) return `${reason.code} ${text}`;
-  return `SIMULATED ${reason.code} ${text.replace(/^SIMULATED\s*/, '')}`;
+export function formatReason({ code, text, isSimulated }: Reason): string {
+  const line = text.replace(/\s+/g, ' ').trim();
+  return isSimulated === true ? `SIMULATED ${code} ${line.replace(/^SIMULATED\s*/, '')}` : `${code} ${line}`;
 }
 
 /** Whether the reason is too long for Pacemaker. */

@@ -9,6 +9,7 @@ import {
   ExitCode,
   exitReasonLine,
   formatReason,
+  isFailure,
   isReasonTooLong,
   SUCCESS,
 } from './result.ts';
@@ -31,6 +32,8 @@ export interface Agent {
   readonly actions: Readonly<Record<string, () => Promise<ActionHandler>>>;
   /** The minimum that `stop` must do: record that the role does not run here. Used if the handler of `stop` fails. */
   readonly giveUp: () => Promise<(env: Env) => Attempt>;
+  /** Makes known what an action has found, beside the one line that Pacemaker keeps. */
+  readonly publish?: (env: Env, call: OcfCall, result: ActionResult) => void;
 }
 
 /** Output and exit code of the process. Standard output is only for `meta-data` and usage. */
@@ -54,8 +57,11 @@ export async function runAgent(agent: Agent, env: Env, args: readonly string[]):
     case '--help':
     case '-h':
       return { code: ExitCode.success, stdout: usage(agent), stderr: '' };
-    default:
-      return toOutput(env, await runAction(agent, env, call));
+    default: {
+      const result = await runAction(agent, env, call);
+      agent.publish?.(env, call, result);
+      return toOutput(env, result);
+    }
   }
 }
 
@@ -87,11 +93,23 @@ async function runAction(agent: Agent, env: Env, call: OcfCall): Promise<ActionR
   for (const file of simulations.refused) env.log('warning', `GNH010 simulation file refused: ${file}`);
   const context = { env, call, parameters: parsed.parameters, simulations };
   try {
-    return await (await load())(context);
+    return await runWithSimulations(await load(), context);
   } catch (error) {
     const result = internalError(env, call, error);
     return isStop ? await stopAfterError(agent, load, context) : result;
   }
+}
+
+/** An action that has met a simulated condition, and then fails, has failed because of that condition. */
+async function runWithSimulations(handler: ActionHandler, context: ActionContext): Promise<ActionResult> {
+  let isMet = false;
+  const active: Simulations['active'] = (condition) => {
+    const text = context.simulations.active(condition);
+    isMet ||= text !== undefined;
+    return text;
+  };
+  const result = await handler({ ...context, simulations: { ...context.simulations, active } });
+  return isMet && isFailure(result) ? { ...result, reason: { ...result.reason, isSimulated: true } } : result;
 }
 
 /** Pacemaker fences a node if `stop` fails. So an internal error is only logged, and `stop` succeeds. */

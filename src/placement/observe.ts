@@ -8,6 +8,7 @@ import {
   queryNodeReports,
 } from '../ganeti/capacity.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
+import type { Problem } from '../ocf/result.ts';
 import type { Advice, Layout, PlacementFacts, PlacementRequest } from './facts.ts';
 import { formatQuestion, parseAdvice } from './rules/hail.ts';
 import { buildLayout, type LayoutSources } from './rules/layout.ts';
@@ -41,7 +42,7 @@ const HAIL_TIMEOUT_MS = 1_000;
 export interface HailAnswer {
   readonly advice?: Advice | undefined;
   /** A line for the log, if `hail` was needed and gave no answer. */
-  readonly problem?: string | undefined;
+  readonly problem?: Problem | undefined;
 }
 
 /**
@@ -65,7 +66,7 @@ export async function askHail(
   if (advice !== undefined) return { advice };
   const rest =
     'The nodes are chosen by the same rules without it. To balance the cluster afterwards: hbal -L -C';
-  return { problem: `GNH461 hail ${describeFailure(outcome)}. ${rest}` };
+  return { problem: { code: 'GNH461', text: `hail ${describeFailure(outcome)}. ${rest}` } };
 }
 
 function describeFailure(outcome: Outcome): string {

@@ -1,11 +1,16 @@
 // Sums up a repair pass for the monitor and the daemon: counts, problems, and the next pass.
 
-import { INSTANCE_STATES, toShownState } from '../instances/rules/health.ts';
+import { listSome, timeOfDay } from '../env/format.ts';
+import { INSTANCE_STATES, isAbsent, toShownState } from '../instances/rules/health.ts';
 import { readBehindSince } from '../instances/rules/mirror.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
-import type { Reason } from '../ocf/result.ts';
+import { is } from '../ocf/reasons.ts';
+import type { Problem, Reason } from '../ocf/result.ts';
+import { addTimes } from '../state/problems.ts';
+import type { Wait } from '../state/repair-state.ts';
 import {
-  isAboutPasses,
+  isOverdue,
+  limitOf,
   type ObservedSummary,
   type RepairCounts,
   type RepairState,
@@ -14,7 +19,7 @@ import type { BlockReason, InstancePlan, NotSubmitted, RepairFacts, RepairPlan }
 import type { Refusal, RepairPassReport } from './pass.ts';
 import { isBlockedByObservation } from './rules/observed.ts';
 import { createPolicyLookup, lacksTag } from './rules/policy.ts';
-import { isRepairRequested, isWaitingForSlowRetry, selectReason } from './texts.ts';
+import { describeWait, isRepairRequested, isWaitingForSlowRetry, selectReason } from './texts.ts';
 
 function countProblems({ instances }: RepairPlan): RepairCounts {
   const count = (state: string): number => instances.filter((line) => line.state === state).length;
@@ -97,31 +102,98 @@ const CODES_BY_URGENCY = [
   'GNH405',
   'GNH404',
   'GNH407',
+  'GNH416',
   'GNH435',
 ] as const;
 
-/** What the monitor reports after a pass: one reason per code, with the most important instance. */
-export function collectReasons(plan: RepairPlan, failures: readonly NotSubmitted[]): readonly Reason[] {
-  const found: readonly Reason[] = [
+/** What the monitor reports after a pass: one problem for each code, with the text of its most important instance. */
+export function collectReasons(
+  plan: RepairPlan,
+  failures: readonly NotSubmitted[],
+  overdue: readonly Problem[] = [],
+): readonly Problem[] {
+  const about = (instance: string, code: ReasonCode | undefined, because: string): readonly Problem[] =>
+    code === undefined ? [] : [{ code, instances: [instance], text: `${instance}: ${because}` }];
+  const named = [
     ...failures.flatMap(({ on, text, known }) =>
-      known ? [{ code: 'GNH406', text: `${on.name}: its job was not submitted (${text})` } as const] : [],
+      known ? about(on.name, 'GNH406', `its job was not submitted (${text})`) : [],
     ),
-    ...plan.instances.flatMap((line) => {
-      const code = findReasonCode(line);
-      return code === undefined ? [] : [{ code, text: `${line.instance}: ${selectReason(line)}` }];
-    }),
-    ...plan.instances.flatMap((line) => {
-      const code = findObservedCode(line);
-      return code === undefined ? [] : [{ code, text: `${line.instance}: ${line.diagnosis.because}` }];
-    }),
-    ...plan.warnings.map((text) => ({ code: 'GNH405', text }) as const),
+    ...plan.instances.flatMap((line) => about(line.instance, findReasonCode(line), selectReason(line))),
+    ...plan.instances.flatMap((line) => about(line.instance, findObservedCode(line), line.diagnosis.because)),
+    ...plan.warnings.map((text): Problem => ({ code: 'GNH405', text })),
   ];
-  const byCode = Map.groupBy(found, ({ code }) => code);
+  const listNames = (problems: readonly Problem[]) =>
+    new Set(problems.flatMap(({ instances = [] }) => instances));
+  // The other codes say why the instance waits, and what to do.
+  const explained = listNames(named.filter((problem) => !is('absence')(problem)));
+  const ofNode = listNames(named.filter(({ code }) => code === 'GNH402'));
+  const late = overdue.flatMap((problem): Problem | [] => {
+    const [name = ''] = problem.instances ?? [];
+    if (explained.has(name)) return [];
+    return ofNode.has(name) ? { ...problem, code: 'GNH402' } : problem;
+  });
+  const told = new Set([...explained, ...listNames(late)]);
+  const rest = named.filter((problem) => !is('absence')(problem) || !told.has(problem.instances?.[0] ?? ''));
+  const byCode = Map.groupBy([...late, ...rest], ({ code }) => code);
   return CODES_BY_URGENCY.flatMap((code) => {
     const [first, ...others] = byCode.get(code) ?? [];
     if (first === undefined) return [];
     const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
-    return [{ code, text: `${first.text.replace(/\.$/, '')}${more}. See: gnt-ha repair status` }];
+    const see = first.job === undefined ? 'gnt-ha repair status' : `gnt-job info ${first.job}`;
+    const instances = [first, ...others].flatMap((problem) => problem.instances ?? []).slice(0, MAX_LISTED);
+    return [{ ...first, instances, text: `${first.text.replace(/\.$/, '')}${more}. See: ${see}` }];
+  });
+}
+
+/** Returns who waits now. An instance keeps its time for as long as it waits in the same way. */
+function listWaits(
+  { facts, plan }: RepairPassReport,
+  before: readonly Wait[],
+  nowMs: number,
+): readonly Wait[] {
+  const pending = new Set(plan.instances.filter(isPending).map(({ instance }) => instance));
+  const known = new Map(before.map((wait) => [wait.instance, wait]));
+  const waits = facts.instances.flatMap(({ name: instance, adminState, observed }) => {
+    const wait = { instance, sinceMs: nowMs, isAbsent: adminState === 'up' && isAbsent(observed.state) };
+    const last = known.get(instance);
+    if (!wait.isAbsent && !pending.has(instance)) return [];
+    // After the clock was set back, the limit would be far away.
+    return [last?.isAbsent === wait.isAbsent && last.sinceMs <= nowMs ? last : wait];
+  });
+  const byUrgency = (left: Wait, right: Wait): number =>
+    Number(right.isAbsent) - Number(left.isAbsent) || left.sinceMs - right.sinceMs;
+  return waits.toSorted(byUrgency).slice(0, MAX_LISTED);
+}
+
+/**
+ * Each wait ends in a problem, whatever its reason. An instance that may not be repaired has nothing to wait for.
+ * Scenario: `a-guest-that-waits-for-a-job-is-told`.
+ */
+function listOverdue(
+  { facts, plan, observation }: RepairPassReport,
+  waits: readonly Wait[],
+  nowMs: number,
+): readonly Problem[] {
+  const lines = new Map(plan.instances.map((line) => [line.instance, line]));
+  const states = new Map(facts.instances.map(({ name, observed }) => [name, observed.state]));
+  return waits.flatMap((wait): Problem | [] => {
+    const { instance, sinceMs } = wait;
+    const [line, state] = [lines.get(instance), states.get(instance)];
+    if (line === undefined || state === undefined) return [];
+    const isLeft = line.state === 'needs-repair-disallowed' || line.state === 'suspended';
+    if (!isOverdue(wait, nowMs) && !(isLeft && findObservedCode(line) === undefined)) return [];
+    const job = state.kind === 'busy' ? state.job : undefined;
+    const opcodes = observation.jobs.find(({ id }) => id === job)?.opcodes ?? [];
+    const why =
+      job === undefined
+        ? `it waits for ${describeWait(line)}: ${selectReason(line)}`
+        : `it waits for the end of job ${job} (${listSome(opcodes)})`;
+    const about = { instances: [instance], job, sinceMs };
+    const since = timeOfDay(sinceMs);
+    if (!wait.isAbsent)
+      return { ...about, code: 'GNH416', text: `${instance}: its repair began at ${since}; ${why}` };
+    const code = toShownState(state) === 'unknown' ? 'GNH432' : 'GNH433';
+    return { ...about, code, text: `${instance} has not been seen running since ${since}; ${why}` };
   });
 }
 
@@ -158,8 +230,17 @@ const RESOURCES_INTERVAL_MS = 60_000;
 const MAX_INTERVAL_MS = 300_000;
 
 /** When the next pass is due even if nothing changes, in milliseconds after this one. */
-export function nextPassIn({ open }: Pick<RepairState, 'open'>, plan: RepairPlan | undefined): number {
-  if (open) return OPEN_INTERVAL_MS;
+export function nextPassIn(
+  state: Pick<RepairState, 'open' | 'waits' | 'atMs'>,
+  plan: RepairPlan | undefined,
+): number {
+  if (state.open) return OPEN_INTERVAL_MS;
+  // Only a pass turns a wait into a problem.
+  const leftMs = state.waits.map((wait) => limitOf(wait) - state.atMs).filter((ms) => ms > 0);
+  return Math.min(findInterval(plan), ...leftMs);
+}
+
+function findInterval(plan: RepairPlan | undefined): number {
   const waits = plan?.instances.flatMap(({ action }) => (action.kind === 'wait' ? [action.wait] : [])) ?? [];
   const isUnwell = plan?.instances.some(({ diagnosis }) => isBlockedByObservation(diagnosis)) === true;
   if (isUnwell || waits.includes('stopped') || waits.includes('retry-later')) return PAUSED_INTERVAL_MS;
@@ -181,11 +262,10 @@ export function summarizePass(
   faults: FaultSummary = { incidents: last.incidents, reasons: [] },
 ): RepairState {
   const isRefused = pass.kind === 'refused';
-  const { open, counts, observed, reasons } = isRefused
-    ? { ...last, open: true, reasons: last.reasons.filter((reason) => !isAboutPasses(reason)) }
-    : resultsOf(pass);
+  const { open, counts, observed, reasons, waits } = isRefused
+    ? { ...last, open: true, reasons: last.reasons.filter((reason) => !is('of-passes')(reason)) }
+    : resultsOf(pass, listWaits(pass, last.waits, atMs), atMs);
   const problem = isRefused ? reasonForRefusal(pass) : findUnconfirmedJob(pass.failures);
-  const sinceMs = new Map(last.reasons.map((reason) => [reason.code, reason.sinceMs]));
   const problems = [...(problem === undefined ? [] : [problem]), ...reasons, ...faults.reasons];
   return {
     atMs,
@@ -193,22 +273,27 @@ export function summarizePass(
     ...(observed && { observed }),
     incidents: faults.incidents,
     open: open || faults.isOpen === true || faults.incidents.some(({ status }) => status === 'pending'),
-    reasons: problems.map(({ code, text }) => ({ code, text, sinceMs: sinceMs.get(code) ?? atMs })),
+    reasons: addTimes(problems, last.reasons, atMs),
+    waits,
   };
 }
 
-function resultsOf({ facts, care, plan, submitted, failures }: RepairPassReport): Pick<
-  RepairState,
-  'open' | 'counts' | 'observed'
-> & {
-  readonly reasons: readonly Reason[];
-} {
+function resultsOf(
+  pass: RepairPassReport,
+  waits: readonly Wait[],
+  nowMs: number,
+): Omit<RepairState, 'atMs' | 'incidents'> {
+  const { facts, care, plan, submitted, failures } = pass;
   const hasShortWait = plan.instances.some(isWaitShort);
   return {
     open: hasShortWait || care.isOpen || submitted.length > 0 || failures.length > 0,
     counts: countProblems(plan),
     observed: summarizeObserved(facts),
-    reasons: [...collectReasons(plan, failures), ...findMissingRuntimes(facts)],
+    reasons: [
+      ...collectReasons(plan, failures, listOverdue(pass, waits, nowMs)),
+      ...findMissingRuntimes(facts),
+    ],
+    waits,
   };
 }
 
@@ -220,7 +305,9 @@ function findMissingRuntimes({ instances }: RepairFacts): readonly Reason[] {
   if (first === undefined) return [];
   const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
   const text = `${first.name} runs, but Ganeti lists it as down and cannot migrate it${more}. When it may restart, run: gnt-instance reboot ${first.name}`;
-  return [{ code: 'GNH436', text }];
+  return [
+    { code: 'GNH436', instances: [first, ...others].slice(0, MAX_LISTED).map(({ name }) => name), text },
+  ];
 }
 
 function reasonForRefusal({ code, text }: Refusal): Reason {

@@ -3,7 +3,8 @@
 import type { Env } from '../env/env.ts';
 import { REPAIR_STATE } from '../env/paths.ts';
 import { isOwnerRunning } from '../env/process.ts';
-import type { Reason } from '../ocf/result.ts';
+import { REASONS } from '../ocf/reasons.ts';
+import type { Problem, Reason } from '../ocf/result.ts';
 import type { Incident } from './incident-tags.ts';
 import { isFlag, isNumber, isObject, isOptional, isText, readStateFile } from './state-file.ts';
 
@@ -20,7 +21,9 @@ export interface RepairState {
   /** Missing until a pass has asked the nodes. */
   readonly observed?: ObservedSummary | undefined;
   /** Unresolved problems, most urgent first. */
-  readonly reasons: readonly UnresolvedProblem[];
+  readonly reasons: readonly Problem[];
+  /** The oldest first. A large cluster may have more. */
+  readonly waits: readonly Wait[];
   /** Faults that nodes reported. */
   readonly incidents: readonly Incident[];
   /** What balancing does or waits for, in names and numbers only. Missing if balancing is off. */
@@ -39,26 +42,25 @@ export interface ObservedSummary {
   readonly behind: readonly { readonly instance: string; readonly sinceMs: number }[];
 }
 
-/** A problem, and since when each pass has found one with this code. */
-export interface UnresolvedProblem extends Reason {
+/** An instance that is not well, since the first pass that found it so. */
+export interface Wait {
+  readonly instance: string;
   readonly sinceMs: number;
+  /** It should run, and was not seen running. Otherwise it runs, and its repair has not ended. */
+  readonly isAbsent: boolean;
 }
 
-/**
- * How long a problem must last before it is reported. luxid may be busy or restarting, and a node that is gone is
- * fenced within seconds. A guest is started or adopted as quickly. Others are reported at once.
- */
-const REPORT_AFTER_MS: Readonly<Partial<Record<Reason['code'], number>>> = {
-  GNH400: 60_000,
-  GNH402: 30_000,
-  GNH406: 60_000,
-  GNH411: 60_000,
-  GNH431: 30_000,
-  GNH432: 30_000,
-  GNH433: 30_000,
-  GNH435: 60_000,
-  GNH436: 30_000,
-};
+/** A recovery takes less time, and so does a restart by an administrator. A new mirror may need this long. */
+const WAIT_LIMIT_MS = { absent: 120_000, repair: 3_600_000 } as const;
+
+/** When the wait becomes a problem, in milliseconds since the epoch. */
+export function limitOf({ sinceMs, isAbsent }: Wait): number {
+  return sinceMs + WAIT_LIMIT_MS[isAbsent ? 'absent' : 'repair'];
+}
+
+export function isOverdue(wait: Wait, nowMs: number): boolean {
+  return nowMs >= limitOf(wait);
+}
 
 export interface RepairCounts {
   readonly pending: number;
@@ -75,27 +77,13 @@ export const NO_REPAIRS: Omit<RepairState, 'atMs'> = {
   open: false,
   counts: { pending: 0, failed: 0, suspended: 0, blocked: 0, disallowed: 0, unclear: 0, unhealthy: 0 },
   reasons: [],
+  waits: [],
   incidents: [],
 };
 
 interface OwnedState extends RepairState {
   /** The daemon that wrote the file, see `ownerLine`. */
   readonly owner: string;
-}
-
-/** Whether the problem comes from what the nodes say about an instance. */
-export function isAboutGuests({ code }: Reason): boolean {
-  return code.startsWith('GNH43');
-}
-
-/** Whether the problem says that passes do not end, or cannot submit their jobs. */
-export function isAboutPasses({ code }: Reason): boolean {
-  return ['GNH011', 'GNH400', 'GNH406', 'GNH411'].includes(code);
-}
-
-/** Whether no instance is repaired while this problem lasts. */
-export function stopsRepairs(problem: Reason): boolean {
-  return isAboutPasses(problem) || ['GNH408', 'GNH409', 'GNH413', 'GNH414'].includes(problem.code);
 }
 
 /**
@@ -114,13 +102,14 @@ export function readRepairState(
     counts: isObject,
     observed: isOptional(isObject),
     reasons: Array.isArray,
+    waits: Array.isArray,
     incidents: Array.isArray,
     balancing: isOptional(isText),
   });
   if (state === undefined || !isOwnerRunning(env, state.owner)) return undefined;
   const nowMs = env.clock.now();
-  const lasts = ({ code, sinceMs }: UnresolvedProblem): boolean =>
-    Math.abs(nowMs - sinceMs) >= (REPORT_AFTER_MS[code] ?? 0);
+  const lasts = ({ code, sinceMs = nowMs }: Problem): boolean =>
+    Math.abs(nowMs - sinceMs) >= (REASONS[code].afterMs ?? 0);
   return {
     ...state,
     reasons: state.reasons.filter((problem) => lasts(problem) || isShownAtOnce?.(problem) === true),

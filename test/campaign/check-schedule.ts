@@ -1,11 +1,12 @@
 // Runs one random schedule and checks the invariants.
 
 import { settingsFromTags } from '../../src/cluster/rules/settings.ts';
-import { runScenario } from '../simulator/scenario/scenario.ts';
+import { formatLog, runScenario } from '../simulator/scenario/scenario.ts';
 import { internalErrorIn } from '../simulator/world/world.ts';
 import { parseSchedule, type Schedule } from './schedule.ts';
 import type { Violation } from './violation.ts';
 import { type Watch, watch } from './watch.ts';
+import { tryProtection } from './watch-told.ts';
 
 /** Continues after the last event, for longer than the agents may take to react (`BOUND_MS`). */
 const QUIET_END = '+200s end\n';
@@ -22,7 +23,7 @@ export async function checkSchedule({ cluster, commands }: Schedule): Promise<Ch
   };
   const { maxOffline, evidence } = settingsFromTags(scenario.cluster.tags, scenario.cluster.hosts.length);
   let watching: Watch | undefined;
-  const { text } = await runScenario(scenario, (simCluster) => {
+  const { text, simCluster: ended } = await runScenario(scenario, (simCluster) => {
     watching = watch(
       simCluster,
       {
@@ -36,7 +37,14 @@ export async function checkSchedule({ cluster, commands }: Schedule): Promise<Ch
   });
   const crash = internalErrorIn(text);
   const crashed = crash === undefined ? [] : [{ invariant: 0, atMs: 0, text: crash }];
-  return { violations: [...crashed, ...(watching?.conclude() ?? [])], text };
+  const violations = [...crashed, ...(watching?.conclude() ?? [])];
+  if (violations.length > 0) return { violations, text };
+  const endMs = ended.world.clock.now();
+  const broken = await tryProtection(ended);
+  return {
+    violations: broken,
+    text: broken.length === 0 ? text : `${text}--- afterwards\n${formatLog(ended.world.lines, endMs)}`,
+  };
 }
 
 /** Formats a failed schedule as a scenario, to read, keep and run again. */

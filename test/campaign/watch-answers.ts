@@ -60,7 +60,7 @@ function compareAnswers(
       /^ganeti_ha_observed_instances.*state="running"\} (\d+)$/m.exec(metrics)?.[1] ?? 0,
     ],
     page: [
-      /<h1>The cluster is (\w+)/.exec(page)?.[1],
+      /<h1>[^<]*The cluster is (\w+)/.exec(page)?.[1],
       listCodes(page, /<strong>(GNH\d+)</g),
       page.split('<span>running</span>').length - 1,
     ],

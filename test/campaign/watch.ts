@@ -14,6 +14,7 @@ import { watchInstances } from './watch-instances.ts';
 import { watchMasters } from './watch-masters.ts';
 import { watchQueue } from './watch-queue.ts';
 import { concludeRepairs, watchRepairs } from './watch-repairs.ts';
+import { watchMonitors } from './watch-told.ts';
 import { watchWrites } from './watch-writes.ts';
 
 export interface Watch {
@@ -53,6 +54,7 @@ export function watch(simCluster: SimCluster, rules: Rules, endMs?: number): Wat
   watchBalancing(watched);
   watchMasters(watched, watchCalls(watched));
   const concludeQueue = watchQueue(watched);
+  watchMonitors(watched);
   return {
     violations,
     conclude: () => [

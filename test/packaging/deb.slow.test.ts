@@ -22,6 +22,7 @@ const HOOKS = [
   '/etc/ganeti/hooks/maintd-fenced-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-guests-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-logbook-post.d/ganeti-ha',
+  '/etc/ganeti/hooks/maintd-problems-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-repair-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-reports-post.d/ganeti-ha',
   '/etc/ganeti/hooks/maintd-shun-post.d/ganeti-ha',

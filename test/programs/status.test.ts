@@ -242,9 +242,9 @@ describe('the view for the page and the metrics', () => {
     const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
     let ms = 0;
     const observe = shareClusterView({ ...env, clock: { ...env.clock, monotonic: () => ms } });
-    const [first, second] = await Promise.all([observe(), observe()]);
+    const [first, second] = await Promise.all([observe(5_000), observe(5_000)]);
     assert.ok(first !== undefined && first === second);
     ms = 5_000;
-    assert.notEqual(await observe(), first);
+    assert.notEqual(await observe(5_000), first);
   });
 });

@@ -1,21 +1,22 @@
 // All questions of `gnt-ha check` in one table, and the overall status of their answers.
 
-import { stopsRepairs } from '../../state/repair-state.ts';
+import type { CheckVerdict } from '../../health/rules/instances.ts';
+import { is } from '../../ocf/reasons.ts';
 import { FAILOVER_QUESTIONS } from './failover.ts';
 import { FENCING_QUESTIONS } from './fencing.ts';
 import {
   type CheckFacts,
   type CheckStatus,
   type Finding,
+  listMembers,
   type MasterFacts,
   NO_PACEMAKER,
   PROBLEMS,
   type Question,
-  type SimulatedFailure,
 } from './finding.ts';
 import { GANETI_QUESTIONS } from './ganeti.ts';
 import { PACEMAKER_QUESTIONS } from './pacemaker.ts';
-import { predictFailure, predictRepairs } from './prediction.ts';
+import { predictFailure, predictRecovery } from './prediction.ts';
 
 export interface CheckResult extends Finding {
   /** Stable, for monitoring and for the table in the documentation. */
@@ -46,7 +47,7 @@ export function answerQuestions(facts: CheckFacts): CheckReport {
 }
 
 /** The answers that have one cause. `ids`: their questions. */
-export interface Cause extends Finding {
+export interface Cause extends CheckResult {
   readonly ids: readonly string[];
 }
 
@@ -57,38 +58,58 @@ export interface Cause extends Finding {
 export function listCauses({ results }: CheckReport): readonly Cause[] {
   const isOfPacemaker = ({ id, status }: CheckResult): boolean =>
     status === 'unknown' && !(id in GANETI_QUESTIONS);
-  const down = results.find((result) => isOfPacemaker(result) && result.text.startsWith(NO_PACEMAKER));
+  const down = results.find((result) => isOfPacemaker(result) && result.cause === NO_PACEMAKER);
   const problems = PROBLEMS.flatMap((status) => results.filter((result) => result.status === status));
-  const groups = Map.groupBy(problems, (result) => {
-    const { status, text, remedy } = down !== undefined && isOfPacemaker(result) ? down : result;
-    return status === 'unknown' && remedy !== '' ? remedy : `${status} ${text}`;
-  });
+  const toKey = (result: CheckResult): string => {
+    const { status, text, remedy, cause } = down !== undefined && isOfPacemaker(result) ? down : result;
+    return status === 'unknown' && remedy !== '' ? remedy : `${status} ${cause?.key ?? text}`;
+  };
+  const root =
+    problems.find(({ status }) => status === 'failed') ?? problems.find(({ id }) => id === 'failover');
+  const groups = Map.groupBy(problems, (result) => toKey((result.isConsequence && root) || result));
   return [...groups.values()].flatMap((group) => {
-    const first = group.find((result) => result === down) ?? group[0];
+    const first =
+      group.find((result) => result === down) ?? group.find((result) => !result.isConsequence) ?? group[0];
     return first === undefined ? [] : [{ ...first, ids: group.map(({ id }) => id) }];
   });
 }
 
-/** The whole prediction for the nodes that fail together. Names are Ganeti's. `instances` is null if it is not known. */
-export function predictAll(facts: CheckFacts, master: MasterFacts, failure: SimulatedFailure) {
-  const { nodes, master: next, isCertain } = predictFailure(facts, master, failure);
-  const isFatal = master.daemonProblems.some(stopsRepairs);
-  const instances = predictRepairs(facts, master, failure.failed)?.map((prediction) => {
-    const { instance, from } = prediction;
-    const isOffline = nodes.some(({ node, isMarkedOffline }) => node === from && isMarkedOffline);
-    if (prediction.kind === 'stays-down') return { instance, from, to: null, because: prediction.because };
-    if (!isOffline) {
-      const because = `its node ${isCertain ? 'would' : 'may'} not be marked offline`;
-      return { instance, from, to: null, because };
-    }
-    return isFatal
-      ? { instance, from, to: null, because: 'ganeti-maintd repairs nothing' }
-      : { instance, from, to: prediction.to, because: prediction.broken };
-  });
+/** The prediction for each node has the answers to these questions. Each other answer holds for all nodes. */
+const PER_NODE = ['fencing-device', 'fencing-answer', 'failover', 'offline', 'successor', 'agents'];
+
+/** No other problem of the health makes these fail. */
+const INDEPENDENT = ['fencing-device', 'two-nodes', 'timeouts', 'clocks', 'certificates', 'versions', 'tags'];
+
+/** What the health takes from a check of the failure of each node. */
+export function toVerdict(
+  facts: CheckFacts,
+  master: MasterFacts,
+  report: CheckReport,
+): Pick<CheckVerdict, 'problems' | 'isSettled' | 'protections'> {
+  const failed = listCauses(report).filter(({ status }) => status === 'failed');
+  // Nobody can fence the last member.
+  const isAlone = listMembers(facts.snapshot).length < 2;
+  const own = failed.filter(({ id }) => INDEPENDENT.includes(id) && !(isAlone && id === 'fencing-device'));
+  const isExplained = own.length > 0 || facts.problems.some(is('fails-check', 'stops-repairs'));
+  const recoveries = facts.schedules.flatMap(
+    (failure) => predictRecovery(facts, master, failure).instances ?? [],
+  );
+  const isPredicted = facts.schedules.some(
+    (failure) => predictFailure(facts, master, failure).risk !== undefined,
+  );
+  const failsAll = report.results.some(
+    ({ id, status }) => status === 'failed' && !(isPredicted && PER_NODE.includes(id)),
+  );
   return {
-    nodes: nodes.map(({ blocked: _, ...node }) => node),
-    master: next,
-    instances: instances ?? null,
-    isCertain,
+    problems: (isExplained ? own : failed.slice(0, 1)).map(({ id, text }) => ({
+      code: 'GNH382',
+      topic: id,
+      text: `The next failure would not be handled: ${text}. See: gnt-ha check`,
+    })),
+    isSettled: report.results.every(({ status }) => status === 'ok' || status === 'warning'),
+    protections: recoveries.map(({ instance, protection }) => [
+      instance,
+      failsAll && protection === 'protected' ? 'check-fails' : protection,
+    ]),
   };
 }

@@ -1,9 +1,9 @@
 // The questions of `gnt-ha check` that the prediction answers, for the failure of each node.
 
-import { listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { successorsOf } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
+import { isAtRisk } from '../../health/rules/instances.ts';
 import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
 import { type InstancePrediction, isRiskAccepted, type Risk } from '../../repair/rules/prediction.ts';
 import { CLUSTER, UNPROTECTED } from '../../repair/tags.ts';
@@ -12,16 +12,24 @@ import {
   type Finding,
   failed,
   findWorst,
+  hasCode,
   listPacemakerNodes,
   type MasterFacts,
   ok,
   onMaster,
   pacemakerUnavailable,
   type Question,
+  selectProblems,
   unknown,
   warning,
 } from './finding.ts';
-import { assessCandidate, type Prediction, predictFailure, predictRepairs } from './prediction.ts';
+import {
+  assessCandidate,
+  type Prediction,
+  predictFailure,
+  predictRecovery,
+  predictRepairs,
+} from './prediction.ts';
 
 /** What would Pacemaker, the agents and the repair planner do? */
 export const FAILOVER_QUESTIONS: Readonly<Record<string, Question>> = {
@@ -30,7 +38,7 @@ export const FAILOVER_QUESTIONS: Readonly<Record<string, Question>> = {
   isolation: assessIsolation,
   successor: onMaster(assessSuccessors),
   instances: onMaster(assessInstances),
-  maintenance: onMaster(assessMaintenance),
+  maintenance: onMaster((_, facts) => assessMaintenance(facts)),
   simulations: onMaster(assessSimulations),
 };
 
@@ -52,8 +60,13 @@ function assessFailover(predictions: readonly Prediction[]): Finding {
 
 function assessOffline(predictions: readonly Prediction[]): Finding {
   const nodes = predictions.flatMap((prediction) => prediction.nodes);
-  const blocked = nodes.map(({ blocked: why }) =>
-    why === undefined ? undefined : failed(why, 'See the lines limit and pause of: gnt-ha status'),
+  const blocked = nodes.map(({ node, blocked: why }) =>
+    why === undefined
+      ? undefined
+      : {
+          ...failed(why, 'See the lines limit and pause of: gnt-ha status'),
+          cause: { key: 'blocked', subject: node },
+        },
   );
   const doubt = predictions.some(({ problem }) => problem?.status === 'unknown')
     ? unknown('it is not known whether each failed node would be fenced', 'See the line failover')
@@ -124,6 +137,7 @@ const REMEDIES: Readonly<Record<Risk, string>> = {
 function assessInstances(master: MasterFacts, facts: CheckFacts): Finding {
   const { repairs } = master;
   if (repairs.kind === 'unknown') return unknown(repairs.message, 'See: gnt-ha repair status');
+  if (facts.snapshot.cluster.answer.kind === 'unavailable') return pacemakerUnavailable(facts);
   const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, master, nodes));
   if (lists.includes(undefined))
     return unknown("Ganeti's configuration cannot be read", 'See: gnt-cluster verify');
@@ -132,6 +146,16 @@ function assessInstances(master: MasterFacts, facts: CheckFacts): Finding {
   const isAccepted = isRiskAccepted(repairs.value);
   const problem = describeUnprotected(down.filter((prediction) => !isAccepted(prediction)));
   if (problem !== undefined) return problem;
+  const held = facts.schedules.flatMap((failure) => predictRecovery(facts, master, failure).instances ?? []);
+  const exposed = held.filter(({ protection }) => isAtRisk(protection));
+  if (exposed.length > 0) {
+    const assess = exposed.every(({ protection }) => protection === 'unknown') ? unknown : warning;
+    const text = `these may not come back: ${listSome(exposed.map(({ instance }) => instance))}`;
+    return {
+      ...assess(`${text} (${exposed[0]?.because})`, 'See: gnt-ha check --fail NODE'),
+      isConsequence: true,
+    };
+  }
   const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
   if (all.length > 0)
     return ok(`${all.length - down.length} instances would start on another node${accepted}`);
@@ -156,13 +180,11 @@ function describeUnprotected(
     : warning(`these would not come back: ${text}`, REMEDIES[first.risk]);
 }
 
-function assessMaintenance({ daemonSetting }: MasterFacts, { snapshot }: CheckFacts): Finding {
-  if (snapshot.ganeti === undefined)
+function assessMaintenance(facts: CheckFacts): Finding {
+  if (facts.snapshot.ganeti === undefined)
     return unknown('luxid does not list the nodes', 'See: gnt-cluster master-ping');
-  const lowered = listLoweredProtection(snapshot, daemonSetting).filter(({ node }) => node !== undefined);
   return (
-    findWorst(lowered.map(({ code, text }) => warning(`${code} ${text}`, ''))) ??
-    ok('no node is in maintenance or in a rehearsal')
+    selectProblems(facts, hasCode('GNH335', 'GNH336')) ?? ok('no node is in maintenance or in a rehearsal')
   );
 }
 

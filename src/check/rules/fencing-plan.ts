@@ -222,15 +222,16 @@ function assessTrials(
   );
   if (trials.length === 0)
     return unknown(`no remaining member has tried ${id}`, `Test it: gnt-ha rehearse ${name}`);
-  const errors = trials.flatMap(({ by, result }) =>
-    result.kind === 'no-answer' ? [`${id} does not answer ${by}: ${result.message}`] : [],
-  );
+  const errors = trials.flatMap(({ by, result }) => (result.kind === 'no-answer' ? [{ by, ...result }] : []));
   const [error] = errors;
-  if (error !== undefined)
-    return (errors.length === trials.length ? failed : warning)(
-      error,
-      'Check its network, address and password',
-    );
+  if (error !== undefined) {
+    const assess = errors.length === trials.length ? failed : warning;
+    const text = `${id} does not answer ${error.by}: ${error.message}`;
+    return {
+      ...assess(text, 'Check its network, address and password'),
+      cause: { key: error.message, subject: id },
+    };
+  }
   if (trials.some(({ result }) => result.kind === 'off') && !cutsPower(device))
     return unknown(`${id} says that ${name} is cut off already`, 'See: pcs stonith config');
   const { options } = aimAt(device, name);

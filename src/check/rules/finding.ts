@@ -7,7 +7,9 @@ import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { Needs } from '../../ganeti/needs.ts';
 import type { NodeReport } from '../../ganeti/noded.ts';
 import type { JobFilter } from '../../ganeti/queries.ts';
-import type { Reason } from '../../ocf/result.ts';
+import { formatProblem } from '../../health/texts.ts';
+import type { ReasonCode } from '../../ocf/reasons.ts';
+import type { Problem } from '../../ocf/result.ts';
 import type { Placement } from '../../pacemaker/cib.ts';
 import type { CorosyncConfAnswer } from '../../pacemaker/corosync-conf.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
@@ -22,6 +24,8 @@ import type { PacemakerSetup } from '../read-cib.ts';
 /** All that is asked to find out whether a failure tonight would be handled. Plain data. */
 export interface CheckFacts {
   readonly snapshot: Snapshot;
+  /** The problems of the health, without those of an earlier check. */
+  readonly problems: readonly Problem[];
   /** Undefined if Pacemaker did not answer. */
   readonly placement: Placement | undefined;
   /** Where the master role runs, by Pacemaker's names. Undefined if Pacemaker did not answer. */
@@ -77,15 +81,13 @@ export interface MasterFacts {
   readonly needs: Needs | undefined;
   readonly repairs: Answer<RepairFacts>;
   readonly maxRunningJobs: Answer<number>;
-  readonly trialJob: Answer<JobOutcome>;
+  /** Undefined in the checks of the maintenance daemon, which must not fill the list of jobs. */
+  readonly trialJob: Answer<JobOutcome> | undefined;
   readonly queue: Answer<QueueProgress>;
   /** A job filter that may hold back the jobs after a failure. */
   readonly filter: Answer<FoundFilter | undefined>;
   /** See `queryDrbdOptions`. */
   readonly drbdOptions: Answer<ReadonlyMap<string, string>>;
-  readonly daemonSetting: 'on' | 'off';
-  /** What is wrong with the maintenance daemon, and what it reports. The most urgent comes first. */
-  readonly daemonProblems: readonly Reason[];
 }
 
 /** Pacemaker runs the agents of the master role through these links. */
@@ -124,6 +126,10 @@ export interface Finding {
   readonly remedy: string;
   /** The remedy as a command, if it can do no harm. `gnt-ha setup` offers it. */
   readonly fix?: readonly [program: string, ...args: string[]];
+  /** Findings with the same cause are told once, with the names of their other subjects. */
+  readonly cause?: { readonly key: string; readonly subject: string };
+  /** It only follows from a line that has failed. */
+  readonly isConsequence?: true;
 }
 
 /** Undefined: only the master can answer. */
@@ -141,10 +147,35 @@ export function findWorst(findings: readonly (Finding | undefined)[]): Finding |
   const [worst = []] = PROBLEMS.map((status) =>
     findings.filter((finding) => finding?.status === status),
   ).filter(({ length }) => length > 0);
-  const [first] = worst;
-  return (
-    first && { ...first, text: listSome([...new Set(worst.map((finding) => finding?.text ?? ''))], '; ') }
+  const found = worst.filter((finding) => finding !== undefined);
+  const texts = [...Map.groupBy(found, ({ cause, text }) => cause?.key ?? text).values()].map(
+    ([own, ...same]) => {
+      const others = new Set(
+        same.flatMap(({ cause }) => (cause?.subject === own?.cause?.subject ? [] : (cause?.subject ?? []))),
+      );
+      return `${own?.text}${others.size === 0 ? '' : `. The same for ${listSome([...others])}`}`;
+    },
   );
+  const [first] = found;
+  return first && { ...first, text: listSome(texts, '; ') };
+}
+
+/** Selects from the problems of the health. Their texts have their remedies. Undefined if none is selected. */
+export function selectProblems(
+  { problems }: Pick<CheckFacts, 'problems'>,
+  isSelected: (problem: Problem) => boolean,
+  isFatal: (problem: Problem) => boolean = () => false,
+): Finding | undefined {
+  return findWorst(
+    problems.filter(isSelected).map((problem) => ({
+      ...(isFatal(problem) ? failed : warning)(formatProblem(problem), ''),
+      ...(problem.node !== undefined && { cause: { key: problem.code, subject: problem.node } }),
+    })),
+  );
+}
+
+export function hasCode(...codes: readonly ReasonCode[]): (problem: Problem) => boolean {
+  return ({ code }) => codes.includes(code);
 }
 
 export function ok(text: string): Finding {
@@ -179,12 +210,15 @@ export function unknown(text: string, remedy: string): Finding {
   return { status: 'unknown', text, remedy };
 }
 
-export const NO_PACEMAKER = 'Pacemaker does not say';
+export const NO_PACEMAKER = { key: 'no-pacemaker', subject: '' } as const;
 
 /** The answer to every question about Pacemaker while it does not answer. */
 export function pacemakerUnavailable({ snapshot: { cluster } }: CheckFacts): Finding {
   const why = cluster.answer.kind === 'unavailable' ? cluster.answer.message : 'its answer was incomplete';
-  return unknown(`${NO_PACEMAKER}: ${why}`, 'See: systemctl status pacemaker');
+  return {
+    ...unknown(`Pacemaker does not say: ${why}`, 'See: systemctl status pacemaker'),
+    cause: NO_PACEMAKER,
+  };
 }
 
 export const CONFIGURATION_UNREADABLE = unknown(

@@ -1,12 +1,12 @@
 // The questions of `gnt-ha check` about Ganeti: job queue, maintenance daemon, clocks, certificates and versions.
 
-import { listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { listSome } from '../../env/format.ts';
-import { MAINTD_LOG, NOTIFY_DIR } from '../../env/paths.ts';
+import { NOTIFY_DIR } from '../../env/paths.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import type { NodeReport } from '../../ganeti/noded.ts';
-import { REASONS } from '../../ocf/reasons.ts';
-import { isAboutGuests, stopsRepairs } from '../../state/repair-state.ts';
+import { formatProblem } from '../../health/texts.ts';
+import { is } from '../../ocf/reasons.ts';
+import type { Problem } from '../../ocf/result.ts';
 import type { Readiness } from '../node-hook.ts';
 import {
   type Answer,
@@ -15,10 +15,12 @@ import {
   type FoundFilter,
   failed,
   findWorst,
+  hasCode,
   type MasterFacts,
   ok,
   onMaster,
   type Question,
+  selectProblems,
   unknown,
   warning,
   warningUnlessAccepted,
@@ -27,7 +29,7 @@ import {
 /** Would Ganeti run the jobs after a failure? */
 export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
   'job-queue': onMaster(assessQueue),
-  'maintenance-daemon': onMaster(assessDaemon),
+  'maintenance-daemon': onMaster((_, facts) => assessDaemon(facts)),
   clocks: onMaster(assessClocks),
   certificates: assessCertificates,
   versions: onMaster(assessVersions),
@@ -41,10 +43,11 @@ const ASK_LUXID = 'See: gnt-cluster master-ping';
 /** One slot for the job that marks the node offline, one for a job that already waits for that node. */
 const MIN_FREE_SLOTS = 2;
 
-function assessQueue(master: MasterFacts, { snapshot: { ganeti } }: CheckFacts): Finding {
+function assessQueue(master: MasterFacts, facts: CheckFacts): Finding {
+  const { ganeti } = facts.snapshot;
   const { maxRunningJobs, trialJob, queue, filter } = master;
-  if (ganeti?.queueDrained === true)
-    return failed('the job queue is drained, so Ganeti refuses all jobs', 'Run: gnt-cluster queue undrain');
+  const drained = selectProblems(facts, hasCode('GNH115'), () => true);
+  if (drained !== undefined) return drained;
   if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, ASK_LUXID);
   if (ganeti === undefined) return unknown('luxid does not list its jobs', ASK_LUXID);
   const free = maxRunningJobs.value - ganeti.jobs.filter(({ status }) => status !== 'queued').length;
@@ -57,14 +60,10 @@ function assessQueue(master: MasterFacts, { snapshot: { ganeti } }: CheckFacts):
   return (
     findWorst([
       filter.kind === 'known' && filter.value ? assessFilter(filter.value) : undefined,
-      trialJob.kind === 'known' ? assessTrialJob(trialJob.value) : undefined,
-      stalled &&
-        failed(
-          `${stalled.code} ${stalled.text.replace(/\. See: .*/, '')}`,
-          'See: gnt-job list; gnt-filter list',
-        ),
+      trialJob?.kind === 'known' ? assessTrialJob(trialJob.value) : undefined,
+      stalled && failed(formatProblem(stalled), ''),
       ...[trialJob, queue, filter].map((answer) =>
-        answer.kind === 'unknown' ? unknown(answer.message, ASK_LUXID) : undefined,
+        answer?.kind === 'unknown' ? unknown(answer.message, ASK_LUXID) : undefined,
       ),
     ]) ?? ok(`a job has run, and ${free} of ${maxRunningJobs.value} job slots are free`)
   );
@@ -95,19 +94,13 @@ function assessTrialJob(outcome: JobOutcome): Finding | undefined {
   }
 }
 
-function assessDaemon({ daemonSetting, daemonProblems }: MasterFacts, { snapshot }: CheckFacts): Finding {
-  const off = listLoweredProtection(snapshot, daemonSetting).filter(({ node }) => node === undefined);
-  const problems = daemonProblems.map((problem) => {
-    if (problem.code === 'GNH430') return failed(`${problem.code} ${problem.text}`, '');
-    if (stopsRepairs(problem)) return failed(`${problem.code} ${problem.text}`, `See: ${MAINTD_LOG}`);
-    return isAboutGuests(problem)
-      ? warning(`ganeti-maintd reports ${problem.code}: ${REASONS[problem.code]}`, 'See: gnt-ha status')
-      : undefined;
-  });
-  return (
-    findWorst([...off.map(({ code, text }) => warning(`${code} ${text}`, '')), ...problems]) ??
-    ok('ganeti-maintd completes its passes')
-  );
+/** The lines `tags`, `notifications` and `monitors` have the other problems of the daemon. */
+function assessDaemon(facts: CheckFacts): Finding {
+  const isSelected = (problem: Problem): boolean =>
+    (is('daemon', 'stops-repairs')(problem) || problem.code === 'GNH415') &&
+    !hasCode('GNH381', 'GNH405', 'GNH470')(problem);
+  const isFatal = (problem: Problem): boolean => is('stops-repairs')(problem) || problem.code === 'GNH430';
+  return selectProblems(facts, isSelected, isFatal) ?? ok('ganeti-maintd completes its passes');
 }
 
 /** Ganeti refuses nodes beyond this (constants.NODE_MAX_CLOCK_SKEW). */
@@ -263,23 +256,18 @@ function assessDrbd({ drbdOptions }: MasterFacts): Finding {
     : finding;
 }
 
-function assessTags({ snapshot: { settings }, master }: CheckFacts): Finding {
-  const notAscii = master?.needs?.notAscii ?? [];
+function assessTags(facts: CheckFacts): Finding {
+  const notAscii = facts.master?.needs?.notAscii ?? [];
   if (notAscii.length > 0)
     return failed(
       `Ganeti's configuration has letters that are not ASCII, so jobs and master failovers fail: ${listSome(notAscii)}`,
       'No job can remove them. Stop the master role, and edit config.data on all master candidates',
     );
-  // The daemon reads the tags of repairs and balancing. It warns about each that has no effect.
-  const ofDaemon = (master?.daemonProblems ?? []).flatMap(({ code, text }) =>
-    code === 'GNH405' ? [text] : [],
-  );
-  const warnings = [...new Set([...settings.warnings, ...ofDaemon])];
-  return warnings.length === 0 ? ok('all tags have an effect') : warning(warnings.join('; '), '');
+  return selectProblems(facts, hasCode('GNH311', 'GNH405')) ?? ok('all tags have an effect');
 }
 
 /** Each node may be the one that is left to send. */
-function assessNotifications({ readiness, daemonProblems }: MasterFacts, facts: CheckFacts): Finding {
+function assessNotifications({ readiness }: MasterFacts, facts: CheckFacts): Finding {
   const { known, unresponsive } = splitAnswers(readiness);
   const all = [...new Set(known.flatMap(([, { notify }]) => notify?.receivers ?? []))];
   const nodesWith = (isWanted: (notify: Readiness['notify']) => boolean): string =>
@@ -300,7 +288,6 @@ function assessNotifications({ readiness, daemonProblems }: MasterFacts, facts: 
   }
   const lacking = nodesWith((notify) => all.some((name) => notify?.receivers.includes(name) !== true));
   const withoutCron = nodesWith((notify) => notify?.hasCron !== true);
-  const stuck = daemonProblems.find(({ code }) => code === 'GNH470');
   return (
     findWorst([
       lacking === ''
@@ -315,7 +302,7 @@ function assessNotifications({ readiness, daemonProblems }: MasterFacts, facts: 
             `cron does not run on ${withoutCron}, so a lost quorum may not be told`,
             'Install it there, and run: systemctl enable --now cron',
           ),
-      stuck && warning(`${stuck.code} ${stuck.text}`, ''),
+      selectProblems(facts, hasCode('GNH470')),
       unresponsive,
     ]) ?? ok(`each node would notify ${listSome(all)}`)
   );

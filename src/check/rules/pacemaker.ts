@@ -1,10 +1,11 @@
 // The questions of `gnt-ha check` about Pacemaker: resources, constraints, quorum and the master role.
 
-import { pauseReason } from '../../cluster/rules/overrides.ts';
 import { countTolerableFailures, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
 import { areMastersSame, explainUnmanaged } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
+import { is } from '../../ocf/reasons.ts';
+import type { Problem } from '../../ocf/result.ts';
 import type { AgentSetup } from '../read-cib.ts';
 import {
   type CheckFacts,
@@ -12,10 +13,12 @@ import {
   type Finding,
   failed,
   findWorst,
+  hasCode,
   listPacemakerNodes,
   ok,
   pacemakerUnavailable,
   type Question,
+  selectProblems,
   unknown,
   warning,
   warningUnlessAccepted,
@@ -140,15 +143,16 @@ function findShortTimeouts(agents: readonly AgentSetup[]): Finding {
       );
 }
 
+/** What the agents have published. Other lines have the codes that are left out here. */
 function assessMonitors(facts: CheckFacts): Finding {
-  const { lostMonitors } = facts;
-  if (lostMonitors === undefined) return pacemakerUnavailable(facts);
-  return lostMonitors.length === 0
-    ? ok('Pacemaker has lost no monitor')
-    : warning(
-        `Pacemaker may no longer monitor ${lostMonitors.join(', ')}`,
-        'ganeti-maintd mends this within a minute. If it does not, run: crm_resource --cleanup',
-      );
+  const isSelected = (problem: Problem): boolean =>
+    problem.code === 'GNH381' ||
+    (is('monitor', 'action', 'event')(problem) &&
+      !hasCode('GNH009', 'GNH011', 'GNH109', 'GNH204', 'GNH301')(problem));
+  if (facts.lostMonitors === undefined) return pacemakerUnavailable(facts);
+  return (
+    selectProblems(facts, isSelected) ?? ok('Pacemaker has lost no monitor, and no monitor reports a problem')
+  );
 }
 
 /** The promotable form needs no constraints: its scores do the same. */
@@ -276,23 +280,23 @@ function assessMaster(facts: CheckFacts): Finding {
   if (roleHolders === undefined) return pacemakerUnavailable(facts);
   const areSame = areMastersSame(ssconf, cluster.names, roleHolders);
   if (areSame === null) return unknown(`${ssconf.masterNode} has no name in Pacemaker`, 'See the line names');
-  return areSame
-    ? ok(`${ssconf.masterNode} is the master in Ganeti and in Pacemaker`)
-    : failed(
-        `Ganeti's master is ${ssconf.masterNode}, Pacemaker's is ${roleHolders.join(' and ') || 'none'}`,
-        'See: gnt-ha status',
-      );
+  return (
+    selectProblems(facts, hasCode('GNH109', 'GNH378'), () => true) ??
+    (areSame
+      ? ok(`${ssconf.masterNode} is the master in Ganeti and in Pacemaker`)
+      : unknown('without quorum no node is the master', 'See the line quorum'))
+  );
 }
 
-function assessPause({ snapshot: { cluster, overrides, nowMs } }: CheckFacts): Finding {
+function assessPause(facts: CheckFacts): Finding {
+  const { cluster, overrides } = facts.snapshot;
   if (cluster.answer.kind === 'ok' && cluster.answer.state.maintenanceMode)
     return failed(
       'the cluster is in maintenance mode, so no node is fenced',
       'To end it: pcs property set maintenance-mode=false',
     );
   if (overrides.kind === 'unknown') return unknown(overrides.message, 'See: gnt-ha pause --list');
-  const reason = pauseReason(overrides, nowMs);
-  return reason === undefined
-    ? ok('no pause, no maintenance mode')
-    : failed(reason, 'To end it: gnt-ha resume --all');
+  return (
+    selectProblems(facts, hasCode('GNH320', 'GNH322'), () => true) ?? ok('no pause, no maintenance mode')
+  );
 }

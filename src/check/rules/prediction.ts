@@ -1,22 +1,30 @@
 // The prediction for one failure: who fences, where the master role goes, what is marked offline, where instances start.
 
 import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
-import { listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
 import { explainSilence } from '../../cluster/rules/votes.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
+import type { AtRisk, Protection } from '../../health/rules/instances.ts';
+import { ALL_RISKS } from '../../health/rules/instances.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
 import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
+import { is } from '../../ocf/reasons.ts';
 import type { Schedule } from '../../pacemaker/scheduler.ts';
-import { applyNeeds, type InstancePrediction, predictInstances } from '../../repair/rules/prediction.ts';
+import {
+  applyNeeds,
+  type InstancePrediction,
+  isRiskAccepted,
+  predictInstances,
+} from '../../repair/rules/prediction.ts';
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
 import {
   type CheckFacts,
   type Finding,
   failed as failure,
   findWorst,
+  hasCode,
   listPacemakerNodes,
   MASTER_AGENTS,
   type MasterFacts,
@@ -34,6 +42,8 @@ export interface Prediction {
   readonly problem: Finding | undefined;
   /** False if Pacemaker or a node has not answered: then a step that is missing here may still happen. */
   readonly isCertain: boolean;
+  /** The first step of the recovery that would fail. Undefined if the nodes would be marked offline. */
+  readonly risk: AtRisk | undefined;
 }
 
 export interface NodePrediction {
@@ -53,7 +63,8 @@ export function predictFailure(
   master: MasterFacts,
   { failed, schedule }: SimulatedFailure,
 ): Prediction {
-  if (schedule.kind === 'unknown') return predictNothing(failed, unknown(schedule.message, SEE_SCHEDULER));
+  if (schedule.kind === 'unknown')
+    return predictNothing(failed, unknown(schedule.message, SEE_SCHEDULER), 'unknown');
   const { snapshot, votes } = facts;
   if (
     votes.kind === 'known' &&
@@ -62,6 +73,7 @@ export function predictFailure(
     return predictNothing(
       failed,
       failure(`without ${failed.join(', ')} there is no quorum`, 'See the line quorum'),
+      'no-quorum',
     );
   const fenced = failed.map((node) => predictFencing(facts, master, { failed, schedule }, node));
   const after = assumeFailed(snapshot, fenced);
@@ -85,13 +97,24 @@ export function predictFailure(
     master: next.master,
     problem: findWorst(problems),
     isCertain: problems.every((problem) => problem?.status !== 'unknown'),
+    risk:
+      toRisk(findWorst(fenced.map(({ problem }) => problem)), 'no-fencing') ??
+      toRisk(next.problem, 'no-master') ??
+      // Only a monitor tries again what a notification has not done.
+      (nodes.every((node) => node.isMarkedOffline) && facts.lostMonitors?.length === 0
+        ? undefined
+        : 'not-offline'),
   };
 }
 
-function predictNothing(failed: readonly string[], problem: Finding): Prediction {
+function toRisk(problem: Finding | undefined, risk: AtRisk): AtRisk | undefined {
+  return problem && (problem.status === 'unknown' ? 'unknown' : risk);
+}
+
+function predictNothing(failed: readonly string[], problem: Finding, risk: AtRisk): Prediction {
   const nothing = { fencedBy: [], devices: [], isMarkedOffline: false, blocked: undefined };
   const nodes = failed.map((node) => ({ node, ...nothing }));
-  return { nodes, master: null, problem, isCertain: problem.status !== 'unknown' };
+  return { nodes, master: null, problem, isCertain: problem.status !== 'unknown', risk };
 }
 
 interface Fenced extends Pick<NodePrediction, 'node' | 'fencedBy' | 'devices'> {
@@ -207,7 +230,8 @@ function predictMaster(
   const vote = decideNoVoting(cluster, ssconf, next);
   if (vote.kind === 'refused') return none(vote.reason.text, 'See: gnt-ha status');
   const unfit = facts.master && assessCandidate(facts, facts.master, next);
-  if (unfit?.status === 'failed') return none(`Pacemaker would choose ${next}. ${unfit.text}`, unfit.remedy);
+  if (unfit?.status === 'failed')
+    return none(`Pacemaker would choose ${next}, but ${unfit.text}`, unfit.remedy);
   return { master: next, problem: unfit };
 }
 
@@ -229,7 +253,10 @@ export function assessCandidate(
   );
   const [obstacle] = [...obstacles, ...missing.map((path) => `has no ${path}`)];
   if (obstacle !== undefined)
-    return failure(`${node} ${obstacle}`, 'Correct that. See also: gnt-cluster verify');
+    return {
+      ...failure(`${node} ${obstacle}`, 'Correct that. See also: gnt-cluster verify'),
+      cause: { key: obstacle, subject: node },
+    };
   if (serial < needs.serial)
     return {
       ...failure(`${node} has an old copy of Ganeti's configuration`, 'Run: gnt-cluster redist-conf'),
@@ -258,17 +285,54 @@ export function assessCandidate(
 
 /** What becomes of the instances once the nodes are offline. Undefined if that is not known. */
 export function predictRepairs(
-  { snapshot }: CheckFacts,
+  { problems }: CheckFacts,
   master: MasterFacts,
   failed: readonly string[],
 ): readonly InstancePrediction[] | undefined {
-  const { repairs, readiness, needs, daemonSetting } = master;
+  const { repairs, readiness, needs } = master;
   if (repairs.kind === 'unknown' || needs === undefined) return undefined;
-  const isOff = listLoweredProtection(snapshot, daemonSetting).some(({ code }) => code === 'GNH415');
+  const isOff = problems.some(hasCode('GNH415'));
   const facts = isOff ? { ...repairs.value, stopped: 'repairs are switched off' } : repairs.value;
   const findMissing = (node: string): readonly string[] | undefined => {
     const answer = readiness.get(node);
     return answer?.kind === 'known' ? answer.value.missingPaths : undefined;
   };
   return predictInstances(facts, failed).map((prediction) => applyNeeds(prediction, needs, findMissing));
+}
+
+/**
+ * The whole recovery from the failure of these nodes: fencing, the master role, marking offline, and the repairs. Names
+ * are Ganeti's. `instances` is null if it is not known.
+ */
+export function predictRecovery(facts: CheckFacts, master: MasterFacts, failure: SimulatedFailure) {
+  const { nodes, master: next, isCertain, risk } = predictFailure(facts, master, failure);
+  const common = risk ?? (facts.problems.some(is('stops-repairs')) ? 'repairs-stopped' : undefined);
+  const isAccepted = master.repairs.kind === 'known' ? isRiskAccepted(master.repairs.value) : () => false;
+  const instances = predictRepairs(facts, master, failure.failed)?.map((prediction): InstanceRecovery => {
+    const about = { instance: prediction.instance, from: prediction.from, to: null };
+    if (prediction.kind === 'stays-down')
+      return {
+        ...about,
+        because: prediction.because,
+        protection: isAccepted(prediction) ? 'accepted' : prediction.risk,
+      };
+    return common === undefined
+      ? { ...about, to: prediction.to, because: prediction.broken, protection: 'protected' }
+      : { ...about, because: ALL_RISKS[common], protection: common };
+  });
+  return {
+    nodes: nodes.map(({ blocked: _, ...node }) => node),
+    master: next,
+    instances: instances ?? null,
+    isCertain,
+  };
+}
+
+interface InstanceRecovery {
+  readonly instance: string;
+  readonly from: string;
+  /** Null if it stays down. Then `because` says why; otherwise it has the placement rules that it breaks there. */
+  readonly to: string | null;
+  readonly because: string;
+  readonly protection: Protection;
 }

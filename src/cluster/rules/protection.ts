@@ -1,6 +1,6 @@
 // The states that an administrator has chosen, and that lower the protection until somebody ends them.
 
-import type { Reason } from '../../ocf/result.ts';
+import type { Problem, Reason } from '../../ocf/result.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -8,17 +8,12 @@ import type { Snapshot } from './snapshot.ts';
 /** With this cluster tag, the maintenance daemon repairs nothing. `gnt-ha repair` still does. */
 export const REPAIR_OFF = 'ocf:repair:off';
 
-export interface LoweredProtection extends Reason {
-  /** Undefined if it concerns the whole cluster. */
-  readonly node?: string;
-}
-
 /** Status, check and the metrics show these. Only the master knows those about nodes. */
 export function listLoweredProtection(
   { ganeti, ssconf }: Pick<Snapshot, 'ganeti' | 'ssconf'>,
   daemon: 'on' | 'off',
-): readonly LoweredProtection[] {
-  const ofNodes = (ganeti?.nodes ?? []).flatMap(({ name: node, tags = [] }): LoweredProtection | [] => {
+): readonly Problem[] {
+  const ofNodes = (ganeti?.nodes ?? []).flatMap(({ name: node, tags = [] }): Problem | [] => {
     const remedy = `To end it: gnt-ha maintenance ${node} off`;
     if (tags.includes(rehearsalTag))
       return {
@@ -55,4 +50,10 @@ export function findFencingOff(
   const text =
     'Fencing is off; no failed node will be marked offline. Configure it, then: pcs property set stonith-enabled=true';
   return [{ code: 'GNH205', text }];
+}
+
+/** `consequence`: a clause. */
+export function describeDrainedQueue(consequence = 'no failure can be handled'): Problem {
+  const text = `The job queue is drained; ${consequence}. Run: gnt-cluster queue undrain`;
+  return { code: 'GNH115', text, isPublic: true };
 }

@@ -1,33 +1,39 @@
 // The one answer about the cluster. Status, the page, the metrics and the notifications show it, and decide nothing.
 
-import { activePauses, pauseText } from '../../cluster/rules/overrides.ts';
-import { findFencingOff } from '../../cluster/rules/protection.ts';
+import { describeDrainedQueue, findFencingOff } from '../../cluster/rules/protection.ts';
 import { findNodeState, nodesWithState } from '../../cluster/rules/snapshot.ts';
-import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
+import type { Successors } from '../../cluster/rules/successors.ts';
 import { listSome } from '../../env/format.ts';
+import { MAINTD_LOG } from '../../env/paths.ts';
 import type { ConfiguredDevice } from '../../fencing/devices.ts';
 import { maySwitchNode } from '../../fencing/rules.ts';
 import { isAgentSource } from '../../ganeti/jobs.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
-import { codeOfBlocker } from '../../nodes/rules/offline.ts';
+import { takenSlots } from '../../nodes/rules/offline.ts';
 import type { NodeDecision } from '../../nodes/rules/plan.ts';
-import type { Reason } from '../../ocf/result.ts';
-import { type RepairState, stopsRepairs } from '../../state/repair-state.ts';
+import {
+  describeNoSuccessor,
+  describeSilentPacemaker,
+  listNodeProblems,
+  listPauses,
+  listWrongTags,
+} from '../../nodes/rules/problems.ts';
+import type { ReasonCode } from '../../ocf/reasons.ts';
+import { is } from '../../ocf/reasons.ts';
+import type { Problem } from '../../ocf/result.ts';
+import type { Placement } from '../../pacemaker/cib.ts';
+import { keyOf } from '../../state/problems.ts';
+import { isOverdue, type RepairState } from '../../state/repair-state.ts';
 import type { Inspection } from '../inspect.ts';
-import { type InstanceHealth, isUnwell, type Protection } from './instances.ts';
+import type { CheckVerdict, InstanceList } from './instances.ts';
+import { addProtections, type InstanceHealth } from './instances.ts';
+import type { PublishedFacts } from './published.ts';
+import { dropRepetitions, listPublished, listSilent } from './published.ts';
 
 /** `acting`: a job is unfinished, or ganeti-ha is about to act. */
 export const HEALTH_STATES = ['healthy', 'degraded', 'acting', 'unknown'] as const;
 
 export type Health = (typeof HEALTH_STATES)[number];
-
-/** Something that lowers the health. Its text says what to do. */
-export interface Problem extends Reason {
-  /** The node that it is about. */
-  readonly node?: string | undefined;
-  /** Its text quotes no person and no script. So it may be shown without a login. */
-  readonly isPublic?: true;
-}
 
 export interface ClusterHealth {
   readonly state: Health;
@@ -38,22 +44,37 @@ export interface ClusterHealth {
 }
 
 /** All that the health follows from. Null means unknown. */
-export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'> {
+export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, PublishedFacts {
   readonly isSetUp: boolean;
   /** Pacemaker's names of the nodes with the master role. */
   readonly roleHolders: readonly string[] | null;
-  readonly mastersAgree: boolean | null;
   readonly successors: Successors | null;
   /** How many more nodes may fail before quorum is lost. */
   readonly mayFail: number | null;
   /** Whether this host is a remote node of Pacemaker. */
   readonly isRemote: boolean;
-  readonly repairs: Pick<RepairState, 'open' | 'reasons' | 'incidents'> | undefined;
-  readonly instances: readonly InstanceHealth[] | null;
+  /** Undefined if Pacemaker did not answer. */
+  readonly placement: Placement | undefined;
   /** The fence devices that Pacemaker has stopped. */
   readonly brokenDevices: readonly Pick<ConfiguredDevice, 'id' | 'options'>[];
-  /** Problems that were found without a decision, such as a missing daemon. */
+  /** Monitors that may no longer run. */
+  readonly lostMonitors: readonly string[] | null;
+  readonly repairs: Pick<RepairState, 'open' | 'reasons' | 'waits'> | undefined;
+  readonly instanceList: InstanceList | null;
+  /** The last check on this master, if it is not too old. */
+  readonly checked: CheckVerdict | null;
+  /** What this host finds in its own files, such as a missing daemon. */
   readonly found: readonly Problem[];
+  /** Undefined if a person looks. */
+  readonly caller: Caller | undefined;
+}
+
+/**
+ * A command that waits for a healthy cluster, and lowers the protection itself. It goes on although repairs are off, or
+ * its own node is in maintenance.
+ */
+export interface Caller {
+  readonly node?: string;
 }
 
 export const NOT_SET_UP: Problem = {
@@ -83,44 +104,82 @@ const NO_VOTES: Problem = {
 
 /** Returns the health of the cluster, its problems, and the state and the protection of each instance. */
 export function assessHealth(facts: HealthFacts): ClusterHealth {
-  const { snapshot, repairs, found } = facts;
+  const { snapshot, checked, caller, instanceList } = facts;
   if (!facts.isSetUp) return { state: 'unknown', problems: [NOT_SET_UP], instances: null };
-  const reasons = [...found, ...(repairs?.reasons ?? [])];
-  const instances = limitProtection(facts, reasons);
-  // Each second of it may damage data.
-  const secondCopies = reasons.filter(({ code }) => code === 'GNH430');
-  const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable') {
-    const text = `Pacemaker does not answer on this node: ${answer.message}. See: systemctl status pacemaker`;
-    return { state: 'unknown', problems: [...secondCopies, { code: 'GNH301', text }], instances };
-  }
-  const ofNodes = answer.state.quorum ? listNodeProblems(facts) : [];
-  // A node without fencing is the one cause of the repairs that wait for it.
-  const repeated = ofNodes.some(({ code }) => code === 'GNH303') ? ['GNH430', 'GNH402'] : ['GNH430'];
-  const named = [
-    ...secondCopies,
-    ...listRedundancyProblems(facts),
-    ...listFencingProblems(facts),
-    ...snapshot.ssconf.nodeList.flatMap((node) => findUnmanaged(snapshot, node) ?? []),
-    ...listPauses(snapshot),
-    ...ofNodes,
-    ...findBlockedOfflineJobs(snapshot),
-    ...reasons.filter(({ code }) => !repeated.includes(code)),
-  ];
-  const isLastVote = answer.state.quorum && facts.mayFail === 0;
-  const problems = [...named, ...findUnwell(instances ?? [], named), ...(isLastVote ? [LAST_VOTE] : [])];
-  // Repairs that cannot go on are not under way.
-  const isBlocked =
-    facts.plan.offline.some(({ kind }) => kind === 'blocked') ||
-    reasons.some(stopsRepairs) ||
-    hasLostMonitors(facts);
-  if (isActing(facts) || (repairs?.open === true && !isBlocked))
-    return { state: 'acting', problems, instances };
+  const named = listProblems(facts);
+  const instances = instanceList && addProtections(instanceList, checked, describeClusterBasis(facts, named));
+  const problems =
+    caller === undefined ? [...named, ...(checked?.problems ?? [])] : named.filter(holdsUp(caller));
+  if (snapshot.cluster.answer.kind === 'unavailable') return { state: 'unknown', problems, instances };
+  if (isActing(facts, problems)) return { state: 'acting', problems, instances };
   if (problems.length > 0) return { state: 'degraded', problems, instances };
+  // The instance is within its time: see `isOverdue`.
+  if (instances?.some(({ isAbsent }) => isAbsent) === true) return { state: 'acting', problems, instances };
   const doubt = findDoubt(facts);
   return doubt === undefined
     ? { state: 'healthy', problems, instances }
     : { state: 'unknown', problems: [doubt], instances };
+}
+
+/** All but those of the last check. Causes come before what follows from them. */
+function listProblems(facts: HealthFacts): readonly Problem[] {
+  const { snapshot, plan, repairs, found } = facts;
+  const { answer } = snapshot.cluster;
+  const reasons = [...found, ...(repairs?.reasons ?? []), ...listPublished(facts)];
+  // Each second of it may damage data.
+  const secondCopies = reasons.filter(({ code }) => code === 'GNH430');
+  if (answer.kind === 'unavailable') return [...secondCopies, describeSilentPacemaker(answer.message)];
+  const { quorum } = answer.state;
+  const isDrained = snapshot.ganeti?.queueDrained === true;
+  const overdue = (repairs?.waits ?? []).filter((wait) => isOverdue(wait, snapshot.nowMs));
+  const all = [
+    ...secondCopies,
+    ...listRedundancyProblems(facts),
+    ...listFencingProblems(facts),
+    ...findLostMonitors(facts),
+    ...snapshot.ssconf.nodeList.flatMap((node) => findUnmanaged(snapshot, node) ?? []),
+    ...listPauses(snapshot.overrides, snapshot.nowMs),
+    ...(isDrained ? [describeDrainedQueue()] : []),
+    ...(quorum ? listNodeProblems(snapshot, plan) : []),
+    ...reasons,
+    ...listWrongTags(snapshot.settings),
+    ...(quorum && facts.mayFail === 0 ? [LAST_VOTE] : []),
+  ];
+  return dropRepetitions(all, new Set(overdue.map(({ instance }) => instance)));
+}
+
+/**
+ * Whoever may tag one instance must not stop a caller's work on all nodes. Neither must a broken mail server.
+ * Scenario: `a-wrong-tag-of-one-instance-stops-no-rolling-maintenance`.
+ */
+function holdsUp(caller: Caller): (problem: Problem) => boolean {
+  return (problem) =>
+    is('chosen')(problem)
+      ? problem.node !== undefined && problem.node !== caller.node
+      : !is('harmless', 'event')(problem);
+}
+
+/**
+ * Changes with all that a check rests on, as far as a view of the cluster shows it. After a change the protections of
+ * the last check no longer count. So no list here has to say which changes would matter.
+ */
+export function describeClusterBasis(
+  { snapshot, plan, placement, mayFail, lostMonitors }: Omit<HealthFacts, 'checked'>,
+  problems: readonly Problem[],
+): string {
+  const { cluster, ssconf, peers } = snapshot;
+  const { fenceEvents: _, ...pacemaker } =
+    cluster.answer.kind === 'ok' ? cluster.answer.state : { fenceEvents: [] };
+  return JSON.stringify([
+    pacemaker,
+    placement,
+    [mayFail, lostMonitors, snapshot.ganeti === undefined],
+    plan.states.map(({ node, state }) => `${node} ${state}`),
+    [takenSlots(plan.input), plan.input.massFailure.kind],
+    [ssconf.masterNode, ssconf.masterCandidates, ssconf.offlineNodes, ssconf.clusterTags],
+    peers?.peerAnswers.flatMap(({ peer, report }) => (report.kind === 'no-reply' ? [peer] : [])),
+    problems.filter(is('fails-check', 'stops-repairs', 'chosen', 'monitor')).map(keyOf),
+  ]);
 }
 
 /** For a node that has asked the master in vain. It sees no instances, so it cannot say that all is well. */
@@ -133,40 +192,36 @@ export function withoutMaster(health: ClusterHealth, master: string): ClusterHea
   };
 }
 
-/** A remote node has no Corosync to ask, and only the master has a luxid. */
-function findDoubt({ snapshot, mayFail, isRemote }: HealthFacts): Problem | undefined {
+/**
+ * "Healthy" needs an answer from all that could object. A remote node has no Corosync to ask. Only the master has a
+ * luxid, and a maintenance daemon that asks the nodes.
+ */
+function findDoubt(facts: HealthFacts): Problem | undefined {
+  const { snapshot, mayFail, isRemote, lostMonitors, instanceList, checked, caller } = facts;
+  const doubt = (code: ReasonCode, text: string): Problem => ({ code, text, isPublic: true });
   if (snapshot.onMaster && snapshot.ganeti === undefined) return NO_LUXID;
-  return mayFail === null && !isRemote ? NO_VOTES : undefined;
+  if (mayFail === null && !isRemote) return NO_VOTES;
+  if (caller !== undefined) return undefined;
+  if (lostMonitors === null)
+    return doubt('GNH301', 'Pacemaker does not say which monitors run. See: cibadmin --query');
+  if (!snapshot.onMaster) return undefined;
+  if (instanceList === null)
+    return doubt('GNH400', `ganeti-maintd has not seen the instances yet. If this lasts, see: ${MAINTD_LOG}`);
+  const silent = listSilent(facts);
+  if (silent.length > 0)
+    return doubt(
+      'GNH381',
+      `The monitor on ${listSome(silent)} has not reported yet. If this lasts, see: crm_mon -1`,
+    );
+  return checked === null
+    ? doubt('GNH382', 'It is not checked yet whether the next failure would be handled. Run: gnt-ha check')
+    : undefined;
 }
 
-/** The repair planner assumes that the failed node gets fenced and offline. If it would not, nothing is protected. */
-function limitProtection(facts: HealthFacts, reasons: readonly Reason[]): HealthFacts['instances'] {
-  const common = findCommonRisk(facts, reasons);
-  const apply = (line: InstanceHealth): InstanceHealth => {
-    // Only the trial of `gnt-ha check` shows whether another way of fencing is left.
-    const isInDoubt = hasLostMonitors(facts) || listBrokenDevices(facts, line.node).length > 0;
-    const own = findUnmanaged(facts.snapshot, line.node) === undefined ? undefined : 'no-fencing';
-    const limit = common ?? own ?? (isInDoubt ? 'not-checked' : undefined);
-    return limit !== undefined && line.protection === 'protected' ? { ...line, protection: limit } : line;
-  };
-  return facts.instances?.map(apply) ?? null;
-}
-
-function findCommonRisk(
-  { snapshot, mayFail }: HealthFacts,
-  reasons: readonly Reason[],
-): Protection | undefined {
-  const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable' || mayFail === null || snapshot.ganeti === undefined)
-    return 'not-checked';
-  if (!answer.state.quorum || mayFail === 0) return 'no-quorum';
-  if (answer.state.maintenanceMode || findFencingOff(answer, snapshot.settings.evidence).length > 0)
-    return 'no-fencing';
-  return reasons.some(stopsRepairs) ? 'repairs-stopped' : undefined;
-}
-
-function hasLostMonitors({ found }: HealthFacts): boolean {
-  return found.some(({ code }) => code === 'GNH381');
+function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {
+  if (lostMonitors === null || lostMonitors.length === 0 || caller !== undefined) return [];
+  const text = `Pacemaker no longer monitors ${listSome(lostMonitors)}, so a failure may not be handled. If this lasts for two minutes, run: crm_resource --cleanup`;
+  return [{ code: 'GNH381', text, isPublic: true }];
 }
 
 /** Returns a problem if this node is in the maintenance mode of Pacemaker. */
@@ -209,7 +264,7 @@ function listFencingProblems(facts: HealthFacts): readonly Problem[] {
 /** Without quorum that is the one cause of all these problems. */
 function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
   const { snapshot, plan, mastersAgree, roleHolders, successors } = facts;
-  const problem = (code: Reason['code'], text: string): Problem => ({ code, text, isPublic: true });
+  const problem = (code: ReasonCode, text: string): Problem => ({ code, text, isPublic: true });
   const { masterNode } = snapshot.ssconf;
   const gone = plan.states.flatMap(({ node, state }) => (state === 'member' ? [] : [node]));
   if (!plan.input.quorum) {
@@ -224,107 +279,24 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
           'Pacemaker runs the master role on no node that is up, so no instance is repaired. See: crm_mon -1',
         )
       : problem('GNH109', 'Pacemaker and Ganeti name different masters. See: crm_mon -1');
-  const noSuccessor = successors?.able.length === 0 && {
-    code: 'GNH347' as const,
-    text: `No other node could take the master role: ${obstaclesText(successors)}. ${successors.remedy}`,
-  };
+  const noSuccessor = successors?.able.length === 0 && describeNoSuccessor(successors);
   return [(mastersAgree === false || isMasterLost) && masters, noSuccessor].filter(
     (found) => found !== false,
   );
 }
 
-/** The maintenance daemon reports no reason for an instance that it may not repair. It is down all the same. */
-function findUnwell(instances: readonly InstanceHealth[], named: readonly Problem[]): readonly Problem[] {
-  const isLeft = ({ repair }: InstanceHealth): boolean =>
-    repair === 'needs-repair-disallowed' || repair === 'suspended';
-  const [first, ...others] = instances.filter(
-    (line) =>
-      isUnwell(line) &&
-      (named.length === 0 || isLeft(line)) &&
-      !named.some(({ code, text }) => code.startsWith('GNH43') && text.startsWith(`${line.instance}:`)),
-  );
-  if (first === undefined) return [];
-  const more =
-    others.length === 0 ? '' : ` Also not well: ${listSome(others.map(({ instance }) => instance))}.`;
-  // What ails its node is a problem of its own.
-  const cause = first.because.replace(/ \([^()]*\)/, '').replace(/\.$/, '');
-  const why = cause === '' ? '' : `: ${cause}`;
-  const text = `${first.instance} is ${first.state}${why}.${more} See: gnt-ha repair status`;
-  return [{ code: first.state === 'unknown' ? 'GNH432' : 'GNH433', text }];
-}
-
-/** Only a pass of the agents finds out which job has the locks. Its last report counts while the offline job waits. */
-function findBlockedOfflineJobs({ ganeti, entries }: Inspection['snapshot']): readonly Problem[] {
-  const reports = entries.flatMap((entry) =>
-    entry.event === 'problem' && entry.code === 'GNH346'
-      ? [{ code: 'GNH346', text: entry.text } as const]
-      : [],
-  );
-  return (ganeti?.jobs ?? []).flatMap(({ id, status }) =>
-    status === 'running' ? [] : (reports.findLast(({ text }) => text.startsWith(`Job ${id} `)) ?? []),
-  );
-}
-
-function listPauses({ overrides, nowMs }: Inspection['snapshot']): readonly Problem[] {
-  if (overrides.kind === 'unknown')
-    return [{ code: 'GNH321', text: `It is not known whether a pause is active: ${overrides.message}` }];
-  const pauses = activePauses(overrides.pauses, nowMs);
-  const text = `Paused, so nothing new is started: ${pauseText(pauses)}. To end it: gnt-ha resume --all`;
-  return pauses.length === 0 ? [] : [{ code: 'GNH320', text }];
-}
-
-function listNodeProblems({ snapshot, plan, repairs, found }: HealthFacts): readonly Problem[] {
-  return plan.states.flatMap(({ node, state, reasons }): readonly Problem[] => {
-    const isOffline = plan.input.offlineInGaneti.includes(node);
-    const fault = repairs?.incidents.find(
-      (incident) => incident.node === node && incident.status === 'completed',
-    );
-    if (isOffline && fault !== undefined) {
-      const text = `${node} has reported a fault, and is offline in Ganeti: ${fault.text}. See: gnt-ha incidents`;
-      return [{ code: 'GNH420', node, text }];
-    }
-    if (state === 'member') {
-      const text = `${node} is back, but still offline in Ganeti. When it is healthy, run on the master: gnt-ha readmit --bring-back ${node}`;
-      return isOffline ? [{ code: 'GNH330', node, text, isPublic: true }] : [];
-    }
-    if (isOffline) {
-      const text = `${node} is down, and offline in Ganeti. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back ${node}. Or remove it: gnt-node remove ${node}`;
-      return [{ code: 'GNH376', node, text, isPublic: true }];
-    }
-    if (state === 'left') {
-      const isPlanned = found.some((problem) => problem.code === 'GNH335' && problem.node === node);
-      const text = `${node} was shut down, or its Pacemaker was stopped. Start it again. See: gnt-ha why ${node}`;
-      return isPlanned ? [] : [{ code: 'GNH376', node, text, isPublic: true }];
-    }
-    const decision = plan.offline.find((entry) => entry.node === node);
-    const isBlocked = decision?.kind === 'blocked';
-    const why = isBlocked ? `, and not marked offline: ${decision.text}` : `: ${reasons[0]?.text ?? ''}`;
-    const remedy =
-      (isBlocked && decision.rule === 'evidence' && findFencingRemedy(snapshot, node)) ||
-      `See: gnt-ha why ${node}`;
-    const text = `${node} is ${state}${why}. ${remedy}`;
-    return [{ code: isBlocked ? codeOfBlocker(decision.rule) : 'GNH376', node, text }];
-  });
-}
-
-/** Only after a failed attempt. A false confirmation lets instances run twice. */
-function findFencingRemedy(
-  { cluster: { answer, names } }: Inspection['snapshot'],
-  node: string,
-): string | undefined {
-  const name = pacemakerNameOf(names, node);
-  const events = answer.kind === 'ok' && answer.state.stonithEnabled ? answer.state.fenceEvents : [];
-  if (!events.some(({ target, status }) => target === name && status === 'failed')) return undefined;
-  return `Repair its fence device. Or cut its power by hand, and only then run: stonith_admin --confirm ${name}`;
-}
-
-/** Without its monitor no agent may ever carry out the plan. */
-function isActing(facts: HealthFacts): boolean {
-  const { plan, snapshot } = facts;
-  return (
-    (plan.nodes.some(isUnderWay) && !hasLostMonitors(facts)) ||
-    snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true
-  );
+/** Work that cannot go on is not under way, and neither is a wait that has passed its limit. */
+function isActing(
+  { plan, snapshot, repairs, lostMonitors }: HealthFacts,
+  problems: readonly Problem[],
+): boolean {
+  // Without its monitor no agent may ever carry out the plan.
+  if (problems.some(is('stalls')) || (lostMonitors ?? []).length > 0) return false;
+  const hasJob = snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true;
+  if (hasJob || plan.nodes.some(isUnderWay)) return true;
+  if (repairs?.open !== true || plan.offline.some(({ kind }) => kind === 'blocked')) return false;
+  const isLate = repairs.waits.length > 0 && repairs.waits.every((wait) => isOverdue(wait, snapshot.nowMs));
+  return !isLate && !problems.some(is('stops-repairs'));
 }
 
 function isUnderWay({ kind, ...decision }: NodeDecision): boolean {

@@ -1,30 +1,57 @@
-// The state and the protection of each instance, from a pass of the maintenance daemon.
+// The state of each instance, from a pass of the maintenance daemon, and its protection, from the last check.
 
 import type { InstanceState } from '../../instances/facts.ts';
-import { toShownState } from '../../instances/rules/health.ts';
+import { isAbsent, toShownState } from '../../instances/rules/health.ts';
+import type { Problem } from '../../ocf/result.ts';
 import type { HealthState, RepairFacts, RepairPlan } from '../../repair/facts.ts';
-import { type InstancePrediction, isRiskAccepted, RISKS } from '../../repair/rules/prediction.ts';
-import { selectReason } from '../../repair/texts.ts';
+import { RISKS } from '../../repair/rules/prediction.ts';
 
 /** Why an instance would not come back after a failure of its node. The names are labels of a metric. */
 export const ALL_RISKS = {
   ...RISKS,
   'no-quorum': 'the next failure would cost the quorum',
-  'no-fencing': 'fencing is off',
+  'no-fencing': 'its node could not be fenced',
+  'no-master': 'no other node would become the master',
+  'not-offline': 'its node would not be marked offline at once',
+  'check-fails': 'gnt-ha check fails',
 } as const;
 
+export type AtRisk = keyof typeof ALL_RISKS;
+
 /** `not-needed`: it does not run. `accepted`: it would stay down, and its tag accepts that. */
-export type Protection = 'protected' | 'not-needed' | 'accepted' | 'not-checked' | keyof typeof ALL_RISKS;
+export type Protection = 'protected' | 'not-needed' | 'accepted' | 'not-checked' | AtRisk;
 
 export interface InstanceHealth {
   readonly instance: string;
   /** Its primary node. */
   readonly node: string;
   readonly state: InstanceState['kind'];
+  /** It should run, and no node says that it does. */
+  readonly isAbsent: boolean;
   readonly protection: Protection;
   readonly repair: HealthState;
-  /** Why it is not healthy. Empty if it is. */
-  readonly because: string;
+}
+
+/** What the last pass of the maintenance daemon has seen. */
+export interface InstanceList {
+  /** A hash of `describeInstanceBasis`. */
+  readonly basis: string;
+  /** Sorted by name. */
+  readonly instances: readonly Omit<InstanceHealth, 'protection'>[];
+}
+
+/** What a run of all checks on the master has found. */
+export interface CheckVerdict {
+  /** What it rests on: see `describeClusterBasis`, and `InstanceList`. */
+  readonly basis: { readonly cluster: string; readonly instances: string };
+  /** When the nodes and the fence devices were asked. Uptime in milliseconds. */
+  readonly askedMs: number;
+  /** The failed checks that no other problem explains. */
+  readonly problems: readonly Problem[];
+  /** False if a check has failed or got no answer. That may end without a change that a view shows. */
+  readonly isSettled: boolean;
+  /** Name and protection of each instance that should run. */
+  readonly protections: readonly (readonly [string, Protection])[];
 }
 
 /** It should run, and no node says that it does so. An instance that a job works on is not counted. */
@@ -32,49 +59,54 @@ export function isUnwell({ state }: Pick<InstanceHealth, 'state'>): boolean {
   return state === 'down' || state === 'paused' || state === 'unknown';
 }
 
-export function isAtRisk(protection: Protection): protection is keyof typeof ALL_RISKS {
+export function isAtRisk(protection: Protection): protection is AtRisk {
   return Object.hasOwn(ALL_RISKS, protection);
 }
 
-/** Sorted by name. `protections`: by the name of the instance. */
-export function listInstances(
-  { facts, plan }: { readonly facts: RepairFacts; readonly plan: RepairPlan },
-  protections: ReadonlyMap<string, Protection>,
-): readonly InstanceHealth[] {
-  const plans = new Map(plan.instances.map((line) => [line.instance, line]));
-  const lines = facts.instances.map(({ name, primary, observed }): InstanceHealth => {
-    const state = toShownState(observed.state);
-    const line = plans.get(name);
-    const isStopped = state === 'stopped' || state === 'user-down' || state === 'down';
-    const predicted = protections.get(name) ?? 'not-checked';
-    // The planner leaves it alone only until its job has ended.
-    const protection = state === 'busy' && predicted === 'blocked' ? 'not-checked' : predicted;
-    return {
-      instance: name,
-      node: primary,
-      state,
-      protection: isStopped ? 'not-needed' : protection,
-      repair: line?.state ?? 'healthy',
-      because: line === undefined || line.state === 'healthy' ? '' : selectReason(line),
-    };
-  });
+export function listInstances({
+  facts,
+  plan,
+}: {
+  readonly facts: RepairFacts;
+  readonly plan: RepairPlan;
+}): InstanceList['instances'] {
+  const repairs = new Map(plan.instances.map(({ instance, state }) => [instance, state]));
+  const lines = facts.instances.map(({ name, primary, adminState, observed }) => ({
+    instance: name,
+    node: primary,
+    state: toShownState(observed.state),
+    isAbsent: adminState === 'up' && isAbsent(observed.state),
+    repair: repairs.get(name) ?? 'healthy',
+  }));
   return lines.sort((left, right) => (left.instance < right.instance ? -1 : 1));
 }
 
-export function toProtections(
-  facts: RepairFacts,
-  predictions: readonly InstancePrediction[],
-): ReadonlyMap<string, Protection> {
-  const isAccepted = isRiskAccepted(facts);
-  const toProtection = (prediction: InstancePrediction): Protection => {
-    if (prediction.kind === 'fails-over') return 'protected';
-    return isAccepted(prediction) ? 'accepted' : prediction.risk;
-  };
-  return new Map(predictions.map((prediction) => [prediction.instance, toProtection(prediction)]));
+/** Only a check of the cluster as it is now can call an instance protected. */
+export function addProtections(
+  { basis, instances }: InstanceList,
+  checked: CheckVerdict | null,
+  clusterBasis: string,
+): readonly InstanceHealth[] {
+  const isCurrent = checked?.basis.cluster === clusterBasis && checked.basis.instances === basis;
+  const protections = new Map(isCurrent ? checked.protections : []);
+  return instances.map((line) => {
+    const { state } = line;
+    const predicted = protections.get(line.instance) ?? 'not-checked';
+    const isStopped = ['stopped', 'user-down', 'down'].includes(state) || (state === 'busy' && line.isAbsent);
+    // The planner leaves it alone only until its job has ended.
+    const protection = state === 'busy' && predicted === 'blocked' ? 'not-checked' : predicted;
+    return { ...line, protection: isStopped ? 'not-needed' : protection };
+  });
 }
 
 /** Changes with all that a prediction rests on, except for the free resources and the files of the nodes. */
-export function describeBasis({ instances, nodes, groups, clusterTags, stopped }: RepairFacts): string {
+export function describeInstanceBasis({
+  instances,
+  nodes,
+  groups,
+  clusterTags,
+  stopped,
+}: RepairFacts): string {
   return JSON.stringify([
     instances.map(({ name, primary, secondary, tags, memory, observed: { state, mirror } }) =>
       [name, primary, secondary, tags, memory, state.kind, mirror].join(),

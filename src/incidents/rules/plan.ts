@@ -412,9 +412,9 @@ export function findProblems(decisions: readonly IncidentDecision[]): readonly R
   const all = decisions.flatMap(({ node, incidents, step }): readonly Reason[] => {
     const failed = `${node} reported a fault, and the reaction failed. See: gnt-ha incidents`;
     return [
-      ...(step?.kind === 'blocked' ? [{ code: step.code ?? 'GNH420', text: step.text } as const] : []),
+      ...(step?.kind === 'blocked' ? [{ code: step.code ?? 'GNH420', node, text: step.text } as const] : []),
       ...(incidents.some(({ status }) => status === 'failed')
-        ? [{ code: 'GNH420', text: failed } as const]
+        ? [{ code: 'GNH420', node, text: failed } as const]
         : []),
     ];
   });

@@ -20,6 +20,12 @@ export function toShownState(state: InstanceState): InstanceState['kind'] {
   return state.kind === 'unknown' && state.isNodeOff === true ? 'down' : state.kind;
 }
 
+/** It should run, and no node has said that it does. An interrupted migration is a problem of its own. */
+export function isAbsent(state: InstanceState): boolean {
+  if (state.kind === 'busy') return state.isAbsent === true;
+  return state.kind === 'down' || state.kind === 'paused' || state.kind === 'unknown';
+}
+
 /** It runs on no node, for whatever reason. */
 export function isStopped({ kind }: InstanceState): boolean {
   return kind === 'stopped' || kind === 'user-down' || kind === 'down';

@@ -55,10 +55,19 @@ export function decideInstanceState(sighting: Sighting): InstanceState {
   const isAtHome = guests.length === 1 && only?.node === instance.primary;
   if (isAtHome && (only.activity === 'running' || only.activity === 'listed'))
     return findOpenMirror(only, sighting) ?? { kind: 'running', hasRuntime: only.hasRuntime !== false };
-  if (job !== undefined) return { kind: 'busy', because: `job ${job} works on it` };
+  if (job !== undefined)
+    return { kind: 'busy', because: `job ${job} works on it`, job, isAbsent: isMissed(sighting) };
   if (isAtHome && only.activity === 'paused')
     return { kind: 'paused', because: `QEMU on ${only.node} has stopped it, with the status ${only.detail}` };
   return findMissingAnswer(sighting, owners) ?? decideByAnswers(sighting, owners);
+}
+
+/** Whether it should run, and no process runs the guest. A guest that migrates goes on running. */
+function isMissed({ instance: { name, adminState, primary }, guests, answers }: Sighting): boolean {
+  const answer = answers.get(primary);
+  const isUserDown = answer?.kind === 'answered' && answer.userDown?.has(name) === true;
+  const runs = guests.some(({ activity }) => ['running', 'listed', 'sending', 'postcopy'].includes(activity));
+  return adminState === 'up' && !isUserDown && !runs;
 }
 
 /**

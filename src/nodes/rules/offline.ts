@@ -11,7 +11,6 @@ import type { OfflineLimit } from '../../cluster/rules/settings.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../cluster/rules/settings.ts';
 import { hasQuorum, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { timeOfDay } from '../../env/format.ts';
-import type { ReasonCode } from '../../ocf/reasons.ts';
 import { isEmptied } from '../../state/incident-tags.ts';
 import {
   findWaitingRetries,
@@ -204,36 +203,6 @@ export function waitsForSlot(rule: string): boolean {
  */
 export function isTemporaryBlock(decision: OfflineDecision): boolean {
   return decision.kind === 'blocked' && decision.rule !== 'name';
-}
-
-/** The code of the page that explains this reason. */
-export function codeOfBlocker(rule: OfflineBlocker): ReasonCode {
-  switch (rule) {
-    case 'evidence':
-    case 'fencing':
-      return 'GNH303';
-    case 'limit':
-      return 'GNH304';
-    case 'pause':
-      return 'GNH320';
-    case 'pause-unknown':
-      return 'GNH321';
-    case 'cooldown':
-      return 'GNH323';
-    case 'candidates':
-      return 'GNH324';
-    case 'no-quorum':
-      return 'GNH305';
-    case 'name':
-      return 'GNH306';
-    case 'answers':
-      return 'GNH345';
-    case 'master':
-    case 'unknown':
-      return 'GNH309';
-    default:
-      return rule satisfies never;
-  }
 }
 
 /** Whether a node is marked offline. */

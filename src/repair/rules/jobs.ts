@@ -61,7 +61,7 @@ export function findWhyObsolete(
   if (!isRestart(job, jobs)) return isObsolete(job, diagnosis) ? diagnosis.because : undefined;
   if (instance.adminState !== 'up') return 'somebody has stopped it';
   if (instance.observed.state.kind === 'running') return job.step === 'start' ? undefined : 'it runs again';
-  return primary?.state === 'offline' ? undefined : primary?.noStart;
+  return primary?.state === 'offline' ? undefined : primary?.noStart?.because;
 }
 
 /** Whether it is a start, or the move after three starts. For these a primary node that runs is no news. */

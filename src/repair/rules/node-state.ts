@@ -56,18 +56,16 @@ export function isNodeQueryNeeded(
   return offline && state?.state !== 'member';
 }
 
-export const WATCHER_PAUSED = 'ganeti-watcher is paused';
-
 /** Returns why an instance that is down must not be started on this node now. Undefined if it may. */
 export function findStartObstacle(
   { name, tags }: ConfiguredNode,
   isMember: boolean,
   isWatcherPaused: boolean,
-): string | undefined {
-  if (isWatcherPaused) return WATCHER_PAUSED;
-  if (isInMaintenance(tags)) return `${name} is in maintenance`;
+): RepairNode['noStart'] {
+  if (isWatcherPaused) return { kind: 'watcher-paused', because: 'ganeti-watcher is paused' };
+  if (isInMaintenance(tags)) return { kind: 'maintenance', because: `${name} is in maintenance` };
   // A node that shuts down leaves Pacemaker first, and then stops its guests.
-  return isMember ? undefined : `${name} is not a member of the cluster`;
+  return isMember ? undefined : { kind: 'not-member', because: `${name} is not a member of the cluster` };
 }
 
 /** Rules that mean: Pacemaker knows nothing about the node. Then only Ganeti's flags are left. */

@@ -11,7 +11,6 @@ import {
   type RepairInstance,
   type RepairNode,
 } from '../facts.ts';
-import { WATCHER_PAUSED } from './node-state.ts';
 
 export function isBlockedByObservation(diagnosis: Diagnosis): boolean {
   return diagnosis.kind === 'blocked' && OBSERVED_BLOCK_REASONS.some((rule) => rule === diagnosis.rule);
@@ -72,7 +71,7 @@ function diagnoseByState(
         : expected;
     case 'down': {
       // A move from a drained node would start it, too. The pause does not hold up the failovers of a dead node.
-      const isHeld = primary.state !== 'offline' && primary.noStart === WATCHER_PAUSED;
+      const isHeld = primary.state !== 'offline' && primary.noStart?.kind === 'watcher-paused';
       return isMove(expected) && !isHeld
         ? checkCopy(expected, instance, primary)
         : diagnoseDown(expected, primary, state.waitsFor);
@@ -118,7 +117,8 @@ function diagnoseDown(
   waitsFor: string | undefined,
 ): Diagnosis {
   const found = `it should run on ${name}, but runs on no node`;
-  if (noStart !== undefined) return block('not-running', `${found}; it is not started, because ${noStart}`);
+  if (noStart !== undefined)
+    return block('not-running', `${found}; it is not started, because ${noStart.because}`);
   // Three starts would fail, and end the repair. Scenario: `a-killed-guest-waits-for-its-secondary-node`.
   if (waitsFor !== undefined)
     return block('not-running', `${found}; first its secondary node ${waitsFor} must answer, or be offline`);

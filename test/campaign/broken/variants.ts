@@ -332,6 +332,21 @@ export const VARIANTS: readonly Variant[] = [
     sentence: 'a cluster with a dead node is called healthy',
   },
   {
+    name: 'hears-no-monitor',
+    replaces: ['src/health/rules/published.ts'],
+    invariant: 10,
+    message: 'the health does not have it',
+    sentence: 'a lasting problem of a monitor does not reach the health',
+  },
+  {
+    name: 'calls-all-protected',
+    replaces: ['src/health/rules/instances.ts'],
+    invariant: 10,
+    message: 'was called protected',
+    sentence: 'an instance is called protected that would not come back',
+    subject: 'instances',
+  },
+  {
     name: 'has-a-health-of-its-own',
     replaces: ['src/monitoring/page.ts'],
     invariant: 10,

@@ -160,6 +160,7 @@ function install(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configuration):
   disk.put(`${DATA_DIR}/server.pem`, 'server certificate\n', { mode: 0o440 });
   disk.put(`${DATA_DIR}/client.pem`, `certificate of ${ganetiName}\n`, { mode: 0o440 });
   disk.put(`${DATA_DIR}/queue/serial`, '0\n');
+  for (const name of ['queue/version', 'rapi.pem']) disk.put(`${DATA_DIR}/${name}`, '1\n');
   writeConfigFiles(ganetiHost, config);
   addComputedProcFiles(ganeti, ganetiHost);
 }

@@ -118,6 +118,9 @@ function changeQueue(
       return acceptJobs(ganeti, ganetiHost, Array.isArray(first) ? first : []);
     case 'CancelJob':
       return cancelJob(ganeti, ganetiHost, Number(first), second === true);
+    // The job stays in the list. No code reads the archive.
+    case 'ArchiveJob':
+      return true;
     case 'SetDrainFlag': {
       if (first === isQueueDrained(ganetiHost) && first === false) {
         throw new OpcodeError('GenericError', `${DATA_DIR}/queue/drain: does not exist`);

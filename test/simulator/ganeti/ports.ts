@@ -1,16 +1,19 @@
 // What Ganeti's daemons answer over the network.
 
-import { CHECK_HOOK, reportPaths } from '../../../src/check/node-hook.ts';
+import { CHECK_HOOK, reportReadiness } from '../../../src/check/node-hook.ts';
 import { NODE_REPAIRS_DIR } from '../../../src/env/paths.ts';
+import { uptimeMs } from '../../../src/env/process.ts';
 import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
+import { PROBLEMS_HOOK } from '../../../src/health/ask-nodes.ts';
 import { answerWithReports, REPORTS_HOOK } from '../../../src/incidents/kept-reports.ts';
 import { GUESTS_HOOK } from '../../../src/instances/node-hook.ts';
 import { FENCED_HOOK } from '../../../src/report/fencing-reason.ts';
 import { answerWithLogbook, LOGBOOK_HOOK } from '../../../src/report/logbook.ts';
+import { readPublications } from '../../../src/state/problems.ts';
 import { FENCING_REASONS_DIR } from '../world/disk.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
-import type { TcpAnswer } from '../world/world.ts';
+import type { HttpAnswer, TcpAnswer } from '../world/world.ts';
 import { type Configuration, masterOf } from './config.ts';
 import { stopMaster } from './daemons.ts';
 import { readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
@@ -81,16 +84,36 @@ function answerNoded(
   from: GanetiHost,
   path: string,
   body: string,
-): { readonly status: number; readonly body: string } {
+): HttpAnswer | Promise<HttpAnswer> {
   const known = to.host.disk.read(`${DATA_DIR}/ssconf_master_candidates`);
   if (known.kind !== 'text' || !known.text.split('\n').includes(from.host.ganetiName)) {
     return { status: 401, body: '' };
   }
-  const payload = executeNodedCall(ganeti, path, to, JSON.parse(body));
-  return {
+  const args: readonly unknown[] = JSON.parse(body);
+  const toAnswer = (payload: unknown): HttpAnswer => ({
     status: 200,
     body: JSON.stringify(payload === undefined ? [false, `no ${path} here`] : [true, payload]),
-  };
+  });
+  return path === '/hooks_runner' && args[0] === CHECK_HOOK
+    ? runCheckHook(ganeti, to, args[2]).then((output) => toAnswer(toHookResults(CHECK_HOOK, output)))
+    : toAnswer(executeNodedCall(ganeti, path, to, args));
+}
+
+function toHookResults(name: string, output: unknown): unknown {
+  return output === undefined ? [] : [[`${name}-post.d/ganeti-ha`, 2, JSON.stringify(output)]];
+}
+
+/** Runs the real hook. A simulated host has all files that its instances need. */
+function runCheckHook({ world }: Ganeti, { host }: GanetiHost, vars: unknown): Promise<unknown> {
+  const request = { ...JSON.parse(Object(vars).GANETI_MAINTD_REQUEST), paths: [] };
+  return new Promise((resolve) =>
+    world.start(host, {
+      vars: { GANETI_MAINTD_REQUEST: JSON.stringify(request) },
+      timeoutMs: 60_000,
+      pid: 1_000_000 + Math.floor(world.clock.now()),
+      run: async (env) => resolve(await reportReadiness(env)),
+    }),
+  );
 }
 
 function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: readonly unknown[]): unknown {
@@ -105,6 +128,7 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
       runInBackground(takeDownMasterIp(ganeti, createTask(ganeti, to)));
       return null;
     case '/get_file_info': {
+      if (argument === '/usr/lib/ganeti-ha/ganeti-ha') return [true, { size: 1 }];
       const file = to.host.disk.stat(String(argument));
       return file.kind === 'file' ? [true, { size: file.size }] : [false, {}];
     }
@@ -114,7 +138,11 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
     case '/master_node_name':
       return readSsconfMaster(to);
     case '/node_verify':
-      return { time: [Math.floor(wallMs / 1000), (wallMs % 1000) * 1000] };
+      return {
+        time: [Math.floor(wallMs / 1000), (wallMs % 1000) * 1000],
+        version: [3_000_000, '3.0.2'],
+        'client-cert': [null, ''],
+      };
     case '/hooks_runner': {
       if (argument === FENCED_HOOK) {
         const read = to.host.disk.read(`${FENCING_REASONS_DIR}/${Object(vars).GANETI_MAINTD_REQUEST}`);
@@ -124,9 +152,7 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
         argument === GUESTS_HOOK
           ? runGuestsHook(ganeti, to, vars)
           : runHook(ganeti, to, String(argument), vars);
-      return output === undefined
-        ? []
-        : [[`${String(argument)}-post.d/ganeti-ha`, 2, JSON.stringify(output)]];
+      return toHookResults(String(argument), output);
     }
     default:
       return executeGuestCall(ganeti, path, to, args);
@@ -150,8 +176,10 @@ function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: un
     return { reports: reports.filter(({ script }) => !healthy.includes(script)), problems: [], healthy };
   }
   if (name === LOGBOOK_HOOK) return answerWithLogbook({ files: disk, vars: Object(vars) });
-  // A simulated host has all that its instances need.
-  if (name === CHECK_HOOK) return reportPaths({ files: disk }, []);
+  if (name === PROBLEMS_HOOK) {
+    const own = readPublications({ files: disk }).filter(({ source }) => source.startsWith('own-'));
+    return [(uptimeMs({ files: disk }) ?? 0) / 1_000, ...own];
+  }
   if (name === REPORTS_HOOK) return answerWithReports({ files: disk, vars: Object(vars) });
   const { GANETI_MAINTD_EVENT: event, GANETI_MAINTD_COMMAND: command } = Object(vars);
   const file = `${NODE_REPAIRS_DIR}/${event}`;

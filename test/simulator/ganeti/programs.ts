@@ -58,6 +58,13 @@ export function ganetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
     ['ip', program(ip)],
     ['nft', program(nft)],
     ['ss', program(ss)],
+    [
+      'hostname',
+      program(async (_, { ganetiHost }) => ({ code: 0, text: '', out: ganetiHost.host.ganetiName })),
+    ],
+    // They are only asked for their version.
+    ['ganeti-luxid', program(async () => ({ code: 0, text: '' }))],
+    ['ganeti-wconfd', program(async () => ({ code: 0, text: '' }))],
     ['logger', program(async () => ({ code: 0, text: '' }))],
   ]);
 }
@@ -71,6 +78,8 @@ async function gntCluster(ganeti: Ganeti, task: Task, { args }: Command): Promis
       if (isNoVoting && !args.includes('--yes-do-it')) return { code: 1, text: '' };
       return await masterFailover(ganeti, task, isNoVoting);
     }
+    case '--version':
+      return { code: 0, text: '' };
     case 'activate-master-ip':
       return await activateMasterIp(ganeti, task);
     default:

@@ -1,7 +1,8 @@
 // The commands and views with which scenarios and tests act as Pacemaker's administrator.
 
+import { writeCib } from './cib.ts';
 import { resetFailures } from './controller.ts';
-import { crmMonText, writeCib } from './crm-tools.ts';
+import { crmMonText } from './crm-tools.ts';
 import { updateMonitors } from './executor.ts';
 import { confirmFenced, fence } from './fencer.ts';
 import type { Daemons } from './membership.ts';

@@ -1,8 +1,8 @@
 // How hosts join and leave Pacemaker's partitions, and which of them is the DC.
 
 import { update } from '../world/world.ts';
+import { shareProperties, writeCib } from './cib.ts';
 import type { Corosync, CorosyncMembership } from './corosync.ts';
-import { shareProperties, writeCib } from './crm-tools.ts';
 import { stopMonitors } from './executor.ts';
 import { shareHistory, startWatchdog } from './fencer.ts';
 import {

@@ -200,7 +200,7 @@ export interface Cluster {
   readonly world: World;
   readonly members: readonly Member[];
   readonly configuration: Configuration;
-  readonly agents: Readonly<Record<ResourceId, Pick<Agent, 'actions' | 'giveUp'>>>;
+  readonly agents: Readonly<Record<ResourceId, Pick<Agent, 'actions' | 'giveUp' | 'publish'>>>;
   readonly faults: Faults;
   readonly fenceMs: number;
   readonly dcDeadtimeMs: number;

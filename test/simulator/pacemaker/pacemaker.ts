@@ -2,9 +2,10 @@
 
 import type { SimHost, World } from '../world/world.ts';
 import { makeSimPacemaker, type SimPacemaker } from './administrator.ts';
+import { writeCib } from './cib.ts';
 import { Controller } from './controller.ts';
 import { defaultTokenMs, SimCorosync } from './corosync.ts';
-import { addCrmPrograms, writeCib } from './crm-tools.ts';
+import { addCrmPrograms } from './crm-tools.ts';
 import { realAgents } from './executor.ts';
 import { addStonithAdmin } from './fencer.ts';
 import { Daemons, Membership } from './membership.ts';

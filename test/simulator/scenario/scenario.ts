@@ -3,6 +3,8 @@
 import { runCommandLine } from '../../../src/cli/main.ts';
 import type { Env, Files } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
+import { viewCluster } from '../../../src/health/observe.ts';
+import { summarizeInstances } from '../../../src/health/texts.ts';
 import { addGaneti } from '../ganeti/ganeti.ts';
 import type { GanetiOptions } from '../ganeti/initial.ts';
 import type { PacemakerOptions } from '../pacemaker/model.ts';
@@ -247,11 +249,34 @@ export async function runScenario(
   }
   const last = scenario.commands.at(-1)?.atMs ?? 0;
   await world.runUntil(beganMs + (endMs ?? last + AFTER_LAST_COMMAND_MS));
-  return {
-    simCluster,
-    beganMs,
-    text: withShortIds(formatLog(world.lines, beganMs) + describeEnd(simCluster)),
-  };
+  const text = formatLog(world.lines, beganMs) + describeEnd(simCluster);
+  // To ask takes simulated time. The checks of a random scenario ask by themselves.
+  const health = scenario.folder === undefined ? '' : await describeHealth(simCluster);
+  return { simCluster, beganMs, text: withShortIds(text + health) };
+}
+
+/** What a person is told at the end: on the master, or else on the first host that is on. */
+async function describeHealth({ world, pacemaker }: SimCluster): Promise<string> {
+  const host = [...pacemaker.masterOn().flatMap((name) => world.host(name) ?? []), ...world.hosts].find(
+    ({ on }) => on,
+  );
+  if (host === undefined) return 'health: no host is on\n';
+  let told = 'no answer';
+  const asking = world.start(host, {
+    vars: {},
+    timeoutMs: 60_000,
+    run: async (env) => {
+      const view = await viewCluster(env);
+      if (view.kind !== 'seen') return;
+      const { state, problems, instances } = view.health;
+      const codes = problems.map(({ code, node }) =>
+        node === undefined ? ` ${code}` : ` ${code}(${node.split('.')[0]})`,
+      );
+      told = `${state}${codes.join('')}${instances?.length ? `; ${summarizeInstances(instances)}` : ''}`;
+    },
+  });
+  while (asking.isRunning) await world.runUntil(world.clock.now() + 100);
+  return `health on ${host.name}: ${told}\n`;
 }
 
 function runCommand(simCluster: SimCluster, { verb, words, line }: ScenarioCommand, file: string): void {

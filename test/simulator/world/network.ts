@@ -34,7 +34,10 @@ export function simulatedNet(world: World, life: ProcessLife): Net {
     httpsPost: async ({ host, port, path, body, timeoutMs }) => {
       const answer = await ask(host, port, timeoutMs);
       if (answer.kind === 'failed') return answer;
-      const http = answer.value.kind === 'accepts' ? answer.value.post?.(path, body) : undefined;
+      const posted = answer.value.kind === 'accepts' ? answer.value.post?.(path, body) : undefined;
+      const timeout = (): Promise<'late'> => world.clock.sleep(timeoutMs).then(() => 'late');
+      const http = posted instanceof Promise ? await life.wait(Promise.race([posted, timeout()])) : posted;
+      if (http === 'late') return failed('ETIMEDOUT', `no answer within ${timeoutMs} ms`);
       return http === undefined
         ? failed('EPROTO', 'the peer does not speak HTTPS')
         : { kind: 'ok', value: http };

@@ -23,7 +23,7 @@ type End = 'finished' | 'killed' | 'timed-out';
 
 /** Runs code as a process on a host. It ends by itself, at its time limit, by `kill`, or when the host goes off. */
 export function startProcess(world: World, host: SimHost, spec: ProcessSpec): TrackedProcess {
-  const pid = host.nextPid();
+  const pid = spec.pid ?? host.nextPid();
   let end: End | undefined;
   const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<End>();
   const finish = (ending: End): void => {

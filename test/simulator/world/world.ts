@@ -95,13 +95,18 @@ export interface Service {
   tcp?(to: SimHost, port: number, from: SimHost): TcpAnswer | undefined;
 }
 
+export interface HttpAnswer {
+  readonly status: number;
+  readonly body: string;
+}
+
 export type TcpAnswer =
   | {
       readonly kind: 'accepts';
       readonly tls: boolean;
-      readonly http?: { readonly status: number; readonly body: string };
+      readonly http?: HttpAnswer;
       /** Answers a POST, such as a call to noded. */
-      readonly post?: (path: string, body: string) => { readonly status: number; readonly body: string };
+      readonly post?: (path: string, body: string) => HttpAnswer | Promise<HttpAnswer>;
     }
   | { readonly kind: 'refuses' }
   | { readonly kind: 'hangs' };
@@ -119,6 +124,8 @@ export interface ProcessSpec {
   readonly timeoutMs: number;
   /** For tests of crashes: the process dies instead of its n-th step. Each `Env` call that leaves it is a step. */
   readonly dieAtStep?: number;
+  /** Ids in the logs follow from process ids. A process that only answers questions must not shift them. */
+  readonly pid?: number;
   readonly run: (env: Env) => Promise<void>;
 }
 

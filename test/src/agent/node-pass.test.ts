@@ -58,7 +58,12 @@ onMachine('a running fencing is logged at once and reported after a minute', ({ 
   const reportedAfter = (ageMs: number): readonly string[] => {
     const laterEnv: Env = { ...env, clock: { ...env.clock, now: () => nowMs + ageMs } };
     const eventLog = openEventLog(laterEnv, 'monitor');
-    reportBlockedNodes([BLOCKED], { names: NAMES, evidence: new Map() }, eventLog, nowMs + ageMs);
+    reportBlockedNodes(
+      [BLOCKED],
+      { names: NAMES, evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
+      eventLog,
+      nowMs + ageMs,
+    );
     assert.equal(eventLog.entries().filter(({ event }) => event === 'blocked').length, 1);
     return eventLog.reasons().map(({ code }) => code);
   };
@@ -79,7 +84,12 @@ onMachine('each rule that blocks has its code, and only a wrong name is permanen
   for (const [rule, code] of Object.entries(codes) as [keyof typeof codes, string][]) {
     const decision = { about: 'offline', kind: 'blocked', node: 'h3', rule, text: 'so it is' } as const;
     const eventLog = openEventLog(machine.env, 'monitor');
-    reportBlockedNodes([decision], { names: NAMES, evidence: new Map() }, eventLog, machine.env.clock.now());
+    reportBlockedNodes(
+      [decision],
+      { names: NAMES, evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
+      eventLog,
+      machine.env.clock.now(),
+    );
     const [reason, ...more] = eventLog.reasons();
     assert.deepEqual([reason?.code, more], [code, []]);
     assert.match(reason?.text ?? '', /^so it is\b/);

@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { queryLostMonitors, readSetup } from '../../../src/check/read-cib.ts';
+import { readSetup } from '../../../src/check/read-cib.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
+import { queryLostMonitors } from '../../../src/pacemaker/lost-monitors.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, printed } from '../pacemaker/fixtures.ts';
 

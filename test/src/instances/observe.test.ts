@@ -29,7 +29,7 @@ withInstance('an instance that is stopped while the nodes are asked is not down'
   beforeListing(luxid, H3, () =>
     luxid.queue.submit([{ OP_ID: 'OP_INSTANCE_SHUTDOWN', instance_name: WEB.name }]),
   );
-  assert.deepEqual((await observe(world)).state, { kind: 'busy', because: 'job 1 works on it' });
+  assert.partialDeepStrictEqual((await observe(world)).state, { kind: 'busy', job: 1 });
 });
 
 withInstance('a job that only changes tags does not hide that an instance is down', async (luxid, world) => {

@@ -90,19 +90,19 @@ describe('the page shows', () => {
     const instances = [lineOf('web'), lineOf('db', { protection: 'local-disks' })];
     const text = textOf(clusterView({}, { instances }));
     assert.match(text, /\nThe cluster is healthy\.\nInstances: 2 running; 1 not protected, 1 protected\n/);
-    assert.match(
-      text,
-      /\na\nmaster\ndb\nrunning\nnot protected: its disks are only on its node\nweb\nrunning\nprotected\n/,
-    );
+    assert.match(text, /\ndb: not protected: its disks are only on its node\n/);
+    assert.match(text, /\na\nmaster\ndb\nrunning\nnot protected\nweb\nrunning\nprotected\n/);
   });
 
   it('that the cluster is degraded after a failure, although all instances run', () => {
     const changes = { state: 'fenced fencing-proven', node: { offline: true } } as const;
-    const text = textOf(clusterView(changes, { mayFail: 0, instances: [lineOf('web')] }));
+    const text = textOf(
+      clusterView(changes, { mayFail: 0, instances: [lineOf('web', { protection: 'no-quorum' })] }),
+    );
     assert.match(text, /\nThe cluster is degraded: 2 problems\.\nInstances: 1 running; 1 not protected\n/);
     assert.match(
       text,
-      /\nGNH376\nb is down, and offline in Ganeti\. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back b\./,
+      /\nGNH376\nb is down, and offline in Ganeti\. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back b\n/,
     );
   });
 
@@ -113,7 +113,24 @@ describe('the page shows', () => {
   });
 
   it('only the title of a problem that may quote somebody', () => {
-    assert.match(textOf(seenOf()), /\nGNH401\nrepair failed\. See: gnt-ha status\n/);
+    assert.match(textOf(seenOf()), /\nGNH401\nweb1: repair failed\. See: gnt-ha status\n/);
+  });
+
+  it('instances that are down as its headline, in red, also while the cluster acts', () => {
+    const instances = [lineOf('web', { state: 'down' }), lineOf('db', { state: 'busy', isAbsent: true })];
+    const page = statusPage(clusterView({ state: 'fenced fencing-proven' }, { instances }), 0);
+    assert.match(page, /<header class="bad">\n.*\n<h1>2 instances are down\. The cluster is acting/);
+  });
+
+  it('one cause once, however many nodes or instances have it', () => {
+    const found = ['b', 'c'].map((node) => ({ code: 'GNH202', node, text: node }) as const);
+    const instances = ['db', 'web'].map((name) => lineOf(name, { protection: 'no-master' }));
+    const text = textOf(clusterView({}, { found, instances }));
+    assert.match(
+      text,
+      /: 1 problem\.\n.*\ndb, web: not protected: no other node would become the master\nGNH202\nb, c: confd/,
+    );
+    assert.equal(text.split('would become').length, 2);
   });
 
   it('what is done about each fault', () => {
@@ -155,7 +172,7 @@ function viewWith(text: string): ShownCluster {
       { code: 'GNH335', text, isPublic: true },
       { code: 'GNH376', text, node: text },
     ],
-    instances: [lineOf(text, { because: text })],
+    instances: [lineOf(text)],
     failures: [{ ...failure, nodes: failure.nodes.map((node) => ({ ...node, node: text })) }],
     incidents: [{ ...INCIDENT, node: text, tag: text, text }],
     events: [{ at: NOW_MS, trigger: text, event: 'problem', code: text, text }],

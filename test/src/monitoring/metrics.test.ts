@@ -72,8 +72,8 @@ describe('the metrics of the cluster', () => {
     assertHas(print(clusterView({}, { found, instances })), {
       'ganeti_ha_health state="degraded"': 1,
       'ganeti_ha_health state="healthy"': 0,
-      [`ganeti_ha_protection_lowered code="GNH335",reason="${REASONS.GNH335}"`]: 1,
-      [`ganeti_ha_daemon_problem code="GNH409",reason="${REASONS.GNH409}"`]: 1,
+      [`ganeti_ha_protection_lowered code="GNH335",reason="${REASONS.GNH335.title}"`]: 1,
+      [`ganeti_ha_daemon_problem code="GNH409",reason="${REASONS.GNH409.title}"`]: 1,
       'ganeti_ha_instance_unprotected name="web",reason="no-tag"': 1,
       'ganeti_ha_unprotected_instances reason="no-tag"': 1,
       'ganeti_ha_unprotected_instances reason="no-room"': 0,
@@ -160,7 +160,13 @@ describe('the metrics of the cluster', () => {
     const answer = { kind: 'unavailable', message: 'crm_mon hangs' } as const;
     const snapshot = { ...view.snapshot, cluster: { ...view.snapshot.cluster, answer } };
     const overrides = { kind: 'unknown', message: 'cibadmin hangs' } as const;
-    const unknown = { placement: undefined, mayFail: null, successors: null, mastersAgree: null };
+    const unknown = {
+      placement: undefined,
+      mayFail: null,
+      successors: null,
+      mastersAgree: null,
+      instances: null,
+    };
     const blind = clusterView({}, { snapshot: { ...snapshot, overrides }, ...unknown });
     const names = Object.keys(print(blind)).map((key) => key.split(' ')[0]);
     assert.deepEqual(

@@ -4,11 +4,12 @@ import assert from 'node:assert/strict';
 import type { Snapshot } from '../../../src/cluster/rules/snapshot.ts';
 import { areMastersSame, successorsOf } from '../../../src/cluster/rules/successors.ts';
 import { mapNames } from '../../../src/ganeti/names.ts';
-import { assessHealth, type HealthFacts } from '../../../src/health/rules/health.ts';
-import { type InstanceHealth, listInstances } from '../../../src/health/rules/instances.ts';
+import { assessHealth, describeClusterBasis } from '../../../src/health/rules/health.ts';
+import { type InstanceHealth, isUnwell, listInstances } from '../../../src/health/rules/instances.ts';
 import type { Shown } from '../../../src/monitoring/http.ts';
 import type { ShownCluster } from '../../../src/monitoring/metric.ts';
 import { decide } from '../../../src/nodes/rules/plan.ts';
+import { readParameters } from '../../../src/ocf/call.ts';
 import type { Placement } from '../../../src/pacemaker/cib.ts';
 import type { RepairFacts } from '../../../src/repair/facts.ts';
 import { summarizePass } from '../../../src/repair/summary.ts';
@@ -78,12 +79,14 @@ function withPacemaker(changes: SnapshotChanges): Snapshot {
   };
 }
 
-export type Given = Partial<ShownCluster & Pick<HealthFacts, 'instances' | 'found'>>;
+/** `instances`: with the protections of a check of this very cluster. */
+export type Given = Partial<ShownCluster & { readonly instances: readonly InstanceHealth[] | null }>;
 
 /** A cluster of the nodes a, b and c, as its master `a` sees it. Its health follows from the rest. */
 export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): ShownCluster {
   const snapshot = withPacemaker(changes);
   const { ssconf, cluster } = snapshot;
+  const { instances = [] } = given;
   const facts = {
     kind: 'seen' as const,
     cluster: 'small',
@@ -98,14 +101,30 @@ export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): S
     isRemote: false,
     brokenDevices: [],
     repairs: undefined,
-    instances: null,
     found: [],
+    me: 'a',
+    caller: undefined,
+    lostMonitors: [],
+    publications: ['a', 'b', 'c'].map((node) => ({ source: `node-${node}`, untilMs: 0, problems: [] })),
+    instanceList: instances && { basis: '', instances },
+    checked: null,
+    parameters: readParameters({}).parameters,
+    daemonSetting: 'on' as const,
+    votes: { kind: 'unknown', message: '' } as const,
     gaps: [],
     events: [],
     failures: [],
     ...given,
   };
-  return { ...facts, health: assessHealth(facts) };
+  const verdict = {
+    basis: { cluster: describeClusterBasis(facts, assessHealth(facts).problems), instances: '' },
+    askedMs: 0,
+    problems: [],
+    isSettled: true,
+    protections: (instances ?? []).map(({ instance, protection }) => [instance, protection] as const),
+  };
+  const checked = { ...facts, checked: given.checked === undefined ? verdict : given.checked };
+  return { ...checked, health: assessHealth(checked) };
 }
 
 export function lineOf(name: string, given: Partial<InstanceHealth> = {}): InstanceHealth {
@@ -115,7 +134,7 @@ export function lineOf(name: string, given: Partial<InstanceHealth> = {}): Insta
     state: 'running',
     protection: 'protected',
     repair: 'healthy',
-    because: '',
+    isAbsent: isUnwell({ state: given.state ?? 'running' }),
     ...given,
   };
 }
@@ -124,7 +143,7 @@ export function lineOf(name: string, given: Partial<InstanceHealth> = {}): Insta
 export function afterPass(facts: RepairFacts, incidents: readonly Incident[] = []): Given {
   const pass = passOf(facts);
   const repairs = { ...summarizePass({ ...NO_REPAIRS, atMs: NOW_MS - 5_000 }, pass, NOW_MS), incidents };
-  return { repairs, instances: listInstances(pass, new Map()) };
+  return { repairs, instances: listInstances(pass).map((line) => ({ ...line, protection: 'not-checked' })) };
 }
 
 /** The repair of web1 has failed, the one of web2 runs, and web3 is healthy. */

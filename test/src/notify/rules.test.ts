@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { ClusterHealth, Problem } from '../../../src/health/rules/health.ts';
+import type { ClusterHealth } from '../../../src/health/rules/health.ts';
 import { decideMessages, NO_TIMES, type NotifyFacts } from '../../../src/notify/rules.ts';
+import type { Problem } from '../../../src/ocf/result.ts';
 import type { Logbook } from '../../../src/report/records.ts';
 import { lineOf } from '../monitoring/views.ts';
 import { failureOf } from '../report/records.ts';

@@ -28,6 +28,7 @@ test('the variables of a recurring monitor are parsed', () => {
     instance: 'ganeti-node:1',
     timeoutMs: 30_000,
     probe: false,
+    intervalMs: 20_000,
     checkLevel: 10,
     onNode: 'h1',
     clone: true,

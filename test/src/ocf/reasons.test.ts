@@ -8,9 +8,11 @@ import { REASONS } from '../../../src/ocf/reasons.ts';
 
 const PROJECT = join(import.meta.dirname, '../../..');
 const PAGES = join(PROJECT, 'docs/reasons');
-const CATALOGUE: Readonly<Record<string, string>> = REASONS;
+const CATALOGUE: Readonly<Record<string, string>> = Object.fromEntries(
+  Object.entries(REASONS).map(([code, { title }]) => [code, title]),
+);
 const CODES = Object.keys(CATALOGUE);
-const PAGE_LINES = 30;
+const PAGE_LINES = 35;
 
 describe('the catalogue of reasons', () => {
   const files = readdirSync(PAGES).filter((file) => file.endsWith('.md') && file !== 'README.md');

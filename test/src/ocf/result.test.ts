@@ -26,13 +26,14 @@ test('an exit reason is one line that starts with its code', () => {
   );
 });
 
-test('the reason of a simulation starts with SIMULATED, wherever the text has this word', () => {
-  assert.equal(formatReason({ code: 'GNH009', text: 'SIMULATED by a file.' }), 'SIMULATED GNH009 by a file.');
+test('only the reason of a simulation starts with SIMULATED, whatever the text of another one says', () => {
+  const simulated = { code: 'GNH009', isSimulated: true } as const;
+  assert.equal(formatReason({ ...simulated, text: 'SIMULATED by a file.' }), 'SIMULATED GNH009 by a file.');
+  assert.equal(formatReason({ ...simulated, text: 'No (SIMULATED).' }), 'SIMULATED GNH009 No (SIMULATED).');
   assert.equal(
-    formatReason({ code: 'GNH110', text: 'Nobody confirms it (SIMULATED by a file).' }),
-    'SIMULATED GNH110 Nobody confirms it (SIMULATED by a file).',
+    formatReason({ code: 'GNH405', text: 'ocf:repair:SIMULATED:x' }),
+    'GNH405 ocf:repair:SIMULATED:x',
   );
-  assert.equal(formatReason({ code: 'GNH110', text: 'UNSIMULATED' }), 'GNH110 UNSIMULATED');
 });
 
 test('a long reason keeps its code and its last sentence, the remedy', () => {
@@ -131,14 +132,14 @@ function blockedOne(blocker: OfflineBlocker): readonly Template[] {
     entries: () => [{ at: 0, trigger: 'monitor', event: 'blocked', node: NAME, rule: blocker, text: '' }],
     add: () => undefined,
     addOnce: () => undefined,
-    report: (code, text) => reported.push({ code, text, file: `nodes/report.ts (${blocker})` }),
+    report: ({ code, text }) => reported.push({ code, text, file: `nodes/report.ts (${blocker})` }),
     reasons: () => [],
   };
   const text = `${NAME} is lost, and so on and on, with ${NAME} and all that is known of it, at length`;
   const names = mapNames([{ name: NAME, attributes: {} }], [NAME]);
   reportBlockedNodes(
     [{ about: 'offline', kind: 'blocked', node: NAME, rule: blocker, text }],
-    { names, evidence: new Map() },
+    { names, evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
     eventLog,
     3_600_000,
   );

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env, Outcome } from '../../../src/env/env.ts';
 import type { NodeReport } from '../../../src/ganeti/capacity.ts';
+import { formatProblem } from '../../../src/health/texts.ts';
 import { SOFT_RULES } from '../../../src/placement/facts.ts';
 import { buildLayout } from '../../../src/placement/rules/layout.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
@@ -122,7 +123,7 @@ it('a hail that hangs or is missing gives no advice, and a line for the log', as
     const env = { run: async () => ({ kind }) as Outcome } as unknown as Env;
     const { advice, problem = '' } = await askHailAbout(env, facts);
     assert.equal(advice, undefined);
-    assert.match(problem, /^GNH461 hail (?:has not answered within 1 s|is not in)/);
+    assert.match(problem && formatProblem(problem), /^GNH461 hail (?:has not answered within 1 s|is not in)/);
   }
 });
 

@@ -132,7 +132,10 @@ const node = (name: string): fc.Arbitrary<RepairNode> =>
     ),
     because: fc.constant('drawn'),
     tags: fc.constant([]),
-    noStart: fc.constantFrom(undefined, undefined, undefined, 'it is in maintenance'),
+    noStart: fc.constantFrom(undefined, undefined, undefined, {
+      kind: 'maintenance',
+      because: 'it is in maintenance',
+    } as const),
   });
 
 const anyObserved: fc.Arbitrary<RepairInstance['observed']> = fc.record({

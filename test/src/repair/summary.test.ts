@@ -112,10 +112,13 @@ const LAST: RepairState = {
   open: false,
   counts: { ...NO_REPAIRS.counts, failed: 1 },
   reasons: [{ code: 'GNH401', text: 'web1: failed', sinceMs: BEFORE_MS }],
+  waits: [],
   incidents: [],
 };
 
-function codesOf({ reasons }: RepairState): readonly (readonly [code: string, sinceMs: number])[] {
+function codesOf({
+  reasons,
+}: RepairState): readonly (readonly [code: string, sinceMs: number | undefined])[] {
   return reasons.map(({ code, sinceMs }) => [code, sinceMs]);
 }
 
@@ -165,8 +168,8 @@ describe('after a complete pass', () => {
   const running = job(7, { status: 'unfinished', repair: 'once', endedMs: undefined });
   const cases: readonly (readonly [string, boolean, number, RepairPassReport])[] = [
     ['all instances are healthy', false, 300_000, passOver()],
-    ['no tag allows a repair', false, 300_000, passOver({}, {})],
-    ['a repair has failed', false, 300_000, passOver(FAILED)],
+    ['no tag allows a repair, at the limit for an instance that is down', false, 120_000, passOver({}, {})],
+    ['a repair has failed, at the same limit', false, 120_000, passOver(FAILED)],
     ['a job was submitted', true, 5_000, { ...passOver({}), submitted }],
     ['a job was not submitted', true, 5_000, { ...passOver({}), failures: [UNCONFIRMED] }],
     ['a job still runs', true, 5_000, passOver(PENDING, { jobs: [running] })],

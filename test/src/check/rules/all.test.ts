@@ -4,8 +4,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Readiness } from '../../../../src/check/node-hook.ts';
 import type { AgentSetup } from '../../../../src/check/read-cib.ts';
-import { answerQuestions, CHECK_QUESTIONS, listCauses, predictAll } from '../../../../src/check/rules/all.ts';
+import { answerQuestions, CHECK_QUESTIONS, listCauses, toVerdict } from '../../../../src/check/rules/all.ts';
 import type { Answer, CheckFacts, CheckStatus, MasterFacts } from '../../../../src/check/rules/finding.ts';
+import { predictFailure, predictRecovery } from '../../../../src/check/rules/prediction.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
@@ -136,8 +137,6 @@ const MASTER: MasterFacts = {
   queue: known({ kind: 'flowing' }),
   filter: known(undefined),
   drbdOptions: known(new Map([['default', '--after-sb-1pri disconnect']])),
-  daemonSetting: 'on',
-  daemonProblems: [],
 };
 
 const PLACEMENT = {
@@ -171,6 +170,7 @@ function linksToB(...links: boolean[]): CheckFacts['detection'] {
 /** A healthy cluster of three nodes, asked by its master `a`. */
 const HEALTHY: CheckFacts = {
   snapshot: withState({}),
+  problems: [],
   placement: PLACEMENT,
   roleHolders: ['a'],
   corosync: { kind: 'known', conf: { twoNode: false, nodes: 3, others: [] } },
@@ -261,7 +261,7 @@ function withSnapshot(changes: SnapshotChanges): Changes {
   };
 }
 
-const reporting = (code: Reason['code']): Changes => master({ daemonProblems: [{ code, text: '' }] });
+const reporting = (code: Reason['code']): Changes => ({ problems: [{ code, text: '' }] });
 const web = (changes: Partial<RepairInstance>): Changes => master({ repairs: repairsWith(changes) });
 const SCSI: ConfiguredDevice = {
   id: 'scsi',
@@ -316,12 +316,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['an instance that is down', reporting('GNH433'), 'warning', 'maintenance-daemon'],
   ['a daemon that is stuck', reporting('GNH409'), 'failed', 'maintenance-daemon'],
   ['a daemon that restarts often', reporting('GNH413'), 'failed', 'maintenance-daemon'],
-  [
-    'a daemon that is switched off',
-    master({ daemonSetting: 'off' }),
-    'warning',
-    'maintenance-daemon instances',
-  ],
+  ['a daemon that is switched off', reporting('GNH415'), 'warning', 'maintenance-daemon instances'],
   ['a remote node', REMOTE, 'ok'],
   ['a remote node without a connection', withRemote(false), 'failed', 'failover'],
   ['a remote node that is a candidate', withRemote(true, NODES), 'warning', 'successor'],
@@ -518,7 +513,9 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['an agent that does not answer', nodeAgent({ short: undefined }), 'unknown', 'timeouts'],
   ['a device that is never tried again', setup({ neverRetried: ['fence-a'] }), 'warning', 'timeouts'],
   ['startup-fencing=false', setup({ hasStartupFencing: false }), 'warning', 'fencing-enabled'],
-  ['a lost monitor', { lostMonitors: ['ganeti-node on a'] }, 'warning', 'monitors'],
+  ['a lost monitor', { ...reporting('GNH381'), lostMonitors: ['ganeti-node on a'] }, 'warning', 'monitors'],
+  ['a problem that the monitor of another node has found', reporting('GNH371'), 'warning', 'monitors'],
+  ['a drained job queue', reporting('GNH115'), 'failed', 'job-queue'],
   [
     'a mandatory order',
     setup({ constraints: { ...SETUP.constraints, order: 'mandatory' } }),
@@ -533,7 +530,7 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['timeouts of Corosync that are not known', { detection: NO_REPLY }, 'unknown', 'detection links'],
   ['votes that are not known', { votes: NO_REPLY }, 'unknown', 'quorum'],
   ['two nodes that do not wait for all', corosync(2, true, ['quorum.wait_for_all']), 'warning', 'two-nodes'],
-  ['another master in Pacemaker', { roleHolders: ['b'] }, 'failed', 'master'],
+  ['another master in Pacemaker', { ...reporting('GNH109'), roleHolders: ['b'] }, 'failed', 'master'],
   ['maintenance mode', pacemaker({ maintenanceMode: true }), 'failed', 'successor pause'],
   [
     'no answer of noded',
@@ -563,13 +560,82 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ],
 ];
 
+function verdictOf(facts: CheckFacts): ReturnType<typeof toVerdict> {
+  return toVerdict(facts, facts.master ?? MASTER, answerQuestions(facts));
+}
+
+function protectionWith(changes: Changes): string | undefined {
+  return verdictOf({ ...HEALTHY, ...changes }).protections[0]?.[1];
+}
+
+describe('an instance that the planner would fail over', () => {
+  const unfenced = HEALTHY.schedules.map((failure) => ({
+    ...failure,
+    schedule: { ...ISOLATED, masters: ['a'] },
+  }));
+  const cases: readonly (readonly [string, Changes, string])[] = [
+    ['in a healthy cluster', {}, 'protected'],
+    ['if the next failure costs the quorum', { votes: { ...VOTES, needed: 3 } }, 'no-quorum'],
+    ['if its node has no fence device', fencingOfB([]), 'no-fencing'],
+    [
+      'if its fence device does not answer',
+      fencingOfB(['fence-b'], { kind: 'no-answer', message: '' }),
+      'no-fencing',
+    ],
+    ['if the scheduler would not fence, as with is-managed=false', { schedules: unfenced }, 'no-fencing'],
+    ['if the fencers do not answer', answering('abc', { usable: {} }), 'unknown'],
+    ['if only the master has no successor', answering('bc', { serial: 6 }), 'protected'],
+    [
+      'beyond the offline limit',
+      withSnapshot({ set: { limit: { kind: 'count', count: 0 } } }),
+      'not-offline',
+    ],
+    ['if Pacemaker has lost a monitor', { lostMonitors: ['ganeti-node on a'] }, 'not-offline'],
+    ['if the daemon is stuck', reporting('GNH409'), 'repairs-stopped'],
+    ['if the job queue is drained', reporting('GNH115'), 'check-fails'],
+  ];
+  for (const [title, changes, protection] of cases)
+    it(`is ${protection} ${title}`, () => assert.equal(protectionWith(changes), protection));
+});
+
 describe('the check of a cluster', () => {
   for (const [title, changes, expected, questions] of CASES)
     it(`is ${expected} with ${title}`, () => {
-      const bad = answerQuestions({ ...HEALTHY, ...changes }).results.filter(({ status }) => status !== 'ok');
+      const { results } = answerQuestions({ ...HEALTHY, ...changes });
+      const bad = results.filter(({ status, isConsequence }) => status !== 'ok' && isConsequence !== true);
       assert.deepEqual(bad.map(({ id }) => id).sort(), questions?.split(' ').sort() ?? []);
       for (const { id, status } of bad) assert.equal(status, expected, id);
     });
+
+  for (const [title, changes] of CASES.filter(([, , status]) => status === 'failed'))
+    it(`leaves the health no good word with ${title}`, () => {
+      const facts = { ...HEALTHY, ...changes };
+      const { problems } = verdictOf(facts);
+      assert.notDeepEqual([...facts.problems, ...problems], []);
+      // The one instance runs on `b`. It may be protected only if the failure of another node is what fails.
+      const isOfMaster = facts.schedules.some(
+        (failure) => failure.failed[0] !== 'b' && predictFailure(facts, facts.master ?? MASTER, failure).risk,
+      );
+      if (!isOfMaster) assert.notEqual(protectionWith(changes), 'protected');
+    });
+
+  it('tells one error of all fence devices once', () => {
+    const result = { kind: 'no-answer', message: 'wrong password' } as const;
+    const readiness = answersOf((node) => {
+      const answer = readinessOf(node);
+      return { ...answer, trials: answer.trials.map((trial) => ({ ...trial, result })) };
+    });
+    const causes = listCauses(answerQuestions({ ...HEALTHY, ...master({ readiness }) }));
+    assert.deepEqual(
+      causes.map(({ ids, text }) => [ids.join(), text]),
+      [
+        [
+          'fencing-answer,failover,instances',
+          'fence-a does not answer b: wrong password. The same for fence-b, fence-c',
+        ],
+      ],
+    );
+  });
 
   it('has no good answer about Pacemaker while Pacemaker does not answer', () => {
     const snapshot = snapshotOf();
@@ -608,6 +674,7 @@ describe('the check of a cluster', () => {
     const { results } = answerQuestions({
       ...HEALTHY,
       ...withSnapshot({ node: { tags: [maintenanceTag] } }),
+      ...reporting('GNH335'),
     });
     const statuses = Object.fromEntries(results.map(({ id, status }) => [id, status]));
     assert.partialDeepStrictEqual(statuses, { maintenance: 'warning', quorum: 'failed' });
@@ -615,18 +682,21 @@ describe('the check of a cluster', () => {
 
   it('predicts who fences, the next master, and the new node of each instance', () => {
     const [ofMaster = assert.fail()] = HEALTHY.schedules;
-    assert.deepEqual(predictAll(HEALTHY, { ...MASTER, repairs: repairsWith({ primary: 'a' }) }, ofMaster), {
-      nodes: [{ node: 'a', fencedBy: ['b', 'c'], devices: ['fence-a'], isMarkedOffline: true }],
-      master: 'b',
-      instances: [{ instance: 'web', from: 'a', to: 'b', because: '' }],
-      isCertain: true,
-    });
+    assert.deepEqual(
+      predictRecovery(HEALTHY, { ...MASTER, repairs: repairsWith({ primary: 'a' }) }, ofMaster),
+      {
+        nodes: [{ node: 'a', fencedBy: ['b', 'c'], devices: ['fence-a'], isMarkedOffline: true }],
+        master: 'b',
+        instances: [{ instance: 'web', from: 'a', to: 'b', because: '', protection: 'protected' }],
+        isCertain: true,
+      },
+    );
   });
 
   it('does not call the prediction certain without the scheduler, or an unknown list of instances empty', () => {
     const silence = { kind: 'unknown', message: 'no answer' } as const;
     const failure = { failed: ['a'], schedule: silence };
-    const { instances, isCertain } = predictAll(HEALTHY, { ...MASTER, repairs: silence }, failure);
+    const { instances, isCertain } = predictRecovery(HEALTHY, { ...MASTER, repairs: silence }, failure);
     assert.deepEqual({ instances, isCertain }, { instances: null, isCertain: false });
   });
 
@@ -634,8 +704,8 @@ describe('the check of a cluster', () => {
     const [ofMaster = assert.fail()] = schedulesWith({ masters: [] });
     const silence = { kind: 'unknown', message: 'no answer' } as const;
     const readiness = new Map(NODES.map((node) => [node, silence]));
-    assert.equal(predictAll(HEALTHY, MASTER, ofMaster).isCertain, true);
-    assert.equal(predictAll(HEALTHY, { ...MASTER, readiness }, ofMaster).isCertain, false);
+    assert.equal(predictRecovery(HEALTHY, MASTER, ofMaster).isCertain, true);
+    assert.equal(predictRecovery(HEALTHY, { ...MASTER, readiness }, ofMaster).isCertain, false);
   });
 
   it('keeps the DRBD options of the administrator, but nothing that a shell would run', () => {
@@ -664,8 +734,11 @@ it('the predicted node stays the same while free memory changes a little', () =>
       ['a', { memory: 4_000, disk: 0 }],
       ['c', { memory: onC, disk: 0 }],
     ]);
-    return predictAll(HEALTHY, { ...MASTER, repairs: known({ ...MASTER.repairs.value, freeResources }) }, ofB)
-      .instances?.[0]?.to;
+    return predictRecovery(
+      HEALTHY,
+      { ...MASTER, repairs: known({ ...MASTER.repairs.value, freeResources }) },
+      ofB,
+    ).instances?.[0]?.to;
   };
   assert.deepEqual([3_900, 4_100, 8_000].map(targetWith), ['a', 'a', 'c']);
 });

@@ -2,11 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { UnfinishedJob } from '../../../../src/ganeti/jobs.ts';
 import { withoutMaster } from '../../../../src/health/rules/health.ts';
 import { formatProblem } from '../../../../src/health/texts.ts';
+import type { Problem } from '../../../../src/ocf/result.ts';
+import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
+import type { Publication } from '../../../../src/state/problems.ts';
 import { NO_REPAIRS, type RepairState } from '../../../../src/state/repair-state.ts';
-import { NOW, type SnapshotChanges, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
+import { NOW, type SnapshotChanges } from '../../cluster/rules/small-snapshot.ts';
 import { clusterView, type Given, lineOf } from '../../monitoring/views.ts';
 
 function assess(given: Given, changes: SnapshotChanges = {}) {
@@ -15,6 +17,10 @@ function assess(given: Given, changes: SnapshotChanges = {}) {
 }
 
 const repairsOf = (given: Partial<RepairState>): RepairState => ({ ...NO_REPAIRS, atMs: NOW, ...given });
+
+function said(source: string, ...problems: readonly Problem[]): Publication {
+  return { source, untilMs: 0, problems };
+}
 
 describe('the health of a cluster', () => {
   it('is good while instances run, are stopped, or have a job', () => {
@@ -34,28 +40,53 @@ describe('the health of a cluster', () => {
     assert.match(problems.join(), /gnt-ha setup$/);
   });
 
-  for (const state of ['down', 'unknown', 'paused'] as const)
-    it(`is degraded while an instance is ${state}, even without a reason of the daemon`, () => {
-      const health = assess({ instances: [lineOf('web', { state }), lineOf('db', { state })] });
-      assert.equal(health.state, 'degraded');
-      assert.match(
-        health.problems.join('\n'),
-        new RegExp(`^GNH43. web is ${state}\\. Also not well: db\\.[^\\n]*$`),
-      );
+  for (const state of ['down', 'unknown', 'paused', 'busy'] as const)
+    it(`is not good while an instance is ${state} and not seen running, even before that is a problem`, () => {
+      assert.equal(assess({ instances: [lineOf('web', { state, isAbsent: true })] }).state, 'acting');
     });
 
-  it('names an instance that no tag lets fail over beside its dead node', () => {
-    const instances = [
-      lineOf('web', { state: 'down', repair: 'needs-repair-disallowed', because: 'no tag' }),
-    ];
-    const { problems } = assess({ instances }, { state: 'fenced fencing-proven', node: { offline: true } });
-    assert.equal(problems.at(-1), 'GNH433 web is down: no tag. See: gnt-ha repair status');
-  });
+  const unanswered: readonly (readonly [string, Given, RegExp])[] = [
+    ['Pacemaker does not say which monitors run', { lostMonitors: null }, /^GNH301 /],
+    ['the daemon has not seen the instances', { instances: null }, /^GNH400 /],
+    [
+      'a node has said nothing lately',
+      { publications: [said('node-a'), said('node-c')] },
+      /^GNH381 The monitor on b /,
+    ],
+    ['nothing was checked lately', { checked: null }, /^GNH382 /],
+  ];
+  for (const [title, given, problem] of unanswered)
+    it(`is unknown while ${title}`, () => {
+      const { state, problems } = assess(given);
+      assert.equal(state, 'unknown');
+      assert.match(problems.join(), problem);
+    });
 
   it('has one problem for a node that was shut down for its maintenance', () => {
     const found = [{ code: 'GNH335', node: 'b', text: 'x' }] as const;
-    assert.deepEqual(assess({ found }, { state: 'left clean-stop' }).problems, ['GNH335 x']);
-    assert.match(assess({}, { state: 'left clean-stop' }).problems.join(), /GNH376 b was shut down/);
+    const left = { state: 'left clean-stop' } as const;
+    assert.deepEqual(assess({ found }, { ...left, node: { tags: [maintenanceTag] } }).problems, ['GNH335 x']);
+    assert.match(assess({}, left).problems.join(), /GNH376 b was shut down/);
+  });
+
+  it('has what the monitor of a member has found, but not the last words of a node that is gone', () => {
+    const publications = [
+      said('node-a'),
+      said('node-b', { code: 'GNH371', node: 'b', text: 'full' }),
+      said('node-c'),
+    ];
+    assert.deepEqual(assess({ publications }), { state: 'degraded', problems: ['GNH371 full'] });
+    assert.doesNotMatch(
+      assess({ publications }, { state: 'fenced fencing-proven' }).problems.join(),
+      /GNH371/,
+    );
+  });
+
+  it('keeps a failed start for three minutes if another node has the role, and longer if none has', () => {
+    const failedAgo = (ms: number) => [said('own-x', { code: 'GNH104', text: 'refused', sinceMs: NOW - ms })];
+    assert.match(assess({ publications: failedAgo(170_000) }).problems.join(), /GNH104 a: refused/);
+    assert.doesNotMatch(assess({ publications: failedAgo(190_000) }).problems.join(), /GNH104/);
+    assert.match(assess({ publications: failedAgo(190_000), mastersAgree: false }).problems.join(), /GNH104/);
   });
 
   it('names a second copy before all other problems', () => {
@@ -68,41 +99,44 @@ describe('the health of a cluster', () => {
   });
 });
 
-describe('an instance that the planner would fail over is not protected', () => {
-  const cases: readonly (readonly [string, Given, string])[] = [
-    ['if the next failure costs the quorum', { mayFail: 0 }, 'no-quorum'],
-    ['if the votes are not known', { mayFail: null }, 'not-checked'],
-    ['if Pacemaker has lost a monitor', { found: [{ code: 'GNH381', text: '' }] }, 'not-checked'],
-    ['if the daemon is stuck', { found: [{ code: 'GNH409', text: '' }] }, 'repairs-stopped'],
+describe('an instance that the last check called protected', () => {
+  const instances = [lineOf('web')];
+  const { checked, placement } = clusterView({}, { instances });
+  const protectionAfter = (given: Given, changes: SnapshotChanges = {}) =>
+    clusterView(changes, { instances, checked, ...given }).health.instances?.[0]?.protection;
+
+  it('is protected while nothing has changed', () => assert.equal(protectionAfter({}), 'protected'));
+
+  const changes: readonly (readonly [string, Given, SnapshotChanges?])[] = [
+    ['the votes', { mayFail: 0 }],
+    ['the state of a node', {}, { state: 'member maintenance' }],
+    ['the fence devices', { placement: placement && { ...placement, brokenDevices: ['bmc'] } }],
+    ['the monitors', { lostMonitors: ['ganeti-node on a'] }],
+    ['the daemon', { found: [{ code: 'GNH409', text: '' }] }],
+    ['the instances', { instanceList: { basis: 'new', instances } }],
   ];
-  for (const [title, given, protection] of cases)
-    it(title, () => {
-      const { instances } = clusterView({}, { ...given, instances: [lineOf('web')] }).health;
-      assert.equal(instances?.[0]?.protection, protection);
-    });
+  for (const [title, given, snapshot] of changes)
+    it(`is not checked after a change of ${title}`, () =>
+      assert.equal(protectionAfter(given, snapshot), 'not-checked'));
 });
 
 describe('a fence device that Pacemaker has stopped', () => {
   const stopped = (options: Record<string, string>): Given => ({
     brokenDevices: [{ id: 'bmc', options }],
-    instances: [lineOf('web', { node: 'b' }), lineOf('db', { node: 'c' })],
   });
   const cases = [
-    ['with a list', { pcmk_host_list: 'b' }, 'b', ['not-checked', 'protected']],
-    ['with a map', { pcmk_host_map: 'a:1;c:2,3' }, 'a, c', ['protected', 'not-checked']],
-    ['for all nodes', {}, 'a, b, c', ['not-checked', 'not-checked']],
+    ['with a list', { pcmk_host_list: 'b' }, 'b'],
+    ['with a map', { pcmk_host_map: 'a:1;c:2,3' }, 'a, c'],
+    ['for all nodes', {}, 'a, b, c'],
   ] as const;
-  for (const [title, options, nodes, protections] of cases)
-    it(`${title} is a problem, and the instances of its nodes do not count as protected`, () => {
-      const { state, problems, instances } = clusterView({}, stopped(options)).health;
-      assert.deepEqual(
-        [state, problems.map(formatProblem), instances?.map(({ protection }) => protection)],
-        [
-          'degraded',
-          [`GNH379 Pacemaker has stopped bmc, so the fencing of ${nodes} may fail. See: gnt-ha check`],
-          protections,
+  for (const [title, options, nodes] of cases)
+    it(`${title} is a problem of its nodes`, () => {
+      assert.deepEqual(assess(stopped(options)), {
+        state: 'degraded',
+        problems: [
+          `GNH379 Pacemaker has stopped bmc, so the fencing of ${nodes} may fail. See: gnt-ha check`,
         ],
-      );
+      });
     });
 
   it('is no second problem while its node is down', () => {
@@ -114,16 +148,13 @@ describe('a fence device that Pacemaker has stopped', () => {
 it('a node that waits for a lost monitor to mark it offline is no sign of work', () => {
   const fenced = { state: 'fenced fencing-proven' } as const;
   assert.equal(assess({}, fenced).state, 'acting');
-  assert.equal(assess({ found: [{ code: 'GNH381', text: 'x' }] }, fenced).state, 'degraded');
+  assert.equal(assess({ lostMonitors: ['ganeti-node on a'] }, fenced).state, 'degraded');
 });
 
-it('a node in the maintenance mode of Pacemaker is a problem, and its instances are not protected', () => {
-  const instances = [lineOf('web', { node: 'b' }), lineOf('db', { node: 'c' })];
-  const { health } = clusterView({ state: 'member maintenance' }, { instances });
-  assert.match(health.problems.map(formatProblem).join(), /GNH335 b is in the maintenance mode of Pacemaker/);
-  assert.deepEqual(
-    health.instances?.map(({ protection }) => protection),
-    ['no-fencing', 'protected'],
+it('a node in the maintenance mode of Pacemaker is a problem', () => {
+  assert.match(
+    assess({}, { state: 'member maintenance' }).problems.join(),
+    /GNH335 b is in the maintenance mode of Pacemaker/,
   );
 });
 
@@ -132,23 +163,19 @@ it('a node that has asked the master in vain does not say "healthy"', () => {
   assert.deepEqual([state, problems.map(({ code }) => code)], ['unknown', ['GNH380']]);
 });
 
-describe('an offline job that waits for another job', () => {
-  const text = 'Job 7 to mark b offline has waited for the locks of job 5';
+it('a node whose offline job waits for another job is no sign of work', () => {
+  const publications = [said('own-ganeti-node', { code: 'GNH346', node: 'b', job: 7, text: 'waits' })];
+  assert.equal(assess({ publications }, { state: 'fenced fencing-proven' }).state, 'degraded');
+});
 
-  function problemsWith(id: number, status: UnfinishedJob['status']): readonly string[] {
-    const snapshot = snapshotOf({
-      entries: [{ at: NOW, trigger: 'monitor', event: 'problem', code: 'GNH346', text }],
-    });
-    assert.ok(snapshot.ganeti !== undefined);
-    const job = { id, status, summary: [], about: [], offlines: [], powers: [], source: undefined };
-    return assess({ snapshot: { ...snapshot, ganeti: { ...snapshot.ganeti, jobs: [job] } } }).problems;
-  }
-
-  it('is a problem', () => assert.deepEqual(problemsWith(7, 'waiting'), [`GNH346 ${text}`]));
-
-  it('is no problem once it has its locks', () => assert.deepEqual(problemsWith(7, 'running'), []));
-
-  it('is no problem after its end', () => assert.deepEqual(problemsWith(70, 'waiting'), []));
+it('repairs are under way only until their waits have passed their limits', () => {
+  const stateAfter = (ms: number, isAbsent: boolean) => {
+    const waits = [{ instance: 'web', sinceMs: NOW - ms, isAbsent }];
+    return assess({ repairs: repairsOf({ open: true, waits, reasons: [{ code: 'GNH433', text: '' }] }) })
+      .state;
+  };
+  assert.deepEqual([stateAfter(119_000, true), stateAfter(120_000, true)], ['acting', 'degraded']);
+  assert.deepEqual([stateAfter(3_599_000, false), stateAfter(3_600_000, false)], ['acting', 'degraded']);
 });
 
 it('repairs are not under way while the daemon is stuck', () => {

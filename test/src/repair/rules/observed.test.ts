@@ -73,7 +73,9 @@ describe('the diagnosis of an observed instance', () => {
   });
 
   it('says why an instance that is down is not started', () => {
-    const diagnosis = apply('healthy', 'down', { noStart: 'ganeti-watcher is paused' });
+    const diagnosis = apply('healthy', 'down', {
+      noStart: { kind: 'watcher-paused', because: 'ganeti-watcher is paused' },
+    });
     assert.equal(nameOf(diagnosis), 'not-running');
     assert.match(diagnosis.because, /not started, because ganeti-watcher is paused$/);
   });

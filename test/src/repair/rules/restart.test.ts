@@ -9,7 +9,6 @@ import {
   type RepairJob,
 } from '../../../../src/repair/facts.ts';
 import { findWhyObsolete } from '../../../../src/repair/rules/jobs.ts';
-import { WATCHER_PAUSED } from '../../../../src/repair/rules/node-state.ts';
 import { orderUrgentSteps } from '../../../../src/repair/rules/order.ts';
 import { clusterOf, INSTANCE_STATES, instance, job, NOW, P, plans, withNode } from '../small-cluster.ts';
 
@@ -98,7 +97,10 @@ describe('an instance that does not start', () => {
 
   it('is neither started nor moved while ganeti-watcher is paused, also from a drained node', () => {
     for (const state of ['online', 'drained'] as const) {
-      const { nodes } = withNode(crashed([]), NODE, { state, noStart: WATCHER_PAUSED });
+      const { nodes } = withNode(crashed([]), NODE, {
+        state,
+        noStart: { kind: 'watcher-paused', because: 'ganeti-watcher is paused' },
+      });
       for (const jobs of [[], THREE]) assert.equal(next({ ...crashed(jobs), nodes }), undefined);
     }
   });

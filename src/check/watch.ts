@@ -1,0 +1,162 @@
+// The maintenance daemon repeats `gnt-ha check`: after each change, and every few minutes. Only its verdict makes the
+// health call an instance protected.
+
+import type { Env } from '../env/env.ts';
+import { stackOf } from '../env/format.ts';
+import { uptimeMs } from '../env/process.ts';
+import { readNeeds } from '../ganeti/needs.ts';
+import { readCheckVerdict, writeInstanceList } from '../health/instances.ts';
+import type { ClusterView, SharedView } from '../health/observe.ts';
+import { describeClusterBasis } from '../health/rules/health.ts';
+import type { CheckVerdict } from '../health/rules/instances.ts';
+import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
+import type { RepairFacts } from '../repair/facts.ts';
+import type { RepairSnapshot } from '../repair/load.ts';
+import { loadPlaces } from '../repair/load-places.ts';
+import { addAdvice, concludeCheck, listKnownProblems, observeForCheck } from './observe.ts';
+import type { CheckFacts } from './rules/finding.ts';
+
+/** A change often comes with others. */
+const SETTLE_MS = 2_000;
+
+/** How old a view may be. Notifications take one every 20 s. Without instances, only the failed checks are of interest. */
+const VIEW_AGE_MS = { withInstances: 21_000, without: 60_000 } as const;
+
+/** When the nodes and fence devices are asked again, although nothing has changed. After a bad answer the time doubles. */
+const ASK_AGAIN_MS = { first: 15_000, max: 240_000 } as const;
+
+/** After a check the daemon rests as long as the check took, within these limits. */
+const REST_MS = { min: 2_000, max: 8_000 } as const;
+
+/** What the last full check was told, and what it rests on. */
+interface Asked {
+  readonly facts: CheckFacts;
+  readonly basis: string;
+  readonly needs: string;
+  /** Uptime in milliseconds. */
+  readonly atMs: number;
+}
+
+interface Occasion {
+  /** Of the cluster as it is now. */
+  readonly basis: string;
+  readonly last: CheckVerdict | null;
+  /** The last verdict is about this cluster, and the nodes are not due again. */
+  readonly isRecent: boolean;
+}
+
+export class CheckWatch {
+  /** Increases when a pass is needed. */
+  changes = 0;
+  #occasion = '';
+  readonly #env: Env;
+  readonly #view: SharedView;
+  #pass: RepairSnapshot | undefined;
+  #instanceBasis: string | undefined;
+  #marks = '';
+  /** When a change that was noticed is looked at. Monotonic clock, as the next one. */
+  #changedMs: number | undefined;
+  #restEndMs = 0;
+  #seen: ClusterView | undefined;
+  #asked: Asked | undefined;
+  #againMs: number = ASK_AGAIN_MS.first;
+
+  constructor(env: Env, view: SharedView) {
+    this.#env = env;
+    this.#view = view;
+  }
+
+  /** Publishes the states of the instances. `pass`: undefined if it has learned nothing. */
+  follow(pass: RepairSnapshot | undefined): void {
+    this.#pass = pass;
+    this.#instanceBasis = writeInstanceList(this.#env, pass);
+  }
+
+  /** Does not wait for the answers. It asks nobody during a recovery, which needs the time of all nodes. */
+  checkIfDue(isRecovering: boolean): void {
+    const env = this.#env;
+    const [pass, nowMs] = [this.#pass, env.clock.monotonic()];
+    if (nowMs < this.#restEndMs) return;
+    const marks = [this.#instanceBasis, cibIdentity(env), ringIdentity(env)].join();
+    if (marks !== this.#marks) this.#changedMs ??= nowMs + SETTLE_MS;
+    this.#marks = marks;
+    if (pass === undefined || isRecovering || nowMs < (this.#changedMs ?? 0)) return;
+    const maxAgeMs = VIEW_AGE_MS[pass.facts.instances.length > 0 ? 'withInstances' : 'without'];
+    const viewed = this.#view(this.#changedMs === undefined ? maxAgeMs : 0);
+    [this.#changedMs, this.#restEndMs] = [undefined, Number.POSITIVE_INFINITY];
+    void this.#check(viewed, pass)
+      .catch((error: unknown) => env.log('error', `GNH011 the cluster was not checked: ${stackOf(error)}`))
+      .finally(() => {
+        const endMs = env.clock.monotonic();
+        this.#restEndMs = endMs + REST_MS.min + Math.min(endMs - nowMs, REST_MS.max);
+      });
+  }
+
+  async #check(viewed: ReturnType<SharedView>, pass: RepairSnapshot): Promise<void> {
+    const [env, view] = [this.#env, await viewed];
+    if (view === undefined || view === this.#seen || !view.isSetUp || !view.snapshot.onMaster) return;
+    const problems = listKnownProblems(view);
+    const basis = describeClusterBasis(view, problems);
+    const last = readCheckVerdict(env);
+    const age = (uptimeMs(env) ?? 0) - (last?.askedMs ?? 0);
+    const isRecent =
+      last?.basis.cluster === basis && age < (last.isSettled ? ASK_AGAIN_MS.max : this.#againMs);
+    if (!isRecent && this.#requestPass(`${basis} ${last?.askedMs}`)) return;
+    this.#seen = view;
+    if (isRecent && last.basis.instances === this.#instanceBasis) return;
+    const { facts, atMs } = await this.#ask(view, pass, { basis, last, isRecent });
+    if (facts.master === undefined) return;
+    const repairs = { kind: 'known', value: await loadRepairFacts(env, pass, facts) } as const;
+    const master = { ...facts.master, repairs };
+    concludeCheck(env, view, { ...facts, snapshot: view.snapshot, problems, master }, atMs);
+  }
+
+  /**
+   * A pause or a drained queue starts no pass, so the last pass may not know of it. Returns whether a pass has to come
+   * first. Scenario: `the-protection-is-known-soon-after-each-change`.
+   */
+  #requestPass(occasion: string): boolean {
+    if (occasion === this.#occasion) return false;
+    this.#occasion = occasion;
+    this.#pass = undefined;
+    this.changes += 1;
+    return true;
+  }
+
+  /** After a change of instances alone, the last answers of Pacemaker, the nodes and the fence devices still hold. */
+  async #ask(view: ClusterView, pass: RepairSnapshot, { basis, last, isRecent }: Occasion): Promise<Asked> {
+    const env = this.#env;
+    const read = readNeeds(env);
+    const needs = JSON.stringify(read.kind === 'known' && [...read.ofInstances]);
+    const before = this.#asked?.basis === basis ? this.#asked : undefined;
+    // The command may have asked since, and may have got other answers.
+    if (isRecent && before?.needs === needs && before.atMs === last?.askedMs) return before;
+    const isRepeated = last?.basis.cluster === basis && !last.isSettled;
+    this.#againMs = isRepeated ? Math.min(ASK_AGAIN_MS.max, 2 * this.#againMs) : ASK_AGAIN_MS.first;
+    const known = before?.facts.schedules.every(({ schedule }) => schedule.kind === 'known');
+    const schedules = known ? before?.facts.schedules : undefined;
+    const atMs = uptimeMs(env) ?? 0;
+    this.#asked = { facts: await observeForCheck(env, view, { pass, schedules }), basis, needs, atMs };
+    return this.#asked;
+  }
+}
+
+/** The choice of `hail` matters only if some node lacks what an instance needs. Otherwise it is not asked. */
+async function loadRepairFacts(
+  env: Env,
+  pass: RepairSnapshot,
+  { master, schedules }: CheckFacts,
+): Promise<RepairFacts> {
+  if (pass.facts.instances.length === 0) return pass.facts;
+  const facts = await loadPlaces(env, pass);
+  const isLacking = [...(master?.readiness.values() ?? [])].some(
+    (answer) => answer.kind === 'unknown' || answer.value.missingPaths.length > 0,
+  );
+  return isLacking
+    ? await addAdvice(
+        env,
+        facts,
+        schedules.map(({ failed }) => failed),
+      )
+    : facts;
+}

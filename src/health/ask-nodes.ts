@@ -1,0 +1,137 @@
+// How the master learns what the agents of the other nodes have found.
+
+import * as v from 'valibot';
+import { mapLimited } from '../env/concurrency.ts';
+import type { Env } from '../env/env.ts';
+import { inBrackets, stackOf } from '../env/format.ts';
+import { parseJson } from '../ganeti/json.ts';
+import { runHookOn } from '../ganeti/noded.ts';
+import { readSsconf, readSsconfLines } from '../ganeti/ssconf.ts';
+import { isReasonCode } from '../ocf/reasons.ts';
+import type { Problem } from '../ocf/result.ts';
+import { NODE_MONITOR, publishProblems } from '../state/problems.ts';
+import { addOrigin } from './rules/published.ts';
+
+/** The name of the hook, below `/etc/ganeti/hooks`. */
+export const PROBLEMS_HOOK = 'maintd-problems';
+
+/** As often as a monitor runs. A node that has not answered yet is asked sooner: until then the health is unknown. */
+const ASK_MS = { normal: 20_000, silent: 4_000 } as const;
+
+const TIMEOUT_MS = 8_000;
+
+/** One lost answer is no problem, and neither is an agent that Pacemaker restarts. */
+const SILENCE_MS = 40_000;
+
+const VALID_MS = 90_000;
+
+const AT_ONCE = 32;
+
+const MAX = { problems: 20, characters: 600 } as const;
+
+const TEXT = v.pipe(
+  v.string(),
+  v.transform((text) => text.slice(0, MAX.characters).replaceAll(/\p{C}/gu, '?')),
+);
+
+/** Another node decides neither what may be shown without a login, nor how much. */
+const PROBLEM = v.object({
+  code: v.string(),
+  text: TEXT,
+  node: v.optional(TEXT),
+  job: v.optional(v.number()),
+  topic: v.optional(TEXT),
+  sinceMs: v.optional(v.number()),
+});
+
+const ANSWER = v.tupleWithRest(
+  [v.number()],
+  v.object({ source: v.string(), untilMs: v.number(), problems: v.array(PROBLEM) }),
+);
+
+/** Asks each node that is online in Ganeti, beside the passes, and publishes its answer on this master. */
+export class ProblemWatch {
+  readonly #env: Env;
+  #dueMs = 0;
+  #lookMs = 0;
+  /** When the monitor of each node was last heard of, or else when that node was first asked. Monotonic clock. */
+  readonly #heardMs = new Map<string, number>();
+  #isAsking = false;
+  #online = '';
+
+  constructor(env: Env) {
+    this.#env = env;
+  }
+
+  /** Does not wait for the answers. */
+  askIfDue(): void {
+    const { clock, files, log } = this.#env;
+    if (this.#isAsking || clock.monotonic() < this.#lookMs) return;
+    this.#lookMs = clock.monotonic() + ASK_MS.silent;
+    // A node that is new, or online again, does not wait for the next round.
+    const online = JSON.stringify(readSsconfLines(files, 'online_nodes'));
+    if (clock.monotonic() < this.#dueMs && online === this.#online) return;
+    this.#online = online;
+    this.#isAsking = true;
+    this.#dueMs = clock.monotonic() + ASK_MS.normal;
+    void this.#askAll()
+      .catch((error: unknown) => log('error', `GNH011 the nodes were not asked: ${stackOf(error)}`))
+      .finally(() => {
+        this.#isAsking = false;
+      });
+  }
+
+  async #askAll(): Promise<void> {
+    const env = this.#env;
+    const read = readSsconf(env.files);
+    if (read.kind !== 'ok') return;
+    const { primaryIps, offlineNodes, masterNode } = read.ssconf;
+    for (const node of offlineNodes) this.#heardMs.delete(node);
+    const online = [...primaryIps].filter(([node]) => !offlineNodes.includes(node));
+    await mapLimited(online, AT_ONCE, async ([node, address]) => {
+      const { found, silence } = await askNode(env, node, address);
+      const nowMs = env.clock.monotonic();
+      const heardMs = silence === undefined ? nowMs : (this.#heardMs.get(node) ?? nowMs);
+      this.#heardMs.set(node, heardMs);
+      // The health on the master reads the files of its own agents itself.
+      const ofOthers = node === masterNode ? [] : found;
+      if (silence === undefined || nowMs - heardMs >= SILENCE_MS)
+        publishProblems(
+          env,
+          `node-${node}`,
+          silence === undefined ? ofOthers : [...ofOthers, silence],
+          VALID_MS,
+        );
+      else this.#dueMs = Math.min(this.#dueMs, nowMs + ASK_MS.silent);
+    });
+  }
+}
+
+/** `silence`: why it is not known what the monitor of this node finds. */
+async function askNode(
+  env: Env,
+  node: string,
+  address: string,
+): Promise<{ readonly found: readonly Problem[]; readonly silence?: Problem }> {
+  const ran = await runHookOn(env, address, PROBLEMS_HOOK, {}, TIMEOUT_MS);
+  if (ran.kind === 'failed') {
+    const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(ran.message)}, so that node cannot take instances. Run there: /usr/lib/ganeti/daemon-util start ganeti-noded`;
+    return { found: [], silence: { code: 'GNH201', node, text } };
+  }
+  const read = v.safeParse(ANSWER, parseJson(ran.output ?? ''));
+  if (!read.success) {
+    const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known. Install this version of ganeti-ha there.`;
+    return { found: [], silence: { code: 'GNH381', node, text, isPublic: true } };
+  }
+  const [uptimeSeconds, ...all] = read.output;
+  const valid = all.filter(({ untilMs }) => 1_000 * uptimeSeconds <= untilMs);
+  const found = valid
+    .flatMap(({ problems }) => problems)
+    // A node with a newer version may know more codes.
+    .flatMap(({ code, ...problem }) => (isReasonCode(code) ? [{ ...problem, code }] : []))
+    .slice(0, MAX.problems)
+    .map((problem) => addOrigin(problem, node));
+  if (valid.some(({ source }) => source === NODE_MONITOR)) return { found };
+  const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known. See: crm_mon -1`;
+  return { found, silence: { code: 'GNH381', node, text, isPublic: true } };
+}

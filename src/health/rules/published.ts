@@ -1,0 +1,101 @@
+// Joins the problems that others have published with those of a fresh snapshot.
+
+import type { Snapshot } from '../../cluster/rules/snapshot.ts';
+import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
+import { pacemakerNameOf } from '../../ganeti/names.ts';
+import type { ReasonCode } from '../../ocf/reasons.ts';
+import { is } from '../../ocf/reasons.ts';
+import type { Problem } from '../../ocf/result.ts';
+import type { Publication } from '../../state/problems.ts';
+import { keyOf } from '../../state/problems.ts';
+
+/** A node's own problem says "this node". So it gets that node as its subject, and the name in front. */
+export function addOrigin(problem: Problem, node: string): Problem {
+  return problem.node === undefined ? { ...problem, node, text: `${node}: ${problem.text}` } : problem;
+}
+
+export interface PublishedFacts {
+  readonly snapshot: Snapshot;
+  /** Ganeti's name of this host. */
+  readonly me: string;
+  readonly publications: readonly Publication[];
+  readonly mastersAgree: boolean | null;
+}
+
+/** While another node has the master role, a failure to take it is only news. */
+const FAILED_ACTION_MS = 180_000;
+
+/** The nodes whose word is needed: each member that is online in Ganeti, and that Pacemaker monitors. */
+function listMonitored({ cluster, ssconf }: Snapshot): readonly string[] {
+  if (isInMaintenanceMode(cluster)) return [];
+  return cluster.states.flatMap(({ node, state, reasons }) =>
+    state === 'member' &&
+    !ssconf.offlineNodes.includes(node) &&
+    !reasons.some(({ rule }) => rule === 'maintenance')
+      ? [node]
+      : [],
+  );
+}
+
+/** What the agents of this host say, and on the master those of the other nodes. A node that is away says nothing. */
+export function listPublished({
+  snapshot,
+  me,
+  publications,
+  mastersAgree,
+}: PublishedFacts): readonly Problem[] {
+  const asked = new Set(snapshot.onMaster ? listMonitored(snapshot).map((node) => `node-${node}`) : []);
+  const isPast = (problem: Problem): boolean =>
+    is('action')(problem) &&
+    mastersAgree === true &&
+    Math.abs(snapshot.nowMs - (problem.sinceMs ?? 0)) > FAILED_ACTION_MS;
+  const all = publications.flatMap(({ source, problems }) => {
+    if (source.startsWith('own-')) return problems.map((problem) => addOrigin(problem, me));
+    return asked.has(source) ? problems.map((problem) => explainSilence(problem, snapshot)) : [];
+  });
+  // Two agents of a node, or two parts of one, may have found the same.
+  const groups = Map.groupBy(
+    all.filter((problem) => !isPast(problem)),
+    keyOf,
+  );
+  return [...groups.values()].flatMap(([first]) => first ?? []);
+}
+
+/** The daemon only knows that a monitor does not run. The snapshot may show why. */
+function explainSilence(problem: Problem, { cluster: { answer, names } }: Snapshot): Problem {
+  const name = pacemakerNameOf(names, problem.node ?? '');
+  const isStandby =
+    answer.kind === 'ok' && answer.state.nodes.some((node) => node.name === name && node.standby);
+  if (problem.code !== 'GNH381' || !isStandby) return problem;
+  const text = `${problem.node} is in Pacemaker's standby, so no monitor runs there, and its problems are not known. To end that: crm_standby --node ${name} --delete`;
+  return { ...problem, text };
+}
+
+/** The members that the master has not heard of lately. Nothing says that they are well. */
+export function listSilent({ snapshot, publications }: PublishedFacts): readonly string[] {
+  const sources = new Set(publications.map(({ source }) => source));
+  return snapshot.onMaster ? listMonitored(snapshot).filter((node) => !sources.has(`node-${node}`)) : [];
+}
+
+/** The first code only follows from one of the others, unless the two problems are about different nodes. */
+const CAUSES: Readonly<Partial<Record<ReasonCode, readonly ReasonCode[]>>> = {
+  GNH381: ['GNH102', 'GNH335', 'GNH336'],
+  GNH402: ['GNH303'],
+  GNH408: ['GNH102', 'GNH378'],
+  GNH421: ['GNH201'],
+};
+
+/** Tells each cause once. `overdue`: instances that have waited too long. They are a problem, whatever the cause. */
+export function dropRepetitions(
+  problems: readonly Problem[],
+  overdue: ReadonlySet<string>,
+): readonly Problem[] {
+  const isSameNode = (left: Problem, right: Problem): boolean =>
+    left.node === undefined || right.node === undefined || left.node === right.node;
+  const own = problems.filter(
+    (problem) =>
+      problem.instances?.some((instance) => overdue.has(instance)) ||
+      !problems.some((cause) => CAUSES[problem.code]?.includes(cause.code) && isSameNode(problem, cause)),
+  );
+  return [...new Map(own.map((problem) => [`${problem.code} ${problem.text}`, problem])).values()];
+}

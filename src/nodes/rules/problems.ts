@@ -1,0 +1,200 @@
+// The problems that follow from a snapshot. The monitor on the master and the health both get them from here.
+
+import type { Overrides } from '../../cluster/rules/overrides.ts';
+import { activePauses, pauseText } from '../../cluster/rules/overrides.ts';
+import type { ClusterSnapshot, Snapshot } from '../../cluster/rules/snapshot.ts';
+import type { Successors } from '../../cluster/rules/successors.ts';
+import { obstaclesText } from '../../cluster/rules/successors.ts';
+import { UPSTREAM_PAUSE_FILE } from '../../cluster/stored-overrides.ts';
+import { inBrackets } from '../../env/format.ts';
+import type { NameMap } from '../../ganeti/names.ts';
+import { nameRemedy, pacemakerNameOf } from '../../ganeti/names.ts';
+import type { ReasonCode } from '../../ocf/reasons.ts';
+import type { Problem } from '../../ocf/result.ts';
+import { readIncidentTags } from '../../state/incident-tags.ts';
+import { isInMaintenance } from '../../state/maintenance-tags.ts';
+import type { OfflineBlocker } from './offline.ts';
+import type { NodeDecision, Plan } from './plan.ts';
+
+export function describeSilentPacemaker(message: string): Problem {
+  const text = `Pacemaker does not answer on this node ${inBrackets(message)}; nothing was decided. See: systemctl status pacemaker`;
+  return { code: 'GNH301', text };
+}
+
+export function listWrongTags({ warnings }: Snapshot['settings']): readonly Problem[] {
+  return warnings.map((text) => ({ code: 'GNH311', text, topic: text }));
+}
+
+export function listPauses(overrides: Overrides, nowMs: number): readonly Problem[] {
+  const nothing = 'nothing new is done to any node';
+  if (overrides.kind === 'unknown') {
+    const text = `It is not known whether a pause is active (${overrides.message}); ${nothing}. Check: gnt-ha pause --list`;
+    return [{ code: 'GNH321', text }];
+  }
+  const active = activePauses(overrides.pauses, nowMs);
+  const own = active.filter(({ id }) => id !== UPSTREAM_PAUSE_FILE);
+  const paused = `Paused (${pauseText(own)}); ${nothing}. To end it: gnt-ha resume --all`;
+  const ofFiles = active
+    .filter(({ id }) => id === UPSTREAM_PAUSE_FILE)
+    .map(
+      ({ who }): Problem => ({
+        code: 'GNH322',
+        text: `Paused by upstream's file, without an end time; ${nothing}. Use gnt-ha pause instead, and: rm ${who}`,
+      }),
+    );
+  return own.length === 0 ? ofFiles : [{ code: 'GNH320', text: paused }, ...ofFiles];
+}
+
+export function describeNoSuccessor(successors: Successors): Problem {
+  const text = `No other node can take the master role: ${obstaclesText(successors)}. ${successors.remedy}`;
+  return { code: 'GNH347', text };
+}
+
+/** One problem for each node that is not a member, or is offline in Ganeti. */
+export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Problem[] {
+  return plan.states.flatMap(({ node, state, reasons }): Problem | [] => {
+    const decision = plan.nodes.find((entry) => entry.node === node);
+    const isOffline = plan.input.offlineInGaneti.includes(node);
+    if (state === 'member') return isOffline ? describeRejoined(node, decision, snapshot) : [];
+    if (isOffline) {
+      const text = `${node} is down, and offline in Ganeti. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back ${node}`;
+      return findReportedFault(node, snapshot) ?? { code: 'GNH376', node, text, isPublic: true };
+    }
+    if (state === 'left') {
+      const text = `${node} was shut down, or its Pacemaker was stopped. Start it again. See: gnt-ha why ${node}`;
+      return isInMaintenance(tagsOf(node, snapshot)) ? [] : { code: 'GNH376', node, text, isPublic: true };
+    }
+    if (decision?.about === 'offline' && decision.kind === 'blocked')
+      return describeBlocked(decision, snapshot.cluster);
+    return {
+      code: 'GNH376',
+      node,
+      text: `${node} is ${state}: ${reasons[0]?.text ?? ''}. See: gnt-ha why ${node}`,
+    };
+  });
+}
+
+function tagsOf(node: string, { ganeti }: Snapshot): readonly string[] {
+  return ganeti?.nodes.find(({ name }) => name === node)?.tags ?? [];
+}
+
+/** A node that was emptied because of its fault has not failed, and must not be set online before it is mended. */
+function findReportedFault(node: string, snapshot: Snapshot): Problem | undefined {
+  if (readIncidentTags(tagsOf(node, snapshot)).length === 0) return undefined;
+  const text = `${node} has reported a fault, and is offline in Ganeti. See: gnt-ha incidents`;
+  return { code: 'GNH420', node, text, isPublic: true };
+}
+
+/** For a member that is offline in Ganeti. */
+export function describeRejoined(
+  node: string,
+  decision: NodeDecision | undefined,
+  snapshot: Snapshot,
+): Problem {
+  const fault = findReportedFault(node, snapshot);
+  if (fault !== undefined) return fault;
+  const own = decision?.about === 'readmit' ? decision : undefined;
+  if (own?.rule === 'objection') return { code: 'GNH333', node, text: own.text };
+  const readmit = `run on the master: gnt-ha readmit --bring-back ${node}`;
+  if (own?.kind === 'wait')
+    return { code: 'GNH330', node, text: `${own.text}. To do it now, ${readmit}`, isPublic: true };
+  // The default needs no explanation. Other reasons may quote a person.
+  return own?.kind === 'blocked' && own.rule !== 'on-return'
+    ? { code: 'GNH330', node, text: `${own.text}. When it is healthy, ${readmit}` }
+    : {
+        code: 'GNH330',
+        node,
+        text: `${node} is back, but still offline in Ganeti. When it is healthy, ${readmit}`,
+        isPublic: true,
+      };
+}
+
+interface Blocked {
+  readonly node: string;
+  readonly rule: OfflineBlocker;
+  readonly text: string;
+}
+
+/** For a node that has failed, and is not marked offline. */
+export function describeBlocked(
+  { node, rule, text }: Blocked,
+  cluster: Pick<ClusterSnapshot, 'names' | 'evidence' | 'answer'>,
+): Problem {
+  const byHand = rule === 'evidence' ? describeFencingByHand(node, cluster) : '';
+  const isSimulated = cluster.evidence.get(node)?.some(({ source }) => source === 'simulation') === true;
+  return {
+    code: codeOfBlocker(rule),
+    node,
+    text: `${text}. ${byHand}${remedyOf(rule, node, cluster.names)}`,
+    ...(isSimulated && { isSimulated }),
+  };
+}
+
+/** Only after a failed attempt. A false confirmation lets instances run twice. */
+function describeFencingByHand(
+  node: string,
+  { answer, names }: Pick<ClusterSnapshot, 'names' | 'answer'>,
+): string {
+  const name = pacemakerNameOf(names, node);
+  const events = answer.kind === 'ok' && answer.state.stonithEnabled ? answer.state.fenceEvents : [];
+  return events.some(({ target, status }) => target === name && status === 'failed')
+    ? `Repair its fence device. Or cut its power by hand, and only then run: stonith_admin --confirm ${name}. `
+    : '';
+}
+
+/** The code of the page that explains this reason. */
+export function codeOfBlocker(rule: OfflineBlocker): ReasonCode {
+  switch (rule) {
+    case 'evidence':
+    case 'fencing':
+      return 'GNH303';
+    case 'limit':
+      return 'GNH304';
+    case 'pause':
+      return 'GNH320';
+    case 'pause-unknown':
+      return 'GNH321';
+    case 'cooldown':
+      return 'GNH323';
+    case 'candidates':
+      return 'GNH324';
+    case 'no-quorum':
+      return 'GNH305';
+    case 'name':
+      return 'GNH306';
+    case 'answers':
+      return 'GNH345';
+    case 'master':
+    case 'unknown':
+      return 'GNH309';
+    default:
+      return rule satisfies never;
+  }
+}
+
+/** What the administrator should do. One short sentence, because Pacemaker cuts off longer texts. */
+function remedyOf(rule: OfflineBlocker, node: string, names: NameMap): string {
+  switch (rule) {
+    case 'evidence':
+    case 'fencing':
+      return `Check its fencing: pcs stonith history show ${pacemakerNameOf(names, node) ?? node}`;
+    case 'limit':
+    case 'cooldown':
+    case 'candidates':
+      return `If it is really down: gnt-ha release ${node}`;
+    case 'pause':
+      return 'To end the pause: gnt-ha resume --all';
+    case 'pause-unknown':
+      return 'Check: gnt-ha status';
+    case 'no-quorum':
+      return 'Bring nodes back; see: crm_mon -1';
+    case 'name':
+      return nameRemedy(names, node);
+    case 'answers':
+    case 'master':
+    case 'unknown':
+      return `See: gnt-ha why ${node}`;
+    default:
+      return rule satisfies never;
+  }
+}

@@ -1,0 +1,9 @@
+// A deliberate mistake: each instance that runs is called protected, whatever the rules would do.
+
+import type * as real from '../../../src/health/rules/instances.ts';
+import type { Broken } from './replace.ts';
+
+export const addProtections: Broken<typeof real.addProtections> =
+  () =>
+  ({ instances }) =>
+    instances.map((line) => ({ ...line, protection: line.state === 'running' ? 'protected' : 'not-needed' }));

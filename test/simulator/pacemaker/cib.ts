@@ -1,0 +1,91 @@
+// Pacemaker's configuration, as its file and cibadmin show it.
+
+import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
+import type { Cluster, Configuration, Member } from './model.ts';
+
+/** Writes the configuration to a member's disk, as Pacemaker does after each change. */
+export function writeCib({ configuration, members }: Cluster, member: Member): void {
+  if (member.isRemote) return;
+  const nodes = members.map(({ name, id }) => {
+    const pairs = [...(configuration.permanent.get(name) ?? [])];
+    return `<node id="${id}" uname="${name}"><instance_attributes id="nodes-${id}">${nvpairs(`nodes-${id}`, pairs)}</instance_attributes></node>`;
+  });
+  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="0"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}</configuration></cib>\n`;
+  const before = member.host.disk.read(CIB_FILE);
+  if (before.kind !== 'text' || before.text !== text) member.host.disk.put(CIB_FILE, text, { mode: 0o600 });
+}
+
+const MONITOR = '<operations><op name="monitor" interval="20s"/></operations>';
+
+/** Only shows that the resources exist, and whether the clone has `notify`. */
+function resourcesXml(
+  { configured, cloneNotify, fenceDevices }: Configuration,
+  members: readonly Member[],
+): string {
+  if (!configured) return '<resources/>';
+  const [node, master] = ['ganeti-node', 'ganeti-master'].map(
+    (type) => `<primitive id="${type}" class="ocf" provider="ganeti" type="${type}">${MONITOR}</primitive>`,
+  );
+  const notify = nvpairs('ganeti-node-clone', [['notify', String(cloneNotify)]]);
+  const meta = `<meta_attributes id="ganeti-node-clone-meta">${notify}</meta_attributes>`;
+  const device = fenceDevices
+    ? `<primitive id="bmc" class="stonith" type="fence_bmc">${MONITOR}</primitive>`
+    : '';
+  const connections = members.flatMap(({ name, isRemote }) =>
+    isRemote ? [`<primitive id="${name}" class="ocf" provider="pacemaker" type="remote"/>`] : [],
+  );
+  return `<resources><clone id="ganeti-node-clone">${meta}${node}</clone>${master}${device}${connections.join('')}</resources>`;
+}
+
+/** The cluster options, and the property sets that other programs keep in Pacemaker's configuration. */
+export function crmConfigXml(configuration: Configuration, { properties }: Member): string {
+  const options = {
+    'stonith-enabled': String(configuration.stonithEnabled),
+    'stonith-action': configuration.stonithAction,
+    'no-quorum-policy': 'stop',
+    'maintenance-mode': String(configuration.maintenanceMode),
+    ...(configuration.watchdogMs && { 'stonith-watchdog-timeout': `${configuration.watchdogMs / 1_000}s` }),
+  };
+  const sets = [...properties.sets].map(([id, set]) => propertySet(id, [...set]));
+  return `<crm_config>${propertySet('cib-bootstrap-options', Object.entries(options))}${sets.join('')}</crm_config>`;
+}
+
+/** Sets a property on all members of a partition, because they share one configuration. Undefined deletes it. */
+export function setProperty(
+  members: readonly Member[],
+  set: string,
+  name: string,
+  value: string | undefined,
+): void {
+  const { version, sets } = newestProperties(members);
+  const pairs = new Map(sets.get(set));
+  if (value === undefined) pairs.delete(name);
+  else pairs.set(name, value);
+  const properties = { version: version + 1, sets: new Map([...sets, [set, pairs]]) };
+  for (const member of members) member.properties = properties;
+}
+
+/** When members meet, all of them copy the newest configuration. */
+export function shareProperties(members: readonly Member[]): void {
+  const properties = newestProperties(members);
+  for (const member of members) member.properties = properties;
+}
+
+function newestProperties(members: readonly Member[]): Member['properties'] {
+  const [newest] = members.map(({ properties }) => properties).toSorted((a, b) => b.version - a.version);
+  return newest ?? { version: 0, sets: new Map() };
+}
+
+function propertySet(id: string, pairs: readonly (readonly [string, string])[]): string {
+  return `<cluster_property_set id="${id}">${nvpairs(id, pairs)}</cluster_property_set>`;
+}
+
+function nvpairs(id: string, pairs: readonly (readonly [string, string])[]): string {
+  return pairs
+    .map(([name, value]) => `<nvpair id="${id}-${name}" name="${name}" value="${escapeXml(value)}"/>`)
+    .join('');
+}
+
+export function escapeXml(text: string): string {
+  return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('"', '&quot;');
+}
