@@ -7,12 +7,13 @@ import { uptimeMs } from '../env/process.ts';
 import { readNeeds } from '../ganeti/needs.ts';
 import { readCheckVerdict, writeInstanceList } from '../health/instances.ts';
 import type { ClusterView, SharedView } from '../health/observe.ts';
-import { describeClusterBasis } from '../health/rules/health.ts';
+import { describeClusterBasis, isUnderWay } from '../health/rules/health.ts';
 import type { CheckVerdict } from '../health/rules/instances.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { loadPlaces } from '../repair/load-places.ts';
+import { keyOf } from '../state/problems.ts';
 import { addAdvice, concludeCheck, listKnownProblems, observeForCheck } from './observe.ts';
 import type { CheckFacts } from './rules/finding.ts';
 
@@ -22,8 +23,8 @@ const SETTLE_MS = 2_000;
 /** How old a view may be. Notifications take one every 20 s. Without instances, only the failed checks are of interest. */
 const VIEW_AGE_MS = { withInstances: 21_000, without: 60_000 } as const;
 
-/** When the nodes and fence devices are asked again, although nothing has changed. After a bad answer the time doubles. */
-const ASK_AGAIN_MS = { first: 15_000, max: 240_000 } as const;
+/** When the nodes and fence devices are asked again, although nothing has changed. A new bad answer is tried again soonest. */
+const ASK_AGAIN_MS = { min: 15_000, max: 240_000 } as const;
 
 /** After a check the daemon rests as long as the check took, within these limits. */
 const REST_MS = { min: 2_000, max: 8_000 } as const;
@@ -59,7 +60,8 @@ export class CheckWatch {
   #restEndMs = 0;
   #seen: ClusterView | undefined;
   #asked: Asked | undefined;
-  #againMs: number = ASK_AGAIN_MS.first;
+  /** Since when the verdicts have had the same bad answers. Uptime in milliseconds. */
+  #same = { key: '', sinceMs: 0 };
 
   constructor(env: Env, view: SharedView) {
     this.#env = env;
@@ -95,12 +97,12 @@ export class CheckWatch {
   async #check(viewed: ReturnType<SharedView>, pass: RepairSnapshot): Promise<void> {
     const [env, view] = [this.#env, await viewed];
     if (view === undefined || view === this.#seen || !view.isSetUp || !view.snapshot.onMaster) return;
+    // A recovery begins before the daemon has a record of it.
+    if (view.plan.nodes.some(isUnderWay)) return;
     const problems = listKnownProblems(view);
     const basis = describeClusterBasis(view, problems);
     const last = readCheckVerdict(env);
-    const age = (uptimeMs(env) ?? 0) - (last?.askedMs ?? 0);
-    const isRecent =
-      last?.basis.cluster === basis && age < (last.isSettled ? ASK_AGAIN_MS.max : this.#againMs);
+    const isRecent = last?.basis.cluster === basis && !this.#isDue(last);
     if (!isRecent && this.#requestPass(`${basis} ${last?.askedMs}`)) return;
     this.#seen = view;
     if (isRecent && last.basis.instances === this.#instanceBasis) return;
@@ -109,6 +111,14 @@ export class CheckWatch {
     const repairs = { kind: 'known', value: await loadRepairFacts(env, pass, facts) } as const;
     const master = { ...facts.master, repairs };
     concludeCheck(env, view, { ...facts, snapshot: view.snapshot, problems, master }, atMs);
+  }
+
+  #isDue({ basis, problems, isSettled, askedMs }: CheckVerdict): boolean {
+    const key = JSON.stringify([basis.cluster, problems.map(keyOf), isSettled]);
+    if (key !== this.#same.key) this.#same = { key, sinceMs: askedMs };
+    const { min, max } = ASK_AGAIN_MS;
+    const againMs = isSettled ? max : Math.min(max, Math.max(min, askedMs - this.#same.sinceMs));
+    return (uptimeMs(this.#env) ?? 0) - askedMs >= againMs;
   }
 
   /**
@@ -131,8 +141,6 @@ export class CheckWatch {
     const before = this.#asked?.basis === basis ? this.#asked : undefined;
     // The command may have asked since, and may have got other answers.
     if (isRecent && before?.needs === needs && before.atMs === last?.askedMs) return before;
-    const isRepeated = last?.basis.cluster === basis && !last.isSettled;
-    this.#againMs = isRepeated ? Math.min(ASK_AGAIN_MS.max, 2 * this.#againMs) : ASK_AGAIN_MS.first;
     const known = before?.facts.schedules.every(({ schedule }) => schedule.kind === 'known');
     const schedules = known ? before?.facts.schedules : undefined;
     const atMs = uptimeMs(env) ?? 0;

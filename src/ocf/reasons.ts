@@ -108,7 +108,7 @@ const MEANINGS = {
   GNH323: { title: 'cooldown after a mass failure', way: 'view', is: ['absence', 'fails-check'] },
   GNH324: { title: 'one master candidate at a time', way: 'view', is: ['absence', 'fails-check'] },
 
-  GNH330: { title: 'node is back, and stays offline', way: 'view', is: ['absence', 'follows-plan'] },
+  GNH330: { title: 'node is back, and stays offline', way: 'view', is: ['fails-check', 'absence', 'follows-plan'] },
   GNH331: { title: 'drain job failed', way: 'event' },
   GNH332: { title: 'drained node changed by somebody else', way: 'monitor' },
   GNH333: { title: 'node is back, and cannot be set online', way: 'monitor', is: ['absence'] },

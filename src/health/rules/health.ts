@@ -299,7 +299,8 @@ function isActing(
   return !isLate && !problems.some(is('stops-repairs'));
 }
 
-function isUnderWay({ kind, ...decision }: NodeDecision): boolean {
+/** Whether the agents are about to change this node, or wait for its fencing. */
+export function isUnderWay({ kind, ...decision }: NodeDecision): boolean {
   switch (kind) {
     case 'offline':
     case 'readmit':
