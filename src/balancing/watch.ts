@@ -12,17 +12,25 @@ import { type BalancingFacts, balanceSettings, planBalancing, REPAIRS_STOPPED } 
 const FAILED = `The last run has failed. See: ${MAINTD_LOG}`;
 
 export class BalanceWatch {
-  /** Grows with the end of each run. */
+  /** Grows with the end of each run, and when the next one is due. */
   changes = 0;
   readonly #env: Env;
   /** When the last run ended, or when the daemon started. Wall clock. */
   #lastMs: number;
   #lastResult: string | undefined;
   #isRunning = false;
+  #dueMs = Number.POSITIVE_INFINITY;
 
   constructor(env: Env) {
     this.#env = env;
     this.#lastMs = env.clock.now();
+  }
+
+  /** Only a pass starts hbal, and a quiet cluster has few passes. */
+  requestPassIfDue(): void {
+    if (this.#env.clock.now() < this.#dueMs) return;
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    this.changes += 1;
   }
 
   /**
@@ -32,6 +40,8 @@ export class BalanceWatch {
   follow(pass: RepairPassReport | undefined): string | undefined {
     const { settings } = balanceSettings(pass?.facts.clusterTags ?? readClusterTags(this.#env.files));
     if (settings === undefined) return undefined;
+    const dueMs = this.#lastMs + settings.intervalMs;
+    if (dueMs > this.#env.clock.now()) this.#dueMs = dueMs;
     const waits = (because: string): string =>
       [`on; it waits, because ${because}`, this.#lastResult ?? []].flat().join('. ');
     if (!this.#isRunning) {

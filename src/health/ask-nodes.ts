@@ -9,7 +9,8 @@ import { runHookOn } from '../ganeti/noded.ts';
 import { readSsconf, readSsconfLines } from '../ganeti/ssconf.ts';
 import { isReasonCode } from '../ocf/reasons.ts';
 import type { Problem } from '../ocf/result.ts';
-import { NODE_MONITOR, publishProblems } from '../state/problems.ts';
+import { ringIdentity } from '../pacemaker/membership.ts';
+import { NODE_MONITOR, publishProblems, withdrawProblems } from '../state/problems.ts';
 import { addOrigin } from './rules/published.ts';
 
 /** The name of the hook, below `/etc/ganeti/hooks`. */
@@ -21,7 +22,7 @@ const ASK_MS = { normal: 20_000, silent: 4_000 } as const;
 const TIMEOUT_MS = 8_000;
 
 /** One lost answer is no problem, and neither is an agent that Pacemaker restarts. */
-const SILENCE_MS = 40_000;
+const SILENCE_MS = 30_000;
 
 const VALID_MS = 90_000;
 
@@ -54,10 +55,10 @@ export class ProblemWatch {
   readonly #env: Env;
   #dueMs = 0;
   #lookMs = 0;
-  /** When the monitor of each node was last heard of, or else when that node was first asked. Monotonic clock. */
-  readonly #heardMs = new Map<string, number>();
+  /** Since when each node has not said what its monitor finds. Monotonic clock. */
+  readonly #silentMs = new Map<string, number>();
   #isAsking = false;
-  #online = '';
+  #marks = '';
 
   constructor(env: Env) {
     this.#env = env;
@@ -68,10 +69,10 @@ export class ProblemWatch {
     const { clock, files, log } = this.#env;
     if (this.#isAsking || clock.monotonic() < this.#lookMs) return;
     this.#lookMs = clock.monotonic() + ASK_MS.silent;
-    // A node that is new, or online again, does not wait for the next round.
-    const online = JSON.stringify(readSsconfLines(files, 'online_nodes'));
-    if (clock.monotonic() < this.#dueMs && online === this.#online) return;
-    this.#online = online;
+    const marks = JSON.stringify([readSsconfLines(files, 'online_nodes'), ringIdentity(this.#env)]);
+    if (marks !== this.#marks) this.#startAgain();
+    this.#marks = marks;
+    if (clock.monotonic() < this.#dueMs) return;
     this.#isAsking = true;
     this.#dueMs = clock.monotonic() + ASK_MS.normal;
     void this.#askAll()
@@ -81,21 +82,28 @@ export class ProblemWatch {
       });
   }
 
+  /** A node has come or gone. Its silence while it was away says nothing about it now. */
+  #startAgain(): void {
+    this.#dueMs = 0;
+    for (const node of this.#silentMs.keys()) withdrawProblems(this.#env, `node-${node}`);
+    this.#silentMs.clear();
+  }
+
   async #askAll(): Promise<void> {
     const env = this.#env;
     const read = readSsconf(env.files);
     if (read.kind !== 'ok') return;
     const { primaryIps, offlineNodes, masterNode } = read.ssconf;
-    for (const node of offlineNodes) this.#heardMs.delete(node);
     const online = [...primaryIps].filter(([node]) => !offlineNodes.includes(node));
     await mapLimited(online, AT_ONCE, async ([node, address]) => {
       const { found, silence } = await askNode(env, node, address);
       const nowMs = env.clock.monotonic();
-      const heardMs = silence === undefined ? nowMs : (this.#heardMs.get(node) ?? nowMs);
-      this.#heardMs.set(node, heardMs);
+      const sinceMs = this.#silentMs.get(node) ?? nowMs;
+      if (silence === undefined) this.#silentMs.delete(node);
+      else this.#silentMs.set(node, sinceMs);
       // The health on the master reads the files of its own agents itself.
       const ofOthers = node === masterNode ? [] : found;
-      if (silence === undefined || nowMs - heardMs >= SILENCE_MS)
+      if (silence === undefined || nowMs - sinceMs >= SILENCE_MS)
         publishProblems(
           env,
           `node-${node}`,

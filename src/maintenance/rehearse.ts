@@ -12,7 +12,6 @@ import { pacemakerNameOf, resolveName } from '../ganeti/names.ts';
 import { queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { viewCluster } from '../health/observe.ts';
-import { withoutHarmless } from '../health/rules/health.ts';
 import { formatProblem } from '../health/texts.ts';
 import { switchPower } from '../pacemaker/fencing.ts';
 import { withLock } from '../state/lock.ts';
@@ -79,7 +78,7 @@ async function prepare(
   if (obstacle !== undefined) return failure(obstacle);
   const view = await viewCluster(session.env, { node });
   if (view.kind !== 'seen') return failure(view.text);
-  const { state, problems } = withoutHarmless(view.health);
+  const { state, problems } = view.health;
   const [problem] = problems.map(formatProblem);
   if (state !== 'healthy') return failure(`${problem ?? `The cluster is ${state}.`} See: gnt-ha status`);
   const { answer, names } = await observeForCommand(session.env, ssconf.nodeList);

@@ -5,7 +5,6 @@ import { LUXI_SOCKET } from '../env/paths.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 import { viewCluster } from '../health/observe.ts';
-import { withoutHarmless } from '../health/rules/health.ts';
 import { formatProblem } from '../health/texts.ts';
 import { type Ending, MAX_COMMAND_MS, maintain, repeat, type Session } from './maintain.ts';
 import { chooseNext, isAbandoned, isReboot, type RollingNode } from './rules/rolling.ts';
@@ -95,8 +94,7 @@ async function isClusterHealthy(session: Session): Promise<boolean> {
   let untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
   const isHealthy = await repeat(session, async () => {
     const view = await viewCluster(env, {});
-    const { state, problems } =
-      view.kind === 'seen' ? withoutHarmless(view.health) : { state: 'unknown', problems: [] };
+    const { state, problems } = view.kind === 'seen' ? view.health : { state: 'unknown', problems: [] };
     if (state === 'healthy') return { end: true };
     const why = problems.map(formatProblem)[0] ?? `the cluster is ${state}`;
     // The mirrors of the node that has just come back may need much longer to catch up.

@@ -111,7 +111,7 @@ const MEANINGS = {
   GNH330: { title: 'node is back, and stays offline', way: 'view', is: ['fails-check', 'absence', 'follows-plan'] },
   GNH331: { title: 'drain job failed', way: 'event' },
   GNH332: { title: 'drained node changed by somebody else', way: 'monitor' },
-  GNH333: { title: 'node is back, and cannot be set online', way: 'monitor', is: ['absence'] },
+  GNH333: { title: 'node is back, and cannot be set online', way: 'monitor', is: ['fails-check', 'absence'] },
   GNH334: { title: 'job to set a node online failed', way: 'event' },
   GNH335: { title: 'a node is in maintenance', way: 'view', is: ['planned', 'chosen', 'fails-check'] },
   GNH336: { title: 'a rehearsal has not ended', way: 'view', is: ['planned', 'chosen', 'fails-check'] },

@@ -317,10 +317,3 @@ export function isUnderWay({ kind, ...decision }: NodeDecision): boolean {
       return kind satisfies never;
   }
 }
-
-/** The health for a rehearsal or a rolling maintenance. A guest that crashes is no reason to put them off. */
-export function withoutHarmless(health: ClusterHealth): ClusterHealth {
-  const problems = health.problems.filter(({ code }) => code !== 'GNH437');
-  const isWell = health.state === 'degraded' && problems.length === 0;
-  return { ...health, problems, state: isWell ? 'healthy' : health.state };
-}

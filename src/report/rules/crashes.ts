@@ -130,5 +130,12 @@ export function findRepeatedCrashes(
   const { instance, count, node, atMs } = newest;
   const more = others.length === 0 ? '' : ` So did ${listSome(others.map((record) => record.instance))}.`;
   const found = `${instance} keeps crashing: ${count} times, last on ${node} at ${formatTime(atMs)}.${more}`;
-  return [{ code: 'GNH437', text: `${found} See on ${node}: journalctl -k, and /var/log/ganeti/kvm` }];
+  const names = [newest, ...others].map((record) => record.instance);
+  return [
+    {
+      code: 'GNH437',
+      instances: names,
+      text: `${found} See on ${node}: journalctl -k, and /var/log/ganeti/kvm`,
+    },
+  ];
 }

@@ -146,6 +146,9 @@ left for you:
   });
 
   it('does not say that nothing is left where the instances are not known', () => {
-    assert.doesNotMatch(formatReport(makeReport(failureOf(), clusterView().health)), /Nothing is left/);
+    assert.doesNotMatch(
+      formatReport(makeReport(failureOf(), clusterView({}, { instances: null }).health)),
+      /Nothing is left/,
+    );
   });
 });
