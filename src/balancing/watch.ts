@@ -40,7 +40,7 @@ export class BalanceWatch {
   follow(pass: RepairPassReport | undefined): string | undefined {
     const { settings } = balanceSettings(pass?.facts.clusterTags ?? readClusterTags(this.#env.files));
     if (settings === undefined) return undefined;
-    const dueMs = this.#lastMs + settings.intervalMs;
+    const dueMs = this.#lastMs + 1_000 * settings.intervalSeconds;
     if (dueMs > this.#env.clock.now()) this.#dueMs = dueMs;
     const waits = (because: string): string =>
       [`on; it waits, because ${because}`, this.#lastResult ?? []].flat().join('. ');
