@@ -27,9 +27,14 @@ function readHostMap({ pcmk_host_map: map = '' }: FenceDevice['options']): Reado
   );
 }
 
+/** The nodes that a device's options name. */
+export function listNamedNodes({ options }: Pick<FenceDevice, 'options'>): readonly string[] {
+  return [...(options.pcmk_host_list?.match(/[^\s;,]+/g) ?? []), ...readHostMap(options).keys()];
+}
+
 /** Whether a device may be meant for this node. One without a list is asked for its nodes when it is needed. */
-export function maySwitchNode({ options }: Pick<FenceDevice, 'options'>, node: string): boolean {
-  const hosts = [...(options.pcmk_host_list?.match(/[^\s;,]+/g) ?? []), ...readHostMap(options).keys()];
+export function maySwitchNode(device: Pick<FenceDevice, 'options'>, node: string): boolean {
+  const hosts = listNamedNodes(device);
   return hosts.length === 0 || hosts.some((host) => isSameNode(host, node));
 }
 

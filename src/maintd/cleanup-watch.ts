@@ -2,8 +2,9 @@
 
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
+import { restartAnsweringDevices } from '../fencing/restart.ts';
 import { isInPacemaker, type Placement, queryPlacement } from '../pacemaker/cib.ts';
-import { cleanUpResources, restartAnsweringDevices } from '../pacemaker/cleanup.ts';
+import { cleanUpResources } from '../pacemaker/cleanup.ts';
 import { queryLostMonitors } from '../pacemaker/lost-monitors.ts';
 import { cibIdentity } from '../pacemaker/membership.ts';
 
@@ -56,8 +57,11 @@ export class CleanupWatch {
   }
 
   /** Pacemaker's records do not show each lost monitor. So the end of a maintenance mode is reason enough. */
-  async #restartMonitors({ instances }: Placement): Promise<void> {
+  async #restartMonitors({ instances, bans }: Placement): Promise<void> {
     const env = this.#env;
+    // The cleanup would lift this ban, and so meet the start that follows. The ban ends by its `failure-timeout`.
+    if (bans.some(({ kind, resource }) => kind === 'failed' && instances.some(({ id }) => id === resource)))
+      return;
     const lost = (await queryLostMonitors(env, TIMEOUT_MS))?.join(', ');
     if (lost === undefined) return;
     if (this.#wasUnmanaged || (lost !== '' && lost !== this.#cleanedFor)) {

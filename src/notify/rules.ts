@@ -35,6 +35,8 @@ export interface NotifyFacts {
 const WAIT_MS = {
   /** Shorter than the minute between two runs of cron. */
   problem: 45_000,
+  /** A problem that returns within this time is still the same one. */
+  gap: 50_000,
   /** For what a maintenance or a pause brings about. The administrator knows of it. */
   planned: 3_600_000,
   /** A new daemon reports some problems only after a minute. */
@@ -73,7 +75,15 @@ export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts
   const keep = (from: Times['present'], kept: readonly string[]) =>
     Object.fromEntries(kept.map((key) => [key, from[key] ?? uptimeMs]));
   const gone = announced.filter((key) => !keys.has(key) && canBeOver(key, health, facts));
-  const next = { present: keep(times.present, [...keys.keys()]), gone: keep(times.gone, gone) };
+  // A problem that comes and goes keeps its time. Scenario: `a-problem-that-comes-and-goes-is-told`.
+  const resting = Object.keys(times.present).filter(
+    (key) =>
+      !keys.has(key) && !announced.includes(key) && uptimeMs - (times.gone[key] ?? uptimeMs) < WAIT_MS.gap,
+  );
+  const next = {
+    present: keep(times.present, [...keys.keys(), ...resting]),
+    gone: keep(times.gone, [...gone, ...resting]),
+  };
   const isRecovering = logbook.failures.some(
     ({ nodes, notified, seenMs, endedMs }) =>
       notified !== 'recovered' &&

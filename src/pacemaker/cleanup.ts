@@ -1,7 +1,6 @@
 // Makes Pacemaker forget failures whose cause has passed, as `pcs resource cleanup` does.
 
 import type { Env } from '../env/env.ts';
-import type { Placement } from './cib.ts';
 
 const TIMEOUT_MS = 30_000;
 
@@ -18,7 +17,7 @@ async function isPacemakerIdle(env: Env): Promise<boolean> {
 
 /**
  * Pacemaker then probes the resources again on each node where they have failed. One that runs is not restarted. Does
- * nothing while Pacemaker acts, because a start that meets a cleanup of its resource fails. Returns whether it was done.
+ * nothing while Pacemaker acts: see `forgetFailedStarts`. Returns whether it was done.
  */
 export async function cleanUpResources(env: Env, ids: readonly string[]): Promise<boolean> {
   if (!(await isPacemakerIdle(env))) return false;
@@ -29,18 +28,15 @@ export async function cleanUpResources(env: Env, ids: readonly string[]): Promis
 }
 
 /**
- * Lets Pacemaker start the fence devices that it has given up, if they answer again. Returns their ids. A short
- * `failure-timeout` could do the same, but each start of a dead device holds up a failover for up to 20 s. The question
- * here holds up nothing.
+ * Lets a resource start again on the nodes where its start has failed. This removes only the fail counts. A cleanup also
+ * deletes the resource from each node's executor, while the scheduler already starts it there. That has ended
+ * pacemaker-controld on a healthy node (seen with 3.0.0: "Could not initiate start action ... No such device").
  */
-export async function restartAnsweringDevices(
-  env: Env,
-  { brokenDevices, bans }: Placement,
-): Promise<readonly string[]> {
-  const givenUp = brokenDevices.filter((id) =>
-    bans.some(({ resource, kind }) => resource === id && kind === 'failed'),
+export async function forgetFailedStarts(env: Env, id: string, nodes: readonly string[]): Promise<boolean> {
+  const outputs = await Promise.all(
+    nodes.map((node) =>
+      runTool(env, 'attrd_updater', '--node', node, '--name', `fail-count-${id}#start_0`, '--delete'),
+    ),
   );
-  const answers = await Promise.all(givenUp.map((id) => runTool(env, 'stonith_admin', '--query', id)));
-  const answering = givenUp.filter((_, index) => answers[index] !== undefined);
-  return answering.length > 0 && (await cleanUpResources(env, answering)) ? answering : [];
+  return outputs.some((output) => output !== undefined);
 }

@@ -36,10 +36,20 @@ async function loseBmc(lab: Lab): Promise<void> {
   const { code, stdout } = await run(lab, 'gnt-ha setup --yes');
   assert.match(stdout, /Nothing was changed.*FAILED/s);
   assert.equal(code, 2, 'setup does not end with 0 after a check that FAILED');
+  // The daemon has looked at least once by now. It must leave the device alone while the BMC is dead.
+  await waitForOutput(lab, 'sleep 65; crm_mon -1 -f', /(fence-h2: migration-threshold.*){3}/s);
+  const starts = await run(
+    lab,
+    "grep -c 'Result of start operation for fence-h2' /var/log/pacemaker/pacemaker.log",
+  );
+  assert.ok(Number(starts.stdout) <= 2, `h1 has started fence-h2 ${starts.stdout} times`);
   await lab.bmc({ dead: [] });
   const isStarted = async () => startedOn(await lab.crmMon(), 'fence-h2').length === 1;
   await lab.waitFor('the start of fence-h2', isStarted, 120_000, 2_000);
-  assert.doesNotMatch((await run(lab, 'crm_mon -1 -f')).stdout, /fence-h2(_start|: migration)/);
+  assert.doesNotMatch(
+    (await run(lab, 'crm_mon -1 -f')).stdout,
+    /fence-h2: migration-threshold=\d+ fail-count/,
+  );
 }
 
 const MONITOR = `cibadmin --query --xpath '//node_state[@uname="h1"]//lrm_rsc_op[@id="ganeti-node_monitor_20000"]'`;

@@ -204,9 +204,11 @@ step('the return of the node makes the third and last message', async () => {
 step('a BMC that dies while all is well makes a message', async () => {
   await lab.bmc({ dead: [OUTSIDE] });
   const { subject, text } = await waitForMessages(5);
-  assert.equal(subject, `${clusterName}: needs you: a fence device is stopped`);
+  // The daemon's own check of the device may be sooner than Pacemaker, which tries it on each node.
+  assert.match(subject, /: needs you: (a fence device is stopped|the next failure may not be handled)$/);
+  assert.match(text, new RegExp(`GNH3(79|82) .*fence-${OUTSIDE}`));
   const status = await gntHa('h1', 'status');
-  assert.ok(status.includes(/GNH379 .*/.exec(text)?.[0] ?? assert.fail(text)), status);
+  assert.match(status, new RegExp(`GNH3(79|82) .*fence-${OUTSIDE}`));
   assert.match(status, /^cluster +degraded/);
 });
 

@@ -9,7 +9,8 @@ import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, printed } from '../pacemaker/fixtures.ts';
 
 const machine = scopedMachine();
-machine.put(CIB_FILE, capture('cib/documented.xml'));
+const BMC = '<primitive id="bmc" class="stonith" type="fence_ipmilan"/>';
+machine.put(CIB_FILE, capture('cib/documented.xml').replace('<resources>', `$&${BMC}`));
 
 const HEALTHY = { placement: capture('crm_mon/banned.xml'), history: '<none/>', state: 'S_IDLE', bmcCode: 0 };
 
@@ -32,7 +33,8 @@ async function cleanupsAfter(...looks: readonly Partial<typeof HEALTHY>[]): Prom
   const cleaned: string[] = [];
   const run: Env['run'] = async ({ program, args }) => {
     if (program === 'crm_resource') cleaned.push(args.at(-1) ?? '');
-    if (program === 'stonith_admin') return printed('', pacemaker.bmcCode);
+    if (program === 'attrd_updater') cleaned.push(args.at(-2) ?? '');
+    if (program === 'fence_ipmilan') return printed('', pacemaker.bmcCode);
     if (program === 'crmadmin') return printed(args.includes('--status') ? pacemaker.state : 'h1\n');
     return printed(program === 'crm_mon' ? pacemaker.placement : pacemaker.history);
   };
@@ -55,9 +57,9 @@ describe('the maintenance daemon', () => {
     assert.deepEqual(await cleanupsAfter({}), ['']);
   });
 
-  it('has a fence device started again only when it answers', async () => {
+  it('has a fence device started again only when it answers, and by its fail count alone', async () => {
     const looks = [{ placement: GIVEN_UP, bmcCode: 1 }, { placement: GIVEN_UP }];
-    assert.deepEqual(await cleanupsAfter(...looks), ['', 'bmc']);
+    assert.deepEqual(await cleanupsAfter(...looks), ['', 'fail-count-bmc#start_0']);
   });
 
   it('has the monitors started again after a maintenance mode, and not during it', async () => {
@@ -65,8 +67,16 @@ describe('the maintenance daemon', () => {
   });
 
   it('waits with a cleanup while Pacemaker acts', async () => {
-    const busy = { placement: GIVEN_UP, history: LOST, state: 'S_TRANSITION_ENGINE' };
+    const busy = { history: LOST, state: 'S_TRANSITION_ENGINE' };
     assert.deepEqual(await cleanupsAfter(busy, { history: LOST }), ['', AGENTS]);
+  });
+
+  it('waits with a cleanup while an agent is banned after its failures, because its start would meet the cleanup', async () => {
+    const placement = HEALTHY.placement.replace(
+      /<resource_history .*\/>/,
+      '<resource_history id="ganeti-master" migration-threshold="3" fail-count="1000000"/>',
+    );
+    assert.deepEqual(await cleanupsAfter({ placement, history: LOST }, { history: LOST }), ['', AGENTS]);
   });
 
   it('cleans up once for each loss of a monitor, because a cleanup also resets the fail counts', async () => {

@@ -1,0 +1,34 @@
+// Has a fence device started again when its BMC is back.
+
+import type { Env } from '../env/env.ts';
+import type { Placement } from '../pacemaker/cib.ts';
+import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
+import type { ConfiguredDevice } from './devices.ts';
+import { listNamedNodes } from './rules.ts';
+import { canBeTried, readLocalFencingSetup, tryConfiguredDevice } from './trial.ts';
+
+/** A BMC that works answers within seconds. */
+const TIMEOUT_MS = 10_000;
+
+/**
+ * Lets Pacemaker start the fence devices that it has given up, if they answer again. Returns their ids. A short
+ * `failure-timeout` could do the same, but each start of a dead device holds up a failover for up to 20 s. The question
+ * here holds up nothing. `stonith_admin --query` cannot ask it: that succeeds for each device that is stopped.
+ */
+export async function restartAnsweringDevices(
+  env: Env,
+  { brokenDevices, bans }: Placement,
+): Promise<readonly string[]> {
+  if (brokenDevices.length === 0) return [];
+  const { devices } = await readLocalFencingSetup(env);
+  const restart = async (device: ConfiguredDevice): Promise<readonly string[]> => {
+    const failed = bans.flatMap(({ resource, kind, node }) =>
+      resource === device.id && kind === 'failed' ? [node] : [],
+    );
+    const [target = failed[0]] = listNamedNodes(device);
+    if (target === undefined || failed.length === 0 || !canBeTried(device)) return [];
+    const { kind } = await tryConfiguredDevice(env, device, target, TIMEOUT_MS);
+    return kind !== 'no-answer' && (await forgetFailedStarts(env, device.id, failed)) ? [device.id] : [];
+  };
+  return (await Promise.all(devices.filter(({ id }) => brokenDevices.includes(id)).map(restart))).flat();
+}
