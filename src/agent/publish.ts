@@ -19,13 +19,15 @@ export function publishAs(resource: 'ganeti-node' | 'ganeti-master') {
     const { action, probe, intervalMs, timeoutMs } = call;
     if (!PUBLISHED_ACTIONS.includes(action) || (action === 'monitor' && probe)) return;
     const [source, failures] = [`own-${resource}`, `own-${resource}-failed`] as const;
-    if (isFailure(result)) return publishProblems(env, failures, [result.reason], FAILURE_MS);
+    if (isFailure(result)) publishProblems(env, failures, [result.reason], FAILURE_MS);
     // Pacemaker stops a resource after each failure, so a stop says nothing about that failure.
-    if (action === 'stop' || action === 'demote' || result.code === ExitCode.notRunning)
-      return withdrawProblems(env, source);
-    const found = result.found ?? (result.reason ? [result.reason] : []);
-    withdrawProblems(env, failures);
-    publishProblems(env, source, found, Math.max(MIN_VALID_MS, 2 * intervalMs + timeoutMs));
+    else if (action === 'stop' || action === 'demote' || result.code === ExitCode.notRunning)
+      withdrawProblems(env, source);
+    else {
+      const found = result.found ?? (result.reason ? [result.reason] : []);
+      withdrawProblems(env, failures);
+      publishProblems(env, source, found, Math.max(MIN_VALID_MS, 2 * intervalMs + timeoutMs));
+    }
   };
 }
 

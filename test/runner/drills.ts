@@ -21,7 +21,7 @@ const LONG =
   );
 
 /** These hold a promise in seconds. The load of a second lab would count as the product's time. */
-const ALONE = ['killed-qemu'];
+const ALONE = ['good-words', 'killed-qemu'];
 
 const LOG_FILE = 'build/drills.log';
 

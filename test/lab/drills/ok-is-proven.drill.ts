@@ -7,7 +7,7 @@ import { addInstances } from '../instances.ts';
 import { closeLab, type Lab } from '../lab.ts';
 import { BREAKS, type Break, type Scripts } from './breaks.ts';
 import { bootAndWait, openOwnLab, readmit, SETTLE } from './drill-lab.ts';
-import { check, killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
+import { check, killAsPredicted, MAY_FAIL_OVER, readStatus, waitUntilReady } from './ready.ts';
 
 async function run(lab: Lab, scripts: Scripts): Promise<void> {
   for (const [host, script] of Object.entries(scripts))
@@ -19,6 +19,7 @@ async function tryBreak(lab: Lab, { make, mend, line, victim = 'h3' }: Break): P
   await run(lab, make);
   const { status, results } = await check(lab);
   const problems = results.filter((result) => result.status !== 'ok');
+  const told = await readStatus(lab);
   if (status === 'ok') {
     await killAsPredicted(lab, [victim]);
     await run(lab, mend);
@@ -29,6 +30,9 @@ async function tryBreak(lab: Lab, { make, mend, line, victim = 'h3' }: Break): P
   await waitUntilReady(lab);
   const named = problems.map(({ id }) => id);
   assert.ok(line === undefined ? status === 'ok' : named.includes(line), JSON.stringify(problems));
+  if (status === 'failed') assert.notEqual(told.health, 'healthy', JSON.stringify(problems));
+  if (named.includes('instances'))
+    assert.notEqual(told.instances?.[0]?.protection, 'protected', JSON.stringify(problems));
 }
 
 /** `BREAKS=PATTERN` selects some of them by their titles. */
