@@ -2,7 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { UNCHANGED_FILE } from '../env/paths.ts';
-import type { Reason } from '../ocf/result.ts';
+import type { Problem } from '../ocf/result.ts';
 import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
@@ -14,7 +14,7 @@ const UNCHANGED_MS = 60_000;
 
 interface UnchangedRecord extends ChangeMarks {
   readonly until: number;
-  readonly problems: readonly Reason[];
+  readonly problems: readonly Problem[];
 }
 
 /** Values that change with corosync's membership and with Pacemaker's configuration. */
@@ -27,7 +27,7 @@ interface ChangeMarks {
  * Returns the problems that the last full pass found, if nothing has changed since and there was nothing to do.
  * `monitor` then starts no process at all. Undefined means that a full pass is needed.
  */
-export function unresolvedProblems(env: Env): readonly Reason[] | undefined {
+export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
   const lastPass = readStateFile<UnchangedRecord>(env, UNCHANGED_FILE, {
     ring: isText,
     cib: isText,
@@ -56,7 +56,7 @@ export function readChangeMarks(env: Env): ChangeMarks | undefined {
 export function rememberUnchanged(
   env: Env,
   changeMarks: ChangeMarks | undefined,
-  problems: readonly Reason[],
+  problems: readonly Problem[],
 ): void {
   if (changeMarks === undefined) return;
   const record: UnchangedRecord = {

@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import type { Clock } from '../env/env.ts';
-import type { Reason } from '../ocf/result.ts';
+import type { Problem } from '../ocf/result.ts';
 import { waitForJobs } from './job-wait.ts';
 import {
   cancelJob,
@@ -23,7 +23,7 @@ const START_WITHIN_MS = 60_000;
 /** `stalled`: a job does not start although slots are free. `waiting`: jobs are queued, perhaps for a good reason. */
 export type QueueProgress =
   | { readonly kind: 'flowing' | 'waiting' }
-  | { readonly kind: 'stalled'; readonly problem: Reason };
+  | { readonly kind: 'stalled'; readonly problem: Problem };
 
 /** Asks luxid for its unfinished jobs. `nowMs`: the wall clock. Throws LuxiError. */
 export async function queryQueueProgress(call: LuxiCall, nowMs: number): Promise<QueueProgress> {

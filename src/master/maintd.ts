@@ -4,7 +4,7 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { MAINTD_LOG, MAINTD_PID_FILE } from '../env/paths.ts';
 import type { Parameters } from '../ocf/call.ts';
-import type { Reason } from '../ocf/result.ts';
+import type { Problem } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 import { type DaemonProgress, noteRestart } from '../state/progress.ts';
@@ -47,7 +47,7 @@ export async function startMaintenanceDaemon({
 export async function replaceMaintenanceDaemon(
   context: ActionContext,
   progress: DaemonProgress,
-): Promise<Reason | undefined> {
+): Promise<Problem | undefined> {
   const { env } = context;
   // The daemon may be killed at any time, because it keeps all lasting state in Ganeti.
   if (progress.kind === 'stuck') env.host.signal(progress.pid, 'SIGKILL');

@@ -52,13 +52,10 @@ export interface Problem {
   readonly isSimulated?: true | undefined;
 }
 
-/** The problem with which an action ends: Pacemaker's exit reason. */
-export type Reason = Problem;
-
 /** The result of an action. Every failure has a reason. */
 export type ActionResult = (
-  | { readonly code: 0 | 7 | 8; readonly reason?: Reason }
-  | { readonly code: Exclude<ExitCode, 0 | 7 | 8>; readonly reason: Reason }
+  | { readonly code: 0 | 7 | 8; readonly reason?: Problem }
+  | { readonly code: Exclude<ExitCode, 0 | 7 | 8>; readonly reason: Problem }
 ) & {
   /** All that a monitor has found itself, if that is not just `reason`. */
   readonly found?: readonly Problem[];
@@ -82,19 +79,19 @@ export function actionFailure(
   return { code: exit, reason: { code, text } };
 }
 
-export function failureFor(reason: Reason): ActionResult {
+export function failureFor(reason: Problem): ActionResult {
   return { code: ExitCode.generic, reason };
 }
 
 /** Success, with a problem that Pacemaker shows but does not act on. */
-export function degraded(reason: Reason): ActionResult {
+export function degraded(reason: Problem): ActionResult {
   return { code: ExitCode.degraded, reason };
 }
 
 /** Whether Pacemaker takes the result for a failure. `notRunning` is one only if the resource should run. */
 export function isFailure(
   result: ActionResult,
-): result is Extract<ActionResult, { readonly reason: Reason }> {
+): result is Extract<ActionResult, { readonly reason: Problem }> {
   const { success, notRunning, runningPromoted, degraded, degradedPromoted } = ExitCode;
   return ![success, notRunning, runningPromoted, degraded, degradedPromoted].some(
     (code) => code === result.code,
@@ -108,18 +105,18 @@ export const MAX_EXIT_REASON_BYTES = 128;
  * Returns the line for standard error that Pacemaker shows as exit reason. A long text is cut before its last
  * sentence, which says what to do. The complete text goes to the log.
  */
-export function exitReasonLine(reason: Reason): string {
+export function exitReasonLine(reason: Problem): string {
   return `ocf-exit-reason:${shortenReason(formatReason(reason))}`;
 }
 
 /** Returns code and text on one line. A simulated failure starts with `SIMULATED`. */
-export function formatReason({ code, text, isSimulated }: Reason): string {
+export function formatReason({ code, text, isSimulated }: Problem): string {
   const line = text.replace(/\s+/g, ' ').trim();
   return isSimulated === true ? `SIMULATED ${code} ${line.replace(/^SIMULATED\s*/, '')}` : `${code} ${line}`;
 }
 
 /** Whether the reason is too long for Pacemaker. */
-export function isReasonTooLong(reason: Reason): boolean {
+export function isReasonTooLong(reason: Problem): boolean {
   return Buffer.byteLength(formatReason(reason)) > MAX_EXIT_REASON_BYTES;
 }
 

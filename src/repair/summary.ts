@@ -5,7 +5,7 @@ import { INSTANCE_STATES, isAbsent, toShownState } from '../instances/rules/heal
 import { readBehindSince } from '../instances/rules/mirror.ts';
 import type { ReasonCode } from '../ocf/reasons.ts';
 import { is } from '../ocf/reasons.ts';
-import type { Problem, Reason } from '../ocf/result.ts';
+import type { Problem } from '../ocf/result.ts';
 import { addTimes } from '../state/problems.ts';
 import type { Wait } from '../state/repair-state.ts';
 import {
@@ -201,7 +201,7 @@ function listOverdue(
  * luxid did not confirm a job, so nobody knows whether it exists. The next pass finds out, so this is reported only
  * if it lasts.
  */
-export function findUnconfirmedJob(failures: readonly NotSubmitted[]): Reason | undefined {
+export function findUnconfirmedJob(failures: readonly NotSubmitted[]): Problem | undefined {
   const lost = failures.find(({ known }) => !known);
   if (lost === undefined) return undefined;
   const text = `${lost.on.name}: luxid did not confirm its job in time. See: gnt-cluster queue info`;
@@ -249,7 +249,7 @@ function findInterval(plan: RepairPlan | undefined): number {
 
 /** What is known about the faults of the nodes after a pass. */
 export interface FaultSummary extends Pick<RepairState, 'incidents'> {
-  readonly reasons: readonly Reason[];
+  readonly reasons: readonly Problem[];
   /** A step waits for something that starts no pass by itself. */
   readonly isOpen?: boolean;
 }
@@ -298,7 +298,7 @@ function resultsOf(
 }
 
 /** The file was lost with the source of a migration. Only a new start writes it again. */
-function findMissingRuntimes({ instances }: RepairFacts): readonly Reason[] {
+function findMissingRuntimes({ instances }: RepairFacts): readonly Problem[] {
   const [first, ...others] = instances.filter(
     ({ observed: { state } }) => state.kind === 'running' && !state.hasRuntime,
   );
@@ -310,7 +310,7 @@ function findMissingRuntimes({ instances }: RepairFacts): readonly Reason[] {
   ];
 }
 
-function reasonForRefusal({ code, text }: Refusal): Reason {
+function reasonForRefusal({ code, text }: Refusal): Problem {
   if (code !== 'GNH410') return { code, text };
   return {
     code: 'GNH400',

@@ -5,7 +5,7 @@ import { stackOf } from '../env/format.ts';
 import { queryAllInstanceJobs } from '../ganeti/instances.ts';
 import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { createNameExpander } from '../instances/observe.ts';
-import type { Reason } from '../ocf/result.ts';
+import type { Problem } from '../ocf/result.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/pass.ts';
 import type { LogEvent } from '../state/event-log.ts';
@@ -33,7 +33,7 @@ export class CrashWatch {
     this.#logbook = logbook;
   }
 
-  listProblems({ facts }: RepairSnapshot): readonly Reason[] {
+  listProblems({ facts }: RepairSnapshot): readonly Problem[] {
     return findRepeatedCrashes(this.#logbook.content.crashes, facts);
   }
 

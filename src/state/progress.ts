@@ -4,7 +4,7 @@ import type { Env } from '../env/env.ts';
 import { MAINTD_LOG, MAINTD_PID_FILE, MAINTD_PROGRESS, MAINTD_RESTARTS } from '../env/paths.ts';
 import { isOwnerRunning, uptimeMs } from '../env/process.ts';
 import { isSuspended } from '../ganeti/daemons.ts';
-import type { Reason } from '../ocf/result.ts';
+import type { Problem } from '../ocf/result.ts';
 import { isNumber, isText, readStateFile } from './state-file.ts';
 
 /** `none`: no daemon is wanted here, or none was started yet. `died`: it has ended by itself. */
@@ -59,7 +59,7 @@ export function noteRestart(env: Env): void {
   env.files.write(MAINTD_RESTARTS, JSON.stringify({ atMs: [...readRestarts(env), uptimeMs(env) ?? 0] }));
 }
 
-export function findRepeatedRestarts(env: Env): Reason | undefined {
+export function findRepeatedRestarts(env: Env): Problem | undefined {
   const { length } = readRestarts(env);
   if (length < TOO_MANY_RESTARTS) return undefined;
   const minutes = RESTART_WINDOW_MS / 60_000;
@@ -68,7 +68,7 @@ export function findRepeatedRestarts(env: Env): Reason | undefined {
 }
 
 /** What is wrong with the daemon of this master, which should run. Status, check and the metrics show this. */
-export function findDaemonProblem(env: Env): Reason | undefined {
+export function findDaemonProblem(env: Env): Problem | undefined {
   const progress = readDaemonProgress(env);
   switch (progress.kind) {
     case 'works':

@@ -4,7 +4,7 @@ import type { Env } from '../env/env.ts';
 import { REPAIR_STATE } from '../env/paths.ts';
 import { isOwnerRunning } from '../env/process.ts';
 import { REASONS } from '../ocf/reasons.ts';
-import type { Problem, Reason } from '../ocf/result.ts';
+import type { Problem } from '../ocf/result.ts';
 import type { Incident } from './incident-tags.ts';
 import { isFlag, isNumber, isObject, isOptional, isText, readStateFile } from './state-file.ts';
 
@@ -92,7 +92,7 @@ interface OwnedState extends RepairState {
  */
 export function readRepairState(
   env: Env,
-  isShownAtOnce?: (problem: Reason) => boolean,
+  isShownAtOnce?: (problem: Problem) => boolean,
 ): RepairState | undefined {
   const state = readStateFile<OwnedState>(env, REPAIR_STATE, {
     owner: isText,

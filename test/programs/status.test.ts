@@ -9,8 +9,12 @@ import { describe } from 'node:test';
 import * as v from 'valibot';
 import project from '../../package.json' with { type: 'json' };
 import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
+import { INSTANCE_LIST, MAINTD_PID_FILE } from '../../src/env/paths.ts';
+import { uptimeMs } from '../../src/env/process.ts';
 import { realEnv } from '../../src/env/real.ts';
+import { writeCheckVerdict } from '../../src/health/instances.ts';
 import { shareClusterView } from '../../src/health/observe.ts';
+import { publishProblems } from '../../src/state/problems.ts';
 import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
 import { until } from './until.ts';
@@ -23,6 +27,21 @@ type Shown = v.InferOutput<typeof STATUS_SHAPE>;
 async function status(world: World): Promise<{ readonly code: number | undefined; readonly shown: Shown }> {
   const run = await world.gntHa('status', '-o', 'json');
   return { code: run.code, shown: v.parse(STATUS_SHAPE, JSON.parse(run.stdout)) };
+}
+
+/** What the maintenance daemon publishes when it has asked all nodes, and has found nothing. */
+function publishAllWell(world: World): void {
+  const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
+  for (const node of world.nodes) publishProblems(env, `node-${node}`, [], 60_000);
+  world.put(INSTANCE_LIST, JSON.stringify({ owner: world.read(MAINTD_PID_FILE), basis: '', instances: [] }));
+  const basis = { cluster: '', instances: '' };
+  writeCheckVerdict(env, {
+    basis,
+    askedMs: uptimeMs(env) ?? 0,
+    problems: [],
+    isSettled: true,
+    protections: [],
+  });
 }
 
 const MAIN = join(import.meta.dirname, '../../agents/main.ts');
@@ -42,6 +61,8 @@ describe('gnt-ha --version', () => {
 describe('gnt-ha status', { concurrency: 3 }, () => {
   onMaster('exits with 0 in a healthy cluster, and prints master and nodes', {}, async (world) => {
     world.pacemaker({ masterOn: 'h1' });
+    assert.equal((await status(world)).code, 3, 'the maintenance daemon has said nothing yet');
+    publishAllWell(world);
     const { code, shown } = await status(world);
     assert.deepEqual([code, shown.health, shown.problems], [0, 'healthy', []]);
     assert.deepEqual(shown.master, { ganeti: 'h1.lab.test', pacemaker: ['h1'], agree: true });
@@ -79,7 +100,7 @@ describe('gnt-ha status', { concurrency: 3 }, () => {
     world.put('/var/lib/ganeti/ha_node_role_config', '');
     const { code, shown } = await status(world);
     assert.equal(code, 1);
-    assert.match(shown.problems.join(' '), /^GNH320 Paused, so nothing new is started: ha_node_role_config/);
+    assert.match(shown.problems.join(' '), /^GNH322 Paused by upstream's file.*ha_node_role_config$/);
     assert.deepEqual(
       shown.pauses?.map(({ id }) => id),
       ['ha_node_role_config'],

@@ -1,6 +1,6 @@
 // The states that an administrator has chosen, and that lower the protection until somebody ends them.
 
-import type { Problem, Reason } from '../../ocf/result.ts';
+import type { Problem } from '../../ocf/result.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
 import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -33,7 +33,7 @@ export function listLoweredProtection(
     ...(daemon === 'off' ? ['pcs resource update ganeti-master maintenance_daemon=on'] : []),
   ];
   const off = remedies.map(
-    (remedy): Reason => ({
+    (remedy): Problem => ({
       code: 'GNH415',
       text: `Repairs are switched off, so no instance would start on another node. To switch them on: ${remedy}`,
     }),
@@ -45,7 +45,7 @@ export function listLoweredProtection(
 export function findFencingOff(
   answer: ClusterAnswer | undefined,
   evidence: Snapshot['settings']['evidence'],
-): readonly Reason[] {
+): readonly Problem[] {
   if (answer?.kind !== 'ok' || answer.state.stonithEnabled || evidence !== 'fenced') return [];
   const text =
     'Fencing is off; no failed node will be marked offline. Configure it, then: pcs property set stonith-enabled=true';

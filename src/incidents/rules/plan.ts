@@ -1,6 +1,6 @@
 // Decides the next step for each node that reports a fault.
 
-import type { Reason } from '../../ocf/result.ts';
+import type { Problem } from '../../ocf/result.ts';
 import type { BlockReason, InstancePlan, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import {
@@ -408,8 +408,8 @@ export function findStarting(
 }
 
 /** What an administrator has to do. Everything else goes on by itself. */
-export function findProblems(decisions: readonly IncidentDecision[]): readonly Reason[] {
-  const all = decisions.flatMap(({ node, incidents, step }): readonly Reason[] => {
+export function findProblems(decisions: readonly IncidentDecision[]): readonly Problem[] {
+  const all = decisions.flatMap(({ node, incidents, step }): readonly Problem[] => {
     const failed = `${node} reported a fault, and the reaction failed. See: gnt-ha incidents`;
     return [
       ...(step?.kind === 'blocked' ? [{ code: step.code ?? 'GNH420', node, text: step.text } as const] : []),

@@ -12,14 +12,14 @@ import {
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { MasterAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import type { Reason } from '../../ocf/result.ts';
+import type { Problem } from '../../ocf/result.ts';
 import type { Self } from './role.ts';
 
 /** Whether luxid and wconfd need to start without Ganeti's vote (`--no-voting --yes-do-it`), and whether they may. */
 export type NoVoting =
   | { readonly kind: 'not-needed' }
   | { readonly kind: 'needed'; readonly because: string }
-  | { readonly kind: 'refused'; readonly reason: Reason };
+  | { readonly kind: 'refused'; readonly reason: Problem };
 
 /** The decision by Pacemaker's state and this node's ssconf alone. No other node has been asked yet. */
 export type NoVotingProposal =

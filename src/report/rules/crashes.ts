@@ -3,7 +3,7 @@
 import { formatTime, listSome } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import type { Membership, Observation } from '../../instances/observe.ts';
-import type { Reason } from '../../ocf/result.ts';
+import type { Problem } from '../../ocf/result.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import type { CrashRecord } from '../records.ts';
 
@@ -121,7 +121,7 @@ export function noteCrashes(
 export function findRepeatedCrashes(
   records: readonly CrashRecord[],
   { instances, nowMs }: Pick<RepairFacts, 'instances' | 'nowMs'>,
-): readonly Reason[] {
+): readonly Problem[] {
   const wanted = new Set(instances.flatMap(({ name, adminState }) => (adminState === 'up' ? [name] : [])));
   const [newest, ...others] = records
     .filter((record) => record.count > 1 && isRecent(record, nowMs) && wanted.has(record.instance))

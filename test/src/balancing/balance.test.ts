@@ -171,7 +171,7 @@ describe('hbal', () => {
     ['with an unknown disk template', { template: 'unknown' }],
     ['with an old copy', { tags: ['ocf:repair:mirror-behind:1700000000:h4.lab.test'] }],
     ['with suspended repairs', { tags: [`${P}suspend`] }],
-    ['with a failed repair', { tags: [`${P}result:failover:id:1700000000:failure:7`] }],
+    ['with a failed repair', { tags: [`${P}result:reinstall:id:1700000000:failure:7`] }],
     ['with an unclear permission', { tags: [`${P}no-failover`] }],
     ['with an unclear repair', { tags: [`${P}pending:failover`] }],
   ] as const)

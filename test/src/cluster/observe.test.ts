@@ -13,7 +13,7 @@ import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/cluster/rules/settings.ts'
 import type { Env, Files } from '../../../src/env/env.ts';
 import { CLOCK_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK, UNCHANGED_FILE } from '../../../src/env/paths.ts';
 import { ownerLine } from '../../../src/env/process.ts';
-import type { Reason } from '../../../src/ocf/result.ts';
+import type { Problem } from '../../../src/ocf/result.ts';
 import { crmMonXml } from '../../programs/pacemaker-xml.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
@@ -133,7 +133,7 @@ describe('how far the clock was set forward', () => {
 
 const RING = '/var/lib/corosync/ringid_1';
 const CIB = '/var/lib/pacemaker/cib/cib.xml';
-const PROBLEMS: readonly Reason[] = [{ code: 'GNH205', text: 'Fencing is off.' }];
+const PROBLEMS: readonly Problem[] = [{ code: 'GNH205', text: 'Fencing is off.' }];
 
 /** A test on a machine whose last pass found the problems `PROBLEMS` and had nothing to do. */
 function afterPass(title: string, body: (machine: Machine) => void): void {
@@ -145,7 +145,7 @@ function afterPass(title: string, body: (machine: Machine) => void): void {
   });
 }
 
-function unresolved(machine: Machine, laterMs = 0): readonly Reason[] | undefined {
+function unresolved(machine: Machine, laterMs = 0): readonly Problem[] | undefined {
   const clock = { ...machine.env.clock, now: () => Date.now() + laterMs };
   return unresolvedProblems({ ...machine.env, clock });
 }

@@ -12,7 +12,7 @@ import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
 import { mapNames } from '../../../../src/ganeti/names.ts';
 import type { Needs } from '../../../../src/ganeti/needs.ts';
 import type { NodeReport } from '../../../../src/ganeti/noded.ts';
-import type { Reason } from '../../../../src/ocf/result.ts';
+import type { Problem } from '../../../../src/ocf/result.ts';
 import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { Votes } from '../../../../src/pacemaker/quorum.ts';
@@ -261,7 +261,7 @@ function withSnapshot(changes: SnapshotChanges): Changes {
   };
 }
 
-const reporting = (code: Reason['code']): Changes => ({ problems: [{ code, text: '' }] });
+const reporting = (code: Problem['code']): Changes => ({ problems: [{ code, text: '' }] });
 const web = (changes: Partial<RepairInstance>): Changes => master({ repairs: repairsWith(changes) });
 const SCSI: ConfiguredDevice = {
   id: 'scsi',
