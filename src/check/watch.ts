@@ -17,11 +17,14 @@ import { keyOf } from '../state/problems.ts';
 import { addAdvice, concludeCheck, listKnownProblems, observeForCheck } from './observe.ts';
 import type { CheckFacts } from './rules/finding.ts';
 
-/** A change often comes with others. */
-const SETTLE_MS = 2_000;
-
-/** How old a view may be. Notifications take one every 20 s. Without instances, only the failed checks are of interest. */
-const VIEW_AGE_MS = { withInstances: 21_000, without: 60_000 } as const;
+/**
+ * `settle`: a change often comes with others. `view`: how old a view may be; notifications take one every 20 s. A cluster
+ * without instances has no protection that somebody waits for.
+ */
+const PACE_MS = {
+  withInstances: { settle: 2_000, view: 21_000 },
+  without: { settle: 30_000, view: 60_000 },
+} as const;
 
 /** When the nodes and fence devices are asked again, although nothing has changed. A new bad answer is tried again soonest. */
 const ASK_AGAIN_MS = { min: 15_000, max: 240_000 } as const;
@@ -55,7 +58,7 @@ export class CheckWatch {
   #pass: RepairSnapshot | undefined;
   #instanceBasis: string | undefined;
   #marks = '';
-  /** When a change that was noticed is looked at. Monotonic clock, as the next one. */
+  /** When a change was noticed that no check has followed yet. Monotonic clock, as the next one. */
   #changedMs: number | undefined;
   #restEndMs = 0;
   #seen: ClusterView | undefined;
@@ -80,11 +83,13 @@ export class CheckWatch {
     const [pass, nowMs] = [this.#pass, env.clock.monotonic()];
     if (nowMs < this.#restEndMs) return;
     const marks = [this.#instanceBasis, cibIdentity(env), ringIdentity(env)].join();
-    if (marks !== this.#marks) this.#changedMs ??= nowMs + SETTLE_MS;
+    if (marks !== this.#marks) this.#changedMs ??= nowMs;
     this.#marks = marks;
-    if (pass === undefined || isRecovering || nowMs < (this.#changedMs ?? 0)) return;
-    const maxAgeMs = VIEW_AGE_MS[pass.facts.instances.length > 0 ? 'withInstances' : 'without'];
-    const viewed = this.#view(this.#changedMs === undefined ? maxAgeMs : 0);
+    if (pass === undefined || isRecovering) return;
+    const isAwaited = pass.facts.instances.length > 0 || this.#seen === undefined;
+    const pace = PACE_MS[isAwaited ? 'withInstances' : 'without'];
+    if (this.#changedMs !== undefined && nowMs < this.#changedMs + pace.settle) return;
+    const viewed = this.#view(this.#changedMs === undefined ? pace.view : 0);
     [this.#changedMs, this.#restEndMs] = [undefined, Number.POSITIVE_INFINITY];
     void this.#check(viewed, pass)
       .catch((error: unknown) => env.log('error', `GNH011 the cluster was not checked: ${stackOf(error)}`))
@@ -103,7 +108,8 @@ export class CheckWatch {
     const basis = describeClusterBasis(view, problems);
     const last = readCheckVerdict(env);
     const isRecent = last?.basis.cluster === basis && !this.#isDue(last);
-    if (!isRecent && this.#requestPass(`${basis} ${last?.askedMs}`)) return;
+    if (!isRecent && pass.facts.instances.length > 0 && this.#requestPass(`${basis} ${last?.askedMs}`))
+      return;
     this.#seen = view;
     if (isRecent && last.basis.instances === this.#instanceBasis) return;
     const { facts, atMs } = await this.#ask(view, pass, { basis, last, isRecent });

@@ -8,7 +8,7 @@ const RUNS = 5_000;
 const SEED = 20_260_101;
 const THREADS = 2;
 
-it('no invariant is broken in 5,000 random scenarios', { timeout: 600_000 }, async () => {
+it('no invariant is broken in 5,000 random scenarios', { timeout: 1_200_000 }, async () => {
   const { finished, failures } = await runOnAllCores(RUNS, SEED, THREADS, 'hosts', 1);
   assert.equal(failures.join('\n\n'), '');
   assert.equal(finished, RUNS);

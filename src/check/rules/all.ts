@@ -1,6 +1,7 @@
 // All questions of `gnt-ha check` in one table, and the overall status of their answers.
 
 import type { CheckVerdict } from '../../health/rules/instances.ts';
+import type { ReasonCode } from '../../ocf/reasons.ts';
 import { is } from '../../ocf/reasons.ts';
 import { FAILOVER_QUESTIONS } from './failover.ts';
 import { FENCING_QUESTIONS } from './fencing.ts';
@@ -8,6 +9,7 @@ import {
   type CheckFacts,
   type CheckStatus,
   type Finding,
+  hasCode,
   listMembers,
   type MasterFacts,
   NO_PACEMAKER,
@@ -77,8 +79,18 @@ export function listCauses({ results }: CheckReport): readonly Cause[] {
 /** The prediction for each node has the answers to these questions. Each other answer holds for all nodes. */
 const PER_NODE = ['fencing-device', 'fencing-answer', 'failover', 'offline', 'successor', 'agents'];
 
-/** No other problem of the health makes these fail. */
-const INDEPENDENT = ['fencing-device', 'two-nodes', 'timeouts', 'clocks', 'certificates', 'versions', 'tags'];
+/** These fail for causes of their own. Only a problem with one of their codes tells the same. */
+const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
+  'fencing-device': [],
+  'fencing-answer': ['GNH379'],
+  'two-nodes': [],
+  timeouts: [],
+  'job-queue': ['GNH115', 'GNH414'],
+  clocks: [],
+  certificates: [],
+  versions: [],
+  tags: [],
+};
 
 /** What the health takes from a check of the failure of each node. */
 export function toVerdict(
@@ -89,7 +101,13 @@ export function toVerdict(
   const failed = listCauses(report).filter(({ status }) => status === 'failed');
   // Nobody can fence the last member.
   const isAlone = listMembers(facts.snapshot).length < 2;
-  const own = failed.filter(({ id }) => INDEPENDENT.includes(id) && !(isAlone && id === 'fencing-device'));
+  const isUntold = ({ id }: Cause): boolean => {
+    const codes = INDEPENDENT[id];
+    return (
+      codes !== undefined && !facts.problems.some(hasCode(...codes)) && !(isAlone && id === 'fencing-device')
+    );
+  };
+  const own = failed.filter(isUntold);
   const isExplained = own.length > 0 || facts.problems.some(is('fails-check', 'stops-repairs'));
   const recoveries = facts.schedules.flatMap(
     (failure) => predictRecovery(facts, master, failure).instances ?? [],
@@ -106,7 +124,7 @@ export function toVerdict(
       topic: id,
       text: `The next failure would not be handled: ${text}. See: gnt-ha check`,
     })),
-    isSettled: report.results.every(({ status }) => status === 'ok' || status === 'warning'),
+    isSettled: failed.length === 0 && recoveries.every(({ protection }) => protection !== 'unknown'),
     protections: recoveries.map(({ instance, protection }) => [
       instance,
       failsAll && protection === 'protected' ? 'check-fails' : protection,

@@ -48,7 +48,7 @@ export interface CheckVerdict {
   readonly askedMs: number;
   /** The failed checks that no other problem explains. */
   readonly problems: readonly Problem[];
-  /** False if a check has failed or got no answer. That may end without a change that a view shows. */
+  /** False if a check has failed, or a protection is unknown. That may end without a change that a view shows. */
   readonly isSettled: boolean;
   /** Name and protection of each instance that should run. */
   readonly protections: readonly (readonly [string, Protection])[];

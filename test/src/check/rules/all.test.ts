@@ -619,6 +619,20 @@ describe('the check of a cluster', () => {
       if (!isOfMaster) assert.notEqual(protectionWith(changes), 'protected');
     });
 
+  it('tells a failed line beside a problem that has another cause', () => {
+    const filter = known({ uuid: 'u', action: 'REJECT', why: '', isCertain: true } as const);
+    const facts = {
+      ...HEALTHY,
+      ...master({ filter }),
+      ...reporting('GNH347'),
+      schedules: schedulesWith({ masters: [] }),
+    };
+    assert.deepEqual(
+      verdictOf(facts).problems.map(({ topic }) => topic),
+      ['job-queue'],
+    );
+  });
+
   it('tells one error of all fence devices once', () => {
     const result = { kind: 'no-answer', message: 'wrong password' } as const;
     const readiness = answersOf((node) => {
