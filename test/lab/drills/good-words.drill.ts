@@ -6,6 +6,7 @@ import { configureBySetup } from '../configure.ts';
 import { addInstances } from '../instances.ts';
 import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { openOwnLab } from './drill-lab.ts';
+import { holdJobs } from './held-jobs.ts';
 import { MAY_FAIL_OVER, readStatus } from './ready.ts';
 
 const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
@@ -70,19 +71,16 @@ const TROUBLES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
     await lab.exec('h2', [DAEMON_UTIL, 'start', 'ganeti-noded']);
     await waitForWords(lab, ALL_WELL, 120_000);
   },
-  'a crashed instance whose job waits is told with that job': async (lab) => {
-    await lab.exec('h1', 'gnt-debug delay --submit --interruptible -n h3 400; sleep 3');
-    const { stdout } = await lab.exec('h1', 'gnt-instance startup --submit --print-jobid web');
+  'a crashed instance whose backup waits in the queue is told with that job': async (lab) => {
+    await holdJobs(lab, 'h1', 'OP_BACKUP_EXPORT');
+    const { stdout } = await lab.exec('h1', 'gnt-backup export --submit --print-jobid -n h1 web');
+    const job = Number.parseInt(stdout, 10);
     await lab.exec('h3', 'rm /run/ganeti/fake-hypervisor/web*');
     await waitForWords(lab, /^acting /, KNOWN_MS);
-    const problem = `GNH433 web\\S* has not been seen running since .*job ${Number.parseInt(stdout, 10)} \\(OP_INSTANCE_STARTUP`;
+    const problem = `GNH433 web\\S* has not been seen running since .*job ${job} \\(OP_BACKUP_EXPORT`;
     await waitForWords(lab, new RegExp(`^degraded .*${problem}`), 150_000);
     await waitForMessage(lab, new RegExp(problem));
-    await lab.exec(
-      'h1',
-      'gnt-job cancel --kill --yes-do-it $(gnt-job list --running --no-headers -o id,summary | awk "/DELAY/ { print \\$1 }")',
-      { check: false },
-    );
+    await lab.exec('h1', `gnt-job cancel ${job}`);
     await waitForWords(lab, ALL_WELL, 240_000);
   },
 };
