@@ -1,6 +1,7 @@
 // The maintenance daemon repeats `gnt-ha check`: after each change, and every few minutes. Only its verdict makes the
 // health call an instance protected.
 
+import { checkStateDisk } from '../cluster/own-daemons.ts';
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
 import { uptimeMs } from '../env/process.ts';
@@ -120,6 +121,8 @@ export class CheckWatch {
   }
 
   #isDue({ basis, problems, isSettled, askedMs }: CheckVerdict): boolean {
+    // In partial mode no monitor looks at the disk, and a master that cannot write accepts no job.
+    if (isSettled && checkStateDisk(this.#env) !== undefined) return true;
     const key = JSON.stringify([basis.cluster, problems.map(keyOf), isSettled]);
     if (key !== this.#same.key) this.#same = { key, sinceMs: askedMs };
     const { min, max } = ASK_AGAIN_MS;
