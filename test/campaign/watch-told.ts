@@ -71,6 +71,9 @@ export function watchMonitors({ simCluster, report }: Watched): void {
 /** Fencing, a new master, the offline job, and the failovers of a few instances. */
 const RECOVERY_MS = 240_000;
 
+/** A fence device or a disk fails silently. The daemon asks every four minutes (docs/check.md), and cannot know sooner. */
+const ASKED_AGAIN_MS = 280_000;
+
 /** Faults that show only when they strike. No check before could know of them. */
 function hasHiddenFault({ faults, world }: SimCluster): boolean {
   const { jobs, instanceJobs, failover, startsFail, crash, fencingTakes } = faults;
@@ -84,7 +87,10 @@ function hasHiddenFault({ faults, world }: SimCluster): boolean {
 
 /** After the end of a scenario: cuts the power of a node with protected instances, and looks whether they run again. */
 export async function tryProtection(simCluster: SimCluster): Promise<readonly Violation[]> {
-  const { world, ganeti } = simCluster;
+  const { world, ganeti, faults } = simCluster;
+  if (ganeti.instances().length === 0) return [];
+  if (faults.fencingFails.size > 0 || world.hosts.some(({ disk }) => disk.fault !== undefined))
+    await world.runUntil(world.clock.now() + ASKED_AGAIN_MS);
   const master = findWorkingMaster(simCluster);
   if (master === undefined || hasHiddenFault(simCluster) || ganeti.jobsOn(master.name).some(isUnfinished))
     return [];

@@ -108,7 +108,9 @@ export function toVerdict(
     );
   };
   const own = failed.filter(isUntold);
-  const isExplained = own.length > 0 || facts.problems.some(is('fails-check', 'stops-repairs'));
+  // The check has tried the lock itself. The daemon tells of it only after a minute.
+  const told = facts.problems.filter(({ code }) => code !== 'GNH411');
+  const isExplained = own.length > 0 || told.some(is('fails-check', 'stops-repairs'));
   const recoveries = facts.schedules.flatMap(
     (failure) => predictRecovery(facts, master, failure).instances ?? [],
   );

@@ -13,6 +13,11 @@ class ProcessDiedError extends Error {
   }
 }
 
+// A real process takes its promises with it when it dies. Here they reject, and nobody may be left to wait for them.
+process.on('unhandledRejection', (error) => {
+  if (!(error instanceof ProcessDiedError)) throw error;
+});
+
 export interface TrackedProcess {
   readonly handle: SimProcess;
   /** Whether the process still has code to run at the current virtual time. False if it waits or has ended. */
