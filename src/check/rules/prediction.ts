@@ -20,6 +20,7 @@ import {
 } from '../../repair/rules/prediction.ts';
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
 import {
+  CANNOT_WRITE,
   type CheckFacts,
   type Finding,
   failed as failure,
@@ -232,6 +233,12 @@ function predictMaster(
   const unfit = facts.master && assessCandidate(facts, facts.master, next);
   if (unfit?.status === 'failed')
     return none(`Pacemaker would choose ${next}, but ${unfit.text}`, unfit.remedy);
+  const [against] = [...(facts.master?.readiness ?? [])].find(
+    ([node, answer]) =>
+      !failed.includes(node) && answer.kind !== 'unknown' && answer.value.obstacles.includes(CANNOT_WRITE),
+  ) ?? [undefined];
+  if (against !== undefined)
+    return none(`${next} may lose Ganeti's vote: ${against} ${CANNOT_WRITE}`, `Make space on ${against}`);
   return { master: next, problem: unfit };
 }
 
