@@ -225,6 +225,3 @@ export const CONFIGURATION_UNREADABLE = unknown(
   "Pacemaker's configuration on this host cannot be read",
   'Run gnt-ha as root on a node of the cluster',
 );
-
-/** An obstacle of a master candidate that also spoils its vote: it cannot store the name of a new master. */
-export const CANNOT_WRITE = 'cannot write below /var/lib, because the disk is full or read-only (see df -h)';

@@ -4,7 +4,7 @@ import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type Snapshot } from '../../cluster/rules/snapshot.ts';
 import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
-import { explainSilence } from '../../cluster/rules/votes.ts';
+import { CANNOT_WRITE, explainSilence } from '../../cluster/rules/votes.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
 import type { AtRisk, Protection } from '../../health/rules/instances.ts';
 import { ALL_RISKS } from '../../health/rules/instances.ts';
@@ -20,7 +20,6 @@ import {
 } from '../../repair/rules/prediction.ts';
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
 import {
-  CANNOT_WRITE,
   type CheckFacts,
   type Finding,
   failed as failure,
@@ -233,10 +232,10 @@ function predictMaster(
   const unfit = facts.master && assessCandidate(facts, facts.master, next);
   if (unfit?.status === 'failed')
     return none(`Pacemaker would choose ${next}, but ${unfit.text}`, unfit.remedy);
-  const [against] = [...(facts.master?.readiness ?? [])].find(
+  const against = [...(facts.master?.readiness ?? [])].find(
     ([node, answer]) =>
-      !failed.includes(node) && answer.kind !== 'unknown' && answer.value.obstacles.includes(CANNOT_WRITE),
-  ) ?? [undefined];
+      !failed.includes(node) && answer.kind === 'known' && answer.value.obstacles.includes(CANNOT_WRITE),
+  )?.[0];
   if (against !== undefined)
     return none(`${next} may lose Ganeti's vote: ${against} ${CANNOT_WRITE}`, `Make space on ${against}`);
   return { master: next, problem: unfit };

@@ -245,3 +245,6 @@ export function otherOnlineCandidates({
 }: Ssconf): readonly string[] {
   return without(masterCandidates, masterNode, ...offlineNodes);
 }
+
+/** An obstacle of a master candidate that also spoils its vote: it cannot store the name of a new master. */
+export const CANNOT_WRITE = 'cannot write below /var/lib, because the disk is full or read-only (see df -h)';
