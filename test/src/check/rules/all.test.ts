@@ -599,6 +599,14 @@ describe('an instance that the planner would fail over', () => {
 });
 
 describe('the check of a cluster', () => {
+  it('tells the health of a repair lock that is held, which the daemon does only after a minute', () => {
+    const { problems } = verdictOf({ ...HEALTHY, ...reporting('GNH411') });
+    assert.deepEqual(
+      problems.map(({ code, topic }) => [code, topic]),
+      [['GNH382', 'maintenance-daemon']],
+    );
+  });
+
   for (const [title, changes, expected, questions] of CASES)
     it(`is ${expected} with ${title}`, () => {
       const { results } = answerQuestions({ ...HEALTHY, ...changes });
