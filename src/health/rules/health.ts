@@ -77,30 +77,24 @@ export interface Caller {
   readonly node?: string;
 }
 
-export const NOT_SET_UP: Problem = {
-  code: 'GNH377',
-  text: 'This cluster is not highly available yet. Run on the Ganeti master: gnt-ha setup',
-  isPublic: true,
-};
+function publicProblem(code: ReasonCode, text: string): Problem {
+  return { code, text, isPublic: true };
+}
+
+export const NOT_SET_UP = publicProblem(
+  'GNH377',
+  'This cluster is not highly available yet. Run on the Ganeti master: gnt-ha setup',
+);
 
 /** It follows from another problem, so it is named last. */
-const LAST_VOTE: Problem = {
-  code: 'GNH375',
-  text: 'If one more node fails, quorum is lost, and no failover is possible.',
-  isPublic: true,
-};
+const LAST_VOTE = publicProblem(
+  'GNH375',
+  'If one more node fails, quorum is lost, and no failover is possible.',
+);
 
-const NO_LUXID: Problem = {
-  code: 'GNH302',
-  text: 'luxid does not answer on the master. See: gnt-cluster master-ping',
-  isPublic: true,
-};
+const NO_LUXID = publicProblem('GNH302', 'luxid does not answer on the master. See: gnt-cluster master-ping');
 
-const NO_VOTES: Problem = {
-  code: 'GNH301',
-  text: 'Corosync does not name its votes. See: corosync-quorumtool -s',
-  isPublic: true,
-};
+const NO_VOTES = publicProblem('GNH301', 'Corosync does not name its votes. See: corosync-quorumtool -s');
 
 /** Returns the health of the cluster, its problems, and the state and the protection of each instance. */
 export function assessHealth(facts: HealthFacts): ClusterHealth {
@@ -198,30 +192,35 @@ export function withoutMaster(health: ClusterHealth, master: string): ClusterHea
  */
 function findDoubt(facts: HealthFacts): Problem | undefined {
   const { snapshot, mayFail, isRemote, lostMonitors, instanceList, checked, caller } = facts;
-  const doubt = (code: ReasonCode, text: string): Problem => ({ code, text, isPublic: true });
   if (snapshot.onMaster && snapshot.ganeti === undefined) return NO_LUXID;
   if (mayFail === null && !isRemote) return NO_VOTES;
   if (caller !== undefined) return undefined;
   if (lostMonitors === null)
-    return doubt('GNH301', 'Pacemaker does not say which monitors run. See: cibadmin --query');
+    return publicProblem('GNH301', 'Pacemaker does not say which monitors run. See: cibadmin --query');
   if (!snapshot.onMaster) return undefined;
   if (instanceList === null)
-    return doubt('GNH400', `ganeti-maintd has not seen the instances yet. If this lasts, see: ${MAINTD_LOG}`);
+    return publicProblem(
+      'GNH400',
+      `ganeti-maintd has not seen the instances yet. If this lasts, see: ${MAINTD_LOG}`,
+    );
   const silent = listSilent(facts);
   if (silent.length > 0)
-    return doubt(
+    return publicProblem(
       'GNH381',
       `The monitor on ${listSome(silent)} has not reported yet. If this lasts, see: crm_mon -1`,
     );
   return checked === null
-    ? doubt('GNH382', 'It is not checked yet whether the next failure would be handled. Run: gnt-ha check')
+    ? publicProblem(
+        'GNH382',
+        'It is not checked yet whether the next failure would be handled. Run: gnt-ha check',
+      )
     : undefined;
 }
 
 function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {
   if (lostMonitors === null || lostMonitors.length === 0 || caller !== undefined) return [];
   const text = `Pacemaker no longer monitors ${listSome(lostMonitors)}, so a failure may not be handled. If this lasts for two minutes, run: crm_resource --cleanup`;
-  return [{ code: 'GNH381', text, isPublic: true }];
+  return [publicProblem('GNH381', text)];
 }
 
 /** Returns a problem if this node is in the maintenance mode of Pacemaker. */
@@ -264,21 +263,20 @@ function listFencingProblems(facts: HealthFacts): readonly Problem[] {
 /** Without quorum that is the one cause of all these problems. */
 function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
   const { snapshot, plan, mastersAgree, roleHolders, successors } = facts;
-  const problem = (code: ReasonCode, text: string): Problem => ({ code, text, isPublic: true });
   const { masterNode } = snapshot.ssconf;
   const gone = plan.states.flatMap(({ node, state }) => (state === 'member' ? [] : [node]));
   if (!plan.input.quorum) {
     const remedy = gone.length === 0 ? 'See: crm_mon -1' : `Bring nodes back: ${listSome(gone)}`;
-    return [problem('GNH102', `This partition has no quorum, so no node is marked offline. ${remedy}`)];
+    return [publicProblem('GNH102', `This partition has no quorum, so no node is marked offline. ${remedy}`)];
   }
   const isMasterLost = findNodeState(snapshot.cluster, masterNode) === 'lost';
   const masters =
     roleHolders?.length === 0 || isMasterLost
-      ? problem(
+      ? publicProblem(
           'GNH378',
           'Pacemaker runs the master role on no node that is up, so no instance is repaired. See: crm_mon -1',
         )
-      : problem('GNH109', 'Pacemaker and Ganeti name different masters. See: crm_mon -1');
+      : publicProblem('GNH109', 'Pacemaker and Ganeti name different masters. See: crm_mon -1');
   const noSuccessor = successors?.able.length === 0 && describeNoSuccessor(successors);
   return [(mastersAgree === false || isMasterLost) && masters, noSuccessor].filter(
     (found) => found !== false,

@@ -51,7 +51,7 @@ export function listPublished({
     Math.abs(snapshot.nowMs - (problem.sinceMs ?? 0)) > FAILED_ACTION_MS;
   const all = publications.flatMap(({ source, problems }) => {
     if (source.startsWith('own-')) return problems.map((problem) => addOrigin(problem, me));
-    return asked.has(source) ? problems.map((problem) => explainSilence(problem, snapshot)) : [];
+    return asked.has(source) ? problems.map((problem) => explainStandby(problem, snapshot)) : [];
   });
   // Two agents of a node, or two parts of one, may have found the same.
   const groups = Map.groupBy(
@@ -62,7 +62,7 @@ export function listPublished({
 }
 
 /** The daemon only knows that a monitor does not run. The snapshot may show why. */
-function explainSilence(problem: Problem, { cluster: { answer, names } }: Snapshot): Problem {
+function explainStandby(problem: Problem, { cluster: { answer, names } }: Snapshot): Problem {
   const name = pacemakerNameOf(names, problem.node ?? '');
   const isStandby =
     answer.kind === 'ok' && answer.state.nodes.some((node) => node.name === name && node.standby);
@@ -90,12 +90,12 @@ export function dropRepetitions(
   problems: readonly Problem[],
   overdue: ReadonlySet<string>,
 ): readonly Problem[] {
-  const isSameNode = (left: Problem, right: Problem): boolean =>
+  const mayShareNode = (left: Problem, right: Problem): boolean =>
     left.node === undefined || right.node === undefined || left.node === right.node;
   const own = problems.filter(
     (problem) =>
       problem.instances?.some((instance) => overdue.has(instance)) ||
-      !problems.some((cause) => CAUSES[problem.code]?.includes(cause.code) && isSameNode(problem, cause)),
+      !problems.some((cause) => CAUSES[problem.code]?.includes(cause.code) && mayShareNode(problem, cause)),
   );
   return [...new Map(own.map((problem) => [`${problem.code} ${problem.text}`, problem])).values()];
 }
