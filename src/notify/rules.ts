@@ -323,7 +323,7 @@ function closeProblems(
   const draft = {
     id: `${first.id}-resolved`,
     event: 'resolved' as const,
-    subject: health.state === 'healthy' ? 'healthy again' : `over: ${earlier[0]}`,
+    subject: `${health.state === 'healthy' ? 'healthy again; ' : ''}over: ${earlier[0]}`,
     text: `${describeState(health, facts)}\n\nover:\n${indent(shorten(earlier))}${rest}`,
     problems,
   };

@@ -91,3 +91,8 @@ export function findLastFencing(
   const ended = fenceEvents.filter(({ target, status }) => target === node && status !== 'pending');
   return ended.toSorted((a, b) => (b.completedMs ?? 0) - (a.completedMs ?? 0))[0];
 }
+
+/** For a node whose fencing has failed. `name`: Pacemaker's. A false confirmation lets instances run twice. */
+export function adviseFencingByHand(name: string): string {
+  return `Repair its fence device. Or cut its power by hand, and only then run: stonith_admin --confirm ${name}`;
+}

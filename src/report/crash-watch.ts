@@ -2,6 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
+import { SEEN_GUESTS } from '../env/paths.ts';
 import { queryAllInstanceJobs } from '../ganeti/instances.ts';
 import { luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { createNameExpander } from '../instances/observe.ts';
@@ -9,6 +10,7 @@ import type { Problem } from '../ocf/result.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/pass.ts';
 import type { LogEvent } from '../state/event-log.ts';
+import { readStateFile } from '../state/state-file.ts';
 import type { OwnLogbook } from './logbook.ts';
 import {
   type Crash,
@@ -22,15 +24,23 @@ import {
 
 const LUXI_TIMEOUT_MS = 30_000;
 
+/** A pass comes every five minutes. After a longer gap another master may have counted the crash. */
+const KEPT_MS = 600_000;
+
 export class CrashWatch {
   readonly #env: Env;
   readonly #logbook: OwnLogbook;
   #work: Promise<void> = Promise.resolve();
-  #seen: ReadonlyMap<string, SeenGuest> = new Map();
+  #seen: ReadonlyMap<string, SeenGuest>;
 
   constructor(env: Env, logbook: OwnLogbook) {
     this.#env = env;
     this.#logbook = logbook;
+    // Scenario: `a-crash-while-the-daemon-restarts-is-told`.
+    const stored = readStateFile<{ guests: [string, SeenGuest][] }>(env, SEEN_GUESTS, {
+      guests: Array.isArray,
+    });
+    this.#seen = new Map(stored?.guests.filter(([, { seenMs }]) => env.clock.now() - seenMs < KEPT_MS));
   }
 
   listProblems({ facts }: RepairSnapshot): readonly Problem[] {
@@ -47,6 +57,7 @@ export class CrashWatch {
   async #note(pass: RepairSnapshot): Promise<void> {
     const { seen, ended } = followGuests(this.#seen, pass);
     this.#seen = seen;
+    this.#env.files.write(SEEN_GUESTS, JSON.stringify({ guests: [...seen] }));
     const crashed = ended.length === 0 ? [] : await this.#selectCrashes(ended, pass);
     const running = new Map([...seen].filter(([, { seenMs }]) => seenMs === pass.observation.askedMs));
     const { content } = this.#logbook;

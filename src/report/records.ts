@@ -30,6 +30,8 @@ const FAILED_NODE = v.object({
   diedMs: MAYBE_TIME,
   noticedMs: MAYBE_TIME,
   fencedMs: MAYBE_TIME,
+  /** Pacemaker's history had a failed attempt to fence it. */
+  hasFailedFencing: v.optional(v.literal(true)),
   offlineMs: MAYBE_TIME,
   /** When it was a member again, or was removed from Ganeti. */
   returnedMs: MAYBE_TIME,

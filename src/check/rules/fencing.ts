@@ -12,7 +12,7 @@ import {
   listPasswordOptions,
 } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
-import { findLastFencing } from '../../pacemaker/fencing.ts';
+import { adviseFencingByHand, findLastFencing } from '../../pacemaker/fencing.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { collectFencingFacts, type FencingPlan, planFencing } from './fencing-plan.ts';
 import {
@@ -176,14 +176,21 @@ function assessLastFencing(state: ClusterState, nodes: readonly string[]): Findi
   if (!state.fenceHistoryKnown)
     return unknown('the fencing history is not known', 'See: stonith_admin -H "*"');
   const last = nodes.flatMap((node) => findLastFencing(state, node) ?? []);
-  const bad = last.find(({ status }) => status === 'failed');
+  const failures = last.filter(({ status }) => status === 'failed');
+  const isAwaited = ({ target }: { readonly target: string }): boolean =>
+    state.nodes.some(({ name, unclean }) => name === target && unclean);
+  const bad = failures.find(isAwaited) ?? failures[0];
   const when = (ms: number | undefined): string =>
     ms === undefined ? 'at an unknown time' : formatMinute(ms);
-  if (bad !== undefined)
-    return warning(
-      `the last fencing of ${bad.target} failed, ${when(bad.completedMs)}${bad.exitReason === undefined ? '' : `: ${bad.exitReason}`}`,
-      `Move its instances away. Then test it: pcs stonith fence ${bad.target} --off`,
-    );
+  if (bad !== undefined) {
+    const text = `the last fencing of ${bad.target} failed, ${when(bad.completedMs)}${bad.exitReason === undefined ? '' : `: ${bad.exitReason}`}`;
+    return isAwaited(bad)
+      ? failed(
+          `${text}; nothing of that node is recovered without a fencing`,
+          adviseFencingByHand(bad.target),
+        )
+      : warning(text, `Repair its fence device. Then test the device: gnt-ha rehearse ${bad.target}`);
+  }
   const texts = last.map(({ target, completedMs }) => `${target} ${when(completedMs)}`);
   return ok(texts.length === 0 ? 'no fencing since the cluster started' : `last fenced: ${texts.join(', ')}`);
 }

@@ -19,7 +19,7 @@ export function listLoweredProtection(
       return {
         code: 'GNH336',
         node,
-        text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired. ${remedy}`,
+        text: `The rehearsal of ${node} has not ended, so its mirrors are not repaired. If gnt-ha rehearse no longer runs, switch the node on, and run: gnt-ha maintenance ${node} off`,
       };
     if (!isInMaintenance(tags)) return [];
     return {

@@ -11,8 +11,9 @@ import type { NameMap } from '../../ganeti/names.ts';
 import { nameRemedy, pacemakerNameOf } from '../../ganeti/names.ts';
 import type { ReasonCode } from '../../ocf/reasons.ts';
 import type { Problem } from '../../ocf/result.ts';
+import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
 import { readIncidentTags } from '../../state/incident-tags.ts';
-import { isInMaintenance } from '../../state/maintenance-tags.ts';
+import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { OfflineBlocker } from './offline.ts';
 import type { NodeDecision, Plan } from './plan.ts';
 
@@ -55,6 +56,8 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
   return plan.states.flatMap(({ node, state, reasons }): Problem | [] => {
     const decision = plan.nodes.find((entry) => entry.node === node);
     const isOffline = plan.input.offlineInGaneti.includes(node);
+    // The rehearsal brings its node back, and GNH336 tells of it. A person who followed this advice would disturb it.
+    if (isOffline && tagsOf(node, snapshot).includes(rehearsalTag)) return [];
     if (state === 'member') return isOffline ? describeRejoined(node, decision, snapshot) : [];
     if (isOffline) {
       const text = `${node} is down, and offline in Ganeti. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back ${node}`;
@@ -130,7 +133,7 @@ export function describeBlocked(
   };
 }
 
-/** Only after a failed attempt. A false confirmation lets instances run twice. */
+/** Only after a failed attempt. */
 function describeFencingByHand(
   node: string,
   { answer, names }: Pick<ClusterSnapshot, 'names' | 'answer'>,
@@ -138,7 +141,7 @@ function describeFencingByHand(
   const name = pacemakerNameOf(names, node);
   const events = answer.kind === 'ok' && answer.state.stonithEnabled ? answer.state.fenceEvents : [];
   return events.some(({ target, status }) => target === name && status === 'failed')
-    ? `Repair its fence device. Or cut its power by hand, and only then run: stonith_admin --confirm ${name}. `
+    ? `${adviseFencingByHand(name ?? node)}. `
     : '';
 }
 

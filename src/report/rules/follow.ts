@@ -153,6 +153,15 @@ function findFirstFencing(node: string, sinceMs: number, { cluster, nowMs }: Fai
   return fencings.toSorted((left, right) => (left.completedMs ?? 0) - (right.completedMs ?? 0))[0];
 }
 
+function hasFailedFencing(node: string, sinceMs: number, { cluster }: FailureFacts): boolean {
+  const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
+  const name = pacemakerNameOf(cluster.names, node);
+  return events.some(
+    ({ target, action, status, completedMs = 0 }) =>
+      target === name && action !== 'on' && status === 'failed' && completedMs >= sinceMs - WHOLE_SECOND_MS,
+  );
+}
+
 function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord {
   const nodes = record.nodes.map((failed) => followNode(failed, record, facts));
   if (record.endedMs !== null) return { ...record, nodes };
@@ -183,6 +192,7 @@ function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: Failur
   const offlineMs = ssconf.offlineNodes.includes(node) ? (isOwnJob ? jobEndMs : nowMs) : null;
   return {
     ...failed,
+    ...(hasFailedFencing(node, noticedMs ?? seenMs, facts) && { hasFailedFencing: true }),
     fencedMs: fencedMs === null ? null : Math.max(fencedMs, noticedMs ?? 0),
     request: failed.request ?? findRequest(node, (noticedMs ?? seenMs) - WHOLE_SECOND_MS, facts),
     offlineMs: failed.offlineMs ?? offlineMs,

@@ -116,6 +116,9 @@ function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
   const kept = (instances ?? []).filter(({ hasKeptRunning }) => hasKeptRunning === true);
   return [
     ...nodes.flatMap((failed) => describeCause(failed) ?? []),
+    ...nodes
+      .filter(({ hasFailedFencing }) => hasFailedFencing)
+      .map(({ node }) => `Attempts to fence ${node} have failed. See: stonith_admin --history '*'`),
     ...kept.map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`),
   ];
 }

@@ -198,7 +198,7 @@ step(
 step('the return of the node makes the third and last message', async () => {
   for (const host of ['h2', 'h3']) await lab.exec(host, ['rm', `${NOTIFY_DIR}/hangs`]);
   await bringBack(lab, 'h1');
-  assert.equal((await waitForMessages(4)).subject, `${clusterName}: healthy again`);
+  assert.match((await waitForMessages(4)).subject, new RegExp(`^${clusterName}: healthy again; over: \\w`));
 });
 
 step('a BMC that dies while all is well makes a message', async () => {
