@@ -1,4 +1,4 @@
-// npm run chaos -- MINUTES [SEED] [--debian 12|13]: random faults on a real cluster, while real guests write.
+// npm run chaos -- MINUTES [SEED] [--no-faults]: ordinary life and random faults on a cluster whose real guests write.
 
 import { randomInt } from 'node:crypto';
 import { copyFileSync, writeFileSync } from 'node:fs';
@@ -20,12 +20,16 @@ import { reportsFile } from '../guests/records.ts';
 import { closeLab, type Lab, labAt, openLab } from '../lab.ts';
 import { ownRoot, RELEASES } from '../layer/own-root.ts';
 import { labPaths } from '../paths.ts';
-import { runRound } from './round.ts';
-import { type FaultKind, listRounds } from './schedule.ts';
+import { Administrator } from './administrator.ts';
+import type { Chaos } from './chaos.ts';
+import { slowBackups } from './chores.ts';
+import { runQuietRound, runRound } from './round.ts';
+import { listChores, listRounds } from './schedule.ts';
 
-const USAGE = `usage, as root: npm run chaos -- MINUTES [SEED] [--debian 12|13]
+const USAGE = `usage, as root: npm run chaos -- MINUTES [SEED] [--no-faults] [--debian 12|13]
 
-No round begins after MINUTES. A seed repeats the faults and their times, but not what the cluster does meanwhile.`;
+No round begins after MINUTES. A seed repeats the faults and their times, but not what the cluster does meanwhile.
+--no-faults: only ordinary life. Then no node may lose its power, and no guest may be away unless somebody asked for that.`;
 
 const GUESTS = [
   { name: 'shop', host: 'h1' },
@@ -34,7 +38,7 @@ const GUESTS = [
 ];
 
 async function main(argv: readonly string[]): Promise<number> {
-  const options = { debian: { type: 'string' } } as const;
+  const options = { debian: { type: 'string' }, 'no-faults': { type: 'boolean' } } as const;
   const { values, positionals } = parseArgs({ args: [...argv], allowPositionals: true, options });
   const [minutes = 0, seed = randomInt(2 ** 31)] = positionals.map(Number);
   const release = RELEASES[values.debian ?? '12'];
@@ -52,49 +56,68 @@ async function main(argv: readonly string[]): Promise<number> {
   try {
     await configureBySetup(lab);
     await slowMigrations(lab);
+    await slowBackups(lab);
     await addGuests(lab, GUESTS);
     await watchUplinks(lab);
     await watchStorage(lab);
     await waitUntilHealthy(lab);
-    return await runRounds(lab, minutes, seed);
+    return await runAndReport(lab, { minutes, seed, hasFaults: values['no-faults'] !== true });
   } finally {
     await closeLab(lab);
   }
 }
 
+interface Plan {
+  readonly minutes: number;
+  readonly seed: number;
+  readonly hasFaults: boolean;
+}
+
+async function runRounds(chaos: Chaos, { minutes, seed, hasFaults }: Plan): Promise<void> {
+  const untilMs = performance.now() + minutes * 60_000;
+  const [rounds, chores] = [listRounds(seed), listChores(seed)];
+  const admin = new Administrator(chaos);
+  while (performance.now() < untilMs) {
+    if (hasFaults) await runRound(chaos, rounds.next().value, chores);
+    else await runQuietRound(admin, chores.next().value);
+    assertNothingLost(chaos.client.verdict());
+    chaos.report('all is well again\n');
+  }
+  if (admin.failedCommands.length > 0)
+    throw new Error(
+      `no harm was done, but commands failed without a fault: ${admin.failedCommands.join('; ')}`,
+    );
+}
+
 /** Returns the exit code. */
-async function runRounds(lab: Lab, minutes: number, seed: number): Promise<number> {
+async function runAndReport(lab: Lab, plan: Plan): Promise<number> {
+  const { minutes, seed, hasFaults } = plan;
   const beganMs = performance.now();
   const lines: string[] = [];
   const report = (line: string): void => {
     lines.push(`${((performance.now() - beganMs) / 1000).toFixed(0).padStart(5)} s  ${line}`);
     console.log(lines.at(-1));
   };
-  const faults: FaultKind[] = [];
+  const events: string[] = [];
   const client = listenToGuests(lab);
   const guests = GUESTS.map(({ name }) => name);
-  const chaos = { lab, client, guests, report, count: (kind: FaultKind) => void faults.push(kind) };
   try {
-    for (const round of listRounds(seed)) {
-      if (performance.now() - beganMs > minutes * 60_000) break;
-      await runRound(chaos, round);
-      assertNothingLost(client.verdict());
-      report('all is well again\n');
-    }
+    await runRounds({ lab, client, guests, report, count: (kind) => void events.push(kind) }, plan);
     return 0;
   } catch (error) {
     report(`FAILED: ${messageOf(error)}`);
     const folder = await lab.collect(`chaos-${seed}`);
     writeFileSync(join(folder, 'chaos.txt'), `seed ${seed}\n${lines.join('\n')}\n`);
     copyFileSync(reportsFile(lab.paths), join(folder, 'guest-reports'));
-    console.log(`The evidence is in ${folder}. The same faults again: npm run chaos -- ${minutes} ${seed}`);
+    const words = `${minutes} ${seed}${hasFaults ? '' : ' --no-faults'}`;
+    console.log(`The evidence is in ${folder}. The same again: npm run chaos -- ${words}`);
     return 1;
   } finally {
     const verdict = client.verdict();
     const absences = [...verdict.guests.values()].flatMap((guest) => guest.absences);
-    for (const [kind, same] of Map.groupBy(faults.toSorted(), String))
+    for (const [kind, same] of Map.groupBy(events.toSorted(), String))
       console.log(`${String(same.length).padStart(4)}  ${kind}`);
-    console.log(`${String(faults.length).padStart(4)}  faults in all, with the seed ${seed}`);
+    console.log(`${String(events.length).padStart(4)}  in all, with the seed ${seed}`);
     console.log(`longest absence: ${Math.max(0, ...absences.map(({ seconds }) => seconds)).toFixed(1)} s`);
     console.log(formatVerdict(verdict).split('\n').at(-1));
     client.close();

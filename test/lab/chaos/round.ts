@@ -1,6 +1,7 @@
 // One round of `npm run chaos`: an administrator begins something, faults come, and the hosts are mended.
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../../src/env/format.ts';
 import { SHUN_PROGRAM, SHUNNED_FILE } from '../../../src/env/paths.ts';
 import { maintenanceTag } from '../../../src/state/maintenance-tags.ts';
 import { forgetFailures, waitUntilHealthy } from '../drills/drill-lab.ts';
@@ -12,27 +13,43 @@ import {
   waitUntilSettled,
 } from '../drills/guest-drills.ts';
 import { pullPlug } from '../fencing/hardware.ts';
-import { type GuestClient, qemuStates } from '../guests/guests.ts';
+import { qemuStates } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
-import { type Lab, NotYet } from '../lab.ts';
+import { type Lab, NotYet, waitFor } from '../lab.ts';
 import { fullName } from '../network.ts';
+import { readTimeline } from '../timeline.ts';
+import { Administrator } from './administrator.ts';
+import type { Chaos } from './chaos.ts';
+import { doChore } from './chores.ts';
+import { listHarm } from './harm.ts';
 import { acknowledgeIncidents, causeReportedFault, endReportedFaults } from './reported-faults.ts';
-import { choose, type Fault, type FaultKind, type Round } from './schedule.ts';
+import { type Chore, choose, type Fault, type Round } from './schedule.ts';
 
-export interface Chaos {
-  readonly lab: Lab;
-  readonly client: GuestClient;
-  readonly guests: readonly string[];
-  report(line: string): void;
-  /** Called for each fault that hit something. */
-  count(kind: FaultKind): void;
+/** A round without faults. Throws if a node or a guest has come to harm. */
+export async function runQuietRound(admin: Administrator, chore: Chore): Promise<void> {
+  const { lab, client, guests } = admin.chaos;
+  const assertNoHarm = (): void => {
+    const harm = listHarm(client.verdict(), readTimeline(lab), admin.leaves);
+    if (harm.length > 0) throw new Error(`nobody asked for this: ${harm.join('; ')}`);
+  };
+  await doChore(admin, chore);
+  assertNoHarm();
+  await lab.waitFor('all nodes in service', () => bringNodesIntoService(admin.chaos), 420_000, 2_000);
+  await waitUntilHealthy(lab, 180_000);
+  await waitUntilSettled(lab, client, guests);
+  assertNoHarm();
 }
 
-/** Throws if the cluster or a guest does not come back. Nobody helps a guest: only hosts and daemons are mended. */
-export async function runRound(chaos: Chaos, round: Round): Promise<void> {
+/**
+ * Throws if the cluster or a guest does not come back. After the faults only hosts and daemons are mended, and nobody
+ * starts a guest that the administrator has not stopped.
+ */
+export async function runRound(chaos: Chaos, round: Round, chores: Iterator<Chore, never>): Promise<void> {
   const { lab, client, guests, report, count } = chaos;
   const { ended } = await beginActivity(chaos, round);
   const frozen = new Set<string>();
+  const admin = new Administrator(chaos, frozen);
+  const life = liveThroughFaults(admin, [chores.next().value, chores.next().value]);
   for (const fault of round.faults) {
     await sleep(fault.afterMs);
     const hit = await causeFault(chaos, fault, frozen);
@@ -42,13 +59,44 @@ export async function runRound(chaos: Chaos, round: Round): Promise<void> {
   }
   await sleep(round.lastsMs);
   await mendHosts(chaos, frozen);
-  await ended;
-  await lab.waitFor('all nodes in service', () => bringNodesIntoService(chaos), 420_000, 2_000);
+  frozen.clear();
+  await Promise.all([ended, life]);
+  await admin.startAgain('ganeti', await lab.hostsOn());
+  const takeNextStep = async (): Promise<true | NotYet> => {
+    await admin.startAgain('cluster', await listHostsWithoutPacemaker(lab));
+    return await bringNodesIntoService(chaos);
+  };
+  await lab.waitFor('all nodes in service', takeNextStep, 420_000, 2_000);
   await waitUntilHealthy(lab, 180_000);
+  for (const guest of admin.stoppedGuests) {
+    const start = async () => admin.attempt(await masterOf(lab), `gnt-instance startup ${guest}`);
+    await lab.waitFor(`the start of ${guest}`, start, 300_000, 10_000);
+  }
   if (round.faults.some(({ kind }) => kind === 'guest that cannot start'))
     await lab.waitFor('all repairs ended', () => allowNewRepairs(chaos), 480_000, 2_000);
   await waitUntilSettled(lab, client, guests, 480_000);
   await restartGuestsWithoutRuntime(chaos);
+}
+
+/** The first chore meets the faults, and the second one the recovery. A fault may break off each of them. */
+async function liveThroughFaults(admin: Administrator, chores: readonly Chore[]): Promise<void> {
+  const { lab, report } = admin.chaos;
+  for (const chore of chores) {
+    try {
+      await waitFor('a master', () => lab.ganetiMaster(), 45_000, 2_000);
+      await doChore(admin, chore);
+    } catch (error) {
+      report(`life: ${chore.kind} is given up: ${messageOf(error)}`);
+    }
+  }
+}
+
+async function listHostsWithoutPacemaker(lab: Lab): Promise<readonly string[]> {
+  const hosts = await lab.hostsOn();
+  const found = await Promise.all(
+    hosts.map((host) => lab.exec(host, ['pidof', 'pacemakerd'], { check: false })),
+  );
+  return hosts.filter((_, index) => found[index]?.code !== 0);
 }
 
 /** `ended` resolves when the administrator's command has ended, with any result. */

@@ -2,7 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { ACTIVITIES, HOST_FAULTS, listRounds, type Round, SMALL_FAULTS } from './schedule.ts';
+import {
+  ACTIVITIES,
+  CHORE_DECK,
+  CHORES,
+  HOST_FAULTS,
+  listChores,
+  listRounds,
+  type Round,
+  SMALL_FAULTS,
+} from './schedule.ts';
 
 function firstRounds(seed: number): readonly Round[] {
   const rounds = listRounds(seed);
@@ -19,6 +28,16 @@ it('each kind of fault comes during each activity', () => {
     firstRounds(1).flatMap(({ activity, faults }) => faults.map(({ kind }) => `${kind} during ${activity}`)),
   );
   assert.equal(seen.size, (HOST_FAULTS.length + SMALL_FAULTS.length + 1) * ACTIVITIES.length);
+});
+
+it('the first chores have each kind, in an order that the seed decides', () => {
+  const firstKinds = (seed: number): readonly string[] => {
+    const chores = listChores(seed);
+    return CHORE_DECK.map(() => chores.next().value.kind);
+  };
+  assert.deepEqual(new Set(firstKinds(1)), new Set(CHORES));
+  assert.deepEqual(firstKinds(1), firstKinds(1));
+  assert.notDeepEqual(firstKinds(1), firstKinds(2));
 });
 
 it('each round has a fault, and takes at most one host away', () => {

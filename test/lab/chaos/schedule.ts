@@ -84,8 +84,59 @@ export function* listRounds(seed: number): Generator<Round, never> {
   }
 }
 
+/** Ordinary life. A stack is Pacemaker with Corosync. */
+export const CHORES = [
+  'backup',
+  'reboot',
+  'failover',
+  'shutdown',
+  'shutdown --no-remember',
+  'migration',
+  'drain',
+  'offline by hand',
+  'restart of Ganeti',
+  'restart of one stack',
+  'restart of all stacks',
+  'network gap',
+  'reboot of the switch',
+  'reboot of the switch in a pause',
+] as const;
+
+export type ChoreKind = (typeof CHORES)[number];
+
+export interface Chore {
+  readonly kind: ChoreKind;
+  /** As in `Fault`. */
+  readonly choice: number;
+  /** From 0 to 1: from the shortest chore of this kind to the longest. */
+  readonly length: number;
+  /** When Ganeti's watcher runs meanwhile. Undefined: it does not run. */
+  readonly watcherAfterMs: number | undefined;
+}
+
+/** Backups come most often, because they lock all nodes. */
+export const CHORE_DECK: readonly ChoreKind[] = [...CHORES, 'backup', 'backup'];
+
+/** The watcher would start the guest, or the daemons whose silence is the point. */
+const UNDONE_BY_WATCHER: readonly ChoreKind[] = ['shutdown --no-remember', 'offline by hand'];
+
+const MAX_WATCHER_MS = 25_000;
+
+/** Shuffles the deck again and again. So even a short run has each kind. */
+export function* listChores(seed: number): Generator<Chore, never> {
+  const random = createRandom(`life ${seed}`);
+  for (;;) {
+    const cards = CHORE_DECK.map((kind) => ({ kind, place: random() }));
+    for (const { kind } of cards.toSorted((left, right) => left.place - right.place)) {
+      const hasWatcher = random() < 0.6 && !UNDONE_BY_WATCHER.includes(kind);
+      const watcherAfterMs = hasWatcher ? Math.round(random() * MAX_WATCHER_MS) : undefined;
+      yield { kind, choice: random(), length: random(), watcherAfterMs };
+    }
+  }
+}
+
 /** Returns numbers from 0 to 1, without 1. */
-function createRandom(seed: number): () => number {
+function createRandom(seed: number | string): () => number {
   let count = 0;
   return () => createHash('sha256').update(`${seed} ${count++}`).digest().readUInt32BE() / 2 ** 32;
 }

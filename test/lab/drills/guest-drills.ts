@@ -123,7 +123,7 @@ export function assertNeverRestarted(client: GuestClient, name: string): void {
 }
 
 /** A client hears four records a second. A migration pauses them for a second, or for a few on a busy machine. */
-const MAX_PAUSE_SECONDS = 6;
+export const MAX_PAUSE_SECONDS = 6;
 
 export function assertNeverAway(client: GuestClient, name: string): void {
   assertNeverRestarted(client, name);
