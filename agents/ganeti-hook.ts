@@ -1,14 +1,17 @@
-// Where Ganeti's hooks for changes of nodes and of the cluster's name start.
+// Where Ganeti's hooks for changes of nodes, of instances and of the cluster's name start.
 
 import { realEnv } from '../src/env/real.ts';
+import { runGate } from '../src/instances/gate.ts';
 import { runHook } from '../src/setup/hook.ts';
 
-/** The script packaging/ganeti-hook fails only for this code. Node.js itself never ends with it. */
+/** The scripts packaging/ganeti-hook and instance-hook fail only for this code. Node.js itself never ends with it. */
 const EXIT_MESSAGE = 65;
 
 /** Runs one of Ganeti's hooks. Ganeti shows the output of a hook only if the hook fails. */
 export async function main(): Promise<void> {
-  const answer = await runHook(realEnv(process.env, () => {}));
+  const env = realEnv(process.env, () => {});
+  const instance = env.vars.GANETI_INSTANCE_NAME;
+  const answer = await (instance === undefined ? runHook(env) : runGate(env, instance));
   if (answer.kind === 'nothing') return;
   process.stdout.write(answer.text);
   process.exitCode = EXIT_MESSAGE;

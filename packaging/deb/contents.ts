@@ -5,7 +5,7 @@ import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { DOCS_DIR, EVENT_LOG_FILE, NOTIFY_DIR, OWN_LOG_DIR, SIMULATE_DIR } from '../../src/env/paths.ts';
-import { CONDITION_HOOKS } from '../../src/ganeti/conditions.ts';
+import { GATE_HOOKS } from '../../src/ganeti/conditions.ts';
 import { bashCompletion } from '../completion/bash.ts';
 import { agentPage, type Edition } from '../man/agent-page.ts';
 import { fencePage } from '../man/fence-page.ts';
@@ -72,7 +72,7 @@ export function stageContents(
   for (const [from, to] of FOLDERS)
     cpSync(join(import.meta.dirname, '..', from), join(stage, to), { recursive: true });
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
-  stageHooks(stage, 'instance-hook', CONDITION_HOOKS);
+  stageHooks(stage, 'instance-hook', GATE_HOOKS);
   // No administrator must have to enable this: a node that forgets its rules at a boot gives no sign of that.
   mkdirSync(join(stage, UNITS, 'multi-user.target.wants'), { recursive: true });
   symlinkSync('../ganeti-shun.service', join(stage, UNITS, 'multi-user.target.wants/ganeti-shun.service'));

@@ -6,6 +6,7 @@ import { DEFAULT_PRIORITY } from '../../src/repair/rules/policy.ts';
 import {
   AUTOREPAIR_PREFIX,
   DEFAULT_LIMITS,
+  KEEP_EXPORTS,
   LIMIT_TAGS,
   PREFER_AVAILABILITY,
   PRIORITY,
@@ -75,6 +76,12 @@ const REPAIRS: TagGroup = {
       NEAREST,
       'The instance also fails over to an [old DRBD copy](instances.md#old-copies). **Its newer writes are lost.**',
       'it stays down',
+    ),
+    yours(
+      KEEP_EXPORTS,
+      CLUSTER,
+      'A running [backup](backups.md) is never ended for a recovery. No instance is protected while one runs.',
+      'the recovery goes first',
     ),
     yours(
       UNPROTECTED,

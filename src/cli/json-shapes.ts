@@ -326,6 +326,7 @@ const CARE = v.strictObject({
     'leftover-ended',
     'volume-removed',
     'copy-ended',
+    'gave-way',
     'cleanup',
     'mark',
     'unmark',

@@ -10,7 +10,18 @@ export const CONDITIONS = {
 } as const;
 
 /** The hooks that check them, below `/etc/ganeti/hooks`. */
-export const CONDITION_HOOKS = ['instance-start-pre', 'instance-modify-pre'] as const;
+const CONDITION_HOOKS = ['instance-start-pre', 'instance-modify-pre'] as const;
+
+/** Before each of these operations the same hook is the gate: see src/instances/gate.ts. Each can start a guest. */
+export const GATE_HOOKS = ['export', 'failover', 'migrate', 'modify', 'move', 'reboot', 'start'].map(
+  (operation) => `instance-${operation}-pre`,
+);
+
+/** With this text as its `--reason`, a command of Ganeti is never refused. */
+export const FORCE_REASON = 'ha-force';
+
+/** In the reason of a repair: a person or a tag has given up the writes that a DRBD copy lacks. */
+export const OLD_COPY_REASON = 'accept-old-copy';
 
 /**
  * Starts an instance whose admin state is still `up`, and leaves that state alone. Ganeti's own start would undo a
@@ -47,6 +58,8 @@ export function canFailOverInSteps(files: Pick<Files, 'list'>): boolean {
   const list = (hook: string): readonly string[] => files.list(`${HOOKS_DIR}/${hook}.d`);
   return (
     CONDITION_HOOKS.every((hook) => list(hook).includes('ganeti-ha')) &&
-    ['instance-failover-pre', 'instance-failover-post'].every((hook) => list(hook).length === 0)
+    ['instance-failover-pre', 'instance-failover-post'].every((hook) =>
+      list(hook).every((name) => name === 'ganeti-ha'),
+    )
   );
 }

@@ -27,6 +27,10 @@ export interface InstanceJob {
    * that. It may have changed tags already.
    */
   readonly untouched: boolean;
+  /** None of its opcodes has begun: it waits for a job slot, for another job or for a lock. */
+  readonly isWaiting?: true;
+  /** It only runs `gnt-instance shutdown --no-remember`, which leaves the admin state `up`. */
+  readonly isForgottenStop?: true;
   /** Milliseconds since the epoch. */
   readonly endedMs: number | undefined;
   /** The first opcode that failed was a tag change. The opcodes after it did not run. */
@@ -176,6 +180,7 @@ function jobOf(row: JobRow): InstanceJob | undefined {
       reinstalls: ops.some(isReinstall),
       untouched:
         touching.length > 0 && touching.every((status) => NEVER_RAN.some((known) => known === status)),
+      ...readFlags(ops, statuses),
       endedMs: timestampMs(row.value('end_ts')),
       error: failed?.text,
       noResources: failed?.noResources === true,
@@ -184,6 +189,15 @@ function jobOf(row: JobRow): InstanceJob | undefined {
     if (error instanceof LuxiError) return undefined;
     throw error;
   }
+}
+
+function readFlags(
+  ops: readonly RecordedOpcode[],
+  [first]: readonly unknown[],
+): Pick<InstanceJob, 'isWaiting' | 'isForgottenStop'> {
+  const isWaiting = first === 'queued' || first === 'waiting';
+  const isForgottenStop = ops.every((op) => op.OP_ID === 'OP_INSTANCE_SHUTDOWN' && op.no_remember === true);
+  return { ...(isWaiting && { isWaiting }), ...(isForgottenStop && { isForgottenStop }) };
 }
 
 function statusOf(value: unknown): InstanceJob['status'] | undefined {

@@ -42,15 +42,21 @@ export async function queryQueueProgress(call: LuxiCall, nowMs: number): Promise
 }
 
 const OPCODES = v.array(
-  v.object({ depends: v.nullish(v.array(v.unknown())), reason: v.nullish(v.array(v.array(v.unknown()))) }),
+  v.object({
+    OP_ID: v.optional(v.string()),
+    depends: v.nullish(v.array(v.unknown())),
+    reason: v.nullish(v.array(v.array(v.unknown()))),
+  }),
 );
 
-/** Whether a job with these opcodes waits for other jobs, or has a rate limit (doc/design-optables.rst). */
+/** Whether a job with these opcodes waits for other jobs, or has a rate limit (doc/design-optables.rst). A backup may wait for a recovery. */
 function isHeldBack(ops: unknown): boolean {
   const parsed = v.safeParse(OPCODES, ops);
   return (parsed.success ? parsed.output : []).some(
-    ({ depends, reason }) =>
-      (depends ?? []).length > 0 || (reason ?? []).some(([, text]) => String(text).startsWith('rate-limit:')),
+    ({ OP_ID, depends, reason }) =>
+      OP_ID === 'OP_BACKUP_EXPORT' ||
+      (depends ?? []).length > 0 ||
+      (reason ?? []).some(([, text]) => String(text).startsWith('rate-limit:')),
   );
 }
 

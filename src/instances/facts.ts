@@ -31,6 +31,8 @@ export interface Guest {
   readonly pid?: number | undefined;
   /** False if Ganeti has no runtime file for it on this node. */
   readonly hasRuntime?: boolean | undefined;
+  /** Its pid file is lost, so Ganeti would start a second process beside it. */
+  readonly isUnlisted?: true;
   /** Both ends of one of its DRBD disks are primary. Only a migration does that. */
   readonly hasTwoPrimaries?: boolean | undefined;
 }
@@ -42,6 +44,8 @@ export type NodeAnswer =
       readonly guests: ReadonlyMap<string, Guest>;
       /** Instances that their users have shut down. Undefined if the node could not tell. */
       readonly userDown: ReadonlySet<string> | undefined;
+      /** Instances whose QEMU has ended in order, without a job of Ganeti. */
+      readonly poweredOff?: readonly string[] | undefined;
       /** The worst end among the DRBD disks of each instance. Empty if the node could not tell. */
       readonly drbd: ReadonlyMap<string, DrbdEnd>;
     }
@@ -64,10 +68,13 @@ export type InstanceState =
   | { readonly kind: 'running'; readonly hasRuntime: boolean }
   /** It should not run, and it does not. */
   | { readonly kind: 'stopped' }
-  /** Its user has shut it down. ganeti-watcher has not recorded that yet. */
-  | { readonly kind: 'user-down' }
-  /** It should run, and runs on no node. Ganeti cannot start it while the node `waitsFor` is online, but does not answer. */
-  | { readonly kind: 'down'; readonly waitsFor?: string }
+  /** A person has shut it down, and its admin state is still `up`: from inside, or with `job` and `--no-remember`. */
+  | { readonly kind: 'user-down'; readonly job?: number }
+  /**
+   * It should run, and runs on no node. Ganeti cannot start it while the node `waitsFor` is online, but does not answer.
+   * `isPoweredOff`: it has not crashed, but switched itself off, as after its power button.
+   */
+  | { readonly kind: 'down'; readonly waitsFor?: string; readonly isPoweredOff?: true }
   | { readonly kind: 'paused'; readonly because: string }
   /** A job works on it, or waits for its turn. `isAbsent`: it should run, and no node runs it meanwhile. */
   | { readonly kind: 'busy'; readonly because: string; readonly job?: number; readonly isAbsent?: boolean }
@@ -85,4 +92,6 @@ export interface ObservedInstance {
   readonly mirror: MirrorState;
   /** Its processes, on all nodes that answered. */
   readonly guests: readonly Guest[];
+  /** The nodes on which it may have a process, and that did not answer. */
+  readonly unseenOn: readonly string[];
 }

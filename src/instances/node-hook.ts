@@ -32,6 +32,8 @@ export const GUESTS_REPORT = v.object({
   guests: v.array(QEMU_STATE),
   /** Instances that their users have shut down, as ganeti-kvmd noted it. */
   userDown: v.array(v.string()),
+  /** Instances that have switched themselves off, for whatever reason. Missing if there is none. */
+  poweredOff: v.optional(v.array(v.string())),
   /** DRBD minors whose ends are both primary, as during a migration. Missing if there is none. */
   twoPrimaries: v.optional(v.array(v.number())),
   /** Only after a call with `GANETI_MAINTD_DEAD`: how many connections were closed, or why none could be. */
@@ -42,21 +44,56 @@ export type GuestsReport = v.InferOutput<typeof GUESTS_REPORT>;
 
 /**
  * Reports the guests of this node. With the variables `GANETI_MAINTD_DEAD` (addresses) and `GANETI_MAINTD_PORT`, it
- * first closes the connections of migrations to these dead nodes. Ends within `QMP_TIMEOUT_MS` after that.
+ * first closes the connections of migrations to these dead nodes. With `GANETI_MAINTD_EXPORT` it first ends the
+ * transfers that write a backup of that instance here. Ends within `QMP_TIMEOUT_MS` after that.
  */
 export async function reportGuests(env: Env): Promise<GuestsReport> {
   const closed = await closeTransfers(env);
+  endBackup(env);
   const files = env.files.list(`${KVM_DIR}/ctrl`);
   const namesWith = (ending: string): readonly string[] =>
     files.filter((file) => file.endsWith(ending)).map((file) => file.slice(0, -ending.length));
   const guests = await Promise.all(namesWith('.qmp').map((name) => askQemu(env, name)));
   const twoPrimaries = listTwoPrimaries(env);
+  const poweredOff = listPoweredOff(env);
   return {
+    ...(poweredOff.length === 0 ? {} : { poweredOff }),
     guests: guests.filter((guest) => guest !== undefined),
     userDown: [...namesWith('.shutdown')],
     ...(twoPrimaries.length === 0 ? {} : { twoPrimaries }),
     ...(closed === undefined ? {} : { closed }),
   };
+}
+
+/**
+ * QEMU removes its pid file when it ends in order, but not when it crashes. If a signal has ended it, its log says so.
+ * Ganeti's own shutdown also removes the runtime file. ganeti-kvmd ignores a shutdown after the power button.
+ */
+function listPoweredOff({ files }: Env): string[] {
+  const names = files.list(`${KVM_DIR}/conf`).flatMap((file) => /^(.+)\.runtime$/.exec(file)?.[1] ?? []);
+  return names.filter((name) => {
+    if (files.stat(`${KVM_DIR}/pid/${name}`).kind !== 'missing') return false;
+    const log = files.read(`/var/log/ganeti/kvm/${name}.log`);
+    return log.kind === 'text' && !log.text.includes('terminating on signal');
+  });
+}
+
+const TRANSFERS_DIR = '/var/run/ganeti/import-export';
+
+/**
+ * Does what noded's `impexp_abort` does (lib/backend.py). Only an export writes to the folder `INSTANCE.new`, so this
+ * never ends an import or a move.
+ */
+function endBackup({ vars: { GANETI_MAINTD_EXPORT: instance }, files, host }: Env): void {
+  if (instance === undefined) return;
+  for (const transfer of files.list(TRANSFERS_DIR)) {
+    const pidFile = files.read(`${TRANSFERS_DIR}/${transfer}/pid`);
+    const pid = pidFile.kind === 'text' ? Number(pidFile.text) : 0;
+    const command = files.read(`/proc/${pid}/cmdline`);
+    const words = command.kind === 'text' ? command.text.split('\0') : [];
+    if (words.some((word) => word.startsWith('--cmd-suffix=>') && word.includes(`/${instance}.new/`)))
+      host.signal(pid, 'SIGTERM');
+  }
 }
 
 /** No call of noded tells the roles. Ganeti needs DRBD 8, which has them in this file (lib/storage/drbd_info.py). */

@@ -117,7 +117,7 @@ const MEANINGS = {
   GNH336: { title: 'a rehearsal has not ended', way: 'view', is: ['planned', 'chosen', 'fails-check'] },
 
   GNH345: { title: 'failed node still answers', way: 'view', is: ['absence', 'fails-check'] },
-  GNH346: { title: 'offline job waits for another job', way: 'monitor', is: ['stalls'] },
+  GNH346: { title: 'a recovery waits for another job', way: 'monitor', is: ['stalls'] },
   GNH347: { title: 'no node can take the master role', way: 'view', is: ['follows-plan', 'fails-check'] },
   GNH348: { title: 'no job slot for an offline job', way: 'monitor', is: ['stalls'] },
   GNH349: { title: 'job filter on an offline job', way: 'monitor', is: ['stalls'] },
@@ -166,6 +166,7 @@ const MEANINGS = {
   GNH414: { title: 'a job does not start', way: 'daemon', is: ['stops-repairs'] },
   GNH415: { title: 'repairs are switched off', way: 'view', is: ['chosen'] },
   GNH416: { title: 'a repair does not end', way: 'daemon' },
+  GNH417: { title: 'a backup was ended for a recovery', way: 'event' },
   GNH420: { title: 'a node reports a fault', way: 'daemon' },
   GNH421: { title: 'a node cannot diagnose itself', way: 'daemon' },
   GNH430: { title: 'an instance runs twice', way: 'daemon', is: ['of-guests', 'fails-check'] },

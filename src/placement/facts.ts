@@ -93,6 +93,8 @@ export interface Target {
   readonly free: Pick<NodeReport, 'memory' | 'disk'> | undefined;
   /** How many instances have it as their primary node. */
   readonly instances: number;
+  /** A job to this node would wait for the end of another job. */
+  readonly isLocked?: boolean | undefined;
 }
 
 export interface PlacementFacts {

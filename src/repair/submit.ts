@@ -1,7 +1,7 @@
 // Turns a repair plan into Ganeti jobs and submits them. Cancels waiting jobs that are obsolete.
 
 import type { Env } from '../env/env.ts';
-import { failOverInSteps, startIfUp } from '../ganeti/conditions.ts';
+import { failOverInSteps, OLD_COPY_REASON, startIfUp } from '../ganeti/conditions.ts';
 import { cancelJob, submitManyJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
@@ -384,7 +384,8 @@ function requestStepJob(
           nowMs,
         ),
       ];
-      return withDependencies(findIncidents(instance, nodes).reduce(withReasonElement, ops), order);
+      const texts = [...findIncidents(instance, nodes), ...(instance.mayUseOldCopy ? [OLD_COPY_REASON] : [])];
+      return withDependencies(texts.reduce(withReasonElement, ops), order);
     },
   };
 }

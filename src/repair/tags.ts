@@ -395,3 +395,6 @@ function parsePriority(text: string): number | undefined {
 
 /** The administrator knows that this instance would not come back after a failure of its node. */
 export const UNPROTECTED = 'ocf:repair:unprotected';
+
+/** With this cluster tag a running `gnt-backup export` is never ended for a recovery. */
+export const KEEP_EXPORTS = 'ocf:repair:keep-exports';

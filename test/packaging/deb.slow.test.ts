@@ -54,7 +54,7 @@ describe('the Debian package', () => {
     assert.deepEqual(files.sort(), [
       `.${CRON}`,
       link('cluster-rename-post'),
-      ...['modify', 'start'].map(
+      ...['export', 'failover', 'migrate', 'modify', 'move', 'reboot', 'start'].map(
         (name) => `./etc/ganeti/hooks/instance-${name}-pre.d/ganeti-ha -> /usr/share/ganeti-ha/instance-hook`,
       ),
       ...HOOKS.map((hook) => `.${hook}`),

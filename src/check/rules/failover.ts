@@ -130,6 +130,7 @@ const REMEDIES: Readonly<Record<Risk, string>> = {
   'no-room': 'Free some memory, or balance the cluster: hbal -L -C',
   'repairs-stopped': 'See the lines maintenance-daemon, pause and job-queue',
   'node-lacks': 'See: gnt-ha check --fail NODE',
+  'backup-runs': 'Wait for its end. See: gnt-job list --running',
   blocked: 'See: gnt-ha check --fail NODE',
   unknown: 'See: gnt-node list',
 };

@@ -106,6 +106,7 @@ export function describeInstanceBasis({
   groups,
   clusterTags,
   stopped,
+  hasLastingExport,
 }: RepairFacts): string {
   return JSON.stringify([
     instances.map(({ name, primary, secondary, tags, memory, observed: { state, mirror } }) =>
@@ -115,5 +116,6 @@ export function describeInstanceBasis({
     [...groups.values()].map(({ tags }) => tags),
     clusterTags,
     stopped,
+    hasLastingExport,
   ]);
 }

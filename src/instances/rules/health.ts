@@ -39,7 +39,9 @@ export function describeState(state: InstanceState): string {
     case 'stopped':
       return 'it is stopped';
     case 'user-down':
-      return 'its user has shut it down';
+      return state.job === undefined
+        ? 'its user has shut it down'
+        : `job ${state.job} has stopped it with --no-remember`;
     case 'down':
       return 'it should run, but runs on no node';
     default:

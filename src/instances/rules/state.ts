@@ -19,6 +19,8 @@ export interface Sighting {
   readonly missing: readonly string[];
   /** An unfinished job that works on it, and changes more than tags. */
   readonly job: number | undefined;
+  /** It should run, and a job has deactivated its disks. `stop`: see `findForgottenStop`. */
+  readonly endedByJob?: { readonly stop: number | undefined };
   /** The migrations that have failed since its last move. Without a target, any node may have been one. */
   readonly failedMigration: { readonly job: number; readonly target: string | undefined } | undefined;
 }
@@ -57,6 +59,8 @@ export function decideInstanceState(sighting: Sighting): InstanceState {
     return findOpenMirror(only, sighting) ?? { kind: 'running', hasRuntime: only.hasRuntime !== false };
   if (job !== undefined)
     return { kind: 'busy', because: `job ${job} works on it`, job, isAbsent: isMissed(sighting) };
+  const stop = sighting.endedByJob?.stop;
+  if (stop !== undefined) return { kind: 'user-down', job: stop };
   if (isAtHome && only.activity === 'paused')
     return { kind: 'paused', because: `QEMU on ${only.node} has stopped it, with the status ${only.detail}` };
   return findMissingAnswer(sighting, owners) ?? decideByAnswers(sighting, owners);
@@ -120,6 +124,16 @@ function findMissingAnswer(sighting: Sighting, owners: readonly Guest[]): Instan
   return undefined;
 }
 
+/** The primary node counts also for an instance that is marked as down: `shutdown --ignore-offline` stops nothing. */
+export function listUnseenNodes(sighting: Sighting): readonly string[] {
+  const { instance, guests, unanswered } = sighting;
+  const possible = listPossibleNodes(
+    sighting,
+    guests.filter((guest) => !isLeftover(guest)),
+  );
+  return unanswered.filter((node) => node === instance.primary || possible.includes(node));
+}
+
 /**
  * Returns the nodes whose answers are needed. Only a migration takes a guest to another node behind Ganeti's back.
  * Without a trace of one, a node that is switched off must not hold up all failovers.
@@ -175,7 +189,7 @@ function canAdopt(node: string, { instance: { template, secondaries }, offline }
   return template !== 'drbd' || secondaries.includes(node);
 }
 
-function decideWithoutGuest({ instance, answers, missing }: Sighting): InstanceState {
+function decideWithoutGuest({ instance, answers, missing, endedByJob }: Sighting): InstanceState {
   const { name, primary, secondaries, adminState } = instance;
   if (adminState !== 'up') return { kind: 'stopped' };
   const answer = answers.get(primary);
@@ -187,6 +201,8 @@ function decideWithoutGuest({ instance, answers, missing }: Sighting): InstanceS
       because: `it does not run, and ${primary} cannot tell whether its user shut it down`,
     };
   if (answer.userDown.has(name)) return { kind: 'user-down' };
+  if (answer.poweredOff?.includes(name) && endedByJob === undefined)
+    return { kind: 'down', isPoweredOff: true };
   const waitsFor = secondaries.find((node) => missing.includes(node));
   return waitsFor === undefined ? { kind: 'down' } : { kind: 'down', waitsFor };
 }

@@ -2,7 +2,7 @@
 
 import type { GanetiFacts, Snapshot } from '../../cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { GanetiLock, JobFilter } from '../../ganeti/queries.ts';
+import type { JobFilter } from '../../ganeti/queries.ts';
 import type { JobPurpose, LogEntry } from '../../state/event-log.ts';
 
 /** A job of ganeti-ha that has not ended according to the event log. */
@@ -199,20 +199,6 @@ export function overdueJobs(
       return isOverdue && !members.has(node) ? [{ job: id, node, status, sinceMs }] : [];
     }),
   );
-}
-
-/** Returns the jobs that own a lock for which this job waits, with the names of these locks. */
-export function findBlockers(
-  job: number,
-  locks: readonly GanetiLock[],
-): ReadonlyMap<number, readonly string[]> {
-  const blockers = new Map<number, readonly string[]>();
-  for (const { name, owners, waiting } of locks) {
-    if (!waiting.includes(job)) continue;
-    for (const owner of owners)
-      if (owner !== job) blockers.set(owner, [...(blockers.get(owner) ?? []), name]);
-  }
-  return blockers;
 }
 
 /**

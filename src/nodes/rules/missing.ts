@@ -20,19 +20,22 @@ export interface MissingNode {
   readonly delayMs: number;
 }
 
-/** `fenceAfterMs`: from the cluster tag. Without it, a node that was shut down cleanly may stay away for ever. */
+/**
+ * `fenceAfterMs`: from the cluster tag. Without it, a node that was shut down cleanly may stay away for ever. An offline
+ * node needs its proof only while instances wait for it, and only with that tag.
+ */
 export function listMissingNodes(
   states: readonly ObservedNodeState[],
   { offlineNodes }: Pick<Ssconf, 'offlineNodes'>,
   fenceAfterMs: number | undefined,
+  isAwaited: (node: string) => boolean = () => false,
 ): readonly MissingNode[] {
   return states.flatMap(({ node, state, reasons }): MissingNode | [] => {
-    if (offlineNodes.includes(node)) return [];
-    if (reasons.some(({ rule }) => rule === 'fencing-not-observed'))
-      return { node, cause: 'unproven', delayMs: 0 };
-    return state === 'left' && fenceAfterMs !== undefined
-      ? { node, cause: 'left', delayMs: fenceAfterMs }
-      : [];
+    const isUnproven = reasons.some(({ rule }) => rule === 'fencing-not-observed');
+    if (!isUnproven && state !== 'left') return [];
+    if (offlineNodes.includes(node) && (fenceAfterMs === undefined || !isAwaited(node))) return [];
+    if (isUnproven) return { node, cause: 'unproven', delayMs: 0 };
+    return fenceAfterMs === undefined ? [] : { node, cause: 'left', delayMs: fenceAfterMs };
   });
 }
 

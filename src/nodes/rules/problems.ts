@@ -60,7 +60,8 @@ export function listNodeProblems(snapshot: Snapshot, plan: Plan): readonly Probl
     if (isOffline && tagsOf(node, snapshot).includes(rehearsalTag)) return [];
     if (state === 'member') return isOffline ? describeRejoined(node, decision, snapshot) : [];
     if (isOffline) {
-      const text = `${node} is down, and offline in Ganeti. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back ${node}`;
+      const found = state === 'fenced' ? 'is down' : 'is not in the cluster';
+      const text = `${node} ${found}, and offline in Ganeti. Repair it, switch it on, and run on the master: gnt-ha readmit --bring-back ${node}`;
       return findReportedFault(node, snapshot) ?? { code: 'GNH376', node, text, isPublic: true };
     }
     if (state === 'left') {

@@ -84,6 +84,7 @@ interface Room {
   readonly name: string;
   readonly group: string;
   readonly free: { memory: number; disk: number } | undefined;
+  readonly isLocked?: boolean | undefined;
   instances: number;
 }
 
@@ -192,7 +193,13 @@ class Placer {
     const fitting = open.filter(
       ({ room: { free } }) => free && free.memory >= need.memory && free.disk >= need.disk,
     );
-    const best = selectBest(fitting, need, this.#facts.advice?.get(instance));
+    // The guest is down meanwhile. Scenario: `a-failover-avoids-a-node-that-a-long-job-has-locked`.
+    const unlocked = fitting.filter(({ room }) => move !== 'cold' || room.isLocked !== true);
+    const best = selectBest(
+      unlocked.length > 0 ? unlocked : fitting,
+      need,
+      this.#facts.advice?.get(instance),
+    );
     if (best !== undefined) return best;
     const unreported = open.filter(({ room }) => room.free === undefined);
     if (unreported[0] !== undefined && !isCopied)

@@ -166,7 +166,10 @@ export function findRunningWork(instanceCase: InstanceCase): Wait | undefined {
   const [pending] = listPendingRepairs(instanceCase.records).flatMap(
     (repair) => findPendingJob(repair, instanceCase) ?? [],
   );
-  const [job] = jobs;
+  const { diagnosis, instance } = instanceCase;
+  const goesFirst =
+    diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && instance.observed.state.kind === 'down';
+  const job = jobs.find(({ isStandingBy }) => !(goesFirst && isStandingBy));
   if (pending !== undefined || job === undefined) return pending;
   if (job.isCare === true) return waitForJobs(`job ${job.id} of ganeti-ha works on it`);
   return job.repair === undefined

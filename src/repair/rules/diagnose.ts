@@ -70,7 +70,8 @@ const STATE_TEXTS: Readonly<Record<RepairNodeState, string>> = {
 };
 
 /** Finds out what is wrong with an instance and how to repair it. Policy is not considered here. */
-export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagnosis {
+export function diagnose(instance: RepairInstance, given: InstanceNodes): Diagnosis {
+  const nodes = giveUpRetiredSecondary(given);
   const { primary, secondary } = nodes;
   if (primary === undefined) return blockUnlistedNode('primary', instance.primary);
   const isMirrored = instance.template === 'drbd';
@@ -81,6 +82,14 @@ export function diagnose(instance: RepairInstance, nodes: InstanceNodes): Diagno
   const isStart = diagnosis.kind === 'broken' && diagnosis.step === 'start';
   if (isStart) return { ...diagnosis, escape: findEscape(instance, nodes) };
   return findNodeOff(diagnosis, nodes) ?? diagnosis;
+}
+
+/** No guest runs on a secondary node. So while the primary node is up, a start or a new mirror needs no proof of a death. */
+function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
+  const { primary, secondary } = nodes;
+  if (secondary?.isRetired !== true || (primary?.state !== 'online' && primary?.state !== 'drained'))
+    return nodes;
+  return { ...nodes, secondary: { ...secondary, state: 'offline', because: 'it does not answer' } };
 }
 
 /** How an instance that is down can leave a primary node that runs. */

@@ -1,5 +1,6 @@
 // The state of a node for repairs, from Ganeti's flags, Pacemaker and its answer on the network.
 
+import { adviseProof, isDead } from '../../cluster/rules/dead.ts';
 import { isUnproven, type ObservedNodeState, type StateRule } from '../../cluster/rules/node-state.ts';
 import type { NetworkAnswer } from '../../cluster/rules/snapshot.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
@@ -13,7 +14,7 @@ import type { RepairNode, RepairNodeState } from '../facts.ts';
 type Liveness = 'running' | 'down' | 'no-reply' | 'not-asked';
 
 /**
- * The offline flag alone does not prove that a node is down. It counts only if the node is fenced or does not answer.
+ * The offline flag alone does not prove that a node is down. It counts only if `isDead` says so.
  * Without the flag, a node that is not running is `unknown`: it may still be marked offline.
  */
 export function deriveNodeState(
@@ -34,14 +35,17 @@ interface LivenessEvidence {
   readonly needsFencingProof: boolean;
   /** The node's own answer on the network. Undefined if it was not asked. */
   readonly answer: NetworkAnswer | undefined;
+  readonly pacemakerName?: string | undefined;
 }
 
 /** Combines Ganeti's flags, the node state by Pacemaker, and the node's answer on the network. */
 export function toRepairNode(node: ConfiguredNode, evidence: LivenessEvidence): RepairNode {
-  const { life, because } = findLiveness(node, evidence);
+  const { life, because, isSilent } = findLiveness(node, evidence);
   const { name, group, tags } = node;
   const isFenced = life === 'down' && !node.offline;
-  return { name, group, state: deriveNodeState(node, life), because, tags, ...(isFenced && { isFenced }) };
+  const isRetired = isSilent === true && evidence.state !== undefined && !isUnproven(evidence.state);
+  const flags = { ...(isFenced && { isFenced }), ...(isRetired && { isRetired }) };
+  return { name, group, state: deriveNodeState(node, life), because, tags, ...flags };
 }
 
 /**
@@ -54,6 +58,11 @@ export function isNodeQueryNeeded(
   state: ObservedNodeState | undefined,
 ): boolean {
   return offline && state?.state !== 'member';
+}
+
+/** A member that has not begun to shut down. */
+export function isStaying(state: ObservedNodeState | undefined): boolean {
+  return state?.state === 'member' && !state.reasons.some(({ rule }) => rule === 'shutting-down');
 }
 
 /** Returns why an instance that is down must not be started on this node now. Undefined if it may. */
@@ -77,8 +86,6 @@ const NOT_IN_PACEMAKER_RULES: ReadonlySet<StateRule> = new Set([
   'not-a-cluster-node',
 ]);
 
-const CONFIRM = 'if you know that it is off, run: pcs stonith confirm NODE';
-
 /**
  * Whether a cluster member is missing. It may be marked offline soon, so until then its instances do not count as
  * healthy.
@@ -89,9 +96,9 @@ function isMemberMissing(state: ObservedNodeState | undefined): boolean {
 }
 
 function findLiveness(
-  { offline }: ConfiguredNode,
-  { state, needsFencingProof, answer }: LivenessEvidence,
-): { readonly life: Liveness; readonly because: string } {
+  { name, offline }: ConfiguredNode,
+  { state, needsFencingProof, answer, pacemakerName }: LivenessEvidence,
+): { readonly life: Liveness; readonly because: string; readonly isSilent?: true } {
   const stateText = state?.reasons[0]?.text ?? 'Pacemaker reports nothing about it';
   const nodeState = state?.state;
   if (nodeState === 'member') return { life: 'running', because: stateText };
@@ -105,9 +112,11 @@ function findLiveness(
   // An answer without the cluster's certificate counts too. Without proof that the node is down, it may be the node
   // itself, which hangs.
   if (answer.answers !== false) return { life: 'running', because: answer.what };
-  // The administrator who marked this node offline may be wrong. An isolated node still runs its instances and can
-  // rejoin at any time.
-  if (needsFencingProof && state !== undefined && isUnproven(state))
-    return { life: 'not-asked', because: `${stateText}; ${CONFIRM}` };
-  return { life: 'no-reply', because: answer.what };
+  return isDead({ state, isOffline: offline, needsFencingProof })
+    ? { life: 'no-reply', because: answer.what }
+    : {
+        life: 'not-asked',
+        because: `it is offline in Ganeti, but not fenced, so its guests may still run. ${adviseProof(pacemakerName ?? name)}`,
+        isSilent: true,
+      };
 }

@@ -2,7 +2,7 @@
 
 import { formatTime } from '../../env/format.ts';
 import type { InstanceState } from '../../instances/facts.ts';
-import { formatStopCopy, isObservedHealthy } from '../../instances/rules/health.ts';
+import { describeState, formatStopCopy, isObservedHealthy } from '../../instances/rules/health.ts';
 import { readOldCopies } from '../../instances/rules/mirror.ts';
 import {
   type BlockReason,
@@ -61,20 +61,13 @@ function diagnoseByState(
     case 'paused':
       return expected.kind === 'broken' ? expected : block('not-running', state.because);
     case 'user-down':
-      if (expected.kind === 'healthy') return { kind: 'healthy', because: 'its user has shut it down' };
-      // Ganeti would start it on the other node.
-      return isMove(expected)
-        ? block(
-            'user-down',
-            `${expected.because}; first ganeti-watcher must record that its user shut it down`,
-          )
-        : expected;
+      return diagnoseUserDown(expected, instance, state);
     case 'down': {
       // A move from a drained node would start it, too. The pause does not hold up the failovers of a dead node.
       const isHeld = primary.state !== 'offline' && primary.noStart?.kind === 'watcher-paused';
       return isMove(expected) && !isHeld
         ? checkCopy(expected, instance, primary)
-        : diagnoseDown(expected, primary, state.waitsFor);
+        : diagnoseDown(expected, primary, state);
     }
     case 'stopped':
     case 'running':
@@ -110,15 +103,35 @@ function isMove(diagnosis: Diagnosis): boolean {
   return diagnosis.kind === 'broken' && diagnosis.step !== 'replace-secondary';
 }
 
+/** Ganeti would start it on the other node, because its admin state is `up`. */
+function diagnoseUserDown(
+  expected: Diagnosis,
+  { name }: RepairInstance,
+  state: Extract<InstanceState, { kind: 'user-down' }>,
+): Diagnosis {
+  if (expected.kind === 'healthy') return { kind: 'healthy', because: describeState(state) };
+  const why =
+    state.job === undefined
+      ? 'first ganeti-watcher must record that its user shut it down'
+      : `it is not moved, because ${describeState(state)}. To have it moved: gnt-instance shutdown --ignore-offline ${name}`;
+  return isMove(expected) ? block('user-down', `${expected.because}; ${why}`) : expected;
+}
+
 /** It is started before it gets a new secondary, because copying its disks may take hours. */
 function diagnoseDown(
   expected: Diagnosis,
   { name, noStart }: RepairNode,
-  waitsFor: string | undefined,
+  { waitsFor, isPoweredOff }: Extract<InstanceState, { kind: 'down' }>,
 ): Diagnosis {
   const found = `it should run on ${name}, but runs on no node`;
   if (noStart !== undefined)
     return block('not-running', `${found}; it is not started, because ${noStart.because}`);
+  // Scenario: `a-guest-that-got-the-power-button-waits-for-the-reboot-of-its-node`.
+  if (isPoweredOff)
+    return block(
+      'not-running',
+      `${found}; it was powered off, and has not crashed. So it starts only after a reboot of ${name}, by ganeti-watcher, or by gnt-instance startup`,
+    );
   // Three starts would fail, and end the repair. Scenario: `a-killed-guest-waits-for-its-secondary-node`.
   if (waitsFor !== undefined)
     return block('not-running', `${found}; first its secondary node ${waitsFor} must answer, or be offline`);

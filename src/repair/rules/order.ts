@@ -36,8 +36,11 @@ export function orderUrgentSteps<Step extends UrgentStep>(
 ): readonly PriorityClass<Step>[] {
   if (steps.length === 0) return [];
   const importanceOf = createImportanceLookup(facts);
+  // A DRBD instance cannot avoid a locked node. The others must not wait with it.
+  const isHeld = ({ secondary = '' }: RepairInstance): boolean =>
+    facts.nodes.get(secondary)?.isLocked === true;
   const rank = (instance: RepairInstance): number =>
-    instance.adminState === 'up' ? importanceOf(instance, undefined).priority : -1;
+    instance.adminState === 'up' && !isHeld(instance) ? importanceOf(instance, undefined).priority : -1;
   const underWay = listRecentJobs(facts).map(({ id, instance }) => ({ id, rank: rank(instance) }));
   return [...Map.groupBy(steps, ({ instance }) => rank(instance))]
     .sort(([left], [right]) => right - left)

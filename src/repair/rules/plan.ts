@@ -12,6 +12,7 @@ import type {
   RepairPlan,
   StepKind,
   TagChange,
+  Wait,
 } from '../facts.ts';
 import { RunningRepairs, readRepairTagState } from '../tags.ts';
 import {
@@ -52,6 +53,7 @@ interface DecidedCase {
 function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): readonly InstanceDecision[] {
   const placements = placeAll(toPlacementFacts(facts), listRequests(cases, facts));
   const underWay = countRunning(cases, facts);
+  const findCleanup = createCleanupLookup(facts);
   return cases.map(({ instanceCase: { instance }, decided }) => {
     const { action, state, because } = decided;
     const fit = placements.get(instance.name);
@@ -64,7 +66,9 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
     const nodes = [...findNodesUnderLoad(instance, facts.nodes), ...(target === undefined ? [] : [target])];
     // All failovers and starts are submitted at once, so that Ganeti can start the next one without another pass. Ganeti itself
     // enforces their limits.
-    const limitWait = isUrgent(action.step) ? underWay.forbidden() : underWay.full(nodes);
+    const limitWait = isUrgent(action.step)
+      ? underWay.forbidden()
+      : (findCleanup(nodes) ?? underWay.full(nodes));
     if (limitWait !== undefined)
       return waitFor(state, { ...limitWait, because: `${because}; it waits: ${limitWait.because}` });
     if (!isUrgent(action.step)) underWay.add(nodes);
@@ -74,6 +78,15 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
     const told = `${because}; nothing fits better, although ${describeBroken(broken)}`;
     return { ...decided, because: told, action: { ...action, target, broken } };
   });
+}
+
+/** The cleanup of an interrupted migration needs the locks of its nodes. Another migration would keep them for minutes. */
+function createCleanupLookup({ instances }: RepairFacts): (nodes: readonly string[]) => Wait | undefined {
+  const interrupted = instances.filter(({ observed }) => observed.state.kind === 'interrupted');
+  return (nodes) => {
+    const first = interrupted.find((instance) => listOwnNodes(instance).some((node) => nodes.includes(node)));
+    return first && { wait: 'limit-node', because: `first the migration of ${first.name} is cleaned up` };
+  };
 }
 
 /** This pass only announces the repair. */

@@ -17,6 +17,7 @@ import {
 } from '../facts.ts';
 import {
   CLUSTER,
+  KEEP_EXPORTS,
   LIMIT_TAGS,
   limitsFromTags,
   listTaggedObjects,
@@ -129,7 +130,9 @@ function findOwnTagWarning(on: PolicySource, tag: string): string | undefined {
   if (!tag.startsWith(OWN_PREFIX) || tag.startsWith(PRIORITY) || tag === PREFER_AVAILABILITY)
     return undefined;
   const isClusterTag =
-    tag === REPAIR_OFF || Object.values(LIMIT_TAGS).some((prefix) => tag.startsWith(prefix));
+    tag === REPAIR_OFF ||
+    tag === KEEP_EXPORTS ||
+    Object.values(LIMIT_TAGS).some((prefix) => tag.startsWith(prefix));
   const isKnown =
     isClusterTag ||
     tag === UNPROTECTED ||

@@ -21,6 +21,7 @@ export const RISKS = {
   'no-room': 'no other node has room for it',
   'node-lacks': 'its next node lacks a bridge, a file or its storage',
   'repairs-stopped': 'no repair may start',
+  'backup-runs': 'a backup locks all nodes, and may not be ended',
   blocked: 'its repair is blocked',
   unknown: 'a node has not answered',
 } as const;
@@ -116,6 +117,7 @@ function findRisk(
   if (action.kind === 'tag' && state === 'needs-repair-allowed') return 'no-room';
   if (action.kind === 'wait' && action.wait === 'no-resources') return 'no-room';
   if (action.kind !== 'repair' || action.step !== 'failover') return 'blocked';
+  if (facts.hasLastingExport === true) return 'backup-runs';
   return observed.state.kind === 'unknown' || observed.mirror === 'unknown' ? 'unknown' : undefined;
 }
 

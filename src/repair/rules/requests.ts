@@ -11,6 +11,7 @@ export function toPlacementFacts({ nodes, freeResources, layout, advice }: Repai
       group,
       free: freeResources?.get(name),
       instances: nodes.get(name)?.instances ?? 0,
+      isLocked: nodes.get(name)?.isLocked,
     })),
   );
   return { targets, layout, advice };

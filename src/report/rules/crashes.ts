@@ -52,7 +52,8 @@ export function followGuests(
     if (kind === 'busy') seen.set(name, last);
     // ganeti-watcher may be faster than the next round. Scenario: `a-crash-counts-although-the-watcher-was-faster`.
     const isReplaced = kind === 'running' && pid !== undefined && last.pid !== undefined && pid !== last.pid;
-    if (kind === 'down' || isReplaced) ended.push({ ...last, instance: name, isReplaced });
+    if ((observed.state.kind === 'down' && observed.state.isPoweredOff !== true) || isReplaced)
+      ended.push({ ...last, instance: name, isReplaced });
   }
   return { seen, ended };
 }

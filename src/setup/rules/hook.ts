@@ -1,10 +1,8 @@
 // Decides what Ganeti's hooks refuse before a node changes, and what they advise afterwards.
 
+import { FORCE_REASON } from '../../ganeti/conditions.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
-
-/** With this text as its `--reason`, a command of Ganeti is never refused. */
-export const FORCE_REASON = 'ha-force';
 
 /** What a job does to a node. `demote`: the node is no master candidate afterwards. */
 export type NodeChange = 'offline' | 'demote' | 'remove';

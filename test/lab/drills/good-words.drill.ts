@@ -71,13 +71,13 @@ const TROUBLES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
     await lab.exec('h2', [DAEMON_UTIL, 'start', 'ganeti-noded']);
     await waitForWords(lab, ALL_WELL, 120_000);
   },
-  'a crashed instance whose backup waits in the queue is told with that job': async (lab) => {
-    await holdJobs(lab, 'h1', 'OP_BACKUP_EXPORT');
-    const { stdout } = await lab.exec('h1', 'gnt-backup export --submit --print-jobid -n h1 web');
+  'a crashed instance whose reboot waits in the queue is told with that job': async (lab) => {
+    await holdJobs(lab, 'h1', 'OP_INSTANCE_REBOOT');
+    const { stdout } = await lab.exec('h1', 'gnt-instance reboot --submit --print-jobid web');
     const job = Number.parseInt(stdout, 10);
     await lab.exec('h3', 'rm /run/ganeti/fake-hypervisor/web*');
     await waitForWords(lab, /^acting /, KNOWN_MS);
-    const problem = `GNH433 web\\S* has not been seen running since .*job ${job} \\(OP_BACKUP_EXPORT`;
+    const problem = `GNH433 web\\S* has not been seen running since .*job ${job} \\(OP_INSTANCE_REBOOT`;
     await waitForWords(lab, new RegExp(`^degraded .*${problem}`), 150_000);
     await waitForMessage(lab, new RegExp(problem));
     await lab.exec('h1', `gnt-job cancel ${job}`);

@@ -48,10 +48,8 @@ export function lockImages(lab: Lab): void {
 
 /** The guest switches itself off, as if its user had typed `poweroff`. Returns when it runs nowhere. */
 export async function shutDownFromInside(lab: Lab, name: string): Promise<void> {
-  // As docs/crashes.md advises. A new ganeti-kvmd connects to all guests (src/Ganeti/Kvmd.hs, recapDir).
+  // If ganeti-kvmd has missed the guest, the next pass of the maintenance daemon mends that.
   for (const host of Object.keys(await qemuStates(lab, name))) {
-    for (const action of ['stop', 'start'])
-      await lab.exec(host, ['/usr/lib/ganeti/daemon-util', action, 'ganeti-kvmd']);
     const count = `grep -c '/${name}[.][^/]*kvmd$' /proc/net/unix`;
     const isWatched = async () => Number((await lab.exec(host, count)).stdout) > 1;
     await lab.waitFor(`ganeti-kvmd connected to ${name}`, isWatched, 20_000);

@@ -91,6 +91,7 @@ interface GuestActions {
   /** On all hosts. */
   killJobs(): void;
   shutDownFromInside(name: string): void;
+  pressPowerButton(name: string): void;
   /** QEMU stops the guest, as after an error of its disk. */
   pauseGuest(name: string): void;
 }
@@ -216,6 +217,10 @@ function guestActions(ganeti: Ganeti): GuestActions {
     killJobs: () => ganeti.hosts.forEach(killJobs),
     killGuest: whereItRuns((ganetiHost, name) => killGuest(ganeti, ganetiHost, name, 'is killed')),
     shutDownFromInside: whereItRuns((ganetiHost, name) => shutDownFromInside(ganeti, ganetiHost, name)),
+    pressPowerButton: whereItRuns((ganetiHost, name) => {
+      killGuest(ganeti, ganetiHost, name, 'is powered off');
+      ganetiHost.poweredOff.add(name);
+    }),
     pauseGuest: whereItRuns((_, __, qemu) => {
       qemu.status = 'io-error';
     }),

@@ -11,6 +11,8 @@ export interface Configuration {
   readonly instances: Readonly<Record<string, InstanceEntry>>;
   /** Key: uuid. All nodes belong to the first group. */
   readonly nodegroups: Readonly<Record<string, GroupEntry>>;
+  /** Job filters that pause an opcode. Key: uuid. Value: the id of the opcode. */
+  readonly filters?: Readonly<Record<string, string>>;
 }
 
 interface ClusterEntry {

@@ -1,7 +1,7 @@
 // Puts the simulated Ganeti together, and installs it on the hosts.
 
 import type { Env, Outcome } from '../../../src/env/env.ts';
-import { CONDITION_HOOKS } from '../../../src/ganeti/conditions.ts';
+import { GATE_HOOKS } from '../../../src/ganeti/conditions.ts';
 import { runMaintenanceDaemon } from '../../../src/maintd/daemon.ts';
 import type { SimHost, World } from '../world/world.ts';
 import { administrator, type SimGaneti } from './administrator.ts';
@@ -141,6 +141,8 @@ function makeHost(host: SimHost): GanetiHost {
     guests: new Map(),
     runtimes: new Set(),
     userDown: new Set(),
+    poweredOff: new Set(),
+    backups: new Set(),
     drbd: new Set(),
     copies: new Map(),
     calls: new Set(),
@@ -155,7 +157,7 @@ function install(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configuration):
   for (const program of ['gnt-cluster', 'ganeti-noded', 'ganeti-mond']) {
     disk.put(`/usr/sbin/${program}`, '', { mode: 0o755 });
   }
-  for (const hook of CONDITION_HOOKS) disk.put(`/etc/ganeti/hooks/${hook}.d/ganeti-ha`, '', { mode: 0o755 });
+  for (const hook of GATE_HOOKS) disk.put(`/etc/ganeti/hooks/${hook}.d/ganeti-ha`, '', { mode: 0o755 });
   disk.put(`${DATA_DIR}/hmac.key`, KEY, { base64: true, mode: 0o440 });
   disk.put(`${DATA_DIR}/server.pem`, 'server certificate\n', { mode: 0o440 });
   disk.put(`${DATA_DIR}/client.pem`, `certificate of ${ganetiName}\n`, { mode: 0o440 });

@@ -31,6 +31,7 @@ export function startGuest(ganeti: Ganeti, ganetiHost: GanetiHost, { name }: Ins
   ganetiHost.guests.set(name, qemu);
   ganetiHost.runtimes.add(name);
   ganetiHost.userDown.delete(name);
+  ganetiHost.poweredOff.delete(name);
   runGuest(ganeti, ganetiHost, name, qemu);
 }
 
@@ -73,6 +74,7 @@ export function stopGuest(ganeti: Ganeti, ganetiHost: GanetiHost, name: string):
   killGuest(ganeti, ganetiHost, name, 'is stopped here');
   ganetiHost.runtimes.delete(name);
   ganetiHost.userDown.delete(name);
+  ganetiHost.poweredOff.delete(name);
 }
 
 /** Ends the process, and leaves its files. `how` is for the log, if the guest ran in this process. */
@@ -92,7 +94,14 @@ export function shutDownFromInside(ganeti: Ganeti, ganetiHost: GanetiHost, name:
 /** Ends all processes of a host that has lost its power. Their peers hear nothing. */
 export function endGuests(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   for (const name of [...ganetiHost.guests.keys()]) killGuest(ganeti, ganetiHost, name, 'dies with its host');
-  for (const inRun of [ganetiHost.runtimes, ganetiHost.userDown, ganetiHost.drbd]) inRun.clear();
+  for (const inRun of [
+    ganetiHost.runtimes,
+    ganetiHost.userDown,
+    ganetiHost.poweredOff,
+    ganetiHost.backups,
+    ganetiHost.drbd,
+  ])
+    inRun.clear();
 }
 
 /** QMP's `cont`, with which Ganeti's abort wakes the source. QEMU does not ask whether the guest has moved on. */

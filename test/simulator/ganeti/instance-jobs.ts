@@ -1,7 +1,9 @@
 // The opcodes that change instances, such as the replacement of disks. Migrations are in migration-jobs.ts.
 
 import { CONDITIONS } from '../../../src/ganeti/conditions.ts';
+import { exportInstance } from './backup.ts';
 import { type InstanceEntry, withInstance } from './config.ts';
+import { passGate } from './gate.ts';
 import { stopGuest } from './guests.ts';
 import {
   allocate,
@@ -54,6 +56,7 @@ async function moveInstance(operation: Operation): Promise<null> {
   checkVmCapable(operation, target);
   const isUp = entry.admin_state === 'up';
   if (isUp) await checkMemory(operation, target, entry, 'failing over instance');
+  await passGate(operation, entry);
   await callOrFail(operation, source, `Could not shutdown instance ${name} on node ${source}`, (ganetiHost) =>
     stopGuest(ganeti, ganetiHost, name),
   );
@@ -86,6 +89,7 @@ async function setPrimaryNode(operation: Operation): Promise<null> {
   if (target !== source && found.kind === 'ok' && found.value)
     throw prerequisiteError(`Instance is still running on ${source}`, 'wrong_state');
   checkCondition(operation, CONDITIONS.isPrimaryOffline, nodeEntryOf(operation, source).offline);
+  await passGate(operation, entry);
   await operation.save(withInstance(config(), { ...entry, primary_node: target }, now()));
   return null;
 }
@@ -225,6 +229,17 @@ async function activateDisks(operation: Operation): Promise<null> {
   return null;
 }
 
+async function reboot(operation: Operation): Promise<null> {
+  const entry = instanceOf(operation);
+  const { name, primary_node: primary } = entry;
+  checkOnline(operation, primary);
+  await passGate(operation, entry);
+  await callOrFail(operation, primary, 'Could not reboot instance', (to) =>
+    stopGuest(operation.ganeti, to, name),
+  );
+  return await startInstance(operation);
+}
+
 const INSTALL_MS = 500;
 
 /** Runs the operating system's create script on the existing disks. The old data is lost. */
@@ -272,6 +287,8 @@ export function instanceOpcode(opId: string): ((operation: Operation) => Promise
 }
 
 const OPCODES: Readonly<Record<string, (operation: Operation) => Promise<unknown>>> = {
+  OP_BACKUP_EXPORT: exportInstance,
+  OP_INSTANCE_REBOOT: reboot,
   OP_INSTANCE_FAILOVER: failover,
   OP_INSTANCE_MIGRATE: migrate,
   OP_INSTANCE_MOVE: moveInstance,

@@ -9,6 +9,7 @@ import {
   type NodeEntry,
   withInstance,
 } from './config.ts';
+import { passGate } from './gate.ts';
 import { startGuest, stopGuest } from './guests.ts';
 import { activateDrbd, findConnectedEnds, settleMirrors } from './mirrors.ts';
 import { callNode, LIMIT_MS, type NodedAnswer } from './network.ts';
@@ -312,6 +313,7 @@ export async function startInstance(operation: Operation): Promise<null> {
     if (!isRunning) await checkMemory(operation, entry.primary_node, entry, 'starting instance');
   }
   checkCondition(operation, CONDITIONS.isUp, entry.admin_state === 'up');
+  await passGate(operation, entry);
   if (entry.admin_state !== 'up' && op.no_remember !== true)
     await operation.save(withInstance(config(), started, now()));
   if (!isPrimaryOffline) await startOnPrimary(operation, started, { needsSecondary: true });
@@ -343,7 +345,7 @@ export async function stopInstance(operation: Operation): Promise<null> {
     if (!(await callOrFail(operation, on, errorText, ({ userDown }) => userDown.has(name))))
       throw prerequisiteError(`Instance '${name}' was not shutdown by the user`, 'wrong_state');
   }
-  if (entry.admin_state === 'up') {
+  if (entry.admin_state === 'up' && op.no_remember !== true) {
     await operation.save(withInstance(config(), { ...entry, admin_state: 'down' }, now()));
   }
   if (!isPrimaryOffline) {
@@ -389,7 +391,9 @@ export async function assembleDisks(
 /** Ganeti records that before it calls the nodes (lib/cmdlib/instance_storage.py). */
 async function markDisks(operation: Operation, name: string, isActive: boolean): Promise<void> {
   const entry = instanceOf(operation, name);
-  if (entry.secondary_node === undefined || entry.disks_active === isActive) return;
+  const isKept =
+    entry.secondary_node !== undefined || isActive || operation.op.OP_ID === 'OP_INSTANCE_SHUTDOWN';
+  if (!isKept || entry.disks_active === isActive) return;
   await operation.save(
     withInstance(operation.config(), { ...entry, disks_active: isActive }, operation.now()),
   );
@@ -398,8 +402,8 @@ async function markDisks(operation: Operation, name: string, isActive: boolean):
 /** Removes the DRBD devices of an instance. A device stays if a process has it open, or its node does not answer. */
 export async function shutDownDisks(operation: Operation, entry: InstanceEntry): Promise<void> {
   const { name, primary_node: primary, secondary_node: secondary } = entry;
-  if (secondary === undefined) return;
   await markDisks(operation, name, false);
+  if (secondary === undefined) return;
   for (const node of [primary, secondary]) {
     await callInstanceNode(operation, node, ({ guests, drbd }) => {
       if (!guests.has(name)) drbd.delete(name);

@@ -6,7 +6,7 @@ import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { type Configuration, masterOf } from './config.ts';
 import { CONNECT_MS, isBlocked, readConfig } from './network.ts';
 import { liveDelayMs, liveNode, lockRows, plainRows, queryRows } from './queries.ts';
-import { addJob, cancelJob, isQueueDrained, setQueueDrained } from './queue.ts';
+import { addJob, cancelJob, isQueueDrained, setFilter, setQueueDrained } from './queue.ts';
 import {
   DATA_DIR,
   type DaemonProcess,
@@ -105,9 +105,12 @@ function changeQueue(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
   method: unknown,
-  [first, second]: readonly unknown[],
+  [first, second, third]: readonly unknown[],
 ): unknown {
   switch (method) {
+    case 'ReplaceFilter':
+    case 'DeleteFilter':
+      return setFilter(ganeti, ganetiHost, String(first), /"OP_ID","(\w+)"/.exec(JSON.stringify(third))?.[1]);
     case 'SubmitJob':
       if (isQueueDrained(ganetiHost)) throw new OpcodeError('GenericError', 'Queue drained');
       return acceptJob(ganeti, ganetiHost, first);

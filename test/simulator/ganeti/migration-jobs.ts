@@ -1,6 +1,7 @@
 // The opcodes for failover and live migration, step by step as in lib/cmdlib/instance_migration.py.
 
 import { INSTANCE_POLICY, type InstanceEntry, withInstance } from './config.ts';
+import { passGate } from './gate.ts';
 import { beginTransfer, killGuest, stopGuest, wakeGuest } from './guests.ts';
 import {
   allocate,
@@ -25,6 +26,7 @@ export async function failover(operation: Operation): Promise<null> {
   const target = await chooseTarget(operation, entry, 'failovers');
   if (entry.admin_state === 'up') await checkMemory(operation, target, entry, 'migrating instance');
   checkNotDrained(operation, target);
+  await passGate(operation, entry);
   if (operation.op.dry_run !== true) await executeFailover(operation, entry, target);
   return null;
 }
@@ -33,6 +35,7 @@ export async function migrate(operation: Operation): Promise<null> {
   const { op } = operation;
   const entry = instanceOf(operation);
   if (op.cleanup === true) {
+    await passGate(operation, entry);
     await cleanUp(operation, entry, await chooseTarget(operation, entry, 'migrations'));
     return null;
   }
@@ -45,6 +48,7 @@ export async function migrate(operation: Operation): Promise<null> {
     ? await callInstanceNode(operation, entry.primary_node, (ganetiHost) => ganetiHost.guests.has(entry.name))
     : undefined;
   if (runs?.kind === 'ok' && runs.value) {
+    await passGate(operation, entry);
     await executeMigration(operation, entry, target);
     return null;
   }
@@ -52,6 +56,7 @@ export async function migrate(operation: Operation): Promise<null> {
     const reason = runs?.kind === 'failed' ? runs.message : `Instance ${entry.name} is not running`;
     throw prerequisiteError(`Can't migrate, please use failover: ${reason}`, 'wrong_state');
   }
+  await passGate(operation, entry);
   await executeFailover(operation, entry, target);
   return null;
 }

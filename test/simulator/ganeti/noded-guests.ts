@@ -50,7 +50,8 @@ export function executeGuestCall(
 
 /** What src/instances/node-hook.ts prints on this host. */
 export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unknown): GuestsReport {
-  const { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port } = Object(vars);
+  const { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port, GANETI_MAINTD_EXPORT: backup } = Object(vars);
+  ganetiHost.backups.delete(backup);
   const addresses = typeof dead === 'string' && port === String(MIGRATION_PORT) ? dead.split(' ') : [];
   const closed = [...ganetiHost.guests].filter(([, { transfer }]) =>
     addresses.includes(transfer?.to.host.address ?? ''),
@@ -67,6 +68,7 @@ export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unkn
         : { transferMs: ganeti.world.clock.now() - qemu.transfer.beganMs }),
       hasRuntime: ganetiHost.runtimes.has(name),
     })),
+    poweredOff: [...ganetiHost.poweredOff],
     userDown: [...ganetiHost.userDown],
     twoPrimaries: listTwoPrimaries(ganeti, ganetiHost),
     ...(dead === undefined ? {} : { closed: closed.length }),

@@ -94,8 +94,12 @@ export function lockRows(
   const nodes = Object.values(config.nodes).map(({ uuid, name }) => ({ key: name, name: `node/${uuid}` }));
   const instances = Object.keys(config.instances).map((name) => `${INSTANCE_LOCK}${name}`);
   const all = [...nodes, ...instances.map((name) => ({ key: name, name }))];
-  return all.flatMap(({ key, name }) => {
-    const owner = locks.get(key);
+  // A job that needs all nodes owns only the lock of the set.
+  const [first, ...others] = nodes.map(({ key }) => locks.get(key));
+  const ofAll = others.length > 1 && others.every((owner) => owner === first) ? first : undefined;
+  return [...all, { key: '', name: 'node/[lockset]' }].flatMap(({ key, name }) => {
+    const isCovered = ofAll !== undefined && name.startsWith('node/');
+    const owner = key === '' ? ofAll : isCovered ? undefined : locks.get(key);
     const waiting = [...pendingLocks].filter(([, names]) => names.includes(key)).map(([id]) => String(id));
     if (owner === undefined && waiting.length === 0) return [];
     return [

@@ -6,7 +6,7 @@ import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import { type Configuration, findNode } from './config.ts';
 import { hasLocalDisks } from './instances.ts';
-import { readConfig } from './network.ts';
+import { commit, readConfig } from './network.ts';
 import { runOpcode } from './opcodes.ts';
 import {
   createTask,
@@ -40,6 +40,8 @@ function locksOf(op: Opcode, config: Configuration): readonly string[] {
     case 'OP_TAGS_DEL':
       if (op.kind === 'instance') return [instanceLock(op.name)];
       return op.kind === 'node' ? full([op.name]) : [];
+    case 'OP_BACKUP_EXPORT':
+      return [instanceLock(op.instance_name), ...all];
     case 'OP_TEST_DELAY':
       return op.no_locks === false && Array.isArray(op.on_nodes) ? full(op.on_nodes) : [];
     default:
@@ -114,6 +116,25 @@ export function setQueueDrained(ganeti: Ganeti, ganetiHost: GanetiHost, isDraine
 export function setLocalDrainFlag(ganeti: Ganeti, { host }: GanetiHost, isDrained: boolean): void {
   const done = isDrained ? host.disk.write(DRAIN_FILE, '') : host.disk.remove(DRAIN_FILE);
   if (done.kind === 'done') ganeti.world.log(host, isDrained ? 'queue drained' : 'queue undrained');
+}
+
+/** Only filters that pause one opcode are simulated. Without an opcode the filter is deleted. */
+export function setFilter(
+  ganeti: Ganeti,
+  ganetiHost: GanetiHost,
+  uuid: string,
+  opId: string | undefined,
+): string {
+  const { memory } = ganetiHost;
+  if (memory === undefined) throw new OpcodeError('GenericError', 'wconfd does not answer');
+  const { [uuid]: _, ...others } = memory.filters ?? {};
+  const filters = opId === undefined ? others : { ...others, [uuid]: opId };
+  commit(ganeti, ganetiHost, { ...memory, serial_no: memory.serial_no + 1, filters });
+  ganeti.world.log(
+    ganetiHost.host,
+    opId === undefined ? 'job filter deleted' : `a job filter pauses ${opId}`,
+  );
+  return uuid;
 }
 
 /** Adds a job to the queue and starts it. Returns the job id. */
@@ -258,6 +279,9 @@ async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
   await task.sleep(JOB_START_MS);
   if (!(await waitForDependencies(ganeti, task, id))) return;
   const ops = ganetiHost.jobs.get(id)?.ops ?? [];
+  const isPaused = ({ OP_ID: opId }: Opcode): boolean =>
+    Object.values(ganetiHost.memory?.filters ?? {}).includes(opId);
+  while (ops.some(isPaused)) await task.sleep(LOCK_POLL_MS);
   for (const [index, op] of ops.entries()) {
     setOpcodeStatus(ganeti, ganetiHost, id, index, 'waiting', null);
     try {
@@ -386,7 +410,7 @@ function wallMs({ world }: Ganeti, { host }: GanetiHost): number {
 
 /** Stores the job on this host and on the other master candidates that are reachable. */
 function storeJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
-  const ops = job.opstatus.map((status) => ({ status }));
+  const ops = job.opstatus.map((status, index) => ({ status, input: { OP_ID: job.ops[index]?.OP_ID } }));
   const text = JSON.stringify({ id: job.id, ops, livelock: livelockOf(job.id) });
   for (const peer of [ganetiHost, ...otherCandidates(ganeti, ganetiHost)]) {
     peer.jobs.set(job.id, job);

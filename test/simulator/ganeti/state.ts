@@ -105,6 +105,10 @@ export interface GanetiHost {
   readonly runtimes: Set<string>;
   /** Instances that their users have shut down here. */
   readonly userDown: Set<string>;
+  /** The instances whose QEMU has ended after the power button. */
+  readonly poweredOff: Set<string>;
+  /** The instances whose backup this host receives now. */
+  readonly backups: Set<string>;
   /** Instances that have a DRBD device here. */
   readonly drbd: Set<string>;
   /** Instance data on the disks of this host, by instance name. It survives a power failure. */

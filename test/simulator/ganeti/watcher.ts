@@ -66,7 +66,7 @@ function planInstanceJobs(ganeti: Ganeti, ganetiHost: GanetiHost): readonly Opco
     if (entry.admin_state !== 'up' || !answers(primary)) return [];
     if (primary.userDown.has(name)) return [{ OP_ID: 'OP_INSTANCE_SHUTDOWN', instance_name: name }];
     // luxid does not list a process without a runtime file (run, 3.0.2).
-    const isListed = ganeti.hosts.some((to) => answers(to) && to.guests.has(name) && to.runtimes.has(name));
+    const isListed = primary.guests.has(name) && primary.runtimes.has(name);
     if (!isListed) return [{ OP_ID: 'OP_INSTANCE_STARTUP', instance_name: name }];
     const isSeparated = answers(secondary) && !secondary.drbd.has(name);
     return isSeparated ? [{ OP_ID: 'OP_INSTANCE_ACTIVATE_DISKS', instance_name: name }] : [];

@@ -24,10 +24,25 @@ export const instanceVerbs: Verbs = {
     },
   },
   'start-instance': instanceVerb('gnt-instance startup', { OP_ID: 'OP_INSTANCE_STARTUP' }),
-  'stop-instance': instanceVerb('gnt-instance shutdown --ignore-offline', {
-    OP_ID: 'OP_INSTANCE_SHUTDOWN',
-    ignore_offline_nodes: true,
-  }),
+  'stop-instance': {
+    usage: 'INSTANCE [no-remember]',
+    description: 'gnt-instance shutdown --ignore-offline',
+    act: ({ ganeti }, [name, option]) => {
+      const options = { ignore_offline_nodes: true, no_remember: option === 'no-remember' };
+      ganeti.submit([
+        { OP_ID: 'OP_INSTANCE_SHUTDOWN', instance_name: findInstance(ganeti, name), ...options },
+      ]);
+    },
+  },
+  'reboot-instance': instanceVerb('gnt-instance reboot', { OP_ID: 'OP_INSTANCE_REBOOT' }),
+  'export-instance': {
+    usage: 'INSTANCE HOST DURATION',
+    description: 'gnt-backup export --long-sleep to this host; the guest is stopped for this time',
+    act: ({ world, ganeti }, [name, host = '', duration = '']) => {
+      const options = { target_node: hostOf(world, host).ganetiName, comment: String(durationOf(duration)) };
+      ganeti.submit([{ OP_ID: 'OP_BACKUP_EXPORT', instance_name: findInstance(ganeti, name), ...options }]);
+    },
+  },
   'migrate-instance': moveVerb('gnt-instance migrate, to this host if one is given', {
     OP_ID: 'OP_INSTANCE_MIGRATE',
   }),
@@ -36,6 +51,10 @@ export const instanceVerbs: Verbs = {
     cleanup: true,
   }),
   'fail-over-instance': moveVerb('gnt-instance failover', { OP_ID: 'OP_INSTANCE_FAILOVER' }),
+  'force-failover': moveVerb('gnt-instance failover --reason=ha-force', {
+    OP_ID: 'OP_INSTANCE_FAILOVER',
+    reason: [['gnt:user', 'ha-force', 0]],
+  }),
   'transfers-take': {
     usage: 'DURATION',
     description: 'live migrations that begin from now on need this time to send the memory; at first 5s',
@@ -54,6 +73,9 @@ export const instanceVerbs: Verbs = {
   ),
   'user-shutdown': guestVerb('the guest switches itself off', (ganeti, name) =>
     ganeti.shutDownFromInside(name),
+  ),
+  'power-button': guestVerb('a script on its node sends system_powerdown', (ganeti, name) =>
+    ganeti.pressPowerButton(name),
   ),
   'starts-fail': forEachHost('HOST…', 'no instance can start there', ({ faults }, { name }) =>
     faults.startsFail.add(name),

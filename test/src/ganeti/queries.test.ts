@@ -4,13 +4,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readOwnershipTags } from '../../../src/ganeti/config.ts';
 import { query } from '../../../src/ganeti/luxi-table.ts';
+import { findBlockers } from '../../../src/ganeti/open-jobs.ts';
 import {
   queryCandidatePoolSize,
   queryConfigValues,
   queryLocks,
   queryNodes,
 } from '../../../src/ganeti/queries.ts';
-import { findBlockers } from '../../../src/nodes/rules/jobs.ts';
 import { isProtocolError, replayed, tableOf } from './scripted-luxid.ts';
 
 const H3 = {

@@ -73,7 +73,9 @@ function decideFor(given: Given): IncidentDecision | undefined {
   const problems = new Map([['h2.lab.test', given.problems ?? []]]);
   const { observation, ...others } = passOf(facts);
   const answers = new Map([['h2.lab.test', given.answer ?? listing()]]);
-  const known = new Map(instances.map(({ name, observed }) => [name, { ...observed, guests: [] }]));
+  const known = new Map(
+    instances.map(({ name, observed }) => [name, { ...observed, guests: [], unseenOn: [] }]),
+  );
   const pass = {
     ...others,
     observation: { ...observation, answers, instances: known },

@@ -1,0 +1,106 @@
+// The gate that anybody's start, failover or migration passes. packaging/instance-hook calls it if there is a doubt.
+
+import { observeForCommand } from '../cluster/observe.ts';
+import { adviseProof } from '../cluster/rules/dead.ts';
+import { requiredEvidence } from '../cluster/rules/settings.ts';
+import type { Env } from '../env/env.ts';
+import { GATE_FILE } from '../env/paths.ts';
+import { ownerLine } from '../env/process.ts';
+import { FORCE_REASON, OLD_COPY_REASON } from '../ganeti/conditions.ts';
+import { findJobProcess, reasonTexts } from '../ganeti/jobs.ts';
+import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { pacemakerNameOf, resolveName } from '../ganeti/names.ts';
+import { queryOpenJobs } from '../ganeti/open-jobs.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { readParameters } from '../ocf/call.ts';
+import { roleConfiguration } from '../pacemaker/cib.ts';
+import { type Membership, type Observation, observeInstances, toMembership } from './observe.ts';
+import { findDanger, isDoubtful, readOperation } from './rules/gate.ts';
+
+/**
+ * Tells the hook for which instances it has to ask the nodes. The first line has the process of the daemon, and the
+ * uptime in seconds at which this observation began. Then follow lines `doubt INSTANCE` and `dead NODE`.
+ */
+export function publishDoubts(
+  env: Env,
+  { cluster, instances, answers, jobs }: Observation,
+  beganMs: number,
+): void {
+  const migrating = new Set(
+    jobs.flatMap((job) =>
+      job.opcodes.includes('OP_INSTANCE_MIGRATE') && !job.isWaiting ? job.instances : [],
+    ),
+  );
+  const doubtful = cluster.instances.filter(({ name, primary }) => {
+    const observed = instances.get(name);
+    return observed === undefined || migrating.has(name) || isDoubtful(observed, primary);
+  });
+  const lines = [
+    `${ownerLine(env).trim()} ${Math.floor(beganMs / 1_000)}`,
+    ...doubtful.map(({ name }) => `doubt ${name}`),
+    ...[...answers].flatMap(([node, { kind }]) => (kind === 'dead' ? [`dead ${node}`] : [])),
+  ];
+  if (env.files.write(GATE_FILE, `${lines.join('\n')}\n`).kind === 'failed') env.files.remove(GATE_FILE);
+}
+
+export type GateAnswer = { readonly kind: 'nothing' } | { readonly kind: 'refusal'; readonly text: string };
+
+const PASS = { kind: 'nothing' } as const;
+
+const LUXI_TIMEOUT_MS = 10_000;
+
+/**
+ * Decides about the opcode that runs on this instance now, under Ganeti's lock. `name`: the full name. It lets the
+ * opcode pass if luxid, Pacemaker or Ganeti's files cannot be used: a broken gate must not keep a guest down.
+ */
+export async function runGate(env: Env, name: string): Promise<GateAnswer> {
+  const result = await withLuxi(env, luxiOptions(LUXI_TIMEOUT_MS), (call) => checkOpcode(env, call, name));
+  return result.kind === 'ok' ? result.value : PASS;
+}
+
+async function checkOpcode(env: Env, call: LuxiCall, name: string): Promise<GateAnswer> {
+  // Ganeti does not tell a hook its job. A job that has lost its process still shows as running.
+  const op = (await queryOpenJobs(call)).findLast(
+    ({ id, running }) =>
+      running?.OP_ID === env.vars.GANETI_OP_CODE &&
+      resolveName(String(running?.instance_name), [name]) !== undefined &&
+      findJobProcess(env, id).kind === 'expected',
+  )?.running;
+  const operation = op && readOperation(op);
+  if (op === undefined || operation === undefined || reasonTexts(op).includes(FORCE_REASON)) return PASS;
+  const membership = await observeMembership(env);
+  if (membership?.view?.answer.kind !== 'ok') return PASS;
+  const { cluster, instances, access } = await observeInstances(call, { env, membership });
+  const [instance, observed] = [cluster.instances.find((known) => known.name === name), instances.get(name)];
+  if (instance === undefined || observed === undefined || access === undefined) return PASS;
+  const isOffline = cluster.nodes.some((node) => node.name === instance.primary && node.offline);
+  const isUnseen = observed.unseenOn.includes(instance.primary);
+  const skipsPrimary =
+    isOffline || op.OP_ID === 'OP_INSTANCE_SET_PARAMS' || (op.ignore_consistency === true && isUnseen);
+  const mayUseOldCopy = reasonTexts(op).includes(OLD_COPY_REASON);
+  const danger = findDanger({
+    ...observed,
+    operation,
+    instance,
+    skipsPrimary,
+    mayUseOldCopy,
+    ignoresMirror: op.ignore_consistency === true,
+  });
+  if (danger === undefined) return PASS;
+  const node = pacemakerNameOf(membership.view.names, danger.unproven ?? '');
+  const remedy = node === undefined ? 'See: gnt-ha repair status' : adviseProof(node);
+  const force = `To do it all the same, add: --reason=${FORCE_REASON}`;
+  return {
+    kind: 'refusal',
+    text: `ganeti-ha: nothing was done with ${name}: ${danger.because}. ${remedy}. ${force}`,
+  };
+}
+
+async function observeMembership(env: Env): Promise<Membership | undefined> {
+  const read = readSsconf(env.files);
+  if (read.kind !== 'ok') return undefined;
+  const { nodeList, clusterTags } = read.ssconf;
+  const [view, role] = await Promise.all([observeForCommand(env, nodeList), roleConfiguration(env)]);
+  const { evidence } = readParameters(role?.nodeParameters ?? {}).parameters;
+  return toMembership(view, requiredEvidence(evidence, clusterTags));
+}

@@ -1,0 +1,102 @@
+// Decides whether an opcode would run a guest twice, or wake old memory or an old DRBD copy.
+
+import { formatTime } from '../../env/format.ts';
+import type { ConfiguredInstance } from '../../ganeti/instances.ts';
+import type { Opcode } from '../../ganeti/opcodes.ts';
+import type { ObservedInstance } from '../facts.ts';
+import { readOldCopies } from './mirror.ts';
+
+/** What an opcode does with the guest. `failover`: it gets another primary node, without its memory. */
+export type Operation = 'start' | 'failover' | 'migrate' | 'cleanup';
+
+/** Undefined if the opcode neither starts nor moves a guest. */
+export function readOperation(op: Opcode): Operation | undefined {
+  if (op.cleanup === true) return 'cleanup';
+  switch (op.OP_ID) {
+    case 'OP_INSTANCE_STARTUP':
+    case 'OP_INSTANCE_REBOOT':
+      return 'start';
+    case 'OP_BACKUP_EXPORT':
+      return op.shutdown === false ? undefined : 'start';
+    case 'OP_INSTANCE_FAILOVER':
+    case 'OP_INSTANCE_MOVE':
+      return 'failover';
+    case 'OP_INSTANCE_SET_PARAMS':
+      return typeof op.pnode === 'string' ? 'failover' : undefined;
+    case 'OP_INSTANCE_MIGRATE':
+      return 'migrate';
+    default:
+      return undefined;
+  }
+}
+
+export interface GateFacts extends Omit<ObservedInstance, 'state'> {
+  readonly operation: Operation;
+  readonly instance: Pick<ConfiguredInstance, 'template' | 'adminState' | 'primary' | 'secondaries' | 'tags'>;
+  /** Ganeti goes on without having stopped the guest on its primary node: that node is offline, or an option says so. */
+  readonly skipsPrimary: boolean;
+  /** The opcode has `--ignore-consistency`. */
+  readonly ignoresMirror: boolean;
+  readonly mayUseOldCopy: boolean;
+}
+
+export interface Danger {
+  /** A clause, without the name of the instance. */
+  readonly because: string;
+  /** The fencing of this node would end the danger. */
+  readonly unproven?: string;
+}
+
+/**
+ * Undefined if the opcode may run. What Ganeti refuses by itself is left to Ganeti.
+ * Scenario: `nobody-starts-a-guest-whose-migration-was-interrupted`.
+ */
+export function findDanger(facts: GateFacts): Danger | undefined {
+  const { operation, instance, guests, unseenOn, skipsPrimary } = facts;
+  if (operation === 'cleanup') return findCleanupDanger(facts);
+  const isHandled = (node: string): boolean =>
+    node === instance.primary && (operation === 'start' || !skipsPrimary);
+  const other = guests.find(({ node, isUnlisted }) => !isHandled(node) || isUnlisted);
+  if (other !== undefined)
+    return { because: `it has a process on ${other.node} (${other.detail}), so it could run twice` };
+  const unproven = unseenOn.find((node) => !isHandled(node));
+  if (unproven !== undefined)
+    return { because: `it may still run on ${unproven}, which does not answer and is not fenced`, unproven };
+  if (operation === 'migrate' && guests.some(({ activity }) => activity === 'sent'))
+    return { because: `its memory on ${instance.primary} is from before an earlier migration` };
+  return findOldCopy(facts);
+}
+
+/** With two processes Ganeti kills the target, and wakes the source (instance_migration.py, _ExecCleanup). */
+function findCleanupDanger({ guests, instance: { primary } }: GateFacts): Danger | undefined {
+  const mayHaveArrived = guests.some(({ node, activity }) =>
+    node === primary ? ['sending', 'sent', 'postcopy'].includes(activity) : activity === 'running',
+  );
+  return guests.length > 1 && mayHaveArrived
+    ? { because: `the cleanup could kill the guest on its new node, and wake its old memory on ${primary}` }
+    : undefined;
+}
+
+/** Ganeti looks at the mirror only while the guest runs on a node that it asks. */
+function findOldCopy(facts: GateFacts): Danger | undefined {
+  const { operation, instance, guests, mirror, mayUseOldCopy, ignoresMirror } = facts;
+  const isConnected = mirror === 'in-sync' || mirror === 'syncing';
+  if (instance.template !== 'drbd' || mayUseOldCopy || isConnected) return undefined;
+  if (guests.length > 0 && !ignoresMirror) return undefined;
+  if (operation !== 'start' && instance.adminState !== 'up') return undefined;
+  const { primaryMs, secondaryMs } = readOldCopies(instance);
+  const [node, sinceMs] =
+    operation === 'start' ? [instance.primary, primaryMs] : [instance.secondaries[0], secondaryMs];
+  if (sinceMs === undefined && (operation === 'start' || mirror !== 'behind')) return undefined;
+  const lag = sinceMs === undefined ? 'may miss writes' : `has no write since ${formatTime(sinceMs)}`;
+  return { because: `it would start on its copy on ${node}, which ${lag}` };
+}
+
+/** Whether `findDanger` could object to an opcode that heeds the primary node, apart from the tags. */
+export function isDoubtful({ guests, unseenOn, mirror }: ObservedInstance, primary: string): boolean {
+  const isOdd = guests.some(
+    ({ node, activity, isUnlisted }) =>
+      node !== primary || isUnlisted || !['running', 'listed', 'paused'].includes(activity),
+  );
+  return isOdd || unseenOn.length > 0 || mirror === 'behind';
+}

@@ -1,0 +1,56 @@
+// What the jobs of an instance say about its guest.
+
+import type { InstanceJob } from '../../ganeti/instances.ts';
+import type { Sighting } from './state.ts';
+
+const MOVE_OPCODES = ['OP_INSTANCE_MIGRATE', 'OP_INSTANCE_FAILOVER', 'OP_INSTANCE_MOVE'];
+
+/**
+ * Only a move that succeeded says where the guest is. A job that Ganeti refused must not hide the migration before it.
+ * Scenario: `a-refused-migration-does-not-hide-the-target-of-the-one-before`.
+ */
+export function findFailedMigration(oldestFirst: readonly InstanceJob[]): Sighting['failedMigration'] {
+  const lastMove = oldestFirst.findLastIndex(
+    ({ status, opcodes }) => status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id)),
+  );
+  const [first, ...later] = oldestFirst.slice(lastMove + 1).filter(isFailedMigration);
+  if (first === undefined) return undefined;
+  return {
+    job: first.id,
+    target: later.every(({ target }) => target === first.target) ? first.target : undefined,
+  };
+}
+
+function isFailedMigration({ status, opcodes, untouched }: InstanceJob): boolean {
+  return status === 'failed' && !untouched && opcodes.includes('OP_INSTANCE_MIGRATE');
+}
+
+/** With these a person decides whether the guest runs. */
+const POWER_OPCODES = [
+  'OP_INSTANCE_STARTUP',
+  'OP_INSTANCE_REBOOT',
+  'OP_INSTANCE_SHUTDOWN',
+  'OP_INSTANCE_REMOVE',
+];
+
+/**
+ * Whether somebody else's job has not begun, and will neither start nor stop the guest for good. Such a job does not
+ * explain why a guest is down. Scenario: `a-backup-that-waits-keeps-no-crashed-guest-down`.
+ */
+export function isStandingBy({ isWaiting, source = '', opcodes, tagsOnly }: InstanceJob): boolean {
+  const decides = opcodes.some((id) => POWER_OPCODES.includes(id) || id === 'OP_INSTANCE_FAILOVER');
+  return isWaiting === true && !tagsOnly && !decides && !source.startsWith('gnt-ha');
+}
+
+/**
+ * Returns the job with which a person has stopped the guest, although its admin state is `up`, as `gnt-cluster epo` does.
+ * Each master candidate has a copy of the jobs. Scenario: `a-shutdown-without-remembering-is-kept-by-the-next-master`.
+ */
+export function findForgottenStop(oldestFirst: readonly InstanceJob[]): number | undefined {
+  const last = oldestFirst.findLast(
+    ({ opcodes, status }) =>
+      status !== 'canceled' &&
+      opcodes.some((id) => POWER_OPCODES.includes(id) || id === 'OP_INSTANCE_FAILOVER'),
+  );
+  return last?.status === 'success' && last.isForgottenStop === true ? last.id : undefined;
+}

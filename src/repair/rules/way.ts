@@ -1,0 +1,155 @@
+// Which jobs are in the way of a recovery, and which of them give way.
+
+import { listSome } from '../../env/format.ts';
+import type { Opcode } from '../../ganeti/opcodes.ts';
+import { findBlockers, listDependencies, type OpenJob } from '../../ganeti/open-jobs.ts';
+import type { GanetiLock } from '../../ganeti/queries.ts';
+import { isAbsent } from '../../instances/rules/health.ts';
+import type { Problem } from '../../ocf/result.ts';
+import type { RepairFacts, Submitted } from '../facts.ts';
+import { KEEP_EXPORTS } from '../tags.ts';
+import { isUrgent } from './jobs.ts';
+
+export const EXPORT = 'OP_BACKUP_EXPORT';
+
+/** It locks all nodes until it ends (lib/cmdlib/backup.py). */
+function isLocalExport(op: Opcode): boolean {
+  return op.OP_ID === EXPORT && op.mode !== 'remote';
+}
+
+/** An export that changes no data. */
+function isBackup(op: Opcode): boolean {
+  return isLocalExport(op) && op.remove_instance !== true && op.zero_free_space !== true;
+}
+
+function mayEnd(op: Opcode, clusterTags: readonly string[]): boolean {
+  return isBackup(op) && !clusterTags.includes(KEEP_EXPORTS);
+}
+
+/** Whether one of these running opcodes would hold up each failover until its end. */
+export function hasLastingExport(running: readonly Opcode[], clusterTags: readonly string[]): boolean {
+  return running.some((op) => isLocalExport(op) && !mayEnd(op, clusterTags));
+}
+
+export interface QueueFacts {
+  readonly jobs: readonly OpenJob[];
+  readonly locks: readonly GanetiLock[];
+  /** How many jobs luxid runs at a time. */
+  readonly slots: number;
+  readonly clusterTags: readonly string[];
+  /** The jobs that work on guests of a dead node. The failover of such a guest is submitted only after their end. */
+  readonly stranded: readonly number[];
+}
+
+/** Such a job can be cancelled without a trace. A guest that is down cannot migrate anyway. */
+function canStepAside({ status, ops }: OpenJob, isOnInstance: boolean): boolean {
+  const [op, ...more] = ops;
+  if (status !== 'waiting' || op === undefined || more.length > 0) return false;
+  return isBackup(op) || (isOnInstance && op.OP_ID === 'OP_INSTANCE_MIGRATE' && op.cleanup !== true);
+}
+
+/** Returns the jobs at the ends of all chains in which this job waits: those that run, or that can step aside. */
+export function listObstacles(id: number, { jobs, locks }: QueueFacts): readonly OpenJob[] {
+  const byId = new Map(jobs.map((job) => [job.id, job]));
+  const reached = new Set([id]);
+  const obstacles = new Set<OpenJob>();
+  for (const next of reached) {
+    const job = byId.get(next);
+    if (job === undefined) continue;
+    if (job.running !== undefined && next !== id) obstacles.add(job);
+    for (const before of listDependencies(job)) reached.add(before);
+    for (const [owner, names] of findBlockers(next, locks)) {
+      const blocker = byId.get(owner);
+      const isOnInstance = next === id && names.some((name) => name.startsWith('instance/'));
+      if (blocker !== undefined && canStepAside(blocker, isOnInstance)) obstacles.add(blocker);
+      else reached.add(owner);
+    }
+  }
+  return [...obstacles];
+}
+
+export interface WayPlan {
+  /** Backups that run, and are ended. */
+  readonly end: readonly OpenJob[];
+  /** Jobs that have not begun, and are cancelled. The backups among them are submitted again. */
+  readonly cancel: readonly OpenJob[];
+}
+
+/**
+ * `recovery`: the unfinished jobs that bring back guests that are down.
+ * Scenarios: `a-backup-is-ended-for-a-failover`, `a-tag-keeps-a-backup-running`.
+ */
+export function planWay(recovery: readonly OpenJob[], facts: QueueFacts): WayPlan {
+  const { jobs, slots, clusterTags, stranded } = facts;
+  const obstacles = [...new Set(recovery.flatMap(({ id }) => listObstacles(id, facts)))];
+  const end = jobs
+    .filter((job) => obstacles.includes(job) || stranded.includes(job.id))
+    .filter(({ running }) => running !== undefined && mayEnd(running, clusterTags));
+  const lacksSlot =
+    recovery.some(({ status }) => status === 'queued') &&
+    jobs.filter(({ status }) => status !== 'queued').length >= slots;
+  // The next backup would take the locks that the last one gives up.
+  const next = end.length > 0 || lacksSlot ? jobs.filter((job) => canStepAside(job, false)) : [];
+  return {
+    end,
+    cancel: [...new Set([...obstacles.filter(({ running }) => running === undefined), ...next])],
+  };
+}
+
+/** Whether this failover waits for the lock of a single node, and could have another target. */
+export function hasOtherWay({ id, ops }: OpenJob, obstacle: OpenJob, { locks }: QueueFacts): boolean {
+  const names = findBlockers(id, locks).get(obstacle.id) ?? [];
+  const isOfOneNode = names.length > 0 && names.every((name) => /^node(-res)?\/\w/.test(name));
+  return isOfOneNode && ops.some(({ target_node: node }) => typeof node === 'string');
+}
+
+/** For a running job that holds up the recovery of these instances. */
+export function describeObstacle({ id, running }: OpenJob, instances: readonly string[]): Problem {
+  const what = [running?.OP_ID, running?.instance_name]
+    .filter((part) => typeof part === 'string')
+    .join(' of ');
+  const remedy =
+    running !== undefined && isBackup(running)
+      ? `To end that backup, remove the cluster tag ${KEEP_EXPORTS} if it is set`
+      : `See: gnt-job info ${id}`;
+  const text = `The recovery of ${listSome(instances)} waits for the locks of job ${id} (${what}). ${remedy}`;
+  return { code: 'GNH346', topic: `job-${id}`, job: id, instances, text };
+}
+
+export interface Recovery extends Pick<QueueFacts, 'stranded'> {
+  /** Our jobs that must end before a guest is back. Value: its instance. */
+  readonly jobs: ReadonlyMap<number, string>;
+}
+
+export const NO_RECOVERY: Recovery = { jobs: new Map(), stranded: [] };
+
+/** What the guests that are down wait for, after a pass. During a pause nothing gives way. */
+export function findRecovery(facts: RepairFacts, submitted: readonly Submitted[]): Recovery {
+  if (facts.stopped !== undefined) return NO_RECOVERY;
+  const absent = facts.instances.filter(
+    ({ adminState, observed }) => adminState === 'up' && isAbsent(observed.state),
+  );
+  const states = new Map(absent.map(({ name, observed }) => [name, observed.state.kind]));
+  const own = [
+    ...facts.jobs.filter(
+      ({ status, repair, isCare }) => status === 'unfinished' && (repair !== undefined || isCare),
+    ),
+    ...submitted.map(({ job, step, on }) => ({ id: job, step, instances: [on.name] })),
+  ];
+  // A start is submitted only after an earlier job has written its tags.
+  const jobs = own.flatMap(({ id, step, instances: [name = ''] }) =>
+    (isUrgent(step) ? states.has(name) : states.get(name) === 'down') ? [[id, name] as const] : [],
+  );
+  const hit = new Set(
+    absent.flatMap(({ name, primary }) => (facts.nodes.get(primary)?.state === 'offline' ? [name] : [])),
+  );
+  const stranded = facts.jobs.flatMap(({ id, status, repair, instances, isStandingBy }) =>
+    status === 'unfinished' &&
+    repair === undefined &&
+    !isStandingBy &&
+    instances.some((name) => hit.has(name))
+      ? [id]
+      : [],
+  );
+  return { jobs: new Map(jobs), stranded };
+}

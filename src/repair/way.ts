@@ -1,0 +1,239 @@
+// Clears the way for the jobs that bring guests back. It runs beside the passes of the maintenance daemon.
+
+import type { Env } from '../env/env.ts';
+import { stackOf } from '../env/format.ts';
+import { cancelJob, isAgentSource, opcodeSource, queryJobOutcomes, submitJob } from '../ganeti/jobs.ts';
+import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
+import { resolveName } from '../ganeti/names.ts';
+import { removeExportOn } from '../ganeti/noded-guests.ts';
+import { type OpenJob, queryOpenJobs } from '../ganeti/open-jobs.ts';
+import { queryLocks } from '../ganeti/queries.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { runGuestsHook } from '../instances/ask-nodes.ts';
+import type { Problem } from '../ocf/result.ts';
+import { noteProblem } from '../state/problems.ts';
+import { logEvents, type RepairPassReport } from './pass.ts';
+import {
+  describeObstacle,
+  EXPORT,
+  findRecovery,
+  hasOtherWay,
+  listObstacles,
+  NO_RECOVERY,
+  planWay,
+  type QueueFacts,
+} from './rules/way.ts';
+
+const INTERVAL_MS = 2_000;
+
+const TIMEOUT_MS = 30_000;
+
+/** Most jobs end sooner. After this time a failover looks for another node, and the job in its way is told. */
+const PATIENCE_MS = 15_000;
+
+/** The job filter that keeps backups in the queue. It always has this id, so each daemon can remove it. */
+const FILTER_ID = '67616e65-7469-4d68-a100-6261636b7570';
+
+/** A recovery that hangs must not stop the backups for good. */
+const MAX_HOLD_MS = 900_000;
+
+export class WayWatch {
+  /** One for each job that holds up a recovery, and stays. */
+  problems: readonly Problem[] = [];
+  readonly #env: Env;
+  #pass: RepairPassReport | undefined;
+  #recovery = NO_RECOVERY;
+  #dueMs = 0;
+  /** Since when the filter exists. Monotonic clock, as all times here. */
+  #heldMs: number | undefined;
+  /** The backups whose end was asked for. */
+  readonly #ending = new Map<number, OpenJob>();
+  /** Since when each job has been in the way. */
+  #obstaclesMs: ReadonlyMap<number, number> = new Map();
+  /** The instances whose failover was planned again in this recovery. Once is enough: there may be no other node. */
+  readonly #replanned = new Set<string>();
+
+  constructor(env: Env) {
+    this.#env = env;
+  }
+
+  follow(pass: RepairPassReport): void {
+    const { facts, submitted, observation } = pass;
+    // An earlier daemon has left it.
+    if (observation.access?.config.filters.includes(FILTER_ID)) this.#heldMs ??= this.#env.clock.monotonic();
+    this.#recovery = findRecovery(facts, submitted);
+    this.#pass = pass;
+    if (this.#recovery.jobs.size === 0) this.#replanned.clear();
+  }
+
+  /** Does not wait. It asks nothing unless a recovery shares the queue with other jobs. */
+  clearIfDue(): void {
+    const [env, pass] = [this.#env, this.#pass];
+    if (pass === undefined || env.clock.monotonic() < this.#dueMs) return;
+    const isShared =
+      this.#recovery.jobs.size + this.#recovery.stranded.length > 0 &&
+      pass.observation.jobs.some(({ id, source, tagsOnly }) => !tagsOnly && this.#isOther(id, source));
+    if (!isShared && this.#heldMs === undefined && this.#ending.size + this.#obstaclesMs.size === 0) return;
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    void withLuxi(env, luxiOptions(TIMEOUT_MS), (call) => this.#clear(call, pass))
+      .then((done) => {
+        if (done.kind === 'failed')
+          env.log('warning', `the jobs before a recovery are not known: ${done.error.message}`);
+      })
+      .catch((error: unknown) =>
+        env.log('error', `GNH011 no job gave way to the recovery: ${stackOf(error)}`),
+      )
+      .finally(() => {
+        this.#dueMs = env.clock.monotonic() + INTERVAL_MS;
+      });
+  }
+
+  /** The jobs of the agents mark nodes offline, so they belong to the recovery. */
+  #isOther(id: number, source: string | undefined): boolean {
+    return !this.#recovery.jobs.has(id) && !isAgentSource(source);
+  }
+
+  async #clear(call: LuxiCall, pass: RepairPassReport): Promise<void> {
+    const [jobs, locks] = await Promise.all([queryOpenJobs(call), queryLocks(call)]);
+    const { maxRunningJobs: slots, tags: clusterTags } = pass.observation.cluster;
+    const queue = { jobs, locks, slots, clusterTags, stranded: this.#recovery.stranded };
+    const recovery = jobs.filter(({ id }) => this.#recovery.jobs.has(id));
+    const { end, cancel } = planWay(recovery, queue);
+    if ([...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT)))
+      await this.#holdBackups(call);
+    for (const job of cancel) await this.#postpone(call, job, pass);
+    for (const job of end) await this.#endBackup(call, job, pass);
+    await this.#tidyUp(call, jobs, pass);
+    await this.#followObstacles(call, recovery, queue);
+    const heldMs = this.#heldMs;
+    if (
+      heldMs !== undefined &&
+      (recovery.length + queue.stranded.length === 0 || this.#env.clock.monotonic() - heldMs > MAX_HOLD_MS)
+    ) {
+      // If this fails, the next pass finds the filter again.
+      this.#heldMs = undefined;
+      await call('DeleteFilter', [FILTER_ID]);
+    }
+  }
+
+  /** A script submits its next backup as soon as one has ended. That one waits in the queue, and keeps its job id. */
+  async #holdBackups(call: LuxiCall): Promise<void> {
+    if (this.#heldMs !== undefined) return;
+    const { clock } = this.#env;
+    const reason = [
+      ['gnt-ha', 'backups wait for the end of a recovery', Math.round(clock.now()) * 1_000_000],
+    ];
+    await call('ReplaceFilter', [FILTER_ID, 0, [['opcode', ['=', 'OP_ID', EXPORT]]], 'PAUSE', reason]);
+    this.#heldMs = clock.monotonic();
+  }
+
+  async #postpone(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
+    const { id, ops } = job;
+    if (!(await cancelJob(call, id)).done) return;
+    const again =
+      ops[0]?.OP_ID === EXPORT
+        ? await submitJob(
+            call,
+            ops.map((op) => ({ ...op, depends: null })),
+          )
+        : undefined;
+    const text =
+      again === undefined
+        ? 'its migration had not begun, and was cancelled so that the guest can start'
+        : `its backup had not begun. It follows the recovery, as job ${again}`;
+    logEvents(this.#env, 'maintd', [
+      { event: 'instance', instance: locate(job, pass).instance, did: 'gave-way', job: id, text },
+    ]);
+  }
+
+  /**
+   * Ends the transfer, not the job. Ganeti then removes its snapshots, starts a guest that it had stopped, and keeps the
+   * older backup. On a dead node it can do none of that, and would only wait. Then the job is killed.
+   */
+  async #endBackup(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
+    const { instance, target, isSourceDead } = locate(job, pass);
+    this.#ending.set(job.id, job);
+    if (target !== undefined) await runGuestsHook(target, { GANETI_MAINTD_EXPORT: instance });
+    if (isSourceDead) await call('CancelJob', [job.id, true]);
+  }
+
+  /** Ganeti leaves the incomplete backup behind. It is removed only while no export can be about to use it. */
+  async #tidyUp(call: LuxiCall, open: readonly OpenJob[], pass: RepairPassReport): Promise<void> {
+    for (const [id, { kind }] of await queryJobOutcomes(call, [...this.#ending.keys()])) {
+      const job = this.#ending.get(id);
+      if (job === undefined || kind === 'unfinished') continue;
+      this.#ending.delete(id);
+      if (kind !== 'failed') continue;
+      const { instance, target } = locate(job, pass);
+      const isInUse = open.some((other) => other.id !== id && other.running?.OP_ID === EXPORT);
+      if (target !== undefined && !isInUse) await removeExportOn(target, `${instance}.new`);
+      const text = 'its backup was ended, because it held up a recovery. The older backup is kept';
+      logEvents(this.#env, 'maintd', [{ event: 'instance', instance, did: 'gave-way', job: id, text }]);
+      const remedy = `To repeat it: gnt-backup export -n NODE ${instance}`;
+      noteProblem(this.#env, {
+        code: 'GNH417',
+        topic: instance,
+        job: id,
+        text: `${instance}: ${text}. ${remedy}`,
+      });
+    }
+  }
+
+  /** Tells the jobs that stay in the way. Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`. */
+  async #followObstacles(call: LuxiCall, recovery: readonly OpenJob[], queue: QueueFacts): Promise<void> {
+    const nowMs = this.#env.clock.monotonic();
+    const waits = recovery.flatMap((job) =>
+      listObstacles(job.id, queue)
+        .filter(({ id, running }) => running !== undefined && this.#isOther(id, opcodeSource(running)))
+        .map((obstacle) => ({ job, obstacle, instance: this.#recovery.jobs.get(job.id) ?? '' })),
+    );
+    this.#obstaclesMs = new Map(
+      waits.map(({ obstacle: { id } }) => [id, this.#obstaclesMs.get(id) ?? nowMs]),
+    );
+    const long = waits.filter(
+      ({ obstacle }) => nowMs - (this.#obstaclesMs.get(obstacle.id) ?? nowMs) >= PATIENCE_MS,
+    );
+    this.problems = [...Map.groupBy(long, ({ obstacle }) => obstacle)].map(([obstacle, held]) =>
+      describeObstacle(
+        obstacle,
+        held.map(({ instance }) => instance),
+      ),
+    );
+    for (const { job, obstacle, instance } of long) {
+      if (this.#replanned.has(instance) || !hasOtherWay(job, obstacle, queue)) continue;
+      this.#replanned.add(instance);
+      const { done } = await cancelJob(call, job.id);
+      const text = `job ${obstacle.id} has locked one of its nodes, so its failover is planned again`;
+      logEvents(this.#env, 'maintd', [{ event: 'repair-cancelled', instance, job: job.id, done, text }]);
+    }
+  }
+}
+
+/** The instance of a job, and for a backup the noded of its target, unless that node is dead. */
+function locate(
+  { ops, running = ops[0] }: OpenJob,
+  { observation: { cluster, access, answers } }: RepairPassReport,
+) {
+  const find = <Named extends { readonly name: string }>(
+    all: readonly Named[],
+    typed: unknown,
+  ): Named | undefined => {
+    const full = resolveName(
+      String(typed),
+      all.map(({ name }) => name),
+    );
+    return all.find(({ name }) => name === full);
+  };
+  const instance = find(cluster.instances, running?.instance_name);
+  const target = find(cluster.nodes, running?.target_node)?.name ?? '';
+  const read = access && readSsconf(access.env.files);
+  const address =
+    read?.kind === 'ok' && answers.get(target)?.kind !== 'dead'
+      ? read.ssconf.primaryIps.get(target)
+      : undefined;
+  return {
+    instance: instance?.name ?? String(running?.instance_name),
+    target: access && address !== undefined ? { env: access.env, address } : undefined,
+    isSourceDead: answers.get(instance?.primary ?? '')?.kind === 'dead',
+  };
+}

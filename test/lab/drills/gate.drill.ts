@@ -1,0 +1,79 @@
+// Nobody runs a guest twice: not ganeti-ha, not ganeti-watcher, and not an administrator without `ha-force`.
+
+import assert from 'node:assert/strict';
+import { qemuStates, waitForTransfer } from '../guests/guests.ts';
+import type { Lab } from '../lab.ts';
+import {
+  assertNeverAway,
+  guestDrillsOn,
+  killJobs,
+  killQemu,
+  migrateByHand,
+  waitForStatus,
+  waitUntilSettled,
+} from './guest-drills.ts';
+
+const { drill } = guestDrillsOn({ hasSlowMigrations: true });
+
+async function assertRefused(lab: Lab, master: string, command: string, why: RegExp): Promise<void> {
+  const { code, stdout, stderr } = await lab.exec(master, command, { check: false, timeoutMs: 90_000 });
+  assert.match(stdout + stderr, why, command);
+  assert.match(stdout + stderr, /--reason=ha-force/, command);
+  assert.notEqual(code, 0, command);
+}
+
+drill(
+  'nobody starts a guest whose migration was interrupted',
+  { shop: 'third' },
+  async ({ lab, client, master, second, third }) => {
+    // The pause keeps the gap open that the daemon would close within seconds.
+    await lab.exec(master, 'gnt-ha pause --for 1h --reason drill');
+    await migrateByHand(lab, master, 'shop', second);
+    await waitForTransfer(lab, third);
+    await killJobs(lab, master);
+    await client.waitUntilHeard('shop', { on: second });
+    await assertRefused(
+      lab,
+      master,
+      `gnt-instance migrate -f --cleanup -n ${second} shop`,
+      /wake its old memory/,
+    );
+    await killQemu(lab, third, 'shop');
+    for (const command of ['startup', 'reboot', `failover -f -n ${master}`])
+      await assertRefused(
+        lab,
+        master,
+        `gnt-instance ${command} shop`,
+        new RegExp(`has a process on ${second}`),
+      );
+    await lab.exec(master, 'gnt-instance startup --dry-run --reason=ha-force shop');
+    await lab.exec(master, 'ganeti-watcher --wait-children', { check: false, timeoutMs: 90_000 });
+    assert.deepEqual(await qemuStates(lab, 'shop'), { [second]: 'running' });
+    await lab.exec(master, 'gnt-ha resume --all');
+    await waitUntilSettled(lab, client, ['shop']);
+    assertNeverAway(client, 'shop');
+    return {};
+  },
+);
+
+drill(
+  'an offline node that was not fenced keeps its guests',
+  { shop: 'third' },
+  async ({ lab, client, master, second, third }) => {
+    await lab.exec(third, 'svc stop cluster; svc stop ganeti', { check: false, timeoutMs: 120_000 });
+    await lab.exec(master, `gnt-node modify -O yes ${third}`, { timeoutMs: 90_000 });
+    for (const command of [`failover -f -n ${second}`, `modify --new-primary ${second}`])
+      await assertRefused(
+        lab,
+        master,
+        `gnt-instance ${command} shop`,
+        new RegExp(`may still run on ${third}`),
+      );
+    await waitForStatus(lab, new RegExp(`GNH402 shop.* stonith_admin --fence ${third}`));
+    assert.deepEqual(await qemuStates(lab, 'shop'), { [third]: 'running' });
+    assertNeverAway(client, 'shop');
+    await lab.exec(master, ['stonith_admin', '--fence', third], { timeoutMs: 90_000 });
+    assert.notEqual(await client.waitUntilHeard('shop'), third);
+    return { fenced: [third], offlineNow: [third] };
+  },
+);
