@@ -8,7 +8,7 @@ import { DOCS_DIR, EVENT_LOG_FILE, NOTIFY_DIR, OWN_LOG_DIR, SIMULATE_DIR } from 
 import { CONDITION_HOOKS } from '../../src/ganeti/conditions.ts';
 import { bashCompletion } from '../completion/bash.ts';
 import { agentPage, type Edition } from '../man/agent-page.ts';
-import { fencePage } from '../man/fence-page.ts';
+import { fencePage, fenceWaitPage } from '../man/fence-page.ts';
 import { gntHaPage } from '../man/gnt-ha-page.ts';
 import { maintdPage } from '../man/maintd-page.ts';
 import { debianChangelog, type Release } from './release.ts';
@@ -71,6 +71,7 @@ export function stageContents(
     mkdirSync(join(stage, folder), { recursive: true });
   for (const [from, to] of FOLDERS)
     cpSync(join(import.meta.dirname, '..', from), join(stage, to), { recursive: true });
+  cpSync(join(import.meta.dirname, '../fence_ganeti_wait'), join(stage, 'usr/sbin/fence_ganeti_wait'));
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
   stageHooks(stage, 'instance-hook', CONDITION_HOOKS);
   // No administrator must have to enable this: a node that forgets its rules at a boot gives no sign of that.
@@ -109,6 +110,7 @@ function manPages(edition: Edition): [string, Buffer][] {
   return [
     ...agents,
     ['usr/share/man/man8/fence_ganeti.8.gz', compressed(fencePage(edition))],
+    ['usr/share/man/man8/fence_ganeti_wait.8.gz', compressed(fenceWaitPage(edition))],
     ['usr/share/man/man8/ganeti-maintd.8.gz', compressed(maintdPage(edition))],
     ['usr/share/man/man8/gnt-ha.8.gz', compressed(gntHaPage(edition))],
   ];

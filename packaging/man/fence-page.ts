@@ -41,3 +41,20 @@ export function fencePage({ version, date }: Edition): string {
     paragraph('gnt-node(8), gnt-cluster(8), gnt-ha(8), stonith_admin(8), pcs(8)'),
   ]);
 }
+
+export function fenceWaitPage({ version, date }: Edition): string {
+  const name = 'fence_ganeti_wait';
+  return page([
+    title({ name, section: 8, manual: 'System administration', date, source: `ganeti-ha ${version}` }),
+    heading('NAME'),
+    `${name} \\- holds back the fencing of a Ganeti node that may return\n`,
+    heading('DESCRIPTION'),
+    paragraph(
+      'This agent switches nothing. gnt-ha setup puts it before the real device in each fencing level. It holds a fencing back during a pause, and while the node may return. It fails if no real device follows it.',
+    ),
+    heading('PARAMETERS'),
+    entry('level', ['The number in the name of the device, which must be ganeti-wait-NUMBER.']),
+    heading('SEE ALSO'),
+    paragraph('gnt-ha(8), and planned-work.md in the documentation of ganeti-ha'),
+  ]);
+}

@@ -142,6 +142,12 @@ const NODES: TagGroup = {
       'A node that is [shut down or in standby](maintenance.md#drain-nodes-that-leave) is drained.',
     ),
     yours(
+      'ocf:node-offline:return-wait:120',
+      CLUSTER,
+      'So many seconds a node [may take to return](planned-work.md#when-a-fencing-waits) before it is fenced; 0 to 900.',
+      '60',
+    ),
+    yours(
       'ocf:node-offline:fence-after-minutes:10',
       CLUSTER,
       'A node that was [shut down with its instances](nodes-that-stay-away.md#after-a-clean-shutdown) is fenced after so many minutes; 1 to 1440.',
@@ -235,6 +241,11 @@ const ACCEPTED: TagGroup = {
   title: 'Warnings that you accept',
   text: 'Each of these ends one warning of [`gnt-ha check`](check.md). The risk stays.',
   tags: [
+    yours(
+      `${ACCEPT_PREFIX}no-fencing-wait`,
+      CLUSTER,
+      'A node whose guests are well [may be fenced at once](planned-work.md#without-gnt-ha-setup).',
+    ),
     yours(
       `${ACCEPT_PREFIX}bmc-only`,
       CLUSTER,

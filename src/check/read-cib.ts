@@ -18,6 +18,7 @@ import {
   parseSeconds,
   scoreOf,
 } from '../pacemaker/cib.ts';
+import { MAX_ATTEMPTS } from '../pacemaker/holds.ts';
 import { childOf, childrenOf, parseXml, type XmlElement } from '../pacemaker/tools.ts';
 
 /** The parts of Pacemaker's configuration that `gnt-ha check` compares with the documentation. */
@@ -25,6 +26,10 @@ export interface PacemakerSetup {
   readonly agents: readonly AgentSetup[];
   readonly hasRemoteNodes: boolean;
   readonly hasStartupFencing: boolean;
+  /** Pacemaker gives up a fencing before the longest pause has ended. */
+  readonly givesUpFencing: boolean;
+  /** A failed stop of ganeti-node gets its node fenced. */
+  readonly fencesForNodeAgent: boolean;
   readonly constraints: ConstraintSetup;
   readonly fencing: FencingSetup;
   /** Fence devices that Pacemaker never asks whether they answer. */
@@ -82,6 +87,8 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
     ),
     hasRemoteNodes: configuredConnections(configuration).length > 0,
     hasStartupFencing: isTrue(properties['startup-fencing'] ?? 'true'),
+    givesUpFencing: !(scoreOf(properties[MAX_ATTEMPTS.property]) >= MAX_ATTEMPTS.value),
+    fencesForNodeAgent: agents.some((agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent)),
     constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
     fencing: readFencingSetup(configuration),
     unmonitored: listFenceResources(configuration).flatMap((device) =>
@@ -129,6 +136,11 @@ function agentSetup(
 
 function operationsOf({ settings }: ConfiguredResource): readonly XmlElement[] {
   return childrenOf(settings, 'operations').flatMap((operations) => childrenOf(operations, 'op'));
+}
+
+function isFencedAfterStop(resource: ConfiguredResource): boolean {
+  const stop = operationsOf(resource).findLast(({ attributes }) => attributes.name === 'stop');
+  return !['ignore', 'block'].includes(stop?.attributes['on-fail'] ?? '');
 }
 
 function hasMonitor(resource: ConfiguredResource): boolean {

@@ -33,7 +33,7 @@ export const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>>
   },
   'Planned work:': {
     maintenance: { summary: 'empty a node for a reboot, and use it again', example: 'maintenance node3 on' },
-    pause: { summary: 'start nothing new for a while', example: 'pause --for 2h --reason "new switches"' },
+    pause: { summary: 'hold back repairs and fencing', example: 'pause --for 2h --reason "new switches"' },
     resume: { summary: 'end a pause', example: 'resume --all' },
   },
   'For programs:': {

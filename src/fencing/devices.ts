@@ -35,8 +35,23 @@ export interface FencingSetup {
 
 const DEFAULT_TIMEOUT_SECONDS = 60;
 
+/** Our agent that stands before the real device of a level, and can hold a fencing back. It switches nothing. */
+export const WAIT_AGENT = 'fence_ganeti_wait';
+
+/** Each level needs a device of its own, because a member runs a device only once in a fencing. */
+export function waitDeviceId(index: number): string {
+  return `ganeti-wait-${index}`;
+}
+
+export function isWaitDevice(id: string): boolean {
+  return /^ganeti-wait-\d+$/.test(id);
+}
+
+/** Without the devices of `WAIT_AGENT`. */
 export function listFenceResources(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
-  return configuredResources(configuration).filter(({ settings }) => settings.attributes.class === 'stonith');
+  return configuredResources(configuration).filter(
+    ({ type, settings }) => settings.attributes.class === 'stonith' && type !== WAIT_AGENT,
+  );
 }
 
 /** Returns the ids of the fence devices and of our agents whose failures Pacemaker never forgets. */
@@ -73,4 +88,10 @@ export function readFencingSetup(configuration: XmlElement | undefined): Fencing
 
 function splitList(text = ''): readonly string[] {
   return text.split(/[\s;,]+/).filter((word) => word !== '');
+}
+
+/** Whether each way to fence this node begins with a waiting device. `node`: Pacemaker's name. */
+export function canHoldFencing({ levels, hasWatchdog }: FencingSetup, node: string): boolean {
+  const own = levels.filter(({ target }) => target.target === node);
+  return !hasWatchdog && own.length > 0 && own.every(({ devices: [first = ''] }) => isWaitDevice(first));
 }

@@ -2,8 +2,8 @@
 
 import type { Env } from '../env/env.ts';
 import type { Placement } from '../pacemaker/cib.ts';
-import { forgetFailedStarts } from '../pacemaker/cleanup.ts';
-import type { ConfiguredDevice } from './devices.ts';
+import { enableResource, forgetFailedStarts } from '../pacemaker/cleanup.ts';
+import { type ConfiguredDevice, isWaitDevice } from './devices.ts';
 import { listNamedNodes } from './rules.ts';
 import { canBeTried, readLocalFencingSetup, tryConfiguredDevice } from './trial.ts';
 
@@ -20,6 +20,9 @@ export async function restartAnsweringDevices(
   { brokenDevices, bans }: Placement,
 ): Promise<readonly string[]> {
   if (brokenDevices.length === 0) return [];
+  // Pacemaker skips each level with a disabled device. So no node could be fenced.
+  for (const id of brokenDevices.filter(isWaitDevice))
+    if (await enableResource(env, id)) env.log('info', `${id} was enabled, because each fencing needs it`);
   const { devices } = await readLocalFencingSetup(env);
   const restart = async (device: ConfiguredDevice): Promise<readonly string[]> => {
     const failed = bans.flatMap(({ resource, kind, node }) =>

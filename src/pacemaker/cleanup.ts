@@ -40,3 +40,8 @@ export async function forgetFailedStarts(env: Env, id: string, nodes: readonly s
   );
   return outputs.some((output) => output !== undefined);
 }
+
+export async function enableResource(env: Env, id: string): Promise<boolean> {
+  const args = ['--resource', id, '--meta', '--set-parameter', 'target-role', '--parameter-value', 'Started'];
+  return (await runTool(env, 'crm_resource', ...args)) !== undefined;
+}

@@ -3,6 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { GANETI_NAME_ATTRIBUTE, toListedSpelling } from '../ganeti/names.ts';
 import { permanentGanetiNames } from './cib.ts';
+import { applyHold, type HoldReason, readStoredHolds } from './holds.ts';
 import { childOf, childrenOf, describeOutcome, parseXml, type XmlElement } from './tools.ts';
 
 /** The state of the whole cluster, from one call of `crm_mon` on this node. */
@@ -64,6 +65,8 @@ interface FenceEvent {
   /** The same time in milliseconds since the epoch, by the clock of the host that did the fencing. */
   readonly completedMs?: number;
   readonly exitReason?: string;
+  /** Why ganeti-ha holds this fencing back, or has done so. */
+  readonly heldFor?: HoldReason;
 }
 
 /** `unavailable`: there was no answer, so nothing is known about any node. */
@@ -155,12 +158,22 @@ export async function queryClusterState(env: Env, timeoutMs: number): Promise<Cl
   const outcome = await env.run({ program: 'crm_mon', args: ARGS, timeoutMs, env: { TZ: 'UTC' } });
   if (outcome.kind === 'exited' && outcome.code === 0) {
     const answer = await parseClusterState(outcome.stdout, await permanentGanetiNames(env));
-    if (answer.kind !== 'ok' || !hasRemoteNodes(answer)) return answer;
-    return await addRemoteStatus(env, answer.state, timeoutMs);
+    if (answer.kind !== 'ok') return answer;
+    const state = applyHolds(env, answer.state);
+    return hasRemoteNodes(answer) ? await addRemoteStatus(env, state, timeoutMs) : { kind: 'ok', state };
   }
   return {
     kind: 'unavailable',
     message: `crm_mon did not report the state of the cluster: ${describeOutcome(outcome)}`,
+  };
+}
+
+function applyHolds(env: Env, state: ClusterState): ClusterState {
+  if (state.fenceEvents.length === 0) return state;
+  const [holds, nowMs] = [readStoredHolds(env), env.clock.now()];
+  return {
+    ...state,
+    fenceEvents: state.fenceEvents.flatMap((event) => applyHold(event, holds.get(event.target), nowMs)),
   };
 }
 

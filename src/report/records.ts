@@ -32,6 +32,8 @@ const FAILED_NODE = v.object({
   fencedMs: MAYBE_TIME,
   /** Pacemaker's history had a failed attempt to fence it. */
   hasFailedFencing: v.optional(v.literal(true)),
+  /** Why ganeti-ha has held its fencing back. */
+  heldFor: v.optional(v.picklist(['pause', 'answers', 'restart'])),
   offlineMs: MAYBE_TIME,
   /** When it was a member again, or was removed from Ganeti. */
   returnedMs: MAYBE_TIME,

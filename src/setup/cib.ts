@@ -1,6 +1,12 @@
 // The XML that `gnt-ha setup` adds to Pacemaker's configuration, and how it differs from what is there.
 
-import { listFenceResources, listNeverRetried } from '../fencing/devices.ts';
+import {
+  isWaitDevice,
+  listFenceResources,
+  listNeverRetried,
+  WAIT_AGENT,
+  waitDeviceId,
+} from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
 import { isTrue, pairsOf } from '../pacemaker/cib.ts';
@@ -28,7 +34,7 @@ export const ROLE_CONFIGURATION = `<configuration>
           <op id="ganeti-node-monitor-interval-20s" name="monitor" interval="20s" timeout="30s"/>
           <op id="ganeti-node-notify-interval-0s" name="notify" interval="0s" timeout="60s"/>
           <op id="ganeti-node-start-interval-0s" name="start" interval="0s" timeout="60s"/>
-          <op id="ganeti-node-stop-interval-0s" name="stop" interval="0s" timeout="60s"/>
+          <op id="ganeti-node-stop-interval-0s" name="stop" interval="0s" timeout="60s" on-fail="ignore"/>
         </operations>
       </primitive>
       <meta_attributes id="ganeti-node-clone-meta_attributes">
@@ -275,6 +281,19 @@ export function levelId({ node, index }: Pick<Level, 'node' | 'index'>): string 
   return `gnt-ha-level-${node}-${index}`;
 }
 
+/** Without a monitor, and with a start that cannot fail. With retries, the fencer would repeat each refusal. */
+function waitDeviceXml(index: number): string {
+  const id = waitDeviceId(index);
+  const options = {
+    level: String(index),
+    pcmk_host_check: 'none',
+    pcmk_action_limit: '-1',
+    pcmk_off_retries: '1',
+    pcmk_off_timeout: '60s',
+  };
+  return `    <primitive id="${id}" class="stonith" type="${WAIT_AGENT}">\n${optionsXml(id, options)}${retryXml(id)}    </primitive>\n`;
+}
+
 export function levelsConfiguration(
   levels: readonly Level[],
   added: readonly AddedOptions[],
@@ -283,6 +302,8 @@ export function levelsConfiguration(
   const devices = added
     .filter(({ options }) => Object.keys(options).length > 0)
     .map(({ id, options }) => `    <primitive id="${id}">\n${optionsXml(id, options)}    </primitive>\n`);
+  const waiting = levels.filter((level) => level.devices.some(isWaitDevice)).map(({ index }) => index);
+  devices.push(...[...new Set(waiting)].map(waitDeviceXml));
   const lines = levels.map(
     (level) =>
       `    <fencing-level id="${levelId(level)}" target="${level.node}" index="${level.index}" devices="${level.devices.join()}"/>\n`,

@@ -1,6 +1,11 @@
 // How one node would be fenced, by what the fencers and the fence devices have answered.
 
-import type { ConfiguredDevice, FencingLevel, FencingSetup } from '../../fencing/devices.ts';
+import {
+  type ConfiguredDevice,
+  type FencingLevel,
+  type FencingSetup,
+  isWaitDevice,
+} from '../../fencing/devices.ts';
 import { aimAt, cutsPower, findAmbiguousTarget, findForeignBmc, isInsideNode } from '../../fencing/rules.ts';
 import { SBD_SETTINGS, WATCHDOG } from '../../fencing/watchdog.ts';
 import { pacemakerNameOf } from '../../ganeti/names.ts';
@@ -68,7 +73,9 @@ export function planFencing(
   const usableBy = (member: string): readonly string[] | undefined => readiness.get(member)?.usable[name];
   const usable = [...new Set(others.flatMap((member) => usableBy(member) ?? []))];
   const levels = setup.levels.filter((level) => isLevelOf(level, target)).map(({ devices }) => devices);
-  const devices = levels.length > 0 ? [...new Set(levels.flat())] : usable;
+  const devices = (levels.length > 0 ? [...new Set(levels.flat())] : usable).filter(
+    (id) => !isWaitDevice(id),
+  );
   const ways = (levels.length > 0 ? levels : usable.map((id) => [id])).filter((way) =>
     way.every((id) => usable.includes(id)),
   );

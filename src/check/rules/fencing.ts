@@ -2,7 +2,7 @@
 
 import { formatMinute, listSome } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE } from '../../env/paths.ts';
-import type { ConfiguredDevice } from '../../fencing/devices.ts';
+import { type ConfiguredDevice, canHoldFencing } from '../../fencing/devices.ts';
 import {
   aimAt,
   cutsPower,
@@ -13,6 +13,7 @@ import {
 } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { adviseFencingByHand, findLastFencing } from '../../pacemaker/fencing.ts';
+import { HOLD_TEXTS, MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { collectFencingFacts, type FencingPlan, planFencing } from './fencing-plan.ts';
 import {
@@ -58,6 +59,7 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
   'fencing-power': onMaster((master, facts) =>
     withFencing(facts, (_, setup) => assessPowerLoss(planAll(facts, setup, master), facts)),
   ),
+  'fencing-wait': (facts) => withFencing(facts, (state, setup) => assessWait(state, setup, facts)),
   'fencing-secret': (facts) => withFencing(facts, (_, setup) => assessSecrets(setup)),
   'fencing-last': (facts) =>
     withFencing(facts, (state) =>
@@ -138,6 +140,40 @@ function assessPowerLoss(plans: Plans, facts: CheckFacts): Finding {
     'bmc-only',
     `only a BMC can fence ${listSome(nodes)}. After a pulled plug that BMC is dead too, and the instances stay down`,
     'Add another way: gnt-ha setup --watchdog, or --second-fence',
+  );
+}
+
+function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup, facts: CheckFacts): Finding {
+  const { fencing } = setup;
+  const hasty = nodes.flatMap(({ name }) => (canHoldFencing(fencing, name) ? [] : [name]));
+  if (hasty.length < nodes.length && setup.givesUpFencing)
+    return failed(
+      'Pacemaker gives up a fencing that a pause holds back, so a dead node would stay unfenced after the pause',
+      `Run: pcs property set ${MAX_ATTEMPTS.property}=${MAX_ATTEMPTS.value}`,
+    );
+  const held = fenceEvents.find(({ status, heldFor }) => status === 'pending' && heldFor !== undefined);
+  if (held?.heldFor !== undefined)
+    return warning(
+      `the fencing of ${held.target} is held back ${HOLD_TEXTS[held.heldFor]}`,
+      'See: gnt-ha status',
+    );
+  const gaps = [
+    hasty.length > 0 &&
+      !fencing.hasWatchdog &&
+      `${listSome(hasty)} would be fenced at once, also during a pause`,
+    setup.fencesForNodeAgent && 'a failed stop of ganeti-node gets its node fenced',
+  ].filter((gap) => gap !== false);
+  if (gaps.length > 0)
+    return warningUnlessAccepted(
+      facts,
+      'no-fencing-wait',
+      gaps.join('; '),
+      'Run gnt-ha setup, or see planned-work.md',
+    );
+  return ok(
+    fencing.hasWatchdog
+      ? 'not asked, because nothing can hold back a watchdog'
+      : 'a fencing waits during a pause, and for a node that may return',
   );
 }
 

@@ -1,5 +1,6 @@
 // Determines the state of each node: member, left, fenced, lost or unknown.
 
+import { HOLD_TEXTS, type HoldReason } from '../../pacemaker/holds.ts';
 import {
   type FencingEvidence,
   findFencingEvidence,
@@ -292,6 +293,7 @@ export interface PacemakerSnapshot {
 
 export interface HistoryEvent extends SeenEvent {
   readonly exitReason?: string;
+  readonly heldFor?: HoldReason;
   /** Only for display: the program that requested the fencing, and its host. */
   readonly client?: string;
   readonly origin?: string;
@@ -366,6 +368,8 @@ function findUnfinishedFencing(
 ): UnfinishedFencing | undefined {
   const own = events.filter(({ target }) => target === name);
   const pending = own.find(({ status }) => status === 'pending');
+  if (pending?.heldFor !== undefined)
+    return { kind: 'first-try', text: `its fencing is held back ${HOLD_TEXTS[pending.heldFor]}` };
   const lastSuccessIndex = own.findIndex(({ status }) => status === 'success');
   const failed = own
     .slice(0, lastSuccessIndex < 0 ? own.length : lastSuccessIndex)

@@ -69,6 +69,8 @@ const READMIT_AFTER = 'ocf:node-offline:readmit-after:';
 
 const FENCE_AFTER = 'ocf:node-offline:fence-after-minutes:';
 
+const RETURN_WAIT = 'ocf:node-offline:return-wait:';
+
 const DRAIN_ON_LEAVE = 'ocf:node-offline:drain-on-leave';
 
 const POWERCYCLE = 'ocf:node-offline:use-powercycle';
@@ -87,6 +89,15 @@ const FENCE_AFTER_MINUTES: NumberSetting = {
   ...secondsSetting(FENCE_AFTER, 1, 1_440),
   whyInvalid: () => '; it needs 1 to 1440 minutes',
 };
+
+const RETURN_WAIT_SECONDS = secondsSetting(RETURN_WAIT, 0, 900);
+
+const DEFAULT_RETURN_WAIT_SECONDS = 60;
+
+/** How long the fencing of a node that may return is held back. */
+export function returnWaitMs(tags: readonly string[]): number {
+  return 1000 * (readNumberTags(tags, RETURN_WAIT_SECONDS).value ?? DEFAULT_RETURN_WAIT_SECONDS);
+}
 
 function secondsSetting(prefix: string, min: number, max: number): NumberSetting {
   const whyInvalid = () => `; it needs ${min} to ${max} seconds`;
@@ -111,6 +122,7 @@ export function settingsFromTags(tags: readonly string[], nodeCount: number): Ta
   const cooldown = readNumberTags(tags.toSorted(), COOLDOWN_SECONDS);
   const fenceAfter = readNumberTags(tags.toSorted(), FENCE_AFTER_MINUTES);
   warnings.push(
+    ...readNumberTags(tags.toSorted(), RETURN_WAIT_SECONDS).warnings,
     ...fenceAfter.warnings,
     ...readmitAfter.warnings,
     ...cooldown.warnings,
@@ -224,9 +236,17 @@ function valuesOf(tags: readonly string[], prefix: string): readonly string[] {
 /** An unknown tag with one of our prefixes is probably misspelled, and the administrator relies on it. */
 function isUnknownTag(tag: string): boolean {
   const isKnown =
-    [MASTER_MODE, NODE_MODE, EVIDENCE, MAX_OFFLINE, COOLDOWN, ON_RETURN, READMIT_AFTER, FENCE_AFTER].some(
-      (prefix) => tag.startsWith(prefix),
-    ) || [POWERCYCLE, POWEROFF, DRAIN_ON_LEAVE].includes(tag);
+    [
+      MASTER_MODE,
+      NODE_MODE,
+      EVIDENCE,
+      MAX_OFFLINE,
+      COOLDOWN,
+      ON_RETURN,
+      READMIT_AFTER,
+      FENCE_AFTER,
+      RETURN_WAIT,
+    ].some((prefix) => tag.startsWith(prefix)) || [POWERCYCLE, POWEROFF, DRAIN_ON_LEAVE].includes(tag);
   return OWN_PREFIXES.some((prefix) => tag.startsWith(prefix)) && !isKnown;
 }
 

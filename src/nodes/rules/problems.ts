@@ -125,12 +125,21 @@ export function describeBlocked(
 ): Problem {
   const byHand = rule === 'evidence' ? describeFencingByHand(node, cluster) : '';
   const isSimulated = cluster.evidence.get(node)?.some(({ source }) => source === 'simulation') === true;
+  const remedy = rule === 'fencing' && isHeldByPause(node, cluster) ? 'pause' : rule;
   return {
     code: codeOfBlocker(rule),
     node,
-    text: `${text}. ${byHand}${remedyOf(rule, node, cluster.names)}`,
+    text: `${text}. ${byHand}${remedyOf(remedy, node, cluster.names)}`,
     ...(isSimulated && { isSimulated }),
   };
+}
+
+function isHeldByPause(node: string, { answer, names }: Pick<ClusterSnapshot, 'names' | 'answer'>): boolean {
+  const name = pacemakerNameOf(names, node);
+  const events = answer.kind === 'ok' ? answer.state.fenceEvents : [];
+  return events.some(
+    ({ target, status, heldFor }) => target === name && status === 'pending' && heldFor === 'pause',
+  );
 }
 
 /** Only after a failed attempt. */

@@ -162,6 +162,19 @@ function hasFailedFencing(node: string, sinceMs: number, { cluster }: FailureFac
   );
 }
 
+function findHold(
+  node: string,
+  sinceMs: number,
+  { cluster, nowMs }: FailureFacts,
+): Pick<FailedNode, 'heldFor'> {
+  const events = cluster.answer.kind === 'ok' ? cluster.answer.state.fenceEvents : [];
+  const name = pacemakerNameOf(cluster.names, node);
+  const held = events.find(
+    ({ target, heldFor, completedMs = nowMs }) => target === name && heldFor && completedMs >= sinceMs,
+  );
+  return held === undefined ? {} : { heldFor: held.heldFor };
+}
+
 function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord {
   const nodes = record.nodes.map((failed) => followNode(failed, record, facts));
   if (record.endedMs !== null) return { ...record, nodes };
@@ -192,6 +205,7 @@ function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: Failur
   const offlineMs = ssconf.offlineNodes.includes(node) ? (isOwnJob ? jobEndMs : nowMs) : null;
   return {
     ...failed,
+    ...findHold(node, (noticedMs ?? fencedMs ?? seenMs) - WHOLE_SECOND_MS, facts),
     ...(hasFailedFencing(node, noticedMs ?? seenMs, facts) && { hasFailedFencing: true }),
     fencedMs: fencedMs === null ? null : Math.max(fencedMs, noticedMs ?? 0),
     request: failed.request ?? findRequest(node, (noticedMs ?? seenMs) - WHOLE_SECOND_MS, facts),

@@ -5,6 +5,7 @@ import type { ClusterHealth } from '../../health/rules/health.ts';
 import { type InstanceHealth, isUnwell } from '../../health/rules/instances.ts';
 import { formatProblem } from '../../health/texts.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
+import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
 import type { FailedNode, FailureRecord } from '../records.ts';
 
 /** `fencing`: nobody saw the node fail. It may have run until its power was cut. */
@@ -116,6 +117,9 @@ function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
   const kept = (instances ?? []).filter(({ hasKeptRunning }) => hasKeptRunning === true);
   return [
     ...nodes.flatMap((failed) => describeCause(failed) ?? []),
+    ...nodes.flatMap(({ node, heldFor }) =>
+      heldFor === undefined ? [] : `The fencing of ${node} was held back ${HOLD_TEXTS[heldFor]}.`,
+    ),
     ...nodes
       .filter(({ hasFailedFencing }) => hasFailedFencing)
       .map(({ node }) => `Attempts to fence ${node} have failed. See: stonith_admin --history '*'`),

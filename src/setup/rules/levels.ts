@@ -1,9 +1,10 @@
 // Decides the fencing levels: the first device of a node, then its second devices, then its watchdog.
 
-import { readFencingSetup } from '../../fencing/devices.ts';
-import type { FenceDevice } from '../../fencing/rules.ts';
+import { isWaitDevice, readFencingSetup, waitDeviceId } from '../../fencing/devices.ts';
+import { type FenceDevice, maySwitchNode } from '../../fencing/rules.ts';
 import { WATCHDOG } from '../../fencing/watchdog.ts';
-import { pairsOf, parseSeconds } from '../../pacemaker/cib.ts';
+import { configuredResources, pairsOf, parseSeconds } from '../../pacemaker/cib.ts';
+import { MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
 import { childOf, type XmlElement } from '../../pacemaker/tools.ts';
 import {
   type AddedOptions,
@@ -15,7 +16,7 @@ import {
 } from '../cib.ts';
 import type { MembershipStep, SetupFacts } from './facts.ts';
 import { isCalled } from './remote.ts';
-import { deleteElement } from './services.ts';
+import { deleteElement, setProperty } from './services.ts';
 import { WAIT_PROPERTY } from './watchdog.ts';
 
 /** Each kind keeps its index, so that another kind can be added later. */
@@ -43,7 +44,7 @@ interface LevelFacts {
 export interface LevelPlan {
   /** The devices of this run, with the options that their levels need. */
   readonly devices: readonly FenceDevice[];
-  /** Undefined if no node has more than one way, and there is no watchdog. */
+  /** Undefined if no node needs a level, and there is no watchdog. */
   readonly xml: string | undefined;
   /** They delete our levels and second devices that are not needed any more. */
   readonly removals: readonly MembershipStep[];
@@ -53,16 +54,17 @@ export interface LevelPlan {
 
 export function planLevels({ facts, devices, present, waitSeconds }: LevelFacts): LevelPlan {
   const isNode = (name: string): boolean => facts.nodes.some((node) => isCalled(name, node));
-  const isReplaced = ({ node, cord }: FenceDevice): boolean =>
-    devices.some((device) => device.node === node && (device.cord === undefined) === (cord === undefined));
   const old = [...readOwnDevices(present), ...readOwnDevices(present, 'second')];
-  const all = [...old.filter((device) => isNode(device.node) && !isReplaced(device)), ...devices];
+  const all = [...old.filter((device) => isNode(device.node) && !isReplaced(device, devices)), ...devices];
   const nodes = [...new Set(all.map(({ node }) => node))];
   const { own = [], other = [] } = Object.groupBy(
     readFencingSetup(present).levels.map(({ target }) => target),
     ({ id, target: node = '', index }) => (id === levelId({ node, index: Number(index) }) ? 'own' : 'other'),
   );
-  const needed = nodes.flatMap((node) => listLevels(node, all, waitSeconds !== undefined));
+  const hasWatchdog = waitSeconds !== undefined;
+  const needed = nodes.flatMap((node) =>
+    listLevels(node, all, hasWatchdog, hasOtherDevice(node, old, present)),
+  );
   // A level for a pattern or an attribute may be for any node.
   const levels = needed.filter(({ node }) => !other.some(({ target = node }) => target === node));
   const oldLevels = own.filter(
@@ -72,18 +74,16 @@ export function planLevels({ facts, devices, present, waitSeconds }: LevelFacts)
   const oldDevices = old.filter(
     (device) => device.cord && !all.some((kept) => deviceId(kept) === deviceId(device)),
   );
-  const leveled = all.filter(({ node }) => levels.some((level) => level.node === node));
+  const leveled = all.filter(({ node }) => levels.some((level) => level.node === node && level.index > 1));
   const [added, properties] = planTimes(leveled, present, waitSeconds);
   return {
     devices: devices.map((device) => ({
       ...device,
       options: { ...device.options, ...added.find(({ id }) => id === deviceId(device))?.options },
     })),
-    xml:
-      levels.length > 0 || waitSeconds !== undefined
-        ? levelsConfiguration(levels, added, properties)
-        : undefined,
+    xml: levels.length > 0 || hasWatchdog ? levelsConfiguration(levels, added, properties) : undefined,
     removals: [
+      ...(hasWatchdog ? planWaitRemoval(present, levels.map(levelId)) : []),
       ...oldLevels.map(({ id = '' }) => deleteElement(`delete the level ${id}`, 'fencing-level', id)),
       ...oldDevices
         .map(deviceId)
@@ -93,15 +93,70 @@ export function planLevels({ facts, devices, present, waitSeconds }: LevelFacts)
   };
 }
 
-/** All cords of a node are in one level: it is off only when none of them has power. One way needs no level. */
-function listLevels(node: string, all: readonly FenceDevice[], hasWatchdog: boolean): readonly Level[] {
+function isReplaced({ node, cord }: FenceDevice, devices: readonly FenceDevice[]): boolean {
+  return devices.some(
+    (device) => device.node === node && (device.cord === undefined) === (cord === undefined),
+  );
+}
+
+/** With a level, Pacemaker would no longer use a device that an administrator has made for this node. */
+function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlElement | undefined): boolean {
+  const ids = own.map(deviceId);
+  return readFencingSetup(present).devices.some(
+    (device) => !ids.includes(device.id) && maySwitchNode(device, node),
+  );
+}
+
+/**
+ * Takes our waiting devices out of all levels, and only then deletes them: Pacemaker skips a level with a device that
+ * does not exist. `rewritten`: ids of levels that have lost them already.
+ */
+export function planWaitRemoval(
+  present: XmlElement | undefined,
+  rewritten: readonly string[] = [],
+): readonly MembershipStep[] {
+  const { levels } = readFencingSetup(present);
+  const changes = levels.flatMap(
+    ({ target: { id = '', target: node = '' }, devices }): MembershipStep | [] => {
+      const kept = devices.filter((device) => !isWaitDevice(device));
+      if (kept.length === devices.length || rewritten.includes(id)) return [];
+      const isOnlyWay =
+        id === levelId({ node, index: INDEX.first }) &&
+        levels.filter(({ target }) => target.target === node).length === 1;
+      if (isOnlyWay || kept.length === 0) return deleteElement(`delete the level ${id}`, 'fencing-level', id);
+      const args = ['--modify', '--xml-text', `<fencing-level id="${id}" devices="${kept.join()}"/>`];
+      return { text: `let the level ${id} fence at once`, program: 'cibadmin', args };
+    },
+  );
+  const devices = configuredResources(present).filter(({ id }) => isWaitDevice(id));
+  if (devices.length === 0) return changes;
+  return [
+    ...changes,
+    ...devices.map(({ id }) => deleteElement(`delete the fence device ${id}`, 'primitive', id)),
+    setProperty(`reset ${MAX_ATTEMPTS.property}`, MAX_ATTEMPTS.property, '--delete'),
+  ];
+}
+
+/**
+ * All cords of a node are in one level: it is off only when none of them has power. Each level begins with a waiting
+ * device, because Pacemaker tries the next level after a refusal. With a watchdog there is none: a node that has lost
+ * the cluster resets itself, so a wait would only keep its instances down.
+ */
+function listLevels(
+  node: string,
+  all: readonly FenceDevice[],
+  hasWatchdog: boolean,
+  hasOther: boolean,
+): readonly Level[] {
   const own = all.filter((device) => device.node === node);
   const levels = [
     { node, index: INDEX.first, devices: own.filter(({ cord }) => cord === undefined).map(deviceId) },
     { node, index: INDEX.second, devices: own.filter(({ cord }) => cord !== undefined).map(deviceId) },
     { node, index: INDEX.watchdog, devices: hasWatchdog ? [WATCHDOG] : [] },
   ].filter(({ devices }) => devices.length > 0);
-  return levels.length > 1 || own.length > 1 ? levels : [];
+  if (hasWatchdog) return levels;
+  if (hasOther && own.length === 1) return [];
+  return levels.map((level) => ({ ...level, devices: [waitDeviceId(level.index), ...level.devices] }));
 }
 
 /** Returns the options and the cluster properties that let Pacemaker reach the last level. Larger values stay. */
@@ -124,7 +179,7 @@ function planTimes(
     const options = { ...once, ...(waitSeconds === undefined ? {} : { [timeout]: `${seconds}s` }) };
     return { node: device.node, id, seconds, options };
   });
-  if (waitSeconds === undefined) return [timed, {}];
+  if (waitSeconds === undefined) return [timed, { [MAX_ATTEMPTS.property]: String(MAX_ATTEMPTS.value) }];
   // After `stonith-timeout` Pacemaker does not begin to wait for a watchdog (fenced_remote.c, query_timer).
   const sums = [...Map.groupBy(timed, ({ node }) => node).values()].map((own) =>
     own.reduce((sum, { seconds }) => sum + seconds, 0),

@@ -24,8 +24,10 @@ export async function check(
   return report;
 }
 
-/** The lab has one network, and most labs have no mail server. */
-const ACCEPTED = ['single-link', 'bmc-only', 'no-notifications'].map((weakness) => ACCEPT_PREFIX + weakness);
+/** The lab has one network, and most labs have no mail server. The snippets make no fencing levels. */
+const ACCEPTED = ['single-link', 'bmc-only', 'no-notifications', 'no-fencing-wait'].map(
+  (weakness) => ACCEPT_PREFIX + weakness,
+);
 
 /** Accepts the weaknesses of the lab's hardware, and waits until nothing else is found. */
 export async function waitUntilReady(lab: Lab): Promise<void> {

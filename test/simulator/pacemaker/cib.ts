@@ -1,6 +1,7 @@
 // Pacemaker's configuration, as its file and cibadmin show it.
 
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
+import { MAX_ATTEMPTS } from '../../../src/pacemaker/holds.ts';
 import type { Cluster, Configuration, Member } from './model.ts';
 
 /** Writes the configuration to a member's disk, as Pacemaker does after each change. */
@@ -10,21 +11,31 @@ export function writeCib({ configuration, members }: Cluster, member: Member): v
     const pairs = [...(configuration.permanent.get(name) ?? [])];
     return `<node id="${id}" uname="${name}"><instance_attributes id="nodes-${id}">${nvpairs(`nodes-${id}`, pairs)}</instance_attributes></node>`;
   });
-  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="0"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}</configuration></cib>\n`;
+  const text = `<cib crm_feature_set="3.16.1" epoch="${configuration.epoch + member.properties.version}" num_updates="0" admin_epoch="0"><configuration>${crmConfigXml(configuration, member)}<nodes>${nodes.join('')}</nodes>${resourcesXml(configuration, members)}${configuration.fencingWaits ? levelsXml(members) : ''}</configuration></cib>\n`;
   const before = member.host.disk.read(CIB_FILE);
   if (before.kind !== 'text' || before.text !== text) member.host.disk.put(CIB_FILE, text, { mode: 0o600 });
 }
 
+function levelsXml(members: readonly Member[]): string {
+  const levels = members.map(
+    ({ name }) => `<fencing-level target="${name}" index="1" devices="ganeti-wait-1,bmc"/>`,
+  );
+  return `<fencing-topology>${levels.join('')}</fencing-topology>`;
+}
+
 const MONITOR = '<operations><op name="monitor" interval="20s"/></operations>';
+
+const IGNORED_STOP = '<operations><op name="stop" on-fail="ignore"/></operations>';
 
 /** Only shows that the resources exist, and whether the clone has `notify`. */
 function resourcesXml(
-  { configured, cloneNotify, fenceDevices }: Configuration,
+  { configured, cloneNotify, fenceDevices, fencingWaits }: Configuration,
   members: readonly Member[],
 ): string {
   if (!configured) return '<resources/>';
   const [node, master] = ['ganeti-node', 'ganeti-master'].map(
-    (type) => `<primitive id="${type}" class="ocf" provider="ganeti" type="${type}">${MONITOR}</primitive>`,
+    (type) =>
+      `<primitive id="${type}" class="ocf" provider="ganeti" type="${type}">${MONITOR}${fencingWaits && type === 'ganeti-node' ? IGNORED_STOP : ''}</primitive>`,
   );
   const notify = nvpairs('ganeti-node-clone', [['notify', String(cloneNotify)]]);
   const meta = `<meta_attributes id="ganeti-node-clone-meta">${notify}</meta_attributes>`;
@@ -44,6 +55,7 @@ export function crmConfigXml(configuration: Configuration, { properties }: Membe
     'stonith-action': configuration.stonithAction,
     'no-quorum-policy': 'stop',
     'maintenance-mode': String(configuration.maintenanceMode),
+    ...(configuration.fencingWaits && { [MAX_ATTEMPTS.property]: String(MAX_ATTEMPTS.value) }),
     ...(configuration.watchdogMs && { 'stonith-watchdog-timeout': `${configuration.watchdogMs / 1_000}s` }),
   };
   const sets = [...properties.sets].map(([id, set]) => propertySet(id, [...set]));

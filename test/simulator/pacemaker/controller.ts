@@ -1,5 +1,6 @@
 // The controller on the DC, which decides when a new transition begins.
 
+import { MAX_ATTEMPTS } from '../../../src/pacemaker/holds.ts';
 import { update } from '../world/world.ts';
 import { updateMonitors } from './executor.ts';
 import {
@@ -81,7 +82,8 @@ export class Controller {
     this.#startMonitoring(partition);
     const failed = [...partition.attempts].filter(([name, count]) => count > (attempts.get(name) ?? 0));
     if (failed.length === 0) return SCHEDULE_MS;
-    const givenUp = failed.filter(([, count]) => count >= MAX_FENCING_ATTEMPTS);
+    const most = this.#cluster.configuration.fencingWaits ? MAX_ATTEMPTS.value : MAX_FENCING_ATTEMPTS;
+    const givenUp = failed.filter(([, count]) => count >= most);
     for (const [name, count] of givenUp)
       this.#cluster.world.log(partition.dc?.host, `fencing: ${name} given up after ${count} attempts`);
     if (givenUp.length < failed.length || partition.stale) return RETRY_MS;

@@ -1,5 +1,6 @@
 // Pacemaker's fencer: it switches the power, and keeps the fencing history.
 
+import { holdFencing } from '../../../src/cluster/hold-fencing.ts';
 import { isSameNode } from '../../../src/ganeti/names.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import { update } from '../world/world.ts';
@@ -68,7 +69,9 @@ export async function fence(
     partitionBefore === undefined ? [origin] : runningMembers(partitionBefore, cluster.members);
   for (const member of observers) addEvent(member, event);
   world.log(origin.host, `fencing: ${action} ${target.name} requested`);
-  const outcome = await askLevels(cluster, order, attempt);
+  const isRefused =
+    cluster.configuration.fencingWaits && action !== 'on' && (await askWaitDevice(cluster, delegate, target));
+  const outcome = isRefused ? { ok: false, effect: false } : await askLevels(cluster, order, attempt);
   // If the member that asked has died or restarted, its fencing operation is lost.
   const isLost = (origin.run !== run || !origin.host.on) && origin !== target;
   if (isLost) {
@@ -81,7 +84,7 @@ export async function fence(
   if (outcome.effect ?? outcome.ok) switchPower(cluster, target, action);
   world.log(
     origin.host.on ? origin.host : delegate.host,
-    `fencing: ${action} ${target.name} ${outcome.ok ? 'done' : `failed (attempt ${attempt})`}`,
+    `fencing: ${action} ${target.name} ${outcome.ok ? 'done' : `${isRefused ? 'refused' : 'failed'} (attempt ${attempt})`}`,
   );
   reportResult(cluster, event, outcome.ok, observers, watcher);
   return outcome.ok;
@@ -96,6 +99,22 @@ export function findFencingReason(status: NodeStatus | undefined): string {
       : 'peer is no longer part of the cluster';
   const failed = RESOURCES.find((resource) => getRecord(status.history, resource).stopFailed);
   return failed === undefined ? 'peer process is no longer available' : `${failed} failed there`;
+}
+
+/** The script `fence_ganeti_wait` ends our program after this time. */
+const WAIT_DEVICE_MS = 50_000;
+
+/** Runs the real code of the device that stands first in the level. Returns whether the level has failed there. */
+async function askWaitDevice({ world }: Cluster, { host }: Member, target: Member): Promise<boolean> {
+  let isRefused = false;
+  const { ended } = world.start(host, {
+    vars: {},
+    timeoutMs: WAIT_DEVICE_MS,
+    run: async (env) => {
+      isRefused = (await holdFencing(env, target.name)) === 'refuse';
+    },
+  });
+  return (await ended) === 'killed' || isRefused;
 }
 
 /** If the device fails, Pacemaker waits for the watchdog. That always succeeds, whatever the node does. */
@@ -135,9 +154,18 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
     if (target === undefined || outcome?.ok !== true) return exited(1, '', 'Failed: no answer');
     return exited(target.host.on && outcome.effect !== false ? 0 : 2, '');
   });
+  const devices = (): readonly string[] => [
+    ...(cluster.configuration.fenceDevices ? ['bmc'] : []),
+    ...(cluster.configuration.fencingWaits ? ['ganeti-wait-1'] : []),
+  ];
   cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node, , tag] }) => {
     if (option === '--list')
-      return exited(0, cluster.configuration.fenceDevices ? '<item name="device">bmc</item>' : '');
+      return exited(
+        0,
+        devices()
+          .map((id) => `<item name="device">${id}</item>`)
+          .join(''),
+      );
     const origin = cluster.members.find((member) => member.host === host);
     const target = cluster.members.find(({ name }) => name === node);
     const action = { '--fence': 'off', '--unfence': 'on' }[option];

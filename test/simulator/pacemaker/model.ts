@@ -135,6 +135,8 @@ export interface Configuration {
   readonly fenceDevices: boolean;
   /** `stonith-watchdog-timeout`, if sbd stands behind the devices. sbd's own timeout is half of it. */
   readonly watchdogMs: number | undefined;
+  /** A waiting device stands before the BMC, Pacemaker never gives up, and it ignores a failed stop of ganeti-node. */
+  readonly fencingWaits: boolean;
   stonithEnabled: boolean;
   stonithAction: 'off' | 'reboot';
   concurrentFencing: boolean;
@@ -304,6 +306,7 @@ export interface PacemakerOptions {
   /** How long a fence device takes. */
   readonly fenceMs?: number;
   readonly watchdogMs?: number | undefined;
+  readonly fencingWaits?: boolean;
   /** Starts corosync and Pacemaker when a host boots. This is the default. */
   readonly startAtBoot?: boolean;
   /** Replaces the real agents, for tests of this model. */
@@ -316,6 +319,7 @@ export function makeConfiguration(options: PacemakerOptions, hosts: readonly Sim
   return {
     fenceDevices: options.stonithEnabled ?? true,
     watchdogMs: options.watchdogMs,
+    fencingWaits: options.fencingWaits ?? false,
     stonithEnabled: options.stonithEnabled ?? true,
     stonithAction: options.stonithAction ?? 'off',
     concurrentFencing: options.concurrentFencing ?? true,

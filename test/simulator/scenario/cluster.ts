@@ -133,6 +133,7 @@ export const CLUSTER_JSON = v.strictObject({
   fencing_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 1),
   /** How long Pacemaker waits for sbd when a fence device fails. 0: there is no sbd. */
   watchdog_seconds: v.optional(v.pipe(v.number(), v.minValue(0)), 0),
+  fencing_waits: v.optional(v.boolean(), false),
   node_parameters: parameters,
   master_parameters: parameters,
 });

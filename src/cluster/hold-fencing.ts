@@ -1,0 +1,113 @@
+// Holds back one attempt of Pacemaker to fence a node: during a pause, and while the node may still return.
+
+import type { Env } from '../env/env.ts';
+import { mapNames, pacemakerNameOf } from '../ganeti/names.ts';
+import { callNoded, isFromNoded, NODED_PORT } from '../ganeti/noded.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { queryPlacement, readProperties, setProperty } from '../pacemaker/cib.ts';
+import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
+import {
+  ATTEMPT_MS,
+  formatHold,
+  HOLD_TEXTS,
+  type Hold,
+  holdProperty,
+  isHeldNow,
+  parseHold,
+} from '../pacemaker/holds.ts';
+import { ringSequence } from '../pacemaker/membership.ts';
+import { decideHold, findWaitedMs, type HoldDecision, isMissingSinceRestart } from './rules/hold.ts';
+import { parsePause } from './rules/overrides.ts';
+import { returnWaitMs } from './rules/settings.ts';
+
+const TIMEOUT_MS = 4_000;
+
+const POLL_MS = 1_000;
+
+/** Each recovery of a silent node is later by one of these. A node that has answered before gets more patience. */
+const ANSWER_MS = { connect: 200, first: 700, again: 2_000 } as const;
+
+/** `fence`: the real device is next. `node`: Pacemaker's name. If nothing can be found out, the node is fenced. */
+export async function holdFencing(env: Env, node: string): Promise<'fence' | 'refuse'> {
+  const endMs = env.clock.monotonic() + ATTEMPT_MS;
+  let isHolding = false;
+  do {
+    const look = await lookAtFencing(env, node);
+    if (look === undefined) return isHolding ? 'refuse' : 'fence';
+    const { decision, before, next } = look;
+    const record = async (state: Hold['state'], text: string): Promise<boolean> => {
+      if (state !== before?.state || next.reason !== before.reason)
+        env.log('info', `the fencing of ${node} ${text}`);
+      const value = formatHold({ ...next, state });
+      return (await setProperty(env, holdProperty(node), value, TIMEOUT_MS)).kind === 'done';
+    };
+    if (decision.kind === 'returned') await record('returned', 'ends, because the node is back');
+    if (decision.kind === 'fence' && before?.state === 'held') await record('over', 'goes on');
+    if (decision.kind !== 'hold') return decision.kind === 'fence' ? 'fence' : 'refuse';
+    if (!isHolding || next.reason !== before?.reason) {
+      // Without the record the wait would have no end. A pause has its own end.
+      const isRecorded = await record('held', `is held back ${HOLD_TEXTS[next.reason]}`);
+      if (!isRecorded && next.reason !== 'pause') return 'fence';
+    }
+    isHolding = true;
+    await env.clock.sleep(POLL_MS);
+  } while (env.clock.monotonic() < endMs);
+  return 'refuse';
+}
+
+interface Look {
+  readonly decision: HoldDecision;
+  /** Undefined if there is no record of this absence. */
+  readonly before: Hold | undefined;
+  readonly next: Omit<Hold, 'state'>;
+}
+
+/** Undefined if Pacemaker does not answer. */
+async function lookAtFencing(env: Env, node: string): Promise<Look | undefined> {
+  const [answer, read, placement] = await Promise.all([
+    queryClusterState(env, TIMEOUT_MS),
+    readProperties(env, TIMEOUT_MS),
+    queryPlacement(env, TIMEOUT_MS),
+  ]);
+  if (answer.kind !== 'ok' || !answer.state.fenceHistoryKnown || read.kind !== 'ok') return undefined;
+  const { state } = answer;
+  const [nowMs, ring, ganeti] = [env.clock.now(), ringSequence(env) ?? 0, readSsconf(env.files)];
+  const stored = parseHold(read.properties[holdProperty(node)]);
+  const waitedMs = findWaitedMs(stored, ring, nowMs);
+  const before = waitedMs === undefined ? undefined : stored;
+  const isAnswering =
+    ganeti.kind === 'ok' && (await askNode(env, findAddress(node, state, ganeti.ssconf), before));
+  const decision = decideHold({
+    node,
+    state,
+    // A pause without an end would switch the fencing off for ever.
+    isPaused: Object.entries(read.properties).some((pair) => nowMs < (parsePause(...pair)?.untilMs ?? 0)),
+    isAnswering,
+    isAfterRestart: before?.reason === 'restart' || isMissingSinceRestart(node, state, placement),
+    isHeld: isHeldNow(before, nowMs),
+    hasTimeLeft: (waitedMs ?? 0) < returnWaitMs(ganeti.kind === 'ok' ? ganeti.ssconf.clusterTags : []),
+  });
+  const failures = state.fenceEvents.filter(({ target, status }) => target === node && status === 'failed');
+  const failedMs = Math.max(0, ...failures.map(({ completedMs = 0 }) => completedMs));
+  const reason = decision.kind === 'hold' ? decision.reason : (before?.reason ?? 'answers');
+  return { decision, before, next: { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring, failedMs } };
+}
+
+function findAddress(
+  node: string,
+  { nodes }: ClusterState,
+  { nodeList, primaryIps }: Ssconf,
+): string | undefined {
+  const names = mapNames(nodes, nodeList);
+  return [...primaryIps].find(([name]) => pacemakerNameOf(names, name) === node)?.[1];
+}
+
+async function askNode(env: Env, address: string | undefined, before: Hold | undefined): Promise<boolean> {
+  if (address === undefined) return false;
+  const hasAnswered = before?.state === 'held' && before.reason === 'answers';
+  if (!hasAnswered && (await env.net.probeTcp(address, NODED_PORT, ANSWER_MS.connect)).kind !== 'ok')
+    return false;
+  return isFromNoded(
+    await callNoded(env, address, 'version', [], ANSWER_MS[hasAnswered ? 'again' : 'first']),
+  );
+}
