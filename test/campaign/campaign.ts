@@ -4,6 +4,7 @@ import * as fc from 'fast-check';
 import { type Attempt, DONE, failure } from '../../src/env/attempt.ts';
 import { asScenario, type Checked, checkSchedule } from './check-schedule.ts';
 import { instanceSchedules } from './instance-schedule.ts';
+import { lifeAndFaultSchedules, lifeSchedules } from './life-schedule.ts';
 import { type Schedule, schedules } from './schedule.ts';
 
 /**
@@ -12,21 +13,33 @@ import { type Schedule, schedules } from './schedule.ts';
  */
 export const BLOCK = 250;
 
-/** `hosts`: clusters without instances. `instances`: clusters with instances that are repaired. */
-export const SUBJECTS = { hosts: schedules, instances: instanceSchedules } as const;
+/**
+ * `hosts`: faults in clusters without instances. `instances`: faults in clusters with instances that are repaired.
+ * `life`: ordinary life without a fault. `life-and-faults`: ordinary life during the faults of `instances`.
+ */
+export const SUBJECTS = {
+  hosts: schedules,
+  instances: instanceSchedules,
+  life: lifeSchedules,
+  'life-and-faults': lifeAndFaultSchedules,
+} as const;
 
 export type Subject = keyof typeof SUBJECTS;
 
-/** What the blocks of a campaign test: one subject, or a mix of both. */
+/** What the blocks of a campaign test: one subject, or a mix of all. */
 export type Subjects = Subject | 'mixed';
 
-/** Only invariant 8 and the repairs need instances, so one block in ten is enough. */
-const ONE_WITH_INSTANCES_IN = 10;
+export function isSubject(word: string): word is Subject {
+  return Object.hasOwn(SUBJECTS, word);
+}
+
+/** The blocks of a mix, again and again. Those with instances are slower. */
+const MIX: readonly Subject[] = [...Array<Subject>(7).fill('hosts'), 'life', 'life-and-faults', 'instances'];
 
 /** The first block is always about hosts. So a failure with hosts can be repeated with its seed alone. */
 export function subjectOf(index: number, subjects: Subjects): Subject {
   if (subjects !== 'mixed') return subjects;
-  return (index + 1) % ONE_WITH_INSTANCES_IN === 0 ? 'instances' : 'hosts';
+  return MIX[index % MIX.length] ?? 'hosts';
 }
 
 export interface Block {

@@ -17,7 +17,7 @@ export interface Checked {
 }
 
 /** Runs a schedule and returns its violations. A crash of our own code is reported as invariant 0. */
-export async function checkSchedule({ cluster, commands }: Schedule): Promise<Checked> {
+export async function checkSchedule({ cluster, commands, isFaultless = false }: Schedule): Promise<Checked> {
   const scenario = {
     ...parseSchedule({ cluster, commands: commands + QUIET_END }),
   };
@@ -31,6 +31,7 @@ export async function checkSchedule({ cluster, commands }: Schedule): Promise<Ch
         evidence: evidence ?? 'fenced',
         masterForm: scenario.cluster.master_form,
         monitorMs: scenario.cluster.monitor_seconds * 1_000,
+        isFaultless,
       },
       scenario.commands.at(-1)?.atMs,
     );

@@ -1,16 +1,18 @@
 // `npm run campaign -- RUNS SEED SUBJECT` runs random schedules on all cores. The default is 100,000 runs with a
-// random seed. SUBJECT is `hosts` or `instances`. Without it, one block in ten has instances that are repaired.
+// random seed. SUBJECT is one of `SUBJECTS` in campaign.ts. Without it, the blocks are a mix of all.
 
 import { availableParallelism } from 'node:os';
 import type { Attempt } from '../../src/env/attempt.ts';
+import { isSubject } from './campaign.ts';
 import { runOnAllCores } from './on-all-cores.ts';
 
 const REPORT_EVERY = 5_000;
 /** The campaign continues after a failure, because the next one may have another cause. It stops after this many. */
 const ENOUGH = 10;
 
-const [runs = '100000', seed = String(Math.floor(Math.random() * 2 ** 31)), subject] = process.argv.slice(2);
-const subjects = subject === 'instances' || subject === 'hosts' ? subject : 'mixed';
+const [runs = '100000', seed = String(Math.floor(Math.random() * 2 ** 31)), subject = ''] =
+  process.argv.slice(2);
+const subjects = isSubject(subject) ? subject : 'mixed';
 const threads = availableParallelism();
 const startedMs = performance.now();
 const seconds = (): string => ((performance.now() - startedMs) / 1000).toFixed(0);
@@ -30,6 +32,6 @@ const { finished, bySubject, failures } = await runOnAllCores(
 const found =
   failures.length === 0 ? 'no invariant was broken' : `invariants were broken in ${failures.length} blocks`;
 console.log(
-  `${finished} of ${runs} schedules (${bySubject.instances} with instances) in ${seconds()} s: ${found}`,
+  `${finished} of ${runs} schedules (${finished - bySubject.hosts} with instances) in ${seconds()} s: ${found}`,
 );
 process.exitCode = failures.length === 0 ? 0 : 1;

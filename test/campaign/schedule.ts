@@ -14,6 +14,8 @@ import {
 export interface Schedule {
   readonly cluster: string;
   readonly commands: string;
+  /** The commands are ordinary life alone. So no node and no guest may come to harm. */
+  readonly isFaultless?: boolean;
 }
 
 /** One event. Each host is a random number, which is reduced to the size of the cluster (modulo). */

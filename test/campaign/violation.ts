@@ -23,6 +23,7 @@ export interface Violation {
    * 13: balancing moves only instances whose nodes are online, and whose repairs are neither suspended nor failed.
    * 14: no node is changed during a pause.
    * 15: each repair is done, and only once.
+   * 16: without a fault no node loses its power, and each guest runs or stays stopped as people have asked.
    */
   readonly invariant: number;
   readonly atMs: number;
@@ -35,6 +36,7 @@ export interface Rules {
   readonly evidence: 'fenced' | 'lost';
   readonly masterForm: 'primitive' | 'promotable';
   readonly monitorMs: number;
+  readonly isFaultless: boolean;
 }
 
 /** The input of each check. `report` records a violation. */
@@ -52,3 +54,4 @@ export const FAULT = 12;
 export const BALANCE = 13;
 export const PAUSE = 14;
 export const REPAIR = 15;
+export const HARM = 16;

@@ -69,13 +69,14 @@ function compareAnswers(
   return isSame ? [] : [`the answers differ: ${JSON.stringify(answers)}`];
 }
 
-function compareWithWorld({ health, instances }: Status, { world, ganeti }: SimCluster): readonly string[] {
+function compareWithWorld({ health, instances }: Status, simCluster: SimCluster): readonly string[] {
+  const { world, ganeti } = simCluster;
   const isUnwell = ({ name, on }: (typeof world.hosts)[number]): boolean => !on || ganeti.isOffline(name);
   const real = ganeti.instances();
   const wrong = [
     ...world.hosts.filter(isUnwell).map(({ name }) => `${name} is off or offline`),
     ...real.flatMap((instance) =>
-      findProblem(instance)?.startsWith('does not run') ? [`${instance.entry.name} is down`] : [],
+      findProblem(simCluster, instance)?.startsWith('does not run') ? [`${instance.entry.name} is down`] : [],
     ),
   ];
   const misplaced = (instances ?? []).filter(({ instance, node, state }) => {

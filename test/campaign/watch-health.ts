@@ -39,17 +39,27 @@ export function watchHealth(watched: Watched): void {
 }
 
 /** Returns what is really wrong with an instance that should run. Undefined if it is well. */
-export function findProblem({
-  entry,
-  runsOn,
-  processes,
-  isUserDown,
-  isInSync,
-}: RealInstance): string | undefined {
+export function findProblem(
+  simCluster: SimCluster,
+  { entry, runsOn, processes, isUserDown, isInSync }: RealInstance,
+): string | undefined {
   if (entry.admin_state !== 'up' || (isUserDown && processes.length === 0)) return undefined;
+  if (processes.length === 0 && isShutDown(simCluster, entry.name)) return undefined;
   if (!runsOn.some((host) => entry.primary_node.startsWith(`${host}.`)))
     return 'does not run on its primary node';
   return entry.disk_template === 'drbd' && !isInSync ? 'has no mirror in sync' : undefined;
+}
+
+/** Whether a `shutdown --no-remember` has succeeded, and the guest has not run since. */
+function isShutDown({ world, ganeti }: SimCluster, name: string): boolean {
+  const lastLine = (start: string): number => world.lines.findLastIndex(({ text }) => text.startsWith(start));
+  return ganeti
+    .jobs()
+    .filter(
+      ({ ops: [op] }) =>
+        op?.OP_ID === 'OP_INSTANCE_SHUTDOWN' && op.instance_name === name && op.no_remember === true,
+    )
+    .some(({ id }) => lastLine(`job ${id} success`) > lastLine(`${name} runs here`));
 }
 
 /** A pass reports what was true when it asked. */
@@ -60,7 +70,7 @@ function watchSuccess({ simCluster, report }: Watched): void {
   watchEventLogs(simCluster, (_, { entry: event, ms }) => {
     if (event.event !== 'repair-ended' || event.outcome !== 'success') return;
     const instance = ganeti.instances().find(({ entry }) => entry.name === event.instance);
-    const problem = instance && findProblem(instance);
+    const problem = instance && findProblem(simCluster, instance);
     const isNew = world.lines.some((line) => ms - line.ms < PASS_MS && isHarm(line.text, event.instance));
     if (problem !== undefined && !isNew)
       report(HEALTH, `the repair of ${event.instance} is a success, but it ${problem}`);
@@ -80,7 +90,7 @@ function collectFindings(simCluster: SimCluster): readonly Finding[] {
   const isAllWell = reportsAllWell(master);
   return ganeti.instances().flatMap((instance) => {
     const { name } = instance.entry;
-    const problem = findProblem(instance);
+    const problem = findProblem(simCluster, instance);
     const findings: Finding[] = [];
     if (problem !== undefined && isAllWell)
       findings.push({ invariant: HEALTH, text: `${name} ${problem}, but the daemon reports no problem` });
@@ -127,7 +137,7 @@ function answers({ world, ganeti }: SimCluster, master: SimHost, node: string): 
 function isLagUnrecorded(simCluster: SimCluster, master: SimHost, instance: RealInstance): boolean {
   const { entry } = instance;
   return (
-    findProblem(instance) === 'has no mirror in sync' &&
+    findProblem(simCluster, instance) === 'has no mirror in sync' &&
     answers(simCluster, master, entry.primary_node) &&
     !entry.tags.some((tag) => tag.startsWith(BEHIND_TAG))
   );

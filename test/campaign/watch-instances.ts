@@ -1,7 +1,6 @@
 // Invariant 8: the last good copy of the data is kept. Checked in the simulated world, not by asking Ganeti.
 
 import type { SimGaneti } from '../simulator/ganeti/administrator.ts';
-import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import type { SimHost } from '../simulator/world/world.ts';
 import { observeLuxid } from './observe-luxid.ts';
 import { DATA, type Watched } from './violation.ts';
@@ -73,10 +72,7 @@ export function watchInstances({ simCluster, report }: Watched): (text: string) 
     // Uses the copies from before the change. Afterwards Ganeti no longer counts the old copies on other nodes.
     const living = goodCopies(before).filter((hostName) => {
       const host = world.host(hostName);
-      return (
-        hostName === 'shared' ||
-        (host?.on === true && !isUnseen(host, name) && !isGivenUp(simCluster, hostName))
-      );
+      return hostName === 'shared' || (host?.on === true && !isUnseen(host, name));
     });
     if (living.length > 0) report(DATA, `${name} gets empty disks while ${living.join(' ')} has a good copy`);
   };
@@ -87,26 +83,4 @@ function goodCopies({ copies }: Truth): readonly string[] {
   const good = copies.filter(({ copy }) => copy.state === 'good');
   const newest = Math.max(...good.map(({ copy }) => copy.installation));
   return good.filter(({ copy }) => copy.installation === newest).map(({ on }) => on);
-}
-
-/**
- * Whether an administrator has marked the host offline and nothing contradicts this. The master cannot reach the
- * host, and Pacemaker does not wait for its fencing.
- */
-export function isGivenUp({ ganeti, world, pacemaker }: SimCluster, name: string): boolean {
-  const host = world.host(name);
-  const master = world.host(ganeti.masterByConfig());
-  if (host === undefined || master === undefined || world.connected(master, host)) return false;
-  const seen = new RegExp(`<node name="${name}"[^>]*>`).exec(pacemaker.crmMon(master.name) ?? '')?.[0];
-  if (seen === undefined || / (?:unclean|expected_up)="true"/.test(seen)) return false;
-  return ganeti
-    .jobs()
-    .some(({ ops }) =>
-      ops.some(
-        (op) =>
-          op.offline === true &&
-          op.node_name === host.ganetiName &&
-          JSON.stringify(op.reason).includes('gnt:client:gnt-node'),
-      ),
-    );
 }

@@ -6,7 +6,6 @@ import type { SimJob } from '../simulator/ganeti/state.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import { observeLuxid } from './observe-luxid.ts';
 import { type Watched, WRITES } from './violation.ts';
-import { isGivenUp } from './watch-instances.ts';
 
 const DAMAGE = /^(\S+): DAMAGE: (.*)$/;
 
@@ -32,14 +31,11 @@ export function watchWrites({ simCluster, report }: Watched): (text: string) => 
   });
   const isExcused = (name: string, damage: string): boolean => {
     const job = findRunningJob(simCluster, name);
-    // The command of an administrator, or ganeti-watcher.
-    if (job !== undefined && JSON.stringify(job.ops).includes('gnt:client:')) return true;
+    if (isOfOthers(job) && !hasGate(simCluster)) return true;
     // A lag that lasts and has no tag is a violation of invariant 10.
     if (damage === DAMAGE_TEXTS['old-copy']) return !knownBehind.has(name);
     // Ganeti's own abort, when it has lost contact at the very end of its transfer.
-    if (job !== undefined && job.id === senders.get(name)) return true;
-    const runsOn = ganeti.instances().find(({ entry }) => entry.name === name)?.runsOn ?? [];
-    return damage === DAMAGE_TEXTS['two-writers'] && runsOn.some((host) => isGivenUp(simCluster, host));
+    return job !== undefined && job.id === senders.get(name);
   };
   return (text) => {
     const [, sent] = TRANSFER.exec(text) ?? [];
@@ -51,8 +47,20 @@ export function watchWrites({ simCluster, report }: Watched): (text: string) => 
   };
 }
 
+/** Whether it is the command of an administrator, or of ganeti-watcher. */
+export function isOfOthers(job: SimJob | undefined): boolean {
+  return job !== undefined && JSON.stringify(job.ops).includes('gnt:client:');
+}
+
+/** The gate lets everything pass on a master that Pacemaker does not run, or whose Pacemaker does not answer. */
+function hasGate({ ganeti, pacemaker, faults }: SimCluster): boolean {
+  return ganeti
+    .hostsWithLuxid()
+    .every(({ name }) => pacemaker.masterOn().includes(name) && !faults.hangingPacemaker.has(name));
+}
+
 /** Returns the newest job that executes an opcode on the instance. */
-function findRunningJob({ world, ganeti }: SimCluster, name: string): SimJob | undefined {
+export function findRunningJob({ world, ganeti }: SimCluster, name: string): SimJob | undefined {
   return world.hosts
     .flatMap((host) => (host.on ? ganeti.jobsOn(host.name) : []))
     .filter(({ ops, opstatus }) =>

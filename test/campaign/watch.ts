@@ -9,6 +9,7 @@ import { watchActions } from './watch-actions.ts';
 import { watchAnswers } from './watch-answers.ts';
 import { watchCalls } from './watch-calls.ts';
 import { forgotten } from './watch-forgotten.ts';
+import { watchHarm } from './watch-harm.ts';
 import { watchHealth } from './watch-health.ts';
 import { watchInstances } from './watch-instances.ts';
 import { watchMasters } from './watch-masters.ts';
@@ -55,15 +56,18 @@ export function watch(simCluster: SimCluster, rules: Rules, endMs?: number): Wat
   watchMasters(watched, watchCalls(watched));
   const concludeQueue = watchQueue(watched);
   watchMonitors(watched);
-  return {
-    violations,
-    conclude: () => [
+  const harm = rules.isFaultless ? watchHarm(watched) : undefined;
+  if (harm !== undefined) watchLines(simCluster, harm.see);
+  const conclude = (): readonly Violation[] => {
+    harm?.conclude();
+    return [
       ...violations,
       ...forgotten(simCluster, truth, eventLogs),
       ...concludeRepairs(watched),
       ...concludeQueue(),
-    ],
+    ];
   };
+  return { violations, conclude };
 }
 
 function watchPrograms({ world }: SimCluster, empty: (program: string) => void): void {

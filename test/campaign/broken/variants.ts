@@ -20,6 +20,8 @@ export interface Variant {
 
 const DECIDE = 'src/nodes/rules/offline.ts';
 
+const GATE = 'src/instances/rules/gate.ts';
+
 export const VARIANTS: readonly Variant[] = [
   {
     name: 'offlines-without-fencing',
@@ -228,11 +230,59 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'treats-offline-as-failed',
-    replaces: ['src/repair/rules/node-state.ts', 'src/repair/rules/observed.ts'],
+    replaces: ['src/repair/rules/node-state.ts', 'src/repair/rules/observed.ts', GATE],
     invariant: 9,
     message: 'two guests have written',
     sentence: 'a node that is marked offline counts as failed although it still runs',
     subject: 'instances',
+  },
+  {
+    name: 'takes-silence-for-death',
+    replaces: ['src/cluster/rules/dead.ts'],
+    invariant: 9,
+    message: 'two guests have written',
+    sentence: 'a node whose services are stopped counts as dead when somebody marks it offline',
+    subject: 'life',
+  },
+  {
+    name: 'has-an-open-gate',
+    replaces: [GATE],
+    invariant: 9,
+    message: 'two guests have written',
+    sentence: 'an administrator can start a guest that runs elsewhere',
+    subject: 'life',
+  },
+  {
+    name: 'fences-at-once',
+    replaces: ['src/cluster/hold-fencing.ts'],
+    invariant: 16,
+    message: 'loses its power',
+    sentence: 'a node that is late after ordinary work is fenced',
+    subject: 'life',
+  },
+  {
+    name: 'forgets-shutdowns',
+    replaces: ['src/instances/rules/jobs.ts'],
+    invariant: 16,
+    message: 'was shut down, and ganeti-ha starts it',
+    sentence: 'a guest that was shut down with --no-remember counts as crashed',
+    subject: 'life',
+  },
+  {
+    name: 'treats-drained-as-failed',
+    replaces: ['src/repair/rules/table.ts'],
+    invariant: 16,
+    message: 'is stopped, and nobody asked',
+    sentence: 'a drain stops guests that could migrate',
+    subject: 'life',
+  },
+  {
+    name: 'assumes-that-guests-run',
+    replaces: ['src/instances/rules/state.ts'],
+    invariant: 16,
+    message: 'stays away',
+    sentence: 'a guest stays down after its backup was interrupted',
+    subject: 'life',
   },
   {
     name: 'ignores-running-jobs',
@@ -262,7 +312,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'retries-migrations-blindly',
-    replaces: ['src/repair/rules/observed.ts', 'src/instances/care.ts'],
+    replaces: ['src/repair/rules/observed.ts', 'src/instances/care.ts', GATE],
     invariant: 9,
     message: 'old memory was woken',
     sentence: 'a migration that has lost its job is tried again, without a look at the nodes',
@@ -270,7 +320,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'cleans-up-with-two-processes',
-    replaces: ['src/instances/migrations.ts'],
+    replaces: ['src/instances/migrations.ts', GATE],
     invariant: 9,
     message: 'old memory was woken',
     sentence: 'a migration is cleaned up while its source still has a process',
@@ -278,7 +328,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'ignores-old-copies',
-    replaces: ['src/repair/rules/observed.ts'],
+    replaces: ['src/repair/rules/observed.ts', GATE],
     invariant: 9,
     message: 'an old copy was used',
     sentence: 'an instance fails over to a copy that is known to be old',

@@ -1,0 +1,6 @@
+// A deliberate mistake: the gate lets each start and each move pass.
+
+import type * as real from '../../../src/instances/rules/gate.ts';
+import type { Broken } from './replace.ts';
+
+export const findDanger: Broken<typeof real.findDanger> = () => () => undefined;
