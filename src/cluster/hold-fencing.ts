@@ -24,7 +24,7 @@ const TIMEOUT_MS = 4_000;
 
 const POLL_MS = 1_000;
 
-/** Each recovery of a silent node is later by one of these. A node that has answered before gets more patience. */
+/** Each recovery of a silent node is later by one of these. A node that has answered before gets a longer timeout. */
 const ANSWER_MS = { connect: 200, first: 700, again: 2_000 } as const;
 
 /** `fence`: the real device is next. `node`: Pacemaker's name. If nothing can be found out, the node is fenced. */

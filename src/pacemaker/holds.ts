@@ -75,6 +75,9 @@ interface Attempt {
 /** Pacemaker's default timeout for the device that follows. */
 const DEVICE_MS = 60_000;
 
+/** Between a refusal and Pacemaker's next attempt, the fencing is still held. */
+const RETRY_MS = 3_000;
+
 /** Drops an attempt that we have refused: it says nothing about the device. Marks one that we hold, or have held. */
 export function applyHold<T extends Attempt>(
   attempt: T,
@@ -84,6 +87,8 @@ export function applyHold<T extends Attempt>(
   if (hold === undefined || !attempt.client.startsWith('pacemaker-controld')) return [attempt];
   const { status, completedMs = 0 } = attempt;
   const afterMs = completedMs - hold.writtenMs;
+  if (status === 'failed' && afterMs > 0 && isHeldNow(hold, nowMs) && nowMs - completedMs < RETRY_MS)
+    return [{ ...attempt, status: 'pending', heldFor: hold.reason }];
   if (status === 'failed')
     return completedMs > hold.failedMs && afterMs <= REFUSES_MS[hold.state] ? [] : [attempt];
   const isHeld =

@@ -78,7 +78,7 @@ const AGENT = '/usr/lib/ocf/resource.d/ganeti/ganeti-node';
 drill(
   'an agent that hangs costs no power, and a death in a pause is fenced when the pause ends',
   SHOP,
-  async ({ lab, client, master, third }) => {
+  async ({ lab, client, master, second, third }) => {
     // Only so that the drill does not wait three minutes.
     for (const operation of ['monitor-interval-20s', 'notify-interval-0s', 'stop-interval-0s'])
       await lab.exec(
@@ -86,8 +86,17 @@ drill(
         `cibadmin --modify --xml-text '<op id="ganeti-node-${operation}" timeout="15s"/>'`,
       );
     await waitUntilHealthy(lab);
-    await lab.exec(third, `rm ${AGENT}; printf '#!/bin/sh\\nsleep 600\\n' >${AGENT}; chmod +x ${AGENT}`);
-    await waitForOutput(lab, master, 'crm_mon -1 --output-as=xml', /<failure op_key="ganeti-node_stop_0"/);
+    for (const host of [second, third])
+      await lab.exec(
+        host,
+        `mv ${AGENT} /root; printf '#!/bin/sh\\nsleep 600\\n' >${AGENT}; chmod +x ${AGENT}`,
+      );
+    await waitForOutput(
+      lab,
+      master,
+      'crm_mon -1 --output-as=xml',
+      /(<failure op_key="ganeti-node_stop_0".*){2}/s,
+    );
     await lab.exec(master, 'crm_resource --wait --timeout=60s', { timeoutMs: 65_000 });
     await client.waitUntilHeard('shop', { on: third });
     assertNeverAway(client, 'shop');
@@ -95,6 +104,15 @@ drill(
     await lab.kill(third);
     await waitForStatus(lab, /its fencing is held back by a pause/);
     await waitForOutput(lab, await masterOf(lab), 'gnt-ha report', /was held back by a pause/);
-    return { fenced: [third], offlined: [third], offlineNow: [third] };
+    // The agent that works again starts without a cleanup, after its failure-timeout.
+    await lab.exec(second, `mv /root/ganeti-node ${AGENT}`);
+    await lab.exec(master, 'crm_resource -r ganeti-node --meta -p failure-timeout -v 20s');
+    await waitForOutput(lab, master, 'crm_resource -r ganeti-node-clone --locate', new RegExp(second));
+    const failures = ['monitor', 'notify', 'stop', 'start'].map((action) => ({
+      resource: 'ganeti-node',
+      action,
+      reason: undefined,
+    }));
+    return { failures, fenced: [third], offlined: [third], offlineNow: [third] };
   },
 );

@@ -95,6 +95,12 @@ export const FAULTS: readonly Fault[] = [
     mend: 'gnt-cluster add-tags ocf:check:accept:bmc-only',
   },
   {
+    id: 'fencing-wait',
+    status: 'warning',
+    make: 'gnt-cluster remove-tags ocf:check:accept:no-fencing-wait',
+    mend: 'gnt-cluster add-tags ocf:check:accept:no-fencing-wait',
+  },
+  {
     id: 'fencing-secret',
     status: 'warning',
     make: 'pcs stonith update fence-h3 password=p',

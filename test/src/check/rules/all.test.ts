@@ -72,6 +72,8 @@ const SETUP: NonNullable<CheckFacts['setup']> = {
   unmonitored: [],
   neverRetried: [],
   hasStartupFencing: true,
+  givesUpFencing: true,
+  fencesForNodeAgent: false,
   hasRemoteNodes: false,
 };
 
@@ -194,7 +196,10 @@ function withState(changes: Partial<State>): ReturnType<typeof snapshotOf> {
   const nodes = NODES.map(pacemakerNode);
   const state = { ...answer.state, nodes, ...changes };
   const names = mapNames(state.nodes, NODES);
-  const ssconf = { ...snapshot.ssconf, clusterTags: ['ocf:check:accept:bmc-only'] };
+  const ssconf = {
+    ...snapshot.ssconf,
+    clusterTags: ['ocf:check:accept:bmc-only', 'ocf:check:accept:no-fencing-wait'],
+  };
   return { ...snapshot, ssconf, cluster: { ...snapshot.cluster, names, answer: { kind: 'ok', state } } };
 }
 
@@ -352,8 +357,13 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'failed',
     'fencing-device',
   ],
-  ['BMCs as the only way', BMC_NOT_ACCEPTED, 'warning', 'fencing-power'],
-  ['power strips', { ...BMC_NOT_ACCEPTED, ...WITH_STRIPS }, 'ok'],
+  ['BMCs as the only way', BMC_NOT_ACCEPTED, 'warning', 'fencing-power fencing-wait'],
+  [
+    'power strips without a waiting device',
+    { ...BMC_NOT_ACCEPTED, ...WITH_STRIPS },
+    'warning',
+    'fencing-wait',
+  ],
   ['sbd', withSbd({}), 'ok'],
   ['sbd behind a BMC', withSbd({}, ['fence-b'], [['fence-b'], ['watchdog']]), 'ok'],
   ['levels that leave sbd out', withSbd({}, ['fence-b'], [['fence-b']]), 'warning', 'fencing-power'],
@@ -372,6 +382,17 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     deviceOfB({ options: { ip: 'b', api_token: 't' } }),
     'warning',
     'fencing-secret',
+  ],
+  [
+    'a waiting device that is disabled, and too few attempts to fence',
+    setup({
+      fencing: {
+        ...SETUP.fencing,
+        levels: [{ target: { target: 'b' }, devices: ['ganeti-wait-1', 'fence-b'] }],
+      },
+    }),
+    'failed',
+    'fencing-device fencing-wait failover',
   ],
   ['a token that cibsecret keeps', deviceOfB({ options: { ip: 'b', api_token: 'lrm://' } }), 'ok'],
   ['a device that says "off"', fencingOfB(['fence-b'], { kind: 'off' }), 'failed', NO_FENCING],

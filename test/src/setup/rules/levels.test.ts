@@ -6,7 +6,7 @@ import { type FenceDevice, findUnsafeDevice } from '../../../../src/fencing/rule
 import { parseXml, type XmlElement } from '../../../../src/pacemaker/tools.ts';
 import { fencingConfiguration } from '../../../../src/setup/cib.ts';
 import { planSecondDevices } from '../../../../src/setup/rules/devices.ts';
-import { planLevels } from '../../../../src/setup/rules/levels.ts';
+import { planLevels, planWaitRemoval } from '../../../../src/setup/rules/levels.ts';
 import { describeStep } from '../../../../src/setup/rules/plan.ts';
 import { facts } from './hosts.ts';
 
@@ -52,9 +52,53 @@ describe('the fencing levels', () => {
     ]);
   });
 
-  it('are not needed for a BMC alone, or for a watchdog alone', () => {
+  it('each begin with a waiting device of their own, if there is no watchdog', () => {
+    const { xml = '' } = planLevels({
+      facts: TWO,
+      devices: [...BMCS, ...STRIPS],
+      present: undefined,
+      waitSeconds: undefined,
+    });
+    assert.deepEqual(levelsIn(xml).slice(0, 2), [
+      'h1 1 ganeti-wait-1,fence-h1',
+      'h1 2 ganeti-wait-2,fence2-h1-1,fence2-h1-2',
+    ]);
+    assert.match(xml, /stonith-max-attempts.*<primitive id="ganeti-wait-1".*<primitive id="ganeti-wait-2"/s);
+  });
+
+  it('do not shut out a device that a person has added', async () => {
+    const other = fencingConfiguration([...BMCS, ...STRIPS.slice(-1)]).replaceAll('fence2-h2-1', 'strip');
+    const { xml } = planLevels({
+      facts: TWO,
+      devices: [],
+      present: await parseXml(other),
+      waitSeconds: undefined,
+    });
+    assert.deepEqual(levelsIn(xml), ['h1 1 ganeti-wait-1,fence-h1']);
+  });
+
+  it('lose their waiting devices before those are deleted', async () => {
+    const { xml = '' } = planLevels({
+      facts: TWO,
+      devices: [...BMCS, ...STRIPS.slice(-1)],
+      present: undefined,
+      waitSeconds: undefined,
+    });
+    assert.deepEqual(
+      planWaitRemoval(await parseXml(xml))
+        .map(describeStep)
+        .slice(0, 4),
+      [
+        `cibadmin --delete --xml-text '<fencing-level id="gnt-ha-level-h1-1"/>'`,
+        `cibadmin --modify --xml-text '<fencing-level id="gnt-ha-level-h2-1" devices="fence-h2"/>'`,
+        `cibadmin --modify --xml-text '<fencing-level id="gnt-ha-level-h2-2" devices="fence2-h2-1"/>'`,
+        `cibadmin --delete --xml-text '<primitive id="ganeti-wait-1"/>'`,
+      ],
+    );
+  });
+
+  it('are not needed for a watchdog alone', () => {
     const given = { facts: TWO, present: undefined };
-    assert.equal(planLevels({ ...given, devices: BMCS, waitSeconds: undefined }).xml, undefined);
     const { xml = '' } = planLevels({ ...given, devices: [], waitSeconds: 30 });
     assert.deepEqual([levelsIn(xml), /stonith-watchdog-timeout" value="30s"/.test(xml)], [[], true]);
   });
@@ -62,7 +106,7 @@ describe('the fencing levels', () => {
   it('keep the second devices in a run that names only the first', async () => {
     const present = await configured([...BMCS, ...STRIPS], '');
     const { xml, removals } = planLevels({ facts: TWO, devices: BMCS, present, waitSeconds: undefined });
-    assert.deepEqual([levelsIn(xml).at(-1), removals], ['h2 2 fence2-h2-1', []]);
+    assert.deepEqual([levelsIn(xml).at(-1), removals], ['h2 2 ganeti-wait-2,fence2-h2-1', []]);
   });
 
   it('go with their node, and so do its second devices', async () => {
