@@ -1,0 +1,58 @@
+// Which jobs give way to a recovery.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
+import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
+import { EXPORT, planWay, type QueueFacts } from '../../../../src/repair/rules/way.ts';
+
+function job(id: number, status: string, op: Opcode = { OP_ID: EXPORT }): OpenJob {
+  return { id, status, ops: [op], running: status === 'running' ? op : undefined };
+}
+
+const LOCKS = [
+  { name: 'node/[lockset]', owners: [1], waiting: [2] },
+  { name: 'node/h3', owners: [], waiting: [9] },
+];
+
+/** Job 9 is the recovery. Returns the ids of the jobs that are ended, and of those that are cancelled. */
+function plan(others: readonly OpenJob[], facts: Partial<QueueFacts> = {}, status = 'waiting'): number[][] {
+  const own = job(9, status, { OP_ID: 'OP_INSTANCE_FAILOVER' });
+  const { end, cancel } = planWay([own], {
+    jobs: [...others, own],
+    locks: LOCKS,
+    slots: 20,
+    clusterTags: [],
+    stranded: [],
+    ...facts,
+  });
+  return [end, cancel].map((jobs) => jobs.map(({ id }) => id));
+}
+
+test('a backup that holds the locks of all nodes is ended, and the next one steps aside', () => {
+  assert.deepEqual(plan([job(1, 'running'), job(2, 'waiting')]), [[1], [2]]);
+});
+
+test('a job that changes data is neither ended nor cancelled', () => {
+  const ops = [
+    { OP_ID: EXPORT, remove_instance: true },
+    { OP_ID: EXPORT, zero_free_space: true },
+    { OP_ID: 'OP_INSTANCE_MOVE' },
+  ];
+  for (const op of ops)
+    for (const status of ['running', 'waiting']) assert.deepEqual(plan([job(1, status, op)]), [[], []]);
+});
+
+test('a backup is ended if the recovery waits for a job that waits for that backup', () => {
+  const locks = [...LOCKS.slice(0, 1), { name: 'instance/web', owners: [2], waiting: [9] }];
+  assert.deepEqual(
+    plan([job(1, 'running'), job(2, 'waiting', { OP_ID: 'OP_INSTANCE_GROW_DISK' })], { locks }),
+    [[1], []],
+  );
+});
+
+test('waiting backups give up their job slots only if the recovery lacks one', () => {
+  const backups = [job(1, 'running'), job(2, 'waiting')];
+  assert.deepEqual(plan(backups, { locks: [], slots: 2 }, 'queued'), [[], [2]]);
+  assert.deepEqual(plan(backups, { locks: [], slots: 3 }, 'queued'), [[], []]);
+});
