@@ -115,7 +115,7 @@ function assessAnswers(plans: Plans, { unmonitored }: PacemakerSetup, { fencing 
     if (state === 'failed' || state === 'stopped')
       return warning(
         `Pacemaker has stopped ${id}, and no longer watches it`,
-        'ganeti-maintd has the device started within a minute after it answers again',
+        'ganeti-maintd asks the device each minute, and has it started when it answers',
       );
     return unmonitored.includes(id)
       ? warning(
