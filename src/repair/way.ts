@@ -29,7 +29,7 @@ const INTERVAL_MS = 2_000;
 const TIMEOUT_MS = 30_000;
 
 /** Most jobs end sooner. After this time a failover looks for another node, and the job in its way is told. */
-const PATIENCE_MS = 15_000;
+const LONG_WAIT_MS = 15_000;
 
 /** The job filter that keeps backups in the queue. It always has this id, so each daemon can remove it. */
 const FILTER_ID = '67616e65-7469-4d68-a100-6261636b7570';
@@ -191,7 +191,7 @@ export class WayWatch {
       waits.map(({ obstacle: { id } }) => [id, this.#obstaclesMs.get(id) ?? nowMs]),
     );
     const long = waits.filter(
-      ({ obstacle }) => nowMs - (this.#obstaclesMs.get(obstacle.id) ?? nowMs) >= PATIENCE_MS,
+      ({ obstacle }) => nowMs - (this.#obstaclesMs.get(obstacle.id) ?? nowMs) >= LONG_WAIT_MS,
     );
     this.problems = [...Map.groupBy(long, ({ obstacle }) => obstacle)].map(([obstacle, held]) =>
       describeObstacle(

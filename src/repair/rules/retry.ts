@@ -57,10 +57,10 @@ export function decideRetry(
   if (last === undefined) return { kind: 'go' };
   // An administrator who cancels a reinstallation wants to keep the data.
   if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeOutcome(last));
-  // It was taken back before it began, for example to choose a node that is not locked.
+  // It was cancelled before it began, for example to choose a node that is not locked.
   const cancels = countTrailing(jobs, ({ status }) => status === 'canceled');
-  const isTakenBack = last.untouched === true && cancels > 0 && cancels <= MAX_SOON_RETRIES;
-  if (isTakenBack && step === 'failover') return { kind: 'go' };
+  const isWithdrawn = last.untouched === true && cancels > 0 && cancels <= MAX_SOON_RETRIES;
+  if (isWithdrawn && step === 'failover') return { kind: 'go' };
   if (last.status !== 'success') return afterFailure(jobs, last, type, nowMs);
   const same = countTrailing(jobs, (job) => job.status === 'success' && isSameStep(job, step));
   if (same >= MAX_SAME_STEPS)
