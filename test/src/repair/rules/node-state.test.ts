@@ -124,6 +124,10 @@ describe('a node with the offline flag', () => {
       observed('unknown', 'gone-without-quorum'),
       observed('unknown', 'fenced-but-unclean'),
       observed('unknown', 'membership-not-known'),
+      observed('left', 'clean-stop'),
+      observed('unknown', 'fencing-not-observed'),
+      observed('unknown', 'gone-but-answers'),
+      observed('unknown', 'not-in-pacemaker'),
     ]) {
       const { state, because } = toRepairNode(OFFLINE, {
         state: lost,
@@ -131,13 +135,8 @@ describe('a node with the offline flag', () => {
         answer: answer(false),
       });
       assert.equal(state, 'unknown');
-      assert.match(because, /^Pacemaker reports: .*pcs stonith confirm NODE$/);
+      assert.match(because, /not fenced.*stonith_admin --confirm h2\.lab\.test$/);
       assert.equal(stateOf(OFFLINE, lost, answer(true), true), 'offline-running');
     }
-  });
-
-  it('counts as offline if it does not answer after a clean shutdown or an unobserved fencing', () => {
-    for (const gone of [observed('left', 'clean-stop'), observed('unknown', 'fencing-not-observed')])
-      assert.equal(stateOf(OFFLINE, gone, answer(false), true), 'offline');
   });
 });

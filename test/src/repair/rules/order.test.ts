@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { canFailOverInSteps } from '../../../../src/ganeti/conditions.ts';
+import { canFailOverInSteps, GATE_HOOKS } from '../../../../src/ganeti/conditions.ts';
 import type { RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
 import { orderUrgentSteps } from '../../../../src/repair/rules/order.ts';
 import { clusterOf, instance } from '../small-cluster.ts';
@@ -32,13 +32,16 @@ it('mirrored and stopped instances, and those of a node that runs, take the plai
 });
 
 it('all take the plain way if our hook is missing, or an administrator has a hook for failovers', () => {
-  const withHooks = (...hooks: readonly string[]): boolean =>
+  const withHooks = (own: readonly string[], other = ''): boolean =>
     canFailOverInSteps({
-      list: (folder) => (hooks.some((hook) => folder.endsWith(`/instance-${hook}.d`)) ? ['ganeti-ha'] : []),
+      list: (folder) => [
+        ...(own.some((hook) => folder.endsWith(`/${hook}.d`)) ? ['ganeti-ha'] : []),
+        ...(folder.endsWith(`/${other}.d`) ? ['storage'] : []),
+      ],
     });
-  assert.equal(withHooks('start-pre', 'modify-pre'), true);
-  assert.equal(withHooks('start-pre'), false);
-  assert.equal(withHooks('start-pre', 'modify-pre', 'failover-pre'), false);
-  assert.equal(withHooks('start-pre', 'modify-pre', 'failover-post'), false);
+  assert.equal(withHooks(GATE_HOOKS), true);
+  assert.equal(withHooks(['instance-start-pre']), false);
+  assert.equal(withHooks(GATE_HOOKS, 'instance-failover-pre'), false);
+  assert.equal(withHooks(GATE_HOOKS, 'instance-failover-post'), false);
   assert.deepEqual(sideBySide(4, {}, { canFailOverInSteps: false }), []);
 });
