@@ -1,6 +1,7 @@
 // A backup locks all nodes for hours. A crashed guest and the guests of a dead node come back all the same.
 
 import assert from 'node:assert/strict';
+import { setExportSeconds } from '../backups.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { bringBack } from './drill-lab.ts';
@@ -9,13 +10,6 @@ import { guestDrillsOn, killQemu, waitForStatus, waitUntilSettled } from './gues
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 
 const EXPORTS = '/var/lib/ganeti/export';
-
-/** From now on the export of a disk of this host takes this long. */
-async function setExportSeconds(lab: Lab, host: string, seconds: number): Promise<void> {
-  const script = `#!/bin/sh\\nfor i in $(seq ${seconds}); do echo data; sleep 1; done\\n`;
-  const file = '/usr/share/ganeti/os/noop/export';
-  await lab.exec(host, `rm ${file}; printf '${script}' >${file}; chmod 755 ${file}`);
-}
 
 async function submitBackup(lab: Lab, master: string, name: string): Promise<void> {
   await lab.exec(master, `gnt-backup export --submit --long-sleep -n ${master} ${name}`);
@@ -35,6 +29,7 @@ drill(
   'a backup holds up neither a crashed guest nor a failover',
   { shop: 'third', archive: 'second' },
   async ({ lab, client, master, second, third }) => {
+    for (const host of lab.hosts) await setExportSeconds(lab, host, 1);
     await submitBackup(lab, master, 'archive');
     await waitForBackups(lab, master, [ARCHIVE]);
     const readBackup = async () => (await lab.exec(master, `sha1sum ${EXPORTS}/${ARCHIVE}/*`)).stdout;
@@ -43,7 +38,6 @@ drill(
     await setExportSeconds(lab, second, 900);
     await submitBackup(lab, master, 'archive');
     await waitForBackups(lab, master, [ARCHIVE, `${ARCHIVE}.new`]);
-    await setExportSeconds(lab, second, 1);
     await submitBackup(lab, master, 'shop');
 
     await lab.exec(master, 'gnt-cluster add-tags ocf:repair:keep-exports');
@@ -54,6 +48,7 @@ drill(
     await client.waitUntilHeard('shop', { on: third });
     assert.match((await lab.exec(master, 'gnt-job list --running')).stdout, /BACKUP_EXPORT\(archive/);
 
+    await setExportSeconds(lab, second, 1);
     await lab.kill(third);
     await waitForStatus(lab, /GNH417 .*archive/);
     await client.waitUntilHeard('archive', { on: second });

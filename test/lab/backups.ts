@@ -1,0 +1,17 @@
+// Makes `gnt-backup export` work in a lab, and take as long as a drill needs.
+
+import type { Lab } from './lab.ts';
+
+/**
+ * Ganeti 3.1.0 expects the name of the target node in the cluster's certificate, so each export fails
+ * (lib/impexpd/__init__.py). This makes it expect the name that the certificate has.
+ */
+const MEND_TRANSFERS = `name=$(openssl x509 -noout -subject -in /var/lib/ganeti/server.pem | sed 's/.*CN *= *//')
+  sed -i "s/% x509_cert_cn]/% '$name']/" /usr/share/ganeti/3*/ganeti/impexpd/__init__.py`;
+
+/** From now on the export of a disk of this host takes this long. */
+export async function setExportSeconds(lab: Lab, host: string, seconds: number): Promise<void> {
+  const script = `#!/bin/sh\\nfor i in $(seq ${seconds}); do head -c 100k /dev/zero || exit 1; sleep 1; done\\n`;
+  const file = '/usr/share/ganeti/os/noop/export';
+  await lab.exec(host, `${MEND_TRANSFERS}; rm ${file}; printf '${script}' >${file}; chmod 755 ${file}`);
+}
