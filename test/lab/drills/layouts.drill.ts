@@ -96,7 +96,7 @@ step(
     assert.match(await setUp(lab, '--no-watchdog'), /^Done/m);
     const configuration = await ask('cibadmin --query --scope configuration');
     assert.doesNotMatch(configuration, /h2|watchdog-timeout|devices="watchdog"/);
-    assert.match(configuration, /devices="fence2-h3-1,fence2-h3-2"/);
+    assert.match(configuration, /devices="ganeti-wait-2,fence2-h3-1,fence2-h3-2"/);
     assert.equal(await ask('pidof sbd || true'), '');
     assert.deepEqual(await lab.hostsOn(), ['h1', 'h3']);
   },
