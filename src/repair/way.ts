@@ -12,6 +12,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { runGuestsHook } from '../instances/ask-nodes.ts';
 import type { Problem } from '../ocf/result.ts';
 import { noteProblem } from '../state/problems.ts';
+import { HungNodes } from './hung-nodes.ts';
 import { logEvents, type RepairPassReport } from './pass.ts';
 import {
   describeObstacle,
@@ -41,6 +42,7 @@ export class WayWatch {
   /** One for each job that holds up a recovery, and stays. */
   problems: readonly Problem[] = [];
   readonly #env: Env;
+  readonly #hung: HungNodes;
   #pass: RepairPassReport | undefined;
   #recovery = NO_RECOVERY;
   #dueMs = 0;
@@ -55,6 +57,7 @@ export class WayWatch {
 
   constructor(env: Env) {
     this.#env = env;
+    this.#hung = new HungNodes(env);
   }
 
   follow(pass: RepairPassReport): void {
@@ -69,6 +72,7 @@ export class WayWatch {
   /** Does not wait. It asks nothing unless a recovery shares the queue with other jobs. */
   clearIfDue(): void {
     const [env, pass] = [this.#env, this.#pass];
+    if (pass !== undefined) this.#hung.skipIfDue(pass, this.#recovery.jobs.size > 0);
     if (pass === undefined || env.clock.monotonic() < this.#dueMs) return;
     const isShared =
       this.#recovery.jobs.size + this.#recovery.stranded.length > 0 &&

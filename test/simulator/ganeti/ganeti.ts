@@ -103,6 +103,7 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
         ganetiHost.locks,
         ganetiHost.pendingLocks,
         ganetiHost.blocked,
+        ganetiHost.skipped,
         ganetiHost.calls,
       ])
         gone.clear();
@@ -147,6 +148,7 @@ function makeHost(host: SimHost): GanetiHost {
     copies: new Map(),
     calls: new Set(),
     blocked: new Map(),
+    skipped: new Map(),
     bootedMs: 0,
     daemonEnded: () => {},
   };

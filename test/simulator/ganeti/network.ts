@@ -35,7 +35,7 @@ export function isBlocked({ world }: Ganeti, from: GanetiHost, { host }: GanetiH
   const isRefused = nowMs < (from.blocked.get(host.address) ?? 0) && !world.connected(from.host, host);
   if (isRefused) from.blocked.set(host.address, nowMs + BLOCK_RENEWAL_MS);
   else from.blocked.delete(host.address);
-  return isRefused;
+  return isRefused || nowMs < (from.skipped.get(host.address) ?? 0);
 }
 
 /**
@@ -60,6 +60,8 @@ export async function callNode<T>(
   if (noded.state === 'refusing') {
     return { kind: 'failed', message: `${to.host.ganetiName}: HTTP status 500` };
   }
+  // The limit for connecting includes the handshake of TLS.
+  if (noded.state === 'suspended') return await waitForConnectTimeout(task, CONNECT_MS);
   if (noded.state !== 'working') return await waitForTimeout(ganeti, task, to, limitMs);
   if (!acceptsCallsFrom(to, from)) {
     return { kind: 'failed', message: `${to.host.ganetiName}: the client certificate is not accepted` };

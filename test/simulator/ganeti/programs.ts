@@ -175,13 +175,13 @@ async function ss(
   return { code: 0, text: '', out: ended.map((call) => `ESTAB 0 0 ${call.address}:1811\n`).join('') };
 }
 
-/** `nft -f -`, only for the table that the agents write. */
+/** `nft -f -`, only for the tables of src/nodes/firewall.ts. */
 async function nft({ world }: Ganeti, { ganetiHost }: Task, { input = '' }: Command): Promise<ProgramResult> {
-  ganetiHost.blocked.clear();
+  const table = input.includes('set hung') ? ganetiHost.skipped : ganetiHost.blocked;
+  table.clear();
   const seconds = Number(/ timeout (\d+)s$/m.exec(input)?.[1]);
-  for (const [, elements = ''] of input.matchAll(/set ip6?_down \{[^}]*elements = \{ ([^}]*) \}/g)) {
-    for (const address of elements.split(', '))
-      ganetiHost.blocked.set(address, world.clock.now() + seconds * 1_000);
+  for (const [, elements = ''] of input.matchAll(/set (?:ip6?_down|hung) \{[^}]*elements = \{ ([^}]*) \}/g)) {
+    for (const address of elements.split(', ')) table.set(address, world.clock.now() + seconds * 1_000);
   }
   return { code: 0, text: '' };
 }

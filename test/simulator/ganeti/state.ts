@@ -117,6 +117,8 @@ export interface GanetiHost {
   readonly calls: Set<OpenCall>;
   /** Addresses to which nftables rejects TCP. Value: when the kernel removes the address, in simulated ms. */
   readonly blocked: Map<string, number>;
+  /** The same for nodes whose noded hangs. Only the time ends this. */
+  readonly skipped: Map<string, number>;
   bootedMs: number;
   /** Called when a daemon has ended but the host is still on. */
   daemonEnded: (daemon: Daemon) => void;
