@@ -33,12 +33,12 @@ export const ganetiNode: AgentDescription = {
   ],
   examples: {
     crmsh: `primitive ganeti-node ocf:ganeti:ganeti-node \\
-    op start timeout=60s interval=0 op stop timeout=60s interval=0 on-fail=ignore \\
+    op start timeout=60s interval=0 op stop timeout=60s interval=0 on-fail=block \\
     op monitor interval=20s timeout=30s op notify timeout=60s interval=0 \\
     meta failure-timeout=600s
 clone ganeti-node-clone ganeti-node meta notify=true interleave=true`,
     pcs: `pcs resource create ganeti-node ocf:ganeti:ganeti-node \\
-    op start timeout=60s op stop timeout=60s on-fail=ignore \\
+    op start timeout=60s op stop timeout=60s on-fail=block \\
     op monitor interval=20s timeout=30s op notify timeout=60s \\
     meta failure-timeout=10min
 pcs resource clone ganeti-node meta notify=true interleave=true`,

@@ -1,4 +1,4 @@
-// The daemon's look at what a trouble has left behind in Pacemaker: stopped fence devices, and lost monitors.
+// The daemon's look at what a trouble has left behind in Pacemaker: stopped fence devices, blocked agents, lost monitors.
 
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
@@ -13,6 +13,9 @@ const INTERVAL_MS = { normal: 60_000, afterChange: 10_000 } as const;
 
 const TIMEOUT_MS = 5_000;
 
+/** Like the `failure-timeout`. An agent that still hangs keeps Pacemaker busy for minutes after each cleanup. */
+const UNBLOCK_INTERVAL_MS = 600_000;
+
 export class CleanupWatch {
   readonly #env: Env;
   #lookedMs: number;
@@ -23,6 +26,7 @@ export class CleanupWatch {
   #wasUnmanaged = false;
   /** The last cleanup was for these lost monitors. It also resets fail counts, so it is not repeated if it did not help. */
   #cleanedFor = '';
+  #unblockedMs = Number.NEGATIVE_INFINITY;
 
   constructor(env: Env) {
     this.#env = env;
@@ -50,10 +54,24 @@ export class CleanupWatch {
     const env = this.#env;
     const placement = isInPacemaker(env) ? await queryPlacement(env, TIMEOUT_MS) : undefined;
     if (placement === undefined) return;
-    if (placement.instances.some(({ unmanaged }) => unmanaged)) this.#wasUnmanaged = true;
+    const blocked = placement.instances.filter(
+      (instance) => instance.type === 'ganeti-node' && instance.blocked,
+    );
+    if (blocked.length > 0) await this.#unblock(blocked);
+    else if (placement.instances.some(({ unmanaged }) => unmanaged)) this.#wasUnmanaged = true;
     else await this.#restartMonitors(placement);
     for (const id of await restartAnsweringDevices(env, placement))
       env.log('info', `the fence device ${id} answers again, so Pacemaker was told to start it`);
+  }
+
+  /** With `on-fail=block` Pacemaker never forgets a failed stop. `ignore` would restart a broken agent without end. */
+  async #unblock(blocked: Placement['instances']): Promise<void> {
+    const env = this.#env;
+    if (env.clock.monotonic() - this.#unblockedMs < UNBLOCK_INTERVAL_MS) return;
+    const done = await Promise.all(blocked.map(({ id, nodes }) => cleanUpResources(env, [id], nodes[0])));
+    if (!done.includes(true)) return;
+    this.#unblockedMs = env.clock.monotonic();
+    env.log('info', 'Pacemaker was told to try ganeti-node again where its stop has failed');
   }
 
   /** Pacemaker's records do not show each lost monitor. So the end of a maintenance mode is reason enough. */

@@ -90,6 +90,8 @@ export interface AgentInstance {
   readonly disabled: boolean;
   /** Pacemaker was told not to start, stop or move it. */
   readonly unmanaged?: true;
+  /** Its stop has failed, and Pacemaker leaves it alone until a cleanup. */
+  readonly blocked?: true;
   /** Ids of the clones and groups that contain it. A ban of one of them also applies here. */
   readonly containers: readonly string[];
   /** Pacemaker's names of the nodes on which it is active. */
@@ -170,7 +172,9 @@ function readInstances(element: XmlElement, containers: readonly string[] = []):
     const disabled = target === 'Stopped';
     const flags =
       child.attributes.managed === 'false' ? ({ disabled, unmanaged: true } as const) : { disabled };
-    return [{ id, type: agent.slice(AGENT_PREFIX.length), role, ...flags, containers, nodes }];
+    const { blocked, failed } = child.attributes;
+    const block = blocked === 'true' && failed === 'true' && ({ blocked: true } as const);
+    return [{ id, type: agent.slice(AGENT_PREFIX.length), role, ...flags, ...block, containers, nodes }];
   });
 }
 

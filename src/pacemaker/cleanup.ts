@@ -19,10 +19,11 @@ async function isPacemakerIdle(env: Env): Promise<boolean> {
  * Pacemaker then probes the resources again on each node where they have failed. One that runs is not restarted. Does
  * nothing while Pacemaker acts: see `forgetFailedStarts`. Returns whether it was done.
  */
-export async function cleanUpResources(env: Env, ids: readonly string[]): Promise<boolean> {
+export async function cleanUpResources(env: Env, ids: readonly string[], node?: string): Promise<boolean> {
+  const where = node === undefined ? [] : ['--node', node];
   if (!(await isPacemakerIdle(env))) return false;
   const outputs = await Promise.all(
-    ids.map((id) => runTool(env, 'crm_resource', '--cleanup', '--resource', id)),
+    ids.map((id) => runTool(env, 'crm_resource', '--cleanup', ...where, '--resource', id)),
   );
   return !outputs.includes(undefined);
 }

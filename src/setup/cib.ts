@@ -34,7 +34,7 @@ export const ROLE_CONFIGURATION = `<configuration>
           <op id="ganeti-node-monitor-interval-20s" name="monitor" interval="20s" timeout="30s"/>
           <op id="ganeti-node-notify-interval-0s" name="notify" interval="0s" timeout="60s"/>
           <op id="ganeti-node-start-interval-0s" name="start" interval="0s" timeout="60s"/>
-          <op id="ganeti-node-stop-interval-0s" name="stop" interval="0s" timeout="60s" on-fail="ignore"/>
+          <op id="ganeti-node-stop-interval-0s" name="stop" interval="0s" timeout="60s" on-fail="block"/>
         </operations>
       </primitive>
       <meta_attributes id="ganeti-node-clone-meta_attributes">

@@ -52,6 +52,11 @@ function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined
   const instance = placement?.instances.find(({ unmanaged }) => unmanaged);
   if (instance === undefined || isInMaintenanceMode(snapshot.cluster)) return undefined;
   const { id, nodes } = instance;
+  if (instance.blocked)
+    return failed(
+      `the stop of ${[id, ...nodes].join(' on ')} has failed`,
+      `To try the agent again now: pcs resource cleanup ${id}`,
+    );
   return failed(
     `Pacemaker does not manage ${[id, ...nodes].join(' on ')}`,
     explainUnmanaged(instance, listPacemakerNodes(snapshot)).remedy,

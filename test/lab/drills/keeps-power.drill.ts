@@ -75,10 +75,16 @@ drill(
 
 const AGENT = '/usr/lib/ocf/resource.d/ganeti/ganeti-node';
 
+/** Returns when the stop of the agent has failed, too. */
+async function breakAgent(lab: Lab, host: string, script: string): Promise<void> {
+  await lab.exec(host, `mv ${AGENT} /root; printf '#!/bin/sh\\n${script}\\n' >${AGENT}; chmod +x ${AGENT}`);
+  await waitForOutput(lab, host, 'crm_mon -1', /FAILED h\d \(.*blocked/);
+}
+
 drill(
   'an agent that hangs costs no power, and a death in a pause is fenced when the pause ends',
   SHOP,
-  async ({ lab, client, master, second, third }) => {
+  async ({ lab, client, master, third }) => {
     // Only so that the drill does not wait three minutes.
     for (const operation of ['monitor-interval-20s', 'notify-interval-0s', 'stop-interval-0s'])
       await lab.exec(
@@ -86,29 +92,17 @@ drill(
         `cibadmin --modify --xml-text '<op id="ganeti-node-${operation}" timeout="15s"/>'`,
       );
     await waitUntilHealthy(lab);
-    for (const host of [second, third])
-      await lab.exec(
-        host,
-        `mv ${AGENT} /root; printf '#!/bin/sh\\nsleep 600\\n' >${AGENT}; chmod +x ${AGENT}`,
-      );
-    await waitForOutput(
-      lab,
-      master,
-      'crm_mon -1 --output-as=xml',
-      /(<failure op_key="ganeti-node_stop_0".*){2}/s,
-    );
-    await lab.exec(master, 'crm_resource --wait --timeout=60s', { timeoutMs: 65_000 });
+    await breakAgent(lab, third, 'sleep 600');
+    await lab.exec(third, `mv /root/ganeti-node ${AGENT}`);
+    await waitForOutput(lab, master, 'crm_mon -1', /Started: \[ h1 h2 h3 \]/);
+    await breakAgent(lab, third, 'exit 1');
     await client.waitUntilHeard('shop', { on: third });
     assertNeverAway(client, 'shop');
     await lab.exec(master, 'gnt-ha pause --for 1m');
     await lab.kill(third);
     await waitForStatus(lab, /its fencing is held back by a pause/);
     await waitForOutput(lab, await masterOf(lab), 'gnt-ha report', /was held back by a pause/);
-    // The agent that works again starts without a cleanup, after its failure-timeout.
-    await lab.exec(second, `mv /root/ganeti-node ${AGENT}`);
-    await lab.exec(master, 'crm_resource -r ganeti-node --meta -p failure-timeout -v 20s');
-    await waitForOutput(lab, master, 'crm_resource -r ganeti-node-clone --locate', new RegExp(second));
-    const failures = ['monitor', 'notify', 'stop', 'start'].map((action) => ({
+    const failures = ['monitor', 'notify', 'stop'].map((action) => ({
       resource: 'ganeti-node',
       action,
       reason: undefined,

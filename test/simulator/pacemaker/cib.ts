@@ -25,7 +25,7 @@ function levelsXml(members: readonly Member[]): string {
 
 const MONITOR = '<operations><op name="monitor" interval="20s"/></operations>';
 
-const IGNORED_STOP = '<operations><op name="stop" on-fail="ignore"/></operations>';
+const BLOCKING_STOP = '<operations><op name="stop" on-fail="block"/></operations>';
 
 /** Only shows that the resources exist, and whether the clone has `notify`. */
 function resourcesXml(
@@ -35,7 +35,7 @@ function resourcesXml(
   if (!configured) return '<resources/>';
   const [node, master] = ['ganeti-node', 'ganeti-master'].map(
     (type) =>
-      `<primitive id="${type}" class="ocf" provider="ganeti" type="${type}">${MONITOR}${fencingWaits && type === 'ganeti-node' ? IGNORED_STOP : ''}</primitive>`,
+      `<primitive id="${type}" class="ocf" provider="ganeti" type="${type}">${MONITOR}${fencingWaits && type === 'ganeti-node' ? BLOCKING_STOP : ''}</primitive>`,
   );
   const notify = nvpairs('ganeti-node-clone', [['notify', String(cloneNotify)]]);
   const meta = `<meta_attributes id="ganeti-node-clone-meta">${notify}</meta_attributes>`;

@@ -135,7 +135,7 @@ export interface Configuration {
   readonly fenceDevices: boolean;
   /** `stonith-watchdog-timeout`, if sbd stands behind the devices. sbd's own timeout is half of it. */
   readonly watchdogMs: number | undefined;
-  /** A waiting device stands before the BMC, Pacemaker never gives up, and it ignores a failed stop of ganeti-node. */
+  /** A waiting device stands before the BMC, Pacemaker never gives up, and a failed stop of ganeti-node only blocks. */
   readonly fencingWaits: boolean;
   stonithEnabled: boolean;
   stonithAction: 'off' | 'reboot';
@@ -379,7 +379,11 @@ export function flagsOf(status: NodeStatus, configuration: Configuration): NodeF
   const { inCcm, crmd, join, expected, seen } = status;
   const hasStoppedCleanly = inCcm && !crmd && expected === 'down';
   const isMember = inCcm && crmd && join === 'member';
-  const hasFailedStop = RESOURCES.some((resource) => getRecord(status.history, resource).stopFailed);
+  const hasFailedStop = RESOURCES.some(
+    (resource) =>
+      getRecord(status.history, resource).stopFailed &&
+      !(configuration.fencingWaits && resource === 'ganeti-node'),
+  );
   const isGone = seen ? !(inCcm && crmd) && expected === 'member' : startupFencing;
   const isUnclean = stonithEnabled && (isGone || hasFailedStop);
   return {

@@ -46,11 +46,6 @@ export function recordResult(
 ): void {
   const recorded = getRecord(member.history, resource);
   const text = updateRecord(recorded, action, result, cluster.world.clock.now());
-  // With `on-fail=ignore` the resource counts as stopped. Its fail count keeps it so until the `failure-timeout`.
-  if (recorded.stopFailed && resource === 'ganeti-node' && cluster.configuration.fencingWaits) {
-    update(recorded, { stopFailed: false, active: false, failed: false });
-    update(recorded, { failCount: INFINITY, lastFailureMs: cluster.world.clock.now() });
-  }
   if (text === undefined) return;
   const failure = `${action} failed: ${result.code}${result.reason === '' ? '' : ` ${result.reason}`}`;
   cluster.world.log(member.host, `pacemaker: ${resource} ${text === 'failed' ? failure : text}`);

@@ -92,7 +92,7 @@ function planClone(situation: SchedulerInput): {
     const isAllowed = canContinue && mayRun(node, resource, recorded, configuration);
     if (recorded.active && flags.counts) {
       if (flags.unclean) cloneStops.push({ node: name, gone: true });
-      else if (!configuration.stonithEnabled && recorded.stopFailed) continue;
+      else if (recorded.stopFailed) continue;
       else if (!isAllowed || recorded.failed) cloneStops.push({ node: name, gone: false });
     }
     if (!isAllowed || (!quorum && !recorded.active)) continue;

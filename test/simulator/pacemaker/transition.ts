@@ -170,7 +170,8 @@ export class Transition {
     const active = activeInstances(this.#partition);
     await this.#notify({ type: 'pre', operation: 'start', key: 'start', active, to: this.#living(active) });
     if (!this.#mayContinue()) return;
-    await Promise.all(plan.cloneStarts.map((node) => this.#run(node, 'ganeti-node', 'start')));
+    const starts = plan.cloneStarts.filter((node) => !this.#isBlocked(node));
+    await Promise.all(starts.map((node) => this.#run(node, 'ganeti-node', 'start')));
     if (!this.#mayContinue()) return;
     const to = this.#living(activeInstances(this.#partition));
     await this.#notify({ type: 'post', operation: 'start', key: 'running', active, to });
@@ -202,6 +203,15 @@ export class Transition {
     if (plan.masterPromote === undefined || !this.#mayContinue()) return;
     if (plan.masterDemotes.some((name) => this.#masterOn(name)?.promoted === true)) return;
     await this.#run(plan.masterPromote, 'ganeti-master', 'promote');
+  }
+
+  #isBlocked(name: string): boolean {
+    const status = this.#partition.nodes.get(name);
+    return (
+      this.#cluster.configuration.fencingWaits &&
+      status !== undefined &&
+      getRecord(status.history, 'ganeti-node').stopFailed
+    );
   }
 
   #masterOn(name: string): ResourceRecord | undefined {

@@ -66,6 +66,14 @@ describe('the maintenance daemon', () => {
     assert.deepEqual(await cleanupsAfter({ placement: UNMANAGED, history: LOST }, {}, {}), ['', AGENTS, '']);
   });
 
+  it('has a blocked node agent tried again, but only every ten minutes', async () => {
+    const agent =
+      '<resource id="ganeti-node" resource_agent="ocf:ganeti:ganeti-node" blocked="true" failed="true"/>';
+    const placement = HEALTHY.placement.replace('<resources>', `$&${agent}`);
+    const cleanups = await cleanupsAfter(...Array(11).fill({ placement }));
+    assert.deepEqual(cleanups, ['ganeti-node', ...Array(9).fill(''), 'ganeti-node']);
+  });
+
   it('waits with a cleanup while Pacemaker acts', async () => {
     const busy = { history: LOST, state: 'S_TRANSITION_ENGINE' };
     assert.deepEqual(await cleanupsAfter(busy, { history: LOST }), ['', AGENTS]);
