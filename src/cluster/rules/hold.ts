@@ -64,7 +64,11 @@ export function isMissingSinceRestart(
   if (nodes.some(({ name, unclean, expectedUp }) => name === node && unclean && !expectedUp)) return true;
   const agents =
     placement?.instances.filter(({ type, disabled }) => type === 'ganeti-node' && !disabled) ?? [];
-  const members = nodes.filter(({ type, online, standby }) => type === 'member' && online && !standby);
+  // In maintenance mode the agent never stops.
+  // Scenario: `a-node-in-maintenance-mode-does-not-end-the-wait-for-a-late-one`.
+  const members = nodes.filter(
+    ({ type, online, standby, maintenance }) => type === 'member' && online && !standby && !maintenance,
+  );
   const hasAgent = members.some(({ name }) => agents.some((agent) => agent.nodes.includes(name)));
   return agents.length > 0 && members.length > 0 && !hasAgent;
 }
