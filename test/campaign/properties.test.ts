@@ -1,23 +1,33 @@
-// Checks the invariants in 5,000 random scenarios, always the same ones. `npm run campaign` runs others.
+// Checks the invariants in random scenarios, always the same ones. `npm run campaign` runs others.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import type { Subject } from './campaign.ts';
 import { runOnAllCores } from './on-all-cores.ts';
 
-const RUNS = 5_000;
 const SEED = 20_260_101;
 const THREADS = 2;
 
-it('no invariant is broken in 5,000 random scenarios', { timeout: 1_200_000 }, async () => {
-  const { finished, failures } = await runOnAllCores(RUNS, SEED, THREADS, 'hosts', 1);
-  assert.equal(failures.join('\n\n'), '');
-  assert.equal(finished, RUNS);
-});
+/** A scenario with instances costs as much as several without. Two subjects of one block each run side by side. */
+const GROUPS: readonly (readonly { readonly subject: Subject; readonly runs: number }[])[] = [
+  [{ subject: 'hosts', runs: 4_000 }],
+  [{ subject: 'instances', runs: 500 }],
+  [
+    { subject: 'life', runs: 100 },
+    { subject: 'life-and-faults', runs: 100 },
+  ],
+];
 
-it('no invariant is broken in 500 random scenarios with instance repairs', {
-  timeout: 600_000,
-}, async () => {
-  const { finished, failures } = await runOnAllCores(500, SEED, THREADS, 'instances', 1);
-  assert.equal(failures.join('\n\n'), '');
-  assert.equal(finished, 500);
-});
+for (const group of GROUPS) {
+  const title = group.map(({ subject, runs }) => `${runs} of ${subject}`).join(', ');
+  it(`no invariant is broken in random scenarios: ${title}`, { timeout: 1_200_000 }, async () => {
+    const outcomes = await Promise.all(
+      group.map(({ subject, runs }) => runOnAllCores(runs, SEED, THREADS / group.length, subject, 1)),
+    );
+    assert.equal(outcomes.flatMap(({ failures }) => failures).join('\n\n'), '');
+    assert.deepEqual(
+      outcomes.map(({ finished }) => finished),
+      group.map(({ runs }) => runs),
+    );
+  });
+}

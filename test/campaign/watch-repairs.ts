@@ -37,9 +37,10 @@ export function watchRepairs({ simCluster, report }: Watched): (text: string) =>
   };
 }
 
+/** In the master's queue. A candidate that was off has missed the end of some jobs. */
 function unfinishedRepairs(ganeti: SimGaneti, instance: string): readonly SimJob[] {
   return ganeti
-    .jobs()
+    .jobsOn(ganeti.masterByConfig())
     .filter(isUnfinished)
     .filter(
       ({ ops }) =>
