@@ -1,6 +1,7 @@
 // Invariant 16: without a fault no node loses its power, and each guest runs or stays stopped as people have asked.
 
 import type { SimJob } from '../simulator/ganeti/state.ts';
+import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import { HARM, type Watched } from './violation.ts';
 import { findRunningJob, isOfOthers } from './watch-writes.ts';
 
@@ -22,10 +23,11 @@ export interface HarmWatch {
 export function watchHarm({ simCluster, report }: Watched): HarmWatch {
   const { world, ganeti } = simCluster;
   world.hooks.push({ poweredOff: ({ name }) => report(HARM, `${name} loses its power without a fault`) });
-  /** The guests that somebody has shut down, and nobody has started since. */
+  /** The guests that somebody has shut down, and nobody has tried to start since. */
   const shutDown = new Set<string>();
   return {
     see: (text) => {
+      shutDown.delete(findFailedStart(simCluster, text) ?? '');
       const [, name = '', change] = /^(\S+) (runs here|is stopped here|is killed.*)/.exec(text) ?? [];
       if (change === undefined) return;
       const job = findRunningJob(simCluster, name);
@@ -45,6 +47,16 @@ export function watchHarm({ simCluster, report }: Watched): HarmWatch {
       }
     },
   };
+}
+
+/** Returns the instance, if this log line says that somebody's start has failed. That person wants it to run. */
+function findFailedStart({ ganeti }: SimCluster, text: string): string | undefined {
+  const [, failed] = /^job (\d+) error/.exec(text) ?? [];
+  if (failed === undefined) return undefined;
+  const job = ganeti.jobsOn(ganeti.masterByConfig()).find(({ id }) => id === Number(failed));
+  const name = String(job?.ops[0]?.instance_name);
+  const isUp = ganeti.newestConfig().instances[name]?.admin_state === 'up';
+  return isUp && asksFor(job, ['OP_INSTANCE_STARTUP', 'OP_INSTANCE_REBOOT']) ? name : undefined;
 }
 
 function asksFor(job: SimJob | undefined, opcodes: readonly string[]): boolean {

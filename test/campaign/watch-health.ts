@@ -54,7 +54,7 @@ export function findProblem(
 function isShutDown({ world, ganeti }: SimCluster, name: string): boolean {
   const lastLine = (start: string): number => world.lines.findLastIndex(({ text }) => text.startsWith(start));
   return ganeti
-    .jobs()
+    .jobsOn(ganeti.masterByConfig())
     .filter(
       ({ ops: [op] }) =>
         op?.OP_ID === 'OP_INSTANCE_SHUTDOWN' && op.instance_name === name && op.no_remember === true,

@@ -11,3 +11,6 @@ export const careForInstances: Broken<typeof care.careForInstances> = () => asyn
 
 /** The gate would prevent the fault, too. */
 export const findDanger: Broken<typeof gate.findDanger> = () => () => undefined;
+
+/** So would the wait for the cleanup of the first migration. */
+export const createCleanupLookup: Broken<() => () => undefined> = () => () => () => undefined;

@@ -312,7 +312,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'retries-migrations-blindly',
-    replaces: ['src/repair/rules/observed.ts', 'src/instances/care.ts', GATE],
+    replaces: ['src/repair/rules/observed.ts', 'src/instances/care.ts', GATE, 'src/repair/rules/plan.ts'],
     invariant: 9,
     message: 'old memory was woken',
     sentence: 'a migration that has lost its job is tried again, without a look at the nodes',
