@@ -4,10 +4,17 @@ import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
 import { callNoded, isFromNoded } from '../ganeti/noded.ts';
 import { HUNG_SECONDS, refuseNodedCalls } from '../nodes/firewall.ts';
+import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import type { RepairSnapshot } from './load.ts';
 
 /** Ganeti gives a call up if TLS is not set up within this time (Constants.hs, rpcConnectTimeout). */
 const CONNECT_MS = 5_000;
+
+/** After a shorter silence, a change of the membership may be the loss of that very node. */
+const SILENT_MS = 20_000;
+
+/** The time of a refusal counts from when nft has loaded it. */
+const LOAD_MS = 1_000;
 
 /**
  * Ganeti copies each step of each job to all master candidates, and waits 5 s for each copy that a noded does not take.
@@ -16,7 +23,12 @@ const CONNECT_MS = 5_000;
  */
 export class HungNodes {
   readonly #env: Env;
-  #dueMs = 0;
+  /** Monotonic clock. */
+  #probeMs = 0;
+  #silentMs = Number.POSITIVE_INFINITY;
+  #refusedUntilMs = 0;
+  /** The addresses that hung at the last probe. It is made before anything fails, so that a recovery need not wait for it. */
+  #hung: readonly string[] = [];
 
   constructor(env: Env) {
     this.#env = env;
@@ -25,38 +37,48 @@ export class HungNodes {
   /** Does not wait. `hasJobs`: jobs of a recovery are in the queue. */
   skipIfDue({ living, facts, observation: { answers, access } }: RepairSnapshot, hasJobs: boolean): void {
     const env = this.#env;
-    if (env.clock.monotonic() < this.#dueMs || facts.stopped !== undefined) return;
+    const nowMs = env.clock.monotonic();
+    if (nowMs < this.#refusedUntilMs || facts.stopped !== undefined) return;
     const silent = living
       .filter((node) => answers.get(node)?.kind === 'no-reply')
       .flatMap((node) => access?.config.nodes.get(node)?.primaryIp ?? [])
       .filter((address) => !env.host.addresses().includes(address));
-    if (silent.length === 0) return;
-    if (
-      !hasJobs &&
-      ![...facts.nodes.values()].some(({ state, isRetired }) => state === 'unknown' && !isRetired)
-    )
+    this.#hung = this.#hung.filter((address) => silent.includes(address));
+    if (silent.length === 0) {
+      this.#silentMs = Number.POSITIVE_INFINITY;
       return;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    void this.#skip(silent)
-      .catch((error: unknown) =>
-        env.log('error', `GNH011 a noded that hangs was not skipped: ${stackOf(error)}`),
-      )
-      .finally(() => {
-        this.#dueMs = env.clock.monotonic() + HUNG_SECONDS * 1_000;
-      });
+    }
+    this.#silentMs = Math.min(this.#silentMs, nowMs);
+    const fail = (error: unknown): void =>
+      env.log('error', `GNH011 a hung noded was not skipped: ${stackOf(error)}`);
+    // The change of the membership comes first, some seconds before the job that marks the node offline.
+    if (
+      this.#hung.length > 0 &&
+      (hasJobs || (hasRingChangedWithin(env, CONNECT_MS) && nowMs - this.#silentMs > SILENT_MS))
+    ) {
+      this.#refusedUntilMs = nowMs + HUNG_SECONDS * 1_000 + LOAD_MS;
+      void refuse(env, this.#hung).catch(fail);
+      this.#hung = [];
+    } else if (nowMs >= this.#probeMs) {
+      this.#probeMs = nowMs + 2 * CONNECT_MS;
+      void findHung(env, silent).then((hung) => {
+        this.#hung = env.clock.monotonic() < this.#refusedUntilMs ? [] : hung;
+      }, fail);
+    }
   }
+}
 
-  async #skip(addresses: readonly string[]): Promise<void> {
-    const env = this.#env;
-    const probes = addresses.map(async (address) => {
-      const answer = await callNoded(env, address, 'version', [], CONNECT_MS);
-      return answer.kind === 'failed' && answer.code === 'ETIMEDOUT' && !isFromNoded(answer) ? [address] : [];
-    });
-    const hung = (await Promise.all(probes)).flat();
-    if (hung.length === 0) return;
-    const refused = await refuseNodedCalls(env, hung);
-    const result =
-      refused.kind === 'blocked' ? `calls to it are refused for ${HUNG_SECONDS} s` : refused.reason;
-    env.log('warning', `noded at ${hung.join(', ')} hangs during a recovery: ${result}`);
-  }
+async function findHung(env: Env, addresses: readonly string[]): Promise<readonly string[]> {
+  const probes = addresses.map(async (address) => {
+    const answer = await callNoded(env, address, 'version', [], CONNECT_MS);
+    return answer.kind === 'failed' && answer.code === 'ETIMEDOUT' && !isFromNoded(answer) ? [address] : [];
+  });
+  return (await Promise.all(probes)).flat();
+}
+
+async function refuse(env: Env, addresses: readonly string[]): Promise<void> {
+  const refused = await refuseNodedCalls(env, addresses);
+  const result =
+    refused.kind === 'blocked' ? `calls to it are refused for ${HUNG_SECONDS} s` : refused.reason;
+  env.log('warning', `noded at ${addresses.join(', ')} hangs during a recovery: ${result}`);
 }
