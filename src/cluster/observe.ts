@@ -6,7 +6,7 @@ import { uptimeMs } from '../env/process.ts';
 import { mapNames, type NameMap, toListedSpelling } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { readSimulations, type Simulations } from '../ocf/simulation.ts';
-import { readStoredWatchdogSeconds } from '../pacemaker/cib.ts';
+import { CIB_FILE, readStoredConfiguration, readWatchdogSeconds } from '../pacemaker/cib.ts';
 import { type ClusterAnswer, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { corosyncMembers, readRingAgeMs, ringSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
@@ -255,4 +255,11 @@ function readConditions(env: Env): ConditionRecord | undefined {
 function isConditionEntry(entry: unknown): boolean {
   const isCondition = (value: unknown): boolean => value === 'healthy' || value === 'stopped';
   return hasFields(entry, { sinceMs: isNumber, condition: isCondition });
+}
+
+/** Like `readWatchdogSeconds`. The file on disk is parsed only if it has the property. */
+async function readStoredWatchdogSeconds(env: Pick<Env, 'files'>): Promise<number | undefined> {
+  const file = env.files.read(CIB_FILE);
+  const isNamed = file.kind === 'text' && file.text.includes('-watchdog-timeout"');
+  return isNamed ? readWatchdogSeconds(await readStoredConfiguration(env)) : undefined;
 }

@@ -26,13 +26,6 @@ export async function readStoredConfiguration({
   return file.kind === 'text' ? childOf(await parseXml(file.text), 'configuration') : undefined;
 }
 
-/** Like `readWatchdogSeconds`. The file on disk is parsed only if it has the property. */
-export async function readStoredWatchdogSeconds(env: Pick<Env, 'files'>): Promise<number | undefined> {
-  const file = env.files.read(CIB_FILE);
-  const isNamed = file.kind === 'text' && file.text.includes('-watchdog-timeout"');
-  return isNamed ? readWatchdogSeconds(await readStoredConfiguration(env)) : undefined;
-}
-
 /**
  * Returns the permanent node attribute `ganeti-name` of all nodes, by Pacemaker name. For offline nodes crm_mon
  * prints no attributes, so this reads the file on disk. The file is parsed only if it contains the attribute. Empty
