@@ -22,6 +22,9 @@ const DECIDE = 'src/nodes/rules/offline.ts';
 
 const GATE = 'src/instances/rules/gate.ts';
 
+const MIRRORED =
+  '{"hosts":4,"tags":["ganeti:watcher:autorepair:failover"],"instances":[{"name":"a1","template":"drbd","primary":"h3","secondary":"h2"}]}\n';
+
 export const VARIANTS: readonly Variant[] = [
   {
     name: 'offlines-without-fencing',
@@ -316,7 +319,7 @@ export const VARIANTS: readonly Variant[] = [
     invariant: 9,
     message: 'old memory was woken',
     sentence: 'a migration that has lost its job is tried again, without a look at the nodes',
-    subject: 'instances',
+    schedule: { cluster: MIRRORED, commands: '0s when 2s its transfer to then power-off h1\n10s drain h3\n' },
   },
   {
     name: 'cleans-up-with-two-processes',
@@ -332,7 +335,7 @@ export const VARIANTS: readonly Variant[] = [
     invariant: 9,
     message: 'an old copy was used',
     sentence: 'an instance fails over to a copy that is known to be old',
-    subject: 'instances',
+    schedule: { cluster: MIRRORED, commands: '10s shutdown h2\n+60s power-on h2\n+0s power-off h3\n' },
   },
   {
     name: 'assumes-that-guests-run',
