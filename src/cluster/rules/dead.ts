@@ -8,6 +8,8 @@ export interface SilentNode {
   readonly state: ObservedNodeState | undefined;
   /** Ganeti's flag. */
   readonly isOffline: boolean;
+  /** An agent has marked it offline after its fencing, and nobody has changed it since. So it has got no guest. */
+  readonly isOfflineSinceProof?: boolean | undefined;
   /** False without Pacemaker, without fencing, and with `evidence=lost`. */
   readonly needsFencingProof: boolean;
 }
@@ -17,9 +19,16 @@ export interface SilentNode {
  * the offline flag is the only word that can be had.
  * Scenario: `an-offline-node-that-was-not-fenced-keeps-its-guests`.
  */
-export function isDead({ state, isOffline, needsFencingProof }: SilentNode): boolean {
+export function isDead({ state, isOffline, isOfflineSinceProof, needsFencingProof }: SilentNode): boolean {
   if (state?.state === 'fenced') return true;
+  // Scenario: `a-fenced-node-that-stays-offline-stays-dead`.
+  if (isOffline && isOfflineSinceProof === true && hasOldProof(state)) return true;
   return isOffline && !needsFencingProof && state?.state !== 'member';
+}
+
+/** It was fenced, but this host cannot rule out that it has booted and left again. */
+export function hasOldProof(state: ObservedNodeState | undefined): boolean {
+  return state?.reasons.some(({ rule }) => rule === 'fencing-not-observed') === true;
 }
 
 /** How a person gets the proof. `name`: Pacemaker's name of the node. */

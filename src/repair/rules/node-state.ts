@@ -35,6 +35,7 @@ interface LivenessEvidence {
   readonly needsFencingProof: boolean;
   /** The node's own answer on the network. Undefined if it was not asked. */
   readonly answer: NetworkAnswer | undefined;
+  readonly isOfflineSinceProof?: boolean;
   readonly pacemakerName?: string | undefined;
 }
 
@@ -97,7 +98,7 @@ function isMemberMissing(state: ObservedNodeState | undefined): boolean {
 
 function findLiveness(
   { name, offline }: ConfiguredNode,
-  { state, needsFencingProof, answer, pacemakerName }: LivenessEvidence,
+  { state, needsFencingProof, answer, pacemakerName, isOfflineSinceProof }: LivenessEvidence,
 ): { readonly life: Liveness; readonly because: string; readonly isSilent?: true } {
   const stateText = state?.reasons[0]?.text ?? 'Pacemaker reports nothing about it';
   const nodeState = state?.state;
@@ -112,7 +113,7 @@ function findLiveness(
   // An answer without the cluster's certificate counts too. Without proof that the node is down, it may be the node
   // itself, which hangs.
   if (answer.answers !== false) return { life: 'running', because: answer.what };
-  return isDead({ state, isOffline: offline, needsFencingProof })
+  return isDead({ state, isOffline: offline, isOfflineSinceProof, needsFencingProof })
     ? { life: 'no-reply', because: answer.what }
     : {
         life: 'not-asked',

@@ -1,7 +1,7 @@
 // The ordinary life of `npm run chaos`: what administrators, cron and package upgrades do in any cluster.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { putScript } from '../drills/faults.ts';
+import { setExportSeconds } from '../backups.ts';
 import { qemuStates } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
@@ -20,10 +20,10 @@ interface Scene {
 }
 
 /** A backup lasts longer than the fencing of a dead node. So it is in the way of the recovery. */
-const EXPORT_SCRIPT = '#!/bin/sh\nfor i in $(seq 50); do head -c 100k /dev/zero || exit 1; sleep 1; done\n';
+const EXPORT_SECONDS = 50;
 
 export async function slowBackups(lab: Lab): Promise<void> {
-  for (const host of lab.hosts) await putScript(lab, host, '/usr/share/ganeti/os/noop/export', EXPORT_SCRIPT);
+  for (const host of lab.hosts) await setExportSeconds(lab, host, EXPORT_SECONDS);
 }
 
 const SOON = '--shutdown-timeout=20';
