@@ -2,7 +2,14 @@
 
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
-import { cancelJob, isAgentSource, opcodeSource, queryJobOutcomes, submitJob } from '../ganeti/jobs.ts';
+import {
+  cancelJob,
+  isAgentSource,
+  killJob,
+  opcodeSource,
+  queryJobOutcomes,
+  submitJob,
+} from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { removeExportOn } from '../ganeti/noded-guests.ts';
@@ -38,6 +45,9 @@ const FILTER_ID = '67616e65-7469-4d68-a100-6261636b7570';
 /** A recovery that hangs must not stop the backups for good. */
 const MAX_HOLD_MS = 900_000;
 
+/** A backup begins with a shutdown, which a guest ignores while it boots. */
+const BOOT_MS = 60_000;
+
 export class WayWatch {
   /** One for each job that holds up a recovery, and stays. */
   problems: readonly Problem[] = [];
@@ -50,6 +60,10 @@ export class WayWatch {
   #heldMs: number | undefined;
   /** The backups whose end was asked for. */
   readonly #ending = new Map<number, OpenJob>();
+  /** luxid lists a killed job for a moment longer. Its backup must not be submitted twice. */
+  readonly #postponed = new Set<number>();
+  /** When a recovery was last under way. */
+  #recoveringMs = 0;
   /** Since when each job has been in the way. */
   #obstaclesMs: ReadonlyMap<number, number> = new Map();
   /** The instances whose failover was planned again in this recovery. Once is enough: there may be no other node. */
@@ -109,11 +123,9 @@ export class WayWatch {
     for (const job of end) await this.#endBackup(call, job, pass);
     await this.#tidyUp(call, jobs, pass);
     await this.#followObstacles(call, recovery, queue);
-    const heldMs = this.#heldMs;
-    if (
-      heldMs !== undefined &&
-      (recovery.length + queue.stranded.length === 0 || this.#env.clock.monotonic() - heldMs > MAX_HOLD_MS)
-    ) {
+    const [heldMs, nowMs] = [this.#heldMs, this.#env.clock.monotonic()];
+    if (recovery.length + queue.stranded.length > 0) this.#recoveringMs = nowMs;
+    if (heldMs !== undefined && (nowMs - this.#recoveringMs > BOOT_MS || nowMs - heldMs > MAX_HOLD_MS)) {
       // If this fails, the next pass finds the filter again.
       this.#heldMs = undefined;
       await call('DeleteFilter', [FILTER_ID]);
@@ -131,9 +143,11 @@ export class WayWatch {
     this.#heldMs = clock.monotonic();
   }
 
+  /** A job that waits for a lock heeds a plain cancel only when that wait times out, which took 40 s (run, 3.1.0). */
   async #postpone(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
     const { id, ops } = job;
-    if (!(await cancelJob(call, id)).done) return;
+    if (this.#postponed.has(id)) return await killJob(call, id);
+    this.#postponed.add(id);
     const again =
       ops[0]?.OP_ID === EXPORT
         ? await submitJob(
@@ -141,6 +155,7 @@ export class WayWatch {
             ops.map((op) => ({ ...op, depends: null })),
           )
         : undefined;
+    await killJob(call, id);
     const text =
       again === undefined
         ? 'its migration had not begun, and was cancelled so that the guest can start'
@@ -158,7 +173,7 @@ export class WayWatch {
     const { instance, target, isSourceDead } = locate(job, pass);
     this.#ending.set(job.id, job);
     if (target !== undefined) await runGuestsHook(target, { GANETI_MAINTD_EXPORT: instance });
-    if (isSourceDead) await call('CancelJob', [job.id, true]);
+    if (isSourceDead) await killJob(call, job.id);
   }
 
   /** Ganeti leaves the incomplete backup behind. It is removed only while no export can be about to use it. */

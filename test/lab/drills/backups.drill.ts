@@ -20,7 +20,7 @@ async function waitForBackups(lab: Lab, host: string, wanted: readonly string[])
     const { stdout } = await lab.exec(host, ['ls', EXPORTS]);
     return stdout.trim() === wanted.join('\n') || new NotYet(stdout);
   };
-  await lab.waitFor(`the backups ${wanted.join(' ')}`, ask, 120_000, 1_000);
+  await lab.waitFor(`the backups ${wanted.join(' ')}`, ask, 180_000, 1_000);
 }
 
 const [ARCHIVE, SHOP] = [fullName('archive'), fullName('shop')];

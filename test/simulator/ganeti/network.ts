@@ -60,8 +60,6 @@ export async function callNode<T>(
   if (noded.state === 'refusing') {
     return { kind: 'failed', message: `${to.host.ganetiName}: HTTP status 500` };
   }
-  // The limit for connecting includes the handshake of TLS.
-  if (noded.state === 'suspended') return await waitForConnectTimeout(task, CONNECT_MS);
   if (noded.state !== 'working') return await waitForTimeout(ganeti, task, to, limitMs);
   if (!acceptsCallsFrom(to, from)) {
     return { kind: 'failed', message: `${to.host.ganetiName}: the client certificate is not accepted` };
