@@ -1,6 +1,9 @@
 // A master with a dead node and instances to repair, and the steps that the tests of repairs share.
 
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { addObservation } from '../../src/cluster/rules/fencing-proof.ts';
+import { OBSERVATIONS_FILE } from '../../src/env/paths.ts';
 import type { RepairState } from '../../src/state/repair-state.ts';
 import type { ClusterDescription, InstanceDescription } from '../luxi-cluster/description.ts';
 import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
@@ -35,6 +38,18 @@ function describedCluster(change: Partial<ClusterDescription> = {}): ClusterDesc
   };
 }
 
+/** A fencing is a proof only for a host whose agent has seen the node as a member before. */
+function rememberMembers(world: World): void {
+  const nodes = world.nodes.map((name) => ({ name: name.replace(/\..*/, ''), online: true, pending: false }));
+  const ring = Number(readFileSync(`${world.root}/var/lib/corosync/ringid_1`).readBigUInt64LE());
+  const seen = addObservation(
+    undefined,
+    { nodes, ring, fenceEvents: [], fenceHistoryKnown: true },
+    Date.now(),
+  );
+  world.put(OBSERVATIONS_FILE, JSON.stringify(seen));
+}
+
 /** Defines a test on the master of such a cluster. luxid answers as this cluster would. */
 export function withRepairs(
   title: string,
@@ -43,6 +58,7 @@ export function withRepairs(
 ): void {
   inWorld(title, {}, async (world) => {
     world.put('/var/lib/ganeti/ssconf_offline_nodes', 'h3.lab.test\n');
+    rememberMembers(world);
     fence(world, 'h3');
     const luxid = await clusterOnWorld(world, describedCluster(change));
     try {
