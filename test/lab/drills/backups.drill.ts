@@ -67,7 +67,9 @@ drill(
   async ({ lab, client, master, third }) => {
     await setExportSeconds(lab, third, 900);
     await submitBackup(lab, master, 'shop');
-    await waitForBackups(lab, master, [ARCHIVE, SHOP, `${SHOP}.new`]);
+    // Before its transfer has begun, Ganeti gives the export up by itself.
+    const findData = () => lab.exec(master, `find ${EXPORTS}/${SHOP}.new -type f -size +0`, { check: false });
+    await lab.waitFor('data in the new backup', async () => (await findData()).stdout !== '', 120_000, 1_000);
     await lab.kill(third);
     assert.notEqual(await client.waitUntilHeard('shop'), third);
     await waitForBackups(lab, master, [ARCHIVE, SHOP]);
