@@ -1,5 +1,6 @@
 // Makes `gnt-backup export` work in a lab, and take as long as a drill needs.
 
+import { putScript } from './drills/faults.ts';
 import type { Lab } from './lab.ts';
 
 /**
@@ -11,7 +12,7 @@ const MEND_TRANSFERS = `name=$(openssl x509 -noout -subject -in /var/lib/ganeti/
 
 /** From now on the export of a disk of this host takes this long. */
 export async function setExportSeconds(lab: Lab, host: string, seconds: number): Promise<void> {
-  const script = `#!/bin/sh\\nfor i in $(seq ${seconds}); do head -c 100k /dev/zero || exit 1; sleep 1; done\\n`;
-  const file = '/usr/share/ganeti/os/noop/export';
-  await lab.exec(host, `${MEND_TRANSFERS}; rm ${file}; printf '${script}' >${file}; chmod 755 ${file}`);
+  const script = `#!/bin/sh\nfor i in $(seq ${seconds}); do head -c 100k /dev/zero || exit 1; sleep 1; done\n`;
+  await lab.exec(host, MEND_TRANSFERS);
+  await putScript(lab, host, '/usr/share/ganeti/os/noop/export', script);
 }

@@ -1,5 +1,6 @@
 // When ganeti-ha itself asks Pacemaker to fence a node that stays away.
 
+import { hasOldProof } from '../../cluster/rules/dead.ts';
 import { isHealthy } from '../../cluster/rules/members.ts';
 import type { ObservedNodeState } from '../../cluster/rules/node-state.ts';
 import { type Overrides, pauseReason } from '../../cluster/rules/overrides.ts';
@@ -30,8 +31,9 @@ export function listMissingNodes(
   fenceAfterMs: number | undefined,
   isAwaited: (node: string) => boolean = () => false,
 ): readonly MissingNode[] {
-  return states.flatMap(({ node, state, reasons }): MissingNode | [] => {
-    const isUnproven = reasons.some(({ rule }) => rule === 'fencing-not-observed');
+  return states.flatMap((observed): MissingNode | [] => {
+    const { node, state } = observed;
+    const isUnproven = hasOldProof(observed);
     if (!isUnproven && state !== 'left') return [];
     if (offlineNodes.includes(node) && (fenceAfterMs === undefined || !isAwaited(node))) return [];
     if (isUnproven) return { node, cause: 'unproven', delayMs: 0 };

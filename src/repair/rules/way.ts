@@ -41,7 +41,7 @@ export interface QueueFacts {
   readonly stranded: readonly number[];
 }
 
-/** Such a job can be cancelled without a trace. A guest that is down cannot migrate anyway. */
+/** Such a job has changed nothing yet. A guest that is down cannot migrate anyway. */
 function canStepAside({ status, ops }: OpenJob, isOnInstance: boolean): boolean {
   const [op, ...more] = ops;
   if (status !== 'waiting' || op === undefined || more.length > 0) return false;
@@ -71,7 +71,7 @@ export function listObstacles(id: number, { jobs, locks }: QueueFacts): readonly
 export interface WayPlan {
   /** Backups that run, and are ended. */
   readonly end: readonly OpenJob[];
-  /** Jobs that have not begun, and are cancelled. The backups among them are submitted again. */
+  /** Jobs that have not begun, and are killed. The backups among them are submitted again. */
   readonly cancel: readonly OpenJob[];
 }
 
