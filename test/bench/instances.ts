@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { configureFencing, configurePcs } from '../lab/configure.ts';
-import { addInstances, withBlockStorage } from '../lab/instances.ts';
+import { addInstances } from '../lab/instances.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab/lab.ts';
 import { readJobs, workingSeconds } from '../lab/queue.ts';
 import { movedAt } from '../lab/running.ts';
@@ -88,10 +88,9 @@ export function median(values: readonly number[]): number {
 
 async function recover(way: Way, count: number): Promise<Recovery> {
   const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-instances-'));
-  const lab = await openLab({ hosts: 3, dir, tied: true });
+  const lab = await openLab({ hosts: 3, blockStorage: true, dir, tied: true });
   try {
     await (way === 'ganeti-ha' ? configurePcs(lab) : configureFencing(lab));
-    await withBlockStorage(lab);
     const names = Array.from({ length: count }, (_, index) => `web${index + 1}`);
     // harep supports only mirrored instances.
     await addInstances(

@@ -38,6 +38,15 @@ export interface GanetiJob {
   readonly ended: number | undefined;
 }
 
+/**
+ * A command joins the host's cgroups, so that what it leaves behind hangs with the host. In a host that hangs already
+ * it stays outside, and can look around. nsenter cannot do this alone: a process inside the host's cgroup namespace may
+ * not move one that is outside.
+ */
+const JOIN_CGROUP = `read frozen </sys/fs/cgroup/cgroup.freeze
+[ "$frozen" = 1 ] || echo 0 >/sys/fs/cgroup/init.scope/cgroup.procs
+exec nsenter -t 1 -C -- "$@"`;
+
 export class Lab {
   readonly paths: LabPaths;
 
@@ -52,6 +61,10 @@ export class Lab {
 
   get hasRealGuests(): boolean {
     return this.#readConfig()?.realGuests ?? false;
+  }
+
+  get hasBlockStorage(): boolean {
+    return isVagrant || (this.#readConfig()?.blockStorage ?? false);
   }
 
   #readConfig(): LabConfig | undefined {
@@ -80,15 +93,18 @@ export class Lab {
   /** Switches the power on. The disk is kept. Does not wait for the host's services. */
   async boot(host: string): Promise<boolean> {
     const { changed } = await askHolder(this.paths, { op: 'boot', host });
-    if (isVagrant) await this.waitFor(`ssh to ${host}`, () => this.exec(host, ['true']), 60_000);
+    // Until then systemd may still empty /tmp, and the host has no address.
+    const basics = ['systemctl', 'start', 'basic.target', 'network-online.target'];
+    await this.waitFor(`the boot of ${host}`, () => this.exec(host, basics), 60_000);
     return changed;
   }
 
-  /** Stops Pacemaker, corosync and Ganeti, then cuts the power. */
+  /** Runs `systemctl poweroff`, and waits until the host is off. Returns false if it was off. */
   async shutdown(host: string): Promise<boolean> {
     if (!(await this.isOn(host))) return false;
-    await this.exec(host, 'svc stop cluster; svc stop ganeti; sync', { check: false, timeoutMs: 90_000 });
-    return await this.kill(host);
+    // The shutdown may end the command before it answers.
+    await this.exec(host, ['systemctl', 'poweroff'], { check: false });
+    return await this.waitFor(`${host} shut down`, async () => !(await this.isOn(host)), 180_000);
   }
 
   /** Cuts the host off the network. The host still sees its link as up, unless `carrier` is true. */
@@ -119,7 +135,7 @@ export class Lab {
       return sshCommand(this.paths, host, argv, hasTerminal ? '-t' : '-T');
     const init = await hostInit(this.paths, host);
     if (init === undefined) throw new Error(`${host} is off: nothing was run there`);
-    return ['nsenter', '-t', String(init), '-m', '-u', '-i', '-n', '-p', '--', ...argv];
+    return ['nsenter', '-t', String(init), '-m', '-u', '-i', '-n', '-p', '--', 'sh', '-c', JOIN_CGROUP, 'sh', ...argv];
   }
 
   /**

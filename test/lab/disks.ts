@@ -1,19 +1,32 @@
 // Reads and writes the disks of a lab's instances. A short text at the start of a disk, the mark, stands for its data.
 
-import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs';
+// All reading happens in the lab's own folder. So it needs no host, and no cache of a host can hide a lost write.
+
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from './cluster.ts';
-import { masterOf } from './instances.ts';
-import { domain } from './network.ts';
+import { fullName, shortName } from './network.ts';
+import { readBytes } from './read-bytes.ts';
+import { listVolumes, readVolume } from './storage/volumes.ts';
 
 const FILES = '/srv/ganeti/file-storage';
 const SHARED_FILES = '/srv/ganeti/shared-file-storage';
-const VOLUMES = '/dev/xenvg';
+
+/** Longer than any mark. */
+const MARK_BYTES = 200;
 
 /** The part of Ganeti's config.data that is needed here. */
 interface Configuration {
-  readonly instances: Readonly<Record<string, { readonly name: string; readonly disks: readonly string[] }>>;
+  readonly serial_no: number;
+  readonly nodes: Readonly<Record<string, { readonly name: string }>>;
+  readonly instances: Readonly<Record<string, ConfiguredInstance>>;
   readonly disks: Readonly<Record<string, ConfiguredDisk>>;
+}
+
+interface ConfiguredInstance {
+  readonly name: string;
+  readonly primary_node: string;
+  readonly disks: readonly string[];
 }
 
 interface ConfiguredDisk {
@@ -22,66 +35,96 @@ interface ConfiguredDisk {
   readonly children: readonly ConfiguredDisk[];
 }
 
-/** Writes a mark to the start of the instance's first disk, as if the instance had written data. */
+/** The first disk of an instance. */
+interface Disk {
+  readonly primary: string;
+  /** Where the data are. For DRBD that is the volume below it. */
+  readonly data: { readonly kind: 'file' | 'volume'; readonly name: string };
+}
+
+/** Writes a mark to the start of the instance's first disk, as if it had written data. A volume must be active. */
 export async function writeToDisk(lab: Lab, host: string, name: string, mark: string): Promise<void> {
-  const path = await diskPath(lab, name);
-  await lab.exec(host, ['dd', `of=${path}`, 'conv=notrunc,nocreat', 'status=none'], { input: mark });
+  const { data } = findDisk(lab, name);
+  const link = `/run/ganeti/instance-disks/${fullName(name)}:0`;
+  const device = async () => (await lab.exec(host, ['readlink', link])).stdout.trim();
+  const path = data.kind === 'file' ? data.name : await device();
+  const write = ['sh', '-c', 'printf %s "$0" | dd of="$1" conv=notrunc,nocreat,fsync status=none', mark, path];
+  await lab.exec(host, data.kind === 'file' ? write : ['lab-storage', ...write]);
 }
 
 /**
  * Returns the mark on the instance's first disk on that host. '' if the disk is blank, undefined if the host has no
  * such disk.
  */
-export async function readFromDisk(lab: Lab, host: string, name: string): Promise<string | undefined> {
-  const file = outside(lab, host, await diskPath(lab, name));
-  return existsSync(file) ? markIn(file) : undefined;
+export function readFromDisk(lab: Lab, host: string, name: string): string | undefined {
+  const start = readCopy(lab, host, name, MARK_BYTES);
+  return start && markIn(start);
 }
 
-/** Returns the start of the real volume below the instance's first disk, past the host's cache. */
-export async function readVolume(lab: Lab, host: string, name: string, length: number): Promise<Buffer> {
-  const read = 'set -o pipefail; dd if="$0" iflag=direct,count_bytes bs=1M count="$1" status=none | base64';
-  const { stdout } = await lab.exec(host, ['bash', '-c', read, await diskPath(lab, name), String(length)]);
-  return Buffer.from(stdout, 'base64');
+/** Returns the first `length` bytes of the instance's first disk, as that host has them. */
+export function readCopy(lab: Lab, host: string, name: string, length: number): Buffer | undefined {
+  return readData(lab, host, findDisk(lab, name), length);
 }
 
-/** Returns all marks on a host's local disks, also of instances that have moved away. Works while the host is off. */
-export function marksOn(lab: Lab, host: string): readonly string[] {
-  const folders = [FILES, VOLUMES].map((folder) => outside(lab, host, folder));
-  const files = folders.filter(existsSync).flatMap((folder) =>
-    readdirSync(folder, { recursive: true, withFileTypes: true })
-      .filter((entry) => entry.isFile() && !entry.name.endsWith('_meta'))
-      .map((entry) => join(entry.parentPath, entry.name)),
+/** Returns the first `length` bytes of each instance, as its primary node has them. */
+export function readDisks(lab: Lab, length: number): ReadonlyMap<string, Buffer> {
+  return new Map(
+    [...listDisks(lab)].map(([name, disk]) => [name, readData(lab, disk.primary, disk, length) ?? Buffer.alloc(0)]),
   );
-  return files.map(markIn).filter((mark) => mark !== '');
 }
 
-/** Returns the path inside the host, from Ganeti's configuration. */
-async function diskPath(lab: Lab, name: string): Promise<string> {
-  const { stdout } = await lab.exec(await masterOf(lab), ['cat', '/var/lib/ganeti/config.data']);
-  const { instances, disks } = JSON.parse(stdout) as Configuration;
-  const instance = Object.values(instances).find((entry) => entry.name === `${name}.${domain}`);
-  const disk = disks[instance?.disks[0] ?? ''];
+/** Returns all marks on a host's local disks, also of instances that have moved away. */
+export function marksOn(lab: Lab, host: string): readonly string[] {
+  const folder = outside(lab, host, FILES);
+  const files = (existsSync(folder) ? readdirSync(folder, { recursive: true, withFileTypes: true }) : [])
+    .filter((entry) => entry.isFile())
+    .map((entry) => readBytes(join(entry.parentPath, entry.name), 0, MARK_BYTES));
+  const volumes = [...listVolumes(lab, host).keys()]
+    .filter((name) => !name.endsWith('_meta'))
+    .flatMap((name) => readVolume(lab, host, name, MARK_BYTES) ?? []);
+  return [...files, ...volumes].map(markIn).filter((mark) => mark !== '');
+}
+
+function findDisk(lab: Lab, name: string): Disk {
+  const disk = listDisks(lab).get(name);
   if (disk === undefined) throw new Error(`${name} has no disk`);
-  // A DRBD disk has two children. The first has the data, the second is the meta device.
-  const { dev_type, logical_id } = disk.children[0] ?? disk;
-  return dev_type === 'plain' ? join('/dev', ...logical_id.map(String)) : String(logical_id[1]);
+  return disk;
 }
 
-/** Returns the same file in the lab's own folder. It can be read there while the host is off. */
+/** By the short names of the instances, from the newest configuration that any host has. */
+function listDisks(lab: Lab): ReadonlyMap<string, Disk> {
+  const [newest] = lab.hosts
+    .map((host) => outside(lab, host, '/var/lib/ganeti/config.data'))
+    .filter(existsSync)
+    .map((file) => JSON.parse(readFileSync(file, 'utf8')) as Configuration)
+    .sort((left, right) => right.serial_no - left.serial_no);
+  const disks = new Map<string, Disk>();
+  for (const instance of Object.values(newest?.instances ?? {})) {
+    const disk = newest?.disks[instance.disks[0] ?? ''];
+    if (disk === undefined) continue;
+    // A DRBD disk has two children. The first has the data, the second is the meta device.
+    const { dev_type, logical_id } = disk.children[0] ?? disk;
+    disks.set(shortName(instance.name), {
+      primary: shortName(newest?.nodes[instance.primary_node]?.name ?? ''),
+      data: { kind: dev_type === 'plain' ? 'volume' : 'file', name: String(logical_id[1]) },
+    });
+  }
+  return disks;
+}
+
+function readData(lab: Lab, host: string, { data }: Disk, length: number): Buffer | undefined {
+  if (data.kind === 'volume') return readVolume(lab, host, data.name, length);
+  const file = outside(lab, host, data.name);
+  return existsSync(file) ? readBytes(file, 0, length) : undefined;
+}
+
+/** Returns the same file in the lab's own folder. */
 function outside(lab: Lab, host: string, path: string): string {
   const { shared, disks } = lab.paths;
-  if (path.startsWith(VOLUMES)) return path.replace('/dev', join(shared, 'pool/lvm', host));
   if (path.startsWith(SHARED_FILES)) return path.replace(SHARED_FILES, join(shared, 'storage'));
   return join(disks, host, 'upper', path);
 }
 
-/** Longer than any mark. */
-const MARK_BYTES = 200;
-
-function markIn(file: string): string {
-  const disk = openSync(file, 'r');
-  const start = Buffer.alloc(MARK_BYTES);
-  readSync(disk, start);
-  closeSync(disk);
+function markIn(start: Buffer): string {
   return start.toString('latin1').split('\0')[0] ?? '';
 }

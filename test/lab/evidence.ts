@@ -8,13 +8,14 @@ const logs = [
   'var/log/pacemaker/pacemaker.log',
   'var/log/corosync/corosync.log',
   'var/log/ganeti',
-  'var/log/syslog',
-  'var/log/rc.log',
+  'var/log/journal',
   'var/lib/ganeti-ha',
 ];
 
 const questions: Readonly<Record<string, string>> = {
   'crm_mon.txt': 'crm_mon -1 -r -n -f -A -L',
+  'journal.txt': 'systemctl --failed; journalctl --output=short-precise',
+  'drbd.txt': 'cat /proc/drbd && lvs && lab-storage dmesg',
   'fencing.txt': "stonith_admin --history '*' --verbose",
   'cib.xml': 'cibadmin -Ql',
   'ganeti.txt': 'head -v /var/lib/ganeti/ssconf_*; gnt-node list -o name,role; gnt-job list',

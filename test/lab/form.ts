@@ -5,11 +5,11 @@ import type { Lab } from './cluster.ts';
 import { clusterDevice, clusterName, fullName, replicationAddress } from './network.ts';
 import { NotYet } from './wait.ts';
 
-/** A host in namespaces has no block devices. */
+/** A host in namespaces has a volume group only if its lab asks for one: see storage/storage.ts. */
 const diskTemplates = `file,sharedfile,diskless${isVagrant ? ',plain,drbd' : ''}`;
 
-/** The size of an instance's disk. Real DRBD copies all of it. 1024 is the smallest size in Ganeti's default policy. */
-export const diskMiB = isVagrant ? 32 : 1024;
+/** The size of an instance's disk. DRBD copies all of it. A guest fills it in four hours. */
+export const diskMiB = 32;
 
 /** Waits until the first host sees all hosts online and has quorum. */
 export async function waitForMembers(lab: Lab, timeoutMs = 90_000): Promise<void> {
@@ -57,9 +57,8 @@ export async function formGaneti(lab: Lab): Promise<void> {
     await lab.exec(host, ['tee', '-a', '/root/.ssh/authorized_keys'], { input: key });
     const add = ['gnt-node', 'add', '--no-ssh-key-check', ...secondaryIp(host), fullName(host)];
     if (!known.stdout.includes(fullName(host))) await lab.exec(master, add, { timeoutMs: 90_000 });
-    // `gnt-node add` leaves ConfD stopped. ganeti-watcher would start it, but a lab host does not run it. The exit
-    // code is ignored: Debian's init script also fails for daemons that already run, and for kvmd without KVM.
-    await lab.exec(host, ['svc', 'start', 'ganeti'], { check: false });
+    // `gnt-node add` leaves ConfD stopped. ganeti-watcher would start it only within five minutes.
+    await lab.exec(host, ['systemctl', 'restart', 'ganeti'], { timeoutMs: 90_000 });
   }
 }
 

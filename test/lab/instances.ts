@@ -5,9 +5,8 @@ import type { Lab } from './cluster.ts';
 import { diskMiB, hasKvm } from './form.ts';
 import { kernelArguments } from './guests/hypervisor.ts';
 import { fullName, guestAddresses, shortName } from './network.ts';
-import { restartNoded } from './slow-starts.ts';
 
-/** plain and drbd need withBlockStorage first. */
+/** plain and drbd need a lab with `blockStorage`. */
 export type LabTemplate = 'diskless' | 'file' | 'sharedfile' | 'plain' | 'drbd';
 
 export interface NewInstance {
@@ -32,20 +31,6 @@ export interface LabInstance {
   /** The state that the administrator has set: up, down or offline. */
   readonly admin: string;
   readonly tags: readonly string[];
-}
-
-/**
- * Enables the disk templates plain and drbd. All hosts get replacements for LVM and DRBD, now and after each boot
- * (host/block-storage). A volume is a file that survives power cuts. Virtual machines have the real ones already.
- */
-export async function withBlockStorage(lab: Lab): Promise<void> {
-  if (isVagrant) return;
-  await Promise.all(lab.hosts.map((host) => lab.exec(host, ['block-storage'])));
-  await Promise.all(lab.hosts.map((host) => restartNoded(lab, host)));
-  const templates = 'file,sharedfile,diskless,plain,drbd';
-  const enable = [`--enabled-disk-templates=${templates}`, `--ipolicy-disk-templates=${templates}`];
-  enable.push('--vg-name=xenvg', '--drbd-usermode-helper=/bin/true');
-  await lab.exec(await masterOf(lab), ['gnt-cluster', 'modify', ...enable], { timeoutMs: 60_000 });
 }
 
 /**

@@ -1,10 +1,11 @@
 // Tests of the lab itself. The hosts run no cluster, so each step is fast.
 
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { labCgroup } from './holder/cgroups.ts';
 import { findHolder } from './holder/client.ts';
 import { closeLab, type Lab, labAt, openLab } from './lab.ts';
 import { bmcAddress, bmcPort } from './network.ts';
@@ -73,7 +74,7 @@ test('a host has its name, its address and the packages that the machine lacks',
 test('a command that hangs is also killed in the host', async () => {
   const result = await lab.exec('h1', 'sleep 4321 & sleep 4321', { timeoutMs: 500, check: false });
   assert.equal(result.timedOut, true);
-  assert.equal((await lab.exec('h1', 'pgrep -cx sleep', { check: false })).stdout.trim(), '1'); // of init.sh
+  assert.equal((await lab.exec('h1', 'pgrep -cx sleep', { check: false })).stdout.trim(), '0');
 });
 
 test('a power cut ends every process and keeps the disk', async () => {
@@ -118,26 +119,19 @@ test('"cut" keeps the carrier, "cut --carrier" does not, and "heal" undoes both'
   await lab.waitFor('the network after heal', canPing, 5_000);
 });
 
-test('the stand-in for DRBD loses its connection while a host is cut off', async () => {
-  const connect = (host: string, ends: string) =>
-    lab.exec(host, `block-storage; drbdsetup new-minor resource0 0 0; drbdsetup connect resource0 ${ends}`);
-  const waitForState = (state: string) =>
-    Promise.all(
-      lab.hosts.map((host) =>
-        lab.waitFor(
-          `${state} on ${host}`,
-          () => lab.exec(host, `grep cs:${state} /run/lab-drbd/status`),
-          5_000,
-        ),
-      ),
-    );
-  await connect('h1', '192.0.2.11:11000 192.0.2.12:11000');
-  await connect('h2', '192.0.2.12:11000 192.0.2.11:11000');
-  await waitForState('Connected');
-  await lab.cut('h2');
-  await waitForState('WFConnection');
-  await lab.heal('h2');
-  await waitForState('Connected');
+test('systemd is process 1 of a host, and no unit has failed', async () => {
+  const { stdout } = await lab.exec('h1', 'systemctl is-system-running --wait; systemctl is-active cron', { check: false });
+  assert.equal(stdout, 'running\nactive\n');
+});
+
+test('a host comes back by itself after "reboot", with a new boot id, and stays off after "poweroff"', async () => {
+  const bootId = async () => (await lab.exec('h2', 'cat /proc/sys/kernel/random/boot_id')).stdout;
+  const first = await bootId();
+  await lab.exec('h2', 'reboot', { check: false });
+  await lab.waitFor('another boot', async () => (await bootId()) !== first, 30_000);
+  await lab.boot('h2');
+  assert.equal(await lab.shutdown('h2'), true);
+  assert.equal(await lab.boot('h2'), true);
 });
 
 test('fence_ipmilan switches the power off, unless it is set to fail', async () => {
@@ -172,6 +166,7 @@ test('a crash of the holder ends every process, and "down" removes the rest', as
   process.kill(holder.pid, 'SIGKILL');
   await lab.waitFor('no process of the lab left', () => machineProcesses().length === 0, 5_000);
   await closeLab(lab);
+  assert.equal(existsSync(labCgroup(dir)), false);
   assert.deepEqual(readdirSync(dir).sort(), ['lock']);
 });
 

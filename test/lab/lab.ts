@@ -16,12 +16,15 @@ import {
   guestLayer,
   type Layer,
   packageLayer,
+  storageLayer,
 } from './layer/build.ts';
 import { withLock } from './lock.ts';
+import { findLackForBlockStorage, findLackForLab } from './needs.ts';
 import { hostNames, mostHosts } from './network.ts';
 import { type LabPaths, labPaths, vagrantDir } from './paths.ts';
 import { provisionHosts } from './provision.ts';
 import { snapshotLayers } from './snapshot.ts';
+import { enableBlockStorage } from './storage/storage.ts';
 
 export { type ExecOptions, type GanetiJob, type GanetiNode, Lab } from './cluster.ts';
 export { CommandFailed, type CommandResult } from './command.ts';
@@ -36,6 +39,10 @@ export interface UpOptions {
   readonly agents?: boolean;
   /** Instances are Linux guests under QEMU: see guests/guests.ts. Default: Ganeti's hypervisor `fake`. */
   readonly realGuests?: boolean;
+  /** Real LVM and DRBD, and the disk templates plain and drbd: see storage/storage.ts. */
+  readonly blockStorage?: boolean;
+  /** True (default): cron runs ganeti-watcher every five minutes, as Debian's package says. */
+  readonly watcher?: boolean;
   /** More of Debian's packages for each host. */
   readonly packages?: readonly string[];
   /** Form the clusters now, without the cached snapshot. */
@@ -56,7 +63,8 @@ export function labAt(dir?: string): Lab {
 /** Starts a lab, or boots the hosts that are off in a running lab. Returns when both clusters are formed. */
 export async function openLab(options: UpOptions): Promise<Lab> {
   if (isVagrant) return await openMachines(options.hosts, 'empty', options.realGuests);
-  if (process.getuid?.() !== 0) throw new Error('the lab makes namespaces and mounts: run it as root');
+  const lack = findLackForLab() ?? (options.blockStorage ? findLackForBlockStorage() : undefined);
+  if (lack !== undefined) throw new Error(`no lab was started: ${lack}`);
   if (!Number.isInteger(options.hosts) || options.hosts < 1 || options.hosts > mostHosts) {
     throw new Error(`a lab has 1 to ${mostHosts} hosts`);
   }
@@ -116,6 +124,8 @@ async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
   }
   await Promise.all(hosts.map((host) => lab.boot(host)));
   report('hosts are on');
+  if (options.watcher === false)
+    await Promise.all(hosts.map((host) => lab.exec(host, 'sed -i /ganeti-watcher/d /etc/cron.d/ganeti')));
   if (!services) return lab;
   await waitForMembers(lab);
   report('Pacemaker has all members and quorum');
@@ -125,6 +135,7 @@ async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
   }
   await waitForGaneti(lab);
   if (lab.hasRealGuests) await switchToKvm(lab);
+  if (lab.hasBlockStorage) await enableBlockStorage(lab);
   report('Ganeti works on all hosts');
   return lab;
 }
@@ -143,13 +154,13 @@ async function prepare(
   const file = join(paths.run, 'config.json');
   // Disks kept by `down --keep` need the layers on which they were made.
   const hasKeptDisks = existsSync(file) && existsSync(paths.disks);
-  const { below, realGuests = false } = hasKeptDisks
+  const { below, realGuests = false, blockStorage = false } = hasKeptDisks
     ? (JSON.parse(readFileSync(file, 'utf8')) as KeptConfig)
     : { ...options, below: await layersBelow(base, hosts, options, report) };
   const layers = Object.fromEntries(
     hosts.map((host) => [host, [...(top?.lower ?? []), ...(below[host] ?? base.lower)]]),
   );
-  const config: KeptConfig = { hosts, layers, below, realGuests, services: options.services ?? true };
+  const config: KeptConfig = { hosts, layers, below, realGuests, blockStorage, services: options.services ?? true };
   writeFileSync(file, JSON.stringify(config, null, 2));
   await provisionHosts(paths, hosts, base.lower);
 }
@@ -166,15 +177,16 @@ async function layersBelow(
   report: (line: string) => void,
 ): Promise<LabConfig['layers']> {
   const needsSnapshot = !options.fresh && options.services !== false;
-  const [guests, snapshot] = await Promise.all([
+  const [guests, storage, snapshot] = await Promise.all([
     options.realGuests ? guestLayer(base) : undefined,
+    options.blockStorage ? storageLayer(base) : undefined,
     needsSnapshot ? snapshotLayers(base, hosts, options.say) : undefined,
   ]);
   if (needsSnapshot) report('snapshot ready');
   const { packages = [] } = options;
   const extra =
     packages.length === 0 ? undefined : await extraLayer(guests ? [guests, base] : [base], packages);
-  const upper = [...(extra?.lower ?? []), ...(guests?.lower ?? [])];
+  const upper = [extra, storage, guests].flatMap((layer) => layer?.lower ?? []);
   return Object.fromEntries(hosts.map((host) => [host, [...upper, ...(snapshot?.[host] ?? base.lower)]]));
 }
 

@@ -52,7 +52,7 @@ export function hostAddress(host: string): string {
   return `192.0.2.${10 + hostNumber(host)}`;
 }
 
-/** Only virtual machines have this second network. */
+/** Virtual machines have this second network. Hosts in namespaces get it from links.ts. */
 export function replicationAddress(host: string): string {
   return `198.51.100.${10 + hostNumber(host)}`;
 }

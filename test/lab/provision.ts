@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { runCommand } from './command.ts';
 import { enterOverlay } from './layer/enter.ts';
 import {
+  bmcAddress,
   clusterAddress,
   clusterName,
   fullName,
@@ -13,6 +14,7 @@ import {
   hostNames,
   hostNumber,
   mostHosts,
+  replicationAddress,
 } from './network.ts';
 import type { LabPaths } from './paths.ts';
 
@@ -49,6 +51,7 @@ function filesOf(host: string, hosts: readonly string[]): Record<string, string>
   return {
     'etc/hostname': `${host}\n`,
     'etc/resolv.conf': '',
+    'etc/lab/addresses': `HOST_ADDRESS=${hostAddress(host)} REPLICATION_ADDRESS=${replicationAddress(host)} BMC_ADDRESS=${bmcAddress}\n`,
     'etc/hosts': hostsFile(),
     'etc/machine-id': `${(0xfeed0000 + hostNumber(host)).toString(16).padStart(32, '0')}\n`,
     'etc/corosync/corosync.conf': corosyncConf(hosts),

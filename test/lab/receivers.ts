@@ -3,7 +3,7 @@
 import type { Lab } from './cluster.ts';
 import { hostAddress } from './network.ts';
 
-export const RECEIVER_PACKAGES = ['opensmtpd', 'cron'];
+export const RECEIVER_PACKAGES = ['opensmtpd'];
 
 const WEBHOOK_PORT = 8065;
 
@@ -28,17 +28,13 @@ export function receiversOn(lab: Lab, mailHost: string) {
   const read = async (file: string) => (await lab.exec(mailHost, `cat ${file} 2>/dev/null || true`)).stdout;
   return {
     options: ['--notify', 'mailto:lp@lab.test', '--notify', `http://${address}:${WEBHOOK_PORT}/hooks/SECRET`],
-    /** Also after a boot. The watcher stays off, as in all labs. */
+    /** systemd starts the server again after a boot. */
     async startOn(host: string): Promise<void> {
       const input =
         host === mailHost
           ? `listen on ${address}\naction "keep" mbox\nmatch from any for any action "keep"\n`
           : `action "send" relay host smtp://${address}\nmatch for any action "send"\n`;
-      await lab.exec(
-        host,
-        'cat >/etc/smtpd.conf; rm -f /etc/cron.d/ganeti; (smtpd && cron) >/run/started.log 2>&1',
-        { input },
-      );
+      await lab.exec(host, 'cat >/etc/smtpd.conf; systemctl restart opensmtpd', { input });
     },
     async startWebhook(): Promise<void> {
       const start =

@@ -20,7 +20,7 @@ FakeHypervisor.StartInstance = lambda *args: (time.sleep(${seconds}), _start(*ar
 }
 
 /** As after a boot, noded may not lock its memory: see host/boot.sh. */
-export async function restartNoded(lab: Lab, host: string): Promise<void> {
+async function restartNoded(lab: Lab, host: string): Promise<void> {
   const daemonUtil = 'setpriv --inh-caps=-ipc_lock --bounding-set=-ipc_lock /usr/lib/ganeti/daemon-util';
   await lab.exec(host, `ulimit -l 64; for what in stop start; do ${daemonUtil} $what ganeti-noded; done`);
 }

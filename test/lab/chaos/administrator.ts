@@ -4,8 +4,9 @@ import { messageOf } from '../../../src/env/format.ts';
 import type { Chaos } from './chaos.ts';
 import type { Leave } from './harm.ts';
 
-/** `cluster`: Pacemaker and Corosync. */
-type Service = 'cluster' | 'ganeti';
+const UNITS = { cluster: 'corosync pacemaker', ganeti: 'ganeti' } as const;
+
+type Service = keyof typeof UNITS;
 
 const COMMAND_MS = 180_000;
 
@@ -48,12 +49,12 @@ export class Administrator {
 
   async stop(host: string, service: Service): Promise<void> {
     this.#stoppedOn[service].add(host);
-    await this.run(host, `svc stop ${service}`);
+    await this.run(host, `systemctl stop ${UNITS[service]}`);
   }
 
   /** The watcher or Pacemaker may start a daemon at the same moment. So the end of the round judges the result. */
   async start(host: string, service: Service): Promise<void> {
-    await this.attempt(host, `svc start ${service}`, 90_000);
+    await this.attempt(host, `systemctl start ${UNITS[service]}`, 90_000);
   }
 
   async withStopped(host: string, service: Service, work: () => Promise<unknown>): Promise<void> {

@@ -35,7 +35,7 @@ drill(
   async ({ lab, client, mark, master, third }) => {
     const tag = 'ocf:node-offline:fence-after-minutes:1';
     await lab.exec(master, ['gnt-cluster', 'add-tags', tag]);
-    await lab.exec(third, 'svc stop cluster; svc stop ganeti', { timeoutMs: 90_000 });
+    await lab.exec(third, 'systemctl stop pacemaker corosync; systemctl stop ganeti', { timeoutMs: 90_000 });
     await waitForStatus(lab, /GNH385 \S+ is not fenced: it answers/);
     await sleep(85_000);
     assert.deepEqual(listRequests(lab, mark), []);

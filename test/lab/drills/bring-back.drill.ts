@@ -3,19 +3,18 @@
 import assert from 'node:assert/strict';
 import { BEHIND_TAG, findBehindTags } from '../../../src/instances/rules/mirror.ts';
 import { readFromDisk, writeToDisk } from '../disks.ts';
-import { addInstances, instances, masterOf, withBlockStorage } from '../instances.ts';
+import { addInstances, instances, masterOf } from '../instances.ts';
 import { NotYet } from '../lab.ts';
 import { runsOn } from '../running.ts';
 import { bootAndWait, drillsOn } from './drill-lab.ts';
 
-const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
+const { drill } = drillsOn({ hosts: 3, blockStorage: true, snippet: 'setup', hasScenarios: false });
 
 drill(
   'a mirrored instance returns to its node with its newest data, and its old volumes are removed',
   async ({ lab }) => {
     const master = await masterOf(lab);
     const [secondary = '', home = ''] = lab.hosts.filter((host) => host !== master);
-    await withBlockStorage(lab);
     await addInstances(lab, [{ name: 'db', template: 'drbd', host: home, secondary }]);
     await writeToDisk(lab, home, 'db', 'first write');
     await lab.kill(home);
@@ -54,7 +53,7 @@ drill(
       return marks.length === 0 || new NotYet(marks.join(' '));
     };
     await lab.waitFor('db without the mark of an old copy', isUnmarked, 90_000, 2_000);
-    for (const host of [home, secondary]) assert.equal(await readFromDisk(lab, host, 'db'), 'later write');
+    for (const host of [home, secondary]) assert.equal(readFromDisk(lab, host, 'db'), 'later write');
     return { fenced: [home], offlined: [home] };
   },
 );

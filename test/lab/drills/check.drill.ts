@@ -11,7 +11,7 @@ import { waitForLine, waitUntilReady } from './ready.ts';
 
 test('gnt-ha check finds nothing wrong in the documented cluster, and then each fault', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-check-'));
-  const lab = await openLab({ hosts: 3, dir, tied: true });
+  const lab = await openLab({ hosts: 3, watcher: false, dir, tied: true });
   const apply = (change: Change): Promise<unknown> =>
     typeof change === 'string' ? runOn('h1', change)(lab) : change(lab);
   try {

@@ -6,7 +6,7 @@ import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
 import type { ConfigureOptions } from '../configure.ts';
 import { configureBySetup, configureCrmsh, configurePcs, startedOn } from '../configure.ts';
 import { findHolder } from '../holder/client.ts';
-import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
+import { closeLab, type Lab, labAt, NotYet, openLab, type UpOptions } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { labPaths } from '../paths.ts';
 import { readTimeline } from '../timeline.ts';
@@ -18,6 +18,8 @@ export interface DrillOptions {
   readonly hosts: number;
   /** Instances are Linux guests under QEMU: see guests/guests.ts. */
   readonly realGuests?: boolean;
+  /** Real LVM and DRBD: see storage/storage.ts. */
+  readonly blockStorage?: boolean;
   /** The documented snippet that configures the resources. `setup` is the README's `gnt-ha setup`. Default: pcs. */
   readonly snippet?: 'pcs' | 'crmsh' | 'pcs-promotable' | 'setup';
   /** Not for `setup`. */
@@ -101,11 +103,13 @@ export function ownFolder(): string {
   return join(labPaths().dir, basename(file).replace(/\..*$/, ''));
 }
 
-/** Opens a lab with new disks in the folder of this drill file. */
+/**
+ * Opens a lab with new disks in the folder of this drill file. By default cron runs ganeti-watcher only beside real
+ * guests. The other drills count jobs, or keep a daemon stopped, and the watcher would come at a random moment.
+ */
 export async function openOwnLab(
   hosts: number,
-  realGuests = false,
-  packages: readonly string[] = [],
+  options: Pick<UpOptions, 'realGuests' | 'blockStorage' | 'packages' | 'watcher'> = {},
 ): Promise<Lab> {
   const dir = ownFolder();
   const old = labAt(dir);
@@ -115,11 +119,11 @@ export async function openOwnLab(
     );
   // A killed run may have left disks, and the new lab would use them.
   await closeLab(old);
-  return await openLab({ hosts, realGuests, packages, dir, tied: true });
+  return await openLab({ watcher: options.realGuests ?? false, ...options, hosts, dir, tied: true });
 }
 
-async function openDrillLab({ hosts, realGuests, snippet = 'pcs', configure }: DrillOptions): Promise<Lab> {
-  const lab = await openOwnLab(hosts, realGuests);
+async function openDrillLab({ hosts, snippet = 'pcs', configure, ...options }: DrillOptions): Promise<Lab> {
+  const lab = await openOwnLab(hosts, options);
   try {
     if (snippet === 'setup') await configureBySetup(lab);
     else if (snippet === 'crmsh') await configureCrmsh(lab, configure);
@@ -221,13 +225,10 @@ export async function waitForNodeRoleStopped(lab: Lab, host: string): Promise<vo
   );
 }
 
-/**
- * Returns whether an agent has logged `text` on a host since the mark. Each line of the lab's syslog begins with the
- * time in seconds.
- */
-export async function agentLogged(lab: Lab, mark: Mark, host: string, text: string): Promise<boolean> {
-  const { stdout } = await lab.exec(host, ['grep', '-a', text, '/var/log/syslog'], { check: false });
-  return stdout.split('\n').some((line) => Number.parseFloat(line) >= mark.since);
+/** Returns whether the journal of a host has a line since the mark that matches the pattern. */
+export async function agentLogged(lab: Lab, mark: Mark, host: string, pattern: string): Promise<boolean> {
+  const { stdout } = await lab.exec(host, ['journalctl', '--output=cat', `--since=@${mark.since.toFixed(3)}`]);
+  return new RegExp(pattern).test(stdout);
 }
 
 /**

@@ -19,7 +19,7 @@ const [CREATE = ''] =
   /pcs stonith create .*/.exec(readFileSync(join(projectDir, 'docs/fencing.md'), 'utf8')) ?? [];
 
 before(async () => {
-  lab = await openLab({ hosts: 3, dir, tied: true });
+  lab = await openLab({ hosts: 3, watcher: false, dir, tied: true });
   await useProgram('/etc/ganeti/oob-lab');
   await configurePcs(lab, { fencing: false });
   await lab.exec('h1', CREATE, { timeoutMs: 60_000 });

@@ -8,6 +8,7 @@ import {
   formatVerdict,
   type GuestClient,
   listenToGuests,
+  type NewGuest,
   qemuStates,
   slowMigrations,
 } from '../guests/guests.ts';
@@ -24,12 +25,18 @@ export interface Hosts {
   readonly third: string;
 }
 
-/** Key: name of the guest. */
-export type Placement = Readonly<Record<string, keyof Hosts>>;
+/** Key: name of the guest. A pair names the primary and the secondary node of a guest on DRBD. */
+export type Placement = Readonly<Record<string, keyof Hosts | readonly [keyof Hosts, keyof Hosts]>>;
 
 export interface GuestScene extends Hosts {
   readonly lab: Lab;
   readonly client: GuestClient;
+}
+
+interface GuestOptions {
+  readonly hasSlowMigrations: boolean;
+  /** For guests on DRBD. */
+  readonly blockStorage?: boolean;
 }
 
 interface GuestDrills {
@@ -37,12 +44,12 @@ interface GuestDrills {
 }
 
 /** Like `drillsOn`, in a cluster that the README's `gnt-ha setup` has made. The checker replaces the scenario. */
-export function guestDrillsOn(options: { readonly hasSlowMigrations: boolean }): GuestDrills {
-  const drills = drillsOn({ hosts: 3, realGuests: true, snippet: 'setup', hasScenarios: false });
+export function guestDrillsOn({ hasSlowMigrations, ...options }: GuestOptions): GuestDrills {
+  const drills = drillsOn({ ...options, hosts: 3, realGuests: true, snippet: 'setup', hasScenarios: false });
   return {
     drill: (title, placement, steps) =>
       drills.drill(title, async (scene) => {
-        if (options.hasSlowMigrations) await slowMigrations(scene.lab);
+        if (hasSlowMigrations) await slowMigrations(scene.lab);
         return await withGuests(scene.lab, scene.t, placement, (guests) => steps({ ...scene, ...guests }));
       }),
   };
@@ -68,19 +75,40 @@ export async function withGuests<T>(
   }
 }
 
+const FAILOVER = ['gnt-instance', 'failover', '-f', '--shutdown-timeout=0'];
+
+/** A guest on DRBD can move only to its secondary node. */
+async function placeMirror(lab: Lab, master: string, wanted: Required<Omit<NewGuest, 'tags'>>): Promise<void> {
+  const run = (words: readonly string[]) => lab.exec(master, [...words, wanted.name], { timeoutMs: 300_000 });
+  const find = async () => (await instances(lab, master)).get(wanted.name);
+  const mirrorTo = async (host: string) => {
+    if ((await find())?.secondary !== host) await run(['gnt-instance', 'replace-disks', '-n', host]);
+  };
+  if ((await find())?.host !== wanted.host) {
+    await mirrorTo(wanted.host);
+    await run(FAILOVER);
+  }
+  await mirrorTo(wanted.secondary);
+}
+
 /** Creates the guests that do not exist yet, and restarts the others on their hosts. Returns when all write. */
 export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts> {
   const master = await masterOf(lab);
   const [second = '', third = ''] = lab.hosts.filter((host) => host !== master);
   const hosts = { master, second, third };
   const existing = await instances(lab, master);
-  const wanted = Object.entries(placement).map(([name, role]) => ({ name, host: hosts[role] }));
+  const wanted = Object.entries(placement).map(
+    ([name, role]): NewGuest =>
+      typeof role === 'string'
+        ? { name, host: hosts[role] }
+        : { name, host: hosts[role[0]], secondary: hosts[role[1]] },
+  );
   const created = wanted.filter(({ name }) => !existing.has(name));
   if (created.length > 0) await addGuests(lab, created);
-  for (const { name, host } of wanted) {
-    if ((existing.get(name)?.host ?? host) === host) continue;
-    const failover = ['gnt-instance', 'failover', '-f', '--shutdown-timeout=0', '-n', fullName(host)];
-    await lab.exec(master, [...failover, fullName(name)], { timeoutMs: 90_000 });
+  for (const { name, host, secondary } of wanted) {
+    if (secondary !== undefined && existing.has(name)) await placeMirror(lab, master, { name, host, secondary });
+    else if ((existing.get(name)?.host ?? host) !== host)
+      await lab.exec(master, [...FAILOVER, '-n', fullName(host), fullName(name)], { timeoutMs: 90_000 });
   }
   const client = listenToGuests(lab);
   try {
@@ -163,7 +191,7 @@ export async function maintain(lab: Lab, master: string, host: string, state: 'o
   await lab.exec(master, ['gnt-ha', 'maintenance', host, state], { timeoutMs: 240_000 });
 }
 
-/** A host of the lab has no cron. On an old master the watcher hangs, because luxid wins no vote. */
+/** As cron does every five minutes. On an old master the watcher hangs, because luxid wins no vote. */
 export async function runWatcher(lab: Lab, host: string): Promise<void> {
   await lab.exec(host, ['ganeti-watcher'], { check: false, timeoutMs: 20_000 });
 }

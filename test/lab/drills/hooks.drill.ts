@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { configurePcs } from '../configure.ts';
-import { addInstances, instances, withBlockStorage } from '../instances.ts';
+import { addInstances, instances } from '../instances.ts';
 import { closeLab, type Lab, openLab } from '../lab.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
@@ -16,10 +16,9 @@ const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-hooks-'));
 let lab: Lab;
 
 before(async () => {
-  lab = await openLab({ hosts: 3, dir, tied: true });
+  lab = await openLab({ hosts: 3, blockStorage: true, watcher: false, dir, tied: true });
   await configurePcs(lab);
   await run('gnt-cluster add-tags ganeti:watcher:autorepair:failover');
-  await withBlockStorage(lab);
   await addInstances(lab, [{ name: 'web', template: 'drbd', host: 'h2', secondary: 'h1' }]);
   await waitUntilHealthy(lab);
 });

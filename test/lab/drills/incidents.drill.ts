@@ -7,7 +7,6 @@ import {
   masterOf,
   type NewInstance,
   removeInstances,
-  withBlockStorage,
 } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
@@ -17,7 +16,7 @@ import { bootAndWait, drillsOn, readmit, type Scene } from './drill-lab.ts';
 import { DIAGNOSE_DIR, FAULT_TIMEOUT_MS, putScript, report, tagsOf, waitForTag } from './faults.ts';
 import type { Mark } from './invariants.ts';
 
-const { drill } = drillsOn({ hosts: 4 });
+const { drill } = drillsOn({ hosts: 4, blockStorage: true });
 
 const COMMANDS_DIR = '/etc/ganeti/node-repair-commands';
 
@@ -132,7 +131,6 @@ async function evacuate(
 }
 
 async function addCast(lab: Lab, victim: string, otherHost: string): Promise<readonly NewInstance[]> {
-  await withBlockStorage(lab);
   const created: readonly NewInstance[] = [
     { name: 'web1', template: 'drbd', host: victim, secondary: otherHost },
     { name: 'web2', template: 'drbd', host: otherHost, secondary: victim },

@@ -44,10 +44,10 @@ drill(
   'a node that is late after a restart of Corosync keeps its power',
   SHOP,
   async ({ lab, client, master, second, third }) => {
-    await Promise.all(lab.hosts.map((host) => lab.exec(host, 'svc stop cluster', { timeoutMs: 90_000 })));
-    await Promise.all([master, second].map((host) => lab.exec(host, 'svc start cluster')));
+    await Promise.all(lab.hosts.map((host) => lab.exec(host, 'systemctl stop pacemaker corosync', { timeoutMs: 90_000 })));
+    await Promise.all([master, second].map((host) => lab.exec(host, 'systemctl start corosync pacemaker')));
     await waitForHold(lab, master, third, 'restart');
-    await lab.exec(third, 'svc start cluster');
+    await lab.exec(third, 'systemctl start corosync pacemaker');
     await waitUntilHealthy(lab);
     assertNeverAway(client, 'shop');
     return {};
@@ -60,7 +60,7 @@ drill(
   async ({ lab, client, master, third }) => {
     await lab.exec(third, 'pkill -KILL "^(corosync|pacemaker)"');
     await waitForStatus(lab, /its fencing is held back for a node that still answered/);
-    await lab.exec(third, 'svc start cluster');
+    await lab.exec(third, 'systemctl start corosync pacemaker');
     await waitUntilHealthy(lab);
     await waitForOutput(
       lab,

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { configurePcs } from '../configure.ts';
-import { addInstances, instances, masterOf, type NewInstance, withBlockStorage } from '../instances.ts';
+import { addInstances, instances, masterOf, type NewInstance } from '../instances.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab.ts';
 import { domain } from '../network.ts';
 import { runsOn } from '../running.ts';
@@ -31,11 +31,10 @@ const dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-maintenance-'));
 let lab: Lab;
 
 before(async () => {
-  lab = await openLab({ hosts: 3, dir, tied: true });
+  lab = await openLab({ hosts: 3, blockStorage: true, watcher: false, dir, tied: true });
   await configurePcs(lab);
   // With repairs on, a drained node would get new mirrors elsewhere.
   await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
-  await withBlockStorage(lab);
   await addInstances(lab, CAST);
   await waitUntilHealthy(lab);
 });
@@ -69,7 +68,7 @@ test('all nodes are rebooted, one after the other', async () => {
   const master = await masterOf(lab);
   const sinceSeconds = Date.now() / 1000;
   await keepRunning(async () => {
-    const now = 'svc stop cluster; svc stop ganeti; sync; lab-bmc reboot $(hostname)';
+    const now = 'systemctl reboot';
     // h3 announces its reboot and returns at once, as `shutdown -r` does.
     const later = `touch /run/shutdown.pid; setsid -f bash -c 'sleep 45; ${now}' >/dev/null 2>&1 </dev/null`;
     const reboot = `if [ $(hostname) = h3 ]; then ${later}; else ${now}; fi`;

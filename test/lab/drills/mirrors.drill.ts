@@ -3,24 +3,23 @@
 import assert from 'node:assert/strict';
 import { BEHIND_TAG } from '../../../src/instances/rules/mirror.ts';
 import { readFromDisk, writeToDisk } from '../disks.ts';
-import { addInstances, instances, masterOf, withBlockStorage } from '../instances.ts';
+import { addInstances, instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { runsOn } from '../running.ts';
 import { bootAndWait, bringBack, drillsOn } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
 
-const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
+const { drill } = drillsOn({ hosts: 3, blockStorage: true, snippet: 'setup', hasScenarios: false });
 
 drill(
   'a mirror is marked while its node is off, and is reconnected when the node is back',
   async ({ lab }) => {
     const { primary, secondary } = await hostsOf(lab);
-    await withBlockStorage(lab);
     await addInstances(lab, [{ name: 'db', template: 'drbd', host: primary, secondary }]);
     await fallBehind(lab, 'first write');
     await bootAndWait(lab, secondary);
     await waitForMark(lab, false);
-    assert.equal(await readFromDisk(lab, secondary, 'db'), 'first write');
+    assert.equal(readFromDisk(lab, secondary, 'db'), 'first write');
     return undefined;
   },
 );
@@ -31,7 +30,7 @@ drill('an instance waits for its primary node, and does not fail over to an old 
   await bringBack(lab, primary);
   await waitForMark(lab, false);
   assert.deepEqual(runsOn(lab, 'db'), [primary]);
-  for (const host of [primary, secondary]) assert.equal(await readFromDisk(lab, host, 'db'), 'second write');
+  for (const host of [primary, secondary]) assert.equal(readFromDisk(lab, host, 'db'), 'second write');
   return { fenced: [primary], offlined: [primary] };
 });
 
@@ -40,7 +39,7 @@ drill('an instance fails over to an old copy when an administrator accepts that'
   await losePrimaryWithOldCopy(lab, 'third write');
   await lab.exec(master, ['gnt-ha', 'repair', '--accept-old-copy', 'db'], { timeoutMs: 90_000 });
   await lab.waitFor(`db on ${secondary}`, () => runsOn(lab, 'db').includes(secondary), 60_000);
-  assert.equal(await readFromDisk(lab, secondary, 'db'), 'second write');
+  assert.equal(readFromDisk(lab, secondary, 'db'), 'second write');
   return { fenced: [primary], offlined: [primary], offlineNow: [primary] };
 });
 

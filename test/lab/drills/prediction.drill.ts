@@ -1,18 +1,17 @@
 // `gnt-ha check --fail` in a cluster with instances of each kind, compared with what then happens.
 
 import assert from 'node:assert/strict';
-import { addInstances, type NewInstance, withBlockStorage } from '../instances.ts';
+import { addInstances, type NewInstance } from '../instances.ts';
 import { NotYet } from '../lab.ts';
 import { clusterAddress, shortName } from '../network.ts';
 import { drillsOn } from './drill-lab.ts';
 import { check, killAsPredicted, MAY_FAIL_OVER } from './ready.ts';
 
-const { drill } = drillsOn({ hosts: 3, hasScenarios: false });
+const { drill } = drillsOn({ hosts: 3, blockStorage: true, hasScenarios: false });
 
 const tags = [MAY_FAIL_OVER];
 
 drill('the prediction for the master names each instance, and comes true', async ({ lab }) => {
-  await withBlockStorage(lab);
   const free = await lab.exec('h1', 'gnt-node list --no-headers --units=m -o mfree h1.lab.test');
   const memory = Math.floor(Number(free.stdout) * 0.6);
   const big = lab.hosts.map(

@@ -22,7 +22,7 @@ async function addQuorumDevice(lab: Lab): Promise<void> {
 }
 
 test('of two nodes with a quorum device one survives a cut, and has the guest', async (t) => {
-  const lab = await openOwnLab(3, true);
+  const lab = await openOwnLab(3, { realGuests: true });
   try {
     await forgetPacemaker(lab);
     await makeQuorumHost(lab, 'h3');

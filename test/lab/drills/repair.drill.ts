@@ -9,14 +9,13 @@ import {
   type LabInstance,
   masterOf,
   type NewInstance,
-  withBlockStorage,
 } from '../instances.ts';
 import { NotYet } from '../lab.ts';
 import { movedAt, ranTwice, runsOn } from '../running.ts';
 import { failoverTimes, waitForOffline } from '../timeline.ts';
 import { bringBack, drillsOn, type Scene } from './drill-lab.ts';
 
-const { drill } = drillsOn({ hosts: 4 });
+const { drill } = drillsOn({ hosts: 4, blockStorage: true });
 
 const PREFIX = 'ganeti:watcher:autorepair:';
 
@@ -30,7 +29,6 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   const { lab, mark, check, t } = scene;
   const master = await masterOf(lab);
   const [otherHost = '', third = '', victim = ''] = lab.hosts.filter((host) => host !== master);
-  await withBlockStorage(lab);
   const created = instancesOn(victim, otherHost, third);
   await addInstances(lab, created);
   for (const instance of created.filter(hasData))
@@ -66,17 +64,17 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   for (const name of ['mirror', 'second']) {
     const { secondary } = now.get(name) ?? assert.fail(name);
     assert.ok(secondary !== undefined && secondary !== victim, `${name} has a new secondary`);
-    assert.equal(await readFromDisk(lab, secondary, name), dataOf(name), `${name} is mirrored there`);
+    assert.equal(readFromDisk(lab, secondary, name), dataOf(name), `${name} is mirrored there`);
   }
   for (const [name, type] of Object.entries(DONE))
     assert.match(resultsOf(now.get(name)).join(), new RegExp(`^${type}:[^:]+:\\d+:success:[\\d+]+$`), name);
 
   for (const name of ['shared', 'stopped', 'mirror', 'second']) {
     const { host = '' } = now.get(name) ?? {};
-    assert.equal(await readFromDisk(lab, host, name), dataOf(name), `${name} has its data`);
+    assert.equal(readFromDisk(lab, host, name), dataOf(name), `${name} has its data`);
   }
   const { host: anew = '' } = now.get('scratch') ?? {};
-  assert.equal(await readFromDisk(lab, anew, 'scratch'), '', 'scratch begins with an empty disk');
+  assert.equal(readFromDisk(lab, anew, 'scratch'), '', 'scratch begins with an empty disk');
 
   for (const [name, type] of Object.entries(NOT_ALLOWED)) {
     assert.match(resultsOf(now.get(name)).join(), new RegExp(`^${type}:[^:]+:\\d+:enoperm:$`), name);
@@ -104,7 +102,7 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   );
   for (const name of Object.keys(NOT_ALLOWED)) assert.deepEqual(runsOn(lab, name), [victim], name);
   assert.deepEqual(runsOn(lab, 'suspended'), [], 'a suspended instance is not started');
-  assert.equal(await readFromDisk(lab, victim, 'local'), dataOf('local'), 'local has its data again');
+  assert.equal(readFromDisk(lab, victim, 'local'), dataOf('local'), 'local has its data again');
   assert.deepEqual(ranTwice(lab, killed), [], 'instances that ran on two hosts at once');
   return { fenced: [victim], offlined: [victim] };
 });

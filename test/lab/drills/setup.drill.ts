@@ -14,7 +14,7 @@ const COROSYNC_FILES = 'cat /etc/corosync/corosync.conf; md5sum /etc/corosync/au
 test('gnt-ha setup makes a Ganeti cluster highly available, also over the boot of a node, and undoes it', async () => {
   const dir = ownFolder();
   await closeLab(labAt(dir));
-  const lab = await openLab({ hosts: 3, dir, tied: true });
+  const lab = await openLab({ hosts: 3, watcher: false, dir, tied: true });
   const setup = (...extraArgs: readonly string[]) => runSetup(lab, ...extraArgs);
   try {
     await forgetPacemaker(lab);
@@ -64,7 +64,7 @@ async function changeNodes(lab: Lab, command: string): Promise<string> {
 }
 
 test('Pacemaker follows gnt-node remove and gnt-node add by itself, and fences no healthy node', async (t) => {
-  const lab = await openLab({ hosts: 3, dir: ownFolder(), tied: true });
+  const lab = await openLab({ hosts: 3, watcher: false, dir: ownFolder(), tied: true });
   const run = async (host: string, line: string) =>
     (await lab.exec(host, line, { timeoutMs: 400_000 })).stdout;
   try {
@@ -89,7 +89,7 @@ test('Pacemaker follows gnt-node remove and gnt-node add by itself, and fences n
       [],
     );
 
-    // `gnt-node add` starts no ConfD. The watcher does that within five minutes, but the lab has no cron.
+    // `gnt-node add` starts no ConfD. The watcher does that within five minutes, but this lab has none.
     await run('h3', '/usr/lib/ganeti/daemon-util start ganeti-confd');
     await waitUntilReady(lab);
     const killed = Date.now() / 1000;

@@ -16,7 +16,7 @@ import { assertNeverAway, waitForStatus, waitUntilSettled, withGuests } from './
 let lab: Lab;
 
 before(async () => {
-  lab = await openOwnLab(3, true);
+  lab = await openOwnLab(3, { realGuests: true });
   await addSecondNetwork(lab);
   await onMaster('gnt-cluster', 'modify', '--node-parameters', `oob_program=${SHUN_PROGRAM}`);
   const tags = ['evidence:lost', 'use-poweroff'].map((tag) => `ocf:node-offline:${tag}`);

@@ -30,7 +30,7 @@ let receivers: ReturnType<typeof receiversOn>;
 let browser: Browser | undefined;
 
 before(async () => {
-  lab = await openOwnLab(3, true, [...RECEIVER_PACKAGES, ...BROWSER_PACKAGES]);
+  lab = await openOwnLab(3, { realGuests: true, packages: [...RECEIVER_PACKAGES, ...BROWSER_PACKAGES] });
   receivers = receiversOn(lab, OUTSIDE);
   await forgetPacemaker(lab);
   for (const host of lab.hosts) await receivers.startOn(host);

@@ -13,7 +13,7 @@ test('without Pacemaker the daemon repairs instances, and follows the master rol
   await closeLab(labAt(dir));
   const lab = await openLab({ hosts: 3, dir, tied: true });
   try {
-    await Promise.all(lab.hosts.map((host) => lab.exec(host, 'svc stop pacemaker; svc stop corosync')));
+    await Promise.all(lab.hosts.map((host) => lab.exec(host, 'systemctl stop pacemaker corosync')));
     await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
     await addInstances(lab, [{ name: 'web1', template: 'sharedfile', host: 'h3' }]);
     await lab.exec('h1', ['ganeti-maintd']);

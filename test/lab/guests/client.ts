@@ -1,10 +1,9 @@
 // A client of the lab's guests. It waits for their acknowledgements, and compares them with their disks.
 
-import { closeSync, existsSync, fstatSync, openSync, readdirSync, readSync } from 'node:fs';
-import { join } from 'node:path';
+import { closeSync, fstatSync, openSync } from 'node:fs';
 import type { Lab } from '../cluster.ts';
-import { readVolume } from '../disks.ts';
-import { fullName, shortName } from '../network.ts';
+import { readCopy, readDisks } from '../disks.ts';
+import { readBytes } from '../read-bytes.ts';
 import { NotYet } from '../wait.ts';
 import { type Report, reportsFile, SECTOR_BYTES } from './records.ts';
 import { decideVerdict, type Observation, type Verdict } from './verdict.ts';
@@ -63,11 +62,12 @@ export class GuestClient {
     return decideVerdict({ ...heard, disks: readDisks(this.#lab, length) });
   }
 
-  /** Like `verdict`, for a lab whose only guest has DRBD. It reads the copy on this host. */
-  async verdictOnCopy(host: string, name: string): Promise<Verdict> {
+  /** Like `verdict`, for one guest on DRBD. It reads the copy on this host, not that on the primary node. */
+  verdictOnCopy(host: string, name: string): Verdict {
     const { length, ...heard } = this.#listHeard();
-    const disks = new Map([[name, await readVolume(this.#lab, host, name, length)]]);
-    return decideVerdict({ ...heard, disks });
+    const disks = new Map([[name, readCopy(this.#lab, host, name, length) ?? Buffer.alloc(0)]]);
+    const reports = heard.reports.filter(({ record }) => record.guest === name);
+    return decideVerdict({ ...heard, reports, disks });
   }
 
   /** `length`: how many bytes of a disk these records fill. */
@@ -84,7 +84,7 @@ export class GuestClient {
 
   /** Reads only the new lines, so that a wait stays cheap after an hour. */
   #readReports(): readonly Report[] {
-    const bytes = readBytes(this.#file, this.#offset, fstatSync(this.#file).size - this.#offset);
+    const bytes = readBytes(reportsFile(this.#lab.paths), this.#offset, fstatSync(this.#file).size - this.#offset);
     const completeLength = bytes.lastIndexOf('\n') + 1;
     this.#offset += completeLength;
     for (const line of bytes.toString('utf8', 0, completeLength).split('\n')) {
@@ -95,22 +95,3 @@ export class GuestClient {
   }
 }
 
-/** Reads the start of each disk on the shared storage. That needs no host. */
-function readDisks(lab: Lab, length: number): ReadonlyMap<string, Buffer> {
-  const storage = join(lab.paths.shared, 'storage');
-  const disks = new Map<string, Buffer>();
-  for (const name of existsSync(storage) ? readdirSync(storage).map(shortName) : []) {
-    const folder = join(storage, fullName(name));
-    const [disk] = readdirSync(folder);
-    if (disk === undefined) continue;
-    const file = openSync(join(folder, disk), 'r');
-    disks.set(name, readBytes(file, 0, length));
-    closeSync(file);
-  }
-  return disks;
-}
-
-function readBytes(file: number, position: number, length: number): Buffer {
-  const bytes = Buffer.alloc(length);
-  return bytes.subarray(0, readSync(file, bytes, 0, length, position));
-}

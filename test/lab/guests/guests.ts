@@ -19,15 +19,18 @@ export {
   type Verdict,
 } from './verdict.ts';
 
-export type NewGuest = Pick<NewInstance, 'name' | 'host' | 'tags'>;
+export type NewGuest = Pick<NewInstance, 'name' | 'host' | 'secondary' | 'tags'>;
 
-/** Creates and starts all guests at the same time, on shared storage. Returns when each is heard. */
+/**
+ * Creates and starts all guests at the same time. Returns when each is heard. A guest with a `secondary` is on DRBD,
+ * any other on shared storage.
+ */
 export async function addGuests(lab: Lab, guests: readonly NewGuest[]): Promise<void> {
   const client = listenToGuests(lab);
   try {
     await addInstances(
       lab,
-      guests.map((guest) => ({ ...guest, template: 'sharedfile' })),
+      guests.map((guest) => ({ ...guest, template: guest.secondary === undefined ? 'sharedfile' : 'drbd' })),
     );
     await Promise.all(guests.map(({ name, host }) => client.waitUntilHeard(name, { on: host })));
   } finally {

@@ -14,10 +14,10 @@ import { Machines } from './machines.ts';
 import type { HolderAnswer, HolderRequest } from './messages.ts';
 import { Namespaces } from './namespaces.ts';
 
-const dir = process.argv[2];
-if (dir === undefined) throw new Error('usage: holder/main.ts LAB_DIR');
+const [, , dir, cgroup = ''] = process.argv;
+if (dir === undefined) throw new Error('usage: holder/main.ts LAB_DIR [CGROUP]');
 const paths = labPaths(dir);
-const power = isVagrant ? new Machines(paths) : new Namespaces(paths);
+const power = isVagrant ? new Machines(paths) : new Namespaces(paths, cgroup);
 const bmc = new Bmc(power);
 const guestReports = power.config().realGuests ? new GuestReports(paths) : undefined;
 

@@ -44,4 +44,6 @@ export interface LabConfig {
   readonly services: boolean;
   /** The hosts have QEMU, and Ganeti uses the hypervisor `kvm`. */
   readonly realGuests?: boolean;
+  /** Each host has a storage kernel with LVM and DRBD. */
+  readonly blockStorage?: boolean;
 }

@@ -1,14 +1,13 @@
 // Hosts that are namespaces. This runs in the lab's namespaces.
 
 import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, openSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { plainEnvironment, runCommand } from '../command.ts';
-import { bmcAddress, guestNetwork, hostAddress, hostNumber } from '../network.ts';
-import { baseRoot, labSourceDir, mountPoint, overlayPath, projectDir } from '../paths.ts';
+import { bmcAddress, guestNetwork, hostNumber } from '../network.ts';
+import { baseRoot, type LabPaths, labSourceDir, mountPoint, overlayPath, projectDir } from '../paths.ts';
+import { removeCgroup } from './cgroups.ts';
 import type { Link } from './messages.ts';
 import { Power } from './power.ts';
 import { childrenOf, startedAt } from './processes.ts';
@@ -17,25 +16,37 @@ interface Running {
   readonly unshare: ChildProcess;
   readonly init: number;
   readonly ended: Promise<void>;
-  /** Resolves when commands can run in the host. Never resolves if the host ends before that. */
-  readonly ready: Promise<void>;
 }
 
 /** A root with the lab's packages, because the machine may not have them. start.sh mounts it. */
 const TOOLS = join(mountPoint, 'tools');
 
-/** A cut separates a host from these two switches: that of the cluster, and that of the guests. */
+/** A cut separates a host from these switches: that of the cluster, that of the guests, and that of DRBD's mirrors. */
 const DATA_SWITCHES = [
   { bridge: 'br0', port: 'p', device: 'eth0' },
   { bridge: 'br2', port: 'g', device: 'guest0' },
+  { bridge: 'br3', port: 'm', device: 'mirror0' },
 ] as const;
 
 /** Each host also has a port in the switch of the BMCs. */
 const SWITCHES = [...DATA_SWITCHES, { bridge: 'br1', port: 'b', device: 'bmc0' }] as const;
 
+/** systemd starts none of these in a lab without services. */
+const SERVICES = ['corosync', 'pacemaker', 'ganeti'];
+
+/** The firmware of a real host needs minutes. Without any pause, a peer might not notice a reboot. */
+const FIRMWARE_MS = 3_000;
+
 export class Namespaces extends Power {
   readonly bmcPrefix = ['chroot', TOOLS, 'env', '-C', '/mnt'];
   readonly #running = new Map<string, Running>();
+  readonly #cgroup: string;
+
+  /** `cgroup`: the folder below which each host gets its own. */
+  constructor(paths: LabPaths, cgroup: string) {
+    super(paths);
+    this.#cgroup = cgroup;
+  }
 
   /** Creates the switches: bridges without uplink in the holder's network namespace. */
   async prepare(): Promise<void> {
@@ -57,8 +68,7 @@ export class Namespaces extends Power {
   }
 
   async setFrozen(host: string, isFrozen: boolean): Promise<void> {
-    const signal = `kill -${isFrozen ? 'STOP' : 'CONT'} -1`;
-    await runCommand(['nsenter', '-t', String(this.pid(host)), '-p', '--', 'bash', '-c', signal]);
+    writeFileSync(join(this.#cgroup, host, 'cgroup.freeze'), isFrozen ? '1' : '0');
   }
 
   protected override pid(host: string): number {
@@ -69,10 +79,12 @@ export class Namespaces extends Power {
     const { layers, services } = this.config();
     for (const part of ['upper', 'work']) mkdirSync(join(this.paths.disks, host, part), { recursive: true });
     mkdirSync(join(this.paths.shared, host), { recursive: true });
-    rmSync(this.#cutFile(host), { force: true });
-    const running = await this.#spawnHost(host, {
+    const cgroup = join(this.#cgroup, host);
+    await removeCgroup(cgroup);
+    mkdirSync(cgroup, { recursive: true });
+    const masks = services ? [] : SERVICES.map((name) => `systemd.mask=${name}.service`);
+    const running = await this.#spawnHost(host, ['--log-target=journal', ...masks], {
       ...plainEnvironment,
-      LAB_HOST: host,
       LAB_BASE: baseRoot(),
       LAB_MOUNT: mountPoint,
       LAB_LAYERS: (layers[host] ?? []).map(overlayPath).join(':'),
@@ -80,13 +92,14 @@ export class Namespaces extends Power {
       LAB_PROVISION: join(this.paths.run, 'provision', host),
       LAB_SHARED: join(this.paths.shared, host),
       LAB_HIDE: `${projectDir}\n${this.paths.dir}`,
-      LAB_ADDRESS: hostAddress(host),
-      LAB_BMC: bmcAddress,
-      LAB_SERVICES: services ? 'yes' : 'no',
+      LAB_CGROUP: cgroup,
     });
     this.#running.set(host, running);
     await plugIn(host, running.init);
-    await Promise.race([running.ready, running.ended]);
+    // The machine's own systemd has this socket, too. Only the new root has the other file.
+    const root = `/proc/${running.init}/root`;
+    const hasSystemd = () => existsSync(`${root}/etc/lab/provisioned`) && existsSync(`${root}/run/systemd/private`);
+    while (this.isOn(host) && !hasSystemd()) await sleep(20);
     if (!this.isOn(host))
       throw new Error(`${host} ended while booting: see ${host}.console in ${this.paths.run}`);
   }
@@ -106,32 +119,32 @@ export class Namespaces extends Power {
 
   protected async setLink(host: string, link: Link): Promise<void> {
     await setPorts(host, link);
-    if (link === 'up') rmSync(this.#cutFile(host), { force: true });
-    else writeFileSync(this.#cutFile(host), '');
   }
 
-  /** host/lab-drbd uses no network. This file tells it of a cut. */
-  #cutFile(host: string): string {
-    return join(this.paths.shared, 'pool', `cut-${host}`);
+  /** A BMC that cuts the power meanwhile keeps the host off. */
+  async #reboot(host: string): Promise<void> {
+    await sleep(FIRMWARE_MS);
+    if (this.hasPower(host)) await this.boot(host);
   }
 
-  async #spawnHost(host: string, env: Record<string, string>): Promise<Running> {
+  async #spawnHost(host: string, args: readonly string[], env: Record<string, string>): Promise<Running> {
     const console = openSync(join(this.paths.run, `${host}.console`), 'a');
     const boot = join(labSourceDir, 'host', 'boot.sh');
     const namespaces = ['--mount', '--uts', '--ipc', '--net', '--pid', '--fork', '--kill-child'];
-    const unshare = spawn('unshare', [...namespaces, '--', 'bash', boot], {
+    const unshare = spawn('unshare', [...namespaces, '--', 'bash', boot, ...args], {
       cwd: '/',
       env,
-      stdio: ['ignore', console, console, 'pipe'],
+      stdio: ['ignore', console, console],
     });
     closeSync(console);
-    // host/init.sh writes to this pipe when the host's root and network are ready. It is closed when the host ends.
-    const ready = once(unshare.stdio[3] as Readable, 'data').then(() => undefined);
-    ready.catch(() => undefined);
     const ended = new Promise<void>((resolve, reject) => {
       unshare.once('error', reject);
-      unshare.once('exit', () => {
+      unshare.once('exit', (_code, signal) => {
+        // After reboot(2) in a pid namespace its init ends with SIGHUP, and after a power-off with SIGINT. unshare
+        // passes the signal on.
         if (this.withoutBmc.includes(host)) this.note(host, 'power-off', 'without-bmc');
+        else if (signal === 'SIGHUP' || signal === 'SIGINT') this.note(host, 'power-off', 'by-itself');
+        if (signal === 'SIGHUP') this.#reboot(host).catch((error: unknown) => this.note(host, 'no-boot', String(error)));
         // This also runs if the host has switched itself off. The veth pair disappears some time after the host's
         // network namespace. The next boot needs its name, so it is deleted here.
         Promise.all(SWITCHES.map(({ port }) => ip(['link', 'del', `${port}-${host}`], false)))
@@ -143,7 +156,7 @@ export class Namespaces extends Power {
     const deadlineMs = Date.now() + 10_000;
     while (unshare.exitCode === null && Date.now() < deadlineMs) {
       const init = unshare.pid === undefined ? undefined : childrenOf(unshare.pid)[0];
-      if (init !== undefined) return { unshare, init, ended, ready };
+      if (init !== undefined) return { unshare, init, ended };
       await sleep(5);
     }
     unshare.kill('SIGKILL');

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import type { CheckStatus } from '../../../src/check/rules/finding.ts';
 import { SETTLE } from '../../lab/drills/drill-lab.ts';
 import { check } from '../../lab/drills/ready.ts';
-import { addInstances, withBlockStorage } from '../../lab/instances.ts';
+import { addInstances } from '../../lab/instances.ts';
 import { type Lab, NotYet } from '../../lab/lab.ts';
 
 const MAINTD_PID = `$(cut -d' ' -f1 /run/ganeti-ha/maintd.pid)`;
@@ -291,7 +291,8 @@ export const FAULTS: readonly Fault[] = [
   {
     id: 'drbd-split-brain',
     status: 'warning',
-    make: withBlockStorage,
+    // `check` reads only the parameters. A volume group would need a storage kernel on each host.
+    make: enableBlockStorage,
     mend: "gnt-cluster modify --disk-parameters drbd:net-custom='--after-sb-1pri disconnect'",
   },
   {

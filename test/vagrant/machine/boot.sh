@@ -24,8 +24,6 @@ ip address add "198.51.100.1$number/24" dev replication0
 modprobe drbd
 
 mkdir -p /lab
-rm -f /dev/log
-/etc/lab/syslog.py &
 # Only the demo needs these two, and they cost a tenth of an emulated CPU.
 if [ -z "$origin" ]; then
   /etc/lab/watch.py 1 &

@@ -9,7 +9,7 @@ import glob
 import os
 import time
 
-LOGS = ["/lab/timeline", "/var/log/pacemaker/pacemaker.log", "/var/log/syslog", "/var/lib/ganeti-ha/events.jsonl"]
+LOGS = ["/lab/timeline", "/var/log/pacemaker/pacemaker.log", "/var/lib/ganeti-ha/events.jsonl"]
 JOBS = "/var/lib/ganeti/queue/job-*"
 sent = {}
 

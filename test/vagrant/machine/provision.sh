@@ -24,8 +24,6 @@ printf '%s\n' 'AuthorizedKeysFile .ssh/authorized_keys /etc/lab/seed/adminkey.pu
   >/etc/ssh/sshd_config.d/lab.conf
 # A BMC starts the machine without Vagrant, so the machine must mount the shared storage itself.
 grep -q shared-file-storage /etc/fstab || grep shared-file-storage /proc/mounts >>/etc/fstab
-# As in namespaces, ganeti-watcher does not run. It would mend what a drill has broken on purpose.
-rm -f /etc/cron.d/ganeti
 
 # noded forks for each request. With locked memory an emulated machine needs seconds for that.
 sed -i 's/^NODED_ARGS=.*/NODED_ARGS="--no-mlock"/' /etc/default/ganeti

@@ -1,0 +1,14 @@
+// Reads a part of a large file.
+
+import { closeSync, openSync, readSync } from 'node:fs';
+
+/** Returns fewer than `length` bytes if the file ends before. */
+export function readBytes(path: string, position: number, length: number): Buffer {
+  const file = openSync(path, 'r');
+  try {
+    const bytes = Buffer.alloc(length);
+    return bytes.subarray(0, readSync(file, bytes, 0, length, position));
+  } finally {
+    closeSync(file);
+  }
+}

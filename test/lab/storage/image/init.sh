@@ -1,0 +1,30 @@
+#!/bin/bash
+# Pid 1 of a storage kernel. Its root is the host's own, and /dev/ubda is the disk of the volume group.
+
+set -eu
+export PATH=/usr/lib/lab-storage/bin:/usr/sbin:/usr/bin
+export LVM_SYSTEM_DIR=/usr/lib/lab-storage DM_DISABLE_UDEV=1 LVM_SUPPRESS_FD_WARNINGS=1
+. /etc/lab/addresses
+mount -t proc proc /proc
+mount -t sysfs sys /sys
+[ -e /dev/ubda ] || mount -t devtmpfs dev /dev
+mount -t tmpfs run /run
+mkdir -p /run/lock
+mount -t tmpfs drbd /var/lib/drbd
+# Ganeti lets DRBD use the node's own addresses. They can exist twice, because the mirrors have their own switch.
+# With more segments in a packet, a resync ran at 180 KB/s.
+ip -batch - <<END
+link set lo up
+link set vec0 up gso_max_segs 1
+link set vec1 up gso_max_segs 1
+address add $HOST_ADDRESS/24 dev vec0
+address add $REPLICATION_ADDRESS/24 dev vec0
+address add 169.254.0.2/30 dev vec1
+END
+modprobe dm_mod
+modprobe dm_snapshot
+modprobe drbd minor_count=128 usermode_helper=/bin/true
+vgchange -ay xenvg || vgcreate xenvg /dev/ubda
+# A device is open as long as QEMU is connected. So DRBD refuses what it would refuse below a local QEMU.
+nbdkit --ipaddr 169.254.0.2 --threads 1 file dir=/dev
+exec python3 -IS /usr/lib/lab-storage/serve.py

@@ -1,0 +1,49 @@
+// Lets every program of a host read the files that only its storage kernel has. /etc/ld.so.preload loads it.
+
+// Nobody can add a file to /proc. So where one of these files is missing, `open` returns a copy that the storage
+// kernel has just made (serve.py). In the storage kernel itself the files exist.
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <linux/fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+// Ganeti reads the start of a meta device. If it cannot, it silently leaves DRBD without a disk.
+static const char *const PREFIXES[] = {"/proc/drbd", "/sys/module/drbd/", "/dev/xenvg/"};
+
+static int is_remote(const char *path) {
+  for (size_t i = 0; i < sizeof PREFIXES / sizeof *PREFIXES; i++)
+    if (strncmp(path, PREFIXES[i], strlen(PREFIXES[i])) == 0) return 1;
+  return 0;
+}
+
+// The answer is one byte with the error number, and then the content.
+static int fetch(const char *path) {
+  struct sockaddr_in kernel = {AF_INET, htons(7001), {inet_addr("169.254.0.2")}};
+  int peer = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), copy = -1;
+  unsigned char error = ENOENT;
+  if (connect(peer, (struct sockaddr *)&kernel, sizeof kernel) == 0 && dprintf(peer, "%s\n", path) > 0)
+    read(peer, &error, 1);
+  if (error == 0) {
+    char part[4096];
+    copy = syscall(SYS_memfd_create, "storage", 1);
+    for (ssize_t length; (length = read(peer, part, sizeof part)) > 0;) write(copy, part, length);
+    lseek(copy, 0, SEEK_SET);
+  }
+  close(peer);
+  errno = error;
+  return copy;
+}
+
+int openat(int folder, const char *path, int flags, int mode) {
+  int file = syscall(SYS_openat, folder, path, flags, mode);
+  return file < 0 && errno == ENOENT && (flags & O_ACCMODE) == O_RDONLY && is_remote(path) ? fetch(path) : file;
+}
+
+int open(const char *path, int flags, int mode) { return openat(AT_FDCWD, path, flags, mode); }
+
+int open64(const char *path, int flags, int mode) __attribute__((alias("open")));
+int openat64(int folder, const char *path, int flags, int mode) __attribute__((alias("openat")));

@@ -1,0 +1,43 @@
+"""Serves a storage kernel to its host: commands on port 7000 (lab-storage), and files on 7001 (kernel-files.c)."""
+import socket
+import subprocess
+import threading
+
+ADDRESS = "169.254.0.2"
+# As much as Ganeti reads of a device to see whether it works.
+MAX_FILE_BYTES = 128 * 1024
+
+
+def run_command(peer):
+    """Takes the number of words, and the words. Answers with the exit code, stdout and stderr. Each ends with a NUL."""
+    request = b""
+    while not request.endswith(b"\0") or request.count(b"\0") <= int(request.split(b"\0")[0]):
+        part = peer.recv(65536)
+        if not part:
+            return
+        request += part
+    done = subprocess.run(request.split(b"\0")[1:-1], stdin=subprocess.DEVNULL, capture_output=True)
+    peer.sendall(b"%d\0%s\0%s\0" % (done.returncode, done.stdout.replace(b"\0", b""), done.stderr))
+
+
+def read_file(peer):
+    try:
+        with open(peer.makefile().readline().rstrip("\n"), "rb") as file:
+            answer = b"\0" + file.read(MAX_FILE_BYTES)
+    except OSError as error:
+        answer = bytes([error.errno])
+    peer.sendall(answer)
+
+
+def serve(port, handle):
+    def answer(peer):
+        with peer:
+            handle(peer)
+
+    server = socket.create_server((ADDRESS, port))
+    while True:
+        threading.Thread(target=answer, args=(server.accept()[0],), daemon=True).start()
+
+
+threading.Thread(target=serve, args=(7001, read_file), daemon=True).start()
+serve(7000, run_command)
