@@ -135,7 +135,22 @@ export class Lab {
       return sshCommand(this.paths, host, argv, hasTerminal ? '-t' : '-T');
     const init = await hostInit(this.paths, host);
     if (init === undefined) throw new Error(`${host} is off: nothing was run there`);
-    return ['nsenter', '-t', String(init), '-m', '-u', '-i', '-n', '-p', '--', 'sh', '-c', JOIN_CGROUP, 'sh', ...argv];
+    return [
+      'nsenter',
+      '-t',
+      String(init),
+      '-m',
+      '-u',
+      '-i',
+      '-n',
+      '-p',
+      '--',
+      'sh',
+      '-c',
+      JOIN_CGROUP,
+      'sh',
+      ...argv,
+    ];
   }
 
   /**

@@ -48,7 +48,13 @@ export async function writeToDisk(lab: Lab, host: string, name: string, mark: st
   const link = `/run/ganeti/instance-disks/${fullName(name)}:0`;
   const device = async () => (await lab.exec(host, ['readlink', link])).stdout.trim();
   const path = data.kind === 'file' ? data.name : await device();
-  const write = ['sh', '-c', 'printf %s "$0" | dd of="$1" conv=notrunc,nocreat,fsync status=none', mark, path];
+  const write = [
+    'sh',
+    '-c',
+    'printf %s "$0" | dd of="$1" conv=notrunc,nocreat,fsync status=none',
+    mark,
+    path,
+  ];
   await lab.exec(host, data.kind === 'file' ? write : ['lab-storage', ...write]);
 }
 
@@ -69,7 +75,10 @@ export function readCopy(lab: Lab, host: string, name: string, length: number): 
 /** Returns the first `length` bytes of each instance, as its primary node has them. */
 export function readDisks(lab: Lab, length: number): ReadonlyMap<string, Buffer> {
   return new Map(
-    [...listDisks(lab)].map(([name, disk]) => [name, readData(lab, disk.primary, disk, length) ?? Buffer.alloc(0)]),
+    [...listDisks(lab)].map(([name, disk]) => [
+      name,
+      readData(lab, disk.primary, disk, length) ?? Buffer.alloc(0),
+    ]),
   );
 }
 

@@ -1,7 +1,15 @@
 // Tests of the lab itself. The hosts run no cluster, so each step is fast.
 
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -120,7 +128,9 @@ test('"cut" keeps the carrier, "cut --carrier" does not, and "heal" undoes both'
 });
 
 test('systemd is process 1 of a host, and no unit has failed', async () => {
-  const { stdout } = await lab.exec('h1', 'systemctl is-system-running --wait; systemctl is-active cron', { check: false });
+  const { stdout } = await lab.exec('h1', 'systemctl is-system-running --wait; systemctl is-active cron', {
+    check: false,
+  });
   assert.equal(stdout, 'running\nactive\n');
 });
 

@@ -154,13 +154,24 @@ async function prepare(
   const file = join(paths.run, 'config.json');
   // Disks kept by `down --keep` need the layers on which they were made.
   const hasKeptDisks = existsSync(file) && existsSync(paths.disks);
-  const { below, realGuests = false, blockStorage = false } = hasKeptDisks
+  const {
+    below,
+    realGuests = false,
+    blockStorage = false,
+  } = hasKeptDisks
     ? (JSON.parse(readFileSync(file, 'utf8')) as KeptConfig)
     : { ...options, below: await layersBelow(base, hosts, options, report) };
   const layers = Object.fromEntries(
     hosts.map((host) => [host, [...(top?.lower ?? []), ...(below[host] ?? base.lower)]]),
   );
-  const config: KeptConfig = { hosts, layers, below, realGuests, blockStorage, services: options.services ?? true };
+  const config: KeptConfig = {
+    hosts,
+    layers,
+    below,
+    realGuests,
+    blockStorage,
+    services: options.services ?? true,
+  };
   writeFileSync(file, JSON.stringify(config, null, 2));
   await provisionHosts(paths, hosts, base.lower);
 }

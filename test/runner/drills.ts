@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { isVagrant } from '../lab/backend.ts';
 import { ownRoot, RELEASES } from '../lab/layer/own-root.ts';
+import { findLackForLab } from '../lab/needs.ts';
 import { filesOf } from './files.ts';
 import { openLog, redirectConsole } from './log.ts';
 import { afterRepeat, conclude, failedFiles } from './results.ts';
@@ -44,8 +45,9 @@ async function main(argv: readonly string[]): Promise<number> {
     console.error(USAGE);
     return values.help === true ? 0 : 2;
   }
-  if (!isVagrant && process.getuid?.() !== 0) {
-    console.error('drills: they make namespaces and mounts, which needs root; nothing was run');
+  const lack = isVagrant ? undefined : findLackForLab();
+  if (lack !== undefined) {
+    console.error(`drills: nothing was run, because no lab can start: ${lack}`);
     return 1;
   }
   const log = openLog(LOG_FILE);

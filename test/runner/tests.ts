@@ -2,6 +2,7 @@
 
 import { makePackage } from '../../packaging/deb/package.ts';
 import { packageLayer } from '../lab/layer/build.ts';
+import { findLackForLab } from '../lab/needs.ts';
 import { hostNames } from '../lab/network.ts';
 import { snapshotLayers } from '../lab/snapshot.ts';
 import { filesOf } from './files.ts';
@@ -13,8 +14,8 @@ import { type RunOptions, runFiles } from './run-files.ts';
 interface Stage extends RunOptions {
   /** Relative to the project. The stage `unit` runs all files that no other stage has, so none is forgotten. */
   readonly patterns: readonly string[];
-  /** For mounts, namespaces and real clusters. */
-  readonly needsRoot: boolean;
+  /** `root`: for mounts and namespaces. `lab`: for hosts. */
+  readonly needs?: 'root' | 'lab';
   /** Takes minutes, so it runs only if it is named. */
   readonly isLong?: true;
   /** It mostly waits, so it begins together with this earlier stage. */
@@ -22,34 +23,32 @@ interface Stage extends RunOptions {
 }
 
 const STAGES: readonly Stage[] = [
-  { name: 'unit', patterns: [], concurrency: 2, needsRoot: false, isBundled: true },
+  { name: 'unit', patterns: [], concurrency: 2, isBundled: true },
   // These tests mostly wait, so more of them can run than there are CPU cores.
   {
     name: 'programs',
     patterns: ['test/packaging/**/*.test.ts', 'test/programs/**/*.test.ts'],
     concurrency: 4,
-    needsRoot: false,
   },
-  { name: 'contract', patterns: ['test/contract/**/*.test.ts'], concurrency: 3, needsRoot: true },
-  { name: 'lab', patterns: ['test/lab/**/*.test.ts'], concurrency: 1, needsRoot: true },
+  { name: 'contract', patterns: ['test/contract/**/*.test.ts'], concurrency: 3, needs: 'root' },
+  { name: 'lab', patterns: ['test/lab/**/*.test.ts'], concurrency: 1, needs: 'lab' },
   {
     name: 'kill',
     patterns: ['test/lab/drills/kills.drill.ts'],
     only: 'a fenced master is replaced',
     beginsWith: 'contract',
     concurrency: 1,
-    needsRoot: true,
+    needs: 'lab',
   },
   // Tests that wait for timeouts, check thousands of random cases, or prove that other tests can fail.
-  { name: 'slow', patterns: ['test/**/*.slow.test.ts'], concurrency: 4, needsRoot: false, isLong: true },
+  { name: 'slow', patterns: ['test/**/*.slow.test.ts'], concurrency: 4, isLong: true },
   // One of these files already uses both CPU cores.
-  { name: 'campaign', patterns: ['test/campaign/*.test.ts'], concurrency: 1, needsRoot: false, isLong: true },
+  { name: 'campaign', patterns: ['test/campaign/*.test.ts'], concurrency: 1, isLong: true },
   // The files of `unit` again, which include the scenarios. Measuring makes them much slower.
   {
     name: 'coverage',
     patterns: [],
     concurrency: 2,
-    needsRoot: false,
     isBundled: true,
     measuresCoverage: true,
     isLong: true,
@@ -68,22 +67,27 @@ async function main(wanted: readonly string[]): Promise<number> {
   const log = openLog(logFile);
   log.print(`the whole output goes to ${logFile}`);
   redirectConsole(log);
-  const isRoot = process.getuid?.() === 0;
-  if (wanted.length === 0 && isRoot) void prepareLab();
+  if (wanted.length === 0 && findLackForLab() === undefined) void prepareLab();
   await runStep('build and package', log, async () => {
     await makePackage();
     return 'done';
   });
   const stages = STAGES.filter(({ name, isLong }) => (wanted.length > 0 ? wanted.includes(name) : !isLong));
-  const skipped = stages.filter(({ needsRoot }) => needsRoot && !isRoot);
+  const skipped = stages.filter((stage) => findLack(stage) !== undefined);
   const results = await runStages(
     stages.filter((stage) => !skipped.includes(stage)),
     log,
   );
-  for (const { name } of skipped)
-    results.push({ outcome: 'skipped', text: `the stage "${name}": it needs root`, file: '' });
+  for (const stage of skipped)
+    results.push({ outcome: 'skipped', text: `the stage "${stage.name}": ${findLack(stage)}`, file: '' });
   log.print(`\nthe whole output is in ${logFile}`);
   return conclude(results, log);
+}
+
+/** Returns why this machine cannot run the stage. */
+function findLack({ needs }: Stage): string | undefined {
+  if (needs === 'lab') return findLackForLab();
+  return needs === 'root' && process.getuid?.() !== 0 ? 'it needs root' : undefined;
 }
 
 /** The output of the stages comes in their order, also where two run at the same time. */

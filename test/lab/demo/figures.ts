@@ -14,8 +14,10 @@ export interface FailureTimes extends OfflineTimes {
   readonly killed: number;
   /** The hypervisors have started the last of the host's instances. */
   readonly started: number;
-  /** A client has heard the last of them again. */
+  /** A client has heard the last of those on shared storage again. */
   readonly heard: number;
+  /** The same for those on DRBD. Undefined if the host had none. */
+  readonly heardOnDrbd?: number | undefined;
 }
 
 export interface Failures {
@@ -26,7 +28,7 @@ export interface Failures {
 export interface Interval {
   readonly title: string;
   readonly from: 'killed' | 'detected' | 'fenced';
-  readonly to: 'detected' | 'fenced' | 'masterUp' | 'offline' | 'started' | 'heard';
+  readonly to: 'detected' | 'fenced' | 'masterUp' | 'offline' | 'started' | 'heard' | 'heardOnDrbd';
 }
 
 export const INTERVALS: readonly Interval[] = [
@@ -35,7 +37,8 @@ export const INTERVALS: readonly Interval[] = [
   { title: 'fencing confirmed -> new master up', from: 'fenced', to: 'masterUp' },
   { title: 'fencing confirmed -> marked offline', from: 'fenced', to: 'offline' },
   { title: 'fencing confirmed -> instances started', from: 'fenced', to: 'started' },
-  { title: 'power cut -> a client hears them again', from: 'killed', to: 'heard' },
+  { title: 'power cut -> guest on shared storage answers', from: 'killed', to: 'heard' },
+  { title: 'power cut -> guest on DRBD answers', from: 'killed', to: 'heardOnDrbd' },
 ];
 
 /** Undefined if a step did not happen: the death of a plain node brings no new master. */
@@ -46,7 +49,7 @@ export function secondsOf(times: FailureTimes, { from, to }: Interval): number |
 
 export function formatTimes({ plain, master }: Failures): string {
   const row = (title: string, cells: readonly string[]): string =>
-    title.padEnd(40) + cells.map((cell) => cell.padStart(12)).join('');
+    title.padEnd(45) + cells.map((cell) => cell.padStart(12)).join('');
   const rows = INTERVALS.map((interval) =>
     row(
       interval.title,

@@ -14,7 +14,8 @@ import {
 import { findHolder } from '../holder/client.ts';
 import { instances } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
-import { agentsLayer, guestLayer, packageLayer } from '../layer/build.ts';
+import { agentsLayer, guestLayer, packageLayer, storageLayer } from '../layer/build.ts';
+import { findLackForBlockStorage } from '../needs.ts';
 import { hostNames } from '../network.ts';
 import { projectDir } from '../paths.ts';
 import { snapshotLayers } from '../snapshot.ts';
@@ -27,6 +28,11 @@ const GUESTS: readonly NewGuest[] = [
   { name: 'mail', host: 'h1' },
   { name: 'wiki', host: 'h2' },
   { name: 'shop', host: 'h3' },
+];
+
+const GUESTS_ON_DRBD: readonly NewGuest[] = [
+  { name: 'blog', host: 'h1', secondary: 'h2' },
+  { name: 'db', host: 'h3', secondary: 'h2' },
 ];
 
 export interface GuestDemoResult extends Failures {
@@ -49,6 +55,7 @@ export async function prepareGuestDemo(output: Output): Promise<void> {
   await Promise.all([
     report(installPackage(), 'ready: the package of ganeti-ha'),
     report(debian.then(guestLayer), 'ready: QEMU and a tiny Linux guest'),
+    report(debian.then(storageLayer), 'ready: a kernel with LVM and DRBD'),
     report(
       debian.then((base) => snapshotLayers(base, hostNames(3))),
       'ready: the disks of a Ganeti cluster',
@@ -61,7 +68,15 @@ export async function runGuestDemo(output: Output): Promise<GuestDemoResult> {
   const dir = process.env.LAB_DIR ?? join(projectDir, '.lab', 'demo');
   await removeOldDisks(labAt(dir));
   output.step('h1, h2 and h3 boot. h1 is the Ganeti master');
-  const lab = await openLab({ hosts: 3, realGuests: true, dir, tied: true });
+  const lack = findLackForBlockStorage();
+  if (lack !== undefined) output.step(`the guests on DRBD are skipped: ${lack}`);
+  const lab = await openLab({
+    hosts: 3,
+    realGuests: true,
+    blockStorage: lack === undefined,
+    dir,
+    tied: true,
+  });
   try {
     await configureAndAddGuests(lab, output);
     return await cutPowerTwice(lab, output);
@@ -78,12 +93,16 @@ async function removeOldDisks(lab: Lab): Promise<void> {
   await closeLab(lab);
 }
 
+function listGuests(lab: Lab): readonly NewGuest[] {
+  return [...GUESTS, ...(lab.hasBlockStorage ? GUESTS_ON_DRBD : [])];
+}
+
 async function configureAndAddGuests(lab: Lab, output: Output): Promise<void> {
   output.step('on h1: gnt-ha setup --fence ipmilan --bmc ... --autorepair failover');
   await Promise.all([
     configureBySetup(lab).then(() => output.step('setup is done: the cluster is highly available')),
-    addGuests(lab, GUESTS).then(() =>
-      output.step('three guests have booted. Each stores and acknowledges four records a second'),
+    addGuests(lab, listGuests(lab)).then(() =>
+      output.step('the guests have booted. Each stores and acknowledges four records a second'),
     ),
   ]);
   await showCluster(lab, 'h1', output);
@@ -91,7 +110,7 @@ async function configureAndAddGuests(lab: Lab, output: Output): Promise<void> {
 
 async function cutPowerTwice(lab: Lab, output: Output): Promise<GuestDemoResult> {
   const client = listenToGuests(lab);
-  const hearAll = () => Promise.all(GUESTS.map(({ name }) => client.waitUntilHeard(name)));
+  const hearAll = () => Promise.all(listGuests(lab).map(({ name }) => client.waitUntilHeard(name)));
   try {
     await hearAll();
     const plain = await cutPower(lab, 'h3', client, output);
@@ -130,11 +149,17 @@ async function cutPower(
     const host = await client.waitUntilHeard(name, { timeoutMs: 180_000 });
     const heard = Date.now() / 1000;
     output.step(`${name} has booted on ${host}, and acknowledges records again`);
-    return { heard, started: (await waitForStart(lab, name, victim, killed)).at };
+    const isOnDrbd = GUESTS_ON_DRBD.some((guest) => guest.name === name);
+    return { isOnDrbd, heard, started: (await waitForStart(lab, name, victim, killed)).at };
   };
   const [times, guests] = await Promise.all([followHost(), Promise.all(names.map(followGuest))]);
-  const lastOf = (step: 'started' | 'heard') => Math.max(...guests.map((guest) => guest[step]));
-  return { ...times, killed, started: lastOf('started'), heard: lastOf('heard') };
+  return {
+    ...times,
+    killed,
+    started: Math.max(...guests.map(({ started }) => started)),
+    heard: Math.max(...guests.filter(({ isOnDrbd }) => !isOnDrbd).map(({ heard }) => heard)),
+    heardOnDrbd: guests.find(({ isOnDrbd }) => isOnDrbd)?.heard,
+  };
 }
 
 async function bootAndReadmit(lab: Lab, host: string): Promise<void> {

@@ -4,6 +4,7 @@ import { makePackage } from '../../../packaging/deb/package.ts';
 import { openLog, redirectConsole } from '../../runner/log.ts';
 import { isVagrant } from '../backend.ts';
 import { formatVerdict, isNothingLost } from '../guests/guests.ts';
+import { findLackForLab } from '../needs.ts';
 import { formatTimes, type Output } from './figures.ts';
 import { prepareGuestDemo, runGuestDemo } from './guests.ts';
 import { runMachineDemo } from './machines.ts';
@@ -17,11 +18,13 @@ const output: Output = {
   quote: (text) => log.print(text.trimEnd().replaceAll(/^/gm, ' '.repeat(13))),
 };
 
+const lack = findLackForLab();
+
 if (isVagrant) {
   output.step('building the package');
   await makePackage();
   log.print(`\n${formatTimes(await runMachineDemo(output))}`);
-} else if (process.getuid?.() === 0) {
+} else if (lack === undefined) {
   await prepareGuestDemo(output);
   const { verdict, ...failures } = await runGuestDemo(output);
   log.print(`\n${formatTimes(failures)}\n\n${formatVerdict(verdict)}`);
@@ -29,7 +32,7 @@ if (isVagrant) {
 } else {
   output.step('building the package');
   await makePackage();
-  output.step('not root: no namespaces, so no real cluster. The compiled agents run against recorded stubs.');
+  output.step(`the real cluster is skipped: ${lack}. The compiled agents run against recorded stubs.`);
   const { runStubDemo } = await import('./stubs.ts');
   await runStubDemo(output.step);
 }

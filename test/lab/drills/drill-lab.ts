@@ -227,7 +227,11 @@ export async function waitForNodeRoleStopped(lab: Lab, host: string): Promise<vo
 
 /** Returns whether the journal of a host has a line since the mark that matches the pattern. */
 export async function agentLogged(lab: Lab, mark: Mark, host: string, pattern: string): Promise<boolean> {
-  const { stdout } = await lab.exec(host, ['journalctl', '--output=cat', `--since=@${mark.since.toFixed(3)}`]);
+  const { stdout } = await lab.exec(host, [
+    'journalctl',
+    '--output=cat',
+    `--since=@${mark.since.toFixed(3)}`,
+  ]);
   return new RegExp(pattern).test(stdout);
 }
 

@@ -60,7 +60,10 @@ drill(
   'an offline node that was not fenced keeps its guests',
   { shop: 'third' },
   async ({ lab, client, master, second, third }) => {
-    await lab.exec(third, 'systemctl stop pacemaker corosync; systemctl stop ganeti', { check: false, timeoutMs: 120_000 });
+    await lab.exec(third, 'systemctl stop pacemaker corosync; systemctl stop ganeti', {
+      check: false,
+      timeoutMs: 120_000,
+    });
     await lab.exec(master, `gnt-node modify -O yes ${third}`, { timeoutMs: 90_000 });
     for (const command of [`failover -f -n ${second}`, `modify --new-primary ${second}`])
       await assertRefused(

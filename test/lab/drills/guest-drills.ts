@@ -78,7 +78,11 @@ export async function withGuests<T>(
 const FAILOVER = ['gnt-instance', 'failover', '-f', '--shutdown-timeout=0'];
 
 /** A guest on DRBD can move only to its secondary node. */
-async function placeMirror(lab: Lab, master: string, wanted: Required<Omit<NewGuest, 'tags'>>): Promise<void> {
+async function placeMirror(
+  lab: Lab,
+  master: string,
+  wanted: Required<Omit<NewGuest, 'tags'>>,
+): Promise<void> {
   const run = (words: readonly string[]) => lab.exec(master, [...words, wanted.name], { timeoutMs: 300_000 });
   const find = async () => (await instances(lab, master)).get(wanted.name);
   const mirrorTo = async (host: string) => {
@@ -106,7 +110,8 @@ export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts
   const created = wanted.filter(({ name }) => !existing.has(name));
   if (created.length > 0) await addGuests(lab, created);
   for (const { name, host, secondary } of wanted) {
-    if (secondary !== undefined && existing.has(name)) await placeMirror(lab, master, { name, host, secondary });
+    if (secondary !== undefined && existing.has(name))
+      await placeMirror(lab, master, { name, host, secondary });
     else if ((existing.get(name)?.host ?? host) !== host)
       await lab.exec(master, [...FAILOVER, '-n', fullName(host), fullName(name)], { timeoutMs: 90_000 });
   }

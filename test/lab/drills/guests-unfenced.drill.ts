@@ -38,7 +38,11 @@ test('without fencing, a guest runs on if only Corosync dies on its node', async
     await lab.exec(master, ['gnt-cluster', 'add-tags', ...tags]);
     await lab.exec(third, ['pkill', '-KILL', '-x', 'corosync']);
     await waitForStatus(lab, /GNH345|answers/);
-    await lab.exec(third, 'pkill -KILL pacemaker; systemctl stop corosync; systemctl start corosync pacemaker', { check: false });
+    await lab.exec(
+      third,
+      'pkill -KILL pacemaker; systemctl stop corosync; systemctl start corosync pacemaker',
+      { check: false },
+    );
     await waitUntilHealthy(lab);
     assertNeverAway(client, 'shop');
   });

@@ -1,13 +1,7 @@
 // A node reports that it is about to fail. Its instances leave it before it does.
 
 import assert from 'node:assert/strict';
-import {
-  addInstances,
-  instances,
-  masterOf,
-  type NewInstance,
-  removeInstances,
-} from '../instances.ts';
+import { addInstances, instances, masterOf, type NewInstance, removeInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { ranTwice, runsOn } from '../running.ts';

@@ -44,7 +44,9 @@ drill(
   'a node that is late after a restart of Corosync keeps its power',
   SHOP,
   async ({ lab, client, master, second, third }) => {
-    await Promise.all(lab.hosts.map((host) => lab.exec(host, 'systemctl stop pacemaker corosync', { timeoutMs: 90_000 })));
+    await Promise.all(
+      lab.hosts.map((host) => lab.exec(host, 'systemctl stop pacemaker corosync', { timeoutMs: 90_000 })),
+    );
     await Promise.all([master, second].map((host) => lab.exec(host, 'systemctl start corosync pacemaker')));
     await waitForHold(lab, master, third, 'restart');
     await lab.exec(third, 'systemctl start corosync pacemaker');

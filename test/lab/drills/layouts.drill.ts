@@ -57,7 +57,9 @@ step('a watchdog alone fences a dead node, as check has predicted', async () => 
 });
 
 step('the wait for the watchdog of a node that was stopped marks nothing offline', async () => {
-  await lab.exec('h2', 'systemctl stop pacemaker; service sbd stop; systemctl stop corosync', { timeoutMs: 90_000 });
+  await lab.exec('h2', 'systemctl stop pacemaker; service sbd stop; systemctl stop corosync', {
+    timeoutMs: 90_000,
+  });
   await lab.cut('h2');
   await lab.exec('h1', 'stonith_admin --fence h2', { timeoutMs: 90_000 });
   await waitForStatus(lab, /GNH309/);

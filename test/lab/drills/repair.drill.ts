@@ -3,13 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { marksOn, readFromDisk, writeToDisk } from '../disks.ts';
-import {
-  addInstances,
-  instances,
-  type LabInstance,
-  masterOf,
-  type NewInstance,
-} from '../instances.ts';
+import { addInstances, instances, type LabInstance, masterOf, type NewInstance } from '../instances.ts';
 import { NotYet } from '../lab.ts';
 import { movedAt, ranTwice, runsOn } from '../running.ts';
 import { failoverTimes, waitForOffline } from '../timeline.ts';

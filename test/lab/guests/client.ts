@@ -84,7 +84,11 @@ export class GuestClient {
 
   /** Reads only the new lines, so that a wait stays cheap after an hour. */
   #readReports(): readonly Report[] {
-    const bytes = readBytes(reportsFile(this.#lab.paths), this.#offset, fstatSync(this.#file).size - this.#offset);
+    const bytes = readBytes(
+      reportsFile(this.#lab.paths),
+      this.#offset,
+      fstatSync(this.#file).size - this.#offset,
+    );
     const completeLength = bytes.lastIndexOf('\n') + 1;
     this.#offset += completeLength;
     for (const line of bytes.toString('utf8', 0, completeLength).split('\n')) {
@@ -94,4 +98,3 @@ export class GuestClient {
     return this.#reports;
   }
 }
-

@@ -98,7 +98,8 @@ export class Namespaces extends Power {
     await plugIn(host, running.init);
     // The machine's own systemd has this socket, too. Only the new root has the other file.
     const root = `/proc/${running.init}/root`;
-    const hasSystemd = () => existsSync(`${root}/etc/lab/provisioned`) && existsSync(`${root}/run/systemd/private`);
+    const hasSystemd = () =>
+      existsSync(`${root}/etc/lab/provisioned`) && existsSync(`${root}/run/systemd/private`);
     while (this.isOn(host) && !hasSystemd()) await sleep(20);
     if (!this.isOn(host))
       throw new Error(`${host} ended while booting: see ${host}.console in ${this.paths.run}`);
@@ -144,7 +145,8 @@ export class Namespaces extends Power {
         // passes the signal on.
         if (this.withoutBmc.includes(host)) this.note(host, 'power-off', 'without-bmc');
         else if (signal === 'SIGHUP' || signal === 'SIGINT') this.note(host, 'power-off', 'by-itself');
-        if (signal === 'SIGHUP') this.#reboot(host).catch((error: unknown) => this.note(host, 'no-boot', String(error)));
+        if (signal === 'SIGHUP')
+          this.#reboot(host).catch((error: unknown) => this.note(host, 'no-boot', String(error)));
         // This also runs if the host has switched itself off. The veth pair disappears some time after the host's
         // network namespace. The next boot needs its name, so it is deleted here.
         Promise.all(SWITCHES.map(({ port }) => ip(['link', 'del', `${port}-${host}`], false)))

@@ -34,6 +34,8 @@ export function readVolume(lab: Lab, host: string, name: string, length: number)
   const parts = listVolumes(lab, host)
     .get(name)
     ?.slice(0, Math.ceil(length / EXTENT_BYTES))
-    .map((extent) => readBytes(disk, FIRST_EXTENT_AT + extent * EXTENT_BYTES, Math.min(length, EXTENT_BYTES)));
+    .map((extent) =>
+      readBytes(disk, FIRST_EXTENT_AT + extent * EXTENT_BYTES, Math.min(length, EXTENT_BYTES)),
+    );
   return parts && Buffer.concat(parts).subarray(0, length);
 }

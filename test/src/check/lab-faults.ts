@@ -29,6 +29,10 @@ const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
 export const runOn = (host: string, script: string) => (lab: Lab) =>
   lab.exec(host, script, { timeoutMs: 60_000 });
 
+/** What `gnt-ha setup` does. A cluster that was configured by hand needs it. */
+export const SAFE_SPLIT_BRAIN =
+  "gnt-cluster modify --disk-parameters drbd:net-custom='--after-sb-1pri disconnect'";
+
 const restartNoded = `${DAEMON_UTIL} stop ganeti-noded; ${DAEMON_UTIL} start ganeti-noded`;
 
 const certificate = (days: number): string =>
@@ -291,9 +295,8 @@ export const FAULTS: readonly Fault[] = [
   {
     id: 'drbd-split-brain',
     status: 'warning',
-    // `check` reads only the parameters. A volume group would need a storage kernel on each host.
-    make: enableBlockStorage,
-    mend: "gnt-cluster modify --disk-parameters drbd:net-custom='--after-sb-1pri disconnect'",
+    make: "gnt-cluster modify --disk-parameters drbd:net-custom=''",
+    mend: SAFE_SPLIT_BRAIN,
   },
   {
     id: 'tags',

@@ -1,45 +1,39 @@
-// Real DRBD below a guest that writes. Each drill ends with all records on both copies. It needs LAB=vagrant.
+// Real DRBD below a guest that writes. Each drill ends with all records on both copies.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { readBehindSince } from '../../src/instances/rules/mirror.ts';
-import { bootAndWait, setOnline } from '../lab/drills/drill-lab.ts';
+import { readBehindSince } from '../../../src/instances/rules/mirror.ts';
+import { configureBySetup } from '../configure.ts';
 import {
-  assertNeverRestarted,
-  killJobs,
-  killQemu,
-  waitForStatus,
-  waitUntilSettled,
-} from '../lab/drills/guest-drills.ts';
-import {
+  addGuests,
   assertNothingLost,
   formatVerdict,
   type GuestClient,
   listenToGuests,
   qemuStates,
+  slowMigrations,
   waitForTransfer,
-} from '../lab/guests/guests.ts';
-import { addInstances, instances, masterOf } from '../lab/instances.ts';
-import { closeLab, labAt, NotYet, openMachines } from '../lab/lab.ts';
+} from '../guests/guests.ts';
+import { instances, masterOf } from '../instances.ts';
+import { closeLab, type Lab } from '../lab.ts';
+import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
+import { bootAndWait, openOwnLab, setOnline } from './drill-lab.ts';
+import { assertNeverRestarted, killJobs, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 
 const MIGRATE = ['gnt-instance', 'migrate', '--submit', '-f', 'db'];
 
-const lab = labAt();
-const wasUp = lab.hosts.length > 0;
+let lab: Lab;
 
 before(async () => {
-  if (!wasUp) await openMachines(3, 'setup', true);
-  if ((await instances(lab)).has('db')) return;
+  lab = await openOwnLab(3, { realGuests: true, blockStorage: true });
+  await configureBySetup(lab);
   // So the guest keeps its two nodes, and an old primary node returns as its secondary node.
   await lab.exec('h1', ['gnt-node', 'modify', '--vm-capable=no', 'h1']);
-  const slowMigrations = '--hypervisor-parameters=kvm:migration_bandwidth=1,migration_downtime=500';
-  await lab.exec('h1', ['gnt-cluster', 'modify', slowMigrations]);
-  await addInstances(lab, [{ name: 'db', template: 'drbd', host: 'h3', secondary: 'h2' }]);
+  await slowMigrations(lab);
+  await addGuests(lab, [{ name: 'db', host: 'h3', secondary: 'h2' }]);
 });
 
-after(async () => {
-  if (!wasUp) await closeLab(lab);
-});
+after(() => closeLab(lab));
 
 interface Scene {
   readonly client: GuestClient;
@@ -58,11 +52,13 @@ function drill(title: string, steps: (scene: Scene) => Promise<void>): void {
       await waitUntilSettled(lab, client, ['db']);
       await waitForOnePrimary();
       for (const host of [primary, secondary]) {
-        const verdict = await client.verdictOnCopy(host, 'db');
-        // Without the seconds away, which mean nothing with slow clocks.
+        const verdict = client.verdictOnCopy(host, 'db');
         t.diagnostic(`the copy on ${host}: ${formatVerdict(verdict).split('\n').at(-1)}`);
         assertNothingLost(verdict);
       }
+    } catch (error) {
+      t.diagnostic(`evidence in ${await lab.collect(title)}`);
+      throw error;
     } finally {
       client.close();
     }
@@ -70,12 +66,8 @@ function drill(title: string, steps: (scene: Scene) => Promise<void>): void {
 }
 
 async function waitForOnePrimary(): Promise<void> {
-  const ask = async (): Promise<true | NotYet> => {
-    const { host = '' } = (await instances(lab)).get('db') ?? {};
-    const { stdout } = await lab.exec(host, ['cat', '/proc/drbd']);
-    return stdout.includes('cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate') || new NotYet(stdout);
-  };
-  await lab.waitFor('a mirror in sync, with one primary end', ask, 30_000, 1_000);
+  const { host = '' } = (await instances(lab)).get('db') ?? {};
+  await waitForDrbd(lab, host, /cs:Connected ro:Primary\/Secondary ds:UpToDate\/UpToDate/, 120_000);
 }
 
 drill('an old primary node returns as the secondary node, and starts nothing', async (scene) => {
@@ -92,15 +84,15 @@ drill(
   'a guest does not fail over to an old copy, and goes on when its primary node is back',
   async (scene) => {
     const { client, master, primary, secondary } = scene;
-    await lab.exec(secondary, 'ip link set replication0 down');
+    await cutMirrors(lab, secondary);
     const isMarked = async () => readBehindSince((await instances(lab)).get('db')?.tags ?? []) !== undefined;
     await lab.waitFor('the tag of a mirror that is behind', isMarked, 60_000, 1_000);
     await client.waitUntilHeard('db', { on: primary });
     await lab.kill(primary);
-    await lab.exec(secondary, 'ip link set replication0 up');
+    await healMirrors(lab, secondary);
     await waitForStatus(lab, /GNH434 .*has no write since .*--accept-old-copy/);
     assert.deepEqual(await qemuStates(lab, 'db'), {});
-    const { lost = 0 } = (await client.verdictOnCopy(secondary, 'db')).guests.get('db') ?? {};
+    const { lost = 0 } = client.verdictOnCopy(secondary, 'db').guests.get('db') ?? {};
     assert.ok(lost > 0, 'a failover would have lost records');
     await bootAndWait(lab, primary);
     await setOnline(lab, master, primary);
