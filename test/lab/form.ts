@@ -68,7 +68,7 @@ function secondaryIp(host: string): readonly string[] {
 
 /** The provisioning of a virtual machine makes this guest only if KVM is nested. */
 export async function hasKvm(lab: Lab, host: string): Promise<boolean> {
-  return isVagrant && !lab.hasRealGuests && (await answers(lab, host, 'test -e /boot/guest-initrd')) === true;
+  return isVagrant && (await answers(lab, host, 'test -e /boot/guest-initrd')) === true;
 }
 
 async function hypervisorOf(lab: Lab, host: string): Promise<readonly string[]> {

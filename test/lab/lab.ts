@@ -62,7 +62,9 @@ export function labAt(dir?: string): Lab {
 
 /** Starts a lab, or boots the hosts that are off in a running lab. Returns when both clusters are formed. */
 export async function openLab(options: UpOptions): Promise<Lab> {
-  if (isVagrant) return await openMachines(options.hosts, 'empty', options.realGuests);
+  if (isVagrant && options.realGuests)
+    throw new Error('only the lab in namespaces has guests that write records');
+  if (isVagrant) return await openMachines(options.hosts, 'empty');
   const lack = findLackForLab() ?? (options.blockStorage ? findLackForBlockStorage() : undefined);
   if (lack !== undefined) throw new Error(`no lab was started: ${lack}`);
   if (!Number.isInteger(options.hosts) || options.hosts < 1 || options.hosts > mostHosts) {
@@ -73,13 +75,8 @@ export async function openLab(options: UpOptions): Promise<Lab> {
 }
 
 /** Runs `vagrant up`. `pacemaker`: a cluster without resources, or the one that `gnt-ha setup` makes. */
-export async function openMachines(
-  hosts: number,
-  pacemaker: 'empty' | 'setup',
-  realGuests = false,
-): Promise<Lab> {
-  const guests = realGuests ? 'real' : 'plain';
-  await vagrant(['up'], { LAB_NODES: String(hosts), LAB_PACEMAKER: pacemaker, LAB_GUESTS: guests });
+export async function openMachines(hosts: number, pacemaker: 'empty' | 'setup'): Promise<Lab> {
+  await vagrant(['up'], { LAB_NODES: String(hosts), LAB_PACEMAKER: pacemaker });
   return labAt();
 }
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# box.sh FOLDER [slow]: packs the root in which it runs as FOLDER/box, for vagrant-libvirt. main.ts runs it in a temporary
+# box.sh FOLDER: packs the root in which it runs as FOLDER/box, for vagrant-libvirt. main.ts runs it in a temporary
 # overlay. It needs no loop device.
 
 set -euo pipefail
@@ -27,16 +27,9 @@ mount --bind / /mnt/root
 truncate -s 8G disk.raw
 echo '2048,,L,*' | sfdisk -q disk.raw
 mke2fs -q -t ext4 -L root -E offset=1048576 -d /mnt/root disk.raw 8191M
-# Three emulated machines with guests miss the time limits of Ganeti and of ganeti-ha. So their clocks can run at a
-# quarter of the speed: the kernel is told four times the real frequency. BogoMIPS are twice that frequency in MHz.
-clock=
-if [ "${2:-}" = slow ]; then
-  khz=$(awk '$1 == "bogomips" { printf "%d", $3 * 2000; exit }' /proc/cpuinfo)
-  clock="tsc=reliable tsc_early_khz=$khz nowatchdog lab.origin=$(date +%s)"
-fi
 cat >grub.cfg <<CONFIG
 set root=(hd0,msdos1)
-linux /vmlinuz root=LABEL=root rw net.ifnames=0 console=ttyS0 mitigations=off quiet $clock
+linux /vmlinuz root=LABEL=root rw net.ifnames=0 console=ttyS0 mitigations=off quiet
 initrd /initrd.img
 boot
 CONFIG

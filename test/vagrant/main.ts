@@ -12,7 +12,6 @@ const USAGE = `usage, as root: npm run vagrant -- COMMAND
   box                 make a box for libvirt from Debian's packages; \`vagrant up\` then downloads nothing
   validate            check the Vagrantfile for libvirt and VirtualBox
   emulated            vagrant up, the demo, vagrant destroy: without KVM, and with a libvirt of its own
-  drbd                the drills with real DRBD, in such machines with slow clocks
   watchdog            the drills with sbd and a watchdog device, in such machines
   emulated COMMAND... run another command with that libvirt
 
@@ -51,11 +50,9 @@ const VAGRANT_PACKAGES = [
   'procps',
 ];
 
-const DRILLS = ['drbd', 'watchdog'];
-
 const HOUR_MS = 3_600_000;
 
-async function makeBox(release: string, box: string, work: string, isSlow: boolean): Promise<void> {
+async function makeBox(release: string, box: string, work: string): Promise<void> {
   process.env.LAB_BASE = await ownRoot(release);
   const packages = readPackages(join(vagrantDir, 'machine', 'packages.txt'));
   const { lower } = await packageLayer([...packages, ...BOX_PACKAGES]);
@@ -63,11 +60,7 @@ async function makeBox(release: string, box: string, work: string, isSlow: boole
     { source: vagrantDir, target: '/mnt/vagrant' },
     { source: work, target: '/mnt/work', readOnly: false },
   ];
-  await enterOverlay(['/mnt/vagrant/box.sh', '/mnt/work', isSlow ? 'slow' : ''], {
-    lower,
-    binds,
-    timeoutMs: HOUR_MS,
-  });
+  await enterOverlay(['/mnt/vagrant/box.sh', '/mnt/work'], { lower, binds, timeoutMs: HOUR_MS });
   renameSync(join(work, 'box'), box);
   console.log(box);
 }
@@ -99,7 +92,7 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   const debian = process.env.LAB_DEBIAN ?? '13';
   const release = RELEASES[debian];
   if (
-    !['box', 'validate', 'emulated', ...DRILLS].includes(command) ||
+    !['box', 'validate', 'emulated', 'watchdog'].includes(command) ||
     release === undefined ||
     process.getuid?.() !== 0
   ) {
@@ -112,14 +105,12 @@ async function main([command = '', ...argv]: readonly string[]): Promise<number>
   process.on('exit', () => rmSync(work, { recursive: true, force: true }));
   process.on('SIGINT', () => process.exit(130));
   if (command === 'validate') return await runWithLibvirt(['test/vagrant/validate.sh'], work);
-  if (command === 'drbd') process.env.LAB_GUESTS = 'real';
-  const isSlow = process.env.LAB_GUESTS === 'real';
-  const box = join(CACHE, `debian-${debian}${isSlow ? '-slow' : ''}.box`);
-  if (command === 'box' || !existsSync(box)) await makeBox(release, box, work, isSlow);
+  const box = join(CACHE, `debian-${debian}.box`);
+  if (command === 'box' || !existsSync(box)) await makeBox(release, box, work);
   if (command === 'box') return 0;
-  if (DRILLS.includes(command))
+  if (command === 'watchdog')
     return await runWithLibvirt(
-      ['sh', 'packaging/with-setup.sh', 'node', `test/vagrant/${command}.drill.ts`],
+      ['sh', 'packaging/with-setup.sh', 'node', 'test/vagrant/watchdog.drill.ts'],
       work,
     );
   return await runWithLibvirt(argv.length === 0 ? ['test/vagrant/scenario.sh'] : argv, work);

@@ -6,7 +6,6 @@ import { makePackage } from '../../packaging/deb/package.ts';
 import { runCommand } from '../lab/command.ts';
 import { runSetup } from '../lab/configure.ts';
 import { formGaneti, waitForGaneti, waitForMembers } from '../lab/form.ts';
-import { switchToKvm } from '../lab/guests/hypervisor.ts';
 import { startHolder } from '../lab/holder/client.ts';
 import { findMachine } from '../lab/holder/machines.ts';
 import type { LabConfig } from '../lab/holder/messages.ts';
@@ -20,7 +19,7 @@ const UPLOAD = join(vagrantDir, '.vagrant', 'upload');
 const lab = labAt();
 
 /** Collects what Vagrant copies into each machine. */
-async function prepare(count: number, storage: string, realGuests: boolean): Promise<void> {
+async function prepare(count: number, storage: string): Promise<void> {
   if (lab.hosts.length === count) return;
   if (lab.hosts.length > 0)
     throw new Error(
@@ -34,7 +33,7 @@ async function prepare(count: number, storage: string, realGuests: boolean): Pro
   // qemu writes there with a user of its own.
   chmodSync(storage, 0o1777);
   cpSync(await makePackage(), join(storage, 'ganeti-ha.deb'));
-  const config: LabConfig = { hosts: hostNames(count), layers: {}, services: true, realGuests };
+  const config: LabConfig = { hosts: hostNames(count), layers: {}, services: true };
   await provisionHosts(lab.paths, config.hosts);
   // One archive, because Vagrant needs a second for each file.
   const parts = [
@@ -45,7 +44,6 @@ async function prepare(count: number, storage: string, realGuests: boolean): Pro
     labSourceDir,
     'host',
     'layer',
-    'guests/image',
     '-C',
     vagrantDir,
     'machine',
@@ -64,7 +62,6 @@ async function started(host: string, pacemaker: string): Promise<void> {
   console.log('forming the Ganeti cluster');
   await formGaneti(lab);
   await waitForGaneti(lab);
-  if (lab.hasRealGuests) await switchToKvm(lab);
   if (pacemaker === 'setup') {
     console.log('running gnt-ha setup');
     await runSetup(lab);
@@ -92,9 +89,9 @@ async function destroyed(storage: string): Promise<void> {
   }
 }
 
-const [event, first = '', second = '', third = ''] = process.argv.slice(2);
+const [event, first = '', second = ''] = process.argv.slice(2);
 try {
-  if (event === 'prepare') await prepare(Number(first), second, third === 'real');
+  if (event === 'prepare') await prepare(Number(first), second);
   else if (event === 'started') await started(first, second);
   else if (event === 'destroyed') await destroyed(first);
   else throw new Error('only the Vagrantfile runs this program');

@@ -6,7 +6,7 @@ import { qemuStates } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import type { Administrator } from './administrator.ts';
-import { type Chore, type ChoreKind, choose } from './schedule.ts';
+import { type Chore, type ChoreKind, choose, UNDONE_BY_WATCHER } from './schedule.ts';
 
 interface Scene {
   readonly admin: Administrator;
@@ -14,7 +14,10 @@ interface Scene {
   readonly guest: string;
   /** The guest's primary node. */
   readonly host: string;
+  /** For a guest on DRBD that is its secondary node. */
   readonly otherHost: string;
+  /** The option with which the guest moves there. */
+  readonly target: string;
   /** Returns the chore's own time between these two, in milliseconds. */
   between(minSeconds: number, maxSeconds: number): number;
 }
@@ -32,11 +35,11 @@ const STEPS: Readonly<Record<ChoreKind, (scene: Scene) => Promise<unknown>>> = {
   // Shared files have no snapshots, so the guest is stopped until the end.
   backup: (scene) => restartBy(scene, `gnt-backup export --long-sleep ${SOON} -n ${scene.otherHost}`),
   reboot: (scene) => restartBy(scene, `gnt-instance reboot ${SOON}`),
-  failover: (scene) => restartBy(scene, `gnt-instance failover -f ${SOON} -n ${scene.otherHost}`),
+  failover: (scene) => restartBy(scene, `gnt-instance failover -f ${SOON} ${scene.target}`),
   shutdown: (scene) => stopForAWhile(scene, 'gnt-instance shutdown'),
   'shutdown --no-remember': (scene) => stopForAWhile(scene, 'gnt-instance shutdown --no-remember'),
-  migration: ({ admin, master, guest, otherHost }) =>
-    admin.run(master, `gnt-instance migrate -f -n ${otherHost} ${guest}`),
+  migration: ({ admin, master, guest, target }) =>
+    admin.run(master, `gnt-instance migrate -f ${target} ${guest}`),
   drain: drainForAWhile,
   'offline by hand': markOfflineByHand,
   'restart of Ganeti': ({ admin, host, between }) =>
@@ -57,21 +60,25 @@ export async function doChore(admin: Administrator, chore: Chore): Promise<void>
   const { lab, guests, report, count } = admin.chaos;
   const master = await masterOf(lab);
   const guest = choose(guests, chore.choice);
-  const host = (await instances(lab, master)).get(guest)?.host ?? master;
+  const { host = master, secondary } = (await instances(lab, master)).get(guest) ?? {};
   const others = lab.hosts.filter((name) => name !== host);
-  const otherHost = choose(others, (chore.choice * guests.length) % 1);
+  const otherHost = secondary ?? choose(others, (chore.choice * guests.length) % 1);
+  const target = secondary === undefined ? `-n ${otherHost}` : '';
   const between = (min: number, max: number): number => 1_000 * (min + chore.length * (max - min));
   report(`life: ${chore.kind}; ${guest} is on ${host}, and the master is ${master}`);
   count(`life: ${chore.kind}`);
   const watchers = runWatchers(admin, chore.watcherAfterMs);
+  const withoutCron = UNDONE_BY_WATCHER.includes(chore.kind) ? lab.hosts : [];
   try {
-    await STEPS[chore.kind]({ admin, master, guest, host, otherHost, between });
+    await Promise.all(withoutCron.map((name) => admin.attempt(name, 'systemctl stop cron')));
+    await STEPS[chore.kind]({ admin, master, guest, host, otherHost, target, between });
   } finally {
+    await Promise.all(withoutCron.map((name) => admin.attempt(name, 'systemctl start cron')));
     await watchers;
   }
 }
 
-/** As cron does, on all hosts at once. The watcher fails or hangs wherever luxid is away. */
+/** As cron does, but more often. The watcher fails or hangs wherever luxid is away. */
 async function runWatchers(admin: Administrator, afterMs: number | undefined): Promise<void> {
   if (afterMs === undefined) return;
   await sleep(afterMs);
@@ -138,8 +145,9 @@ async function rebootSwitch(scene: Scene): Promise<void> {
 }
 
 /** A host that a fault has cut off stays so. */
-async function cutAll({ admin, host: late }: Scene, gapMs: number, lateMs: number): Promise<void> {
+async function cutAll({ admin, master, host: late }: Scene, gapMs: number, lateMs: number): Promise<void> {
   const { lab, guests, report } = admin.chaos;
+  const configured = await instances(lab, master);
   const interrupt = async (host: string): Promise<void> => {
     if (!(await lab.cut(host))) return;
     const lastsMs = gapMs + (host === late ? lateMs : 0);
@@ -149,5 +157,11 @@ async function cutAll({ admin, host: late }: Scene, gapMs: number, lateMs: numbe
   };
   await admin.withLeave(guests, 'unreachable', () => Promise.all(lab.hosts.map(interrupt)));
   // A fencing that the gap has caused comes only when the hosts have found each other again.
-  await sleep(15_000);
+  // DRBD holds its writes until TCP tries again, or until it gives its peer up. That is Ganeti's, not ours.
+  const mirrored = [...configured.values()].filter(({ secondary }) => secondary !== undefined);
+  await admin.withLeave(
+    mirrored.map(({ name }) => name),
+    'unreachable',
+    () => sleep(15_000),
+  );
 }

@@ -14,6 +14,7 @@ import {
   assertNothingLost,
   formatVerdict,
   listenToGuests,
+  type NewGuest,
   slowMigrations,
 } from '../guests/guests.ts';
 import { reportsFile } from '../guests/records.ts';
@@ -26,19 +27,24 @@ import { slowBackups } from './chores.ts';
 import { runQuietRound, runRound } from './round.ts';
 import { listChores, listRounds } from './schedule.ts';
 
-const USAGE = `usage, as root: npm run chaos -- MINUTES [SEED] [--no-faults] [--debian 12|13]
+const USAGE = `usage, as root: npm run chaos -- MINUTES [SEED] [--no-faults] [--no-drbd] [--debian 12|13]
 
 No round begins after MINUTES. A seed repeats the faults and their times, but not what the cluster does meanwhile.
---no-faults: only ordinary life. Then no node may lose its power, and no guest may be away unless somebody asked for that.`;
+--no-faults: only ordinary life. Then no node may lose its power, and no guest may be away unless somebody asked for that.
+--no-drbd: all guests are on shared storage. Otherwise two of the three are on DRBD.`;
 
-const GUESTS = [
-  { name: 'shop', host: 'h1' },
+const GUESTS: readonly NewGuest[] = [
+  { name: 'shop', host: 'h1', secondary: 'h2' },
   { name: 'wiki', host: 'h2' },
-  { name: 'mail', host: 'h3' },
+  { name: 'mail', host: 'h3', secondary: 'h1' },
 ];
 
 async function main(argv: readonly string[]): Promise<number> {
-  const options = { debian: { type: 'string' }, 'no-faults': { type: 'boolean' } } as const;
+  const options = {
+    debian: { type: 'string' },
+    'no-faults': { type: 'boolean' },
+    'no-drbd': { type: 'boolean' },
+  } as const;
   const { values, positionals } = parseArgs({ args: [...argv], allowPositionals: true, options });
   const [minutes = 0, seed = randomInt(2 ** 31)] = positionals.map(Number);
   const release = RELEASES[values.debian ?? '12'];
@@ -52,12 +58,13 @@ async function main(argv: readonly string[]): Promise<number> {
   const dir = join(labPaths().dir, `chaos-${seed}`);
   // A killed run may have left disks, and the new lab would use them.
   await closeLab(labAt(dir));
-  const lab = await openLab({ hosts: 3, realGuests: true, dir, tied: true });
+  const blockStorage = values['no-drbd'] !== true;
+  const lab = await openLab({ hosts: 3, realGuests: true, blockStorage, dir, tied: true });
   try {
     await configureBySetup(lab);
     await slowMigrations(lab);
     await slowBackups(lab);
-    await addGuests(lab, GUESTS);
+    await addGuests(lab, blockStorage ? GUESTS : GUESTS.map(({ name, host }) => ({ name, host })));
     await watchUplinks(lab);
     await watchStorage(lab);
     await waitUntilHealthy(lab);
@@ -109,7 +116,7 @@ async function runAndReport(lab: Lab, plan: Plan): Promise<number> {
     const folder = await lab.collect(`chaos-${seed}`);
     writeFileSync(join(folder, 'chaos.txt'), `seed ${seed}\n${lines.join('\n')}\n`);
     copyFileSync(reportsFile(lab.paths), join(folder, 'guest-reports'));
-    const words = `${minutes} ${seed}${hasFaults ? '' : ' --no-faults'}`;
+    const words = `${minutes} ${seed}${hasFaults ? '' : ' --no-faults'}${lab.hasBlockStorage ? '' : ' --no-drbd'}`;
     console.log(`The evidence is in ${folder}. The same again: npm run chaos -- ${words}`);
     return 1;
   } finally {

@@ -106,13 +106,13 @@ async function beginActivity(
 ): Promise<{ readonly ended?: Promise<unknown> }> {
   const master = await masterOf(lab);
   const guest = choose(guests, choice);
-  const source = (await instances(lab, master)).get(guest)?.host ?? master;
+  const { host: source = master, secondary } = (await instances(lab, master)).get(guest) ?? {};
   const others = lab.hosts.filter((host) => host !== source);
   // Ganeti drains no master.
   if (activity === 'migration' || (activity === 'drain' && source === master)) {
-    const target = choose(others, (choice * guests.length) % 1);
+    const target = secondary ?? choose(others, (choice * guests.length) % 1);
     report(`${guest} migrates from ${source} to ${target}; the master is ${master}`);
-    await migrateByHand(lab, master, guest, target);
+    await migrateByHand(lab, master, guest, secondary === undefined ? target : undefined);
     return {};
   }
   if (activity === 'nothing') return {};

@@ -110,7 +110,7 @@ export interface Chore {
   readonly choice: number;
   /** From 0 to 1: from the shortest chore of this kind to the longest. */
   readonly length: number;
-  /** When Ganeti's watcher runs meanwhile. Undefined: it does not run. */
+  /** When Ganeti's watcher runs meanwhile. Undefined: only when cron starts it. */
   readonly watcherAfterMs: number | undefined;
 }
 
@@ -118,7 +118,7 @@ export interface Chore {
 export const CHORE_DECK: readonly ChoreKind[] = [...CHORES, 'backup', 'backup'];
 
 /** The watcher would start the guest, or the daemons whose silence is the point. */
-const UNDONE_BY_WATCHER: readonly ChoreKind[] = ['shutdown --no-remember', 'offline by hand'];
+export const UNDONE_BY_WATCHER: readonly ChoreKind[] = ['shutdown --no-remember', 'offline by hand'];
 
 const MAX_WATCHER_MS = 25_000;
 

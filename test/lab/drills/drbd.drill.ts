@@ -18,9 +18,14 @@ import { instances, masterOf } from '../instances.ts';
 import { closeLab, type Lab } from '../lab.ts';
 import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
 import { bootAndWait, openOwnLab, setOnline } from './drill-lab.ts';
-import { assertNeverRestarted, killJobs, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
-
-const MIGRATE = ['gnt-instance', 'migrate', '--submit', '-f', 'db'];
+import {
+  assertNeverRestarted,
+  killJobs,
+  killQemu,
+  migrateByHand,
+  waitForStatus,
+  waitUntilSettled,
+} from './guest-drills.ts';
 
 let lab: Lab;
 
@@ -103,7 +108,7 @@ drill(
 drill('a mirror that a dead migration has left with two primary ends is cleaned up', async (scene) => {
   const { client, master, primary, secondary } = scene;
   await lab.exec(master, ['gnt-ha', 'pause', '--for', '1h', '--reason', 'a drill']);
-  await lab.exec(master, MIGRATE);
+  await migrateByHand(lab, master, 'db');
   await waitForTransfer(lab, primary);
   await killJobs(lab, master);
   await killQemu(lab, secondary, 'db');
@@ -116,7 +121,7 @@ drill('a mirror that a dead migration has left with two primary ends is cleaned 
 drill('a migration over DRBD that loses its master is adopted on its target', async (scene) => {
   const { client, master, primary, secondary } = scene;
   assert.equal(master, 'h1', 'the master is neither source nor target');
-  await lab.exec(master, MIGRATE);
+  await migrateByHand(lab, master, 'db');
   await waitForTransfer(lab, primary);
   await lab.kill(master);
   await client.waitUntilHeard('db', { on: secondary });

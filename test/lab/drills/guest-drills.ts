@@ -168,9 +168,10 @@ export function assertNeverAway(client: GuestClient, name: string): void {
   );
 }
 
-/** Submits a live migration as an administrator would, and does not wait for it. */
-export async function migrateByHand(lab: Lab, master: string, name: string, target: string): Promise<void> {
-  await lab.exec(master, ['gnt-instance', 'migrate', '--submit', '-f', '-n', target, name]);
+/** Submits a live migration as an administrator would, and does not wait for it. DRBD needs no target. */
+export async function migrateByHand(lab: Lab, master: string, name: string, target?: string): Promise<void> {
+  const where = target === undefined ? [] : ['-n', target];
+  await lab.exec(master, ['gnt-instance', 'migrate', '--submit', '-f', ...where, name]);
 }
 
 /** Kills the processes of all running jobs, as the kernel does when memory runs out. */

@@ -1,6 +1,5 @@
 // Ganeti's hypervisor `kvm` in a lab with real guests, and its parameters.
 
-import { isVagrant } from '../backend.ts';
 import type { Lab } from '../cluster.ts';
 
 const PARAMETERS = [
@@ -11,8 +10,6 @@ const PARAMETERS = [
   'vga=none',
   // Ganeti 3.1 would open /dev/vhost-net, which a host does not have.
   'vhost_net=false',
-  // The guest of a virtual machine knows no power button, and DRBD must get each write at once.
-  ...(isVagrant ? ['acpi=false', 'disk_cache=none'] : []),
 ];
 
 /** The snapshot has the hypervisor `fake`. So one snapshot serves labs with and without real guests. */

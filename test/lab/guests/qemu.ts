@@ -1,12 +1,9 @@
 // Asks the QEMU processes of a lab directly, on a QMP socket that only the lab uses (image/lab-qemu).
 
-import { spawn } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { Duplex } from 'node:stream';
-import { isVagrant, slowness } from '../backend.ts';
 import type { Lab } from '../cluster.ts';
 import { hostInit } from '../holder/client.ts';
 import { NotYet } from '../wait.ts';
@@ -17,12 +14,9 @@ interface QmpAnswer {
   readonly ram?: { readonly transferred: number };
 }
 
-const ANSWER_TIMEOUT_MS = 3_000 * slowness;
+const ANSWER_TIMEOUT_MS = 3_000;
 
 const SOCKETS = '/run/lab-qemu';
-
-/** Connects to one QEMU. */
-type Connect = () => Duplex;
 
 /**
  * Returns QEMU's status on each host that has a process for the guest. Examples: running, inmigrate, postmigrate,
@@ -56,30 +50,17 @@ export async function waitForTransfer(lab: Lab, sourceHost: string, timeoutMs = 
   return await lab.waitFor(`a live migration from ${sourceHost}`, findGuest, timeoutMs);
 }
 
-/** Returns the sockets by the names of their guests. A socket may have outlived its process. */
-async function findSockets(lab: Lab, host: string): Promise<ReadonlyMap<string, Connect>> {
-  if (isVagrant) return await findSocketsOverSsh(lab, host);
+/** Returns the paths of the sockets by the names of their guests. A socket may have outlived its process. */
+async function findSockets(lab: Lab, host: string): Promise<ReadonlyMap<string, string>> {
   const init = await hostInit(lab.paths, host);
   const folder = `/proc/${init}/root${SOCKETS}`;
   const names = init !== undefined && existsSync(folder) ? readdirSync(folder) : [];
-  return new Map(names.map((name) => [name, () => connect(join(folder, name))]));
-}
-
-async function findSocketsOverSsh(lab: Lab, host: string): Promise<ReadonlyMap<string, Connect>> {
-  if (!(await lab.isOn(host))) return new Map();
-  const { stdout } = await lab.exec(host, ['ls', SOCKETS], { check: false });
-  const [ssh = '', ...args] = await lab.enterCommand(host, ['socat', '-']);
-  const connectTo = (name: string): Duplex => {
-    const socat = spawn(ssh, [...args, join(SOCKETS, name)], { stdio: ['pipe', 'pipe', 'ignore'] });
-    return Duplex.from({ readable: socat.stdout, writable: socat.stdin });
-  };
-  const names = stdout.split('\n').filter((name) => name !== '');
-  return new Map(names.map((name) => [name, () => connectTo(name)]));
+  return new Map(names.map((name) => [name, join(folder, name)]));
 }
 
 /** Undefined if no process has the socket. */
-function ask(open: Connect, command: string): Promise<QmpAnswer | undefined> {
-  const socket = open();
+function ask(path: string, command: string): Promise<QmpAnswer | undefined> {
+  const socket = connect(path);
   return new Promise<QmpAnswer | undefined>((resolve) => {
     const noAnswer = { status: 'no-answer' };
     setTimeout(resolve, ANSWER_TIMEOUT_MS, noAnswer).unref();

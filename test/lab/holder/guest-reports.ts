@@ -7,7 +7,6 @@ import { appendFileSync, openSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { isVagrant } from '../backend.ts';
 import { parseRecord, type Report, reportsFile } from '../guests/records.ts';
 import { bmcAddress, guestNetwork, hostAddress, hostNames, mostHosts } from '../network.ts';
 import type { LabPaths } from '../paths.ts';
@@ -52,8 +51,6 @@ export class GuestReports {
         return;
       }
       this.#note({ kind: 'written', atSeconds, record, copy });
-      // A guest in a virtual machine has no network.
-      if (isVagrant) this.#note({ kind: 'acknowledged', atSeconds, record });
     });
   }
 

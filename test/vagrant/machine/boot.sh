@@ -10,10 +10,6 @@ name_card() {
   file=$(grep -lx "02:00:00:00:0$1:0$number" /sys/class/net/*/address)
   ip link set "$(basename "${file%/*}")" name "$2" up
 }
-# With slow clocks (box.sh), a machine that boots late must not be ahead of the others.
-origin=$(grep -oP 'lab\.origin=\K\d+' /proc/cmdline || true)
-if [ -n "$origin" ]; then date -s "@$((origin + ($(cat /sys/class/rtc/rtc0/since_epoch) - origin) / 4))"; fi
-
 udevadm settle
 name_card 0 cluster0
 name_card 1 replication0
@@ -24,8 +20,5 @@ ip address add "198.51.100.1$number/24" dev replication0
 modprobe drbd
 
 mkdir -p /lab
-# Only the demo needs these two, and they cost a tenth of an emulated CPU.
-if [ -z "$origin" ]; then
-  /etc/lab/watch.py 1 &
-  /etc/lab/fake-guests.sh &
-fi
+/etc/lab/watch.py 1 &
+/etc/lab/fake-guests.sh &

@@ -30,10 +30,7 @@ def send(path):
 
 
 print("ready", flush=True)
-now = float(input())
-with open("/proc/cmdline") as arguments:
-    if "lab.origin" not in arguments.read():  # boot.sh sets a slow clock
-        time.clock_settime(time.CLOCK_REALTIME, now)
+time.clock_settime(time.CLOCK_REALTIME, float(input()))
 while True:
     for path in LOGS + glob.glob(JOBS):
         try:

@@ -1,9 +1,9 @@
 #!/bin/bash
-# provision.sh HOST setup|empty real|plain: adds what only a virtual machine needs to the lab's own provisioning.
+# provision.sh HOST setup|empty: adds what only a virtual machine needs to the lab's own provisioning.
 
 set -euo pipefail
 cd "$(dirname "$0")/.."
-host=$1 pacemaker=$2 guests=$3
+host=$1 pacemaker=$2
 [ ! -e /etc/lab/complete ] || exit 0
 
 if ! command -v gnt-cluster >/dev/null; then
@@ -33,10 +33,7 @@ if [ "$(systemd-detect-virt)" = qemu ]; then rm -rf /etc/ssl/certs/*; fi
 echo 'options drbd minor_count=128 usermode_helper=/bin/true' >/etc/modprobe.d/lab.conf
 modprobe -r drbd # boot.sh loads it with these options
 vgs xenvg &>/dev/null || vgcreate xenvg /dev/[sv]db
-if [ "$guests" = real ]; then
-  install -m 755 guests/image/lab-qemu /usr/local/sbin/
-  machine/bios-guest.sh
-elif [ -e /dev/kvm ] && [ "$(systemd-detect-virt)" != qemu ]; then
+if [ -e /dev/kvm ] && [ "$(systemd-detect-virt)" != qemu ]; then
   /etc/lab/tiny-guest.sh
 fi
 

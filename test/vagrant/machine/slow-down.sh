@@ -3,8 +3,6 @@
 
 set -euo pipefail
 [ "$(systemd-detect-virt)" = qemu ] || exit 0
-# With slow clocks (box.sh), the intervals are long enough.
-if grep -q lab.origin /proc/cmdline; then exit 0; fi
 cibadmin --query --scope resources |
   sed -E '/<op /{s/ interval="20s"/ interval="90s"/; s/ interval="60s"/ interval="600s" timeout="120s"/; s/ timeout="[36]0s"/ timeout="180s"/}' |
   cibadmin --modify --scope resources --xml-pipe
