@@ -4,10 +4,11 @@ import assert from 'node:assert/strict';
 import { setExportSeconds } from '../backups.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
+import { listVolumes } from '../storage/volumes.ts';
 import { bringBack } from './drill-lab.ts';
 import { guestDrillsOn, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 
-const { drill } = guestDrillsOn({ hasSlowMigrations: false });
+const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
 const EXPORTS = '/var/lib/ganeti/export';
 
@@ -27,7 +28,7 @@ const [ARCHIVE, SHOP] = [fullName('archive'), fullName('shop')];
 
 drill(
   'a backup holds up neither a crashed guest nor a failover',
-  { shop: 'third', archive: 'second' },
+  { shop: 'third', archive: ['second', 'master'] },
   async ({ lab, client, master, second, third }) => {
     for (const host of lab.hosts) await setExportSeconds(lab, host, 1);
     await submitBackup(lab, master, 'archive');
@@ -38,6 +39,8 @@ drill(
     await setExportSeconds(lab, second, 900);
     await submitBackup(lab, master, 'archive');
     await waitForBackups(lab, master, [ARCHIVE, `${ARCHIVE}.new`]);
+    const hasSnapshot = () => [...listVolumes(lab, second).keys()].some((name) => name.endsWith('.snap'));
+    assert.ok(hasSnapshot());
     await submitBackup(lab, master, 'shop');
 
     await lab.exec(master, 'gnt-cluster add-tags ocf:repair:keep-exports');
@@ -54,6 +57,7 @@ drill(
     await client.waitUntilHeard('archive', { on: second });
     await waitForBackups(lab, master, [ARCHIVE, SHOP]);
     assert.equal(await readBackup(), older);
+    assert.ok(!hasSnapshot());
     assert.equal((await lab.exec(master, 'gnt-filter list --no-headers')).stdout.trim(), '');
     await waitUntilSettled(lab, client, ['shop', 'archive']);
     await bringBack(lab, third);
