@@ -37,6 +37,10 @@ export async function waitForMembers(lab: Lab, timeoutMs = 90_000): Promise<void
  */
 export async function formGaneti(lab: Lab): Promise<void> {
   const [master = '', ...others] = lab.hosts;
+  // ganeti-watcher would start the daemons in the same second as `gnt-cluster init`, which then fails.
+  const switchCron = (verb: string) =>
+    Promise.all(lab.hosts.map((host) => lab.exec(host, ['systemctl', verb, 'cron'])));
+  await switchCron('stop');
   await waitForSshd(lab, master);
   const settings = ['--no-etc-hosts', ...secondaryIp(master), ...(await hypervisorOf(lab, master))];
   settings.push(`--specs-disk-size=min=${diskMiB}`);
@@ -60,6 +64,7 @@ export async function formGaneti(lab: Lab): Promise<void> {
     // `gnt-node add` leaves ConfD stopped. ganeti-watcher would start it only within five minutes.
     await lab.exec(host, ['systemctl', 'restart', 'ganeti'], { timeoutMs: 90_000 });
   }
+  await switchCron('start');
 }
 
 function secondaryIp(host: string): readonly string[] {
