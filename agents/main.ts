@@ -14,6 +14,7 @@ const PROGRAMS: Readonly<Record<string, () => Promise<{ main(args: readonly stri
   'ganeti-hook': () => import('./ganeti-hook.ts'),
   'ganeti-node-hook': () => import('./ganeti-node-hook.ts'),
   'ganeti-shun': () => import('./ganeti-shun.ts'),
+  'ganeti-shutdown': () => import('./ganeti-shutdown.ts'),
   'gnt-ha': () => import('./gnt-ha.ts'),
 };
 

@@ -25,6 +25,18 @@ const FOLDERS = [
 
 const UNITS = 'usr/lib/systemd/system';
 
+const ENABLED_UNITS = ['ganeti-shun.service', 'ganeti-shutdown.service'];
+
+/** Units of other packages, and the file below packaging/drop-ins that adds to each. */
+const DROP_INS = [
+  ['corosync.service', 'shunning.conf'],
+  ['ganeti.service', 'shunning.conf'],
+  ['ganeti-noded.service', 'shunning.conf'],
+  ['pacemaker_remote.service', 'shunning.conf'],
+  ['pacemaker.service', 'quorum.conf'],
+  ['session-.scope', 'session.conf'],
+] as const;
+
 const DOC = 'usr/share/doc/ganeti-ha';
 
 const NODE_HOOKS = [
@@ -74,9 +86,10 @@ export function stageContents(
   cpSync(join(import.meta.dirname, '../fence_ganeti_wait'), join(stage, 'usr/sbin/fence_ganeti_wait'));
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
   stageHooks(stage, 'instance-hook', GATE_HOOKS);
-  // No administrator must have to enable this: a node that forgets its rules at a boot gives no sign of that.
+  // No administrator must have to enable these: a node that lacks one gives no sign of that until it is too late.
   mkdirSync(join(stage, UNITS, 'multi-user.target.wants'), { recursive: true });
-  symlinkSync('../ganeti-shun.service', join(stage, UNITS, 'multi-user.target.wants/ganeti-shun.service'));
+  for (const unit of ENABLED_UNITS)
+    symlinkSync(`../${unit}`, join(stage, UNITS, 'multi-user.target.wants', unit));
   stageDocumentation(stage);
   const [newest] = releases;
   if (newest === undefined) throw new Error('CHANGELOG.md has no release; nothing was packaged.');
@@ -90,7 +103,10 @@ export function stageContents(
     ['etc/logrotate.d/ganeti-ha', source('logrotate')],
     ['usr/lib/tmpfiles.d/ganeti-ha.conf', source('tmpfiles.conf')],
     [`${UNITS}/ganeti-maintd.service`, source('ganeti-maintd.service')],
-    [`${UNITS}/ganeti-shun.service`, source('ganeti-shun.service')],
+    ...ENABLED_UNITS.map((unit) => [`${UNITS}/${unit}`, source(unit)] as const),
+    ...DROP_INS.map(
+      ([unit, file]) => [`${UNITS}/${unit}.d/ganeti-ha.conf`, source(`../drop-ins/${file}`)] as const,
+    ),
     ['usr/share/lintian/overrides/ganeti-ha', source('lintian-overrides')],
     [`${DOC}/copyright`, source('copyright')],
     [`${DOC}/changelog.gz`, compressed(debianChangelog(releases))],

@@ -66,6 +66,7 @@ set -- remove
 /usr/lib/ganeti-ha
 /usr/lib/ocf/resource.d/ganeti
 /usr/lib/systemd/system/*.service
+/usr/lib/systemd/system/*.d
 /usr/lib/systemd/system/multi-user.target.wants/*
 /usr/lib/tmpfiles.d/*
 /usr/sbin/*

@@ -9,6 +9,7 @@ import { formatFinalTag } from '../../src/state/incident-tags.ts';
 import {
   maintenanceTag,
   rehearsalTag,
+  shutdownTag,
   wasDrainedTag,
   wasStandbyTag,
 } from '../../src/state/maintenance-tags.ts';
@@ -122,6 +123,12 @@ export const RECORDS: TagGroup = {
       'The fault is ignored as long as the node reports it.',
     ),
     ours(maintenanceTag, NODE, MAINTENANCE, 'The node is in a [maintenance](maintenance.md).'),
+    ours(
+      shutdownTag,
+      NODE,
+      DAEMON,
+      'The maintenance began with a [plain reboot](reboots.md), and ends by itself.',
+    ),
     ours(
       wasDrainedTag,
       NODE,

@@ -161,6 +161,12 @@ const NODES: TagGroup = {
       'never',
     ),
     yours(
+      'ocf:node-offline:migrate-on-shutdown-minutes:15',
+      CLUSTER,
+      'After `reboot` or `poweroff` a node waits so long for [its instances to migrate](reboots.md#let-the-instances-migrate-first); 1 to 25. They return after its boot.',
+      'they stop with the node',
+    ),
+    yours(
       'ocf:node-offline:use-poweroff',
       CLUSTER,
       "A node that is marked offline is also switched off with Ganeti's out-of-band program, or [shunned](shunning.md).",

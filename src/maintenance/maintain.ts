@@ -26,14 +26,21 @@ export interface Options {
   readonly reboot?: boolean;
 }
 
-/** One call of the command. */
-export interface Session extends MaintenanceCall {
-  readonly io: CommandIo;
+/** Who takes the steps: a command, or the maintenance daemon. */
+export interface StepSession extends MaintenanceCall {
+  readonly io: Pick<CommandIo, 'print' | 'warn'>;
   readonly options: Options;
-  /** The arguments as typed. */
-  readonly words: readonly string[];
+  /** The node goes down by itself. */
+  readonly isShutdown?: boolean;
   /** A rehearsal goes on when the node is empty, so the administrator must not switch it off. */
   readonly isRehearsal?: boolean;
+}
+
+/** One call of the command. */
+export interface Session extends StepSession {
+  readonly io: CommandIo;
+  /** The arguments as typed. */
+  readonly words: readonly string[];
 }
 
 /** How a maintenance ended here. `not-master`: this host is not the master, or not any more. */
@@ -80,43 +87,51 @@ export async function maintain(
   wanted: 'on' | 'off',
   run: string | undefined,
 ): Promise<Ending> {
+  const order = { typed, wanted, run, settled: new Map<string, Attempt>() };
+  return (await repeat(session, () => maintainOnce(session, order))) ?? 'failed';
+}
+
+/** Observes the node, and takes the next step of its maintenance. */
+export async function maintainOnce(session: StepSession, order: Order): Promise<Progress<Ending>> {
   const { io, options } = session;
-  const settled = new Map<string, Attempt>();
-  const ending = await repeat<Ending>(session, async () => {
-    const place = await locateMaster(session.env);
-    if (place.kind === 'unknown') return { wait: place.text };
-    if (place.kind === 'other') return { end: 'not-master' };
-    const { ssconf } = place;
-    const node = resolveName(typed, ssconf.nodeList);
-    if (node === undefined) {
-      io.warn(`The node name "${typed}" is unknown or ambiguous. Nothing was done. See: gnt-node list\n`);
-      return { end: 'failed' };
-    }
-    const result = await withMaster(session, async (call): Promise<Progress<Ending>> => {
-      const observed = await observeNode(call, session, ssconf, node);
-      const isMoving =
-        wanted === 'on' &&
-        (options.dryRun === true || (observed.node.drained && observed.busy === undefined));
-      const hail = await askHail(
-        session.env,
-        observed.places,
-        isMoving ? listRequests({ ...observed, settled }) : [],
-      );
-      if (hail.problem !== undefined) io.warn(`${formatProblem(hail.problem)}\n`);
-      const facts = {
-        ...observed,
-        places: { ...observed.places, advice: hail.advice },
-        settled,
-        mayStop: options.failover === true,
-        isRehearsal: session.isRehearsal === true,
-      };
-      if (options.dryRun === true) return { end: showSteps(session, facts, wanted) };
-      const step = wanted === 'on' ? decideOn(facts) : decideOff(facts);
-      return await takeStep(call, session, { ssconf, node, wanted, run, settled, flags: facts.node }, step);
-    });
-    return result.kind === 'failed' ? { wait: result.message } : result.value;
+  const { typed, wanted, run, settled } = order;
+  const place = await locateMaster(session.env);
+  if (place.kind === 'unknown') return { wait: place.text };
+  if (place.kind === 'other') return { end: 'not-master' };
+  const { ssconf } = place;
+  const node = resolveName(typed, ssconf.nodeList);
+  if (node === undefined) {
+    io.warn(`The node name "${typed}" is unknown or ambiguous. Nothing was done. See: gnt-node list\n`);
+    return { end: 'failed' };
+  }
+  const result = await withMaster(session, async (call): Promise<Progress<Ending>> => {
+    const observed = await observeNode(call, session, ssconf, node);
+    const isMoving =
+      wanted === 'on' && (options.dryRun === true || (observed.node.drained && observed.busy === undefined));
+    const hail = await askHail(
+      session.env,
+      observed.places,
+      isMoving ? listRequests({ ...observed, settled }) : [],
+    );
+    if (hail.problem !== undefined) io.warn(`${formatProblem(hail.problem)}\n`);
+    const facts = {
+      ...observed,
+      places: { ...observed.places, advice: hail.advice },
+      settled,
+      mayStop: options.failover === true,
+      isRehearsal: session.isRehearsal === true,
+      isShutdown: session.isShutdown === true,
+    };
+    if (options.dryRun === true) return { end: showSteps(session, facts, wanted) };
+    const step = wanted === 'on' ? decideOn(facts) : decideOff(facts);
+    return await takeStep(call, session, { ssconf, node, wanted, run, settled, flags: facts.node }, step);
   });
-  return ending ?? 'failed';
+  return result.kind === 'failed' ? { wait: result.message } : result.value;
+}
+
+interface Order extends Pick<Task, 'wanted' | 'run' | 'settled'> {
+  /** The name of the node, perhaps the short one. */
+  readonly typed: string;
 }
 
 interface Task {
@@ -132,7 +147,7 @@ const GO_ON = { wait: '' } as const;
 
 async function takeStep(
   call: LuxiCall,
-  session: Session,
+  session: StepSession,
   task: Task,
   step: MaintenanceStep,
 ): Promise<Progress<Ending>> {
@@ -169,7 +184,7 @@ async function takeStep(
 const SYNC_MS = 15_000;
 
 function reportEnd(
-  { io, isRehearsal }: Session,
+  { io, isRehearsal, isShutdown }: StepSession,
   { node, wanted, run, flags }: Task,
   left: readonly string[],
 ): Ending {
@@ -184,9 +199,11 @@ function reportEnd(
         : `is not in maintenance. It stays ${kept}: no maintenance did that`;
     if (left.length === 0) io.print(`${node} ${state}.\n`);
     else io.warn(`${node} is in service again, but not with ${names}. To try again, run the same command.\n`);
+  } else if (isShutdown === true && left.length > 0) {
+    io.warn(`${node} is not empty. These instances stop with it: ${names}.\n`);
   } else if (left.length === 0) {
     const next = `You may switch it off: run "poweroff" or "reboot" there. Afterwards: gnt-ha maintenance ${node} off`;
-    io.print(`${node} is empty.${isRehearsal === true || run !== undefined ? '' : ` ${next}`}\n`);
+    io.print(`${node} is empty.${isRehearsal || isShutdown || run !== undefined ? '' : ` ${next}`}\n`);
   } else {
     io.warn(
       `${node} is not empty. These instances stop if you switch it off: ${names}. To move or stop them: gnt-ha maintenance --failover ${node} on\n`,
@@ -196,7 +213,7 @@ function reportEnd(
 }
 
 /** Prints all steps, as if each of them succeeded. */
-function showSteps({ io }: Session, first: MaintenanceFacts, wanted: 'on' | 'off'): Ending {
+function showSteps({ io }: StepSession, first: MaintenanceFacts, wanted: 'on' | 'off'): Ending {
   let facts = first;
   const { name } = facts.node;
   io.print('Nothing is done. These would be the steps:\n');

@@ -2,16 +2,21 @@
 
 import { forgetUnchanged } from '../cluster/changes.ts';
 import { checkNode } from '../cluster/luxid.ts';
+import { observeForCommand } from '../cluster/observe.ts';
 import { askMasterOf } from '../cluster/peers.ts';
+import { isFullMember } from '../cluster/rules/members.ts';
 import type { Snapshot } from '../cluster/rules/snapshot.ts';
+import { locateMaster } from '../cluster/self.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { operatorName } from '../env/process.ts';
+import { pingConfd } from '../ganeti/confd.ts';
 import { findLeftoverVolumes } from '../ganeti/config.ts';
 import { waitForJobs } from '../ganeti/job-wait.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
+import { askClock } from '../ganeti/noded.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { inspect } from '../health/inspect.ts';
@@ -19,6 +24,7 @@ import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withLock, withPassLock } from '../state/lock.ts';
+import { awaitBoot } from './booting.ts';
 import { bringBack } from './bring-back.ts';
 
 export interface ReadmitOptions {
@@ -45,6 +51,7 @@ const JOB_TIMEOUT_MS = 180_000;
  * the options ask for is done. After a dry run: whether it would be.
  */
 export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
+  if (!options.dryRun) await awaitNode(env, options, io);
   const inspected = await inspect(env);
   if (inspected.kind === 'no-cluster') {
     io.warn(`${inspected.text} Nothing was done.\n`);
@@ -85,6 +92,25 @@ export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo):
   if (isDone === undefined)
     io.warn('No instance was changed: another gnt-ha moves instances on this host.\n');
   return isDone === true;
+}
+
+/** The checks would take a node that still boots for a broken one, and give wrong advice. */
+async function awaitNode(env: Env, options: ReadmitOptions, io: CommandIo): Promise<void> {
+  const place = await locateMaster(env);
+  if (place.kind !== 'self') return;
+  const { ssconf } = place;
+  const node = resolveName(options.node, ssconf.nodeList);
+  const address = ssconf.primaryIps.get(node ?? '');
+  if (node === undefined || address === undefined) return;
+  if (!ssconf.offlineNodes.includes(node) && !options.bringBack && !options.removeOldVolumes) return;
+  await awaitBoot({ env, io }, ssconf, node, async () => {
+    const { states } = await observeForCommand(env, ssconf.nodeList);
+    const state = states.find((known) => known.node === node);
+    if (state?.state !== 'member') return 'not-ready';
+    if (!isFullMember(state)) return 'joining';
+    const [clock, confd] = await Promise.all([askClock(env, address), pingConfd(env, address)]);
+    return clock.kind !== 'failed' && confd.kind === 'answered' ? 'ready' : 'not-ready';
+  });
 }
 
 async function setOnline(

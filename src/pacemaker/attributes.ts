@@ -7,6 +7,12 @@ import { describeOutcome } from './tools.ts';
 /** A location rule on this node attribute keeps the master role away from nodes that are no candidates. */
 export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
 
+/** A node sets this after `reboot` or `poweroff`. The value identifies that shutdown. */
+export const GOING_DOWN_ATTRIBUTE = 'ganeti-going-down';
+
+/** The master copies that value here when it has no more instances to migrate from the node. */
+export const MAY_GO_ATTRIBUTE = 'ganeti-may-go-down';
+
 /**
  * Sets a transient attribute of this node. The attribute manager answers at once, without waiting for the CIB or a
  * transition. Call it only for a real change: each write can abort a transition.

@@ -57,17 +57,41 @@ export function listShunned(entries: readonly ShunEntry[]): readonly ShunEntry[]
   return entries.filter(({ state }) => state !== 'free');
 }
 
+/** Returns the addresses to keep out. `own`: those of this host. Anything that is no address is left out. */
+export function listDropped(entries: readonly ShunEntry[], own: readonly string[]): readonly string[] {
+  const addresses = listShunned(entries)
+    .filter((entry) => !entry.addresses.some((address) => own.includes(address)))
+    .flatMap((entry) => entry.addresses);
+  return [...new Set(addresses.filter((address) => addressFamily(address) !== undefined))];
+}
+
+/** Marks our routes. The port of the maintenance daemon, as a number that nobody else is likely to use. */
+const ROUTE_METRIC = 1816;
+
+/** `ip` needs one call for each family to remove our routes. */
+export function buildRouteFlush(family: '-4' | '-6'): readonly string[] {
+  return [family, 'route', 'flush', 'type', 'blackhole', 'metric', String(ROUTE_METRIC)];
+}
+
+/**
+ * Returns the input for `ip -batch -`. Without a way back no connection comes about. systemd-networkd removes routes
+ * that it has not made, except those of the kernel.
+ */
+export function buildBlackholes(addresses: readonly string[]): string {
+  return addresses
+    .map((address) => `route replace blackhole ${address} proto kernel metric ${ROUTE_METRIC}\n`)
+    .join('');
+}
+
 /**
  * Returns the input for `nft -f -`: one transaction that replaces the whole table. All ports and protocols are
  * dropped, also of open connections. So DRBD, Corosync and migrations end, too. `own`: the addresses of this host.
  */
 export function buildShunRuleset(entries: readonly ShunEntry[], own: readonly string[]): string {
-  const addresses = listShunned(entries)
-    .filter((entry) => !entry.addresses.some((address) => own.includes(address)))
-    .flatMap((entry) => entry.addresses);
+  const addresses = listDropped(entries, own);
   const chain = (hook: 'input' | 'output', side: 'saddr' | 'daddr'): string => {
     const rules = (['ip', 'ip6'] as const).flatMap((family) => {
-      const elements = [...new Set(addresses.filter((address) => addressFamily(address) === family))];
+      const elements = addresses.filter((address) => addressFamily(address) === family);
       // At boot this host has no addresses yet, and its list may name itself. Its own packets use `lo`.
       const device = hook === 'input' ? 'iifname' : 'oifname';
       return elements.length === 0

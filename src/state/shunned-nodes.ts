@@ -33,6 +33,12 @@ export function readShunEntries(env: Pick<Env, 'files'>): readonly ShunEntry[] {
   return stored?.entries.filter(isShunEntry) ?? [];
 }
 
+/** Whether this host has a list, but cannot tell from it which nodes are shunned. */
+export function isShunListDamaged(env: Pick<Env, 'files'>): boolean {
+  const entries = (value: unknown): boolean => Array.isArray(value) && value.every(isShunEntry);
+  return env.files.read(SHUNNED_FILE).kind !== 'missing' && !readStateFile(env, SHUNNED_FILE, { entries });
+}
+
 /** Such a node gives no answer only because its traffic is dropped. That must never count as a sign of its death. */
 export function isShunnedWhileUp(env: Pick<Env, 'files'>, node: string): boolean {
   return readShunEntries(env).some((entry) => entry.node === node && entry.state === 'shunned-up');

@@ -6,7 +6,13 @@ import { existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'no
 import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, test } from 'node:test';
-import { GATE_FILE, MAINTD_PID_FILE, MASTER_STARTED, UNCHANGED_FILE } from '../../src/env/paths.ts';
+import {
+  GATE_FILE,
+  GOING_DOWN_FILE,
+  MAINTD_PID_FILE,
+  MASTER_STARTED,
+  UNCHANGED_FILE,
+} from '../../src/env/paths.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import { formatBehindTag } from '../../src/instances/rules/mirror.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
@@ -120,6 +126,18 @@ describe('the gate for starts', () => {
     publish('');
     writeFileSync(root + MAINTD_PID_FILE, '8 80\n');
     assert.equal(gate('STARTUP'), 1);
+  });
+
+  test('on a node that goes down refuses the guests that come, but not those that leave', () => {
+    rmSync(root + MASTER_STARTED);
+    writeFileSync(root + GOING_DOWN_FILE, 'h3\n');
+    assert.equal(gate('STARTUP'), 1);
+    assert.equal(gate('MIGRATE', { GANETI_NEW_PRIMARY: 'h2' }), 0);
+    const coming = { GANETI_INSTANCE_PRIMARY: 'h2', GANETI_NEW_PRIMARY: 'h3' };
+    assert.equal(gate('FAILOVER', { ...coming, GANETI_FAILOVER_CLEANUP: 'False' }), 1);
+    assert.equal(gate('MIGRATE', coming), 1);
+    assert.equal(gate('MIGRATE', { ...coming, GANETI_MIGRATE_CLEANUP: 'True' }), 0);
+    assert.equal(gate('STARTUP', { GANETI_INSTANCE_PRIMARY: 'h2' }), 0);
   });
 
   test('lets a start pass if ganeti-ha is broken, half removed or stopped', () => {

@@ -24,6 +24,8 @@ export function findDeparture(
 ): Departure {
   const rules = new Set(reasons.map(({ rule }) => rule));
   if (isInMaintenanceMode || rules.has('maintenance')) return { kind: 'none' };
+  // Its maintenance may be about to drain it, and would leave a drain by others in place.
+  if (rules.has('going-down')) return { kind: 'none' };
   const text = reasons.map((reason) => reason.text).join('; ');
   if (state === 'left') return { kind: 'left', text };
   if (state !== 'member' || rules.has('unclean-online') || !rules.has('online')) return { kind: 'none' };
@@ -42,6 +44,11 @@ export function isHealthy({ state, reasons }: ObservedNodeState): boolean {
 export function isFullMember({ state, reasons }: ObservedNodeState): boolean {
   const rules = reasons.map(({ rule }) => rule);
   return state === 'member' && rules.includes('online') && !rules.includes('pending');
+}
+
+/** Whether its host has begun to reboot or power off. Its guests still run, but it must get no further one. */
+export function isGoingDown(state: ObservedNodeState | undefined): boolean {
+  return state?.reasons.some(({ rule }) => rule === 'going-down') === true;
 }
 
 /** A condition that must last for a while before the node is drained, undrained or set online. */

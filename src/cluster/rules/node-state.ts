@@ -1,5 +1,6 @@
 // Determines the state of each node: member, left, fenced, lost or unknown.
 
+import { GOING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { HOLD_TEXTS, type HoldReason } from '../../pacemaker/holds.ts';
 import {
   type FencingEvidence,
@@ -28,6 +29,7 @@ export type StateRule =
   | 'standby'
   | 'maintenance'
   | 'shutting-down'
+  | 'going-down'
   | 'unclean-online'
   | 'membership-not-known'
   | 'fencing-proven'
@@ -62,6 +64,7 @@ export interface CrmMonNode {
   readonly shutdown: boolean;
   readonly expectedUp: boolean;
   readonly fencedSinceConnected?: boolean;
+  readonly attributes?: Readonly<Record<string, string>>;
 }
 
 type Mapping =
@@ -258,6 +261,8 @@ function additionalReasons(seen: CrmMonNode): readonly StateReason[] {
   if (seen.standby && !seen.pending) reasons.push({ rule: 'standby', text: `${name} is in standby` });
   if (seen.maintenance) reasons.push({ rule: 'maintenance', text: `${name} is in maintenance mode` });
   if (seen.shutdown) reasons.push({ rule: 'shutting-down', text: `${name} is shutting down` });
+  if (seen.attributes?.[GOING_DOWN_ATTRIBUTE] !== undefined)
+    reasons.push({ rule: 'going-down', text: `${name} is about to reboot or power off` });
   if (seen.online && seen.unclean) {
     reasons.push({ rule: 'unclean-online', text: `${name} is unclean: Pacemaker wants to fence it` });
   }

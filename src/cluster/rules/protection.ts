@@ -2,7 +2,7 @@
 
 import type { Problem } from '../../ocf/result.ts';
 import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
-import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
+import { isInMaintenance, rehearsalTag, shutdownTag } from '../../state/maintenance-tags.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** With this cluster tag, the maintenance daemon repairs nothing. `gnt-ha repair` still does. */
@@ -14,7 +14,8 @@ export function listLoweredProtection(
   daemon: 'on' | 'off',
 ): readonly Problem[] {
   const ofNodes = (ganeti?.nodes ?? []).flatMap(({ name: node, tags = [] }): Problem | [] => {
-    const remedy = `To end it: gnt-ha maintenance ${node} off`;
+    const ending = tags.includes(shutdownTag) ? 'That ends when it has booted again. If not' : 'To end it';
+    const remedy = `${ending}: gnt-ha maintenance ${node} off`;
     if (tags.includes(rehearsalTag))
       return {
         code: 'GNH336',

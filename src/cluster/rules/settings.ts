@@ -71,6 +71,8 @@ const FENCE_AFTER = 'ocf:node-offline:fence-after-minutes:';
 
 const RETURN_WAIT = 'ocf:node-offline:return-wait:';
 
+const MIGRATE_ON_SHUTDOWN = 'ocf:node-offline:migrate-on-shutdown-minutes:';
+
 const DRAIN_ON_LEAVE = 'ocf:node-offline:drain-on-leave';
 
 const POWERCYCLE = 'ocf:node-offline:use-powercycle';
@@ -99,6 +101,18 @@ export function returnWaitMs(tags: readonly string[]): number {
   return 1000 * (readNumberTags(tags, RETURN_WAIT_SECONDS).value ?? DEFAULT_RETURN_WAIT_SECONDS);
 }
 
+/** systemd cuts a shutdown short after 30 minutes (`JobTimeoutSec` of reboot.target). */
+const SHUTDOWN_MINUTES: NumberSetting = {
+  ...secondsSetting(MIGRATE_ON_SHUTDOWN, 1, 25),
+  whyInvalid: () => '; it needs 1 to 25 minutes',
+};
+
+/** How long a node that goes down waits for its instances to migrate. Undefined if they stay on it. */
+export function shutdownMigrationMs(tags: readonly string[]): number | undefined {
+  const { value } = readNumberTags(tags, SHUTDOWN_MINUTES);
+  return value === undefined ? undefined : value * 60_000;
+}
+
 function secondsSetting(prefix: string, min: number, max: number): NumberSetting {
   const whyInvalid = () => `; it needs ${min} to ${max} seconds`;
   return { prefix, form: /^\d{1,5}$/, min, max, safer: 'longer', whyInvalid };
@@ -123,6 +137,7 @@ export function settingsFromTags(tags: readonly string[], nodeCount: number): Ta
   const fenceAfter = readNumberTags(tags.toSorted(), FENCE_AFTER_MINUTES);
   warnings.push(
     ...readNumberTags(tags.toSorted(), RETURN_WAIT_SECONDS).warnings,
+    ...readNumberTags(tags.toSorted(), SHUTDOWN_MINUTES).warnings,
     ...fenceAfter.warnings,
     ...readmitAfter.warnings,
     ...cooldown.warnings,
@@ -246,6 +261,7 @@ function isUnknownTag(tag: string): boolean {
       READMIT_AFTER,
       FENCE_AFTER,
       RETURN_WAIT,
+      MIGRATE_ON_SHUTDOWN,
     ].some((prefix) => tag.startsWith(prefix)) || [POWERCYCLE, POWEROFF, DRAIN_ON_LEAVE].includes(tag);
   return OWN_PREFIXES.some((prefix) => tag.startsWith(prefix)) && !isKnown;
 }

@@ -13,6 +13,7 @@ import {
   isInMaintenance,
   maintenanceTag,
   rehearsalTag,
+  shutdownTag,
   wasDrainedTag,
   wasStandbyTag,
 } from '../../state/maintenance-tags.ts';
@@ -66,6 +67,8 @@ export interface MaintenanceFacts {
   readonly mayStop: boolean;
   /** The node will be fenced, not shut down. So a remote node stays connected. */
   readonly isRehearsal?: boolean;
+  /** The node goes down whatever is decided here, and has put itself into standby until then. */
+  readonly isShutdown?: boolean;
 }
 
 /** Whether it has disks on the node, or comes back to it after the maintenance. */
@@ -120,22 +123,25 @@ export type MaintenanceStep =
 
 /** Decides the next step until the node may be switched off. Every step can be interrupted and decided again. */
 export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
-  const { node, busy, isNeeded } = facts;
+  const { node, busy, isNeeded, isShutdown = false } = facts;
   const { name, isMaster, drained, standby, tags, problem } = node;
   if (node.offline) return { kind: 'refuse', text: `${name} is offline in Ganeti, so it has no maintenance` };
   if (problem !== undefined) return { kind: 'refuse', text: problem };
-  if (isNeeded) return { kind: 'refuse', text: `without ${name} the cluster has no quorum` };
+  if (isNeeded && !isShutdown) return { kind: 'refuse', text: `without ${name} the cluster has no quorum` };
   if (isMaster && !facts.hasSuccessor)
     return { kind: 'refuse', text: 'no other node could take the master role' };
   if (busy !== undefined) return { kind: 'wait', text: busy };
   // Ganeti drains no master. So the role moves first.
-  if (!isInMaintenance(tags) || (!drained && !isMaster)) return planMark(node);
-  if (isMaster && standby) return { kind: 'wait', text: `another node becomes master instead of ${name}` };
+  if (!isInMaintenance(tags) || (!drained && !isMaster)) return planMark(node, isShutdown);
+  if (isMaster && (standby || isShutdown))
+    return { kind: 'wait', text: `another node becomes master instead of ${name}` };
   if (isMaster) return { kind: 'standby', text: 'it goes to standby, and the master role moves' };
   const { moves, left } = planMoves(facts);
   if (moves.length > 0) return { kind: 'move', moves };
   const unsettled = findUnsettledDeparture(facts);
   if (unsettled !== undefined) return unsettled;
+  // Nobody would end a lasting standby, or connect to the node again.
+  if (isShutdown) return { kind: 'done', left };
   if (!standby) return { kind: 'standby', text: 'it goes to standby' };
   // Pacemaker 2.1.5 fences a connected remote node that shuts down. But a node with instances must stay watched.
   if (node.connection === 'open' && left.length === 0 && facts.isRehearsal !== true)
@@ -144,8 +150,12 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   return { kind: 'done', left };
 }
 
-function planMark({ isMaster, drained, standby, tags }: MaintainedNode): MaintenanceStep {
-  const before = [...(drained ? [wasDrainedTag] : []), ...(standby ? [wasStandbyTag] : [])];
+function planMark(
+  { isMaster, drained, standby, tags }: MaintainedNode,
+  isShutdown: boolean,
+): MaintenanceStep {
+  const origin = isShutdown ? [shutdownTag] : standby ? [wasStandbyTag] : [];
+  const before = [...(drained ? [wasDrainedTag] : []), ...origin];
   const drain = !isMaster && !drained;
   const text = drain ? 'it is drained' : 'its maintenance begins';
   return { kind: 'mark', drain, before: isInMaintenance(tags) ? [] : before, text };

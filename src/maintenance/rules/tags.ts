@@ -1,7 +1,13 @@
 // The tags in which a maintenance records what it has done, on the node and on its instances.
 
 import { MAX_TAG_LENGTH } from '../../ganeti/names.ts';
-import { maintenanceTag, PREFIX, wasDrainedTag, wasStandbyTag } from '../../state/maintenance-tags.ts';
+import {
+  maintenanceTag,
+  PREFIX,
+  shutdownTag,
+  wasDrainedTag,
+  wasStandbyTag,
+} from '../../state/maintenance-tags.ts';
 
 /**
  * Tags of a rolling maintenance. `rolling`: it works on this node. The value is the ID of the command.
@@ -15,7 +21,7 @@ export function rollingTag(kind: 'rolling' | 'boot', value: string): string {
 export function findNodeTags(tags: readonly string[]): readonly string[] {
   return tags.filter(
     (tag) =>
-      [maintenanceTag, wasDrainedTag, wasStandbyTag].includes(tag) ||
+      [maintenanceTag, shutdownTag, wasDrainedTag, wasStandbyTag].includes(tag) ||
       [rollingTag('rolling', ''), rollingTag('boot', ''), movedTag(''), stoppedTag('')].some((prefix) =>
         tag.startsWith(prefix),
       ),

@@ -29,7 +29,7 @@ import {
 export type OnlineNodes = ReadonlyMap<string, readonly string[]>;
 
 export function groupOnlineNodes(nodes: RepairFacts['nodes']): OnlineNodes {
-  const online = [...nodes.values()].filter(({ state }) => state === 'online');
+  const online = [...nodes.values()].filter(({ state, isGoingDown }) => state === 'online' && !isGoingDown);
   const groups = Map.groupBy(online, ({ group }) => group);
   return new Map([...groups].map(([group, members]) => [group, members.map(({ name }) => name).sort()]));
 }
@@ -104,7 +104,7 @@ function findEscape(
     const step = storage === 'shared' ? 'failover' : 'move';
     return hasOtherNode ? { kind: 'possible', step } : impossible('its group has no other online node');
   }
-  if (secondary?.state !== 'online' || secondary.isOff === true)
+  if (secondary?.state !== 'online' || secondary.isOff === true || secondary.isGoingDown)
     return impossible('its secondary node is not online');
   // A failed start deactivates the disks. Then Ganeti fails over to an old copy without a word.
   const isCurrent = readBehindSince(tags) === undefined && (mirror === 'none' || mirror === 'in-sync');
@@ -118,6 +118,12 @@ function findEscape(
 function findNodeOff(diagnosis: Diagnosis, { primary, secondary }: InstanceNodes): Diagnosis | undefined {
   if (diagnosis.kind !== 'broken') return undefined;
   const isToSecondary = diagnosis.step === 'migrate' || diagnosis.step === 'failover';
+  if (isToSecondary && secondary?.isGoingDown)
+    return {
+      kind: 'blocked',
+      rule: 'node-off',
+      because: `it is not moved, because ${secondary.name} goes down`,
+    };
   const off = [primary, isToSecondary ? secondary : undefined].find((node) => node?.isOff === true);
   if (off === undefined) return undefined;
   return {

@@ -1,10 +1,11 @@
 // The state of a node for repairs, from Ganeti's flags, Pacemaker and its answer on the network.
 
 import { adviseProof, isDead } from '../../cluster/rules/dead.ts';
+import { isGoingDown } from '../../cluster/rules/members.ts';
 import { isUnproven, type ObservedNodeState, type StateRule } from '../../cluster/rules/node-state.ts';
 import type { NetworkAnswer } from '../../cluster/rules/snapshot.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
-import { isInMaintenance } from '../../state/maintenance-tags.ts';
+import { isInMaintenance, shutdownTag } from '../../state/maintenance-tags.ts';
 import type { RepairNode, RepairNodeState } from '../facts.ts';
 
 /**
@@ -45,7 +46,11 @@ export function toRepairNode(node: ConfiguredNode, evidence: LivenessEvidence): 
   const { name, group, tags } = node;
   const isFenced = life === 'down' && !node.offline;
   const isRetired = isSilent === true && evidence.state !== undefined && !isUnproven(evidence.state);
-  const flags = { ...(isFenced && { isFenced }), ...(isRetired && { isRetired }) };
+  const flags = {
+    ...(isFenced && { isFenced }),
+    ...(isRetired && { isRetired }),
+    ...(isGoingDown(evidence.state) && { isGoingDown: true as const }),
+  };
   return { name, group, state: deriveNodeState(node, life), because, tags, ...flags };
 }
 
@@ -63,17 +68,20 @@ export function isNodeQueryNeeded(
 
 /** A member that has not begun to shut down. */
 export function isStaying(state: ObservedNodeState | undefined): boolean {
-  return state?.state === 'member' && !state.reasons.some(({ rule }) => rule === 'shutting-down');
+  if (state?.state !== 'member' || isGoingDown(state)) return false;
+  return !state.reasons.some(({ rule }) => rule === 'shutting-down');
 }
 
 /** Returns why an instance that is down must not be started on this node now. Undefined if it may. */
 export function findStartObstacle(
-  { name, tags }: ConfiguredNode,
+  { name, tags, drained }: ConfiguredNode,
   isMember: boolean,
   isWatcherPaused: boolean,
 ): RepairNode['noStart'] {
   if (isWatcherPaused) return { kind: 'watcher-paused', because: 'ganeti-watcher is paused' };
-  if (isInMaintenance(tags)) return { kind: 'maintenance', because: `${name} is in maintenance` };
+  // After a plain reboot its own guests must not wait until all others have migrated back.
+  const isBack = tags.includes(shutdownTag) && !drained;
+  if (isInMaintenance(tags) && !isBack) return { kind: 'maintenance', because: `${name} is in maintenance` };
   // A node that shuts down leaves Pacemaker first, and then stops its guests.
   return isMember ? undefined : { kind: 'not-member', because: `${name} is not a member of the cluster` };
 }

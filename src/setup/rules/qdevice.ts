@@ -72,13 +72,16 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
   };
 }
 
-/** Without systemd the daemon fails if it starts right after Corosync, and nothing makes its folder. */
+/**
+ * systemd stops it with Corosync. Without `add-wants` it would not start again with it. Without systemd the daemon
+ * fails if it starts right after Corosync, and nothing makes its folder.
+ */
 export function startQdevice(
   { hasSystemd }: SetupFacts,
   nodes: readonly SetupNode[],
 ): readonly MembershipStep[] {
   const start = hasSystemd
-    ? 'systemctl enable --now corosync-qdevice'
+    ? 'systemctl enable --now corosync-qdevice && systemctl add-wants corosync corosync-qdevice'
     : 'sleep 2; mkdir -p /run/corosync-qdevice; update-rc.d corosync-qdevice enable; service corosync-qdevice start';
   return runOn('start the client of the quorum device', nodes, start);
 }

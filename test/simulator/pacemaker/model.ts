@@ -391,7 +391,10 @@ export function flagsOf(status: NodeStatus, configuration: Configuration): NodeF
     pending: hasStoppedCleanly || (inCcm && crmd && join !== 'member'),
     unclean: isUnclean,
     // Pacemaker 2.1.5 also shows standby for a node on which Pacemaker is stopped (pacemaker-stopped.xml).
-    standby: hasStoppedCleanly || isAttributeOn(configuration, status.member.name, 'standby'),
+    standby:
+      hasStoppedCleanly ||
+      isAttributeOn(configuration, status.member.name, 'standby') ||
+      status.member.attributes.get('standby') === 'on',
     maintenance: isAttributeOn(configuration, status.member.name, 'maintenance'),
     shutdown: status.shutdown,
     expectedUp: expected === 'member' && !status.member.isRemote,

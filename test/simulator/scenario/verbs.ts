@@ -1,6 +1,7 @@
 // The commands of a scenario. Those for faults and for instances are in faults.ts and instance-verbs.ts.
 
 import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
+import { prepareShutdown } from '../../../src/maintenance/shutdown.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { DIAGNOSE_DIR } from '../ganeti/ports.ts';
 import { DATA_DIR } from '../ganeti/state.ts';
@@ -87,6 +88,22 @@ const hostVerbs: Verbs = {
 const pacemakerVerbs: Verbs = {
   shutdown: forEachHost('HOST…', 'the host shuts down cleanly', ({ pacemaker }, { name }) =>
     pacemaker.shutdownHost(name),
+  ),
+  'systemctl-poweroff': forEachHost(
+    'HOST…',
+    'as under systemd: ganeti-shutdown.service is stopped, then Ganeti and Pacemaker stop side by side',
+    ({ world, ganeti, pacemaker }, host) => {
+      world.start(host, {
+        vars: {},
+        timeoutMs: 27 * 60_000,
+        run: async (env) => {
+          await prepareShutdown({ ...env, log: (_, text) => world.log(host, `ganeti-shutdown: ${text}`) });
+          for (const daemon of ['luxid', 'rapi', 'wconfd', 'confd', 'noded'] as const)
+            ganeti.stopDaemon(host.name, daemon);
+          pacemaker.shutdownHost(host.name);
+        },
+      });
+    },
   ),
   'stop-cluster': forEachHost(
     'HOST…',

@@ -1,0 +1,58 @@
+// Waits for a node that still boots.
+
+import type { CommandIo, Env } from '../env/env.ts';
+import type { Ssconf } from '../ganeti/ssconf.ts';
+import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
+
+/** Ganeti's init script alone may take five minutes on an old master. */
+const MAX_BOOT_MS = 10 * 60_000;
+
+/** Before sshd has started, and until Pacemaker has joined, systemd cannot say that the node boots. */
+const MARGIN_MS = 30_000;
+
+const POLL_MS = 2_000;
+
+const SSH_TIMEOUT_MS = 15_000;
+
+/** `joining`: Corosync runs there, and Pacemaker has not finished joining. */
+export type Readiness = 'ready' | 'joining' | 'not-ready';
+
+/**
+ * Returns when `check` finds the node ready, or when nothing says any more that it boots. So a node that has been up
+ * for long is not waited for, and one that is off only for half a minute. Prints that it waits.
+ */
+export async function awaitBoot(
+  { env, io }: { readonly env: Env; readonly io: Pick<CommandIo, 'print'> },
+  ssconf: Pick<Ssconf, 'sshPorts'>,
+  node: string,
+  check: () => Promise<Readiness>,
+): Promise<void> {
+  const { clock } = env;
+  const endMs = clock.monotonic() + MAX_BOOT_MS;
+  let untilMs: number | undefined;
+  let told = '';
+  for (let readiness = await check(); readiness !== 'ready'; readiness = await check()) {
+    const system = await askSystem(env, ssconf, node);
+    if (system === 'starting') untilMs = clock.monotonic() + MARGIN_MS;
+    else if (system === 'silent' || readiness === 'joining') untilMs ??= clock.monotonic() + MARGIN_MS;
+    if (untilMs === undefined || clock.monotonic() >= Math.min(untilMs, endMs)) return;
+    const text = system === 'silent' ? 'does not answer, and may still boot' : 'still boots';
+    if (text !== told) io.print(`waiting: ${node} ${text}\n`);
+    told = text;
+    await clock.sleep(POLL_MS);
+  }
+}
+
+async function askSystem(
+  env: Env,
+  ssconf: Pick<Ssconf, 'sshPorts'>,
+  node: string,
+): Promise<'starting' | 'silent' | 'other'> {
+  const words = ['systemctl', 'is-system-running'];
+  const outcome = await runOnNode(env, ssconf, { node, words, timeoutMs: SSH_TIMEOUT_MS });
+  if (outcome.kind === 'timed-out' || (outcome.kind === 'exited' && outcome.code === SSH_FAILED))
+    return 'silent';
+  return outcome.kind === 'exited' && /^(initializing|starting)$/m.test(outcome.stdout)
+    ? 'starting'
+    : 'other';
+}

@@ -1,0 +1,158 @@
+// The maintenance daemon's part of a plain `reboot`: a maintenance of the node that begins and ends by itself.
+
+import { observeForCommand } from '../cluster/observe.ts';
+import { isHealthy } from '../cluster/rules/members.ts';
+import { pauseReason } from '../cluster/rules/overrides.ts';
+import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
+import { readOverrides } from '../cluster/stored-overrides.ts';
+import type { Attempt } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { stackOf } from '../env/format.ts';
+import { MAINTENANCE_LOCK } from '../env/paths.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import { queryNodes } from '../ganeti/queries.ts';
+import { readClusterTags, readNodeList } from '../ganeti/ssconf.ts';
+import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOf } from '../pacemaker/attributes.ts';
+import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
+import { withLock } from '../state/lock.ts';
+import { isInMaintenance, shutdownTag } from '../state/maintenance-tags.ts';
+import { maintainOnce, type StepSession } from './maintain.ts';
+import { type Duty, listDuties, type ShutdownNode } from './rules/shutdown.ts';
+import { withMaster } from './steps.ts';
+
+/** No file changes when a node sets an attribute, so Pacemaker has to be asked. */
+const INTERVAL_MS = 5_000;
+
+const TIMEOUT_MS = 10_000;
+
+/** After a return that has failed. The node may still be mounting its storage, or a person may be mending it. */
+const RETRY_MS = 5 * 60_000;
+
+/** A maintenance that is under way. It can be lost: all lasting state is in Ganeti and Pacemaker. */
+interface Work {
+  readonly kind: Duty['kind'];
+  readonly settled: Map<string, Attempt>;
+  waitsFor: string;
+}
+
+interface SeenNode extends ShutdownNode {
+  readonly seen: PacemakerNode | undefined;
+}
+
+export class ShutdownWatch {
+  readonly #env: Env;
+  readonly #session: StepSession;
+  /** Key of both: the name of the node. */
+  readonly #work = new Map<string, Work>();
+  readonly #retryMs = new Map<string, number>();
+  #dueMs = 0;
+  /** Whether a node may have the tag of a shutdown. Undefined before the first look. */
+  #hasTagged: boolean | undefined;
+
+  constructor(env: Env) {
+    this.#env = env;
+    const print = (text: string): void => env.log('info', text.trimEnd());
+    const warn = (text: string): void => env.log('warning', text.trimEnd());
+    this.#session = { env, operator: 'its shutdown', isShutdown: true, options: {}, io: { print, warn } };
+  }
+
+  /** Does not wait. `nodes`: by the last pass. So a node also returns if the cluster tag was removed meanwhile. */
+  lookIfDue(nodes: readonly { readonly tags?: readonly string[] }[]): void {
+    const { clock, files, log } = this.#env;
+    if (clock.monotonic() < this.#dueMs) return;
+    if (nodes.some(({ tags }) => tags?.includes(shutdownTag))) this.#hasTagged = true;
+    const isWanted = shutdownMigrationMs(readClusterTags(files)) !== undefined;
+    if (!isWanted && this.#hasTagged !== true) return;
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    void this.#look(isWanted)
+      .catch((error: unknown) => log('error', `GNH011 a shutdown was not followed: ${stackOf(error)}`))
+      .finally(() => {
+        this.#dueMs = clock.monotonic() + (this.#work.size > 0 ? 0 : INTERVAL_MS);
+      });
+  }
+
+  async #look(isWanted: boolean): Promise<void> {
+    const env = this.#env;
+    const nodes = await this.#observe();
+    if (nodes === undefined) return;
+    const isPaused = pauseReason(await readOverrides(env), env.clock.now()) !== undefined;
+    const duties = listDuties(nodes, isPaused).filter(({ node, kind }) =>
+      kind === 'off' ? env.clock.monotonic() >= (this.#retryMs.get(node) ?? 0) : isWanted,
+    );
+    for (const [name, work] of this.#work)
+      if (!duties.some(({ node, kind }) => node === name && kind === work.kind)) this.#work.delete(name);
+    const isReturning = duties.some(({ kind }) => kind === 'off');
+    for (const duty of duties) {
+      const ending = duty.kind === 'release' ? 'done' : await this.#takeStep(duty);
+      if (ending === undefined) continue;
+      this.#work.delete(duty.node);
+      if (duty.kind === 'off')
+        this.#retryMs.set(duty.node, ending === 'done' ? 0 : env.clock.monotonic() + RETRY_MS);
+      // An instance may have found no place only because its other node is just coming back.
+      else if (ending === 'done' || !isReturning)
+        await this.#release(nodes.find(({ name }) => name === duty.node));
+    }
+  }
+
+  /** Undefined if Pacemaker or luxid does not answer, or there is no quorum. */
+  async #observe(): Promise<readonly SeenNode[] | undefined> {
+    const env = this.#env;
+    if (this.#hasTagged === false) {
+      const answer = await queryClusterState(env, TIMEOUT_MS);
+      if (answer.kind !== 'ok') return undefined;
+      if (!answer.state.nodes.some(isWaiting)) return [];
+    }
+    const { answer, names, states } = await observeForCommand(env, readNodeList(env.files));
+    const configured = await withMaster(this.#session, queryNodes);
+    if (answer.kind !== 'ok' || !answer.state.quorum || configured.kind !== 'ok') return undefined;
+    const nodes = configured.value.map(({ name, tags = [] }): SeenNode => {
+      const seen = answer.state.nodes.find((node) => node.name === pacemakerNameOf(names, name));
+      const state = states.find(({ node }) => node === name);
+      return {
+        name,
+        seen,
+        isWaiting: seen !== undefined && isWaiting(seen),
+        isHealthy: state !== undefined && isHealthy(state),
+        maintainedBy: tags.includes(shutdownTag) ? 'shutdown' : isInMaintenance(tags) ? 'person' : undefined,
+      };
+    });
+    this.#hasTagged = nodes.some((node) => node.maintainedBy === 'shutdown' || node.isWaiting);
+    return nodes;
+  }
+
+  /** Undefined if the maintenance goes on. */
+  async #takeStep({ node, kind }: Duty): Promise<'done' | 'failed' | undefined> {
+    const env = this.#env;
+    const work = this.#work.get(node) ?? { kind, settled: new Map(), waitsFor: '' };
+    this.#work.set(node, work);
+    const order = {
+      typed: node,
+      wanted: kind === 'on' ? 'on' : 'off',
+      run: undefined,
+      settled: work.settled,
+    } as const;
+    const step = () => maintainOnce(this.#session, order);
+    const progress = (await withLock(env, MAINTENANCE_LOCK, 0, step, true)) ?? {
+      wait: 'another gnt-ha maintenance runs on this host',
+    };
+    if ('end' in progress) return progress.end === 'not-master' ? undefined : progress.end;
+    if (progress.wait !== '' && progress.wait !== work.waitsFor)
+      env.log('info', `${node} waits: ${progress.wait}`);
+    work.waitsFor = progress.wait;
+    if (progress.wait !== '') await env.clock.sleep(INTERVAL_MS);
+    return undefined;
+  }
+
+  async #release(node: SeenNode | undefined): Promise<void> {
+    const id = node?.seen?.attributes[GOING_DOWN_ATTRIBUTE];
+    if (node?.seen === undefined || id === undefined) return;
+    const told = await setAttributeOf(this.#env, node.seen.name, MAY_GO_ATTRIBUTE, id, TIMEOUT_MS);
+    if (told.kind === 'failed') this.#env.log('warning', `${node.name} goes on waiting: ${told.message}`);
+    else this.#env.log('info', `${node.name} may go down now`);
+  }
+}
+
+function isWaiting({ attributes }: PacemakerNode): boolean {
+  const id = attributes[GOING_DOWN_ATTRIBUTE];
+  return id !== undefined && attributes[MAY_GO_ATTRIBUTE] !== id;
+}

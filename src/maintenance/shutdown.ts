@@ -1,0 +1,121 @@
+// What a node does between `reboot` or `poweroff` and the stop of Ganeti and Pacemaker: `ganeti-shutdown.service`.
+
+import { observeForCommand } from '../cluster/observe.ts';
+import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
+import { successorsOf } from '../cluster/rules/successors.ts';
+import { findOwnName } from '../cluster/self.ts';
+import type { Attempt } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { GOING_DOWN_FILE } from '../env/paths.ts';
+import { pacemakerNameOf } from '../ganeti/names.ts';
+import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setNodeAttribute } from '../pacemaker/attributes.ts';
+import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
+import { type DepartureFacts, decideDeparture } from './rules/shutdown.ts';
+
+/** The promotable form waits some minutes for running jobs. */
+const MAX_ROLE_WAIT_MS = 5 * 60_000;
+
+const POLL_MS = 1_000;
+
+const TIMEOUT_MS = 10_000;
+
+/** One answer of Pacemaker may be missing, for example while it elects a coordinator. */
+const STANDSTILL_MS = 10_000;
+
+interface Departure {
+  readonly env: Env;
+  readonly ssconf: Ssconf;
+  /** Ganeti's name of this node. */
+  readonly me: string;
+  /** Tells this shutdown from an earlier one, whose answer may have come too late. */
+  readonly id: string;
+  readonly migrationMs: number | undefined;
+}
+
+/**
+ * Takes this node out of service, and returns when it may go down. Never fails, and never waits beyond its limits:
+ * the administrator wants the node down.
+ */
+export async function prepareShutdown(env: Env): Promise<void> {
+  const read = readSsconf(env.files);
+  if (read.kind !== 'ok') return;
+  const { ssconf } = read;
+  const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
+  if (me.kind !== 'known') return env.log('warning', me.text);
+  env.files.write(GOING_DOWN_FILE, `${me.name}\n`);
+  if ((await queryPlacement(env, TIMEOUT_MS))?.instances[0] === undefined)
+    return env.log('info', 'this node goes down: Pacemaker reports no agent of ganeti-ha');
+  const id = String(env.clock.now());
+  const announced = await announce(env, id);
+  if (announced.kind === 'failed') return env.log('warning', `this node goes down: ${announced.message}`);
+  await awaitDeparture({
+    env,
+    ssconf,
+    me: me.name,
+    id,
+    migrationMs: shutdownMigrationMs(ssconf.clusterTags),
+  });
+}
+
+/** Pacemaker forgets both attributes when the node leaves. Standby comes first, so that no maintenance sets a lasting one. */
+async function announce(env: Env, id: string): Promise<Attempt> {
+  const standby = await setNodeAttribute(env, 'standby', 'on', TIMEOUT_MS);
+  return standby.kind === 'failed'
+    ? standby
+    : await setNodeAttribute(env, GOING_DOWN_ATTRIBUTE, id, TIMEOUT_MS);
+}
+
+async function awaitDeparture(departure: Departure): Promise<void> {
+  const { clock, log } = departure.env;
+  const beganMs = clock.monotonic();
+  let movingMs = beganMs;
+  let told = '';
+  for (;;) {
+    const facts = await observeDeparture(departure);
+    const isOverdue = clock.monotonic() - beganMs >= (departure.migrationMs ?? 0);
+    const isGivenUp = facts.migration === 'open' && isOverdue;
+    const { kind, text } = decideDeparture(isGivenUp ? { ...facts, migration: 'ended' } : facts);
+    if (facts.standstill === undefined) movingMs = clock.monotonic();
+    const isSure = facts.standstill === undefined || clock.monotonic() - movingMs >= STANDSTILL_MS;
+    if (kind === 'go' && isSure)
+      return isGivenUp
+        ? log(
+            'warning',
+            'this node goes down with the instances that it still has: their time to migrate is over',
+          )
+        : log('info', `this node goes down: ${text}`);
+    if (isOverdue && clock.monotonic() - beganMs >= MAX_ROLE_WAIT_MS)
+      return log('warning', `this node goes down, and no longer waits until ${text}`);
+    if (kind === 'wait' && text !== told) log('info', `the shutdown waits until ${text}`);
+    told = text;
+    await clock.sleep(POLL_MS);
+  }
+}
+
+async function observeDeparture({ env, ssconf, me, id, migrationMs }: Departure): Promise<DepartureFacts> {
+  const cluster = await observeForCommand(env, ssconf.nodeList);
+  const placement = await queryPlacement(env, TIMEOUT_MS);
+  const name = pacemakerNameOf(cluster.names, me) ?? '';
+  const state = cluster.answer.kind === 'ok' ? cluster.answer.state : undefined;
+  const attributes = state?.nodes.find((node) => node.name === name)?.attributes;
+  const migration =
+    migrationMs === undefined ? 'not-wanted' : attributes?.[MAY_GO_ATTRIBUTE] === id ? 'ended' : 'open';
+  if (state === undefined || placement === undefined)
+    return { standstill: 'Pacemaker does not answer', hasAgents: false, master: 'none', migration };
+  // Ganeti's master may be another node that goes down, or one whose failover has not ended.
+  const successors = successorsOf({ ...ssconf, masterNode: me }, cluster, placement);
+  const master = readMasterNode(env.files);
+  const isElsewhere =
+    master.kind === 'ok' &&
+    master.name !== me &&
+    findPacemakerMasters(placement).some((node) => node !== name);
+  return {
+    standstill: state.quorum ? undefined : 'this partition has no quorum',
+    hasAgents: placement.instances.some(
+      ({ nodes, unmanaged, blocked }) => nodes.includes(name) && !unmanaged && !blocked,
+    ),
+    master: isElsewhere ? 'elsewhere' : successors?.able[0] === undefined ? 'none' : 'moving',
+    migration,
+  };
+}

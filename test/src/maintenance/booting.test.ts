@@ -1,0 +1,51 @@
+// Tests how long `gnt-ha readmit` waits for a node, by what systemd there says.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Env } from '../../../src/env/env.ts';
+import { awaitBoot, type Readiness } from '../../../src/maintenance/booting.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
+
+const { env: realEnv } = scopedMachine();
+
+/** `system`: the answer of `systemctl is-system-running`, or undefined if ssh fails. Both get the time in seconds. */
+async function wait(system: (at: number) => string | undefined, readiness: (at: number) => Readiness) {
+  let seconds = 0;
+  const printed: string[] = [];
+  const sleep = async (ms: number): Promise<void> => {
+    seconds += ms / 1_000;
+  };
+  const env: Env = {
+    ...realEnv,
+    clock: { ...realEnv.clock, monotonic: () => seconds * 1_000, sleep },
+    run: async () => {
+      const answer = system(seconds);
+      const code = answer === undefined ? 255 : 1;
+      return { kind: 'exited', code, stdout: `${answer ?? ''}\n`, stderr: '', durationMs: 0 };
+    },
+  };
+  const io = { print: (text: string) => printed.push(text) };
+  await awaitBoot({ env, io }, { sshPorts: new Map() }, 'h3', async () => readiness(seconds));
+  return { seconds, printed };
+}
+
+const never = (): Readiness => 'not-ready';
+
+test('a node is waited for from before its sshd starts until its daemons answer after the boot', async () => {
+  const system = (at: number) => (at < 20 ? undefined : at < 100 ? 'starting' : 'running');
+  assert.deepEqual(await wait(system, (at) => (at < 110 ? 'not-ready' : 'ready')), {
+    seconds: 110,
+    printed: ['waiting: h3 does not answer, and may still boot\n', 'waiting: h3 still boots\n'],
+  });
+});
+
+test('a node that has ended its boot is waited for only while Pacemaker joins', async () => {
+  assert.deepEqual(await wait(() => 'degraded', never), { seconds: 0, printed: [] });
+  const joining = (at: number): Readiness => (at < 6 ? 'joining' : 'ready');
+  assert.equal((await wait(() => 'running', joining)).seconds, 6);
+});
+
+test('the wait for a node that is off ends after half a minute, and for an endless boot after ten', async () => {
+  assert.equal((await wait(() => undefined, never)).seconds, 30);
+  assert.equal((await wait(() => 'starting', never)).seconds, 600);
+});
