@@ -1,6 +1,11 @@
 // Waits for a node that still boots.
 
+import { observeForCommand } from '../cluster/observe.ts';
+import { isFullMember } from '../cluster/rules/members.ts';
+import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import type { CommandIo, Env } from '../env/env.ts';
+import { pingConfd } from '../ganeti/confd.ts';
+import { askClock } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
 
@@ -17,30 +22,56 @@ const SSH_TIMEOUT_MS = 15_000;
 /** `joining`: Corosync runs there, and Pacemaker has not finished joining. */
 export type Readiness = 'ready' | 'joining' | 'not-ready';
 
+/** `doDaemonsAnswer`: its noded and its ConfD. */
+export function toReadiness({ states }: ClusterSnapshot, node: string, doDaemonsAnswer: boolean): Readiness {
+  const state = states.find((known) => known.node === node);
+  if (state?.state !== 'member') return 'not-ready';
+  if (!isFullMember(state)) return 'joining';
+  return doDaemonsAnswer ? 'ready' : 'not-ready';
+}
+
+export async function observeReadiness(env: Env, ssconf: Ssconf, node: string): Promise<Readiness> {
+  const address = ssconf.primaryIps.get(node);
+  if (address === undefined) return 'not-ready';
+  const [cluster, clock, confd] = await Promise.all([
+    observeForCommand(env, ssconf.nodeList),
+    askClock(env, address),
+    pingConfd(env, address),
+  ]);
+  return toReadiness(cluster, node, clock.kind !== 'failed' && confd.kind === 'answered');
+}
+
+interface BootingNode {
+  readonly ssconf: Pick<Ssconf, 'sshPorts'>;
+  readonly node: string;
+  /** What the caller has just seen. */
+  readonly first: Readiness;
+}
+
 /**
  * Returns when `check` finds the node ready, or when nothing says any more that it boots. So a node that has been up
- * for long is not waited for, and one that is off only for half a minute. Prints that it waits.
+ * for long is not waited for, and one that is off only for half a minute. Prints that it waits, and returns whether it did.
  */
 export async function awaitBoot(
   { env, io }: { readonly env: Env; readonly io: Pick<CommandIo, 'print'> },
-  ssconf: Pick<Ssconf, 'sshPorts'>,
-  node: string,
+  { ssconf, node, first }: BootingNode,
   check: () => Promise<Readiness>,
-): Promise<void> {
+): Promise<boolean> {
   const { clock } = env;
   const endMs = clock.monotonic() + MAX_BOOT_MS;
   let untilMs: number | undefined;
   let told = '';
-  for (let readiness = await check(); readiness !== 'ready'; readiness = await check()) {
+  for (let readiness = first; readiness !== 'ready'; readiness = await check()) {
     const system = await askSystem(env, ssconf, node);
     if (system === 'starting') untilMs = clock.monotonic() + MARGIN_MS;
     else if (system === 'silent' || readiness === 'joining') untilMs ??= clock.monotonic() + MARGIN_MS;
-    if (untilMs === undefined || clock.monotonic() >= Math.min(untilMs, endMs)) return;
+    if (untilMs === undefined || clock.monotonic() >= Math.min(untilMs, endMs)) break;
     const text = system === 'silent' ? 'does not answer, and may still boot' : 'still boots';
     if (text !== told) io.print(`waiting: ${node} ${text}\n`);
     told = text;
     await clock.sleep(POLL_MS);
   }
+  return told !== '';
 }
 
 async function askSystem(

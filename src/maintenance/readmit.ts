@@ -2,21 +2,16 @@
 
 import { forgetUnchanged } from '../cluster/changes.ts';
 import { checkNode } from '../cluster/luxid.ts';
-import { observeForCommand } from '../cluster/observe.ts';
 import { askMasterOf } from '../cluster/peers.ts';
-import { isFullMember } from '../cluster/rules/members.ts';
 import type { Snapshot } from '../cluster/rules/snapshot.ts';
-import { locateMaster } from '../cluster/self.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { operatorName } from '../env/process.ts';
-import { pingConfd } from '../ganeti/confd.ts';
 import { findLeftoverVolumes } from '../ganeti/config.ts';
 import { waitForJobs } from '../ganeti/job-wait.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, luxiOptions, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
-import { askClock } from '../ganeti/noded.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { inspect } from '../health/inspect.ts';
@@ -24,7 +19,7 @@ import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withLock, withPassLock } from '../state/lock.ts';
-import { awaitBoot } from './booting.ts';
+import { awaitBoot, observeReadiness, type Readiness, toReadiness } from './booting.ts';
 import { bringBack } from './bring-back.ts';
 
 export interface ReadmitOptions {
@@ -51,7 +46,29 @@ const JOB_TIMEOUT_MS = 180_000;
  * the options ask for is done. After a dry run: whether it would be.
  */
 export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
-  if (!options.dryRun) await awaitNode(env, options, io);
+  const first = await tryReadmit(env, { ...options, mayWait: !options.dryRun }, io);
+  return first === 'waited' ? (await tryReadmit(env, { ...options, mayWait: false }, io)) === true : first;
+}
+
+interface Try extends ReadmitOptions {
+  readonly mayWait: boolean;
+}
+
+/** `waited`: the node was booting, so all that was observed is old. */
+type Result = boolean | 'waited';
+
+/** The checks would take a node that still boots for a broken one, and give wrong advice. */
+function awaitNode(
+  env: Env,
+  ssconf: Ssconf,
+  node: string,
+  first: Readiness,
+  io: CommandIo,
+): Promise<boolean> {
+  return awaitBoot({ env, io }, { ssconf, node, first }, () => observeReadiness(env, ssconf, node));
+}
+
+async function tryReadmit(env: Env, options: Try, io: CommandIo): Promise<Result> {
   const inspected = await inspect(env);
   if (inspected.kind === 'no-cluster') {
     io.warn(`${inspected.text} Nothing was done.\n`);
@@ -77,8 +94,11 @@ export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo):
   const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false } = options;
   const hasMoreToDo = bringsBack || removesVolumes;
   // The master may have set it online by itself, or an earlier call was interrupted.
-  if ((node.offline || !hasMoreToDo) && !(await setOnline(env, snapshot, node, options, io))) return false;
-  if (!hasMoreToDo) return true;
+  if (node.offline || !hasMoreToDo) {
+    const online = await setOnline(env, snapshot, node, options, io);
+    if (online !== true || !hasMoreToDo) return online;
+  } else if (options.mayWait)
+    await awaitNode(env, ssconf, name, await observeReadiness(env, ssconf, name), io);
   const session = {
     ...options,
     env,
@@ -94,32 +114,13 @@ export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo):
   return isDone === true;
 }
 
-/** The checks would take a node that still boots for a broken one, and give wrong advice. */
-async function awaitNode(env: Env, options: ReadmitOptions, io: CommandIo): Promise<void> {
-  const place = await locateMaster(env);
-  if (place.kind !== 'self') return;
-  const { ssconf } = place;
-  const node = resolveName(options.node, ssconf.nodeList);
-  const address = ssconf.primaryIps.get(node ?? '');
-  if (node === undefined || address === undefined) return;
-  if (!ssconf.offlineNodes.includes(node) && !options.bringBack && !options.removeOldVolumes) return;
-  await awaitBoot({ env, io }, ssconf, node, async () => {
-    const { states } = await observeForCommand(env, ssconf.nodeList);
-    const state = states.find((known) => known.node === node);
-    if (state?.state !== 'member') return 'not-ready';
-    if (!isFullMember(state)) return 'joining';
-    const [clock, confd] = await Promise.all([askClock(env, address), pingConfd(env, address)]);
-    return clock.kind !== 'failed' && confd.kind === 'answered' ? 'ready' : 'not-ready';
-  });
-}
-
 async function setOnline(
   env: Env,
   snapshot: Snapshot,
   node: GanetiNode,
-  options: ReadmitOptions,
+  options: Try,
   io: CommandIo,
-): Promise<boolean> {
+): Promise<Result> {
   const luxi = luxiOptions(REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
   const result = await withLuxi(env, luxi, (call) => checkAndSubmit(env, call, snapshot, node, options, io));
   if (result.kind === 'ok') return result.value;
@@ -132,12 +133,14 @@ async function checkAndSubmit(
   call: LuxiCall,
   snapshot: Snapshot,
   node: GanetiNode,
-  { dryRun, removeOldVolumes }: ReadmitOptions,
+  { dryRun, removeOldVolumes, mayWait }: Try,
   io: CommandIo,
-): Promise<boolean> {
+): Promise<Result> {
   const { ssconf } = snapshot;
   const { name } = node;
   const check = await checkNode(call, env, ssconf, name);
+  const readiness = toReadiness(snapshot.cluster, name, check.daemons.kind === 'answered' && check.confd);
+  if (mayWait && node.offline && (await awaitNode(env, ssconf, name, readiness, io))) return 'waited';
   const objections = findReadmitObjections(name, { ...snapshot, checks: [check] });
   for (const { text, remedy } of objections) io.warn(`${text}. ${remedy}\n`);
   if (objections.length > 0) {

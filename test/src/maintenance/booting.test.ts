@@ -25,7 +25,11 @@ async function wait(system: (at: number) => string | undefined, readiness: (at: 
     },
   };
   const io = { print: (text: string) => printed.push(text) };
-  await awaitBoot({ env, io }, { sshPorts: new Map() }, 'h3', async () => readiness(seconds));
+  await awaitBoot(
+    { env, io },
+    { ssconf: { sshPorts: new Map() }, node: 'h3', first: readiness(0) },
+    async () => readiness(seconds),
+  );
   return { seconds, printed };
 }
 
