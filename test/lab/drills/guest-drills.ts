@@ -78,7 +78,11 @@ export async function withGuests<T>(
 const FAILOVER = ['gnt-instance', 'failover', '-f', '--shutdown-timeout=0'];
 
 /** A guest on DRBD can move only to its secondary node. */
-async function placeMirror(lab: Lab, master: string, wanted: Required<Omit<NewGuest, 'tags'>>): Promise<void> {
+async function placeMirror(
+  lab: Lab,
+  master: string,
+  wanted: Required<Omit<NewGuest, 'tags'>>,
+): Promise<void> {
   const run = (words: readonly string[]) => lab.exec(master, [...words, wanted.name], { timeoutMs: 300_000 });
   const find = async () => (await instances(lab, master)).get(wanted.name);
   const mirrorTo = async (host: string) => {
@@ -106,7 +110,8 @@ export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts
   const created = wanted.filter(({ name }) => !existing.has(name));
   if (created.length > 0) await addGuests(lab, created);
   for (const { name, host, secondary } of wanted) {
-    if (secondary !== undefined && existing.has(name)) await placeMirror(lab, master, { name, host, secondary });
+    if (secondary !== undefined && existing.has(name))
+      await placeMirror(lab, master, { name, host, secondary });
     else if ((existing.get(name)?.host ?? host) !== host)
       await lab.exec(master, [...FAILOVER, '-n', fullName(host), fullName(name)], { timeoutMs: 90_000 });
   }
@@ -163,9 +168,10 @@ export function assertNeverAway(client: GuestClient, name: string): void {
   );
 }
 
-/** Submits a live migration as an administrator would, and does not wait for it. */
-export async function migrateByHand(lab: Lab, master: string, name: string, target: string): Promise<void> {
-  await lab.exec(master, ['gnt-instance', 'migrate', '--submit', '-f', '-n', target, name]);
+/** Submits a live migration as an administrator would, and does not wait for it. DRBD needs no target. */
+export async function migrateByHand(lab: Lab, master: string, name: string, target?: string): Promise<void> {
+  const where = target === undefined ? [] : ['-n', target];
+  await lab.exec(master, ['gnt-instance', 'migrate', '--submit', '-f', ...where, name]);
 }
 
 /** Kills the processes of all running jobs, as the kernel does when memory runs out. */
