@@ -110,12 +110,17 @@ async function observeDeparture({ env, ssconf, me, id, migrationMs }: Departure)
     master.kind === 'ok' &&
     master.name !== me &&
     findPacemakerMasters(placement).some((node) => node !== name);
+  // That node may go down too, but its failover must not lose the votes and leave half a move behind.
+  const isTaken = placement.instances.some(
+    ({ type, role }) => role === 'Promoting' || (type === 'ganeti-master' && role === 'Starting'),
+  );
+  const canMove = isTaken || successors?.able[0] !== undefined;
   return {
     standstill: state.quorum ? undefined : 'this partition has no quorum',
     hasAgents: placement.instances.some(
       ({ nodes, unmanaged, blocked }) => nodes.includes(name) && !unmanaged && !blocked,
     ),
-    master: isElsewhere ? 'elsewhere' : successors?.able[0] === undefined ? 'none' : 'moving',
+    master: isElsewhere ? 'elsewhere' : canMove ? 'moving' : 'none',
     migration,
   };
 }

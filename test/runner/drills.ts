@@ -17,7 +17,7 @@ const LABS = isVagrant ? 1 : 2;
 /** Each takes more than five minutes. They start first, in this order, so that none of them runs alone at the end. */
 const LONG =
   `remote ok-is-proven away bring-back check crashes faulty-node guests hooks incidents layouts left-behind maintenance
-  migrations mirrors prediction repair repair-interrupted shunning side-by-side strangers told watchdog`.split(
+  migrations mirrors prediction reboots upgrades repair repair-interrupted shunning side-by-side strangers told watchdog`.split(
     /\s+/,
   );
 

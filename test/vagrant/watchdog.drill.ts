@@ -2,11 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { SHUNNED_FILE } from '../../src/env/paths.ts';
-import { SHUN_TABLE } from '../../src/shunning/rules.ts';
 import { runCommand } from '../lab/command.ts';
 import { forgetPacemaker, runSetup, waitForResources } from '../lab/configure.ts';
-import { bootAndWait } from '../lab/drills/drill-lab.ts';
 import { findMachine } from '../lab/holder/machines.ts';
 import { closeLab, labAt, openMachines } from '../lab/lab.ts';
 
@@ -44,8 +41,6 @@ test('setup starts sbd with systemd, and sbd starts the watchdog of each node', 
 });
 
 test('the device ends a node whose sbd hangs and whose BMC is dead, before it is marked offline', async () => {
-  const stranger = { node: 'stranger', addresses: ['192.0.2.99'], state: 'shunned', serial: 1 };
-  await lab.exec('h3', `cat >${SHUNNED_FILE}; sync`, { input: JSON.stringify({ entries: [stranger] }) });
   await lab.bmc({ dead: ['h3'] });
   await lab.cut('h3');
   // A stopped sbd cannot reset its node. Only the device is left.
@@ -55,12 +50,4 @@ test('the device ends a node whose sbd hangs and whose BMC is dead, before it is
   await lab.waitFor('h3 switched off', () => isOff('h3'), 6_000, 100);
   assert.equal(await isOffline(), false);
   await lab.waitFor('h3 marked offline', isOffline, 60_000, 500);
-});
-
-test('after a boot sbd watches again, and the traffic of shunned nodes is dropped again', async () => {
-  await lab.bmc({ dead: [] });
-  await bootAndWait(lab, 'h3');
-  await assertWatched('h3');
-  assert.equal((await lab.exec('h3', 'systemctl is-active ganeti-shun')).stdout, 'active\n');
-  assert.match((await lab.exec('h3', `nft list table ${SHUN_TABLE}`)).stdout, /192\.0\.2\.99/);
 });

@@ -57,7 +57,7 @@ step('a watchdog alone fences a dead node, as check has predicted', async () => 
 });
 
 step('the wait for the watchdog of a node that was stopped marks nothing offline', async () => {
-  await lab.exec('h2', 'systemctl stop pacemaker; service sbd stop; systemctl stop corosync', {
+  await lab.exec('h2', 'systemctl stop pacemaker corosync', {
     timeoutMs: 90_000,
   });
   await lab.cut('h2');
@@ -66,7 +66,7 @@ step('the wait for the watchdog of a node that was stopped marks nothing offline
   assert.match(await ask('gnt-ha why h2 || true'), /waited for a watchdog/);
   assert.equal((await lab.gntNodeFlags('h1')).get('h2')?.role, 'candidate');
   await lab.heal('h2');
-  await lab.exec('h2', 'systemctl start corosync; service sbd start; systemctl start pacemaker');
+  await lab.exec('h2', 'systemctl start corosync pacemaker');
   await lab.waitFor('h2 as a member', async () => (await lab.membersOnline()).includes('h2'), 60_000);
 });
 

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { forgetPacemaker, setupCommand } from '../configure.ts';
 import { addWatchdogs, makeQuorumHost, setUp } from '../fencing/hardware.ts';
 import { closeLab, type Lab } from '../lab.ts';
-import { openOwnLab } from './drill-lab.ts';
+import { openOwnLab, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, withGuests } from './guest-drills.ts';
 import { waitForLine, waitUntilReady } from './ready.ts';
 
@@ -21,6 +21,23 @@ async function addQuorumDevice(lab: Lab): Promise<void> {
   assert.equal(stdout.match(/TLS active:\s+Yes \(client certificate verified\)/g)?.length, 2, stdout);
 }
 
+/** systemd alone must bring both back: after a stop of Corosync, and at a boot. */
+async function restartSecondNode(lab: Lab): Promise<void> {
+  const ask =
+    'systemctl is-active sbd && corosync-qdevice-tool -s | grep "^State:.*Connected" && crm_node -q';
+  const waitUntilBack = async () => {
+    await lab.waitFor('sbd and the quorum device on h2', () => lab.exec('h2', ask), 60_000, 1_000);
+    await waitUntilHealthy(lab);
+  };
+  await lab.exec('h2', 'systemctl stop corosync && systemctl start corosync pacemaker', {
+    timeoutMs: 90_000,
+  });
+  await waitUntilBack();
+  await lab.shutdown('h2');
+  await lab.boot('h2');
+  await waitUntilBack();
+}
+
 test('of two nodes with a quorum device one survives a cut, and has the guest', async (t) => {
   const lab = await openOwnLab(3, { realGuests: true });
   try {
@@ -30,9 +47,10 @@ test('of two nodes with a quorum device one survives a cut, and has the guest', 
     await lab.exec('h1', `${setupCommand(['h1', 'h2'])} --yes`, { timeoutMs: 400_000 });
     await withGuests(lab, t, { shop: 'master' }, async ({ client }) => {
       await addQuorumDevice(lab);
-      await lab.exec('h3', 'service corosync-qnetd stop');
+      await restartSecondNode(lab);
+      await lab.exec('h3', 'systemctl stop corosync-qnetd');
       await waitForLine(lab, 'quorum', 'failed');
-      await lab.exec('h3', 'service corosync-qnetd start');
+      await lab.exec('h3', 'systemctl start corosync-qnetd');
       await waitUntilReady(lab);
       assertNeverAway(client, 'shop');
       await lab.cut('h1');

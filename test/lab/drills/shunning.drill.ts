@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SHUN_PROGRAM } from '../../../src/env/paths.ts';
+import { SHUN_PROGRAM, SHUNNED_FILE } from '../../../src/env/paths.ts';
 import { configurePcs } from '../configure.ts';
 import { qemuStates } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
@@ -132,6 +132,34 @@ test('with use-poweroff a dead master is shunned, and its guest comes back on an
     assert.notEqual(await masterOf(lab), master);
     await readmit(lab, master);
   });
+});
+
+test('a node whose restore fails at its boot lets no shunned node through', async () => {
+  const master = await masterOf(lab);
+  const [host = '', shunned = ''] = lab.hosts.filter((other) => other !== master);
+  const entry = { node: 'stranger', addresses: [replicationAddress(shunned)], state: 'shunned', serial: 1 };
+  const ping = async () =>
+    (await lab.exec(shunned, `ping -c 1 -W 2 ${replicationAddress(host)}`, { check: false })).code;
+  const reboot = async (script: string) => {
+    await lab.exec(host, script);
+    await lab.shutdown(host);
+    await lab.boot(host);
+  };
+  const { stdout: list } = await lab.exec(host, `cat ${SHUNNED_FILE} || echo '{"entries":[]}'`);
+  // Without noded no list comes from the master, and none goes there.
+  await lab.exec(host, 'chmod -x /usr/sbin/ganeti-noded; /usr/lib/ganeti/daemon-util stop ganeti-noded');
+  await reboot(`echo '${JSON.stringify({ entries: [entry] })}' >${SHUNNED_FILE}; mv /usr/sbin/nft /root`);
+  assert.equal(await ping(), 1);
+  await lab.exec(host, `systemctl start corosync && mv /root/nft /usr/sbin && systemctl reload ganeti-shun`);
+  assert.equal((await lab.exec(host, 'ip route show type blackhole')).stdout, '');
+  assert.equal(await ping(), 1);
+
+  await reboot(`echo damaged >${SHUNNED_FILE}`);
+  for (const unit of ['corosync', 'ganeti']) await lab.exec(host, `! systemctl start ${unit}`);
+  await lab.exec(host, '! pgrep "corosync|ganeti-confd"');
+  await reboot(`echo '${list}' >${SHUNNED_FILE}; chmod +x /usr/sbin/ganeti-noded`);
+  assert.equal(await ping(), 0);
+  await waitUntilHealthy(lab);
 });
 
 test('fence_ganeti, setup and check refuse shunning, also behind a script', async () => {

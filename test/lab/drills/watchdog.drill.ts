@@ -44,6 +44,7 @@ drill(
     await waitUntilSettled(lab, client, ['shop']);
     await lab.bmc({ dead: [] });
     await bringBack(lab, third);
+    await lab.exec(third, 'systemctl is-active sbd');
     return { fenced: [third], offlined: [third] };
   },
 );

@@ -6,27 +6,20 @@ import { isVagrant } from '../backend.ts';
 import type { Lab } from '../cluster.ts';
 import { fullName } from '../network.ts';
 
-async function install(lab: Lab, name: string, path: string, then = 'true'): Promise<void> {
+/** Runs the script on each host, with a file of this folder as its input. */
+async function runWithFile(lab: Lab, script: string, name: string): Promise<void> {
   const input = readFileSync(join(import.meta.dirname, name), 'utf8');
-  const script = `cat >${path} && chmod 755 ${path} && ${then}`;
   await Promise.all(lab.hosts.map((host) => lab.exec(host, script, { input })));
 }
 
 /** Also for later boots. A virtual machine has a watchdog already. */
 export async function addWatchdogs(lab: Lab): Promise<void> {
-  const boot = '/etc/init.d/sbd boot';
-  if (!isVagrant)
-    await install(
-      lab,
-      'sbd',
-      '/etc/init.d/sbd',
-      `sed -i '/^.usr.sbin.sshd/a ${boot}' /etc/lab/rc.boot.sh && ${boot}`,
-    );
+  if (!isVagrant) await runWithFile(lab, 'bash', 'add-watchdog.sh');
 }
 
 /** Returns the options of `gnt-ha setup` for two power strips. Each host has a cord in each. */
 export async function addPowerStrips(lab: Lab): Promise<string> {
-  await install(lab, 'fence_strip', '/usr/sbin/fence_strip');
+  await runWithFile(lab, 'cd /usr/sbin && cat >fence_strip && chmod 755 fence_strip', 'fence_strip');
   await lab.exec('h1', 'echo strip-secret >/root/strip');
   const plugs = lab.hosts.map((host) => `${host}=left/${host}.1+right/${host}.2`);
   return `--second-fence strip --second-plugs ${plugs.join()} --second-password-file /root/strip`;
@@ -36,7 +29,7 @@ export async function addPowerStrips(lab: Lab): Promise<string> {
 export async function makeQuorumHost(lab: Lab, host: string): Promise<void> {
   await lab.exec('h1', ['gnt-node', 'remove', fullName(host)], { timeoutMs: 120_000 });
   const { stdout: input } = await lab.exec('h1', 'cat /root/.ssh/id_rsa.pub');
-  await lab.exec(host, 'cat >>/root/.ssh/authorized_keys; service corosync-qnetd start', { input });
+  await lab.exec(host, 'cat >>/root/.ssh/authorized_keys; systemctl start corosync-qnetd', { input });
   await lab.exec('h1', `ssh-keyscan ${fullName(host)} >>/root/.ssh/known_hosts`);
 }
 
