@@ -19,6 +19,7 @@ import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withLock, withPassLock } from '../state/lock.ts';
+import { awaitBoot, observeReadiness, type Readiness, toReadiness } from './booting.ts';
 import { bringBack } from './bring-back.ts';
 
 export interface ReadmitOptions {
@@ -45,6 +46,29 @@ const JOB_TIMEOUT_MS = 180_000;
  * the options ask for is done. After a dry run: whether it would be.
  */
 export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo): Promise<boolean> {
+  const first = await tryReadmit(env, { ...options, mayWait: !options.dryRun }, io);
+  return first === 'waited' ? (await tryReadmit(env, { ...options, mayWait: false }, io)) === true : first;
+}
+
+interface Try extends ReadmitOptions {
+  readonly mayWait: boolean;
+}
+
+/** `waited`: the node was booting, so all that was observed is old. */
+type Result = boolean | 'waited';
+
+/** The checks would take a node that still boots for a broken one, and give wrong advice. */
+function awaitNode(
+  env: Env,
+  ssconf: Ssconf,
+  node: string,
+  first: Readiness,
+  io: CommandIo,
+): Promise<boolean> {
+  return awaitBoot({ env, io }, { ssconf, node, first }, () => observeReadiness(env, ssconf, node));
+}
+
+async function tryReadmit(env: Env, options: Try, io: CommandIo): Promise<Result> {
   const inspected = await inspect(env);
   if (inspected.kind === 'no-cluster') {
     io.warn(`${inspected.text} Nothing was done.\n`);
@@ -70,8 +94,11 @@ export async function readmit(env: Env, options: ReadmitOptions, io: CommandIo):
   const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false } = options;
   const hasMoreToDo = bringsBack || removesVolumes;
   // The master may have set it online by itself, or an earlier call was interrupted.
-  if ((node.offline || !hasMoreToDo) && !(await setOnline(env, snapshot, node, options, io))) return false;
-  if (!hasMoreToDo) return true;
+  if (node.offline || !hasMoreToDo) {
+    const online = await setOnline(env, snapshot, node, options, io);
+    if (online !== true || !hasMoreToDo) return online;
+  } else if (options.mayWait)
+    await awaitNode(env, ssconf, name, await observeReadiness(env, ssconf, name), io);
   const session = {
     ...options,
     env,
@@ -91,9 +118,9 @@ async function setOnline(
   env: Env,
   snapshot: Snapshot,
   node: GanetiNode,
-  options: ReadmitOptions,
+  options: Try,
   io: CommandIo,
-): Promise<boolean> {
+): Promise<Result> {
   const luxi = luxiOptions(REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
   const result = await withLuxi(env, luxi, (call) => checkAndSubmit(env, call, snapshot, node, options, io));
   if (result.kind === 'ok') return result.value;
@@ -106,12 +133,14 @@ async function checkAndSubmit(
   call: LuxiCall,
   snapshot: Snapshot,
   node: GanetiNode,
-  { dryRun, removeOldVolumes }: ReadmitOptions,
+  { dryRun, removeOldVolumes, mayWait }: Try,
   io: CommandIo,
-): Promise<boolean> {
+): Promise<Result> {
   const { ssconf } = snapshot;
   const { name } = node;
   const check = await checkNode(call, env, ssconf, name);
+  const readiness = toReadiness(snapshot.cluster, name, check.daemons.kind === 'answered' && check.confd);
+  if (mayWait && node.offline && (await awaitNode(env, ssconf, name, readiness, io))) return 'waited';
   const objections = findReadmitObjections(name, { ...snapshot, checks: [check] });
   for (const { text, remedy } of objections) io.warn(`${text}. ${remedy}\n`);
   if (objections.length > 0) {
