@@ -241,6 +241,7 @@ const WAIT = v.picklist([
   'jobs-running',
   'other-job',
   'retry-later',
+  'node-return',
   'no-resources',
   'limit-cluster',
   'limit-node',

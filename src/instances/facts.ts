@@ -48,6 +48,10 @@ export type NodeAnswer =
       readonly poweredOff?: readonly string[] | undefined;
       /** The worst end among the DRBD disks of each instance. Empty if the node could not tell. */
       readonly drbd: ReadonlyMap<string, DrbdEnd>;
+      /** Instances without a DRBD device here, whose copy is incomplete by its metadata. See `inspectIdleCopies`. */
+      readonly incomplete?: readonly string[];
+      /** For each instance with a resync: the mean progress of its disks, in percent. */
+      readonly resyncs?: ReadonlyMap<string, number>;
     }
   /** The node is proven to be down, so nothing runs there. */
   | { readonly kind: 'dead' }
@@ -84,12 +88,25 @@ export type InstanceState =
   /** A node did not answer, or the answers allow no safe conclusion. With `isNodeOff` it counts as down, but nothing acts on that. */
   | { readonly kind: 'unknown'; readonly because: string; readonly isNodeOff?: true };
 
-/** Whether the secondary node has all writes. `none`: the instance has no mirror, or nothing writes to it. */
+/** Whether both copies have all writes. `none`: the instance has no mirror, or nothing writes to it. */
 export type MirrorState = 'none' | 'in-sync' | 'syncing' | 'behind' | 'unknown';
+
+/**
+ * A copy that DRBD itself calls unusable, so that no guest can run on it alone. An old copy is not one of these: it was
+ * whole at some time. `incomplete`: a resync to it has not ended. `failed`: the disk below it has had an error.
+ */
+export interface BadCopy {
+  readonly node: string;
+  readonly kind: 'incomplete' | 'failed';
+}
 
 export interface ObservedInstance {
   readonly state: InstanceState;
   readonly mirror: MirrorState;
+  /** Missing if there is none. */
+  readonly badCopies?: readonly BadCopy[] | undefined;
+  /** How far its resync is, in whole percent. Missing without a resync. */
+  readonly resyncPercent?: number | undefined;
   /** Its processes, on all nodes that answered. */
   readonly guests: readonly Guest[];
   /** The nodes on which it may have a process, and that did not answer. */

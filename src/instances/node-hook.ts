@@ -1,6 +1,7 @@
 // The hook on a node that asks each QEMU for its state. noded only knows that a process exists.
 
 import * as v from 'valibot';
+import { mapLimited } from '../env/concurrency.ts';
 import type { Env, Stream } from '../env/env.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { closeConnections } from '../nodes/firewall.ts';
@@ -36,6 +37,8 @@ export const GUESTS_REPORT = v.object({
   poweredOff: v.optional(v.array(v.string())),
   /** DRBD minors whose ends are both primary, as during a migration. Missing if there is none. */
   twoPrimaries: v.optional(v.array(v.number())),
+  /** Only after a call with `GANETI_MAINTD_COPIES`: the DRBD minors whose metadata call their copy unusable. */
+  incomplete: v.optional(v.array(v.number())),
   /** Only after a call with `GANETI_MAINTD_DEAD`: how many connections were closed, or why none could be. */
   closed: v.optional(v.union([v.number(), v.string()])),
 });
@@ -46,8 +49,12 @@ export type GuestsReport = v.InferOutput<typeof GUESTS_REPORT>;
  * Reports the guests of this node. With the variables `GANETI_MAINTD_DEAD` (addresses) and `GANETI_MAINTD_PORT`, it
  * first closes the connections of migrations to these dead nodes. With `GANETI_MAINTD_EXPORT` it first ends the
  * transfers that write a backup of that instance here. Ends within `QMP_TIMEOUT_MS` after that.
+ * With `GANETI_MAINTD_COPIES` (words `MINOR:GROUP/VOLUME`) it only reads DRBD's metadata in these volumes.
  */
 export async function reportGuests(env: Env): Promise<GuestsReport> {
+  const copies = env.vars.GANETI_MAINTD_COPIES;
+  if (copies !== undefined)
+    return { guests: [], userDown: [], incomplete: await listIncomplete(env, copies) };
   const closed = await closeTransfers(env);
   endBackup(env);
   const files = env.files.list(`${KVM_DIR}/ctrl`);
@@ -101,6 +108,24 @@ function listTwoPrimaries({ files }: Env): number[] {
   const read = files.read('/proc/drbd');
   const lines = read.kind === 'text' ? read.text.matchAll(/^ *(\d+): cs:\S+ ro:Primary\/Primary /gm) : [];
   return [...lines].map(([, minor]) => Number(minor));
+}
+
+const METADATA_TIMEOUT_MS = 3_000;
+
+const METADATA_AT_ONCE = 8;
+
+/** Without a device, as after a boot, only the metadata know of a resync that has not ended. `dstate` changes nothing. */
+async function listIncomplete(env: Env, copies: string): Promise<number[]> {
+  const found = await mapLimited(copies.split(' '), METADATA_AT_ONCE, async (word) => {
+    const [, minor, volume] = /^(\d{1,7}):(\w[\w.+-]*\/\w[\w.+-]*)$/.exec(word) ?? [];
+    if (minor === undefined) return [];
+    const args = [minor, 'v08', `/dev/${volume}`, '0', 'dstate'];
+    const outcome = await env.run({ program: 'drbdmeta', args, timeoutMs: METADATA_TIMEOUT_MS });
+    return outcome.kind === 'exited' && /^(Inconsistent|Outdated)\//m.test(outcome.stdout)
+      ? [Number(minor)]
+      : [];
+  });
+  return found.flat();
 }
 
 /**

@@ -18,8 +18,8 @@ export interface ReturnSession
 
 /** What this call has done. No step is taken twice, and none after a failure of the same instance. */
 interface Attempts {
-  /** Name of the instance, and the step. */
-  readonly taken: Set<string>;
+  /** Key: name of the instance, and the step. Value: when it began, by the monotonic clock. */
+  readonly taken: Map<string, number>;
   /** Key: name of the instance. */
   readonly failures: Map<string, string>;
 }
@@ -29,7 +29,7 @@ interface Attempts {
  * Returns whether everything is done.
  */
 export async function bringBack(session: ReturnSession): Promise<boolean> {
-  const attempts: Attempts = { taken: new Set(), failures: new Map() };
+  const attempts: Attempts = { taken: new Map(), failures: new Map() };
   const isDone = await repeat<boolean>(session, async () => {
     const place = await locateMaster(session.env);
     if (place.kind === 'unknown') return { wait: place.text };
@@ -49,13 +49,16 @@ function refuse({ io }: ReturnSession, why: string): Progress<boolean> {
   return { end: false };
 }
 
+/** DRBD connects some seconds after the job. A job that waited for the resync would lock both nodes for hours. */
+const CONNECT_MS = 120_000;
+
 async function takeNextStep(
   call: LuxiCall,
   session: ReturnSession,
   ssconf: Ssconf,
   { taken, failures }: Attempts,
 ): Promise<Progress<boolean>> {
-  const { io, node, bringsBack, removesVolumes, dryRun } = session;
+  const { env, io, node, bringsBack, removesVolumes, dryRun } = session;
   const facts = await observeReturn(call, session, ssconf, node);
   if (facts.refusal !== undefined) return refuse(session, facts.refusal);
   const instances = facts.instances.filter(({ name }) => !failures.has(name));
@@ -71,10 +74,12 @@ async function takeNextStep(
       : { end: reportEnd(session, plans, failures) };
   }
   const [key, text] = [JSON.stringify([instance, step]), describeReturnStep(step, node)];
+  const agoMs = env.clock.monotonic() - (taken.get(key) ?? Number.NEGATIVE_INFINITY);
+  if (step.kind === 'connect' && agoMs < CONNECT_MS) return { wait: `${instance}: its mirror connects` };
   if (taken.has(key)) failures.set(instance, `the step "${step.kind}" has had no effect`);
   else {
-    taken.add(key);
     if (text !== '') io.print(`${instance} ${text}\n`);
+    taken.set(key, env.clock.monotonic());
     const attempt = await takeReturnStep(call, session, { ssconf, facts, instance }, step);
     if (attempt.kind === 'failed') failures.set(instance, attempt.message);
   }

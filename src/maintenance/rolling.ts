@@ -13,6 +13,7 @@ import {
   attemptOnMaster,
   findNodeProblem,
   forgetRun,
+  observeResyncs,
   queryRollingNodes,
   rememberBoot,
   withMaster,
@@ -100,7 +101,8 @@ async function isClusterHealthy(session: Session): Promise<boolean> {
     // The mirrors of the node that has just come back may need much longer to catch up.
     const isSyncing = problems.length > 0 && problems.every(({ code }) => code === 'GNH435');
     if (isSyncing) untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
-    if (env.clock.monotonic() < untilMs) return { wait: why };
+    if (env.clock.monotonic() < untilMs)
+      return { wait: (isSyncing && (await observeResyncs(session))) || why };
     io.warn(`No further node was begun, because the cluster is not healthy: ${why} See: gnt-ha status\n`);
     return { end: false };
   });

@@ -15,7 +15,14 @@ import {
   type RepairCounts,
   type RepairState,
 } from '../state/repair-state.ts';
-import type { BlockReason, InstancePlan, NotSubmitted, RepairFacts, RepairPlan } from './facts.ts';
+import type {
+  BlockReason,
+  InstancePlan,
+  NotSubmitted,
+  RepairFacts,
+  RepairPlan,
+  WaitReason,
+} from './facts.ts';
 import type { Refusal, RepairPassReport } from './pass.ts';
 import { isBlockedByObservation } from './rules/observed.ts';
 import { createPolicyLookup, lacksTag } from './rules/policy.ts';
@@ -71,6 +78,7 @@ const BLOCK_REASON_CODES: Partial<Readonly<Record<BlockReason, ReasonCode>>> = {
   'last-copy': 'GNH403',
   'no-target': 'GNH404',
   'old-copy': 'GNH434',
+  'bad-copy': 'GNH434',
 };
 
 /** What the nodes say about an instance is reported also if no tag allows a repair. */
@@ -81,6 +89,7 @@ const OBSERVED_CODES: Partial<Readonly<Record<BlockReason, ReasonCode>>> = {
   'not-running': 'GNH433',
   'node-off': 'GNH433',
   'mirror-behind': 'GNH435',
+  resync: 'GNH435',
 };
 
 function findObservedCode({ diagnosis }: InstancePlan): ReasonCode | undefined {
@@ -214,9 +223,15 @@ function findReasonCode(line: InstancePlan): ReasonCode | undefined {
   if (state === 'unclear') return undefined;
   if (!isRepairRequested(line)) return undefined;
   if (diagnosis.kind === 'blocked') return BLOCK_REASON_CODES[diagnosis.rule];
-  if (action.kind !== 'wait') return undefined;
-  return action.wait === 'no-resources' ? 'GNH404' : action.wait === 'stopped' ? 'GNH407' : undefined;
+  return action.kind === 'wait' ? LONG_WAIT_CODES[action.wait] : undefined;
 }
+
+/** These waits do not end with a job, or soon. */
+const LONG_WAIT_CODES: Partial<Readonly<Record<WaitReason, ReasonCode>>> = {
+  'no-resources': 'GNH404',
+  stopped: 'GNH407',
+  'node-return': 'GNH435',
+};
 
 /** While repairs are open. A job that fails changes nothing that the daemon notices at once. */
 const OPEN_INTERVAL_MS = 5_000;
@@ -224,7 +239,7 @@ const OPEN_INTERVAL_MS = 5_000;
 /** While repairs are paused or retried slowly, or a guest is not well. The end of a pause, or a QEMU that goes on, changes nothing either. */
 const PAUSED_INTERVAL_MS = 20_000;
 
-/** While a repair waits for free resources. Other repairs may free some. */
+/** While a repair waits for a node, or for free resources. Other repairs may free some. */
 const RESOURCES_INTERVAL_MS = 60_000;
 
 const MAX_INTERVAL_MS = 300_000;
@@ -244,7 +259,9 @@ function findInterval(plan: RepairPlan | undefined): number {
   const waits = plan?.instances.flatMap(({ action }) => (action.kind === 'wait' ? [action.wait] : [])) ?? [];
   const isUnwell = plan?.instances.some(({ diagnosis }) => isBlockedByObservation(diagnosis)) === true;
   if (isUnwell || waits.includes('stopped') || waits.includes('retry-later')) return PAUSED_INTERVAL_MS;
-  return waits.includes('no-resources') ? RESOURCES_INTERVAL_MS : MAX_INTERVAL_MS;
+  return waits.includes('no-resources') || waits.includes('node-return')
+    ? RESOURCES_INTERVAL_MS
+    : MAX_INTERVAL_MS;
 }
 
 /** What is known about the faults of the nodes after a pass. */
@@ -329,7 +346,7 @@ export function isUnderWay(line: InstancePlan): boolean {
 function isWaitShort(line: InstancePlan): boolean {
   const { action, diagnosis } = line;
   if (isWaitingForSlowRetry(line)) return false;
-  if (action.kind === 'wait' && action.wait !== 'stopped' && action.wait !== 'no-resources') return true;
+  if (action.kind === 'wait' && LONG_WAIT_CODES[action.wait] === undefined) return true;
   if (diagnosis.kind === 'blocked' && diagnosis.rule === 'migration') return true;
   // Such a node is soon fenced, or answers again.
   return isRepairRequested(line) && diagnosis.kind === 'blocked' && diagnosis.rule === 'node-unknown';

@@ -41,6 +41,28 @@ function limitSetting(scope: keyof RepairLimits): NumberSetting {
   return { prefix: LIMIT_TAGS[scope], form: /^\d{1,4}$/, min: 0, max: 9_999, safer: 'smaller', whyInvalid };
 }
 
+export const MIRROR_WAIT = 'ocf:repair:mirror-wait:';
+
+/** Enough for the reboot of a large server. */
+const DEFAULT_MIRROR_WAIT_SECONDS = 900;
+
+/** Reads how long a new mirror waits for an offline node, and returns one sentence for each tag that is not used. */
+export function mirrorWaitFromTags(clusterTags: readonly string[]): {
+  readonly waitMs: number;
+  readonly warnings: readonly string[];
+} {
+  const { value = DEFAULT_MIRROR_WAIT_SECONDS, warnings } = readNumberTags(clusterTags, {
+    prefix: MIRROR_WAIT,
+    form: /^\d{1,5}$/,
+    min: 0,
+    max: 86_400,
+    safer: 'smaller',
+    whyInvalid: (seconds = DEFAULT_MIRROR_WAIT_SECONDS) =>
+      `: it needs a number of seconds from 0 to 86400; new mirrors wait ${seconds} s`,
+  });
+  return { waitMs: value * 1_000, warnings };
+}
+
 /**
  * Ganeti limits the number of running jobs, whatever their priority. These slots stay free for jobs that mark nodes
  * offline.

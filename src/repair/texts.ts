@@ -31,6 +31,7 @@ const WAIT_TEXTS: Readonly<Record<WaitReason, string>> = {
   'jobs-running': 'its own job',
   'other-job': 'another job',
   'retry-later': 'its next attempt',
+  'node-return': 'the return of its secondary node',
   'no-resources': 'free resources',
   'limit-cluster': 'other repairs to end',
   'limit-node': 'other repairs on its nodes to end',
@@ -46,6 +47,7 @@ const BLOCKER_TEXTS: Readonly<Record<BlockReason, string>> = {
   'unknown-template': 'an administrator',
   'no-target': 'another online node',
   'old-copy': 'its primary node, or an administrator',
+  'bad-copy': 'the node with its only whole copy',
   'runs-twice': 'an administrator',
   migration: 'the end of its migration',
   'not-observed': 'an answer of a node',
@@ -54,6 +56,7 @@ const BLOCKER_TEXTS: Readonly<Record<BlockReason, string>> = {
   'node-off': 'a node that is off',
   'user-down': 'ganeti-watcher',
   'mirror-behind': 'its mirror',
+  resync: 'the end of its resync',
 };
 
 /** If nothing is done about an instance. */

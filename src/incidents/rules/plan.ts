@@ -320,7 +320,7 @@ function continueEvacuation(
   snapshot: RepairSnapshot,
 ): IncidentStep | Wait {
   const {
-    facts: { instances },
+    facts: { instances, jobs },
     plan,
     isComplete,
   } = snapshot;
@@ -334,6 +334,9 @@ function continueEvacuation(
   if (left.size === 0 && !isComplete)
     return wait('luxid described an instance incompletely, which may be there');
   if (left.size === 0) {
+    // That job keeps a lock of the node until its resync ends. An offline job behind it would lock all nodes as long.
+    const copy = jobs.find(({ status, step }) => status === 'unfinished' && step === 'replace-secondary');
+    if (copy !== undefined && state === 'drained') return wait(`job ${copy.id} still copies a new mirror`);
     const step = endIncidents(open, 'completed', `${name} is empty`);
     return state === 'drained' ? (findRemainingGuest(name, snapshot) ?? { ...step, flag: 'offline' }) : step;
   }
@@ -367,6 +370,7 @@ const PASSING_BLOCKS: readonly BlockReason[] = [
   'migration',
   'busy',
   'user-down',
+  'resync',
 ];
 
 /** Nothing moves this instance until an administrator does something. */

@@ -2,6 +2,7 @@
 
 import type { ConfiguredInstance, InstanceJob } from '../../ganeti/instances.ts';
 import type { ObservedInstance } from '../facts.ts';
+import { isCopying } from './jobs.ts';
 import { areTagsOfFormerNodes, findWriter, readBehindSince, readOldCopies } from './mirror.ts';
 
 /**
@@ -21,7 +22,7 @@ export function isCareSource(source: string | undefined): boolean {
   return source?.startsWith(SOURCE_PREFIX) === true;
 }
 
-export interface MirrorFacts extends Pick<ObservedInstance, 'state' | 'mirror' | 'guests'> {
+export interface MirrorFacts extends Pick<ObservedInstance, 'state' | 'mirror' | 'guests' | 'badCopies'> {
   readonly instance: Pick<ConfiguredInstance, 'template' | 'tags' | 'primary' | 'secondaries'>;
   /** Its unfinished jobs. */
   readonly jobs: readonly InstanceJob[];
@@ -34,13 +35,13 @@ export interface MirrorFacts extends Pick<ObservedInstance, 'state' | 'mirror' |
 /** Decides the next job for the mirror of one instance. */
 export function decideMirrorJob(facts: MirrorFacts): CareKind | undefined {
   const { instance, state, mirror, jobs } = facts;
-  const { primaryMs, secondaryMs } = readOldCopies(instance);
-  const isOnSecondary = findWriter(instance, facts.guests)?.peer === instance.primary;
-  if (
-    (isOnSecondary ? primaryMs : secondaryMs) === undefined &&
-    (mirror === 'behind' || mirror === 'syncing')
-  )
-    return jobs.some(({ source }) => source === formatCareSource('mark')) ? undefined : 'mark';
+  const { primaryMs, secondaryMs } = readOldCopies(instance, instance.secondaries[0]);
+  const sinceMs = findLaggingNode(facts) === instance.primary ? primaryMs : secondaryMs;
+  if (sinceMs === undefined && (mirror === 'behind' || mirror === 'syncing')) {
+    // Behind a job that copies the disks, the tag would come when it is no longer true. DRBD tells the truth meanwhile.
+    const isCopied = mirror === 'syncing' && jobs.some(isCopying);
+    return isCopied || jobs.some(({ source }) => source === formatCareSource('mark')) ? undefined : 'mark';
+  }
   // A job that has to wait would remove the tag later, when the mirror may be behind again.
   if (jobs.length > 0) return undefined;
   const isReplaced = state.kind === 'stopped' && areTagsOfFormerNodes(instance.tags, instance);
@@ -48,6 +49,8 @@ export function decideMirrorJob(facts: MirrorFacts): CareKind | undefined {
   if (isMarked && (mirror === 'in-sync' || instance.template !== 'drbd' || isReplaced)) return 'unmark';
   // Somebody has started the guest on its old copy. DRBD might overwrite the newer one.
   if (primaryMs !== undefined) return undefined;
+  // Ganeti would attach the broken disk again. If that fails, it records the disks of a running guest as inactive.
+  if (facts.badCopies?.some(({ kind }) => kind === 'failed')) return undefined;
   const isDue = mirror === 'behind' && state.kind === 'running' && facts.isReachable && facts.mayAct;
   return isDue ? 'reconnect' : undefined;
 }
@@ -56,10 +59,18 @@ export function decideMirrorJob(facts: MirrorFacts): CareKind | undefined {
  * Returns the node for the tag. None while a migration runs: it disconnects the mirror for a moment, and swaps the
  * roles only when both copies are in sync.
  */
-export function findOldNode({ instance, guests, jobs }: MirrorFacts): string | undefined {
+export function findOldNode(facts: MirrorFacts): string | undefined {
+  const { instance, jobs } = facts;
   const isMigrating = jobs.some(({ opcodes }) => opcodes.includes('OP_INSTANCE_MIGRATE'));
-  const peer = findWriter(instance, guests)?.peer ?? instance.secondaries[0];
-  return isMigrating && peer !== instance.primary ? undefined : peer;
+  const node = findLaggingNode(facts);
+  return isMigrating && node !== instance.primary ? undefined : node;
+}
+
+/** A guest whose own copy is bad writes only to the other node. Scenario: `a-guest-whose-own-disk-has-failed-fails-over`. */
+function findLaggingNode({ instance, guests, badCopies = [] }: MirrorFacts): string | undefined {
+  const [bad, ...more] = badCopies;
+  if (bad !== undefined && more.length === 0) return bad.node;
+  return findWriter(instance, guests)?.peer ?? instance.secondaries[0];
 }
 
 /** The wait after the first job. Each further job makes it four times longer. */

@@ -4,7 +4,7 @@ import { formatTime } from '../../env/format.ts';
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import type { ObservedInstance } from '../facts.ts';
-import { readOldCopies } from './mirror.ts';
+import { describeBadCopy, findBadCopy, readOldCopies } from './mirror.ts';
 
 /** What an opcode does with the guest. `failover`: it gets another primary node, without its memory. */
 export type Operation = 'start' | 'failover' | 'migrate' | 'cleanup';
@@ -64,7 +64,9 @@ export function findDanger(facts: GateFacts): Danger | undefined {
     return { because: `it may still run on ${unproven}, which does not answer and is not fenced`, unproven };
   if (operation === 'migrate' && guests.some(({ activity }) => activity === 'sent'))
     return { because: `its memory on ${instance.primary} is from before an earlier migration` };
-  return findOldCopy(facts);
+  // Ganeti changes the primary node first, and only then finds that DRBD refuses. No consent helps against that.
+  const bad = operation === 'failover' ? findBadCopy(facts, instance.secondaries[0]) : undefined;
+  return bad === undefined ? findOldCopy(facts) : { because: describeBadCopy(bad) };
 }
 
 /** With two processes Ganeti kills the target, and wakes the source (instance_migration.py, _ExecCleanup). */
@@ -84,7 +86,7 @@ function findOldCopy(facts: GateFacts): Danger | undefined {
   if (instance.template !== 'drbd' || mayUseOldCopy || isConnected) return undefined;
   if (guests.length > 0 && !ignoresMirror) return undefined;
   if (operation !== 'start' && instance.adminState !== 'up') return undefined;
-  const { primaryMs, secondaryMs } = readOldCopies(instance);
+  const { primaryMs, secondaryMs } = readOldCopies(instance, instance.secondaries[0]);
   const [node, sinceMs] =
     operation === 'start' ? [instance.primary, primaryMs] : [instance.secondaries[0], secondaryMs];
   if (sinceMs === undefined && (operation === 'start' || mirror !== 'behind')) return undefined;
@@ -98,5 +100,11 @@ export function isDoubtful({ guests, unseenOn, mirror }: ObservedInstance, prima
     ({ node, activity, isUnlisted }) =>
       node !== primary || isUnlisted || !['running', 'listed', 'paused'].includes(activity),
   );
-  return isOdd || unseenOn.length > 0 || mirror === 'behind';
+  return (
+    isOdd ||
+    unseenOn.length > 0 ||
+    mirror === 'behind' ||
+    mirror === 'syncing' ||
+    (mirror === 'unknown' && guests.length === 0)
+  );
 }

@@ -52,7 +52,7 @@ export function describeState(state: InstanceState): string {
 /** It runs with its mirror in sync, or somebody has stopped it on purpose. */
 export function isObservedHealthy(state: InstanceState['kind'], mirror: ObservedInstance['mirror']): boolean {
   if (state === 'running') return mirror === 'none' || mirror === 'in-sync';
-  return state === 'stopped' || state === 'user-down';
+  return (state === 'stopped' || state === 'user-down') && mirror !== 'syncing' && mirror !== 'behind';
 }
 
 /** Returns the command that ends the copy on this node. */

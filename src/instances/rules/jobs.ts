@@ -1,6 +1,6 @@
 // What the jobs of an instance say about its guest.
 
-import type { InstanceJob } from '../../ganeti/instances.ts';
+import { type InstanceJob, RESYNC_OPCODES } from '../../ganeti/instances.ts';
 import type { Sighting } from './state.ts';
 
 const MOVE_OPCODES = ['OP_INSTANCE_MIGRATE', 'OP_INSTANCE_FAILOVER', 'OP_INSTANCE_MOVE'];
@@ -53,4 +53,9 @@ export function findForgottenStop(oldestFirst: readonly InstanceJob[]): number |
       opcodes.some((id) => POWER_OPCODES.includes(id) || id === 'OP_INSTANCE_FAILOVER'),
   );
   return last?.status === 'success' && last.isForgottenStop === true ? last.id : undefined;
+}
+
+/** Whether the job has begun, and may keep the lock of its instance until a resync has ended. */
+export function isCopying({ opcodes, isWaiting }: InstanceJob): boolean {
+  return isWaiting !== true && opcodes.some((id) => RESYNC_OPCODES.includes(id));
 }

@@ -1,11 +1,20 @@
 // Whether the DRBD copy of an instance has all writes. A tag remembers since when it has not.
 
 import type { DrbdEnd } from '../../ganeti/noded-guests.ts';
-import type { Guest, MirrorState } from '../facts.ts';
+import type { BadCopy, Guest, MirrorState, ObservedInstance } from '../facts.ts';
 import { isLeftover, type Sighting } from './state.ts';
 
 /** From best to worst. An instance is only as well mirrored as its worst disk. */
-const ENDS: readonly DrbdEnd[] = ['in-sync', 'syncing', 'inactive', 'disconnected', 'lost', 'bad'];
+const ENDS: readonly DrbdEnd[] = [
+  'in-sync',
+  'sending',
+  'inactive',
+  'disconnected',
+  'lost',
+  'receiving',
+  'incomplete',
+  'failed',
+];
 
 export function worseEnd(left: DrbdEnd, right: DrbdEnd): DrbdEnd {
   return ENDS.indexOf(left) > ENDS.indexOf(right) ? left : right;
@@ -29,22 +38,67 @@ export function findWriter(
  * month. It says the same if the writer has just died. But a peer that has booted meanwhile may have stopped first.
  * Scenario: `after-a-cold-start-an-instance-does-not-fail-over-to-a-copy-that-may-be-old`.
  */
-export function decideMirrorState({ instance, guests, answers, job }: Sighting): MirrorState {
-  const { name, template, primary, secondaries } = instance;
+export function decideMirrorState(sighting: Sighting): MirrorState {
+  const { instance, guests, answers, job } = sighting;
+  const { template, primary, secondaries } = instance;
   if (template !== 'drbd') return 'none';
   const found = findWriter(instance, guests);
-  const [own, peer] = [found?.writer ?? primary, found?.peer ?? secondaries[0] ?? ''].map((node) => {
-    const answer = answers.get(node);
-    return answer?.kind === 'answered' ? answer.drbd.get(name) : undefined;
-  });
+  const peerNode = found?.peer ?? secondaries[0] ?? '';
+  const [own, peer] = [readEnd(sighting, found?.writer ?? primary), readEnd(sighting, peerNode)];
   if (peer === 'in-sync' && own === 'in-sync') return 'in-sync';
-  if (found === undefined) {
-    // A job may have deactivated the disks while the nodes were asked.
-    const isUnseen = answers.get(primary)?.kind !== 'answered' && job === undefined;
-    return peer === 'lost' && isUnseen ? 'behind' : 'none';
-  }
-  if (own === 'syncing' || peer === 'syncing') return 'syncing';
-  return own === 'disconnected' || peer === 'bad' ? 'behind' : 'unknown';
+  if ([own, peer].some((end) => end === 'sending' || end === 'receiving')) return 'syncing';
+  const hasBadCopy = listBadCopies(sighting).length > 0;
+  if (found !== undefined) return own === 'disconnected' || hasBadCopy ? 'behind' : 'unknown';
+  // A job may have activated or deactivated the disks while the nodes were asked.
+  if (job !== undefined) return 'none';
+  if (hasBadCopy) return 'behind';
+  if (answers.get(primary)?.kind === 'answered' || answers.get(peerNode)?.kind === 'dead') return 'none';
+  return peer === undefined ? 'unknown' : peer === 'lost' ? 'behind' : 'none';
+}
+
+function readEnd({ instance, answers }: Sighting, node: string): DrbdEnd | undefined {
+  const answer = answers.get(node);
+  if (answer?.kind !== 'answered') return undefined;
+  return answer.incomplete?.includes(instance.name) ? 'incomplete' : answer.drbd.get(instance.name);
+}
+
+/** Each end knows this of its own copy, also without its peer. So it needs no tag. */
+function listBadCopies(sighting: Sighting): readonly BadCopy[] {
+  const { primary, secondaries } = sighting.instance;
+  return [primary, ...secondaries].flatMap((node): readonly BadCopy[] => {
+    const end = readEnd(sighting, node);
+    if (end === 'failed') return [{ node, kind: 'failed' }];
+    return end === 'receiving' || end === 'incomplete' ? [{ node, kind: 'incomplete' }] : [];
+  });
+}
+
+/** All that the nodes say about the mirror of an instance. */
+export function observeMirror(
+  sighting: Sighting,
+): Pick<ObservedInstance, 'mirror' | 'badCopies' | 'resyncPercent'> {
+  const { instance, answers } = sighting;
+  const badCopies = listBadCopies(sighting);
+  const answer = answers.get(instance.primary);
+  const percent = answer?.kind === 'answered' ? answer.resyncs?.get(instance.name) : undefined;
+  return {
+    mirror: decideMirrorState(sighting),
+    ...(badCopies.length > 0 && { badCopies }),
+    ...(percent !== undefined && { resyncPercent: Math.floor(percent) }),
+  };
+}
+
+export function findBadCopy(
+  { badCopies }: Pick<ObservedInstance, 'badCopies'>,
+  node: string | undefined,
+): BadCopy | undefined {
+  return badCopies?.find((copy) => copy.node === node);
+}
+
+/** Returns a clause for the administrator, without the name of the instance. */
+export function describeBadCopy({ node, kind }: BadCopy): string {
+  return kind === 'failed'
+    ? `the disk below its copy on ${node} has failed`
+    : `its copy on ${node} is incomplete`;
 }
 
 /**
@@ -88,18 +142,17 @@ export function readBehindSince(tags: readonly string[]): number | undefined {
   return Math.min(...times.map((text) => (/^\d{1,11}$/.test(text) ? Number(text) * 1_000 : 0)));
 }
 
-/** `readBehindSince` for each of the two copies. */
-export function readOldCopies({
-  tags,
-  primary,
-}: {
-  readonly tags: readonly string[];
-  readonly primary: string;
-}): {
-  readonly primaryMs: number | undefined;
-  readonly secondaryMs: number | undefined;
-} {
-  const ofPrimary = findTagsNaming(tags, primary);
-  const others = tags.filter((tag) => !ofPrimary.includes(tag));
-  return { primaryMs: readBehindSince(ofPrimary), secondaryMs: readBehindSince(others) };
+/**
+ * `readBehindSince` for each of the two copies. The tag of a node that the instance has left says nothing about its new
+ * mirror: DRBD tells whether that is complete, and it gets a tag of its own when it falls behind.
+ */
+export function readOldCopies(
+  { tags, primary }: { readonly tags: readonly string[]; readonly primary: string },
+  secondary: string | undefined,
+): { readonly primaryMs: number | undefined; readonly secondaryMs: number | undefined } {
+  const withoutNode = findBehindTags(tags).filter((tag) => !tag.includes(':', BEHIND_TAG.length));
+  return {
+    primaryMs: readBehindSince(findTagsNaming(tags, primary)),
+    secondaryMs: readBehindSince([...withoutNode, ...findTagsNaming(tags, secondary ?? '')]),
+  };
 }

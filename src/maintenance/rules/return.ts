@@ -2,10 +2,10 @@
 
 import type { MirrorState } from '../../instances/facts.ts';
 import { describeState } from '../../instances/rules/health.ts';
-import { findBehindTags } from '../../instances/rules/mirror.ts';
 import type { PlacementFacts } from '../../placement/facts.ts';
 import { findObjectionsToReturn } from '../../placement/rules/place.ts';
 import { findDeparturesSince, KEEP_VOLUMES, replacedTag } from '../../state/departure-tags.ts';
+import { describeResyncs } from './resync.ts';
 import type { MaintainedInstance } from './steps.ts';
 
 export interface ReturningInstance extends MaintainedInstance {
@@ -58,7 +58,10 @@ export function planReturns(facts: ReturnFacts): readonly ReturnPlan[] {
     if (!isRemoving && !away.includes(instance)) return [];
     if (state.kind === 'busy' || state.kind === 'interrupted')
       return [{ instance: name, steps: [], wait: describeState(state), left: [] }];
-    if (mirror === 'syncing') return [{ instance: name, steps: [], wait: 'its mirror catches up', left: [] }];
+    if (mirror === 'syncing')
+      return [
+        { instance: name, steps: [], wait: describeResyncs([instance]) ?? 'its mirror catches up', left: [] },
+      ];
     const removal = isRemoving ? planRemoval(instance, node) : NOTHING;
     const way = away.includes(instance) ? planWayBack(instance, facts, objections.get(name)) : NOTHING;
     return [
@@ -99,8 +102,7 @@ function findDoubtAboutVolumes(
   if (tags.includes(KEEP_VOLUMES)) return `they may have data that a repair has given up (${KEEP_VOLUMES})`;
   if (!tags.includes(replacedTag(node))) return 'no repair has recorded that it made a new copy of them';
   if (state.kind !== 'running') return describeState(state);
-  const isMirrored = mirror === 'in-sync' && findBehindTags(tags).length === 0;
-  return isMirrored ? undefined : 'it does not have two other copies that are in sync';
+  return mirror === 'in-sync' ? undefined : 'it does not have two other copies that are in sync';
 }
 
 function planWayBack(instance: ReturningInstance, facts: ReturnFacts, objection: string | undefined): Part {

@@ -3,8 +3,9 @@
 import { type Attempt, DONE, failure } from '../../env/attempt.ts';
 import { inBrackets } from '../../env/format.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { InstanceState } from '../../instances/facts.ts';
+import type { InstanceState, ObservedInstance } from '../../instances/facts.ts';
 import { describeState, isStopped } from '../../instances/rules/health.ts';
+import { describeBadCopy, findBadCopy } from '../../instances/rules/mirror.ts';
 import type { Placement, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
 import { breaksPolicy, describeBroken } from '../../placement/rules/broken.ts';
 import { findObjectionsToReturn, placeAll } from '../../placement/rules/place.ts';
@@ -16,6 +17,7 @@ import {
   wasDrainedTag,
   wasStandbyTag,
 } from '../../state/maintenance-tags.ts';
+import { describeResyncs, type Resyncing } from './resync.ts';
 import { awayTags, findAwayTags, readAway, stoppedTag } from './tags.ts';
 
 export interface MaintainedNode {
@@ -35,8 +37,7 @@ export interface MaintainedNode {
   readonly guests: readonly string[];
 }
 
-export interface MaintainedInstance {
-  readonly name: string;
+export interface MaintainedInstance extends Resyncing, Pick<ObservedInstance, 'badCopies'> {
   /** Where its data is: on two nodes, on storage of all nodes, or only on its primary node. */
   readonly storage: 'mirrored' | 'shared' | 'local';
   /** What the nodes say. Only an instance that runs is moved. */
@@ -134,7 +135,7 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
   if (isMaster) return { kind: 'standby', text: 'it goes to standby, and the master role moves' };
   const { moves, left } = planMoves(facts);
   if (moves.length > 0) return { kind: 'move', moves };
-  const unsettled = findUnsettledDeparture(facts);
+  const unsettled = findUnsettledDeparture(facts) ?? findNeededCopy(facts);
   if (unsettled !== undefined) return unsettled;
   if (!standby) return { kind: 'standby', text: 'it goes to standby' };
   // Pacemaker 2.1.5 fences a connected remote node that shuts down. But a node with instances must stay watched.
@@ -188,6 +189,23 @@ function findUnsettledDeparture({ node, instances, settled }: MaintenanceFacts):
   return findWait(concerned) ?? (doubts.length === 0 ? undefined : refusal);
 }
 
+/**
+ * Ganeti migrates no guest during its resync. And a guest on another node may have its only usable copy on this one.
+ * Scenario: `a-node-with-the-only-usable-copy-of-a-guest-is-not-empty`.
+ */
+function findNeededCopy({ node, instances, settled }: MaintenanceFacts): MaintenanceStep | undefined {
+  const running = instances.filter(({ state }) => state.kind === 'running');
+  const leaving = running.filter(({ name, primary }) => primary === node.name && !settled.has(name));
+  const dependent = running.flatMap((instance) => {
+    const bad = instance.secondary === node.name ? findBadCopy(instance, instance.primary) : undefined;
+    return bad === undefined ? [] : [{ ...instance, bad }];
+  });
+  const resyncs = describeResyncs([...leaving, ...dependent]);
+  if (resyncs !== undefined) return { kind: 'wait', text: resyncs };
+  const texts = dependent.map(({ name, bad }) => `${name} needs ${node.name}: ${describeBadCopy(bad)}`);
+  return texts.length === 0 ? undefined : { kind: 'refuse', text: texts.join('; ') };
+}
+
 /** Returns why a rehearsal must not cut the power of the node now. */
 export function findFencingObstacle({
   node,
@@ -233,6 +251,7 @@ function planMoves(facts: MaintenanceFacts): {
     const { name, storage, state, primary, tags } = instance;
     if (state.kind !== 'running' || primary !== node.name) continue;
     const attempt = settled.get(name);
+    if (attempt === undefined && instance.resyncPercent !== undefined) continue;
     const problem = attempt?.kind === 'done' ? 'it is still there after its job' : attempt?.message;
     const placement = placements.get(name);
     const { node: target, broken = [] } = placement?.kind === 'fits' ? placement : {};
@@ -294,8 +313,23 @@ export function decideOff({ node, places, instances, busy, settled }: Maintenanc
   const returns = instances.flatMap((instance) =>
     settled.has(instance.name) ? [] : (planReturn(instance, node) ?? []),
   );
-  const moves = checkReturns(returns, name, places);
+  const checked = checkReturns(returns, name, places);
+  const migrating = new Set(checked.flatMap(({ kind, instance }) => (kind === 'migrate' ? [instance] : [])));
+  const late = instances.filter(
+    (instance) => migrating.has(instance.name) && instance.resyncPercent !== undefined,
+  );
+  const moves = checked.filter((move) => !late.some((instance) => instance.name === move.instance));
   if (moves.length > 0) return { kind: 'move', moves };
+  const resyncs = describeResyncs(late);
+  return resyncs === undefined ? decideEnd({ node, instances, settled }) : { kind: 'wait', text: resyncs };
+}
+
+/** After all moves back to the node. */
+function decideEnd({
+  node: { name, tags },
+  instances,
+  settled,
+}: Pick<MaintenanceFacts, 'node' | 'instances' | 'settled'>): MaintenanceStep {
   const away = instances.filter(
     (instance) => readAway(instance.tags)?.home === name || tags.includes(stoppedTag(instance.name)),
   );

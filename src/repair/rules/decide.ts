@@ -27,10 +27,12 @@ import { isUrgent, type JobIndex } from './jobs.ts';
 import { isBlockedByObservation } from './observed.ts';
 import { mayStart, permits, stepType } from './policy.ts';
 import { findRecentStart, listAttempts, MAX_STARTS } from './restart.ts';
+import { findMirrorWait } from './resync.ts';
 import { decideNextAttempt, describeOutcome, mayHaveEmptyDisks, mayReinstall } from './retry.ts';
 
 /** Everything that is known about one instance before the decision. */
-export interface InstanceCase extends Pick<RepairFacts, 'nowMs' | 'stopped' | 'reinstallDelayMs'> {
+export interface InstanceCase
+  extends Pick<RepairFacts, 'nowMs' | 'stopped' | 'reinstallDelayMs' | 'mirrorWaitMs' | 'nodes'> {
   readonly instance: RepairInstance;
   readonly diagnosis: Diagnosis;
   readonly policy: Policy;
@@ -307,6 +309,8 @@ function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair)
     const delayText = `it starts ${reinstallDelayMs / 1_000} s after the repair began, because the node may come back with the data`;
     return waitFor('pending', { wait: 'retry-later', because: `${because}; ${delayText}` });
   }
+  const mirrorWait = step === 'replace-secondary' ? findMirrorWait(instance, instanceCase) : undefined;
+  if (mirrorWait !== undefined) return waitFor('pending', mirrorWait);
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
   const hasStartTag = records.starts.has(pending.id);
   const isUp = instance.adminState === 'up';

@@ -83,6 +83,7 @@ function isObsolete({ reinstalls }: RepairJob, diagnosis: Diagnosis): boolean {
     case 'blocked':
       // `busy` and `mirror-behind` are only diagnosed if its primary node runs.
       if (['node-running', 'runs-twice', 'busy', 'mirror-behind'].includes(diagnosis.rule)) return true;
+      if (diagnosis.rule === 'resync' || diagnosis.rule === 'bad-copy') return true;
       return reinstalls === true && diagnosis.rule === 'last-copy';
     default:
       return diagnosis satisfies never;

@@ -1,9 +1,9 @@
 // Corrects the diagnosis by node states with what the nodes say about the instance itself.
 
 import { formatTime } from '../../env/format.ts';
-import type { InstanceState } from '../../instances/facts.ts';
+import type { BadCopy, InstanceState } from '../../instances/facts.ts';
 import { describeState, formatStopCopy, isObservedHealthy } from '../../instances/rules/health.ts';
-import { readOldCopies } from '../../instances/rules/mirror.ts';
+import { describeBadCopy, findBadCopy, readOldCopies } from '../../instances/rules/mirror.ts';
 import {
   type BlockReason,
   type Diagnosis,
@@ -19,6 +19,8 @@ export function isBlockedByObservation(diagnosis: Diagnosis): boolean {
 function block(rule: BlockReason, because: string): Diagnosis {
   return { kind: 'blocked', rule, because };
 }
+
+const WAITS_FOR_MIRROR = block('resync', 'it moves when its mirror is in sync');
 
 /**
  * `expected`: the diagnosis if the instance ran where Ganeti expects it. Nothing is healthy, and no step is planned,
@@ -65,7 +67,8 @@ function diagnoseByState(
     case 'down': {
       // A move from a drained node would start it, too. The pause does not hold up the failovers of a dead node.
       const isHeld = primary.state !== 'offline' && primary.noStart?.kind === 'watcher-paused';
-      return isMove(expected) && !isHeld
+      // During a resync it could move only in some hours. So it is started where it is.
+      return isMove(expected) && !isHeld && instance.observed.mirror !== 'syncing'
         ? checkCopy(expected, instance, primary)
         : diagnoseDown(expected, primary, state);
     }
@@ -84,15 +87,32 @@ function diagnoseByState(
  */
 function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagnosis {
   const { name, template, primary, secondary, observed, mayUseOldCopy } = instance;
-  const { primaryMs } = readOldCopies(instance);
+  const { primaryMs } = readOldCopies(instance, secondary);
   // DRBD has connected both ends, and reads from the newer one.
   const isConnected = observed.mirror === 'in-sync' || observed.mirror === 'syncing';
-  if (template !== 'drbd' || primaryMs === undefined || isConnected || isToSecondary(diagnosis))
-    return diagnosis;
+  if (template !== 'drbd' || isToSecondary(diagnosis)) return diagnosis;
+  const bad = findBadCopy(observed, primary);
+  if (bad !== undefined) return checkBadPrimaryCopy(diagnosis, instance, bad);
+  if (primaryMs === undefined || isConnected) return diagnosis;
   if (mayUseOldCopy === true && diagnosis.kind === 'broken') return diagnosis;
   const found = `its copy on its primary node ${primary} has no write since ${formatTime(primaryMs)}`;
   const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}. Or give up these writes: gnt-ha repair --accept-old-copy ${name}`;
   return block('old-copy', `${found}: it is not started, and gets no new mirror. ${remedy}`);
+}
+
+/** The guest can run as long as DRBD reaches the other copy. But Ganeti makes a new mirror only from the primary node. */
+function checkBadPrimaryCopy(
+  diagnosis: Diagnosis,
+  { name, secondary, observed }: RepairInstance,
+  bad: BadCopy,
+): Diagnosis {
+  if (diagnosis.kind !== 'broken') return diagnosis;
+  if (observed.mirror === 'syncing')
+    return diagnosis.step === 'start'
+      ? diagnosis
+      : block('resync', `${describeBadCopy(bad)}; it gets a new mirror when that copy has caught up`);
+  const remedy = `When ${secondary} is online, run: gnt-instance failover ${name}`;
+  return block('bad-copy', `${describeBadCopy(bad)}: it is not started, and gets no new mirror. ${remedy}`);
 }
 
 function isToSecondary(diagnosis: Diagnosis): boolean {
@@ -146,16 +166,20 @@ function diagnoseDown(
  */
 function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: RepairNode): Diagnosis {
   const { name, template, secondary, mayUseOldCopy, observed } = instance;
-  const sinceMs = template === 'drbd' ? readOldCopies(instance).secondaryMs : undefined;
+  if (template !== 'drbd' || !isToSecondary(expected)) return expected;
+  const unusable = checkUsable(instance, primary);
+  if (unusable !== undefined) return unusable;
+  const sinceMs = readOldCopies(instance, secondary).secondaryMs;
   // The pass that sees the lag first has only submitted the job for the tag.
-  if ((sinceMs === undefined && observed.mirror !== 'behind') || !isToSecondary(expected)) return expected;
+  const isBehind = observed.mirror === 'behind' && findBadCopy(observed, primary.name) === undefined;
+  if (sinceMs === undefined && !isBehind) return expected;
   const lag = sinceMs === undefined ? 'may miss writes' : `has no write since ${formatTime(sinceMs)}`;
   const behind = `its copy on ${secondary} ${lag}`;
   if (primary.state !== 'offline') {
     // Ganeti checks the mirror only while the disks are active. The good copy is at hand, so nobody is asked.
     const remedy = `To update that copy, run: gnt-instance activate-disks ${name}`;
     return observed.state.kind === 'running'
-      ? expected
+      ? WAITS_FOR_MIRROR
       : block('mirror-behind', `it does not run, and ${behind}: it is not moved. ${remedy}`);
   }
   const found = `its primary node ${primary.name} is offline, and ${behind}`;
@@ -165,19 +189,47 @@ function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: Repai
   return block('old-copy', `${found}: it does not fail over. ${remedy}`);
 }
 
+/**
+ * What DRBD says of the copy itself counts before each tag and each consent. Ganeti would make that copy the primary one,
+ * and then fail to start the guest. Scenario: `no-consent-fails-over-to-an-incomplete-copy`.
+ */
+function checkUsable({ secondary, observed }: RepairInstance, primary: RepairNode): Diagnosis | undefined {
+  const bad = findBadCopy(observed, secondary);
+  if (primary.state !== 'offline') {
+    // Ganeti would refuse three times, and that would end the repair. Scenario: `a-drained-node-waits-for-a-long-resync`.
+    if (observed.mirror === 'syncing') return WAITS_FOR_MIRROR;
+    return bad && block('mirror-behind', `${describeBadCopy(bad)}, so it is not moved`);
+  }
+  const found = `its primary node ${primary.name} is offline`;
+  if (bad !== undefined)
+    return block(
+      'bad-copy',
+      `${found}, and ${describeBadCopy(bad)}: no guest can run on that copy. Bring ${primary.name} back, or restore a backup`,
+    );
+  return observed.mirror === 'unknown'
+    ? block('not-observed', `${found}, and ${secondary} does not report the state of its copy`)
+    : undefined;
+}
+
 function checkMirror(instance: RepairInstance): Diagnosis {
-  const {
-    name,
-    template,
-    primary,
-    secondary,
-    observed: { state, mirror },
-  } = instance;
-  const sinceMs = template === 'drbd' ? readOldCopies(instance).secondaryMs : undefined;
+  const { name, template, primary, secondary, observed } = instance;
+  const { state, mirror, badCopies = [] } = observed;
+  const failed = badCopies.find(({ kind }) => kind === 'failed');
+  if (failed !== undefined) {
+    const remedy = `When that disk works again, run: gnt-instance replace-disks --auto ${name}`;
+    return block('mirror-behind', `${describeBadCopy(failed)}, so it has only one copy. ${remedy}`);
+  }
+  const sinceMs = template === 'drbd' ? readOldCopies(instance, secondary).secondaryMs : undefined;
   if (state.kind === 'stopped' && mirror === 'none' && sinceMs !== undefined) {
     const found = `it is stopped, and its copy on ${secondary} has no write since ${formatTime(sinceMs)}`;
     return block('mirror-behind', `${found}. To update that copy, run: gnt-instance activate-disks ${name}`);
   }
+  // As long as the tag is there, it would not fail over.
+  if (mirror === 'in-sync' && sinceMs !== undefined)
+    return block(
+      'mirror-behind',
+      `its copy on ${secondary} has caught up, and its tag is about to be removed`,
+    );
   if (isObservedHealthy(state.kind, mirror)) {
     const runs = `it runs on ${primary}${mirror === 'in-sync' ? ', and its mirror is in sync' : ''}`;
     return { kind: 'healthy', because: state.kind === 'stopped' ? 'it is stopped, as it should be' : runs };
@@ -186,6 +238,11 @@ function checkMirror(instance: RepairInstance): Diagnosis {
     return block(
       'not-observed',
       `it runs, but ${primary} and ${secondary} do not both report a working mirror`,
+    );
+  if (findBadCopy(observed, primary) !== undefined)
+    return block(
+      'mirror-behind',
+      `its copy on ${primary} is incomplete, so it depends on the copy on ${secondary}`,
     );
   const since = sinceMs === undefined ? '' : ` since ${formatTime(sinceMs)}`;
   const progress = mirror === 'syncing' ? ', and is catching up' : '';

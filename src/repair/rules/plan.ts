@@ -218,8 +218,8 @@ export function needsFreeResources({ instances }: RepairPlan): boolean {
 function buildCases(facts: RepairFacts, onlineNodes: OnlineNodes): readonly InstanceCase[] {
   const policyOf = createPolicyLookup(facts);
   const importanceOf = createImportanceLookup(facts);
-  const { nowMs, stopped, reinstallDelayMs } = facts;
-  const shared = { jobs: indexJobs(facts.jobs), nowMs, stopped, reinstallDelayMs };
+  const { nowMs, stopped, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
+  const shared = { jobs: indexJobs(facts.jobs), nowMs, stopped, reinstallDelayMs, mirrorWaitMs, nodes };
   const cases: { readonly instanceCase: InstanceCase; readonly importance: Importance }[] = [];
   for (const instance of facts.instances) {
     const diagnosis = diagnoseInstance(instance, facts, onlineNodes);

@@ -21,6 +21,8 @@ import {
   LIMIT_TAGS,
   limitsFromTags,
   listTaggedObjects,
+  MIRROR_WAIT,
+  mirrorWaitFromTags,
   PREFER_AVAILABILITY,
   PRIORITY,
   readPriorities,
@@ -94,7 +96,11 @@ export function tagWarnings(
     ];
     warnings.push(...found.slice(0, MAX_WARNINGS));
   }
-  return [...warnings, ...limitsFromTags(facts.clusterTags).warnings];
+  return [
+    ...warnings,
+    ...limitsFromTags(facts.clusterTags).warnings,
+    ...mirrorWaitFromTags(facts.clusterTags).warnings,
+  ];
 }
 
 function findHarepTagWarning(on: PolicySource, tag: string): string | undefined {
@@ -132,7 +138,7 @@ function findOwnTagWarning(on: PolicySource, tag: string): string | undefined {
   const isClusterTag =
     tag === REPAIR_OFF ||
     tag === KEEP_EXPORTS ||
-    Object.values(LIMIT_TAGS).some((prefix) => tag.startsWith(prefix));
+    [...Object.values(LIMIT_TAGS), MIRROR_WAIT].some((prefix) => tag.startsWith(prefix));
   const isKnown =
     isClusterTag ||
     tag === UNPROTECTED ||

@@ -63,7 +63,7 @@ export function assumeFailure(facts: RepairFacts, failed: readonly string[]): Re
         const state = {
           kind: instance.adminState !== 'up' ? 'stopped' : kind === 'user-down' ? kind : 'down',
         } as const;
-        return { ...instance, observed: { state, mirror: 'none' } };
+        return { ...instance, observed: { ...instance.observed, state, mirror: 'none' } };
       }),
     // A job that runs now only delays the repair.
     jobs: facts.jobs.map((job) => (job.status === 'unfinished' ? { ...job, status: 'success' } : job)),
@@ -111,8 +111,10 @@ function findRisk(
   const ofSecondary = template === 'drbd' ? findSecondaryRisk(instance, facts) : undefined;
   if (ofSecondary !== undefined) return ofSecondary;
   // The daemon has not tagged a mirror that has just fallen behind.
-  const isBehind = (observed.mirror === 'behind' || observed.mirror === 'syncing') && mayUseOldCopy !== true;
-  if (isBehind || (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy')) return 'mirror-behind';
+  const isBehind = observed.mirror === 'behind' && mayUseOldCopy !== true;
+  const isUnusable = observed.mirror === 'syncing' || observed.badCopies !== undefined;
+  if (isBehind || isUnusable || (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy'))
+    return 'mirror-behind';
   if (action.kind === 'wait' && action.wait === 'stopped') return 'repairs-stopped';
   if (action.kind === 'tag' && state === 'needs-repair-allowed') return 'no-room';
   if (action.kind === 'wait' && action.wait === 'no-resources') return 'no-room';

@@ -144,9 +144,10 @@ function decideUsualAttempt(
   { step, escape: way, because }: BrokenDiagnosis,
   { policy, nowMs }: AttemptFacts,
 ): RetryDecision {
-  // Starts may have failed because their node was dying. They must not delay or end the failover.
-  if (way === undefined)
-    return decideRetry(jobs.slice(jobs.findLastIndex((job) => job.step === 'start') + 1), type, step, nowMs);
+  // Starts and new mirrors may have failed because their node was dying. They must not delay or end the failover.
+  const isOver = (job: RepairJob): boolean =>
+    job.step === 'start' || (job.step === 'replace-secondary' && step === 'failover');
+  if (way === undefined) return decideRetry(jobs.slice(jobs.findLastIndex(isOver) + 1), type, step, nowMs);
   const last = jobs.at(-1);
   if (last === undefined) return { kind: 'go' };
   if (!last.noResources && mayHaveEmptyDisks(last, type)) return afterFailure(jobs, last, type, nowMs);

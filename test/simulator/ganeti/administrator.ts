@@ -17,6 +17,7 @@ import { masterFailover } from './failover.ts';
 import { killGuest, shutDownFromInside } from './guests.ts';
 import { listRealInstances, type RealInstance } from './instances.ts';
 import { answerLuxi } from './luxi.ts';
+import { failDisk, settleMirrors } from './mirrors.ts';
 import { commit, masterIpOf, readConfig, removeAddress, uuidOf, writeConfigFiles } from './network.ts';
 import { endDaemon, setDaemonState } from './processes.ts';
 import { findDaemon } from './programs.ts';
@@ -94,6 +95,10 @@ interface GuestActions {
   pressPowerButton(name: string): void;
   /** QEMU stops the guest, as after an error of its disk. */
   pauseGuest(name: string): void;
+  /** `host`: Pacemaker name. */
+  failDisk(name: string, host: string): void;
+  /** Cuts the network for DRBD of these hosts, and joins that of all others. */
+  cutMirrors(hosts: readonly string[]): void;
 }
 
 interface GanetiViews {
@@ -214,6 +219,11 @@ function guestActions(ganeti: Ganeti): GuestActions {
     }
   };
   return {
+    failDisk: (name, host) => failDisk(ganeti, hostOf(ganeti, host), name),
+    cutMirrors: (hosts) => {
+      ganeti.faults.cutMirrors = hosts;
+      settleMirrors(ganeti);
+    },
     killJobs: () => ganeti.hosts.forEach(killJobs),
     killGuest: whereItRuns((ganetiHost, name) => killGuest(ganeti, ganetiHost, name, 'is killed')),
     shutDownFromInside: whereItRuns((ganetiHost, name) => shutDownFromInside(ganeti, ganetiHost, name)),

@@ -56,8 +56,9 @@ function toFile(config: Configuration): ConfigFile {
     const nodes = secondary === undefined ? [primary] : [primary, uuids.get(secondary)];
     const id = secondary === undefined ? [] : [...nodes, FIRST_DRBD_PORT + minor, minor, minor, 'secret'];
     const volume = { dev_type: 'plain', logical_id: [VOLUME_GROUP, volumeOf(entry.name)] } as const;
+    const meta = { ...volume, logical_id: [VOLUME_GROUP, `${volumeOf(entry.name)}_meta`] };
     const own = entry.disk_template === 'plain' ? volume : { dev_type: entry.disk_template, logical_id: id };
-    disks[disk] = { ...own, size, nodes, children: secondary === undefined ? [] : [volume] };
+    disks[disk] = { ...own, size, nodes, children: secondary === undefined ? [] : [volume, meta] };
   }
   return { ...config, instances, disks };
 }

@@ -145,6 +145,7 @@ function makeHost(host: SimHost): GanetiHost {
     poweredOff: new Set(),
     backups: new Set(),
     drbd: new Set(),
+    failedDisks: new Set(),
     copies: new Map(),
     calls: new Set(),
     blocked: new Map(),

@@ -28,7 +28,7 @@ import {
   stopInstance,
 } from './instances.ts';
 import { failover, migrate } from './migration-jobs.ts';
-import { activateDrbd, removeCopy, SYNC_MS, setMirror } from './mirrors.ts';
+import { activateDrbd, readDrbdStatus, removeCopy, setMirror } from './mirrors.ts';
 import { type DiskCopy, OpcodeError, type Operation } from './state.ts';
 
 /** For a small disk and a fast network. */
@@ -131,16 +131,34 @@ async function replaceDisks(operation: Operation): Promise<null> {
     ganetiHost.copies.set(name, { ...primaryCopy, state: 'incomplete' });
     activateDrbd(ganeti, ganetiHost, name);
   });
+  await callInstanceNode(operation, old, ({ drbd }) => drbd.delete(name));
   await operation.save(withInstance(config(), { ...entry, secondary_node: fresh }, now()));
   setMirror(ganeti, name, [primary, fresh]);
+  await finishReplacement(operation, entry, { old, fresh, isEarlyRelease });
+  return null;
+}
+
+/** `entry`: from before the change. Without an early release, the job keeps the locks of three nodes to its end. */
+async function finishReplacement(
+  operation: Operation,
+  entry: InstanceEntry,
+  {
+    old,
+    fresh,
+    isEarlyRelease,
+  }: { readonly old: string; readonly fresh: string; readonly isEarlyRelease: boolean },
+): Promise<void> {
+  const { ganeti } = operation;
+  const { name, primary_node: primary } = entry;
   const releaseOld = async (): Promise<void> => {
     await callInstanceNode(operation, old, (ganetiHost) => removeCopy(ganeti, ganetiHost, name));
   };
   if (isEarlyRelease) await releaseOld();
-  await waitForSync(operation, name, fresh);
+  operation.keepNodeLocks(isEarlyRelease ? [] : [primary, old, fresh]);
+  if (!(await waitForSync(operation, entry)))
+    throw new OpcodeError('OpExecError', 'DRBD device disk/0 is degraded!');
   if (!isEarlyRelease) await releaseOld();
   if (entry.admin_state !== 'up') await shutDownDisks(operation, { ...entry, secondary_node: fresh });
-  return null;
 }
 
 function checkNewSecondary(operation: Operation, entry: InstanceEntry, fresh: string): void {
@@ -173,10 +191,37 @@ async function newSecondary(operation: Operation, entry: InstanceEntry, old: str
   return chosen ?? entry.primary_node;
 }
 
-async function waitForSync(operation: Operation, name: string, to: string): Promise<void> {
-  await operation.task.sleep(SYNC_MS);
-  if (operation.ganeti.findHost(to)?.copies.get(name)?.state !== 'incomplete') return;
-  throw new OpcodeError('OpExecError', 'Cannot resync disks: DRBD device is degraded');
+/** Ganeti's pauses and numbers of tries (lib/cmdlib/instance_storage.py, WaitForSync). */
+const RESYNC_WAIT = { silentMs: 6_000, silentTries: 10, degradedMs: 1_000, degradedTries: 10, maxMs: 60_000 };
+
+/** Asks only the primary node. Returns whether the mirror is in sync. Throws OpcodeError if that node stays silent. */
+async function waitForSync(
+  operation: Operation,
+  { name, primary_node: primary }: InstanceEntry,
+): Promise<boolean> {
+  const { ganeti, task, log } = operation;
+  log(` - INFO: Waiting for instance ${name} to sync disks`);
+  for (let [silent, degraded] = [0, 0]; ; ) {
+    const answer = await callInstanceNode(operation, primary, (to) => readDrbdStatus(ganeti, to, name));
+    if (answer.kind === 'failed' || answer.value === undefined) {
+      log(` - WARNING: Can't get any data from node ${primary}`);
+      if (++silent >= RESYNC_WAIT.silentTries)
+        throw new OpcodeError('RemoteError', `Can't contact node ${primary} for mirror data, aborting.`);
+      await task.sleep(RESYNC_WAIT.silentMs);
+      continue;
+    }
+    silent = 0;
+    const { sync_percent: percent, is_degraded: isDegraded } = answer.value;
+    if (percent !== null) {
+      log(` - INFO: - device disk/0: ${percent.toFixed(2)}% done, some time remaining (estimated)`);
+      const leftMs = (ganeti.resyncs.get(name)?.endMs ?? 0) - ganeti.world.clock.now();
+      await task.sleep(Math.max(1, Math.min(RESYNC_WAIT.maxMs, leftMs)));
+    } else if (isDegraded && degraded++ < RESYNC_WAIT.degradedTries) await task.sleep(RESYNC_WAIT.degradedMs);
+    else {
+      log(` - INFO: Instance ${name}'s disks are in sync`);
+      return !isDegraded;
+    }
+  }
 }
 
 /** Creates empty disks, on new nodes if the opcode names nodes or an iallocator. The old nodes keep their data. */
@@ -226,6 +271,8 @@ async function activateDisks(operation: Operation): Promise<null> {
   const entry = instanceOf(operation);
   checkOnline(operation, entry.primary_node);
   await assembleDisks(operation, entry, { needsSecondary: true });
+  if (operation.op.wait_for_sync === true && !(await waitForSync(operation, entry)))
+    throw new OpcodeError('OpExecError', 'Some disks of the instance are degraded!');
   return null;
 }
 

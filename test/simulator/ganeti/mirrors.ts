@@ -3,7 +3,7 @@
 import type { DiskCopy, Ganeti, GanetiHost } from './state.ts';
 
 /** For a small disk and a fast network. */
-export const SYNC_MS = 10_000;
+const SYNC_MS = 10_000;
 
 /** A guest acknowledges a write this often. A shorter gap loses nothing. */
 const WRITE_MS = 250;
@@ -28,6 +28,7 @@ export function findConnectedEnds(ganeti: Ganeti, name: string): readonly Ganeti
   const [first, second] = ends;
   if (first === undefined || second === undefined || !ganeti.world.connected(first.host, second.host))
     return [];
+  if (ends.some(({ host }) => ganeti.faults.cutMirrors?.includes(host.name))) return [];
   const isReady = ({ drbd, copies }: GanetiHost): boolean =>
     drbd.has(name) && copies.has(name) && copies.get(name)?.state !== 'diverged';
   return ends.every(isReady) ? ends : [];
@@ -87,7 +88,7 @@ const NEWEST_FIRST: readonly DiskCopy['state'][] = ['good', 'behind', 'blank', '
 /** DRBD copies the data without any job. Until it has finished, the copy of the target is of no use. */
 function settleResync(ganeti: Ganeti, name: string): void {
   const { world, resyncs } = ganeti;
-  const ends = findConnectedEnds(ganeti, name);
+  const ends = findConnectedEnds(ganeti, name).filter(({ failedDisks }) => !failedDisks.has(name));
   const rankOf = ({ copies }: GanetiHost): number => NEWEST_FIRST.indexOf(copies.get(name)?.state ?? 'blank');
   const [source, other] = ends.toSorted((left, right) => rankOf(left) - rankOf(right));
   const target =
@@ -98,14 +99,22 @@ function settleResync(ganeti: Ganeti, name: string): void {
   resyncs.delete(name);
   if (source === undefined || target === undefined) return;
   changeCopy(target, name, { state: 'incomplete' });
-  const timer = world.clock.after(SYNC_MS, () => {
+  const { resyncMs = SYNC_MS } = ganeti.faults;
+  const timer = world.clock.after(resyncMs, () => {
     resyncs.delete(name);
     const copy = source.copies.get(name);
     if (copy === undefined || !target.copies.has(name)) return;
     target.copies.set(name, copy);
     world.log(target.host, `${name}: the copy here is in sync`);
   });
-  resyncs.set(name, { target, timer });
+  resyncs.set(name, { target, timer, beganMs: world.clock.now(), endMs: world.clock.now() + resyncMs });
+}
+
+/** DRBD detaches the volume, and a guest on this host goes on with the copy of the peer. */
+export function failDisk(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
+  ganetiHost.failedDisks.add(name);
+  changeCopy(ganetiHost, name, { state: 'incomplete' });
+  settleMirrors(ganeti);
 }
 
 /** A guest runs on a copy that was behind. The copy with the newer writes can never join it again: a split brain. */
@@ -124,11 +133,12 @@ export function adoptOldCopy({ world, hosts }: Ganeti, ganetiHost: GanetiHost, n
 
 export function removeCopy(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
   ganetiHost.drbd.delete(name);
+  ganetiHost.failedDisks.delete(name);
   if (ganetiHost.copies.delete(name)) ganeti.world.log(ganetiHost.host, `${name}: the copy here is removed`);
 }
 
 /** Ganeti's numbers for the state of the local disk (Constants.hs, ldsOkay and the following). */
-const LOCAL_DISK = { okay: 1, syncing: 2, unknown: 3 } as const;
+const LOCAL_DISK = { okay: 1, syncing: 2, unknown: 3, faulty: 4 } as const;
 
 export interface DrbdStatus {
   readonly is_degraded: boolean;
@@ -138,16 +148,21 @@ export interface DrbdStatus {
 
 /**
  * What noded reads in /proc/drbd (lib/storage/drbd.py, GetSyncStatus). Undefined if there is no device. An end without
- * a peer calls its copy up to date, however old it is.
+ * a peer calls its copy up to date, however old it is. An end does not tell that the disk of its peer has failed.
  */
 export function readDrbdStatus(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): DrbdStatus | undefined {
   if (!ganetiHost.drbd.has(name)) return undefined;
   const isConnected = findConnectedEnds(ganeti, name).includes(ganetiHost);
-  const isSyncing = isConnected && ganeti.resyncs.has(name);
+  if (ganetiHost.failedDisks.has(name))
+    return { is_degraded: true, ldisk_status: LOCAL_DISK.faulty, sync_percent: null };
+  const resync = isConnected ? ganeti.resyncs.get(name) : undefined;
+  const isSyncing = resync !== undefined;
   const isUpToDate = ganetiHost.copies.get(name)?.state !== 'incomplete';
   return {
     is_degraded: !isConnected || isSyncing || !isUpToDate,
     ldisk_status: isUpToDate ? LOCAL_DISK.okay : isSyncing ? LOCAL_DISK.syncing : LOCAL_DISK.unknown,
-    sync_percent: isSyncing ? 50 : null,
+    sync_percent: isSyncing
+      ? (100 * (ganeti.world.clock.now() - resync.beganMs)) / (resync.endMs - resync.beganMs)
+      : null,
   };
 }

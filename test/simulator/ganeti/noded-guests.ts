@@ -51,6 +51,9 @@ export function executeGuestCall(
 /** What src/instances/node-hook.ts prints on this host. */
 export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unknown): GuestsReport {
   const { GANETI_MAINTD_DEAD: dead, GANETI_MAINTD_PORT: port, GANETI_MAINTD_EXPORT: backup } = Object(vars);
+  const { GANETI_MAINTD_COPIES: copies } = Object(vars);
+  if (typeof copies === 'string')
+    return { guests: [], userDown: [], incomplete: listIncomplete(ganetiHost, copies) };
   ganetiHost.backups.delete(backup);
   const addresses = typeof dead === 'string' && port === String(MIGRATION_PORT) ? dead.split(' ') : [];
   const closed = [...ganetiHost.guests].filter(([, { transfer }]) =>
@@ -73,6 +76,14 @@ export function runGuestsHook(ganeti: Ganeti, ganetiHost: GanetiHost, vars: unkn
     twoPrimaries: listTwoPrimaries(ganeti, ganetiHost),
     ...(dead === undefined ? {} : { closed: closed.length }),
   };
+}
+
+/** What `drbdmeta` reads, also without a device. `copies`: words such as `0:xenvg/VOLUME_meta`. */
+function listIncomplete(ganetiHost: GanetiHost, copies: string): number[] {
+  return copies.split(' ').flatMap((word) => {
+    const [, minor, volume = ''] = /^(\d+):.*\/(.*)_meta$/.exec(word) ?? [];
+    return ganetiHost.copies.get(instanceOfDisk(volume))?.state === 'incomplete' ? [Number(minor)] : [];
+  });
 }
 
 const pids = new WeakMap<Qemu, number>();

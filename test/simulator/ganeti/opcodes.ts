@@ -206,18 +206,26 @@ const POWERCYCLE_MS = 5_000;
 const OOB_MS = 800;
 
 /** Executes one opcode and returns its result. The caller must hold the locks until then. Throws OpcodeError. */
-export async function runOpcode(ganeti: Ganeti, task: Task, op: Opcode, job: number): Promise<unknown> {
+export async function runOpcode(
+  ganeti: Ganeti,
+  task: Task,
+  op: Opcode,
+  job: number,
+  own: OwnJob,
+): Promise<unknown> {
   const fault = ganeti.faults.job?.(op, job);
   if (fault !== undefined && 'stuck' in fault) await task.sleep(LIMIT_MS.slow);
   if (fault !== undefined && 'slowMs' in fault) await task.sleep(fault.slowMs);
   await task.sleep(OPCODE_MS / 2);
   if (fault !== undefined && 'error' in fault) throw new OpcodeError(fault.error[0], ...fault.error[1]);
-  const result = await executeOpcode(operation(ganeti, task, op));
+  const result = await executeOpcode({ ...operation(ganeti, task, op), ...own });
   await task.sleep(OPCODE_MS / 2);
   return result;
 }
 
-function operation(ganeti: Ganeti, task: Task, op: Opcode): Operation {
+type OwnJob = Pick<Operation, 'log' | 'keepNodeLocks'>;
+
+function operation(ganeti: Ganeti, task: Task, op: Opcode): Omit<Operation, keyof OwnJob> {
   const { ganetiHost } = task;
   return {
     ganeti,

@@ -203,13 +203,16 @@ function nodeRow(config: Configuration, node: NodeEntry): Fields {
   };
 }
 
-function jobRow({ id, ops, status, opstatus, opresult, receivedMs, endedMs }: SimJob): Fields {
+function jobRow({ id, ops, status, opstatus, opresult, lastLog, receivedMs, endedMs }: SimJob): Fields {
   return {
     id,
     ops,
     status,
     opstatus,
     opresult,
+    oplog: opstatus.map((opStatus) =>
+      opStatus === 'running' && lastLog !== undefined ? [[1, timestamp(receivedMs), 'message', lastLog]] : [],
+    ),
     archived: false,
     priority: -10,
     summary: ops.map(summaryOf),

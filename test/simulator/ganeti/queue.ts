@@ -68,6 +68,9 @@ function nodesOf(op: Opcode, config: Configuration): readonly unknown[] | undefi
       return typeof op.target_node === 'string' ? [entry.primary_node, op.target_node] : undefined;
     case 'OP_INSTANCE_SET_PARAMS':
       return own;
+    case 'OP_INSTANCE_ACTIVATE_DISKS':
+      // Ganeti always takes these locks, but only this option makes it keep them for long.
+      return op.wait_for_sync === true ? own : [];
     case 'OP_INSTANCE_MOVE':
       return [entry.primary_node, op.target_node];
     case 'OP_INSTANCE_REPLACE_DISKS':
@@ -288,7 +291,10 @@ async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
       await acquireLocks(task, id, op);
       while (ganeti.faults.waitsForLock?.(op) === true) await task.sleep(LOCK_POLL_MS);
       setOpcodeStatus(ganeti, ganetiHost, id, index, 'running', null);
-      const result = await runOpcode(ganeti, task, op, id);
+      const result = await runOpcode(ganeti, task, op, id, {
+        log: (text) => logLine(ganetiHost, id, text),
+        keepNodeLocks: (nodes) => keepNodeLocks(ganetiHost, id, nodes),
+      });
       setOpcodeStatus(ganeti, ganetiHost, id, index, 'success', result);
     } catch (error) {
       if (error instanceof TaskEndedError) throw error;
@@ -372,6 +378,16 @@ function releaseLocks(ganetiHost: GanetiHost, id: number): void {
   for (const [name, owner] of ganetiHost.locks) if (owner === id) ganetiHost.locks.delete(name);
 }
 
+function keepNodeLocks({ locks }: GanetiHost, id: number, nodes: readonly string[]): void {
+  for (const [name, owner] of locks)
+    if (owner === id && !name.startsWith(INSTANCE_LOCK) && !nodes.includes(name)) locks.delete(name);
+}
+
+function logLine({ jobs }: GanetiHost, id: number, lastLog: string): void {
+  const job = jobs.get(id);
+  if (job !== undefined) jobs.set(id, { ...job, lastLog });
+}
+
 function setOpcodeStatus(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
@@ -385,7 +401,7 @@ function setOpcodeStatus(
   const opstatus = job.opstatus.with(index, status);
   const opresult = job.opresult.with(index, result);
   const jobStatus = status === 'waiting' || status === 'running' ? status : job.status;
-  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult });
+  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult, lastLog: undefined });
 }
 
 function finishJob(

@@ -36,6 +36,8 @@ export interface SimJob {
   readonly status: JobStatus;
   readonly opstatus: readonly JobStatus[];
   readonly opresult: readonly unknown[];
+  /** The last line that the running opcode has logged. */
+  readonly lastLog?: string | undefined;
   /** In milliseconds since the epoch, by the clock of the master at that time. */
   readonly receivedMs: number;
   readonly endedMs: number | undefined;
@@ -111,6 +113,8 @@ export interface GanetiHost {
   readonly backups: Set<string>;
   /** Instances that have a DRBD device here. */
   readonly drbd: Set<string>;
+  /** Instances whose volume here has had an error. DRBD has detached it. */
+  readonly failedDisks: Set<string>;
   /** Instance data on the disks of this host, by instance name. It survives a power failure. */
   readonly copies: Map<string, DiskCopy>;
   /** Calls to noded on other hosts that have no answer yet. */
@@ -151,8 +155,20 @@ export interface GanetiFaults {
   hail?: 'works' | 'hangs' | 'refuses';
   /** How long the transfers of live migrations take that begin from now on. */
   transferMs?: number;
+  /** How long the resyncs take that begin from now on. */
+  resyncMs?: number;
+  /** Pacemaker names of the hosts whose network for DRBD is cut. */
+  cutMirrors?: readonly string[];
   /** If false, the out-of-band program fails. */
   oob?: (target: SimHost) => boolean;
+}
+
+export interface Resync {
+  readonly target: GanetiHost;
+  readonly timer: Timer;
+  /** In simulated ms. */
+  readonly beganMs: number;
+  readonly endMs: number;
 }
 
 export interface Ganeti {
@@ -166,7 +182,7 @@ export interface Ganeti {
   /** Instances whose mirrors have two primary ends, for a migration. */
   readonly twoPrimaries: Set<string>;
   /** The synchronisations that DRBD runs now. Key: instance name. */
-  readonly resyncs: Map<string, { readonly target: GanetiHost; readonly timer: Timer }>;
+  readonly resyncs: Map<string, Resync>;
   /** Key: instance name. */
   readonly damages: Map<string, ReadonlySet<Damage>>;
   /** Memory and disk space of each node, in MiB. */
@@ -258,6 +274,10 @@ export interface Operation {
   readonly ganeti: Ganeti;
   readonly task: Task;
   readonly op: Opcode;
+  /** Adds a line to the log of the job. */
+  log(text: string): void;
+  /** Gives up the locks of all nodes but these. */
+  keepNodeLocks(nodes: readonly string[]): void;
   /** Returns the master's clock in seconds since the epoch. */
   now(): number;
   /** Returns wconfd's current configuration. Throws OpcodeError if wconfd does not run. */

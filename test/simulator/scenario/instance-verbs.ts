@@ -62,6 +62,34 @@ export const instanceVerbs: Verbs = {
       ganeti.faults.transferMs = durationOf(duration);
     },
   },
+  'resyncs-take': {
+    usage: 'DURATION',
+    description: 'resyncs of DRBD that begin from now on need this time; at first 10s',
+    act: ({ ganeti }, [duration = '']) => {
+      ganeti.faults.resyncMs = durationOf(duration);
+    },
+  },
+  'replace-disks': {
+    usage: 'INSTANCE HOST',
+    description: 'gnt-instance replace-disks, with this host as the new secondary node',
+    act: ({ world, ganeti }, [name, host = '']) => {
+      const options = { mode: 'replace_new_secondary', remote_node: hostOf(world, host).ganetiName };
+      ganeti.submit([
+        { OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: findInstance(ganeti, name), ...options },
+      ]);
+    },
+  },
+  'cut-mirrors': {
+    usage: '[HOST…]',
+    description: 'only the network for DRBD of these hosts is cut; without a host it works again',
+    act: ({ world, ganeti }, hosts) => ganeti.cutMirrors(hosts.map((host) => hostOf(world, host).name)),
+  },
+  'fail-disk': {
+    usage: 'INSTANCE HOST',
+    description: 'the volume below its DRBD device on this host fails',
+    act: ({ world, ganeti }, [name, host = '']) =>
+      ganeti.failDisk(findInstance(ganeti, name), hostOf(world, host).name),
+  },
   'kill-guest': guestVerb('its QEMU is killed', (ganeti, name) => ganeti.killGuest(name)),
   'kill-jobs': {
     usage: '',

@@ -317,7 +317,7 @@ function runGntHa(world: World, name: string, args: readonly string[], gntHa: Gn
   if (host === undefined) return;
   world.start(host, {
     vars: {},
-    timeoutMs: 600_000,
+    timeoutMs: 3_600_000,
     run: async (env) => {
       const { code, output } = await gntHa(env, args);
       for (const line of output.trimEnd().split('\n')) world.log(host, `gnt-ha: ${line}`);

@@ -32,6 +32,16 @@ const CASES: readonly (readonly [string, Partial<MirrorFacts>, CareKind | undefi
   ['needs nothing while it is in sync', {}, undefined],
   ['is marked first when it is behind', BEHIND, 'mark'],
   ['is marked while it catches up', { mirror: 'syncing' }, 'mark'],
+  [
+    'is not marked behind the job that copies it',
+    { mirror: 'syncing', jobs: [instanceJob({ opcodes: ['OP_INSTANCE_REPLACE_DISKS'] })] },
+    undefined,
+  ],
+  [
+    'is not reconnected to a disk that has failed',
+    { ...MARKED, ...BEHIND, badCopies: [{ node: 'b', kind: 'failed' }] },
+    undefined,
+  ],
   ['is marked during a pause', { ...BEHIND, mayAct: false }, 'mark'],
   ['is marked although another job runs', { ...BEHIND, ...WITH_JOB }, 'mark'],
   [

@@ -5,23 +5,35 @@ import { describe, it } from 'node:test';
 import {
   decideMirrorState,
   formatBehindTag,
+  observeMirror,
   readBehindSince,
   readOldCopies,
   worseEnd,
 } from '../../../../src/instances/rules/mirror.ts';
 import { type Described, ON_DRBD, sightingOf } from '../sightings.ts';
 
-const ENDS = ['in-sync', 'syncing', 'disconnected', 'bad', 'inactive', undefined] as const;
+const ENDS = [
+  'in-sync',
+  'sending',
+  'receiving',
+  'disconnected',
+  'incomplete',
+  'failed',
+  'inactive',
+  undefined,
+] as const;
 
 /** Rows: what the primary node says, on which the guest runs. Columns: what the secondary node says. */
 const PAIRS = `
-                in-sync  syncing  disconnected  bad      inactive  silent
-  in-sync       in-sync  syncing  unknown       behind   unknown   unknown
-  syncing       syncing  syncing  syncing       syncing  syncing   syncing
-  disconnected  behind   syncing  behind        behind   behind    behind
-  bad           unknown  syncing  unknown       behind   unknown   unknown
-  inactive      unknown  syncing  unknown       behind   unknown   unknown
-  silent        unknown  syncing  unknown       behind   unknown   unknown
+                in-sync  sending  receiving  disconnected  incomplete  failed   inactive  silent
+  in-sync       in-sync  syncing  syncing    unknown       behind      behind   unknown   unknown
+  sending       syncing  syncing  syncing    syncing       syncing     syncing  syncing   syncing
+  receiving     syncing  syncing  syncing    syncing       syncing     syncing  syncing   syncing
+  disconnected  behind   syncing  syncing    behind        behind      behind   behind    behind
+  incomplete    behind   syncing  syncing    behind        behind      behind   behind    behind
+  failed        behind   syncing  syncing    behind        behind      behind   behind    behind
+  inactive      unknown  syncing  syncing    unknown       behind      behind   unknown   unknown
+  silent        unknown  syncing  syncing    unknown       behind      behind   unknown   unknown
 `;
 
 const decide = (described: Described) => decideMirrorState(sightingOf({ instance: ON_DRBD, ...described }));
@@ -58,6 +70,19 @@ describe('a mirror', () => {
     assert.equal(decide({ a: 'dead', b: 'running', drbd: { b: 'disconnected' } }), 'behind');
   });
 
+  it('has a bad copy by the word of that node alone, also while a job works on the instance', () => {
+    const sighting = sightingOf({ instance: ON_DRBD, a: 'dead', job: 7, drbd: { b: 'incomplete' } });
+    assert.deepEqual(observeMirror(sighting).badCopies, [{ node: 'b', kind: 'incomplete' }]);
+  });
+
+  it('is not marked for a device that a job is just putting together', () => {
+    assert.equal(decide({ job: 7, drbd: { a: 'failed' } }), 'none');
+  });
+
+  it('is unknown if its primary node is dead, and the other node does not report its copy', () => {
+    assert.equal(decide({ a: 'dead', drbd: {} }), 'unknown');
+  });
+
   it('is not behind while no guest writes to it', () => {
     assert.equal(decide({ drbd: { a: 'disconnected' } }), 'none');
   });
@@ -71,7 +96,7 @@ describe('a mirror', () => {
   });
 
   it('is only as good as its worst disk', () => {
-    for (const end of ['syncing', 'disconnected', 'bad', 'inactive'] as const)
+    for (const end of ['sending', 'receiving', 'disconnected', 'incomplete', 'failed', 'inactive'] as const)
       assert.deepEqual([worseEnd('in-sync', end), worseEnd(end, 'in-sync')], [end, end]);
   });
 });
@@ -84,8 +109,22 @@ describe('the time since when a copy is behind', () => {
 
   it('belongs to the node in the tag, also after the roles have changed', () => {
     const tags = [formatBehindTag(9_000, 'b')];
-    assert.deepEqual(readOldCopies({ tags, primary: 'a' }), { primaryMs: undefined, secondaryMs: 9_000 });
-    assert.deepEqual(readOldCopies({ tags, primary: 'b' }), { primaryMs: 9_000, secondaryMs: undefined });
+    assert.deepEqual(readOldCopies({ tags, primary: 'a' }, 'b'), {
+      primaryMs: undefined,
+      secondaryMs: 9_000,
+    });
+    assert.deepEqual(readOldCopies({ tags, primary: 'b' }, 'a'), {
+      primaryMs: 9_000,
+      secondaryMs: undefined,
+    });
+  });
+
+  it('says nothing about a new mirror if the tag names the node that it has replaced', () => {
+    const tags = [formatBehindTag(9_000, 'c')];
+    assert.deepEqual(readOldCopies({ tags, primary: 'a' }, 'b'), {
+      primaryMs: undefined,
+      secondaryMs: undefined,
+    });
   });
 
   it('is missing without such a tag', () => assert.equal(readBehindSince(['production']), undefined));

@@ -1,0 +1,63 @@
+// Ends jobs that only wait for a resync, when they are in the way of a recovery. DRBD needs no job to go on.
+
+import type { Env } from '../env/env.ts';
+import { killJob } from '../ganeti/jobs.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { queryOpenJobs } from '../ganeti/open-jobs.ts';
+import { queryLocks } from '../ganeti/queries.ts';
+import type { InstanceEvent } from '../state/event-log.ts';
+import { noteProblem } from '../state/problems.ts';
+import type { RepairSnapshot } from './load.ts';
+import { findWhyInTheWay, listRecoveryJobs } from './rules/resync.ts';
+import { listObstacles } from './rules/way.ts';
+
+/**
+ * Such a job keeps the lock of its instance, and mostly those of three nodes. Ganeti has changed its configuration
+ * before the wait, so only the removal of the old volumes is left undone. Throws LuxiError.
+ * Scenarios: `a-resync-whose-primary-node-dies-delays-no-failover`, `a-resync-between-healthy-nodes-delays-no-failover`.
+ */
+export async function endResyncJobs(
+  call: LuxiCall,
+  env: Env,
+  snapshot: RepairSnapshot,
+): Promise<readonly InstanceEvent[]> {
+  const { facts, plan, observation } = snapshot;
+  const { awaitingResync = [], answers, jobs } = observation;
+  if (awaitingResync.length === 0 || facts.stopped !== undefined) return [];
+  const obstacles = await findObstacles(call, snapshot);
+  const events: InstanceEvent[] = [];
+  for (const { id, instances, opcodes } of jobs.filter((job) => awaitingResync.includes(job.id))) {
+    const instance = facts.instances.find(({ name }) => instances.includes(name));
+    if (instance === undefined) continue;
+    const line = plan.instances.find((other) => other.instance === instance.name);
+    const why =
+      findWhyInTheWay(instance, line, (node) => answers.get(node)?.kind === 'dead') ??
+      (obstacles.includes(id) ? 'a recovery needs its locks' : undefined);
+    if (why === undefined) continue;
+    await killJob(call, id);
+    const text = `job ${id} only waited for its resync, and was ended because ${why}`;
+    events.push({ event: 'instance', instance: instance.name, did: 'gave-way', job: id, text });
+    const remedy = opcodes.includes('OP_INSTANCE_REPLACE_DISKS')
+      ? 'Its old volumes may be left. See: gnt-cluster verify'
+      : `See: gnt-job info ${id}`;
+    noteProblem(env, {
+      code: 'GNH417',
+      topic: instance.name,
+      job: id,
+      text: `${instance.name}: ${text}. ${remedy}`,
+    });
+  }
+  return events;
+}
+
+/** Returns the jobs for which a recovery waits, also by way of other jobs. */
+async function findObstacles(
+  call: LuxiCall,
+  { facts, observation: { cluster } }: RepairSnapshot,
+): Promise<readonly number[]> {
+  const recovery = listRecoveryJobs(facts);
+  if (recovery.length === 0) return [];
+  const [jobs, locks] = await Promise.all([queryOpenJobs(call), queryLocks(call)]);
+  const queue = { jobs, locks, slots: cluster.maxRunningJobs, clusterTags: cluster.tags, stranded: [] };
+  return recovery.flatMap((id) => listObstacles(id, queue)).map(({ id }) => id);
+}

@@ -1,0 +1,57 @@
+// A resync may take hours. When a new one waits for a node, and which jobs that wait for one are ended.
+
+import { timeOfDay } from '../../env/format.ts';
+import { KEEP_VOLUMES } from '../../state/departure-tags.ts';
+import { findEvacuation } from '../../state/incident-tags.ts';
+import type { InstancePlan, RepairFacts, RepairInstance, RepairJob, Wait } from '../facts.ts';
+import { isUrgent } from './jobs.ts';
+import { mayStart } from './policy.ts';
+
+/**
+ * Returns why the instance gets no new mirror yet. A node that comes back needs only the writes that it has missed.
+ * Scenarios: `a-node-that-only-reboots-keeps-its-mirrors`, `a-new-mirror-is-made-when-its-node-stays-away`.
+ */
+export function findMirrorWait(
+  { name, primary, secondary = '', tags }: RepairInstance,
+  { nodes, nowMs, mirrorWaitMs = 0 }: Pick<RepairFacts, 'nodes' | 'nowMs' | 'mirrorWaitMs'>,
+): Wait | undefined {
+  const { state, changedMs, tags: nodeTags } = nodes.get(secondary) ?? {};
+  if ((state !== 'offline' && state !== 'offline-running') || changedMs === undefined) return undefined;
+  // A drained primary node may be about to fail. A node with a fault, or a copy whose writes were given up, is of no use.
+  const isUseless = findEvacuation(nodeTags) !== undefined || tags.includes(KEEP_VOLUMES);
+  if (nodes.get(primary)?.state !== 'online' || isUseless) return undefined;
+  // The distance is used: a clock that was set back must not make the wait longer.
+  if (Math.abs(nowMs - changedMs) >= mirrorWaitMs) return undefined;
+  const until = `until ${timeOfDay(changedMs + mirrorWaitMs)}`;
+  const because =
+    state === 'offline'
+      ? `it has only one copy; a new mirror waits ${until}, because ${secondary} may come back. To make it now: gnt-ha repair ${name}`
+      : `it has only one copy; a new mirror waits ${until}. ${secondary} is up again. To keep its copy: gnt-ha readmit ${secondary}`;
+  return { wait: 'node-return', because };
+}
+
+/**
+ * Returns why a job that only waits for the resync of this instance is of no use any more, or keeps its own guest down.
+ * `isDead`: whether a node is proven to be down. Ganeti asks a dead primary node for a minute, and keeps its locks.
+ */
+export function findWhyInTheWay(
+  { primary, secondary = '' }: RepairInstance,
+  plan: InstancePlan | undefined,
+  isDead: (node: string) => boolean,
+): string | undefined {
+  const dead = [primary, secondary].find(isDead);
+  if (dead !== undefined) return `${dead} is dead`;
+  if (plan?.diagnosis.kind !== 'broken') return undefined;
+  const isDue = isUrgent(plan.diagnosis.step) && mayStart(plan.policy, plan.diagnosis);
+  return isDue ? 'its guest has to be started' : undefined;
+}
+
+/** The jobs that guests wait for: those that mark nodes offline, and our own starts and failovers. */
+export function listRecoveryJobs({ nodes, jobs }: RepairFacts): readonly number[] {
+  const isRecovery = ({ status, repair, step }: RepairJob): boolean =>
+    status === 'unfinished' && repair !== undefined && isUrgent(step);
+  return [
+    ...[...nodes.values()].flatMap(({ offlineBy }) => offlineBy ?? []),
+    ...jobs.filter(isRecovery).map(({ id }) => id),
+  ];
+}
