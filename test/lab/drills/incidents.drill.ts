@@ -1,14 +1,7 @@
 // A node reports that it is about to fail. Its instances leave it before it does.
 
 import assert from 'node:assert/strict';
-import {
-  addInstances,
-  instances,
-  masterOf,
-  type NewInstance,
-  removeInstances,
-  withBlockStorage,
-} from '../instances.ts';
+import { addInstances, instances, masterOf, type NewInstance, removeInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { ranTwice, runsOn } from '../running.ts';
@@ -17,7 +10,7 @@ import { bootAndWait, drillsOn, readmit, type Scene } from './drill-lab.ts';
 import { DIAGNOSE_DIR, FAULT_TIMEOUT_MS, putScript, report, tagsOf, waitForTag } from './faults.ts';
 import type { Mark } from './invariants.ts';
 
-const { drill } = drillsOn({ hosts: 4 });
+const { drill } = drillsOn({ hosts: 4, blockStorage: true });
 
 const COMMANDS_DIR = '/etc/ganeti/node-repair-commands';
 
@@ -132,7 +125,6 @@ async function evacuate(
 }
 
 async function addCast(lab: Lab, victim: string, otherHost: string): Promise<readonly NewInstance[]> {
-  await withBlockStorage(lab);
   const created: readonly NewInstance[] = [
     { name: 'web1', template: 'drbd', host: victim, secondary: otherHost },
     { name: 'web2', template: 'drbd', host: otherHost, secondary: victim },

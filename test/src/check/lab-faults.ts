@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import type { CheckStatus } from '../../../src/check/rules/finding.ts';
 import { SETTLE } from '../../lab/drills/drill-lab.ts';
 import { check } from '../../lab/drills/ready.ts';
-import { addInstances, withBlockStorage } from '../../lab/instances.ts';
+import { addInstances } from '../../lab/instances.ts';
 import { type Lab, NotYet } from '../../lab/lab.ts';
 
 const MAINTD_PID = `$(cut -d' ' -f1 /run/ganeti-ha/maintd.pid)`;
@@ -28,6 +28,10 @@ const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
 
 export const runOn = (host: string, script: string) => (lab: Lab) =>
   lab.exec(host, script, { timeoutMs: 60_000 });
+
+/** What `gnt-ha setup` does. A cluster that was configured by hand needs it. */
+export const SAFE_SPLIT_BRAIN =
+  "gnt-cluster modify --disk-parameters drbd:net-custom='--after-sb-1pri disconnect'";
 
 const restartNoded = `${DAEMON_UTIL} stop ganeti-noded; ${DAEMON_UTIL} start ganeti-noded`;
 
@@ -291,8 +295,8 @@ export const FAULTS: readonly Fault[] = [
   {
     id: 'drbd-split-brain',
     status: 'warning',
-    make: withBlockStorage,
-    mend: "gnt-cluster modify --disk-parameters drbd:net-custom='--after-sb-1pri disconnect'",
+    make: "gnt-cluster modify --disk-parameters drbd:net-custom=''",
+    mend: SAFE_SPLIT_BRAIN,
   },
   {
     id: 'tags',
