@@ -30,6 +30,7 @@ import {
   createPolicyLookup,
   findExpiredSuspensions,
   type Importance,
+  mayStart,
   moreImportantFirst,
   tagWarnings,
 } from './policy.ts';
@@ -232,7 +233,16 @@ function buildCases(facts: RepairFacts, onlineNodes: OnlineNodes): readonly Inst
     });
   }
   cases.sort((left, right) => moreImportantFirst(left.importance, right.importance));
-  return cases.map(({ instanceCase }) => instanceCase);
+  const sorted = cases.map(({ instanceCase }) => instanceCase);
+  return sorted.some(needsAllocator) ? sorted.map((waiting) => ({ ...waiting, mirrorWaitMs: 0 })) : sorted;
+}
+
+/**
+ * Ganeti's allocator finds no node for a reinstallation while a mirror has an offline node (GlobalN1.hs). So no new
+ * mirror waits then. Scenario: `no-new-mirror-waits-while-an-instance-needs-a-reinstallation`.
+ */
+function needsAllocator({ diagnosis, policy }: InstanceCase): boolean {
+  return diagnosis.kind === 'broken' && diagnosis.step === 'reinstall' && mayStart(policy, diagnosis);
 }
 
 function diagnoseInstance(

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { BEHIND_TAG, findBehindTags } from '../../../src/instances/rules/mirror.ts';
+import { MIRROR_WAIT } from '../../../src/repair/tags.ts';
 import { readFromDisk, writeToDisk } from '../disks.ts';
 import { addInstances, instances, masterOf } from '../instances.ts';
 import { NotYet } from '../lab.ts';
@@ -15,6 +16,7 @@ drill(
   async ({ lab }) => {
     const master = await masterOf(lab);
     const [secondary = '', home = ''] = lab.hosts.filter((host) => host !== master);
+    await lab.exec(master, ['gnt-cluster', 'add-tags', `${MIRROR_WAIT}0`]);
     await addInstances(lab, [{ name: 'db', template: 'drbd', host: home, secondary }]);
     await writeToDisk(lab, home, 'db', 'first write');
     await lab.kill(home);
@@ -47,7 +49,7 @@ drill(
       db?.tags.filter((tag) => tag.startsWith('ocf:') && !tag.startsWith(BEHIND_TAG)),
       [],
     );
-    // The daemon marks a new mirror if a pass sees it catch up. It removes the mark when no job is left.
+    // A migration disconnects the mirror for a moment. If a pass sees that, its mark goes when no job is left.
     const isUnmarked = async (): Promise<true | NotYet> => {
       const marks = findBehindTags((await instances(lab, master)).get('db')?.tags ?? []);
       return marks.length === 0 || new NotYet(marks.join(' '));

@@ -27,7 +27,7 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   await addInstances(lab, created);
   for (const instance of created.filter(hasData))
     await writeToDisk(lab, instance.host, instance.name, dataOf(instance.name));
-  await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`]);
+  await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`, 'ocf:repair:mirror-wait:0']);
   const before = await instances(lab);
 
   const killed = Date.now() / 1000;
