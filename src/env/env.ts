@@ -202,7 +202,7 @@ export interface Host {
    */
   processStart(pid: number): string | undefined;
   /** Sends a signal to one process. Returns false if that fails, for example because the process has ended. */
-  signal(pid: number, signal: 'SIGTERM' | 'SIGKILL'): boolean;
+  signal(pid: number, signal: 'SIGTERM' | 'SIGKILL' | 'SIGSTOP' | 'SIGCONT'): boolean;
 }
 
 /** The terminal of a command. */

@@ -284,7 +284,7 @@ function processStart(pid: number): string | undefined {
   return fields[0] === 'Z' || fields[0] === 'X' ? undefined : fields[19];
 }
 
-function trySignal(pid: number, signal: 'SIGTERM' | 'SIGKILL'): boolean {
+function trySignal(pid: number, signal: NodeJS.Signals): boolean {
   if (!Number.isInteger(pid) || pid <= 1) return false;
   try {
     process.kill(pid, signal);

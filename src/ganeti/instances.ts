@@ -44,7 +44,7 @@ export interface InstanceJob {
 /** Opcodes with this status never ran. This includes `canceled`, because Ganeti cancels only jobs that wait. */
 const NEVER_RAN = ['queued', 'waiting', 'canceled'] as const;
 
-const JOB_FIELDS = ['id', 'status', 'ops', 'opstatus', 'opresult', 'end_ts'] as const;
+const JOB_FIELDS = ['id', 'status', 'ops', 'opstatus', 'opresult', 'opexec', 'end_ts'] as const;
 
 /** Returns all unfinished jobs. A job that concerns only nodes has no instances. Throws LuxiError. */
 export function queryUnfinishedInstanceJobs(call: LuxiCall): Promise<readonly InstanceJob[]> {
@@ -154,19 +154,16 @@ function jobOf(row: JobRow): InstanceJob | undefined {
     if (status === undefined) return undefined;
     const recorded = row.list('ops').map(asFailover);
     const ops = recorded.filter(isOpcode);
-    const touches = ops.some(isMoveOrReinstall) ? isMoveOrReinstall : isStart;
-    const statuses = row.list('opstatus');
-    const firstFailed = statuses.indexOf('error');
-    // The opcodes after a failed one also have the status `error`, but they never ran ("Preceding opcode failed",
-    // run, 3.0.2).
-    const hasRun = (index: number): boolean => firstFailed === -1 || index <= firstFailed;
-    const touching = recorded.flatMap((op, index) =>
-      isOpcode(op) && touches(op) ? [hasRun(index) ? statuses[index] : 'canceled'] : [],
-    );
     const failed = status === 'failed' ? failureOf(row) : undefined;
+    const hasDied = failed?.hasDied === true;
+    const statuses = hasDied ? readStatusesBeforeDeath(row, ops) : row.list('opstatus');
+    const firstFailed = statuses.indexOf('error');
+    const untouched = isUntouched(recorded, statuses);
+    const reinstalls = ops.some(isReinstall);
     return {
       id: row.number('id'),
-      status,
+      // See `killIfWaiting`. A cancelled reinstallation means that a person wants to keep the data.
+      status: hasDied && untouched && !reinstalls ? 'canceled' : status,
       source: ops.map(opcodeSource).find((source) => source !== undefined),
       opcodes: ops.flatMap(({ OP_ID: id, dry_run: isDryRun }) =>
         typeof id === 'string' && isDryRun !== true ? [id] : [],
@@ -176,10 +173,12 @@ function jobOf(row: JobRow): InstanceJob | undefined {
       others: [...new Set(ops.flatMap((op) => otherTagTargetIn(op) ?? []))],
       tagsOnly: ops.every(isTagChange),
       failedAtTags:
-        failed !== undefined && !failed.dependency && failedOps(row, firstFailed).some(isTagChange),
-      reinstalls: ops.some(isReinstall),
-      untouched:
-        touching.length > 0 && touching.every((status) => NEVER_RAN.some((known) => known === status)),
+        failed !== undefined &&
+        !failed.dependency &&
+        !hasDied &&
+        failedOps(row, firstFailed).some(isTagChange),
+      reinstalls,
+      untouched,
       ...readFlags(ops, statuses),
       endedMs: timestampMs(row.value('end_ts')),
       error: failed?.text,
@@ -189,6 +188,30 @@ function jobOf(row: JobRow): InstanceJob | undefined {
     if (error instanceof LuxiError) return undefined;
     throw error;
   }
+}
+
+function isUntouched(recorded: readonly unknown[], statuses: readonly unknown[]): boolean {
+  const touches = recorded.filter(isOpcode).some(isMoveOrReinstall) ? isMoveOrReinstall : isStart;
+  const firstFailed = statuses.indexOf('error');
+  // The opcodes after a failed one also have the status `error`, but they never ran ("Preceding opcode failed",
+  // run, 3.0.2).
+  const hasRun = (index: number): boolean => firstFailed === -1 || index <= firstFailed;
+  const touching = recorded.flatMap((op, index) =>
+    isOpcode(op) && touches(op) ? [hasRun(index) ? statuses[index] : 'canceled'] : [],
+  );
+  return touching.length > 0 && touching.every((status) => NEVER_RAN.some((known) => known === status));
+}
+
+/**
+ * luxid marks all opcodes of a job that has lost its process as failed, also those that had succeeded or never began
+ * (JQueue.hs, failQueuedJob). Only their times tell. A migration always counts as begun: this master may have an old
+ * copy of the job.
+ */
+function readStatusesBeforeDeath(row: JobRow, ops: readonly RecordedOpcode[]): readonly string[] {
+  const times = row.list('opexec');
+  return ops.map(({ OP_ID: id }, index) =>
+    times[index] === null && id !== 'OP_INSTANCE_MIGRATE' ? 'canceled' : 'running',
+  );
 }
 
 function readFlags(
@@ -263,6 +286,8 @@ function failureOf(row: JobRow): {
   readonly noResources: boolean;
   /** The job never ran, because a job that it depends on failed (lib/jqueue, run, 3.0.2). */
   readonly dependency: boolean;
+  /** luxid has found its process gone (JQScheduler.hs, checkForDeath). */
+  readonly hasDied: boolean;
 } {
   const result = resultOfFailure(row.list('opstatus'), row.list('opresult'));
   const exception = exceptionIn(result);
@@ -271,6 +296,7 @@ function failureOf(row: JobRow): {
     text,
     noResources: exception?.args[1] === 'insufficient_resources',
     dependency: /Dependency job \d+ finished with status/.test(text),
+    hasDied: text.startsWith('detected death of job'),
   };
 }
 

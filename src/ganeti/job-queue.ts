@@ -1,7 +1,7 @@
 // Finds out whether Ganeti's job queue makes progress.
 
 import * as v from 'valibot';
-import type { Clock } from '../env/env.ts';
+import type { Env } from '../env/env.ts';
 import type { Problem } from '../ocf/result.ts';
 import { waitForJobs } from './job-wait.ts';
 import {
@@ -67,13 +67,13 @@ const TRIAL_SECONDS = 0.001;
  * Runs a job that does nothing, and returns how far it got within `timeoutMs`. It leaves nothing in the queue, unless
  * luxid cannot even cancel it. Throws LuxiError.
  */
-export async function runTrialJob(call: LuxiCall, clock: Clock, timeoutMs: number): Promise<JobOutcome> {
-  const why = { source: 'gnt-ha-check', text: 'shows that jobs start', nowMs: clock.now() };
+export async function runTrialJob(call: LuxiCall, env: Env, timeoutMs: number): Promise<JobOutcome> {
+  const why = { source: 'gnt-ha-check', text: 'shows that jobs start', nowMs: env.clock.now() };
   const id = await submitJob(call, [delay(TRIAL_SECONDS, why)]);
   const wait = { until: 'all', pollMs: 200, timeoutMs } as const;
-  const outcomes = await waitForJobs(clock, (ids) => queryJobOutcomes(call, ids), [id], wait);
+  const outcomes = await waitForJobs(env.clock, (ids) => queryJobOutcomes(call, ids), [id], wait);
   const outcome = outcomes.get(id) ?? { kind: 'gone' };
-  if (outcome.kind === 'unfinished') await cancelJob(call, id);
+  if (outcome.kind === 'unfinished') await cancelJob(call, env, id);
   await call('ArchiveJob', [id]);
   return outcome;
 }

@@ -131,6 +131,11 @@ const RETURNS = v.tuple([
 ]);
 
 async function askQemu(env: Env, name: string): Promise<QemuState | undefined> {
+  const pidFile = env.files.read(`${KVM_DIR}/pid/${name}`);
+  const pid = pidFile.kind === 'text' ? Number(pidFile.text) : 0;
+  // A stopped process cannot answer. Each pass, and so each recovery on any node, would wait for its timeout.
+  const stat = env.files.read(`/proc/${pid}/stat`);
+  if (stat.kind === 'text' && /\) [Tt] [^)]*$/.test(stat.text)) return undefined;
   const endMs = env.clock.monotonic() + QMP_TIMEOUT_MS;
   const connected = await env.net.connectUnix(`${KVM_DIR}/ctrl/${name}.qmp`, QMP_TIMEOUT_MS);
   if (connected.kind === 'failed') return undefined;
@@ -139,8 +144,6 @@ async function askQemu(env: Env, name: string): Promise<QemuState | undefined> {
   connected.value.close();
   if (!parsed.success) return undefined;
   const [, { status: migration, 'total-time': transferMs }, { status }] = parsed.output;
-  const pidFile = env.files.read(`${KVM_DIR}/pid/${name}`);
-  const pid = pidFile.kind === 'text' ? Number(pidFile.text) : 0;
   return {
     name,
     status,

@@ -32,6 +32,7 @@ export function describeFilter(job: number, node: string, { uuid, action, why }:
  */
 export async function followJobs(
   call: LuxiCall,
+  env: Env,
   members: ReadonlySet<string>,
   eventLog: EventLog,
 ): Promise<void> {
@@ -46,7 +47,7 @@ export async function followJobs(
   for (const job of pending.toReversed()) {
     const outcome: JobOutcome = outcomes.get(job.job) ?? { kind: 'gone' };
     if (outcome.kind === 'unfinished') {
-      if (isOutdated(job, members)) await cancelOutdatedJob(call, job, eventLog);
+      if (isOutdated(job, members)) await cancelOutdatedJob(call, env, job, eventLog);
       continue;
     }
     const ended = readJobEnd(job, outcome);
@@ -82,18 +83,19 @@ async function findRejectingFilter(
  */
 export async function cancelJobsOfOldMaster(
   call: LuxiCall,
+  env: Env,
   jobs: readonly UnfinishedJob[],
   members: ReadonlySet<string>,
-  nowMs: number,
   eventLog: EventLog,
 ): Promise<void> {
+  const nowMs = env.clock.now();
   const known = new Set(pendingJobs(eventLog.entries()).map(({ job }) => job));
   for (const { id, offlines, powers, source } of jobs.toReversed()) {
     if (known.has(id)) continue;
     for (const node of [...offlines, ...powers]) {
       const purpose = offlines.includes(node) ? 'offline' : 'powercycle';
       if (members.has(node) && isAgentSource(source))
-        await cancelOutdatedJob(call, { job: id, what: purpose, node, sinceMs: nowMs }, eventLog);
+        await cancelOutdatedJob(call, env, { job: id, what: purpose, node, sinceMs: nowMs }, eventLog);
     }
   }
 }
@@ -123,8 +125,13 @@ function readJobEnd(job: PendingJob, outcome: Exclude<JobOutcome, { kind: 'unfin
 /**
  * Cancels a job because its node is a member again. Reports whether luxid could still cancel it. Throws LuxiError.
  */
-async function cancelOutdatedJob(call: LuxiCall, job: PendingJob, eventLog: EventLog): Promise<void> {
-  const { done, message } = await cancelJob(call, job.job);
+async function cancelOutdatedJob(
+  call: LuxiCall,
+  env: Env,
+  job: PendingJob,
+  eventLog: EventLog,
+): Promise<void> {
+  const { done, message } = await cancelJob(call, env, job.job);
   if (done) {
     const { node, what } = job;
     eventLog.add({

@@ -73,7 +73,7 @@ interface Attempt {
 }
 
 /** Pacemaker's default timeout for the device that follows. */
-const DEVICE_MS = 60_000;
+export const DEVICE_MS = 60_000;
 
 /** Between a refusal and Pacemaker's next attempt, the fencing is still held. */
 const RETRY_MS = 3_000;

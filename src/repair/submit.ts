@@ -54,7 +54,7 @@ type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
  */
 export async function cancelObsoleteJobs(
   call: LuxiCall,
-  env: Pick<Env, 'log'>,
+  env: Pick<Env, 'log' | 'files' | 'host'>,
   facts: RepairFacts,
 ): Promise<readonly CancelEvent[]> {
   const { jobs, instances } = facts;
@@ -66,7 +66,7 @@ export async function cancelObsoleteJobs(
     const text = findWhyObsolete(job, instance, facts);
     if (text === undefined) continue;
     const { name } = instance;
-    const { done, message } = await tryCancel(call, job.id);
+    const { done, message } = await tryCancel(call, env, job.id);
     const did = done ? 'was cancelled' : `could not be cancelled (${message})`;
     env.log('warning', `GNH402 ${name}: job ${job.id} (${job.step ?? 'repair'}) ${did}: ${text}`);
     canceled.push({ event: 'repair-cancelled', instance: name, job: job.id, done, text });
@@ -74,9 +74,13 @@ export async function cancelObsoleteJobs(
   return canceled;
 }
 
-async function tryCancel(call: LuxiCall, job: number): ReturnType<typeof cancelJob> {
+async function tryCancel(
+  call: LuxiCall,
+  env: Pick<Env, 'files' | 'host'>,
+  job: number,
+): ReturnType<typeof cancelJob> {
   try {
-    return await cancelJob(call, job);
+    return await cancelJob(call, env, job);
   } catch (error) {
     if (!(error instanceof LuxiError) || error.failure.kind !== 'rejected') throw error;
     return { done: false, message: error.message };
@@ -86,7 +90,7 @@ async function tryCancel(call: LuxiCall, job: number): ReturnType<typeof cancelJ
 /** A job to submit. */
 export interface JobRequest {
   readonly of: Omit<Submitted, 'job'>;
-  /** Called once. May throw OpcodeRefusedError. */
+  /** May throw OpcodeRefusedError. */
   ops(): readonly Opcode[];
 }
 
@@ -310,7 +314,8 @@ export async function submitPlan(
   const failovers = steps.filter(({ action }) => isUrgent(action.step));
   for (const { after: earlier, plain, inSteps } of orderUrgentSteps(failovers, facts)) {
     const higher = [...earlier, ...listJobs(attempts)];
-    if (!(await submit(plain.map((step) => requestFor(step, higher))))) return attempts;
+    const requests = plain.flatMap((step) => splitIfContended(requestFor(step, higher), facts));
+    if (!(await submit(requests))) return attempts;
     const followers = inSteps.map(({ step, leader }) =>
       requestFor({ ...step, isInSteps: true }, [...higher, ...listJobs(attempts, leader)]),
     );
@@ -324,6 +329,29 @@ export async function submitPlan(
   const others = steps.filter(({ action }) => !isUrgent(action.step));
   await submit(others.map((step) => requestFor(step, after)));
   return attempts;
+}
+
+/**
+ * Somebody's job that waits for nodes holds the lock of its instance, and lets go of it every 75 s at the latest
+ * (lib/mcpu.py). Then all our waiting jobs go first, by their priority. But between two opcodes of one job it would
+ * take the lock again. So the tags get a job of their own.
+ * Scenario: `a-job-that-changes-data-and-waits-lets-a-crashed-guest-start`.
+ */
+function splitIfContended(request: PassJobRequest, { jobs }: RepairFacts): readonly PassJobRequest[] {
+  const { on } = request.of;
+  const isContended = jobs.some(({ isStandingBy, instances }) => isStandingBy && instances.includes(on.name));
+  if (!isContended || !request.writesTags) return [request];
+  const split = (): { readonly tags: readonly Opcode[]; readonly step: readonly Opcode[] } => {
+    const ops = request.ops();
+    const first = ops.findIndex(({ OP_ID }) => !OP_ID.startsWith('OP_TAGS_'));
+    const order = { depends: ops[0]?.depends, priority: ops[0]?.priority };
+    const step = ops.slice(first).map((op, index) => (index === 0 ? { ...op, ...order } : op));
+    return { tags: ops.slice(0, first), step };
+  };
+  return [
+    { ...request, of: { what: 'tags', on }, ops: () => split().tags },
+    { ...request, ops: () => split().step },
+  ];
 }
 
 /** The IDs of all submitted jobs, or of the one for this step. */

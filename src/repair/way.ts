@@ -3,8 +3,8 @@
 import type { Env } from '../env/env.ts';
 import { stackOf } from '../env/format.ts';
 import {
-  cancelJob,
   isAgentSource,
+  killIfWaiting,
   killJob,
   opcodeSource,
   queryJobOutcomes,
@@ -25,6 +25,7 @@ import {
   describeObstacle,
   EXPORT,
   findRecovery,
+  hasOnlyHooksLeft,
   hasOtherWay,
   listObstacles,
   NO_RECOVERY,
@@ -38,6 +39,9 @@ const TIMEOUT_MS = 30_000;
 
 /** Most jobs end sooner. After this time a failover looks for another node, and the job in its way is told. */
 const LONG_WAIT_MS = 15_000;
+
+/** A failover whose guest runs may keep the next one waiting for this long. By then Ganeti has begun its post hooks. */
+const HOOKS_MS = 5_000;
 
 /** The job filter that keeps backups in the queue. It always has this id, so each daemon can remove it. */
 const FILTER_ID = '67616e65-7469-4d68-a100-6261636b7570';
@@ -60,8 +64,10 @@ export class WayWatch {
   #heldMs: number | undefined;
   /** The backups whose end was asked for. */
   readonly #ending = new Map<number, OpenJob>();
-  /** luxid lists a killed job for a moment longer. Its backup must not be submitted twice. */
-  readonly #postponed = new Set<number>();
+  /** luxid lists a killed job for a moment longer. It must not be told twice. */
+  readonly #killed = new Set<number>();
+  /** For each job of this recovery, the primary node of its instance before that job. */
+  readonly #sources = new Map<number, string>();
   /** When a recovery was last under way. */
   #recoveringMs = 0;
   /** Since when each job has been in the way. */
@@ -80,7 +86,15 @@ export class WayWatch {
     if (observation.access?.config.filters.includes(FILTER_ID)) this.#heldMs ??= this.#env.clock.monotonic();
     this.#recovery = findRecovery(facts, submitted);
     this.#pass = pass;
-    if (this.#recovery.jobs.size === 0) this.#replanned.clear();
+    if (this.#recovery.jobs.size === 0)
+      for (const memory of [this.#replanned, this.#sources, this.#killed]) memory.clear();
+    const primaries = new Map(
+      submitted.length === 0 ? [] : facts.instances.map(({ name, primary }) => [name, primary]),
+    );
+    for (const { job, on } of submitted) {
+      const primary = primaries.get(on.name);
+      if (primary !== undefined) this.#sources.set(job, primary);
+    }
   }
 
   /** Does not wait. It asks nothing unless a recovery shares the queue with other jobs. */
@@ -122,7 +136,7 @@ export class WayWatch {
     for (const job of cancel) await this.#postpone(call, job, pass);
     for (const job of end) await this.#endBackup(call, job, pass);
     await this.#tidyUp(call, jobs, pass);
-    await this.#followObstacles(call, recovery, queue);
+    await this.#followObstacles(call, recovery, queue, pass);
     const [heldMs, nowMs] = [this.#heldMs, this.#env.clock.monotonic()];
     if (recovery.length + queue.stranded.length > 0) this.#recoveringMs = nowMs;
     if (heldMs !== undefined && (nowMs - this.#recoveringMs > BOOT_MS || nowMs - heldMs > MAX_HOLD_MS)) {
@@ -143,11 +157,10 @@ export class WayWatch {
     this.#heldMs = clock.monotonic();
   }
 
-  /** A job that waits for a lock heeds a plain cancel only when that wait times out, which took 40 s (run, 3.1.0). */
+  /** A job that has begun meanwhile is left alone. If it is a backup, the next look ends its transfer. */
   async #postpone(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
     const { id, ops } = job;
-    if (this.#postponed.has(id)) return await killJob(call, id);
-    this.#postponed.add(id);
+    if (!(await killIfWaiting(call, this.#env, id))) return;
     const again =
       ops[0]?.OP_ID === EXPORT
         ? await submitJob(
@@ -155,7 +168,6 @@ export class WayWatch {
             ops.map((op) => ({ ...op, depends: null })),
           )
         : undefined;
-    await killJob(call, id);
     const text =
       again === undefined
         ? 'its migration had not begun, and was cancelled so that the guest can start'
@@ -199,7 +211,12 @@ export class WayWatch {
   }
 
   /** Tells the jobs that stay in the way. Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`. */
-  async #followObstacles(call: LuxiCall, recovery: readonly OpenJob[], queue: QueueFacts): Promise<void> {
+  async #followObstacles(
+    call: LuxiCall,
+    recovery: readonly OpenJob[],
+    queue: QueueFacts,
+    pass: RepairPassReport,
+  ): Promise<void> {
     const nowMs = this.#env.clock.monotonic();
     const waits = recovery.flatMap((job) =>
       listObstacles(job.id, queue)
@@ -209,9 +226,11 @@ export class WayWatch {
     this.#obstaclesMs = new Map(
       waits.map(({ obstacle: { id } }) => [id, this.#obstaclesMs.get(id) ?? nowMs]),
     );
-    const long = waits.filter(
-      ({ obstacle }) => nowMs - (this.#obstaclesMs.get(obstacle.id) ?? nowMs) >= LONG_WAIT_MS,
-    );
+    const listOlder = (ms: number): typeof waits =>
+      waits.filter(({ obstacle }) => nowMs - (this.#obstaclesMs.get(obstacle.id) ?? nowMs) >= ms);
+    for (const { obstacle } of listOlder(HOOKS_MS))
+      if (hasOnlyHooksLeft(obstacle, pass.facts, this.#sources)) await this.#leaveHooks(call, obstacle, pass);
+    const long = listOlder(LONG_WAIT_MS);
     this.problems = [...Map.groupBy(long, ({ obstacle }) => obstacle)].map(([obstacle, held]) =>
       describeObstacle(
         obstacle,
@@ -220,11 +239,24 @@ export class WayWatch {
     );
     for (const { job, obstacle, instance } of long) {
       if (this.#replanned.has(instance) || !hasOtherWay(job, obstacle, queue)) continue;
+      if (!(await killIfWaiting(call, this.#env, job.id))) continue;
       this.#replanned.add(instance);
-      const { done } = await cancelJob(call, job.id);
       const text = `job ${obstacle.id} has locked one of its nodes, so its failover is planned again`;
-      logEvents(this.#env, 'maintd', [{ event: 'repair-cancelled', instance, job: job.id, done, text }]);
+      logEvents(this.#env, 'maintd', [
+        { event: 'repair-cancelled', instance, job: job.id, done: true, text },
+      ]);
     }
+  }
+
+  async #leaveHooks(call: LuxiCall, job: OpenJob, pass: RepairPassReport): Promise<void> {
+    if (this.#killed.has(job.id)) return;
+    await killJob(call, job.id);
+    this.#killed.add(job.id);
+    const text =
+      'it runs again, so the job of its failover was ended to let the next one begin. Its hooks go on';
+    logEvents(this.#env, 'maintd', [
+      { event: 'instance', instance: locate(job, pass).instance, did: 'gave-way', job: job.id, text },
+    ]);
   }
 }
 

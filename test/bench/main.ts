@@ -16,6 +16,7 @@ import { benchRepair } from './repair.ts';
 import { benchRounds } from './rounds.ts';
 import { benchScenarios } from './scenarios.ts';
 import { tableOf } from './table.ts';
+import { benchWaits } from './waits.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 
@@ -102,6 +103,9 @@ switch (process.argv[2]) {
   case 'scenarios':
     process.exitCode = benchScenarios();
     break;
+  case 'waits':
+    process.exitCode = await benchWaits();
+    break;
   default:
-    process.exitCode = await bench();
+    process.exitCode = Math.max(await benchWaits(), await bench());
 }

@@ -119,7 +119,10 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
 function listProblems(facts: HealthFacts): readonly Problem[] {
   const { snapshot, plan, repairs, found } = facts;
   const { answer } = snapshot.cluster;
-  const reasons = [...found, ...(repairs?.reasons ?? []), ...listPublished(facts)];
+  const blocked = listBlockedAgents(facts);
+  const reasons = [...found, ...(repairs?.reasons ?? []), ...listPublished(facts)].filter(
+    ({ code, node }) => !blocked.some((cause) => cause.code === code && cause.node === node),
+  );
   // Each second of it may damage data.
   const secondCopies = reasons.filter(({ code }) => code === 'GNH430');
   if (answer.kind === 'unavailable') return [...secondCopies, describeSilentPacemaker(answer.message)];
@@ -131,6 +134,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...listRedundancyProblems(facts),
     ...listFencingProblems(facts),
     ...findLostMonitors(facts),
+    ...blocked,
     ...snapshot.ssconf.nodeList.flatMap((node) => findUnmanaged(snapshot, node) ?? []),
     ...listPauses(snapshot.overrides, snapshot.nowMs),
     ...(isDrained ? [describeDrainedQueue()] : []),
@@ -221,6 +225,18 @@ function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Probl
   if (lostMonitors === null || lostMonitors.length === 0 || caller !== undefined) return [];
   const text = `Pacemaker no longer monitors ${listSome(lostMonitors)}, so a failure may not be handled. If this lasts for two minutes, run: crm_resource --cleanup`;
   return [publicProblem('GNH381', text)];
+}
+
+/** Its last report may still look well. Scenario: `a-failed-stop-of-the-node-agent-costs-no-power`. */
+function listBlockedAgents({ placement, snapshot: { cluster } }: HealthFacts): readonly Problem[] {
+  const agents = placement?.instances.filter(({ type, blocked }) => type === 'ganeti-node' && blocked) ?? [];
+  return [...nodesWithState(cluster, 'member')].flatMap((node) => {
+    const name = pacemakerNameOf(cluster.names, node) ?? node;
+    const text = `The stop of ganeti-node has failed on ${node}, so no monitor runs there. When the cause is mended, run: crm_resource --cleanup --node ${name}`;
+    return agents.some(({ nodes }) => nodes.includes(name))
+      ? [{ ...publicProblem('GNH381', text), node }]
+      : [];
+  });
 }
 
 /** Returns a problem if this node is in the maintenance mode of Pacemaker. */

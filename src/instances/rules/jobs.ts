@@ -35,10 +35,11 @@ const POWER_OPCODES = [
 
 /**
  * Whether somebody else's job has not begun, and will neither start nor stop the guest for good. Such a job does not
- * explain why a guest is down. Scenario: `a-backup-that-waits-keeps-no-crashed-guest-down`.
+ * explain why a guest is down.
+ * Scenarios: `a-backup-that-waits-keeps-no-crashed-guest-down`, `a-failover-by-hand-that-waits-keeps-no-crashed-guest-down`.
  */
 export function isStandingBy({ isWaiting, source = '', opcodes, tagsOnly }: InstanceJob): boolean {
-  const decides = opcodes.some((id) => POWER_OPCODES.includes(id) || id === 'OP_INSTANCE_FAILOVER');
+  const decides = opcodes.some((id) => POWER_OPCODES.includes(id));
   return isWaiting === true && !tagsOnly && !decides && !source.startsWith('gnt-ha');
 }
 

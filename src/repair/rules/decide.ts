@@ -169,7 +169,11 @@ export function findRunningWork(instanceCase: InstanceCase): Wait | undefined {
   const { diagnosis, instance } = instanceCase;
   const goesFirst =
     diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && instance.observed.state.kind === 'down';
-  const job = jobs.find(({ isStandingBy }) => !(goesFirst && isStandingBy));
+  // If the failover of a person came first after all, ours would stop the guest again.
+  const job = jobs.find(
+    ({ isStandingBy, step }) =>
+      !(goesFirst && isStandingBy) || (step === 'failover' && diagnosis.step === 'failover'),
+  );
   if (pending !== undefined || job === undefined) return pending;
   if (job.isCare === true) return waitForJobs(`job ${job.id} of ganeti-ha works on it`);
   return job.repair === undefined

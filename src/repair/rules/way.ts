@@ -1,6 +1,7 @@
 // Which jobs are in the way of a recovery, and which of them give way.
 
 import { listSome } from '../../env/format.ts';
+import { opcodeSource } from '../../ganeti/jobs.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import { findBlockers, listDependencies, type OpenJob } from '../../ganeti/open-jobs.ts';
 import type { GanetiLock } from '../../ganeti/queries.ts';
@@ -8,7 +9,7 @@ import { isAbsent } from '../../instances/rules/health.ts';
 import type { Problem } from '../../ocf/result.ts';
 import type { RepairFacts, Submitted } from '../facts.ts';
 import { KEEP_EXPORTS } from '../tags.ts';
-import { isUrgent } from './jobs.ts';
+import { isUrgent, readRepairId } from './jobs.ts';
 
 export const EXPORT = 'OP_BACKUP_EXPORT';
 
@@ -62,7 +63,8 @@ export function listObstacles(id: number, { jobs, locks }: QueueFacts): readonly
       const blocker = byId.get(owner);
       const isOnInstance = next === id && names.some((name) => name.startsWith('instance/'));
       if (blocker !== undefined && canStepAside(blocker, isOnInstance)) obstacles.add(blocker);
-      else reached.add(owner);
+      // Any other job that waits soon lets go of the instance: see `splitIfContended`. Clearing its way would make it begin.
+      else if (!isOnInstance || blocker?.status !== 'waiting') reached.add(owner);
     }
   }
   return [...obstacles];
@@ -96,11 +98,32 @@ export function planWay(recovery: readonly OpenJob[], facts: QueueFacts): WayPla
   };
 }
 
-/** Whether this failover waits for the lock of a single node, and could have another target. */
+/** Whether this is our own failover, waits for the lock of a single node, and could have another target. */
 export function hasOtherWay({ id, ops }: OpenJob, obstacle: OpenJob, { locks }: QueueFacts): boolean {
   const names = findBlockers(id, locks).get(obstacle.id) ?? [];
   const isOfOneNode = names.length > 0 && names.every((name) => /^node(-res)?\/\w/.test(name));
-  return isOfOneNode && ops.some(({ target_node: node }) => typeof node === 'string');
+  return isOfOneNode && ops.some((op) => typeof op.target_node === 'string' && isOfRepair(op));
+}
+
+function isOfRepair(op: Opcode): boolean {
+  return readRepairId(opcodeSource(op)) !== undefined;
+}
+
+/**
+ * Whether this is our own failover, and only Ganeti's post hooks are left of it. They go on without the job, and their
+ * result changes nothing (lib/mcpu.py, _ExecLU). `sources`: the primary node before each job.
+ * Scenario: `a-slow-hook-after-a-failover-delays-no-other-failover`.
+ */
+export function hasOnlyHooksLeft(
+  { id, ops, running }: OpenJob,
+  { instances }: RepairFacts,
+  sources: ReadonlyMap<number, string>,
+): boolean {
+  if (running?.OP_ID !== 'OP_INSTANCE_FAILOVER' || running !== ops.at(-1) || !isOfRepair(running))
+    return false;
+  const instance = instances.find(({ name }) => name === running.instance_name);
+  const source = sources.get(id);
+  return instance?.observed.state.kind === 'running' && source !== undefined && source !== instance.primary;
 }
 
 /** For a running job that holds up the recovery of these instances. */
@@ -117,7 +140,7 @@ export function describeObstacle({ id, running }: OpenJob, instances: readonly s
 }
 
 export interface Recovery extends Pick<QueueFacts, 'stranded'> {
-  /** Our jobs that must end before a guest is back. Value: its instance. */
+  /** The jobs that must end before a guest is back. Value: its instance. */
   readonly jobs: ReadonlyMap<number, string>;
 }
 
@@ -130,18 +153,21 @@ export function findRecovery(facts: RepairFacts, submitted: readonly Submitted[]
     ({ adminState, observed }) => adminState === 'up' && isAbsent(observed.state),
   );
   const states = new Map(absent.map(({ name, observed }) => [name, observed.state.kind]));
+  const hit = new Set(
+    absent.flatMap(({ name, primary }) => (facts.nodes.get(primary)?.state === 'offline' ? [name] : [])),
+  );
   const own = [
+    // A failover by hand from a dead node takes the place of ours.
+    // Scenario: `a-backup-is-ended-for-a-failover-by-hand-from-a-dead-node`.
     ...facts.jobs.filter(
-      ({ status, repair, isCare }) => status === 'unfinished' && (repair !== undefined || isCare),
+      ({ status, repair, isCare, step, instances: [name = ''] }) =>
+        status === 'unfinished' && (repair !== undefined || isCare || (step === 'failover' && hit.has(name))),
     ),
     ...submitted.map(({ job, step, on }) => ({ id: job, step, instances: [on.name] })),
   ];
   // A start is submitted only after an earlier job has written its tags.
   const jobs = own.flatMap(({ id, step, instances: [name = ''] }) =>
     (isUrgent(step) ? states.has(name) : states.get(name) === 'down') ? [[id, name] as const] : [],
-  );
-  const hit = new Set(
-    absent.flatMap(({ name, primary }) => (facts.nodes.get(primary)?.state === 'offline' ? [name] : [])),
   );
   const stranded = facts.jobs.flatMap(({ id, status, repair, instances, isStandingBy }) =>
     status === 'unfinished' &&

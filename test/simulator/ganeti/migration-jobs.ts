@@ -27,7 +27,10 @@ export async function failover(operation: Operation): Promise<null> {
   if (entry.admin_state === 'up') await checkMemory(operation, target, entry, 'migrating instance');
   checkNotDrained(operation, target);
   await passGate(operation, entry);
-  if (operation.op.dry_run !== true) await executeFailover(operation, entry, target);
+  if (operation.op.dry_run === true) return null;
+  await executeFailover(operation, entry, target);
+  const hookMs = operation.ganeti.faults.postHookMs?.[target];
+  if (hookMs !== undefined) await operation.task.sleep(hookMs);
   return null;
 }
 

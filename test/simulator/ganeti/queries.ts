@@ -9,8 +9,9 @@ import {
   type NodeEntry,
 } from './config.ts';
 import { freeDisk, freeMemory, groupOf } from './instances.ts';
+import { INSTANCE_LOCK } from './locks.ts';
 import { CONNECT_MS } from './network.ts';
-import { INSTANCE_LOCK, summaryOf } from './queue.ts';
+import { summaryOf } from './queue.ts';
 import { type Ganeti, type GanetiHost, isWorking, type SimJob } from './state.ts';
 
 /** Fields for which luxid must ask the nodes. */
@@ -203,13 +204,15 @@ function nodeRow(config: Configuration, node: NodeEntry): Fields {
   };
 }
 
-function jobRow({ id, ops, status, opstatus, opresult, receivedMs, endedMs }: SimJob): Fields {
+function jobRow({ id, ops, status, opstatus, opresult, begun = 0, receivedMs, endedMs }: SimJob): Fields {
   return {
     id,
     ops,
     status,
     opstatus,
     opresult,
+    // Simplified: only whether an opcode has such a time is right.
+    opexec: ops.map((_, index) => (index < begun ? [Math.floor(receivedMs / 1_000), 0] : null)),
     archived: false,
     priority: -10,
     summary: ops.map(summaryOf),

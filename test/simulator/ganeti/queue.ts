@@ -1,11 +1,10 @@
-// Ganeti's job queue: locks, running and cancelled jobs, and the drain flag.
+// Ganeti's job queue: running and cancelled jobs, and the drain flag.
 
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { describeException } from '../../../src/ganeti/luxi.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
-import { type Configuration, findNode } from './config.ts';
-import { hasLocalDisks } from './instances.ts';
+import { acquireLocks, LOCK_POLL_MS, releaseLocks } from './locks.ts';
 import { commit, readConfig } from './network.ts';
 import { runOpcode } from './opcodes.ts';
 import {
@@ -22,68 +21,8 @@ import {
   TaskEndedError,
 } from './state.ts';
 
-/** The name of an instance lock is this prefix and the instance name. */
-export const INSTANCE_LOCK = 'instance/';
-
-/** Returns the locks that an opcode needs: node names and `instance/NAME`. All locks are exclusive. */
-function locksOf(op: Opcode, config: Configuration): readonly string[] {
-  const all = Object.values(config.nodes).map(({ name }) => name);
-  const full = (names: readonly unknown[]): readonly string[] =>
-    names.flatMap((name) => (typeof name === 'string' ? [findNode(config, name)?.name ?? name] : []));
-  switch (op.OP_ID) {
-    case 'OP_NODE_SET_PARAMS':
-      // auto_promote may change any node (lib/cmdlib/node.py:533).
-      return op.auto_promote === true ? all : full([op.node_name]);
-    case 'OP_OOB_COMMAND':
-      return Array.isArray(op.node_names) && op.node_names.length > 0 ? full(op.node_names) : all;
-    case 'OP_TAGS_SET':
-    case 'OP_TAGS_DEL':
-      if (op.kind === 'instance') return [instanceLock(op.name)];
-      return op.kind === 'node' ? full([op.name]) : [];
-    case 'OP_BACKUP_EXPORT':
-      return [instanceLock(op.instance_name), ...all];
-    case 'OP_TEST_DELAY':
-      return op.no_locks === false && Array.isArray(op.on_nodes) ? full(op.on_nodes) : [];
-    default:
-      if (!op.OP_ID.startsWith('OP_INSTANCE_')) return [];
-      return [instanceLock(op.instance_name), ...full(nodesOf(op, config) ?? all)];
-  }
-}
-
-function instanceLock(name: unknown): string {
-  return `${INSTANCE_LOCK}${String(name)}`;
-}
-
-/** Returns the nodes to lock. Undefined means all nodes, because the iallocator may choose any of them. */
-function nodesOf(op: Opcode, config: Configuration): readonly unknown[] | undefined {
-  const entry = config.instances[String(op.instance_name)];
-  if (entry === undefined) return [];
-  const own = [entry.primary_node, entry.secondary_node];
-  const hasAllocator = typeof op.iallocator === 'string' && op.iallocator !== '';
-  switch (op.OP_ID) {
-    case 'OP_INSTANCE_FAILOVER':
-    case 'OP_INSTANCE_MIGRATE':
-      // Without a target node, an instance on shared storage may move to any node (instance_migration.py:86).
-      if (entry.disk_template === 'drbd' || hasLocalDisks(entry)) return own;
-      return typeof op.target_node === 'string' ? [entry.primary_node, op.target_node] : undefined;
-    case 'OP_INSTANCE_SET_PARAMS':
-      return own;
-    case 'OP_INSTANCE_MOVE':
-      return [entry.primary_node, op.target_node];
-    case 'OP_INSTANCE_REPLACE_DISKS':
-      return hasAllocator ? undefined : [...own, op.remote_node];
-    case 'OP_INSTANCE_RECREATE_DISKS':
-      return hasAllocator ? undefined : Array.isArray(op.nodes) && op.nodes.length > 0 ? op.nodes : own;
-    default:
-      return [];
-  }
-}
-
 /** luxid starts a process for each job. */
 const JOB_START_MS = 300;
-
-/** How often a job checks its locks and the jobs on which it depends. */
-const LOCK_POLL_MS = 250;
 
 const UNFINISHED: readonly JobStatus[] = ['queued', 'waiting', 'canceling', 'running'];
 
@@ -193,18 +132,31 @@ export function cancelJob(
   const job = ganetiHost.jobs.get(id);
   if (job === undefined) return [false, `Job ${id} not found`];
   const process = ganetiHost.running.get(id);
-  if (shouldKill && process === undefined && isUnfinished(job)) {
+  if (shouldKill && isUnfinished(job) && (process === undefined || job.status !== 'queued')) {
+    if (process !== undefined) process.cancelled = true;
     releaseLocks(ganetiHost, id);
-    finishJob(ganeti, ganetiHost, job, 'error', 'Job process died');
-    return [true, `Job ${id} has been already dead`];
+    failDeadJob(ganeti, ganetiHost, job);
+    return [true, process === undefined ? `Job ${id} has been already dead` : 'SIGKILL send to the process'];
   }
-  if (job.status === 'queued' || job.status === 'waiting' || (shouldKill && job.status === 'running')) {
+  // Simplified: the real luxid waits up to 44 s for the end of the job before it answers.
+  if (job.status === 'waiting' && process !== undefined) {
+    process.isCancelAsked = true;
+    return [false, 'Job could not be canceled, status JOB_STATUS_WAITING'];
+  }
+  if (job.status === 'queued' || job.status === 'waiting') {
     if (process !== undefined) process.cancelled = true;
     releaseLocks(ganetiHost, id);
     finishJob(ganeti, ganetiHost, job, 'canceled', 'Job canceled by request');
     return [true, `Job ${id} canceled`];
   }
   return [false, `Job ${id} is no longer waiting in the queue`];
+}
+
+/** luxid marks all opcodes as failed, also those that had succeeded (JQueue.hs, failQueuedJob). */
+function failDeadJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
+  const opstatus = job.ops.map(() => 'error' as const);
+  const opresult = job.ops.map(() => `detected death of job ${job.id}`);
+  finishJob(ganeti, ganetiHost, { ...job, opstatus, opresult }, 'error', 'Job process died');
 }
 
 /** luxid looks only this often for jobs that have lost their process (luxidJobqueuePollInterval). */
@@ -220,8 +172,7 @@ export function resumeQueue(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   ganeti.world.clock.after(DEAD_JOBS_POLL_MS, () => {
     if (luxid?.isRunning !== true) return;
     for (const job of ganetiHost.jobs.values())
-      if (isUnfinished(job) && !ganetiHost.running.has(job.id))
-        finishJob(ganeti, ganetiHost, job, 'error', 'Job process died');
+      if (isUnfinished(job) && !ganetiHost.running.has(job.id)) failDeadJob(ganeti, ganetiHost, job);
   });
 }
 
@@ -256,6 +207,10 @@ export function killJobs({ running, jobs, host }: GanetiHost): void {
   running.clear();
 }
 
+function pidOf(id: number): number {
+  return 3_000_000 + id;
+}
+
 /** The process of a job keeps this file locked. */
 function livelockOf(id: number): string {
   return `${RUN_DIR}/livelocks/job_${id}`;
@@ -265,8 +220,19 @@ function startJob(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
   const process = { cancelled: false, isKilled: false };
   ganetiHost.running.set(id, process);
   ganetiHost.host.disk.write(livelockOf(id), '');
+  const { pids, disk } = ganetiHost.host;
+  const owner = {
+    signal: (): void => {
+      Object.assign(process, { cancelled: true, isKilled: true });
+      ganetiHost.running.delete(id);
+      pids.delete(pidOf(id));
+    },
+  };
+  pids.set(pidOf(id), owner);
+  disk.write(`/proc/${pidOf(id)}/cmdline`, ['python3', 'ganeti/jqueue/exec.py', id, ''].join('\0'));
   const task = createTask(ganeti, ganetiHost, () => !process.cancelled);
   const jobEnded = runJob(ganeti, task, id).finally(() => {
+    if (pids.get(pidOf(id)) === owner) pids.delete(pidOf(id));
     if (ganetiHost.running.get(id) === process) ganetiHost.running.delete(id);
     if (!process.isKilled) ganetiHost.host.disk.remove(livelockOf(id));
     releaseLocks(ganetiHost, id);
@@ -285,8 +251,7 @@ async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
   for (const [index, op] of ops.entries()) {
     setOpcodeStatus(ganeti, ganetiHost, id, index, 'waiting', null);
     try {
-      await acquireLocks(task, id, op);
-      while (ganeti.faults.waitsForLock?.(op) === true) await task.sleep(LOCK_POLL_MS);
+      if (!(await acquireLocks(ganeti, task, id, op))) return endAsCancelled(ganeti, ganetiHost, id);
       setOpcodeStatus(ganeti, ganetiHost, id, index, 'running', null);
       const result = await runOpcode(ganeti, task, op, id);
       setOpcodeStatus(ganeti, ganetiHost, id, index, 'success', result);
@@ -305,6 +270,11 @@ async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
   }
   const job = ganetiHost.jobs.get(id);
   if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'success');
+}
+
+function endAsCancelled(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
+  const job = ganetiHost.jobs.get(id);
+  if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'canceled', 'Job canceled by request');
 }
 
 /** Ganeti does not execute the opcodes after a failed opcode (run, 3.0.2). */
@@ -337,41 +307,6 @@ async function waitForDependencies(ganeti: Ganeti, task: Task, id: number): Prom
   return true;
 }
 
-/**
- * Takes the locks level by level, as Ganeti does. The job holds the instance lock while it waits for the node locks.
- */
-async function acquireLocks(task: Task, id: number, op: Opcode): Promise<void> {
-  const isInstance = (name: string): boolean => name.startsWith(INSTANCE_LOCK);
-  await acquireLevel(task, id, (config) => locksOf(op, config).filter(isInstance));
-  // The instance may have moved while the job waited for its lock. So the nodes are read again.
-  await acquireLevel(task, id, (config) => locksOf(op, config).filter((name) => !isInstance(name)));
-}
-
-/** Waits until wconfd works and all these locks are free. Then takes all of them at once. */
-async function acquireLevel(
-  { ganetiHost, sleep }: Task,
-  id: number,
-  locks: (config: Configuration) => readonly string[],
-): Promise<void> {
-  for (;;) {
-    const config =
-      ganetiHost.daemons.get('ganeti-wconfd')?.state === 'working' ? ganetiHost.memory : undefined;
-    const wanted = config === undefined ? undefined : locks(config);
-    if (wanted?.every((name) => (ganetiHost.locks.get(name) ?? id) === id) === true) {
-      ganetiHost.pendingLocks.delete(id);
-      for (const name of wanted) ganetiHost.locks.set(name, id);
-      return;
-    }
-    if (wanted !== undefined) ganetiHost.pendingLocks.set(id, wanted);
-    await sleep(LOCK_POLL_MS);
-  }
-}
-
-function releaseLocks(ganetiHost: GanetiHost, id: number): void {
-  ganetiHost.pendingLocks.delete(id);
-  for (const [name, owner] of ganetiHost.locks) if (owner === id) ganetiHost.locks.delete(name);
-}
-
 function setOpcodeStatus(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
@@ -384,8 +319,9 @@ function setOpcodeStatus(
   if (job === undefined) return;
   const opstatus = job.opstatus.with(index, status);
   const opresult = job.opresult.with(index, result);
+  const begun = status === 'running' ? index + 1 : (job.begun ?? 0);
   const jobStatus = status === 'waiting' || status === 'running' ? status : job.status;
-  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult });
+  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult, begun });
 }
 
 function finishJob(
@@ -411,7 +347,7 @@ function wallMs({ world }: Ganeti, { host }: GanetiHost): number {
 /** Stores the job on this host and on the other master candidates that are reachable. */
 function storeJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
   const ops = job.opstatus.map((status, index) => ({ status, input: { OP_ID: job.ops[index]?.OP_ID } }));
-  const text = JSON.stringify({ id: job.id, ops, livelock: livelockOf(job.id) });
+  const text = JSON.stringify({ id: job.id, ops, livelock: livelockOf(job.id), process_id: pidOf(job.id) });
   for (const peer of [ganetiHost, ...otherCandidates(ganeti, ganetiHost)]) {
     peer.jobs.set(job.id, job);
     peer.host.disk.write(`${DATA_DIR}/queue/job-${job.id}`, text);

@@ -31,6 +31,8 @@ export type JobStatus = 'queued' | 'waiting' | 'canceling' | 'running' | 'cancel
 
 /** A job as it is stored in the queue directory. Each change replaces the whole object. */
 export interface SimJob {
+  /** How many of its opcodes have begun to run. */
+  readonly begun?: number;
   readonly id: number;
   readonly ops: readonly Opcode[];
   readonly status: JobStatus;
@@ -98,7 +100,7 @@ export interface GanetiHost {
   readonly jobs: Map<number, SimJob>;
   lastJob: number;
   /** Jobs that have a running process on this host. */
-  readonly running: Map<number, { cancelled: boolean }>;
+  readonly running: Map<number, { cancelled: boolean; isCancelAsked?: boolean }>;
   /** The processes of instances, by instance name. */
   readonly guests: Map<string, Qemu>;
   /** Instances that have a runtime file here. The target of a migration gets it only at the very end. */
@@ -151,6 +153,8 @@ export interface GanetiFaults {
   hail?: 'works' | 'hangs' | 'refuses';
   /** How long the transfers of live migrations take that begin from now on. */
   transferMs?: number;
+  /** How long the post hooks of a failover need on this node. */
+  postHookMs?: Readonly<Record<string, number>>;
   /** If false, the out-of-band program fails. */
   oob?: (target: SimHost) => boolean;
 }

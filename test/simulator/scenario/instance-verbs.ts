@@ -62,6 +62,23 @@ export const instanceVerbs: Verbs = {
       ganeti.faults.transferMs = durationOf(duration);
     },
   },
+  'post-hook-takes': {
+    usage: 'HOST DURATION',
+    description: 'a hook of the site needs this time after each failover to this host',
+    act: ({ world, ganeti: { faults } }, [host, duration = '']) => {
+      faults.postHookMs = { ...faults.postHookMs, [hostOf(world, host).ganetiName]: durationOf(duration) };
+    },
+  },
+  'replace-disks': {
+    usage: 'INSTANCE',
+    description: 'gnt-instance replace-disks -I hail',
+    act: ({ ganeti }, [name]) => {
+      const options = { mode: 'replace_new_secondary', iallocator: 'hail' };
+      ganeti.submit([
+        { OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: findInstance(ganeti, name), ...options },
+      ]);
+    },
+  },
   'kill-guest': guestVerb('its QEMU is killed', (ganeti, name) => ganeti.killGuest(name)),
   'kill-jobs': {
     usage: '',

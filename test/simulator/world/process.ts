@@ -173,7 +173,8 @@ function simulatedHost(life: ProcessLife): Env['host'] {
     signal: (pid, signal) => {
       life.step();
       const owner = host.pids.get(pid);
-      owner?.signal(signal);
+      // No simulated time passes before the signal that follows a stop.
+      if (signal === 'SIGTERM' || signal === 'SIGKILL') owner?.signal(signal);
       return owner !== undefined;
     },
   };

@@ -47,6 +47,15 @@ describe('the report of the guests of a node', () => {
     assert.deepEqual((await reportGuests(machine.env)).guests, [{ ...RUNNING, pid: 4711 }]);
   });
 
+  it('does not wait for a QEMU whose process is stopped', async () => {
+    const machine = scopedMachine();
+    const commands = await startQmp(machine, 'web.lab.test', RUNS);
+    machine.put(`${KVM_DIR}/pid/web.lab.test`, '4711\n');
+    machine.put('/proc/4711/stat', '4711 (qemu-system-x86) T 1 4710\n');
+    assert.deepEqual((await reportGuests(machine.env)).guests, []);
+    assert.deepEqual(commands, []);
+  });
+
   it('names the instances that their users have shut down', async () => {
     const machine = scopedMachine();
     for (const file of ['web.lab.test.shutdown', 'db.lab.test.monitor'])

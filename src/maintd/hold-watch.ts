@@ -1,0 +1,62 @@
+// Marks a node offline as soon as a fencing has succeeded that was held back before.
+
+import { observeForAgent } from '../cluster/observe.ts';
+import type { Env } from '../env/env.ts';
+import { stackOf } from '../env/format.ts';
+import { resolveName } from '../ganeti/names.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { runMasterPass } from '../nodes/pass.ts';
+import type { Parameters } from '../ocf/call.ts';
+import { readSimulations } from '../ocf/simulation.ts';
+import { DEVICE_MS, readStoredHolds } from '../pacemaker/holds.ts';
+import { cibIdentity } from '../pacemaker/membership.ts';
+import { isNodeStarted } from '../state/run-state.ts';
+
+const INTERVAL_MS = 1_000;
+
+/**
+ * The record of a hold changes Pacemaker's configuration. Pacemaker then drops the rest of its plan, and with it the
+ * notification of the agents. So the daemon runs their pass while the fence device works.
+ * Scenario: `a-node-that-still-answers-gets-a-limited-time-to-return`.
+ */
+export class HoldWatch {
+  readonly #env: Env;
+  #cib: string | undefined;
+  #holds: ReturnType<typeof readStoredHolds> = new Map();
+  /** Monotonic clock. */
+  #dueMs = 0;
+
+  constructor(env: Env) {
+    this.#env = env;
+  }
+
+  /** Does not wait. `parameters`: those of `ganeti-node`. */
+  passIfDue(parameters: Parameters): void {
+    const env = this.#env;
+    const cib = cibIdentity(env);
+    if (cib !== this.#cib) [this.#cib, this.#holds] = [cib, readStoredHolds(env)];
+    const released = [...this.#holds].flatMap(([node, hold]) =>
+      hold?.state === 'over' && Math.abs(env.clock.now() - hold.writtenMs) <= DEVICE_MS ? [node] : [],
+    );
+    if (released.length === 0 || env.clock.monotonic() < this.#dueMs || !isNodeStarted(env)) return;
+    const read = readSsconf(env.files);
+    if (read.kind !== 'ok') return;
+    const { ssconf } = read;
+    if (released.every((node) => resolveName(node, ssconf.offlineNodes) !== undefined)) return;
+    const context = { env, parameters, simulations: readSimulations(env, 'ganeti-node') };
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    void runMasterPass(context, {
+      ssconf,
+      source: 'ocf:ganeti:ganeti-node',
+      trigger: 'maintd',
+      lockWaitMs: 0,
+      observe: () => observeForAgent(context, ssconf),
+    })
+      .catch((error: unknown) =>
+        env.log('error', `GNH011 the pass after a fencing failed: ${stackOf(error)}`),
+      )
+      .finally(() => {
+        this.#dueMs = env.clock.monotonic() + INTERVAL_MS;
+      });
+  }
+}
