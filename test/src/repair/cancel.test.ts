@@ -2,9 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { Env } from '../../../src/env/env.ts';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import type { RepairFacts, RepairInstance, RepairJob, RepairNodeState } from '../../../src/repair/facts.ts';
 import { cancelObsoleteJobs } from '../../../src/repair/submit.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
 import { clusterOf, instance, job, withNode } from './small-cluster.ts';
 
 const WAITING = job(7, {
@@ -39,7 +41,8 @@ async function cancelled(
     jobs.push(args);
     return answer();
   };
-  await cancelObsoleteJobs(call, { log: (level, text) => void log.push(`${level}: ${text}`) }, given);
+  const env: Env = { ...scopedMachine().env, log: (level, text) => void log.push(`${level}: ${text}`) };
+  await cancelObsoleteJobs(call, env, given);
   return { jobs, log: log.join('\n') };
 }
 
