@@ -9,8 +9,9 @@ import {
   type NodeEntry,
 } from './config.ts';
 import { freeDisk, freeMemory, groupOf } from './instances.ts';
+import { INSTANCE_LOCK } from './locks.ts';
 import { CONNECT_MS } from './network.ts';
-import { INSTANCE_LOCK, summaryOf } from './queue.ts';
+import { summaryOf } from './queue.ts';
 import { type Ganeti, type GanetiHost, isWorking, type SimJob } from './state.ts';
 
 /** Fields for which luxid must ask the nodes. */
@@ -203,7 +204,8 @@ function nodeRow(config: Configuration, node: NodeEntry): Fields {
   };
 }
 
-function jobRow({ id, ops, status, opstatus, opresult, lastLog, receivedMs, endedMs }: SimJob): Fields {
+function jobRow(job: SimJob): Fields {
+  const { id, ops, status, opstatus, opresult, lastLog, begun = 0, receivedMs, endedMs } = job;
   return {
     id,
     ops,
@@ -213,6 +215,8 @@ function jobRow({ id, ops, status, opstatus, opresult, lastLog, receivedMs, ende
     oplog: opstatus.map((opStatus) =>
       opStatus === 'running' && lastLog !== undefined ? [[1, timestamp(receivedMs), 'message', lastLog]] : [],
     ),
+    // Simplified: only whether an opcode has such a time is right.
+    opexec: ops.map((_, index) => (index < begun ? [Math.floor(receivedMs / 1_000), 0] : null)),
     archived: false,
     priority: -10,
     summary: ops.map(summaryOf),

@@ -62,6 +62,13 @@ export const instanceVerbs: Verbs = {
       ganeti.faults.transferMs = durationOf(duration);
     },
   },
+  'post-hook-takes': {
+    usage: 'HOST DURATION',
+    description: 'a hook of the site needs this time after each failover to this host',
+    act: ({ world, ganeti: { faults } }, [host, duration = '']) => {
+      faults.postHookMs = { ...faults.postHookMs, [hostOf(world, host).ganetiName]: durationOf(duration) };
+    },
+  },
   'resyncs-take': {
     usage: 'DURATION',
     description: 'resyncs of DRBD that begin from now on need this time; at first 10s',
@@ -70,10 +77,12 @@ export const instanceVerbs: Verbs = {
     },
   },
   'replace-disks': {
-    usage: 'INSTANCE HOST',
-    description: 'gnt-instance replace-disks, with this host as the new secondary node',
-    act: ({ world, ganeti }, [name, host = '']) => {
-      const options = { mode: 'replace_new_secondary', remote_node: hostOf(world, host).ganetiName };
+    usage: 'INSTANCE [HOST]',
+    description: 'gnt-instance replace-disks, with this host as the new secondary node, or with hail',
+    act: ({ world, ganeti }, [name, host]) => {
+      const target =
+        host === undefined ? { iallocator: 'hail' } : { remote_node: hostOf(world, host).ganetiName };
+      const options = { mode: 'replace_new_secondary', ...target };
       ganeti.submit([
         { OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: findInstance(ganeti, name), ...options },
       ]);
