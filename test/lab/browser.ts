@@ -11,6 +11,7 @@ export const BROWSER_PACKAGES = ['chromium', 'fonts-inter', 'fonts-dejavu-core']
 export async function openBrowser(lab: Lab, host: string): Promise<Browser> {
   const enter = await lab.enterCommand(host, ['env', 'HOME=/root', 'chromium']);
   const executablePath = join(lab.paths.run, 'chromium');
-  writeFileSync(executablePath, `#!/bin/sh\nexec ${enter.join(' ')} "$@"\n`, { mode: 0o755 });
+  const words = enter.map((word) => `'${word.replaceAll("'", `'\\''`)}'`);
+  writeFileSync(executablePath, `#!/bin/sh\nexec ${words.join(' ')} "$@"\n`, { mode: 0o755 });
   return await chromium.launch({ executablePath, args: ['--disable-gpu', '--no-proxy-server'] });
 }

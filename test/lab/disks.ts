@@ -2,7 +2,7 @@
 
 // All reading happens in the lab's own folder. So it needs no host, and no cache of a host can hide a lost write.
 
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from './cluster.ts';
 import { fullName, shortName } from './network.ts';
@@ -104,7 +104,8 @@ function findDisk(lab: Lab, name: string): Disk {
 function listDisks(lab: Lab): ReadonlyMap<string, Disk> {
   const [newest] = lab.hosts
     .map((host) => outside(lab, host, '/var/lib/ganeti/config.data'))
-    .filter(existsSync)
+    // A host that is no longer a candidate has removed its copy. The overlay marks that with a device file.
+    .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile())
     .map((file) => JSON.parse(readFileSync(file, 'utf8')) as Configuration)
     .sort((left, right) => right.serial_no - left.serial_no);
   const disks = new Map<string, Disk>();

@@ -128,12 +128,14 @@ drill(
 drill(
   'a guest that starts nowhere for a while is started afterwards, and still fails over',
   { shop: 'third', wiki: 'master' },
-  async ({ lab, client, second, third }) => {
+  async ({ lab, client, master, second, third }) => {
     for (const host of lab.hosts) await breakStarts(lab, host);
     await killQemu(lab, third, 'shop');
     await waitForStatus(lab, /GNH401 shop/, 180_000);
     for (const host of lab.hosts) await allowStarts(lab, host);
     await client.waitUntilHeard('shop', { timeoutMs: 150_000 });
+    // The daemon would ask the nodes for the kernel again only after up to four minutes.
+    await lab.exec(master, ['gnt-ha', 'check'], { check: false, timeoutMs: 90_000 });
     assert.doesNotMatch(await waitForStatus(lab, /^shop\S+ +\S+ +running +protected/m), /GNH401/);
     const host = (await instances(lab)).get('shop')?.host ?? second;
     await lab.kill(host);

@@ -54,13 +54,13 @@ drill(
   'stopping Pacemaker and corosync on a node without the role changes nothing',
   async ({ lab, check }) => {
     const host = await notMaster(lab);
-    await lab.exec(host, ['svc', 'stop', 'pacemaker'], { timeoutMs: 90_000 });
+    await lab.exec(host, ['systemctl', 'stop', 'pacemaker'], { timeoutMs: 90_000 });
     await sleep(OBSERVE_MS);
     await check();
-    await lab.exec(host, ['svc', 'stop', 'corosync'], { timeoutMs: 90_000 });
+    await lab.exec(host, ['systemctl', 'stop', 'corosync'], { timeoutMs: 90_000 });
     await sleep(OBSERVE_MS);
     await check();
-    await lab.exec(host, ['svc', 'start', 'cluster'], { timeoutMs: 60_000 });
+    await lab.exec(host, ['systemctl', 'start', 'corosync', 'pacemaker'], { timeoutMs: 60_000 });
     await waitUntilHealthy(lab);
     return undefined;
   },
@@ -68,7 +68,7 @@ drill(
 
 drill('stopping Pacemaker and corosync on the master moves the role', async ({ lab, check }) => {
   const old = await master(lab);
-  await lab.exec(old, ['svc', 'stop', 'cluster'], { timeoutMs: 120_000 });
+  await lab.exec(old, ['systemctl', 'stop', 'pacemaker', 'corosync'], { timeoutMs: 120_000 });
   const observer = lab.hosts.find((host) => host !== old) ?? assert.fail('no other host');
   await lab.waitFor(
     'the role on another host',
@@ -76,7 +76,7 @@ drill('stopping Pacemaker and corosync on the master moves the role', async ({ l
     120_000,
   );
   await sleep(OBSERVE_MS);
-  await lab.exec(old, ['svc', 'start', 'cluster'], { timeoutMs: 60_000 });
+  await lab.exec(old, ['systemctl', 'start', 'corosync', 'pacemaker'], { timeoutMs: 60_000 });
   await waitUntilHealthy(lab);
   await check();
   assert.notEqual(await lab.ganetiMaster(), old);
@@ -90,7 +90,7 @@ drill('with drain-on-leave a node is drained while it is stopped', async ({ lab,
   await lab.exec(currentMaster, ['gnt-cluster', 'add-tags', tag]);
   const leaves = [
     { leave: ['pcs', 'node', 'standby', host], comeBack: ['pcs', 'node', 'unstandby', host] },
-    { leave: ['svc', 'stop', 'cluster'], comeBack: ['svc', 'start', 'cluster'] },
+    { leave: ['systemctl', 'stop', 'pacemaker', 'corosync'], comeBack: ['systemctl', 'start', 'corosync', 'pacemaker'] },
   ];
   for (const { leave, comeBack } of leaves) {
     await lab.exec(host, leave, { timeoutMs: 120_000 });

@@ -60,7 +60,8 @@ drill(
   'a node whose Corosync crashes keeps its power, and no warning stays',
   SHOP,
   async ({ lab, client, master, third }) => {
-    await lab.exec(third, 'pkill -KILL "^(corosync|pacemaker)"');
+    // Without the stop, systemd would start both again after a second.
+    await lab.exec(third, 'pkill -KILL "^(corosync|pacemaker)"; systemctl stop pacemaker corosync');
     await waitForStatus(lab, /its fencing is held back for a node that still answered/);
     await lab.exec(third, 'systemctl start corosync pacemaker');
     await waitUntilHealthy(lab);
