@@ -1,4 +1,4 @@
-// npm run drills [-- [--debian 12|13] [NAME...]]: runs all drills, or only the named ones, on real clusters.
+// npm run drills [-- [--debian 12|13] [--only PATTERN] [NAME...]]: runs all drills, or only the named ones, on real clusters.
 
 import { basename } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -26,17 +26,17 @@ const ALONE = ['good-words', 'killed-qemu'];
 
 const LOG_FILE = 'build/drills.log';
 
-const USAGE = `usage: npm run drills -- [--debian 12|13] [NAME...]
+const USAGE = `usage: npm run drills -- [--debian 12|13] [--only PATTERN] [NAME...]
 
 Without a name all drills run: ${drillFiles([]).map(nameOf).join(' ')}.
 Without --debian the hosts have this machine's own Debian. A file of drills that fails is repeated once,
-unless DRILL_ONCE=1 is set.`;
+unless DRILL_ONCE=1 is set. With --only, just the drills run whose sentence matches the pattern.`;
 
 async function main(argv: readonly string[]): Promise<number> {
   const { values, positionals } = parseArgs({
     args: [...argv],
     allowPositionals: true,
-    options: { debian: { type: 'string' }, help: { type: 'boolean' } },
+    options: { debian: { type: 'string' }, only: { type: 'string' }, help: { type: 'boolean' } },
   });
   const unknown = positionals.filter((name) => drillFiles([name]).length === 0);
   const release = RELEASES[values.debian ?? '12'];
@@ -59,8 +59,9 @@ async function main(argv: readonly string[]): Promise<number> {
     else process.env.LAB_BASE = await ownRoot(release);
   }
   const startedMs = performance.now();
+  const only = values.only === undefined ? {} : { only: values.only };
   const run = async (name: string, concurrency: number, files: readonly string[]) =>
-    files.length === 0 ? [] : await runFiles(files, { name, concurrency, listsTests: true }, log);
+    files.length === 0 ? [] : await runFiles(files, { name, concurrency, listsTests: true, ...only }, log);
   const files = drillFiles(positionals).toSorted((left, right) => rankOf(left) - rankOf(right));
   const alone = files.filter((file) => ALONE.includes(nameOf(file)));
   const paired = files.filter((file) => !alone.includes(file));
