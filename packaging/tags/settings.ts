@@ -6,8 +6,10 @@ import { DEFAULT_PRIORITY } from '../../src/repair/rules/policy.ts';
 import {
   AUTOREPAIR_PREFIX,
   DEFAULT_LIMITS,
+  DEFAULT_MIRROR_WAIT_SECONDS,
   KEEP_EXPORTS,
   LIMIT_TAGS,
+  MIRROR_WAIT,
   PREFER_AVAILABILITY,
   PRIORITY,
   UNPROTECTED,
@@ -70,6 +72,12 @@ const REPAIRS: TagGroup = {
       CLUSTER,
       'How many failovers to the same node run at a time.',
       `${DEFAULT_LIMITS.node}`,
+    ),
+    yours(
+      `${MIRROR_WAIT}1800`,
+      CLUSTER,
+      'How many seconds a new mirror [waits for an offline node](resyncs.md#a-new-mirror-waits-for-its-node). From 0 to 86400.',
+      `${DEFAULT_MIRROR_WAIT_SECONDS}`,
     ),
     yours(
       PREFER_AVAILABILITY,

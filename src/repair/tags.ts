@@ -44,7 +44,7 @@ function limitSetting(scope: keyof RepairLimits): NumberSetting {
 export const MIRROR_WAIT = 'ocf:repair:mirror-wait:';
 
 /** Enough for the reboot of a large server. */
-const DEFAULT_MIRROR_WAIT_SECONDS = 900;
+export const DEFAULT_MIRROR_WAIT_SECONDS = 900;
 
 /** Reads how long a new mirror waits for an offline node, and returns one sentence for each tag that is not used. */
 export function mirrorWaitFromTags(clusterTags: readonly string[]): {

@@ -38,8 +38,9 @@ export function decideMirrorJob(facts: MirrorFacts): CareKind | undefined {
   const { primaryMs, secondaryMs } = readOldCopies(instance, instance.secondaries[0]);
   const sinceMs = findLaggingNode(facts) === instance.primary ? primaryMs : secondaryMs;
   if (sinceMs === undefined && (mirror === 'behind' || mirror === 'syncing')) {
-    // Behind a job that copies the disks, the tag would come when it is no longer true. DRBD tells the truth meanwhile.
-    const isCopied = mirror === 'syncing' && jobs.some(isCopying);
+    // Behind a job that copies the disks, the tag would come when it is no longer true. DRBD tells the truth meanwhile,
+    // also in the seconds before the new copy is connected.
+    const isCopied = (mirror === 'syncing' || facts.badCopies !== undefined) && jobs.some(isCopying);
     return isCopied || jobs.some(({ source }) => source === formatCareSource('mark')) ? undefined : 'mark';
   }
   // A job that has to wait would remove the tag later, when the mirror may be behind again.

@@ -27,16 +27,19 @@ const WELL: MirrorFacts = {
 const MARKED = { instance: { ...INSTANCE, tags: TAGS } } as const;
 const BEHIND = { mirror: 'behind' } as const;
 const WITH_JOB = { jobs: [instanceJob()] };
+const WITH_COPYING_JOB = { jobs: [instanceJob({ opcodes: ['OP_INSTANCE_REPLACE_DISKS'] })] };
 
 const CASES: readonly (readonly [string, Partial<MirrorFacts>, CareKind | undefined])[] = [
   ['needs nothing while it is in sync', {}, undefined],
   ['is marked first when it is behind', BEHIND, 'mark'],
   ['is marked while it catches up', { mirror: 'syncing' }, 'mark'],
+  ['is not marked behind the job that copies it', { mirror: 'syncing', ...WITH_COPYING_JOB }, undefined],
   [
-    'is not marked behind the job that copies it',
-    { mirror: 'syncing', jobs: [instanceJob({ opcodes: ['OP_INSTANCE_REPLACE_DISKS'] })] },
+    'is not marked while that job connects a new copy',
+    { ...BEHIND, ...WITH_COPYING_JOB, badCopies: [{ node: 'b', kind: 'incomplete' }] },
     undefined,
   ],
+  ['is marked behind that job if its copy looks whole', { ...BEHIND, ...WITH_COPYING_JOB }, 'mark'],
   [
     'is not reconnected to a disk that has failed',
     { ...MARKED, ...BEHIND, badCopies: [{ node: 'b', kind: 'failed' }] },
