@@ -99,6 +99,7 @@ drill(
     await lab.exec(third, `mv /root/ganeti-node ${AGENT}`);
     await waitForOutput(lab, master, 'crm_mon -1', /Started: \[ h1 h2 h3 \]/);
     await breakAgent(lab, third, 'exit 1');
+    await waitForStatus(lab, /GNH381 The stop of ganeti-node has failed/);
     await client.waitUntilHeard('shop', { on: third });
     assertNeverAway(client, 'shop');
     await lab.exec(master, 'gnt-ha pause --for 1m');

@@ -22,9 +22,6 @@ import { formatQuorumStatus, formatTimeouts } from './quorumtool.ts';
 import { nodeStatesXml } from './remote.ts';
 import { countDevices } from './scheduler.ts';
 
-const FLAGS =
-  'orphaned="false" blocked="false" managed="true" failed="false" failure_ignored="false" nodes_running_on';
-
 /** The output of `crm_mon --exclude=all --include=resources,bans,failcounts` (2.1.5) in this partition. */
 function crmMonResourcesXml({ nodes }: Partition, configuration: Configuration): string {
   const isPromotable = configuration.masterForm === 'promotable';
@@ -82,9 +79,11 @@ ${instances.join('\n')}
 
 function instance(id: ResourceId, agent: string, role: string, location: NodeStatus | undefined): string {
   const head = `<resource id="${id}" resource_agent="ocf:ganeti:${agent}" role="${role}" active="${location !== undefined}"`;
-  if (location === undefined) return `    ${head} ${FLAGS}="0"/>`;
+  const isBlocked = location !== undefined && getRecord(location.history, id).stopFailed;
+  const flags = `orphaned="false" blocked="${isBlocked}" managed="true" failed="${isBlocked}" failure_ignored="false" nodes_running_on`;
+  if (location === undefined) return `    ${head} ${flags}="0"/>`;
   const { name, id: number } = location.member;
-  return `    ${head} ${FLAGS}="1">
+  return `    ${head} ${flags}="1">
       <node name="${name}" id="${number}" cached="true"/>
     </resource>`;
 }
