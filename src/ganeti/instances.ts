@@ -73,42 +73,6 @@ export async function queryInstanceJobsById(
   return { jobs: rows.flatMap((row) => jobOf(row) ?? []), gone: ids.filter((id) => !knownIds.has(id)) };
 }
 
-/** What Ganeti logs until a resync has ended (lib/cmdlib/instance_storage.py, WaitForSync). */
-const RESYNC_LINE =
-  /Waiting for instance \S+ to sync disks|- device \S+ +[\d.]+% done|Can't get any data from node/;
-
-/** Returns those of these jobs that do nothing now but wait for the end of a resync. Throws LuxiError. */
-export async function queryJobsAwaitingResync(
-  call: LuxiCall,
-  ids: readonly number[],
-): Promise<readonly number[]> {
-  if (ids.length === 0) return [];
-  const filter = ['|', ...ids.map((id) => ['==', 'id', id])];
-  const rows = await queryTable(call, 'job', ['id', 'ops', 'opstatus', 'oplog'], filter);
-  return rows.flatMap((row) => {
-    const { success, output } = v.safeParse(JOB_LOG, [
-      row.value('ops'),
-      row.value('opstatus'),
-      row.value('oplog'),
-    ]);
-    if (!success) return [];
-    const [ops, statuses, logs] = output;
-    const index = statuses.indexOf('running');
-    const isWaiting = RESYNC_LINE.test(String(logs[index]?.at(-1)?.at(-1)));
-    return isWaiting && RESYNC_OPCODES.includes(ops[index]?.OP_ID ?? '') ? [row.number('id')] : [];
-  });
-}
-
-/** With these opcodes nothing but a cleanup follows the wait for a resync (lib/cmdlib/instance_storage.py). */
-export const RESYNC_OPCODES: readonly string[] = ['OP_INSTANCE_REPLACE_DISKS', 'OP_INSTANCE_ACTIVATE_DISKS'];
-
-/** Each opcode has a status and a log. An entry of the log is a serial number, a time, a type and the text. */
-const JOB_LOG = v.tuple([
-  v.array(v.object({ OP_ID: v.string() })),
-  v.array(v.string()),
-  v.array(v.array(v.array(v.unknown()))),
-]);
-
 /** Opcode names in the summary of a job. Every job that repairs an instance has one of these. */
 const REPAIR_OPCODES = [
   'INSTANCE_FAILOVER',

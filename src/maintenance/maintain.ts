@@ -9,13 +9,13 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import { formatProblem } from '../health/texts.ts';
 import { askHail } from '../placement/observe.ts';
 import { isUnsynced, moveInstances } from './moves.ts';
+import { predictStep } from './rules/predict.ts';
 import {
   decideOff,
   decideOn,
   listRequests,
   type MaintenanceFacts,
   type MaintenanceStep,
-  predictStep,
 } from './rules/steps.ts';
 import { changeNode, type MaintenanceCall, observeNode, withMaster } from './steps.ts';
 

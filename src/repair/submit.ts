@@ -1,8 +1,7 @@
-// Turns a repair plan into Ganeti jobs and submits them. Cancels waiting jobs that are obsolete.
+// Turns a repair plan into Ganeti jobs and submits them.
 
-import type { Env } from '../env/env.ts';
 import { failOverInSteps, OLD_COPY_REASON, startIfUp } from '../ganeti/conditions.ts';
-import { cancelJob, submitManyJobs } from '../ganeti/jobs.ts';
+import { submitManyJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
   type Destination,
@@ -24,7 +23,6 @@ import {
   withReasonElement,
 } from '../ganeti/opcodes.ts';
 import { breaksPolicy } from '../placement/rules/broken.ts';
-import type { LogEvent } from '../state/event-log.ts';
 import { openEvacuations } from '../state/incident-tags.ts';
 import type {
   Action,
@@ -40,52 +38,10 @@ import type {
 import type { RepairSnapshot } from './load.ts';
 import { addRecords, findGivenUpTags } from './rules/departure.ts';
 import { STORAGE } from './rules/diagnose.ts';
-import { findWhyObsolete, formatJobSource, isUrgent } from './rules/jobs.ts';
+import { formatJobSource, isUrgent } from './rules/jobs.ts';
 import { orderUrgentSteps } from './rules/order.ts';
 import { permits } from './rules/policy.ts';
 import { readStartTag, readTag } from './tags.ts';
-
-type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
-
-/**
- * Cancels repair jobs that still wait in Ganeti's queue although the node is back. A failover would now run the
- * instance twice, and a reinstallation would destroy its last copy. A job that cannot be canceled has already
- * started. Throws LuxiError if luxid does not answer.
- */
-export async function cancelObsoleteJobs(
-  call: LuxiCall,
-  env: Pick<Env, 'log' | 'files' | 'host'>,
-  facts: RepairFacts,
-): Promise<readonly CancelEvent[]> {
-  const { jobs, instances } = facts;
-  const canceled: CancelEvent[] = [];
-  for (const job of jobs) {
-    if (job.status !== 'unfinished' || job.repair === undefined || job.untouched !== true) continue;
-    const instance = instances.find(({ name }) => job.instances.includes(name));
-    if (instance === undefined) continue;
-    const text = findWhyObsolete(job, instance, facts);
-    if (text === undefined) continue;
-    const { name } = instance;
-    const { done, message } = await tryCancel(call, env, job.id);
-    const did = done ? 'was cancelled' : `could not be cancelled (${message})`;
-    env.log('warning', `GNH402 ${name}: job ${job.id} (${job.step ?? 'repair'}) ${did}: ${text}`);
-    canceled.push({ event: 'repair-cancelled', instance: name, job: job.id, done, text });
-  }
-  return canceled;
-}
-
-async function tryCancel(
-  call: LuxiCall,
-  env: Pick<Env, 'files' | 'host'>,
-  job: number,
-): ReturnType<typeof cancelJob> {
-  try {
-    return await cancelJob(call, env, job);
-  } catch (error) {
-    if (!(error instanceof LuxiError) || error.failure.kind !== 'rejected') throw error;
-    return { done: false, message: error.message };
-  }
-}
 
 /** A job to submit. */
 export interface JobRequest {

@@ -1,6 +1,7 @@
 // What the jobs of an instance say about its guest.
 
-import { type InstanceJob, RESYNC_OPCODES } from '../../ganeti/instances.ts';
+import type { InstanceJob } from '../../ganeti/instances.ts';
+import { RESYNC_OPCODES } from '../../ganeti/resync-jobs.ts';
 import type { Sighting } from './state.ts';
 
 const MOVE_OPCODES = ['OP_INSTANCE_MIGRATE', 'OP_INSTANCE_FAILOVER', 'OP_INSTANCE_MOVE'];

@@ -1,6 +1,6 @@
 // Decides the steps that empty a node and bring it back.
 
-import { type Attempt, DONE, failure } from '../../env/attempt.ts';
+import type { Attempt } from '../../env/attempt.ts';
 import { inBrackets } from '../../env/format.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { InstanceState, ObservedInstance } from '../../instances/facts.ts';
@@ -12,7 +12,6 @@ import { findObjectionsToReturn, placeAll } from '../../placement/rules/place.ts
 import { findEvacuation } from '../../state/incident-tags.ts';
 import {
   isInMaintenance,
-  maintenanceTag,
   rehearsalTag,
   shutdownTag,
   wasDrainedTag,
@@ -290,7 +289,8 @@ function planMoves(facts: MaintenanceFacts): {
   return { moves, left };
 }
 
-function describeObstacle(
+/** Returns why the instance cannot migrate. */
+export function describeObstacle(
   { storage, secondary }: MaintainedInstance,
   placement: Placement | undefined,
   { targets }: PlacementFacts,
@@ -390,62 +390,4 @@ function planReturn(instance: MaintainedInstance, maintained: MaintainedNode): M
     return { ...move, kind: 'forget', text: 'stays where it is' };
   const target = storage === 'shared' ? node : undefined;
   return { ...move, kind: 'migrate', text: `migrates back to ${node}`, target };
-}
-
-/** The facts after a successful step. So all steps can be shown before the first one is done. */
-export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): MaintenanceFacts {
-  const { node } = facts;
-  const after = (change: Partial<MaintainedNode>): MaintenanceFacts => ({
-    ...facts,
-    node: { ...node, ...change },
-  });
-  switch (step.kind) {
-    case 'mark':
-      return after({
-        tags: [...node.tags, ...step.before, maintenanceTag],
-        drained: node.drained || step.drain,
-      });
-    case 'unmark':
-      return after({ tags: [] });
-    case 'end-rehearsal':
-      return after({ tags: node.tags.filter((tag) => tag !== rehearsalTag) });
-    case 'undrain':
-      return after({ drained: false });
-    case 'standby':
-      return after({ standby: true, isMaster: false });
-    case 'unstandby':
-      return after({ standby: false });
-    case 'disconnect':
-    case 'connect':
-      return after({ connection: step.kind === 'connect' ? 'open' : 'closed' });
-    case 'move':
-      return predictMoves(facts, step.moves);
-    case 'wait':
-    case 'refuse':
-    case 'done':
-      return facts;
-    default:
-      return step satisfies never;
-  }
-}
-
-function predictMoves(facts: MaintenanceFacts, moves: readonly Move[]): MaintenanceFacts {
-  const { node, places, instances } = facts;
-  const moved = new Set(moves.map(({ instance }) => instance));
-  const placements = placeAll(places, node.drained ? listRequests(facts) : []);
-  const settled = new Map(facts.settled);
-  for (const instance of instances) {
-    const placement = placements.get(instance.name);
-    if (moved.has(instance.name)) settled.set(instance.name, DONE);
-    // An instance without a place is settled as failed. Otherwise it could get a place that the moved instances have
-    // just taken.
-    else if (placement?.kind === 'no-place')
-      settled.set(instance.name, failure(describeObstacle(instance, placement, places)));
-  }
-  return {
-    ...facts,
-    node: { ...node, guests: node.guests.filter((name) => !moved.has(name)) },
-    instances: instances.filter(({ name }) => !moved.has(name)),
-    settled,
-  };
 }

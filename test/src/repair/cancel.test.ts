@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
+import { cancelObsoleteJobs } from '../../../src/repair/cancel.ts';
 import type { RepairFacts, RepairInstance, RepairJob, RepairNodeState } from '../../../src/repair/facts.ts';
-import { cancelObsoleteJobs } from '../../../src/repair/submit.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { clusterOf, instance, job, withNode } from './small-cluster.ts';
 

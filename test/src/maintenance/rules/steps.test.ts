@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DONE, failure } from '../../../../src/env/attempt.ts';
 import { checkMove } from '../../../../src/maintenance/moves.ts';
+import { predictStep } from '../../../../src/maintenance/rules/predict.ts';
 import {
   chooseNext,
   doneTag as formatDoneTag,
@@ -16,7 +17,6 @@ import {
   type MaintainedInstance,
   type MaintenanceFacts,
   type MaintenanceStep,
-  predictStep,
 } from '../../../../src/maintenance/rules/steps.ts';
 import { dropForgedTags, movedTag, rollingTag, stoppedTag } from '../../../../src/maintenance/rules/tags.ts';
 import {

@@ -1,0 +1,50 @@
+// Cancels waiting repair jobs that are obsolete.
+
+import type { Env } from '../env/env.ts';
+import { cancelJob } from '../ganeti/jobs.ts';
+import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
+import type { LogEvent } from '../state/event-log.ts';
+import type { RepairFacts } from './facts.ts';
+import { findWhyObsolete } from './rules/jobs.ts';
+
+type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
+
+/**
+ * Cancels repair jobs that still wait in Ganeti's queue although the node is back. A failover would now run the
+ * instance twice, and a reinstallation would destroy its last copy. A job that cannot be canceled has already
+ * started. Throws LuxiError if luxid does not answer.
+ */
+export async function cancelObsoleteJobs(
+  call: LuxiCall,
+  env: Pick<Env, 'log' | 'files' | 'host'>,
+  facts: RepairFacts,
+): Promise<readonly CancelEvent[]> {
+  const { jobs, instances } = facts;
+  const canceled: CancelEvent[] = [];
+  for (const job of jobs) {
+    if (job.status !== 'unfinished' || job.repair === undefined || job.untouched !== true) continue;
+    const instance = instances.find(({ name }) => job.instances.includes(name));
+    if (instance === undefined) continue;
+    const text = findWhyObsolete(job, instance, facts);
+    if (text === undefined) continue;
+    const { name } = instance;
+    const { done, message } = await tryCancel(call, env, job.id);
+    const did = done ? 'was cancelled' : `could not be cancelled (${message})`;
+    env.log('warning', `GNH402 ${name}: job ${job.id} (${job.step ?? 'repair'}) ${did}: ${text}`);
+    canceled.push({ event: 'repair-cancelled', instance: name, job: job.id, done, text });
+  }
+  return canceled;
+}
+
+async function tryCancel(
+  call: LuxiCall,
+  env: Pick<Env, 'files' | 'host'>,
+  job: number,
+): ReturnType<typeof cancelJob> {
+  try {
+    return await cancelJob(call, env, job);
+  } catch (error) {
+    if (!(error instanceof LuxiError) || error.failure.kind !== 'rejected') throw error;
+    return { done: false, message: error.message };
+  }
+}
