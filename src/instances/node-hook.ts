@@ -114,14 +114,17 @@ const METADATA_TIMEOUT_MS = 3_000;
 
 const METADATA_AT_ONCE = 8;
 
-/** Without a device, as after a boot, only the metadata know of a resync that has not ended. `dstate` changes nothing. */
+/**
+ * Without a device, as after a boot, only the metadata know of a resync that has not ended. `dstate` changes nothing.
+ * It prints one word. Older versions of drbdmeta add a slash, and the state of the peer.
+ */
 async function listIncomplete(env: Env, copies: string): Promise<number[]> {
   const found = await mapLimited(copies.split(' '), METADATA_AT_ONCE, async (word) => {
     const [, minor, volume] = /^(\d{1,7}):(\w[\w.+-]*\/\w[\w.+-]*)$/.exec(word) ?? [];
     if (minor === undefined) return [];
     const args = [minor, 'v08', `/dev/${volume}`, '0', 'dstate'];
     const outcome = await env.run({ program: 'drbdmeta', args, timeoutMs: METADATA_TIMEOUT_MS });
-    return outcome.kind === 'exited' && /^(Inconsistent|Outdated)\//m.test(outcome.stdout)
+    return outcome.kind === 'exited' && /^(Inconsistent|Outdated)\b/m.test(outcome.stdout)
       ? [Number(minor)]
       : [];
   });

@@ -27,7 +27,7 @@ drill(
   'a split brain is told, and overwrites nothing of the guest',
   { db: ['third', 'second'] },
   async (scene) => {
-    const { lab, t, client, master, second, third } = scene;
+    const { lab, client, master, second, third } = scene;
     await cutMirrors(lab, second);
     await Promise.all([waitForTag(scene, second), waitForDrbd(lab, second, /cs:WFConnection/)]);
     const write = 'dd if=/dev/zero of=/dev/drbd0 bs=4k count=16 oflag=direct';
@@ -41,14 +41,7 @@ drill(
     await waitForDrbd(lab, third, /cs:StandAlone/);
     await waitForStatus(lab, /GNH435 .*is behind/);
     await client.waitUntilHeard('db', { on: third });
-    const old = await lab.exec(master, ['gnt-instance', 'replace-disks', '--on-secondary', 'db'], {
-      check: false,
-    });
-    t.diagnostic(`TRY ${old.code} ${old.stderr} ${(await lab.exec(second, 'cat /proc/drbd')).stdout}`);
-    await lab.exec(
-      second,
-      'drbdsetup down resource0 && drbdmeta --force 0 v08 /dev/$(lvs --noheadings -o vg_name,lv_name --separator / | grep -o "xenvg.*_meta") 0 invalidate',
-    );
+    await lab.exec(second, ['drbdsetup', 'invalidate', '0']);
     await lab.exec(master, ['gnt-instance', 'activate-disks', 'db']);
     await assertTwoCopies(scene, 'db');
     assertNeverRestarted(client, 'db');

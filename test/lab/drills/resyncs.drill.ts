@@ -28,7 +28,12 @@ drill(
     await lab.exec(master, ['gnt-instance', 'add-tags', 'db', 'ocf:repair:prefer-availability']);
     await beginSlowMirror(scene, master);
     await waitForStatus(lab, /^db\S* .* not protected: its (new )?mirror/m);
-    assert.doesNotMatch((await run('gnt-job', 'list', '--pending')).stdout, /TAGS_SET/, 'no tag waits');
+    const isMarkOfNewCopy = ({ text = '' }) => text.startsWith(`its copy on ${fullName(master)} is behind`);
+    assert.deepEqual(
+      loggedSince(lab, mark).filter(isMarkOfNewCopy),
+      [],
+      'no tag waits to call the new copy old',
+    );
     await lab.kill(third);
     await client.waitUntilHeard('web');
     const status = await waitForStatus(lab, /GNH434 .*its copy on \S+ is incomplete/);

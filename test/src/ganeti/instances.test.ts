@@ -22,7 +22,15 @@ const INSTANCE = {
   disk_usage: 1_152,
   forthcoming: false,
 };
-const NODE = { name: 'h1', 'group.uuid': 'g', offline: false, drained: true, vm_capable: true, tags: [] };
+const NODE = {
+  name: 'h1',
+  'group.uuid': 'g',
+  offline: false,
+  drained: true,
+  vm_capable: true,
+  mtime: 1_700_000_000.25,
+  tags: [],
+};
 
 /**
  * Simulates a luxid with these rows. A field that is missing in a row is unavailable. `asked` collects the names of
@@ -56,7 +64,15 @@ describe('the configured cluster', () => {
     assert.equal(asked.length, 4);
     assert.deepEqual([read.tags, read.iallocator, read.groups], [['green'], undefined, [group]]);
     assert.deepEqual(read.nodes, [
-      { name: 'h1', group: 'g', offline: false, drained: true, vmCapable: true, tags: [] },
+      {
+        name: 'h1',
+        group: 'g',
+        offline: false,
+        drained: true,
+        vmCapable: true,
+        changedMs: 1_700_000_000_250,
+        tags: [],
+      },
     ]);
     assert.equal(read.instances.length, 1_000);
     assert.deepEqual(read.instances[7], {
@@ -132,7 +148,7 @@ interface Row {
 /** Simulates a luxid with these jobs. Their ids start at 1. */
 function luxidWithJobs(...rows: readonly Row[]): LuxiCall {
   const data = rows.map(({ status = 'running', ops, opstatus = ops.map(() => status) }, index) => {
-    return [index + 1, status, ops, opstatus, ops.map(() => null), null];
+    return [index + 1, status, ops, opstatus, ops.map(() => null), ops.map(() => null), null];
   });
   return async () => tableOf(...data);
 }

@@ -6,11 +6,13 @@ import {
   chmodSync,
   copyFileSync,
   existsSync,
+  lstatSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
   rmSync,
   symlinkSync,
+  unlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { type AddressInfo, createServer, type ListenOptions, type Server } from 'node:net';
@@ -29,6 +31,7 @@ export interface Machine {
   readonly env: Env;
   /** Returns the same Env with changes to the host, for example other addresses. */
   withHost(host: Partial<Host>): Env;
+  /** A path below /proc gives the machine a /proc of its own, without the real processes. */
   put(path: string, text: string | Buffer): void;
   read(path: string): string | undefined;
   /** Installs the stub test/stubs/BEHAVIOUR as this program. */
@@ -66,6 +69,8 @@ export function makeMachine(): Machine {
   const read = (path: string): string | undefined =>
     existsSync(root + path) ? readFileSync(root + path, 'utf8') : undefined;
   const put = (path: string, text: string | Buffer): void => {
+    // In the real /proc, Node's recursive mkdir never returns.
+    if (path.startsWith('/proc/') && lstatSync(`${root}/proc`).isSymbolicLink()) unlinkSync(`${root}/proc`);
     mkdirSync(dirname(root + path), { recursive: true });
     writeFileSync(root + path, text);
   };

@@ -78,6 +78,24 @@ describe('the report of the guests of a node', () => {
     assert.deepEqual(twoPrimaries, [1, 12]);
   });
 
+  for (const [state, incomplete] of [
+    ['Inconsistent', [3]],
+    ['Inconsistent/DUnknown', [3]],
+    ['Consistent', []],
+    ['UpToDate/Outdated', []],
+  ] as const)
+    it(`calls a copy ${incomplete.length > 0 ? 'incomplete' : 'whole'} whose metadata say ${state}`, async () => {
+      const { env } = scopedMachine();
+      const commands: string[] = [];
+      const run: Env['run'] = async ({ program, args }) => {
+        commands.push([program, ...args].join(' '));
+        return { kind: 'exited', code: 0, stdout: `${state}\n`, stderr: '' };
+      };
+      const vars = { GANETI_MAINTD_COPIES: '3:xenvg/a.disk0_meta 4:../etc/passwd' };
+      assert.deepEqual((await reportGuests({ ...env, run, vars })).incomplete, incomplete);
+      assert.deepEqual(commands, ['drbdmeta 3 v08 /dev/xenvg/a.disk0_meta 0 dstate']);
+    });
+
   it('ignores events and other lines between the answers', async () => {
     const machine = scopedMachine();
     await startQmp(machine, 'web.lab.test', (command, socket) => {
