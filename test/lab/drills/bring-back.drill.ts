@@ -32,7 +32,7 @@ drill(
         check: false,
         timeoutMs: 300_000,
       });
-    const listVolumes = async (): Promise<string> => (await lab.exec(home, ['ls', '/dev/xenvg'])).stdout;
+    const listVolumes = async (): Promise<string> => (await lab.exec(home, 'lvs -o lv_name')).stdout;
     const old = await listVolumes();
     assert.match(
       (await readmit('--dry-run', '--remove-old-volumes')).stdout,

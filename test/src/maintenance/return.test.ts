@@ -49,10 +49,14 @@ describe('a mirrored instance that a failure took away', () => {
     'it does not run': { state: { kind: 'stopped' } },
     'its mirror is not known': { mirror: 'unknown' },
     'its mirror catches up': { mirror: 'syncing' },
-    'a tag says that its mirror is behind': { tags: [...DB.tags, 'ocf:repair:mirror-behind:1:h2'] },
+    'its mirror is behind': { mirror: 'behind' },
   };
   for (const [doubt, change] of Object.entries(doubts))
     it(`is not touched if ${doubt}`, () => assert.deepEqual(stepsOf(change), []));
+
+  it('does not wait for the removal of a tag, if DRBD says that its mirror is in sync', () => {
+    assert.deepEqual(stepsOf({ tags: [...DB.tags, 'ocf:repair:mirror-behind:1:h2'] }), stepsOf({}));
+  });
 
   it('does not migrate first if its copy on the node may be old', () => {
     assert.equal(stepsOf({ secondary: 'h3', oldVolumes: [], mirror: 'unknown' })[0], 'connect');

@@ -111,13 +111,7 @@ describe('an instance whose other copy is old', () => {
     ['fails over to its good copy', 'failover', 'down', SWAPPED, 'failover'],
     ['is started on its good copy', 'healthy', 'down', OLD, 'start'],
     ['gets a new secondary node', 'secondary', 'running', OLD, 'replace-secondary'],
-    [
-      'is migrated while it runs, because then Ganeti checks the mirror',
-      'migrate',
-      'running',
-      OLD,
-      'migrate',
-    ],
+    ['waits with its migration, which Ganeti would refuse', 'migrate', 'running', OLD, 'resync'],
     ['is not moved from a drained node while it is stopped', 'migrate', 'stopped', ACCEPTED, 'mirror-behind'],
     ['is not moved from a drained node while it is down', 'migrate', 'down', OLD, 'mirror-behind'],
   ] as const)

@@ -43,12 +43,18 @@ test('a job that changes data is neither ended nor cancelled', () => {
     for (const status of ['running', 'waiting']) assert.deepEqual(plan([job(1, status, op)]), [[], []]);
 });
 
+/** The recovery waits for this lock of job 2, which waits for the backup. */
+function planBehindWaitingJob(lock: string): number[][] {
+  const locks = [...LOCKS.slice(0, 1), { name: lock, owners: [2], waiting: [9] }];
+  return plan([job(1, 'running'), job(2, 'waiting', { OP_ID: 'OP_INSTANCE_GROW_DISK' })], { locks });
+}
+
 test('a backup is ended if the recovery waits for a job that waits for that backup', () => {
-  const locks = [...LOCKS.slice(0, 1), { name: 'instance/web', owners: [2], waiting: [9] }];
-  assert.deepEqual(
-    plan([job(1, 'running'), job(2, 'waiting', { OP_ID: 'OP_INSTANCE_GROW_DISK' })], { locks }),
-    [[1], []],
-  );
+  assert.deepEqual(planBehindWaitingJob('node/h3'), [[1], []]);
+});
+
+test('no backup is ended for a waiting job that has only the instance, and soon lets go of it', () => {
+  assert.deepEqual(planBehindWaitingJob('instance/web'), [[], []]);
 });
 
 test('waiting backups give up their job slots only if the recovery lacks one', () => {
