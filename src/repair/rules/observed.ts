@@ -66,9 +66,10 @@ function diagnoseByState(
       return diagnoseUserDown(expected, instance, state);
     case 'down': {
       // A move from a drained node would start it, too. The pause does not hold up the failovers of a dead node.
-      const isHeld = primary.state !== 'offline' && primary.noStart?.kind === 'watcher-paused';
-      // During a resync it could move only in some hours. So it is started where it is.
-      return isMove(expected) && !isHeld && instance.observed.mirror !== 'syncing'
+      // During a resync it could move only in some hours, so it is started where it is. But the other end reports a
+      // resync also for some seconds after the death of this node.
+      const isHeld = primary.noStart?.kind === 'watcher-paused' || instance.observed.mirror === 'syncing';
+      return isMove(expected) && (primary.state === 'offline' || !isHeld)
         ? checkCopy(expected, instance, primary)
         : diagnoseDown(expected, primary, state);
     }

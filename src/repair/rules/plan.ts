@@ -83,7 +83,9 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
 
 /** The cleanup of an interrupted migration needs the locks of its nodes. Another migration would keep them for minutes. */
 function createCleanupLookup({ instances }: RepairFacts): (nodes: readonly string[]) => Wait | undefined {
-  const interrupted = instances.filter(({ observed }) => observed.state.kind === 'interrupted');
+  const interrupted = instances
+    .filter(({ observed }) => observed.state.kind === 'interrupted')
+    .toSorted((left, right) => left.name.localeCompare(right.name));
   return (nodes) => {
     const first = interrupted.find((instance) => listOwnNodes(instance).some((node) => nodes.includes(node)));
     return first && { wait: 'limit-node', because: `first the migration of ${first.name} is cleaned up` };

@@ -80,7 +80,9 @@ export const PROPERTIES = {
       const instances = facts.instances.map((instance, index) =>
         index === changedIndex ? { ...instance, ...odd, tags } : instance,
       );
-      const name = facts.instances[changedIndex]?.name;
+      const { name, observed } = facts.instances[changedIndex] ?? {};
+      // The cleanup of its migration needs the locks of its nodes, and goes before other steps there.
+      fc.pre(observed?.state.kind !== 'interrupted');
       const others = (cluster: RepairFacts) =>
         planPass(cluster, () => 'ID').instances.filter(({ instance }) => instance !== name);
       assert.deepEqual(others({ ...facts, instances }), others(facts));

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { MirrorState } from '../../../../src/instances/facts.ts';
+import type { BadCopy, MirrorState } from '../../../../src/instances/facts.ts';
 import type { Diagnosis, RepairInstance, RepairNode } from '../../../../src/repair/facts.ts';
 import { applyObservation } from '../../../../src/repair/rules/observed.ts';
 import { INSTANCE_STATES, instance } from '../small-cluster.ts';
@@ -22,13 +22,14 @@ const EXPECTED = {
 type Kind = keyof typeof INSTANCE_STATES;
 
 interface Given extends Partial<RepairInstance>, Pick<RepairNode, 'noStart'> {
+  readonly badCopies?: readonly BadCopy[];
   readonly mirror?: MirrorState;
 }
 
 function apply(expected: keyof typeof EXPECTED, kind: Kind, given: Given = {}): Diagnosis {
   const [state, diagnosis] = EXPECTED[expected];
-  const { mirror = 'none', noStart, ...rest } = given;
-  const observed = { state: INSTANCE_STATES[kind], mirror };
+  const { mirror = 'none', noStart, badCopies, ...rest } = given;
+  const observed = { state: INSTANCE_STATES[kind], mirror, badCopies };
   const web1 = instance('web1', { template: 'drbd', secondary: 'h3.lab.test', observed, ...rest });
   return applyObservation(diagnosis, web1, { name: web1.primary, group: 'uuid', state, because, noStart });
 }
@@ -85,6 +86,16 @@ describe('the diagnosis of an observed instance', () => {
       apply('healthy', 'twice', { primary: 'h8.lab.test' }).because,
       /gnt-ha repair stop-copy web1 h9\.lab\.test$/,
     );
+  });
+});
+
+describe('an instance that is down during its resync', () => {
+  const RESYNC = { mirror: 'syncing', badCopies: [{ node: 'h3.lab.test', kind: 'incomplete' }] } as const;
+
+  it('is started on its drained node', () => assert.equal(nameOf(apply('migrate', 'down', RESYNC)), 'start'));
+
+  it('is neither started on its dead node, nor fails over with consent', () => {
+    assert.equal(nameOf(apply('failover', 'down', { ...RESYNC, mayUseOldCopy: true })), 'bad-copy');
   });
 });
 
