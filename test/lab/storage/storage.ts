@@ -26,7 +26,7 @@ export async function healMirrors(lab: Lab, host: string): Promise<void> {
  * two minutes. `gnt-cluster modify` reaches a mirror only when Ganeti assembles or creates it.
  */
 export async function setResyncRate(lab: Lab, master: string, kibPerSecond: number): Promise<void> {
-  const parameters = `drbd:dynamic-resync=true,c-max-rate=${kibPerSecond},c-min-rate=${kibPerSecond}`;
+  const parameters = `drbd:dynamic-resync=true,c-max-rate=${kibPerSecond}`;
   await lab.exec(master, ['gnt-cluster', 'modify', '--disk-parameters', parameters], { timeoutMs: 60_000 });
 }
 
