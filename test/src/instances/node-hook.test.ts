@@ -89,7 +89,7 @@ describe('the report of the guests of a node', () => {
       const commands: string[] = [];
       const run: Env['run'] = async ({ program, args }) => {
         commands.push([program, ...args].join(' '));
-        return { kind: 'exited', code: 0, stdout: `${state}\n`, stderr: '' };
+        return { kind: 'exited', code: 0, stdout: `${state}\n`, stderr: '', durationMs: 1 };
       };
       const vars = { GANETI_MAINTD_COPIES: '3:xenvg/a.disk0_meta 4:../etc/passwd' };
       assert.deepEqual((await reportGuests({ ...env, run, vars })).incomplete, incomplete);
