@@ -2,7 +2,6 @@
 
 import type { ConfiguredInstance, InstanceJob } from '../../ganeti/instances.ts';
 import type { ObservedInstance } from '../facts.ts';
-import { isCopying } from './jobs.ts';
 import { areTagsOfFormerNodes, findWriter, readBehindSince, readOldCopies } from './mirror.ts';
 
 /**
@@ -38,9 +37,9 @@ export function decideMirrorJob(facts: MirrorFacts): CareKind | undefined {
   const { primaryMs, secondaryMs } = readOldCopies(instance, instance.secondaries[0]);
   const sinceMs = findLaggingNode(facts) === instance.primary ? primaryMs : secondaryMs;
   if (sinceMs === undefined && (mirror === 'behind' || mirror === 'syncing')) {
-    // Behind a job that copies the disks, the tag would come when it is no longer true. DRBD tells the truth meanwhile,
-    // also in the seconds before the new copy is connected.
-    const isCopied = (mirror === 'syncing' || facts.badCopies !== undefined) && jobs.some(isCopying);
+    // Many jobs wait for a resync, such as the one that creates the instance. Behind such a job the tag would come when it
+    // is no longer true, and prevent a failover. DRBD tells the truth meanwhile, also before the new copy is connected.
+    const isCopied = (mirror === 'syncing' || facts.badCopies !== undefined) && jobs.length > 0;
     return isCopied || jobs.some(({ source }) => source === formatCareSource('mark')) ? undefined : 'mark';
   }
   // A job that has to wait would remove the tag later, when the mirror may be behind again.

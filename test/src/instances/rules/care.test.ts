@@ -35,7 +35,12 @@ const CASES: readonly (readonly [string, Partial<MirrorFacts>, CareKind | undefi
   ['is marked while it catches up', { mirror: 'syncing' }, 'mark'],
   ['is not marked behind the job that copies it', { mirror: 'syncing', ...WITH_COPYING_JOB }, undefined],
   [
-    'is not marked while that job connects a new copy',
+    'is not marked behind the job that creates its instance',
+    { mirror: 'syncing', jobs: [instanceJob({ opcodes: ['OP_INSTANCE_CREATE'] })] },
+    undefined,
+  ],
+  [
+    'is not marked while a job connects a new copy',
     { ...BEHIND, ...WITH_COPYING_JOB, badCopies: [{ node: 'b', kind: 'incomplete' }] },
     undefined,
   ],
