@@ -8,10 +8,11 @@ import { queryTable } from './luxi-table.ts';
 const RESYNC_LINE =
   /Waiting for instance \S+ to sync disks|- device \S+ +[\d.]+% done|Can't get any data from node/;
 
-/** Returns those of these jobs that do nothing now but wait for the end of a resync. Throws LuxiError. */
+/** Returns those of these jobs that only wait for the end of a resync now, in one of `opcodes`. Throws LuxiError. */
 export async function queryJobsAwaitingResync(
   call: LuxiCall,
   ids: readonly number[],
+  opcodes = RESYNC_OPCODES,
 ): Promise<readonly number[]> {
   if (ids.length === 0) return [];
   const filter = ['|', ...ids.map((id) => ['==', 'id', id])];
@@ -26,12 +27,19 @@ export async function queryJobsAwaitingResync(
     const [ops, statuses, logs] = output;
     const index = statuses.indexOf('running');
     const isWaiting = RESYNC_LINE.test(String(logs[index]?.at(-1)?.at(-1)));
-    return isWaiting && RESYNC_OPCODES.includes(ops[index]?.OP_ID ?? '') ? [row.number('id')] : [];
+    return isWaiting && opcodes.includes(ops[index]?.OP_ID ?? '') ? [row.number('id')] : [];
   });
 }
 
 /** With these opcodes nothing but a cleanup follows the wait for a resync (lib/cmdlib/instance_storage.py). */
 export const RESYNC_OPCODES: readonly string[] = ['OP_INSTANCE_REPLACE_DISKS', 'OP_INSTANCE_ACTIVATE_DISKS'];
+
+/** These wait for a resync, too, but have more to do after it, such as the installation of a system. */
+export const DISK_OPCODES: readonly string[] = [
+  'OP_INSTANCE_CREATE',
+  'OP_INSTANCE_GROW_DISK',
+  'OP_INSTANCE_SET_PARAMS',
+];
 
 /** Each opcode has a status and a log. An entry of the log is a serial number, a time, a type and the text. */
 const JOB_LOG = v.tuple([

@@ -5,10 +5,11 @@ import { killJob } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { queryOpenJobs } from '../ganeti/open-jobs.ts';
 import { queryLocks } from '../ganeti/queries.ts';
+import { DISK_OPCODES, queryJobsAwaitingResync } from '../ganeti/resync-jobs.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { RepairSnapshot } from './load.ts';
-import { findWhyInTheWay, listRecoveryJobs } from './rules/resync.ts';
+import { findWhyInTheWay, listDoomedJobs, listRecoveryJobs } from './rules/resync.ts';
 import { listObstacles } from './rules/way.ts';
 
 /**
@@ -23,15 +24,19 @@ export async function endResyncJobs(
 ): Promise<readonly InstanceEvent[]> {
   const { facts, plan, observation } = snapshot;
   const { awaitingResync = [], answers, jobs } = observation;
-  if (awaitingResync.length === 0 || facts.stopped !== undefined) return [];
+  if (facts.stopped !== undefined) return [];
+  const isDead = (node: string): boolean => answers.get(node)?.kind === 'dead';
+  const doomed = listDoomedJobs(jobs, facts.instances, isDead);
+  const waiting = [...awaitingResync, ...(await queryJobsAwaitingResync(call, doomed, DISK_OPCODES))];
+  if (waiting.length === 0) return [];
   const obstacles = await findObstacles(call, snapshot);
   const events: InstanceEvent[] = [];
-  for (const { id, instances, opcodes } of jobs.filter((job) => awaitingResync.includes(job.id))) {
+  for (const { id, instances, opcodes } of jobs.filter((job) => waiting.includes(job.id))) {
     const instance = facts.instances.find(({ name }) => instances.includes(name));
     if (instance === undefined) continue;
     const line = plan.instances.find((other) => other.instance === instance.name);
     const why =
-      findWhyInTheWay(instance, line, (node) => answers.get(node)?.kind === 'dead') ??
+      findWhyInTheWay(instance, line, isDead) ??
       (obstacles.includes(id) ? 'a recovery needs its locks' : undefined);
     if (why === undefined) continue;
     await killJob(call, id);

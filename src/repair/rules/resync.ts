@@ -1,10 +1,12 @@
 // A resync may take hours. When a new one waits for a node, and which jobs that wait for one are ended.
 
 import { timeOfDay } from '../../env/format.ts';
+import type { InstanceJob } from '../../ganeti/instances.ts';
+import { DISK_OPCODES } from '../../ganeti/resync-jobs.ts';
 import { KEEP_VOLUMES } from '../../state/departure-tags.ts';
 import { findEvacuation } from '../../state/incident-tags.ts';
 import type { InstancePlan, RepairFacts, RepairInstance, RepairJob, Wait } from '../facts.ts';
-import { isUrgent } from './jobs.ts';
+import { isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
 
 /**
@@ -44,6 +46,24 @@ export function findWhyInTheWay(
   if (plan?.diagnosis.kind !== 'broken') return undefined;
   const isDue = isUrgent(plan.diagnosis.step) && mayStart(plan.policy, plan.diagnosis);
   return isDue ? 'its guest has to be started' : undefined;
+}
+
+/**
+ * Returns the jobs that change disks of a dead primary node. If such a job waits for a resync, it fails after a minute
+ * and cleans nothing up. So to end it now leaves the same behind.
+ */
+export function listDoomedJobs(
+  jobs: readonly InstanceJob[],
+  instances: readonly Pick<RepairInstance, 'name' | 'primary'>[],
+  isDead: (node: string) => boolean,
+): readonly number[] {
+  return jobs
+    .filter(
+      ({ status, opcodes }) => status === 'unfinished' && opcodes.some((id) => DISK_OPCODES.includes(id)),
+    )
+    .filter((job) => instances.some(({ name, primary }) => job.instances.includes(name) && isDead(primary)))
+    .filter(({ source }) => readRepairId(source) === undefined)
+    .map(({ id }) => id);
 }
 
 /** The jobs that guests wait for: those that mark nodes offline, and our own starts and failovers. */
