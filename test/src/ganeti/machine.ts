@@ -70,7 +70,8 @@ export function makeMachine(): Machine {
     existsSync(root + path) ? readFileSync(root + path, 'utf8') : undefined;
   const put = (path: string, text: string | Buffer): void => {
     // In the real /proc, Node's recursive mkdir never returns.
-    if (path.startsWith('/proc/') && lstatSync(`${root}/proc`).isSymbolicLink()) unlinkSync(`${root}/proc`);
+    const proc = path.startsWith('/proc/') ? lstatSync(`${root}/proc`, { throwIfNoEntry: false }) : undefined;
+    if (proc?.isSymbolicLink()) unlinkSync(`${root}/proc`);
     mkdirSync(dirname(root + path), { recursive: true });
     writeFileSync(root + path, text);
   };
