@@ -27,6 +27,8 @@ const UNITS = 'usr/lib/systemd/system';
 
 const ENABLED_UNITS = ['ganeti-shun.service', 'ganeti-shutdown.service'];
 
+const OTHER_UNITS = ['ganeti-maintd.service', 'ganeti-shun-failed.service'];
+
 /** Units of other packages, and the file below packaging/drop-ins that adds to each. */
 const DROP_INS = [
   ['corosync.service', 'shunning.conf'],
@@ -102,8 +104,7 @@ export function stageContents(
     ['etc/cron.d/ganeti-ha-notify', source('cron')],
     ['etc/logrotate.d/ganeti-ha', source('logrotate')],
     ['usr/lib/tmpfiles.d/ganeti-ha.conf', source('tmpfiles.conf')],
-    [`${UNITS}/ganeti-maintd.service`, source('ganeti-maintd.service')],
-    ...ENABLED_UNITS.map((unit) => [`${UNITS}/${unit}`, source(unit)] as const),
+    ...[...ENABLED_UNITS, ...OTHER_UNITS].map((unit) => [`${UNITS}/${unit}`, source(unit)] as const),
     ...DROP_INS.map(
       ([unit, file]) => [`${UNITS}/${unit}.d/ganeti-ha.conf`, source(`../drop-ins/${file}`)] as const,
     ),

@@ -5,13 +5,15 @@ import { shutdownMigrationMs } from '../cluster/rules/settings.ts';
 import { successorsOf } from '../cluster/rules/successors.ts';
 import { findOwnName } from '../cluster/self.ts';
 import type { Attempt } from '../env/attempt.ts';
+import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { GOING_DOWN_FILE } from '../env/paths.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setNodeAttribute } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
-import { type DepartureFacts, decideDeparture } from './rules/shutdown.ts';
+import { describeOutcome } from '../pacemaker/tools.ts';
+import { type DepartureFacts, decideDeparture, listSpareMirrors } from './rules/shutdown.ts';
 
 /** The promotable form waits some minutes for running jobs. */
 const MAX_ROLE_WAIT_MS = 5 * 60_000;
@@ -22,6 +24,10 @@ const TIMEOUT_MS = 10_000;
 
 /** One answer of Pacemaker may be missing, for example while it elects a coordinator. */
 const STANDSTILL_MS = 10_000;
+
+const MAX_MIRRORS_MS = 30_000;
+
+const MIRRORS_AT_ONCE = 8;
 
 interface Departure {
   readonly env: Env;
@@ -44,17 +50,34 @@ export async function prepareShutdown(env: Env): Promise<void> {
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
   if (me.kind !== 'known') return env.log('warning', me.text);
   env.files.write(GOING_DOWN_FILE, `${me.name}\n`);
+  await handOver(env, ssconf, me.name);
+  await leaveMirrors(env);
+}
+
+async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
   if ((await queryPlacement(env, TIMEOUT_MS))?.instances[0] === undefined)
     return env.log('info', 'this node goes down: Pacemaker reports no agent of ganeti-ha');
   const id = String(env.clock.now());
   const announced = await announce(env, id);
   if (announced.kind === 'failed') return env.log('warning', `this node goes down: ${announced.message}`);
-  await awaitDeparture({
-    env,
-    ssconf,
-    me: me.name,
-    id,
-    migrationMs: shutdownMigrationMs(ssconf.clusterTags),
+  await awaitDeparture({ env, ssconf, me, id, migrationMs: shutdownMigrationMs(ssconf.clusterTags) });
+}
+
+/**
+ * Nothing else stops Ganeti's DRBD devices at a shutdown. A guest whose secondary node just vanishes cannot write until
+ * DRBD's timeout. Ganeti names each resource after its minor (lib/storage/drbd_cmdgen.py).
+ */
+async function leaveMirrors(env: Env): Promise<void> {
+  const read = env.files.read('/proc/drbd');
+  const minors = read.kind === 'text' ? listSpareMirrors(read.text) : [];
+  const endMs = env.clock.monotonic() + MAX_MIRRORS_MS;
+  await mapLimited(minors, MIRRORS_AT_ONCE, async (minor) => {
+    const timeoutMs = Math.min(TIMEOUT_MS, endMs - env.clock.monotonic());
+    const command = { program: 'drbdsetup', args: ['down', `resource${minor}`], timeoutMs };
+    const outcome = timeoutMs > 0 ? await env.run(command) : undefined;
+    if (outcome?.kind === 'exited' && outcome.code === 0) return;
+    const why = outcome === undefined ? 'the time is over' : describeOutcome(outcome);
+    env.log('warning', `drbd${minor} was not disconnected, so its guest may stall for some seconds: ${why}`);
   });
 }
 

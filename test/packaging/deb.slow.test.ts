@@ -70,6 +70,7 @@ describe('the Debian package', () => {
       './usr/lib/systemd/system/corosync.service.d/ganeti-ha.conf',
       './usr/lib/systemd/system/ganeti-maintd.service',
       './usr/lib/systemd/system/ganeti-noded.service.d/ganeti-ha.conf',
+      './usr/lib/systemd/system/ganeti-shun-failed.service',
       './usr/lib/systemd/system/ganeti-shun.service',
       './usr/lib/systemd/system/ganeti-shutdown.service',
       './usr/lib/systemd/system/ganeti.service.d/ganeti-ha.conf',

@@ -32,6 +32,15 @@ export function decideDeparture({ standstill, hasAgents, master, migration }: De
   return { kind: 'go', text };
 }
 
+/**
+ * Returns the minors in the text of /proc/drbd that only mirror a guest of another node. A guest whose own disk has
+ * failed, or is still being filled, lives on the copy here. That one serves to the last moment.
+ */
+export function listSpareMirrors(procDrbd: string): readonly number[] {
+  const lines = procDrbd.matchAll(/^ *(\d+): cs:\S+ ro:Secondary\/Primary ds:\w+\/UpToDate /gm);
+  return [...lines].map(([, minor]) => Number(minor));
+}
+
 /** A node, as the master sees it. */
 export interface ShutdownNode {
   readonly name: string;

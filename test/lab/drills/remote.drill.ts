@@ -6,23 +6,20 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import * as v from 'valibot';
 import { STATUS_SHAPE } from '../../../src/cli/json-shapes.ts';
-import { forgetPacemaker, setupCommand } from '../configure.ts';
+import { forgetPacemaker, setupCommand, startedOn } from '../configure.ts';
 import { addInstances, masterOf } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
 import { fullName, hostNames } from '../network.ts';
 import { failoverTimes } from '../timeline.ts';
 import { ownFolder, SETTLE } from './drill-lab.ts';
+import { fencingsSince, markNow } from './invariants.ts';
 import { check, waitUntilMoved, waitUntilReady } from './ready.ts';
 
 const REMOTE = ['h4', 'h5', 'h6'];
 
 /** Debian's package gives each real host a key of its own. */
 const NEW_KEY = 'head -c 4096 /dev/urandom >/etc/pacemaker/authkey';
-
-/** A lab host has no systemd, which would start pacemaker_remote. */
-const AFTER_BOOT = `setsid -w service pacemaker_remote start
-until ss -Hltn sport = :3121 | grep -q .; do sleep 0.5; done`;
 
 const H4_ON_H1 = '<rsc_location id="h4-on-h1" rsc="h4" node="h1" score="100"/>';
 
@@ -75,8 +72,10 @@ async function prepare(lab: Lab): Promise<void> {
 }
 
 async function setUp(lab: Lab): Promise<void> {
+  // Debian has started the daemon at its installation, with the key of that host.
+  const daemon = await run(lab, 'h6', 'pidof pacemaker-remoted');
   assert.match(await run(lab, 'h1', `${SETUP} --dry-run`), /<primitive id="h6" .* type="remote"/);
-  assert.equal(await run(lab, 'h6', 'pidof pacemaker-remoted || true'), '', 'a dry run starts nothing');
+  assert.equal(await run(lab, 'h6', 'pidof pacemaker-remoted'), daemon, 'a dry run restarts nothing');
   assert.match(await run(lab, 'h1', `${SETUP} --yes`), /^Done/m);
   assert.match(await run(lab, 'h1', `${setupCommand(lab.hosts)} --yes`), /Nothing was changed/);
   await waitUntilReady(lab);
@@ -102,13 +101,28 @@ async function makeCandidate(lab: Lab): Promise<void> {
 /** Pacemaker 2.1.5 fences a connected node when its daemon stops, as it does in each reboot. */
 async function maintain(lab: Lab): Promise<void> {
   assert.match(await run(lab, 'h1', 'gnt-ha maintenance h4 on'), /You may switch it off/);
-  await run(lab, 'h4', 'service pacemaker_remote stop');
+  await run(lab, 'h4', 'systemctl stop pacemaker_remote');
   assert.match(await findingOf(lab, 'failover'), /"warning".*Pacemaker does not run on h4/);
   assert.match(await run(lab, 'h1', 'gnt-ha maintenance --dry-run h4 off'), /waiting: pacemaker_remote/);
-  await run(lab, 'h4', 'setsid -w service pacemaker_remote start');
+  await run(lab, 'h4', 'systemctl start pacemaker_remote');
   assert.match(await run(lab, 'h1', 'gnt-ha maintenance h4 off'), /in service again/);
   await waitUntilReady(lab);
   assert.deepEqual(await lab.hostsOn(), lab.hosts);
+}
+
+/** The standby of the shutdown must not outlast the boot. For Pacemaker 2.1.5 see `maintain`. */
+async function reboot(lab: Lab): Promise<void> {
+  if ((await run(lab, 'h1', 'crm_mon --version')).includes(' 2.1.5')) return;
+  const mark = markNow(lab);
+  await lab.shutdown('h5');
+  await lab.boot('h5');
+  const isBack = async (): Promise<true | NotYet> => {
+    const nodes = startedOn(await lab.crmMon('h1'), 'ganeti-node');
+    return nodes.includes('h5') || new NotYet(`ganeti-node on ${nodes.join(' ')}`);
+  };
+  await lab.waitFor('ganeti-node on h5 again', isBack, 180_000, 1_000);
+  assert.deepEqual(fencingsSince(lab, mark), []);
+  await waitUntilReady(lab);
 }
 
 async function killRemoteNode(lab: Lab): Promise<void> {
@@ -121,12 +135,7 @@ async function killRemoteNode(lab: Lab): Promise<void> {
 
 async function bringBack(lab: Lab): Promise<void> {
   await lab.boot('h6');
-  await lab.waitFor(
-    'the boot of h6',
-    async () => (await run(lab, 'h6', 'pidof ganeti-mond || true')) !== '',
-    60_000,
-  );
-  await run(lab, 'h6', AFTER_BOOT);
+  await run(lab, 'h6', 'systemctl is-system-running --wait; systemctl is-active pacemaker_remote');
   await run(lab, 'h1', 'crm_resource --cleanup --resource h6');
   await waitForState(lab, 'h6', 'member');
   await run(lab, 'h1', `${SETTLE}; gnt-ha readmit h6`);
@@ -195,6 +204,7 @@ test('remote nodes are set up, fenced and treated like members, and never become
       setUp,
       makeCandidate,
       maintain,
+      reboot,
       killRemoteNode,
       bringBack,
       cutWithoutFencing,

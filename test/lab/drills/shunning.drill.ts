@@ -11,7 +11,7 @@ import { closeLab, type Lab } from '../lab.ts';
 import { addSecondNetwork } from '../links.ts';
 import { fullName, hostAddress, replicationAddress } from '../network.ts';
 import { openOwnLab, readmit, SETTLE, waitUntilHealthy } from './drill-lab.ts';
-import { assertNeverAway, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
+import { assertNeverAway, runWatcher, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 
 let lab: Lab;
 
@@ -31,7 +31,7 @@ async function onMaster(...command: readonly string[]): Promise<string> {
   return (await lab.exec(await masterOf(lab), command, { timeoutMs: 120_000 })).stdout;
 }
 
-/** The first port that Ganeti gives to DRBD. The lab's DRBD has no connections, so a plain listener stands in. */
+/** The first port that Ganeti gives to DRBD. This lab has no DRBD, so a plain listener stands in. */
 const DRBD_PORT = 11_000;
 
 const LISTEN = `setsid socat TCP-LISTEN:${DRBD_PORT},fork,reuseaddr OPEN:/run/received,creat,append </dev/null >/dev/null 2>&1 &`;
@@ -156,6 +156,7 @@ test('a node whose restore fails at its boot lets no shunned node through', asyn
 
   await reboot(`echo damaged >${SHUNNED_FILE}`);
   for (const unit of ['corosync', 'ganeti']) await lab.exec(host, `! systemctl start ${unit}`);
+  await runWatcher(lab, host);
   await lab.exec(host, '! pgrep "corosync|ganeti-confd"');
   await reboot(`echo '${list}' >${SHUNNED_FILE}; chmod +x /usr/sbin/ganeti-noded`);
   assert.equal(await ping(), 0);
