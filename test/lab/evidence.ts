@@ -1,6 +1,6 @@
 // Saves logs and states of a lab after a failure.
 
-import { cpSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, lstatSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from './cluster.ts';
 
@@ -52,6 +52,8 @@ async function askHost(lab: Lab, host: string, folder: string): Promise<void> {
   }
 }
 
+/** What a host has deleted is a character device in the upper directory of its overlay. */
 function copyIfThere(from: string, to: string): void {
-  if (existsSync(from)) cpSync(from, to, { recursive: true });
+  const filter = (path: string) => lstatSync(path, { throwIfNoEntry: false })?.isCharacterDevice() === false;
+  if (existsSync(from)) cpSync(from, to, { recursive: true, filter });
 }
