@@ -14,7 +14,7 @@ import { closeLab, type Lab } from '../lab.ts';
 import { builtPackage, downloadedPackage } from '../layer/build.ts';
 import { openOwnLab, SETTLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway } from './guest-drills.ts';
-import { checkHistory, markNow } from './invariants.ts';
+import { checkHistory, type Expected, markNow } from './invariants.ts';
 
 const GUESTS = [
   { name: 'shop', host: 'h1' },
@@ -62,17 +62,17 @@ const runOnAll = (script: string) => Promise.all(lab.hosts.map((host) => run(hos
 const onMaster = async (script: string) => await run(await masterOf(lab), script);
 
 /** Nothing may be fenced or marked offline, no action may fail, and each guest must go on writing. */
-function step(title: string, act: () => Promise<void>): void {
+function step(title: string, act: () => Promise<Expected | undefined>): void {
   test(title, async (t) => {
     const [client, mark] = [listenToGuests(lab), markNow(lab)];
     try {
-      await act();
+      const expected = await act();
       for (const { name, host } of GUESTS) {
         await client.waitUntilHeard(name, { on: host, timeoutMs: 10_000 });
         assertNeverAway(client, name);
       }
       assertNothingLost(client.verdict());
-      checkHistory(lab, mark);
+      checkHistory(lab, mark, expected);
     } catch (error) {
       t.diagnostic(`evidence in ${await lab.collect(title)}`);
       throw error;
@@ -140,4 +140,5 @@ step('the package refuses its removal while it is used, and leaves no unit after
     pgrep -af '[/]usr/lib/ganeti-ha'; ls -d /etc/ganeti-h? /{run,var/lib}/ganeti-h? 2>/dev/null; true`;
   assert.deepEqual(await runOnAll(left), ['', '', '']);
   await run(master, 'gnt-cluster redist-conf');
+  return { isUndone: true };
 });
