@@ -81,7 +81,7 @@ export function startQdevice(
   nodes: readonly SetupNode[],
 ): readonly MembershipStep[] {
   const start = hasSystemd
-    ? 'systemctl enable --now corosync-qdevice && systemctl add-wants corosync corosync-qdevice'
+    ? 'systemctl enable --now corosync-qdevice && systemctl add-wants corosync.service corosync-qdevice'
     : 'sleep 2; mkdir -p /run/corosync-qdevice; update-rc.d corosync-qdevice enable; service corosync-qdevice start';
   return runOn('start the client of the quorum device', nodes, start);
 }

@@ -14,7 +14,7 @@ async function addQuorumDevice(lab: Lab): Promise<void> {
   assert.match(await setUp(lab, '--qdevice h2'), /is a part of this cluster/);
   assert.match(await setUp(lab, '--qdevice h3.lab.test --dry-run'), /tls: required/);
   await lab.exec('h1', 'test ! -e /etc/corosync/qdevice/net/nssdb');
-  assert.match(await setUp(lab, '--qdevice h3.lab.test'), /^Done/m);
+  assert.match(await setUp(lab, '--qdevice h3.lab.test --watchdog'), /^Done/m);
   for (const options of ['--qdevice h3.lab.test', ''])
     assert.match(await setUp(lab, options), /Everything is set up/);
   const { stdout } = await lab.exec('h3', 'corosync-qnetd-tool -l -v');
