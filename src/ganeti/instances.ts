@@ -31,6 +31,8 @@ export interface InstanceJob {
   readonly isWaiting?: true;
   /** It only runs `gnt-instance shutdown --no-remember`, which leaves the admin state `up`. */
   readonly isForgottenStop?: true;
+  /** It runs `gnt-backup export` without `--noshutdown`. */
+  readonly restartsForExport?: true;
   /** Milliseconds since the epoch. */
   readonly endedMs: number | undefined;
   /** The first opcode that failed was a tag change. The opcodes after it did not run. */
@@ -253,10 +255,17 @@ function readStatusesBeforeDeath(row: JobRow, ops: readonly RecordedOpcode[]): r
 function readFlags(
   ops: readonly RecordedOpcode[],
   [first]: readonly unknown[],
-): Pick<InstanceJob, 'isWaiting' | 'isForgottenStop'> {
+): Pick<InstanceJob, 'isWaiting' | 'isForgottenStop' | 'restartsForExport'> {
   const isWaiting = first === 'queued' || first === 'waiting';
   const isForgottenStop = ops.every((op) => op.OP_ID === 'OP_INSTANCE_SHUTDOWN' && op.no_remember === true);
-  return { ...(isWaiting && { isWaiting }), ...(isForgottenStop && { isForgottenStop }) };
+  const restartsForExport = ops.some(
+    (op) => op.OP_ID === 'OP_BACKUP_EXPORT' && op.shutdown !== false && op.dry_run !== true,
+  );
+  return {
+    ...(isWaiting && { isWaiting }),
+    ...(isForgottenStop && { isForgottenStop }),
+    ...(restartsForExport && { restartsForExport }),
+  };
 }
 
 function statusOf(value: unknown): InstanceJob['status'] | undefined {

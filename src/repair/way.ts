@@ -81,10 +81,10 @@ export class WayWatch {
   }
 
   follow(pass: RepairPassReport): void {
-    const { facts, submitted, observation } = pass;
+    const { facts, plan, submitted, observation } = pass;
     // An earlier daemon has left it.
     if (observation.access?.config.filters.includes(FILTER_ID)) this.#heldMs ??= this.#env.clock.monotonic();
-    this.#recovery = findRecovery(facts, submitted);
+    this.#recovery = findRecovery(facts, plan, submitted);
     this.#pass = pass;
     if (this.#recovery.jobs.size === 0)
       for (const memory of [this.#replanned, this.#sources, this.#killed]) memory.clear();

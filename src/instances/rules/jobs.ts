@@ -48,12 +48,20 @@ export function isStandingBy({ isWaiting, source = '', opcodes, tagsOnly }: Inst
  * Each master candidate has a copy of the jobs. Scenario: `a-shutdown-without-remembering-is-kept-by-the-next-master`.
  */
 export function findForgottenStop(oldestFirst: readonly InstanceJob[]): number | undefined {
-  const last = oldestFirst.findLast(
-    ({ opcodes, status }) =>
-      status !== 'canceled' &&
-      opcodes.some((id) => POWER_OPCODES.includes(id) || id === 'OP_INSTANCE_FAILOVER'),
-  );
+  const last = oldestFirst.findLast(mayHaveSwitched);
   return last?.status === 'success' && last.isForgottenStop === true ? last.id : undefined;
+}
+
+/**
+ * Whether the job may have started or stopped the guest. Ganeti also starts an instance that is `up` after a move, after
+ * an export that shuts it down, and after a migration that became a failover.
+ * Scenario: `a-stopped-guest-that-a-backup-has-started-is-started-after-a-crash`.
+ */
+function mayHaveSwitched({ opcodes, status, isWaiting, restartsForExport }: InstanceJob): boolean {
+  if (status === 'canceled') return false;
+  if (opcodes.some((id) => POWER_OPCODES.includes(id) || id === 'OP_INSTANCE_FAILOVER')) return true;
+  if (restartsForExport === true) return isWaiting !== true;
+  return status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id));
 }
 
 /** Whether the job has begun, and may keep the lock of its instance until a resync has ended. */

@@ -19,7 +19,7 @@ export interface Sighting {
   readonly missing: readonly string[];
   /** An unfinished job that works on it, and changes more than tags. */
   readonly job: number | undefined;
-  /** It should run, and a job has deactivated its disks. `stop`: see `findForgottenStop`. */
+  /** It should run, and a job has stopped it or deactivated its disks. `stop`: see `findForgottenStop`. */
   readonly endedByJob?: { readonly stop: number | undefined };
   /** The migrations that have failed since its last move. Without a target, any node may have been one. */
   readonly failedMigration: { readonly job: number; readonly target: string | undefined } | undefined;

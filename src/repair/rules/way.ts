@@ -7,9 +7,10 @@ import { findBlockers, listDependencies, type OpenJob } from '../../ganeti/open-
 import type { GanetiLock } from '../../ganeti/queries.ts';
 import { isAbsent } from '../../instances/rules/health.ts';
 import type { Problem } from '../../ocf/result.ts';
-import type { RepairFacts, Submitted } from '../facts.ts';
+import type { RepairFacts, RepairPlan, Submitted } from '../facts.ts';
 import { KEEP_EXPORTS } from '../tags.ts';
 import { isUrgent, readRepairId } from './jobs.ts';
+import { mayStart } from './policy.ts';
 
 export const EXPORT = 'OP_BACKUP_EXPORT';
 
@@ -38,7 +39,7 @@ export interface QueueFacts {
   /** How many jobs luxid runs at a time. */
   readonly slots: number;
   readonly clusterTags: readonly string[];
-  /** The jobs that work on guests of a dead node. The failover of such a guest is submitted only after their end. */
+  /** The jobs that work on crashed guests, or on those of a dead node. A start or failover is submitted only after their end. */
   readonly stranded: readonly number[];
 }
 
@@ -147,7 +148,11 @@ export interface Recovery extends Pick<QueueFacts, 'stranded'> {
 export const NO_RECOVERY: Recovery = { jobs: new Map(), stranded: [] };
 
 /** What the guests that are down wait for, after a pass. During a pause nothing gives way. */
-export function findRecovery(facts: RepairFacts, submitted: readonly Submitted[]): Recovery {
+export function findRecovery(
+  facts: RepairFacts,
+  plan: RepairPlan,
+  submitted: readonly Submitted[],
+): Recovery {
   if (facts.stopped !== undefined) return NO_RECOVERY;
   const absent = facts.instances.filter(
     ({ adminState, observed }) => adminState === 'up' && isAbsent(observed.state),
@@ -169,11 +174,18 @@ export function findRecovery(facts: RepairFacts, submitted: readonly Submitted[]
   const jobs = own.flatMap(({ id, step, instances: [name = ''] }) =>
     (isUrgent(step) ? states.has(name) : states.get(name) === 'down') ? [[id, name] as const] : [],
   );
+  // Scenario: `a-guest-that-crashes-during-its-own-backup-is-started`.
+  const crashed = new Set(
+    plan.instances.flatMap(({ instance, diagnosis, policy }) => {
+      const isDue = diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
+      return isDue && states.get(instance) === 'down' ? [instance] : [];
+    }),
+  );
   const stranded = facts.jobs.flatMap(({ id, status, repair, instances, isStandingBy }) =>
     status === 'unfinished' &&
     repair === undefined &&
     !isStandingBy &&
-    instances.some((name) => hit.has(name))
+    instances.some((name) => hit.has(name) || crashed.has(name))
       ? [id]
       : [],
   );

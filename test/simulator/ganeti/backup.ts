@@ -24,9 +24,19 @@ export async function exportInstance(operation: Operation): Promise<null> {
   for (const node of [source, target]) checkOnline(operation, node);
   checkNotDrained(operation, target);
   await passGate(operation, entry);
-  await callOrFail(operation, source, `Could not shutdown instance ${name}`, (to) =>
-    stopGuest(ganeti, to, name),
-  );
+  const stops = op.shutdown !== false;
+  if (stops)
+    await callOrFail(operation, source, `Could not shutdown instance ${name}`, (to) =>
+      stopGuest(ganeti, to, name),
+    );
+  const startAgain = async (): Promise<void> => {
+    if (!stops || entry.admin_state !== 'up') return;
+    operation.log(`Starting instance ${name}`);
+    await startOnPrimary(operation, entry, { needsSecondary: false });
+  };
+  const hasSnapshots = entry.disk_template === 'drbd' || entry.disk_template === 'plain';
+  if (hasSnapshots) await startAgain();
+  operation.log(`Exporting snapshot/0 from ${source} to ${target}`);
   const backups = await callOrFail(operation, target, 'Failed to start import', (to) => to.backups.add(name));
   const isSilent = (node: string): boolean => {
     const to = ganeti.findHost(node);
@@ -41,7 +51,7 @@ export async function exportInstance(operation: Operation): Promise<null> {
     break;
   }
   const isComplete = backups.delete(name);
-  if (entry.admin_state === 'up') await startOnPrimary(operation, entry, { needsSecondary: false });
+  if (!hasSnapshots) await startAgain();
   if (!isComplete)
     throw new OpcodeError(
       'OpExecError',

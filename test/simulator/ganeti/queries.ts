@@ -205,7 +205,7 @@ function nodeRow(config: Configuration, node: NodeEntry): Fields {
 }
 
 function jobRow(job: SimJob): Fields {
-  const { id, ops, status, opstatus, opresult, lastLog, begun = 0, receivedMs, endedMs } = job;
+  const { id, ops, status, opstatus, opresult, log = [], begun = 0, receivedMs, endedMs } = job;
   return {
     id,
     ops,
@@ -213,7 +213,9 @@ function jobRow(job: SimJob): Fields {
     opstatus,
     opresult,
     oplog: opstatus.map((opStatus) =>
-      opStatus === 'running' && lastLog !== undefined ? [[1, timestamp(receivedMs), 'message', lastLog]] : [],
+      opStatus === 'running'
+        ? log.map((line, index) => [index + 1, timestamp(receivedMs), 'message', line])
+        : [],
     ),
     // Simplified: only whether an opcode has such a time is right.
     opexec: ops.map((_, index) => (index < begun ? [Math.floor(receivedMs / 1_000), 0] : null)),

@@ -310,9 +310,9 @@ async function waitForDependencies(ganeti: Ganeti, task: Task, id: number): Prom
   return true;
 }
 
-function logLine({ jobs }: GanetiHost, id: number, lastLog: string): void {
+function logLine({ jobs }: GanetiHost, id: number, line: string): void {
   const job = jobs.get(id);
-  if (job !== undefined) jobs.set(id, { ...job, lastLog });
+  if (job !== undefined) jobs.set(id, { ...job, log: [...(job.log ?? []), line] });
 }
 
 function setOpcodeStatus(
@@ -329,7 +329,7 @@ function setOpcodeStatus(
   const opresult = job.opresult.with(index, result);
   const begun = status === 'running' ? index + 1 : (job.begun ?? 0);
   const jobStatus = status === 'waiting' || status === 'running' ? status : job.status;
-  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult, begun, lastLog: undefined });
+  storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult, begun, log: undefined });
 }
 
 function finishJob(

@@ -38,8 +38,8 @@ export interface SimJob {
   readonly status: JobStatus;
   readonly opstatus: readonly JobStatus[];
   readonly opresult: readonly unknown[];
-  /** The last line that the running opcode has logged. */
-  readonly lastLog?: string | undefined;
+  /** The lines that the running opcode has logged. */
+  readonly log?: readonly string[] | undefined;
   /** In milliseconds since the epoch, by the clock of the master at that time. */
   readonly receivedMs: number;
   readonly endedMs: number | undefined;

@@ -36,10 +36,15 @@ export const instanceVerbs: Verbs = {
   },
   'reboot-instance': instanceVerb('gnt-instance reboot', { OP_ID: 'OP_INSTANCE_REBOOT' }),
   'export-instance': {
-    usage: 'INSTANCE HOST DURATION',
-    description: 'gnt-backup export --long-sleep to this host; the guest is stopped for this time',
-    act: ({ world, ganeti }, [name, host = '', duration = '']) => {
-      const options = { target_node: hostOf(world, host).ganetiName, comment: String(durationOf(duration)) };
+    usage: 'INSTANCE HOST DURATION [noshutdown]',
+    description:
+      'gnt-backup export --long-sleep to this host; without snapshots of LVM the guest is stopped for this time',
+    act: ({ world, ganeti }, [name, host = '', duration = '', option]) => {
+      const options = {
+        target_node: hostOf(world, host).ganetiName,
+        comment: String(durationOf(duration)),
+        shutdown: option !== 'noshutdown',
+      };
       ganeti.submit([{ OP_ID: 'OP_BACKUP_EXPORT', instance_name: findInstance(ganeti, name), ...options }]);
     },
   },
