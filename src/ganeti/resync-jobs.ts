@@ -30,8 +30,15 @@ export async function queryJobsAwaitingResync(
   });
 }
 
-/** With these opcodes nothing but a cleanup follows the wait for a resync (lib/cmdlib/instance_storage.py). */
-export const RESYNC_OPCODES: readonly string[] = ['OP_INSTANCE_REPLACE_DISKS', 'OP_INSTANCE_ACTIVATE_DISKS'];
+/**
+ * With these opcodes nothing but a cleanup follows the wait for a resync (lib/cmdlib/instance_storage.py). A disk that
+ * grows has its new size by then, also in the configuration. Ganeti 3.1 would still tell that size to a running QEMU.
+ */
+export const RESYNC_OPCODES: readonly string[] = [
+  'OP_INSTANCE_REPLACE_DISKS',
+  'OP_INSTANCE_ACTIVATE_DISKS',
+  'OP_INSTANCE_GROW_DISK',
+];
 
 /** Each opcode has a status and a log. An entry of the log is a serial number, a time, a type and the text. */
 const JOB_LOG = v.tuple([
