@@ -1,7 +1,8 @@
 // Queries to luxid for repairs: instances, their jobs, and the free resources of nodes.
 
 import * as v from 'valibot';
-import { exceptionIn, opcodeSource, resultOfFailure, timestampMs, UNFINISHED_STATUSES } from './jobs.ts';
+import { failureOf } from './job-failure.ts';
+import { opcodeSource, timestampMs, UNFINISHED_STATUSES } from './jobs.ts';
 import { type LuxiCall, LuxiError, parseAnswer } from './luxi.ts';
 import { queryTable, type TableRow } from './luxi-table.ts';
 
@@ -288,25 +289,6 @@ function isMoveOrReinstall(op: RecordedOpcode): boolean {
 
 function isReinstall({ OP_ID: id, dry_run: isDryRun }: RecordedOpcode): boolean {
   return isDryRun !== true && (id === 'OP_INSTANCE_RECREATE_DISKS' || id === 'OP_INSTANCE_REINSTALL');
-}
-
-function failureOf(row: JobRow): {
-  readonly text: string;
-  readonly noResources: boolean;
-  /** The job never ran, because a job that it depends on failed (lib/jqueue, run, 3.0.2). */
-  readonly dependency: boolean;
-  /** luxid has found its process gone (JQScheduler.hs, checkForDeath). */
-  readonly hasDied: boolean;
-} {
-  const result = resultOfFailure(row.list('opstatus'), row.list('opresult'));
-  const exception = exceptionIn(result);
-  const text = exception?.text ?? String(result ?? 'no reason given');
-  return {
-    text,
-    noResources: exception?.args[1] === 'insufficient_resources',
-    dependency: /Dependency job \d+ finished with status/.test(text),
-    hasDied: text.startsWith('detected death of job'),
-  };
 }
 
 /** The parts of Ganeti's configuration that repairs need. No node was asked for them. */
