@@ -1,12 +1,22 @@
 // Opcodes that run only while a condition holds. Our hook packaging/instance-hook checks it under Ganeti's locks.
 
 import type { Files } from '../env/env.ts';
-import { failover, type JobReason, type Opcode, setPrimaryNode, startup } from './opcodes.ts';
+import {
+  type Destination,
+  failover,
+  type JobReason,
+  type Opcode,
+  setPrimaryNode,
+  startup,
+  withReasonElement,
+} from './opcodes.ts';
 
 /** Elements of the reason trail. The hook looks for them in the opcode that runs. */
 export const CONDITIONS = {
   isUp: 'only-if:instance-up',
   isPrimaryOffline: 'only-if:primary-offline',
+  /** Another element names the node: see `formatPrimary`. */
+  isUnmoved: 'only-if:unmoved',
 } as const;
 
 /** The hooks that check them, below `/etc/ganeti/hooks`. */
@@ -29,6 +39,26 @@ export const OLD_COPY_REASON = 'accept-old-copy';
  */
 export function startIfUp(instance: string, why: JobReason): Opcode {
   return { ...startup(instance, { ...why, condition: CONDITIONS.isUp }), no_remember: true };
+}
+
+/** The element of the reason trail that goes with `isUnmoved`. `node`: the full name. */
+export function formatPrimary(node: string): string {
+  return `primary:${node}`;
+}
+
+/**
+ * Fails an instance over while `primary` is still its primary node. A waiting migration of `gnt-node evacuate` becomes a
+ * failover when that node dies. If it comes first, ours would stop the guest again. Throws OpcodeRefusedError.
+ * Scenario: `a-guest-that-an-evacuation-has-failed-over-is-not-stopped-again`.
+ */
+export function failOverIfUnmoved(
+  instance: string,
+  primary: string,
+  to: Destination,
+  why: JobReason,
+): readonly Opcode[] {
+  const op = failover(instance, to, { ...why, condition: CONDITIONS.isUnmoved });
+  return withReasonElement([op], formatPrimary(primary));
 }
 
 /**

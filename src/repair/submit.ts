@@ -1,6 +1,6 @@
 // Turns a repair plan into Ganeti jobs and submits them.
 
-import { failOverInSteps, OLD_COPY_REASON, startIfUp } from '../ganeti/conditions.ts';
+import { failOverIfUnmoved, failOverInSteps, OLD_COPY_REASON, startIfUp } from '../ganeti/conditions.ts';
 import { submitManyJobs } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
@@ -210,7 +210,7 @@ function opcodesOf(
       return [migrate(name, to, { allowFailover: permits(pending.type, 'failover') }, why)];
     }
     case 'failover':
-      return [failover(name, to, why)];
+      return failOverIfUnmoved(name, instance.primary, to, why);
     case 'move':
       if (target === undefined) throw new OpcodeRefusedError('OP_INSTANCE_MOVE', '', 'node');
       return [move(name, target, why)];

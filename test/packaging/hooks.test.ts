@@ -13,6 +13,7 @@ import {
   MASTER_STARTED,
   UNCHANGED_FILE,
 } from '../../src/env/paths.ts';
+import { failOverIfUnmoved } from '../../src/ganeti/conditions.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import { formatBehindTag } from '../../src/instances/rules/mirror.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
@@ -111,6 +112,16 @@ describe('the gate for starts', () => {
     assert.equal(gate('FAILOVER'), 1);
     publish('dead h3');
     assert.equal(gate('FAILOVER'), 0);
+  });
+
+  test('refuses our own failover if the instance has got another primary node meanwhile', (t) => {
+    const why = { source: 'gnt-ha', text: '', nowMs: 0 };
+    const [input] = failOverIfUnmoved('web', 'h3', { kind: 'secondary' }, why);
+    script('/queue/job-110', JSON.stringify({ ops: [{ input, status: 'running' }] }));
+    script('/var/run/ganeti/livelocks/job_000110_1798158000', '');
+    t.after(() => rmSync(`${root}/queue/job-110`));
+    assert.equal(gate('FAILOVER'), 0);
+    assert.equal(gate('FAILOVER', { GANETI_INSTANCE_PRIMARY: 'h2' }), 1);
   });
 
   test('doubts an instance from its migration until a later pass', () => {

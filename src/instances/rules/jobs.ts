@@ -65,7 +65,10 @@ function mayHaveSwitched({ opcodes, status, isWaiting, restartsForExport }: Inst
   return status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id));
 }
 
+/** These also wait for the resync of a new mirror. But they have work left after it, so they are never ended. */
+const MIRRORING_OPCODES = ['OP_INSTANCE_CREATE', 'OP_INSTANCE_SET_PARAMS'];
+
 /** Whether the job has begun, and may keep the lock of its instance until a resync has ended. */
 export function isCopying({ opcodes, isWaiting }: InstanceJob): boolean {
-  return isWaiting !== true && opcodes.some((id) => RESYNC_OPCODES.includes(id));
+  return isWaiting !== true && opcodes.some((id) => [...RESYNC_OPCODES, ...MIRRORING_OPCODES].includes(id));
 }

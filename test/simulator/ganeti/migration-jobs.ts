@@ -1,5 +1,7 @@
 // The opcodes for failover and live migration, step by step as in lib/cmdlib/instance_migration.py.
 
+import { CONDITIONS, formatPrimary } from '../../../src/ganeti/conditions.ts';
+import { reasonTexts } from '../../../src/ganeti/jobs.ts';
 import { INSTANCE_POLICY, type InstanceEntry, withInstance } from './config.ts';
 import { passGate } from './gate.ts';
 import { beginTransfer, killGuest, stopGuest, wakeGuest } from './guests.ts';
@@ -8,6 +10,7 @@ import {
   allocatorOf,
   callInstanceNode,
   callOrFail,
+  checkCondition,
   checkMemory,
   checkNotDrained,
   hasLocalDisks,
@@ -26,6 +29,8 @@ export async function failover(operation: Operation): Promise<null> {
   const target = await chooseTarget(operation, entry, 'failovers');
   if (entry.admin_state === 'up') await checkMemory(operation, target, entry, 'migrating instance');
   checkNotDrained(operation, target);
+  const isUnmoved = reasonTexts(operation.op).includes(formatPrimary(entry.primary_node));
+  checkCondition(operation, CONDITIONS.isUnmoved, isUnmoved);
   await passGate(operation, entry);
   if (operation.op.dry_run === true) return null;
   await executeFailover(operation, entry, target);

@@ -51,6 +51,10 @@ export const instanceVerbs: Verbs = {
   'migrate-instance': moveVerb('gnt-instance migrate, to this host if one is given', {
     OP_ID: 'OP_INSTANCE_MIGRATE',
   }),
+  'evacuate-instance': moveVerb('gnt-instance migrate --allow-failover, as gnt-node evacuate submits it', {
+    OP_ID: 'OP_INSTANCE_MIGRATE',
+    allow_failover: true,
+  }),
   'clean-up-migration': moveVerb('gnt-instance migrate --cleanup', {
     OP_ID: 'OP_INSTANCE_MIGRATE',
     cleanup: true,

@@ -33,6 +33,16 @@ const CASES: readonly (readonly [string, Partial<MirrorFacts>, CareKind | undefi
   ['needs nothing while it is in sync', {}, undefined],
   ['is marked first when it is behind', BEHIND, 'mark'],
   ['is marked while it catches up', { mirror: 'syncing' }, 'mark'],
+  [
+    'is not marked behind the job that creates its instance',
+    { mirror: 'syncing', jobs: [instanceJob({ opcodes: ['OP_INSTANCE_CREATE'] })] },
+    undefined,
+  ],
+  [
+    'is not marked behind the job that adds a disk, or converts it to DRBD',
+    { mirror: 'syncing', jobs: [instanceJob({ opcodes: ['OP_INSTANCE_SET_PARAMS'] })] },
+    undefined,
+  ],
   ['is not marked behind the job that copies it', { mirror: 'syncing', ...WITH_COPYING_JOB }, undefined],
   [
     'is not marked while that job connects a new copy',
