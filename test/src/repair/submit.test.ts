@@ -242,6 +242,8 @@ describe('a repair step', () => {
     assert.deepEqual(op?.reason, [
       ['gnt-ha:repair:x', 'failover of web1: its node is dead', 1_000_000],
       ['gnt-ha:repair:x', 'rate-limit:8:gnt-ha failovers', 1_000_000],
+      ['gnt-ha:repair:x', 'only-if:unmoved', 1_000_000],
+      ['gnt-ha:repair:x', 'primary:h1.lab.test', 1_000_000],
     ]);
   });
 
