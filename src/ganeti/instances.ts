@@ -1,7 +1,8 @@
 // Queries to luxid for repairs: instances, their jobs, and the free resources of nodes.
 
 import * as v from 'valibot';
-import { exceptionIn, opcodeSource, resultOfFailure, timestampMs, UNFINISHED_STATUSES } from './jobs.ts';
+import { failureOf } from './job-failure.ts';
+import { opcodeSource, timestampMs, UNFINISHED_STATUSES } from './jobs.ts';
 import { type LuxiCall, LuxiError, parseAnswer } from './luxi.ts';
 import { queryTable, type TableRow } from './luxi-table.ts';
 
@@ -31,6 +32,8 @@ export interface InstanceJob {
   readonly isWaiting?: true;
   /** It only runs `gnt-instance shutdown --no-remember`, which leaves the admin state `up`. */
   readonly isForgottenStop?: true;
+  /** It runs `gnt-backup export` without `--noshutdown`. */
+  readonly restartsForExport?: true;
   /** Milliseconds since the epoch. */
   readonly endedMs: number | undefined;
   /** The first opcode that failed was a tag change. The opcodes after it did not run. */
@@ -217,10 +220,17 @@ function readStatusesBeforeDeath(row: JobRow, ops: readonly RecordedOpcode[]): r
 function readFlags(
   ops: readonly RecordedOpcode[],
   [first]: readonly unknown[],
-): Pick<InstanceJob, 'isWaiting' | 'isForgottenStop'> {
+): Pick<InstanceJob, 'isWaiting' | 'isForgottenStop' | 'restartsForExport'> {
   const isWaiting = first === 'queued' || first === 'waiting';
   const isForgottenStop = ops.every((op) => op.OP_ID === 'OP_INSTANCE_SHUTDOWN' && op.no_remember === true);
-  return { ...(isWaiting && { isWaiting }), ...(isForgottenStop && { isForgottenStop }) };
+  const restartsForExport = ops.some(
+    (op) => op.OP_ID === 'OP_BACKUP_EXPORT' && op.shutdown !== false && op.dry_run !== true,
+  );
+  return {
+    ...(isWaiting && { isWaiting }),
+    ...(isForgottenStop && { isForgottenStop }),
+    ...(restartsForExport && { restartsForExport }),
+  };
 }
 
 function statusOf(value: unknown): InstanceJob['status'] | undefined {
@@ -279,25 +289,6 @@ function isMoveOrReinstall(op: RecordedOpcode): boolean {
 
 function isReinstall({ OP_ID: id, dry_run: isDryRun }: RecordedOpcode): boolean {
   return isDryRun !== true && (id === 'OP_INSTANCE_RECREATE_DISKS' || id === 'OP_INSTANCE_REINSTALL');
-}
-
-function failureOf(row: JobRow): {
-  readonly text: string;
-  readonly noResources: boolean;
-  /** The job never ran, because a job that it depends on failed (lib/jqueue, run, 3.0.2). */
-  readonly dependency: boolean;
-  /** luxid has found its process gone (JQScheduler.hs, checkForDeath). */
-  readonly hasDied: boolean;
-} {
-  const result = resultOfFailure(row.list('opstatus'), row.list('opresult'));
-  const exception = exceptionIn(result);
-  const text = exception?.text ?? String(result ?? 'no reason given');
-  return {
-    text,
-    noResources: exception?.args[1] === 'insufficient_resources',
-    dependency: /Dependency job \d+ finished with status/.test(text),
-    hasDied: text.startsWith('detected death of job'),
-  };
 }
 
 /** The parts of Ganeti's configuration that repairs need. No node was asked for them. */
