@@ -12,6 +12,8 @@ const LASTING_MS = 120_000;
 
 /** The health may tell the cause in place of what follows from it. */
 const TOLD_AS: Readonly<Record<string, readonly string[]>> = {
+  // A monitor does not ask luxid for the tags of a node that is offline.
+  GNH330: ['GNH420'],
   GNH402: ['GNH303'],
   GNH421: ['GNH201'],
 };
