@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { MAINTD_LOG } from '../../../src/env/paths.ts';
 import { fullName } from '../network.ts';
+import { bringBack } from './drill-lab.ts';
 import { guestDrillsOn, killQemu, waitForStatus } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
@@ -29,7 +30,8 @@ drill(
       /hangs during a recovery: calls to it are refused/,
     );
     await signal('CONT');
-    return { fenced: [third], offlined: [third], offlineNow: [third] };
+    await bringBack(lab, third);
+    return { fenced: [third], offlined: [third] };
   },
 );
 
