@@ -42,7 +42,8 @@ drill(
   { shop: 'third', wiki: 'third' },
   async ({ lab, client, master, second, third }) => {
     const run = async (command: string): Promise<string> => (await lab.exec(master, command)).stdout.trim();
-    const submit = async (command: string): Promise<string> => /\d+/.exec(await run(command))?.[0] ?? '';
+    const submit = async (command: string): Promise<string> =>
+      /JobID: (\d+)/.exec(await run(`${command} 2>&1`))?.[1] ?? assert.fail(`no job: ${command}`);
     const statusOf = (job: string): Promise<string> => run(`gnt-job list --no-headers -o status ${job}`);
     const delay = await submit(`gnt-debug delay --submit --no-master -n ${second} 600`);
     await lab.waitFor('the lock', async () => (await statusOf(delay)) === 'running', 30_000, 500);
