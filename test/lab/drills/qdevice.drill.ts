@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { forgetPacemaker, setupCommand } from '../configure.ts';
+import { forgetPacemaker, setupCommand, startedOn } from '../configure.ts';
 import { addWatchdogs, makeQuorumHost, setUp } from '../fencing/hardware.ts';
 import { closeLab, type Lab } from '../lab.ts';
-import { openOwnLab, waitUntilHealthy } from './drill-lab.ts';
+import { openOwnLab } from './drill-lab.ts';
 import { assertNeverAway, withGuests } from './guest-drills.ts';
 import { waitForLine, waitUntilReady } from './ready.ts';
 
@@ -27,7 +27,8 @@ async function restartSecondNode(lab: Lab): Promise<void> {
     'systemctl is-active sbd && corosync-qdevice-tool -s | grep "^State:.*Connected" && crm_node -q';
   const waitUntilBack = async () => {
     await lab.waitFor('sbd and the quorum device on h2', () => lab.exec('h2', ask), 60_000, 1_000);
-    await waitUntilHealthy(lab);
+    const hasAgent = async () => startedOn(await lab.crmMon('h1'), 'ganeti-node').includes('h2');
+    await lab.waitFor('ganeti-node on h2', hasAgent, 90_000, 1_000);
   };
   await lab.exec('h2', 'systemctl stop corosync && systemctl start corosync pacemaker', {
     timeoutMs: 90_000,
