@@ -12,7 +12,7 @@ import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { queryNodes } from '../ganeti/queries.ts';
 import { readClusterTags, readNodeList } from '../ganeti/ssconf.ts';
-import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOf } from '../pacemaker/attributes.ts';
+import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOfAny } from '../pacemaker/attributes.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { withLock } from '../state/lock.ts';
 import { isInMaintenance, shutdownTag } from '../state/maintenance-tags.ts';
@@ -146,7 +146,7 @@ export class ShutdownWatch {
   async #release(node: SeenNode | undefined): Promise<void> {
     const id = node?.seen?.attributes[GOING_DOWN_ATTRIBUTE];
     if (node?.seen === undefined || id === undefined) return;
-    const told = await setAttributeOf(this.#env, node.seen.name, MAY_GO_ATTRIBUTE, id, TIMEOUT_MS);
+    const told = await setAttributeOfAny(this.#env, node.seen.name, MAY_GO_ATTRIBUTE, id, TIMEOUT_MS);
     if (told.kind === 'failed') this.#env.log('warning', `${node.name} goes on waiting: ${told.message}`);
     else this.#env.log('info', `${node.name} may go down now`);
   }

@@ -10,7 +10,7 @@ import type { Env } from '../env/env.ts';
 import { GOING_DOWN_FILE } from '../env/paths.ts';
 import { pacemakerNameOf } from '../ganeti/names.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setNodeAttribute } from '../pacemaker/attributes.ts';
+import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE, setAttributeOfAny } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { describeOutcome } from '../pacemaker/tools.ts';
 import { type DepartureFacts, decideDeparture, listSpareMirrors } from './rules/shutdown.ts';
@@ -58,7 +58,8 @@ async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
   if ((await queryPlacement(env, TIMEOUT_MS))?.instances[0] === undefined)
     return env.log('info', 'this node goes down: Pacemaker reports no agent of ganeti-ha');
   const id = String(env.clock.now());
-  const announced = await announce(env, id);
+  const { names } = await observeForCommand(env, ssconf.nodeList);
+  const announced = await announce(env, pacemakerNameOf(names, me) ?? '', id);
   if (announced.kind === 'failed') return env.log('warning', `this node goes down: ${announced.message}`);
   await awaitDeparture({ env, ssconf, me, id, migrationMs: shutdownMigrationMs(ssconf.clusterTags) });
 }
@@ -82,11 +83,11 @@ async function leaveMirrors(env: Env): Promise<void> {
 }
 
 /** Pacemaker forgets both attributes when the node leaves. Standby comes first, so that no maintenance sets a lasting one. */
-async function announce(env: Env, id: string): Promise<Attempt> {
-  const standby = await setNodeAttribute(env, 'standby', 'on', TIMEOUT_MS);
+async function announce(env: Env, node: string, id: string): Promise<Attempt> {
+  const standby = await setAttributeOfAny(env, node, 'standby', 'on', TIMEOUT_MS);
   return standby.kind === 'failed'
     ? standby
-    : await setNodeAttribute(env, GOING_DOWN_ATTRIBUTE, id, TIMEOUT_MS);
+    : await setAttributeOfAny(env, node, GOING_DOWN_ATTRIBUTE, id, TIMEOUT_MS);
 }
 
 async function awaitDeparture(departure: Departure): Promise<void> {

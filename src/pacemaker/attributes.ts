@@ -1,6 +1,6 @@
 // Changes node attributes, promotion scores, standby and the connections to remote nodes in Pacemaker.
 
-import type { Attempt } from '../env/attempt.ts';
+import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { describeOutcome } from './tools.ts';
 
@@ -40,6 +40,25 @@ export async function setAttributeOf(
       message: `the node attribute ${name} was not set: the name of the node is not known`,
     };
   return await updateAttribute(env, name, ['--update', value, '--node', node], timeoutMs);
+}
+
+/**
+ * Sets a transient attribute of a node that may be a remote node. `attrd_updater` cannot say that it is one, and
+ * Pacemaker 3.0.0 then never writes the value: "node's UUID is unknown". `node`: its name in Pacemaker.
+ */
+export async function setAttributeOfAny(
+  env: Env,
+  node: string,
+  name: string,
+  value: string,
+  timeoutMs: number,
+): Promise<Attempt> {
+  const notSet = (why: string) => failure(`the node attribute ${name} was not set: ${why}`);
+  if (node.trim() === '') return notSet('the name of the node is not known');
+  const args = [`--node=${node}`, '--lifetime=reboot', `--name=${name}`, `--update=${value}`];
+  const outcome = await env.run({ program: 'crm_attribute', args, timeoutMs });
+  if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done' };
+  return notSet(`crm_attribute: ${describeOutcome(outcome)}`);
 }
 
 /** Deletes a transient attribute of a node. Succeeds also if it is not set. `node`: its name in Pacemaker. */

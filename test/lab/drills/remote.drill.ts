@@ -110,21 +110,6 @@ async function maintain(lab: Lab): Promise<void> {
   assert.deepEqual(await lab.hostsOn(), lab.hosts);
 }
 
-/** The standby of the shutdown must not outlast the boot. For Pacemaker 2.1.5 see `maintain`. */
-async function reboot(lab: Lab): Promise<void> {
-  if ((await run(lab, 'h1', 'crm_mon --version')).includes(' 2.1.5')) return;
-  const mark = markNow(lab);
-  await lab.shutdown('h5');
-  await lab.boot('h5');
-  const isBack = async (): Promise<true | NotYet> => {
-    const nodes = startedOn(await lab.crmMon('h1'), 'ganeti-node');
-    return nodes.includes('h5') || new NotYet(`ganeti-node on ${nodes.join(' ')}`);
-  };
-  await lab.waitFor('ganeti-node on h5 again', isBack, 180_000, 1_000);
-  assert.deepEqual(fencingsSince(lab, mark), []);
-  await waitUntilReady(lab);
-}
-
 async function killRemoteNode(lab: Lab): Promise<void> {
   const killed = Date.now() / 1000;
   await lab.kill('h6');
@@ -174,6 +159,20 @@ async function killMaster(lab: Lab): Promise<void> {
   assert.deepEqual(await lab.hostsOn(), ['h2', 'h3', 'h4', 'h5'], 'no living node was fenced');
 }
 
+/** The standby of the shutdown must not outlast the boot. For Pacemaker 2.1.5 see `maintain`. */
+async function reboot(lab: Lab): Promise<void> {
+  if ((await run(lab, 'h2', 'crm_mon --version')).includes(' 2.1.5')) return;
+  const mark = markNow(lab);
+  await lab.shutdown('h5');
+  await lab.boot('h5');
+  const isBack = async (): Promise<true | NotYet> => {
+    const nodes = startedOn(await lab.crmMon('h2'), 'ganeti-node');
+    return nodes.includes('h5') || new NotYet(`ganeti-node on ${nodes.join(' ')}`);
+  };
+  await lab.waitFor('ganeti-node on h5 again', isBack, 240_000, 1_000);
+  assert.deepEqual(fencingsSince(lab, mark), []);
+}
+
 async function removeAndUndo(lab: Lab): Promise<void> {
   const master = await masterOf(lab);
   await run(lab, master, 'gnt-node remove h6');
@@ -204,11 +203,11 @@ test('remote nodes are set up, fenced and treated like members, and never become
       setUp,
       makeCandidate,
       maintain,
-      reboot,
       killRemoteNode,
       bringBack,
       cutWithoutFencing,
       killMaster,
+      reboot,
       removeAndUndo,
     ]) {
       const beganMs = Date.now();

@@ -299,7 +299,8 @@ function runCrmAttribute(call: ProgramCall): Outcome {
     setProperty(sharing, set, name, value);
     for (const peer of sharing) writeCib(cluster, peer);
     changed(now);
-  } else if (name === 'standby') setPermanent(options.get('--node') ?? member.name, name, value);
+  } else if (name === 'standby' && options.get('--lifetime') !== 'reboot')
+    setPermanent(options.get('--node') ?? member.name, name, value);
   else setAttribute(call, options.get('--node') ?? member.name, name, value);
   return exited(0, '');
 }
