@@ -90,7 +90,10 @@ drill('with drain-on-leave a node is drained while it is stopped', async ({ lab,
   await lab.exec(currentMaster, ['gnt-cluster', 'add-tags', tag]);
   const leaves = [
     { leave: ['pcs', 'node', 'standby', host], comeBack: ['pcs', 'node', 'unstandby', host] },
-    { leave: ['systemctl', 'stop', 'pacemaker', 'corosync'], comeBack: ['systemctl', 'start', 'corosync', 'pacemaker'] },
+    {
+      leave: ['systemctl', 'stop', 'pacemaker', 'corosync'],
+      comeBack: ['systemctl', 'start', 'corosync', 'pacemaker'],
+    },
   ];
   for (const { leave, comeBack } of leaves) {
     await lab.exec(host, leave, { timeoutMs: 120_000 });
