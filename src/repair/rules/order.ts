@@ -49,10 +49,20 @@ export function orderUrgentSteps<Step extends UrgentStep>(
       const followers = new Set(inSteps.map(({ step }) => step));
       return {
         after: underWay.flatMap((job) => (job.rank > own ? [job.id] : [])),
-        plain: members.filter((step) => !followers.has(step)),
+        plain: members
+          .filter((step) => !followers.has(step))
+          .toSorted((left, right) => Number(waitsForDrbd(left)) - Number(waitsForDrbd(right))),
         inSteps,
       };
     });
+}
+
+/**
+ * DRBD needs about 21 s to notice that its peer has died (run, 8.4.11). Until then a failover waits with the lock of the
+ * dead node. So the others of its priority go first.
+ */
+function waitsForDrbd({ instance, action }: UrgentStep): boolean {
+  return action.step === 'failover' && STORAGE[instance.template] === 'mirrored';
 }
 
 function listRecentJobs({

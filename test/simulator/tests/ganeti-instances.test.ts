@@ -147,7 +147,8 @@ describe('an instance of the simulated Ganeti', () => {
     world.ganeti.submit([{ OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: NAME, ...replaceDisks }]);
     await world.pass(4);
     await killed(world, 'h3');
-    await world.pass(30);
+    // The job asks the dead node for a minute or more, and keeps its locks.
+    await world.pass(180);
     assert.match(await job(world, 'FAILOVER'), /Can't activate the instance's disks/);
     assert.match(line(world.ganeti), /runs nowhere; data: h2 incomplete; h3 good/);
   });

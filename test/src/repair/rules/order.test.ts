@@ -31,6 +31,19 @@ it('mirrored and stopped instances, and those of a node that runs, take the plai
   assert.deepEqual(sideBySide(4, { primary: 'h3.lab.test' }), []);
 });
 
+it('within one priority, instances on shared storage do not wait behind those on DRBD', () => {
+  const instances = [instance('db', { template: 'drbd', secondary: 'h4.lab.test' }), instance('web')];
+  const steps = instances.map((moved) => ({
+    instance: moved,
+    action: { step: 'failover', target: undefined } as const,
+  }));
+  const plain = orderUrgentSteps(steps, clusterOf(instances)).flatMap((priority) => priority.plain);
+  assert.deepEqual(
+    plain.map((step) => step.instance.name),
+    ['web', 'db'],
+  );
+});
+
 it('all take the plain way if our hook is missing, or an administrator has a hook for failovers', () => {
   const withHooks = (own: readonly string[], other = ''): boolean =>
     canFailOverInSteps({
