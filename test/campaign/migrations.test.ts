@@ -49,7 +49,7 @@ for (const template of ['sharedfile', 'drbd']) {
         const schedule = {
           cluster: JSON.stringify({
             hosts: 3,
-            tags: ['ganeti:watcher:autorepair:failover'],
+            tags: ['ganeti:watcher:autorepair:failover', 'ocf:repair:mirror-wait:0'],
             instances: [instance],
           }),
           commands: `0s ${fault}\n10s migrate-instance a1 ${target}\n140s end\n`,
