@@ -50,7 +50,16 @@ export function isStandingBy({ isWaiting, source = '', opcodes, tagsOnly }: Inst
  */
 export function findForgottenStop(oldestFirst: readonly InstanceJob[]): number | undefined {
   const last = oldestFirst.findLast(mayHaveSwitched);
-  return last?.status === 'success' && last.isForgottenStop === true ? last.id : undefined;
+  if (last?.isForgottenStop !== true) return undefined;
+  return last.status === 'success' || wasInterrupted(last) ? last.id : undefined;
+}
+
+/**
+ * Such a job may have done its work. Only with one of these errors it has not begun.
+ * Scenario: `a-shutdown-whose-job-is-interrupted-is-kept`.
+ */
+function wasInterrupted({ status, error = '' }: InstanceJob): boolean {
+  return status === 'failed' && !/^(OpPrereqError|HooksAbort)/.test(error);
 }
 
 /**
