@@ -50,7 +50,7 @@ export function findProblem(
   return entry.disk_template === 'drbd' && !isInSync ? 'has no mirror in sync' : undefined;
 }
 
-/** Whether a `shutdown --no-remember` has succeeded, and the guest has not run since. */
+/** Whether a `shutdown --no-remember` has ended, and the guest has not run since. One that fails may have stopped it. */
 function isShutDown({ world, ganeti }: SimCluster, name: string): boolean {
   const lastLine = (start: string): number => world.lines.findLastIndex(({ text }) => text.startsWith(start));
   return ganeti
@@ -59,7 +59,8 @@ function isShutDown({ world, ganeti }: SimCluster, name: string): boolean {
       ({ ops: [op] }) =>
         op?.OP_ID === 'OP_INSTANCE_SHUTDOWN' && op.instance_name === name && op.no_remember === true,
     )
-    .some(({ id }) => lastLine(`job ${id} success`) > lastLine(`${name} runs here`));
+    .flatMap(({ id }) => [`job ${id} success`, `job ${id} error`])
+    .some((end) => lastLine(end) > lastLine(`${name} runs here`));
 }
 
 /** A pass reports what was true when it asked. */
