@@ -70,7 +70,8 @@ function wasInterrupted({ status, error = '' }: InstanceJob): boolean {
 function mayHaveSwitched({ opcodes, status, isWaiting, restartsForExport }: InstanceJob): boolean {
   if (status === 'canceled') return false;
   if (opcodes.some((id) => POWER_OPCODES.includes(id) || id === 'OP_INSTANCE_FAILOVER')) return true;
-  if (restartsForExport === true) return isWaiting !== true;
+  // An export that has failed may never have begun. Then the earlier stop still counts.
+  if (restartsForExport === true) return isWaiting !== true && status !== 'failed';
   return status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id));
 }
 
