@@ -23,7 +23,8 @@ async function shareStorage(lab: Lab): Promise<void> {
     gluster --mode=script volume create guests ${fullName(SERVER)}:${STORAGE} force
     gluster --mode=script volume start guests`;
   await lab.exec(SERVER, serve, { timeoutMs: 90_000 });
-  const mount = `set -e; mknod /dev/fuse c 10 229; mount -t glusterfs ${fullName(SERVER)}:guests ${STORAGE}
+  const mount = `set -e; mknod /dev/fuse c 10 229; umount ${STORAGE}
+    mount -t glusterfs ${fullName(SERVER)}:guests ${STORAGE}
     mkdir -p ${DIAGNOSE_DIR}; ln -s /usr/share/ganeti-ha/node-diagnose-commands/nfs ${DIAGNOSE_DIR}/`;
   await Promise.all(NODES.map((host) => lab.exec(host, mount, { timeoutMs: 60_000 })));
 }
