@@ -24,8 +24,9 @@ async function takeDown(lab: Lab, host: string, command: 'reboot' | 'poweroff'):
   assert.equal(last?.value, 'answers', `luxid on another host before ${host} was down`);
 }
 
+/** Not with `-b -1`: until journald has started again, that names the boot before the last one. */
 async function readLastWords(lab: Lab, host: string): Promise<string> {
-  const read = async () => (await lab.exec(host, 'journalctl -b -1 -o cat -t ganeti-shutdown')).stdout;
+  const read = async () => (await lab.exec(host, 'journalctl -n 1 -o cat -t ganeti-shutdown')).stdout;
   return await lab.waitFor(`the journal of ${host}`, read, 60_000, 1_000);
 }
 
