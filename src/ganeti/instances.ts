@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import { failureOf } from './job-failure.ts';
-import { opcodeSource, timestampMs, UNFINISHED_STATUSES } from './jobs.ts';
+import { opcodeSource, reasonTexts, timestampMs, UNFINISHED_STATUSES } from './jobs.ts';
 import { type LuxiCall, LuxiError, parseAnswer } from './luxi.ts';
 import { queryTable, type TableRow } from './luxi-table.ts';
 
@@ -12,6 +12,8 @@ export interface InstanceJob {
   readonly status: 'unfinished' | 'success' | 'failed' | 'canceled';
   /** Source of the job's first reason. It names the program that submitted the job. */
   readonly source: string | undefined;
+  /** The texts in the reason of its first opcode. */
+  readonly reasons?: readonly string[];
   /** Opcode ids, for example `OP_INSTANCE_FAILOVER`. */
   readonly opcodes: readonly string[];
   /** Instance names as they were submitted. They can be short names. */
@@ -85,15 +87,18 @@ const REPAIR_OPCODES = [
   'INSTANCE_REPLACE_DISKS',
 ] as const;
 
-/**
- * Returns the jobs that change these instances in the same way as a repair. Finished jobs are included until they are
- * archived. Throws LuxiError.
- */
-export function queryRepairJobs(
+/** Every job for a step of a repair has one of these. */
+export const STEP_OPCODES = [...REPAIR_OPCODES, 'INSTANCE_STARTUP'].map((name) => `OP_${name}`);
+
+/** Returns the IDs of the opcodes of all jobs that are not archived yet. The answer is small. Throws LuxiError. */
+export async function listJobSummaries(
   call: LuxiCall,
-  instances: readonly string[],
-): Promise<readonly InstanceJob[]> {
-  return queryJobsOnInstances(call, instances, [...REPAIR_OPCODES, 'INSTANCE_STARTUP']);
+): Promise<readonly { readonly id: number; readonly opcodes: readonly string[] }[]> {
+  return (await queryTable(call, 'job', ['id', 'summary'], null)).flatMap((row) => {
+    const [id, summary] = [row.value('id'), row.value('summary')];
+    if (typeof id !== 'number' || !Array.isArray(summary)) return [];
+    return [{ id, opcodes: summary.map((text) => `OP_${String(text).replace(/\(.*/s, '')}`) }];
+  });
 }
 
 /** Returns the jobs with one of these opcodes on one of these instances, until they are archived. Throws LuxiError. */
@@ -168,6 +173,7 @@ function jobOf(row: JobRow): InstanceJob | undefined {
       // See `killIfWaiting`. A cancelled reinstallation means that a person wants to keep the data.
       status: hasDied && untouched && !reinstalls ? 'canceled' : status,
       source: ops.map(opcodeSource).find((source) => source !== undefined),
+      reasons: ops.slice(0, 1).flatMap(reasonTexts),
       opcodes: ops.flatMap(({ OP_ID: id, dry_run: isDryRun }) =>
         typeof id === 'string' && isDryRun !== true ? [id] : [],
       ),
@@ -250,7 +256,7 @@ type RecordedOpcode = Readonly<Record<string, unknown>>;
 /** A new primary node is a failover without its start: see `failOverInSteps`. */
 function asFailover(op: unknown): unknown {
   const isNewPrimary = isOpcode(op) && op.OP_ID === 'OP_INSTANCE_SET_PARAMS' && typeof op.pnode === 'string';
-  return isNewPrimary ? { ...op, OP_ID: 'OP_INSTANCE_FAILOVER' } : op;
+  return isNewPrimary ? { ...op, OP_ID: 'OP_INSTANCE_FAILOVER', target_node: op.pnode } : op;
 }
 
 function isStart({ OP_ID: id }: RecordedOpcode): boolean {

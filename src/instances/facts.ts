@@ -105,6 +105,8 @@ export interface ObservedInstance {
   readonly mirror: MirrorState;
   /** Missing if there is none. */
   readonly badCopies?: readonly BadCopy[] | undefined;
+  /** Its primary node is dead, but DRBD on its secondary node has not noticed that yet. That takes up to 21 s. */
+  readonly isSecondaryConnected?: true;
   /** How far its resync is, in whole percent. Missing without a resync. */
   readonly resyncPercent?: number | undefined;
   /** Its processes, on all nodes that answered. */

@@ -36,10 +36,11 @@ import type {
   TagChange,
 } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
+import { canDefer, formatDeferred, includeDeferred } from './rules/deferred.ts';
 import { addRecords, findGivenUpTags } from './rules/departure.ts';
 import { STORAGE } from './rules/diagnose.ts';
 import { formatJobSource, isUrgent } from './rules/jobs.ts';
-import { orderUrgentSteps } from './rules/order.ts';
+import { isRecovering, orderUrgentSteps } from './rules/order.ts';
 import { permits } from './rules/policy.ts';
 import { readStartTag, readTag } from './tags.ts';
 
@@ -167,9 +168,10 @@ export function buildStepOpcodes(
     nowMs: context.nowMs,
     ...(isUrgent(step) ? { limits: failoverLimits(action, instance, context.limits) } : {}),
   };
+  const to = target ?? instance.secondary;
   const strict =
-    context.isInSteps === true && target !== undefined
-      ? failOverInSteps(instance.name, target, why)
+    context.isInSteps === true && to !== undefined
+      ? failOverInSteps(instance.name, to, why)
       : opcodesOf(action, instance, context.iallocator, why);
   const ops = breaksPolicy(action.broken) ? ignoringInstancePolicy(strict) : strict;
   return context.delaySeconds > 0 ? [delay(context.delaySeconds, why), ...ops] : ops;
@@ -227,6 +229,8 @@ interface ExecuteOptions {
   /** The operator's text for the reason trail. */
   readonly reason: string | undefined;
   readonly delaySeconds: number;
+  /** More passes will follow. So everything that starts no guest can wait for them. */
+  readonly isFollowed?: boolean;
   /** Objects whose tags cannot be written now, and why. Key: `taggedKey`. */
   readonly failing: ReadonlyMap<string, string>;
 }
@@ -236,47 +240,39 @@ const MAX_TAG_JOBS = 100;
 
 /**
  * Submits the jobs of a plan and waits for none. Failovers come first, because their instances are down. All other
- * steps wait in Ganeti's queue until the failovers have ended. Does not throw LuxiError.
+ * steps wait until the failovers have ended: for a later pass, or else in Ganeti's queue. Does not throw LuxiError.
  */
 export async function submitPlan(
   call: LuxiCall,
   { facts, plan, tagging }: Pick<RepairSnapshot, 'facts' | 'plan' | 'tagging'>,
-  { reason, delaySeconds, failing }: ExecuteOptions,
+  { reason, delaySeconds, failing, isFollowed = false }: ExecuteOptions,
 ): Promise<readonly PassAttempt[]> {
   const withOperatorReason = (text: string): string => (reason === undefined ? text : `${reason}: ${text}`);
   const attempts: PassAttempt[] = [];
-  /** Returns false if luxid did not answer. Then later requests would get no answer either. */
-  const submit = async (requests: readonly PassJobRequest[]): Promise<boolean> => {
-    const due: PassJobRequest[] = [];
-    for (const request of requests) {
-      const text = request.writesTags ? failing.get(taggedKey(request.of.on)) : undefined;
-      if (text === undefined) due.push(request);
-      else attempts.push({ ...request.of, text, known: true });
-    }
-    const made = await submitAll(call, due);
-    attempts.push(...made);
-    return made.every((attempt) => 'job' in attempt || attempt.known);
+  const submission: Submission = {
+    attempts,
+    submit: async (requests) => {
+      const made = await submitUnlessFailing(call, requests, failing);
+      attempts.push(...made);
+      return made.every((attempt) => 'job' in attempt || attempt.known);
+    },
+    requestFor: (step, after) =>
+      requestStepJob(
+        step,
+        { needs: findOfflineJobs(step, facts), after },
+        facts,
+        withOperatorReason,
+        delaySeconds,
+      ),
   };
-  const requestFor = (step: Step, after: readonly number[]): PassJobRequest =>
-    requestStepJob(
-      step,
-      { needs: findOfflineJobs(step, facts), after },
-      facts,
-      withOperatorReason,
-      delaySeconds,
-    );
-
-  const steps = stepsOf(facts, plan);
-  const failovers = steps.filter(({ action }) => isUrgent(action.step));
-  for (const { after: earlier, plain, inSteps } of orderUrgentSteps(failovers, facts)) {
-    const higher = [...earlier, ...listJobs(attempts)];
-    const requests = plain.flatMap((step) => splitIfContended(requestFor(step, higher), facts));
-    if (!(await submit(requests))) return attempts;
-    const followers = inSteps.map(({ step, leader }) =>
-      requestFor({ ...step, isInSteps: true }, [...higher, ...listJobs(attempts, leader)]),
-    );
-    if (!(await submit(followers))) return attempts;
-  }
+  const { submit, requestFor } = submission;
+  const steps = stepsOf(facts, plan, isFollowed);
+  const listUrgent = (isUp: boolean): readonly Step[] =>
+    steps.filter(({ action, instance }) => isUrgent(action.step) && (instance.adminState === 'up') === isUp);
+  if (!(await submitUrgent(submission, listUrgent(true), facts, isFollowed))) return attempts;
+  // Scenario: `until-the-last-guest-runs-only-its-jobs-are-submitted`.
+  if (isFollowed && (listJobs(attempts).length > 0 || isRecovering(facts))) return attempts;
+  if (!(await submitUrgent(submission, listUrgent(false), facts, isFollowed))) return attempts;
   const begun = listJobs(attempts);
   if (!(await submit(requestTagJobs(facts, plan, tagging, withOperatorReason).slice(0, MAX_TAG_JOBS))))
     return attempts;
@@ -285,6 +281,50 @@ export async function submitPlan(
   const others = steps.filter(({ action }) => !isUrgent(action.step));
   await submit(others.map((step) => requestFor(step, after)));
   return attempts;
+}
+
+/** The jobs of one pass. */
+interface Submission {
+  readonly attempts: readonly PassAttempt[];
+  /** Returns false if luxid did not answer. Then later requests would get no answer either. */
+  submit(requests: readonly PassJobRequest[]): Promise<boolean>;
+  /** `after`: the jobs that must have ended before. */
+  requestFor(step: Step, after: readonly number[]): PassJobRequest;
+}
+
+async function submitUnlessFailing(
+  call: LuxiCall,
+  requests: readonly PassJobRequest[],
+  failing: ExecuteOptions['failing'],
+): Promise<readonly PassAttempt[]> {
+  const due: PassJobRequest[] = [];
+  const refused: PassAttempt[] = [];
+  for (const request of requests) {
+    const text = request.writesTags ? failing.get(taggedKey(request.of.on)) : undefined;
+    if (text === undefined) due.push(request);
+    else refused.push({ ...request.of, text, known: true });
+  }
+  return [...refused, ...(await submitAll(call, due))];
+}
+
+/** Submits starts and failovers by their priority. Returns false if a later pass has to go on. */
+async function submitUrgent(
+  { attempts, submit, requestFor }: Submission,
+  steps: readonly Step[],
+  facts: RepairFacts,
+  isFollowed: boolean,
+): Promise<boolean> {
+  for (const { after: earlier, plain, inSteps, held } of orderUrgentSteps(steps, facts)) {
+    const higher = [...earlier, ...listJobs(attempts)];
+    const requests = plain.flatMap((step) => splitIfContended(requestFor(step, higher), facts));
+    if (!(await submit(requests))) return false;
+    const followers = inSteps.map(({ step, leader }) =>
+      requestFor({ ...step, isInSteps: true }, [...higher, ...(leader ? listJobs(attempts, leader) : [])]),
+    );
+    if (!(await submit(followers)) || (isFollowed && held.length > 0)) return false;
+    if (!(await submit(held.map((step) => requestFor(step, higher))))) return false;
+  }
+  return true;
 }
 
 /**
@@ -323,24 +363,29 @@ interface PassJobRequest extends JobRequest {
 interface Step {
   readonly instance: RepairInstance;
   readonly action: RepairAction;
+  /** The job writes `tags` before its step. It only names `deferred` in its reason. */
   readonly tags: TagChange;
+  readonly deferred: TagChange;
   readonly because: string;
   readonly isInSteps?: boolean;
 }
 
 const NO_CHANGE: TagChange = { set: [], remove: [] };
 
-function stepsOf({ instances, nodes }: RepairFacts, plan: RepairPlan): readonly Step[] {
+function stepsOf({ instances, nodes }: RepairFacts, plan: RepairPlan, mayDefer: boolean): readonly Step[] {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
   return plan.instances.flatMap(({ instance: name, action, because, tags = NO_CHANGE }) => {
     const instance = byName.get(name);
     if (action.kind !== 'repair' || instance === undefined) return [];
-    return [{ instance, action, tags: addRecords(tags, action.step, instance, nodes), because }];
+    const change = includeDeferred(addRecords(tags, action.step, instance, nodes), instance);
+    const isDeferred = mayDefer && isUrgent(action.step) && canDefer(change, instance);
+    const [now, deferred] = isDeferred ? [NO_CHANGE, change] : [change, NO_CHANGE];
+    return [{ instance, action, tags: now, deferred, because }];
   });
 }
 
 function requestStepJob(
-  { instance, action, tags, because, isInSteps = false }: Step,
+  { instance, action, tags, deferred, because, isInSteps = false }: Step,
   order: JobDependencies,
   { nowMs, iallocator, limits, nodes }: RepairFacts,
   withOperatorReason: (text: string) => string,
@@ -368,7 +413,11 @@ function requestStepJob(
           nowMs,
         ),
       ];
-      const texts = [...findIncidents(instance, nodes), ...(instance.mayUseOldCopy ? [OLD_COPY_REASON] : [])];
+      const texts = [
+        ...findIncidents(instance, nodes),
+        ...(instance.mayUseOldCopy ? [OLD_COPY_REASON] : []),
+        ...formatDeferred(deferred),
+      ];
       return withDependencies(texts.reduce(withReasonElement, ops), order);
     },
   };
@@ -396,15 +445,17 @@ function findOfflineJobs(
 }
 
 function requestTagJobs(
-  { jobs, nowMs }: RepairFacts,
+  { jobs, nowMs, instances: known }: RepairFacts,
   { instances, expired }: RepairPlan,
   tagging: ReadonlySet<string>,
   withOperatorReason: (text: string) => string,
 ): readonly PassJobRequest[] {
-  const changes = instances.flatMap(({ instance, action, because }) => {
-    if (action.kind !== 'tag') return [];
-    const { set, remove } = action;
-    return [{ on: { object: 'instance', name: instance } as const, set, remove, because }];
+  const byName = new Map(known.map((instance) => [instance.name, instance]));
+  const changes = instances.flatMap(({ instance: name, action, because }) => {
+    const instance = byName.get(name);
+    if (action.kind !== 'tag' || instance === undefined) return [];
+    const { set, remove } = includeDeferred(action, instance);
+    return [{ on: { object: 'instance', name } as const, set, remove, because }];
   });
   // If a job already removes a tag, a second job that removes the same tag would fail.
   const busy = new Set([

@@ -253,6 +253,17 @@ function planTagCleanup(
   return set.length + remove.length === 0 ? undefined : { set, remove };
 }
 
+export function applyTagChange(tags: readonly string[], { set, remove }: TagChange): readonly string[] {
+  return [...new Set([...tags.filter((tag) => !remove.includes(tag)), ...set])];
+}
+
+export function compareTags(before: readonly string[], after: readonly string[]): TagChange {
+  return {
+    set: after.filter((tag) => !before.includes(tag)),
+    remove: before.filter((tag) => !after.includes(tag)),
+  };
+}
+
 /** The repair state of an instance, read from its tags. */
 export interface RepairTagState {
   /** Tags that cannot be read, or that contradict each other. So the state of a repair is not known. */

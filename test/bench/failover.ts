@@ -8,7 +8,6 @@ import { configureFencing, configurePcs } from '../lab/configure.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab/lab.ts';
 import { failoverTimes, waitForOffline } from '../lab/timeline.ts';
 import { benchInstances } from './instances.ts';
-import { benchSideBySide } from './side-by-side.ts';
 import { benchToken } from './token.ts';
 
 /**
@@ -16,8 +15,8 @@ import { benchToken } from './token.ts';
  * master is replaced. Compares our agents with agents that work like upstream's examples. Then measures how soon
  * instances run again.
  * `token` and the number of runs selects the first part: the absence of a guest with three settings of Corosync.
- * Other arguments select another part: `ganeti-ha`, `upstream`, `instances` or `side-by-side`.
- * The last two take the number of instances and of rounds.
+ * Other arguments select another part: `ganeti-ha`, `upstream` or `instances`.
+ * The last one takes the number of instances and of rounds.
  */
 const ROUNDS = 3;
 /**
@@ -53,9 +52,7 @@ export async function benchFailover(selected?: string, count?: string, rounds?: 
   }
   if (selected === undefined || selected === 'instances')
     await benchInstances(count, rounds === undefined ? undefined : Number(rounds));
-  const hasSideBySide = selected === undefined || selected === 'side-by-side';
-  const isParallel = !hasSideBySide || (await benchSideBySide(Number(count ?? 20), Number(rounds ?? 1)));
-  return isWithin && isParallel ? 0 : 1;
+  return isWithin ? 0 : 1;
 }
 
 function list(values: readonly (number | undefined)[]): string {

@@ -15,6 +15,7 @@ import { benchNoded } from './noded.ts';
 import { benchRepair } from './repair.ts';
 import { benchRounds } from './rounds.ts';
 import { benchScenarios } from './scenarios.ts';
+import { benchSize } from './size.ts';
 import { tableOf } from './table.ts';
 import { benchWaits } from './waits.ts';
 
@@ -102,6 +103,9 @@ switch (process.argv[2]) {
     break;
   case 'scenarios':
     process.exitCode = benchScenarios();
+    break;
+  case 'size':
+    process.exitCode = await benchSize(process.argv[3], process.argv[4]);
     break;
   case 'waits':
     process.exitCode = await benchWaits();

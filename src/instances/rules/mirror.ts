@@ -75,14 +75,16 @@ function listBadCopies(sighting: Sighting): readonly BadCopy[] {
 /** All that the nodes say about the mirror of an instance. */
 export function observeMirror(
   sighting: Sighting,
-): Pick<ObservedInstance, 'mirror' | 'badCopies' | 'resyncPercent'> {
+): Pick<ObservedInstance, 'mirror' | 'badCopies' | 'resyncPercent' | 'isSecondaryConnected'> {
   const { instance, answers } = sighting;
   const badCopies = listBadCopies(sighting);
   const answer = answers.get(instance.primary);
   const percent = answer?.kind === 'answered' ? answer.resyncs?.get(instance.name) : undefined;
+  const isConnected = readEnd(sighting, instance.secondaries[0] ?? '') === 'in-sync';
   return {
     mirror: decideMirrorState(sighting),
     ...(badCopies.length > 0 && { badCopies }),
+    ...(answer?.kind === 'dead' && isConnected && { isSecondaryConnected: true }),
     ...(percent !== undefined && { resyncPercent: Math.floor(percent) }),
   };
 }

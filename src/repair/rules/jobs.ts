@@ -58,6 +58,10 @@ export function findWhyObsolete(
   const primary = nodes.get(instance.primary);
   const secondary = nodes.get(instance.secondary ?? '');
   const diagnosis = diagnose(instance, { primary, secondary, hasOtherNode: true });
+  // A failover in steps does not look at its target. Scenario: `a-waiting-failover-avoids-a-node-that-was-drained`.
+  const target = job.step === 'failover' ? nodes.get(job.target ?? '') : undefined;
+  if (target?.state === 'drained' || target?.state === 'offline' || target?.isGoingDown === true)
+    return `${target.name} takes no instances any more`;
   if (!isRestart(job, jobs)) return isObsolete(job, diagnosis) ? diagnosis.because : undefined;
   if (instance.adminState !== 'up') return 'somebody has stopped it';
   if (instance.observed.state.kind === 'running') return job.step === 'start' ? undefined : 'it runs again';

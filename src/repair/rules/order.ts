@@ -1,5 +1,6 @@
 // In which order the failovers and starts of a pass run, and which failovers run side by side.
 
+import { findBehindTags } from '../../instances/rules/mirror.ts';
 import type { RepairFacts, RepairInstance, StepKind } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
 import { STORAGE } from './diagnose.ts';
@@ -17,11 +18,13 @@ export interface PriorityClass<Step> {
   readonly after: readonly number[];
   readonly plain: readonly Step[];
   /** Failovers that run side by side, each after the plain one of `leader`. See `failOverInSteps`. */
-  readonly inSteps: readonly { readonly step: Step; readonly leader: Step }[];
+  readonly inSteps: readonly { readonly step: Step; readonly leader: Step | undefined }[];
+  /** A later pass submits these, and all lower priorities. */
+  readonly held: readonly Step[];
 }
 
-/** A failover in steps is more work for Ganeti. With fewer instances on a node, the last one would come later. */
-const MIN_SIDE_BY_SIDE = 4;
+/** With fewer instances on a node, the checks of the targets would cost as much time as the steps save. */
+export const MIN_SIDE_BY_SIDE = 4;
 
 /** A job of an earlier pass may hang. If its repair is older than this, it holds up no instance of another failure. */
 const MAX_WAIT_MS = 120_000;
@@ -37,22 +40,26 @@ export function orderUrgentSteps<Step extends UrgentStep>(
   if (steps.length === 0) return [];
   const importanceOf = createImportanceLookup(facts);
   // A DRBD instance cannot avoid a locked node. The others must not wait with it.
-  const isHeld = ({ secondary = '' }: RepairInstance): boolean =>
+  const isLocked = ({ secondary = '' }: RepairInstance): boolean =>
     facts.nodes.get(secondary)?.isLocked === true;
   const rank = (instance: RepairInstance): number =>
-    instance.adminState === 'up' && !isHeld(instance) ? importanceOf(instance, undefined).priority : -1;
+    instance.adminState === 'up' && !isLocked(instance) ? importanceOf(instance, undefined).priority : -1;
   const underWay = listRecentJobs(facts).map(({ id, instance }) => ({ id, rank: rank(instance) }));
   return [...Map.groupBy(steps, ({ instance }) => rank(instance))]
     .sort(([left], [right]) => right - left)
     .map(([own, members]) => {
-      const inSteps = findSideBySide(members, facts);
-      const followers = new Set(inSteps.map(({ step }) => step));
+      const sorted = members.toSorted(
+        (left, right) => Number(waitsForDrbd(left)) - Number(waitsForDrbd(right)),
+      );
+      const followers = findFollowers(sorted, facts);
+      // DRBD refuses the start while it believes in its peer. Ganeti's failover would wait for that with the dead node's lock.
+      // Scenario: `failovers-of-drbd-run-side-by-side-when-drbd-has-noticed-the-death`.
+      const isHeld = ({ instance }: Step): boolean => instance.observed.isSecondaryConnected === true;
       return {
         after: underWay.flatMap((job) => (job.rank > own ? [job.id] : [])),
-        plain: members
-          .filter((step) => !followers.has(step))
-          .toSorted((left, right) => Number(waitsForDrbd(left)) - Number(waitsForDrbd(right))),
-        inSteps,
+        plain: sorted.filter((step) => !followers.some((follower) => follower.step === step)),
+        inSteps: followers.filter(({ step }) => !isHeld(step)),
+        held: followers.map(({ step }) => step).filter(isHeld),
       };
     });
 }
@@ -65,40 +72,62 @@ function waitsForDrbd({ instance, action }: UrgentStep): boolean {
   return action.step === 'failover' && STORAGE[instance.template] === 'mirrored';
 }
 
+/**
+ * Whether guests still wait for jobs of earlier passes. Then nothing else is submitted. A job that hangs does not count
+ * for long. Scenario: `a-failover-that-hangs-holds-back-other-tags-for-two-minutes`.
+ */
+export function isRecovering(facts: RepairFacts): boolean {
+  return listRecentJobs(facts).some(({ instance }) => instance.adminState === 'up');
+}
+
+/** Our unfinished starts and failovers, as long as their repair is new, or some of them have ended recently. */
 function listRecentJobs({
   jobs,
   instances,
   nowMs,
 }: RepairFacts): readonly { readonly id: number; readonly instance: RepairInstance }[] {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
-  return jobs.flatMap(({ id, status, step, repair, instances: [name = ''] }) => {
+  const isRecent = (atMs: number): boolean => Math.abs(nowMs - atMs) < MAX_WAIT_MS;
+  const own = jobs.filter(({ step, repair }) => repair !== undefined && isUrgent(step));
+  const isProgressing = own.some(
+    ({ status, step, endedMs = 0 }) => status === 'success' && step === 'failover' && isRecent(endedMs),
+  );
+  return own.flatMap(({ id, status, instances: [name = ''] }) => {
     const instance = byName.get(name);
-    if (status !== 'unfinished' || repair === undefined || !isUrgent(step) || instance === undefined)
-      return [];
+    if (status !== 'unfinished' || instance === undefined) return [];
     // A job that still waits has not written its tag.
     const since = readRepairTagState(instance.tags).active?.since;
-    return since === undefined || nowMs - since * 1_000 < MAX_WAIT_MS ? [{ id, instance }] : [];
+    return since === undefined || isProgressing || isRecent(since * 1_000) ? [{ id, instance }] : [];
   });
 }
 
-/** The first instance of each node takes the plain way, alone. That is the fastest for one instance. */
-function findSideBySide<Step extends UrgentStep>(
+/**
+ * Finds the failovers that run in steps. The first instance of each node takes the plain way, alone. That is the fastest
+ * for one instance. Ganeti's failover would check the flags, the memory, the instance policy and the bridges of the
+ * target. The plan has checked the first three. A target that lacks a bridge is left to Ganeti, which refuses it.
+ */
+function findFollowers<Step extends UrgentStep>(
   steps: readonly Step[],
-  { nodes, limits, canFailOverInSteps }: RepairFacts,
+  facts: RepairFacts,
 ): PriorityClass<Step>['inSteps'] {
+  const { nodes, limits, canFailOverInSteps } = facts;
   if (canFailOverInSteps !== true || limits.cluster < 2) return [];
   const possible = steps.filter(
-    ({ instance: { template, primary, adminState }, action: { step, target } }) =>
+    ({ instance, action: { step, target = instance.secondary } }) =>
       step === 'failover' &&
-      target !== undefined &&
-      adminState === 'up' &&
-      STORAGE[template] === 'shared' &&
-      nodes.get(primary)?.state === 'offline',
+      instance.adminState === 'up' &&
+      findBehindTags(instance.tags).length === 0 &&
+      instance.observed.mirror === 'none' &&
+      nodes.get(instance.primary)?.state === 'offline' &&
+      nodes.get(target ?? '')?.hasBridges === true,
   );
-  return [...Map.groupBy(possible, ({ instance }) => instance.primary).values()].flatMap(
-    ([leader, ...others]) =>
-      leader === undefined || others.length + 1 < MIN_SIDE_BY_SIDE
-        ? []
-        : others.map((step) => ({ step, leader })),
+  // An earlier pass has submitted the first one.
+  const hasLeader = facts.jobs.some(
+    ({ status, step, repair }) => status === 'unfinished' && step === 'failover' && repair !== undefined,
   );
+  return [...Map.groupBy(possible, ({ instance }) => instance.primary).values()].flatMap((group) => {
+    if (hasLeader && isRecovering(facts)) return group.map((step) => ({ step, leader: undefined }));
+    const [leader, ...others] = group;
+    return group.length < MIN_SIDE_BY_SIDE ? [] : others.map((step) => ({ step, leader }));
+  });
 }

@@ -14,7 +14,7 @@ import type {
   TagChange,
   Wait,
 } from '../facts.ts';
-import { RunningRepairs, readRepairTagState } from '../tags.ts';
+import { applyTagChange, compareTags, RunningRepairs, readRepairTagState } from '../tags.ts';
 import {
   decideInstance,
   findRepairJobs,
@@ -274,7 +274,10 @@ export function planAhead(facts: RepairFacts, newId: () => string): RepairPlan {
   for (let round = 0; round < MAX_TAG_ROUNDS; round++) {
     const changes = new Map(last.instances.flatMap(tagChangeOf));
     if (changes.size === 0) break;
-    instances = instances.map((instance) => applyTagChange(instance, changes.get(instance.name)));
+    instances = instances.map((instance) => {
+      const change = changes.get(instance.name);
+      return change === undefined ? instance : { ...instance, tags: applyTagChange(instance.tags, change) };
+    });
     last = planPass({ ...facts, instances }, newId);
   }
   const before = new Map(facts.instances.map(({ name, tags }) => [name, tags]));
@@ -310,17 +313,4 @@ function deferReinstallation(line: InstancePlan, { instances, nodes }: RepairFac
 /** A tag change that ends a repair is not included. What follows from it is planned after it is written. */
 function tagChangeOf({ instance, action, ended }: InstancePlan): readonly (readonly [string, TagChange])[] {
   return action.kind === 'tag' && ended === undefined ? [[instance, action]] : [];
-}
-
-function applyTagChange(instance: RepairInstance, change: TagChange | undefined): RepairInstance {
-  if (change === undefined) return instance;
-  const kept = instance.tags.filter((tag) => !change.remove.includes(tag));
-  return { ...instance, tags: [...kept, ...change.set] };
-}
-
-function compareTags(before: readonly string[], after: readonly string[]): TagChange {
-  return {
-    set: after.filter((tag) => !before.includes(tag)),
-    remove: before.filter((tag) => !after.includes(tag)),
-  };
 }

@@ -27,7 +27,7 @@ import {
   startOnPrimary,
   stopInstance,
 } from './instances.ts';
-import { failover, migrate } from './migration-jobs.ts';
+import { failover, migrate, withPrimary } from './migration-jobs.ts';
 import { activateDrbd, readDrbdStatus, removeCopy, setMirror } from './mirrors.ts';
 import { type DiskCopy, OpcodeError, type Operation } from './state.ts';
 
@@ -90,7 +90,7 @@ async function setPrimaryNode(operation: Operation): Promise<null> {
     throw prerequisiteError(`Instance is still running on ${source}`, 'wrong_state');
   checkCondition(operation, CONDITIONS.isPrimaryOffline, nodeEntryOf(operation, source).offline);
   await passGate(operation, entry);
-  await operation.save(withInstance(config(), { ...entry, primary_node: target }, now()));
+  await operation.save(withInstance(config(), withPrimary(entry, target), now()));
   return null;
 }
 

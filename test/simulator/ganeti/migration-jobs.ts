@@ -293,7 +293,7 @@ async function findProcesses(operation: Operation, name: string): Promise<readon
 }
 
 /** With DRBD, the old primary node becomes the secondary node. */
-function withPrimary(entry: InstanceEntry, target: string): InstanceEntry {
+export function withPrimary(entry: InstanceEntry, target: string): InstanceEntry {
   const isMirrored = entry.disk_template === 'drbd';
   return {
     ...entry,

@@ -23,6 +23,8 @@ export function executeGuestCall(
         const status = readDrbdStatus(ganeti, to, instanceOfDisk(uuid));
         return status === undefined ? [false, `Can't find device ${uuid}`] : [true, status];
       });
+    case '/bridges_exist':
+      return null;
     case '/lv_list':
       return Object.fromEntries(
         [...to.copies.keys()].map((copy) => [`${VOLUME_GROUP}/${volumeOf(copy)}`, []]),

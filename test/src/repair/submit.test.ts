@@ -6,7 +6,7 @@ import type { InstanceJob } from '../../../src/ganeti/instances.ts';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import { failover } from '../../../src/ganeti/opcodes.ts';
 import type { RepairFacts, RepairInstance, RepairType, StepKind } from '../../../src/repair/facts.ts';
-import { toRepairJob } from '../../../src/repair/load.ts';
+import { toRepairJob } from '../../../src/repair/load-jobs.ts';
 import { findTagFailures } from '../../../src/repair/rules/jobs.ts';
 import { planAhead } from '../../../src/repair/rules/plan.ts';
 import { buildStepOpcodes, type JobRequest, submitAll, submitPlan } from '../../../src/repair/submit.ts';

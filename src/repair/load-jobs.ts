@@ -1,0 +1,125 @@
+// Loads the jobs that a repair plan depends on, and the tags that they have deferred.
+
+import type { Env } from '../env/env.ts';
+import {
+  type InstanceJob,
+  listJobSummaries,
+  queryInstanceJobsById,
+  STEP_OPCODES,
+} from '../ganeti/instances.ts';
+import type { LuxiCall } from '../ganeti/luxi.ts';
+import { createNameExpander, groupByInstance, type Observation } from '../instances/observe.ts';
+import { isCareSource } from '../instances/rules/care.ts';
+import { isStandingBy } from '../instances/rules/jobs.ts';
+import type { RepairJob, StepKind } from './facts.ts';
+import { findDeferral, wasWritten } from './rules/deferred.ts';
+import { readRepairId } from './rules/jobs.ts';
+import { findRecentStart } from './rules/restart.ts';
+import { applyTagChange, readRepairTagState } from './tags.ts';
+
+export function toRepairJob(job: InstanceJob): RepairJob {
+  const { source, opcodes, others: _, failedAtTags: __, ...rest } = job;
+  const step = opcodes.flatMap((id) => STEP_BY_OPCODE[id] ?? [])[0];
+  return {
+    ...rest,
+    repair: readRepairId(source),
+    isCare: isCareSource(source),
+    step,
+    ...(isStandingBy(job) && { isStandingBy: true }),
+  };
+}
+
+const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
+  OP_INSTANCE_REPLACE_DISKS: 'replace-secondary',
+  OP_INSTANCE_MIGRATE: 'migrate',
+  OP_INSTANCE_FAILOVER: 'failover',
+  OP_INSTANCE_MOVE: 'move',
+  OP_INSTANCE_RECREATE_DISKS: 'reinstall',
+  OP_INSTANCE_REINSTALL: 'reinstall',
+  OP_INSTANCE_STARTUP: 'start',
+};
+
+/** Ganeti has deleted the file of this job, or lost it. */
+function createGoneJob(id: number): RepairJob {
+  const unknown = { repair: undefined, endedMs: undefined, error: undefined };
+  return { id, status: 'gone', instances: [], tagsOnly: false, noResources: false, ...unknown };
+}
+
+export interface LoadedJobs {
+  /** Unfinished jobs, and all jobs of pending repairs. */
+  readonly jobs: readonly RepairJob[];
+  /** The tags that an instance will have when the deferred ones are written. Only for instances with such tags. */
+  readonly dueTags: ReadonlyMap<string, readonly string[]>;
+}
+
+/** `tagJobs`: see `RepairRequest`. Throws LuxiError. */
+export async function loadJobs(
+  call: LuxiCall,
+  { clock }: Pick<Env, 'clock'>,
+  { cluster, jobs: running, askedMs, instances }: Observation,
+  tagJobs: readonly number[] = [],
+): Promise<LoadedJobs> {
+  const expand = createNameExpander(cluster);
+  const load = async (ids: readonly number[]) => {
+    const { jobs, gone } = await queryInstanceJobsById(call, ids);
+    return { jobs: jobs.map((job) => expand(hideRecentEnd(job, askedMs, clock.now()))), gone };
+  };
+  const summaries = cluster.instances.length === 0 ? [] : await listJobSummaries(call);
+  const listIds = (wanted: readonly string[]): readonly number[] =>
+    summaries.flatMap(({ id, opcodes }) => (opcodes.some((opcode) => wanted.includes(opcode)) ? [id] : []));
+  const steps = groupByInstance((await load(listIds(STEP_OPCODES))).jobs);
+  const dueTags = await findDueTags(cluster, steps, async (after) => {
+    return (await load(listIds(['OP_TAGS_SET']).filter((id) => id > after))).jobs;
+  });
+  const ids = new Set(tagJobs);
+  const ofRepairs: InstanceJob[] = [];
+  for (const { name, tags } of cluster.instances) {
+    const records = readRepairTagState(dueTags.get(name) ?? tags);
+    const { active, later } = records;
+    const isDownAgain =
+      instances.get(name)?.state.kind === 'down' && findRecentStart(records, askedMs) !== undefined;
+    if (active !== undefined || isDownAgain) ofRepairs.push(...(steps.get(name) ?? []));
+    for (const pending of [active, ...later]) for (const id of pending?.jobs ?? []) ids.add(id);
+  }
+  const named = await load([...ids]);
+  const found = new Map([...ofRepairs, ...named.jobs, ...running].map((job) => [job.id, job]));
+  const gone = named.gone.filter((id) => !tagJobs.includes(id));
+  return { jobs: [...[...found.values()].map(toRepairJob), ...gone.map(createGoneJob)], dueTags };
+}
+
+/** `steps`: by instance, the oldest first. Scenario: `the-next-master-writes-the-tags-that-failovers-have-deferred`. */
+async function findDueTags(
+  { instances }: Observation['cluster'],
+  steps: ReadonlyMap<string, readonly InstanceJob[]>,
+  loadTagJobs: (after: number) => Promise<readonly InstanceJob[]>,
+): Promise<LoadedJobs['dueTags']> {
+  const open = instances.flatMap(({ name, tags }) => {
+    const deferral = findDeferral(tags, (steps.get(name) ?? []).map(toRepairJob));
+    return deferral === undefined ? [] : [{ name, tags, deferral }];
+  });
+  const later = groupByInstance(await loadTagJobs(Math.min(...open.map(({ deferral }) => deferral.job))));
+  return new Map(
+    open
+      .filter(({ name, deferral }) => !wasWritten(deferral, (later.get(name) ?? []).map(toRepairJob)))
+      .map(({ name, tags, deferral }) => [name, applyTagChange(tags, deferral.change)]),
+  );
+}
+
+/** A job that ended further in the future than this was dated by another clock, or this clock was set. */
+const MAX_CLOCK_SKEW_MS = 1_000;
+
+/**
+ * luxid rereads a changed configuration after at most a quarter of a second, and then parses it (ConfigReader.hs).
+ */
+export const CONFIG_RELOAD_MS = 500;
+
+/**
+ * Treats a job as unfinished if the loaded configuration may not show its result yet. That is a job that ended after
+ * the query. A job that changed tags may also have ended shortly before it.
+ */
+function hideRecentEnd(job: InstanceJob, askedMs: number, nowMs: number): InstanceJob {
+  const { endedMs = 0, tagsOnly } = job;
+  if (endedMs < (tagsOnly ? askedMs - CONFIG_RELOAD_MS : askedMs) || endedMs > nowMs + MAX_CLOCK_SKEW_MS)
+    return job;
+  return { ...job, status: 'unfinished', endedMs: undefined };
+}
