@@ -40,6 +40,8 @@ export interface InstanceJob {
   readonly endedMs: number | undefined;
   /** The first opcode that failed was a tag change. The opcodes after it did not run. */
   readonly failedAtTags: boolean;
+  /** It has failed because its process is gone, for example with its master. */
+  readonly hasDied?: true;
   /** The exception of the first opcode that failed. */
   readonly error: string | undefined;
   /** The job failed because a node did not have enough free resources. */
@@ -166,7 +168,7 @@ function jobOf(row: JobRow): InstanceJob | undefined {
     const hasDied = failed?.hasDied === true;
     const statuses = hasDied ? readStatusesBeforeDeath(row, ops) : row.list('opstatus');
     const firstFailed = statuses.indexOf('error');
-    const untouched = isUntouched(recorded, statuses);
+    const untouched = failed?.dependency === true || isUntouched(recorded, statuses);
     const reinstalls = ops.some(isReinstall);
     return {
       id: row.number('id'),
@@ -190,6 +192,7 @@ function jobOf(row: JobRow): InstanceJob | undefined {
       untouched,
       ...readFlags(ops, statuses),
       endedMs: timestampMs(row.value('end_ts')),
+      ...(hasDied && { hasDied }),
       error: failed?.text,
       noResources: failed?.noResources === true,
     };

@@ -35,6 +35,11 @@ export function includeDeferred(change: TagChange, { tags, writtenTags }: Repair
   return writtenTags === undefined ? change : compareTags(writtenTags, applyTagChange(tags, change));
 }
 
+/** A job that ended before it began leaves no trace, and counts as no attempt. Perhaps the offline job before it failed. */
+function isRecord({ repair, status, untouched }: RepairJob): boolean {
+  return repair !== undefined && (status === 'unfinished' || untouched !== true);
+}
+
 export interface Deferral {
   readonly job: number;
   readonly change: TagChange;
@@ -48,7 +53,7 @@ export function findDeferral(
   tags: readonly string[],
   oldestFirst: readonly RepairJob[],
 ): Deferral | undefined {
-  const { id: job, reasons = [] } = oldestFirst.findLast(({ repair }) => repair !== undefined) ?? {};
+  const { id: job, reasons = [] } = oldestFirst.findLast(isRecord) ?? {};
   const list = (prefix: string): readonly string[] =>
     reasons
       .flatMap((text) => (text.startsWith(prefix) ? [text.slice(prefix.length)] : []))

@@ -60,7 +60,11 @@ export function decideRetry(
   // It was cancelled before it began, for example to choose a node that is not locked.
   const cancels = countTrailing(jobs, ({ status }) => status === 'canceled');
   const isWithdrawn = last.untouched === true && cancels > 0 && cancels <= MAX_SOON_RETRIES;
-  if (isWithdrawn && step === 'failover') return { kind: 'go' };
+  // It died with its master before it had moved the instance. That says nothing about the next attempt.
+  // Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
+  const isInterrupted =
+    last.step === 'failover' && countTrailing(jobs, ({ hasDied }) => hasDied === true) === 1;
+  if ((isWithdrawn || isInterrupted) && step === 'failover') return { kind: 'go' };
   if (last.status !== 'success') return afterFailure(jobs, last, type, nowMs);
   const same = countTrailing(jobs, (job) => job.status === 'success' && isSameStep(job, step));
   if (same >= MAX_SAME_STEPS)

@@ -58,6 +58,7 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
     shared: new Map(),
     mirrors: new Map(),
     twoPrimaries: new Set(),
+    unnoticed: new Map(),
     resyncs: new Map(),
     damages: new Map(),
     nodeMemory: options.nodeMemory ?? NODE_MEMORY,

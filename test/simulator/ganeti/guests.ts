@@ -93,7 +93,11 @@ export function shutDownFromInside(ganeti: Ganeti, ganetiHost: GanetiHost, name:
 
 /** Ends all processes of a host that has lost its power. Their peers hear nothing. */
 export function endGuests(ganeti: Ganeti, ganetiHost: GanetiHost): void {
-  for (const name of [...ganetiHost.guests.keys()]) killGuest(ganeti, ganetiHost, name, 'dies with its host');
+  for (const name of [...ganetiHost.guests.keys()]) {
+    if (ganetiHost.drbd.has(name))
+      ganeti.unnoticed.set(name, ganeti.world.clock.now() + (ganeti.faults.drbdNoticeMs ?? 0));
+    killGuest(ganeti, ganetiHost, name, 'dies with its host');
+  }
   for (const inRun of [
     ganetiHost.runtimes,
     ganetiHost.userDown,

@@ -11,7 +11,7 @@ import {
 } from './config.ts';
 import { passGate } from './gate.ts';
 import { startGuest, stopGuest } from './guests.ts';
-import { activateDrbd, findConnectedEnds, settleMirrors } from './mirrors.ts';
+import { activateDrbd, findConnectedEnds, findUnnoticedMs, settleMirrors } from './mirrors.ts';
 import { callNode, LIMIT_MS, type NodedAnswer } from './network.ts';
 import {
   type Damage,
@@ -385,7 +385,7 @@ export async function assembleDisks(
     // An end that is being synchronised reads from its peer.
     return ganetiHost.copies.get(name)?.state !== 'incomplete' || findConnectedEnds(ganeti, name).length > 0;
   });
-  if (!hasData) throw new OpcodeError('OpExecError', errorText);
+  if (!hasData || findUnnoticedMs(ganeti, name) > 0) throw new OpcodeError('OpExecError', errorText);
 }
 
 /** Ganeti records that before it calls the nodes (lib/cmdlib/instance_storage.py). */
@@ -404,6 +404,8 @@ export async function shutDownDisks(operation: Operation, entry: InstanceEntry):
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   await markDisks(operation, name, false);
   if (secondary === undefined) return;
+  const unnoticedMs = findUnnoticedMs(operation.ganeti, name);
+  if (unnoticedMs > 0) await operation.task.sleep(unnoticedMs);
   for (const node of [primary, secondary]) {
     await callInstanceNode(operation, node, ({ guests, drbd }) => {
       if (!guests.has(name)) drbd.delete(name);

@@ -137,6 +137,11 @@ export function removeCopy(ganeti: Ganeti, ganetiHost: GanetiHost, name: string)
   if (ganetiHost.copies.delete(name)) ganeti.world.log(ganetiHost.host, `${name}: the copy here is removed`);
 }
 
+/** For so long the secondary end still looks connected. It cannot become primary, and its shutdown waits. */
+export function findUnnoticedMs({ unnoticed, world }: Ganeti, name: string): number {
+  return Math.max(0, (unnoticed.get(name) ?? 0) - world.clock.now());
+}
+
 /** Ganeti's numbers for the state of the local disk (Constants.hs, ldsOkay and the following). */
 const LOCAL_DISK = { okay: 1, syncing: 2, unknown: 3, faulty: 4 } as const;
 
@@ -159,7 +164,7 @@ export function readDrbdStatus(ganeti: Ganeti, ganetiHost: GanetiHost, name: str
   const isSyncing = resync !== undefined;
   const isUpToDate = ganetiHost.copies.get(name)?.state !== 'incomplete';
   return {
-    is_degraded: !isConnected || isSyncing || !isUpToDate,
+    is_degraded: (!isConnected && findUnnoticedMs(ganeti, name) === 0) || isSyncing || !isUpToDate,
     ldisk_status: isUpToDate ? LOCAL_DISK.okay : isSyncing ? LOCAL_DISK.syncing : LOCAL_DISK.unknown,
     sync_percent: isSyncing
       ? (100 * (ganeti.world.clock.now() - resync.beganMs)) / (resync.endMs - resync.beganMs)

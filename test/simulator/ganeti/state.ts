@@ -159,6 +159,8 @@ export interface GanetiFaults {
   transferMs?: number;
   /** How long the resyncs take that begin from now on. */
   resyncMs?: number;
+  /** How long DRBD needs to notice that a primary node has died. The real one needs 11 to 21 s (run, 8.4.11). */
+  drbdNoticeMs?: number;
   /** Pacemaker names of the hosts whose network for DRBD is cut. */
   cutMirrors?: readonly string[];
   /** How long the post hooks of a failover need on this node. */
@@ -185,6 +187,8 @@ export interface Ganeti {
   readonly mirrors: Map<string, readonly string[]>;
   /** Instances whose mirrors have two primary ends, for a migration. */
   readonly twoPrimaries: Set<string>;
+  /** Until when DRBD still believes in the dead node on which the instance ran. Milliseconds of the world's clock. */
+  readonly unnoticed: Map<string, number>;
   /** The synchronisations that DRBD runs now. Key: instance name. */
   readonly resyncs: Map<string, Resync>;
   /** Key: instance name. */

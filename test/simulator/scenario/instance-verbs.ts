@@ -85,6 +85,13 @@ export const instanceVerbs: Verbs = {
       ganeti.faults.resyncMs = durationOf(duration);
     },
   },
+  'drbd-notices-after': {
+    usage: 'DURATION',
+    description: 'DRBD needs this time to notice that a primary node has died; at first none',
+    act: ({ ganeti }, [duration = '']) => {
+      ganeti.faults.drbdNoticeMs = durationOf(duration);
+    },
+  },
   'replace-disks': {
     usage: 'INSTANCE [HOST]',
     description: 'gnt-instance replace-disks, with this host as the new secondary node, or with hail',

@@ -11,12 +11,15 @@ function sideBySide(
   count: number,
   given: Partial<RepairInstance> = {},
   rest: Partial<RepairFacts> = {},
+  hasBridges = true,
 ): readonly string[] {
   const instances = Array.from({ length: count }, (_, index) => instance(`web${index + 1}`, given));
   const action = { step: 'failover', target: 'h4.lab.test' } as const;
   const steps = instances.map((moved) => ({ instance: moved, action }));
-  return orderUrgentSteps(steps, clusterOf(instances, { canFailOverInSteps: true, ...rest })).flatMap(
-    ({ inSteps }) => inSteps.map(({ step, leader }) => `${step.instance.name} after ${leader.instance.name}`),
+  const facts = clusterOf(instances, { canFailOverInSteps: true, ...rest });
+  const nodes = new Map([...facts.nodes].map(([name, node]) => [name, { ...node, hasBridges }]));
+  return orderUrgentSteps(steps, { ...facts, nodes }).flatMap(({ inSteps }) =>
+    inSteps.map(({ step, leader }) => `${step.instance.name} after ${leader?.instance.name}`),
   );
 }
 
@@ -25,8 +28,20 @@ it('from four instances of a dead node on, all but the first fail over side by s
   assert.deepEqual(sideBySide(4), ['web2 after web1', 'web3 after web1', 'web4 after web1']);
 });
 
-it('mirrored and stopped instances, and those of a node that runs, take the plain way', () => {
-  assert.deepEqual(sideBySide(4, { template: 'drbd', secondary: 'h4.lab.test' }), []);
+it('a target that has not confirmed its bridges is left to the checks of the plain way', () => {
+  assert.deepEqual(sideBySide(4, {}, {}, false), []);
+});
+
+it('instances on DRBD fail over side by side, unless their mirror is in doubt or DRBD is still connected', () => {
+  const drbd = { template: 'drbd', secondary: 'h4.lab.test' } as const;
+  const observed = { state: { kind: 'down' }, mirror: 'none' } as const;
+  assert.equal(sideBySide(4, { ...drbd, observed }).length, 3);
+  assert.deepEqual(sideBySide(4, { ...drbd, observed: { ...observed, isSecondaryConnected: true } }), []);
+  assert.deepEqual(sideBySide(4, { ...drbd, observed: { ...observed, mirror: 'behind' } }), []);
+  assert.deepEqual(sideBySide(4, { ...drbd, observed, tags: ['ocf:repair:mirror-behind:1'] }), []);
+});
+
+it('stopped instances, and those of a node that runs, take the plain way', () => {
   assert.deepEqual(sideBySide(4, { adminState: 'down' }), []);
   assert.deepEqual(sideBySide(4, { primary: 'h3.lab.test' }), []);
 });
