@@ -151,7 +151,7 @@ async function follow(lab: Lab, names: readonly string[], killed: number, fenced
     TIMEOUT_MS,
   );
   const last = Math.max(...running);
-  const ops = (await readJobs(lab, 'h1', 'OP_NODE_SET_PARAMS', 'OP_INSTANCE_FAILOVER')).flatMap(
+  const ops = (await readJobs(lab, 'h1', 'OP_NODE_SET_PARAMS', 'OP_INSTANCE_(FAILOVER|STARTUP)')).flatMap(
     (job) => job.ops,
   );
   return {

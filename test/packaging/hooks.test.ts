@@ -13,7 +13,7 @@ import {
   MASTER_STARTED,
   UNCHANGED_FILE,
 } from '../../src/env/paths.ts';
-import { failOverIfUnmoved } from '../../src/ganeti/conditions.ts';
+import { failOverIfUnmoved, failOverInSteps } from '../../src/ganeti/conditions.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import { formatBehindTag } from '../../src/instances/rules/mirror.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
@@ -122,6 +122,19 @@ describe('the gate for starts', () => {
     t.after(() => rmSync(`${root}/queue/job-110`));
     assert.equal(gate('FAILOVER'), 0);
     assert.equal(gate('FAILOVER', { GANETI_INSTANCE_PRIMARY: 'h2' }), 1);
+  });
+
+  test('gives an instance on DRBD no new primary node that has no copy of it', (t) => {
+    const [input] = failOverInSteps('web', 'h2', { source: 'gnt-ha', text: '', nowMs: 0 });
+    script('/queue/job-110', JSON.stringify({ ops: [{ input, status: 'running' }] }));
+    script('/var/run/ganeti/livelocks/job_000110_1798158000', '');
+    writeFileSync(`${root}/ssconf_offline_nodes`, 'h3\n');
+    t.after(() => {
+      for (const file of ['queue/job-110', 'ssconf_offline_nodes']) rmSync(`${root}/${file}`);
+    });
+    publish('dead h3');
+    assert.equal(gate('SET_PARAMS', { GANETI_INSTANCE_SECONDARIES: 'h2' }), 0);
+    assert.equal(gate('SET_PARAMS', { GANETI_INSTANCE_SECONDARIES: 'h4' }), 1);
   });
 
   test('doubts an instance from its migration until a later pass', () => {

@@ -50,7 +50,8 @@ drill('a maintenance daemon that is killed fifty times repairs each instance onc
   );
   const jobs = await lab.gntJobs(master);
   for (const { name } of created) {
-    const own = jobs.filter(({ summary }) => summary.includes(`INSTANCE_FAILOVER(${fullName(name)})`));
+    const moves = ['FAILOVER', 'SET_PARAMS'].map((opcode) => `INSTANCE_${opcode}(${fullName(name)})`);
+    const own = jobs.filter(({ summary }) => moves.some((move) => summary.includes(move)));
     assert.deepEqual(
       own.map(({ status }) => status),
       ['success'],
