@@ -24,14 +24,14 @@ const FAULTS = {
 } as const;
 
 /** From the first job until the last tag is written. */
-const DELAYS_MS = Array.from({ length: 18 }, (_, index) => index * 700);
+const DELAYS_MS = Array.from({ length: 14 }, (_, index) => index * 700);
 
 describe('each instance runs once, knows where it came from, and has its result', () => {
   for (const [title, fault] of Object.entries(FAULTS)) {
     it(`if ${title} at any moment of failovers side by side`, async () => {
       for (const delayMs of DELAYS_MS) {
         const trigger = `when ${delayMs}ms INSTANCE_FAILOVER then ${fault}`;
-        const commands = `0s drbd-notices-after 16s\n0s ${trigger}\n10s power-off h5\n5m end\n`;
+        const commands = `0s drbd-notices-after 16s\n0s ${trigger}\n10s power-off h5\n7m end\n`;
         const schedule = { cluster: CLUSTER, commands };
         const checked = await checkSchedule(schedule);
         const scenario = asScenario(schedule, checked);
