@@ -24,6 +24,7 @@ import type {
   WaitReason,
 } from './facts.ts';
 import type { Refusal, RepairPassReport } from './pass.ts';
+import { isUrgent } from './rules/jobs.ts';
 import { isBlockedByObservation } from './rules/observed.ts';
 import { createPolicyLookup, lacksTag } from './rules/policy.ts';
 import { describeWait, isRepairRequested, isWaitingForSlowRetry, selectReason } from './texts.ts';
@@ -262,6 +263,12 @@ function findInterval(plan: RepairPlan | undefined): number {
   return waits.includes('no-resources') || waits.includes('node-return')
     ? RESOURCES_INTERVAL_MS
     : MAX_INTERVAL_MS;
+}
+
+/** Whether Ganeti has more of our starts and failovers than it may run at a time. */
+export function hasWaitingFailovers({ facts, submitted }: RepairPassReport): boolean {
+  const open = facts.jobs.filter(({ status, repair }) => status === 'unfinished' && repair !== undefined);
+  return [...open, ...submitted].filter(({ step }) => isUrgent(step)).length > facts.limits.cluster;
 }
 
 /** What is known about the faults of the nodes after a pass. */
