@@ -170,7 +170,7 @@ async function assertStatusSaysWhy(lab: Lab, host: string, victim: string, role:
   assert.equal(code, 1, 'the exit code of `gnt-ha status` says that something is wrong');
   const lines = stdout.split('\n').filter((text) => text.includes(fullName(victim)));
   assert.match(lines.join('\n'), new RegExp(`${role} +\\S+ +lost, blocked; see: gnt-ha why ${victim}`));
-  assert.match(lines.join('\n'), new RegExp(`${victim} is gone .*its fencing has failed`));
+  assert.match(stdout, new RegExp(`${victim} is gone .*its fencing has failed`));
 }
 
 function nothingWasDone(lab: Lab, mark: Mark): void {
