@@ -3,15 +3,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { addInstances, instances } from '../instances.ts';
-import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
+import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { runsOn } from '../running.ts';
-import { ownFolder } from './drill-lab.ts';
+import { openOwnLab } from './drill-lab.ts';
 
 test('without Pacemaker the daemon repairs instances, and follows the master role', async () => {
-  const dir = ownFolder();
-  await closeLab(labAt(dir));
-  const lab = await openLab({ hosts: 3, dir, tied: true });
+  const lab = await openOwnLab(3);
   try {
     await Promise.all(lab.hosts.map((host) => lab.exec(host, 'systemctl stop pacemaker corosync')));
     await lab.exec('h1', ['gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover']);
