@@ -7,7 +7,7 @@ import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
 import { agentLogged, bringBack, drillsOn } from './drill-lab.ts';
-import { hasResults, loggedSince, logLinesSince, type Mark, markNow } from './invariants.ts';
+import { hasResults, loggedSince, logLinesSince, type Mark, markNow, resultsSince } from './invariants.ts';
 
 const monitor = ['op', 'monitor', 'interval=5s', 'timeout=30s'];
 const update = { 'ganeti-node': [...monitor, 'meta', 'migration-threshold=20'], 'ganeti-master': monitor };
@@ -82,6 +82,7 @@ drill('a full disk on the master delays marking a failed node offline', async (s
   const { lab, t, mark } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
   const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
+  await waitUntilFine(lab, master);
   await lab.exec(master, FILL_DISK);
   try {
     await waitForReason(lab, mark, master, 'GNH371 .*ENOSPC');
@@ -110,6 +111,7 @@ drill('a read-only disk is reported and causes no failover', async (scene) => {
   const { lab } = scene;
   const master = (await lab.ganetiMaster()) ?? assert.fail('no master');
   const otherHost = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
+  for (const host of [otherHost, master]) await waitUntilFine(lab, host);
   const since = markNow(lab);
   let latestMark = since;
   for (const host of [otherHost, master]) await lab.exec(host, READ_ONLY);
@@ -179,6 +181,18 @@ const FILL_DISK = `set -e
 const GIVE_ROOM = 'umount -l /var/lib/ganeti-ha /var/lib/ganeti /mnt/small';
 
 const READ_ONLY = 'mount --bind /var /var && mount -o remount,ro,bind /var';
+
+/** Pacemaker logs no new reason while a monitor stays degraded, as with a GNH421 from the drill before. */
+async function waitUntilFine(lab: Lab, host: string): Promise<void> {
+  const wholeLog = { ...markNow(lab), logs: new Map<string, number>() };
+  const ask = (): true | NotYet => {
+    const last = resultsSince(lab, wholeLog, host).findLast(
+      ({ resource, action }) => resource === 'ganeti-node' && action === 'monitor',
+    );
+    return last?.code === 0 || new NotYet(JSON.stringify(last));
+  };
+  await lab.waitFor(`a last monitor without a warning on ${host}`, ask, 90_000);
+}
 
 async function waitForReason(lab: Lab, mark: Mark, host: string, reason: string): Promise<void> {
   const pattern = new RegExp(`monitor operation for ganeti-node on ${host}: .*\\(${reason}.* rc=190$`);
