@@ -25,7 +25,8 @@ const MESSAGES = '/run/messages';
 
 const DAEMON_PID = `$(cut -d' ' -f1 ${MAINTD_PID_FILE})`;
 
-const { drill } = guestDrillsOn({ hasSlowMigrations: false });
+// These drills count starts, and run the watcher themselves.
+const { drill } = guestDrillsOn({ hasSlowMigrations: false, watcher: false });
 
 // This comes first: a crash of an earlier drill would count, too.
 drill(

@@ -20,6 +20,8 @@ export interface DrillOptions {
   readonly realGuests?: boolean;
   /** Real LVM and DRBD: see storage/storage.ts. */
   readonly blockStorage?: boolean;
+  /** False: cron runs no ganeti-watcher, not even beside real guests. */
+  readonly watcher?: false;
   /** The documented snippet that configures the resources. `setup` is the README's `gnt-ha setup`. Default: pcs. */
   readonly snippet?: 'pcs' | 'crmsh' | 'pcs-promotable' | 'setup';
   /** Not for `setup`. */

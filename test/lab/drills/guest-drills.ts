@@ -37,6 +37,8 @@ interface GuestOptions {
   readonly hasSlowMigrations: boolean;
   /** For guests on DRBD. */
   readonly blockStorage?: boolean;
+  /** False: cron runs no ganeti-watcher. */
+  readonly watcher?: false;
 }
 
 interface GuestDrills {
