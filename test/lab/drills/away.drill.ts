@@ -12,6 +12,13 @@ const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 
 const GUESTS = ['shop', 'wiki'];
 
+/** After a start of the cluster, the first fencing of a missing node waits for a minute. */
+const COLD_START_MS = 240_000 + 60_000;
+
+/** After two minutes without an answer, the line also says since when. */
+const SWITCHED_OFF =
+  /GNH433 shop\S*( has not been seen running since .*)?: it is down, because its node \S+ is switched off/;
+
 function listRequests(lab: Lab, mark: Mark): readonly (string | undefined)[] {
   return loggedSince(lab, mark).flatMap(({ event, node }) => (event === 'fencing-requested' ? [node] : []));
 }
@@ -22,7 +29,7 @@ drill(
   async ({ lab, client, mark, master, second, third }) => {
     await Promise.all(lab.hosts.map((host) => lab.kill(host)));
     await Promise.all([lab.boot(second), lab.boot(third)]);
-    await waitUntilSettled(lab, client, GUESTS, 240_000);
+    await waitUntilSettled(lab, client, GUESTS, COLD_START_MS);
     assert.deepEqual([...new Set(listRequests(lab, mark))], [fullName(master)]);
     await bringBack(lab, master);
     return { fenced: [master], offlined: [master] };
@@ -35,7 +42,10 @@ drill(
   async ({ lab, client, mark, master, third }) => {
     const tag = 'ocf:node-offline:fence-after-minutes:1';
     await lab.exec(master, ['gnt-cluster', 'add-tags', tag]);
-    await lab.exec(third, 'systemctl stop pacemaker corosync; systemctl stop ganeti', { timeoutMs: 90_000 });
+    // Cron's watcher would start Ganeti's daemons again.
+    await lab.exec(third, 'systemctl stop cron pacemaker corosync; systemctl stop ganeti', {
+      timeoutMs: 90_000,
+    });
     await waitForStatus(lab, /GNH385 \S+ is not fenced: it answers/);
     await sleep(85_000);
     assert.deepEqual(listRequests(lab, mark), []);
@@ -43,7 +53,7 @@ drill(
 
     // The BMC of a lab host does not notice a shutdown by itself.
     await lab.exec(master, ['lab-bmc', 'off', third]);
-    await waitForStatus(lab, /GNH433 shop\S*: it is down, because its node \S+ is switched off/);
+    await waitForStatus(lab, SWITCHED_OFF);
     await waitUntilSettled(lab, client, GUESTS, 240_000);
     assert.deepEqual(listRequests(lab, mark), [fullName(third)]);
     assertNeverAway(client, 'wiki');
@@ -59,7 +69,7 @@ drill(
   async ({ lab, client, mark, master, second, third }) => {
     await Promise.all(lab.hosts.map((host) => lab.kill(host)));
     await Promise.all([lab.boot(master), lab.boot(second)]);
-    await waitUntilSettled(lab, client, GUESTS, 240_000);
+    await waitUntilSettled(lab, client, GUESTS, COLD_START_MS);
     assert.deepEqual([...new Set(listRequests(lab, mark))], [fullName(third)]);
     return { fenced: [third], offlined: [third], offlineNow: [third] };
   },
