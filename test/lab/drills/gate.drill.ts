@@ -60,7 +60,8 @@ drill(
   'an offline node that was not fenced keeps its guests',
   { shop: 'third' },
   async ({ lab, client, master, second, third }) => {
-    await lab.exec(third, 'systemctl stop pacemaker corosync; systemctl stop ganeti', {
+    // Cron's watcher would start Ganeti's daemons again.
+    await lab.exec(third, 'systemctl stop cron pacemaker corosync; systemctl stop ganeti', {
       check: false,
       timeoutMs: 120_000,
     });
